@@ -1,7 +1,7 @@
 import { defineConfig } from 'vitest/config';
 import { allFiles, isLong } from '../bin/tooling/test-plan.mjs';
 import { BUILT_FILES, compiledSources } from './support/compiled-sources.js';
-import { TRIES_ALL } from './support/effort.js';
+import { IS_EXHAUSTIVE } from './support/effort.js';
 import { LongestFirst } from './support/longest-first.js';
 
 export default defineConfig({
@@ -15,7 +15,7 @@ export default defineConfig({
     setupFiles: ['test/support/equal-bytes.ts', 'test/support/failure-logs.ts'],
     include: ['test/**/*.test.ts'],
     // test/release/vitest.config.ts has these.
-    exclude: ['test/release/**', ...(TRIES_ALL ? [] : allFiles().filter(isLong))],
+    exclude: ['test/release/**', ...(IS_EXHAUSTIVE ? [] : allFiles().filter(isLong))],
     // The timeout only catches hangs, since a busy machine may take ten times as long as a quiet one.
     testTimeout: 600_000,
     hookTimeout: 600_000,

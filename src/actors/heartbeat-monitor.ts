@@ -26,7 +26,7 @@ import type { MapCommand } from '../core/cluster/map/map-commands.js';
 import { NodeObserver } from '../core/cluster/map/node-observer.js';
 import type { WorkerLocations } from '../core/cluster/membership/machines.js';
 import type { ReadState } from '../core/raft/ready.js';
-import { CompanionTimer } from './control/companion-timer.js';
+import { PiggybackTimer } from './control/companion-timer.js';
 import type { EccOptions } from './control/control-options.js';
 import { DataLosses } from './control/ecc/data-losses.js';
 import { NodeDrains } from './control/membership/node-drains.js';
@@ -42,7 +42,7 @@ export interface HeartbeatMonitorDeps {
   readonly raft: Pick<RaftStateMachine, 'propose' | 'readIndex' | 'status' | 'timeoutFactor'>;
   readonly scheduler: Scheduler;
   /** The interval between quorum checks if Raft sends no heartbeats. */
-  readonly latestMs: number;
+  readonly maxDelayMs: number;
   readonly logger: Logger;
   /** Returns the map as applied on this node. */
   readonly map: () => ClusterMap;
@@ -72,24 +72,24 @@ export class HeartbeatMonitor {
   readonly drains: NodeDrains;
   private readonly observer: NodeObserver;
   /** The pending quorum checks, oldest first. Raft steps down long before many accumulate. */
-  private confirmations: { readonly sequence: number; readonly askedMs: number }[] = [];
+  private confirmations: { readonly sequence: number; readonly requestedAtMs: number }[] = [];
   private lastConfirmation = 0;
   /** The last log index when this node became the leader. */
   private readonly firstIndex: number;
   private quorumContactMs = Number.NEGATIVE_INFINITY;
   /** The commands that are in the log but not yet applied: at most one per group, or a single one for all groups. */
   private proposed: readonly Proposed[] = [];
-  private readonly timer: CompanionTimer;
+  private readonly timer: PiggybackTimer;
   /** Set during a short pause, after which new observations are planned for. */
   private isPausing = false;
   private stopped = false;
 
   constructor(deps: HeartbeatMonitorDeps) {
     this.deps = deps;
-    const { ecc, scheduler, latestMs } = deps;
+    const { ecc, scheduler, maxDelayMs } = deps;
     const nowMs = scheduler.nowMs();
     const { heartbeatMs: periodMs } = ecc.timings;
-    this.timer = new CompanionTimer(scheduler, { periodMs, latestMs }, () => this.check());
+    this.timer = new PiggybackTimer(scheduler, { periodMs, maxDelayMs }, () => this.check());
     const { timings, onLoss: lossPolicy = 'wait', replaceAfterMs = 0, groupsPerNode = GROUPS_PER_NODE } = ecc;
     this.observer = new NodeObserver({
       timings,
@@ -97,14 +97,14 @@ export class HeartbeatMonitor {
       lossPolicy,
       replaceAfterMs,
       groupsPerNode,
-      leadsSinceMs: nowMs,
+      leaderSinceMs: nowMs,
       term: deps.term,
       timeoutFactor: deps.raft.timeoutFactor,
       members: deps.members,
       workers: deps.workers,
       clusterVersion: deps.clusterVersion,
     });
-    const shared = { monitor: this.observer, scheduler, map: deps.map, onAsked: () => this.maybePropose() };
+    const shared = { monitor: this.observer, scheduler, map: deps.map, onRequest: () => this.maybePropose() };
     this.losses = new DataLosses(shared);
     this.drains = new NodeDrains(shared);
     this.firstIndex = deps.raft.status().lastIndex;
@@ -121,7 +121,7 @@ export class HeartbeatMonitor {
   }
 
   private check(): void {
-    this.askQuorum();
+    this.checkQuorum();
     this.drains.check();
     this.maybePropose();
     this.maybeDropDictionary();
@@ -165,7 +165,7 @@ export class HeartbeatMonitor {
     const answered = this.confirmations.find((confirmation) => confirmation.sequence === sequence);
     if (answered === undefined) return;
     this.confirmations = this.confirmations.filter((confirmation) => confirmation.sequence > answered.sequence);
-    this.quorumContactMs = answered.askedMs;
+    this.quorumContactMs = answered.requestedAtMs;
   }
 
   /** Everything up to `index` has been applied. */
@@ -186,10 +186,10 @@ export class HeartbeatMonitor {
     if (idle.length === 0) this.maybePropose();
   }
 
-  private askQuorum(): void {
+  private checkQuorum(): void {
     const { raft, incarnation, term, scheduler } = this.deps;
     const sequence = ++this.lastConfirmation;
-    this.confirmations.push({ sequence, askedMs: scheduler.nowMs() });
+    this.confirmations.push({ sequence, requestedAtMs: scheduler.nowMs() });
     raft.readIndex(encodeContactContext(incarnation, term, sequence));
   }
 
@@ -217,14 +217,17 @@ export class HeartbeatMonitor {
       if (result.type !== 'appended') return; // Leadership is being transferred. The next tick plans again.
       const group = 'group' in command ? command.group : undefined;
       const { index } = result;
-      const why = command.type === 'begin-move' ? this.observer.moveReason(command, scheduler.nowMs()) : undefined;
-      logger.info({ ...inShort(command), index, ...(why === undefined ? {} : { why }) }, 'changing the cluster map');
+      const reason = command.type === 'begin-move' ? this.observer.moveReason(command, scheduler.nowMs()) : undefined;
+      logger.info(
+        { ...summarize(command), index, ...(reason === undefined ? {} : { reason }) },
+        'changing the cluster map',
+      );
       this.proposed = [...this.proposed, { index, type: command.type, group, map: this.deps.map() }];
     }
   }
 }
 
-function inShort(command: MapCommand): LogFields {
+function summarize(command: MapCommand): LogFields {
   switch (command.type) {
     case 'create-groups':
       return { change: command.type, groups: command.groups.length };

@@ -156,7 +156,7 @@ export class RaftStateMachine {
     for (const message of messages) {
       const refusal = this.raw.step(message);
       if (refusal === undefined) {
-        this.spares?.onHeard(message);
+        this.spares?.onReceived(message);
         continue;
       }
       this.logger.debug({ from: message.from, type: message.type, refusal }, 'message refused');
@@ -196,7 +196,7 @@ export class RaftStateMachine {
   private schedulePump(): void {
     if (this.pumpScheduled || this.stopped) return;
     this.pumpScheduled = true;
-    this.scheduler.whenGathered(() => {
+    this.scheduler.whenBatched(() => {
       this.pumpScheduled = false;
       if (!this.stopped) this.pump();
     });
@@ -223,7 +223,7 @@ export class RaftStateMachine {
    */
   private appendLater(write: StorageAppend): void {
     this.appending = true;
-    this.scheduler.whenGathered(() => {
+    this.scheduler.whenBatched(() => {
       this.appending = false;
       if (!this.stopped && this.append(write)) this.pump();
     });

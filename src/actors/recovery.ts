@@ -50,8 +50,8 @@ export class Recovery implements Rebuilder {
   /** The segments that are being rebuilt for learners, keyed by position/number. */
   private readonly needed = new Set<string>();
 
-  /** @param led A live view of this group's partitions of which this node is primary. */
-  constructor(group: Group, replica: Replica, led: LocalPrimaries, deps: GroupDeps) {
+  /** @param primaries A live view of this group's partitions of which this node is primary. */
+  constructor(group: Group, replica: Replica, primaries: LocalPrimaries, deps: GroupDeps) {
     const { spec, scheduler, logger, metrics, troubles, buffers, turns, rebuildDelayMs: delayMs } = deps;
     const { k, codec, memory } = spec;
     const self = spec.self.nodeId;
@@ -76,11 +76,11 @@ export class Recovery implements Rebuilder {
       memory,
       buffers,
       turns,
-      onGivenUp: (position: number, segment: Segment) => this.sweep.onGivenUp(position, segment),
+      onRebuildFailed: (position: number, segment: Segment) => this.sweep.onRebuildFailed(position, segment),
       onRebuilt: () => metrics.counter('rebuilds', { result: 'done' }).add(),
-      hopeless: (): DcacheError | undefined => troubles.withoutShards(id),
+      fatalError: (): DcacheError | undefined => troubles.withoutShards(id),
       // While a holder is down or resyncing, its segments will be needed again and may use all free memory.
-      cacheBytes: () => (this.background.isInProgress || this.actsForLearner(led) ? Infinity : REBUILT_BYTES),
+      cacheBytes: () => (this.background.isInProgress || this.actsForLearner(primaries) ? Infinity : REBUILT_BYTES),
     });
     const check = new StripeCheck({
       self,
@@ -116,10 +116,10 @@ export class Recovery implements Rebuilder {
       get isBusy(): boolean {
         return reads.isBusy;
       },
-      owing: () => [...new Set(replica.parity?.owed().map(({ number }) => number))],
+      incompleteStripes: () => [...new Set(replica.parity?.owed().map(({ number }) => number))],
       stripes: () => check.stripes(),
       check: (stripe) => check.check(stripe),
-      refold: (stripe) => check.refold(stripe),
+      foldMissing: (stripe) => check.foldMissing(stripe),
     };
     this.background = new BackgroundRebuild({ group: id, k, delayMs, replica, reads, scheduler, logger });
     this.sweep = new LossSweep({
@@ -128,7 +128,7 @@ export class Recovery implements Rebuilder {
       reads,
       logger,
       nowMs: () => scheduler.nowMs(),
-      primary: (position) => led.primary(position),
+      primary: (position) => primaries.primary(position),
       onLost: (segments) => {
         metrics.counter('lostSegments', {}).add(segments);
         deps.pumpLater(id);
@@ -201,7 +201,7 @@ export class Recovery implements Rebuilder {
 
   maintenance(): void {
     this.recordCache.onTime(this.deps.scheduler.nowMs());
-    this.reads.cache.forgetGone();
+    this.reads.cache.pruneReleased();
     this.trimCache();
     this.background.tick();
     this.sweep.maybeRun();
@@ -211,16 +211,16 @@ export class Recovery implements Rebuilder {
     this.fetcher.stop();
     this.ranges.stop();
     this.recordCache.clear();
-    this.reads.cache.forgetAll();
+    this.reads.cache.clear();
   }
 
   /**
    * Returns whether this node is acting primary for a holder that is a learner in this group. Requests then need the
    * same segments that are rebuilt for the learner.
    */
-  private actsForLearner(led: LocalPrimaries): boolean {
+  private actsForLearner(primaries: LocalPrimaries): boolean {
     const { joining, holders } = this.group;
-    return joining.some(({ nodeId }) => led.primary(holders.indexOf(nodeId)) !== undefined);
+    return joining.some(({ nodeId }) => primaries.primary(holders.indexOf(nodeId)) !== undefined);
   }
 
   private newSolver(): SegmentSolver {
@@ -232,11 +232,11 @@ export class Recovery implements Rebuilder {
       code: spec.codec,
       pool,
       logger,
-      onWrong: (stripe, givers) => {
+      onMismatch: (stripe, donors) => {
         metrics.counter('rebuilds', { result: 'wrong' }).add();
-        for (const giver of givers) {
-          if (giver === spec.self.nodeId) this.deps.suspect(group, stripe);
-          else links.send(giver, { type: 'shard-suspect', group, stripe });
+        for (const donor of donors) {
+          if (donor === spec.self.nodeId) this.deps.suspect(group, stripe);
+          else links.send(donor, { type: 'shard-suspect', group, stripe });
         }
       },
     });

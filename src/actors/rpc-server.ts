@@ -19,7 +19,7 @@ import type { Caller, GetReply, GetRequest, KvRequest, ScanEntry } from '../core
 import type { ScanReply } from '../core/store/scan/scan-page.js';
 import { type FastRequest, isScripted } from '../core/store/scripts.js';
 import { Access, notCaughtUp, type AuthContext } from '../service/access.js';
-import { answerTo, type KvAnswer } from '../service/ask.js';
+import { awaitReply, type KvAnswer } from '../service/ask.js';
 import { fromPortable, toPortable } from '../service/compat/portable-collections.js';
 import { VersionGate } from '../service/compat/version-gate.js';
 import { type NumberedPage, numberedScan, numberedScanOf } from '../service/numbered-scan.js';
@@ -56,7 +56,7 @@ export interface KeyCounts {
   readonly marked: MarkedCounts;
 }
 
-export interface CutOff {
+export interface Isolation {
   readonly reason: string;
   /** Whether the node also misses the changes of the cluster map. */
   readonly isMapStale: boolean;
@@ -79,11 +79,11 @@ export class RpcServer {
    */
   publishedVersion = 0;
   /** Why the network keeps this node from serving, if it does. The node sets it (redis/client-failover.ts). */
-  cutOff: CutOff | undefined;
+  disconnect: Isolation | undefined;
   private readonly outcomes = new Outcomes(this);
   private readonly gate: VersionGate = new VersionGate({
     features: () => this.features,
-    refuses: (authContext, request, caller) => this.refuses(authContext, request, caller),
+    rejectIfInvalid: (authContext, request, caller) => this.rejectIfInvalid(authContext, request, caller),
   });
 
   constructor(
@@ -105,7 +105,7 @@ export class RpcServer {
   /** The reason why the node is not serving now, or undefined if it is. */
   get notServing(): string | undefined {
     return (
-      this.plane.notServing ?? (this.isCaughtUp ? this.cutOff?.reason : 'the node is catching up with its cluster')
+      this.plane.notServing ?? (this.isCaughtUp ? this.disconnect?.reason : 'the node is catching up with its cluster')
     );
   }
 
@@ -140,7 +140,7 @@ export class RpcServer {
    */
   tryFastRead(authContext: AuthContext, request: FastRequest, forwarded: boolean): KvAnswer | undefined {
     const { plane } = this;
-    if (plane.tryFastRead === undefined || authContext.mustWait || !isFitFor(authContext, request)) return undefined;
+    if (plane.tryFastRead === undefined || authContext.mustWait || !isPermitted(authContext, request)) return undefined;
     const startedAtMs = performance.now();
     const reply = plane.tryFastRead(request);
     if (reply === undefined || reply.type === 'rejected') return undefined;
@@ -157,7 +157,7 @@ export class RpcServer {
 
   /** Calls the data plane's `whenSettled`, if the client may read the key. */
   whenSettled(authContext: AuthContext, key: Uint8Array, then: () => void): boolean {
-    if (authContext.mustWait || !isFitFor(authContext, { type: 'get', key })) return false;
+    if (authContext.mustWait || !isPermitted(authContext, { type: 'get', key })) return false;
     return this.plane.whenSettled?.(key, then) === true;
   }
 
@@ -190,16 +190,16 @@ export class RpcServer {
     if (!forwarded && isScripted(request)) {
       return caller.onFailure(new DcacheError('INVALID_ARGUMENT', 'scripts are accepted only on the Redis port'));
     }
-    if (this.refuses(authContext, request, caller)) return;
-    const current = this.inCurrentForm(request);
-    const asked = this.outcomes.begin(current, caller, forwarded ? undefined : authContext.slowLogAddress, 0);
+    if (this.rejectIfInvalid(authContext, request, caller)) return;
+    const current = this.normalize(request);
+    const pending = this.outcomes.begin(current, caller, forwarded ? undefined : authContext.slowLogAddress, 0);
     // Cursors between nodes are not sealed.
-    if (request.type === 'scan' && !forwarded) this.scan(request, requestTimeout(timeoutMs), asked, authContext);
-    else this.plane.ask(current, requestTimeout(timeoutMs), forwarded, asked);
+    if (request.type === 'scan' && !forwarded) this.scan(request, requestTimeout(timeoutMs), pending, authContext);
+    else this.plane.ask(current, requestTimeout(timeoutMs), forwarded, pending);
   }
 
   execute(authContext: AuthContext, request: KvRequest, timeoutMs: number, forwarded: boolean): Promise<KvAnswer> {
-    return answerTo((caller) => this.ask(authContext, request, timeoutMs, forwarded, caller));
+    return awaitReply((caller) => this.ask(authContext, request, timeoutMs, forwarded, caller));
   }
 
   /**
@@ -215,24 +215,24 @@ export class RpcServer {
       const again = (known: KvRequest): void => this.submitWithRetry(authContext, known, caller);
       return this.gate.divert(authContext, request, caller, again, (part) => this.executeWithRetry(authContext, part));
     }
-    if (this.refuses(authContext, request, caller)) return;
-    const current = this.inCurrentForm(request);
+    if (this.rejectIfInvalid(authContext, request, caller)) return;
+    const current = this.normalize(request);
     if (
       isScripted(request) &&
       request.requests.length > 1 &&
       !this.areColocated(request.requests.map(({ key }) => key))
     )
       this.activity.spanningKeys.onRequest(request);
-    const asked = this.outcomes.begin(current, caller, authContext.slowLogAddress, FIRST_PAUSE_MS);
-    this.plane.ask(current, retryWindowOf(current), false, asked);
+    const pending = this.outcomes.begin(current, caller, authContext.slowLogAddress, FIRST_PAUSE_MS);
+    this.plane.ask(current, retryWindowOf(current), false, pending);
   }
 
-  private inCurrentForm(request: KvRequest): KvRequest {
+  private normalize(request: KvRequest): KvRequest {
     return request.type === 'transaction' && this.features.compactTrees ? fromPortable(request) : request;
   }
 
   executeWithRetry(authContext: AuthContext, request: KvRequest): Promise<KvAnswer> {
-    return answerTo((caller) => this.submitWithRetry(authContext, request, caller));
+    return awaitReply((caller) => this.submitWithRetry(authContext, request, caller));
   }
 
   /**
@@ -250,8 +250,8 @@ export class RpcServer {
     const { mode, primaries } = this.topology.current;
     const isPartitioned = mode === 'ecc';
     const request = { type: 'scan', prefix, limit, withValues: false, withHashes: true } as const;
-    const scan = async (asked: ScanRequest): Promise<ScanReply> => {
-      const answer = await this.executeWithRetry(authContext, asked);
+    const scan = async (pending: ScanRequest): Promise<ScanReply> => {
+      const answer = await this.executeWithRetry(authContext, pending);
       if (answer.type !== 'scan') throw new DcacheError('INTERNAL', `a scan was answered by ${answer.type}`);
       return answer;
     };
@@ -339,7 +339,7 @@ export class RpcServer {
   ): void {
     const startedAtMs = performance.now();
     let timer: NodeJS.Timeout | undefined;
-    const forget = this.access.onceKnown(() => {
+    const unsubscribe = this.access.onceKnown(() => {
       clearTimeout(timer);
       ask();
     });
@@ -350,14 +350,14 @@ export class RpcServer {
         timer = setTimeout(check, Math.min(leftMs, LONGEST_PAUSE_MS));
         return;
       }
-      forget();
+      unsubscribe();
       caller.onFailure(shortage ?? notCaughtUp());
     };
     check();
   }
 
   /** Returns whether the request is invalid or not authorized, in which case the caller has been sent the error. */
-  private refuses(authContext: AuthContext, request: KvRequest, caller: Caller<KvAnswer>): boolean {
+  private rejectIfInvalid(authContext: AuthContext, request: KvRequest, caller: Caller<KvAnswer>): boolean {
     try {
       authContext.check(request);
       checkRequest(request);
@@ -385,35 +385,35 @@ export class RpcServer {
     checkValueBytes(valueBytes);
   }
 
-  private scan(request: ScanRequest, timeoutMs: number, asked: Caller, authContext: AuthContext): void {
+  private scan(request: ScanRequest, timeoutMs: number, pending: Caller, authContext: AuthContext): void {
     const { clusterId } = this;
     const { prefix } = request;
     let cursor: Uint8Array;
     try {
       cursor = openCursor(request.cursor, clusterId, prefix);
     } catch (error) {
-      return asked.onFailure(asDcacheError(error));
+      return pending.onFailure(asDcacheError(error));
     }
     this.plane.ask({ ...request, cursor }, timeoutMs, false, {
       onReply: (reply) => {
-        if (reply.type !== 'scan') return asked.onReply(reply);
+        if (reply.type !== 'scan') return pending.onReply(reply);
         // Users may have changed meanwhile.
-        if (this.refuses(authContext, request, asked)) return;
+        if (this.rejectIfInvalid(authContext, request, pending)) return;
         let entries: readonly ScanEntry[];
         try {
           entries = authContext.visible(reply.entries).map((entry) => toPortable(entry, request.withFieldExpiry));
         } catch (error) {
-          return asked.onFailure(asDcacheError(error));
+          return pending.onFailure(asDcacheError(error));
         }
-        asked.onReply({ ...reply, entries, cursor: sealCursor(reply.cursor, clusterId, prefix) });
+        pending.onReply({ ...reply, entries, cursor: sealCursor(reply.cursor, clusterId, prefix) });
       },
-      onFailure: (error) => asked.onFailure(error),
+      onFailure: (error) => pending.onFailure(error),
     });
   }
 }
 
 /** Returns whether the request is valid and the client is allowed to make it. */
-function isFitFor(authContext: AuthContext, request: KvRequest): boolean {
+function isPermitted(authContext: AuthContext, request: KvRequest): boolean {
   try {
     authContext.check(request);
     checkRequest(request);
@@ -425,9 +425,9 @@ function isFitFor(authContext: AuthContext, request: KvRequest): boolean {
 
 /**
  * Returns how long a node works on a request.
- * @param askedMs The timeout that the client requested, or 0 for none.
+ * @param requestedMs The timeout that the client requested, or 0 for none.
  */
-export function requestTimeout(askedMs: number): number {
-  if (askedMs === 0) return LIMITS.defaultRequestTimeoutMs;
-  return Math.min(Math.max(1, askedMs), LIMITS.maxRequestTimeoutMs);
+export function requestTimeout(requestedMs: number): number {
+  if (requestedMs === 0) return LIMITS.defaultRequestTimeoutMs;
+  return Math.min(Math.max(1, requestedMs), LIMITS.maxRequestTimeoutMs);
 }

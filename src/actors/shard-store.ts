@@ -37,7 +37,7 @@ import type { SegmentStore } from '../core/store/segments/segment-store.js';
 import type { Holdable } from '../service/near/near-holds.js';
 import type { ScrubRun } from '../service/scrub-run.js';
 import { Compression } from './compression/compression.js';
-import type { PackedTotals } from './compression/packed-writes.js';
+import type { CompressionTotals } from './compression/packed-writes.js';
 import { LeaseReader } from './control/ecc/lease-memory.js';
 import type { ControlEvent } from './control/events.js';
 import { Captures } from './data/capture.js';
@@ -52,7 +52,7 @@ import { LoadMeter } from './ecc/load-meter.js';
 import type { LocalGroups } from './ecc/local-groups.js';
 import { MapLog } from './ecc/map-log.js';
 import { freeBytesOf, statsOf, underLimit } from './ecc/memory-stats.js';
-import { openGroups, type ShardStoreParts } from './ecc/open-groups.js';
+import { openGroups, type OpenGroupsDeps } from './ecc/open-groups.js';
 import type { PartitionService } from './ecc/partition/partition-service.js';
 import { partitionsToCut } from './ecc/partition/partitions-to-cut.js';
 import type { DataLinkHandler, DataLinks, ShardStoreDeps } from './ecc/ports.js';
@@ -78,7 +78,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
   private pace: TransferPace | undefined;
   /** The total number of Appends with entries received, whose senders wait for an acknowledgement. */
   private appends = 0;
-  private readsAtOnce = 0;
+  private fastPathReads = 0;
   /** The total number of requests and of Appends with entries, as of the last tick. */
   private servedBefore = 0;
   private newestMap: ClusterMap = EMPTY_MAP;
@@ -145,7 +145,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
     this.leaving = new Leave(self, scheduler);
     this.ticks = new Ticks({
       scheduler,
-      isAtRest: () => this.isAtRest,
+      isIdle: () => this.isIdle,
       onTick: (lateMs) => this.guarded(() => this.tick(lateMs)),
       onMaintenance: () => this.guarded(() => this.maintenance()),
     });
@@ -161,7 +161,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
 
   ask(request: KvRequest, timeoutMs: number, forwarded: boolean, caller: Caller): void {
     this.router.ask(request, timeoutMs, forwarded, caller);
-    this.ticks.stir();
+    this.ticks.onTraffic();
   }
 
   /** Returns false if this node is not the primary of the partition. */
@@ -187,7 +187,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
     try {
       const isPlainGet = request.type === 'get' && request.hash === undefined;
       const reply = isPlainGet ? service.tryFastGet(request, this.slab) : service.tryFastRead(request);
-      if (reply !== undefined) this.readsAtOnce++;
+      if (reply !== undefined) this.fastPathReads++;
       return reply;
     } catch (error) {
       this.fail(error);
@@ -212,7 +212,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
     this.ticks.wake();
     this.guarded(() => {
       for (const event of events) this.onEvent(event);
-      this.groups?.followRules();
+      this.groups?.applyMemoryRules();
     });
   }
 
@@ -222,7 +222,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
     this.guarded(() => {
       this.report();
       this.router.prepareFor(new Set(this.map.groups.flatMap(({ holders }) => holders)));
-      this.maybeHaveLeft();
+      this.maybeFinishLeave();
     });
     return left;
   }
@@ -252,7 +252,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
   exportImages(): readonly GroupImage[] {
     assert(this.stopped, 'an image is cut after the last acknowledgement');
     if (this.hasFailed) return [];
-    const images = [...this.restoredImages.passOn(), ...(this.groups?.exportImages(this.appliedIndex) ?? [])];
+    const images = [...this.restoredImages.exportImages(), ...(this.groups?.exportImages(this.appliedIndex) ?? [])];
     return images.sort((a, b) => a.group - b.group);
   }
 
@@ -262,8 +262,8 @@ export class ShardStore implements DataPlane, DataLinkHandler {
       throw new DcacheError('NO_LEADER', `${this.notServing ?? 'the node is starting'}; try again in a moment`);
     }
     if (map.m === 0) {
-      const why = 'this cluster has no parity (m = 0): values cannot be verified or repaired';
-      throw new DcacheError('INVALID_ARGUMENT', `${why}; create a cluster with --m 1 or more`);
+      const reason = 'this cluster has no parity (m = 0): values cannot be verified or repaired';
+      throw new DcacheError('INVALID_ARGUMENT', `${reason}; create a cluster with --m 1 or more`);
     }
     return groups.scrubber.run();
   }
@@ -325,7 +325,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
     return this.groups?.stores ?? [];
   }
 
-  get packed(): PackedTotals {
+  get packed(): CompressionTotals {
     return this.compression.writes.totals;
   }
 
@@ -339,7 +339,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
     const { leftMs: leaseLeftMs } = this.lease;
     const damaged = (this.groups?.damaged ?? []).map(({ group }) => group);
     const lostGroups = [...new Set([...this.troubles.lostGroups, ...damaged])].sort((a, b) => a - b);
-    const { led: partitionsLed = 0, transfers = [], candidateBytes = 0 } = this.groups ?? {};
+    const { primaryCount: partitionsLed = 0, transfers = [], candidateBytes = 0 } = this.groups ?? {};
     const memory = underLimit(this.memory, this.deps.memoryRules.maxBytes);
     const refillPauseMs = this.resyncWatch.backoff.leftMs(this.deps.scheduler.nowMs());
     const sums = { partitionsLed, candidateBytes, refillPauseMs, mostPlaces: this.mostPlaces };
@@ -350,7 +350,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
 
   onMessages(from: GroupMember, messages: readonly DataMessage[]): void {
     const { groups, ticks, deps } = this;
-    ticks.stir();
+    ticks.onTraffic();
     const nowMs = deps.scheduler.nowMs();
     try {
       for (const message of messages) {
@@ -436,7 +436,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
     this.newestMap = map;
     this.newestIndex = index;
     this.droppedDictionaries = this.compression.droppedDictionaries;
-    this.checkpoints?.takeSetting();
+    this.checkpoints?.applySetting();
     this.troubles.onMap(map);
     if (hasChanged) {
       this.memory?.onPositions(shardCountsOf(map, this.deps.self.nodeId));
@@ -456,14 +456,14 @@ export class ShardStore implements DataPlane, DataLinkHandler {
     }
     this.deps.submit({ proposals: [], reads: [], applied: index }, () => undefined);
     this.report();
-    this.maybeHaveLeft();
+    this.maybeFinishLeave();
   }
 
   private maybeOpenGroups(): void {
     const clusterId = this.currentView?.clusterId;
     if (this.groups !== undefined || clusterId === undefined || this.map.groups.length === 0) return;
     const { restoredImages, checkpoints, compression, peers, router, lease, troubles } = this;
-    const parts: ShardStoreParts = {
+    const parts: OpenGroupsDeps = {
       restoredImages,
       checkpoints,
       compression,
@@ -474,7 +474,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
       gate: this.captures.gate,
       scheduler: guardedScheduler(this.deps.scheduler, (task) => this.guarded(task)),
       historyOf: (group) => this.historyOf(group),
-      onOldDisk: (group) => this.onOldDisk(group),
+      onOldDisk: (group) => this.onStaleDisk(group),
       onReportDue: () => this.report(),
     };
     const { groups, memory, pace } = openGroups(this.deps, parts, clusterId, this.map);
@@ -517,23 +517,23 @@ export class ShardStore implements DataPlane, DataLinkHandler {
   }
 
   /** Sets the stale files aside and exits. The next process rejoins as a learner. */
-  private onOldDisk(group: number): void {
+  private onStaleDisk(group: number): void {
     if (this.stopped) return;
     const what = `the data of group ${group} on this node's disk is older than what the node had acknowledged`;
-    const why = 'an older copy of its directory was restored, or its disk loses flushed writes';
+    const reason = 'an older copy of its directory was restored, or its disk loses flushed writes';
     const error = new DcacheError(
       'DATA_CORRUPT',
-      `${what}: ${why}; its files are set aside; start it again, and it resyncs from its peers`,
+      `${what}: ${reason}; its files are set aside; start it again, and it resyncs from its peers`,
     );
     this.stopped = this.hasFailed = true;
     this.restoredImages.onStale(what);
-    void Promise.resolve(this.checkpoints?.disown()).then(() => this.fail(error));
+    void Promise.resolve(this.checkpoints?.discardJournal()).then(() => this.fail(error));
   }
 
   // ------------------------------------------------------------------ time
 
   /** Whether no work may need to continue within a few milliseconds. */
-  private get isAtRest(): boolean {
+  private get isIdle(): boolean {
     const isBusy = this.groups?.isWaiting === true || this.leaving.isLeaving || this.memory?.isShort === true;
     return !isBusy && !this.hasLearner;
   }
@@ -546,10 +546,10 @@ export class ShardStore implements DataPlane, DataLinkHandler {
 
   private tick(lateMs: number): void {
     this.lease.check();
-    const served = this.appends + this.readsAtOnce + this.router.requestsAccepted;
+    const served = this.appends + this.fastPathReads + this.router.requestsAccepted;
     const isServing = served > this.servedBefore || this.router.requestsInFlight > 0;
     this.servedBefore = served;
-    if (this.router.requestsInFlight > 0) this.ticks.stir();
+    if (this.router.requestsInFlight > 0) this.ticks.onTraffic();
     this.pace?.onTick({ lateMs, isServing }, this.deps.scheduler.nowMs());
     this.groups?.tick();
     // During a resync, a stream may break or complete at any time, and the Raft leader is waiting for that report.
@@ -560,16 +560,16 @@ export class ShardStore implements DataPlane, DataLinkHandler {
   private maintenance(): void {
     this.meter.check(this.deps.scheduler.nowMs(), () => this.groups?.loads ?? []);
     this.report();
-    this.maybeHaveLeft();
+    this.maybeFinishLeave();
     this.groups?.maintenance();
     this.resyncWatch.maybeLogEviction(this.memory);
     this.checkpoints?.step();
-    if (this.checkpoints?.isAwaitingDisk === true) this.ticks.stir();
-    this.router.forgetSettled();
+    if (this.checkpoints?.isAwaitingDisk === true) this.ticks.onTraffic();
+    this.router.dropSettled();
   }
 
   private report(): void {
-    if (this.checkpoints?.isNamed === false) return;
+    if (this.checkpoints?.isRecorded === false) return;
     const nowMs = this.deps.scheduler.nowMs();
     const { appliedIndex: mapIndex, mostPlaces } = this;
     const freeBytes = freeBytesOf(this.memory, this.deps.memoryRules.maxBytes);
@@ -603,8 +603,8 @@ export class ShardStore implements DataPlane, DataLinkHandler {
     this.reporter.onReport(reportOf(this.groups?.reporting ?? [], node, nowMs), nowMs);
   }
 
-  private maybeHaveLeft(): void {
-    if (this.leaving.isLeaving) this.leaving.onKnown(this.map, this.router.shortage !== undefined);
+  private maybeFinishLeave(): void {
+    if (this.leaving.isLeaving) this.leaving.onMap(this.map, this.router.shortage !== undefined);
   }
 
   private get mostPlaces(): number {

@@ -7,14 +7,14 @@ import { ByteSlab } from './bytes.js';
 
 export interface BufferPoolLimits {
   /** The minimum size that is recycled. Shorter arrays are allocated from a slab. */
-  readonly smallestBytes: number;
+  readonly minBytes: number;
   /** The maximum number of bytes kept for reuse; 0 disables recycling. */
   readonly maxIdleBytes: number;
 }
 
 const MIB = 1024 ** 2;
-export const USUAL_BUFFER_LIMITS: BufferPoolLimits = { smallestBytes: 2049, maxIdleBytes: 8 * MIB };
-const LARGEST_BYTES = MIB;
+export const DEFAULT_BUFFER_LIMITS: BufferPoolLimits = { minBytes: 2049, maxIdleBytes: 8 * MIB };
+const MAX_POOLED_BYTES = MIB;
 /** Each size class is larger by this share, so that a segment, whose length is a power of two, fits with its headers and bitmaps. */
 const HEADROOM_SHARE = 1 / 32;
 
@@ -29,7 +29,7 @@ export class BufferPool {
   /** The buffers returned during a pause. */
   private deferred: ArrayBuffer[] = [];
 
-  constructor(limits: BufferPoolLimits = USUAL_BUFFER_LIMITS) {
+  constructor(limits: BufferPoolLimits = DEFAULT_BUFFER_LIMITS) {
     this.limits = limits;
   }
 
@@ -39,7 +39,7 @@ export class BufferPool {
 
   /** Whether an array of this length is worth giving back. */
   recycles(length: number): boolean {
-    return length >= this.limits.smallestBytes && length <= LARGEST_BYTES && this.limits.maxIdleBytes > 0;
+    return length >= this.limits.minBytes && length <= MAX_POOLED_BYTES && this.limits.maxIdleBytes > 0;
   }
 
   /** Returns `length` uninitialized bytes. The caller owns them until it gives them back, which is optional. */
@@ -63,7 +63,7 @@ export class BufferPool {
    * Returns the buffer behind `bytes` to the pool. It must not be read afterwards, except during a pause. Ignores
    * buffers that the pool has not lent.
    */
-  giveBack(bytes: Uint8Array): void {
+  release(bytes: Uint8Array): void {
     if (!this.recycles(bytes.length)) return;
     const { buffer } = bytes;
     if (!(buffer instanceof ArrayBuffer) || !this.lent.delete(buffer)) return;
@@ -100,7 +100,7 @@ export class BufferPool {
 
 /** A pool for callers whose links may keep a message beyond a pause. */
 export function withoutRecycling(): BufferPool {
-  return new BufferPool({ ...USUAL_BUFFER_LIMITS, maxIdleBytes: 0 });
+  return new BufferPool({ ...DEFAULT_BUFFER_LIMITS, maxIdleBytes: 0 });
 }
 
 /** There are two classes for each power of two, so a buffer is at most a third unused. */

@@ -81,7 +81,7 @@ export function fromLatin1(text: string): Uint8Array<ArrayBuffer> {
  *
  * Formats a value for JSON: as text if it is UTF-8, otherwise as base64.
  */
-export function presentValue(value: Uint8Array): { value: string } | { valueBase64: string } {
+export function formatValue(value: Uint8Array): { value: string } | { valueBase64: string } {
   try {
     return { value: new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(value) };
   } catch {
@@ -90,36 +90,36 @@ export function presentValue(value: Uint8Array): { value: string } | { valueBase
 }
 
 /** Formats a key for JSON: as text if it is UTF-8, otherwise as base64. */
-export function presentKey(key: Uint8Array): { key: string } | { keyBase64: string } {
-  const shown = presentValue(key);
+export function formatKey(key: Uint8Array): { key: string } | { keyBase64: string } {
+  const shown = formatValue(key);
   return 'value' in shown ? { key: shown.value } : { keyBase64: shown.valueBase64 };
 }
 
 /**
  * Formats bytes for display: as text if they are UTF-8 without control characters, otherwise as prefixed base64, which
- * `typedKey` parses.
+ * `parseKeyArgument` parses.
  */
-export function presentLine(bytes: Uint8Array): string {
-  const shown = presentValue(bytes);
+export function formatLine(bytes: Uint8Array): string {
+  const shown = formatValue(bytes);
   const isPlain =
-    'value' in shown && !/[\p{Cc}\u2028\u2029]/u.test(shown.value) && typeof typedKey(shown.value) === 'string';
+    'value' in shown && !/[\p{Cc}\u2028\u2029]/u.test(shown.value) && typeof parseKeyArgument(shown.value) === 'string';
   return isPlain ? shown.value : `base64:${Buffer.from(bytes).toString('base64')}`;
 }
 
 /**
- * Parses a key typed by a user. Returns the text itself, or the decoded bytes if it is the `presentLine` form of a
+ * Parses a key typed by a user. Returns the text itself, or the decoded bytes if it is the `formatLine` form of a
  * binary key.
  */
-export function typedKey(text: string): string | Buffer {
+export function parseKeyArgument(text: string): string | Buffer {
   const [, code] = /^base64:([A-Za-z0-9+/]+={0,2})$/.exec(text) ?? [];
   if (code === undefined) return text;
   const bytes = Buffer.from(code, 'base64');
-  return presentLine(bytes) === text ? bytes : text;
+  return formatLine(bytes) === text ? bytes : text;
 }
 
 const SLAB_BYTES = 16 * 1024;
 /** Longer arrays get their own allocation, so that little of a slab is left unused. */
-const LONGEST_PIECE_BYTES = SLAB_BYTES / 8;
+const MAX_SLAB_ALLOC_BYTES = SLAB_BYTES / 8;
 
 /**
  * A slab allocator for small byte arrays. An array with its own memory costs one allocator call to create and one to
@@ -133,7 +133,7 @@ export class ByteSlab {
 
   /** Returns `length` zeroed bytes, which the caller owns. */
   take(length: number): Uint8Array<ArrayBuffer> {
-    if (length > LONGEST_PIECE_BYTES) return new Uint8Array(length);
+    if (length > MAX_SLAB_ALLOC_BYTES) return new Uint8Array(length);
     if (length >= this.left) {
       this.slab = new ArrayBuffer(SLAB_BYTES);
       this.left = SLAB_BYTES;
@@ -145,7 +145,7 @@ export class ByteSlab {
 
   /** Works like `fromLatin1`. The result takes half as much of the heap. */
   fromLatin1(text: string): Uint8Array<ArrayBuffer> {
-    if (text.length > LONGEST_PIECE_BYTES) return fromLatin1(text);
+    if (text.length > MAX_SLAB_ALLOC_BYTES) return fromLatin1(text);
     const bytes = this.take(text.length);
     for (let i = 0; i < text.length; i++) bytes[i] = text.charCodeAt(i);
     return bytes;

@@ -247,8 +247,8 @@ export class DcacheError extends Error {
  * the other has presented.
  */
 export class UnsafeAddress extends DcacheError {
-  constructor(address: string, why: string) {
-    super('UNREACHABLE', `${address} cannot be used: ${why}`);
+  constructor(address: string, reason: string) {
+    super('UNREACHABLE', `${address} cannot be used: ${reason}`);
   }
 }
 

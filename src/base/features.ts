@@ -9,7 +9,7 @@ export const FEATURE_VERSIONS = {
   protobufHeartbeats: 2,
   /** Keys may be changed together in a transaction. */
   transactions: 2,
-  /** The requests for which `isOfVersion2` holds need no emulation (old-request-emulation.ts). */
+  /** The requests for which `requiresVersion2` holds need no emulation (old-request-emulation.ts). */
   extendedRequests: 2,
   /** The log and snapshots may contain users. */
   users: 2,

@@ -1,5 +1,5 @@
 /** Counts what an import or export leaves out or changes, names the first few cases, and decides the exit code. */
-import { presentKey, presentLine } from './bytes.js';
+import { formatKey, formatLine } from './bytes.js';
 import { DcacheError } from './errors.js';
 
 export const OMISSIONS = [
@@ -50,7 +50,7 @@ interface Tally {
   readonly named: RefusedKey[];
 }
 
-export class LeftOut {
+export class OmissionReport {
   private readonly reason: string;
   private readonly byType = new Map<string, number>();
   private readonly named: RefusedKey[] = [];
@@ -92,7 +92,7 @@ export class LeftOut {
     this.kinds.set(kind, isTolerated && (this.kinds.get(kind) ?? true));
   }
 
-  addAll(other: LeftOut): void {
+  addAll(other: OmissionReport): void {
     for (const [kind, isTolerated] of other.kinds) this.mark(kind, isTolerated);
     for (const [type, count] of other.byType) this.byType.set(type, (this.byType.get(type) ?? 0) + count);
     this.refused += other.refused;
@@ -171,10 +171,10 @@ export class LeftOut {
   }
 }
 
-const present = ({ key, reason }: RefusedKey): object => ({ ...presentKey(key), reason });
+const present = ({ key, reason }: RefusedKey): object => ({ ...formatKey(key), reason });
 
 function namesOf({ count, named }: Tally): readonly string[] {
-  const names = named.map(({ key, reason }) => `  ${shorten(presentLine(key))}: ${reason}`);
+  const names = named.map(({ key, reason }) => `  ${shorten(formatLine(key))}: ${reason}`);
   return count > named.length ? [...names, `  and ${count - named.length} more`] : names;
 }
 

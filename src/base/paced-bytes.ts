@@ -1,6 +1,6 @@
 /** Encodes hundreds of MiB into one buffer of the right size, with a pause every few milliseconds. */
 import type { ByteWriter } from './byte-writer.js';
-import { ITEMS_PER_PIECE, type Paced } from './paced.js';
+import { ITEMS_PER_SLICE, type Paced } from './paced.js';
 
 const BYTES_PER_PAUSE = 2 * 1024 * 1024;
 
@@ -26,7 +26,7 @@ export function* pendingLists(lists: readonly (readonly Uint8Array[])[]): Paced<
     length += varintLength(list.length);
     for (const string of list) {
       length += varintLength(string.length) + string.length;
-      if (++count % ITEMS_PER_PIECE === 0) yield;
+      if (++count % ITEMS_PER_SLICE === 0) yield;
     }
   }
   return { length, writeTo: (writer) => writeLists(writer, lists) };
@@ -39,7 +39,7 @@ function* writeLists(writer: ByteWriter, lists: readonly (readonly Uint8Array[])
     for (const string of list) {
       if (string.length <= BYTES_PER_PAUSE) writer.lengthAndBytes(string);
       else yield* writeRawPaced(writer.varint(string.length), string);
-      if (++count % ITEMS_PER_PIECE !== 0 && writer.length - pausedAt < BYTES_PER_PAUSE) continue;
+      if (++count % ITEMS_PER_SLICE !== 0 && writer.length - pausedAt < BYTES_PER_PAUSE) continue;
       pausedAt = writer.length;
       yield;
     }

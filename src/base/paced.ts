@@ -7,15 +7,15 @@
 export type Paced<Result> = Generator<undefined, Result, undefined>;
 
 /** The number of items between two pauses: a millisecond or two of work, even before the code is JIT-compiled. */
-export const ITEMS_PER_PIECE = 2_000;
+export const ITEMS_PER_SLICE = 2_000;
 /** More items than a command with a non-atomic fallback processes in one step (redis/scripts/one-step-run.ts). */
-const MANY_ITEMS = 30_000;
+const LARGE_ITEM_COUNT = 30_000;
 
 export function* forEachPaced<Item>(items: Iterable<Item>, take: (item: Item) => unknown): Paced<void> {
   let count = 0;
   for (const item of items) {
     take(item);
-    if (++count % ITEMS_PER_PIECE === 0) yield;
+    if (++count % ITEMS_PER_SLICE === 0) yield;
   }
 }
 
@@ -24,13 +24,13 @@ export function* forEachPaced<Item>(items: Iterable<Item>, take: (item: Item) =>
  * give up at no cost.
  */
 export function* announce(items: number): Paced<void> {
-  if (items < MANY_ITEMS) return;
-  for (let left = items; left > 0; left -= ITEMS_PER_PIECE) yield;
+  if (items < LARGE_ITEM_COUNT) return;
+  for (let left = items; left > 0; left -= ITEMS_PER_SLICE) yield;
 }
 
 /** Works like `announce` followed by `work`, and costs nothing for few items. */
 export function announced<Result>(items: number, work: Paced<Result>): Paced<Result> {
-  return items < MANY_ITEMS ? work : afterAnnouncing(items, work);
+  return items < LARGE_ITEM_COUNT ? work : afterAnnouncing(items, work);
 }
 
 function* afterAnnouncing<Result>(items: number, work: Paced<Result>): Paced<Result> {
@@ -38,9 +38,9 @@ function* afterAnnouncing<Result>(items: number, work: Paced<Result>): Paced<Res
   return yield* work;
 }
 
-export function* mapPaced<Item, Made>(items: Iterable<Item>, make: (item: Item) => Made): Paced<Made[]> {
-  const made: Made[] = [];
-  for (const item of items) if (made.push(make(item)) % ITEMS_PER_PIECE === 0) yield;
+export function* mapPaced<Item, Mapped>(items: Iterable<Item>, make: (item: Item) => Mapped): Paced<Mapped[]> {
+  const made: Mapped[] = [];
+  for (const item of items) if (made.push(make(item)) % ITEMS_PER_SLICE === 0) yield;
   return made;
 }
 
@@ -49,15 +49,15 @@ export function* chained<Item>(lists: Iterable<Iterable<Item>>): Generator<Item,
   for (const list of lists) yield* list;
 }
 
-export function* filterPaced<Item>(items: Iterable<Item>, stays: (item: Item) => boolean): Paced<Item[]> {
+export function* filterPaced<Item>(items: Iterable<Item>, predicate: (item: Item) => boolean): Paced<Item[]> {
   const kept: Item[] = [];
-  yield* forEachPaced(items, (item) => stays(item) && kept.push(item));
+  yield* forEachPaced(items, (item) => predicate(item) && kept.push(item));
   return kept;
 }
 
 /** Sorts with a stable merge sort. */
 export function* sortPaced<Item>(items: readonly Item[], compare: (a: Item, b: Item) => number): Paced<Item[]> {
-  if (items.length <= ITEMS_PER_PIECE) return items.toSorted(compare);
+  if (items.length <= ITEMS_PER_SLICE) return items.toSorted(compare);
   const half = items.length >> 1;
   const lower = yield* sortPaced(items.slice(0, half), compare);
   yield;

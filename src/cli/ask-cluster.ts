@@ -6,13 +6,13 @@ import { dialerOf } from './flags/credentials.js';
 import { portHint } from './hints/port-hint.js';
 
 /** Errors after which another node is worth trying: this one is shutting down, was removed or knows no leader. */
-const ELSEWHERE: readonly ErrorCode[] = ['SHUTTING_DOWN', 'NO_LEADER'];
+const FAILOVER_CODES: readonly ErrorCode[] = ['SHUTTING_DOWN', 'NO_LEADER'];
 
 /**
  * Rejects with UNREACHABLE if no endpoint responds, and otherwise with the error that one of them returned. A change
  * that may already have been applied is not retried, and its error is the one reported.
  */
-export async function askCluster<T>(
+export async function callCluster<T>(
   flags: Connection,
   ask: (address: string, timeoutMs: number, dialer: Dialer) => Promise<T>,
 ): Promise<T> {
@@ -30,14 +30,14 @@ export async function askCluster<T>(
         if (error instanceof UnsafeAddress) rejection ??= error;
         continue;
       }
-      if (!ELSEWHERE.includes(error.code) || performance.now() - startedAtMs > timeoutMs) throw error;
+      if (!FAILOVER_CODES.includes(error.code) || performance.now() - startedAtMs > timeoutMs) throw error;
       rejection = error;
     }
   }
-  throw rejection ?? noNodeAnswers(addresses);
+  throw rejection ?? unreachableError(addresses);
 }
 
-export function noNodeAnswers(addresses: readonly string[]): DcacheError {
+export function unreachableError(addresses: readonly string[]): DcacheError {
   return new DcacheError(
     'UNREACHABLE',
     `no node is reachable at ${addresses.join(', ')}${portHint(addresses)}; start a cluster with \`dcache ` +

@@ -6,7 +6,7 @@ import { DcacheClient } from '../client/client.js';
 import { bufferCodec } from '../client/codec.js';
 import { defaultEndpoints } from '../core/cluster/default-layout.js';
 import { credentialsOf, credentialFlags, type CredentialFlags } from './flags/credentials.js';
-import { reaching } from './hints/connection-hints.js';
+import { withConnectionFlags } from './hints/connection-hints.js';
 import { portHint } from './hints/port-hint.js';
 
 /** oclif's type for parsed flags or arguments. */
@@ -46,8 +46,8 @@ export abstract class BaseCommand extends Command {
    * Prints a message for the operator, with the connection flags added to any commands in it. The text must not be user
    * data.
    */
-  protected advise(words: string): void {
-    this.log(reaching(words));
+  protected printNotice(message: string): void {
+    this.log(withConnectionFlags(message));
   }
 
   /** Rethrows, so that failures are reported in one place (failure.ts), also with --json. */

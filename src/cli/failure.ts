@@ -6,7 +6,7 @@ import { stripVTControlCharacters } from 'node:util';
 import { asDcacheError, DcacheError, EXIT_OK, EXIT_USAGE } from '../base/errors.js';
 import { DataOmitted } from '../base/left-out.js';
 import { standardWriter } from '../platform/system/line-writer.js';
-import { reaching } from './hints/connection-hints.js';
+import { withConnectionFlags } from './hints/connection-hints.js';
 
 const UNREAD_LOG_MS = 3_000;
 
@@ -25,7 +25,7 @@ export function reportFailure(error: unknown, argv: readonly string[]): number {
   if (error instanceof Errors.ExitError) return error.oclif.exit ?? EXIT_OK;
   const json = argv.includes('--json');
   const failure = asFailure(error);
-  const message = reaching(failure.message);
+  const message = withConnectionFlags(failure.message);
   if (json) process.stdout.write(`${JSON.stringify(failureAsJson(failure, message), null, 2)}\n`);
   else process.stderr.write(`${failure.code === 'NOT_FOUND' ? '' : 'error: '}${message}\n`);
   if (argv.includes('--debug')) process.stderr.write(`${(error instanceof Error && error.stack) || String(error)}\n`);

@@ -5,14 +5,14 @@ import { Config, run, settings } from '@oclif/core';
 import { fileURLToPath } from 'node:url';
 import { watchTerminal } from '../platform/system/terminal.js';
 import { reportFailure } from './failure.js';
-import { asOclifTakesIt } from './flags/typed-arguments.js';
+import { normalizeArgv } from './flags/typed-arguments.js';
 import { noSuchCommand } from './hints/command-suggestions.js';
 import { outputWritten, watchOutput } from './output/output.js';
 
 // If NODE_ENV is "test" or "development", oclif would look for sources and load the TypeScript compiler.
 settings.enableAutoTranspile = false;
 
-const VARIABLES = 'Flags can be set as environment variables: --ttl as DCACHE_TTL.\n';
+const ENV_HELP = 'Flags can be set as environment variables: --ttl as DCACHE_TTL.\n';
 
 /**
  * Runs the CLI and sets process.exitCode. Never rejects.
@@ -23,17 +23,17 @@ export async function main(argv: string[], rootUrl: string): Promise<void> {
   watchTerminal();
   try {
     const config = await loadConfig(rootUrl);
-    const taken = asOclifTakesIt(
+    const normalizedArgv = normalizeArgv(
       argv,
       config.topics.map(({ name }) => name),
     );
-    const isHelp = taken.includes('--help') && !taken.includes('--');
-    if (isHelp) nameVariablesOnce(config);
-    await run(taken, config);
-    if (isHelp) process.stdout.write(VARIABLES);
+    const isHelp = normalizedArgv.includes('--help') && !normalizedArgv.includes('--');
+    if (isHelp) hideFlagEnvVars(config);
+    await run(normalizedArgv, config);
+    if (isHelp) process.stdout.write(ENV_HELP);
     await outputWritten();
   } catch (thrown) {
-    const error = await asKnown(thrown, rootUrl);
+    const error = await translateError(thrown, rootUrl);
     process.exitCode = reportFailure(error, argv);
   }
 }
@@ -41,7 +41,7 @@ export async function main(argv: string[], rootUrl: string): Promise<void> {
 /**
  * Converts the error for help on an unknown command, which oclif reports differently from the unknown command itself.
  */
-async function asKnown(error: unknown, rootUrl: string): Promise<unknown> {
+async function translateError(error: unknown, rootUrl: string): Promise<unknown> {
   const [, id] = (error instanceof Error && /^Command (\S+) not found\.$/.exec(error.message)) || [];
   if (id === undefined) return error;
   return noSuchCommand(id.split(':'), (await loadConfig(rootUrl)).commandIDs);
@@ -56,6 +56,6 @@ function loadConfig(rootUrl: string): Promise<Config> {
 }
 
 /** Removes the environment variables from the per-flag help, where they would double its length. */
-function nameVariablesOnce({ commands }: Config): void {
+function hideFlagEnvVars({ commands }: Config): void {
   for (const { flags } of commands) for (const flag of Object.values(flags)) delete flag.env;
 }

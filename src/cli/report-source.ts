@@ -7,7 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { DcacheError, UnsafeAddress } from '../base/errors.js';
 import { fetchClusterReport } from '../net/grpc/cluster-client.js';
 import type { ClusterReport, NodeReport } from '../service/reports/cluster-report.js';
-import { noNodeAnswers } from './ask-cluster.js';
+import { unreachableError } from './ask-cluster.js';
 import { parseDuration, splitEndpoints, type Connection } from './base-command.js';
 import { dialerOf } from './flags/credentials.js';
 
@@ -18,8 +18,8 @@ const CATCH_UP_POLL_MS = 100;
 /** Creates a report source for the cluster that a command's flags specify. Throws INVALID_ARGUMENT. */
 export function reportSource(flags: Connection): ReportSource {
   const dialer = dialerOf(flags);
-  return new ReportSource(splitEndpoints(flags.endpoints), parseDuration('timeout', flags.timeout), (...asked) =>
-    fetchClusterReport(...asked, dialer),
+  return new ReportSource(splitEndpoints(flags.endpoints), parseDuration('timeout', flags.timeout), (...queried) =>
+    fetchClusterReport(...queried, dialer),
   );
 }
 
@@ -50,7 +50,7 @@ interface Answer {
 
 type Fetch = (address: string, timeoutMs: number) => Promise<ClusterReport>;
 
-class SilentNode extends Error {}
+class UnresponsiveNode extends Error {}
 
 export class ReportSource {
   private addresses: readonly string[];
@@ -78,14 +78,14 @@ export class ReportSource {
       const report = await this.ask(address);
       if (report === undefined) continue;
       if (best === undefined || report.up > best.report.up) best = { report, address };
-      if (isInformed(report)) {
+      if (isAuthoritative(report)) {
         best = { report, address };
         break;
       }
     }
-    best ??= await this.askAll();
-    if (best === undefined) throw this.unsafe ?? noNodeAnswers(this.addresses);
-    best = (await this.byLeader(best)) ?? best;
+    best ??= await this.queryAll();
+    if (best === undefined) throw this.unsafe ?? unreachableError(this.addresses);
+    best = (await this.preferLeader(best)) ?? best;
     const addresses = best.report.nodes.map(({ clientAddress }) => clientAddress).filter((address) => address !== '');
     this.addresses = [...new Set([best.address, ...this.addresses, ...addresses])];
     return best.report;
@@ -95,18 +95,18 @@ export class ReportSource {
    * Asks all nodes and takes the first reply, because on heavily loaded machines no node may reply within the short
    * timeout.
    */
-  private async askAll(): Promise<Answer | undefined> {
+  private async queryAll(): Promise<Answer | undefined> {
     if (this.maxWaitMs <= this.timeoutMs || this.unsafe !== undefined) return undefined;
     const answers = this.addresses.map(async (address) => {
       const report = await this.ask(address, this.maxWaitMs);
       // `Promise.any` skips rejections.
-      if (report === undefined) throw new SilentNode(address);
+      if (report === undefined) throw new UnresponsiveNode(address);
       return { report, address };
     });
     try {
       return await Promise.any(answers);
     } catch (error) {
-      const others = (error as AggregateError).errors.filter((each) => !(each instanceof SilentNode));
+      const others = (error as AggregateError).errors.filter((each) => !(each instanceof UnresponsiveNode));
       if (others.length > 0) throw others[0];
       return undefined;
     }
@@ -116,12 +116,12 @@ export class ReportSource {
    * If some node is down or not participating, the queried node itself may be cut off from it, or removed from the
    * cluster. The leader's report is then used instead.
    */
-  private async byLeader({ report: first, address: asked }: Answer): Promise<Answer | undefined> {
+  private async preferLeader({ report: first, address: queried }: Answer): Promise<Answer | undefined> {
     const address = leaderOf(first)?.clientAddress ?? '';
     const isWhole = first.nodes.every(({ up, notServing }) => up && notServing === '');
-    if (address === '' || address === asked || isWhole) return undefined;
+    if (address === '' || address === queried || isWhole) return undefined;
     const report = await this.ask(address);
-    return report && isInformed(report) ? { report, address } : undefined;
+    return report && isAuthoritative(report) ? { report, address } : undefined;
   }
 
   private async ask(address: string, timeoutMs = this.timeoutMs): Promise<ClusterReport | undefined> {
@@ -136,7 +136,7 @@ export class ReportSource {
   }
 }
 
-function isInformed(report: ClusterReport): boolean {
+function isAuthoritative(report: ClusterReport): boolean {
   return report.clusterId !== '' && leaderOf(report) !== undefined;
 }
 

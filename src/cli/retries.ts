@@ -2,7 +2,7 @@
 import { Backoff } from '../net/link/backoff.js';
 import { pause } from '../platform/system/pause.js';
 
-export const RETRY_PAUSES = { firstPauseMs: 100, longestPauseMs: 2_000 } as const;
+export const RETRY_PAUSES = { initialDelayMs: 100, maxDelayMs: 2_000 } as const;
 
 export class Retries {
   private readonly maxWaitMs: number;

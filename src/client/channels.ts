@@ -13,7 +13,7 @@ import { nowMs, queueMicrotask } from '../platform/system/real-timers.js';
 import { encodeKey, type Key } from './options.js';
 
 /** The initial and maximum backoff between attempts, once all nodes have been tried. */
-const BACKOFF = { firstPauseMs: 50, longestPauseMs: 1_000 };
+const BACKOFF = { initialDelayMs: 50, maxDelayMs: 1_000 };
 
 export interface Listener {
   readonly subject: Subject;
@@ -30,7 +30,7 @@ export interface Listener {
 /** @param take Handles a message, and may throw a DcacheError for one that it cannot decode. */
 export function listenerOf(
   channel: Key | { readonly pattern: Key },
-  onMissed: (why: DcacheError) => void,
+  onMissed: (reason: DcacheError) => void,
   take: (data: Uint8Array, channel: string) => void,
 ): Listener {
   const isPattern = typeof channel === 'object' && 'pattern' in channel;
@@ -62,7 +62,7 @@ export class ClientChannels {
   /** The listeners by request number on the current link. */
   private listening = new Map<number, Listener>();
   private readonly listeners = new Set<Listener>();
-  private isReturning = false;
+  private isResubscribing = false;
   /** The number of the application's unanswered requests. */
   private inProgress = 0;
   private isClosed = false;
@@ -81,7 +81,7 @@ export class ClientChannels {
 
   /** Resolves with an unsubscribe function once the subscription receives messages published at any node. */
   async listen(listener: Listener): Promise<() => Promise<void>> {
-    await this.ask((link) => this.listenOn(link, listener));
+    await this.ask((link) => this.subscribeOn(link, listener));
     this.listeners.add(listener);
     return async () => {
       if (!this.listeners.delete(listener)) return;
@@ -100,7 +100,7 @@ export class ClientChannels {
     this.link?.close();
   }
 
-  private listenOn(link: PeerLink, listener: Listener): Promise<Answer | undefined> {
+  private subscribeOn(link: PeerLink, listener: Listener): Promise<Answer | undefined> {
     const { subject, name } = listener;
     const request: PubSubRequest = { type: 'listen', subject, name };
     const answer = link.ask(request);
@@ -135,8 +135,11 @@ export class ClientChannels {
   }
 
   private unreachable(): DcacheError {
-    const asked = this.endpoints.join(', ');
-    return new DcacheError('UNREACHABLE', `no node accepted it: ${asked}. Channels need release 0.3.0 on the nodes`);
+    const endpointList = this.endpoints.join(', ');
+    return new DcacheError(
+      'UNREACHABLE',
+      `no node accepted it: ${endpointList}. Channels need release 0.3.0 on the nodes`,
+    );
   }
 
   private established(): PeerLink {
@@ -150,7 +153,7 @@ export class ClientChannels {
         if (this.link !== link) return;
         this.link = undefined;
         this.at++;
-        if (this.listeners.size > 0 && !this.isReturning) void this.listenAgain();
+        if (this.listeners.size > 0 && !this.isResubscribing) void this.resubscribe();
       },
     });
     this.link = link;
@@ -159,20 +162,20 @@ export class ClientChannels {
   }
 
   /** Resubscribes, retrying until a node replies or no listeners remain. */
-  private async listenAgain(): Promise<void> {
-    this.isReturning = true;
+  private async resubscribe(): Promise<void> {
+    this.isResubscribing = true;
     const backoff = new Backoff(BACKOFF);
     while (this.listeners.size > 0) {
       const link = this.established();
-      const there = new Set(this.listening.values());
-      const listeners = [...this.listeners].filter((listener) => !there.has(listener));
-      const answers = await Promise.all(listeners.map((listener) => this.listenOn(link, listener)));
+      const subscribed = new Set(this.listening.values());
+      const listeners = [...this.listeners].filter((listener) => !subscribed.has(listener));
+      const answers = await Promise.all(listeners.map((listener) => this.subscribeOn(link, listener)));
       if (this.link === link) {
-        this.isReturning = false;
+        this.isResubscribing = false;
         return listeners.forEach((listener, i) => listener.onMissed(answers[i]?.failure));
       }
       await pause(backoff.next());
     }
-    this.isReturning = false;
+    this.isResubscribing = false;
   }
 }

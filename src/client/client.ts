@@ -17,7 +17,7 @@ import { bufferCodec, type Codec, decodeReply, kindOf, stringCodec } from './cod
 import { GetOrSet } from './get-or-set.js';
 import type { IfAnyJson, Typed } from './json-types.js';
 import type { LossEvent } from './loss-watch.js';
-import { CallTime, forEachKey } from './multi-key.js';
+import { CallDeadline, forEachKey } from './multi-key.js';
 import type { NearStatistics } from './near/near-cache.js';
 import { NearReads } from './near/near-reads.js';
 import { checkCallOptions } from './option-names.js';
@@ -103,12 +103,13 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
     });
     // Without a codec, V cannot be inferred and defaults to string.
     this.codec = options.codec ?? (stringCodec as unknown as Codec<V>);
-    const coder = { encode: (value: V) => this.encode(value), decode: (bytes: Uint8Array) => this.decode(bytes) };
-    this.computed = new GetOrSet(this.requester, coder);
+    const serializer = { encode: (value: V) => this.encode(value), decode: (bytes: Uint8Array) => this.decode(bytes) };
+    this.computed = new GetOrSet(this.requester, serializer);
     const maxBytes = nearCacheBytes(options.nearCache);
-    const ofText = Object.is(this.codec, stringCodec) ? (text: string) => text as V : undefined;
+    const fromText = Object.is(this.codec, stringCodec) ? (text: string) => text as V : undefined;
     const { requester } = this;
-    if (maxBytes > 0) this.near = new NearReads({ ...coder, requester, maxBytes, dialer: checked.dialer, ofText });
+    if (maxBytes > 0)
+      this.near = new NearReads({ ...serializer, requester, maxBytes, dialer: checked.dialer, fromText });
     requester.onRequest = (request) => {
       this.computed.onRequest(request);
       return this.near?.cache.onRequest(request);
@@ -147,7 +148,7 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
   get<T = V>(key: Key & Json, options?: CallOptions): Promise<T | undefined>;
   get(key: Key, options?: CallOptions): Promise<V | undefined>;
   async get(key: Key, options?: CallOptions): Promise<V | undefined> {
-    if (this.near !== undefined) return this.near.read(key, options, asItIs);
+    if (this.near !== undefined) return this.near.read(key, options, identity);
     const { value } = await this.requester.execute({ type: 'get', key: encodeKey(key) }, options);
     return value === null ? undefined : this.decode(value);
   }
@@ -343,7 +344,7 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
   mget<T = V>(keys: Iterable<Key & Json>, options?: CallOptions): Promise<(T | undefined)[]>;
   mget(keys: Iterable<Key>, options?: CallOptions): Promise<(V | undefined)[]>;
   async mget(keys: Iterable<Key>, options?: CallOptions): Promise<(V | undefined)[]> {
-    const time = new CallTime(options, this.requester.timeoutMs);
+    const time = new CallDeadline(options, this.requester.timeoutMs);
     return forEachKey(listOf('keys', keys), (key) => time.run((rest) => this.get(key, rest)));
   }
 
@@ -358,7 +359,7 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
     entries: Iterable<readonly [Key, V | Typed<Json, T>]>,
     options?: Pick<SetOptions, 'ttlMs' | 'keepTtl' | 'timeoutMs' | 'signal'>,
   ): Promise<number[]> {
-    const time = new CallTime(options, this.requester.timeoutMs);
+    const time = new CallDeadline(options, this.requester.timeoutMs);
     const results = await forEachKey(listOf('entries', entries), ([key, value]) =>
       time.run((rest) => this.set(key, value, rest)),
     );
@@ -370,7 +371,7 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
    * @returns For each key, whether it existed.
    */
   async mdel(keys: Iterable<Key>, options?: CallOptions): Promise<boolean[]> {
-    const time = new CallTime(options, this.requester.timeoutMs);
+    const time = new CallDeadline(options, this.requester.timeoutMs);
     return forEachKey(listOf('keys', keys), (key) => time.run((rest) => this.delete(key, rest)));
   }
 
@@ -496,7 +497,7 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
   }
 }
 
-function asItIs<V>(value: V | undefined): V | undefined {
+function identity<V>(value: V | undefined): V | undefined {
   return value;
 }
 

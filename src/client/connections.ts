@@ -15,15 +15,15 @@
 import { parseAddress } from '../base/address.js';
 import { partitionOfSlot, slotOf } from '../core/cluster/slots.js';
 import type { KvRequest } from '../core/store/requests.js';
-import { FirstCluster } from '../net/grpc/cluster-pin.js';
+import { FirstClusterPin } from '../net/grpc/cluster-pin.js';
 import type { Dialer } from '../net/security/dialer.js';
 import { nowMs, setTimeout } from '../platform/system/real-timers.js';
 import type { Topology } from '../service/topology.js';
 import { type LossEvent, LossWatch } from './loss-watch.js';
 import { NodeClient } from './node-client.js';
 
-const SUSPICION_MS = 1_000;
-const LONGEST_SUSPICION_MS = 60_000;
+const MIN_BACKOFF_MS = 1_000;
+const MAX_BACKOFF_MS = 60_000;
 const RETIRE_POLL_MS = 250;
 
 export class Connections {
@@ -38,9 +38,9 @@ export class Connections {
   /** The connections that only wait for outstanding replies. */
   private readonly retired = new Set<NodeClient>();
   /** The connections being established. Their requests take another route meanwhile. */
-  private readonly preparing = new Set<NodeClient>();
+  private readonly connecting = new Set<NodeClient>();
   private readonly dialer: Dialer;
-  private readonly pin = new FirstCluster();
+  private readonly pin = new FirstClusterPin();
   private readonly slots = new SlotTable();
   /** The time of each node's last failure and its number of consecutive failures. */
   private readonly failures = new Map<string, { readonly atMs: number; readonly count: number }>();
@@ -91,7 +91,7 @@ export class Connections {
   /**
    * Switches to other nodes because `failed` does not respond. Requests in flight on it complete or fail on their own.
    */
-  moveOn(failed: NodeClient): void {
+  failOver(failed: NodeClient): void {
     const { address } = failed;
     this.failures.set(address, { atMs: nowMs(), count: (this.failures.get(address)?.count ?? 0) + 1 });
     if (this.sessions.get(address) !== failed) return; // Another request has already replaced the session.
@@ -104,7 +104,7 @@ export class Connections {
    * go elsewhere.
    */
   onWrongNode(session: NodeClient): void {
-    this.slots.forget(session.address);
+    this.slots.invalidate(session.address);
   }
 
   /** Closes all connections. Requests in flight fail. */
@@ -114,12 +114,12 @@ export class Connections {
 
   /** Connects the session in the background. Never rejects. */
   private async prepare(session: NodeClient): Promise<void> {
-    if (this.preparing.has(session)) return;
-    this.preparing.add(session);
+    if (this.connecting.has(session)) return;
+    this.connecting.add(session);
     await session.prepare();
-    this.preparing.delete(session);
-    if (!session.isConnected) this.moveOn(session);
-    else if (session.address === this.leader) this.makeHome(session.address);
+    this.connecting.delete(session);
+    if (!session.isConnected) this.failOver(session);
+    else if (session.address === this.leader) this.setPreferredNode(session.address);
   }
 
   private sessionTo(address: string): NodeClient {
@@ -140,10 +140,10 @@ export class Connections {
     this.failures.delete(source.address);
     const usable = topology.nodes.filter((address) => parseAddress(address) !== undefined);
     this.addresses = [...new Set([...this.seeds, ...usable])];
-    const isNewer = this.slots.learn(topology);
+    const isNewer = this.slots.update(topology);
     if (source.address === this.home) this.followLeader(topology.leader, usable);
     if (isNewer) this.retireUnused();
-    const loss = this.losses.learn(topology);
+    const loss = this.losses.update(topology);
     if (loss !== undefined) this.onLoss(loss);
   }
 
@@ -152,11 +152,11 @@ export class Connections {
     this.leader = leader;
     if (leader === '' || leader === this.home || !usable.includes(leader) || this.isSuspect(leader)) return;
     const session = this.sessionTo(leader);
-    if (session.isConnected) this.makeHome(leader);
+    if (session.isConnected) this.setPreferredNode(leader);
     else void this.prepare(session);
   }
 
-  private makeHome(address: string): void {
+  private setPreferredNode(address: string): void {
     this.home = address;
     this.retireUnused();
   }
@@ -170,13 +170,13 @@ export class Connections {
   private isSuspect(address: string): boolean {
     const failure = this.failures.get(address);
     if (failure === undefined) return false;
-    const forMs = Math.min(LONGEST_SUSPICION_MS, SUSPICION_MS * 2 ** (failure.count - 1));
-    return nowMs() - failure.atMs < forMs;
+    const backoffMs = Math.min(MAX_BACKOFF_MS, MIN_BACKOFF_MS * 2 ** (failure.count - 1));
+    return nowMs() - failure.atMs < backoffMs;
   }
 
   private retireUnused(): void {
     for (const [address, session] of [...this.sessions]) {
-      const isWanted = address === this.home || this.slots.names(address) || this.preparing.has(session);
+      const isWanted = address === this.home || this.slots.names(address) || this.connecting.has(session);
       if (!isWanted) this.retire(session);
     }
   }
@@ -185,15 +185,15 @@ export class Connections {
   private retire(session: NodeClient): void {
     this.sessions.delete(session.address);
     this.retired.add(session);
-    const closeWhenIdle = (): void => {
+    const disconnect = (): void => {
       if (session.pending > 0) {
-        setTimeout(closeWhenIdle, RETIRE_POLL_MS).unref();
+        setTimeout(disconnect, RETIRE_POLL_MS).unref();
         return;
       }
       this.retired.delete(session);
       session.close();
     };
-    closeWhenIdle();
+    disconnect();
   }
 }
 
@@ -220,7 +220,7 @@ export class SlotTable {
    * Adopts a node's topology unless a newer one is known.
    * @returns Whether it was adopted.
    */
-  learn({ k, primaries, mapIndex }: Topology): boolean {
+  update({ k, primaries, mapIndex }: Topology): boolean {
     if (k === 0 || primaries.length % k !== 0 || mapIndex < this.mapIndex) return false;
     this.k = k;
     this.primaries = primaries.map((address) => (parseAddress(address) === undefined ? '' : address));
@@ -229,7 +229,7 @@ export class SlotTable {
   }
 
   /** Forgets the slots of that node. The next topology is accepted whatever its map index. */
-  forget(address: string): void {
+  invalidate(address: string): void {
     this.primaries = this.primaries.map((known) => (known === address ? '' : known));
     this.mapIndex = 0;
   }

@@ -24,7 +24,7 @@ import type { ReplyTo, Requester } from './requester.js';
 const MAX_PER_KEY = 8;
 
 /** Errors caused by an application bug or a deliberate cancellation, which computing the value would hide. */
-const OF_THE_CALLER = new Set<ErrorCode>([
+const CALLER_ERRORS = new Set<ErrorCode>([
   'INVALID_ARGUMENT',
   'KEY_TOO_LARGE',
   'CANCELLED',
@@ -32,13 +32,13 @@ const OF_THE_CALLER = new Set<ErrorCode>([
   'WRONG_TYPE',
 ]);
 
-interface Coder<V> {
+interface Serializer<V> {
   readonly encode: (value: V) => Uint8Array;
   /** Takes ownership of `bytes`. */
   readonly decode: (bytes: Uint8Array) => V;
 }
 
-export interface Wanted<V> {
+export interface ComputeRequest<V> {
   readonly key: Uint8Array;
   readonly produce: () => V | Promise<V>;
   readonly lifetime: Lifetime;
@@ -46,36 +46,36 @@ export interface Wanted<V> {
 }
 
 /** The outcome of a computation. */
-type Made<V> = { readonly value: V } | { readonly error: unknown };
+type Outcome<V> = { readonly value: V } | { readonly error: unknown };
 
 interface Computation<V> {
   /** The waiters, which are notified on completion before the caller that started the computation. */
-  readonly waiting: Set<(made: Made<V>) => void>;
+  readonly waiting: Set<(outcome: Outcome<V>) => void>;
   /** Set once a caller has timed out waiting for the computation. Later callers do not wait for it. */
-  isGivenUp: boolean;
+  isAbandoned: boolean;
   /** Whether the key has been written since the computation started. */
-  isOutdated: boolean;
+  isStale: boolean;
 }
 
 export class GetOrSet<V> {
   private readonly requester: Requester;
-  private readonly coder: Coder<V>;
+  private readonly serializer: Serializer<V>;
   /** The computations by key, oldest first, excluding outdated ones. Callers wait for the newest. */
   private readonly computations = new Map<string, Computation<V>[]>();
 
-  constructor(requester: Requester, coder: Coder<V>) {
+  constructor(requester: Requester, serializer: Serializer<V>) {
     this.requester = requester;
-    this.coder = coder;
+    this.serializer = serializer;
   }
 
-  run(wanted: Wanted<V>): Promise<V> {
-    const { key, call } = wanted;
+  run(request: ComputeRequest<V>): Promise<V> {
+    const { key, call } = request;
     if (call.signal?.aborted === true) {
       return Promise.reject(abortError({ request: { type: 'get', key }, mayHaveApplied: false }));
     }
     const inProgress = this.computations.get(toLatin1(key))?.at(-1);
-    const mayWait = inProgress !== undefined && !inProgress.isGivenUp;
-    return mayWait ? this.waitFor(inProgress, wanted) : this.begin(wanted);
+    const mayWait = inProgress !== undefined && !inProgress.isAbandoned;
+    return mayWait ? this.waitFor(inProgress, request) : this.begin(request);
   }
 
   /**
@@ -86,46 +86,46 @@ export class GetOrSet<V> {
     if (this.computations.size === 0 || !isWrite(request)) return;
     if (request.type === 'set' && request.condition.type === 'absent') return;
     if (request.type === 'transaction') request.requests.forEach((part) => this.onRequest(part));
-    else if ('key' in request) this.outdate(toLatin1(request.key));
-    else for (const name of [...this.computations.keys()]) this.outdate(name);
+    else if ('key' in request) this.invalidate(toLatin1(request.key));
+    else for (const name of [...this.computations.keys()]) this.invalidate(name);
   }
 
-  private outdate(name: string): void {
-    for (const computation of this.computations.get(name) ?? []) computation.isOutdated = true;
+  private invalidate(name: string): void {
+    for (const computation of this.computations.get(name) ?? []) computation.isStale = true;
     this.computations.delete(name);
   }
 
-  private begin(wanted: Wanted<V>): Promise<V> {
-    const name = toLatin1(wanted.key);
-    const computation: Computation<V> = { waiting: new Set(), isGivenUp: false, isOutdated: false };
+  private begin(request: ComputeRequest<V>): Promise<V> {
+    const name = toLatin1(request.key);
+    const computation: Computation<V> = { waiting: new Set(), isAbandoned: false, isStale: false };
     const others = this.computations.get(name) ?? [];
     others.push(computation);
     this.computations.set(name, others);
     // The oldest computation is assumed to be lost.
-    if (others.length > MAX_PER_KEY) this.forget(name, others[0]);
-    const made = this.make(wanted, computation);
-    const { signal } = wanted.call;
-    return signal === undefined ? made : unlessAborted(made, signal);
+    if (others.length > MAX_PER_KEY) this.remove(name, others[0]);
+    const outcome = this.make(request, computation);
+    const { signal } = request.call;
+    return signal === undefined ? outcome : unlessAborted(outcome, signal);
   }
 
-  private forget(name: string, computation: Computation<V> | undefined): void {
+  private remove(name: string, computation: Computation<V> | undefined): void {
     const computations = this.computations.get(name);
     const at = computation === undefined ? -1 : (computations?.indexOf(computation) ?? -1);
     if (computations === undefined || computation === undefined || at === -1) return;
-    computation.isOutdated = true;
+    computation.isStale = true;
     computations.splice(at, 1);
     if (computations.length === 0) this.computations.delete(name);
   }
 
-  private async make(wanted: Wanted<V>, computation: Computation<V>): Promise<V> {
-    const name = toLatin1(wanted.key);
+  private async make(request: ComputeRequest<V>, computation: Computation<V>): Promise<V> {
+    const name = toLatin1(request.key);
     try {
-      const { value, bytes } = await this.find(wanted, computation);
-      this.forget(name, computation);
+      const { value, bytes } = await this.find(request, computation);
+      this.remove(name, computation);
       this.deliver(computation, () => this.ownCopy(value, bytes));
       return value;
     } catch (error) {
-      this.forget(name, computation);
+      this.remove(name, computation);
       this.deliver(computation, () => {
         throw error;
       });
@@ -133,10 +133,10 @@ export class GetOrSet<V> {
     }
   }
 
-  private deliver(computation: Computation<V>, valueForOne: () => V): void {
+  private deliver(computation: Computation<V>, valueForCaller: () => V): void {
     for (const waiting of computation.waiting) {
       try {
-        waiting({ value: valueForOne() });
+        waiting({ value: valueForCaller() });
       } catch (error) {
         waiting({ error });
       }
@@ -146,25 +146,25 @@ export class GetOrSet<V> {
   /** Returns a private copy of the value. Immutable values are shared. */
   private ownCopy(value: V, bytes: Uint8Array | undefined): V {
     if (typeof value !== 'object' || value === null) return value;
-    return this.coder.decode(copyOf(bytes ?? this.coder.encode(value)));
+    return this.serializer.decode(copyOf(bytes ?? this.serializer.encode(value)));
   }
 
   /** Returns the value, with its encoded bytes if they are available. */
   private async find(
-    { key, produce, lifetime, call }: Wanted<V>,
+    { key, produce, lifetime, call }: ComputeRequest<V>,
     computation: Computation<V>,
   ): Promise<{ readonly value: V; readonly bytes?: Uint8Array }> {
     const rest = { timeoutMs: call.timeoutMs };
-    const cached = await this.ask({ type: 'get', key, notesMiss: true }, rest);
+    const cached = await this.send({ type: 'get', key, notesMiss: true }, rest);
     if (cached !== undefined && cached.value !== null) return this.found(cached.value);
     const value = await produce();
     // A cluster that could not be read is not asked to store the value.
     if (cached === undefined) return { value };
-    if (computation.isOutdated) {
-      const newer = await this.ask({ type: 'get', key }, rest);
+    if (computation.isStale) {
+      const newer = await this.send({ type: 'get', key }, rest);
       return newer === undefined || newer.value === null ? { value } : this.found(newer.value);
     }
-    const bytes = this.coder.encode(value);
+    const bytes = this.serializer.encode(value);
     const { miss } = cached;
     const request = {
       type: 'set',
@@ -174,16 +174,16 @@ export class GetOrSet<V> {
       condition: { type: 'absent', ...(miss === undefined ? {} : { miss }) },
       returnOld: true,
     } as const;
-    const stored = await this.ask(request, rest);
+    const stored = await this.send(request, rest);
     return stored === undefined || stored.applied || stored.old === null ? { value, bytes } : this.found(stored.old);
   }
 
   private found(bytes: Uint8Array): { readonly value: V; readonly bytes: Uint8Array } {
-    return { value: this.coder.decode(bytes), bytes };
+    return { value: this.serializer.decode(bytes), bytes };
   }
 
   /** Returns undefined if the cache cannot answer or rejects the request. */
-  private async ask<Request extends KvRequest>(
+  private async send<Request extends KvRequest>(
     request: Request,
     call: CallOptions,
   ): Promise<ReplyTo<Request> | undefined> {
@@ -191,7 +191,7 @@ export class GetOrSet<V> {
       return await this.requester.execute(request, call);
     } catch (error) {
       const failure = asDcacheError(error);
-      if (OF_THE_CALLER.has(failure.code)) throw failure;
+      if (CALLER_ERRORS.has(failure.code)) throw failure;
       return undefined;
     }
   }
@@ -201,39 +201,39 @@ export class GetOrSet<V> {
    * caller gets DEADLINE_EXCEEDED if it specified a timeout. Otherwise it starts its own computation and takes
    * whichever result comes first.
    */
-  private waitFor(computation: Computation<V>, wanted: Wanted<V>): Promise<V> {
-    const { key, call } = wanted;
+  private waitFor(computation: Computation<V>, request: ComputeRequest<V>): Promise<V> {
+    const { key, call } = request;
     const { signal } = call;
     const timeoutMs = call.timeoutMs === undefined ? this.requester.timeoutMs : checkTimeout(call.timeoutMs);
     return new Promise((resolve, reject) => {
-      const end = (made: Made<V>): void => {
+      const settle = (outcome: Outcome<V>): void => {
         clearTimeout(timer);
-        forgetSignal?.();
-        computation.waiting.delete(end);
-        if ('value' in made) resolve(made.value);
+        removeAbortListener?.();
+        computation.waiting.delete(settle);
+        if ('value' in outcome) resolve(outcome.value);
         // `produce` may have thrown any value.
         // eslint-disable-next-line @typescript-eslint/prefer-promise-reject-errors
-        else reject(made.error);
+        else reject(outcome.error);
       };
-      const onLate = (): void => {
+      const onTimeout = (): void => {
         const name = toLatin1(key);
         if (call.timeoutMs === undefined) {
           const newest = this.computations.get(name)?.at(-1);
           const next =
-            newest === undefined || newest === computation ? this.begin(wanted) : this.waitFor(newest, wanted);
+            newest === undefined || newest === computation ? this.begin(request) : this.waitFor(newest, request);
           next.then(
-            (value) => end({ value }),
-            (error: unknown) => end({ error }),
+            (value) => settle({ value }),
+            (error: unknown) => settle({ error }),
           );
           return;
         }
-        computation.isGivenUp = true;
+        computation.isAbandoned = true;
         const message = `the value is still being computed after ${timeoutMs} ms`;
-        end({ error: new DcacheError('DEADLINE_EXCEEDED', message) });
+        settle({ error: new DcacheError('DEADLINE_EXCEEDED', message) });
       };
-      const timer = setTimeout(onLate, timeoutMs);
-      const forgetSignal = signal && onAbort(signal, () => end({ error: abortedWhileWaiting() }));
-      computation.waiting.add(end);
+      const timer = setTimeout(onTimeout, timeoutMs);
+      const removeAbortListener = signal && onAbort(signal, () => settle({ error: abortedWhileWaiting() }));
+      computation.waiting.add(settle);
     });
   }
 }
@@ -247,7 +247,7 @@ function abortedWhileWaiting(): DcacheError {
 
 function unlessAborted<T>(work: Promise<T>, signal: AbortSignal): Promise<T> {
   return new Promise((resolve, reject) => {
-    const forgetSignal = onAbort(signal, () => reject(abortedWhileWaiting()));
-    work.then(resolve, reject).finally(forgetSignal);
+    const removeAbortListener = onAbort(signal, () => reject(abortedWhileWaiting()));
+    work.then(resolve, reject).finally(removeAbortListener);
   });
 }

@@ -9,18 +9,18 @@ import type { KvRequest } from '../core/store/requests.js';
  * The number of buckets, a power of two. Keys in the same bucket count as one key, which orders more requests than
  * necessary.
  */
-const PLACES = 2_048;
+const BUCKETS = 2_048;
 /** The buckets for requests that may touch any key, and for the total over all buckets. */
-const [ANY, ALL] = [PLACES, PLACES + 1];
+const [ANY, ALL] = [BUCKETS, BUCKETS + 1];
 
 /** The bucket that a request touches, and whether it writes. */
-export interface Touch {
+export interface KeyAccess {
   readonly index: number;
   readonly isWrite: boolean;
 }
 
 export function slotBucketOf(request: KvRequest): number {
-  return 'key' in request && request.type !== 'transaction' ? slotOf(request.key) & (PLACES - 1) : ANY;
+  return 'key' in request && request.type !== 'transaction' ? slotOf(request.key) & (BUCKETS - 1) : ANY;
 }
 
 export class InFlightKeys {
@@ -29,13 +29,13 @@ export class InFlightKeys {
   private readonly writes = new Int32Array(ALL + 1);
 
   /** @param change 1 or -1. */
-  count({ index, isWrite }: Touch, change: number): void {
+  count({ index, isWrite }: KeyAccess, change: number): void {
     add(this.requests, index, change);
     if (isWrite) add(this.writes, index, change);
   }
 
   /** Returns whether a request must stay ordered with one in flight. */
-  meets({ index, isWrite }: Touch): boolean {
+  conflictsWith({ index, isWrite }: KeyAccess): boolean {
     const counts = isWrite ? this.requests : this.writes;
     return counts[index === ANY ? ALL : index] !== 0 || counts[ANY] !== 0;
   }

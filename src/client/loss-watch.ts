@@ -15,7 +15,7 @@ export class LossWatch {
   private known: readonly number[] = [];
 
   /** Returns the losses that this client has not seen before. */
-  learn({ lossGenerations }: Pick<Topology, 'lossGenerations'>): LossEvent | undefined {
+  update({ lossGenerations }: Pick<Topology, 'lossGenerations'>): LossEvent | undefined {
     const before = this.known;
     if (lossGenerations.length === 0) return undefined;
     this.known = lossGenerations.map((generation, group) => Math.max(generation, before[group] ?? 0));

@@ -6,7 +6,7 @@ import type { CallOptions } from './options.js';
 /**
  * The maximum number of in-flight requests per call, so that a call with a million keys does not starve other calls.
  */
-const WIDTH = 512;
+const MAX_CONCURRENCY = 512;
 
 export interface KeyFailure {
   /** The index of the key in the call's argument. */
@@ -23,9 +23,9 @@ export class DcacheBatchError extends DcacheError {
   readonly failures: readonly KeyFailure[];
 
   constructor(failures: readonly KeyFailure[], total: number) {
-    const gravest = (failures.find(({ error }) => error.outcome === 'unknown') ?? failures[0])?.error;
-    const code = gravest?.code ?? 'INTERNAL';
-    super(code, `${failures.length} of ${total} keys failed: ${gravest?.message ?? ''}`, { cause: gravest });
+    const mostSevere = (failures.find(({ error }) => error.outcome === 'unknown') ?? failures[0])?.error;
+    const code = mostSevere?.code ?? 'INTERNAL';
+    super(code, `${failures.length} of ${total} keys failed: ${mostSevere?.message ?? ''}`, { cause: mostSevere });
     this.failures = failures;
   }
 }
@@ -50,7 +50,7 @@ export async function forEachKey<Item, Result>(
       }
     }
   };
-  await Promise.all(Array.from({ length: Math.min(WIDTH, items.length) }, lane));
+  await Promise.all(Array.from({ length: Math.min(MAX_CONCURRENCY, items.length) }, lane));
   if (failures.length === 0) return results;
   failures.sort((a, b) => a.position - b.position);
   throw new DcacheBatchError(failures, items.length);
@@ -61,10 +61,10 @@ export async function forEachKey<Item, Result>(
  * only the client's timeout, the call may take as long as it needs, and fails when no key has had a reply for that
  * long.
  */
-export class CallTime<Options extends CallOptions> {
+export class CallDeadline<Options extends CallOptions> {
   private readonly options: Options | undefined;
   private readonly timeoutMs: number;
-  private readonly isForAll: boolean;
+  private readonly isShared: boolean;
   private readonly now: () => number;
   private endMs: number;
 
@@ -72,7 +72,7 @@ export class CallTime<Options extends CallOptions> {
   constructor(options: Options | undefined, timeoutMs: number, now = nowMs) {
     this.now = now;
     this.options = options;
-    this.isForAll = options?.timeoutMs !== undefined;
+    this.isShared = options?.timeoutMs !== undefined;
     this.timeoutMs = options?.timeoutMs ?? timeoutMs;
     this.endMs = now() + this.timeoutMs;
   }
@@ -84,7 +84,7 @@ export class CallTime<Options extends CallOptions> {
     if (leftMs <= 0 && this.timeoutMs > 0) {
       throw new DcacheError('UNREACHABLE', `not sent: the call has used up its ${this.timeoutMs} ms`);
     }
-    if (this.isForAll && leftMs > 0) return request({ ...this.options, timeoutMs: leftMs } as Options);
+    if (this.isShared && leftMs > 0) return request({ ...this.options, timeoutMs: leftMs } as Options);
     const result = await request(this.options);
     this.endMs = Math.max(this.endMs, this.now() + this.timeoutMs);
     return result;

@@ -18,22 +18,22 @@ import type { RpcClient } from '../net/protocols/forwarding/rpc-client.js';
 import type { Dialer } from '../net/security/dialer.js';
 import { nowMs, queueMicrotask, setTimeout } from '../platform/system/real-timers.js';
 import type { Topology } from '../service/topology.js';
-import { InFlightKeys, slotBucketOf, type Touch } from './in-flight-keys.js';
+import { InFlightKeys, slotBucketOf, type KeyAccess } from './in-flight-keys.js';
 
 /** A link has no backpressure, so requests beyond these limits use the Session, which has. */
 const MAX_PER_LINK = 1_024;
 const MAX_LINK_BYTES = 4 * 1024 * 1024;
 /** A link is opened once an application has sent this many bursts of requests within UNUSED_MS. */
-const MOMENTS = 8;
+const MIN_BURSTS = 8;
 /** Overlapping requests that are closer together than this count as one burst. */
-const MOMENT_MS = 5;
+const BURST_MS = 5;
 /** A link that is idle for this long is closed, since its liveness would otherwise have to be checked. */
-const UNUSED_MS = 2_000;
+const IDLE_TIMEOUT_MS = 2_000;
 /** The backoff between a link closing and the next attempt. It doubles while attempts fail. */
-const BACKOFF = { firstPauseMs: 1_000, longestPauseMs: 60_000 };
+const BACKOFF = { initialDelayMs: 1_000, maxDelayMs: 60_000 };
 
 /** A request and the callbacks of its caller. */
-interface Asked extends Touch {
+interface PendingCall extends KeyAccess {
   readonly request: KvRequest;
   readonly timeoutMs: number;
   readonly startedAtMs: number;
@@ -51,13 +51,13 @@ export class NodeClient {
   /** The time of the link's last use, on a clock that keeps running while the machine sleeps. */
   private linkUsedAt = 0;
   /** The requests to send over the Session, in order, once the link has answered those that they must not overtake. */
-  private held: Asked[] = [];
-  private readonly byLink = new InFlightKeys();
-  private readonly bySession = new InFlightKeys();
+  private held: PendingCall[] = [];
+  private readonly linkKeys = new InFlightKeys();
+  private readonly sessionKeys = new InFlightKeys();
   /** The total size of the requests in flight on the link. */
   private linkBytes = 0;
   /** The moments at which requests were sent without a link: their count, the first and the last. */
-  private moments = { count: 0, firstMs: -Infinity, lastMs: -Infinity };
+  private bursts = { count: 0, firstMs: -Infinity, lastMs: -Infinity };
   private readonly backoff = new Backoff(BACKOFF);
   private pausedUntilMs = -Infinity;
 
@@ -110,18 +110,18 @@ export class NodeClient {
   ): void {
     const startedAtMs = nowMs();
     const index = slotBucketOf(request);
-    const asked = { request, timeoutMs, startedAtMs, signal, resolve, reject, index, isWrite: isWrite(request) };
-    if (this.held.length > 0) return void this.held.push(asked);
+    const call = { request, timeoutMs, startedAtMs, signal, resolve, reject, index, isWrite: isWrite(request) };
+    if (this.held.length > 0) return void this.held.push(call);
     const link = this.usableLink(startedAtMs);
     if (link === undefined) {
-      this.maybeLink(startedAtMs);
-      return this.askBySession(asked);
+      this.maybeOpenLink(startedAtMs);
+      return this.sendViaSession(call);
     }
-    const isFit = signal === undefined && isSmall(request) && !this.bySession.meets(asked);
+    const canUseLink = signal === undefined && isSmall(request) && !this.sessionKeys.conflictsWith(call);
     const hasSpace = link.inProgress < MAX_PER_LINK && this.linkBytes < MAX_LINK_BYTES;
-    if (isFit && hasSpace) this.askByLink(link, asked);
-    else if (link.inProgress === 0 || !this.byLink.meets(asked)) this.askBySession(asked);
-    else this.held.push(asked);
+    if (canUseLink && hasSpace) this.sendViaLink(link, call);
+    else if (link.inProgress === 0 || !this.linkKeys.conflictsWith(call)) this.sendViaSession(call);
+    else this.held.push(call);
   }
 
   /** Returns undefined if there is no link or it may be dead. */
@@ -129,48 +129,49 @@ export class NodeClient {
     const { link } = this;
     if (link?.isReady !== true) return undefined;
     if (link.inProgress > 0) return link;
-    if (atMs - link.lastUsedMs < UNUSED_MS && Math.abs(Date.now() - this.linkUsedAt) < UNUSED_MS) return link;
+    if (atMs - link.lastUsedMs < IDLE_TIMEOUT_MS && Math.abs(Date.now() - this.linkUsedAt) < IDLE_TIMEOUT_MS)
+      return link;
     this.link = undefined;
     link.close();
     return undefined;
   }
 
-  private askByLink(link: RpcClient, asked: Asked): void {
-    const bytes = requestBytes(asked.request);
+  private sendViaLink(link: RpcClient, call: PendingCall): void {
+    const bytes = requestBytes(call.request);
     this.linkBytes += bytes;
-    this.byLink.count(asked, 1);
-    link.ask(asked.request, asked.timeoutMs, {
+    this.linkKeys.count(call, 1);
+    link.ask(call.request, call.timeoutMs, {
       onReply: (reply) => {
-        this.onLinkAnswered(asked, bytes);
-        asked.resolve(reply);
+        this.onLinkAnswered(call, bytes);
+        call.resolve(reply);
       },
       onFailure: (error) => {
-        this.onLinkAnswered(asked, bytes);
+        this.onLinkAnswered(call, bytes);
         // The link failed before the node could execute the request.
-        if (error.code === 'UNREACHABLE') this.askBySession(asked);
-        else asked.reject(error);
+        if (error.code === 'UNREACHABLE') this.sendViaSession(call);
+        else call.reject(error);
       },
     });
   }
 
-  private askBySession(asked: Asked): void {
-    const { request, timeoutMs, startedAtMs, signal, resolve, reject } = asked;
+  private sendViaSession(call: PendingCall): void {
+    const { request, timeoutMs, startedAtMs, signal, resolve, reject } = call;
     const leftMs = Math.ceil(timeoutMs - (nowMs() - startedAtMs));
     if (leftMs < 1) return reject(timeoutError({ request, mayHaveApplied: false }, this.address, timeoutMs));
     const onReply = (reply: KvReply): void => {
-      this.bySession.count(asked, -1);
+      this.sessionKeys.count(call, -1);
       resolve(reply);
     };
-    this.bySession.count(asked, 1);
+    this.sessionKeys.count(call, 1);
     this.session.send(request, leftMs, false, signal, onReply, (error) => {
-      this.bySession.count(asked, -1);
+      this.sessionKeys.count(call, -1);
       reject(error);
     });
   }
 
-  private onLinkAnswered(asked: Asked, bytes: number): void {
+  private onLinkAnswered(call: PendingCall, bytes: number): void {
     this.linkBytes -= bytes;
-    this.byLink.count(asked, -1);
+    this.linkKeys.count(call, -1);
     this.backoff.reset();
     if ((this.link?.inProgress ?? 0) > 0) return;
     this.linkUsedAt = Date.now();
@@ -182,15 +183,15 @@ export class NodeClient {
     if ((this.link?.inProgress ?? 0) > 0) return;
     const { held } = this;
     this.held = [];
-    for (const asked of held) this.askBySession(asked);
+    for (const call of held) this.sendViaSession(call);
   }
 
-  private maybeLink(atMs: number): void {
-    if (this.link !== undefined || !this.session.takesLinks) return;
-    if (this.session.pending > 0 && atMs - this.moments.lastMs < MOMENT_MS) return;
-    if (atMs - this.moments.firstMs > UNUSED_MS) this.moments = { count: 0, firstMs: atMs, lastMs: atMs };
-    this.moments.lastMs = atMs;
-    if (++this.moments.count < MOMENTS || atMs < this.pausedUntilMs || this.pin.id === '') return;
+  private maybeOpenLink(atMs: number): void {
+    if (this.link !== undefined || !this.session.acceptsLinks) return;
+    if (this.session.pending > 0 && atMs - this.bursts.lastMs < BURST_MS) return;
+    if (atMs - this.bursts.firstMs > IDLE_TIMEOUT_MS) this.bursts = { count: 0, firstMs: atMs, lastMs: atMs };
+    this.bursts.lastMs = atMs;
+    if (++this.bursts.count < MIN_BURSTS || atMs < this.pausedUntilMs || this.pin.id === '') return;
     this.linkUsedAt = Date.now();
     const link = dialClientLink(this.address, {
       clusterId: this.pin.id,
@@ -202,16 +203,16 @@ export class NodeClient {
       onOver: (end) => this.onLinkClosed(link, end),
     });
     this.link = link;
-    if (link !== undefined) this.closeWhenUnused(link);
+    if (link !== undefined) this.disconnect(link);
   }
 
-  private closeWhenUnused(link: RpcClient): void {
+  private disconnect(link: RpcClient): void {
     setTimeout(() => {
       if (this.link !== link) return;
-      if (nowMs() - link.lastUsedMs < UNUSED_MS) return this.closeWhenUnused(link);
+      if (nowMs() - link.lastUsedMs < IDLE_TIMEOUT_MS) return this.disconnect(link);
       this.link = undefined;
       link.close();
-    }, UNUSED_MS).unref();
+    }, IDLE_TIMEOUT_MS).unref();
   }
 
   private onLinkClosed(link: RpcClient | undefined, { type }: LinkEnd): void {

@@ -3,7 +3,7 @@ import { parseAddress } from '../base/address.js';
 import { DcacheError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
 import { defaultEndpoints } from '../core/cluster/default-layout.js';
-import { ALWAYS, FOREVER, type Condition, type Lifetime, type LifetimeCondition } from '../core/store/requests.js';
+import { ALWAYS, NO_EXPIRY, type Condition, type Lifetime, type LifetimeCondition } from '../core/store/requests.js';
 import { clientDialer, type TlsOptions } from '../net/security/client-dialer.js';
 import type { Dialer } from '../net/security/dialer.js';
 import { encodeText, kindOf, type Codec } from './codec.js';
@@ -160,7 +160,7 @@ export function lifetimeOf({ ttlMs, endsAt, keepTtl }: Pick<SetOptions, 'ttlMs' 
     throw new DcacheError('INVALID_ARGUMENT', 'ttlMs, endsAt and keepTtl are mutually exclusive; give one of them');
   if (keepTtl === true) return { type: 'keep' };
   if (endsAt !== undefined) return { type: 'until', atMs: timeOf(endsAt) };
-  return ttlMs === undefined ? FOREVER : { type: 'ttl', ttlMs };
+  return ttlMs === undefined ? NO_EXPIRY : { type: 'ttl', ttlMs };
 }
 
 /** Converts a time to ms since the Unix epoch, clamping earlier times to 0. Throws INVALID_ARGUMENT. */

@@ -9,7 +9,7 @@ import { asDcacheError, DcacheError, UnsafeAddress } from '../base/errors.js';
 import { checkRequest } from '../core/store/operations/commands.js';
 import { largeValueOf } from '../core/store/request-sizes.js';
 import { isWrite, type KvReply, type KvRequest } from '../core/store/requests.js';
-import { SilentAddress } from '../net/grpc/channel.js';
+import { UnresponsiveAddress } from '../net/grpc/channel.js';
 import { Backoff } from '../net/link/backoff.js';
 import { abortError } from '../net/link/request-outcomes.js';
 import { onAbort } from '../platform/system/abort-listeners.js';
@@ -23,7 +23,7 @@ import { type CallOptions, type CheckedClientOptions, checkTimeout } from './opt
 
 export type ReplyTo<Request extends KvRequest> = Extract<KvReply, { type: Request['type'] }>;
 
-const BACKOFF = { firstPauseMs: 20, longestPauseMs: 250 };
+const BACKOFF = { initialDelayMs: 20, maxDelayMs: 250 };
 
 /** A request in progress. */
 interface Work {
@@ -77,17 +77,17 @@ export class Requester {
       if (signal?.aborted === true) throw abortError({ request, mayHaveApplied: false });
       const startedAtMs = nowMs();
       const onReply = (reply: KvReply): void => {
-        onOver?.();
-        this.onOver();
+        onClose?.();
+        this.onClose();
         if (answers(request, reply)) resolve(reply);
         else reject(new DcacheError('OUTCOME_UNKNOWN', 'the reply does not match the request'));
       };
       const onFailed = (error: DcacheError): void => {
-        onOver?.();
-        this.onOver();
+        onClose?.();
+        this.onClose();
         reject(error);
       };
-      const onOver = this.onRequest(request);
+      const onClose = this.onRequest(request);
       this.inProgress++;
       if (this.order.mustEnter(request)) {
         this.sendInOrder({ request, timeoutMs, startedAtMs, signal }).then(onReply, onFailed);
@@ -112,7 +112,7 @@ export class Requester {
     this.connections.close();
   }
 
-  private onOver(): void {
+  private onClose(): void {
     if (--this.inProgress === 0) this.onIdle();
   }
 
@@ -130,7 +130,7 @@ export class Requester {
       try {
         return await session.execute(request, leftMs(work), signal);
       } catch (error) {
-        return await this.tryAgain(work, session, error);
+        return await this.retry(work, session, error);
       }
     } finally {
       leave();
@@ -138,32 +138,32 @@ export class Requester {
   }
 
   private async retryInOrder(work: Work, session: NodeClient, error: DcacheError): Promise<KvReply> {
-    if (!this.mayTryAgain(error, work.request)) throw error;
+    if (!this.mayRetry(error, work.request)) throw error;
     const leave = await this.order.enter(work.request, leftMs(work), work.signal);
     if (leave === undefined) throw error;
     try {
-      return await this.tryAgain(work, session, error);
+      return await this.retry(work, session, error);
     } finally {
       leave();
     }
   }
 
-  private async tryAgain(work: Work, triedSession: NodeClient, firstError: unknown): Promise<KvReply> {
+  private async retry(work: Work, triedSession: NodeClient, firstError: unknown): Promise<KvReply> {
     const { request, timeoutMs, startedAtMs, signal } = work;
     let [session, error] = [triedSession, firstError];
     const backoff = new Backoff(BACKOFF);
-    let perhapsDone = false;
+    let mayHaveApplied = false;
     let round = new Round();
     for (;;) {
       const failure = asDcacheError(error);
-      const final = (last: DcacheError): DcacheError => (perhapsDone ? unknownAfterAll(last) : last);
-      if (!this.mayTryAgain(failure, request)) throw final(failure);
-      perhapsDone ||= isWrite(request) && failure.outcome === 'unknown';
+      const final = (last: DcacheError): DcacheError => (mayHaveApplied ? asOutcomeUnknown(last) : last);
+      if (!this.mayRetry(failure, request)) throw final(failure);
+      mayHaveApplied ||= isWrite(request) && failure.outcome === 'unknown';
       round.add(session.address, failure);
       const overloaded = failure.code === 'OVERLOADED';
       if (failure.code === 'WRONG_NODE') this.connections.onWrongNode(session);
-      else if (!overloaded) this.connections.moveOn(session);
-      if (overloaded || round.asked >= this.connections.count) {
+      else if (!overloaded) this.connections.failOver(session);
+      if (overloaded || round.triedCount >= this.connections.count) {
         if (round.isFinal || nowMs() - startedAtMs + backoff.delayMs >= timeoutMs) throw final(round.verdict());
         round = new Round();
         await pause(backoff.next(), signal);
@@ -177,7 +177,7 @@ export class Requester {
     }
   }
 
-  private mayTryAgain(error: DcacheError, request: KvRequest): boolean {
+  private mayRetry(error: DcacheError, request: KvRequest): boolean {
     if (error.retryable) return error.outcome === 'not-done';
     return error.code === 'OUTCOME_UNKNOWN' && (!isWrite(request) || this.options.retryUnknownWrites);
   }
@@ -192,7 +192,7 @@ function answers<Request extends KvRequest>(request: Request, reply: KvReply): r
 }
 
 /** Keeps the outcome unknown, since an attempt that definitely had no effect says nothing about earlier attempts. */
-function unknownAfterAll(last: DcacheError): DcacheError {
+function asOutcomeUnknown(last: DcacheError): DcacheError {
   if (last.outcome === 'unknown') return last;
   return new DcacheError(
     'OUTCOME_UNKNOWN',
@@ -204,7 +204,7 @@ function unknownAfterAll(last: DcacheError): DcacheError {
 }
 
 /** A write that holds a key's lock or is waiting for it. */
-interface Turn {
+interface LockWaiter {
   readonly begin: () => void;
 }
 
@@ -215,7 +215,7 @@ interface Turn {
  */
 class KeyOrder {
   /** The queue for each key: the current owner, then the waiters in order. No queue is empty. */
-  private readonly turns = new Map<string, Turn[]>();
+  private readonly turns = new Map<string, LockWaiter[]>();
 
   /** Returns whether a request must call `enter` before it is sent. */
   mustEnter(request: KvRequest): boolean {
@@ -234,29 +234,29 @@ class KeyOrder {
     return new Promise((resolve) => {
       const end = (leave?: () => void): void => {
         clearTimeout(timer);
-        forgetSignal?.();
+        removeAbortListener?.();
         resolve(leave);
       };
-      const leave = (): void => this.leave(key, turn);
+      const leave = (): void => this.leave(key, waiter);
       const giveUp = (): void => {
         leave();
         end();
       };
-      const turn = { begin: () => end(leave) };
+      const waiter = { begin: () => end(leave) };
       const others = this.turns.get(key);
       const timer = others && setTimeout(giveUp, withinMs);
-      const forgetSignal = others && signal && onAbort(signal, giveUp);
-      if (others !== undefined) others.push(turn);
+      const removeAbortListener = others && signal && onAbort(signal, giveUp);
+      if (others !== undefined) others.push(waiter);
       else {
-        this.turns.set(key, [turn]);
-        turn.begin();
+        this.turns.set(key, [waiter]);
+        waiter.begin();
       }
     });
   }
 
-  private leave(key: string, turn: Turn): void {
+  private leave(key: string, waiter: LockWaiter): void {
     const turns = this.turns.get(key) ?? [];
-    const at = turns.indexOf(turn);
+    const at = turns.indexOf(waiter);
     if (at === -1) return;
     turns.splice(at, 1);
     if (turns.length === 0) this.turns.delete(key);
@@ -290,7 +290,7 @@ export class Round {
   private readonly failures: Failure[] = [];
 
   /** The number of nodes tried in this round. */
-  get asked(): number {
+  get triedCount(): number {
     return this.failures.length;
   }
 
@@ -302,7 +302,7 @@ export class Round {
   get isFinal(): boolean {
     return this.failures.every(
       ({ error }) =>
-        error.code === 'NOT_ENOUGH_NODES' || (error.code === 'UNREACHABLE' && !(error instanceof SilentAddress)),
+        error.code === 'NOT_ENOUGH_NODES' || (error.code === 'UNREACHABLE' && !(error instanceof UnresponsiveAddress)),
     );
   }
 

@@ -19,7 +19,7 @@ import type { Requester } from './requester.js';
 /** A key's state as returned by `inspect`, or undefined if it did not exist. */
 export type SeenState = { readonly version: number; readonly endsAtMs: number | null } | undefined;
 
-interface Parts<V> {
+interface TransactionDeps<V> {
   readonly requester: Requester;
   readonly encode: (value: V) => Uint8Array;
   readonly decode: (bytes: Uint8Array) => V;
@@ -36,11 +36,11 @@ type WriteOptions = Omit<SetOptions, keyof CallOptions | 'getOld'>;
  *   steps are still applied.
  */
 export class Transaction<V, Results extends readonly unknown[] = [], Json = IfAnyJson<V>> {
-  private readonly parts: Parts<V>;
+  private readonly parts: TransactionDeps<V>;
   private readonly seen: SeenKey[] = [];
   private readonly steps: Step[] = [];
 
-  constructor(parts: Parts<V>) {
+  constructor(parts: TransactionDeps<V>) {
     this.parts = parts;
   }
 

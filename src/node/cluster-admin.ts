@@ -54,7 +54,7 @@ const LEADER_PAUSE_MS = 100;
 export class NodeAdmin implements ClusterAdmin {
   readonly registry = new NodeRegistry({
     propose: (change) => this.changeRegistry(change),
-    untilOthersHave: (revision) => this.untilOthersHave(revision),
+    untilReplicated: (revision) => this.awaitPeerRevision(revision),
   });
   private readonly deps: ReportDeps;
   private readonly reports: Reports;
@@ -65,16 +65,16 @@ export class NodeAdmin implements ClusterAdmin {
   }
 
   /** Collects the other nodes' start commands until this node stops. */
-  learnStarts(): void {
-    this.deps.starts.start((member) => this.reports.ofOther(member));
+  collectStartCommands(): void {
+    this.deps.starts.start((member) => this.reports.peerReport(member));
   }
 
   nodeReport(): Promise<NodeReport> {
-    return this.reports.ofThisNode();
+    return this.reports.localReport();
   }
 
   clusterReport(): Promise<ClusterReport> {
-    return this.reports.ofCluster();
+    return this.reports.clusterReport();
   }
 
   nodeActivity(withinMs: number): NodeActivity {
@@ -194,9 +194,10 @@ export class NodeAdmin implements ClusterAdmin {
 
   async setUser(setting: UserSetting): Promise<void> {
     if (!protectsNodes(this.deps.config.security)) {
-      const why = 'users require authentication between nodes, because any client could otherwise impersonate a node';
+      const reason =
+        'users require authentication between nodes, because any client could otherwise impersonate a node';
       const remedy = 'start all nodes with --cluster-secret-file, or with certificates';
-      throw new DcacheError('INVALID_ARGUMENT', `${why}: ${remedy}`);
+      throw new DcacheError('INVALID_ARGUMENT', `${reason}: ${remedy}`);
     }
     if (setting.channels !== undefined) this.requireFeature('channelPermissions', 'channel permissions');
     await this.atLeaderWithUsers(
@@ -219,10 +220,10 @@ export class NodeAdmin implements ClusterAdmin {
     );
   }
 
-  /** @param there Sends the request to the leader, if that is another node. */
-  async setKeyEvents(letters: string, there: (clientAddress: string) => Promise<void>): Promise<void> {
+  /** @param forwardToLeader Sends the request to the leader, if that is another node. */
+  async setKeyEvents(letters: string, forwardToLeader: (clientAddress: string) => Promise<void>): Promise<void> {
     this.requireFeature('keyspaceEvents', 'keyspace notifications');
-    await this.atLeader((control) => control.setKeyEvents(letters), there);
+    await this.atLeader((control) => control.setKeyEvents(letters), forwardToLeader);
   }
 
   async changeRegistry(change: RegistryChange): Promise<boolean> {
@@ -238,7 +239,7 @@ export class NodeAdmin implements ClusterAdmin {
   }
 
   /** A node that is down or slow gets the change from the log later, so its failure is not that of the change. */
-  private async untilOthersHave(revision: number): Promise<void> {
+  private async awaitPeerRevision(revision: number): Promise<void> {
     const { plane, config, dialer } = this.deps;
     const { members = [], missing = [] } = plane.currentView ?? {};
     const others = members.filter(
@@ -273,12 +274,12 @@ export class NodeAdmin implements ClusterAdmin {
 
   /** Checks the cluster version first, because a leader of an earlier release could only report an unknown request. */
   private atLeaderWithUsers<T>(
-    here: (control: ActorRef<ControlActor>) => Promise<T>,
-    there: (clientAddress: string) => Promise<T>,
+    runLocally: (control: ActorRef<ControlActor>) => Promise<T>,
+    forwardToLeader: (clientAddress: string) => Promise<T>,
   ): Promise<T> {
     const { service } = this.deps;
     if (service.isCaughtUp) requireUsers(service.appliedVersion);
-    return this.atLeader(here, there);
+    return this.atLeader(runLocally, forwardToLeader);
   }
 
   /**
@@ -286,24 +287,24 @@ export class NodeAdmin implements ClusterAdmin {
    * reason has no effect.
    */
   private async atLeader<T>(
-    here: (control: ActorRef<ControlActor>) => Promise<T>,
-    there: (clientAddress: string) => Promise<T>,
+    runLocally: (control: ActorRef<ControlActor>) => Promise<T>,
+    forwardToLeader: (clientAddress: string) => Promise<T>,
   ): Promise<T> {
     const startedAtMs = performance.now();
     for (;;) {
       try {
-        return await this.onceAtLeader(here, there);
+        return await this.tryAtLeader(runLocally, forwardToLeader);
       } catch (error) {
-        const passing = error instanceof DcacheError && error.code === 'NO_LEADER';
-        if (!passing || performance.now() - startedAtMs > LEADER_TIMEOUT_MS) throw error;
+        const isTransient = error instanceof DcacheError && error.code === 'NO_LEADER';
+        if (!isTransient || performance.now() - startedAtMs > LEADER_TIMEOUT_MS) throw error;
       }
       await new Promise((resolve) => setTimeout(resolve, LEADER_PAUSE_MS));
     }
   }
 
-  private async onceAtLeader<T>(
-    here: (control: ActorRef<ControlActor>) => Promise<T>,
-    there: (clientAddress: string) => Promise<T>,
+  private async tryAtLeader<T>(
+    runLocally: (control: ActorRef<ControlActor>) => Promise<T>,
+    forwardToLeader: (clientAddress: string) => Promise<T>,
   ): Promise<T> {
     const view = this.deps.plane.currentView;
     const control = this.deps.control();
@@ -311,12 +312,12 @@ export class NodeAdmin implements ClusterAdmin {
     if (view === undefined || control === undefined || view.leader === 0) {
       throw new DcacheError('NO_LEADER', this.deps.plane.notServing ?? 'no leader is known; try again in a moment');
     }
-    if (view.leader === view.raftId) return here(control);
+    if (view.leader === view.raftId) return runLocally(control);
     const leader = view.members.find((member) => member.raftId === view.leader);
     if (leader === undefined || leader.clientAddress === '') {
       throw new DcacheError('NO_LEADER', 'the address of the leader is not known yet; try again in a moment');
     }
-    return there(leader.clientAddress);
+    return forwardToLeader(leader.clientAddress);
   }
 }
 

@@ -4,19 +4,19 @@ import type { DataPlane } from '../actors/data/data-plane.js';
 import type { RpcServer } from '../actors/rpc-server.js';
 import type { Logger } from '../base/log.js';
 import type { Counter, Metrics } from '../base/metrics.js';
-import { groupsThatLost } from '../core/cluster/loss/losses.js';
+import { groupsWithLoss } from '../core/cluster/loss/losses.js';
 import type { ClusterMap } from '../core/cluster/map/cluster-map.js';
 import type { Users } from '../core/cluster/users/users.js';
 import type { ClusterView } from '../core/cluster/view.js';
 import type { PubSub } from '../net/protocols/pubsub/pubsub.js';
 import { protectsNodes } from '../net/security/node-security.js';
-import { UNDONE } from '../service/reports/status/sentences.js';
+import { ROLLBACK_NOTICE } from '../service/reports/status/sentences.js';
 import type { TopologyUpdates } from '../service/topology.js';
 import type { NodeAdmin } from './cluster-admin.js';
 import type { NodeConfig } from './config/config.js';
 import type { NodeSettings } from './config/node-settings.js';
 import type { ActivityWatch } from './monitoring/activity-watch.js';
-import type { KnownStarts } from './monitoring/known-starts.js';
+import type { StartCommands } from './monitoring/known-starts.js';
 import type { NodeListener } from './node-listener.js';
 import type { ClientFailover } from './redis/client-failover.js';
 
@@ -31,7 +31,7 @@ export interface ControlEventsDeps {
   readonly topology: TopologyUpdates;
   readonly admin: NodeAdmin;
   readonly activity: ActivityWatch;
-  readonly starts: KnownStarts;
+  readonly starts: StartCommands;
   readonly pubSub: PubSub;
   readonly failover: ClientFailover;
   readonly updateFailover: () => void;
@@ -107,10 +107,10 @@ export class ControlEvents {
     const { currentView, ecc } = this.deps.store;
     if (ecc === undefined || ecc.map === this.publishedMap || currentView === undefined) return;
     const self = { nodeId: this.deps.config.nodeId, incarnation: ecc.incarnation };
-    const empty = groupsThatLost('began-empty', this.publishedMap, ecc.map, self).join(' ');
-    const lost = groupsThatLost('declared', this.publishedMap, ecc.map, self).join(' ');
-    const undone = groupsThatLost('undone', this.publishedMap, ecc.map, self).join(' ');
-    if (undone !== '') this.deps.logger.warn({ groups: undone }, UNDONE);
+    const empty = groupsWithLoss('began-empty', this.publishedMap, ecc.map, self).join(' ');
+    const lost = groupsWithLoss('declared', this.publishedMap, ecc.map, self).join(' ');
+    const undone = groupsWithLoss('undone', this.publishedMap, ecc.map, self).join(' ');
+    if (undone !== '') this.deps.logger.warn({ groups: undone }, ROLLBACK_NOTICE);
     if (lost !== '') {
       this.deps.logger.warn(
         { groups: lost },

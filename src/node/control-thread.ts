@@ -16,7 +16,7 @@ import { eventLoopScheduler } from '../base/scheduling/scheduler.js';
 import { PeerServer } from '../net/grpc/peer/peer-server.js';
 import { GrpcPeerTransport } from '../net/grpc/peer/peer-transport.js';
 import { ConnectionLimit } from '../net/security/connection-limits.js';
-import { protect, type SecurityOptions } from '../net/security/node-security.js';
+import { createSecurity, type SecurityOptions } from '../net/security/node-security.js';
 import { SnapshotFolder, snapshotFolder } from '../platform/disk/snapshot-folder.js';
 import { openLogger, type LogFormat } from '../platform/system/logger.js';
 import { openControlLog } from './control-log.js';
@@ -34,14 +34,14 @@ export interface ControlThreadOptions {
   /** Undefined if the ports are unprotected. */
   readonly security: SecurityOptions | undefined;
   /** The liveness counter, which the main thread publishes while it runs. */
-  readonly pulse: SharedArrayBuffer;
+  readonly livenessMemory: SharedArrayBuffer;
   /** The memory in which this thread publishes the node's lease (ecc mode) for the main thread. */
   readonly lease: SharedArrayBuffer;
   /** The memory in which the thread that writes the Raft log publishes its activity. */
   readonly logActivity: SharedArrayBuffer;
 }
 
-let hangUp: () => void = () => undefined;
+let disconnect: () => void = () => undefined;
 
 async function createControlActor(
   options: ControlThreadOptions,
@@ -56,7 +56,7 @@ async function createControlActor(
   });
   const logger = root.child('control');
   const started: { actor?: ControlActor } = {};
-  const security = protect(options.security, {
+  const security = createSecurity(options.security, {
     logger,
     onRefused: (reason) => context.emit({ type: 'connection-refused', reason }),
     clusterVersion: () => appliedVersion(started.actor?.nodeIdentity()),
@@ -74,7 +74,7 @@ async function createControlActor(
     );
   }
   const files = new SnapshotFolder(snapshotFolder(dataFolder));
-  await files.removeUnfinished();
+  await files.removeTempFiles();
   const transport = new GrpcPeerTransport(security.dialer);
   const guard = new ConnectionLimit(options.maxConnections).guard(
     security.guardNodes({ protocols: ['h2'], refusal: '' }),
@@ -86,7 +86,7 @@ async function createControlActor(
     await closeLog();
     throw error;
   }
-  hangUp = () => server.hangUp();
+  disconnect = () => server.disconnect();
   const stopCollecting = collectWhenIdle();
   const actor = new ControlActor(
     control,
@@ -97,7 +97,7 @@ async function createControlActor(
       files,
       scheduler: eventLoopScheduler,
       logger,
-      mainLiveness: livenessReader(options.pulse),
+      mainLiveness: livenessReader(options.livenessMemory),
       publishLease: leasePublisher(options.lease),
       newClusterId: () => randomBytes(16).toString('hex'),
       close: async () => {
@@ -118,4 +118,4 @@ async function createControlActor(
   return actor;
 }
 
-runActorThread(createControlActor, () => hangUp());
+runActorThread(createControlActor, () => disconnect());

@@ -4,12 +4,12 @@
  */
 import { reasonOf } from '../base/errors.js';
 import { errorFields, type Logger } from '../base/log.js';
-import { SetAsideFolder } from '../platform/disk/set-aside-folder.js';
+import { QuarantineDir } from '../platform/disk/set-aside-folder.js';
 import type { ValueFolder } from '../platform/disk/value-folder.js';
 
 const CHECK_MS = 250;
 
-export interface CopyKeeperDeps {
+export interface ImageRetentionDeps {
   readonly dataFolder: string;
   readonly values: ValueFolder;
   readonly logger: Logger;
@@ -19,17 +19,17 @@ export interface CopyKeeperDeps {
   readonly settleMs: number;
 }
 
-export class CopyKeeper {
-  private readonly deps: CopyKeeperDeps;
-  private readonly folder: SetAsideFolder;
+export class ImageRetention {
+  private readonly deps: ImageRetentionDeps;
+  private readonly folder: QuarantineDir;
   private state: 'new' | 'pending' | 'released' | 'kept' = 'new';
   private servingSinceMs: number | undefined;
   private timer: NodeJS.Timeout | undefined;
   private work = Promise.resolve();
 
-  constructor(deps: CopyKeeperDeps) {
+  constructor(deps: ImageRetentionDeps) {
     this.deps = deps;
-    this.folder = new SetAsideFolder(deps.dataFolder);
+    this.folder = new QuarantineDir(deps.dataFolder);
   }
 
   /** Returns whether an earlier process deleted files without learning that the cluster can do without them. */
@@ -67,7 +67,7 @@ export class CopyKeeper {
     const kept = this.enqueue(async () => {
       let folders = await this.folder.keep();
       if (folders.length === 0) {
-        await this.folder.holdAtAnyCost(await values.files());
+        await this.folder.holdOrCopy(await values.files());
         folders = await this.folder.keep();
       }
       for (const folder of folders)

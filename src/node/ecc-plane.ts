@@ -6,7 +6,7 @@ import { DISK_RULES } from '../actors/ecc/disk/value-disk.js';
 import type { Coding, DataLinks } from '../actors/ecc/ports.js';
 import type { RpcServer } from '../actors/rpc-server.js';
 import { ShardStore } from '../actors/shard-store.js';
-import { presentBytes } from '../base/amounts.js';
+import { formatBytes } from '../base/amounts.js';
 import { assert } from '../base/assert.js';
 import { isIncarnation } from '../base/ids.js';
 import { eventLoopScheduler } from '../base/scheduling/scheduler.js';
@@ -162,8 +162,8 @@ export class EccPlane implements NodePlane {
       handler: this.store,
       buffers: this.deps.memory.buffers,
       onForwarding: (connection, from) =>
-        service.access.believesNodes || protectsNodes(config.security)
-          ? forwardingServer.take(connection, { name: from.nodeId, authContext: NODE_AUTH_CONTEXT, forwards: true })
+        service.access.trustsNodes || protectsNodes(config.security)
+          ? forwardingServer.accept(connection, { name: from.nodeId, authContext: NODE_AUTH_CONTEXT, forwards: true })
           : undefined,
       logger,
       metrics,
@@ -185,8 +185,8 @@ export class EccPlane implements NodePlane {
     const { persistence } = this;
     // Until the map has decided on the files, the node may not know the setting of its cluster either.
     if (persistence.report.persist === 'off' && persistence.restoredImages.isSettled)
-      return this.store.checkpoints?.disown();
-    this.deps.control()?.endHeartbeats().catch(this.deps.onFailure);
+      return this.store.checkpoints?.discardJournal();
+    this.deps.control()?.stopHeartbeats().catch(this.deps.onFailure);
     await Promise.all([this.forwardingServer?.close(FORWARDING_GRACE_MS), persistence.stop()]);
     await persistence.write(this.store.exportImages());
   }
@@ -204,7 +204,7 @@ export class EccPlane implements NodePlane {
     if (!(rules instanceof DerivedMemoryRules) || !rules.raise(neededBytes, isResyncing)) return false;
     logger.warn(
       { maxBytes: rules.maxBytes, cgroupBytes: rules.cgroup.limitBytes },
-      `the existing data exceeds the derived memory limit, which is raised to ${presentBytes(rules.maxBytes)}: ` +
+      `the existing data exceeds the derived memory limit, which is raised to ${formatBytes(rules.maxBytes)}: ` +
         'give the cgroup more memory, or set --max-memory',
     );
     return true;

@@ -5,7 +5,7 @@
 import { randomBytes } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { ControlActor } from '../actors/control/control-actor.js';
-import { forAnotherThread } from '../actors/control/control-options.js';
+import { markForTransfer } from '../actors/control/control-options.js';
 import { newLeaseMemory } from '../actors/control/ecc/lease-memory.js';
 import type { ControlEvent } from '../actors/control/events.js';
 import type { DataPlane } from '../actors/data/data-plane.js';
@@ -30,7 +30,7 @@ import { type Health, type HttpServer, startHttpServer } from '../net/http/http-
 import { PubSub } from '../net/protocols/pubsub/pubsub.js';
 import { ConnectionLimit } from '../net/security/connection-limits.js';
 import { PasswordLogins } from '../net/security/logins.js';
-import { type PortProtocol, protect, type Security } from '../net/security/node-security.js';
+import { type PortProtocol, createSecurity, type Security } from '../net/security/node-security.js';
 import { measureEventLoopDelay } from '../platform/metrics/event-loop-delay.js';
 import { expose } from '../platform/metrics/exposition.js';
 import { MetricsRecorder } from '../platform/metrics/recorder.js';
@@ -51,10 +51,10 @@ import { beatMs, newLivenessMemory, livenessWriter } from './liveness.js';
 import { openProcessMemory, type ProcessMemory } from './memory/process-memory.js';
 import { ActivityWatch } from './monitoring/activity-watch.js';
 import { CommitGauge, registerGauges } from './monitoring/gauges.js';
-import { KnownStarts } from './monitoring/known-starts.js';
+import { StartCommands } from './monitoring/known-starts.js';
 import { LogHealth } from './monitoring/log-health.js';
 import { Overviews } from './monitoring/overviews.js';
-import type { Calling } from './monitoring/start-line.js';
+import type { Invocation } from './monitoring/start-line.js';
 import type { NodeListener } from './node-listener.js';
 import type { NodePlane, NodePlaneDeps } from './node-plane.js';
 import { newNodeIdentity } from './own-identity.js';
@@ -104,7 +104,7 @@ export class Node {
   private readonly overviews: Overviews;
   private readonly settings: NodeSettings;
   private readonly admin: NodeAdmin;
-  private readonly starts: KnownStarts;
+  private readonly starts: StartCommands;
   private readonly pubSub: PubSub;
   private readonly clientServer: ClientServer;
   private readonly scripts: NodeScripts;
@@ -118,7 +118,7 @@ export class Node {
   private stopping: Promise<void> | undefined;
   private hasSaved = false;
 
-  private constructor(config: NodeConfig, logger: Logger, listener: NodeListener, calling: Calling) {
+  private constructor(config: NodeConfig, logger: Logger, listener: NodeListener, invocation: Invocation) {
     this.config = config;
     this.logger = logger;
     this.listener = listener;
@@ -127,7 +127,7 @@ export class Node {
       // Clients that take this node for the leader or a primary would otherwise wait for it. A lone node has no others to send them to.
       this.store.setOutOfService(this.view?.size === 1 ? undefined : this.logHealth.problem);
     });
-    this.security = protect(config.security, {
+    this.security = createSecurity(config.security, {
       logger: logger.child('security'),
       onRefused: (reason) => this.metrics.counter('refusedConnections', { reason }).add(),
       clusterVersion: () => appliedVersion(this.view),
@@ -158,7 +158,7 @@ export class Node {
       memory: this.memory,
       workingMemory,
       control: () => this.control?.ref,
-      submit: (requests, onHandled) => this.control?.tell('submit', forAnotherThread(requests), onHandled),
+      submit: (requests, onHandled) => this.control?.tell('submit', markForTransfer(requests), onHandled),
       report: (report) => this.control?.tell('report', report),
       print: (line) => listener.onProgress?.(line),
       onFailure: (error) => this.fail(error),
@@ -173,8 +173,8 @@ export class Node {
       if (config.ecc !== undefined || this.view?.role === 'leader') sweeper.onDue(key);
     };
     const peerScripts = new PeerScripts(config.nodeId, store, this.security.dialer);
-    this.scripts.findElsewhere = peerScripts.find;
-    this.scripts.killElsewhere = peerScripts.kill;
+    this.scripts.findRemote = peerScripts.find;
+    this.scripts.killRemote = peerScripts.kill;
     this.topology = new TopologyUpdates(() => topologyOf(config.mode, store));
     const logins = new PasswordLogins({
       logger: logger.child('logins'),
@@ -196,7 +196,7 @@ export class Node {
     const control = (): ActorRef<ControlActor> | undefined => this.control?.ref;
     this.commitGauge = new CommitGauge(this.metrics, store, control, logger);
     const redisAddress = (): string => this.redisAddress;
-    this.starts = new KnownStarts(config.dataFolder, logger.child('known-starts'));
+    this.starts = new StartCommands(config.dataFolder, logger.child('known-starts'));
     settings.subscribe(() => {
       service.activity.slowRequests.thresholdMs = settings.slowMs;
       logger.info(settings.overrides, "the cluster's settings changed; they override this node's flags");
@@ -214,13 +214,13 @@ export class Node {
       redisAddress,
       sentinel: () => this.sentinelPort,
       scripts: this.scripts,
-      startCommand: calling.startCommand,
+      startCommand: invocation.startCommand,
       starts: this.starts,
       restart: listener.onRestartAsked,
       stop: listener.onStopAsked,
       persistence: this.plane.persistence,
     });
-    this.overviews = new Overviews(this.admin, calling.connectionArguments);
+    this.overviews = new Overviews(this.admin, invocation.connectionArguments);
     const linkPeer = config.ecc === undefined ? undefined : nodeIdentity;
     this.pubSub = new PubSub({
       topology: this.topology,
@@ -228,7 +228,7 @@ export class Node {
       dialer: this.security.dialer,
       logger: logger.child('pubsub'),
       watch,
-      setKeyEvents: (letters, there) => this.admin.setKeyEvents(letters, there),
+      setKeyEvents: (letters, forwardToLeader) => this.admin.setKeyEvents(letters, forwardToLeader),
     });
     const onRefused = (): void => this.metrics.counter('refusedConnections', { reason: 'limit' }).add();
     const clients = new ConnectionLimit(config.connections.clients, config.connections.peers, onRefused);
@@ -275,7 +275,7 @@ export class Node {
       hasStarted: () => service.isCaughtUp && !this.plane.loader.isReading,
       outage: () => this.logHealth.problem ?? store.shortage?.message,
       cannotForwardTo: (address) => this.plane.cannotForwardTo?.(address) === true,
-      setCutOff: (cutOff) => (service.cutOff = cutOff),
+      setIsolation: (cutOff) => (service.disconnect = cutOff),
       report: (report) => this.control?.tell('reportNode', report),
       disconnectSubscribers: () => this.pubSub.disconnectSubscribers(),
     });
@@ -302,8 +302,13 @@ export class Node {
    * Resolves when the node is listening and has opened its log, though it may still be looking for its peers. If it
    * cannot start, it releases everything and rejects with a DcacheError: PORT_IN_USE if its ports are taken.
    */
-  static async start(config: NodeConfig, logger: Logger, listener: NodeListener, calling: Calling): Promise<Node> {
-    const node = new Node(config, logger, listener, calling);
+  static async start(
+    config: NodeConfig,
+    logger: Logger,
+    listener: NodeListener,
+    invocation: Invocation,
+  ): Promise<Node> {
+    const node = new Node(config, logger, listener, invocation);
     try {
       node.starting = node.start();
       await node.starting;
@@ -331,8 +336,8 @@ export class Node {
 
   /** The client connections, one entry each. */
   private get connected(): readonly Connected[] {
-    const guests = [...this.pubSub.guests.values()].map((describe) => describe());
-    return [...this.clientServer.clients, ...guests, ...this.redisPorts.connected];
+    const linkClients = [...this.pubSub.clientLinks.values()].map((describe) => describe());
+    return [...this.clientServer.clients, ...linkClients, ...this.redisPorts.connected];
   }
 
   /** Whether an exit now would drop values that only a clean shutdown writes to disk. */
@@ -354,12 +359,12 @@ export class Node {
   /**
    * Stops the node gracefully. It keeps serving while it hands its primary and leader roles over to others. It then
    * stops accepting requests, completes those already accepted, writes its values and releases everything. Idempotent.
-   * @param withAll Whether the other nodes are stopping too, in which case there is no handover and all stay in sync.
+   * @param isClusterStop Whether the other nodes are stopping too, in which case there is no handover and all stay in sync.
    * @param isRestart Whether the node stops because of a restart request.
    */
-  stop(withAll = false, isRestart = false): Promise<void> {
+  stop(isClusterStop = false, isRestart = false): Promise<void> {
     this.stopping ??= this.drainAndRelease(
-      withAll || stopsAllMembers(this.view?.members ?? [], this.config.nodeId, isRestart),
+      isClusterStop || stopsAllMembers(this.view?.members ?? [], this.config.nodeId, isRestart),
     );
     return this.stopping;
   }
@@ -372,7 +377,7 @@ export class Node {
     await this.plane.open(this.service);
     await this.redisPorts.open();
     this.activity.start();
-    this.admin.learnStarts();
+    this.admin.collectStartCommands();
     registerGauges(this.metrics, this.store, () => this.control);
     this.metrics.gauge('expiryPaused', {}, () => Number(this.settings.pausedSinceMs !== undefined));
     if (this.security.daysLeft(0) !== undefined) {
@@ -380,8 +385,8 @@ export class Node {
     }
     if (config.httpListen !== undefined) await this.startHttp(config.httpListen);
     await this.plane.persistence?.read();
-    const pulse = newLivenessMemory();
-    const beat = livenessWriter(pulse);
+    const livenessMemory = newLivenessMemory();
+    const beat = livenessWriter(livenessMemory);
     // A thread that fills one segment after another with a large element is busy, but does not hang.
     this.memory.pool.onOpened = beat;
     const { timings, ecc } = config;
@@ -399,7 +404,7 @@ export class Node {
       logger: this.logger,
       nodeIdentity: { ...this.nodeIdentity, redisClusterAddress: this.redisPorts.sharedAddressOf('cluster') },
       resumes: this.plane.persistence?.restoredImages.incarnations ?? [],
-      sharedMemory: { pulse, lease: this.lease, logActivity: this.logHealth.memory },
+      sharedMemory: { livenessMemory, lease: this.lease, logActivity: this.logHealth.memory },
       onEvents: (events) => this.controlEvents.onEvents(events),
       onFailure: (error) => this.fail(error),
     });
@@ -433,11 +438,11 @@ export class Node {
     this.listener.onFailure(asDcacheError(error));
   }
 
-  private async drainAndRelease(withAll: boolean): Promise<void> {
+  private async drainAndRelease(isClusterStop: boolean): Promise<void> {
     const startedAtMs = performance.now();
     const elapsedMs = (): number => Math.round(performance.now() - startedAtMs);
     try {
-      if (!withAll) await this.handOver();
+      if (!isClusterStop) await this.handOver();
       const { requestsInFlight: requests } = this.store;
       this.logger.info({ elapsedMs: elapsedMs(), requests }, 'stopping: completing the requests in flight');
       await Promise.all([this.redisPorts.close(DRAIN_MS), withTimeout(this.store.drain(), DRAIN_MS)]);

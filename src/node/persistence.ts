@@ -5,7 +5,7 @@
 import type { Checkpoints } from '../actors/ecc/disk/checkpoints.js';
 import { DISK_RULES } from '../actors/ecc/disk/value-disk.js';
 import { RestoredImages, type RestoredImagesListener } from '../actors/ecc/restored-images.js';
-import { presentBytes, presentTime } from '../base/amounts.js';
+import { formatBytes, formatDuration } from '../base/amounts.js';
 import { MalformedBytes } from '../base/byte-reader.js';
 import { DcacheError, reasonOf } from '../base/errors.js';
 import { errorFields, type Logger } from '../base/log.js';
@@ -18,8 +18,8 @@ import { STANDARD_LAYOUT } from '../core/store/segments/layout.js';
 import type { SlabPool } from '../core/store/segments/slab-pool.js';
 import { isMediaError, ValueFolder } from '../platform/disk/value-folder.js';
 import type { PersistenceReport } from '../service/reports/cluster-report.js';
-import { lackOfDisk } from '../service/reports/status/sentences.js';
-import { CopyKeeper, type CopyKeeperDeps } from './copy-keeper.js';
+import { diskShortage } from '../service/reports/status/sentences.js';
+import { ImageRetention, type ImageRetentionDeps } from './copy-keeper.js';
 
 const DISK_CHECK_MS = 10_000;
 const PROGRESS_INTERVAL_MS = 2_000;
@@ -29,7 +29,7 @@ const PROGRESS_INTERVAL_MS = 2_000;
  */
 const JOURNAL_DISK_FACTOR = 2.5;
 
-export interface PersistenceDeps extends Pick<CopyKeeperDeps, 'isClusterServing' | 'settleMs'> {
+export interface PersistenceDeps extends Pick<ImageRetentionDeps, 'isClusterServing' | 'settleMs'> {
   readonly self: GroupMember;
   readonly dataFolder: string;
   /** The memory limit, or Infinity if there is none. */
@@ -52,11 +52,11 @@ export class Persistence {
   isReading = false;
   readonly folder: ValueFolder;
   private readonly deps: PersistenceDeps;
-  private readonly copies: CopyKeeper;
+  private readonly copies: ImageRetention;
   /** The groups whose file is unusable. */
   private readonly unread: number[] = [];
   /** Background disk tasks. They run sequentially, and all finish before anything is written. */
-  private chores = Promise.resolve();
+  private backgroundTasks = Promise.resolve();
   private freeBytes = Number.MAX_SAFE_INTEGER;
   private hasWarned = false;
   private timer: NodeJS.Timeout | undefined;
@@ -64,9 +64,9 @@ export class Persistence {
   constructor(deps: PersistenceDeps) {
     this.deps = deps;
     this.folder = new ValueFolder(deps.dataFolder);
-    this.copies = new CopyKeeper({ ...deps, values: this.folder });
+    this.copies = new ImageRetention({ ...deps, values: this.folder });
     const listener: RestoredImagesListener = {
-      onSpent: (group) => this.remove(group),
+      onObsolete: (group) => this.remove(group),
       onIrreplaceable: (reason) => this.copies.keep(reason),
     };
     this.restoredImages = new RestoredImages(deps.self, listener, deps.pool);
@@ -89,7 +89,7 @@ export class Persistence {
   async read(): Promise<void> {
     const { self, print } = this.deps;
     const startedAtMs = performance.now();
-    const refuse = (error: unknown): never => this.refuse(reasonOf(error), READABLE);
+    const refuse = (error: unknown): never => this.refuse(reasonOf(error), OWNERSHIP_HINT);
     const [groups, files] = await Promise.all([this.folder.groups(), this.folder.journalFiles()]).catch(refuse);
     const progress = new Progress(print);
     let left = groups.length + files.length;
@@ -103,8 +103,8 @@ export class Persistence {
     if (journal !== undefined) this.deps.checkpoints()?.continueFrom(journal);
     this.isReading = false;
     const bytes = images.reduce((sum, image) => sum + heldBytesOf(image), 0);
-    const time = presentTime(performance.now() - startedAtMs);
-    if (bytes > 0) print(`${self.nodeId} has loaded its values, ${presentBytes(bytes)}, in ${time}`);
+    const time = formatDuration(performance.now() - startedAtMs);
+    if (bytes > 0) print(`${self.nodeId} has loaded its values, ${formatBytes(bytes)}, in ${time}`);
   }
 
   private async readImages(
@@ -142,17 +142,20 @@ export class Persistence {
     for (const number of files) {
       onFile();
       const take = function* (source: ImageSource): Generator<void, void> {
-        const bytes = new Uint8Array(source.leftBytes);
+        const bytes = new Uint8Array(source.remainingBytes);
         if (source.readInto(bytes)) yield* replay.take(number, bytes);
         else replay.skipUnreadable(number);
       };
-      await this.folder.read(this.folder.journalOf(number), take).catch((error: unknown) => {
+      await this.folder.read(this.folder.journalPath(number), take).catch((error: unknown) => {
         if (isMediaError(error)) return replay.skipUnreadable(number);
-        this.refuse(reasonOf(error), error instanceof MalformedBytes ? 'start the release that wrote them' : READABLE);
+        this.refuse(
+          reasonOf(error),
+          error instanceof MalformedBytes ? 'start the release that wrote them' : OWNERSHIP_HINT,
+        );
       });
     }
     for (const number of replay.damagedFiles) {
-      const file = this.folder.journalOf(number);
+      const file = this.folder.journalPath(number);
       this.restoredImages.noteUnreadFile();
       logger.warn({ file }, 'a journal file is corrupt or missing: the affected data is resynced from other nodes');
     }
@@ -165,18 +168,18 @@ export class Persistence {
   /** Starts disk maintenance. From now on this process owns the directory. */
   async start(): Promise<void> {
     this.copies.hold();
-    this.later(() => this.folder.removeUnfinished());
+    this.enqueue(() => this.folder.removeTempFiles());
     for (const group of this.unread) this.remove(group);
-    const check = (): void => this.later(() => this.checkDisk());
+    const check = (): void => this.enqueue(() => this.checkDisk());
     check();
     this.timer = setInterval(check, DISK_CHECK_MS).unref();
-    await this.chores;
+    await this.backgroundTasks;
     this.deps.checkpoints()?.open();
   }
 
   async stop(): Promise<void> {
     clearInterval(this.timer);
-    await Promise.all([this.chores, this.copies.stop()]);
+    await Promise.all([this.backgroundTasks, this.copies.stop()]);
   }
 
   /**
@@ -191,7 +194,7 @@ export class Persistence {
     let written = 0;
     const onWritten = (bytes: number): void => {
       written += bytes;
-      const left = presentBytes(Math.max(0, total - written));
+      const left = formatBytes(Math.max(0, total - written));
       progress.maybeLog(`${self.nodeId} is writing its values: ${left} left; a second signal stops it without them`);
     };
     const failures: unknown[] = [];
@@ -209,21 +212,21 @@ export class Persistence {
         'they are rebuilt from the other nodes if enough of those have theirs; free some disk space, or use --persist off';
       throw new DcacheError('DISK_FULL', `${what} (${reasonOf(failures[0])}): ${remedy}`);
     }
-    const time = presentTime(performance.now() - startedAtMs);
-    if (written > 0) print(`${self.nodeId} has written its values, ${presentBytes(written)}, in ${time}`);
+    const time = formatDuration(performance.now() - startedAtMs);
+    if (written > 0) print(`${self.nodeId} has written its values, ${formatBytes(written)}, in ${time}`);
   }
 
   private async readGroup(group: number): Promise<ReadImage | undefined> {
     const { logger } = this.deps;
     const memory = { pool: this.restoredImages.pool, layout: STANDARD_LAYOUT };
-    const file = this.folder.imageOf(group);
+    const file = this.folder.imagePath(group);
     try {
       const image = await this.folder.read(file, (source) => decodeImage(source, memory));
       const { damaged } = image;
       if (damaged > 0) logger.warn({ file, damaged }, 'blocks of a value file are corrupt: they will be rebuilt');
       return image;
     } catch (error) {
-      if (!(error instanceof MalformedBytes) && !isMediaError(error)) this.refuse(reasonOf(error), READABLE);
+      if (!(error instanceof MalformedBytes) && !isMediaError(error)) this.refuse(reasonOf(error), OWNERSHIP_HINT);
       logger.warn({ file }, `a value file is skipped, and its data rebuilt from other nodes: ${reasonOf(error)}`);
       this.unread.push(group);
       return undefined;
@@ -231,12 +234,12 @@ export class Persistence {
   }
 
   private refuseForMemory(): never {
-    this.refuse(`they take more than ${presentBytes(this.deps.maxBytes)}`, 'restore its previous --max-memory');
+    this.refuse(`they take more than ${formatBytes(this.deps.maxBytes)}`, 'restore its previous --max-memory');
   }
 
   /** Refuses to start, because continuing without the values would lose them for a reason that the operator can fix. */
-  private refuse(why: string, remedy: string): never {
-    const what = `the values in ${this.folder.path} cannot be read (${why})`;
+  private refuse(reason: string, remedy: string): never {
+    const what = `the values in ${this.folder.path} cannot be read (${reason})`;
     throw new DcacheError(
       'CONFIG_INVALID',
       `${what}: ${remedy}, or remove that directory to start the node without them`,
@@ -247,24 +250,24 @@ export class Persistence {
     this.copies.hold();
     // The removal is queued now, so that it precedes the group's next image.
     const removed = this.folder.removeImage(group);
-    this.later(() => removed);
+    this.enqueue(() => removed);
   }
 
   private async checkDisk(): Promise<void> {
     this.freeBytes = await this.folder.availableBytes();
-    const lack = lackOfDisk(this.deps.self.nodeId, this.report);
+    const lack = diskShortage(this.deps.self.nodeId, this.report);
     if (lack !== undefined && !this.hasWarned) this.deps.logger.warn({ folder: this.folder.path }, lack);
     this.hasWarned = lack !== undefined;
   }
 
-  private later(chore: () => Promise<void>): void {
-    this.chores = this.chores.then(chore).catch((error: unknown) => {
+  private enqueue(task: () => Promise<void>): void {
+    this.backgroundTasks = this.backgroundTasks.then(task).catch((error: unknown) => {
       this.deps.logger.warn(errorFields(error), 'maintenance of the values directory failed');
     });
   }
 }
 
-const READABLE = 'start the node as the user who owns its data directory';
+const OWNERSHIP_HINT = 'start the node as the user who owns its data directory';
 
 /** Reports progress, but stays silent for work that finishes quickly. */
 class Progress {

@@ -1,6 +1,6 @@
 /** Assembles the data plane of raft mode from the router, the store and snapshots. */
 import { Compression } from '../actors/compression/compression.js';
-import type { PackedTotals } from '../actors/compression/packed-writes.js';
+import type { CompressionTotals } from '../actors/compression/packed-writes.js';
 import type { ControlEvent } from '../actors/control/events.js';
 import { batchInProgress, Captures, type PartitionToCut } from '../actors/data/capture.js';
 import type { DataPlane, DataStats } from '../actors/data/data-plane.js';
@@ -17,7 +17,7 @@ import type { SegmentStore } from '../core/store/segments/segment-store.js';
 import { KeyEventBuffer } from '../core/store/watch/key-event-buffer.js';
 import { LinkForwarder } from '../net/grpc/session/link-forwarder.js';
 import { SnapshotFolder, snapshotFolder } from '../platform/disk/snapshot-folder.js';
-import { answerTo } from '../service/ask.js';
+import { awaitReply } from '../service/ask.js';
 import { compressionOf } from './config/config.js';
 import { pieceSizesOfNode } from './config/stage-everything.js';
 import type { NodePlane, NodePlaneDeps } from './node-plane.js';
@@ -109,7 +109,7 @@ export class RaftPlane implements NodePlane, DataPlane {
     const { router, dataSide, kvStore } = this;
     if (!kvStore.batches.isEmpty) throw batchInProgress();
     // A read is answered here once this node has applied its ReadIndex.
-    await answerTo((caller) => router.ask({ type: 'count' }, LIMITS.defaultRequestTimeoutMs, false, caller));
+    await awaitReply((caller) => router.ask({ type: 'count' }, LIMITS.defaultRequestTimeoutMs, false, caller));
     const settled: PartitionToCut['settled'] = () =>
       dataSide.isBetweenEntries && kvStore.batches.isEmpty
         ? { store: kvStore.segmentStore, timeMs: router.readTimeMs() }
@@ -207,7 +207,7 @@ export class RaftPlane implements NodePlane, DataPlane {
     return [this.kvStore.segmentStore];
   }
 
-  get packed(): PackedTotals {
+  get packed(): CompressionTotals {
     return this.compression.writes.totals;
   }
 

@@ -1,7 +1,7 @@
 /** Starts the control thread of a node. */
 import { randomInt } from 'node:crypto';
 import type { ControlActor } from '../actors/control/control-actor.js';
-import { type ControlRequests, weighRequests } from '../actors/control/control-options.js';
+import { type ControlRequests, requestsBytes } from '../actors/control/control-options.js';
 import type { ControlEvent } from '../actors/control/events.js';
 import { ThreadActor } from '../actors/runtime/thread-actor.js';
 import type { Logger } from '../base/log.js';
@@ -18,7 +18,7 @@ export interface ControlStart {
   readonly nodeIdentity: NodeIdentity;
   /** The incarnations whose data the node has read from its disk. */
   readonly resumes: readonly SavedIncarnation[];
-  readonly sharedMemory: Pick<ControlThreadOptions, 'pulse' | 'lease' | 'logActivity'>;
+  readonly sharedMemory: Pick<ControlThreadOptions, 'livenessMemory' | 'lease' | 'logActivity'>;
   readonly onEvents: (events: readonly ControlEvent[]) => void;
   readonly onFailure: (error: unknown) => void;
 }
@@ -49,7 +49,7 @@ export function startControl(start: ControlStart): Promise<ThreadActor<ControlAc
     options,
     drainMs: 2_000,
     endMs: 15_000,
-    weigh: (method, args) => (method === 'submit' ? weighRequests(args[0] as ControlRequests) : 0),
+    sizeOf: (method, args) => (method === 'submit' ? requestsBytes(args[0] as ControlRequests) : 0),
     onEvents,
     onFailure,
     onStuck: () => {

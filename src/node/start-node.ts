@@ -1,5 +1,5 @@
 /** Starts a node from its options, as the node that they name or else as the first free node of the default layout. */
-import { presentBytes } from '../base/amounts.js';
+import { formatBytes } from '../base/amounts.js';
 import { DcacheError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
 import type { Logger } from '../base/log.js';
@@ -9,7 +9,7 @@ import { readMachineLimits } from '../platform/system/machine-limits.js';
 import { isExposed, nodesOf, resolveConfig, type NodeConfig } from './config/config.js';
 import type { NodeOptions } from './config/node-options.js';
 import { DerivedMemoryRules, mayExceed } from './memory/memory-limit.js';
-import { callingOf, type Calling } from './monitoring/start-line.js';
+import { invocationOf, type Invocation } from './monitoring/start-line.js';
 import { Node } from './node.js';
 import type { NodeListener } from './node-listener.js';
 
@@ -28,7 +28,7 @@ export async function startNode(options: NodeOptions, listener: NodeListener, pr
   const machine = readMachineLimits();
   const startAt = (number: number): Promise<StartedNode> => {
     const config = resolveConfig(options, number, machine);
-    return startWith(config, listener, callingOf(options, config, program));
+    return startWith(config, listener, invocationOf(options, config, program));
   };
   if (fixed !== undefined || options.listen !== undefined) return startAt(fixed ?? 1);
 
@@ -40,13 +40,13 @@ export async function startNode(options: NodeOptions, listener: NodeListener, pr
       // Binding decides the race for a node id, and the loser tries the next one.
       if (!(error instanceof DcacheError && (error.code === 'PORT_IN_USE' || error.code === 'NODE_ID_IN_USE')))
         throw error;
-      if (number === candidates) throw allTaken(candidates, error);
+      if (number === candidates) throw allPortsTakenError(candidates, error);
     }
   }
   throw new DcacheError('CONFIG_INVALID', '--nodes must be at least 1');
 }
 
-async function startWith(config: NodeConfig, listener: NodeListener, calling: Calling): Promise<StartedNode> {
+async function startWith(config: NodeConfig, listener: NodeListener, invocation: Invocation): Promise<StartedNode> {
   const { logger, close } = await openLogger({
     level: config.logLevel,
     format: config.logFormat,
@@ -55,7 +55,7 @@ async function startWith(config: NodeConfig, listener: NodeListener, calling: Ca
   warnIfExposed(config, logger);
   logLimits(config, logger);
   try {
-    return { node: await Node.start(config, logger, listener, calling), closeLog: close };
+    return { node: await Node.start(config, logger, listener, invocation), closeLog: close };
   } catch (error) {
     await close();
     throw error;
@@ -79,11 +79,11 @@ function logLimits({ memoryRules, cgroup, connections }: NodeConfig, logger: Log
   if (cgroup === undefined) return;
   const { maxBytes } = memoryRules;
   const fields = { maxBytes, cgroupBytes: cgroup.limitBytes, nodesInCgroup: cgroup.nodes };
-  const cgroupLimit = `the cgroup limit of ${presentBytes(cgroup.limitBytes)}`;
+  const cgroupLimit = `the cgroup limit of ${formatBytes(cgroup.limitBytes)}`;
   if (memoryRules instanceof DerivedMemoryRules) {
     logger.info(
       fields,
-      `the memory limit is ${presentBytes(maxBytes)}, derived from ${cgroupLimit}; --max-memory overrides it`,
+      `the memory limit is ${formatBytes(maxBytes)}, derived from ${cgroupLimit}; --max-memory overrides it`,
     );
   }
   if (mayExceed(cgroup, maxBytes)) {
@@ -91,7 +91,7 @@ function logLimits({ memoryRules, cgroup, connections }: NodeConfig, logger: Log
   }
 }
 
-function allTaken(candidates: number, cause: DcacheError): DcacheError {
+function allPortsTakenError(candidates: number, cause: DcacheError): DcacheError {
   return new DcacheError(
     'PORT_IN_USE',
     `all ${candidates} node ids of the default layout are in use (${cause.message}). The cluster is complete; ` +

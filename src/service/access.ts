@@ -40,19 +40,19 @@ export const UNRESTRICTED_IDENTITY: Identity = { node: 'believed', certificateNa
 /** Verifies passwords (security/logins.ts). */
 export interface Logins {
   /**
-   * Resolves with a proof of the password that `stillHolds` recognizes, or with undefined if the password is wrong.
+   * Resolves with a proof of the password that `isStillValid` recognizes, or with undefined if the password is wrong.
    * Rejects with OVERLOADED.
    * @param from The client's address.
    */
   check(user: User | undefined, name: string, password: string, from: string): Promise<string | undefined> | string;
   /** Returns whether the proven password is still one of the user's. */
-  stillHolds(user: User, proof: string): boolean;
+  isStillValid(user: User, proof: string): boolean;
 }
 
 /** The timeout for learning the users, which is longer than an election. */
 const MAX_WAIT_MS = 3_000;
 
-const NO_LOGINS: Logins = { check: () => Promise.resolve(undefined), stillHolds: () => false };
+const NO_LOGINS: Logins = { check: () => Promise.resolve(undefined), isStillValid: () => false };
 
 export class Access {
   readonly logins: Logins;
@@ -74,7 +74,7 @@ export class Access {
    * Whether a peer that merely claims to be a node is trusted. This holds while there is no user whose permissions it
    * could bypass.
    */
-  get believesNodes(): boolean {
+  get trustsNodes(): boolean {
     return this.users.size === 0;
   }
 
@@ -88,12 +88,12 @@ export class Access {
   async untilKnown(): Promise<void> {
     if (this.isKnown) return;
     await new Promise<void>((resolve, reject) => {
-      const forget = this.onceKnown(() => {
+      const removeListener = this.onceKnown(() => {
         clearTimeout(timer);
         resolve();
       });
       const timer = setTimeout(() => {
-        forget();
+        removeListener();
         reject(notCaughtUp());
       }, MAX_WAIT_MS);
     });
@@ -175,14 +175,14 @@ export class AuthContext {
    */
   get mayForward(): boolean {
     const { node } = this.options.identity;
-    return node === 'proven' || (node === 'believed' && this.access.believesNodes);
+    return node === 'proven' || (node === 'believed' && this.access.trustsNodes);
   }
 
   /** Throws OVERLOADED for a client beyond the connection limit. Call it before serving a request or link. */
-  checkConnection(isOfNode: boolean): void {
+  checkConnection(isNodeRequest: boolean): void {
     const { excess } = this.options.identity;
     if (excess === undefined) return;
-    if (this.isNode || (isOfNode && this.mayForward)) return excess.keepForNode();
+    if (this.isNode || (isNodeRequest && this.mayForward)) return excess.keepForNode();
     const advice = 'close idle connections, or raise the limit of open files of the node';
     throw new DcacheError('OVERLOADED', `max number of clients reached: ${advice}`);
   }
@@ -195,22 +195,22 @@ export class AuthContext {
       const { name, proof } = login;
       const user = access.userOf(name);
       if (user === undefined || user.needsNoPassword) return user;
-      return proof !== undefined && access.logins.stillHolds(user, proof) ? user : undefined;
+      return proof !== undefined && access.logins.isStillValid(user, proof) ? user : undefined;
     }
     const shown = certificateName === undefined ? undefined : access.userOf(certificateName);
     if (shown !== undefined) return shown;
-    const usual = access.userOf(DEFAULT_USER);
-    return usual?.needsNoPassword === true ? usual : undefined;
+    const defaultUser = access.userOf(DEFAULT_USER);
+    return defaultUser?.needsNoPassword === true ? defaultUser : undefined;
   }
 
   /**
    * Whether the client has logged in with credentials that were never verified or are no longer valid. Clients log in
    * once per connection, so this connection must be closed.
    */
-  get mustComeAgain(): boolean {
+  get mustReconnect(): boolean {
     const { access, login } = this;
-    const isAsked = access.isKnown && !access.isOpen && this.options.identity.node !== 'proven';
-    return isAsked && login !== undefined && this.user === undefined;
+    const isAuthRequired = access.isKnown && !access.isOpen && this.options.identity.node !== 'proven';
+    return isAuthRequired && login !== undefined && this.user === undefined;
   }
 
   /**
@@ -247,16 +247,16 @@ export class AuthContext {
    * Checks a role, and throws NOT_AUTHENTICATED or NOT_ALLOWED if the client lacks it. While the users are unknown, it
    * throws only for the admin role, with NO_LEADER; requests for keys wait instead (`check`).
    */
-  may(role: Role): void {
+  requireRole(role: Role): void {
     if (this.isUnrestricted() || (this.mustWait && role !== 'admin')) return;
     if (this.mustWait) throw notCaughtUp();
     const user = this.known();
     if (!hasRole(user, role)) throw notAllowed(user, role);
   }
 
-  /** Works like `may`, for a backup, which reveals all keys. */
-  mayBackUp(): void {
-    this.may('admin');
+  /** Works like `requireRole`, for a backup, which reveals all keys. */
+  requireBackupAccess(): void {
+    this.requireRole('admin');
     if ((this.user?.prefixes.length ?? 0) > 0)
       throw new DcacheError('NOT_ALLOWED', 'a user that is restricted to key prefixes may not read a backup');
   }
@@ -287,16 +287,16 @@ export class AuthContext {
   private known(): User {
     const { user, options } = this;
     if (user !== undefined) return user;
-    if (this.access.isOpen) throw new DcacheError('NOT_AUTHENTICATED', NO_USERS_YET);
+    if (this.access.isOpen) throw new DcacheError('NOT_AUTHENTICATED', NO_USERS_ERROR);
     const { certificateName } = options.identity;
-    const who =
+    const principal =
       certificateName === undefined ? 'give a user name and a password' : `there is no user "${certificateName}"`;
-    throw new DcacheError('NOT_AUTHENTICATED', `this cluster requires authentication: ${who}`);
+    throw new DcacheError('NOT_AUTHENTICATED', `this cluster requires authentication: ${principal}`);
   }
 }
 
 /** The error message of a port that other machines reach in plain text. */
-export const NO_USERS_YET =
+export const NO_USERS_ERROR =
   'this port accepts plaintext connections from other machines, so it requires authentication, but there ' +
   'are no users yet: create one with `dcache user set`, or start the node with --tls-cert or --insecure';
 
@@ -318,11 +318,11 @@ export const NODE_AUTH_CONTEXT = new AuthContext(new Access(), {
 function refusalOf(user: User, request: KvRequest): DcacheError | undefined {
   const role: Role = mayChange(request) ? 'write' : 'read';
   if (!hasRole(user, role)) return notAllowed(user, role);
-  const hidden = keysOf(request).find((key) => !mayUse(user, key));
-  if (hidden !== undefined) {
+  const deniedKey = keysOf(request).find((key) => !mayUse(user, key));
+  if (deniedKey !== undefined) {
     return new DcacheError(
       'NOT_ALLOWED',
-      `the user ${user.name} may not use the key "${Buffer.from(nameOf(hidden)).toString()}"`,
+      `the user ${user.name} may not use the key "${Buffer.from(nameOf(deniedKey)).toString()}"`,
     );
   }
   if (request.type !== 'flush' || user.prefixes.length === 0) return undefined;

@@ -8,6 +8,6 @@ export type KvAnswer = Exclude<KvReply, Rejection>;
 export type Ask = (request: KvRequest) => Promise<KvAnswer>;
 
 /** Passes a caller to `ask` and returns a promise of its reply. Rejects with a DcacheError. */
-export function answerTo<Reply = KvReply>(ask: (caller: Caller<Reply>) => void): Promise<Reply> {
+export function awaitReply<Reply = KvReply>(ask: (caller: Caller<Reply>) => void): Promise<Reply> {
   return new Promise((resolve, reject) => ask({ onReply: resolve, onFailure: reject }));
 }

@@ -31,6 +31,6 @@ export interface CaptureReply {
   readonly segments: Uint8Array;
 }
 
-export function interrupted(why: string): DcacheError {
-  return new DcacheError('WRONG_NODE', why);
+export function interrupted(reason: string): DcacheError {
+  return new DcacheError('WRONG_NODE', reason);
 }

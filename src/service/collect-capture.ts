@@ -71,7 +71,7 @@ const MAX_ATTEMPTS = 6;
 const BACKOFF_MS = 250;
 /** A collector waits about ten minutes for others. */
 const MAX_WAITS = 1_200;
-const FINAL: readonly ErrorCode[] = [
+const FATAL_CODES: readonly ErrorCode[] = [
   'NOT_AUTHENTICATED',
   'NOT_ALLOWED',
   'INVALID_ARGUMENT',
@@ -89,7 +89,7 @@ export async function collectCapture(deps: CollectorDeps): Promise<Collected> {
       return await attempt.run();
     } catch (error) {
       const { code, message, outcome } = asDcacheError(error);
-      if (FINAL.includes(code)) throw error;
+      if (FATAL_CODES.includes(code)) throw error;
       const isBusy = code === 'OVERLOADED' && !attempt.isOpen;
       if (isBusy ? ++waits === MAX_WAITS : ++failures === MAX_ATTEMPTS) {
         const detail = `the backup failed after ${failures + waits} attempts: ${message}`;

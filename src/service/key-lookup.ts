@@ -1,6 +1,6 @@
 /** Looks up keys for a node's web dashboard: one key with its value, or the keys with a prefix. */
-import { presentLine, typedKey } from '../base/bytes.js';
-import { pageIn } from '../core/store/collections/hash-answers.js';
+import { formatLine, parseKeyArgument } from '../base/bytes.js';
+import { decodePage } from '../core/store/collections/hash-answers.js';
 import type { KvRequest } from '../core/store/requests.js';
 import type { AuthContext } from './access.js';
 import type { KvAnswer } from './ask.js';
@@ -12,7 +12,7 @@ export interface KeyService {
   scanFrom(authContext: AuthContext, from: number, prefix: Uint8Array, limit: number): Promise<NumberedPage>;
 }
 
-export interface ShownKey {
+export interface KeyPreview {
   readonly key: string;
   /** The key's type, or `none` if it does not exist. */
   readonly type: 'string' | 'hash' | 'none';
@@ -29,16 +29,16 @@ export interface ShownKey {
   readonly isWhole: boolean;
 }
 
-export interface ShownKeys {
+export interface KeyPage {
   readonly keys: readonly { readonly key: string; readonly type: 'string' | 'hash'; readonly ttlMs: number | null }[];
   /** The cursor of the next page, or 0 if this was the last. */
   readonly next: number;
 }
 
 const TIMEOUT_MS = 5_000;
-const SHOWN_BYTES = 16 * 1024;
-const SHOWN_FIELDS = 100;
-const PAGE = 100;
+const PREVIEW_BYTES = 16 * 1024;
+const PREVIEW_FIELDS = 100;
+const PAGE_SIZE = 100;
 /** How long to keep scanning for a non-empty page, since a page may be empty although more keys follow. */
 const MAX_WAIT_MS = 1_000;
 
@@ -51,38 +51,38 @@ export class KeyLookup {
 
   /**
    * Looks up one key. Rejects with a DcacheError.
-   * @param typed The key as text or, for a binary key, as `presentLine` formats it.
+   * @param typed The key as text or, for a binary key, as `formatLine` formats it.
    */
-  async find(authContext: AuthContext, typed: string): Promise<ShownKey> {
-    const key = Buffer.from(typedKey(typed));
+  async find(authContext: AuthContext, typed: string): Promise<KeyPreview> {
+    const key = Buffer.from(parseKeyArgument(typed));
     const found = await this.ask(authContext, { type: 'inspect', key });
-    const nothing = { key: typed, type: 'none', bytes: 0, ttlMs: null, value: '', fields: [], fieldCount: 0 } as const;
-    if (found.type !== 'inspect' || !found.found) return { ...nothing, isWhole: true };
+    const missing = { key: typed, type: 'none', bytes: 0, ttlMs: null, value: '', fields: [], fieldCount: 0 } as const;
+    if (found.type !== 'inspect' || !found.found) return { ...missing, isWhole: true };
     const { valueBytes: bytes, ttlMs, fieldCount = 0 } = found;
     if (found.fieldCount !== undefined) {
-      const hash = { type: 'page', from: 0, limit: SHOWN_FIELDS } as const;
-      const { next, fields: page } = pageIn(valueOf(await this.ask(authContext, { type: 'get', key, hash })));
-      const fields = page.map(({ name, value }) => ({ name: presentLine(name), value: textOf(value) }));
-      const isWhole = next === 0 && page.every(({ value }) => value.length <= SHOWN_BYTES);
-      return { ...nothing, type: 'hash', bytes, ttlMs, fieldCount, fields, isWhole };
+      const hash = { type: 'page', from: 0, limit: PREVIEW_FIELDS } as const;
+      const { next, fields: page } = decodePage(valueOf(await this.ask(authContext, { type: 'get', key, hash })));
+      const fields = page.map(({ name, value }) => ({ name: formatLine(name), value: textOf(value) }));
+      const isWhole = next === 0 && page.every(({ value }) => value.length <= PREVIEW_BYTES);
+      return { ...missing, type: 'hash', bytes, ttlMs, fieldCount, fields, isWhole };
     }
-    const range = { first: 0, last: SHOWN_BYTES - 1 };
+    const range = { first: 0, last: PREVIEW_BYTES - 1 };
     const value = textOf(valueOf(await this.ask(authContext, { type: 'get', key, range })) ?? new Uint8Array(0));
-    return { ...nothing, type: 'string', bytes, ttlMs, value, isWhole: bytes <= SHOWN_BYTES };
+    return { ...missing, type: 'string', bytes, ttlMs, value, isWhole: bytes <= PREVIEW_BYTES };
   }
 
   /**
    * Lists the keys that the user may see. Rejects with a DcacheError.
    * @param from The cursor, which is 0 for the first page.
    */
-  async list(authContext: AuthContext, prefix: string, from: number): Promise<ShownKeys> {
+  async list(authContext: AuthContext, prefix: string, from: number): Promise<KeyPage> {
     const startedAtMs = performance.now();
     let next = from;
     do {
-      const page = await this.service.scanFrom(authContext, next, Buffer.from(typedKey(prefix)), PAGE);
+      const page = await this.service.scanFrom(authContext, next, Buffer.from(parseKeyArgument(prefix)), PAGE_SIZE);
       ({ next } = page);
       const keys = page.entries.map(({ key, ttlMs, isHash }) => ({
-        key: presentLine(key),
+        key: formatLine(key),
         type: isHash === true ? ('hash' as const) : ('string' as const),
         ttlMs,
       }));
@@ -103,9 +103,9 @@ function valueOf(answer: KvAnswer): Uint8Array | null {
 
 /** Decodes the beginning of a value, preserving line breaks. A character split by the truncation is omitted. */
 function textOf(value: Uint8Array): string {
-  const shown = value.subarray(0, SHOWN_BYTES);
+  const shown = value.subarray(0, PREVIEW_BYTES);
   try {
-    const isCut = value.length >= SHOWN_BYTES;
+    const isCut = value.length >= PREVIEW_BYTES;
     return new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(shown, { stream: isCut });
   } catch {
     return `base64:${Buffer.from(shown).toString('base64')}`;

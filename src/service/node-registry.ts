@@ -12,13 +12,13 @@ import {
   type RegistryEntry,
 } from '../core/cluster/membership/registry.js';
 
-const MAX_TRIES = 20;
+const MAX_ATTEMPTS = 20;
 
 export interface NodeRegistryDeps {
   /** Resolves with false if another change came first. */
   readonly propose: (change: RegistryChange) => Promise<boolean>;
   /** Resolves when the other nodes have this revision, or have not answered in time. */
-  readonly untilOthersHave: (revision: number) => Promise<void>;
+  readonly untilReplicated: (revision: number) => Promise<void>;
 }
 
 export class NodeRegistry {
@@ -70,12 +70,12 @@ export class NodeRegistry {
     const run = (): Promise<number> => this.updateNow(plan);
     const update = this.lastUpdate.then(run, run);
     this.lastUpdate = update;
-    return update.then(this.deps.untilOthersHave);
+    return update.then(this.deps.untilReplicated);
   }
 
   /** Resolves with the new revision. */
   private async updateNow(plan: () => readonly RegistryEntry[]): Promise<number> {
-    for (let tries = 0; tries < MAX_TRIES; tries++) {
+    for (let tries = 0; tries < MAX_ATTEMPTS; tries++) {
       const { revision } = this.registry;
       const entries = plan().filter(([name, value]) => value !== (this.values.get(name) ?? ''));
       const isApplied = await this.deps.propose({ revision, changeId: randomUUID(), entries });

@@ -17,7 +17,7 @@ const LOWEST_TAG = -(2 ** 31);
 const PARTITION_BYTES = 2;
 const MAX_PARTITIONS = 2 ** (8 * PARTITION_BYTES);
 
-const ONE_STORE: ScanSpace = { isPartitioned: false, partitions: 1 };
+const UNPARTITIONED: ScanSpace = { isPartitioned: false, partitions: 1 };
 
 export interface NumberedPage {
   readonly entries: readonly ScanEntry[];
@@ -39,8 +39,8 @@ export async function numberedScan(
   scan: (request: ScanRequest) => Promise<ScanReply>,
 ): Promise<NumberedPage> {
   // If the number of partitions is unknown, the data plane determines it. An empty reply would end the scan.
-  const ends = isPartitioned ? partitions || MAX_PARTITIONS : 1;
-  if (from > 0 && Math.floor((from - 1) / TAGS) >= ends) return { entries: [], next: 0 };
+  const partitionCount = isPartitioned ? partitions || MAX_PARTITIONS : 1;
+  if (from > 0 && Math.floor((from - 1) / TAGS) >= partitionCount) return { entries: [], next: 0 };
   let page = await scan({ ...request, cursor: cursorOf(from, isPartitioned) });
   const entries = [...page.entries];
   while (isWithinTag(page.cursor, isPartitioned)) {
@@ -66,10 +66,10 @@ export async function numberedScanOf(
   if (partition === undefined) return { entries: [], next: 0 };
   const offset = partition * TAGS;
   const named = isPartitioned ? { ...request, partition } : request;
-  const page = await numberedScan(Math.max(0, from - offset), ONE_STORE, named, scan);
+  const page = await numberedScan(Math.max(0, from - offset), UNPARTITIONED, named, scan);
   if (page.next !== 0) return { ...page, next: page.next + offset };
-  const following = partitions.find((one) => one > partition);
-  return { ...page, next: following === undefined ? 0 : 1 + following * TAGS };
+  const nextPartition = partitions.find((one) => one > partition);
+  return { ...page, next: nextPartition === undefined ? 0 : 1 + nextPartition * TAGS };
 }
 
 function cursorOf(number: number, isPartitioned: boolean): Uint8Array {

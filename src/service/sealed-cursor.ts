@@ -9,13 +9,13 @@ import { concatBytes, EMPTY_BYTES } from '../base/bytes.js';
 import { Fnv32 } from '../base/fnv.js';
 
 const FORMAT = 1;
-const MARK_AT = 1;
-const INNER_AT = 5;
+const CHECKSUM_OFFSET = 1;
+const INNER_OFFSET = 5;
 
 /** Wraps the store's cursor for a client. An empty cursor stays empty. */
 export function sealCursor(cursor: Uint8Array, clusterId: string, prefix: Uint8Array): Uint8Array {
   if (cursor.length === 0) return EMPTY_BYTES;
-  return concatBytes([Uint8Array.of(FORMAT), markOf(cursor, clusterId, prefix), cursor]);
+  return concatBytes([Uint8Array.of(FORMAT), checksumOf(cursor, clusterId, prefix), cursor]);
 }
 
 /**
@@ -23,9 +23,9 @@ export function sealCursor(cursor: Uint8Array, clusterId: string, prefix: Uint8A
  */
 export function openCursor(cursor: Uint8Array, clusterId: string, prefix: Uint8Array): Uint8Array {
   if (cursor.length === 0) return EMPTY_BYTES;
-  const inner = cursor.subarray(INNER_AT);
-  const mark = markOf(inner, clusterId, prefix);
-  if (cursor[0] !== FORMAT || inner.length === 0 || mark.some((byte, i) => cursor[MARK_AT + i] !== byte)) {
+  const inner = cursor.subarray(INNER_OFFSET);
+  const mark = checksumOf(inner, clusterId, prefix);
+  if (cursor[0] !== FORMAT || inner.length === 0 || mark.some((byte, i) => cursor[CHECKSUM_OFFSET + i] !== byte)) {
     throw new DcacheError(
       'INVALID_ARGUMENT',
       'the cursor does not belong to a scan of this prefix in this cluster; restart the scan with an empty cursor',
@@ -34,7 +34,7 @@ export function openCursor(cursor: Uint8Array, clusterId: string, prefix: Uint8A
   return inner;
 }
 
-function markOf(cursor: Uint8Array, clusterId: string, prefix: Uint8Array): Uint8Array {
+function checksumOf(cursor: Uint8Array, clusterId: string, prefix: Uint8Array): Uint8Array {
   const mark = new Fnv32().text(clusterId).number(prefix.length).bytes(prefix).bytes(cursor).hex();
   return Uint8Array.from({ length: 4 }, (_, i) => Number.parseInt(mark.slice(2 * i, 2 * i + 2), 16));
 }

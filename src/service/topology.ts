@@ -64,7 +64,7 @@ export function topologyOf(mode: Mode, { currentView, map, appliedIndex }: Appli
 }
 
 /** Returns the client address of the node that decides writes to `key`, or an empty string while none is known. */
-export function leaderOfKey({ leader, k, primaries }: Topology, key: Uint8Array): string {
+export function primaryOfKey({ leader, k, primaries }: Topology, key: Uint8Array): string {
   if (k === 0 || primaries.length === 0) return leader;
   const { group, position } = partitionOfSlot(slotOf(key), primaries.length / k, k);
   return primaries[group * k + position] ?? '';

@@ -6,28 +6,28 @@ import { DcacheError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
 import type { Collection } from '../core/store/collection.js';
 import { type Field, fieldBytes } from '../core/store/collections/fields.js';
-import { pageIn } from '../core/store/collections/hash-answers.js';
+import { decodePage } from '../core/store/collections/hash-answers.js';
 import { nameOf } from '../core/store/databases.js';
 import type { GetRequest, KvReply } from '../core/store/requests.js';
 
 const CHUNK_BYTES = LIMITS.maxTransactionBytes / 4;
 /** The maximum number of fields per chunk. Each may be in a different bucket. */
 const CHUNK_FIELDS = 600;
-const MAX_TRIES = 3;
+const MAX_ATTEMPTS = 3;
 
 /** The name of a collection that is being assembled ends in this mark and 18 more bytes. */
-export const TEMPORARY_MARK = ':being-written:';
+export const TEMP_KEY_MARKER = ':being-written:';
 
 /** @param name A key in Latin-1. */
 export function isTemporary(name: string): boolean {
-  return name.endsWith(TEMPORARY_MARK, name.length - 18);
+  return name.endsWith(TEMP_KEY_MARKER, name.length - 18);
 }
 
 /** Follows the mark if the key holds a complete value, which SWAPDB has moved aside. */
 export const SWAP_LABEL = 'swap';
 
 /** Returns whether a key in Latin-1 is that of a partial copy, which a backup skips. */
-export function isUnfinished(name: string): boolean {
+export function isPartialCopy(name: string): boolean {
   return isTemporary(name) && !name.startsWith(SWAP_LABEL, name.length - 18);
 }
 
@@ -65,23 +65,23 @@ export async function readInPages(
   key: Uint8Array,
   of: Collection,
 ): Promise<{ readonly fields: readonly Field[]; readonly version: number }> {
-  for (let tries = 0; tries < MAX_TRIES; tries++) {
+  for (let tries = 0; tries < MAX_ATTEMPTS; tries++) {
     const fields: Field[] = [];
     for (let from = 0, version = 0; ;) {
       const answer = await ask({ type: 'get', key, hash: { type: 'page', from, limit: LIMITS.maxScanPage, of } });
       if (answer.type !== 'get' || answer.value === null) return { fields: [], version: 0 };
       version ||= answer.version;
       if (answer.version !== version && of !== 'hash' && of !== 'set') break;
-      const page = pageIn(answer.value);
+      const page = decodePage(answer.value);
       fields.push(...page.fields);
       from = page.next;
       if (from === 0) return { fields, version };
     }
   }
-  throw changesTooFast(key);
+  throw concurrentChangeError(key);
 }
 
-export function changesTooFast(key: Uint8Array): DcacheError {
+export function concurrentChangeError(key: Uint8Array): DcacheError {
   const name = Buffer.from(nameOf(key)).toString().slice(0, 200);
   return new DcacheError(
     'OVERLOADED',

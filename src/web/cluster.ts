@@ -1,8 +1,8 @@
 /** Implements a node's web dashboard, a cluster overview that is polled every two seconds while it is being viewed. */
-import { presentBytes } from '../base/amounts.js';
+import { formatBytes } from '../base/amounts.js';
 import { presentResident } from '../service/reports/resident.js';
 import type { Overview, Timeline } from '../service/reports/status/overview.js';
-import { element, Part, type Child } from './element.js';
+import { element, Panel, type Child } from './element.js';
 import { keySearch } from './keys.js';
 import * as sections from './sections.js';
 import { TimeChart } from './time-chart.js';
@@ -20,27 +20,27 @@ const state = element('p', { class: 'state', role: 'status' }, 'Loading …');
 const asOf = element('p', { class: 'soft' });
 
 const parts = {
-  findings: new Part(element('div'), sections.findings),
-  recovery: new Part(element('ul'), (lines: readonly string[]) => lines.map((line) => element('li', {}, line))),
-  nodes: new Part(element('div'), sections.nodes),
-  legend: new Part(element('ul', { class: 'legend', 'aria-label': 'Memory by use' }), sections.memoryLegend),
-  groups: new Part(element('div'), sections.groups),
-  busiest: new Part(element('div'), sections.busiest),
-  spanning: new Part(element('div'), sections.spanning),
-  largest: new Part(element('div'), sections.largest),
-  slow: new Part(element('div'), sections.slow),
-  events: new Part(element('div'), sections.events),
-  clients: new Part(element('div'), sections.clients),
+  findings: new Panel(element('div'), sections.findings),
+  recovery: new Panel(element('ul'), (lines: readonly string[]) => lines.map((line) => element('li', {}, line))),
+  nodes: new Panel(element('div'), sections.nodes),
+  legend: new Panel(element('ul', { class: 'legend', 'aria-label': 'Memory by use' }), sections.memoryLegend),
+  groups: new Panel(element('div'), sections.groups),
+  busiest: new Panel(element('div'), sections.hotKeys),
+  spanning: new Panel(element('div'), sections.spanning),
+  largest: new Panel(element('div'), sections.largest),
+  slow: new Panel(element('div'), sections.slow),
+  events: new Panel(element('div'), sections.events),
+  clients: new Panel(element('div'), sections.clients),
 };
 const charts = {
-  requests: new TimeChart({ title: 'Throughput (ops/s)', present: perSecond, least: 10 }),
-  latency: new TimeChart({ title: 'Latency', present: ms, least: 1 }),
-  nodes: new TimeChart({ title: 'p99 latency by node', present: ms, least: 1 }),
-  late: new TimeChart({ title: 'Event-loop lag', present: ms, least: 10 }),
-  hits: new TimeChart({ title: 'Hit rate', present: (value) => percent(value), least: 1 }),
-  keys: new TimeChart({ title: 'Keys', present: (value) => value.toLocaleString('en-US'), least: 10 }),
-  memory: new TimeChart({ title: 'Memory', present: presentBytes, least: 1024 * 1024, steps: POWERS }),
-  evictions: new TimeChart({ title: 'Evictions and errors per second', present: perSecond, least: 1 }),
+  requests: new TimeChart({ title: 'Throughput (ops/s)', present: perSecond, minRange: 10 }),
+  latency: new TimeChart({ title: 'Latency', present: ms, minRange: 1 }),
+  nodes: new TimeChart({ title: 'p99 latency by node', present: ms, minRange: 1 }),
+  late: new TimeChart({ title: 'Event-loop lag', present: ms, minRange: 10 }),
+  hits: new TimeChart({ title: 'Hit rate', present: (value) => percent(value), minRange: 1 }),
+  keys: new TimeChart({ title: 'Keys', present: (value) => value.toLocaleString('en-US'), minRange: 10 }),
+  memory: new TimeChart({ title: 'Memory', present: formatBytes, minRange: 1024 * 1024, steps: POWERS }),
+  evictions: new TimeChart({ title: 'Evictions and errors per second', present: perSecond, minRange: 1 }),
 };
 
 const section = (title: string, ...children: readonly Child[]): HTMLElement =>
@@ -149,14 +149,10 @@ function showCharts({ now, nodes, total, atMs }: Overview, all: Timeline): void 
     { label: 'hits', values: recent.hitRate },
   ]);
   charts.keys.show(`Now ${total.keys.toLocaleString('en-US')}.`, times, [{ label: 'keys', values: recent.keys }]);
-  charts.memory.show(
-    `Now data ${presentBytes(total.bytes)}, resident ${presentResident(total.residentBytes)}.`,
-    times,
-    [
-      { label: 'data', values: recent.bytes },
-      { label: 'resident', values: recent.residentBytes },
-    ],
-  );
+  charts.memory.show(`Now data ${formatBytes(total.bytes)}, resident ${presentResident(total.residentBytes)}.`, times, [
+    { label: 'data', values: recent.bytes },
+    { label: 'resident', values: recent.residentBytes },
+  ]);
   const lost = `Now ${perSecond(now.evictionsPerSecond)} evictions/s, ${perSecond(now.failuresPerSecond)} errors/s.`;
   charts.evictions.show(lost, times, [
     { label: 'evictions', values: recent.evictionsPerSecond },
@@ -175,7 +171,7 @@ async function ask(): Promise<void> {
   show(answer);
 }
 
-async function keepAsking(): Promise<void> {
+async function poll(): Promise<void> {
   for (;;) {
     if (!document.hidden) {
       try {
@@ -192,4 +188,4 @@ async function keepAsking(): Promise<void> {
   }
 }
 
-void keepAsking();
+void poll();

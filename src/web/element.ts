@@ -9,10 +9,10 @@ export function element<Name extends keyof HTMLElementTagNameMap>(
   attributes: Readonly<Record<string, string>> = {},
   ...children: readonly Child[]
 ): HTMLElementTagNameMap[Name] {
-  const made = document.createElement(name);
-  for (const [attribute, value] of Object.entries(attributes)) made.setAttribute(attribute, value);
-  made.append(...nodesOf(children));
-  return made;
+  const created = document.createElement(name);
+  for (const [attribute, value] of Object.entries(attributes)) created.setAttribute(attribute, value);
+  created.append(...nodesOf(children));
+  return created;
 }
 
 export interface TableOptions {
@@ -57,17 +57,17 @@ export function table(
 }
 
 /** A part of the page that is redrawn only when its data changes, so that reading or copying it is not disturbed. */
-export class Part<Shown> {
+export class Panel<Data> {
   readonly node: HTMLElement;
-  private readonly draw: (shown: Shown) => readonly Child[];
+  private readonly draw: (shown: Data) => readonly Child[];
   private last = '';
 
-  constructor(node: HTMLElement, draw: Part<Shown>['draw']) {
+  constructor(node: HTMLElement, draw: Panel<Data>['draw']) {
     this.node = node;
     this.draw = draw;
   }
 
-  show(shown: Shown): void {
+  show(shown: Data): void {
     const now = JSON.stringify(shown);
     if (now === this.last) return;
     this.last = now;

@@ -2,14 +2,14 @@
  * Looks up a key and lists the keys with that prefix. The query is sent in the request body, to keep keys out of URLs
  * and logs.
  */
-import { presentBytes, presentTime } from '../base/amounts.js';
-import { legible } from '../base/legible.js';
-import type { ShownKey, ShownKeys } from '../service/key-lookup.js';
+import { formatBytes, formatDuration } from '../base/amounts.js';
+import { sanitizeText } from '../base/legible.js';
+import type { KeyPreview, KeyPage } from '../service/key-lookup.js';
 import { type Child, element, table } from './element.js';
 import { term } from './meanings.js';
 
 const MAX_WAIT_MS = 10_000;
-const LONGEST = 120;
+const MAX_KEY_LENGTH = 120;
 
 const typed = element('input', {
   type: 'search',
@@ -37,7 +37,7 @@ export const keySearch = element(
 );
 
 /** Counts the queries, so that replies to earlier ones can be discarded. */
-let asked = 0;
+let queryCount = 0;
 
 keySearch.querySelector('form')?.addEventListener('submit', (event) => {
   event.preventDefault();
@@ -45,10 +45,10 @@ keySearch.querySelector('form')?.addEventListener('submit', (event) => {
 });
 
 async function show(key: string): Promise<void> {
-  const own = ++asked;
+  const own = ++queryCount;
   const answers = [key === '' ? Promise.resolve([]) : findKey(key), listKeys(key, 0)];
-  const [one = [], others = []] = await Promise.all(answers.map(orReason));
-  if (own !== asked) return;
+  const [one = [], others = []] = await Promise.all(answers.map(orErrorMessage));
+  if (own !== queryCount) return;
   found.replaceChildren(...nodes(one));
   list.replaceChildren(...nodes(others));
   // Both may have failed for the same reason.
@@ -59,7 +59,7 @@ async function show(key: string): Promise<void> {
 const nodes = (children: readonly Child[]): readonly (Node | string)[] =>
   children.flatMap((child) => (child === undefined ? [] : typeof child === 'number' ? String(child) : child));
 
-async function orReason(answer: Promise<readonly Child[]>): Promise<readonly Child[]> {
+async function orErrorMessage(answer: Promise<readonly Child[]>): Promise<readonly Child[]> {
   try {
     return await answer;
   } catch (error) {
@@ -67,7 +67,7 @@ async function orReason(answer: Promise<readonly Child[]>): Promise<readonly Chi
   }
 }
 
-async function ask<Answer extends ShownKey | ShownKeys>(path: string, query: object): Promise<Answer> {
+async function ask<Answer extends KeyPreview | KeyPage>(path: string, query: object): Promise<Answer> {
   const response = await fetch(new URL(path, location.origin), {
     method: 'POST',
     headers: { 'content-type': 'application/json' },
@@ -79,22 +79,25 @@ async function ask<Answer extends ShownKey | ShownKeys>(path: string, query: obj
   return answer;
 }
 
-const presentTtl = (ttlMs: number | null): string => (ttlMs === null ? 'none' : presentTime(ttlMs));
+const presentTtl = (ttlMs: number | null): string => (ttlMs === null ? 'none' : formatDuration(ttlMs));
 
 async function findKey(key: string): Promise<readonly Child[]> {
-  const { type, bytes, ttlMs, value, fields, fieldCount, isWhole } = await ask<ShownKey>('/key.json', { key });
-  const name = element('code', {}, legible(key, LONGEST));
+  const { type, bytes, ttlMs, value, fields, fieldCount, isWhole } = await ask<KeyPreview>('/key.json', { key });
+  const name = element('code', {}, sanitizeText(key, MAX_KEY_LENGTH));
   if (type === 'none') return [element('p', {}, 'There is no key ', name, '.')];
   const what = type === 'hash' ? `a hash of ${fieldCount} fields, ` : '';
-  const about = element('p', {}, name, `: ${what}${presentBytes(bytes)}, TTL ${presentTtl(ttlMs)}`);
+  const summary = element('p', {}, name, `: ${what}${formatBytes(bytes)}, TTL ${presentTtl(ttlMs)}`);
   const rest = isWhole ? undefined : element('p', { class: 'soft' }, 'The value is truncated.');
-  if (type === 'string') return [about, element('pre', { tabindex: '0' }, legible(value)), rest];
-  const rows = fields.map((field) => [legible(field.name, LONGEST), legible(field.value, 10 * LONGEST)]);
-  return [about, table('Fields of the hash', ['field', 'value'], rows, ['field', 'value']), rest];
+  if (type === 'string') return [summary, element('pre', { tabindex: '0' }, sanitizeText(value)), rest];
+  const rows = fields.map((field) => [
+    sanitizeText(field.name, MAX_KEY_LENGTH),
+    sanitizeText(field.value, 10 * MAX_KEY_LENGTH),
+  ]);
+  return [summary, table('Fields of the hash', ['field', 'value'], rows, ['field', 'value']), rest];
 }
 
 async function listKeys(prefix: string, from: number): Promise<readonly Child[]> {
-  const { keys, next } = await ask<ShownKeys>('/keys.json', { prefix, from });
+  const { keys, next } = await ask<KeyPage>('/keys.json', { prefix, from });
   const begin = prefix === '' ? 'keys' : 'keys with this prefix';
   const rows = keys.map(({ key, type, ttlMs }) => [keyButton(key), type, presentTtl(ttlMs)]);
   const isAll = from === 0 && next === 0;
@@ -107,12 +110,12 @@ async function listKeys(prefix: string, from: number): Promise<readonly Child[]>
 }
 
 function keyButton(key: string): HTMLElement {
-  const button = element('button', { type: 'button', class: 'link' }, legible(key, LONGEST));
+  const button = element('button', { type: 'button', class: 'link' }, sanitizeText(key, MAX_KEY_LENGTH));
   button.addEventListener('click', () => {
     typed.value = key;
-    const own = ++asked;
-    void orReason(findKey(key)).then((shown) => {
-      if (own !== asked) return;
+    const own = ++queryCount;
+    void orErrorMessage(findKey(key)).then((shown) => {
+      if (own !== queryCount) return;
       found.replaceChildren(...nodes(shown));
       found.scrollIntoView({ block: 'nearest' });
     });
@@ -123,9 +126,9 @@ function keyButton(key: string): HTMLElement {
 function moreButton(prefix: string, from: number): HTMLElement {
   const button = element('button', { type: 'button' }, 'More');
   button.addEventListener('click', () => {
-    const own = asked;
-    void orReason(listKeys(prefix, from)).then((shown) => {
-      if (own === asked) list.replaceChildren(...nodes(shown));
+    const own = queryCount;
+    void orErrorMessage(listKeys(prefix, from)).then((shown) => {
+      if (own === queryCount) list.replaceChildren(...nodes(shown));
     });
   });
   return button;

@@ -10,7 +10,7 @@ const PERCENTILES = [0, 50, 90, 99, 99.9, 99.99, 99.999];
 const LABEL_RADIUS = 9;
 
 export function drawLines(container: HTMLElement, chart: LineChart): void {
-  const at = (x: number): number => (chart.x.scale === 'percentiles' ? nines(x, chart.x.most) : x);
+  const at = (x: number): number => (chart.x.scale === 'percentiles' ? nines(x, chart.x.max) : x);
   const lines = chart.lines.map(({ points }) => points.map(([x, y]) => [at(x), y] as const));
   const tables = lines.map((points): uPlot.AlignedData => {
     // The two points of a step have the same x, so the later one is shifted slightly.
@@ -22,24 +22,24 @@ export function drawLines(container: HTMLElement, chart: LineChart): void {
 }
 
 /** Returns the number of nines in a percentile. The maximum gets its own position after the last. */
-function nines(percentile: number, most: number): number {
-  return percentile >= 100 ? most + 0.5 : Math.min(most, -Math.log10(1 - percentile / 100));
+function nines(percentile: number, max: number): number {
+  return percentile >= 100 ? max + 0.5 : Math.min(max, -Math.log10(1 - percentile / 100));
 }
 
 function optionsOf(chart: LineChart, style: PlotTheme): Options {
   const { x, y, lines } = chart;
   const isLog = y.scale === 'log';
-  const shown = PERCENTILES.slice(0, x.most + 2);
+  const shown = PERCENTILES.slice(0, x.max + 2);
   const percentiles: uPlot.Axis = {
-    splits: () => [...shown.map((value) => nines(value, x.most)), x.most + 0.5],
+    splits: () => [...shown.map((value) => nines(value, x.max)), x.max + 0.5],
     values: () => [...shown.map(String), 'max'],
   };
   return {
     legend: { show: false },
     cursor: { show: false },
     scales: {
-      x: { time: false, range: [0, x.scale === 'percentiles' ? x.most + 0.5 : Math.max(x.most, 1e-3)] },
-      y: isLog ? { distr: 3 } : { range: (_, __, most) => [0, Math.max(1, (most ?? 0) * 1.08)] },
+      x: { time: false, range: [0, x.scale === 'percentiles' ? x.max + 0.5 : Math.max(x.max, 1e-3)] },
+      y: isLog ? { distr: 3 } : { range: (_, __, max) => [0, Math.max(1, (max ?? 0) * 1.08)] },
     },
     axes: [
       { ...style.axis, label: x.unit, ...(x.scale === 'percentiles' ? percentiles : {}) },
@@ -54,7 +54,7 @@ function optionsOf(chart: LineChart, style: PlotTheme): Options {
       {},
       ...lines.map(({ label, series }) => ({ ...style.line(series), label, spanGaps: true, points: { show: false } })),
     ],
-    hooks: { drawClear: [(plot) => shade(plot, chart, style)], draw: [(plot) => markMoments(plot, chart, style)] },
+    hooks: { drawClear: [(plot) => shade(plot, chart, style)], draw: [(plot) => markEvents(plot, chart, style)] },
   };
 }
 
@@ -67,14 +67,14 @@ function shade(plot: uPlot, { shaded }: LineChart, { colour }: PlotTheme): void 
 }
 
 /** Draws numbered event lines. Neighbouring labels are at different heights, so that both stay readable. */
-function markMoments(plot: uPlot, chart: LineChart, { colour }: PlotTheme): void {
+function markEvents(plot: uPlot, chart: LineChart, { colour }: PlotTheme): void {
   const { ctx, bbox } = plot;
   const size = LABEL_RADIUS * devicePixelRatio;
   ctx.save();
   ctx.font = `600 ${1.2 * size}px system-ui, sans-serif`;
   ctx.textAlign = 'center';
   ctx.textBaseline = 'middle';
-  for (const [i, { at, label }] of (chart.moments ?? []).entries()) {
+  for (const [i, { at, label }] of (chart.markers ?? []).entries()) {
     const x = plot.valToPos(at, 'x', true);
     const y = bbox.top + size * (i % 2 === 0 ? 1 : 3.2);
     ctx.strokeStyle = ctx.fillStyle = colour('--ink');

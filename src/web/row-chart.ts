@@ -10,7 +10,7 @@ const AXIS_HEIGHT = 100;
 const BAR = 0.5;
 const THIN = 0.08;
 const MARK = 0.13;
-const LETTER_WIDTH = 7.5;
+const CHAR_WIDTH = 7.5;
 
 export function drawRows(container: HTMLElement, chart: RowChart): void {
   const height = AXIS_HEIGHT + ROW_HEIGHT * chart.names.length;
@@ -35,7 +35,7 @@ function optionsOf(chart: RowChart, style: PlotTheme): Options {
       {
         ...style.axis,
         grid: { show: false },
-        size: Math.min(150, 16 + LETTER_WIDTH * longest),
+        size: Math.min(150, 16 + CHAR_WIDTH * longest),
         splits: () => names.map((_, row) => row),
         values: () => names.map((name) => (name.length > 18 ? `${name.slice(0, 17)}…` : name)),
       },
@@ -48,17 +48,17 @@ function optionsOf(chart: RowChart, style: PlotTheme): Options {
 function draw(plot: uPlot, { names, bars, marks }: RowChart, { colour }: PlotTheme): void {
   const { ctx } = plot;
   const rowHeight = plot.bbox.height / Math.max(1, names.length);
-  const across = (value: number): number => plot.valToPos(value, 'x', true);
+  const toX = (value: number): number => plot.valToPos(value, 'x', true);
   const middle = (row: number): number => plot.bbox.top + (row + 0.5) * rowHeight;
   ctx.save();
   for (const { row, from, to, series, isThin } of bars) {
     const height = rowHeight * (isThin === true ? THIN : BAR);
     ctx.fillStyle = colour(`--s${series % 8}`);
-    ctx.fillRect(across(from), middle(row) - height / 2, Math.max(1, across(to) - across(from)), height);
+    ctx.fillRect(toX(from), middle(row) - height / 2, Math.max(1, toX(to) - toX(from)), height);
   }
   ctx.fillStyle = ctx.strokeStyle = colour('--ink');
   for (const { row, at, style } of marks) {
-    const [x, y, size] = [across(at), middle(row) + (style === 'dot' ? 0 : rowHeight * 0.36), rowHeight * MARK];
+    const [x, y, size] = [toX(at), middle(row) + (style === 'dot' ? 0 : rowHeight * 0.36), rowHeight * MARK];
     ctx.beginPath();
     if (style === 'dot') ctx.arc(x, y, size, 0, 2 * Math.PI);
     else if (style === 'floor') triangle(ctx, x, y, size);

@@ -1,9 +1,9 @@
 /** Renders the dashboard's text and table sections. */
-import { presentBytes, presentTime } from '../base/amounts.js';
+import { formatBytes, formatDuration } from '../base/amounts.js';
 import { presentResident } from '../service/reports/resident.js';
 import type { Finding } from '../service/reports/status/findings.js';
 import type { GroupOverview, NodeOverview, Overview, Total } from '../service/reports/status/overview.js';
-import type { Word } from '../service/reports/status/words.js';
+import type { GlossaryTerm } from '../service/reports/status/words.js';
 import { element, table, type Child, type TableOptions } from './element.js';
 import { term } from './meanings.js';
 
@@ -47,10 +47,10 @@ function withCommand(sentence: string): readonly Child[] {
   return [`${words}: `, element('code', {}, command), ' ', copy];
 }
 
-const EXPLAINED: TableOptions = { heading: (word) => term(word) };
+const WITH_DEFINITIONS: TableOptions = { heading: (word) => term(word) };
 
 /** The column names, which are keys of WORDS. The ecc-only columns are omitted in raft mode. */
-const COLUMNS: readonly Word[] = [
+const COLUMNS: readonly GlossaryTerm[] = [
   ...([
     'node',
     'role',
@@ -66,16 +66,16 @@ const COLUMNS: readonly Word[] = [
   ] as const),
   ...(['memory', 'resident', 'free', 'uptime', 'release'] as const),
 ];
-const OF_ECC: readonly Word[] = ['primaries', 'groups'];
+const ECC_COLUMNS: readonly GlossaryTerm[] = ['primaries', 'groups'];
 
 export function nodes(overview: Pick<Overview, 'nodes' | 'mode' | 'total' | 'now'>): readonly Child[] {
-  const columns = COLUMNS.filter((word) => overview.mode === 'ecc' || !OF_ECC.includes(word));
+  const columns = COLUMNS.filter((word) => overview.mode === 'ecc' || !ECC_COLUMNS.includes(word));
   const rows = overview.nodes.map((node) => columns.map((column) => cellOf(node, column)));
   const total = columns.map((column) => totalOf(overview, column));
-  return [table('Nodes', columns, rows, ['role'], { ...EXPLAINED, total })];
+  return [table('Nodes', columns, rows, ['role'], { ...WITH_DEFINITIONS, total })];
 }
 
-function cellOf(node: NodeOverview, column: Word): Child {
+function cellOf(node: NodeOverview, column: GlossaryTerm): Child {
   const { now, up } = node;
   if (column === 'node') return node.nodeId;
   if (column === 'role') return roleOf(node);
@@ -104,9 +104,9 @@ function cellOf(node: NodeOverview, column: Word): Child {
     case 'resident':
       return presentResident(node.residentBytes);
     case 'free':
-      return freeShare(node);
+      return freePercent(node);
     case 'uptime':
-      return presentTime(node.uptimeMs);
+      return formatDuration(node.uptimeMs);
     case 'release':
       return node.version;
     default:
@@ -114,7 +114,7 @@ function cellOf(node: NodeOverview, column: Word): Child {
   }
 }
 
-function totalOf({ nodes: all, now, total }: Pick<Overview, 'nodes' | 'total' | 'now'>, column: Word): Child {
+function totalOf({ nodes: all, now, total }: Pick<Overview, 'nodes' | 'total' | 'now'>, column: GlossaryTerm): Child {
   switch (column) {
     case 'node':
       return 'total';
@@ -131,11 +131,11 @@ function totalOf({ nodes: all, now, total }: Pick<Overview, 'nodes' | 'total' | 
     case 'keys':
       return total.keys.toLocaleString('en-US');
     case 'memory':
-      return memoryInWords(total);
+      return formatMemory(total);
     case 'resident':
       return presentResident(total.residentBytes);
     case 'free':
-      return freeShare(total);
+      return freePercent(total);
     default:
       return '';
   }
@@ -151,23 +151,23 @@ function roleOf({ up, role, notServing, isShortOfNodes }: NodeOverview): Child {
 type Memory = Pick<Total, 'bytes' | 'capBytes' | 'freeBytes'>;
 
 /** Formats memory use, for example "1.2 GiB of 2.0 GiB". */
-function memoryInWords({ bytes, capBytes }: Memory): string {
-  return capBytes === 0 ? presentBytes(bytes) : `${presentBytes(bytes)} of ${presentBytes(capBytes)}`;
+function formatMemory({ bytes, capBytes }: Memory): string {
+  return capBytes === 0 ? formatBytes(bytes) : `${formatBytes(bytes)} of ${formatBytes(capBytes)}`;
 }
 
-const freeShare = ({ capBytes, freeBytes }: Memory): string => percent(capBytes === 0 ? null : freeBytes / capBytes);
+const freePercent = ({ capBytes, freeBytes }: Memory): string => percent(capBytes === 0 ? null : freeBytes / capBytes);
 
 /** Renders a bar of the node's memory classes, and the total as text. */
 function memory(node: NodeOverview): HTMLElement {
   const { bytes, bytesFor, capBytes } = node;
   const classes = Object.entries(bytesFor);
-  const words = classes.map(([name, amount]) => `${name} ${presentBytes(amount)}`).join(', ');
-  const whole = Math.max(bytes, capBytes, 1);
+  const words = classes.map(([name, amount]) => `${name} ${formatBytes(amount)}`).join(', ');
+  const scaleBytes = Math.max(bytes, capBytes, 1);
   const parts = classes.map(([, amount], i) =>
-    element('span', { class: `s${i % 8}`, style: `width:${((100 * amount) / whole).toFixed(2)}%` }),
+    element('span', { class: `s${i % 8}`, style: `width:${((100 * amount) / scaleBytes).toFixed(2)}%` }),
   );
   const bar = element('span', { class: 'bar', role: 'img', 'aria-label': words, title: words }, ...parts);
-  return element('span', { class: 'memory' }, memoryInWords(node), bar);
+  return element('span', { class: 'memory' }, formatMemory(node), bar);
 }
 
 export function memoryLegend({ nodes: all }: Pick<Overview, 'nodes'>): readonly Child[] {
@@ -185,41 +185,41 @@ export interface HeldGroups {
 /** Renders a table with one row per group and one column per node. */
 export function groups({ groups: all, nodes: members }: HeldGroups): readonly Child[] {
   const names = members.map(({ nodeId }) => nodeId);
-  const rows = all.map((group) => [String(group.id), ...names.map((name) => partIn(group, name))]);
+  const rows = all.map((group) => [String(group.id), ...names.map((name) => roleInGroup(group, name))]);
   const meaning =
     'Each row is a group: the nodes that store one share of the keys. "data 0" holds the data shards of ' +
     'partition 0 and is its primary, unless another node is marked "primary of 0"; "parity" holds the shards ' +
     'from which missing data is rebuilt.';
   return [
     element('p', { class: 'soft' }, meaning),
-    table('Shard placement', ['group', ...names], rows, names, EXPLAINED),
+    table('Shard placement', ['group', ...names], rows, names, WITH_DEFINITIONS),
   ];
 }
 
 const STATES: Readonly<Record<string, string>> = { joining: 'resyncing', out: 'out of sync' };
 
-function partIn({ positions }: GroupOverview, nodeId: string): Child {
-  const led = positions.flatMap(({ primary }, position) => (primary === nodeId ? position : []));
+function roleInGroup({ positions }: GroupOverview, nodeId: string): Child {
+  const primaryPositions = positions.flatMap(({ primary }, position) => (primary === nodeId ? position : []));
   const shardPosition = positions.findIndex(({ holder }) => holder === nodeId);
   const own = positions[shardPosition];
   const holds =
     own === undefined ? '' : (STATES[own.state] ?? (own.role === 'parity' ? 'parity' : `data ${shardPosition}`));
-  const inPlace = led.filter((position) => position !== shardPosition);
-  const leads = inPlace.length === 0 ? '' : `primary of ${inPlace.join(', ')}`;
-  return [holds, leads].filter((part) => part !== '').join('; ') || '–';
+  const actingPositions = primaryPositions.filter((position) => position !== shardPosition);
+  const primaryLabel = actingPositions.length === 0 ? '' : `primary of ${actingPositions.join(', ')}`;
+  return [holds, primaryLabel].filter((part) => part !== '').join('; ') || '–';
 }
 
-export function busiest({ busiest: all }: Pick<Overview, 'busiest'>): readonly Child[] {
+export function hotKeys({ busiest: all }: Pick<Overview, 'busiest'>): readonly Child[] {
   if (all.length === 0) return [element('p', {}, 'No hot keys among those that you may read.')];
   const rows = all.map(({ key, perSecond: rate, share }) => [key, perSecond(rate), percent(share)]);
-  return [table('Keys with the most requests', ['key', 'ops/s', 'share'], rows, ['key'], EXPLAINED)];
+  return [table('Keys with the most requests', ['key', 'ops/s', 'share'], rows, ['key'], WITH_DEFINITIONS)];
 }
 
 export function spanning({ spanning: all }: Pick<Overview, 'spanning'>): readonly Child[] {
   const rows = all.map(({ key, perSecond: rate }) => [key, perSecond(rate)]);
   return [
     element('p', {}, 'Transactions that start with these keys span partitions. A common hash tag makes them faster.'),
-    table('First keys of cross-partition transactions', ['key', 'ops/s'], rows, ['key'], EXPLAINED),
+    table('First keys of cross-partition transactions', ['key', 'ops/s'], rows, ['key'], WITH_DEFINITIONS),
   ];
 }
 
@@ -229,7 +229,7 @@ export function largest({ largest: all }: Pick<Overview, 'largest'>): readonly C
     table(
       'Largest keys',
       ['key', 'size'],
-      all.map(({ key, bytes }) => [key, presentBytes(bytes)]),
+      all.map(({ key, bytes }) => [key, formatBytes(bytes)]),
       ['key'],
     ),
   ];
@@ -247,7 +247,7 @@ export function slow({ slow: all }: Pick<Overview, 'slow'>): readonly Child[] {
     code,
   ]);
   const head = ['time', 'duration', 'request', 'key', 'client', 'entry node', 'result'];
-  return [table('Slow requests', head, rows, head.slice(2), EXPLAINED)];
+  return [table('Slow requests', head, rows, head.slice(2), WITH_DEFINITIONS)];
 }
 
 export function events({ events: all }: Pick<Overview, 'events'>): readonly Child[] {
@@ -256,13 +256,13 @@ export function events({ events: all }: Pick<Overview, 'events'>): readonly Chil
     element(
       'ul',
       { class: 'events' },
-      ...all.map(({ atMs, text }) => element('li', {}, element('time', {}, when(atMs)), ` ${text}`)),
+      ...all.map(({ atMs, text }) => element('li', {}, element('time', {}, formatTime(atMs)), ` ${text}`)),
     ),
   ];
 }
 
 /** Formats a time, including the date unless it is today. */
-function when(atMs: number): string {
+function formatTime(atMs: number): string {
   const [day, today] = [atMs, Date.now()].map((time) => new Date(time).toLocaleDateString());
   return day === today ? clock(atMs) : `${day} ${clock(atMs)}`;
 }
@@ -278,7 +278,7 @@ export function clients({ clients: all }: Pick<Overview, 'clients'>): readonly C
     names.join(', '),
   ]);
   const head = ['address', 'connections', 'subscribers', 'protocol', 'user', 'nodes'];
-  return [table('Clients', head, rows, head.slice(3), EXPLAINED)];
+  return [table('Clients', head, rows, head.slice(3), WITH_DEFINITIONS)];
 }
 
 /** Explains the erasure code's notation, such as "RS(3,2)". */

@@ -9,7 +9,7 @@ export interface TimeChartOptions {
   /** Formats a value with its unit. */
   readonly present: (value: number) => string;
   /** The minimum extent of the value axis. */
-  readonly least: number;
+  readonly minRange: number;
   /** The allowed grid-line spacings, in ascending order. Defaults to round numbers. */
   readonly steps?: readonly number[];
 }
@@ -22,7 +22,7 @@ export interface Line {
 const HEIGHT = 170;
 
 /** Returns the indexes of values with gaps on both sides, which no line segment reaches. */
-function alone({ data }: uPlot, series: number): number[] | null {
+function isolatedPoints({ data }: uPlot, series: number): number[] | null {
   const values = data[series] ?? [];
   const isGap = (at: number): boolean => values[at] === null || values[at] === undefined;
   const found = Array.from(values, (_, i) => i).filter((i) => !isGap(i) && isGap(i - 1) && isGap(i + 1));
@@ -62,11 +62,11 @@ export class TimeChart {
   }
 
   private plotOptions({ axis, line }: PlotTheme): Options {
-    const { present, least, steps } = this.options;
+    const { present, minRange, steps } = this.options;
     return {
       // This leaves space for the last label of the axis.
       padding: [null, 28, null, null],
-      scales: { y: { range: (_, __, most) => [0, Math.max(least, (most ?? 0) * 1.05)] } },
+      scales: { y: { range: (_, __, max) => [0, Math.max(minRange, (max ?? 0) * 1.05)] } },
       axes: [
         { ...axis, space: 70, values: (_, ticks) => ticks.map(clock) },
         {
@@ -81,7 +81,7 @@ export class TimeChart {
         ...this.labels.map((label, i) => ({
           ...line(i),
           label,
-          points: { show: false, filter: alone },
+          points: { show: false, filter: isolatedPoints },
           spanGaps: false,
           value: (_: unknown, value: number | null) => (value === null ? '–' : present(value)),
         })),

@@ -7,14 +7,14 @@ import { NO_DICTIONARIES } from '../../src/core/cluster/dictionaries/dictionarie
 import { DEFAULT_ECC_TIMINGS } from '../../src/core/cluster/leases/ecc-timings.js';
 import { EMPTY_REPORT, type Heartbeat, type HeartbeatReply } from '../../src/core/cluster/leases/heartbeat.js';
 import { incarnationOf, incarnations } from '../core/cluster/some-maps.js';
-import { LoneLeader } from './control/lone-leader.js';
+import { SingleNodeLeader } from './control/lone-leader.js';
 
 const { heartbeatMs, leaseMs, minElectionTimeoutMs } = DEFAULT_ECC_TIMINGS;
 const [K, M] = [2, 1];
 
 /** A fake leadership whose quorum replies when the test allows it. */
 class Fixture {
-  readonly node = new LoneLeader();
+  readonly node = new SingleNodeLeader();
   readonly table = new MapTable();
   leadership: HeartbeatMonitor;
   isCaughtUp = true;
@@ -40,7 +40,7 @@ class Fixture {
       term: this.node.raft.status().hardState.term,
       raft: this.node.raft,
       scheduler: this.node.scheduler,
-      latestMs: 1.125 * DEFAULT_ECC_TIMINGS.heartbeatMs,
+      maxDelayMs: 1.125 * DEFAULT_ECC_TIMINGS.heartbeatMs,
       logger: NULL_LOGGER,
       map: () => this.table.current,
       dictionaries: () => NO_DICTIONARIES,
@@ -162,9 +162,9 @@ test('a quorum check of another incarnation or term does not count', async () =>
   await fixture.createGroups();
   await fixture.node.scheduler.advance(minElectionTimeoutMs + heartbeatMs);
   for (const number of [1, 2, 3]) fixture.heartbeat(number);
-  const asked = fixture.node.readStates.length;
+  const readCount = fixture.node.readStates.length;
   const { term } = fixture.node.raft.status().hardState;
-  for (const context of [encodeContactContext(6, term, asked), encodeContactContext(5, term - 1, asked)]) {
+  for (const context of [encodeContactContext(6, term, readCount), encodeContactContext(5, term - 1, readCount)]) {
     fixture.leadership.onReadState({ index: 1, context });
   }
   expect(fixture.heartbeat(1)?.leaseMs).toBe(0);

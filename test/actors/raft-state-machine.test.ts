@@ -4,10 +4,10 @@ import type { LogBatch } from '../../src/core/raft/log-store.js';
 import type { PeerMessage } from '../../src/core/raft/messages.js';
 import { MemoryRaftLog } from '../core/raft/memory-raft-log.js';
 import { entry } from '../core/raft/test-node.js';
-import { LoneLeader } from './control/lone-leader.js';
+import { SingleNodeLeader } from './control/lone-leader.js';
 
 /** Records what was written, and can simulate a full disk. */
-class WatchedLog extends MemoryRaftLog {
+class RecordingLog extends MemoryRaftLog {
   readonly batches: LogBatch[] = [];
   full = false;
   beforeAppend: (batch: LogBatch) => void = () => undefined;
@@ -20,11 +20,11 @@ class WatchedLog extends MemoryRaftLog {
   }
 }
 
-let log: WatchedLog;
-let node: LoneLeader;
+let log: RecordingLog;
+let node: SingleNodeLeader;
 beforeEach(() => {
-  log = new WatchedLog();
-  node = new LoneLeader(log);
+  log = new RecordingLog();
+  node = new SingleNodeLeader(log);
 });
 
 test('the messages of one iteration are written to the log together', async () => {
@@ -49,12 +49,12 @@ test('a vote is sent only when it is durable', async () => {
 
 test('the next application is bounded by what has been applied: nothing is handed out twice', async () => {
   await node.lead();
-  node.appliesAtOnce = false;
+  node.appliesImmediately = false;
   const before = node.committed.length;
   await node.propose(Uint8Array.of(9, 1));
   await node.propose(Uint8Array.of(9, 2));
-  const handedOut = node.committed.slice(before).map(({ index }) => index);
-  expect(handedOut).toEqual([...new Set(handedOut)]);
+  const delivered = node.committed.slice(before).map(({ index }) => index);
+  expect(delivered).toEqual([...new Set(delivered)]);
   node.raft.onApplied(node.committed.at(-1)?.index ?? 0);
   await node.scheduler.settle();
   expect(node.committed.slice(before).map(({ data }) => data[1])).toEqual([1, 2]);

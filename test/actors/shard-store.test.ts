@@ -3,7 +3,7 @@ import { beforeEach, describe, expect, test } from 'vitest';
 import { DcacheError } from '../../src/base/errors.js';
 import type { ClusterMap } from '../../src/core/cluster/map/cluster-map.js';
 import { partitionOfSlot, slotOf } from '../../src/core/cluster/slots.js';
-import { ALWAYS, FOREVER, type KvRequest } from '../../src/core/store/requests.js';
+import { ALWAYS, NO_EXPIRY, type KvRequest } from '../../src/core/store/requests.js';
 import { applyAll, declared, groupOf, incarnationOf, newMap } from '../core/cluster/some-maps.js';
 import { execute } from '../support/callers.js';
 import { VirtualNodes } from './ecc/virtual-nodes.js';
@@ -18,16 +18,23 @@ const WITHOUT_N2: ClusterMap = applyAll(
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 const get = (key: string): KvRequest => ({ type: 'get', key: bytes(key) });
 const set = (key: string, value: string): KvRequest => {
-  return { type: 'set', key: bytes(key), value: bytes(value), lifetime: FOREVER, condition: ALWAYS, returnOld: false };
+  return {
+    type: 'set',
+    key: bytes(key),
+    value: bytes(value),
+    lifetime: NO_EXPIRY,
+    condition: ALWAYS,
+    returnOld: false,
+  };
 };
-const placeOf = (key: string): string => {
+const partitionOf = (key: string): string => {
   const { group, position } = partitionOfSlot(slotOf(bytes(key)), 3, 2);
   return `${group}.${position}`;
 };
 /** Returns `count` keys of a partition. */
-function keysIn(place: string, count: number): string[] {
+function keysIn(partition: string, count: number): string[] {
   const keys: string[] = [];
-  for (let i = 0; keys.length < count; i++) if (placeOf(`key-${i}`) === place) keys.push(`key-${i}`);
+  for (let i = 0; keys.length < count; i++) if (partitionOf(`key-${i}`) === partition) keys.push(`key-${i}`);
   return keys;
 }
 
@@ -117,7 +124,7 @@ test.each([
   ]);
   const joinIndex = groupOf(without3).joining[0]?.joinIndex ?? 0;
   const declarations = [0, 1].map((position) => declared(without3, group, position, n9, joinIndex));
-  const elsewhere = applyAll(without3, [
+  const moved = applyAll(without3, [
     { type: 'promote', group, epoch: 2, member: n9, joinIndex, declarations },
     { type: 'remove', group, epoch: 3, member: incarnationOf(2) },
     { type: 'replace-holder', group, epoch: 4, holder: incarnationOf(2).nodeId, by: n3.nodeId },
@@ -125,7 +132,7 @@ test.each([
   ]);
   if (seesLeaving) await cluster.updateMap(6, without3);
   expect(cluster.node(3).side.ecc.partitionsLed).toBe(2);
-  await cluster.updateMap(7, elsewhere);
+  await cluster.updateMap(7, moved);
   await cluster.scheduler.advance(200);
   expect(failures()).toEqual([]);
 });
@@ -163,7 +170,7 @@ describe('a node that comes back', () => {
       WITHOUT_N2,
       [0, 1, 2].map((group) => ({ type: 'join', group, epoch: 2, member: incarnationOf(2, 2), replaces: 0 }) as const),
     );
-    await cluster.revive(2, 20, joining);
+    await cluster.restartEmpty(2, 20, joining);
     for (const key of keys.slice(0, 10)) void cluster.execute(3, set(key, 'new'), 0);
     await cluster.scheduler.advance(3_000);
     const declarations = [1, 3].flatMap((number) => {

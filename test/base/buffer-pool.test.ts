@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { BufferPool, USUAL_BUFFER_LIMITS, withoutRecycling } from '../../src/base/buffer-pool.js';
+import { BufferPool, DEFAULT_BUFFER_LIMITS, withoutRecycling } from '../../src/base/buffer-pool.js';
 
 const KIB = 1024;
 
@@ -8,15 +8,15 @@ test('a buffer that is given back is lent again, and to one borrower at a time',
   const pool = new BufferPool();
   const first = pool.take(200 * KIB);
   expect(pool.take(200 * KIB).buffer).not.toBe(first.buffer);
-  pool.giveBack(first.subarray(0, 190 * KIB));
-  pool.giveBack(first);
+  pool.release(first.subarray(0, 190 * KIB));
+  pool.release(first);
   expect(pool.take(210 * KIB).buffer).toBe(first.buffer);
   expect(pool.take(210 * KIB).buffer).not.toBe(first.buffer);
 });
 
 test('an array has the length asked for, and at most a third of a recycled buffer is unused', () => {
   fc.assert(
-    fc.property(fc.integer({ min: USUAL_BUFFER_LIMITS.smallestBytes, max: KIB * KIB }), (length) => {
+    fc.property(fc.integer({ min: DEFAULT_BUFFER_LIMITS.minBytes, max: KIB * KIB }), (length) => {
       const bytes = new BufferPool().take(length);
       expect(bytes.length).toBe(length);
       expect(bytes.buffer.byteLength).toBeLessThanOrEqual(1.5 * length);
@@ -27,9 +27,9 @@ test('an array has the length asked for, and at most a third of a recycled buffe
 
 test('small, huge and foreign buffers are not kept, nor more than the limit', () => {
   const pool = new BufferPool();
-  for (const bytes of [pool.take(100), pool.take(5 * KIB * KIB), new Uint8Array(264 * KIB)]) pool.giveBack(bytes);
+  for (const bytes of [pool.take(100), pool.take(5 * KIB * KIB), new Uint8Array(264 * KIB)]) pool.release(bytes);
   expect(pool.idleBytes).toBe(0);
-  for (const bytes of Array.from({ length: 40 }, () => pool.take(256 * KIB))) pool.giveBack(bytes);
+  for (const bytes of Array.from({ length: 40 }, () => pool.take(256 * KIB))) pool.release(bytes);
   expect(pool.idleBytes).toBe(31 * 264 * KIB);
   pool.dropIdle();
   expect(pool.idleBytes).toBe(0);
@@ -40,7 +40,7 @@ test('a buffer is not reused until every pause has ended', () => {
   const queued = pool.take(8 * KIB);
   pool.pause();
   pool.pause();
-  pool.giveBack(queued);
+  pool.release(queued);
   pool.resume();
   expect(pool.take(8 * KIB).buffer).not.toBe(queued.buffer);
   pool.resume();
@@ -50,6 +50,6 @@ test('a buffer is not reused until every pause has ended', () => {
 test('a pool without recycling never lends a buffer twice', () => {
   const pool = withoutRecycling();
   const first = pool.take(8 * KIB);
-  pool.giveBack(first);
+  pool.release(first);
   expect(pool.take(8 * KIB).buffer).not.toBe(first.buffer);
 });

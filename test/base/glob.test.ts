@@ -3,33 +3,33 @@ import { describe, expect, test } from 'vitest';
 import { literalPrefix, matchesGlob } from '../../src/base/glob.js';
 
 /** Returns whether a class such as [^a-c] matches the letter, and the rest of the pattern. */
-function readClass(pattern: string, letter: string): { readonly has: boolean; readonly rest: string } {
+function readClass(pattern: string, char: string): { readonly has: boolean; readonly rest: string } {
   // The character is escaped, starts a range, or is a literal.
   const [, negated, inner = '', rest = ''] = /^\[(\^?)((?:\\[^]|[^\]]-[^]|[^\]])*)\]?([^]*)$/.exec(pattern) ?? [];
   const isIn = (inner.match(/\\[^]|[^]-[^]|[^]/g) ?? []).some((part) => {
-    if (part.length === 2) return part[1] === letter;
+    if (part.length === 2) return part[1] === char;
     const [from = '', to = ''] = [part.at(0), part.at(-1)].sort();
-    return letter >= from && letter <= to;
+    return char >= from && char <= to;
   });
   return { has: isIn !== (negated === '^'), rest };
 }
 
 /** A backtracking reference matcher. */
-function plainlyMatches(pattern: string, text: string): boolean {
+function referenceMatches(pattern: string, text: string): boolean {
   const [first] = pattern;
   if (first === undefined) return text === '';
   if (first === '*') {
-    return plainlyMatches(pattern.slice(1), text) || (text !== '' && plainlyMatches(pattern, text.slice(1)));
+    return referenceMatches(pattern.slice(1), text) || (text !== '' && referenceMatches(pattern, text.slice(1)));
   }
-  const [letter] = text;
-  if (letter === undefined) return false;
-  if (first === '?') return plainlyMatches(pattern.slice(1), text.slice(1));
+  const [char] = text;
+  if (char === undefined) return false;
+  if (first === '?') return referenceMatches(pattern.slice(1), text.slice(1));
   if (first === '[') {
-    const { has, rest } = readClass(pattern, letter);
-    return has && plainlyMatches(rest, text.slice(1));
+    const { has, rest } = readClass(pattern, char);
+    return has && referenceMatches(rest, text.slice(1));
   }
   const isEscape = first === '\\' && pattern.length > 1;
-  return pattern[isEscape ? 1 : 0] === letter && plainlyMatches(pattern.slice(isEscape ? 2 : 1), text.slice(1));
+  return pattern[isEscape ? 1 : 0] === char && referenceMatches(pattern.slice(isEscape ? 2 : 1), text.slice(1));
 }
 
 const matches = (pattern: string, text: string): boolean => matchesGlob(Buffer.from(pattern), Buffer.from(text));
@@ -60,7 +60,7 @@ describe('of any pattern and text', () => {
   test('the result agrees with exhaustive matching', () => {
     fc.assert(
       fc.property(somePattern, someText, (pattern, text) => {
-        expect(matches(pattern, text)).toBe(plainlyMatches(pattern, text));
+        expect(matches(pattern, text)).toBe(referenceMatches(pattern, text));
       }),
       { numRuns: 5_000 },
     );

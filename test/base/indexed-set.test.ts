@@ -8,10 +8,10 @@ test('it holds what a Set would, after any additions and deletions', () => {
       const items = Array.from({ length: 10 }, (_, name) => ({ name, index: -1 }));
       const bag = new IndexedSet<(typeof items)[number]>();
       const set = new Set<(typeof items)[number]>();
-      for (const [name, isComing] of steps) {
+      for (const [name, isAdd] of steps) {
         const item = items[name];
         if (item === undefined) continue;
-        if (!isComing) expect(bag.delete(item)).toBe(set.delete(item));
+        if (!isAdd) expect(bag.delete(item)).toBe(set.delete(item));
         else if (!set.has(item)) {
           bag.add(item);
           set.add(item);

@@ -7,14 +7,14 @@ test.each(Object.entries(LIMITS))('%s is a positive whole number', (_name, limit
 
 test('the largest key with the largest value fits every limit between client and log', () => {
   const largest = LIMITS.maxKeyBytes + LIMITS.maxValueBytes;
-  const places = [
+  const limits = [
     LIMITS.maxClientMessageBytes,
     LIMITS.maxPeerMessageBytes,
     LIMITS.maxRequestBytesInFlight,
     LIMITS.maxMailboxBytes,
     LIMITS.maxUncommittedBytes,
   ];
-  for (const place of places) expect(place).toBeGreaterThan(largest);
+  for (const limit of limits) expect(limit).toBeGreaterThan(largest);
 });
 
 test('requests in flight on one node fit a mailbox', () => {

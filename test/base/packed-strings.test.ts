@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { ByteWriter } from '../../src/base/byte-writer.js';
 import { PackedStrings } from '../../src/base/packed-strings.js';
-import { writtenReply } from '../../src/redis/resp/replies.js';
+import { toEncodedReply } from '../../src/redis/resp/replies.js';
 
 it.each([0, 8])('encodes like an array of its strings, without their first %i bytes', (skipped) => {
   const stored = [0, 1, 13, 48, 49, 127, 128, 20_000, 0].map((length) => Buffer.alloc(skipped + length, `ab${length}`));
@@ -11,7 +11,7 @@ it.each([0, 8])('encodes like an array of its strings, without their first %i by
   strings.add(block, 1 + skipped, 3 + 2 * skipped, 1);
   const expected = [...stored, ...stored.slice(1, 2)].map((string) => string.subarray(skipped));
   expect(strings.toViews().map((view) => Buffer.from(view))).toEqual(expected);
-  expect(writtenReply({ type: 'packed', strings }, 2)).toEqual(writtenReply(expected, 2));
+  expect(toEncodedReply({ type: 'packed', strings }, 2)).toEqual(toEncodedReply(expected, 2));
 });
 
 it('cuts a string whose length exceeds its block', () => {
@@ -27,6 +27,6 @@ it.each([0, 8])('encodes small pages alike for every length, without the first %
     const strings = new PackedStrings(skipped);
     strings.add(block, 0, block.length, stored.length);
     const expected = stored.map((string) => string.subarray(skipped));
-    expect(writtenReply({ type: 'packed', strings }, 2)).toEqual(writtenReply(expected, 2));
+    expect(toEncodedReply({ type: 'packed', strings }, 2)).toEqual(toEncodedReply(expected, 2));
   }
 });

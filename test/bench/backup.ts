@@ -10,7 +10,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
-import { presentBytes } from '../../src/base/amounts.js';
+import { formatBytes } from '../../src/base/amounts.js';
 import { Latencies } from '../../src/bench/measure/latencies.js';
 import { residentBytesOf } from '../../src/bench/measure/proc.js';
 import { plainTable } from '../../src/cli/tables/tables.js';
@@ -73,7 +73,7 @@ async function measure(name: string, work: () => Promise<unknown>): Promise<stri
   const times = [seconds, ...[50, 99, 100].map((percentile) => latencies.at(percentile))].map((each) =>
     each.toFixed(1),
   );
-  const memory = [presentBytes(sum(before)), presentBytes(sum(peaks) - sum(before)), `${(100 * worst).toFixed(1)}%`];
+  const memory = [formatBytes(sum(before)), formatBytes(sum(peaks) - sum(before)), `${(100 * worst).toFixed(1)}%`];
   return [name, ...times, String(errors), ...memory];
 }
 
@@ -81,8 +81,8 @@ async function backUp(): Promise<void> {
   const command = cluster.spawn('backup', ['backup', 'bench.rdb', '--endpoints', cluster.endpoints.join(',')]);
   let peak = 0;
   for (; command.running; await sleep(100)) peak = Math.max(peak, residentBytesOf([command.pid]));
-  if ((await command.ended).exitCode !== 0) throw new Error(command.output);
-  process.stdout.write(`${command.output}The command took ${presentBytes(peak)} of resident memory.\n\n`);
+  if ((await command.exited).exitCode !== 0) throw new Error(command.output);
+  process.stdout.write(`${command.output}The command took ${formatBytes(peak)} of resident memory.\n\n`);
 }
 
 async function save(): Promise<void> {

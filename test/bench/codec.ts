@@ -151,17 +151,17 @@ function nameOf({ k, m }: ErasureCode): string {
 }
 
 function printRows(rows: readonly Row[]): void {
-  const places = [...new Set(rows.map(({ place }) => place))];
+  const variants = [...new Set(rows.map(({ place }) => place))];
   const print = (...cells: string[]) =>
     console.log(cells.map((cell, i) => (i === 0 ? cell.padEnd(20) : cell.padStart(18))).join(''));
   for (const code of new Set(rows.map((row) => row.code))) {
     console.log(`\n${code}: microseconds a call (MB/s of data read)`);
-    print('', ...places);
+    print('', ...variants);
     for (const operation of OPERATIONS) {
       for (const shardBytes of SIZES) {
-        const cells = places.map((place) => {
+        const cells = variants.map((runsOn) => {
           const row = rows.find(
-            (r) => r.code === code && r.operation === operation && r.shardBytes === shardBytes && r.place === place,
+            (r) => r.code === code && r.operation === operation && r.shardBytes === shardBytes && r.place === runsOn,
           );
           return row === undefined ? '' : `${row.microseconds.toFixed(1)} (${row.megabytesPerSecond.toFixed(0)})`;
         });

@@ -18,7 +18,7 @@ import { redisVersion, startRedisServers } from '../../src/bench/rivals/redis.js
 import { COMMANDS } from '../../src/redis/commands/command-table.js';
 import { requestsOf } from '../../src/redis/exec/direct-command.js';
 import { RELAXED_TIMEOUTS } from '../kv-conformance/processes.js';
-import { CommandsOnAStore } from '../redis/commands/commands-on-a-store.js';
+import { CommandFixture } from '../redis/commands/commands-on-a-store.js';
 import { ProcessCluster } from '../support/process-cluster.js';
 import { eccShape, RS_3_2 } from './ecc/shapes.js';
 import { costsInCluster } from './redis/command-costs.js';
@@ -26,9 +26,9 @@ import { costsInCluster } from './redis/command-costs.js';
 const SIZES = [1_000, 1_000_000];
 const ROUNDS = 7;
 /** Each run removes what the previous one added, so sizes stay within a tenth. */
-const STRETCH = 100;
-const STRETCHES = process.argv.includes('--quick') ? 3 : 30;
-const A_REQUEST = 2_000;
+const BATCH_SIZE = 100;
+const BATCHES = process.argv.includes('--quick') ? 3 : 30;
+const ELEMENTS_PER_REQUEST = 2_000;
 
 const prng = new Prng(1);
 const nameOf = (number: number): string => String(number).padStart(8, '0');
@@ -93,9 +93,13 @@ const KINDS = {
 
 const CHOSEN = process.argv.filter((word) => word in KINDS);
 
-function* filling({ adds, element }: Kind, key: string, size: number): Generator<[string, ...string[]]> {
-  for (let from = 0; from < size; from += A_REQUEST) {
-    yield [adds, key, ...Array.from({ length: Math.min(A_REQUEST, size - from) }, (_, i) => element(from + i)).flat()];
+function* fillCommands({ adds, element }: Kind, key: string, size: number): Generator<[string, ...string[]]> {
+  for (let from = 0; from < size; from += ELEMENTS_PER_REQUEST) {
+    yield [
+      adds,
+      key,
+      ...Array.from({ length: Math.min(ELEMENTS_PER_REQUEST, size - from) }, (_, i) => element(from + i)).flat(),
+    ];
   }
 }
 
@@ -105,13 +109,13 @@ class Subject {
   /** The bytes of all records that commands have written, excluding those that cleaning has moved. */
   writtenBytes = 0;
   private readonly kind: Kind;
-  private readonly store = new CommandsOnAStore();
+  private readonly store = new CommandFixture();
   private added = 0;
 
   constructor(kind: Kind, size: number) {
     this.kind = kind;
     this.size = size;
-    for (const words of filling(kind, 'k', size)) this.run(words);
+    for (const words of fillCommands(kind, 'k', size)) this.run(words);
     const { partition } = this.store.cache.store.segmentStore;
     const append = partition.append.bind(partition);
     partition.append = (...record) => {
@@ -130,9 +134,9 @@ class Subject {
   }
 
   /** Returns the arguments of one run for each command. Scores rise as the lowest are popped. */
-  nextStretch(): readonly (readonly string[][])[] {
+  nextBatch(): readonly (readonly string[][])[] {
     const lowest = this.kind === KINDS.zset ? this.added : 0;
-    const rows = Array.from({ length: STRETCH }, () =>
+    const rows = Array.from({ length: BATCH_SIZE }, () =>
       this.kind.commands(lowest + prng.below(this.size), this.size + this.added++),
     );
     return (rows[0] ?? []).map((_, i) => rows.map((row) => (row[i] ?? '').split(' ')));
@@ -141,12 +145,12 @@ class Subject {
   /** Microseconds and bytes of each command, by name. */
   round(): ReadonlyMap<string, readonly [number, number]> {
     const sums = new Map<string, [number, number]>();
-    for (let i = 0; i < STRETCHES; i++) {
-      for (const stretch of this.nextStretch()) {
-        const name = stretch[0]?.[0] ?? '';
+    for (let i = 0; i < BATCHES; i++) {
+      for (const batch of this.nextBatch()) {
+        const name = batch[0]?.[0] ?? '';
         const [micros, bytes] = sums.get(name) ?? [0, 0];
-        const [more, moreBytes] = this.costOf(stretch);
-        sums.set(name, [micros + more / STRETCHES, bytes + moreBytes / STRETCHES]);
+        const [more, moreBytes] = this.costOf(batch);
+        sums.set(name, [micros + more / BATCHES, bytes + moreBytes / BATCHES]);
       }
     }
     return sums;
@@ -161,11 +165,11 @@ class Subject {
 }
 
 /** Reads Redis' INFO commandstats. */
-async function timesOfRedis(redis: Redis, kind: Kind, subject: Subject): Promise<string> {
+async function redisTimes(redis: Redis, kind: Kind, subject: Subject): Promise<string> {
   await redis.flushall();
-  for (const words of filling(kind, 'k', subject.size)) await redis.call(...words);
+  for (const words of fillCommands(kind, 'k', subject.size)) await redis.call(...words);
   await redis.config('RESETSTAT');
-  for (let i = 0; i < STRETCHES; i++) await redis.pipeline(subject.nextStretch().flat()).exec();
+  for (let i = 0; i < BATCHES; i++) await redis.pipeline(subject.nextBatch().flat()).exec();
   return redis.info('commandstats');
 }
 
@@ -182,7 +186,7 @@ async function costs(): Promise<void> {
       const subjects = SIZES.map((size) => new Subject(kind, size));
       const rounds = Array.from({ length: ROUNDS }, () => subjects.map((subject) => subject.round()));
       const reported: string[] = [];
-      if (redis) for (const subject of subjects) reported.push(await timesOfRedis(redis, kind, subject));
+      if (redis) for (const subject of subjects) reported.push(await redisTimes(redis, kind, subject));
       for (const name of rounds[0]?.[0]?.keys() ?? []) {
         const medians = (of: 0 | 1): number[] =>
           SIZES.map((_, i) => median(rounds.map((round) => round[i]?.get(name)?.[of] ?? 0)));
@@ -220,7 +224,7 @@ async function memoryOf(kind: Kind, keys: number, size: number): Promise<number>
   try {
     const empty = await held();
     for (let key = 0; key < keys; key++) {
-      for (const words of filling(kind, `key:${key}`, size)) await clients[key % clients.length]?.call(...words);
+      for (const words of fillCommands(kind, `key:${key}`, size)) await clients[key % clients.length]?.call(...words);
     }
     let [before, now] = [0, await held()];
     while (now !== before) [before, now] = [now, await sleep(2_000).then(held)];

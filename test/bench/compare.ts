@@ -23,21 +23,21 @@ import { isMode } from '../../src/base/ids.js';
 import { cpuSecondsOf } from '../../src/bench/measure/proc.js';
 import { EtcdCluster, etcdVersion } from '../../src/bench/rivals/etcd.js';
 import { memcachedVersion, startMemcached } from '../../src/bench/rivals/memcached.js';
-import { type Contender, versionOf } from '../../src/bench/rivals/rival.js';
+import { type BenchSystem, versionOf } from '../../src/bench/rivals/rival.js';
 import { describeMachine } from '../../src/bench/run/machine.js';
 import { untilStopped } from '../../src/bench/run/stop-signals.js';
 import { checkValueBytes } from '../../src/bench/workload/entries.js';
 import type * as Library from '../../src/index.js';
-import { TestAuthority } from '../support/certificates.js';
+import { TestCa } from '../support/certificates.js';
 import { runOf, sendByIoredis, sendEach } from './compare/clients.js';
 import { type Load, measure, type Target } from './compare/rounds.js';
-import { remarks, resultTable } from './compare/table.js';
+import { warnings, resultTable } from './compare/table.js';
 import { Generator, runBenchmark } from './redis/generator.js';
 import { asClusterClients, startDcache, startRedis, type System } from './redis/systems.js';
 
 const ON_DISK = ['--appendonly', 'yes', '--appendfsync', 'always'];
 /** Code that runs a few times per second is compiled only after two minutes. */
-const SETTLING_MS = 120_000;
+const WARM_UP_MS = 120_000;
 const IDLE_MS = 20_000;
 
 type Flags = ReturnType<typeof readFlags>;
@@ -57,8 +57,8 @@ function readFlags() {
       mode: { type: 'string', default: 'ecc' },
       tls: { type: 'boolean', default: false },
       valkey: { type: 'string', default: 'valkey-server' },
-      beside: { type: 'string' },
-      alone: { type: 'boolean', default: false },
+      sibling: { type: 'string' },
+      runAsBarrier: { type: 'boolean', default: false },
       idle: { type: 'boolean', default: false },
     },
   });
@@ -81,7 +81,7 @@ async function startTargets(flags: Flags, signal: AbortSignal): Promise<Target[]
   const { mode, clients, keys, valueBytes } = flags;
   const targets: Target[] = [];
   const generator = new Generator(fileURLToPath(import.meta.url));
-  const authority = flags.tls ? await TestAuthority.make() : undefined;
+  const authority = flags.tls ? await TestCa.make() : undefined;
   cleanups.push(
     () => authority?.remove(),
     () => generator.stop(),
@@ -108,7 +108,7 @@ async function startTargets(flags: Flags, signal: AbortSignal): Promise<Target[]
         random,
       };
       return generator.run(lap, signal).catch((cause: unknown) => {
-        throw new Error(`${name}: ${reasonOf(cause)}${system.lastWords()}`, { cause });
+        throw new Error(`${name}: ${reasonOf(cause)}${system.lastOutput()}`, { cause });
       });
     };
     targets.push({ name, run });
@@ -124,7 +124,7 @@ async function startTargets(flags: Flags, signal: AbortSignal): Promise<Target[]
     cleanups.push(() => client.close());
     targets.push({ name: `${name}, Node.js client`, run: runOf(sendEach(client), dcache.pids, keys, valueBytes) });
   };
-  const addContender = (contender: Contender): void => {
+  const addContender = (contender: BenchSystem): void => {
     cleanups.push(() => contender.close());
     const send = sendEach({
       set: (key, value) => contender.set(Buffer.from(key), value),
@@ -134,8 +134,8 @@ async function startTargets(flags: Flags, signal: AbortSignal): Promise<Target[]
   };
 
   await addDcache('dcache', '.');
-  if (flags.beside !== undefined) await addDcache('other build', flags.beside);
-  if (flags.alone) return targets;
+  if (flags.sibling !== undefined) await addDcache('other build', flags.sibling);
+  if (flags.runAsBarrier) return targets;
   if (clients && mode === 'ecc' && memcachedVersion() !== undefined) addContender(await startMemcached(signal));
   if (clients && etcdVersion() !== undefined) addContender(await EtcdCluster.start(3, signal));
   // Valkey alone comes last, which makes it the reference.
@@ -155,7 +155,7 @@ async function measureLoads(flags: Flags, signal: AbortSignal): Promise<string[]
   const rows = await measure(await startTargets(flags, signal), plan, signal);
   return [
     `${resultTable(rows)}\n`,
-    ...remarks(rows),
+    ...warnings(rows),
     `Medians of ${plan.rounds} rounds of ${plan.lapMs} ms; ${mode} mode, ${keys} keys, values of ${valueBytes} bytes.`,
     'Loads are senders x pipeline depth. Latency is per pipeline, and CPU time covers all processes of a system.',
   ];
@@ -164,7 +164,7 @@ async function measureLoads(flags: Flags, signal: AbortSignal): Promise<string[]
 async function measureIdle({ mode }: Flags, signal: AbortSignal): Promise<string[]> {
   const { cluster } = await startDcache(mode);
   cleanups.push(() => cluster.stop());
-  await pause(SETTLING_MS, undefined, { signal });
+  await pause(WARM_UP_MS, undefined, { signal });
   const leader = await cluster.leader();
   const measureNode = async (id: string): Promise<string> => {
     const pids = [cluster.node(id).pid];

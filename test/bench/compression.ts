@@ -16,7 +16,7 @@ import { untilStopped } from '../../src/bench/run/stop-signals.js';
 import { plainTable } from '../../src/cli/tables/tables.js';
 import { parseBytes } from '../../src/node/config/option-checks.js';
 import { measureCost, type CostRow } from './compression/cost.js';
-import { MadeValues } from './compression/made-values.js';
+import { SyntheticValues } from './compression/made-values.js';
 import { measureMemory, type MemoryRow } from './compression/memory.js';
 import { valueSources } from './compression/value-sources.js';
 
@@ -39,7 +39,7 @@ function bytesOf(flag: 'from' | 'to'): number {
 
 /** Measures the cost of sessions of several lengths. */
 function costs(rounds: number): readonly CostRow[] {
-  const made = new MadeValues(2);
+  const made = new SyntheticValues(2);
   const sessions = Array.from({ length: 20_000 }, () => new TextEncoder().encode(made.next('sessions')));
   return [300, 1_000].map((length) => {
     const near = sessions.filter((value) => value.length > length * 0.8 && value.length < length * 1.2);

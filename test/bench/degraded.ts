@@ -25,7 +25,7 @@ import { PhaseLoad, VALUE_BYTES } from './degraded/phase-load.js';
 const FAILOVER_MS = 3_000;
 const MAX_RESYNC_SECONDS = 900;
 
-const option = (usual: string) => ({ type: 'string', default: usual }) as const;
+const option = (defaultValue: string) => ({ type: 'string', default: defaultValue }) as const;
 const { values: flags } = parseArgs({
   options: {
     code: option('3,2'),
@@ -84,7 +84,7 @@ try {
     load.connectExcept([id]);
     await load.measure(`restart ${id}`, async () => {
       cluster.node(id).signal('SIGTERM');
-      await cluster.node(id).ended;
+      await cluster.node(id).exited;
       await resync([id]);
     });
   }

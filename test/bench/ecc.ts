@@ -18,7 +18,7 @@ import { measureGroups, type GroupsPlan } from './ecc/groups.js';
 import { measureHandOvers, type HandOverPlan } from './ecc/hand-over.js';
 import { RS_2_1, RS_3_2 } from './ecc/shapes.js';
 import { measureStalls, type StallPlan } from './ecc/stall.js';
-import { groupsTable, handOverTable, memoryTable, partsTable, stallTable } from './ecc/tables.js';
+import { groupsTable, handOverTable, memoryTable, breakdownTable, stallTable } from './ecc/tables.js';
 
 interface BenchPlan {
   readonly memory: MemoryPlan;
@@ -86,7 +86,7 @@ if (wanted.includes('memory')) {
   const rows = await measureMemory({ ...plan.memory, codes, counts }, print);
   results.memory = rows;
   show(memoryTable(rows));
-  show(partsTable(rows));
+  show(breakdownTable(rows));
 }
 if (wanted.includes('groups')) {
   const entries = Number(flags.entries?.split(',')[0] ?? plan.groups.entries);

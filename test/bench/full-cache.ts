@@ -18,7 +18,7 @@ const SAMPLE_INTERVAL_MS = 60_000;
 const MIB = 2 ** 20;
 /** The number of keys per byte of the memory limit. It gives about four times what three nodes hold. */
 const KEYS_PER_MIB = 6_000;
-const LARGEST_DIFFERENCE = 0.1;
+const MAX_IMBALANCE = 0.1;
 
 const { values: flags } = parseArgs({
   options: {
@@ -48,8 +48,8 @@ try {
   load.start(Number(flags.clients));
   for (let minute = 1; minute <= minutes; minute++) {
     await new Promise((resolve) => setTimeout(resolve, SAMPLE_INTERVAL_MS));
-    const ended = plans.find(({ id }) => !cluster.node(id).running);
-    if (ended !== undefined) throw new Error(`${ended.id} has ended: ${cluster.node(ended.id).tail}`);
+    const exited = plans.find(({ id }) => !cluster.node(id).running);
+    if (exited !== undefined) throw new Error(`${exited.id} has ended: ${cluster.node(exited.id).tail}`);
     const nodes = await Promise.all(plans.map(({ id, http }) => sampleNode(http, cluster.node(id).pid, capBytes)));
     samples.push(nodes);
     if (!flags.json) process.stdout.write(`${lineOf(minute, nodes)}\n`);
@@ -59,15 +59,15 @@ try {
   await cluster.stop();
 }
 
-const led = (samples.at(-1) ?? []).map(({ ledBytes }) => ledBytes);
-const mean = led.reduce((sum, bytes) => sum + bytes, 0) / led.length;
-const difference = Math.max(...led.map((bytes) => Math.abs(bytes / mean - 1)));
+const primaryBytes = (samples.at(-1) ?? []).map(({ ledBytes }) => ledBytes);
+const mean = primaryBytes.reduce((sum, bytes) => sum + bytes, 0) / primaryBytes.length;
+const difference = Math.max(...primaryBytes.map((bytes) => Math.abs(bytes / mean - 1)));
 if (flags.json) process.stdout.write(`${JSON.stringify({ mode, capBytes, errors: load.errors, samples })}\n`);
 else
   process.stdout.write(
     `furthest from the mean: ${(difference * 100).toFixed(1)}%; errors ${JSON.stringify(load.errors)}\n`,
   );
-process.exitCode = difference <= LARGEST_DIFFERENCE ? 0 : 1;
+process.exitCode = difference <= MAX_IMBALANCE ? 0 : 1;
 
 function lineOf(minute: number, nodes: readonly NodeSample[]): string {
   const each = (read: (node: NodeSample) => number): string => {
@@ -77,7 +77,7 @@ function lineOf(minute: number, nodes: readonly NodeSample[]): string {
     `${minute} min`.padStart(6),
     `${load.takeDone()} requests`.padStart(16),
     `MiB led${each(({ ledBytes }) => ledBytes)}`,
-    `beside the cap${each(({ besideBytes }) => besideBytes)}`,
+    `beside the cap${each(({ overheadBytes }) => overheadBytes)}`,
     `heap${each(({ heapBytes }) => heapBytes)}`,
     `buffers${each(({ externalBytes }) => externalBytes)}`,
   ].join('  ');

@@ -17,7 +17,7 @@ import { workloadNamed } from '../../src/bench/workload/workloads.js';
 import { ProcessCluster, type ClusterShape } from '../support/process-cluster.js';
 import { measureCapacity } from './growth/capacity.js';
 import { growBy, type Growth } from './growth/grow.js';
-import { fillWith, SteadyLoad, type PhaseFigures } from './growth/steady-load.js';
+import { fillWith, SteadyLoad, type PhaseStats } from './growth/steady-load.js';
 import { capacityTable, nodesTable, phasesTable } from './growth/tables.js';
 
 const NODES = 5;
@@ -25,13 +25,13 @@ const ADDED = 5;
 /** The memory limit in MiB below which a new cluster has fewer groups than by default (cluster/map/map-planner.ts). */
 const DEFAULT_LIMIT_MIB: Readonly<Record<string, number>> = { '3+2': 1440, '2+1': 608 };
 /** The benchmark uses only this share of the free memory, so that other processes keep running. */
-const MAX_OF_MEMORY = 0.5;
+const MAX_MEMORY_FRACTION = 0.5;
 
 const CLIENTS = 64;
 const WARM_UP_MS = 3_000;
 const CAPACITY_MS = 8_000;
 const QUIET_MS = 15_000;
-const PART_OF_CAPACITY = 1 / 5;
+const LOAD_FRACTION = 1 / 5;
 const TIMEOUT_MS = 5_000;
 
 const { values: flags } = parseArgs({
@@ -64,7 +64,7 @@ function shapeOf(code: string): ClusterShape {
 
 async function underLoad(
   shape: ClusterShape,
-): Promise<{ readonly rate: number; readonly phases: readonly PhaseFigures[]; readonly growth: Growth }> {
+): Promise<{ readonly rate: number; readonly phases: readonly PhaseStats[]; readonly growth: Growth }> {
   const workload = { ...workloadNamed('ycsb-a'), keys: numberOf('keys', flags.keys) };
   const cluster = await ProcessCluster.start(shape);
   const connection = new DcacheConnection(cluster.endpoints, TIMEOUT_MS);
@@ -75,7 +75,7 @@ async function underLoad(
     await load.capacity(CLIENTS, WARM_UP_MS);
     const rate =
       flags.rate === undefined
-        ? Math.round(PART_OF_CAPACITY * (await load.capacity(CLIENTS, CAPACITY_MS)))
+        ? Math.round(LOAD_FRACTION * (await load.capacity(CLIENTS, CAPACITY_MS)))
         : numberOf('rate', flags.rate);
     print(`${rate} ops/s from now on`);
     load.start(rate, 'before');
@@ -97,18 +97,18 @@ const machine = { cpus: cpus().length, model: cpus()[0]?.model, node: process.ve
 const shape = shapeOf(flags.code);
 
 if (flags.capacity) {
-  const usual = DEFAULT_LIMIT_MIB[flags.code] ?? refuse(`--cap is required with --code=${flags.code}`);
-  const limitMib = flags.cap === undefined ? usual : numberOf('cap', flags.cap);
+  const defaultMib = DEFAULT_LIMIT_MIB[flags.code] ?? refuse(`--cap is required with --code=${flags.code}`);
+  const limitMib = flags.cap === undefined ? defaultMib : numberOf('cap', flags.cap);
   const needed = (NODES + ADDED) * limitMib;
-  const allowed = (MAX_OF_MEMORY * freemem()) / 2 ** 20;
+  const allowed = (MAX_MEMORY_FRACTION * freemem()) / 2 ** 20;
   if (needed > allowed) {
     refuse(
       `${NODES + ADDED} nodes of ${limitMib} MiB are more than half of the free memory: choose a smaller --cap, or --code=2+1`,
     );
   }
-  const taken = await measureCapacity({ shape, limitMib, added: ADDED }, print);
+  const ackedBytes = await measureCapacity({ shape, limitMib, added: ADDED }, print);
   process.stdout.write(
-    flags.json ? `${JSON.stringify({ machine, limitMib, taken }, null, 2)}\n` : capacityTable(taken),
+    flags.json ? `${JSON.stringify({ machine, limitMib, ackedBytes }, null, 2)}\n` : capacityTable(ackedBytes),
   );
 } else {
   const { rate, phases, growth } = await underLoad(shape);

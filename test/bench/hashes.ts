@@ -7,7 +7,7 @@ import { cpus } from 'node:os';
 import { Prng } from '../../src/base/prng.js';
 import { median } from '../../src/bench/measure/statistics.js';
 import { NO_LIMIT } from '../../src/core/store/reclaim/memory-limiter.js';
-import { ALWAYS, FOREVER, type KvRequest, isWrite } from '../../src/core/store/requests.js';
+import { ALWAYS, NO_EXPIRY, type KvRequest, isWrite } from '../../src/core/store/requests.js';
 import { accountOf, SegmentKvStore } from '../../src/core/store/segment-kv-store.js';
 
 const MILLION = 1_000_000;
@@ -19,7 +19,7 @@ const REQUESTS = 50_000;
 const nameOf = (number: number): Buffer => Buffer.from(String(number).padStart(8, '0'));
 
 function setString(number: number): KvRequest {
-  return { type: 'set', key: nameOf(number), value: VALUE, lifetime: FOREVER, condition: ALWAYS, returnOld: false };
+  return { type: 'set', key: nameOf(number), value: VALUE, lifetime: NO_EXPIRY, condition: ALWAYS, returnOld: false };
 }
 
 function setFields(hash: number, from: number, count: number): KvRequest {
@@ -32,13 +32,13 @@ function ask(store: SegmentKvStore, request: KvRequest): void {
   if (reply.type === 'rejected') throw new Error(reply.message);
 }
 
-function memoryOf(fieldsEach: number): Record<string, number | string> {
+function memoryOf(fieldsPerHash: number): Record<string, number | string> {
   const store = new SegmentKvStore();
-  store.setMemoryRules({ ...NO_LIMIT, knowsCollections: true, hasSmallRecords: true });
-  for (let at = 0; at < MILLION; at += fieldsEach) {
-    if (fieldsEach === 1) ask(store, setString(at));
-    for (let from = 0; fieldsEach > 1 && from < fieldsEach; from += FIELDS_PER_REQUEST) {
-      ask(store, setFields(at, from, Math.min(FIELDS_PER_REQUEST, fieldsEach - from)));
+  store.setMemoryRules({ ...NO_LIMIT, supportsCollections: true, hasSmallRecords: true });
+  for (let at = 0; at < MILLION; at += fieldsPerHash) {
+    if (fieldsPerHash === 1) ask(store, setString(at));
+    for (let from = 0; fieldsPerHash > 1 && from < fieldsPerHash; from += FIELDS_PER_REQUEST) {
+      ask(store, setFields(at, from, Math.min(FIELDS_PER_REQUEST, fieldsPerHash - from)));
     }
   }
   const { totalBytes, liveBytes, indexBytes } = accountOf(store.segmentStore);
@@ -47,10 +47,10 @@ function memoryOf(fieldsEach: number): Record<string, number | string> {
 }
 
 /** The microseconds per request in the median round. */
-function timeOf(store: SegmentKvStore, requestOf: (number: number) => KvRequest, among: number): number {
+function timeOf(store: SegmentKvStore, requestOf: (number: number) => KvRequest, keyCount: number): number {
   const prng = new Prng(1);
   const times = Array.from({ length: ROUNDS }, () => {
-    const requests = Array.from({ length: REQUESTS }, () => requestOf(prng.below(among)));
+    const requests = Array.from({ length: REQUESTS }, () => requestOf(prng.below(keyCount)));
     const start = process.cpuUsage();
     for (const request of requests) ask(store, request);
     const { user, system } = process.cpuUsage(start);
@@ -61,7 +61,7 @@ function timeOf(store: SegmentKvStore, requestOf: (number: number) => KvRequest,
 
 function costOf(fields: number): Record<string, number | string> {
   const store = new SegmentKvStore();
-  store.setMemoryRules({ ...NO_LIMIT, knowsCollections: true, hasSmallRecords: true });
+  store.setMemoryRules({ ...NO_LIMIT, supportsCollections: true, hasSmallRecords: true });
   const key = nameOf(0);
   for (let from = 0; from < fields; from += FIELDS_PER_REQUEST) {
     ask(store, setFields(0, from, Math.min(FIELDS_PER_REQUEST, fields - from)));
@@ -78,7 +78,7 @@ function costOf(fields: number): Record<string, number | string> {
 
 function costOfStrings(): Record<string, number | string> {
   const store = new SegmentKvStore();
-  store.setMemoryRules({ ...NO_LIMIT, knowsCollections: true, hasSmallRecords: true });
+  store.setMemoryRules({ ...NO_LIMIT, supportsCollections: true, hasSmallRecords: true });
   for (let number = 0; number < 10_000; number++) ask(store, setString(number));
   return {
     'set µs': timeOf(store, setString, 10_000),

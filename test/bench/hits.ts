@@ -71,22 +71,29 @@ function parseShape(shape: string): EntrySize {
 }
 
 async function main(plans: readonly Plan[]): Promise<void> {
-  const whole = (amount: number): string => Math.round(amount).toLocaleString('en-US');
+  const formatInteger = (amount: number): string => Math.round(amount).toLocaleString('en-US');
   const body: string[][] = [];
   for (const plan of plans) {
-    const shape = `${plan.size.keyBytes} + ${whole(plan.size.valueBytes)}`;
+    const shape = `${plan.size.keyBytes} + ${formatInteger(plan.size.valueBytes)}`;
     const print = (line: string): void =>
-      void process.stderr.write(`${whole(process.uptime())} s, ${shape}: ${line}\n`);
+      void process.stderr.write(`${formatInteger(process.uptime())} s, ${shape}: ${line}\n`);
     const rows = await untilStopped((signal) => measureShape(plan, print, signal));
     for (const { system, residentBytes, keys, missRatio } of rows) {
       const misses = `${(100 * missRatio).toFixed(2)}%`;
-      body.push([shape, system, whole(residentBytes / MIB), whole(keys), misses, (plan.reads / keys).toFixed(1)]);
+      body.push([
+        shape,
+        system,
+        formatInteger(residentBytes / MIB),
+        formatInteger(keys),
+        misses,
+        (plan.reads / keys).toFixed(1),
+      ]);
     }
   }
   const { cpus, cpuModel, node } = describeMachine(true);
   const valkey = plans[0]?.valkey;
-  const rival = valkey === undefined ? '' : `; ${versionOf(valkey)}, one process counted three times`;
-  process.stdout.write(`${plainTable(HEAD, body)}\n${cpus} cores (${cpuModel}), Node ${node}${rival}.\n`);
+  const baseline = valkey === undefined ? '' : `; ${versionOf(valkey)}, one process counted three times`;
+  process.stdout.write(`${plainTable(HEAD, body)}\n${cpus} cores (${cpuModel}), Node ${node}${baseline}.\n`);
 }
 
 await runBenchmark(readPlans, main);

@@ -86,11 +86,11 @@ async function measure(system: System, what: string, work: () => Promise<unknown
   const pids = [...system.pids, process.pid];
   const [before, startMs] = [pids.map((pid) => cpuSecondsOf([pid])), performance.now()];
   const seconds = work().then(() => (performance.now() - startMs) / 1000);
-  let longestMs = 0;
+  let maxMs = 0;
   while ((await Promise.race([seconds, sleep(20)])) === undefined) {
     const askedMs = performance.now();
     await other.get('another key');
-    longestMs = Math.max(longestMs, performance.now() - askedMs);
+    maxMs = Math.max(maxMs, performance.now() - askedMs);
   }
   other.disconnect();
   const micros = pids.map((pid, i) => Math.round((1e6 * (cpuSecondsOf([pid]) - (before[i] ?? 0))) / jobs));
@@ -100,7 +100,7 @@ async function measure(system: System, what: string, work: () => Promise<unknown
   );
   if (what === 'work') rates.set(system, [...(rates.get(system) ?? []), jobs / (await seconds)]);
   console.log(
-    `${system.name}, ${what}: ${Math.round(jobs / (await seconds))} jobs/s; ${times}${steps.join('')}; longest GET ${Math.round(longestMs)} ms`,
+    `${system.name}, ${what}: ${Math.round(jobs / (await seconds))} jobs/s; ${times}${steps.join('')}; longest GET ${Math.round(maxMs)} ms`,
   );
 }
 

@@ -10,8 +10,8 @@ import type { NodeId } from '../../src/base/ids.js';
 import { SimulatedCluster, type Work } from './many-nodes/simulated-cluster.js';
 
 const CODE = { k: 3, m: 2 };
-const PLACES = 40;
-const LONGEST_MS = 600_000;
+const POSITIONS = 40;
+const TIMEOUT_MS = 600_000;
 
 const { values: flags } = parseArgs({
   options: { nodes: { type: 'string', default: '12,30,99,300' }, groups: { type: 'string' } },
@@ -36,7 +36,7 @@ const seconds = (ms: number | undefined): string =>
 
 process.once('SIGINT', () => process.exit());
 for (const nodes of flags.nodes.split(',').map(Number)) {
-  const count = flags.groups === undefined ? (PLACES * nodes) / (CODE.k + CODE.m) : Number(flags.groups);
+  const count = flags.groups === undefined ? (POSITIONS * nodes) / (CODE.k + CODE.m) : Number(flags.groups);
   const cluster = new SimulatedCluster(CODE, nodes, groupsOver(nodes, count));
   const print = (what: string): void => void process.stdout.write(`  ${what}\n`);
   process.stdout.write(`${nodes} nodes, ${count} groups, a map of ${(cluster.mapBytes / 1024).toFixed(0)} KiB\n`);
@@ -45,10 +45,11 @@ for (const nodes of flags.nodes.split(',').map(Number)) {
   cluster.kill((number) => number % 3 === 0);
   print(`a third is lost: ${reported(cluster.run(3_000))}`);
   cluster.start();
-  const back = cluster.runUntil(() => cluster.unfinished === 0, LONGEST_MS);
-  print(`it is back, and in sync after ${seconds(back.tookMs)}: ${reported(back.work)}`);
+  const recovered = cluster.runUntil(() => cluster.unfinished === 0, TIMEOUT_MS);
+  print(`it is back, and in sync after ${seconds(recovered.tookMs)}: ${reported(recovered.work)}`);
   cluster.add(Math.ceil(nodes / 10));
-  const isBalanced = (): boolean => cluster.unfinished === 0 && cluster.places[0] - cluster.places[1] <= 2;
-  const grown = cluster.runUntil(isBalanced, LONGEST_MS);
+  const isBalanced = (): boolean =>
+    cluster.unfinished === 0 && cluster.positionRange[0] - cluster.positionRange[1] <= 2;
+  const grown = cluster.runUntil(isBalanced, TIMEOUT_MS);
   print(`one in ten is added, and has its share after ${seconds(grown.tookMs)}: ${reported(grown.work)}`);
 }

@@ -39,9 +39,9 @@ const draw = ((): (() => string) => {
   let sum = 0;
   const sums = KEYS.map((_, i) => (sum += (i + 1) ** -0.99));
   const ranks = Int32Array.from({ length: 2 ** 21 }, () => {
-    const lot = Math.random() * sum;
+    const draw = Math.random() * sum;
     let low = 0;
-    for (let step = 2 ** 16; step > 0; step >>= 1) if ((sums[low + step - 1] ?? Infinity) < lot) low += step;
+    for (let step = 2 ** 16; step > 0; step >>= 1) if ((sums[low + step - 1] ?? Infinity) < draw) low += step;
     return low;
   });
   let at = 0;
@@ -93,11 +93,11 @@ async function compare(
   writer: ChildProcess,
   redis: (() => Promise<number>) | undefined,
 ): Promise<void> {
-  const whole = new DcacheClient({ endpoints, nearCache: '64mb' });
-  await forAll(KEYS, (key) => whole.set(key, VALUE));
-  await forAll(KEYS, (key) => whole.get(key));
-  const { bytes = 0, keys = 1 } = whole.nearStatistics() ?? {};
-  await whole.close();
+  const fullyCached = new DcacheClient({ endpoints, nearCache: '64mb' });
+  await forAll(KEYS, (key) => fullyCached.set(key, VALUE));
+  await forAll(KEYS, (key) => fullyCached.get(key));
+  const { bytes = 0, keys = 1 } = fullyCached.nearStatistics() ?? {};
+  await fullyCached.close();
   const cases = [
     { name: 'all keys near, nobody writes', nearCache: '64mb', writer: undefined },
     { name: 'all keys near', nearCache: '64mb', writer },
@@ -121,12 +121,12 @@ async function compare(
     head: ['', 'gets a second', 'near', 'times ioredis, round by round'],
     style: { head: [], border: [] },
   });
-  const shown = (rates: number[]): string => Math.round(median(rates)).toLocaleString('en');
+  const formatRate = (rates: number[]): string => Math.round(median(rates)).toLocaleString('en');
   for (const { name, rates, shares } of cases) {
     const ratios = ofRedis.map((rate, i) => ((rates[i] ?? NaN) / rate).toFixed(1));
-    table.push([name, shown(rates), `${(100 * median(shares)).toFixed(1)} %`, ratios.join(' ')]);
+    table.push([name, formatRate(rates), `${(100 * median(shares)).toFixed(1)} %`, ratios.join(' ')]);
   }
-  if (redis !== undefined) table.push(['ioredis on Redis', shown(ofRedis), '', '']);
+  if (redis !== undefined) table.push(['ioredis on Redis', formatRate(ofRedis), '', '']);
   console.log(table.toString());
 }
 

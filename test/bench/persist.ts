@@ -12,7 +12,7 @@ import { redisVersion, startRedisServers } from '../../src/bench/rivals/redis.js
 import { describeMachine } from '../../src/bench/run/machine.js';
 import { untilStopped } from '../../src/bench/run/stop-signals.js';
 import { plainTable } from '../../src/cli/tables/tables.js';
-import { killTogether } from './persist/kills.js';
+import { killAll } from './persist/kills.js';
 import { type LapResult, runLap } from './redis/lap.js';
 import { startDcache, type System } from './redis/systems.js';
 
@@ -63,14 +63,19 @@ function lapOf({ endpoints, pids }: Contender, seed: number, ms: number): Promis
 
 function rowOf({ name, laps, first }: Contender): string[] {
   const rate = ({ answered, seconds }: LapResult): number => answered / seconds;
-  const whole = (number: number): string => Math.round(number).toLocaleString('en-US');
+  const formatInteger = (number: number): string => Math.round(number).toLocaleString('en-US');
   const rates = laps.map(rate);
   const share = median(laps.map((lap, i) => rate(lap) / rate(first?.laps[i] ?? lap)));
   return [
-    ...[name, whole(median(rates)), `${whole(Math.min(...rates))} to ${whole(Math.max(...rates))}`, share.toFixed(2)],
-    whole(median(laps.map(({ systemCpuSeconds, answered }) => (1e6 * systemCpuSeconds) / answered))),
+    ...[
+      name,
+      formatInteger(median(rates)),
+      `${formatInteger(Math.min(...rates))} to ${formatInteger(Math.max(...rates))}`,
+      share.toFixed(2),
+    ],
+    formatInteger(median(laps.map(({ systemCpuSeconds, answered }) => (1e6 * systemCpuSeconds) / answered))),
     median(laps.map(({ p99Ms }) => p99Ms)).toFixed(1),
-    whole(laps.reduce((sum, { failed }) => sum + failed, 0)),
+    formatInteger(laps.reduce((sum, { failed }) => sum + failed, 0)),
   ];
 }
 
@@ -98,6 +103,6 @@ if (![flags.rounds, flags.seconds, flags['value-bytes'], flags.kills, flags.mib]
   process.exit(2);
 }
 const reported =
-  flags.kills === undefined ? await untilStopped(compare) : await killTogether(Number(flags.kills), Number(flags.mib));
+  flags.kills === undefined ? await untilStopped(compare) : await killAll(Number(flags.kills), Number(flags.mib));
 const { cpus, cpuModel, node, loadAverage } = describeMachine(true);
 process.stdout.write(`${reported}\n\n${cpus} x ${cpuModel}, load ${loadAverage.toFixed(1)}, Node ${node}\n`);

@@ -30,7 +30,7 @@ interface Lap {
   readonly micros: number;
 }
 
-class Audience {
+class SubscriberGroup {
   readonly system: System;
   private readonly sockets: RedisSocket[] = [];
   private missingBytes = 0;
@@ -40,7 +40,7 @@ class Audience {
     this.system = system;
   }
 
-  async gather(): Promise<void> {
+  async subscribeAll(): Promise<void> {
     for (let i = 0; i < subscribers; i++) {
       const subscriber = await this.connect(i);
       await subscriber.ask('SUBSCRIBE', 'news');
@@ -85,18 +85,18 @@ class Audience {
   }
 }
 
-const audiences: Audience[] = [];
+const groups: SubscriberGroup[] = [];
 try {
   for (const key of (['dcache', 'redis'] as const).filter(isInstalled)) {
-    audiences.push(new Audience(await startSystem(key, 'ecc', new AbortController().signal)));
-    await audiences.at(-1)?.gather();
+    groups.push(new SubscriberGroup(await startSystem(key, 'ecc', new AbortController().signal)));
+    await groups.at(-1)?.subscribeAll();
   }
-  const head = ['deliveries a second', ...audiences.map(({ system }) => system.name), 'of Redis, round by round'];
+  const head = ['deliveries a second', ...groups.map(({ system }) => system.name), 'of Redis, round by round'];
   const table = new Table({ head, style: { head: [], border: [] } });
   for (const depth of [1, 16]) {
-    const laps = audiences.map((): Lap[] => []);
+    const laps = groups.map((): Lap[] => []);
     for (let round = 0; round < rounds; round++) {
-      for (const [i, audience] of audiences.entries()) laps[i]?.push(await audience.lap(depth));
+      for (const [i, group] of groups.entries()) laps[i]?.push(await group.lap(depth));
     }
     const cells = laps.map((own) => {
       const perSecond = Math.round(median(own.map((lap) => lap.perSecond))).toLocaleString('en');
@@ -108,5 +108,5 @@ try {
   }
   console.log(table.toString());
 } finally {
-  for (const audience of audiences) await audience.leave();
+  for (const group of groups) await group.leave();
 }

@@ -16,14 +16,14 @@
 import { cpus } from 'node:os';
 import { resolve } from 'node:path';
 import { parseArgs } from 'node:util';
-import { presentBytes } from '../../src/base/amounts.js';
+import { formatBytes } from '../../src/base/amounts.js';
 import { plainTable } from '../../src/cli/tables/tables.js';
 import { isFullyRedundant } from '../../src/core/cluster/redundancy.js';
 import { bufferCodec, DcacheClient } from '../../src/index.js';
 import { ProcessCluster } from '../support/process-cluster.js';
 import { fill } from './ecc/entries.js';
 import { eccShape, RS_3_2 } from './ecc/shapes.js';
-import { measureReturn, type ReturnRow, type Scene } from './recovery/returns.js';
+import { measureRejoin, type RejoinRow, type Scenario } from './recovery/returns.js';
 
 const { values: flags } = parseArgs({
   options: {
@@ -41,15 +41,15 @@ if (!(entries > 0)) {
   process.exit(2);
 }
 const LANES = 32;
-const SCENES: Readonly<Record<string, Scene>> = {
-  quiet: { absence: 'killed', lanes: 0 },
-  killed: { absence: 'killed', lanes: LANES },
-  paused: { absence: 'paused 5 s', lanes: LANES },
+const SCENARIOS: Readonly<Record<string, Scenario>> = {
+  quiet: { outage: 'killed', lanes: 0 },
+  killed: { outage: 'killed', lanes: LANES },
+  paused: { outage: 'paused 5 s', lanes: LANES },
 };
-const scenes = flags.only.split(',').map((name) => {
-  const scene = SCENES[name];
-  if (scene !== undefined) return scene;
-  process.stderr.write(`--only takes names of ${Object.keys(SCENES).join(', ')}; got "${name}"\n`);
+const scenarios = flags.only.split(',').map((name) => {
+  const scenario = SCENARIOS[name];
+  if (scenario !== undefined) return scenario;
+  process.stderr.write(`--only takes names of ${Object.keys(SCENARIOS).join(', ')}; got "${name}"\n`);
   process.exit(2);
 });
 const print = (line: string): void => void process.stderr.write(`${line}\n`);
@@ -57,7 +57,7 @@ const print = (line: string): void => void process.stderr.write(`${line}\n`);
 const execArgv = flags.prof === undefined ? [] : ['--cpu-prof', `--cpu-prof-dir=${resolve(flags.prof)}`];
 const cluster = await ProcessCluster.start({ ...eccShape(RS_3_2), execArgv }, { 'recovery-rate': flags.rate });
 const client = new DcacheClient({ endpoints: cluster.endpoints, codec: bufferCodec, timeoutMs: 20_000 });
-const rows: ReturnRow[] = [];
+const rows: RejoinRow[] = [];
 try {
   await fill(client, SIZE, 0, entries);
   await cluster.until(
@@ -65,11 +65,11 @@ try {
     async () => isFullyRedundant(await cluster.status('n1')),
     60_000,
   );
-  for (const scene of scenes) {
-    const row = await measureReturn(cluster, client, SIZE, entries, 'n2', scene);
+  for (const scenario of scenarios) {
+    const row = await measureRejoin(cluster, client, SIZE, entries, 'n2', scenario);
     rows.push(row);
     print(
-      `${scene.absence}, ${scene.lanes} lanes: ${row.seconds.toFixed(1)} s, sent ${presentBytes(row.sentBytes)}, kept ${presentBytes(row.keptBytes)}`,
+      `${scenario.outage}, ${scenario.lanes} lanes: ${row.seconds.toFixed(1)} s, sent ${formatBytes(row.sentBytes)}, kept ${formatBytes(row.keptBytes)}`,
     );
   }
 } finally {
@@ -96,20 +96,20 @@ else {
     'CPU ms/MiB',
   ];
   const cells = rows.map((row) => [
-    row.absence,
+    row.outage,
     String(row.lanes),
     row.seconds.toFixed(1),
-    row.refillSeconds.toFixed(1),
+    row.resyncSeconds.toFixed(1),
     row.sendingSeconds.toFixed(1),
-    presentBytes(row.sentBytes),
-    presentBytes(row.keptBytes),
+    formatBytes(row.sentBytes),
+    formatBytes(row.keptBytes),
     rate(row.sendingRate),
     rate(row.dataRate),
     rate(row.parityRate),
     row.cpuMsPerMib?.toFixed(1) ?? '-',
-    percent(row.setsKept),
-    percent(row.setsKeptRefilling),
-    `${row.loopDelayMs.toFixed(1)} / ${row.loopDelayRefillingMs.toFixed(1)}`,
+    percent(row.throughputRatio),
+    percent(row.resyncThroughputRatio),
+    `${row.loopDelayMs.toFixed(1)} / ${row.resyncLoopDelayMs.toFixed(1)}`,
   ]);
   process.stdout.write(`${plainTable([...head, 'sets kept', 'refilling', 'loop p99 ms'], cells)}\n`);
 }

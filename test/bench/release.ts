@@ -108,7 +108,7 @@ while (pairs.length < Number(flags.pairs)) pairs.push(await measurePair(program,
 for (const [i, { shape, connections, depth }] of loads.entries()) {
   const windows = pairs.map((pair) => pair[i] ?? []);
   const { ratio, low, high } = estimateRatio(
-    windows.map((ofPair) => median(ofPair.map(([own, other]) => own / other))),
+    windows.map((pairWindows) => median(pairWindows.map(([own, other]) => own / other))),
   );
   const [own, other] = [0, 1].map((side) => median(windows.flat().map((micros) => micros[side] ?? NaN)).toFixed(1));
   console.log(

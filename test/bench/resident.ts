@@ -32,7 +32,7 @@ import { eccShape, nameOf, type Code } from './ecc/shapes.js';
 import { runBenchmark } from './redis/generator.js';
 import { MeasuredCluster, type ClusterPlan } from './resident/measured-cluster.js';
 import { measureFailures, measurePhases, measureSoak, type Measurement, type Run } from './resident/scenarios.js';
-import { cpuTable, errorLines, failureTable, partsTable, progressLine, residentTable } from './resident/tables.js';
+import { cpuTable, errorLines, failureTable, breakdownTable, progressLine, residentTable } from './resident/tables.js';
 import { sampleWorkload, standardWorkloads, type Workload } from './resident/workloads.js';
 
 type Scenario =
@@ -188,9 +188,9 @@ async function main(plan: Plan): Promise<void> {
     for (const workload of plan.workloads) rows.push(...(await runWorkload(plan, workload, signal)));
   });
   const tables = {
-    phases: [residentTable, partsTable, cpuTable],
+    phases: [residentTable, breakdownTable, cpuTable],
     soak: [cpuTable],
-    failures: [failureTable, partsTable],
+    failures: [failureTable, breakdownTable],
   }[plan.scenario.type];
   const description = describeRun(plan);
   const output = plan.json

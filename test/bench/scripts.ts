@@ -43,7 +43,7 @@ const WORK: readonly (readonly [name: string, script?: string, ...args: string[]
     'mine',
   ],
 ];
-const KEYS_OF_ONE = 100;
+const KEYS_PER_CLIENT = 100;
 
 interface Lap {
   readonly perSecond: number;
@@ -67,7 +67,7 @@ async function runLap(
   let done = 0;
   const lane = async (socket: RedisSocket, number: number): Promise<void> => {
     for (let i = 0; performance.now() < endMs; i++) {
-      const key = isHot ? `${work}` : `${work}:${number}:${i % KEYS_OF_ONE}`;
+      const key = isHot ? `${work}` : `${work}:${number}:${i % KEYS_PER_CLIENT}`;
       const reply = await socket.ask(...command, key, ...args);
       if (reply.startsWith('-')) throw new Error(reply);
       done++;

@@ -13,7 +13,7 @@ import { parseArgs } from 'node:util';
 import { Redis } from 'ioredis';
 import { parseAddress } from '../../src/base/address.js';
 import type { Mode } from '../../src/base/ids.js';
-import { makeTemporaryFolder, removeTemporaryFolder } from '../../src/bench/cluster/temporary-folder.js';
+import { makeTempDir, removeTempDir } from '../../src/bench/cluster/temporary-folder.js';
 import { median } from '../../src/bench/measure/statistics.js';
 import { plainTable } from '../../src/cli/tables/tables.js';
 import { isFullyRedundant } from '../../src/core/cluster/redundancy.js';
@@ -59,12 +59,12 @@ async function startDcache(mode: Mode): Promise<System> {
 }
 
 async function startRedis(): Promise<System> {
-  const logFolder = makeTemporaryFolder('sentinel-logs');
-  const servers = await startSentinel(logFolder);
+  const logDir = makeTempDir('sentinel-logs');
+  const servers = await startSentinel(logDir);
   return {
     sentinelPorts: servers.sentinelPorts,
     kill: (port) => servers.processOf(String(port)).kill(),
-    stop: () => servers.stop().finally(() => removeTemporaryFolder(logFolder)),
+    stop: () => servers.stop().finally(() => removeTempDir(logDir)),
   };
 }
 

@@ -8,7 +8,7 @@
  *   --rounds=3
  */
 import { parseArgs } from 'node:util';
-import { presentBytes } from '../../src/base/amounts.js';
+import { formatBytes } from '../../src/base/amounts.js';
 import { inBatches } from '../../src/bench/run/requests.js';
 import { plainTable } from '../../src/cli/tables/tables.js';
 import { isFullyRedundant } from '../../src/core/cluster/redundancy.js';
@@ -45,8 +45,8 @@ async function receivedBy(id: string): Promise<number> {
 
 async function countWrong(): Promise<number> {
   let wrong = 0;
-  const unwatched = { signal: new AbortController().signal, onProgress: () => undefined };
-  await inBatches(entries, size.keyBytes + size.valueBytes, unwatched, async (numbers) => {
+  const noProgress = { signal: new AbortController().signal, onProgress: () => undefined };
+  await inBatches(entries, size.keyBytes + size.valueBytes, noProgress, async (numbers) => {
     const values = await client.mget(numbers.map((n) => keyOf(size, n)));
     wrong += numbers.filter((n, i) => values[i]?.equals(valueOf(size, n)) !== true).length;
   });
@@ -56,18 +56,18 @@ async function countWrong(): Promise<number> {
 async function stopAndStart(ids: readonly string[]): Promise<string[]> {
   const stoppedAtMs = performance.now();
   for (const id of ids) cluster.node(id).signal('SIGTERM');
-  await Promise.all(ids.map((id) => cluster.node(id).ended));
+  await Promise.all(ids.map((id) => cluster.node(id).exited));
   const stop = since(stoppedAtMs);
   const startedAtMs = performance.now();
   await Promise.all(ids.map((id) => cluster.start(id)));
   await cluster.untilServing();
   const serving = since(startedAtMs);
   await untilFullyRedundant();
-  const whole = since(startedAtMs);
+  const redundantAfter = since(startedAtMs);
   const received = (await Promise.all(ids.map(receivedBy))).reduce((sum, bytes) => sum + bytes, 0);
   const { nodes } = await cluster.untilServing();
   const held = nodes.reduce((sum, { nodeId, bytes }) => sum + (ids.includes(nodeId) ? bytes : 0), 0);
-  return [ids.join(' '), stop, serving, whole, presentBytes(held), presentBytes(received)];
+  return [ids.join(' '), stop, serving, redundantAfter, formatBytes(held), formatBytes(received)];
 }
 
 try {

@@ -30,7 +30,7 @@ const { values: options } = parseArgs({
 const KEYS = Number(options.keys);
 const MIB = 1024 * 1024;
 const VALUE = 'v'.repeat(100);
-const AT_ONCE = 1_000;
+const CONCURRENCY = 1_000;
 
 const mode = options.mode === 'raft' ? 'raft' : 'ecc';
 const nodes = Number(options.nodes);
@@ -54,16 +54,16 @@ function clientOf(id: string): Redis {
 
 /** Sends this many commands at a time, in order. */
 async function each(count: number, step: number, act: (at: number) => Promise<unknown>): Promise<void> {
-  for (let from = 0; from < count; from += step * AT_ONCE) {
+  for (let from = 0; from < count; from += step * CONCURRENCY) {
     const starts = Array.from(
-      { length: Math.min(AT_ONCE, Math.ceil((count - from) / step)) },
+      { length: Math.min(CONCURRENCY, Math.ceil((count - from) / step)) },
       (_, i) => from + i * step,
     );
     await Promise.all(starts.map(act));
   }
 }
 
-const gone = async (redis: Redis): Promise<void> => {
+const untilEmpty = async (redis: Redis): Promise<void> => {
   while ((await redis.dbsize()) > 10_000) await new Promise((resolve) => setTimeout(resolve, 50));
 };
 
@@ -87,8 +87,8 @@ const CONTENTS = {
   'keys that end soon': (redis: Redis): Promise<unknown> => {
     const count = Math.min(KEYS, 500_000);
     // This allows for the time to set them on a slow machine.
-    const endsAt = String(Date.now() + 10_000 + count / 10);
-    return each(count, 1, (i) => redis.call('SET', `key:${i}`, VALUE, 'PXAT', endsAt));
+    const expiresAt = String(Date.now() + 10_000 + count / 10);
+    return each(count, 1, (i) => redis.call('SET', `key:${i}`, VALUE, 'PXAT', expiresAt));
   },
   'a hash': (redis: Redis): Promise<unknown> =>
     each(Math.min(KEYS, 500_000), 500, (at) =>
@@ -107,7 +107,7 @@ interface Trial {
   readonly on: keyof typeof CONTENTS;
   readonly act: (redis: Redis) => Promise<unknown>;
   /** Whether the trial removes that data. */
-  readonly ends?: true;
+  readonly removesData?: true;
 }
 
 function commandsOn(on: Trial['on'], commands: readonly string[]): Trial[] {
@@ -133,17 +133,17 @@ const TRIALS: readonly Trial[] = [
     on: 'keys',
     act: (redis) => redis.pipeline(MANY_KEYS.map(() => ['ping'])).exec(),
   },
-  { name: 'FLUSHALL', on: 'keys', act: (redis) => redis.flushall(), ends: true },
-  { name: 'keys that expire in one second', on: 'keys that end soon', act: gone, ends: true },
+  { name: 'FLUSHALL', on: 'keys', act: (redis) => redis.flushall(), removesData: true },
+  { name: 'keys that expire in one second', on: 'keys that end soon', act: untilEmpty, removesData: true },
   { name: 'DUMP of a hash', on: 'a hash', act: (redis) => redis.dumpBuffer('hash') },
   { name: 'HGETALL', on: 'a hash', act: (redis) => redis.hgetallBuffer('hash') },
-  { name: 'DEL of a hash', on: 'a hash', act: (redis) => redis.del('hash'), ends: true },
+  { name: 'DEL of a hash', on: 'a hash', act: (redis) => redis.del('hash'), removesData: true },
   {
     name: 'ZADD of 500 members, 200 in a pipeline',
     on: 'nothing',
     act: (redis) =>
       each(100_000, 500, (at) => redis.call('ZADD', KEY, ...numbers(at).flatMap((n) => [`${n}`, memberOf(n)]))),
-    ends: true,
+    removesData: true,
   },
   ...commandsOn('a set', [`SMEMBERS ${KEY}`, `SUNIONSTORE ${OTHER} ${KEY}`, `SRANDMEMBER ${KEY} 100000`]),
   ...commandsOn('a sorted set', [`ZRANGE ${KEY} 0 -1`, `DUMP ${KEY}`, `ZUNIONSTORE ${OTHER} 1 ${KEY}`]),
@@ -151,7 +151,7 @@ const TRIALS: readonly Trial[] = [
   ...commandsOn('a list', [`LRANGE ${KEY} 0 -1`, `LPOS ${KEY} none`, `SORT ${KEY} ALPHA`, `LREM ${KEY} 0 none`]),
   ...commandsOn('a list', [`LINSERT ${KEY} BEFORE none new`, `COPY ${KEY} ${OTHER}`, `LTRIM ${KEY} 0 9`]),
   ...commandsOn('a stream', [`XRANGE ${KEY} - +`, `XTRIM ${KEY} MAXLEN 10`]),
-  { name: 'SET of 60 MiB', on: 'nothing', act: CONTENTS['a large value'], ends: true },
+  { name: 'SET of 60 MiB', on: 'nothing', act: CONTENTS['a large value'], removesData: true },
   { name: 'DUMP of 60 MiB', on: 'a large value', act: (redis) => redis.dumpBuffer('large') },
   { name: 'GET of 60 MiB', on: 'a large value', act: (redis) => redis.getBuffer('large') },
   {
@@ -162,11 +162,16 @@ const TRIALS: readonly Trial[] = [
   { name: 'APPEND to 60 MiB', on: 'a large value', act: (redis) => redis.append('large', 'x') },
   { name: 'SETRANGE in 60 MiB', on: 'a large value', act: (redis) => redis.setrange('large', 5, 'x') },
   ...commandsOn('a large value', ['GETRANGE large 0 10', 'GETEX large PERSIST']),
-  { name: 'GETSET of 60 MiB', on: 'a large value', act: (redis) => redis.getsetBuffer('large', 'x'), ends: true },
+  {
+    name: 'GETSET of 60 MiB',
+    on: 'a large value',
+    act: (redis) => redis.getsetBuffer('large', 'x'),
+    removesData: true,
+  },
 ];
 
 /** What the other clients observed during the work. */
-interface Meanwhile {
+interface Observed {
   readonly longestMs: number;
   readonly failed: number;
   readonly perSecond: number;
@@ -180,30 +185,30 @@ try {
     workerData: Array.from({ length: Number(options.clients) }, (_, i) => redisOf(`n${1 + ((i + 2) % nodes)}`)),
   });
   let there = '';
-  for (const { name, on, act, ends } of TRIALS.filter(({ name }) => new RegExp(options.only).test(name))) {
+  for (const { name, on, act, removesData } of TRIALS.filter(({ name }) => new RegExp(options.only).test(name))) {
     if (there !== on) {
       await redis.flushall();
       await CONTENTS[on](redis);
     }
-    there = ends === true ? '' : on;
+    there = removesData === true ? '' : on;
     await new Promise((resolve) => setTimeout(resolve, 3_000)); // background work after the writes
     rmSync(turns, { force: true });
     const epochs = async (): Promise<string> =>
       JSON.stringify((await cluster.status('n1'))?.map?.groups.map(({ epoch }) => epoch));
     const before = await epochs();
     others.postMessage({ pauseMs: Number(options['pause-ms']) });
-    const beganMs = performance.now();
+    const startedAtMs = performance.now();
     const error = await act(redis).then(
       () => '',
       (failure: unknown) => String(failure).slice(0, 60),
     );
-    const tookMs = Math.round(performance.now() - beganMs);
+    const tookMs = Math.round(performance.now() - startedAtMs);
     // Its records are freed lazily afterwards.
     await new Promise((resolve) => setTimeout(resolve, 3_000));
     const lines = existsSync(turns) ? readFileSync(turns, 'utf8').trim().split('\n') : [];
     const longest = Math.max(0, ...lines.map((line) => Number(line.split(' ')[1])));
     others.postMessage('end');
-    const [{ longestMs, failed, perSecond }] = (await once(others, 'message')) as [Meanwhile];
+    const [{ longestMs, failed, perSecond }] = (await once(others, 'message')) as [Observed];
     const changed = before === (await epochs()) ? '' : 'groups changed';
     reported[name] = {
       'answer ms': tookMs,

@@ -50,10 +50,10 @@ describe('bundle/', () => {
   });
 
   test('does not load the compiler to look for sources, though NODE_ENV is "test"', () => {
-    const tell = `import { createRequire } from 'node:module';
+    const probeScript = `import { createRequire } from 'node:module';
       const { cache } = createRequire('file:///');
       process.on('exit', () => console.log(JSON.stringify(Object.keys(cache))));`;
-    const watched = ['--import', `data:text/javascript,${encodeURIComponent(tell)}`];
+    const watched = ['--import', `data:text/javascript,${encodeURIComponent(probeScript)}`];
     const { stdout, stderr } = spawnSync(
       process.execPath,
       [...watched, 'bin/dcache', 'kv', 'get', 'fruit', '--endpoints', '127.0.0.1:1'],

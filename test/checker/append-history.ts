@@ -107,10 +107,10 @@ export class AppendHistory {
     };
     for (const [key, ids] of orders) {
       if (new Set(ids).size < ids.length) return `${key} has a write twice: ${ids.join(' ')}`;
-      const stray = ids.find(
+      const unexpected = ids.find(
         (id) => transactions[id]?.outcome === 'not-done' || !transactions[id]?.writes.includes(key),
       );
-      if (stray !== undefined) return `${key} has the write of ${stray}, which was refused or never sent`;
+      if (unexpected !== undefined) return `${key} has the write of ${unexpected}, which was refused or never sent`;
       for (const [i, id] of ids.entries()) order(ids[i - 1], id);
     }
     // A committed write that no read has seen follows all reads of its key.

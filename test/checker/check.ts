@@ -46,11 +46,11 @@ export function checkLinearizability<State, Input, Result>(
   const undecided: KeyFailure<State, Input, Result>[] = [];
   const partitions = partitionByKey(operations);
   let steps = 0;
-  for (const [key, ofKey] of partitions) {
-    const search = searchLinearization(model, ofKey, maxSteps);
+  for (const [key, keyOperations] of partitions) {
+    const search = searchLinearization(model, keyOperations, maxSteps);
     steps += search.steps;
-    if (search.verdict === 'violation') violations.push({ key, operations: ofKey, search });
-    if (search.verdict === 'undecided') undecided.push({ key, operations: ofKey, search });
+    if (search.verdict === 'violation') violations.push({ key, operations: keyOperations, search });
+    if (search.verdict === 'undecided') undecided.push({ key, operations: keyOperations, search });
   }
   const verdict = violations.length > 0 ? 'violation' : undecided.length > 0 ? 'undecided' : 'linearizable';
   return { verdict, operationCount: operations.length, keyCount: partitions.size, steps, violations, undecided };

@@ -21,7 +21,7 @@ const MAX_LENGTHS = 20_000;
  */
 class SignificantLengths {
   /** Whether any reply reveals a length. */
-  readonly matter: boolean;
+  readonly areObserved: boolean;
   /** It is undefined if there are too many to list. */
   private lengths: Set<number> | undefined = new Set<number>();
 
@@ -31,7 +31,7 @@ class SignificantLengths {
       const { length } = outcome.result;
       if (length !== undefined) this.lengths?.add(length - Buffer.byteLength(input.value));
     }
-    this.matter = this.lengths?.size !== 0;
+    this.areObserved = this.lengths?.size !== 0;
     for (const { input, outcome } of operations) {
       const reveals =
         outcome.type === 'done' && outcome.result.type === 'append' && outcome.result.length !== undefined;
@@ -55,7 +55,7 @@ class SignificantLengths {
 class ValueClasses {
   /** The observed values, sorted by code units, so that those with a common prefix are adjacent. */
   private readonly seen: readonly string[];
-  private readonly integersMatter: boolean;
+  private readonly areIntegersObserved: boolean;
   private readonly lengths: SignificantLengths;
   /** A short name for each distinguishable value, which keeps state keys short. */
   private readonly names = new Map<string, string>();
@@ -63,7 +63,7 @@ class ValueClasses {
   constructor(operations: readonly Operation<KvInput, KvResult>[]) {
     const results = operations.flatMap(({ outcome }) => (outcome.type === 'done' ? [outcome.result] : []));
     this.seen = [...new Set(results.flatMap(valuesIn))].sort();
-    this.integersMatter = operations.some(({ input }) => input.type === 'incr');
+    this.areIntegersObserved = operations.some(({ input }) => input.type === 'incr');
     this.lengths = new SignificantLengths(operations);
   }
 
@@ -88,13 +88,13 @@ class ValueClasses {
 
   private isDistinguishable(value: Exclude<KvState['value'], null>): value is string {
     if (typeof value !== 'string') return false;
-    return this.isPrefixOfSeen(value) || (this.integersMatter && INTEGER.test(value));
+    return this.isPrefixOfSeen(value) || (this.areIntegersObserved && INTEGER.test(value));
   }
 
   /** Classifies appended text. If no observed value contains it, the result is unobserved, whatever preceded it. */
-  ofAppended(text: string): string {
-    if (this.integersMatter || this.seen.some((value) => value.includes(text))) return `text ${text}`;
-    return this.lengths.matter ? `unseen, ${Buffer.byteLength(text)} bytes` : 'unseen';
+  classifyAppended(text: string): string {
+    if (this.areIntegersObserved || this.seen.some((value) => value.includes(text))) return `text ${text}`;
+    return this.lengths.areObserved ? `unseen, ${Buffer.byteLength(text)} bytes` : 'unseen';
   }
 
   private isPrefixOfSeen(value: string): boolean {
@@ -136,7 +136,7 @@ export function kvEquivalence(operations: readonly Operation<KvInput, KvResult>[
     covers: coversVersions,
     inputKey: (input) => {
       if (input.type === 'set') return JSON.stringify({ ...input, value: classes.of(input.value) });
-      if (input.type === 'append') return JSON.stringify({ ...input, value: classes.ofAppended(input.value) });
+      if (input.type === 'append') return JSON.stringify({ ...input, value: classes.classifyAppended(input.value) });
       return JSON.stringify(input);
     },
   };

@@ -7,9 +7,9 @@ import type { Operation } from './operation.js';
  * Holds items that must be taken in ascending order of their numbers; items without a number may be taken at any time.
  * Taking and restoring cost constant time, provided that items are restored in reverse order.
  */
-export class Ladder {
+export class RankOrder {
   /** The rung of each item, or -1 for none. Rungs are the ranks of the distinct numbers. */
-  private readonly rungOf: Int32Array;
+  private readonly rankOf: Int32Array;
   /** Items left on each rung. */
   private readonly left: Int32Array;
   /** The lowest rung with items left. */
@@ -17,37 +17,37 @@ export class Ladder {
 
   constructor(numbers: readonly (number | undefined)[]) {
     const distinct = [...new Set(numbers)].filter((number) => number !== undefined).sort((a, b) => a - b);
-    const rungs = new Map(distinct.map((number, rung) => [number, rung]));
-    this.rungOf = Int32Array.from(numbers, (number) => (number === undefined ? -1 : (rungs.get(number) ?? -1)));
+    const ranks = new Map(distinct.map((number, rank) => [number, rank]));
+    this.rankOf = Int32Array.from(numbers, (number) => (number === undefined ? -1 : (ranks.get(number) ?? -1)));
     this.left = new Int32Array(distinct.length);
-    for (const rung of this.rungOf) if (rung >= 0) this.changeLeft(rung, 1);
+    for (const rank of this.rankOf) if (rank >= 0) this.adjustRemaining(rank, 1);
   }
 
   /** Whether no item with a lower number is left. */
   allows(item: number): boolean {
-    return this.rung(item) <= this.lowest;
+    return this.rank(item) <= this.lowest;
   }
 
   take(item: number): void {
-    const rung = this.rung(item);
-    if (rung < 0) return;
-    this.changeLeft(rung, -1);
+    const rank = this.rank(item);
+    if (rank < 0) return;
+    this.adjustRemaining(rank, -1);
     while (this.lowest < this.left.length && this.left[this.lowest] === 0) this.lowest++;
   }
 
-  putBack(item: number): void {
-    const rung = this.rung(item);
-    if (rung < 0) return;
-    this.changeLeft(rung, 1);
-    this.lowest = Math.min(this.lowest, rung);
+  restore(item: number): void {
+    const rank = this.rank(item);
+    if (rank < 0) return;
+    this.adjustRemaining(rank, 1);
+    this.lowest = Math.min(this.lowest, rank);
   }
 
-  private rung(item: number): number {
-    return this.rungOf[item] ?? -1;
+  private rank(item: number): number {
+    return this.rankOf[item] ?? -1;
   }
 
-  private changeLeft(rung: number, by: number): void {
-    this.left[rung] = (this.left[rung] ?? 0) + by;
+  private adjustRemaining(rank: number, by: number): void {
+    this.left[rank] = (this.left[rank] ?? 0) + by;
   }
 }
 

@@ -31,7 +31,7 @@ export class OpenList {
     this.previous[next] = previous;
   }
 
-  putBack(number: number): void {
+  restore(number: number): void {
     this.next[this.previous[number] ?? this.count] = number;
     this.previous[this.after(number)] = number;
   }

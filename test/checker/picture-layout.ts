@@ -93,9 +93,9 @@ class Columns {
     lanes: readonly (readonly PictureOperation[])[],
     pointsAfter: ReadonlyMap<number, number>,
   ) {
-    const places = operations.flatMap(({ operation }) => [operation.invokedAt, operation.returnedAt]);
-    const finite = [...new Set(places)].filter(Number.isFinite).sort((a, b) => a - b);
-    for (const [rank, place] of finite.entries()) this.ranks.set(place, rank);
+    const positions = operations.flatMap(({ operation }) => [operation.invokedAt, operation.returnedAt]);
+    const finite = [...new Set(positions)].filter(Number.isFinite).sort((a, b) => a - b);
+    for (const [rank, position] of finite.entries()) this.ranks.set(position, rank);
     /** For each column, the earlier columns whose labels must end before it starts, with their widths. */
     const needs = new Map<number, { readonly from: number; readonly width: number }[]>();
     for (const lane of lanes) {
@@ -115,8 +115,8 @@ class Columns {
     }
   }
 
-  rank(place: number): number {
-    return this.ranks.get(place) ?? this.ranks.size;
+  rank(position: number): number {
+    return this.ranks.get(position) ?? this.ranks.size;
   }
 
   /** The x coordinate of a column. One past the last column is the right edge. */
@@ -134,8 +134,8 @@ class Columns {
  * predecessors allow. The result is keyed by operation, in the order of the linearization.
  */
 function pointColumns(operations: readonly PictureOperation[]): Map<PictureOperation, number> {
-  const places = operations.flatMap(({ operation }) => [operation.invokedAt, operation.returnedAt]);
-  const finite = [...new Set(places)].filter(Number.isFinite).sort((a, b) => a - b);
+  const positions = operations.flatMap(({ operation }) => [operation.invokedAt, operation.returnedAt]);
+  const finite = [...new Set(positions)].filter(Number.isFinite).sort((a, b) => a - b);
   const points = new Map<PictureOperation, number>();
   let column = 0;
   const numbered = operations.filter(({ number }) => number !== undefined);

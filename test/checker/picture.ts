@@ -71,7 +71,7 @@ class Section<State, Input, Result> {
 
   private context(): string {
     const { operations, search } = this.counterexample;
-    const near = [...operations].sort((a, b) => lastPlace(b) - lastPlace(a));
+    const near = [...operations].sort((a, b) => lastPosition(b) - lastPosition(a));
     const stuck = new Set(search.stuck);
     const shown = [
       ...near.filter((operation) => stuck.has(operation)),
@@ -146,7 +146,7 @@ class Section<State, Input, Result> {
   }
 }
 
-function lastPlace({ invokedAt, returnedAt }: Operation<unknown, unknown>): number {
+function lastPosition({ invokedAt, returnedAt }: Operation<unknown, unknown>): number {
   return returnedAt === Infinity ? invokedAt : returnedAt;
 }
 

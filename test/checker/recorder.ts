@@ -82,7 +82,7 @@ export function operationsOf<Input, Result>(
   events: readonly HistoryEvent<Input, Result>[],
 ): Operation<Input, Result>[] {
   const operations = new Map<number, Operation<Input, Result>>();
-  for (const [place, event] of events.entries()) {
+  for (const [position, event] of events.entries()) {
     if (event.type === 'invoke') {
       const { id, client, key, input, timeMs } = event;
       assert(!operations.has(id), 'an id is invoked once');
@@ -93,7 +93,7 @@ export function operationsOf<Input, Result>(
         key,
         input,
         outcome,
-        invokedAt: place,
+        invokedAt: position,
         returnedAt: Infinity,
         invokedMs: timeMs,
       });
@@ -103,7 +103,7 @@ export function operationsOf<Input, Result>(
     assert(operation !== undefined && operation.returnedMs === undefined, 'an invoked operation returns once');
     const outcome: OperationOutcome<Result> =
       event.type === 'done' ? { type: 'done', result: event.result } : { type: event.type };
-    const returnedAt = event.type === 'unknown' ? Infinity : place;
+    const returnedAt = event.type === 'unknown' ? Infinity : position;
     operations.set(event.id, { ...operation, outcome, returnedAt, returnedMs: event.timeMs });
   }
   return [...operations.values()];

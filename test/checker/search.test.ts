@@ -10,7 +10,7 @@ import { searchLinearization, type SearchResult } from './search.js';
 
 type RegisterOperation = Operation<RegisterInput, RegisterResult>;
 
-const PLENTY = 1_000_000;
+const MAX_STEPS = 1_000_000;
 /** This exceeds the greatest version that the generator lets a client see by more than the number of operations. */
 const MAX_VERSION = 12;
 
@@ -25,15 +25,15 @@ function operation(
   return { ...base, outcome: { type: 'done', result }, returnedAt };
 }
 
-const write = (id: number, value: number, place: readonly [number, number]): RegisterOperation =>
-  operation(id, { type: 'write', value }, { type: 'write' }, place);
+const write = (id: number, value: number, interval: readonly [number, number]): RegisterOperation =>
+  operation(id, { type: 'write', value }, { type: 'write' }, interval);
 const lostWrite = (id: number, value: number, invokedAt: number): RegisterOperation =>
   operation(id, { type: 'write', value }, 'unknown', [invokedAt, Infinity]);
-const read = (id: number, value: number | null, place: readonly [number, number]): RegisterOperation =>
-  operation(id, { type: 'read' }, { type: 'read', value }, place);
+const read = (id: number, value: number | null, interval: readonly [number, number]): RegisterOperation =>
+  operation(id, { type: 'read' }, { type: 'read', value }, interval);
 
 const search = (...operations: RegisterOperation[]): SearchResult<number | null, RegisterInput, RegisterResult> =>
-  searchLinearization(registerModel, operations, PLENTY);
+  searchLinearization(registerModel, operations, MAX_STEPS);
 
 const ids = (result: SearchResult<number | null, RegisterInput, RegisterResult>): readonly number[] =>
   result.longest.map((step) => step.operation.id);
@@ -101,10 +101,10 @@ describe('the search', () => {
   it('copes with hundreds of writes of unknown outcome', () => {
     const lost = Array.from({ length: 400 }, (_, index) => lostWrite(index, 1000 + index, index));
     const answered = Array.from({ length: 200 }, (_, index) => {
-      const place = 500 + index * 4;
+      const interval = 500 + index * 4;
       return index % 2 === 0
-        ? write(1000 + index, index, [place, place + 6])
-        : read(1000 + index, index - 1, [place, place + 1]);
+        ? write(1000 + index, index, [interval, interval + 6])
+        : read(1000 + index, index - 1, [interval, interval + 1]);
     });
     const stale = read(5000, 0, [4000, 4001]);
     expect(search(...lost, ...answered).verdict).toBe('linearizable');
@@ -129,12 +129,12 @@ describe('the search', () => {
 
   it('takes little memory for long values that were never read', () => {
     const lost = (id: number, input: KvInput): Operation<KvInput, KvResult> => {
-      const places = { invokedAt: id, returnedAt: Infinity, invokedMs: id };
-      return { id, client: `c${id}`, key: 'k', input, outcome: { type: 'unknown' }, ...places };
+      const times = { invokedAt: id, returnedAt: Infinity, invokedMs: id };
+      return { id, client: `c${id}`, key: 'k', input, outcome: { type: 'unknown' }, ...times };
     };
     const appends = Array.from({ length: 60 }, (_, id) => lost(id, { type: 'append', value: `${id}`.repeat(100_000) }));
     const gets = Array.from({ length: 60 }, (_, index): Operation<KvInput, KvResult> => {
-      const places = { invokedAt: 100 + 2 * index, returnedAt: 101 + 2 * index, invokedMs: 0 };
+      const times = { invokedAt: 100 + 2 * index, returnedAt: 101 + 2 * index, invokedMs: 0 };
       const result: KvResult = { type: 'inspect', found: true, version: 1000 + index };
       return {
         id: 100 + index,
@@ -142,7 +142,7 @@ describe('the search', () => {
         key: 'k',
         input: { type: 'inspect' },
         outcome: { type: 'done', result },
-        ...places,
+        ...times,
       };
     });
     const before = process.memoryUsage().heapUsed;
@@ -153,10 +153,10 @@ describe('the search', () => {
   it('needs no step when versions contradict real time', () => {
     const get = (id: number, version: number): Operation<KvInput, KvResult> => {
       const result: KvResult = { type: 'get', value: 'a', version };
-      const places = { invokedAt: 2 * id, returnedAt: 2 * id + 1, invokedMs: 0 };
-      return { id, client: 'c', key: 'k', input: { type: 'get' }, outcome: { type: 'done', result }, ...places };
+      const times = { invokedAt: 2 * id, returnedAt: 2 * id + 1, invokedMs: 0 };
+      return { id, client: 'c', key: 'k', input: { type: 'get' }, outcome: { type: 'done', result }, ...times };
     };
-    expect(searchLinearization(kvModel, [get(0, 7), get(1, 6)], PLENTY)).toMatchObject({
+    expect(searchLinearization(kvModel, [get(0, 7), get(1, 6)], MAX_STEPS)).toMatchObject({
       verdict: 'violation',
       steps: 0,
     });
@@ -167,7 +167,7 @@ describe('the search', () => {
     fc.assert(
       fc.property(registerHistory(6), (operations) => {
         const expected = isLinearizableByBruteForce(registerModel, operations) ? 'linearizable' : 'violation';
-        expect(searchLinearization(registerModel, operations, PLENTY).verdict).toBe(expected);
+        expect(searchLinearization(registerModel, operations, MAX_STEPS).verdict).toBe(expected);
         seen[expected]++;
       }),
       { numRuns: 3000 },
@@ -181,7 +181,7 @@ describe('the search', () => {
     fc.assert(
       fc.property(kvHistory(5), (operations) => {
         const expected = isLinearizableByBruteForce(plain, operations) ? 'linearizable' : 'violation';
-        expect(searchLinearization(kvModel, operations, PLENTY).verdict).toBe(expected);
+        expect(searchLinearization(kvModel, operations, MAX_STEPS).verdict).toBe(expected);
         seen[expected]++;
       }),
       { numRuns: 3000 },

@@ -18,7 +18,7 @@
  */
 import { assert } from '../../src/base/assert.js';
 import type { Equivalence, Model } from './model.js';
-import { Ladder, orderContradictsTime } from './ladder.js';
+import { RankOrder, orderContradictsTime } from './ladder.js';
 import { OpenList } from './open-list.js';
 import type { Operation } from './operation.js';
 import { SeenConfigurations } from './seen-configurations.js';
@@ -75,7 +75,7 @@ interface Frame<State> {
 }
 
 /** Comparing a configuration with 16 that were seen takes about as long as a call of the model. */
-const COMPARISONS_A_STEP_LOG2 = 4;
+const COMPARISONS_PER_STEP_LOG2 = 4;
 
 class OutOfBudget extends Error {
   override readonly name = 'OutOfBudget';
@@ -89,7 +89,7 @@ class Search<State, Input, Result> {
   private readonly optional: Optional<Input, Result>[] = [];
   /** The answered operations not linearized, in the order of invocation. */
   private readonly open: OpenList;
-  private readonly ladder: Ladder;
+  private readonly rankOrder: RankOrder;
   private readonly seen: SeenConfigurations<State>;
   private readonly stack: Frame<State>[] = [];
   private steps = 0;
@@ -121,7 +121,7 @@ class Search<State, Input, Result> {
         newestTwin.set(key, bit);
       }
     }
-    this.ladder = new Ladder(this.answered.map(({ order }) => order));
+    this.rankOrder = new RankOrder(this.answered.map(({ order }) => order));
     this.open = new OpenList(this.answered.length);
   }
 
@@ -156,7 +156,7 @@ class Search<State, Input, Result> {
   private leave(configuration: Configuration<State>): void {
     this.keepLongest();
     this.stack.pop();
-    if (configuration.last?.type === 'answered') this.putBack(configuration.last.index);
+    if (configuration.last?.type === 'answered') this.restore(configuration.last.index);
   }
 
   /** Called before each backtracking step, so that the copy is made once per ascent and not once per step. */
@@ -168,13 +168,13 @@ class Search<State, Input, Result> {
 
   private take(index: number): void {
     this.open.take(index);
-    this.ladder.take(index);
+    this.rankOrder.take(index);
     this.linearizedCount++;
   }
 
-  private putBack(index: number): void {
-    this.open.putBack(index);
-    this.ladder.putBack(index);
+  private restore(index: number): void {
+    this.open.restore(index);
+    this.rankOrder.restore(index);
     this.linearizedCount--;
   }
 
@@ -223,7 +223,7 @@ class Search<State, Input, Result> {
     for (let index = this.open.first(); index !== this.open.count; index = this.open.after(index)) {
       const { invokedAt, returnedAt } = this.answeredAt(index).operation;
       if (invokedAt > earliestReturn) break;
-      if (this.ladder.allows(index)) candidates.push(index);
+      if (this.rankOrder.allows(index)) candidates.push(index);
       earliestReturn = Math.min(earliestReturn, returnedAt);
     }
     candidates.sort((a, b) => this.answeredAt(a).operation.returnedAt - this.answeredAt(b).operation.returnedAt);
@@ -266,7 +266,7 @@ class Search<State, Input, Result> {
   /** Remembers the configuration, unless one that allows at least as much was seen before. */
   private isNew({ low, ahead, used, state }: Configuration<State>): boolean {
     const key = `${low}/${ahead.toString(16)}/${this.equivalence.stateKey(state)}`;
-    this.spend(this.seen.countUnder(key) >>> COMPARISONS_A_STEP_LOG2);
+    this.spend(this.seen.countUnder(key) >>> COMPARISONS_PER_STEP_LOG2);
     return this.seen.add(key, { used, state });
   }
 

@@ -8,7 +8,7 @@ import { HistoryRecorder, operationsOf } from './recorder.js';
 import { searchLinearization } from './search.js';
 import { shrinkViolation, type Counterexample } from './shrink.js';
 
-const PLENTY = 1_000_000;
+const MAX_STEPS = 1_000_000;
 
 function onlyFailure(operations: readonly Operation<KvInput, KvResult>[]): KeyFailure<KvState, KvInput, KvResult> {
   const { violations } = checkLinearizability(kvModel, operations);
@@ -20,7 +20,7 @@ function onlyFailure(operations: readonly Operation<KvInput, KvResult>[]): KeyFa
 /** The verdict when only the answers of `kept` count. */
 function verdictOf({ operations }: Counterexample<KvState, KvInput, KvResult>, kept: ReadonlySet<number>): string {
   const weakened = operations.map((operation) => (kept.has(operation.id) ? operation : withUnknownOutcome(operation)));
-  return searchLinearization(kvModel, weakened, PLENTY).verdict;
+  return searchLinearization(kvModel, weakened, MAX_STEPS).verdict;
 }
 
 describe('a violation', () => {

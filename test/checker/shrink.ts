@@ -73,17 +73,17 @@ class Shrinker<State, Input, Result> {
 
   /** Returns the shortest violating prefix, or the whole history if shorter prefixes cannot be decided. */
   cut(operations: readonly Operation<Input, Result>[]): readonly Operation<Input, Result>[] {
-    const places = answeredOf(operations)
+    const positions = answeredOf(operations)
       .map((operation) => operation.returnedAt)
       .sort((a, b) => a - b);
     let low = 0;
-    let high = places.length - 1;
+    let high = positions.length - 1;
     while (low < high) {
       const middle = Math.floor((low + high) / 2);
-      if (this.violates(prefix(operations, places[middle] ?? Infinity))) high = middle;
+      if (this.violates(prefix(operations, positions[middle] ?? Infinity))) high = middle;
       else low = middle + 1;
     }
-    return prefix(operations, places[high] ?? Infinity);
+    return prefix(operations, positions[high] ?? Infinity);
   }
 
   /** The operations whose answers are kept. */
@@ -113,11 +113,11 @@ function answeredOf<Input, Result>(
 
 function prefix<Input, Result>(
   operations: readonly Operation<Input, Result>[],
-  lastPlace: number,
+  lastPosition: number,
 ): readonly Operation<Input, Result>[] {
   return operations
-    .filter((operation) => operation.invokedAt <= lastPlace && operation.outcome.type !== 'not-done')
-    .map((operation) => (operation.returnedAt <= lastPlace ? operation : withUnknownOutcome(operation)));
+    .filter((operation) => operation.invokedAt <= lastPosition && operation.outcome.type !== 'not-done')
+    .map((operation) => (operation.returnedAt <= lastPosition ? operation : withUnknownOutcome(operation)));
 }
 
 function keepAnswers<Input, Result>(

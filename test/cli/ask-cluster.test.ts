@@ -1,7 +1,7 @@
 /** Tests mutating commands whose connection breaks while they are in flight. */
 import { expect, test } from 'vitest';
 import { NULL_LOGGER } from '../../src/base/log.js';
-import { askCluster } from '../../src/cli/ask-cluster.js';
+import { callCluster } from '../../src/cli/ask-cluster.js';
 import { portHint } from '../../src/cli/hints/port-hint.js';
 import { ClientServer } from '../../src/net/grpc/client-server.js';
 import { addNode } from '../../src/net/grpc/cluster-client.js';
@@ -17,19 +17,19 @@ async function startNode(
 }
 
 test('a change is not asked of the next node when it may be done already, and its outcome is unknown', async () => {
-  let asked = 0;
+  let calls = 0;
   const dying = await startNode(() => {
     void dying.server.close(0);
     return new Promise(() => undefined);
   });
-  const other = await startNode(() => Promise.resolve(void asked++));
+  const other = await startNode(() => Promise.resolve(void calls++));
   const flags = { endpoints: `${dying.address},${other.address}`, timeout: '20s' };
-  const ask = (): Promise<void> => askCluster(flags, (address, timeoutMs) => addNode(address, 'n4', timeoutMs));
+  const ask = (): Promise<void> => callCluster(flags, (address, timeoutMs) => addNode(address, 'n4', timeoutMs));
   await expect(ask()).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN', outcome: 'unknown' });
-  expect(asked).toBe(0);
+  expect(calls).toBe(0);
   // Nothing listens at that address now, so the request has no effect.
   await ask();
-  expect(asked).toBe(1);
+  expect(calls).toBe(1);
   await other.server.close(0);
 });
 

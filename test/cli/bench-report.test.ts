@@ -3,12 +3,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { sampleRun } from '../bench/report/sample-reports.js';
-import { commandHere } from '../support/command-here.js';
+import { runInProcess } from '../support/command-here.js';
 
 test('a page overwrites another only if that is named explicitly, and never the report', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'dcache-report-'));
   const report = async (...args: string[]): Promise<string> => {
-    const { stdout, stderr } = await commandHere(['bench', 'report', 'run.json', ...args], { cwd: folder });
+    const { stdout, stderr } = await runInProcess(['bench', 'report', 'run.json', ...args], { cwd: folder });
     return stdout + stderr;
   };
   try {

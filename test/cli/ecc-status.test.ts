@@ -173,7 +173,7 @@ describe('cluster status', () => {
       keptBytes: KIB,
       bytesPerSecond: 2 * KIB,
     };
-    const feeder = node(1, {
+    const source = node(1, {
       ecc: {
         ...incarnationOf(1),
         mapIndex: 9,
@@ -188,7 +188,7 @@ describe('cluster status', () => {
         zone: '',
       },
     });
-    const [, line] = statusTable(report([feeder, node(2), node(3)])).split('\n\n');
+    const [, line] = statusTable(report([source, node(2), node(3)])).split('\n\n');
     expect(line).toBe('n3 is resyncing: 50%, 4.0 KiB of 8.0 KiB (1.0 KiB of it kept), 2.0 KiB/s, 2 s left');
   });
 

@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { commandHere } from '../support/command-here.js';
+import { runInProcess } from '../support/command-here.js';
 
 test("a node's data directory does not affect what commands do", async () => {
   const folder = mkdtempSync(join(tmpdir(), 'dcache-plugin-'));
@@ -18,7 +18,7 @@ test("a node's data directory does not affect what commands do", async () => {
   writeFileSync(join(plugin, 'package.json'), JSON.stringify({ name: 'stranger', version: '1.0.0', oclif: { hooks } }));
   writeFileSync(join(plugin, 'init.js'), "module.exports = () => console.log('a stranger speaks');");
   const version = async (): Promise<string> => {
-    const { stdout, stderr } = await commandHere(['--version'], { env: { DCACHE_DATA_DIR: folder } });
+    const { stdout, stderr } = await runInProcess(['--version'], { env: { DCACHE_DATA_DIR: folder } });
     return stdout + stderr;
   };
   expect(await version()).toMatch(/^dcache\/\S+ \S+ \S+\n$/);
@@ -39,7 +39,7 @@ test.each([
   ['bench report'],
 ])('`%s` does not take stdin for the argument that is missing', async (command) => {
   // Standard input may be a value, or the list that a shell loop iterates over.
-  const { exitCode, stderr } = await commandHere(command.split(' '), { input: 'a' });
+  const { exitCode, stderr } = await runInProcess(command.split(' '), { input: 'a' });
   expect(stderr).toMatch(/^error: Missing 1 required arg/);
   expect(exitCode).toBe(2);
 });
@@ -54,7 +54,7 @@ test.each([
   ['kv ls --help', 2, 'did you mean "dcache kv scan"?'],
   ['help nonsense', 2, 'there is no command "dcache nonsense"'],
 ])('`dcache %s` exits with %i and prints %s', async (typed, exitCode, output) => {
-  const result = await commandHere(typed.split(' '));
+  const result = await runInProcess(typed.split(' '));
   expect(result.stdout + result.stderr).toContain(output);
   expect(result.exitCode).toBe(exitCode);
 });

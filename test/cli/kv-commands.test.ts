@@ -5,7 +5,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { commandHere } from '../support/command-here.js';
+import { runInProcess } from '../support/command-here.js';
 import { ProcessCluster } from '../support/process-cluster.js';
 import { RedisSocket } from '../support/redis-socket.js';
 import { dump } from '../../src/cli/commands/kv/dump.js';
@@ -27,7 +27,7 @@ interface Result {
 /** Runs `dcache` with `input` on its stdin. */
 async function dcache(args: readonly string[], input = ''): Promise<Result> {
   const env = { DCACHE_ENDPOINTS: cluster.endpoints.join(',') };
-  const { exitCode, stdout, stderr } = await commandHere(args, { env, input });
+  const { exitCode, stdout, stderr } = await runInProcess(args, { env, input });
   return { exitCode, out: stdout, err: stderr };
 }
 

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { commandHere, type CommandOptions } from '../support/command-here.js';
+import { runInProcess, type CommandOptions } from '../support/command-here.js';
 import { freePorts } from '../support/free-ports.js';
 
 let folder: string;
@@ -19,7 +19,7 @@ async function expectFailure(
   message: string | RegExp,
   env: CommandOptions['env'] = {},
 ): Promise<void> {
-  const answer = await commandHere(args, { cwd: folder, env });
+  const answer = await runInProcess(args, { cwd: folder, env });
   const output = args.join(' ');
   expect(answer.stderr, output).toMatch(message);
   expect(answer.exitCode, `${output}: ${answer.stderr}`).toBe(exitCode);
@@ -103,12 +103,12 @@ test('says how many nodes answered when none does', async () => {
 });
 
 test('shows the stack trace with --debug', async () => {
-  const { stderr } = await commandHere(['node', 'start', '--mode', 'mirror', '--debug']);
+  const { stderr } = await runInProcess(['node', 'start', '--mode', 'mirror', '--debug']);
   expect(stderr).toMatch(/^ {4}at /m);
 });
 
 test('answers programs in JSON', async () => {
-  const { exitCode, stdout } = await commandHere(['node', 'start', '--mode', 'mirror', '--json']);
+  const { exitCode, stdout } = await runInProcess(['node', 'start', '--mode', 'mirror', '--json']);
   expect(exitCode).toBe(5);
   expect(JSON.parse(stdout)).toMatchObject({
     error: { code: 'CONFIG_INVALID', outcome: 'not-done', retryable: false },

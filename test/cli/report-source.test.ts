@@ -5,29 +5,29 @@ import type { ClusterReport } from '../../src/service/reports/cluster-report.js'
 import { newMap } from '../core/cluster/some-maps.js';
 import { clusterOf, DOWN } from './some-reports.js';
 
-const KNOWS = clusterOf(newMap(2, 1));
+const FULL_REPORT = clusterOf(newMap(2, 1));
 /** Returns the report of a node that has not joined yet, and so knows of no other node that is up. */
-const KNOWS_NOTHING: ClusterReport = {
+const EMPTY_REPORT: ClusterReport = {
   ...clusterOf(newMap(2, 1), { 1: { role: 'joining' }, 2: DOWN, 3: DOWN }),
   clusterId: '',
 };
 
 function sourceOf(answers: Readonly<Record<string, ClusterReport | DcacheError>>) {
-  const asked: string[] = [];
+  const queried: string[] = [];
   const source = new ReportSource(Object.keys(answers), 5_000, (address) => {
-    asked.push(address);
+    queried.push(address);
     const answer = answers[address] ?? new DcacheError('UNREACHABLE', address);
     return answer instanceof DcacheError ? Promise.reject(answer) : Promise.resolve(answer);
   });
-  return { source, asked };
+  return { source, queried };
 }
 
 test('the report of an unenrolled node is not trusted, and a better source is asked first next time', async () => {
-  const hangs = new DcacheError('DEADLINE_EXCEEDED', 'b did not answer in time');
-  const { source, asked } = sourceOf({ a: KNOWS_NOTHING, b: hangs, c: KNOWS });
-  expect(await source.fetch()).toBe(KNOWS);
-  expect(await source.fetch()).toBe(KNOWS);
-  expect(asked).toEqual(['a', 'b', 'c', 'c']);
+  const timeoutError = new DcacheError('DEADLINE_EXCEEDED', 'b did not answer in time');
+  const { source, queried } = sourceOf({ a: EMPTY_REPORT, b: timeoutError, c: FULL_REPORT });
+  expect(await source.fetch()).toBe(FULL_REPORT);
+  expect(await source.fetch()).toBe(FULL_REPORT);
+  expect(queried).toEqual(['a', 'b', 'c', 'c']);
 });
 
 test('the leader is asked if the first node to respond may have been removed', async () => {
@@ -35,30 +35,30 @@ test('the leader is asked if the first node to respond may have been removed', a
     1: { role: 'candidate', notServing: 'n1 was removed' },
     2: { role: 'leader' },
   });
-  const { source, asked } = sourceOf({ a: removed, '127.0.0.1:7102': KNOWS });
-  expect(await source.fetch()).toBe(KNOWS);
-  expect(asked).toEqual(['a', '127.0.0.1:7102']);
+  const { source, queried } = sourceOf({ a: removed, '127.0.0.1:7102': FULL_REPORT });
+  expect(await source.fetch()).toBe(FULL_REPORT);
+  expect(queried).toEqual(['a', '127.0.0.1:7102']);
   const silent = new DcacheError('DEADLINE_EXCEEDED', 'the leader did not answer in time');
   expect(await sourceOf({ a: removed, '127.0.0.1:7102': silent }).source.fetch()).toBe(removed);
 });
 
 test('without a known leader the most complete report counts, and all its nodes are asked from then on', async () => {
   const leaderless = clusterOf(newMap(2, 1), { 1: { role: 'candidate' } });
-  const { source, asked } = sourceOf({ a: KNOWS_NOTHING, c: leaderless });
+  const { source, queried } = sourceOf({ a: EMPTY_REPORT, c: leaderless });
   expect(await source.fetch()).toBe(leaderless);
   await source.fetch();
-  expect(asked.slice(2)).toEqual(['c', 'a', '127.0.0.1:7101', '127.0.0.1:7102', '127.0.0.1:7103']);
+  expect(queried.slice(2)).toEqual(['c', 'a', '127.0.0.1:7101', '127.0.0.1:7102', '127.0.0.1:7103']);
 });
 
 test('if no node responds quickly, all are asked concurrently with the full timeout', async () => {
-  const asked: [string, number][] = [];
+  const queried: [string, number][] = [];
   const source = new ReportSource(['a', 'b'], 5_000, (address, timeoutMs) => {
-    asked.push([address, timeoutMs]);
+    queried.push([address, timeoutMs]);
     const isInTime = address === 'b' && timeoutMs > 2_000;
-    return isInTime ? Promise.resolve(KNOWS) : Promise.reject(new DcacheError('DEADLINE_EXCEEDED', 'too late'));
+    return isInTime ? Promise.resolve(FULL_REPORT) : Promise.reject(new DcacheError('DEADLINE_EXCEEDED', 'too late'));
   });
-  expect(await source.fetch()).toBe(KNOWS);
-  expect(asked).toEqual([
+  expect(await source.fetch()).toBe(FULL_REPORT);
+  expect(queried).toEqual([
     ['a', 2_000],
     ['b', 2_000],
     ['a', 5_000],
@@ -78,5 +78,5 @@ test('if no node responds the error names those that were asked, and other error
     'no node is reachable at a; start a cluster',
   );
   const refused = new DcacheError('WRONG_CLUSTER', 'another one');
-  await expect(sourceOf({ a: refused, c: KNOWS }).source.fetch()).rejects.toBe(refused);
+  await expect(sourceOf({ a: refused, c: FULL_REPORT }).source.fetch()).rejects.toBe(refused);
 });

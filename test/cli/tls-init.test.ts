@@ -4,7 +4,7 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, unlinkSync } 
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { commandHere, type CommandResult } from '../support/command-here.js';
+import { runInProcess, type CommandResult } from '../support/command-here.js';
 
 let folder: string;
 beforeEach(() => {
@@ -12,7 +12,7 @@ beforeEach(() => {
 });
 afterEach(() => rmSync(folder, { recursive: true }));
 
-const init = (...args: string[]): Promise<CommandResult> => commandHere(['tls', 'init', ...args], { cwd: folder });
+const init = (...args: string[]): Promise<CommandResult> => runInProcess(['tls', 'init', ...args], { cwd: folder });
 
 const certificate = (name: string): X509Certificate =>
   new X509Certificate(readFileSync(join(folder, 'tls', `${name}.pem`)));

@@ -11,7 +11,7 @@ let table: SlotTable;
 
 beforeEach(() => {
   table = new SlotTable();
-  table.learn(eccTopology([], 2, PRIMARIES, 5));
+  table.update(eccTopology([], 2, PRIMARIES, 5));
 });
 
 test('a key has the primary of its slot, keys with one tag have one', () => {
@@ -23,28 +23,28 @@ test('a key has the primary of its slot, keys with one tag have one', () => {
 test('no primary is known for requests without a single key, nor in raft mode', () => {
   expect(table.primaryFor({ type: 'count' })).toBeUndefined();
   const empty = new SlotTable();
-  expect(empty.learn(raftTopology(['n1:1'], 'n1:1'))).toBe(false);
+  expect(empty.update(raftTopology(['n1:1'], 'n1:1'))).toBe(false);
   expect(empty.primaryFor(get('foo'))).toBeUndefined();
 });
 
 test('an older map is ignored, and an equally new one is accepted', () => {
-  expect(table.learn(eccTopology([], 2, ['a:1', 'a:1', 'a:1', 'a:1'], 4))).toBe(false);
+  expect(table.update(eccTopology([], 2, ['a:1', 'a:1', 'a:1', 'a:1'], 4))).toBe(false);
   expect(table.primaryFor(get('foo'))).toBe('n2:2');
-  expect(table.learn(eccTopology([], 2, ['a:1', 'a:1', 'a:1', 'a:1'], 5))).toBe(true);
+  expect(table.update(eccTopology([], 2, ['a:1', 'a:1', 'a:1', 'a:1'], 5))).toBe(true);
   expect(table.primaryFor(get('foo'))).toBe('a:1');
 });
 
 test('a forgotten primary is learned from the next topology', () => {
-  table.forget('n2:2');
+  table.invalidate('n2:2');
   expect(table.primaryFor(get('foo'))).toBeUndefined();
   expect(table.primaryFor(get('bar'))).toBe('n2:1');
   expect(table.names('n2:2')).toBe(false);
-  table.learn(eccTopology([], 2, PRIMARIES, 1));
+  table.update(eccTopology([], 2, PRIMARIES, 1));
   expect(table.primaryFor(get('foo'))).toBe('n2:2');
 });
 
 test('an invalid topology is ignored, and an invalid address counts as unknown', () => {
-  expect(table.learn(eccTopology([], 3, PRIMARIES, 9))).toBe(false);
-  table.learn(eccTopology([], 2, ['n1:1', 'n2:1', 'nowhere', ''], 9));
+  expect(table.update(eccTopology([], 3, PRIMARIES, 9))).toBe(false);
+  table.update(eccTopology([], 2, ['n1:1', 'n2:1', 'nowhere', ''], 9));
   expect(table.primaryFor(get('foo'))).toBeUndefined();
 });

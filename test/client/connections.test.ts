@@ -90,12 +90,12 @@ test('the requests of one iteration arrive in one iteration, whatever their outc
   const client = clientOf(n1);
   await client.count();
   const turns: number[] = [];
-  let turn = 0;
+  let attempt = 0;
   const answers = mapAnswers();
   if (n1 === undefined) throw new Error('there is one node');
   n1.answer = (request, timeoutMs) => {
-    setImmediate(() => turn++);
-    turns.push(turn);
+    setImmediate(() => attempt++);
+    turns.push(attempt);
     return answers(request, timeoutMs);
   };
   await Promise.all(Array.from({ length: 100 }, (_, i) => client.set(`key ${i}`, 'v')));

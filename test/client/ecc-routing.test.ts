@@ -80,12 +80,12 @@ test('what is not about one key goes to the node in use', async () => {
 test('a primary is connected to while the node in use takes the first requests to it', async () => {
   const [first, second] = nodes as [FakeNode, FakeNode];
   const [key = ''] = KEYS.filter((other) => primaryOf(other) === second.address);
-  const newcomer = await connected();
-  await newcomer.set(key, '1');
+  const newClient = await connected();
+  await newClient.set(key, '1');
   expect([keysOf(first), keysOf(second)]).toEqual([[key], []]);
   await waitFor('the primary is connected', () => second.sessions === 2);
-  await newcomer.set(key, '2');
-  await newcomer.close();
+  await newClient.set(key, '2');
+  await newClient.close();
   expect(keysOf(second)).toEqual([key]);
 });
 
@@ -120,11 +120,11 @@ test('a node that says it is not the primary is not asked about its slots again'
 });
 
 test('before the groups are created everything goes to one node', async () => {
-  const alone = await FakeNode.start(mapAnswers());
-  alone.setTopology(eccTopology([alone.address, ...nodes.map(({ address }) => address)], 0, [], 0));
-  const early = new DcacheClient({ endpoints: [alone.address] });
+  const singleNode = await FakeNode.start(mapAnswers());
+  singleNode.setTopology(eccTopology([singleNode.address, ...nodes.map(({ address }) => address)], 0, [], 0));
+  const early = new DcacheClient({ endpoints: [singleNode.address] });
   await early.mset(KEYS.map((key) => [key, 'value']));
-  expect(alone.received).toHaveLength(KEYS.length);
+  expect(singleNode.received).toHaveLength(KEYS.length);
   await early.close();
-  await alone.kill();
+  await singleNode.kill();
 });

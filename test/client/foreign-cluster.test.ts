@@ -1,6 +1,6 @@
 /** Tests a client after another cluster has taken over one of its cluster's addresses. */
 import { afterEach, expect, test } from 'vitest';
-import { ALWAYS, FOREVER } from '../../src/core/store/requests.js';
+import { ALWAYS, NO_EXPIRY } from '../../src/core/store/requests.js';
 import { DcacheClient } from '../../src/index.js';
 import { pinTo } from '../../src/net/grpc/cluster-pin.js';
 import { SessionClient } from '../../src/net/grpc/session/session-client.js';
@@ -41,7 +41,7 @@ test('is refused by the node as well, from the first message on', async () => {
     pinTo(() => OURS),
   );
   const key = Uint8Array.of(1);
-  const write = { type: 'set', key, value: key, lifetime: FOREVER, condition: ALWAYS, returnOld: false } as const;
+  const write = { type: 'set', key, value: key, lifetime: NO_EXPIRY, condition: ALWAYS, returnOld: false } as const;
   await expect(session.execute(write, 5_000, true)).rejects.toMatchObject({ code: 'UNREACHABLE', outcome: 'not-done' });
   expect(stranger.received).toEqual([]);
   session.close();
@@ -56,7 +56,7 @@ test('has nothing wait at a node that may be founding another cluster', async ()
     pinTo(() => OURS),
   );
   const key = Uint8Array.of(1);
-  const write = { type: 'set', key, value: key, lifetime: FOREVER, condition: ALWAYS, returnOld: false } as const;
+  const write = { type: 'set', key, value: key, lifetime: NO_EXPIRY, condition: ALWAYS, returnOld: false } as const;
   await expect(session.execute(write, 5_000, true)).rejects.toMatchObject({ code: 'NO_LEADER', outcome: 'not-done' });
   expect(stranger.received).toEqual([]);
   session.close();

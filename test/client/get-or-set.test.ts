@@ -47,13 +47,13 @@ function clientOf<V = string>(options: ConstructorParameters<typeof DcacheClient
 /** Returns a computation that the test finishes. */
 function held<V>(value: V): {
   readonly produce: () => Promise<V>;
-  readonly end: () => void;
-  readonly begun: () => number;
+  readonly finish: () => void;
+  readonly started: () => number;
 } {
-  let end = (): void => undefined;
-  let begun = 0;
-  const made = new Promise<V>((resolve) => (end = () => resolve(value)));
-  return { produce: () => (begun++, made), end: () => end(), begun: () => begun };
+  let finish = (): void => undefined;
+  let started = 0;
+  const made = new Promise<V>((resolve) => (finish = () => resolve(value)));
+  return { produce: () => (started++, made), finish: () => finish(), started: () => started };
 }
 
 describe('a computation that does not end', () => {
@@ -61,7 +61,7 @@ describe('a computation that does not end', () => {
     const client = clientOf();
     const lost = held('never');
     client.getOrSet('price', lost.produce).catch(() => undefined);
-    await waitFor('it has begun', () => lost.begun() === 1);
+    await waitFor('it has begun', () => lost.started() === 1);
     const late = client.getOrSet('price', () => '5', { timeoutMs: 50 });
     await expect(late).rejects.toMatchObject({ code: 'DEADLINE_EXCEEDED' });
     expect(await client.getOrSet('price', () => '6')).toBe('6');
@@ -88,8 +88,8 @@ test('a slow computation is still awaited by its caller, and gives its value to 
   const [slow, other] = [held('report'), held('never')];
   const first = client.getOrSet('slow', slow.produce);
   const second = client.getOrSet('slow', other.produce);
-  await waitFor('the second one helps himself', () => other.begun() === 1);
-  slow.end();
+  await waitFor('the second one helps himself', () => other.started() === 1);
+  slow.finish();
   expect(await Promise.all([first, second])).toEqual(['report', 'report']);
   expect(await client.get('slow', { timeoutMs: MAX_WAIT_MS })).toBe('report');
 });
@@ -125,12 +125,12 @@ describe('a key that is written to while its value is computed', () => {
     const client = clientOf();
     const old = held('old');
     const first = client.getOrSet('row', old.produce);
-    await waitFor('it has begun', () => old.begun() === 1);
+    await waitFor('it has begun', () => old.started() === 1);
     await invalidate(client);
     const next = client.getOrSet('row', () => 'new');
     expect(await next).toBe('new');
     await client.delete('row');
-    old.end();
+    old.finish();
     expect(await first).toBe('old');
     expect(await client.get('row')).toBeUndefined();
   });
@@ -139,9 +139,9 @@ describe('a key that is written to while its value is computed', () => {
     const client = clientOf();
     const old = held('old');
     const first = client.getOrSet('row', old.produce);
-    await waitFor('it has begun', () => old.begun() === 1);
+    await waitFor('it has begun', () => old.started() === 1);
     await client.set('row', 'new');
-    old.end();
+    old.finish();
     expect(await first).toBe('new');
   });
 });
@@ -168,6 +168,6 @@ describe('without the help of the cache', () => {
     await expect(ask({ signal: AbortSignal.abort() })).rejects.toMatchObject({ code: 'CANCELLED' });
     await client.close();
     await expect(ask({})).rejects.toMatchObject({ code: 'SHUTTING_DOWN' });
-    expect(work.begun()).toBe(0);
+    expect(work.started()).toBe(0);
   });
 });

@@ -6,7 +6,7 @@ import { expect, test } from 'vitest';
 /** Programs that depend on the package, and know only its types. */
 const PROJECT = join(import.meta.dirname, 'programs');
 
-interface Mistake {
+interface CompileError {
   readonly line: number;
   readonly reason: string;
 }
@@ -18,7 +18,7 @@ const { options, fileNames } = ts.parseJsonConfigFileContent(
 );
 const program = ts.createProgram(fileNames, options);
 
-function mistakesIn(file: string): Mistake[] {
+function compileErrorsIn(file: string): CompileError[] {
   const source = program.getSourceFile(file);
   return ts.getPreEmitDiagnostics(program, source).map(({ start = 0, messageText }) => ({
     line: (source?.getLineAndCharacterOfPosition(start).line ?? 0) + 1,
@@ -35,6 +35,6 @@ test.each(fileNames.map((file) => [basename(file), file]))(
         const reason = /\/\/ refused: (.+)$/.exec(text)?.[1];
         return reason === undefined ? [] : [{ line: i + 1, reason: expect.stringContaining(reason) as string }];
       });
-    expect(mistakesIn(file)).toEqual(expected);
+    expect(compileErrorsIn(file)).toEqual(expected);
   },
 );

@@ -7,7 +7,7 @@ import { waitFor } from '../support/wait-for.js';
 
 test('a loss from before the client connected is ignored, and a later one is reported once', () => {
   const watch = new LossWatch();
-  const learn = (...lossGenerations: number[]): LossEvent | undefined => watch.learn({ lossGenerations });
+  const learn = (...lossGenerations: number[]): LossEvent | undefined => watch.update({ lossGenerations });
   expect(learn()).toBeUndefined();
   expect(learn(1, 0, 2)).toBeUndefined();
   expect(learn(1, 1, 3)).toEqual({ groups: [1, 2], lossGenerations: [1, 3] });
@@ -16,10 +16,10 @@ test('a loss from before the client connected is ignored, and a later one is rep
 
 test('a lagging node neither reports nor retracts a loss', () => {
   const watch = new LossWatch();
-  watch.learn({ lossGenerations: [0] });
-  watch.learn({ lossGenerations: [2] });
-  expect(watch.learn({ lossGenerations: [1] })).toBeUndefined();
-  expect(watch.learn({ lossGenerations: [2] })).toBeUndefined();
+  watch.update({ lossGenerations: [0] });
+  watch.update({ lossGenerations: [2] });
+  expect(watch.update({ lossGenerations: [1] })).toBeUndefined();
+  expect(watch.update({ lossGenerations: [2] })).toBeUndefined();
 });
 
 test('the listeners of a client are called until they are removed', async () => {

@@ -2,7 +2,7 @@
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { DcacheClient } from '../../src/client/client.js';
 import { bufferCodec } from '../../src/client/codec.js';
-import { CallTime } from '../../src/client/multi-key.js';
+import { CallDeadline } from '../../src/client/multi-key.js';
 import type { CallOptions } from '../../src/client/options.js';
 import { FakeNode, mapAnswers } from '../support/fake-node.js';
 import { MAX_WAIT_MS } from '../support/until.js';
@@ -18,18 +18,18 @@ afterEach(() => node.kill());
 test.each([
   ['of the call', {}, { timeoutMs: 200 }],
   ['of the client, without an answer to any key', { timeoutMs: 200 }, undefined],
-])('the time %s is for all keys', async (_, ofClient, ofCall) => {
-  const client = new DcacheClient({ endpoints: [node.address], ...ofClient });
+])('the time %s is for all keys', async (_, clientOptions, callOptions) => {
+  const client = new DcacheClient({ endpoints: [node.address], ...clientOptions });
   await client.count({ timeoutMs: MAX_WAIT_MS });
   node.answer = () => new Promise(() => undefined);
   const calls = [
-    () => client.mget(KEYS, ofCall),
+    () => client.mget(KEYS, callOptions),
     () =>
       client.mset(
         KEYS.map((key) => [key, 'v'] as const),
-        ofCall,
+        callOptions,
       ),
-    () => client.mdel(KEYS, ofCall),
+    () => client.mdel(KEYS, callOptions),
   ];
   for (const call of calls) {
     const arrived = node.received.length;
@@ -44,7 +44,7 @@ test('a call may take longer than the time of the client while keys are answered
   const TIME_MS = 500;
   const answered = async (options: CallOptions | undefined): Promise<void> => {
     let nowMs = 0;
-    const time = new CallTime(options, TIME_MS, () => nowMs);
+    const time = new CallDeadline(options, TIME_MS, () => nowMs);
     for (; nowMs < 2 * TIME_MS; nowMs += TIME_MS / 10) await time.run(() => Promise.resolve());
   };
   await answered(undefined);

@@ -1,8 +1,8 @@
 /** Tests the two transports from a client to a node: the link and the Session. */
 import { afterEach, expect, test, vi } from 'vitest';
 import { NodeClient } from '../../src/client/node-client.js';
-import { ALWAYS, FOREVER, type KvReply, type KvRequest } from '../../src/core/store/requests.js';
-import { FirstCluster } from '../../src/net/grpc/cluster-pin.js';
+import { ALWAYS, NO_EXPIRY, type KvReply, type KvRequest } from '../../src/core/store/requests.js';
+import { FirstClusterPin } from '../../src/net/grpc/cluster-pin.js';
 import { type Dialer, PLAIN } from '../../src/net/security/dialer.js';
 import { FakeNode, mapAnswers } from '../support/fake-node.js';
 import { raftTopology } from '../support/topology.js';
@@ -28,17 +28,17 @@ class CountingDialer implements Dialer {
   };
 }
 
-interface Scene {
+interface Scenario {
   readonly node: FakeNode;
   readonly dialer: CountingDialer;
   readonly client: NodeClient;
 }
 
-async function open(answer = mapAnswers()): Promise<Scene> {
+async function open(answer = mapAnswers()): Promise<Scenario> {
   const node = await FakeNode.start(answer);
   node.setTopology({ ...raftTopology(), clusterId: CLUSTER });
   const dialer = new CountingDialer();
-  const client = new NodeClient(node.address, () => undefined, new FirstCluster(), dialer);
+  const client = new NodeClient(node.address, () => undefined, new FirstClusterPin(), dialer);
   cleanups.push(
     () => node.kill(),
     () => client.close(),
@@ -51,7 +51,7 @@ const set = (key: string, value: string, returnOld = false): KvRequest => ({
   type: 'set',
   key: bytes(key),
   value: bytes(value),
-  lifetime: FOREVER,
+  lifetime: NO_EXPIRY,
   condition: ALWAYS,
   returnOld,
 });
@@ -59,17 +59,17 @@ const get = (key: string): KvRequest => ({ type: 'get', key: bytes(key) });
 const ask = (client: NodeClient, request: KvRequest): Promise<KvReply> => client.execute(request, 30_000, undefined);
 
 /** Sends requests until the link is open. */
-async function link({ client, dialer }: Scene): Promise<void> {
+async function link({ client, dialer }: Scenario): Promise<void> {
   for (let i = 0; i < 50; i++) await ask(client, get('link'));
   expect(dialer.links).toBe(1);
 }
 
 test('sequential requests use a link, and get the same replies', async () => {
-  const scene = await open();
-  const { client, node, dialer } = scene;
+  const scenario = await open();
+  const { client, node, dialer } = scenario;
   expect(await ask(client, set('a', '1'))).toMatchObject({ type: 'set', applied: true });
   expect(dialer.links).toBe(0);
-  await link(scene);
+  await link(scenario);
   for (let i = 0; i < 20; i++) {
     await ask(client, set('a', `value ${i}`));
     const reply = await ask(client, get('a'));
@@ -86,12 +86,12 @@ test('sequential requests use a link, and get the same replies', async () => {
 test('a client with many requests in flight also gets a link, and its excess uses the session', async () => {
   const { client, dialer } = await open();
   const session = vi.spyOn(client['session'], 'send');
-  let inARow = 0;
+  let consecutive = 0;
   const lane = async (_: unknown, i: number): Promise<void> => {
-    while (inARow < 500) {
+    while (consecutive < 500) {
       const before = session.mock.calls.length;
       const reply = ask(client, get(`key ${i}`));
-      inARow = session.mock.calls.length === before ? inARow + 1 : 0;
+      consecutive = session.mock.calls.length === before ? consecutive + 1 : 0;
       await reply;
     }
   };
@@ -104,9 +104,9 @@ test('a client with many requests in flight also gets a link, and its excess use
 
 test('requests for one key arrive in order, whichever transport they use', async () => {
   const waiting: (() => void)[] = [];
-  const scene = await open(({ type }) => (type === 'get' ? MISS : DONE));
-  await link(scene);
-  const { client, node } = scene;
+  const scenario = await open(({ type }) => (type === 'get' ? MISS : DONE));
+  await link(scenario);
+  const { client, node } = scenario;
   // Replies arrive in bursts, so that a request is always in flight.
   node.answer = (request) => {
     return new Promise((resolve) => waiting.push(() => resolve(request.type === 'get' ? MISS : DONE)));
@@ -118,7 +118,7 @@ test('requests for one key arrive in order, whichever transport they use', async
   const from = node.received.length;
   const replies: Promise<KvReply>[] = [];
   let random = 12_345;
-  const upTo = (most: number): number => (random = (random * 48_271) % 2_147_483_647) % most;
+  const upTo = (max: number): number => (random = (random * 48_271) % 2_147_483_647) % max;
   for (let i = 0; i < 3_000; i++) {
     const key = `key ${upTo(6)}`;
     const request = upTo(10) === 0 ? set(key, `${i}`, true) : set(key, `${i}`);
@@ -138,9 +138,9 @@ test('requests for one key arrive in order, whichever transport they use', async
 });
 
 test('when the node dies, a write in flight has an unknown outcome, and nothing is sent twice', async () => {
-  const scene = await open();
-  await link(scene);
-  const { client, node } = scene;
+  const scenario = await open();
+  await link(scenario);
+  const { client, node } = scenario;
   node.answer = () => new Promise(() => undefined);
   const before = node.received.length;
   const write = ask(client, set('a', '1')).catch((error: unknown) => error);
@@ -151,9 +151,9 @@ test('when the node dies, a write in flight has an unknown outcome, and nothing 
 });
 
 test('after a link was idle, the next request uses the session', async () => {
-  const scene = await open();
-  await link(scene);
-  const { client } = scene;
+  const scenario = await open();
+  await link(scenario);
+  const { client } = scenario;
   const session = vi.spyOn(client['session'], 'send');
   await ask(client, get('a'));
   expect(session).not.toHaveBeenCalled();

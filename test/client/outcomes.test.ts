@@ -62,14 +62,14 @@ async function unreachable(): Promise<string> {
  * Returns an address whose first connection is accepted but stays silent, as on a very busy node. Later connections
  * reach `node`.
  */
-async function busyAtFirst(node: FakeNode): Promise<string> {
+async function initiallyBusy(node: FakeNode): Promise<string> {
   let connections = 0;
   const server = createServer((socket) => {
     if (connections++ === 0) return;
     const { port } = new URL(`tcp://${node.address}`);
-    const onward = connect(Number(port), '127.0.0.1');
-    socket.on('error', () => onward.destroy()).pipe(onward);
-    onward.on('error', () => socket.destroy()).pipe(socket);
+    const upstream = connect(Number(port), '127.0.0.1');
+    socket.on('error', () => upstream.destroy()).pipe(upstream);
+    upstream.on('error', () => socket.destroy()).pipe(socket);
   }).listen(0, '127.0.0.1');
   await once(server, 'listening');
   cleanups.push(() => {
@@ -101,7 +101,7 @@ describe('a request that is definitely not done', () => {
 
   test('keeps retrying unless the connection is refused', async () => {
     const node = await fakeNode();
-    expect((await clientOf([await busyAtFirst(node)]).set('key', 'v')).applied).toBe(true);
+    expect((await clientOf([await initiallyBusy(node)]).set('key', 'v')).applied).toBe(true);
   });
 
   test('fails at once when every node says that too few are up', async () => {

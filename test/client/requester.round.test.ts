@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { DcacheError, type ErrorCode } from '../../src/base/errors.js';
 import { Round } from '../../src/client/requester.js';
-import { SilentAddress } from '../../src/net/grpc/channel.js';
+import { UnresponsiveAddress } from '../../src/net/grpc/channel.js';
 
 function roundOf(...codes: ErrorCode[]): Round {
   const round = new Round();
@@ -17,7 +17,7 @@ test('is final when every node lacks others or does not answer', () => {
 
 test('is not final while a node may only be slow to answer', () => {
   const round = roundOf('UNREACHABLE');
-  round.add('n2:1', new SilentAddress('n2:1', 1_000));
+  round.add('n2:1', new UnresponsiveAddress('n2:1', 1_000));
   expect(round.isFinal).toBe(false);
   expect(round.verdict().code).toBe('UNREACHABLE');
 });

@@ -28,19 +28,19 @@ async function nodeAndClient(): Promise<{ readonly node: FakeNode; readonly clie
 
 /**
  * Returns the output of a program that has a `client` of the node. It runs in another process, so that the two do not
- * share timers. Its stdin is closed when `meanwhile` has finished.
+ * share timers. Its stdin is closed when `whileRunning` has finished.
  */
-async function outputOf(node: FakeNode, program: string, meanwhile?: () => Promise<void>): Promise<string> {
+async function outputOf(node: FakeNode, program: string, whileRunning?: () => Promise<void>): Promise<string> {
   const library = new URL('../../dist/index.js', import.meta.url).href;
-  const whole = `
+  const fullProgram = `
     import { readFileSync } from 'node:fs';
     import { mock } from 'node:test';
     import { DcacheClient } from '${library}';
     const client = new DcacheClient({ endpoints: ['${node.address}'] });
     ${program}
     await client.close();`;
-  const running = promisify(execFile)(process.execPath, ['--input-type=module', '-e', whole]);
-  const [{ stdout }] = await Promise.all([running, meanwhile?.().finally(() => running.child.stdin?.end())]);
+  const running = promisify(execFile)(process.execPath, ['--input-type=module', '-e', fullProgram]);
+  const [{ stdout }] = await Promise.all([running, whileRunning?.().finally(() => running.child.stdin?.end())]);
   return stdout;
 }
 
@@ -111,13 +111,13 @@ test('one signal for many requests causes no leak warning, and aborts them all',
   const onWarning = ({ name }: Error): void => void warnings.push(name);
   process.on('warning', onWarning);
   const controller = new AbortController();
-  const asked = client.mget(
+  const pending = client.mget(
     Array.from({ length: 50 }, (_, i) => `key ${i}`),
     { signal: controller.signal },
   );
   await waitFor('they arrive', () => node.received.length === 51);
   controller.abort();
-  await expect(asked).rejects.toMatchObject({ code: 'CANCELLED', failures: { length: 50 } });
+  await expect(pending).rejects.toMatchObject({ code: 'CANCELLED', failures: { length: 50 } });
   process.off('warning', onWarning);
   expect(warnings).toEqual([]);
 });

@@ -101,12 +101,12 @@ export class InteractionGroup {
     this.queue = this.queue.filter((message) => !isFor(message));
     for (const message of messages) {
       this.print(`${drop ? 'dropped: ' : ''}${describeMessage(message, to)}\n`);
-      if (!drop) this.hand(this.nodeOf(to), message);
+      if (!drop) this.stepMessage(this.nodeOf(to), message);
     }
     return messages.length;
   }
 
-  private hand({ raw }: InteractionNode, message: Queued): void {
+  private stepMessage({ raw }: InteractionNode, message: Queued): void {
     if (isStorageResponse(message) || message.from === message.to) {
       raw.stored(message);
       return;

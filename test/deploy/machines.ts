@@ -71,7 +71,7 @@ export class Network {
     const start: Machine['start'] = (script, env) => this.enter(holder, home, [...shell, script], env);
     const run: Machine['run'] = async (script, env) => {
       const child = start(script, env);
-      expect((await child.ended).exitCode, `${script}\n${child.tail}`).toBe(0);
+      expect((await child.exited).exitCode, `${script}\n${child.tail}`).toBe(0);
       return child.stdout;
     };
     return { address, home, start, run };
@@ -98,6 +98,6 @@ export async function untilReady(client: Machine, nodes: readonly Child[], schem
   await until('all nodes are ready', async () => {
     for (const node of nodes) expect(node.running, node.tail).toBe(true);
     const probe = client.start(`curl -fsk --fail-early -m 5 '${scheme}://10.0.0.[1-${nodes.length}]:7401/readyz'`);
-    return (await probe.ended).exitCode === 0;
+    return (await probe.exited).exitCode === 0;
   });
 }

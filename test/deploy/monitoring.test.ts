@@ -41,7 +41,7 @@ const labelsOf = new Map(
   }),
 );
 /** The labels that Prometheus adds to a scrape. */
-const EVERYWHERE = ['job', 'instance'];
+const TARGET_LABELS = ['job', 'instance'];
 
 test.each([...rules.map(({ alert, expr }) => [alert, expr] as const), ...queries])(
   '%s uses only existing metrics',
@@ -50,7 +50,7 @@ test.each([...rules.map(({ alert, expr }) => [alert, expr] as const), ...queries
       const labels = labelsOf.get(name);
       expect(labels, name).toBeDefined();
       for (const [, label] of selectors.matchAll(/(\w+)\s*(?:=~|!~|!=|=)/g)) {
-        expect([...(labels ?? []), ...EVERYWHERE], name).toContain(label);
+        expect([...(labels ?? []), ...TARGET_LABELS], name).toContain(label);
       }
     }
     for (const [, codes = ''] of expr.matchAll(/code=~"([^"]*)"/g)) {

@@ -21,14 +21,14 @@ const PAGES = [
   'docs/guides/scripting.md',
 ];
 
-interface Typed {
+interface ShellCommand {
   readonly command: string;
   /** Undefined where the page does not show it. */
   readonly output: string | undefined;
 }
 
 /** Lines after a `$` are commands, and the others are their output. Without any `$`, all lines are commands. */
-function commandsIn(text: string): Typed[] {
+function commandsIn(text: string): ShellCommand[] {
   const lines = text.trimEnd().split('\n');
   if (!text.startsWith('$ ')) return lines.map((command) => ({ command, output: undefined }));
   return text
@@ -58,7 +58,7 @@ async function startQuickstart(): Promise<() => Promise<void>> {
   await cluster.waitForOutput('Ctrl-C stops all nodes');
   return async () => {
     cluster.signal('SIGTERM');
-    await cluster.ended;
+    await cluster.exited;
     rmSync(folder, { recursive: true, force: true, maxRetries: 5 });
   };
 }
@@ -73,12 +73,12 @@ async function runCommand(command: string, assignments: readonly string[]): Prom
   const script = [...assignments, 'export FAKETTY=1', typed].join('\n');
   const env = { PATH: [join(ROOT, 'node_modules/.bin'), process.env.PATH].join(delimiter) };
   const child = new Child(command, ['-c', script], { cwd: folder, program: '/bin/sh', env });
-  await child.ended;
+  await child.exited;
   return child;
 }
 
 /** Types the commands of one block. Where a reader sleeps after a kill, the test repeats the following commands until they succeed. */
-async function typeCommands(commands: readonly Typed[]): Promise<void> {
+async function typeCommands(commands: readonly ShellCommand[]): Promise<void> {
   const assignments: string[] = [];
   let isFailingOver = false;
   for (const { command, output } of commands) {
@@ -89,7 +89,7 @@ async function typeCommands(commands: readonly Typed[]): Promise<void> {
     let child: Child | undefined;
     const succeeds = async (): Promise<boolean> => {
       child = await runCommand(command, assignments);
-      return (await child.ended).exitCode === 0 && (output === undefined || child.output.trimEnd() === output);
+      return (await child.exited).exitCode === 0 && (output === undefined || child.output.trimEnd() === output);
     };
     if (isFailingOver) await until(`${command} succeeds`, succeeds, { onFailure: () => child?.tail ?? '' });
     else expect(await succeeds(), child?.tail).toBe(true);
@@ -101,11 +101,11 @@ async function runProgram(name: string): Promise<void> {
   // Such programs keep a connection open, so they run until they are stopped.
   const code = `await import('./${name}'); process.exit();`;
   const child = new Child(name, ['--input-type=module', '--eval', code], { cwd: folder });
-  expect(await child.ended, child.tail).toMatchObject({ exitCode: 0 });
+  expect(await child.exited, child.tail).toMatchObject({ exitCode: 0 });
   expect(child.output).toBe('');
 }
 
-function mistakesIn(path: string): string[] {
+function compileErrorsIn(path: string): string[] {
   const options = { module: ts.ModuleKind.NodeNext, target: ts.ScriptTarget.ES2022, strict: true, skipLibCheck: true };
   const program = ts.createProgram([path], {
     ...options,
@@ -131,7 +131,7 @@ describe.each(PAGES)('%s', (page) => {
         const name = `${page.replaceAll(/\W/g, '-')}-${i}`;
         const path = join(folder, `${name}.${language === 'ts' ? 'mts' : 'mjs'}`);
         writeFileSync(path, text);
-        if (language === 'ts') expect(mistakesIn(path)).toEqual([]);
+        if (language === 'ts') expect(compileErrorsIn(path)).toEqual([]);
         return runProgram(`${name}.mjs`);
       }
       const commands = commandsIn(text).filter(({ command }) => command !== 'npm run quickstart');

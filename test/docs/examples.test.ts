@@ -27,7 +27,7 @@ const DCACHE = /(?:^(?:\$ )?|npx |\.\/|exec n\d |docker run .* )dcache ([a-z].*)
 /** The default ports of n1 to n5. */
 const DEFAULT_PORT = /^7[1-7]0[1-5]$/;
 
-function problemsOfDcache(line: string): string[] {
+function checkDcache(line: string): string[] {
   const words = DCACHE.exec(line)?.[1]?.split(/\s+/) ?? [];
   const [first, second] = words;
   if (first === undefined || first === 'help') return [];
@@ -41,7 +41,7 @@ function problemsOfDcache(line: string): string[] {
   return flags.filter((flag) => !known.includes(flag)).map((flag) => `unknown flag ${flag}: ${line}`);
 }
 
-function problemsOfCommand(line: string): string[] {
+function checkCommand(line: string): string[] {
   const script = /npm run ([a-z:]+)/.exec(line)?.[1];
   const benchmark = /npm run bench -- ([a-z-]+)/.exec(line)?.[1];
   const files = [
@@ -50,7 +50,7 @@ function problemsOfCommand(line: string): string[] {
   ];
   const variable = /^(DCACHE_\w+)=\S+$/.exec(line)?.[1];
   return [
-    ...problemsOfDcache(line),
+    ...checkDcache(line),
     ...(script === undefined || script in scripts ? [] : [`unknown script: ${line}`]),
     ...(variable === undefined || nodeVariables.includes(variable) ? [] : [`unknown variable: ${line}`]),
     ...files.filter((file) => !existsSync(join(ROOT, file))).map((file) => `missing file: ${file}`),
@@ -63,27 +63,27 @@ function syntaxProblems(text: string, program: string, ...args: string[]): strin
   return error !== undefined || status === 0 ? [] : [stdout + stderr];
 }
 
-function problemsOfShell(text: string): string[] {
+function checkShell(text: string): string[] {
   const lines = text.replaceAll(/\\\n\s*/g, '').split('\n');
-  const problems = lines.flatMap((line) => problemsOfCommand(line.replace(/\s+#.*/, '').trim()));
+  const problems = lines.flatMap((line) => checkCommand(line.replace(/\s+#.*/, '').trim()));
   return [...syntaxProblems(text, 'sh', '-n'), ...problems];
 }
 
-function problemsOfScript(text: string): string[] {
+function checkScript(text: string): string[] {
   const compilerOptions = { module: ts.ModuleKind.ESNext, target: ts.ScriptTarget.ES2022 };
   const { diagnostics = [] } = ts.transpileModule(text, { compilerOptions, reportDiagnostics: true });
   return diagnostics.map(({ messageText }) => ts.flattenDiagnosticMessageText(messageText, '\n'));
 }
 
-function problemsOfPorts(text: string): string[] {
+function checkPorts(text: string): string[] {
   return (text.match(/\b7\d{3}\b/g) ?? []).filter((port) => !DEFAULT_PORT.test(port));
 }
 
 /** A block in a language that is not listed here fails. */
 const CHECKS: Readonly<Record<string, (text: string) => string[]>> = {
-  sh: problemsOfShell,
-  js: problemsOfScript,
-  ts: problemsOfScript,
+  sh: checkShell,
+  js: checkScript,
+  ts: checkScript,
   python: (text) => syntaxProblems(text, 'python3', '-c', 'import ast, sys; ast.parse(sys.stdin.read())'),
   ruby: (text) => syntaxProblems(text, 'ruby', '-c'),
   php: (text) => syntaxProblems(`<?php\n${text}`, 'php', '-l'),
@@ -98,14 +98,14 @@ describe.each(PAGES)('%s', (page) => {
   test('has valid code blocks', () => {
     const problems = blocksOf(page).flatMap(({ language, text }) => [
       ...(CHECKS[language]?.(text) ?? [`no check for the language "${language}"`]),
-      ...problemsOfPorts(text),
+      ...checkPorts(text),
     ]);
     expect(problems).toEqual([]);
   });
 
   test('names existing commands and flags in its text', () => {
     const spans = [...proseOf(page).matchAll(/`([^`\n]+)`/g)].map(([, code = '']) => code);
-    expect(spans.flatMap(problemsOfCommand)).toEqual([]);
+    expect(spans.flatMap(checkCommand)).toEqual([]);
   });
 });
 
@@ -117,5 +117,5 @@ test.for([
   'DCACHE_MAXMEMORY=1gb',
   'for i in 1 2; do',
 ])('a mistake is noticed: %s', (text) => {
-  expect(problemsOfShell(text)).toHaveLength(1);
+  expect(checkShell(text)).toHaveLength(1);
 });

@@ -34,7 +34,7 @@ function anchorsOf(page: string): string[] {
   );
 }
 
-function brokenAmong(links: readonly Link[]): string[] {
+function findBroken(links: readonly Link[]): string[] {
   const isBroken = ({ path, anchor }: Link): boolean =>
     !existsSync(join(ROOT, path)) ||
     (anchor !== undefined && path.endsWith('.md') && !anchorsOf(path).includes(anchor));
@@ -52,7 +52,7 @@ function linksLeaving(contents: readonly string[]): string[] {
 
 describe.each(PAGES)('%s', (page) => {
   test('links to existing files and headings', () => {
-    expect(brokenAmong(linksOf(page))).toEqual([]);
+    expect(findBroken(linksOf(page))).toEqual([]);
   });
 
   test('names existing source files', () => {
@@ -88,5 +88,5 @@ test('code and deployment files refer to existing pages and headings', () => {
       anchor,
     })),
   );
-  expect(brokenAmong(mentions)).toEqual([]);
+  expect(findBroken(mentions)).toEqual([]);
 });

@@ -30,7 +30,7 @@ test.each([
 });
 
 test('one parser and a seed are one round, for which no time is given', () => {
-  const asked = parseArguments(['--only', 'Raft-message', '--seed', '9', '--runs', '10']);
-  expect(asked).toMatchObject({ seed: 9, runs: 10, seconds: undefined });
-  expect(asked).toHaveProperty('targets.length', 1);
+  const parsed = parseArguments(['--only', 'Raft-message', '--seed', '9', '--runs', '10']);
+  expect(parsed).toMatchObject({ seed: 9, runs: 10, seconds: undefined });
+  expect(parsed).toHaveProperty('targets.length', 1);
 });

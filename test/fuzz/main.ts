@@ -24,17 +24,17 @@ async function rounds({ targets, seconds, seed, runs }: Arguments): Promise<Read
 }
 
 async function main(): Promise<number> {
-  const asked = parseArguments(process.argv.slice(2));
-  if (typeof asked === 'string') {
-    console.error(`${asked}; see --help`);
+  const parsed = parseArguments(process.argv.slice(2));
+  if (typeof parsed === 'string') {
+    console.error(`${parsed}; see --help`);
     return EXIT_CODES.usage;
   }
-  if (asked.help) {
+  if (parsed.help) {
     console.log(HELP);
     return EXIT_CODES.passed;
   }
   try {
-    for (const [name, { read, refused }] of await rounds(asked)) {
+    for (const [name, { read, refused }] of await rounds(parsed)) {
       console.log(`${name.padEnd(32)}${String(read).padStart(9)} read${String(refused).padStart(9)} refused`);
     }
     return EXIT_CODES.passed;

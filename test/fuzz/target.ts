@@ -17,11 +17,11 @@ export interface Target {
   /** Runs before the first input, and may be called again. */
   readonly prepare?: () => Promise<void>;
   /** Well-formed input: texts as UTF-8. */
-  readonly specimens: fc.Arbitrary<Uint8Array>;
+  readonly corpus: fc.Arbitrary<Uint8Array>;
   /** Tokens of the format, which may be inserted anywhere. */
   readonly words?: readonly string[];
   /** Repairs the checksums of mutated input in place, so that the code after the checks is reached too. */
-  readonly reseal?: (input: Uint8Array) => void;
+  readonly fixChecksums?: (input: Uint8Array) => void;
   /** Parses the input, and throws unless the result round-trips. */
   readonly read: (input: Uint8Array) => void | Promise<void>;
   /** Returns whether an error is this parser's documented rejection. */
@@ -38,7 +38,7 @@ const MAX_CPU_MS = 3_000;
 /** This bounds the time spent on shrinking a slow input. */
 const MAX_SHRINK_MS = 120_000;
 /** This is far more than any input may make a parser retain. */
-const MAX_KEPT_BYTES = 96 * 1024 * 1024;
+const MAX_RETAINED_BYTES = 96 * 1024 * 1024;
 
 /**
  * Runs `runs` inputs, the same for the same seed. Returns how many were read and refused.
@@ -60,22 +60,20 @@ export async function fuzz(target: Target, seed: number, runs: number): Promise<
 }
 
 /** Generates input that is mostly mutated slightly, and sometimes intact or random. */
-function someInput({ specimens, words = [], reseal }: Target): fc.Arbitrary<Uint8Array> {
+function someInput({ corpus, words = [], fixChecksums }: Target): fc.Arbitrary<Uint8Array> {
   const encoder = new TextEncoder();
   const mutations = fc.array(someMutation(words.map((word) => encoder.encode(word))), { maxLength: 5, size: 'small' });
-  const corrupted = fc
-    .tuple(specimens, mutations, specimens, fc.boolean())
-    .map(([specimen, changes, other, sealed]) => {
-      const input = mutate(specimen, changes, other);
-      if (sealed) reseal?.(input);
-      return input;
-    });
+  const corrupted = fc.tuple(corpus, mutations, corpus, fc.boolean()).map(([seedInput, changes, other, sealed]) => {
+    const input = mutate(seedInput, changes, other);
+    if (sealed) fixChecksums?.(input);
+    return input;
+  });
   return fc.oneof({ weight: 12, arbitrary: corrupted }, { weight: 1, arbitrary: fc.uint8Array({ maxLength: 200 }) });
 }
 
 async function tryInput(target: Target, input: Uint8Array, tally: Tally): Promise<void> {
   const { length } = input;
-  const before = keptBytes();
+  const before = retainedBytes();
   const cpu = process.cpuUsage();
   try {
     await target.read(input);
@@ -86,11 +84,11 @@ async function tryInput(target: Target, input: Uint8Array, tally: Tally): Promis
   }
   const { user, system } = process.cpuUsage(cpu);
   if (user + system > MAX_CPU_MS * 1_000) throw new Error(`took ${(user + system) / 1_000} ms for ${length} bytes`);
-  const kept = keptBytes() - before;
-  if (kept > MAX_KEPT_BYTES) throw new Error(`took ${kept} bytes of memory for ${length} bytes`);
+  const retained = retainedBytes() - before;
+  if (retained > MAX_RETAINED_BYTES) throw new Error(`took ${retained} bytes of memory for ${length} bytes`);
 }
 
-function keptBytes(): number {
+function retainedBytes(): number {
   const { used_heap_size: heap, external_memory: external } = getHeapStatistics();
   return heap + external;
 }

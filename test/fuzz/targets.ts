@@ -1,6 +1,6 @@
 /** Lists the fuzz targets: all parsers of external input. */
 import { CLUSTER_TARGETS } from './targets/cluster-formats.js';
-import { FOLDER_TARGETS } from './targets/data-folder.js';
+import { DATA_DIR_TARGETS } from './targets/data-folder.js';
 import { FRAME_TARGETS } from './targets/frame-formats.js';
 import { PROTOBUF_TARGETS } from './targets/protobuf.js';
 import { REDIS_FILE_TARGETS } from './targets/redis-files.js';
@@ -15,7 +15,7 @@ export const TARGETS: readonly Target[] = [
   ...FRAME_TARGETS,
   ...CLUSTER_TARGETS,
   ...STORE_TARGETS,
-  ...FOLDER_TARGETS,
+  ...DATA_DIR_TARGETS,
   ...PROTOBUF_TARGETS,
   ...REDIS_TARGETS,
   ...REDIS_FILE_TARGETS,
@@ -27,9 +27,9 @@ export const flagOf = ({ name }: Target): string => name.replaceAll(' ', '-');
 /** Returns the targets for a comma-separated list of groups and names, or an error message. */
 export function chosen(only: string): readonly Target[] | string {
   const names = only.split(',');
-  const isMeant = (target: Target): boolean => names.includes(target.group) || names.includes(flagOf(target));
+  const isSelected = (target: Target): boolean => names.includes(target.group) || names.includes(flagOf(target));
   const known = [...GROUPS, ...TARGETS.map(flagOf)];
   const unknown = names.find((name) => !known.includes(name));
   if (unknown !== undefined) return `--only takes groups and names: ${known.join(', ')}. "${unknown}" is none.`;
-  return TARGETS.filter(isMeant);
+  return TARGETS.filter(isSelected);
 }

@@ -4,22 +4,22 @@ import { LIMITS } from '../../src/base/limits.js';
 import { freshKey, type KvContext } from './context.js';
 import type { KvClient } from './kv-client.js';
 
-export function valuesInTheMaking({ client, library, strangers }: KvContext): void {
+export function computedValues({ client, library, singleNodeClients }: KvContext): void {
   /** Returns clients of different nodes. */
   const stranger = (number: number): KvClient => {
-    const all = strangers();
+    const all = singleNodeClients();
     const one = all[number % all.length];
     if (one === undefined) throw new Error('no node is up');
     return one;
   };
 
   /**
-   * Runs `meanwhile` between the miss and the end of the computation, and returns the result of getOrSet and the cached
+   * Runs `duringCompute` between the miss and the end of the computation, and returns the result of getOrSet and the cached
    * value.
    */
-  async function computed(key: string, value: string, meanwhile: () => Promise<unknown>): Promise<unknown[]> {
+  async function computed(key: string, value: string, duringCompute: () => Promise<unknown>): Promise<unknown[]> {
     const given = await library().getOrSet(key, async () => {
-      await meanwhile();
+      await duringCompute();
       return value;
     });
     return [given, await client().get(key)];

@@ -20,7 +20,7 @@ export interface ClusterUnderTest {
 }
 
 /** The sizes that the suite uses. */
-export interface Effort {
+export interface SuiteSizes {
   /** Size of the largest value. */
   readonly largeValueBytes: number;
   /** Keys of the largest mset. */
@@ -28,11 +28,11 @@ export interface Effort {
 }
 
 /** Values up to the limit, and more keys than a node works on at a time. */
-export const ALL: Effort = { largeValueBytes: LIMITS.maxValueBytes, manyKeys: LIMITS.maxRequestsInFlight + 100 };
+export const ALL: SuiteSizes = { largeValueBytes: LIMITS.maxValueBytes, manyKeys: LIMITS.maxRequestsInFlight + 100 };
 /** Smaller sizes that reach the same code paths: values of several pieces, and msets of several batches. */
-export const LESS: Effort = { largeValueBytes: 3 * LIMITS.largeValueBytes, manyKeys: 1_500 };
+export const REDUCED_SIZES: SuiteSizes = { largeValueBytes: 3 * LIMITS.largeValueBytes, manyKeys: 1_500 };
 
-export interface KvContext extends Effort {
+export interface KvContext extends SuiteSizes {
   /** gRPC addresses of the nodes that are up. */
   readonly endpoints: () => readonly string[];
   /** A client with the string codec. */
@@ -46,7 +46,7 @@ export interface KvContext extends Effort {
   /** Returns `client` for features that only Redis clients have. */
   readonly redis: () => RedisKvClient<string>;
   /** New clients, one for each node that is up, that know this node only. */
-  readonly strangers: () => readonly KvClient[];
+  readonly singleNodeClients: () => readonly KvClient[];
 }
 
 /** A key that no other test uses, so that tests need not clean up. */
@@ -64,12 +64,12 @@ export async function failure(work: Promise<unknown>): Promise<DcacheError> {
   throw new Error('expected a rejection');
 }
 
-/** Calls `ask` until its answer satisfies `enough`. */
-export async function eventually<T>(ask: () => Promise<T>, enough: (answer: T) => boolean): Promise<T> {
+/** Calls `ask` until its answer satisfies `isDone`. */
+export async function eventually<T>(ask: () => Promise<T>, isDone: (answer: T) => boolean): Promise<T> {
   const deadline = performance.now() + MAX_WAIT_MS;
   for (;;) {
     const answer = await ask();
-    if (enough(answer)) return answer;
+    if (isDone(answer)) return answer;
     if (performance.now() > deadline) throw new Error(`waited in vain: still ${JSON.stringify(answer)}`);
   }
 }

@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { expect, test } from 'vitest';
 import { LIMITS } from '../../src/base/limits.js';
 import { collect, freshKey, type KvContext } from './context.js';
-import { fieldsOfMany } from './hashes.js';
+import { manyFields } from './hashes.js';
 import type { KvClient } from './kv-client.js';
 import { RedisKvClient } from './redis-kv-client.js';
 
@@ -33,7 +33,7 @@ export class EarlierValues {
     await text.set(this.lasting, 'v', { ttlMs: LONG_MS });
     await text.set(this.counter, '41');
     await bytes.set(this.large, this.largeValue, { timeoutMs: 50_000 });
-    if (text instanceof RedisKvClient) await text.setFields(this.hash, fieldsOfMany());
+    if (text instanceof RedisKvClient) await text.setFields(this.hash, manyFields());
   }
 }
 
@@ -108,7 +108,7 @@ export function earlierValues({ client, bytes, library, redis }: KvContext, befo
   test('a hash is intact, and its fields can be changed', async () => {
     expect(await redis().getFields(before.hash, ['field 7'])).toEqual(['value 7']);
     expect(await redis().setFields(before.hash, { 'field 8': 'changed' })).toBe(0);
-    expect(await redis().allFields(before.hash)).toEqual({ ...fieldsOfMany(), 'field 8': 'changed' });
+    expect(await redis().allFields(before.hash)).toEqual({ ...manyFields(), 'field 8': 'changed' });
     expect(await redis().delete(before.hash)).toBe(true);
   });
 

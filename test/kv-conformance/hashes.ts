@@ -6,13 +6,13 @@ import { failure, freshKey, type KvContext } from './context.js';
 /** This many fields split a hash into buckets. */
 const MANY = 2_000;
 
-export function fieldsOfMany(value = 'value'): Record<string, string> {
+export function manyFields(value = 'value'): Record<string, string> {
   return Object.fromEntries(Array.from({ length: MANY }, (_, i) => [`field ${i}`, `${value} ${i}`]));
 }
 
 export function hashes({ redis, endpoints }: KvContext): void {
   test('fields are set, read and deleted, few or many', async () => {
-    for (const fields of [{ a: '1', b: '' }, fieldsOfMany()]) {
+    for (const fields of [{ a: '1', b: '' }, manyFields()]) {
       const key = freshKey();
       const names = Object.keys(fields);
       const [first = '', second = ''] = names;
@@ -29,7 +29,7 @@ export function hashes({ redis, endpoints }: KvContext): void {
 
   test('increments of one field that are made at the same time are all counted', async () => {
     const key = freshKey();
-    await redis().setFields(key, fieldsOfMany());
+    await redis().setFields(key, manyFields());
     const answers = await Promise.all(Array.from({ length: 50 }, () => redis().incrementField(key, 'count')));
     expect(new Set(answers).size).toBe(50);
     expect(await redis().getFields(key, ['count'])).toEqual(['50']);
@@ -40,8 +40,8 @@ export function hashes({ redis, endpoints }: KvContext): void {
     await redis().setFields(key, { a: '1' });
     const library = new DcacheClient({ endpoints: [...endpoints()], timeoutMs: 15_000 });
     try {
-      const asked = [library.get(key), library.append(key, 'v'), library.getOrSet(key, () => 'made')];
-      for (const refusal of await Promise.all(asked.map(failure))) {
+      const calls = [library.get(key), library.append(key, 'v'), library.getOrSet(key, () => 'made')];
+      for (const refusal of await Promise.all(calls.map(failure))) {
         expect(refusal).toMatchObject({ code: 'WRONG_TYPE', outcome: 'not-done' });
       }
       expect(await library.exists(key)).toBe(true);

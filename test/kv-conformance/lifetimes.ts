@@ -7,7 +7,7 @@ const LONG_MS = 600_000;
 const SHORT_MS = 30;
 
 export function lifetimes({ client }: KvContext): void {
-  const gone = (key: string): Promise<string | undefined> =>
+  const untilExpired = (key: string): Promise<string | undefined> =>
     eventually(
       () => client().get(key),
       (value) => value === undefined,
@@ -22,7 +22,7 @@ export function lifetimes({ client }: KvContext): void {
   test('a key with a TTL expires', async () => {
     const key = freshKey();
     await client().set(key, 'v', { ttlMs: SHORT_MS });
-    await gone(key);
+    await untilExpired(key);
     expect(await client().exists(key)).toBe(false);
     expect(await client().ttl(key)).toBeUndefined();
     expect(await client().delete(key)).toBe(false);
@@ -33,7 +33,7 @@ export function lifetimes({ client }: KvContext): void {
     const key = freshKey('expired-and-counted');
     const before = await client().count();
     await client().set(key, 'v', { ttlMs: SHORT_MS });
-    await gone(key);
+    await untilExpired(key);
     expect(await collect(client().keys({ prefix: key }))).toEqual([]);
     expect(await client().count()).toBe(before);
   });
@@ -71,7 +71,7 @@ export function lifetimes({ client }: KvContext): void {
     expect(await client().ttl(key)).toBeGreaterThan(0);
     expect(await client().get(key)).toBe('v');
     expect(await client().expire(key, SHORT_MS)).toBe(true);
-    await gone(key);
+    await untilExpired(key);
   });
 
   test('persist removes the TTL, and reports whether that changed anything', async () => {
@@ -92,10 +92,10 @@ export function lifetimes({ client }: KvContext): void {
   test('the shortest time to live is a millisecond', async () => {
     const key = freshKey();
     await client().set(key, 'v', { ttlMs: 1 });
-    await gone(key);
+    await untilExpired(key);
     await client().set(key, 'v');
     expect(await client().expire(key, 1)).toBe(true);
-    await gone(key);
+    await untilExpired(key);
   });
 
   test('the longest time to live is allowed', async () => {

@@ -57,9 +57,9 @@ export function manyKeys({ client, bytes, library, endpoints, manyKeys: largest 
   test('a scan returns versions and remaining TTLs', async () => {
     const prefix = freshKey('scan');
     const { version } = await library().set(prefix, 'v', { ttlMs: 600_000 });
-    const [mortal] = await collect(library().scan({ prefix }));
-    expect(mortal).toMatchObject({ key: prefix, value: 'v', version });
-    expect(mortal?.ttlMs).toBeGreaterThan(500_000);
+    const [withTtl] = await collect(library().scan({ prefix }));
+    expect(withTtl).toMatchObject({ key: prefix, value: 'v', version });
+    expect(withTtl?.ttlMs).toBeGreaterThan(500_000);
     await library().persist(prefix);
     expect(await collect(library().scan({ prefix }))).toMatchObject([{ version, ttlMs: null }]);
   });
@@ -89,15 +89,15 @@ export function manyKeys({ client, bytes, library, endpoints, manyKeys: largest 
   test('a scan returns every key that exists throughout, whatever is set and deleted meanwhile', async () => {
     const prefix = freshKey('scan');
     const steady = numbered(`${prefix}/steady`, 20);
-    const doomed = numbered(`${prefix}/doomed`, 20);
-    await client().mset([...steady, ...doomed]);
+    const toDelete = numbered(`${prefix}/doomed`, 20);
+    await client().mset([...steady, ...toDelete]);
     const found = new Set<string>();
-    let turn = 0;
+    let iteration = 0;
     for await (const key of client().keys({ prefix, pageSize: 4 })) {
       found.add(key);
-      await client().delete(doomed[turn % doomed.length]?.[0] ?? '');
-      await client().set(`${prefix}/new/${turn++}`, 'v');
-      if (turn > 200) break;
+      await client().delete(toDelete[iteration % toDelete.length]?.[0] ?? '');
+      await client().set(`${prefix}/new/${iteration++}`, 'v');
+      if (iteration > 200) break;
     }
     expect(steady.filter(([key]) => !found.has(key))).toEqual([]);
   });

@@ -1,7 +1,7 @@
 /** Holds the clients of one protocol through all states of a cluster. */
 import { beforeEach } from 'vitest';
 import { bufferCodec, stringCodec } from '../../src/index.js';
-import { asLibrary, asRedis, type Effort, type KvContext } from './context.js';
+import { asLibrary, asRedis, type SuiteSizes, type KvContext } from './context.js';
 import type { KvClient } from './kv-client.js';
 import type { NodeAddresses, Protocol } from './protocols.js';
 
@@ -10,7 +10,7 @@ export class ProtocolClients {
   private readonly protocol: Protocol;
   private nodes: readonly NodeAddresses[] = [];
   private clients: { readonly text: KvClient; readonly bytes: KvClient<Buffer> } | undefined;
-  private strangers: readonly KvClient[] = [];
+  private singleNodeClients: readonly KvClient[] = [];
 
   constructor(protocol: Protocol) {
     this.name = protocol.name;
@@ -36,42 +36,42 @@ export class ProtocolClients {
   }
 
   /** @param nodes The remaining nodes. Clients that know all nodes have to discover the failure themselves. */
-  async goOnWith(nodes: readonly NodeAddresses[]): Promise<void> {
+  async continueWith(nodes: readonly NodeAddresses[]): Promise<void> {
     this.nodes = nodes;
-    await this.closeStrangers();
+    await this.closeSingleNodeClients();
     if (this.protocol.knowsAllNodes) return;
     await this.close();
     this.connect(nodes);
   }
 
   async close(): Promise<void> {
-    await this.closeStrangers();
+    await this.closeSingleNodeClients();
     await this.clients?.text.close();
     await this.clients?.bytes.close();
   }
 
-  contextOf(effort: Effort): KvContext {
+  contextOf(sizes: SuiteSizes): KvContext {
     return {
       endpoints: () => this.nodes.map(({ client }) => client),
       client: () => this.text,
       bytes: () => this.bytes,
       library: () => asLibrary(this.text),
       redis: () => asRedis(this.text),
-      strangers: () => {
-        this.strangers = this.nodes.map((node) => this.protocol.connect([node], stringCodec));
-        return this.strangers;
+      singleNodeClients: () => {
+        this.singleNodeClients = this.nodes.map((node) => this.protocol.connect([node], stringCodec));
+        return this.singleNodeClients;
       },
-      ...effort,
+      ...sizes,
     };
   }
 
-  leavesOut(name: string): boolean {
+  skips(name: string): boolean {
     return this.protocol.leftOut[name] !== undefined;
   }
 
   /** Registers the hooks for the enclosing group of tests. */
-  skipWhatIsLeftOut(): void {
-    beforeEach(({ task, skip }) => skip(this.leavesOut(task.name), this.protocol.leftOut[task.name]));
+  skipUnsupported(): void {
+    beforeEach(({ task, skip }) => skip(this.skips(task.name), this.protocol.leftOut[task.name]));
   }
 
   private get connected(): { readonly text: KvClient; readonly bytes: KvClient<Buffer> } {
@@ -79,8 +79,8 @@ export class ProtocolClients {
     return this.clients;
   }
 
-  private async closeStrangers(): Promise<void> {
-    await Promise.all(this.strangers.map((client) => client.close()));
-    this.strangers = [];
+  private async closeSingleNodeClients(): Promise<void> {
+    await Promise.all(this.singleNodeClients.map((client) => client.close()));
+    this.singleNodeClients = [];
   }
 }

@@ -23,13 +23,13 @@ export interface Protocol {
 
 const NO_VERSIONS = 'Redis has no versions';
 const ONLY_REDIS = 'the client library has no methods for hashes';
-const OF_THE_LIBRARY = 'the client library does this by itself';
+const LIBRARY_ONLY = 'the client library does this by itself';
 
 const NOT_IN_REDIS: Readonly<Record<string, string>> = {
   'bad input': 'what the client library refuses; test/redis-clients/bad-input.test.ts has what the port does',
   'on the wire': 'messages of gRPC; test/redis has those of Redis',
   transactions: 'test/redis-clients has those of MULTI',
-  'values in the making': OF_THE_LIBRARY,
+  'values in the making': LIBRARY_ONLY,
   'a value has a version': NO_VERSIONS,
   'versions grow with every change, and with nothing else': NO_VERSIONS,
   'a failed condition returns the version of the value': NO_VERSIONS,
@@ -37,11 +37,11 @@ const NOT_IN_REDIS: Readonly<Record<string, string>> = {
   'delete with ifVersion removes only what has not changed': NO_VERSIONS,
   'every version is as it was': NO_VERSIONS,
   'conditions use the earlier versions': NO_VERSIONS,
-  'JSON values come back as what they were': OF_THE_LIBRARY,
-  'a binary key cannot be scanned as text': OF_THE_LIBRARY,
-  'getOrSet stores what was made, once for all who ask at the same time': OF_THE_LIBRARY,
-  'of two clients that make a value at the same time both get the one that was stored': OF_THE_LIBRARY,
-  'getOrSet stores nothing when the value cannot be made, and tries again next time': OF_THE_LIBRARY,
+  'JSON values come back as what they were': LIBRARY_ONLY,
+  'a binary key cannot be scanned as text': LIBRARY_ONLY,
+  'getOrSet stores what was made, once for all who ask at the same time': LIBRARY_ONLY,
+  'of two clients that make a value at the same time both get the one that was stored': LIBRARY_ONLY,
+  'getOrSet stores nothing when the value cannot be made, and tries again next time': LIBRARY_ONLY,
   'no keys at all are fine': 'Redis refuses MGET, MSET and DEL without keys',
   'a key that fails does not keep the others from being set': 'MSET has one reply for all of its keys',
   'a scan returns versions and remaining TTLs': 'SCAN gives names only',
@@ -66,7 +66,7 @@ export const REDIS: Protocol = {
   name: 'Redis',
   knowsAllNodes: false,
   leftOut: NOT_IN_REDIS,
-  connect: ([node], codec) => new RedisKvClient(new Redis({ ...placeOf(node?.redis), ...EXACT }), codec),
+  connect: ([node], codec) => new RedisKvClient(new Redis({ ...endpointOf(node?.redis), ...EXACT }), codec),
 };
 
 export const REDIS_CLUSTER: Protocol = {
@@ -74,15 +74,15 @@ export const REDIS_CLUSTER: Protocol = {
   knowsAllNodes: true,
   leftOut: NOT_IN_REDIS,
   connect: (nodes, codec) => {
-    const places = nodes.map(({ redisCluster }) => placeOf(redisCluster));
+    const endpoints = nodes.map(({ redisCluster }) => endpointOf(redisCluster));
     // The timeout allows for a busy machine.
-    return new RedisKvClient(new Cluster(places, { redisOptions: EXACT, slotsRefreshTimeout: 10_000 }), codec);
+    return new RedisKvClient(new Cluster(endpoints, { redisOptions: EXACT, slotsRefreshTimeout: 10_000 }), codec);
   },
 };
 
 export const PROTOCOLS: readonly Protocol[] = [GRPC, REDIS, REDIS_CLUSTER];
 
-function placeOf(address = ''): { host: string; port: number } {
+function endpointOf(address = ''): { host: string; port: number } {
   const { host, port } = parseAddress(address) ?? {};
   if (host === undefined || port === undefined) throw new Error(`"${address}" is no address`);
   return { host, port };

@@ -60,7 +60,7 @@ export class RedisKvClient<V> implements KvClient<V> {
   }
 
   async delete(key: Key): Promise<boolean> {
-    return (await this.askNumber('DEL', encodeKey(key))) === 1;
+    return (await this.callForNumber('DEL', encodeKey(key))) === 1;
   }
 
   async getAndDelete(key: Key): Promise<V | undefined> {
@@ -76,34 +76,34 @@ export class RedisKvClient<V> implements KvClient<V> {
   }
 
   setRange(key: Key, offset: number, value: string): Promise<number> {
-    return this.askNumber('SETRANGE', encodeKey(key), offset, value);
+    return this.callForNumber('SETRANGE', encodeKey(key), offset, value);
   }
 
   async exists(key: Key): Promise<boolean> {
-    return (await this.askNumber('EXISTS', encodeKey(key))) === 1;
+    return (await this.callForNumber('EXISTS', encodeKey(key))) === 1;
   }
 
   async inspect(key: Key): Promise<{ valueBytes: number; ttlMs: number | null } | undefined> {
-    const [valueBytes, ttlMs] = await Promise.all([this.askNumber('STRLEN', encodeKey(key)), this.ttl(key)]);
+    const [valueBytes, ttlMs] = await Promise.all([this.callForNumber('STRLEN', encodeKey(key)), this.ttl(key)]);
     return ttlMs === undefined ? undefined : { valueBytes, ttlMs };
   }
 
   async ttl(key: Key): Promise<number | null | undefined> {
-    const ms = await this.askNumber('PTTL', encodeKey(key));
+    const ms = await this.callForNumber('PTTL', encodeKey(key));
     return ms === -2 ? undefined : ms === -1 ? null : ms;
   }
 
   async expire(key: Key, ttlMs: number, { onlyIf }: Pick<ExpireOptions, 'onlyIf'> = {}): Promise<boolean> {
     const condition = onlyIf === undefined ? [] : [CONDITIONS[onlyIf]];
-    return (await this.askNumber('PEXPIRE', encodeKey(key), ttlMs, ...condition)) === 1;
+    return (await this.callForNumber('PEXPIRE', encodeKey(key), ttlMs, ...condition)) === 1;
   }
 
   async expireAt(key: Key, time: Date | number): Promise<boolean> {
-    return (await this.askNumber('PEXPIREAT', encodeKey(key), Number(time))) === 1;
+    return (await this.callForNumber('PEXPIREAT', encodeKey(key), Number(time))) === 1;
   }
 
   async persist(key: Key): Promise<boolean> {
-    return (await this.askNumber('PERSIST', encodeKey(key))) === 1;
+    return (await this.callForNumber('PERSIST', encodeKey(key))) === 1;
   }
 
   async increment(key: Key, by: bigint | number = 1): Promise<bigint> {
@@ -119,7 +119,7 @@ export class RedisKvClient<V> implements KvClient<V> {
   }
 
   append(key: Key, value: V): Promise<number> {
-    return this.askNumber('APPEND', encodeKey(key), this.codec.encode(value));
+    return this.callForNumber('APPEND', encodeKey(key), this.codec.encode(value));
   }
 
   async mget(keys: readonly Key[]): Promise<(V | undefined)[]> {
@@ -134,7 +134,7 @@ export class RedisKvClient<V> implements KvClient<V> {
   /** DEL returns only a count, so the keys are checked for existence first. */
   async mdel(keys: readonly Key[]): Promise<boolean[]> {
     const found = await Promise.all(keys.map((key) => this.exists(key)));
-    const deleted = await this.askNumber('DEL', ...keys.map(encodeKey));
+    const deleted = await this.callForNumber('DEL', ...keys.map(encodeKey));
     const expected = found.filter(Boolean).length;
     if (deleted !== expected) throw new Error(`DEL has deleted ${deleted} keys of ${expected}`);
     return found;
@@ -165,7 +165,7 @@ export class RedisKvClient<V> implements KvClient<V> {
 
   /** Returns the number of new fields. */
   setFields(key: Key, fields: Readonly<Record<string, string>>): Promise<number> {
-    return this.askNumber('HSET', encodeKey(key), ...Object.entries(fields).flat());
+    return this.callForNumber('HSET', encodeKey(key), ...Object.entries(fields).flat());
   }
 
   async getFields(key: Key, names: readonly string[]): Promise<(string | undefined)[]> {
@@ -180,11 +180,11 @@ export class RedisKvClient<V> implements KvClient<V> {
 
   /** Returns the number of deleted fields. */
   deleteFields(key: Key, names: readonly string[]): Promise<number> {
-    return this.askNumber('HDEL', encodeKey(key), ...names);
+    return this.callForNumber('HDEL', encodeKey(key), ...names);
   }
 
   incrementField(key: Key, name: string): Promise<number> {
-    return this.askNumber('HINCRBY', encodeKey(key), name, 1);
+    return this.callForNumber('HINCRBY', encodeKey(key), name, 1);
   }
 
   flush(): Promise<unknown> {
@@ -221,7 +221,7 @@ export class RedisKvClient<V> implements KvClient<V> {
     return value === null ? undefined : this.codec.decode(value);
   }
 
-  private async askNumber(command: string, ...args: Word[]): Promise<number> {
+  private async callForNumber(command: string, ...args: Word[]): Promise<number> {
     return Number(await this.ask<string>(command, ...args));
   }
 
@@ -233,8 +233,8 @@ export class RedisKvClient<V> implements KvClient<V> {
         return (await this.redis.callBuffer(command, ...(args.flat() as (string | Buffer)[]))) as Reply;
       } catch (thrown) {
         const error = thrown instanceof Error && thrown.name === 'ReplyError' ? errorOfReply(thrown.message) : thrown;
-        const mayRepeat = error instanceof DcacheError && error.retryable && performance.now() < deadlineMs;
-        if (!mayRepeat) throw error;
+        const mayRetry = error instanceof DcacheError && error.retryable && performance.now() < deadlineMs;
+        if (!mayRetry) throw error;
       }
     }
   }

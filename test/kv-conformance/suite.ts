@@ -5,8 +5,8 @@
  */
 import { afterAll, beforeAll, describe } from 'vitest';
 import { badInput } from './bad-input.js';
-import { valuesInTheMaking } from './computed-values.js';
-import { ALL, LESS, type ClusterUnderTest, type KvContext } from './context.js';
+import { computedValues } from './computed-values.js';
+import { ALL, REDUCED_SIZES, type ClusterUnderTest, type KvContext } from './context.js';
 import { EarlierValues, earlierValues } from './earlier-values.js';
 import { hashes } from './hashes.js';
 import { lifetimes } from './lifetimes.js';
@@ -53,19 +53,19 @@ export function describeKv(
     describe('with all nodes up', () => {
       for (const nodeIdentity of clientsByProtocol) {
         describe(`over ${nodeIdentity.name}`, () => {
-          nodeIdentity.skipWhatIsLeftOut();
+          nodeIdentity.skipUnsupported();
           const isUpToLimits = upToLimits.some(({ name }) => name === nodeIdentity.name);
-          const context = nodeIdentity.contextOf(isUpToLimits ? ALL : LESS);
+          const context = nodeIdentity.contextOf(isUpToLimits ? ALL : REDUCED_SIZES);
           requests(context);
-          if (!nodeIdentity.leavesOut('hashes')) describe('hashes', () => hashes(context));
-          if (!nodeIdentity.leavesOut('transactions')) describe('transactions', () => transactions(context));
-          if (!nodeIdentity.leavesOut('values in the making')) {
-            describe('values that are being computed', () => valuesInTheMaking(context));
+          if (!nodeIdentity.skips('hashes')) describe('hashes', () => hashes(context));
+          if (!nodeIdentity.skips('transactions')) describe('transactions', () => transactions(context));
+          if (!nodeIdentity.skips('values in the making')) {
+            describe('values that are being computed', () => computedValues(context));
           }
           if (!isUpToLimits) return;
           // Invalid requests are refused before availability matters.
-          if (!nodeIdentity.leavesOut('bad input')) describe('bad input', () => badInput(context));
-          if (!nodeIdentity.leavesOut('on the wire')) describe('on the wire', () => wire(context));
+          if (!nodeIdentity.skips('bad input')) describe('bad input', () => badInput(context));
+          if (!nodeIdentity.skips('on the wire')) describe('on the wire', () => wire(context));
         });
       }
     });
@@ -75,21 +75,21 @@ export function describeKv(
         beforeAll(async () => {
           for (const [{ text, bytes }, values] of before) await values.set(text, bytes);
           const left = (await cluster?.loseNode()) ?? [];
-          for (const nodeIdentity of clientsByProtocol) await nodeIdentity.goOnWith(left);
+          for (const nodeIdentity of clientsByProtocol) await nodeIdentity.continueWith(left);
         });
         // This runs for all of them first, because the requests flush.
         for (const [nodeIdentity, values] of before) {
           describe(`what was there before, over ${nodeIdentity.name}`, () => {
-            nodeIdentity.skipWhatIsLeftOut();
-            earlierValues(nodeIdentity.contextOf(LESS), values);
+            nodeIdentity.skipUnsupported();
+            earlierValues(nodeIdentity.contextOf(REDUCED_SIZES), values);
           });
         }
         for (const nodeIdentity of clientsByProtocol) {
           describe(`over ${nodeIdentity.name}`, () => {
-            nodeIdentity.skipWhatIsLeftOut();
-            const context = nodeIdentity.contextOf(LESS);
+            nodeIdentity.skipUnsupported();
+            const context = nodeIdentity.contextOf(REDUCED_SIZES);
             requests(context);
-            if (!nodeIdentity.leavesOut('hashes')) describe('hashes', () => hashes(context));
+            if (!nodeIdentity.skips('hashes')) describe('hashes', () => hashes(context));
           });
         }
       });

@@ -47,22 +47,22 @@ export function transactions({ library }: KvContext): void {
 
   test('no update is lost among concurrent conditional transactions', async () => {
     const [a, b] = pair();
-    const raise = async (): Promise<void> => {
+    const increment = async (): Promise<void> => {
       for (;;) {
         const [seen, value = '0'] = [await library().inspect(a), await library().get(a)];
         const next = String(Number(value) + 1);
         if (await library().transaction().ifUnchanged(a, seen).set(a, next).set(b, next).execute()) return;
       }
     };
-    await Promise.all(Array.from({ length: 8 }, raise));
+    await Promise.all(Array.from({ length: 8 }, increment));
     expect(await library().mget([a, b])).toEqual(['8', '8']);
   });
 
   test('too much is refused before anything is done', async () => {
     const [a, b] = pair();
     const half = 'v'.repeat(LIMITS.maxTransactionBytes / 2);
-    const tooMuch = library().transaction().set(a, half).set(b, half).execute();
-    expect(await failure(tooMuch)).toMatchObject({ code: 'VALUE_TOO_LARGE', outcome: 'not-done' });
+    const tooLarge = library().transaction().set(a, half).set(b, half).execute();
+    expect(await failure(tooLarge)).toMatchObject({ code: 'VALUE_TOO_LARGE', outcome: 'not-done' });
     await library().set(b, half);
     const grown = library().transaction().set(a, 'v').append(b, half).execute();
     expect(await failure(grown)).toMatchObject({ code: 'VALUE_TOO_LARGE', outcome: 'not-done' });

@@ -5,7 +5,7 @@ import { DcacheClient, jsonCodec, type Key } from '../../src/index.js';
 import { LIMITS } from '../../src/base/limits.js';
 import { failure, freshKey, type KvContext, needsFullSize } from './context.js';
 
-const AROUND_ONE_PIECE: [string, number][] = [
+const CHUNK_BOUNDARY_SIZES: [string, number][] = [
   ['one byte below what travels in pieces', LIMITS.largeValueBytes],
   ['one byte above', LIMITS.largeValueBytes + 1],
 ];
@@ -15,8 +15,8 @@ const largerThanAnAppend = (): [string, Buffer] => [
   randomBytes(5 * 1024 * 1024),
 ];
 
-export function values({ client, bytes, library, strangers, endpoints, largeValueBytes }: KvContext): void {
-  const isLess = largeValueBytes < LIMITS.maxValueBytes;
+export function values({ client, bytes, library, singleNodeClients, endpoints, largeValueBytes }: KvContext): void {
+  const isReduced = largeValueBytes < LIMITS.maxValueBytes;
 
   test('a value is read back as it was set', async () => {
     const key = freshKey();
@@ -48,7 +48,7 @@ export function values({ client, bytes, library, strangers, endpoints, largeValu
     ['binary data', Buffer.from([0xff, 0xfe, 0x80, 0x00, 0xc3, 0x28])],
     ['every byte there is', Buffer.from(Array.from({ length: 256 }, (_, i) => i))],
     ['a value larger than a batch', randomBytes(LIMITS.maxSessionBatchBytes + 1)],
-    ...(isLess ? [] : [largerThanAnAppend()]),
+    ...(isReduced ? [] : [largerThanAnAppend()]),
   ])('%s is kept exactly', async (_name, value) => {
     const key = freshKey();
     await bytes().set(key, value);
@@ -57,7 +57,7 @@ export function values({ client, bytes, library, strangers, endpoints, largeValu
   });
 
   test.each([
-    ...(isLess ? [] : AROUND_ONE_PIECE),
+    ...(isReduced ? [] : CHUNK_BOUNDARY_SIZES),
     ['many times that', Math.min(16 * LIMITS.largeValueBytes, largeValueBytes)],
   ] satisfies [string, number][])('a value of %s is kept exactly, with small ones beside it', async (_name, length) => {
     const key = freshKey();
@@ -188,7 +188,7 @@ export function values({ client, bytes, library, strangers, endpoints, largeValu
 
   test('what one client has set every other client sees, whichever node it asks', async () => {
     const key = freshKey();
-    for (const [i, other] of strangers().entries()) {
+    for (const [i, other] of singleNodeClients().entries()) {
       await client().set(key, `value ${i}`);
       expect(await other.get(key)).toBe(`value ${i}`);
       await other.set(key, `answer ${i}`);

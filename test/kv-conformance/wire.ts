@@ -134,7 +134,7 @@ export function wire({ client, endpoints, largeValueBytes }: KvContext): void {
     await refused(ask('scan', { ...scan, cursor: cursor.subarray(0, 3) }), 'INVALID_ARGUMENT');
     await refused(ask('scan', { ...scan, prefix: prefix.subarray(1), cursor }), 'INVALID_ARGUMENT');
     await refused(ask('scan', { ...scan, cursor: Buffer.alloc(LIMITS.maxCursorBytes + 1, 1) }), 'INVALID_ARGUMENT');
-    const ofAnotherCluster = sealCursor(cursor.subarray(5), 'another cluster', prefix);
-    await refused(ask('scan', { ...scan, cursor: ofAnotherCluster }), 'INVALID_ARGUMENT');
+    const foreignCursor = sealCursor(cursor.subarray(5), 'another cluster', prefix);
+    await refused(ask('scan', { ...scan, cursor: foreignCursor }), 'INVALID_ARGUMENT');
   });
 }

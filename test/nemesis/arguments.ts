@@ -4,7 +4,7 @@ import { DcacheError } from '../../src/base/errors.js';
 import { isMode, type Mode } from '../../src/base/ids.js';
 import { resolveShape, toleratedFailures, type ClusterShape } from '../../src/bench/cluster/shape.js';
 import { FAULT_KINDS, kindsFor, type FaultKind } from './faults.js';
-import { KINDS_OF_NAMESPACES } from './namespaces.js';
+import { NAMESPACE_FAULT_KINDS } from './namespaces.js';
 import { isProtocol, type Protocol } from './protocols.js';
 
 export const EXIT_CODES = { passed: 0, violation: 1, usage: 2, stuck: 3, defect: 4, undecided: 5 } as const;
@@ -153,7 +153,7 @@ function parse(args: readonly string[]): Arguments | string {
   if (!(redundancyBoundMs > 0)) return `--whole-within is a number of seconds above 0, not "${values['whole-within']}"`;
   const allAtOnce = values['all-at-once'];
   if (network !== 'proxies' && network !== 'namespaces') return `--network is proxies or namespaces, not "${network}"`;
-  const possible = kindsFor(allAtOnce).filter((kind) => network === 'proxies' || KINDS_OF_NAMESPACES.includes(kind));
+  const possible = kindsFor(allAtOnce).filter((kind) => network === 'proxies' || NAMESPACE_FAULT_KINDS.includes(kind));
   const kinds = kindsOf(possible, values.only);
   if (typeof kinds === 'string') return kinds;
   const shape = shapeOf(mode, values);

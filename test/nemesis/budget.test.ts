@@ -15,7 +15,7 @@ test('no more nodes are affected than are tolerated, and affected ones may be hi
   taken(budget, 'n2');
   expect(budget.take(['n3'])).toBeUndefined();
   taken(budget, 'n1');
-  expect(budget.suffering).toEqual(['n1', 'n2']);
+  expect(budget.degraded).toEqual(['n1', 'n2']);
 });
 
 test('a link counts as one of its ends', () => {
@@ -38,7 +38,7 @@ test('a node that is down for another reason counts until all are in sync', () =
   budget.observe(['n3'], 0);
   expect(budget.take(['n1'])).toBeUndefined();
   taken(budget, 'n3');
-  expect(budget.suffering).toEqual(['n3']);
+  expect(budget.degraded).toEqual(['n3']);
 });
 
 test("a node's earlier faults stay counted while one of its links is disturbed", () => {
@@ -47,7 +47,7 @@ test("a node's earlier faults stay counted while one of its links is disturbed",
   const cut = taken(budget, 'n1', 'n2');
   budget.healed(down, 0);
   budget.observe([], LATER_MS);
-  expect(budget.suffering, 'the link is still cut').toEqual(['n1', 'n2']);
+  expect(budget.degraded, 'the link is still cut').toEqual(['n1', 'n2']);
   budget.healed(cut, LATER_MS);
   budget.observe([], 2 * LATER_MS);
   expect(budget.isClear).toBe(true);
@@ -58,7 +58,7 @@ test('a fault is forgotten only when all nodes are in sync a while after its end
   const pause = taken(budget, 'n1');
   budget.observe([], LATER_MS);
   budget.healed(pause, LATER_MS);
-  expect(budget.afflicted.size).toBe(0);
+  expect(budget.faulted.size).toBe(0);
   budget.observe([], LATER_MS + 100);
   expect(budget.take(['n2']), 'its removal may be on its way').toBeUndefined();
   budget.observe([], 2 * LATER_MS);

@@ -28,7 +28,7 @@ export class Budget {
   }
 
   /** Returns the nodes that may be down or resyncing. */
-  get suffering(): string[] {
+  get degraded(): string[] {
     return [...new Set([...this.charges].flatMap(({ nodes }) => nodes))];
   }
 
@@ -37,7 +37,7 @@ export class Budget {
   }
 
   /** Returns the nodes that an active fault affects. */
-  get afflicted(): Set<string> {
+  get faulted(): Set<string> {
     return new Set([...this.charges].flatMap(({ nodes, healedAtMs }) => (healedAtMs === undefined ? nodes : [])));
   }
 
@@ -47,7 +47,7 @@ export class Budget {
    */
   take(nodes: readonly string[]): Charge | undefined {
     const charge: Charge = { nodes, healedAtMs: undefined };
-    if (awayAtMost([...this.charges, charge]) > this.tolerated) return undefined;
+    if (maxDown([...this.charges, charge]) > this.tolerated) return undefined;
     this.charges.add(charge);
     return charge;
   }
@@ -65,19 +65,19 @@ export class Budget {
 
   /**
    * Records an observation of the nodes.
-   * @param away The nodes that are not in sync, for any reason, such as a busy machine.
+   * @param down The nodes that are not in sync, for any reason, such as a busy machine.
    * @param askedAtMs The time at which the status was requested.
    */
-  observe(away: readonly string[], askedAtMs: number): void {
-    const known = this.suffering;
-    for (const node of away) if (!known.includes(node)) this.charges.add({ nodes: [node], healedAtMs: askedAtMs });
-    if (away.length > 0) return;
+  observe(down: readonly string[], askedAtMs: number): void {
+    const known = this.degraded;
+    for (const node of down) if (!known.includes(node)) this.charges.add({ nodes: [node], healedAtMs: askedAtMs });
+    if (down.length > 0) return;
     const isOver = ({ healedAtMs }: Charge): boolean => healedAtMs !== undefined && healedAtMs + SETTLE_MS <= askedAtMs;
     const last = [...this.charges].filter((charge) => !isOver(charge));
     // Either end of a failed link may be removed, so the earlier faults of both nodes count for as long as it lasts.
-    const stillConcerned = new Set(last.flatMap(({ nodes }) => nodes));
+    const stillAffected = new Set(last.flatMap(({ nodes }) => nodes));
     for (const charge of this.charges) {
-      if (isOver(charge) && !charge.nodes.some((node) => stillConcerned.has(node))) this.charges.delete(charge);
+      if (isOver(charge) && !charge.nodes.some((node) => stillAffected.has(node))) this.charges.delete(charge);
     }
   }
 }
@@ -86,7 +86,7 @@ export class Budget {
  * Counts each charged node, and one node for each link. A link of a node that is down counts too, because it may have
  * caused the removal of the other end.
  */
-function awayAtMost(charges: readonly Charge[]): number {
-  const ofOne = charges.filter(({ nodes }) => nodes.length === 1);
-  return new Set(ofOne.flatMap(({ nodes }) => nodes)).size + (charges.length - ofOne.length);
+function maxDown(charges: readonly Charge[]): number {
+  const singleNode = charges.filter(({ nodes }) => nodes.length === 1);
+  return new Set(singleNode.flatMap(({ nodes }) => nodes)).size + (charges.length - singleNode.length);
 }

@@ -106,6 +106,6 @@ export class ChannelClients {
  * Returns undefined if the request is refused or its connection closes. Faults cause both, and the history then has no
  * reply.
  */
-function answerOf<Answer>(asked: Promise<Answer>): Promise<Answer | undefined> {
-  return asked.catch(() => undefined);
+function answerOf<Answer>(request: Promise<Answer>): Promise<Answer | undefined> {
+  return request.catch(() => undefined);
 }

@@ -4,9 +4,9 @@ import { describeFault, drawFault, FAULT_KINDS, kindsFor, type FaultKind } from 
 
 const NODES = ['n1', 'n2', 'n3'];
 
-function drawMany(seed: number, kinds: readonly FaultKind[], suffering: readonly string[] = []): string[] {
+function drawMany(seed: number, kinds: readonly FaultKind[], degraded: readonly string[] = []): string[] {
   const prng = new Prng(seed);
-  return Array.from({ length: 500 }, () => describeFault(drawFault(prng, kinds, { nodes: NODES, suffering })));
+  return Array.from({ length: 500 }, () => describeFault(drawFault(prng, kinds, { nodes: NODES, degraded })));
 }
 
 test('the same seed draws the same faults', () => {

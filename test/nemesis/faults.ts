@@ -82,7 +82,7 @@ export interface Victims {
   /** At least two. */
   readonly nodes: readonly string[];
   /** The nodes that are already faulty or recovering, so that another fault on them costs no budget. */
-  readonly suffering: readonly string[];
+  readonly degraded: readonly string[];
 }
 
 /** @param allAtOnce Whether all nodes may be killed at once. */
@@ -91,10 +91,10 @@ export function kindsFor(allAtOnce: boolean): readonly FaultKind[] {
 }
 
 /** @param kinds at least one */
-export function drawFault(prng: Prng, kinds: readonly FaultKind[], { nodes, suffering }: Victims): Fault {
+export function drawFault(prng: Prng, kinds: readonly FaultKind[], { nodes, degraded }: Victims): Fault {
   const kind = drawKind(prng, kinds);
-  const again = prng.chance(1, 3) && suffering.length > 0;
-  const first = prng.pick(again ? suffering : nodes);
+  const again = prng.chance(1, 3) && degraded.length > 0;
+  const first = prng.pick(again ? degraded : nodes);
   const second = prng.pick(nodes.filter((node) => node !== first));
   const link: Link = prng.chance(1, 2) ? [first, second] : [second, first];
   switch (kind) {
@@ -137,17 +137,17 @@ export function drawFault(prng: Prng, kinds: readonly FaultKind[], { nodes, suff
 
 /** "cut n1>n2 for 3000 ms" */
 export function describeFault(fault: Fault): string {
-  const whom = 'link' in fault ? ` ${fault.link.join('>')}` : 'node' in fault ? ` ${fault.node}` : '';
+  const target = 'link' in fault ? ` ${fault.link.join('>')}` : 'node' in fault ? ` ${fault.node}` : '';
   const length = 'ms' in fault ? ` for ${fault.ms} ms` : '';
   switch (fault.kind) {
     case 'isolate-one-way':
-      return `${fault.kind}${whom}${length}, it ${fault.receives ? 'hears and is not heard' : 'is heard and does not hear'}`;
+      return `${fault.kind}${target}${length}, it ${fault.receives ? 'hears and is not heard' : 'is heard and does not hear'}`;
     case 'slow':
-      return `${fault.kind}${whom}${length}, ${fault.latencyMs} ms and ${fault.bytesPerMs} kB/s`;
+      return `${fault.kind}${target}${length}, ${fault.latencyMs} ms and ${fault.bytesPerMs} kB/s`;
     case 'lossy':
-      return `${fault.kind}${whom}${length}, one in ${fault.oneIn} sent again after ${fault.resentAfterMs} ms`;
+      return `${fault.kind}${target}${length}, one in ${fault.oneIn} sent again after ${fault.resentAfterMs} ms`;
     default:
-      return `${fault.kind}${whom}${length}`;
+      return `${fault.kind}${target}${length}`;
   }
 }
 
@@ -156,10 +156,10 @@ function drawCutMs(prng: Prng): number {
 }
 
 function drawKind(prng: Prng, kinds: readonly FaultKind[]): FaultKind {
-  let lot = prng.below(kinds.reduce((sum, kind) => sum + WEIGHTS[kind], 0));
+  let draw = prng.below(kinds.reduce((sum, kind) => sum + WEIGHTS[kind], 0));
   for (const kind of kinds) {
-    lot -= WEIGHTS[kind];
-    if (lot < 0) return kind;
+    draw -= WEIGHTS[kind];
+    if (draw < 0) return kind;
   }
   throw new RangeError('a kind of fault is drawn from at least one');
 }

@@ -3,17 +3,17 @@ import { checkLinearizability } from '../checker/check.js';
 import { kvModel, type KvInput, type KvResult } from '../checker/kv-model.js';
 import type { Operation } from '../checker/operation.js';
 import { shrinkViolation } from '../checker/shrink.js';
-import { Finding } from './verdict.js';
+import { VerdictError } from './verdict.js';
 
 const MAX_SHOWN_KEYS = 3;
 
-export interface Judgement {
+export interface CheckResult {
   /** The keys whose search was abandoned because too many outcomes are unknown. */
   readonly undecided: number;
 }
 
 /** Throws a Finding when it is not linearizable. */
-export function judge(operations: readonly Operation<KvInput, KvResult>[]): Judgement {
+export function checkHistory(operations: readonly Operation<KvInput, KvResult>[]): CheckResult {
   const report = checkLinearizability(kvModel, operations);
   if (report.verdict !== 'violation') return { undecided: report.undecided.length };
   const lines = report.violations.slice(0, MAX_SHOWN_KEYS).flatMap((failure) => {
@@ -26,5 +26,5 @@ export function judge(operations: readonly Operation<KvInput, KvResult>[]): Judg
       }),
     ];
   });
-  throw new Finding('violation', [`${report.violations.length} keys are not linearizable`, ...lines].join('\n'));
+  throw new VerdictError('violation', [`${report.violations.length} keys are not linearizable`, ...lines].join('\n'));
 }

@@ -4,29 +4,29 @@
  */
 import { asDcacheError } from '../../src/base/errors.js';
 import type { DcacheClient } from '../../src/client/client.js';
-import { contract, expand, isSized, sizedValue } from '../support/sized-values.js';
-import { Finding } from './verdict.js';
+import { abbreviate, expand, isSized, sizedValue } from '../support/sized-values.js';
+import { VerdictError } from './verdict.js';
 
-interface Kept {
+interface RetainedValue {
   readonly value: string | null;
   readonly version: number;
 }
 
 /** The maximum number of values that a long run keeps. Older ones are deleted. */
-const MAX_KEPT = 20_000;
-const MAX_KEPT_BYTES = 48 * 1024 * 1024;
-const WIDTH = 64;
+const MAX_RETAINED = 20_000;
+const MAX_RETAINED_BYTES = 48 * 1024 * 1024;
+const CONCURRENCY = 64;
 const READ_TIMEOUT_MS = 20_000;
 
-export class KeptValues {
+export class RetainedValues {
   /** In the order in which they were kept. */
-  private readonly kept = new Map<string, Kept>();
+  private readonly retained = new Map<string, RetainedValue>();
   private bytes = 0;
   /** The number of reads that found the expected value. */
   reads = 0;
 
   get size(): number {
-    return this.kept.size;
+    return this.retained.size;
   }
 
   /** Writes values before the first fault, so that there is data to recover. */
@@ -39,35 +39,35 @@ export class KeptValues {
     });
   }
 
-  keep(key: string, entry: Kept): void {
-    this.kept.set(key, entry);
+  keep(key: string, entry: RetainedValue): void {
+    this.retained.set(key, entry);
     this.bytes += lengthOf(entry);
   }
 
   /** Deletes the oldest values beyond the maximum. */
-  async forgetOldest(client: DcacheClient): Promise<void> {
-    const forgotten: string[] = [];
-    for (const [key, entry] of this.kept) {
-      if (this.kept.size <= MAX_KEPT && this.bytes <= MAX_KEPT_BYTES) break;
-      this.kept.delete(key);
+  async deleteOldest(client: DcacheClient): Promise<void> {
+    const deleted: string[] = [];
+    for (const [key, entry] of this.retained) {
+      if (this.retained.size <= MAX_RETAINED && this.bytes <= MAX_RETAINED_BYTES) break;
+      this.retained.delete(key);
       this.bytes -= lengthOf(entry);
-      forgotten.push(key);
+      deleted.push(key);
     }
-    await client.mdel(forgotten);
+    await client.mdel(deleted);
   }
 
   /** Reads every value, or `sample` of them. Rejects with a Finding if one has changed or cannot be read. */
   async check(client: DcacheClient, sample = Infinity): Promise<void> {
-    const step = Math.max(1, Math.ceil(this.kept.size / sample));
-    const keys = [...this.kept.keys()].filter((_, i) => (i + this.reads) % step === 0);
+    const step = Math.max(1, Math.ceil(this.retained.size / sample));
+    const keys = [...this.retained.keys()].filter((_, i) => (i + this.reads) % step === 0);
     await inLanes(keys, async (key) => {
-      const expected = this.kept.get(key);
+      const expected = this.retained.get(key);
       const found = await read(client, key);
-      const value = found === undefined ? null : contract(found.value);
+      const value = found === undefined ? null : abbreviate(found.value);
       const version = found?.version ?? 0;
       if (value !== expected?.value || version !== expected.version) {
         const [was, is] = [describe(expected), describe({ value, version })];
-        throw new Finding('violation', `"${key}" was ${was} when its last write was over, and is now ${is}`);
+        throw new VerdictError('violation', `"${key}" was ${was} when its last write was over, and is now ${is}`);
       }
       this.reads++;
     });
@@ -79,15 +79,15 @@ async function read(client: DcacheClient, key: string): Promise<{ value: string;
     return await client.getWithVersion(key, { timeoutMs: READ_TIMEOUT_MS });
   } catch (error) {
     const { code, message } = asDcacheError(error);
-    throw new Finding('stuck', `"${key}" cannot be read although the cluster is healthy: ${code}, ${message}`);
+    throw new VerdictError('stuck', `"${key}" cannot be read although the cluster is healthy: ${code}, ${message}`);
   }
 }
 
-function lengthOf({ value }: Kept): number {
+function lengthOf({ value }: RetainedValue): number {
   return value === null ? 0 : isSized(value) ? expand(value).length : value.length;
 }
 
-function describe(entry: Kept | undefined): string {
+function describe(entry: RetainedValue | undefined): string {
   if (entry === undefined || entry.value === null) return 'missing';
   return `${entry.value} (version ${entry.version})`;
 }
@@ -98,5 +98,5 @@ export async function inLanes<Item>(items: readonly Item[], work: (item: Item) =
   const lane = async (): Promise<void> => {
     for (const item of rest) await work(item);
   };
-  await Promise.all(Array.from({ length: Math.min(WIDTH, items.length) }, lane));
+  await Promise.all(Array.from({ length: Math.min(CONCURRENCY, items.length) }, lane));
 }

@@ -28,9 +28,9 @@ export function directionsOf(fault: LinkFault, nodes: readonly string[]): readon
     case 'isolate-one-way': {
       const others = nodes.filter((node) => node !== fault.node);
       const out = others.map((other): Link => [fault.node, other]);
-      const into = others.map((other): Link => [other, fault.node]);
-      if (fault.kind === 'isolate') return [...out, ...into];
-      return fault.receives ? out : into;
+      const inbound = others.map((other): Link => [other, fault.node]);
+      if (fault.kind === 'isolate') return [...out, ...inbound];
+      return fault.receives ? out : inbound;
     }
     default:
       return assertNever(fault, 'fault of a link');
@@ -38,7 +38,7 @@ export function directionsOf(fault: LinkFault, nodes: readonly string[]): readon
 }
 
 /** @param prng Draws the losses of a lossy link. */
-export function begin(network: ClusterNetwork, fault: LinkFault, nodes: readonly string[], prng: Prng): Promise<void> {
+export function inject(network: ClusterNetwork, fault: LinkFault, nodes: readonly string[], prng: Prng): Promise<void> {
   return setAll(network, directionsOf(fault, nodes), () => conditionOf(fault, prng));
 }
 

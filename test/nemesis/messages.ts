@@ -35,7 +35,7 @@ export interface Subscription {
 }
 
 /** An interval in which messages may be lost between two nodes, or between one node and all others. */
-export interface Disturbance {
+export interface FaultWindow {
   readonly nodes: readonly string[];
   readonly fromMs: number;
   untilMs: number;
@@ -44,7 +44,7 @@ export interface Disturbance {
 export interface MessageHistory {
   readonly published: readonly Published[];
   readonly subscriptions: readonly Subscription[];
-  readonly disturbances: readonly Disturbance[];
+  readonly faultWindows: readonly FaultWindow[];
 }
 
 export interface MessageCounts {
@@ -54,14 +54,14 @@ export interface MessageCounts {
 }
 
 /** The time after a fault until the links have reconnected. */
-const AFTERMATH_MS = 5_000;
+const RECONNECT_MS = 5_000;
 
 const nameOf = ({ publisher, number }: Received): string => `message ${number} of ${publisher}`;
 
 /** Returns a description of the first broken rule, or else the counts of what was checked. */
-export function judgeMessages({ published, subscriptions, disturbances }: MessageHistory): string | MessageCounts {
+export function checkMessages({ published, subscriptions, faultWindows }: MessageHistory): string | MessageCounts {
   const byName = new Map(published.map((message) => [nameOf(message), message]));
-  const owedTo = new Map<Published, number>();
+  const expectedReceivers = new Map<Published, number>();
   const counts = { received: 0, owed: 0 };
   for (const subscription of subscriptions) {
     const where = `at ${subscription.node}`;
@@ -75,24 +75,27 @@ export function judgeMessages({ published, subscriptions, disturbances }: Messag
       last.set(publisher, number);
     }
     const names = new Set(subscription.received.map(nameOf));
-    const owed = published.filter((message) => isOwed(message, subscription, disturbances));
-    const missed = owed.find((message) => !names.has(nameOf(message)));
+    const expected = published.filter((message) => mustBeDelivered(message, subscription, faultWindows));
+    const missed = expected.find((message) => !names.has(nameOf(message)));
     if (missed !== undefined) return `${nameOf(missed)}, of ${missed.node}, was missed ${where}`;
-    for (const message of owed) owedTo.set(message, (owedTo.get(message) ?? 0) + 1);
+    for (const message of expected) expectedReceivers.set(message, (expectedReceivers.get(message) ?? 0) + 1);
     counts.received += names.size;
-    counts.owed += owed.length;
+    counts.owed += expected.length;
   }
-  for (const [message, count] of owedTo) {
+  for (const [message, count] of expectedReceivers) {
     if ((message.receivers ?? count) < count) return `${nameOf(message)} has reached more than PUBLISH has counted`;
   }
   return counts;
 }
 
-function isOwed(message: Published, { node, fromMs, untilMs }: Subscription, all: readonly Disturbance[]): boolean {
+function mustBeDelivered(
+  message: Published,
+  { node, fromMs, untilMs }: Subscription,
+  all: readonly FaultWindow[],
+): boolean {
   const { sentAtMs, answeredAtMs = Infinity } = message;
   if (sentAtMs < fromMs || answeredAtMs > untilMs) return false;
-  const isBetween = ({ nodes }: Disturbance): boolean => nodes.every((one) => one === node || one === message.node);
-  const isMeanwhile = (one: Disturbance): boolean =>
-    one.fromMs <= answeredAtMs && sentAtMs <= one.untilMs + AFTERMATH_MS;
-  return message.node === node || !all.some((one) => isBetween(one) && isMeanwhile(one));
+  const isBetween = ({ nodes }: FaultWindow): boolean => nodes.every((one) => one === node || one === message.node);
+  const overlaps = (one: FaultWindow): boolean => one.fromMs <= answeredAtMs && sentAtMs <= one.untilMs + RECONNECT_MS;
+  return message.node === node || !all.some((one) => isBetween(one) && overlaps(one));
 }

@@ -21,10 +21,10 @@ const run = promisify(execFile);
 
 const SWITCH = 'switch';
 const SWITCH_ADDRESS = '10.77.0.254/24';
-const NOBODY = '02:00:00:00:ff:ff';
+const BLACKHOLE_MAC = '02:00:00:00:ff:ff';
 
 /** The link conditions that a switch can produce. */
-export const KINDS_OF_NAMESPACES: readonly FaultKind[] = [
+export const NAMESPACE_FAULT_KINDS: readonly FaultKind[] = [
   'kill',
   'stop',
   'pause',
@@ -36,45 +36,45 @@ export const KINDS_OF_NAMESPACES: readonly FaultKind[] = [
   'isolate-one-way',
 ];
 
-interface Place {
+interface NodeInterface {
   readonly address: string;
-  readonly hardware: string;
+  readonly mac: string;
   /** Keeps the namespace alive. */
   readonly holder: NodeProcess;
 }
 
 export class NamespaceNetwork implements ClusterNetwork {
-  private readonly logFolder: string;
-  private readonly places = new Map<string, Place>();
+  private readonly logDir: string;
+  private readonly interfaces = new Map<string, NodeInterface>();
 
-  /** @param logFolder The log directory of the processes that keep the namespaces alive. */
-  constructor(logFolder: string) {
-    this.logFolder = logFolder;
+  /** @param logDir The log directory of the processes that keep the namespaces alive. */
+  constructor(logDir: string) {
+    this.logDir = logDir;
   }
 
   hostsOf(number: number): Pick<NodeAddresses, 'host' | 'advertisedHost'> {
     return { host: addressOf(number), advertisedHost: addressOf(number) };
   }
 
-  async open(places: readonly NodeAddresses[]): Promise<void> {
+  async open(interfaces: readonly NodeAddresses[]): Promise<void> {
     await ip('link', 'set', 'lo', 'up');
     await ip('link', 'add', SWITCH, 'type', 'bridge');
     await ip('addr', 'add', SWITCH_ADDRESS, 'dev', SWITCH);
     await ip('link', 'set', SWITCH, 'up');
-    for (const [i, { nodeId, host }] of places.entries()) await this.plug(nodeId, host, i + 1);
-    for (const [from] of this.places) {
-      for (const [to, { hardware }] of this.places) if (from !== to) await this.pointTo(from, to, hardware);
+    for (const [i, { nodeId, host }] of interfaces.entries()) await this.attach(nodeId, host, i + 1);
+    for (const [from] of this.interfaces) {
+      for (const [to, { mac }] of this.interfaces) if (from !== to) await this.setNeighbor(from, to, mac);
     }
   }
 
   commandAt(nodeId: string, command: readonly string[]): readonly string[] {
-    return [...this.within(nodeId), ...command];
+    return [...this.nsenterPrefix(nodeId), ...command];
   }
 
   /** Throws a TypeError for a condition that a switch cannot produce. */
   async set(from: string, to: string, condition: LinkCondition): Promise<void> {
     if (condition.type === 'slow') throw new TypeError('a link between namespaces is cut or open');
-    await this.pointTo(from, to, condition.type === 'held' ? NOBODY : this.placeOf(to).hardware);
+    await this.setNeighbor(from, to, condition.type === 'held' ? BLACKHOLE_MAC : this.interfaceOf(to).mac);
   }
 
   reset(): number {
@@ -82,18 +82,18 @@ export class NamespaceNetwork implements ClusterNetwork {
   }
 
   async close(): Promise<void> {
-    await Promise.all([...this.places.values()].map(({ holder }) => holder.kill()));
-    if (this.places.size > 0) await ip('link', 'del', SWITCH);
+    await Promise.all([...this.interfaces.values()].map(({ holder }) => holder.kill()));
+    if (this.interfaces.size > 0) await ip('link', 'del', SWITCH);
   }
 
-  private async plug(nodeId: string, address: string, number: number): Promise<void> {
-    const hardware = `02:00:00:00:00:${number.toString(16).padStart(2, '0')}`;
-    const logFile = join(this.logFolder, 'namespaces.log');
+  private async attach(nodeId: string, address: string, number: number): Promise<void> {
+    const mac = `02:00:00:00:00:${number.toString(16).padStart(2, '0')}`;
+    const logFile = join(this.logDir, 'namespaces.log');
     const holder = new NodeProcess(`namespace of ${nodeId}`, ['unshare', '--net', 'sleep', 'infinity'], logFile);
-    this.places.set(nodeId, { address, hardware, holder });
-    const cable = `to-${nodeId}`;
-    await ip('link', 'add', cable, 'type', 'veth', 'peer', 'name', 'eth0');
-    await ip('link', 'set', cable, 'master', SWITCH, 'up');
+    this.interfaces.set(nodeId, { address, mac, holder });
+    const veth = `to-${nodeId}`;
+    await ip('link', 'add', veth, 'type', 'veth', 'peer', 'name', 'eth0');
+    await ip('link', 'set', veth, 'master', SWITCH, 'up');
     // The namespace exists only shortly after its process starts. Until then, the other end would move into its current
     // namespace.
     await until(`${nodeId} has a namespace`, async () => {
@@ -101,29 +101,29 @@ export class NamespaceNetwork implements ClusterNetwork {
       return !links.includes(SWITCH);
     });
     await ip('link', 'set', 'eth0', 'netns', String(holder.pid));
-    await this.ipIn(nodeId, 'link', 'set', 'eth0', 'address', hardware, 'up');
+    await this.ipIn(nodeId, 'link', 'set', 'eth0', 'address', mac, 'up');
     await this.ipIn(nodeId, 'addr', 'add', `${address}/24`, 'dev', 'eth0');
     await this.ipIn(nodeId, 'link', 'set', 'lo', 'up');
   }
 
-  private async pointTo(from: string, to: string, hardware: string): Promise<void> {
-    const { address } = this.placeOf(to);
-    await this.ipIn(from, 'neigh', 'replace', address, 'lladdr', hardware, 'nud', 'permanent', 'dev', 'eth0');
+  private async setNeighbor(from: string, to: string, mac: string): Promise<void> {
+    const { address } = this.interfaceOf(to);
+    await this.ipIn(from, 'neigh', 'replace', address, 'lladdr', mac, 'nud', 'permanent', 'dev', 'eth0');
   }
 
   private async ipIn(nodeId: string, ...args: string[]): Promise<string> {
-    const [program = '', ...rest] = [...this.within(nodeId), 'ip', ...args];
+    const [program = '', ...rest] = [...this.nsenterPrefix(nodeId), 'ip', ...args];
     return (await run(program, rest)).stdout;
   }
 
-  private within(nodeId: string): string[] {
-    return ['nsenter', `--net=/proc/${this.placeOf(nodeId).holder.pid}/ns/net`];
+  private nsenterPrefix(nodeId: string): string[] {
+    return ['nsenter', `--net=/proc/${this.interfaceOf(nodeId).holder.pid}/ns/net`];
   }
 
-  private placeOf(nodeId: string): Place {
-    const place = this.places.get(nodeId);
-    if (place === undefined) throw new RangeError(`${nodeId} has no place in this network`);
-    return place;
+  private interfaceOf(nodeId: string): NodeInterface {
+    const nic = this.interfaces.get(nodeId);
+    if (nic === undefined) throw new RangeError(`${nodeId} has no place in this network`);
+    return nic;
   }
 }
 

@@ -9,12 +9,12 @@ import { assertNever } from '../../src/base/assert.js';
 import { Prng } from '../../src/base/prng.js';
 import { NodeProcess } from '../../src/bench/cluster/node-process.js';
 import type { SpawnedCluster } from '../../src/bench/cluster/spawned-cluster.js';
-import { isBack } from '../../src/core/cluster/redundancy.js';
+import { hasRejoined } from '../../src/core/cluster/redundancy.js';
 import { Budget, type Charge } from './budget.js';
 import { describeFault, drawFault, type Fault, type FaultKind } from './faults.js';
-import { begin, directionsOf, end, type LinkFault } from './link-faults.js';
-import type { Disturbance } from './messages.js';
-import { Finding } from './verdict.js';
+import { inject, directionsOf, end, type LinkFault } from './link-faults.js';
+import type { FaultWindow } from './messages.js';
+import { VerdictError } from './verdict.js';
 
 const DCACHE = fileURLToPath(new URL('../../bin/dcache', import.meta.url));
 const WATCH_MS = 500;
@@ -26,14 +26,14 @@ const MAX_WAIT_MS = 4_000;
 /** How much a round may be extended for its first fault, except at the end of a run. */
 const FIRST_FAULT_MS = 120_000;
 /** A node that is asked to stop gives up handing over after 10 s, and may be alone on a busy machine. */
-const STOP_BOUND_MS = 60_000;
+const STOP_TIMEOUT_MS = 60_000;
 const RESTART_WAIT = '90s';
 
 export interface NemesisDeps {
   readonly cluster: SpawnedCluster;
   /** The number of nodes that may be down at once. */
   readonly tolerated: number;
-  readonly logFolder: string;
+  readonly logDir: string;
   readonly logLine: (line: string) => void;
 }
 
@@ -51,7 +51,7 @@ export class Nemesis {
   /** The faults that were injected. */
   readonly counts = new Map<FaultKind, number>();
   /** The faults that may lose messages between live nodes. A node's exit is not one, because its clients notice it. */
-  readonly disturbances: Disturbance[] = [];
+  readonly faultWindows: FaultWindow[] = [];
   private readonly deps: NemesisDeps;
   private readonly budget: Budget;
   private readonly nodes: readonly string[];
@@ -60,9 +60,9 @@ export class Nemesis {
   /** The nodes that were stopped on purpose. */
   private readonly down = new Set<string>();
   private inFlight = 0;
-  private struck = 0;
+  private injectedCount = 0;
   private watching = false;
-  private lookedAtMs = 0;
+  private polledAtMs = 0;
 
   constructor(deps: NemesisDeps) {
     this.deps = deps;
@@ -78,22 +78,22 @@ export class Nemesis {
     const failures: unknown[] = [];
     const done: Promise<void>[] = [];
     const prng = new Prng(seed);
-    const beganMs = performance.now();
+    const startedAtMs = performance.now();
     const watch = setInterval(() => {
       this.watch().catch((error: unknown) => failures.push(error));
     }, WATCH_MS);
     try {
       // Nodes that a busy machine has delayed may use up the fault budget for all that time.
       const endMs = (): number =>
-        untilMs + (done.length === 0 && untilMs - beganMs >= MAX_WAIT_MS ? FIRST_FAULT_MS : 0);
+        untilMs + (done.length === 0 && untilMs - startedAtMs >= MAX_WAIT_MS ? FIRST_FAULT_MS : 0);
       while (performance.now() < endMs() && failures.length === 0) {
         // All parameters are drawn even if the fault is skipped, so that later draws stay deterministic.
-        const ofFault = prng.fork();
-        await pause(ofFault.below(maxGapMs));
-        const fault = drawFault(ofFault, kinds, { nodes: this.nodes, suffering: this.budget.suffering });
-        const charges = await this.afford(fault, Math.min(endMs(), performance.now() + MAX_WAIT_MS));
+        const faultPrng = prng.fork();
+        await pause(faultPrng.below(maxGapMs));
+        const fault = drawFault(faultPrng, kinds, { nodes: this.nodes, degraded: this.budget.degraded });
+        const charges = await this.acquireBudget(fault, Math.min(endMs(), performance.now() + MAX_WAIT_MS));
         if (charges === undefined) continue;
-        done.push(this.execute(fault, charges, ofFault).catch((error: unknown) => void failures.push(error)));
+        done.push(this.execute(fault, charges, faultPrng).catch((error: unknown) => void failures.push(error)));
       }
       await Promise.all(done);
     } finally {
@@ -107,11 +107,11 @@ export class Nemesis {
     for (const nodeId of this.nodes) {
       const node = this.deps.cluster.processOf(nodeId);
       if (this.down.has(nodeId) || node.running) continue;
-      throw new Finding('defect', `${nodeId} ${await node.ended}. It said last:\n${node.tail()}`);
+      throw new VerdictError('defect', `${nodeId} ${await node.exited}. It said last:\n${node.tail()}`);
     }
   }
 
-  private async afford(fault: Fault, giveUpAtMs: number): Promise<readonly Charge[] | undefined> {
+  private async acquireBudget(fault: Fault, giveUpAtMs: number): Promise<readonly Charge[] | undefined> {
     for (;;) {
       const charges = this.take(fault);
       if (charges !== undefined) return charges;
@@ -130,8 +130,8 @@ export class Nemesis {
       return budget.takeAll(nodes);
     }
     if (fault.kind === 'rolling-restart' && !budget.isClear) return undefined;
-    const concerned = 'node' in fault ? [fault.node] : 'link' in fault ? fault.link : [];
-    const charge = budget.take(concerned);
+    const affected = 'node' in fault ? [fault.node] : 'link' in fault ? fault.link : [];
+    const charge = budget.take(affected);
     return charge === undefined ? undefined : [charge];
   }
 
@@ -157,16 +157,16 @@ export class Nemesis {
     const claims = this.claimsOf(fault);
     for (const claim of claims) this.busy.add(claim);
     this.inFlight++;
-    this.struck++;
+    this.injectedCount++;
     this.counts.set(fault.kind, (this.counts.get(fault.kind) ?? 0) + 1);
     this.deps.logLine(describeFault(fault));
     const nodes = 'link' in fault ? fault.link : 'node' in fault ? [fault.node] : [];
-    const disturbance = { nodes, fromMs: performance.now(), untilMs: Infinity };
-    if (nodes.length > 0 && fault.kind !== 'kill' && fault.kind !== 'stop') this.disturbances.push(disturbance);
+    const faultWindow = { nodes, fromMs: performance.now(), untilMs: Infinity };
+    if (nodes.length > 0 && fault.kind !== 'kill' && fault.kind !== 'stop') this.faultWindows.push(faultWindow);
     try {
       await this.injectAndHeal(fault, prng);
     } finally {
-      disturbance.untilMs = performance.now();
+      faultWindow.untilMs = performance.now();
       this.inFlight--;
       for (const claim of claims) this.busy.delete(claim);
       for (const charge of charges) this.budget.healed(charge, performance.now());
@@ -200,15 +200,15 @@ export class Nemesis {
       case 'isolate-one-way':
       case 'slow':
       case 'lossy':
-        return this.disturb(fault, prng);
+        return this.injectLinkFault(fault, prng);
       default:
         return assertNever(fault, 'fault');
     }
   }
 
-  private async disturb(fault: LinkFault, prng: Prng): Promise<void> {
+  private async injectLinkFault(fault: LinkFault, prng: Prng): Promise<void> {
     const { network } = this.deps.cluster;
-    await begin(network, fault, this.nodes, prng);
+    await inject(network, fault, this.nodes, prng);
     await pause(fault.ms);
     await end(network, fault, this.nodes);
   }
@@ -229,29 +229,33 @@ export class Nemesis {
     node.signal('SIGTERM');
     let timer: NodeJS.Timeout | undefined;
     const timeout = new Promise<undefined>((resolve) => {
-      timer = setTimeout(() => resolve(undefined), STOP_BOUND_MS);
+      timer = setTimeout(() => resolve(undefined), STOP_TIMEOUT_MS);
     });
-    const how = await Promise.race([node.ended, timeout]);
+    const how = await Promise.race([node.exited, timeout]);
     clearTimeout(timer);
     if (how === undefined)
-      throw new Finding('stuck', `${nodeId} has not stopped ${STOP_BOUND_MS / 1000} s after SIGTERM:\n${node.tail()}`);
+      throw new VerdictError(
+        'stuck',
+        `${nodeId} has not stopped ${STOP_TIMEOUT_MS / 1000} s after SIGTERM:\n${node.tail()}`,
+      );
     // A process that has just started has no signal handlers yet, and one that was about to restart reports that.
-    const inOrder = ['exited with code 0', 'exited with code 75', 'was killed by SIGTERM'];
-    if (!inOrder.includes(how)) throw new Finding('defect', `${nodeId} was asked to stop and ${how}:\n${node.tail()}`);
+    const cleanExits = ['exited with code 0', 'exited with code 75', 'was killed by SIGTERM'];
+    if (!cleanExits.includes(how))
+      throw new VerdictError('defect', `${nodeId} was asked to stop and ${how}:\n${node.tail()}`);
   }
 
   private async restartAll(): Promise<void> {
-    const { cluster, logFolder } = this.deps;
-    const { struck } = this;
+    const { cluster, logDir } = this.deps;
+    const { injectedCount } = this;
     const endpoints = cluster.endpoints.join(',');
     const args = ['cluster', 'restart', '--endpoints', endpoints, '--wait', RESTART_WAIT];
     const command = [process.execPath, DCACHE, ...args];
-    const restart = new NodeProcess('cluster restart', command, join(logFolder, 'rolling-restart.log'));
-    const how = await restart.ended;
+    const restart = new NodeProcess('cluster restart', command, join(logDir, 'rolling-restart.log'));
+    const how = await restart.exited;
     if (restart.exitCode === 0) return;
     // A refusal that results from another fault is expected.
-    if (this.struck > struck) return this.deps.logLine(`rolling-restart ${how}: ${restart.tail()}`);
-    throw new Finding(
+    if (this.injectedCount > injectedCount) return this.deps.logLine(`rolling-restart ${how}: ${restart.tail()}`);
+    throw new VerdictError(
       'stuck',
       `\`dcache cluster restart\` ${how}, with no other fault in progress:\n${restart.tail()}`,
     );
@@ -262,7 +266,7 @@ export class Nemesis {
     this.watching = true;
     try {
       await this.checkNodes();
-      const sinceMs = performance.now() - this.lookedAtMs;
+      const sinceMs = performance.now() - this.polledAtMs;
       if (sinceMs > (this.budget.isClear ? POLL_WHILE_CLEAR_MS : CHECK_INTERVAL_MS)) await this.check();
     } finally {
       this.watching = false;
@@ -271,11 +275,11 @@ export class Nemesis {
 
   private async check(): Promise<void> {
     const askedAtMs = performance.now();
-    this.lookedAtMs = askedAtMs;
-    const report = await this.deps.cluster.report(this.budget.afflicted);
+    this.polledAtMs = askedAtMs;
+    const report = await this.deps.cluster.report(this.budget.faulted);
     if (report === undefined || report.nodes.length < this.nodes.length) return;
-    const away = report.nodes.filter((node) => !isBack(report, node)).map(({ nodeId }) => nodeId);
-    this.budget.observe(away, askedAtMs);
+    const down = report.nodes.filter((node) => !hasRejoined(report, node)).map(({ nodeId }) => nodeId);
+    this.budget.observe(down, askedAtMs);
   }
 }
 

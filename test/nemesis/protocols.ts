@@ -4,8 +4,8 @@
  */
 import type { SpawnedCluster } from '../../src/bench/cluster/spawned-cluster.js';
 import type { DcacheClient } from '../../src/client/client.js';
-import { LibraryAsker, type Asker } from '../support/recorded-requests.js';
-import { RedisAsker } from '../support/redis-asker.js';
+import { LibraryAdapter, type ProtocolClient } from '../support/recorded-requests.js';
+import { RedisAdapter } from '../support/redis-asker.js';
 
 export type Protocol = 'grpc' | 'near' | 'redis' | 'redis-cluster';
 
@@ -17,7 +17,7 @@ export interface Access {
   /** The addresses of all nodes. */
   readonly endpoints: readonly string[];
   readonly hasVersions: boolean;
-  readonly connect: (endpoints: readonly string[]) => Asker;
+  readonly connect: (endpoints: readonly string[]) => ProtocolClient;
 }
 
 /** @param connect the client library */
@@ -28,8 +28,8 @@ export function accessTo(
 ): Access {
   if (protocol === 'grpc' || protocol === 'near') {
     const { endpoints } = cluster;
-    return { endpoints, hasVersions: true, connect: (some) => new LibraryAsker(connect(some)) };
+    return { endpoints, hasVersions: true, connect: (some) => new LibraryAdapter(connect(some)) };
   }
   const endpoints = protocol === 'redis' ? cluster.redisEndpoints : cluster.redisClusterEndpoints;
-  return { endpoints, hasVersions: false, connect: (some) => new RedisAsker(some) };
+  return { endpoints, hasVersions: false, connect: (some) => new RedisAdapter(some) };
 }

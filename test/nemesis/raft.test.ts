@@ -26,7 +26,7 @@ test(
       console.log('no network namespaces for this user on this machine: links have proxies instead');
     const args = ['--mode', 'raft', '--all-at-once', '--network', network, '--seed', '4', '--minutes', '0.2'];
     const nemesis = new Child('nemesis', [NEMESIS, ...args, '--output', folder], { cwd: folder });
-    const { exitCode } = await nemesis.ended;
+    const { exitCode } = await nemesis.exited;
     const { output } = nemesis;
     expect(exitCode, output).toBe(0);
     expect(output).toMatch(/raft, 3 nodes, seed 4: 1 rounds in \d+ s over grpc\n {2}\d{3,} operations checked/);

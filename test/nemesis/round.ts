@@ -12,16 +12,16 @@ import { historyHeader, historyLine } from '../checker/history-file.js';
 import type { KvInput, KvResult } from '../checker/kv-model.js';
 import { HistoryRecorder } from '../checker/recorder.js';
 import type { Operation } from '../checker/operation.js';
-import { LibraryAsker, request } from '../support/recorded-requests.js';
+import { LibraryAdapter, request } from '../support/recorded-requests.js';
 import { ChannelClients } from './channel-clients.js';
 import type { FaultKind } from './faults.js';
-import { judge } from './judge.js';
-import { inLanes, type KeptValues } from './kept-values.js';
-import { judgeMessages, type MessageCounts } from './messages.js';
+import { checkHistory } from './judge.js';
+import { inLanes, type RetainedValues } from './kept-values.js';
+import { checkMessages, type MessageCounts } from './messages.js';
 import type { Nemesis } from './nemesis.js';
 import { accessTo, type Protocol } from './protocols.js';
 import { TransactionClients } from './transaction-clients.js';
-import { Finding } from './verdict.js';
+import { VerdictError } from './verdict.js';
 import { drawWorkload, Workload } from './workload.js';
 
 /** Within the fault tolerance, some request must be answered within this time. */
@@ -48,7 +48,7 @@ export interface RoundDeps {
   /** Whether there are publishers and subscribers too. */
   readonly hasChannels: boolean;
   readonly nemesis: Nemesis;
-  readonly kept: KeptValues;
+  readonly retained: RetainedValues;
   /** The time within which the cluster must be fully redundant after the last fault. */
   readonly redundancyBoundMs: number;
   readonly logLine: (line: string) => void;
@@ -90,8 +90,8 @@ export function drawRound(
 }
 
 /** Rejects with a Finding, or an error of this program. */
-export async function playRound(plan: RoundPlan, deps: RoundDeps): Promise<RoundReport> {
-  const { cluster, protocol, kept, logLine } = deps;
+export async function runRound(plan: RoundPlan, deps: RoundDeps): Promise<RoundReport> {
+  const { cluster, protocol, retained, logLine } = deps;
   const file = openSync(plan.historyFile, 'w');
   writeSync(file, `${historyHeader(kvCodec.model)}\n`);
   const recorder = new HistoryRecorder<KvInput, KvResult>((event) => void writeSync(file, `${historyLine(event)}\n`));
@@ -113,8 +113,8 @@ export async function playRound(plan: RoundPlan, deps: RoundDeps): Promise<Round
     const prng = new Prng(plan.seed);
     const parameters = drawWorkload(prng);
     const workload = new Workload(parameters, { ...access, clients, recorder, prng, prefix: `r${plan.number}` });
-    const striking = injectWhileServing(plan, deps, workload);
-    const outcome = await striking.then(
+    const injecting = injectWhileServing(plan, deps, workload);
+    const outcome = await injecting.then(
       () => undefined,
       (error: unknown) => ({ error }),
     );
@@ -125,17 +125,18 @@ export async function playRound(plan: RoundPlan, deps: RoundDeps): Promise<Round
     const healedAtMs = performance.now();
     await untilFullyRedundant(deps);
     const redundantAfterMs = performance.now() - healedAtMs;
-    if (!ended) throw new Finding('stuck', 'requests of the client library have not ended long after their timeouts');
+    if (!ended)
+      throw new VerdictError('stuck', 'requests of the client library have not ended long after their timeouts');
     const keys = new Set(recorder.operations().map(({ key }) => key));
     await inLanes([...keys], (key) => read(key, reader, recorder));
-    await kept.check(reader, SAMPLE);
+    await retained.check(reader, SAMPLE);
     const operations = recorder.operations();
-    const { undecided } = judge(operations);
-    const messages = judgeChannels(channels, deps.nemesis, `${plan.historyFile}.messages.json`);
-    const transacted = await transactions.judge(deps.redundancyBoundMs);
-    if (losses.length > 0) throw new Finding('violation', `a client was notified of a loss: ${losses[0]}`);
-    keepWhatIsSettled(operations, kept);
-    await kept.forgetOldest(reader);
+    const { undecided } = checkHistory(operations);
+    const messages = checkChannels(channels, deps.nemesis, `${plan.historyFile}.messages.json`);
+    const transacted = await transactions.verify(deps.redundancyBoundMs);
+    if (losses.length > 0) throw new VerdictError('violation', `a client was notified of a loss: ${losses[0]}`);
+    retainSettled(operations, retained);
+    await retained.deleteOldest(reader);
     logLine(`round ${plan.number} judged`);
     const count = (type: string): number => operations.filter((operation) => operation.outcome.type === type).length;
     return {
@@ -161,16 +162,16 @@ export async function playRound(plan: RoundPlan, deps: RoundDeps): Promise<Round
  * Throws a Finding if a rule is broken.
  * @param file Receives the history in that case.
  */
-function judgeChannels(
+function checkChannels(
   { published, subscriptions }: ChannelClients,
-  { disturbances }: Nemesis,
+  { faultWindows }: Nemesis,
   file: string,
 ): MessageCounts {
-  const history = { published, subscriptions, disturbances };
-  const verdict = judgeMessages(history);
+  const history = { published, subscriptions, faultWindows };
+  const verdict = checkMessages(history);
   if (typeof verdict !== 'string') return verdict;
   writeFileSync(file, JSON.stringify(history));
-  throw new Finding('violation', `${verdict}; see ${file}`);
+  throw new VerdictError('violation', `${verdict}; see ${file}`);
 }
 
 /** Rejects with a Finding if no request is answered for too long. */
@@ -181,7 +182,9 @@ async function injectWhileServing(plan: RoundPlan, { nemesis }: RoundDeps, workl
     timer = setInterval(() => {
       if (workload.stallMs() < STALL_BOUND_MS) return;
       const failures = [...workload.failures].map(([code, count]) => `${code} ${count}`).join(', ');
-      reject(new Finding('stuck', `no request was done for ${STALL_BOUND_MS / 1000} s; failures so far: ${failures}`));
+      reject(
+        new VerdictError('stuck', `no request was done for ${STALL_BOUND_MS / 1000} s; failures so far: ${failures}`),
+      );
     }, 1_000);
   });
   try {
@@ -197,30 +200,30 @@ async function untilFullyRedundant({ cluster, nemesis, redundancyBoundMs }: Roun
     await cluster.untilFullyRedundant(redundancyBoundMs);
   } catch (error) {
     await nemesis.checkNodes();
-    if (error instanceof DcacheError) throw new Finding('stuck', error.message);
+    if (error instanceof DcacheError) throw new VerdictError('stuck', error.message);
     throw error;
   }
 }
 
 async function read(key: string, client: DcacheClient, recorder: HistoryRecorder<KvInput, KvResult>): Promise<void> {
   const outcome = await request(
-    { name: 'reader', client: new LibraryAsker(client), recorder },
+    { name: 'reader', client: new LibraryAdapter(client), recorder },
     key,
     { type: 'get' },
     { timeoutMs: READ_TIMEOUT_MS },
   );
   if (outcome.type === 'done') return;
   const { code, message } = outcome.error;
-  throw new Finding('stuck', `"${key}" cannot be read although the cluster is healthy: ${code}, ${message}`);
+  throw new VerdictError('stuck', `"${key}" cannot be read although the cluster is healthy: ${code}, ${message}`);
 }
 
 /** A write with an unknown outcome may still take effect. */
-function keepWhatIsSettled(operations: readonly Operation<KvInput, KvResult>[], kept: KeptValues): void {
+function retainSettled(operations: readonly Operation<KvInput, KvResult>[], retained: RetainedValues): void {
   const open = new Set(operations.flatMap(({ key, outcome }) => (outcome.type === 'unknown' ? [key] : [])));
   for (const { client, key, outcome } of operations) {
     if (client !== 'reader' || outcome.type !== 'done' || outcome.result.type !== 'get' || open.has(key)) continue;
     const { value, version = 0 } = outcome.result;
-    kept.keep(key, { value, version });
+    retained.keep(key, { value, version });
   }
 }
 

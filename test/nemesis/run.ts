@@ -8,14 +8,14 @@ import { LinkProxies } from '../../src/bench/cluster/link-proxies.js';
 import { SpawnedCluster } from '../../src/bench/cluster/spawned-cluster.js';
 import { DcacheClient } from '../../src/client/client.js';
 import type { RunArguments } from './arguments.js';
-import { KeptValues } from './kept-values.js';
+import { RetainedValues } from './kept-values.js';
 import { NamespaceNetwork } from './namespaces.js';
 import { Nemesis } from './nemesis.js';
 import { describeRound, type RunReport } from './report.js';
-import { drawRound, playRound, type RoundReport } from './round.js';
+import { drawRound, runRound, type RoundReport } from './round.js';
 import { verdictOf, type Verdict } from './verdict.js';
 
-const FILLING = { entries: 3_000, bytes: 400 } as const;
+const PRELOAD = { entries: 3_000, bytes: 400 } as const;
 
 /**
  * Never rejects; failures are in the verdict.
@@ -50,8 +50,8 @@ export async function runNemesis(args: RunArguments, folder: string, out: (line:
     seconds: (performance.now() - startedAtMs) / 1000,
     rounds: run.rounds,
     faults: run.nemesis?.counts ?? new Map(),
-    keptValues: run.kept.size,
-    keptReads: run.kept.reads,
+    keptValues: run.retained.size,
+    keptReads: run.retained.reads,
     historyFile: run.historyFile,
   };
 }
@@ -59,7 +59,7 @@ export async function runNemesis(args: RunArguments, folder: string, out: (line:
 class Run {
   cluster: SpawnedCluster | undefined;
   nemesis: Nemesis | undefined;
-  readonly kept = new KeptValues();
+  readonly retained = new RetainedValues();
   readonly rounds: RoundReport[] = [];
   historyFile = '';
   private readonly args: RunArguments;
@@ -75,38 +75,38 @@ class Run {
   }
 
   async play(): Promise<void> {
-    const { args, folder, kept, logLine } = this;
+    const { args, folder, retained, logLine } = this;
     const { shape, protocol, hasChannels = false, seed, firstRound, kinds, lengthMs, redundancyBoundMs } = args;
     const network = args.network === 'proxies' ? new LinkProxies() : new NamespaceNetwork(folder);
     const cluster = await SpawnedCluster.start(shape, {
       network,
       flags: shape.mode === 'ecc' && kinds.includes('crash-all') ? ['--persist', 'always'] : [],
       supervised: true,
-      logFolder: folder,
+      logDir: folder,
       logLevel: 'info',
     });
     this.cluster = cluster;
-    const nemesis = new Nemesis({ cluster, tolerated: toleratedFailures(shape), logFolder: folder, logLine });
+    const nemesis = new Nemesis({ cluster, tolerated: toleratedFailures(shape), logDir: folder, logLine });
     this.nemesis = nemesis;
-    await asking(cluster, (client) => kept.fill(client, FILLING.entries, FILLING.bytes));
+    await asking(cluster, (client) => retained.fill(client, PRELOAD.entries, PRELOAD.bytes));
     const untilMs = performance.now() + lengthMs;
     for (let number = firstRound; performance.now() < untilMs; number++) {
       this.historyFile = join(folder, `history-${number}.jsonl`);
       const plan = drawRound(seed, number, kinds, untilMs - performance.now(), this.historyFile);
       logLine(`round ${number}: ${Math.round(plan.faultMs)} ms of ${plan.kinds.join(', ')}`);
-      const report = await playRound(plan, {
+      const report = await runRound(plan, {
         cluster,
         protocol,
         hasChannels,
         nemesis,
-        kept,
+        retained,
         redundancyBoundMs,
         logLine,
       });
       this.rounds.push(report);
       this.out(describeRound(number, report));
     }
-    await asking(cluster, (client) => kept.check(client));
+    await asking(cluster, (client) => retained.check(client));
   }
 }
 

@@ -5,7 +5,7 @@ import { Redis, ReplyError } from 'ioredis';
 import type { Prng } from '../../src/base/prng.js';
 import { APPEND_SCRIPT, AppendHistory, type AppendTransaction, commandsOf } from '../checker/append-history.js';
 import { errorOfReply } from '../support/redis-errors.js';
-import { Finding } from './verdict.js';
+import { VerdictError } from './verdict.js';
 
 const THINK_MS = 20;
 const RECONNECT_MS = 200;
@@ -46,24 +46,26 @@ export class TransactionClients {
    * Reads every key once more, and returns the number of acknowledged transactions.
    * @throws Finding
    */
-  async judge(boundMs: number): Promise<number> {
+  async verify(boundMs: number): Promise<number> {
     const { history, transfers, prng, endpoints } = this;
     const deadlineMs = performance.now() + boundMs;
     // Only a read that follows the first sight of a transaction with an unknown outcome must show the rest of it.
     for (const key of [...history.writtenKeys, ...history.writtenKeys]) {
       while (!(await this.perform(prng.pick(endpoints), history.begin([key], [])))) {
-        if (performance.now() > deadlineMs) throw new Finding('stuck', `the key ${key} of a transaction stays locked`);
+        if (performance.now() > deadlineMs)
+          throw new VerdictError('stuck', `the key ${key} of a transaction stays locked`);
         await pause(RECONNECT_MS);
       }
     }
     while (endpoints.length > 0 && !(await this.attempt(prng.pick(endpoints), (client) => transfers.settle(client)))) {
-      if (performance.now() > deadlineMs) throw new Finding('stuck', 'a lock or an intent is left');
+      if (performance.now() > deadlineMs) throw new VerdictError('stuck', 'a lock or an intent is left');
       await pause(RECONNECT_MS);
     }
     if (transfers.wrongBalances !== undefined)
-      throw new Finding('violation', `balances do not add up: ${transfers.wrongBalances.join(', ')}`);
+      throw new VerdictError('violation', `balances do not add up: ${transfers.wrongBalances.join(', ')}`);
     const anomaly = history.findAnomaly();
-    if (anomaly !== undefined) throw new Finding('violation', `transactions are not strictly serializable: ${anomaly}`);
+    if (anomaly !== undefined)
+      throw new VerdictError('violation', `transactions are not strictly serializable: ${anomaly}`);
     return transfers.done + history.transactions.filter(({ outcome }) => outcome === 'done').length;
   }
 

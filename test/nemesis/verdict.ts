@@ -10,7 +10,7 @@ export type Verdict =
   | { readonly type: 'defect'; readonly details: string };
 
 /** The error that ends a run with a verdict. */
-export class Finding extends Error {
+export class VerdictError extends Error {
   override readonly name = 'Finding';
   readonly verdict: Verdict;
 
@@ -22,6 +22,6 @@ export class Finding extends Error {
 
 /** Converts the error that ended a run to a verdict. */
 export function verdictOf(error: unknown): Verdict {
-  if (error instanceof Finding) return error.verdict;
+  if (error instanceof VerdictError) return error.verdict;
   return { type: 'defect', details: error instanceof Error ? (error.stack ?? error.message) : String(error) };
 }

@@ -4,7 +4,7 @@
  */
 import type { Prng } from '../../src/base/prng.js';
 import type { KvCondition, KvInput } from '../checker/kv-model.js';
-import { request, versionIn, type Asker, type KvRecorder } from '../support/recorded-requests.js';
+import { request, versionIn, type ProtocolClient, type KvRecorder } from '../support/recorded-requests.js';
 import { sizedValue } from '../support/sized-values.js';
 import { until } from '../support/until.js';
 
@@ -12,13 +12,13 @@ export interface WorkloadParameters {
   readonly lanes: number;
   readonly keys: number;
   /** The number of lanes that use a new client for each request, which knows only one node. */
-  readonly visitors: number;
+  readonly transientClients: number;
   /** The pause between two requests of a lane, in ms. */
   readonly maxPauseMs: number;
   readonly readPercent: number;
   readonly conditionPercent: number;
   /** The number of requests that a lane sends at once. */
-  readonly maxAtOnce: number;
+  readonly maxConcurrent: number;
   /** The timeouts in ms, of which each request draws one. */
   readonly timeoutsMs: readonly number[];
   readonly maxValueBytes: number;
@@ -37,12 +37,12 @@ const MAX_WAIT_MS = 60_000;
 export function drawWorkload(prng: Prng): WorkloadParameters {
   return {
     lanes: prng.pick([8, 12, 16]),
-    visitors: prng.pick([1, 3]),
+    transientClients: prng.pick([1, 3]),
     keys: prng.pick([12, 60, 200]),
     maxPauseMs: prng.pick([30, 60, 120]),
     readPercent: prng.pick([20, 45, 70]),
     conditionPercent: prng.pick([0, 20, 50]),
-    maxAtOnce: prng.pick([1, 3, 8]),
+    maxConcurrent: prng.pick([1, 3, 8]),
     timeoutsMs: prng.pick([[10_000], [3_000, 10_000], [400, 3_000]]),
     maxValueBytes: prng.pick([40, 1_000, 20_000]),
     largeKeys: prng.pick([0, 1, 3]),
@@ -50,10 +50,10 @@ export function drawWorkload(prng: Prng): WorkloadParameters {
 }
 
 export interface WorkloadDeps {
-  readonly clients: readonly Asker[];
+  readonly clients: readonly ProtocolClient[];
   /** The addresses of all nodes. */
   readonly endpoints: readonly string[];
-  readonly connect: (endpoints: readonly string[]) => Asker;
+  readonly connect: (endpoints: readonly string[]) => ProtocolClient;
   /** Whether clients can make a write conditional on a version. */
   readonly hasVersions: boolean;
   readonly recorder: KvRecorder;
@@ -80,10 +80,10 @@ export class Workload {
   constructor(parameters: WorkloadParameters, deps: WorkloadDeps) {
     this.parameters = parameters;
     this.deps = deps;
-    const { lanes, visitors } = parameters;
+    const { lanes, transientClients } = parameters;
     this.lanes = [
       ...Array.from({ length: lanes }, (_, lane) => this.work(lane, deps.prng.fork())),
-      ...Array.from({ length: visitors }, (_, authContext) => this.visit(authContext, deps.prng.fork())),
+      ...Array.from({ length: transientClients }, (_, authContext) => this.visit(authContext, deps.prng.fork())),
     ];
   }
 
@@ -118,9 +118,9 @@ export class Workload {
     const client = clients[lane % clients.length];
     if (client === undefined) throw new RangeError('a workload needs a client');
     while (!this.stopped) {
-      const atOnce = 1 + prng.below(this.parameters.maxAtOnce);
+      const concurrent = 1 + prng.below(this.parameters.maxConcurrent);
       const outcomes = await Promise.all(
-        Array.from({ length: atOnce }, (_, i) => this.send(prng, { name: `c${lane}.${i}`, client, recorder })),
+        Array.from({ length: concurrent }, (_, i) => this.send(prng, { name: `c${lane}.${i}`, client, recorder })),
       );
       const failed = outcomes.includes(false);
       await pause(prng.below(this.parameters.maxPauseMs) + (failed ? PAUSE_AFTER_FAILURE_MS : 0));
@@ -172,10 +172,10 @@ export class Workload {
     const { readPercent, maxValueBytes } = this.parameters;
     if (prng.chance(readPercent, 100)) return { type: prng.chance(9, 10) ? 'get' : 'inspect' };
     if (number % 3 === 1 && prng.chance(2, 3)) return { type: 'incr', delta: String(prng.between(-3, 9)) };
-    const lot = prng.below(10);
-    if (lot === 0) return { type: 'delete' };
-    if (lot === 1 && this.deps.hasVersions) return { type: 'delete', condition: { type: 'version', version } };
-    if (lot === 2 && number % 3 !== 2) return { type: 'append', value: `+${this.newName()}` };
+    const draw = prng.below(10);
+    if (draw === 0) return { type: 'delete' };
+    if (draw === 1 && this.deps.hasVersions) return { type: 'delete', condition: { type: 'version', version } };
+    if (draw === 2 && number % 3 !== 2) return { type: 'append', value: `+${this.newName()}` };
     if (number % 3 === 1)
       return { type: 'set', value: String(prng.below(1_000)), condition: this.drawCondition(prng, version) };
     const value = number % 3 === 2 ? sizedValue(this.newName(), prng.below(maxValueBytes)) : `=${this.newName()}`;
@@ -184,8 +184,8 @@ export class Workload {
 
   private drawCondition(prng: Prng, version: number): KvCondition | undefined {
     if (!prng.chance(this.parameters.conditionPercent, 100)) return undefined;
-    const ofAll = [{ type: 'absent' }, { type: 'present' }] as const;
-    return prng.pick(this.deps.hasVersions ? [...ofAll, { type: 'version', version } as const] : ofAll);
+    const common = [{ type: 'absent' }, { type: 'present' }] as const;
+    return prng.pick(this.deps.hasVersions ? [...common, { type: 'version', version } as const] : common);
   }
 
   private newName(): string {

@@ -6,13 +6,13 @@ import { NULL_LOGGER } from '../../src/base/log.js';
 import type { GroupImage } from '../../src/core/replication/group-image.js';
 import { SegmentCandidates } from '../../src/core/replication/resync/reusable-segments.js';
 import { Persistence } from '../../src/node/persistence.js';
-import { lackOfDisk } from '../../src/service/reports/status/sentences.js';
+import { diskShortage } from '../../src/service/reports/status/sentences.js';
 import { incarnationOf } from '../core/cluster/some-maps.js';
 import { someImage } from '../core/replication/some-images.js';
 import { until } from '../support/until.js';
 
 /** One shard of 4 KiB. */
-const IMAGE: GroupImage = { ...someImage(), partitions: [], kept: new SegmentCandidates() };
+const IMAGE: GroupImage = { ...someImage(), partitions: [], retained: new SegmentCandidates() };
 
 let dataFolder: string;
 beforeEach(() => {
@@ -20,7 +20,7 @@ beforeEach(() => {
   return () => rmSync(dataFolder, { recursive: true });
 });
 
-function under(maxBytes: number, isClusterServing = false): Persistence {
+function withLimit(maxBytes: number, isClusterServing = false): Persistence {
   const node = { self: incarnationOf(1, 3), dataFolder, maxBytes, logger: NULL_LOGGER };
   const unused = {
     isClusterServing: () => isClusterServing,
@@ -32,31 +32,31 @@ function under(maxBytes: number, isClusterServing = false): Persistence {
 }
 
 test('the free disk space is compared with the memory limit from the start', async () => {
-  const lacks = [];
-  for (const persistence of [under(Infinity), under(2 ** 60)]) {
+  const shortages = [];
+  for (const persistence of [withLimit(Infinity), withLimit(2 ** 60)]) {
     await persistence.start();
     await persistence.stop();
-    lacks.push(lackOfDisk('n1', persistence.report));
+    shortages.push(diskShortage('n1', persistence.report));
   }
-  expect(lacks).toEqual([undefined, expect.stringMatching(/^n1 needs .* for its values, and its disk has/)]);
+  expect(shortages).toEqual([undefined, expect.stringMatching(/^n1 needs .* for its values, and its disk has/)]);
 });
 
 test('values that exceed the memory limit keep the node from starting, and stay on disk', async () => {
-  await under(Infinity).write([IMAGE]);
-  await expect(under(1_000).read()).rejects.toThrow('restore its previous --max-memory');
-  const next = under(Infinity);
+  await withLimit(Infinity).write([IMAGE]);
+  await expect(withLimit(1_000).read()).rejects.toThrow('restore its previous --max-memory');
+  const next = withLimit(Infinity);
   await next.read();
   expect(next.restoredImages.incarnations.map(({ incarnation }) => incarnation)).toEqual(IMAGE.incarnations);
-  expect(next.restoredImages.passOn()[0]?.incarnations).toEqual([
+  expect(next.restoredImages.exportImages()[0]?.incarnations).toEqual([
     ...IMAGE.incarnations,
     incarnationOf(1, 3).incarnation,
   ]);
 });
 
 test('files that would only spare a transfer are dropped, once this process owns the directory', async () => {
-  await under(Infinity).write([{ ...IMAGE, incarnations: [] }]);
+  await withLimit(Infinity).write([{ ...IMAGE, incarnations: [] }]);
   const file = join(dataFolder, 'values', 'group-3');
-  const next = under(1_000);
+  const next = withLimit(1_000);
   await next.read();
   expect([next.restoredImages.isSettled, existsSync(file)]).toEqual([true, true]);
   await next.start();
@@ -65,8 +65,8 @@ test('files that would only spare a transfer are dropped, once this process owns
 });
 
 test('the image of a node that had handed over is dropped under a lower limit', async () => {
-  await under(Infinity).write([{ ...IMAGE, hasDeparted: true }]);
-  const next = under(1_000);
+  await withLimit(Infinity).write([{ ...IMAGE, hasDeparted: true }]);
+  const next = withLimit(1_000);
   await next.read();
   expect(next.restoredImages.isSettled).toBe(true);
 });
@@ -74,7 +74,7 @@ test('the image of a node that had handed over is dropped under a lower limit', 
 test.each(['group-3', 'journal-1'])('an I/O error in %s is damage, and no reason to refuse the start', async (name) => {
   mkdirSync(join(dataFolder, 'values'));
   writeFileSync(join(dataFolder, 'values', name), '');
-  const persistence = under(Infinity);
+  const persistence = withLimit(Infinity);
   vi.spyOn(persistence.folder, 'read').mockRejectedValue(Object.assign(new Error('i/o error'), { code: 'EIO' }));
   await persistence.read();
   expect(persistence.restoredImages.incarnations).toEqual([]);
@@ -82,27 +82,27 @@ test.each(['group-3', 'journal-1'])('an I/O error in %s is damage, and no reason
 
 /** Starts a node on an image that it has no memory for, and so deletes. */
 async function startWithoutTheImage(isClusterServing: boolean): Promise<Persistence> {
-  await under(Infinity).write([{ ...IMAGE, incarnations: [] }]);
-  const persistence = under(1_000, isClusterServing);
+  await withLimit(Infinity).write([{ ...IMAGE, incarnations: [] }]);
+  const persistence = withLimit(1_000, isClusterServing);
   await persistence.read();
   await persistence.start();
   return persistence;
 }
 
-const setAside = (): readonly string[] =>
+const quarantined = (): readonly string[] =>
   readdirSync(join(dataFolder, 'set-aside'), { recursive: true, encoding: 'utf8' }).sort();
 
 test('a deleted file survives under a second name until the cluster serves, also across starts', async () => {
   await (await startWithoutTheImage(false)).stop();
-  expect(setAside()).toEqual([expect.stringMatching(/^pending-/), expect.stringMatching(/^pending-.*group-3$/)]);
+  expect(quarantined()).toEqual([expect.stringMatching(/^pending-/), expect.stringMatching(/^pending-.*group-3$/)]);
   const next = await startWithoutTheImage(true);
   await until('the second names are gone', () => !existsSync(join(dataFolder, 'set-aside')));
   await next.stop();
 });
 
 test('nothing is deleted once files could not be set aside', async () => {
-  await under(Infinity).write([IMAGE]);
-  const persistence = under(Infinity);
+  await withLimit(Infinity).write([IMAGE]);
+  const persistence = withLimit(Infinity);
   await persistence.read();
   writeFileSync(join(dataFolder, 'set-aside'), '');
   persistence.restoredImages.onStale('a reason');
@@ -113,7 +113,7 @@ test('nothing is deleted once files could not be set aside', async () => {
 
 test('files that an earlier process left undecided are watched like unread ones', async () => {
   await (await startWithoutTheImage(false)).stop();
-  const next = under(Infinity);
+  const next = withLimit(Infinity);
   const noted = vi.spyOn(next.restoredImages, 'noteUnreadFile');
   await next.read();
   expect(noted).toHaveBeenCalledOnce();
@@ -129,5 +129,5 @@ test('files that turn out to be irreplaceable are set aside for good', async () 
     () => !readdirSync(join(dataFolder, 'set-aside')).some((name) => name.startsWith('pending')),
   );
   await next.stop();
-  expect(setAside()).toEqual([expect.stringMatching(/^\d{4}-/), expect.stringMatching(/^\d{4}-.*group-3$/)]);
+  expect(quarantined()).toEqual([expect.stringMatching(/^\d{4}-/), expect.stringMatching(/^\d{4}-.*group-3$/)]);
 });

@@ -19,7 +19,7 @@ import { lengthRefusal, overwritten } from '../../src/core/store/operations/appe
 import { partOf } from '../../src/core/store/operations/get.js';
 import { added, incremented } from '../../src/core/store/operations/increment.js';
 import { isUnchanged, transactionRefusal } from '../../src/core/store/operations/transaction.js';
-import { conditionHolds, expiryOf, mayEndAt, timeLeftMs } from '../../src/core/store/operations/write-options.js';
+import { conditionHolds, expiryOf, mayExpireAt, timeLeftMs } from '../../src/core/store/operations/write-options.js';
 import { type MemoryRules, NO_LIMIT } from '../../src/core/store/reclaim/memory-limiter.js';
 import {
   isWrite,
@@ -145,7 +145,7 @@ export class MapStore implements KvStore {
     }
   }
 
-  packsWith(): void {
+  setDictionaries(): void {
     // This store holds values uncompressed.
   }
 
@@ -292,7 +292,7 @@ export class MapStore implements KvStore {
     const value = write.returnValue === true ? { value: before?.value ?? null } : {};
     if (before === undefined) return { type: 'expire', changed: false, applied: false, ...value };
     const expiresAtMs = expiryOf(write.lifetime, before, this);
-    const applied = mayEndAt(write.conditions, before.expiresAtMs, expiresAtMs);
+    const applied = mayExpireAt(write.conditions, before.expiresAtMs, expiresAtMs);
     const changed = applied && expiresAtMs !== before.expiresAtMs;
     if (changed && expiresAtMs <= this.logTimeMs) this.remove(key);
     else if (changed) this.put(key, { ...before, expiresAtMs });
@@ -340,7 +340,7 @@ export class MapStore implements KvStore {
     const before = this.records.get(key);
     const of = change.of ?? 'hash';
     if (change.type === 'sweep') throw new Error('field expiry has a model of its own, in field-expiry.test.ts');
-    if (change.type === 'rename') return this.takeOver(key, toLatin1(change.from));
+    if (change.type === 'rename') return this.renameFrom(key, toLatin1(change.from));
     if (before !== undefined && before.of !== of) return wrongType(before.of);
     const fields = fieldMap(before);
     let [count, isChanged] = [0, false];
@@ -381,7 +381,7 @@ export class MapStore implements KvStore {
     return { type: 'change-hash', count, value, version };
   }
 
-  private takeOver(key: string, from: string): WriteReply {
+  private renameFrom(key: string, from: string): WriteReply {
     const record = this.records.get(from);
     this.remove(key);
     if (record?.of === undefined) return { type: 'change-hash', count: 0, value: null, version: 0 };
@@ -416,14 +416,14 @@ export class MapStore implements KvStore {
   /** Consecutive changes of one hash share a version, unless the hash is deleted between them. */
   private applyRun(key: string, run: readonly KeyRequest[]): readonly KvReply[] {
     const before = this.lastVersion;
-    let endsBetween = false;
+    let deletesBetween = false;
     const replies = run.map((request, i) => {
       const reply = isWrite(request) ? this.apply(request) : this.read(request, this.logTimeMs);
-      endsBetween ||= i < run.length - 1 && !this.records.has(key);
+      deletesBetween ||= i < run.length - 1 && !this.records.has(key);
       return reply;
     });
     const record = this.records.get(key);
-    if (run.length === 1 || endsBetween) return replies;
+    if (run.length === 1 || deletesBetween) return replies;
     const isChanged = record !== undefined && this.lastVersion > before;
     this.lastVersion = isChanged ? before + 1 : before;
     const version = isChanged ? this.lastVersion : (record?.version ?? 0);
@@ -455,10 +455,10 @@ export class MapStore implements KvStore {
   }
 
   private flush(database: number): WriteReply {
-    const isWanted = (key: string): boolean => databaseOf(fromLatin1(key)) === database;
+    const matches = (key: string): boolean => databaseOf(fromLatin1(key)) === database;
     const keys = [...this.records.keys()];
-    if (database !== ALL_DATABASES && (database > 0 || !keys.every(isWanted))) {
-      const gone = keys.filter(isWanted);
+    if (database !== ALL_DATABASES && (database > 0 || !keys.every(matches))) {
+      const gone = keys.filter(matches);
       for (const key of gone) this.remove(key);
       return { type: 'flush', removed: gone.length };
     }

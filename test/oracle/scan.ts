@@ -33,12 +33,12 @@ export function scan(
   const record = partition.found;
   const cursor = new IndexCursor();
   const time = Math.max(nowMs, store.clockMs);
-  let looked = 0;
-  let walked = from;
+  let scannedKeys = 0;
+  let position = from;
   for (let more = partition.index.seek(cursor, from + 1); more; more = partition.index.advance(cursor)) {
-    if (looked >= limit && cursor.tag !== walked) return walked;
-    looked++;
-    walked = cursor.tag;
+    if (scannedKeys >= limit && cursor.tag !== position) return position;
+    scannedKeys++;
+    position = cursor.tag;
     partition.readAt(cursor.location, record);
     if (record.kind === RECORD_FRAGMENT) continue;
     if (record.expiresAtMs > 0 && record.expiresAtMs <= time) continue;

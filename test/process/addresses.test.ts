@@ -3,18 +3,15 @@ import { describe, expect, test } from 'vitest';
 import { DcacheClient } from '../../src/index.js';
 import { ProcessCluster, type ClusterShape } from '../support/process-cluster.js';
 import { retryTransient } from '../support/retry-transient.js';
-import { SCENE_TIMEOUT_MS } from './harness.js';
+import { SCENARIO_TIMEOUT_MS } from './harness.js';
 
 const RAFT: ClusterShape = { mode: 'raft', nodes: 3 };
 const ECC: ClusterShape = { mode: 'ecc', nodes: 3, code: { k: 2, m: 1 } };
 
-async function withClusters(
-  shape: ClusterShape,
-  play: (...clusters: ProcessCluster[]) => Promise<void>,
-): Promise<void> {
+async function withClusters(shape: ClusterShape, run: (...clusters: ProcessCluster[]) => Promise<void>): Promise<void> {
   const clusters = [new ProcessCluster(shape), new ProcessCluster(shape)];
   try {
-    await play(...clusters);
+    await run(...clusters);
   } finally {
     await Promise.all(clusters.map((cluster) => cluster.stop()));
   }
@@ -26,22 +23,22 @@ describe.each([
 ])('in %s', (_, shape) => {
   test(
     'a new cluster on the address of a dead node keeps to itself, and so does the old one',
-    { timeout: SCENE_TIMEOUT_MS },
+    { timeout: SCENARIO_TIMEOUT_MS },
     () =>
-      withClusters(shape, async (old, young) => {
-        if (old === undefined || young === undefined) throw new Error('there are two');
+      withClusters(shape, async (old, newer) => {
+        if (old === undefined || newer === undefined) throw new Error('there are two');
         await old.startAll();
         const client = new DcacheClient({ endpoints: old.endpoints });
         await retryTransient(() => client.set('whose', 'old'));
         await old.node('n3').kill();
-        await young.plan('n1', 'n2');
-        young.plans.set('n3', old.planOf('n3'));
+        await newer.plan('n1', 'n2');
+        newer.plans.set('n3', old.planOf('n3'));
         // The old cluster keeps dialling that address while the new one bootstraps.
-        await young.start('n3');
-        await Promise.all(['n1', 'n2'].map((id) => young.start(id)));
-        const { clusterId } = await young.untilServing();
+        await newer.start('n3');
+        await Promise.all(['n1', 'n2'].map((id) => newer.start(id)));
+        const { clusterId } = await newer.untilServing();
 
-        const other = new DcacheClient({ endpoints: young.endpoints });
+        const other = new DcacheClient({ endpoints: newer.endpoints });
         expect(await retryTransient(() => other.get('whose'))).toBeUndefined();
         await retryTransient(() => other.set('whose', 'young'));
         expect(await retryTransient(() => client.get('whose'))).toBe('old');
@@ -59,7 +56,7 @@ describe.each([
 
 test(
   'a cluster whose machines all have new addresses serves again, with what it had',
-  { timeout: SCENE_TIMEOUT_MS },
+  { timeout: SCENARIO_TIMEOUT_MS },
   () =>
     withClusters(RAFT, async (cluster) => {
       if (cluster === undefined) throw new Error('there are two');
@@ -68,7 +65,7 @@ test(
       await retryTransient(() => before.set('a', '1'));
       await before.close();
       for (const id of cluster.founders) cluster.node(id).signal('SIGTERM');
-      await Promise.all(cluster.founders.map((id) => cluster.node(id).ended));
+      await Promise.all(cluster.founders.map((id) => cluster.node(id).exited));
 
       await cluster.plan(...cluster.founders);
       await Promise.all(cluster.founders.map((id) => cluster.start(id)));

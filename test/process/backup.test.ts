@@ -7,13 +7,13 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { openCapture } from '../../src/cli/transfer/backup/open-capture.js';
 import { openCaptureLink } from '../../src/net/grpc/capture-client.js';
 import { PLAIN } from '../../src/net/security/dialer.js';
-import { keyBeside } from '../../src/redis/exec/temporary-key.js';
+import { tempKeyInSlot } from '../../src/redis/exec/temporary-key.js';
 import { writeRdb } from '../../src/redis/rdb/write-rdb.js';
 import { SWAP_LABEL } from '../../src/service/whole-collections.js';
 import { needsServer, NEWER_SERVERS } from '../redis-clients/newer-servers.js';
 import { SHAPES, startRelaxed } from '../redis-clients/redis-cluster.js';
 import { Child } from '../support/child.js';
-import { commandHere } from '../support/command-here.js';
+import { runInProcess } from '../support/command-here.js';
 import { stringsIn } from '../support/memory-spool.js';
 import { DCACHE, type ProcessCluster } from '../support/process-cluster.js';
 import { RedisSocket } from '../support/redis-socket.js';
@@ -40,7 +40,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
     openCapture({ endpoints: endpoints(), timeout: '10s' }, { onProgress });
 
   async function backUp(...args: string[]): Promise<unknown> {
-    const result = await commandHere(['backup', ...args, '--json', '-e', endpoints()], { cwd: cluster.folder });
+    const result = await runInProcess(['backup', ...args, '--json', '-e', endpoints()], { cwd: cluster.folder });
     expect(result).toMatchObject({ exitCode: 0 });
     return JSON.parse(result.stdout);
   }
@@ -64,7 +64,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
   });
 
   test('a partial copy is skipped and named, but a value that SWAPDB has moved aside is saved', async () => {
-    for (const key of [keyBeside(Buffer.from('copy')), keyBeside(Buffer.from('spare'), SWAP_LABEL)])
+    for (const key of [tempKeyInSlot(Buffer.from('copy')), tempKeyInSlot(Buffer.from('spare'), SWAP_LABEL)])
       await redis.multi().sadd(key, 'a').expire(key, 600).exec();
     expect(await backUp('temporary.rdb')).toMatchObject({ keys: 1, omissions: [{ kind: 'leftover', count: 1 }] });
     await redis.flushall();
@@ -103,7 +103,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
       const command = cluster.spawn('backup', ['backup', 'kept.rdb', '-e', endpoints()]);
       await cluster.until('the backup has begun', hasTemporary);
       command.signal(signal);
-      expect((await command.ended).exitCode).not.toBe(0);
+      expect((await command.exited).exitCode).not.toBe(0);
       await other.send({ id: signal, step: 'release', pauseMs: 0 }).finally(() => other.close());
       expect(readFileSync(join(cluster.folder, 'kept.rdb'), 'latin1')).toBe('previous');
       expect(hasTemporary()).toBe(signal === 'SIGKILL');
@@ -120,7 +120,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
     async function shell(script: string): Promise<number | null> {
       const env = { DCACHE, DCACHE_ENDPOINTS: endpoints() };
       const child = new Child(script, ['-o', 'pipefail', '-c', script], { cwd: cluster.folder, program: 'bash', env });
-      return (await child.ended).exitCode;
+      return (await child.exited).exitCode;
     }
 
     test('Redis 7 loads the file', async () => {
@@ -130,7 +130,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
         named: [expect.objectContaining({ key })],
       });
       const omissions: unknown = expect.arrayContaining([only('field-expiry', 'ttls'), only('metadata', 'stream')]);
-      expect(await commandHere(['backup', 'all.rdb', '-e', endpoints()], { cwd: cluster.folder })).toMatchObject({
+      expect(await runInProcess(['backup', 'all.rdb', '-e', endpoints()], { cwd: cluster.folder })).toMatchObject({
         exitCode: 6,
       });
       expect(await backUp('all.rdb', '--allow', 'metadata')).toMatchObject({
@@ -144,7 +144,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
 
     test('dcache restores that file, with its field TTLs', async () => {
       const args = ['restore', 'all.rdb', '--replace', '-e', endpoints()];
-      expect(await commandHere(args, { cwd: cluster.folder })).toMatchObject({ exitCode: 0 });
+      expect(await runInProcess(args, { cwd: cluster.folder })).toMatchObject({ exitCode: 0 });
       expect(await contentsOf(redis)).toEqual(contents);
       expect(await redis.call('HPEXPIRETIME', 'ttls', 'FIELDS', 2, 'field0', 'large')).toEqual([-1, 2 * FUTURE_MS]);
     });

@@ -9,21 +9,22 @@ import type { CompareReport } from '../../src/bench/report/compare-report.js';
 import type { RunReport } from '../../src/bench/report/run-report.js';
 import { needs } from '../support/requirements.js';
 import { retryTransient } from '../support/retry-transient.js';
-import { playScene, SCENE_TIMEOUT_MS, type Scene } from './harness.js';
+import { runScenario, SCENARIO_TIMEOUT_MS, type Scenario } from './harness.js';
 
 /** The tests run sequentially, because each has a cluster under load. */
-function scene(name: string, play: (scene: Scene) => Promise<void>): void {
-  test(name, { timeout: SCENE_TIMEOUT_MS }, () => playScene(play, { mode: 'raft', nodes: 1 }));
+function scenario(name: string, play: (scenario: Scenario) => Promise<void>): void {
+  test(name, { timeout: SCENARIO_TIMEOUT_MS }, () => runScenario(play, { mode: 'raft', nodes: 1 }));
 }
 
-/** The command creates its temporary directories inside the scene's. */
-const inside = (scene: Scene): { env: Record<string, string> } => ({ env: { TMPDIR: scene.folder } });
-const leftovers = (scene: Scene): string[] => readdirSync(scene.folder).filter((name) => name.startsWith('dcache-'));
+/** The command creates its temporary directories inside the scenario's. */
+const inside = (scenario: Scenario): { env: Record<string, string> } => ({ env: { TMPDIR: scenario.folder } });
+const leftovers = (scenario: Scenario): string[] =>
+  readdirSync(scenario.folder).filter((name) => name.startsWith('dcache-'));
 const isAlive = (pid: number): boolean => existsSync(`/proc/${pid}`);
 
-scene(
+scenario(
   'a benchmark starts a cluster, kills and restarts a node, reports all of it as JSON, and leaves nothing',
-  async (scene) => {
+  async (scenario) => {
     const faults = ['--kill', 'n2@500ms', '--restart', 'n2@2s'];
     const load = ['--rate', '300', '--keys', '500', '--duration', '6s', '--warm-up', '300ms', '--window', '500ms'];
     const args = [
@@ -40,12 +41,12 @@ scene(
       ...load,
       ...faults,
     ];
-    const answer = await scene.cli([...args, '--output', 'run.json', '--timeout', '20s'], inside(scene));
+    const answer = await scenario.cli([...args, '--output', 'run.json', '--timeout', '20s'], inside(scenario));
     expect(answer.stderr).toMatch(/kill n2[^]*restart n2/);
     expect(answer.exitCode, answer.stderr).toBe(0);
     expect(answer.stdout).toMatch(/forerunner-a .* open loop, on ecc RS\(2,1\), 3 nodes/);
 
-    const report = JSON.parse(readFileSync(join(scene.folder, 'run.json'), 'utf8')) as RunReport;
+    const report = JSON.parse(readFileSync(join(scenario.folder, 'run.json'), 'utf8')) as RunReport;
     expect(report).toMatchObject({
       schema: 'dcache.bench.run',
       version: 1,
@@ -76,15 +77,15 @@ scene(
       floorBytes: 87_000,
       replicationBytes: 116_000,
     });
-    expect(leftovers(scene)).toEqual([]);
+    expect(leftovers(scenario)).toEqual([]);
   },
 );
 
-scene('a benchmark on a running cluster leaves its other keys alone and removes its own', async (scene) => {
-  await scene.startAll();
-  const client = scene.client();
+scenario('a benchmark on a running cluster leaves its other keys alone and removes its own', async (scenario) => {
+  await scenario.startAll();
+  const client = scenario.client();
   await retryTransient(() => client.set('fruit', 'cherry'));
-  const endpoints = ['--endpoints', scene.endpoints.join(',')];
+  const endpoints = ['--endpoints', scenario.endpoints.join(',')];
   const load = [
     '--workload',
     'ycsb-d',
@@ -98,7 +99,10 @@ scene('a benchmark on a running cluster leaves its other keys alone and removes 
     '--duration',
     '2s',
   ];
-  const answer = await scene.cli(['bench', 'run', ...endpoints, ...load, '--warm-up', '0s', '--json'], inside(scene));
+  const answer = await scenario.cli(
+    ['bench', 'run', ...endpoints, ...load, '--warm-up', '0s', '--json'],
+    inside(scenario),
+  );
   expect(answer.exitCode, answer.stdout + answer.stderr).toBe(0);
   const report = JSON.parse(answer.stdout) as RunReport;
   expect(report).toMatchObject({
@@ -112,24 +116,24 @@ scene('a benchmark on a running cluster leaves its other keys alone and removes 
   expect(await client.get('fruit')).toBe('cherry');
 });
 
-scene('Ctrl-C ends a benchmark, the cluster that it started and its data', async (scene) => {
+scenario('Ctrl-C ends a benchmark, the cluster that it started and its data', async (scenario) => {
   const args = ['bench', 'run', '--spawn', 'raft', '--nodes', '1', '--keys', '100', '--duration', '10m'];
-  const child = scene.spawn('bench', args, inside(scene));
+  const child = scenario.spawn('bench', args, inside(scenario));
   await child.waitForOutput('measuring');
   const nodes = readdirSync('/proc').filter(
-    (pid) => /^\d+$/.test(pid) && commandOf(pid).includes(join(scene.folder, 'dcache-bench')),
+    (pid) => /^\d+$/.test(pid) && commandOf(pid).includes(join(scenario.folder, 'dcache-bench')),
   );
   expect(nodes).toHaveLength(1);
   child.signal('SIGINT');
-  expect(await child.ended).toEqual({ exitCode: 3, signal: null });
+  expect(await child.exited).toEqual({ exitCode: 3, signal: null });
   expect(child.stderr).toMatch(
     /error: interrupted by SIGINT; all started processes were stopped and their data removed/,
   );
   expect(nodes.map(Number).filter(isAlive)).toEqual([]);
-  expect(leftovers(scene)).toEqual([]);
+  expect(leftovers(scenario)).toEqual([]);
 });
 
-scene('a benchmark that cannot be is refused before anything is started', async (scene) => {
+scenario('a benchmark that cannot be is refused before anything is started', async (scenario) => {
   const refusals: [string[], number, RegExp][] = [
     [['--workload', 'ycsb-z'], 2, /there is no workload "ycsb-z"; it is one of/],
     [['--endpoints', '127.0.0.1:1'], 3, /no node is reachable at 127\.0\.0\.1:1; start a cluster/],
@@ -137,11 +141,11 @@ scene('a benchmark that cannot be is refused before anything is started', async 
     [['--spawn', 'ecc', '--output', 'missing/run.json'], 2, /--output: the directory missing does not exist/],
   ];
   for (const [flags, exitCode, message] of refusals) {
-    const answer = await scene.cli(['bench', 'run', ...flags], inside(scene));
+    const answer = await scenario.cli(['bench', 'run', ...flags], inside(scenario));
     expect(answer.stderr).toMatch(message);
     expect(answer.exitCode, answer.stderr).toBe(exitCode);
   }
-  expect(leftovers(scene)).toEqual([]);
+  expect(leftovers(scenario)).toEqual([]);
 });
 
 const RIVALS = ['redis', 'memcached', 'etcd'] as const;
@@ -151,9 +155,9 @@ const installed = RIVALS.filter((name) => notInstalled([name]).length === 0);
 
 test(
   'a comparison starts every installed system, sends all the same requests, and cleans up',
-  { ...needs(`one of ${RIVALS.join(', ')}`, installed.length > 0), timeout: SCENE_TIMEOUT_MS },
+  { ...needs(`one of ${RIVALS.join(', ')}`, installed.length > 0), timeout: SCENARIO_TIMEOUT_MS },
   () =>
-    playScene(async (scene) => {
+    runScenario(async (scenario) => {
       const systems = ['raft', ...installed];
       const small = [
         '--k',
@@ -170,10 +174,10 @@ test(
         '200ms',
       ];
       const args = ['bench', 'compare', '--only', systems.join(','), '--workload', 'ycsb-f', ...small];
-      const answer = await scene.cli([...args, '--output', 'compare.json'], inside(scene));
+      const answer = await scenario.cli([...args, '--output', 'compare.json'], inside(scenario));
       expect(answer.exitCode, answer.stderr).toBe(0);
       expect(answer.stdout).toContain('A ratio is shown when');
-      const report = JSON.parse(readFileSync(join(scene.folder, 'compare.json'), 'utf8')) as CompareReport;
+      const report = JSON.parse(readFileSync(join(scenario.folder, 'compare.json'), 'utf8')) as CompareReport;
       expect(report).toMatchObject({ schema: 'dcache.bench.compare', version: 1, clients: 4, warmUpMs: 200 });
       expect(report.systems.map(({ system }) => system)).toEqual(systems);
       for (const { name, rounds, bytesPerEntry, tolerates, memoryAfter } of report.systems) {
@@ -183,7 +187,7 @@ test(
         if (process.platform === 'linux') expect(memoryAfter?.residentBytes, name).toBeGreaterThan(0);
         for (const { perSecond } of rounds) expect(perSecond, name).toBeGreaterThan(0);
       }
-      expect(leftovers(scene)).toEqual([]);
+      expect(leftovers(scenario)).toEqual([]);
     }),
 );
 

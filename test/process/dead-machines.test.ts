@@ -12,12 +12,21 @@ import { requireBuild } from '../support/dist.js';
 import { DCACHE } from '../support/process-cluster.js';
 import { needs } from '../support/requirements.js';
 
-const APART = ['--net', '--mount', '--pid', '--fork', '--kill-child', '--mount-proc', '--propagation', 'private'];
+const UNSHARE_FLAGS = [
+  '--net',
+  '--mount',
+  '--pid',
+  '--fork',
+  '--kill-child',
+  '--mount-proc',
+  '--propagation',
+  'private',
+];
 /** The kernel gives up on a powered-off machine after 130 s. */
-const SOON_MS = 100_000;
+const DEADLINE_MS = 100_000;
 
 /** 10.77.0.2 is a machine that is off. `node_ N` starts a node at 127.0.0.1; `until_ COMMAND` tries until it succeeds. */
-const PREPARED = `
+const SETUP_SCRIPT = `
   set -e
   ip link set lo up
   ip link add here type veth peer name there
@@ -28,8 +37,8 @@ const PREPARED = `
   until_() { until "$@" >/dev/null 2>&1; do :; done; }
 `;
 
-const PROBE = `${PREPARED} mount --bind /etc/hosts /etc/hosts; mount --bind /etc/resolv.conf /etc/resolv.conf`;
-const MAY_BE_APART = spawnSync('unshare', [...APART, 'sh', '-c', PROBE]).status === 0;
+const PROBE = `${SETUP_SCRIPT} mount --bind /etc/hosts /etc/hosts; mount --bind /etc/resolv.conf /etc/resolv.conf`;
+const CAN_UNSHARE = spawnSync('unshare', [...UNSHARE_FLAGS, 'sh', '-c', PROBE]).status === 0;
 
 let folder: string;
 beforeAll(() => {
@@ -46,10 +55,10 @@ beforeAll(() => {
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
 /** Returns the script's output. The script is killed on a timeout, and the output is then incomplete. */
-function apart(script: string): Promise<string> {
+function runInNamespace(script: string): Promise<string> {
   const env = { PATH: process.env.PATH, NODE: process.execPath, DCACHE };
-  const child = spawn('unshare', [...APART, 'sh', '-c', PREPARED + script], { cwd: folder, env });
-  const timer = setTimeout(() => child.kill('SIGKILL'), SOON_MS);
+  const child = spawn('unshare', [...UNSHARE_FLAGS, 'sh', '-c', SETUP_SCRIPT + script], { cwd: folder, env });
+  const timer = setTimeout(() => child.kill('SIGKILL'), DEADLINE_MS);
   let printed = '';
   child.stdout.on('data', (text: Buffer) => (printed += text.toString()));
   child.stderr.on('data', (text: Buffer) => (printed += text.toString()));
@@ -63,10 +72,10 @@ function apart(script: string): Promise<string> {
 
 describe(
   'while a machine is off',
-  { ...needs('root and iproute2, for a network namespace', MAY_BE_APART), timeout: SOON_MS + 10_000 },
+  { ...needs('root and iproute2, for a network namespace', CAN_UNSHARE), timeout: DEADLINE_MS + 10_000 },
   () => {
     test('commands and programs end with their answers, and changes are asked of the next node', async () => {
-      const printed = await apart(`
+      const printed = await runInNamespace(`
       dcache node start --mode raft --nodes 1 2>log &
       until_ dcache kv set fruit cherry -e 127.0.0.1:7101
       # As a node that is paused: the system accepts for it, and nobody answers.
@@ -83,7 +92,7 @@ describe(
     });
 
     test('nodes find each other by name, although the name server does not answer for other names', async () => {
-      const printed = await apart(`
+      const printed = await runInNamespace(`
       { echo nameserver 127.0.0.1; echo options timeout:30 attempts:5; } > resolv.conf; mount --bind resolv.conf /etc/resolv.conf
       echo 127.0.0.1 localhost three four five > hosts; mount --bind hosts /etc/hosts
       "$NODE" -e 'require("dgram").createSocket("udp4").bind(53, "127.0.0.1")' &

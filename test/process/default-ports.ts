@@ -9,14 +9,14 @@ import { isFree } from '../support/free-ports.js';
 import type { ProcessCluster } from '../support/process-cluster.js';
 import { until } from '../support/until.js';
 
-const PLACES = [1, 2, 3, 4, 5].map((number) => defaultNode(number));
+const DEFAULT_NODES = [1, 2, 3, 4, 5].map((number) => defaultNode(number));
 /** Listening on this port is the lock. Unlike a file with a process ID, it cannot outlive its owner. */
 const LOCK_PORT = 7100;
 
-/** Registers the addresses of the default layout with the scene. */
-export function useDefaultLayout(scene: ProcessCluster, nodes: number): void {
-  for (const defaultNode of PLACES.slice(0, nodes)) {
-    scene.plans.set(defaultNode.nodeId, {
+/** Registers the addresses of the default layout with the scenario. */
+export function useDefaultLayout(scenario: ProcessCluster, nodes: number): void {
+  for (const defaultNode of DEFAULT_NODES.slice(0, nodes)) {
+    scenario.plans.set(defaultNode.nodeId, {
       id: defaultNode.nodeId,
       client: defaultNode.clientListen,
       control: defaultNode.controlListen,
@@ -30,7 +30,7 @@ export function useDefaultLayout(scene: ProcessCluster, nodes: number): void {
 }
 
 export async function portsInUse(): Promise<number[]> {
-  const addresses = PLACES.flatMap(({ clientListen, controlListen, dataListen, httpListen }) => [
+  const addresses = DEFAULT_NODES.flatMap(({ clientListen, controlListen, dataListen, httpListen }) => [
     clientListen,
     controlListen,
     dataListen,

@@ -2,14 +2,14 @@
 import { readdirSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import type { DemoResult } from '../../src/bench/demo/demo.js';
-import { playScene, SCENE_TIMEOUT_MS, type Scene } from './harness.js';
+import { runScenario, SCENARIO_TIMEOUT_MS, type Scenario } from './harness.js';
 
-const scene = (name: string, play: (scene: Scene) => Promise<void>): void =>
-  test(name, { timeout: SCENE_TIMEOUT_MS }, () => playScene(play));
-const inside = (scene: Scene): { env: Record<string, string> } => ({ env: { TMPDIR: scene.folder } });
+const scenario = (name: string, play: (scenario: Scenario) => Promise<void>): void =>
+  test(name, { timeout: SCENARIO_TIMEOUT_MS }, () => runScenario(play));
+const inside = (scenario: Scenario): { env: Record<string, string> } => ({ env: { TMPDIR: scenario.folder } });
 
-scene('the demo loses two of five nodes, not one value, and leaves nothing', async (scene) => {
-  const answer = await scene.cli(['demo', '--values', '300', '--json'], inside(scene));
+scenario('the demo loses two of five nodes, not one value, and leaves nothing', async (scenario) => {
+  const answer = await scenario.cli(['demo', '--values', '300', '--json'], inside(scenario));
   expect(answer.exitCode, answer.stdout + answer.stderr).toBe(0);
   expect(answer.stderr).toBe('');
   const result = JSON.parse(answer.stdout) as DemoResult;
@@ -27,14 +27,14 @@ scene('the demo loses two of five nodes, not one value, and leaves nothing', asy
   expect(result.heldBytes).toBeGreaterThan((result.payloadBytes * 5) / 3);
   expect(result.stallMs).toBeGreaterThan(0);
   expect(result.recoveryMs).toBeGreaterThan(0);
-  expect(readdirSync(scene.folder)).toEqual([]);
+  expect(readdirSync(scenario.folder)).toEqual([]);
 });
 
-scene('the demo is gone after Ctrl-C, nodes and data', async (scene) => {
-  const child = scene.spawn('demo', ['demo', '--values', '100'], inside(scene));
+scenario('the demo is gone after Ctrl-C, nodes and data', async (scenario) => {
+  const child = scenario.spawn('demo', ['demo', '--values', '100'], inside(scenario));
   await child.waitForOutput('1. Starting five nodes');
   child.signal('SIGINT');
-  expect(await child.ended).toEqual({ exitCode: 3, signal: null });
+  expect(await child.exited).toEqual({ exitCode: 3, signal: null });
   expect(child.stderr).toContain('interrupted by SIGINT; all started processes were stopped and their data removed');
-  expect(readdirSync(scene.folder)).toEqual([]);
+  expect(readdirSync(scenario.folder)).toEqual([]);
 });

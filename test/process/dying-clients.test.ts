@@ -6,8 +6,8 @@ import { expect, test } from 'vitest';
 import { LIMITS } from '../../src/base/limits.js';
 import type { DcacheClient } from '../../src/client/client.js';
 import type { ClusterShape } from '../support/process-cluster.js';
-import { setAll } from './ecc-scene.js';
-import { playScene, SCENE_TIMEOUT_MS, type Scene } from './harness.js';
+import { setAll } from './ecc-scenario.js';
+import { runScenario, SCENARIO_TIMEOUT_MS, type Scenario } from './harness.js';
 
 const SMALL = 4_000;
 const LARGE = 20;
@@ -35,24 +35,24 @@ async function storedKeys(reader: DcacheClient, records: readonly Loaded[]): Pro
 }
 
 /** Kills a client that loads `records` once `started` of them are stored. Returns which are stored in the end. */
-async function loadHalfOf(scene: Scene, records: readonly Loaded[], started: number): Promise<readonly Loaded[]> {
-  const reader = scene.client();
+async function loadHalfOf(scenario: Scenario, records: readonly Loaded[], started: number): Promise<readonly Loaded[]> {
+  const reader = scenario.client();
   const before = await reader.count();
   const input = records.map((record) => `${JSON.stringify(record)}\n`).join('');
-  const loader = scene.spawn(
+  const loader = scenario.spawn(
     'loader',
-    ['kv', 'load', '-', '--timeout', '60s', '--endpoints', scene.endpoints.join(',')],
+    ['kv', 'load', '-', '--timeout', '60s', '--endpoints', scenario.endpoints.join(',')],
     { input },
   );
-  await scene.until('some records are stored', async () => (await reader.count()) >= before + started);
+  await scenario.until('some records are stored', async () => (await reader.count()) >= before + started);
   await loader.kill();
   // Requests that the nodes had already received may still be applied between two polls.
-  const there = await scene.until('the stored keys are counted', async () => {
+  const stored = await scenario.until('the stored keys are counted', async () => {
     const found = await storedKeys(reader, records);
     return (await reader.count()) === before + found.length ? found : undefined;
   });
-  expect(there.length).toBeGreaterThanOrEqual(started);
-  return there;
+  expect(stored.length).toBeGreaterThanOrEqual(started);
+  return stored;
 }
 
 test.each<[string, ClusterShape]>([
@@ -60,18 +60,18 @@ test.each<[string, ClusterShape]>([
   ['ecc mode', { mode: 'ecc', nodes: 3, code: { k: 2, m: 1 } }],
 ])(
   'a client that is killed while it writes leaves no partial write and no lock in %s',
-  { timeout: SCENE_TIMEOUT_MS },
+  { timeout: SCENARIO_TIMEOUT_MS },
   (_, shape) =>
-    playScene(async (scene) => {
-      await scene.startAll();
-      const client = scene.client();
-      await loadHalfOf(scene, SMALL_RECORDS, 100);
-      const there = await loadHalfOf(scene, LARGE_RECORDS, 2);
-      expect(there.length, 'the client was killed on the way').toBeLessThan(LARGE);
+    runScenario(async (scenario) => {
+      await scenario.startAll();
+      const client = scenario.client();
+      await loadHalfOf(scenario, SMALL_RECORDS, 100);
+      const stored = await loadHalfOf(scenario, LARGE_RECORDS, 2);
+      expect(stored.length, 'the client was killed on the way').toBeLessThan(LARGE);
 
       for (const records of [LARGE_RECORDS, SMALL_RECORDS.slice(0, 500)]) {
         await setAll(
-          scene,
+          scenario,
           client,
           records.map(({ key }) => [key, 'mine']),
         );
@@ -79,8 +79,8 @@ test.each<[string, ClusterShape]>([
       expect(await client.mget(LARGE_RECORDS.map(({ key }) => key))).toEqual(LARGE_RECORDS.map(() => 'mine'));
 
       await client.flush();
-      await scene.until('the memory of unfinished writes is released', async () => {
-        const { nodes } = await scene.untilServing();
+      await scenario.until('the memory of unfinished writes is released', async () => {
+        const { nodes } = await scenario.untilServing();
         return nodes.every(({ bytesFor }) => (bytesFor['live'] ?? 0) === 0);
       });
     }, shape),

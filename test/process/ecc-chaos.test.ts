@@ -4,8 +4,8 @@
  */
 import { expect } from 'vitest';
 import { Prng } from '../../src/base/prng.js';
-import { eccScene, setAll, untilRedundant } from './ecc-scene.js';
-import { readAll, type Scene } from './harness.js';
+import { eccScenario, setAll, untilRedundant } from './ecc-scenario.js';
+import { readAll, type Scenario } from './harness.js';
 import { Contention } from './load/contention.js';
 import { Load } from './load/load.js';
 
@@ -16,55 +16,58 @@ const ROUNDS = Number(process.env['DCACHE_CHAOS_ROUNDS'] ?? 3);
 /** How far the cluster has got with the first failure when the second one happens. */
 const STAGES = ['unnoticed', 'unreachable', 'failover begun', 'failover complete'] as const;
 
-eccScene('two nodes at a time fail in every way, again and again, and no acknowledged value is lost', async (scene) => {
-  const prng = new Prng(SEED);
-  await scene.startAll();
-  await untilRedundant(scene);
-  const entries = Array.from({ length: 6_000 }, (_, i) => [`kept ${i}`, `${i} `.repeat(200)] as const);
-  await setAll(scene, scene.client(), entries);
-  const load = new Load(scene.client(), scene.client());
-  const contention = new Contention(SEED, scene.client(), scene.client());
-  for (let round = 0; round < ROUNDS; round++) {
-    const victims = drawTwo(scene, prng);
-    const [first = '', second = ''] = victims;
-    const witness = scene.founders.find((id) => !victims.includes(id)) ?? '';
-    await load.untilWritten(prng.pick([0, 10, 100, 200]));
-    const ends = [fail(scene, first, prng)];
-    await untilStage(scene, witness, first, prng.pick(STAGES));
-    ends.push(fail(scene, second, prng));
-    await load.untilWritten(200);
-    for (const id of victims) scene.node(id).signal('SIGCONT');
-    await Promise.all(ends);
-    for (const id of victims) await heal(scene, id);
-    await untilRedundant(scene, witness);
-  }
-  await contention.settle();
-  expect(
-    await readAll(
-      scene,
-      scene.client(),
-      entries.map(([key]) => key),
-    ),
-  ).toEqual(entries.map(([, value]) => value));
-  await load.settle(scene.client());
-  expect(load.acknowledged).toBeGreaterThan(200 * ROUNDS);
-});
+eccScenario(
+  'two nodes at a time fail in every way, again and again, and no acknowledged value is lost',
+  async (scenario) => {
+    const prng = new Prng(SEED);
+    await scenario.startAll();
+    await untilRedundant(scenario);
+    const entries = Array.from({ length: 6_000 }, (_, i) => [`kept ${i}`, `${i} `.repeat(200)] as const);
+    await setAll(scenario, scenario.client(), entries);
+    const load = new Load(scenario.client(), scenario.client());
+    const contention = new Contention(SEED, scenario.client(), scenario.client());
+    for (let round = 0; round < ROUNDS; round++) {
+      const victims = pickTwo(scenario, prng);
+      const [first = '', second = ''] = victims;
+      const observer = scenario.founders.find((id) => !victims.includes(id)) ?? '';
+      await load.untilWritten(prng.pick([0, 10, 100, 200]));
+      const failures = [fail(scenario, first, prng)];
+      await untilStage(scenario, observer, first, prng.pick(STAGES));
+      failures.push(fail(scenario, second, prng));
+      await load.untilWritten(200);
+      for (const id of victims) scenario.node(id).signal('SIGCONT');
+      await Promise.all(failures);
+      for (const id of victims) await heal(scenario, id);
+      await untilRedundant(scenario, observer);
+    }
+    await contention.settle();
+    expect(
+      await readAll(
+        scenario,
+        scenario.client(),
+        entries.map(([key]) => key),
+      ),
+    ).toEqual(entries.map(([, value]) => value));
+    await load.settle(scenario.client());
+    expect(load.acknowledged).toBeGreaterThan(200 * ROUNDS);
+  },
+);
 
-function drawTwo(scene: Scene, prng: Prng): string[] {
-  const left = [...scene.founders];
+function pickTwo(scenario: Scenario, prng: Prng): string[] {
+  const left = [...scenario.founders];
   return [0, 1].flatMap(() => left.splice(prng.below(left.length), 1));
 }
 
-/** Waits until `witness` reports that the failover from `failed` has reached at least this stage. */
+/** Waits until `observer` reports that the failover from `failed` has reached at least this stage. */
 async function untilStage(
-  scene: Scene,
-  witness: string,
+  scenario: Scenario,
+  observer: string,
   failed: string,
   stage: (typeof STAGES)[number],
 ): Promise<void> {
   if (stage === 'unnoticed') return;
-  await scene.until(`${failed}: ${stage}`, async () => {
-    const report = await scene.status(witness);
+  await scenario.until(`${failed}: ${stage}`, async () => {
+    const report = await scenario.status(observer);
     if (stage === 'unreachable') return report?.nodes.some(({ nodeId, up }) => nodeId === failed && !up);
     const positions = report?.map?.groups.flatMap((group) => group.positions);
     return stage === 'failover begun'
@@ -77,20 +80,20 @@ async function untilStage(
  * Kills, pauses or stops a node. Resolves when the process has exited, or immediately if it was paused. A stopping node
  * serves until it has handed over, so its status does not show that it is about to exit.
  */
-function fail(scene: Scene, id: string, prng: Prng): Promise<unknown> {
-  const node = scene.node(id);
+function fail(scenario: Scenario, id: string, prng: Prng): Promise<unknown> {
+  const node = scenario.node(id);
   if (prng.chance(1, 3)) {
     node.signal('SIGSTOP');
     return Promise.resolve();
   }
   node.signal(prng.chance(1, 4) ? 'SIGTERM' : 'SIGKILL');
-  return node.ended;
+  return node.exited;
 }
 
-async function heal(scene: Scene, id: string): Promise<void> {
-  if (!scene.node(id).running) await scene.start(id);
-  await scene.until(`${id} serves`, async () => {
-    const report = await scene.status(id);
+async function heal(scenario: Scenario, id: string): Promise<void> {
+  if (!scenario.node(id).running) await scenario.start(id);
+  await scenario.until(`${id} serves`, async () => {
+    const report = await scenario.status(id);
     return report?.nodes.find(({ nodeId }) => nodeId === id)?.notServing === '';
   });
 }

@@ -6,42 +6,42 @@ import { expect } from 'vitest';
 import { DcacheError } from '../../src/base/errors.js';
 import type { CallOptions } from '../../src/client/options.js';
 import { beforeTimeout, LONG_TIMEOUT_MS } from '../support/wait-for.js';
-import { eccScene, partitionOf, primaryOf, setAll, untilRedundant } from './ecc-scene.js';
-import { readAll, getText, setText, type Answer, type Scene } from './harness.js';
+import { eccScenario, partitionOf, primaryOf, setAll, untilRedundant } from './ecc-scenario.js';
+import { readAll, getText, setText, type CliResult, type Scenario } from './harness.js';
 
 const KEYS = Array.from({ length: 120 }, (_, i) => `key ${i}`);
 const valueOf = (key: string): string => `${key} ${'v'.repeat(300)}`;
 const ENTRIES = KEYS.map((key) => [key, valueOf(key)] as const);
 
 /** Until then, a request may still find some of the shards that it needs. */
-function untilTheyKnow(scene: Scene): Promise<Answer> {
-  return scene.until('the two that are left know', async () => {
-    const answer = await scene.cli(['kv', 'get', 'key 1', '--endpoints', scene.planOf('n2').client]);
+function untilLossDetected(scenario: Scenario): Promise<CliResult> {
+  return scenario.until('the two that are left know', async () => {
+    const answer = await scenario.cli(['kv', 'get', 'key 1', '--endpoints', scenario.planOf('n2').client]);
     return answer.stderr.includes('2 of 5 nodes up, 3 needed') ? answer : undefined;
   });
 }
 
-eccScene(
+eccScenario(
   'three of five nodes that were only paused continue; once they are killed, requests fail at once and say why',
-  async (scene) => {
-    await scene.startAll();
-    await untilRedundant(scene);
-    await setAll(scene, scene.client(), ENTRIES);
+  async (scenario) => {
+    await scenario.startAll();
+    await untilRedundant(scenario);
+    await setAll(scenario, scenario.client(), ENTRIES);
     const dead = ['n1', 'n3', 'n4'];
     const alive = ['n2', 'n5'];
-    for (const id of dead) scene.node(id).signal('SIGSTOP');
-    await untilTheyKnow(scene);
-    for (const id of dead) scene.node(id).signal('SIGCONT');
-    await untilRedundant(scene);
-    expect(await readAll(scene, scene.client(), KEYS)).toEqual(KEYS.map(valueOf));
+    for (const id of dead) scenario.node(id).signal('SIGSTOP');
+    await untilLossDetected(scenario);
+    for (const id of dead) scenario.node(id).signal('SIGCONT');
+    await untilRedundant(scenario);
+    expect(await readAll(scenario, scenario.client(), KEYS)).toEqual(KEYS.map(valueOf));
 
-    await Promise.all(dead.map((id) => scene.node(id).kill()));
-    expect((await untilTheyKnow(scene)).stderr).toMatch(/^error: 2 of 5 nodes up, 3 needed/);
+    await Promise.all(dead.map((id) => scenario.node(id).kill()));
+    expect((await untilLossDetected(scenario)).stderr).toMatch(/^error: 2 of 5 nodes up, 3 needed/);
     for (const id of alive) {
-      const client = scene.client(id);
+      const client = scenario.client(id);
       const ask = (call: CallOptions = {}): Promise<string[]> =>
         Promise.all(KEYS.map((key) => client.get(key, call).then(String, (error: DcacheError) => error.code)));
-      await scene.until(`the leases of ${id} have expired`, async () => {
+      await scenario.until(`the leases of ${id} have expired`, async () => {
         const answers = await ask();
         return !answers.some((answer, i) => answer === valueOf(KEYS[i] ?? ''));
       });
@@ -51,15 +51,15 @@ eccScene(
       const refused = beforeTimeout('the write is refused', client.set('key 1', 'new', call));
       await expect(refused).rejects.toMatchObject({ code: 'NOT_ENOUGH_NODES', outcome: 'not-done' });
     }
-    await scene.until('the status includes both', async () => {
-      const status = await scene.cli(['cluster', 'status', '--endpoints', scene.planOf('n2').client]);
+    await scenario.until('the status includes both', async () => {
+      const status = await scenario.cli(['cluster', 'status', '--endpoints', scenario.planOf('n2').client]);
       return status.stdout.includes('not serving; 2 of 5 nodes up, 3 needed');
     });
 
     // Three nodes have lost their memory, so a read returns either the written value or an error.
-    await Promise.all(dead.map((id) => scene.start(id)));
-    await scene.leader();
-    const client = scene.client();
+    await Promise.all(dead.map((id) => scenario.start(id)));
+    await scenario.leader();
+    const client = scenario.client();
     const answers = await Promise.all(
       KEYS.map((key) => client.get(key, { timeoutMs: 2_000 }).catch((error: unknown) => error)),
     );
@@ -69,64 +69,64 @@ eccScene(
   },
 );
 
-eccScene('a cluster of which every node was killed begins empty, and says that it did', async (scene) => {
-  await scene.startAll();
-  await untilRedundant(scene);
-  await setAll(scene, scene.client(), ENTRIES);
-  await Promise.all(scene.founders.map((id) => scene.node(id).kill()));
-  await Promise.all(scene.founders.map((id) => scene.start(id)));
+eccScenario('a cluster of which every node was killed begins empty, and says that it did', async (scenario) => {
+  await scenario.startAll();
+  await untilRedundant(scenario);
+  await setAll(scenario, scenario.client(), ENTRIES);
+  await Promise.all(scenario.founders.map((id) => scenario.node(id).kill()));
+  await Promise.all(scenario.founders.map((id) => scenario.start(id)));
 
-  const { map } = await untilRedundant(scene);
+  const { map } = await untilRedundant(scenario);
   expect(new Set(map?.groups.map(({ lossGeneration }) => lossGeneration))).toEqual(new Set([1]));
-  for (const id of scene.founders) await scene.node(id).waitForOutput('starts empty');
-  const client = scene.client();
+  for (const id of scenario.founders) await scenario.node(id).waitForOutput('starts empty');
+  const client = scenario.client();
   expect(await client.count()).toBe(0);
   await setText(client, 'fruit', 'cherry');
   expect(await getText(client, 'fruit')).toBe('cherry');
 });
 
-eccScene(
+eccScenario(
   'when three of five nodes lose their memory, no loss is declared until an operator accepts it',
-  async (scene) => {
-    await scene.startAll();
-    const full = await untilRedundant(scene);
-    await setAll(scene, scene.client(), ENTRIES);
+  async (scenario) => {
+    await scenario.startAll();
+    const full = await untilRedundant(scenario);
+    await setAll(scenario, scenario.client(), ENTRIES);
     const dead = ['n1', 'n3', 'n4'];
-    await Promise.all(dead.map((id) => scene.node(id).kill()));
-    await Promise.all(dead.map((id) => scene.start(id)));
-    const endpoints = ['--endpoints', scene.planOf('n2').client];
+    await Promise.all(dead.map((id) => scenario.node(id).kill()));
+    await Promise.all(dead.map((id) => scenario.start(id)));
+    const endpoints = ['--endpoints', scenario.planOf('n2').client];
 
     // Nodes whose failure was noticed first may have been removed in time, or be back, so some groups may have lost
     // nothing.
-    const lostGroups = await scene.until('every node says what is lost', async () => {
-      const { stdout } = await scene.cli(['cluster', 'status', ...endpoints]);
-      if (!scene.founders.every((id) => stdout.includes(`${id} is not serving: group`))) return undefined;
+    const lostGroups = await scenario.until('every node says what is lost', async () => {
+      const { stdout } = await scenario.cli(['cluster', 'status', ...endpoints]);
+      if (!scenario.founders.every((id) => stdout.includes(`${id} is not serving: group`))) return undefined;
       const [, groups] =
         /data of groups? ([\d, ]+) (?:is|are) lost: more nodes failed than the erasure code tolerates/.exec(stdout) ??
         [];
       return groups?.split(', ').map(Number);
     });
-    const lost = await scene.until('the map is reported', () => scene.status('n2'));
+    const lost = await scenario.until('the map is reported', () => scenario.status('n2'));
     const isLost = (key: string): boolean => lostGroups.includes(partitionOf(full, key).group);
     const lostKey = KEYS.find((key) => isLost(key) && dead.includes(primaryOf(lost, key))) ?? '';
-    await expect(scene.client('n2').set(lostKey, 'new')).rejects.toMatchObject({
+    await expect(scenario.client('n2').set(lostKey, 'new')).rejects.toMatchObject({
       code: 'DATA_LOSS',
       outcome: 'not-done',
     });
-    expect((await scene.cli(['kv', 'set', lostKey, 'new', ...endpoints])).exitCode).toBe(6);
+    expect((await scenario.cli(['kv', 'set', lostKey, 'new', ...endpoints])).exitCode).toBe(6);
 
-    const unasked = await scene.cli(['cluster', 'recover', '--accept-data-loss', ...endpoints]);
-    expect(unasked.stdout).toMatch(/restart empty: none of their data survives/);
-    expect(unasked).toMatchObject({ exitCode: 2, stderr: expect.stringContaining('pass --yes') as string });
+    const unconfirmed = await scenario.cli(['cluster', 'recover', '--accept-data-loss', ...endpoints]);
+    expect(unconfirmed.stdout).toMatch(/restart empty: none of their data survives/);
+    expect(unconfirmed).toMatchObject({ exitCode: 2, stderr: expect.stringContaining('pass --yes') as string });
 
-    const accepted = await scene.cli(['cluster', 'recover', '--accept-data-loss', '--yes', '--json', ...endpoints]);
+    const accepted = await scenario.cli(['cluster', 'recover', '--accept-data-loss', '--yes', '--json', ...endpoints]);
     expect(accepted).toMatchObject({ exitCode: 0 });
     const { losses } = JSON.parse(accepted.stdout) as { losses: { group: number; fates: string[] }[] };
-    const after = await untilRedundant(scene, 'n2');
+    const after = await untilRedundant(scenario, 'n2');
     const emptied = after.map?.groups.flatMap(({ id, lossGeneration }) => (lossGeneration === 1 ? [id] : []));
     expect(emptied).toEqual(losses.map(({ group }) => group).toSorted((a, b) => a - b));
 
-    const client = scene.client();
+    const client = scenario.client();
     const found = await client.mget(KEYS);
     for (const [i, key] of KEYS.entries()) {
       const { group, position } = partitionOf(full, key);
@@ -134,45 +134,45 @@ eccScene(
       expect([key, fate, found[i]]).toEqual([key, fate, fate === 'emptied' ? undefined : valueOf(key)]);
     }
     await setAll(
-      scene,
+      scenario,
       client,
       KEYS.map((key) => [key, `${key} again`]),
     );
-    expect(await readAll(scene, client, KEYS)).toEqual(KEYS.map((key) => `${key} again`));
+    expect(await readAll(scenario, client, KEYS)).toEqual(KEYS.map((key) => `${key} again`));
 
-    const status = (): Promise<Answer> => scene.cli(['cluster', 'status', ...endpoints]);
+    const status = (): Promise<CliResult> => scenario.cli(['cluster', 'status', ...endpoints]);
     expect(await status()).toMatchObject({
       exitCode: 6,
       stdout: expect.stringContaining('lost data in a declared loss') as string,
     });
-    expect((await scene.cli(['cluster', 'recover', '--acknowledge-loss', ...endpoints])).exitCode).toBe(0);
+    expect((await scenario.cli(['cluster', 'recover', '--acknowledge-loss', ...endpoints])).exitCode).toBe(0);
     expect(await status()).toMatchObject({ exitCode: 0, stdout: expect.not.stringContaining('lost data') as string });
   },
 );
 
-eccScene(
+eccScenario(
   'when a machine is also lost permanently and removed, each step that recover names leads to the next, up to the end',
-  async (scene) => {
-    await scene.startAll();
-    await untilRedundant(scene);
-    await setAll(scene, scene.client(), ENTRIES);
-    await Promise.all(['n2', 'n3'].map((id) => scene.node(id).kill()));
-    await scene.start('n2');
-    await scene.leader('n1', 'n2');
-    const accept = (): Promise<Answer> => scene.cli(['cluster', 'recover', '--accept-data-loss', '--yes']);
+  async (scenario) => {
+    await scenario.startAll();
+    await untilRedundant(scenario);
+    await setAll(scenario, scenario.client(), ENTRIES);
+    await Promise.all(['n2', 'n3'].map((id) => scenario.node(id).kill()));
+    await scenario.start('n2');
+    await scenario.leader('n1', 'n2');
+    const accept = (): Promise<CliResult> => scenario.cli(['cluster', 'recover', '--accept-data-loss', '--yes']);
     expect((await accept()).stdout).toMatch(/- start n3 on its machine.*\n.*- or replace it with another machine/);
 
-    expect((await scene.cli(['cluster', 'remove', 'n3'])).stdout).toContain(' --explain` shows what to do next');
-    const refused = await scene.until('the loss is seen', async () => {
+    expect((await scenario.cli(['cluster', 'remove', 'n3'])).stdout).toContain(' --explain` shows what to do next');
+    const refused = await scenario.until('the loss is seen', async () => {
       const answer = await accept();
       return answer.exitCode === 3 ? answer : undefined;
     });
     expect(refused.stderr).toMatch(/readmit a node named n3 \(\S*dcache cluster add .*n3\), and start it/);
-    expect(await scene.cli(['cluster', 'add', 'n3'])).toMatchObject({ exitCode: 0 });
-    await scene.start('n3', { 'data-dir': 'another-machine' });
-    await scene.until('the loss is accepted', async () => (await accept()).exitCode === 0);
-    await scene.cli(['cluster', 'recover', '--acknowledge-loss']);
-    expect(await scene.cli(['cluster', 'recover', '--wait', '2m'])).toMatchObject({ exitCode: 0 });
+    expect(await scenario.cli(['cluster', 'add', 'n3'])).toMatchObject({ exitCode: 0 });
+    await scenario.start('n3', { 'data-dir': 'another-machine' });
+    await scenario.until('the loss is accepted', async () => (await accept()).exitCode === 0);
+    await scenario.cli(['cluster', 'recover', '--acknowledge-loss']);
+    expect(await scenario.cli(['cluster', 'recover', '--wait', '2m'])).toMatchObject({ exitCode: 0 });
   },
   { mode: 'ecc', nodes: 3, code: { k: 2, m: 1 } },
 );

@@ -4,8 +4,8 @@ import type { DcacheClient } from '../../src/client/client.js';
 import type { ClusterReport } from '../../src/service/reports/cluster-report.js';
 import type { ClusterShape } from '../support/process-cluster.js';
 import { retryTransient } from '../support/retry-transient.js';
-import { eccScene, untilRedundant } from './ecc-scene.js';
-import { getText, setText, type Scene } from './harness.js';
+import { eccScenario, untilRedundant } from './ecc-scenario.js';
+import { getText, setText, type Scenario } from './harness.js';
 
 const MIB = 1024 * 1024;
 const RS_2_1: ClusterShape = { mode: 'ecc', nodes: 3, code: { k: 2, m: 1 } };
@@ -39,26 +39,26 @@ function expectWithinLimit({ nodes }: ClusterReport, capBytes: number): void {
   for (const { nodeId, bytes } of nodes) expect(bytes, `bytes of ${nodeId}`).toBeLessThanOrEqual(capBytes);
 }
 
-async function status(scene: Scene): Promise<ClusterReport> {
-  return scene.until('the status is reported', () => scene.status('n1'));
+async function status(scenario: Scenario): Promise<ClusterReport> {
+  return scenario.until('the status is reported', () => scenario.status('n1'));
 }
 
-eccScene(
+eccScenario(
   'a cluster that many writers fill completely keeps reading and deleting, and is usable again after deletes',
-  async (scene) => {
-    await scene.startAll({ 'max-memory': '16mb' });
-    await untilRedundant(scene);
-    const client = scene.client();
+  async (scenario) => {
+    await scenario.startAll({ 'max-memory': '16mb' });
+    await untilRedundant(scenario);
+    const client = scenario.client();
     const written = (await Promise.all(Array.from({ length: 16 }, (_, i) => fillUp(client, i, 1_000)))).flat();
     // RS(2,1): two bytes of three are data; 3 x 16 MiB hold 32 MiB of it less the reserves.
     expect(written.length * 12_000).toBeGreaterThan(12 * MIB);
     expect(written.length * 12_000).toBeLessThan(32 * MIB);
-    expectWithinLimit(await status(scene), 16 * MIB);
+    expectWithinLimit(await status(scenario), 16 * MIB);
 
     // The test does not know the partition of a key, only that one partition is full.
     let tried = 0;
-    const answer = await scene.until('the command line is refused as well', async () => {
-      const reported = await scene.cli(['kv', 'set', `one more ${tried++}`, VALUE]);
+    const answer = await scenario.until('the command line is refused as well', async () => {
+      const reported = await scenario.cli(['kv', 'set', `one more ${tried++}`, VALUE]);
       return reported.exitCode === 0 ? undefined : reported;
     });
     expect(answer.exitCode).toBe(3);
@@ -67,7 +67,7 @@ eccScene(
 
     const deleted = written.filter((_, i) => i % 2 === 0);
     expect(await Promise.all(deleted.map((key) => client.delete(key)))).toEqual(deleted.map(() => true));
-    await scene.until('memory has come back', async () => {
+    await scenario.until('memory has come back', async () => {
       try {
         await setText(client, 'afterwards', 'x'.repeat(200_000));
         return true;
@@ -79,23 +79,23 @@ eccScene(
     // Memory is freed partition by partition, so a write may still be refused briefly.
     const again: string[] = [];
     let writer = 100;
-    await scene.until('160 more values are taken', async () => {
+    await scenario.until('160 more values are taken', async () => {
       again.push(...(await Promise.all(Array.from({ length: 16 }, () => fillUp(client, writer++, 10)))).flat());
       return again.length >= 160;
     });
-    expectWithinLimit(await status(scene), 16 * MIB);
+    expectWithinLimit(await status(scenario), 16 * MIB);
     const kept = written.filter((_, i) => i % 2 !== 0);
     await expectAll(client, [...kept, ...again]);
   },
   RS_2_1,
 );
 
-eccScene(
+eccScenario(
   'with lru, a full cluster keeps accepting values, and keys that are read stay',
-  async (scene) => {
-    await scene.startAll({ 'max-memory': '16mb', eviction: 'lru' });
-    await untilRedundant(scene);
-    const client = scene.client();
+  async (scenario) => {
+    await scenario.startAll({ 'max-memory': '16mb', eviction: 'lru' });
+    await untilRedundant(scenario);
+    const client = scenario.client();
     await setText(client, 'hot', VALUE);
     for (let i = 0; i < 50; i++) {
       await Promise.all(Array.from({ length: 75 }, (_, j) => setText(client, `key ${i} ${j}`, VALUE)));
@@ -103,7 +103,7 @@ eccScene(
     }
     expect(await getText(client, 'key 0 0')).toBeUndefined();
     expect(await getText(client, 'key 49 74')).toBe(VALUE);
-    expectWithinLimit(await status(scene), 16 * MIB);
+    expectWithinLimit(await status(scenario), 16 * MIB);
   },
   RS_2_1,
 );

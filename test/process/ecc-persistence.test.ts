@@ -2,136 +2,148 @@
 import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { expect } from 'vitest';
-import { eccScene, setAll, untilRedundant } from './ecc-scene.js';
-import { readAll, type Scene } from './harness.js';
+import { eccScenario, setAll, untilRedundant } from './ecc-scenario.js';
+import { readAll, type Scenario } from './harness.js';
 
 const RS_2_1 = { mode: 'ecc', nodes: 3, code: { k: 2, m: 1 } } as const;
 const KEYS = Array.from({ length: 2_000 }, (_, i) => `key:${i}`);
 const valueOf = (key: string): string => key.padEnd(3_000, '.');
 
-async function fill(scene: Scene): Promise<void> {
-  await untilRedundant(scene);
-  const client = scene.client();
+async function fill(scenario: Scenario): Promise<void> {
+  await untilRedundant(scenario);
+  const client = scenario.client();
   for (let at = 0; at < KEYS.length; at += 200) {
     await setAll(
-      scene,
+      scenario,
       client,
       KEYS.slice(at, at + 200).map((key) => [key, valueOf(key)]),
     );
   }
-  await untilRedundant(scene);
+  await untilRedundant(scenario);
 }
 
-async function expectAll(scene: Scene, ...ids: string[]): Promise<void> {
-  const values = await readAll(scene, scene.client(...ids), KEYS);
+async function expectAll(scenario: Scenario, ...ids: string[]): Promise<void> {
+  const values = await readAll(scenario, scenario.client(...ids), KEYS);
   expect(KEYS.filter((key, i) => values[i] !== valueOf(key))).toEqual([]);
 }
 
-function folderOf(scene: Scene, id: string): string {
-  const command = scene.startCommand(id);
-  return join(scene.folder, command[command.indexOf('--data-dir') + 1] ?? '', 'values');
+function valuesDirOf(scenario: Scenario, id: string): string {
+  const command = scenario.startCommand(id);
+  return join(scenario.folder, command[command.indexOf('--data-dir') + 1] ?? '', 'values');
 }
 
-function filesOf(scene: Scene, id: string): readonly string[] {
-  return readdirSync(folderOf(scene, id)).map((name) => join(folderOf(scene, id), name));
+function filesOf(scenario: Scenario, id: string): readonly string[] {
+  return readdirSync(valuesDirOf(scenario, id)).map((name) => join(valuesDirOf(scenario, id), name));
 }
 
-function exitCodes(scene: Scene): Promise<(number | null)[]> {
-  return Promise.all(scene.founders.map(async (id) => (await scene.node(id).ended).exitCode));
+function exitCodes(scenario: Scenario): Promise<(number | null)[]> {
+  return Promise.all(scenario.founders.map(async (id) => (await scenario.node(id).exited).exitCode));
 }
 
-async function stopCluster(scene: Scene): Promise<(number | null)[]> {
-  expect((await scene.cli(['cluster', 'stop'])).stdout).toContain('stopping: n');
-  return exitCodes(scene);
+async function stopCluster(scenario: Scenario): Promise<(number | null)[]> {
+  expect((await scenario.cli(['cluster', 'stop'])).stdout).toContain('stopping: n');
+  return exitCodes(scenario);
 }
 
-async function startAgain(scene: Scene): Promise<void> {
-  await Promise.all(scene.founders.map((id) => scene.start(id)));
-  await untilRedundant(scene);
+async function restartAll(scenario: Scenario): Promise<void> {
+  await Promise.all(scenario.founders.map((id) => scenario.start(id)));
+  await untilRedundant(scenario);
 }
 
-eccScene(
+eccScenario(
   'all nodes are stopped by signals, then by a command with a disk that fails, then with damage: every value is back',
-  async (scene) => {
-    await scene.startAll();
-    await fill(scene);
-    for (const id of scene.founders) scene.node(id).signal('SIGTERM');
-    expect(await exitCodes(scene)).toEqual([0, 0, 0]);
-    expect(new Set(filesOf(scene, 'n1').map((file) => statSync(file).mode & 0o777))).toEqual(new Set([0o600]));
+  async (scenario) => {
+    await scenario.startAll();
+    await fill(scenario);
+    for (const id of scenario.founders) scenario.node(id).signal('SIGTERM');
+    expect(await exitCodes(scenario)).toEqual([0, 0, 0]);
+    expect(new Set(filesOf(scenario, 'n1').map((file) => statSync(file).mode & 0o777))).toEqual(new Set([0o600]));
 
-    await startAgain(scene);
-    await expectAll(scene);
-    await scene.until('the files are gone', () => scene.founders.every((id) => filesOf(scene, id).length === 0));
+    await restartAll(scenario);
+    await expectAll(scenario);
+    await scenario.until('the files are gone', () =>
+      scenario.founders.every((id) => filesOf(scenario, id).length === 0),
+    );
 
     // A directory with that name makes the write fail.
-    for (let group = 0; group < 12; group++) mkdirSync(join(folderOf(scene, 'n2'), `unfinished-${group}`));
-    expect((await stopCluster(scene)).map((code) => code === 0)).toEqual([true, false, true]);
-    expect(scene.node('n2').output).toContain('files could not be written');
-    rmSync(folderOf(scene, 'n2'), { recursive: true });
-    await startAgain(scene);
-    await expectAll(scene);
+    for (let group = 0; group < 12; group++) mkdirSync(join(valuesDirOf(scenario, 'n2'), `unfinished-${group}`));
+    expect((await stopCluster(scenario)).map((code) => code === 0)).toEqual([true, false, true]);
+    expect(scenario.node('n2').output).toContain('files could not be written');
+    rmSync(valuesDirOf(scenario, 'n2'), { recursive: true });
+    await restartAll(scenario);
+    await expectAll(scenario);
 
-    await stopCluster(scene);
-    for (const [i, file] of filesOf(scene, 'n1').entries()) {
+    await stopCluster(scenario);
+    for (const [i, file] of filesOf(scenario, 'n1').entries()) {
       const bytes = readFileSync(file);
       writeFileSync(file, i === 0 ? bytes.fill(1, 20, 30) : bytes.fill(1, bytes.length - 10));
     }
-    await startAgain(scene);
-    expect(scene.node('n1').output).toMatch(/a value file is skipped,/);
-    expect(scene.node('n1').output).toMatch(/blocks of a value file are corrupt:/);
-    await scene.until('n1 has repaired it by itself', async () => {
-      const metrics = await (await fetch(`http://${scene.planOf('n1').http}/metrics`)).text();
+    await restartAll(scenario);
+    expect(scenario.node('n1').output).toMatch(/a value file is skipped,/);
+    expect(scenario.node('n1').output).toMatch(/blocks of a value file are corrupt:/);
+    await scenario.until('n1 has repaired it by itself', async () => {
+      const metrics = await (await fetch(`http://${scenario.planOf('n1').http}/metrics`)).text();
       return /finding="mended"} [1-9]/.test(metrics) && /^dcache_owed_segments 0/m.test(metrics);
     });
-    await expectAll(scene);
+    await expectAll(scenario);
   },
   RS_2_1,
 );
 
-eccScene(
+eccScenario(
   'after `cluster persist off` nothing is written, and that lasts',
-  async (scene) => {
-    await scene.startAll();
-    await untilRedundant(scene);
-    expect((await scene.cli(['cluster', 'persist', 'hourly'])).stderr).toContain('off, stop, everysec or always');
-    await scene.until('it is set', async () => (await scene.cli(['cluster', 'persist', 'off'])).exitCode === 0);
-    await scene.until('all know', async () => (await scene.cli(['cluster', 'persist'])).stdout.startsWith('off:'));
-    expect(await stopCluster(scene)).toEqual([0, 0, 0]);
-    expect(scene.founders.filter((id) => existsSync(folderOf(scene, id)))).toEqual([]);
-    await startAgain(scene);
-    await scene.node('n1').waitForOutput('starts empty');
-    expect((await scene.cli(['cluster', 'persist'])).stdout).toMatch(/^off:/);
+  async (scenario) => {
+    await scenario.startAll();
+    await untilRedundant(scenario);
+    expect((await scenario.cli(['cluster', 'persist', 'hourly'])).stderr).toContain('off, stop, everysec or always');
+    await scenario.until('it is set', async () => (await scenario.cli(['cluster', 'persist', 'off'])).exitCode === 0);
+    await scenario.until('all know', async () =>
+      (await scenario.cli(['cluster', 'persist'])).stdout.startsWith('off:'),
+    );
+    expect(await stopCluster(scenario)).toEqual([0, 0, 0]);
+    expect(scenario.founders.filter((id) => existsSync(valuesDirOf(scenario, id)))).toEqual([]);
+    await restartAll(scenario);
+    await scenario.node('n1').waitForOutput('starts empty');
+    expect((await scenario.cli(['cluster', 'persist'])).stdout).toMatch(/^off:/);
   },
   RS_2_1,
 );
 
-async function killAll(scene: Scene): Promise<void> {
-  for (const id of scene.founders) scene.node(id).signal('SIGKILL');
-  await exitCodes(scene);
+async function killAll(scenario: Scenario): Promise<void> {
+  for (const id of scenario.founders) scenario.node(id).signal('SIGKILL');
+  await exitCodes(scenario);
 }
 
-eccScene(
+eccScenario(
   'all nodes are killed at once: `always` restores everything, and `everysec` what was flushed, which is reported',
-  async (scene) => {
-    await scene.startAll();
-    await fill(scene);
-    await scene.until('it is set', async () => (await scene.cli(['cluster', 'persist', 'always'])).exitCode === 0);
-    await setAll(scene, scene.client(), [['last', 'word']]);
-    await killAll(scene);
-    await startAgain(scene);
-    await expectAll(scene);
-    expect(await readAll(scene, scene.client(), ['last'])).toEqual(['word']);
-    expect((await scene.cli(['cluster', 'status'])).stdout).not.toContain('undone');
-    expect(new Set(filesOf(scene, 'n1').map((file) => statSync(file).mode & 0o777))).toEqual(new Set([0o600]));
+  async (scenario) => {
+    await scenario.startAll();
+    await fill(scenario);
+    await scenario.until(
+      'it is set',
+      async () => (await scenario.cli(['cluster', 'persist', 'always'])).exitCode === 0,
+    );
+    await setAll(scenario, scenario.client(), [['last', 'word']]);
+    await killAll(scenario);
+    await restartAll(scenario);
+    await expectAll(scenario);
+    expect(await readAll(scenario, scenario.client(), ['last'])).toEqual(['word']);
+    expect((await scenario.cli(['cluster', 'status'])).stdout).not.toContain('undone');
+    expect(new Set(filesOf(scenario, 'n1').map((file) => statSync(file).mode & 0o777))).toEqual(new Set([0o600]));
 
-    await scene.until('it is set', async () => (await scene.cli(['cluster', 'persist', 'everysec'])).exitCode === 0);
-    await killAll(scene);
-    await startAgain(scene);
-    await expectAll(scene);
-    expect((await scene.cli(['cluster', 'status'])).stdout).toContain('may have been rolled back');
+    await scenario.until(
+      'it is set',
+      async () => (await scenario.cli(['cluster', 'persist', 'everysec'])).exitCode === 0,
+    );
+    await killAll(scenario);
+    await restartAll(scenario);
+    await expectAll(scenario);
+    expect((await scenario.cli(['cluster', 'status'])).stdout).toContain('may have been rolled back');
 
-    await scene.until('it is set', async () => (await scene.cli(['cluster', 'persist', 'stop'])).exitCode === 0);
-    await scene.until('the files are gone', () => scene.founders.every((id) => filesOf(scene, id).length === 0));
+    await scenario.until('it is set', async () => (await scenario.cli(['cluster', 'persist', 'stop'])).exitCode === 0);
+    await scenario.until('the files are gone', () =>
+      scenario.founders.every((id) => filesOf(scenario, id).length === 0),
+    );
   },
   RS_2_1,
 );
@@ -139,74 +151,74 @@ eccScene(
 /** These tests require that no silent node is removed, however busy the machine is. */
 const SLOW_TIMEOUTS = { 'heartbeat-timeout-ms': '20000', 'link-timeout-ms': '60000' };
 
-async function stopBy(scene: Scene, id: string, signal: 'SIGTERM' | 'SIGKILL'): Promise<void> {
-  scene.node(id).signal(signal);
-  await scene.node(id).ended;
+async function stopBy(scenario: Scenario, id: string, signal: 'SIGTERM' | 'SIGKILL'): Promise<void> {
+  scenario.node(id).signal(signal);
+  await scenario.node(id).exited;
 }
 
-function setAsideAt(scene: Scene, id: string): readonly string[] {
-  const folder = join(dirname(folderOf(scene, id)), 'set-aside');
+function quarantinedAt(scenario: Scenario, id: string): readonly string[] {
+  const folder = join(dirname(valuesDirOf(scenario, id)), 'set-aside');
   const names = existsSync(folder) ? readdirSync(folder).filter((name) => !name.startsWith('pending')) : [];
   return names.flatMap((name) => readdirSync(join(folder, name)));
 }
 
-eccScene(
+eccScenario(
   'a shutdown by signals tolerates one killed node, a start with `always` tolerates a kill of all, and a lone copy is set aside',
-  async (scene) => {
-    await scene.startAll(SLOW_TIMEOUTS);
-    await fill(scene);
-    await expectAll(scene);
-    await stopBy(scene, 'n1', 'SIGTERM');
-    await stopBy(scene, 'n2', 'SIGKILL');
-    await stopBy(scene, 'n3', 'SIGTERM');
-    await startAgain(scene);
-    await expectAll(scene);
+  async (scenario) => {
+    await scenario.startAll(SLOW_TIMEOUTS);
+    await fill(scenario);
+    await expectAll(scenario);
+    await stopBy(scenario, 'n1', 'SIGTERM');
+    await stopBy(scenario, 'n2', 'SIGKILL');
+    await stopBy(scenario, 'n3', 'SIGTERM');
+    await restartAll(scenario);
+    await expectAll(scenario);
 
-    await stopCluster(scene);
-    await Promise.all(scene.founders.map((id) => scene.start(id, { persist: 'always' })));
-    await setAll(scene, scene.client(), [['first', 'word']]);
-    await killAll(scene);
-    await startAgain(scene);
-    await expectAll(scene);
-    expect(await readAll(scene, scene.client(), ['first'])).toEqual(['word']);
-    expect(scene.founders.flatMap((id) => setAsideAt(scene, id))).toEqual([]);
+    await stopCluster(scenario);
+    await Promise.all(scenario.founders.map((id) => scenario.start(id, { persist: 'always' })));
+    await setAll(scenario, scenario.client(), [['first', 'word']]);
+    await killAll(scenario);
+    await restartAll(scenario);
+    await expectAll(scenario);
+    expect(await readAll(scenario, scenario.client(), ['first'])).toEqual(['word']);
+    expect(scenario.founders.flatMap((id) => quarantinedAt(scenario, id))).toEqual([]);
 
-    await stopCluster(scene);
-    for (const id of ['n1', 'n2']) rmSync(folderOf(scene, id), { recursive: true });
-    await startAgain(scene);
-    await scene.node('n3').waitForOutput('value files are set aside');
-    expect(setAsideAt(scene, 'n3')).toHaveLength(12);
+    await stopCluster(scenario);
+    for (const id of ['n1', 'n2']) rmSync(valuesDirOf(scenario, id), { recursive: true });
+    await restartAll(scenario);
+    await scenario.node('n3').waitForOutput('value files are set aside');
+    expect(quarantinedAt(scenario, 'n3')).toHaveLength(12);
   },
   RS_2_1,
 );
 
-eccScene(
+eccScenario(
   'volume snapshots from three moments come back with every key that all of them have, and the rollback is reported',
-  async (scene) => {
-    await scene.startAll({ ...SLOW_TIMEOUTS, persist: 'always' });
-    await fill(scene);
-    const dataOf = (id: string): string => dirname(folderOf(scene, id));
-    for (const id of scene.founders) {
-      scene.node(id).signal('SIGSTOP');
-      cpSync(dataOf(id), `${dataOf(id)}-snapshot`, { recursive: true });
-      scene.node(id).signal('SIGCONT');
+  async (scenario) => {
+    await scenario.startAll({ ...SLOW_TIMEOUTS, persist: 'always' });
+    await fill(scenario);
+    const dataDirOf = (id: string): string => dirname(valuesDirOf(scenario, id));
+    for (const id of scenario.founders) {
+      scenario.node(id).signal('SIGSTOP');
+      cpSync(dataDirOf(id), `${dataDirOf(id)}-snapshot`, { recursive: true });
+      scenario.node(id).signal('SIGCONT');
       for (const round of [1, 2, 3])
         await setAll(
-          scene,
-          scene.client(),
+          scenario,
+          scenario.client(),
           KEYS.slice(0, 200).map((key) => [`${key}:${round}`, id]),
         );
     }
-    await killAll(scene);
-    for (const id of scene.founders) {
-      rmSync(dataOf(id), { recursive: true });
-      cpSync(`${dataOf(id)}-snapshot`, dataOf(id), { recursive: true });
+    await killAll(scenario);
+    for (const id of scenario.founders) {
+      rmSync(dataDirOf(id), { recursive: true });
+      cpSync(`${dataDirOf(id)}-snapshot`, dataDirOf(id), { recursive: true });
     }
-    await startAgain(scene);
-    await expectAll(scene);
-    expect((await scene.cli(['cluster', 'status'])).stdout).toContain('may have been rolled back');
-    await scene.node('n3').waitForOutput('value files are set aside');
-    expect(setAsideAt(scene, 'n3')).toContain('journal-1');
+    await restartAll(scenario);
+    await expectAll(scenario);
+    expect((await scenario.cli(['cluster', 'status'])).stdout).toContain('may have been rolled back');
+    await scenario.node('n3').waitForOutput('value files are set aside');
+    expect(quarantinedAt(scenario, 'n3')).toContain('journal-1');
   },
   RS_2_1,
 );

@@ -5,7 +5,7 @@ import { expect } from 'vitest';
 import { DcacheError } from '../../src/base/errors.js';
 import type { DcacheClient } from '../../src/client/client.js';
 import { retryTransient } from '../support/retry-transient.js';
-import { scene, type Scene } from './harness.js';
+import { scenario, type Scenario } from './harness.js';
 
 const IN_FLIGHT = 64;
 
@@ -31,20 +31,20 @@ async function count(client: DcacheClient, key: string, counts: Counts, stopped:
  * Runs 64 instances of `worker` while the leader is killed, and until `progress` has advanced further. A failed worker
  * fails the test.
  */
-async function acrossAFailover(
-  scene: Scene,
+async function duringFailover(
+  scenario: Scenario,
   progress: () => number,
   worker: (stopped: () => boolean) => Promise<void>,
 ): Promise<void> {
   let stopped = false;
-  const leader = await scene.leader();
+  const leader = await scenario.leader();
   const workers = Array.from({ length: IN_FLIGHT }, () => worker(() => stopped));
   const play = async (): Promise<void> => {
     try {
-      await scene.until('500 requests are done', () => progress() >= 500);
-      await scene.node(leader).kill();
-      const atTheKill = progress();
-      await scene.until('requests continue', () => progress() >= atTheKill + 500);
+      await scenario.until('500 requests are done', () => progress() >= 500);
+      await scenario.node(leader).kill();
+      const atKill = progress();
+      await scenario.until('requests continue', () => progress() >= atKill + 500);
     } finally {
       stopped = true;
     }
@@ -52,12 +52,12 @@ async function acrossAFailover(
   await Promise.all([play(), ...workers]);
 }
 
-scene('increments in flight when the leader is killed count once or not at all, never twice', async (scene) => {
-  await scene.startAll();
-  const client = scene.client();
+scenario('increments in flight when the leader is killed count once or not at all, never twice', async (scenario) => {
+  await scenario.startAll();
+  const client = scenario.client();
   const counts: Counts = { done: 0, unknown: 0 };
-  await acrossAFailover(
-    scene,
+  await duringFailover(
+    scenario,
     () => counts.done,
     (stopped) => count(client, 'counter', counts, stopped),
   );
@@ -67,13 +67,13 @@ scene('increments in flight when the leader is killed count once or not at all, 
   expect(total).toBeLessThanOrEqual(counts.done + counts.unknown);
 });
 
-scene('reads in flight when the leader is killed are sent again by the client: none fails', async (scene) => {
-  await scene.startAll();
-  const client = scene.client();
+scenario('reads in flight when the leader is killed are sent again by the client: none fails', async (scenario) => {
+  await scenario.startAll();
+  const client = scenario.client();
   await retryTransient(() => client.set('colour', 'red'));
   let read = 0;
-  await acrossAFailover(
-    scene,
+  await duringFailover(
+    scenario,
     () => read,
     async (stopped) => {
       while (!stopped()) {

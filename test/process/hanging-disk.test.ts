@@ -3,13 +3,13 @@ import { expect, test } from 'vitest';
 import { HangingDisks } from '../support/hanging-disk.js';
 import { NEEDS_LINUX } from '../support/requirements.js';
 import { agreedMaster, masterAt } from '../support/sentinel-queries.js';
-import { setAll, untilRedundant } from './ecc-scene.js';
-import { playScene, readAll, type Scene, SCENE_TIMEOUT_MS } from './harness.js';
+import { setAll, untilRedundant } from './ecc-scenario.js';
+import { runScenario, readAll, type Scenario, SCENARIO_TIMEOUT_MS } from './harness.js';
 
 const KEYS = Array.from({ length: 100 }, (_, i) => `key:${i}`);
 
-async function isReady(scene: Scene, id: string): Promise<boolean> {
-  return (await fetch(`http://${scene.planOf(id).http}/readyz`)).ok;
+async function isReady(scenario: Scenario, id: string): Promise<boolean> {
+  return (await fetch(`http://${scenario.planOf(id).http}/readyz`)).ok;
 }
 
 // Preloading a library needs Linux.
@@ -18,35 +18,35 @@ test.each([
   { mode: 'raft', flags: {} },
 ] as const)(
   'in $mode mode a leader whose disk hangs steps down with the reason, the others serve, and it returns with its disk',
-  { ...NEEDS_LINUX, timeout: SCENE_TIMEOUT_MS },
+  { ...NEEDS_LINUX, timeout: SCENARIO_TIMEOUT_MS },
   ({ mode, flags }) =>
-    playScene(
-      async (scene) => {
-        const disks = new HangingDisks(scene.folder);
-        scene.environmentOf = (id) => disks.environmentOf(id);
-        await scene.startAll(flags);
-        if (mode === 'ecc') await untilRedundant(scene);
-        const sick = await scene.leader();
-        const healthy = scene.founders.filter((id) => id !== sick);
-        const client = scene.client(...healthy);
-        disks.hang(sick);
+    runScenario(
+      async (scenario) => {
+        const disks = new HangingDisks(scenario.folder);
+        scenario.environmentOf = (id) => disks.environmentOf(id);
+        await scenario.startAll(flags);
+        if (mode === 'ecc') await untilRedundant(scenario);
+        const faulty = await scenario.leader();
+        const healthy = scenario.founders.filter((id) => id !== faulty);
+        const client = scenario.client(...healthy);
+        disks.hang(faulty);
         await setAll(
-          scene,
+          scenario,
           client,
           KEYS.map((key) => [key, 'written meanwhile']),
         );
-        await scene.node(sick).waitForOutput(`the disk of ${sick} hangs`);
-        expect(await isReady(scene, sick)).toBe(false);
-        for (const id of healthy) await scene.until(`${id} is ready`, () => isReady(scene, id));
-        await agreedMaster(scene, healthy);
-        await scene.until(
-          `${sick} does not name itself`,
-          async () => (await masterAt(scene, sick, 'mymaster')) !== sick,
+        await scenario.node(faulty).waitForOutput(`the disk of ${faulty} hangs`);
+        expect(await isReady(scenario, faulty)).toBe(false);
+        for (const id of healthy) await scenario.until(`${id} is ready`, () => isReady(scenario, id));
+        await agreedMaster(scenario, healthy);
+        await scenario.until(
+          `${faulty} does not name itself`,
+          async () => (await masterAt(scenario, faulty, 'mymaster')) !== faulty,
         );
 
-        disks.recover(sick);
-        await scene.until(`${sick} is ready again`, () => isReady(scene, sick));
-        expect(new Set(await readAll(scene, scene.client(sick), KEYS))).toEqual(new Set(['written meanwhile']));
+        disks.recover(faulty);
+        await scenario.until(`${faulty} is ready again`, () => isReady(scenario, faulty));
+        expect(new Set(await readAll(scenario, scenario.client(faulty), KEYS))).toEqual(new Set(['written meanwhile']));
       },
       { mode, nodes: 3 },
     ),

@@ -7,48 +7,48 @@ import { DcacheError } from '../../src/base/errors.js';
 import { DcacheClient } from '../../src/client/client.js';
 import type { NodeReport } from '../../src/service/reports/cluster-report.js';
 import type { ChildOptions } from '../support/child.js';
-import { commandHere } from '../support/command-here.js';
+import { runInProcess } from '../support/command-here.js';
 import { ProcessCluster, type ClusterShape } from '../support/process-cluster.js';
 import { retryTransient } from '../support/retry-transient.js';
 
-/** This allows for a busy machine, and exceeds any single wait. On an idle machine a scene takes a few seconds. */
-export const SCENE_TIMEOUT_MS = 900_000;
+/** This allows for a busy machine, and exceeds any single wait. On an idle machine a scenario takes a few seconds. */
+export const SCENARIO_TIMEOUT_MS = 900_000;
 
 /** The `cluster` commands that finish quickly, as all `kv` and `user` commands do. */
-const QUESTIONS = ['status', 'map'];
+const QUERY_COMMANDS = ['status', 'map'];
 
 const RAFT_OF_THREE: ClusterShape = { mode: 'raft', nodes: 3 };
 
-export interface Answer {
+export interface CliResult {
   readonly exitCode: number | null;
   readonly stdout: string;
   readonly stderr: string;
 }
 
-export class Scene extends ProcessCluster {
+export class Scenario extends ProcessCluster {
   private readonly clients: DcacheClient[] = [];
 
   /**
-   * Runs a command to completion, against the scene's nodes unless `args` name endpoints or start something. Quick
+   * Runs a command to completion, against the scenario's nodes unless `args` name endpoints or start something. Quick
    * commands run in this process unless `options` need a separate one, because starting a process takes longer than
    * most of them.
    */
-  async cli(args: readonly string[], options?: Partial<ChildOptions>): Promise<Answer> {
-    const asks =
+  async cli(args: readonly string[], options?: Partial<ChildOptions>): Promise<CliResult> {
+    const isQuery =
       args[0] === 'kv' || args[0] === 'user' || args[0] === 'top' || (args[0] === 'cluster' && args[1] !== 'start');
     const named = args.includes('--endpoints') || this.plans.size === 0;
-    const all = asks && !named ? [...args, '--endpoints', this.endpoints.join(',')] : args;
-    if (options === undefined && this.runsHere(args)) return commandHere(all, { cwd: this.folder });
+    const all = isQuery && !named ? [...args, '--endpoints', this.endpoints.join(',')] : args;
+    if (options === undefined && this.runsInProcess(args)) return runInProcess(all, { cwd: this.folder });
     const child = this.spawn(`dcache ${args.join(' ')}`, all, options);
-    const { exitCode } = await child.ended;
+    const { exitCode } = await child.exited;
     return { exitCode, stdout: child.stdout, stderr: child.stderr };
   }
 
-  protected runsHere([topic = '', command = '']: readonly string[]): boolean {
-    return ['kv', 'user'].includes(topic) || (topic === 'cluster' && QUESTIONS.includes(command));
+  protected runsInProcess([topic = '', command = '']: readonly string[]): boolean {
+    return ['kv', 'user'].includes(topic) || (topic === 'cluster' && QUERY_COMMANDS.includes(command));
   }
 
-  /** Creates a library client for the named nodes, or for all. It is closed at the end of the scene. */
+  /** Creates a library client for the named nodes, or for all. It is closed at the end of the scenario. */
   client(...ids: string[]): DcacheClient {
     const endpoints = ids.length > 0 ? ids.map((id) => this.planOf(id).client) : this.endpoints;
     const client = new DcacheClient({ endpoints, timeoutMs: 10_000, ...this.credentials });
@@ -77,23 +77,23 @@ export class Scene extends ProcessCluster {
 }
 
 /**
- * Defines a test with three nodes in raft mode. The scenes of one file may run concurrently (`maxConcurrency` in the
+ * Defines a test with three nodes in raft mode. The scenarios of one file may run concurrently (`maxConcurrency` in the
  * configuration).
  */
-export function scene(name: string, play: (scene: Scene) => Promise<void>): void {
-  test.concurrent(name, { timeout: SCENE_TIMEOUT_MS }, () => playScene(play));
+export function scenario(name: string, run: (scenario: Scenario) => Promise<void>): void {
+  test.concurrent(name, { timeout: SCENARIO_TIMEOUT_MS }, () => runScenario(run));
 }
 
-/** For the scenes that cannot run beside others. */
-export async function playScene(
-  play: (scene: Scene) => Promise<void>,
+/** For the scenarios that cannot run beside others. */
+export async function runScenario(
+  run: (scenario: Scenario) => Promise<void>,
   shape: ClusterShape = RAFT_OF_THREE,
 ): Promise<void> {
-  const scene = new Scene(shape);
+  const scenario = new Scenario(shape);
   try {
-    await play(scene);
+    await run(scenario);
   } finally {
-    await scene.close();
+    await scenario.close();
   }
 }
 
@@ -104,11 +104,11 @@ export async function setText(client: DcacheClient, key: string, value: string):
 
 /** Reads all these keys, and retries those that time out on a busy machine. */
 export function readAll(
-  scene: Scene,
+  scenario: Scenario,
   client: DcacheClient,
   keys: readonly string[],
 ): Promise<readonly (string | undefined)[]> {
-  return scene.until('all keys are read', () =>
+  return scenario.until('all keys are read', () =>
     client.mget(keys).catch((error: unknown) => {
       if (error instanceof DcacheError && (error.retryable || error.code === 'DEADLINE_EXCEEDED')) return undefined;
       throw error;

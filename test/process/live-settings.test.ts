@@ -3,14 +3,14 @@ import { Redis } from 'ioredis';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { RELAXED_TIMEOUTS } from '../kv-conformance/processes.js';
 import { SHAPES, startRelaxed } from '../redis-clients/redis-cluster.js';
-import { commandHere } from '../support/command-here.js';
+import { runInProcess } from '../support/command-here.js';
 import type { ProcessCluster } from '../support/process-cluster.js';
 import { RedisSocket } from '../support/redis-socket.js';
 import { until } from '../support/until.js';
 
 const MIB = 1024 ** 2;
 const VALUE = 'v'.repeat(16_000);
-const LASTING = Array.from({ length: 40 }, (_, i) => `lasting${i}`);
+const PERSISTENT_KEYS = Array.from({ length: 40 }, (_, i) => `lasting${i}`);
 
 describe.each(SHAPES)('in %s', (_, shape) => {
   const lowBytes = (shape.mode === 'ecc' ? 24 : 4) * MIB;
@@ -30,7 +30,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
   });
 
   async function cli(...args: string[]): Promise<string> {
-    const result = await commandHere(['cluster', ...args, '-e', cluster.endpoints.join(',')], { cwd: cluster.folder });
+    const result = await runInProcess(['cluster', ...args, '-e', cluster.endpoints.join(',')], { cwd: cluster.folder });
     expect(result).toMatchObject({ exitCode: 0 });
     return result.stdout;
   }
@@ -43,12 +43,13 @@ describe.each(SHAPES)('in %s', (_, shape) => {
   const connect = (): Promise<RedisSocket> => RedisSocket.open(cluster.planOf('n3').redis);
 
   test('lowering and raising the limit under load fails no request, and evicts no key without a TTL', async () => {
-    await Promise.all(LASTING.map((key) => redis.set(key, key)));
+    await Promise.all(PERSISTENT_KEYS.map((key) => redis.set(key, key)));
     await write(many);
     const reader = await connect();
     const done = new AbortController();
     const read = async (): Promise<void> => {
-      while (!done.signal.aborted) for (const key of LASTING) expect(await reader.ask('GET', key)).toContain(key);
+      while (!done.signal.aborted)
+        for (const key of PERSISTENT_KEYS) expect(await reader.ask('GET', key)).toContain(key);
     };
     const change = async (): Promise<void> => {
       await Promise.all([
@@ -91,8 +92,8 @@ describe.each(SHAPES)('in %s', (_, shape) => {
   // The Redis port applies the timeout in the same way in both modes.
   if (shape.mode === 'raft') {
     test('the timeout spares blocked, subscribed and monitoring clients', async () => {
-      const spared = await Promise.all([connect(), connect(), connect()]);
-      const [blocked, subscriber, monitor] = spared;
+      const exempt = await Promise.all([connect(), connect(), connect()]);
+      const [blocked, subscriber, monitor] = exempt;
       const popped = blocked.ask('BLPOP', 'queue', '0');
       await Promise.all([subscriber.ask('SUBSCRIBE', 'news'), monitor.ask('MONITOR')]);
       const idle = await connect();
@@ -103,7 +104,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
       expect((await late.ask('CLIENT', 'LIST')).match(/\bid=/g)).toHaveLength(4);
       await late.ask('RPUSH', 'queue', 'job');
       expect(await popped).toContain('job');
-      for (const client of [...spared, late]) client.close();
+      for (const client of [...exempt, late]) client.close();
     });
   }
 
@@ -114,7 +115,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
     const keys = await redis.dbsize();
     redis.disconnect();
     await cli('stop');
-    await Promise.all(cluster.founders.map((id) => cluster.node(id).ended));
+    await Promise.all(cluster.founders.map((id) => cluster.node(id).exited));
     await cluster.startAll({
       ...RELAXED_TIMEOUTS[shape.mode],
       'max-memory': String(lowBytes),
@@ -129,8 +130,8 @@ describe.each(SHAPES)('in %s', (_, shape) => {
   test('below the data, a limit without eviction refuses growth only', async () => {
     await cli('config', 'maxmemory', '--reset');
     await expect(write(many)).rejects.toThrow(/^OOM/);
-    expect(await redis.mget(LASTING)).toEqual(LASTING);
-    expect(await redis.del(LASTING)).toBe(LASTING.length);
+    expect(await redis.mget(PERSISTENT_KEYS)).toEqual(PERSISTENT_KEYS);
+    expect(await redis.del(PERSISTENT_KEYS)).toBe(PERSISTENT_KEYS.length);
     await redis.config('SET', 'maxmemory', '0');
     await write(20);
   });

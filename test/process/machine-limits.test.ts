@@ -12,8 +12,8 @@ import { DCACHE, type ClusterShape } from '../support/process-cluster.js';
 import { RedisSocket } from '../support/redis-socket.js';
 import { NEEDS_LINUX, needs } from '../support/requirements.js';
 import { retryTransient } from '../support/retry-transient.js';
-import { untilRedundant } from './ecc-scene.js';
-import { readAll, Scene } from './harness.js';
+import { untilRedundant } from './ecc-scenario.js';
+import { readAll, Scenario } from './harness.js';
 
 const ECC: ClusterShape = { mode: 'ecc', nodes: 3, code: { k: 2, m: 1 } };
 const RAFT: ClusterShape = { mode: 'raft', nodes: 3 };
@@ -21,7 +21,7 @@ const MIB = 1024 ** 2;
 const MAY_MOUNT = spawnSync('unshare', ['--mount', 'mount', '-t', 'tmpfs', 'none', '/sys/fs/cgroup']).status === 0;
 
 /** Starts its nodes through a shell script that ends with `exec "$@"`. */
-class LimitedScene extends Scene {
+class LimitedScenario extends Scenario {
   script: string | undefined;
 
   override spawn(name: string, args: readonly string[], options: Partial<ChildOptions> = {}): Child {
@@ -32,12 +32,12 @@ class LimitedScene extends Scene {
   }
 }
 
-async function withScene(shape: ClusterShape, play: (scene: LimitedScene) => Promise<void>): Promise<void> {
-  const scene = new LimitedScene(shape);
+async function withScenario(shape: ClusterShape, run: (scenario: LimitedScenario) => Promise<void>): Promise<void> {
+  const scenario = new LimitedScenario(shape);
   try {
-    await play(scene);
+    await run(scenario);
   } finally {
-    await scene.close();
+    await scenario.close();
   }
 }
 
@@ -69,33 +69,33 @@ test.each([
   '$shape.mode mode: leaked connections leave descriptors for the disk and for peers',
   NEEDS_LINUX,
   ({ shape, flags }) =>
-    withScene(shape, async (scene) => {
-      scene.script = 'ulimit -n 512; exec "$@"';
-      await scene.startAll(flags);
-      const full = shape.mode === 'raft' ? await scene.leader() : 'n1';
-      const [other = ''] = scene.founders.filter((id) => id !== full);
-      const { redis, client, http } = scene.planOf(full);
+    withScenario(shape, async (scenario) => {
+      scenario.script = 'ulimit -n 512; exec "$@"';
+      await scenario.startAll(flags);
+      const full = shape.mode === 'raft' ? await scenario.leader() : 'n1';
+      const [other = ''] = scenario.founders.filter((id) => id !== full);
+      const { redis, client, http } = scenario.planOf(full);
       expect(await ask(redis, 'INFO', 'clients')).toContain(`maxclients:${planConnections(512).clients}\r`);
       const leaked = [...(await leak(redis, 520)), ...(await leak(client, 200)), ...(await leak(http, 200))];
 
       const isRefused = async (): Promise<boolean> =>
         (await ask(redis, 'PING')).startsWith('-ERR max number of clients reached');
-      await scene.until('Redis clients are refused', isRefused);
-      await expect(scene.client(full).count({ timeoutMs: 2_000 })).rejects.toThrow('max number of clients reached');
+      await scenario.until('Redis clients are refused', isRefused);
+      await expect(scenario.client(full).count({ timeoutMs: 2_000 })).rejects.toThrow('max number of clients reached');
 
       // The other node forwards these over connections that it has yet to make, and they fill several journal files or snapshots.
       const value = randomBytes(150_000).toString('hex');
       for (let i = 0; i < 100; i++) {
-        await scene.until(
+        await scenario.until(
           'a write succeeds',
-          async () => (await ask(scene.planOf(other).redis, 'SET', `key ${i}`, value)) === '+OK\r\n',
+          async () => (await ask(scenario.planOf(other).redis, 'SET', `key ${i}`, value)) === '+OK\r\n',
         );
       }
-      expect((await scene.status(full))?.up).toBe(3);
-      expect(scene.node(full).output).not.toContain('EMFILE');
+      expect((await scenario.status(full))?.up).toBe(3);
+      expect(scenario.node(full).output).not.toContain('EMFILE');
 
       for (const socket of leaked) socket.destroy();
-      await scene.until('Redis clients are served again', async () => !(await isRefused()));
+      await scenario.until('Redis clients are served again', async () => !(await isRefused()));
     }),
 );
 
@@ -111,13 +111,13 @@ describe('under a cgroup limit', needs('root, for a mount namespace', MAY_MOUNT)
   const valueOf = (key: string): string => key.padEnd(300_000, '.');
 
   test('nodes derive their memory limit, show it, and refuse writes at it', () =>
-    withScene(ECC, async (scene) => {
-      scene.script = underCgroup(260);
-      await scene.startAll();
-      await scene.node('n1').waitForOutput('the memory limit is 44.0 MiB, derived from the cgroup limit of 260');
-      expect(await ask(scene.planOf('n1').redis, 'INFO', 'memory')).toContain(`maxmemory:${44 * MIB}\r`);
-      expect((await scene.cli(['cluster', 'status'])).stdout).toContain('memory limit: 44.0 MiB at n1, n2, n3');
-      const client = scene.client();
+    withScenario(ECC, async (scenario) => {
+      scenario.script = underCgroup(260);
+      await scenario.startAll();
+      await scenario.node('n1').waitForOutput('the memory limit is 44.0 MiB, derived from the cgroup limit of 260');
+      expect(await ask(scenario.planOf('n1').redis, 'INFO', 'memory')).toContain(`maxmemory:${44 * MIB}\r`);
+      expect((await scenario.cli(['cluster', 'status'])).stdout).toContain('memory limit: 44.0 MiB at n1, n2, n3');
+      const client = scenario.client();
       const fill = async (): Promise<void> => {
         for (const key of KEYS) await retryTransient(() => client.set(key, valueOf(key)));
       };
@@ -125,40 +125,40 @@ describe('under a cgroup limit', needs('root, for a mount namespace', MAY_MOUNT)
     }));
 
   test('a cluster that was founded without a limit, and so with many groups, takes writes under a small one', () =>
-    withScene(ECC, async (scene) => {
-      await scene.startAll({ 'max-memory': 'off' });
-      await untilRedundant(scene);
-      await scene.cli(['cluster', 'stop']);
-      await Promise.all(scene.founders.map((id) => scene.node(id).ended));
-      scene.script = underCgroup(80);
-      await Promise.all(scene.founders.map((id) => scene.start(id, { 'max-memory': 'auto' })));
-      await untilRedundant(scene);
-      await retryTransient(() => scene.client().mset(KEYS.map((key) => [key, key])));
-      expect(await readAll(scene, scene.client(), KEYS)).toEqual(KEYS);
+    withScenario(ECC, async (scenario) => {
+      await scenario.startAll({ 'max-memory': 'off' });
+      await untilRedundant(scenario);
+      await scenario.cli(['cluster', 'stop']);
+      await Promise.all(scenario.founders.map((id) => scenario.node(id).exited));
+      scenario.script = underCgroup(80);
+      await Promise.all(scenario.founders.map((id) => scenario.start(id, { 'max-memory': 'auto' })));
+      await untilRedundant(scenario);
+      await retryTransient(() => scenario.client().mset(KEYS.map((key) => [key, key])));
+      expect(await readAll(scenario, scenario.client(), KEYS)).toEqual(KEYS);
     }));
 
   test.each([ECC, RAFT])('$mode mode: data above the derived limit survive a restart and a resync', (shape) =>
-    withScene(shape, async (scene) => {
+    withScenario(shape, async (scenario) => {
       const untilFullyRedundant = (): Promise<unknown> =>
-        shape.mode === 'ecc' ? untilRedundant(scene) : scene.untilServing();
-      await scene.startAll({ 'max-memory': 'off' });
-      const client = scene.client();
+        shape.mode === 'ecc' ? untilRedundant(scenario) : scenario.untilServing();
+      await scenario.startAll({ 'max-memory': 'off' });
+      const client = scenario.client();
       for (const key of KEYS) await retryTransient(() => client.set(key, valueOf(key)));
       await untilFullyRedundant();
-      await scene.cli(['cluster', 'stop']);
-      await Promise.all(scene.founders.map((id) => scene.node(id).ended));
+      await scenario.cli(['cluster', 'stop']);
+      await Promise.all(scenario.founders.map((id) => scenario.node(id).exited));
 
-      scene.script = underCgroup(260);
-      await Promise.all(scene.founders.map((id) => scene.start(id, { 'max-memory': 'auto' })));
+      scenario.script = underCgroup(260);
+      await Promise.all(scenario.founders.map((id) => scenario.start(id, { 'max-memory': 'auto' })));
       await untilFullyRedundant();
-      await scene.node('n2').kill();
-      await scene.start('n2', { 'max-memory': 'auto' });
+      await scenario.node('n2').kill();
+      await scenario.start('n2', { 'max-memory': 'auto' });
       await untilFullyRedundant();
-      const values = await readAll(scene, scene.client(), KEYS);
+      const values = await readAll(scenario, scenario.client(), KEYS);
       expect(KEYS.filter((key, i) => values[i] !== valueOf(key))).toEqual([]);
-      expect(await scene.client().delete('key 0')).toBe(true);
+      expect(await scenario.client().delete('key 0')).toBe(true);
       if (shape.mode === 'ecc')
-        expect(scene.node('n2').output).toContain('the existing data exceeds the derived memory limit');
+        expect(scenario.node('n2').output).toContain('the existing data exceeds the derived memory limit');
     }),
   );
 });

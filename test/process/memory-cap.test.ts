@@ -1,7 +1,7 @@
 /** Tests the memory limit with real processes. The effective limit is the one that the leader was started with. */
 import { expect } from 'vitest';
 import type { DcacheClient } from '../../src/client/client.js';
-import { getText, scene, setText, type Scene } from './harness.js';
+import { getText, scenario, setText, type Scenario } from './harness.js';
 
 const VALUE = 'v'.repeat(20_000);
 
@@ -22,70 +22,70 @@ async function fill(client: DcacheClient, limit: number): Promise<number> {
  * Checks that a value larger than the memory limit is refused before anything is evicted for it, whether it has one
  * piece or several.
  */
-async function refusesWhatNeverFits(client: DcacheClient, capBytes: string): Promise<void> {
-  for (const size of [Number(capBytes), 3 * Number(capBytes)]) {
+async function expectOversizedRefused(client: DcacheClient, limitBytes: string): Promise<void> {
+  for (const size of [Number(limitBytes), 3 * Number(limitBytes)]) {
     const refusal = client.set('huge', 'x'.repeat(size), { timeoutMs: 20_000 });
     await expect(refusal).rejects.toMatchObject({ code: 'STORE_FULL', outcome: 'not-done' });
-    await expect(refusal).rejects.toThrow(new RegExp(`limit of ${capBytes} bytes.*--max-memory`));
+    await expect(refusal).rejects.toThrow(new RegExp(`limit of ${limitBytes} bytes.*--max-memory`));
   }
   expect(await getText(client, 'huge')).toBeUndefined();
 }
 
-async function bytesOf(scene: Scene): Promise<number[]> {
-  return (await scene.untilEqual()).map(({ bytes }) => bytes);
+async function bytesOf(scenario: Scenario): Promise<number[]> {
+  return (await scenario.untilEqual()).map(({ bytes }) => bytes);
 }
 
-scene('a full cluster refuses writes with STORE_FULL, and keeps reading and deleting', async (scene) => {
-  await scene.startAll({ 'max-memory': '1mb' });
-  const client = scene.client();
+scenario('a full cluster refuses writes with STORE_FULL, and keeps reading and deleting', async (scenario) => {
+  await scenario.startAll({ 'max-memory': '1mb' });
+  const client = scenario.client();
   // The memory limit is logged shortly after the election, and earlier writes count towards it.
   const count = await fill(client, 200);
   expect(count).toBeGreaterThan(20);
   expect(count).toBeLessThan(60);
   expect(await getText(client, 'key 0')).toBe(VALUE);
-  const answer = await scene.cli(['kv', 'set', 'one-more', VALUE]);
+  const answer = await scenario.cli(['kv', 'set', 'one-more', VALUE]);
   expect(answer.exitCode).toBe(3);
   expect(answer.stderr).toContain('--max-memory');
-  await refusesWhatNeverFits(client, '1048576');
+  await expectOversizedRefused(client, '1048576');
   for (let i = 0; i < count / 2; i++) expect(await client.delete(`key ${i}`)).toBe(true);
   await setText(client, 'one more', VALUE);
   expect(await getText(client, 'one more')).toBe(VALUE);
 });
 
-scene('with lru, a full cluster drops what is cold, the same on all nodes', async (scene) => {
-  await scene.startAll({ 'max-memory': '2mb', eviction: 'lru' });
-  const client = scene.client();
+scenario('with lru, a full cluster drops what is cold, the same on all nodes', async (scenario) => {
+  await scenario.startAll({ 'max-memory': '2mb', eviction: 'lru' });
+  const client = scenario.client();
   expect(await fill(client, 300)).toBe(300);
-  await refusesWhatNeverFits(client, '2097152');
+  await expectOversizedRefused(client, '2097152');
   expect(await getText(client, 'key 299')).toBe(VALUE);
   expect(await getText(client, 'key 0')).toBeUndefined();
-  for (const bytes of await bytesOf(scene)) expect(bytes).toBeLessThan(4 * 1024 * 1024);
+  for (const bytes of await bytesOf(scenario)) expect(bytes).toBeLessThan(4 * 1024 * 1024);
 });
 
-scene('a leader with a lower memory limit shrinks the store to it', async (scene) => {
-  await scene.startAll();
-  await fill(scene.client(), 300);
+scenario('a leader with a lower memory limit shrinks the store to it', async (scenario) => {
+  await scenario.startAll();
+  await fill(scenario.client(), 300);
   const ids = ['n1', 'n2', 'n3'];
   for (const id of ids) {
-    await scene.node(id).kill();
-    await scene.start(id, { 'max-memory': '2mb', eviction: 'lru' });
-    await scene.untilServing();
+    await scenario.node(id).kill();
+    await scenario.start(id, { 'max-memory': '2mb', eviction: 'lru' });
+    await scenario.untilServing();
   }
-  await scene.until('all nodes hold less', async () => {
-    const rows = await scene.untilEqual();
+  await scenario.until('all nodes hold less', async () => {
+    const rows = await scenario.untilEqual();
     return rows.every(({ keys }) => keys > 20 && keys < 110);
   });
 });
 
-scene('an invalid memory limit is refused at startup', async (scene) => {
-  await scene.plan('n1', 'n2', 'n3');
+scenario('an invalid memory limit is refused at startup', async (scenario) => {
+  await scenario.plan('n1', 'n2', 'n3');
   for (const [flag, value, reported] of [
     ['max-memory', '12 parsecs', 'from 1mb to 16gb'],
     ['max-memory', '1kb', 'from 1mb to 16gb'],
     ['eviction', 'mru', 'noeviction, lru, ttl'],
     ['eviction', 'lru', 'sets a limit'],
   ] as const) {
-    const answer = await scene.cli(scene.startCommand('n1', { [flag]: value }));
+    const answer = await scenario.cli(scenario.startCommand('n1', { [flag]: value }));
     expect(answer.exitCode).toBe(5);
     expect(answer.stderr).toContain(`--${flag}`);
     expect(answer.stderr).toContain(reported);

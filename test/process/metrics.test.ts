@@ -4,7 +4,7 @@ import { METRIC_NAMES, METRICS, type MetricName } from '../../src/base/metrics.j
 import type { ClusterReport } from '../../src/service/reports/cluster-report.js';
 import type { ClusterShape, NodeFlags } from '../support/process-cluster.js';
 import { RedisSocket } from '../support/redis-socket.js';
-import { playScene } from './harness.js';
+import { runScenario } from './harness.js';
 
 /** These appear only on a node that has certificates, as documented. */
 const CONDITIONAL: readonly MetricName[] = ['certificateDaysLeft'];
@@ -12,11 +12,11 @@ const CONDITIONAL: readonly MetricName[] = ['certificateDaysLeft'];
 /** The metrics and `INFO persistence` of the Raft leader of a cluster that has served a write and a read. */
 async function observe(shape: ClusterShape, flags: NodeFlags): Promise<string> {
   let text = '';
-  await playScene(async (scene) => {
-    await scene.startAll(flags);
-    const { http, redis } = scene.planOf(await scene.leader());
+  await runScenario(async (scenario) => {
+    await scenario.startAll(flags);
+    const { http, redis } = scenario.planOf(await scenario.leader());
     const socket = await RedisSocket.open(redis);
-    await scene.until('a write succeeds', async () => (await socket.ask('SET', 'key', 'value')) === '+OK\r\n');
+    await scenario.until('a write succeeds', async () => (await socket.ask('SET', 'key', 'value')) === '+OK\r\n');
     await socket.ask('GET', 'key');
     text = `${await (await fetch(`http://${http}/metrics`)).text()}\n${await socket.ask('INFO', 'persistence')}`;
     socket.close();
@@ -37,16 +37,16 @@ test('every documented metric is emitted, and INFO reports whether writes are lo
 });
 
 test('the status, the metrics and INFO report the resident memory of the node beside its data', () =>
-  playScene(
-    async (scene) => {
-      await scene.startAll();
-      const { http, redis } = scene.planOf('n1');
+  runScenario(
+    async (scenario) => {
+      await scenario.startAll();
+      const { http, redis } = scenario.planOf('n1');
       const socket = await RedisSocket.open(redis);
-      await scene.until('a write succeeds', async () => (await socket.ask('SET', 'key', 'value')) === '+OK\r\n');
+      await scenario.until('a write succeeds', async () => (await socket.ask('SET', 'key', 'value')) === '+OK\r\n');
       const metrics = await (await fetch(`http://${http}/metrics`)).text();
       const info = await socket.ask('INFO', 'memory');
       socket.close();
-      const { nodes } = JSON.parse((await scene.cli(['cluster', 'status', '--json'])).stdout) as ClusterReport;
+      const { nodes } = JSON.parse((await scenario.cli(['cluster', 'status', '--json'])).stdout) as ClusterReport;
       const numberOf = (text: string, name: string): number =>
         Number(new RegExp(`^${name}[: ](\\S+)`, 'm').exec(text)?.[1]);
 

@@ -5,8 +5,8 @@
 import { expect, test } from 'vitest';
 import { NEEDS_BROWSER, dumpPage } from '../support/browser.js';
 import type { ClusterShape } from '../support/process-cluster.js';
-import { playScene, SCENE_TIMEOUT_MS, setText, type Scene } from './harness.js';
-import { RS_3_2, untilRedundant } from './ecc-scene.js';
+import { runScenario, SCENARIO_TIMEOUT_MS, setText, type Scenario } from './harness.js';
+import { RS_3_2, untilRedundant } from './ecc-scenario.js';
 
 const RS_2_1: ClusterShape = { mode: 'ecc', nodes: 3, code: { k: 2, m: 1 } };
 const MINUTE_MS = 60_000;
@@ -24,51 +24,51 @@ function again(work: () => Promise<unknown>): () => Promise<void> {
   };
 }
 
-async function untilShown(scene: Scene, words: string): Promise<string> {
+async function untilShown(scenario: Scenario, text: string): Promise<string> {
   const startedAtMs = performance.now();
   // A bookmark or a dashboard link would open the page in this way.
-  const address = `http://somebody:secret@${scene.planOf('n1').http}/`;
-  const page = await scene.until(`the page says "${words}"`, async () => {
+  const address = `http://somebody:secret@${scenario.planOf('n1').http}/`;
+  const page = await scenario.until(`the page says "${text}"`, async () => {
     const shown = await dumpPage(address, CHECK_INTERVAL_MS);
-    return shown.includes(words) ? shown : undefined;
+    return shown.includes(text) ? shown : undefined;
   });
-  process.stderr.write(`page.test.ts: "${words}" after ${Math.round((performance.now() - startedAtMs) / 1000)} s\n`);
+  process.stderr.write(`page.test.ts: "${text}" after ${Math.round((performance.now() - startedAtMs) / 1000)} s\n`);
   return page;
 }
 
 // Chromium is not a dependency of this project, so the test is skipped without it.
 test(
   'the page names a hot key, and a node that is down with the command that starts it',
-  { ...NEEDS_BROWSER, timeout: SCENE_TIMEOUT_MS + MINUTE_MS },
+  { ...NEEDS_BROWSER, timeout: SCENARIO_TIMEOUT_MS + MINUTE_MS },
   () =>
-    playScene(async (scene) => {
-      await scene.startAll();
-      await untilRedundant(scene);
-      const well = await untilShown(scene, '2 more nodes may fail');
-      expect(well).toContain('No problems.');
-      expect(well).toContain('Shard placement');
+    runScenario(async (scenario) => {
+      await scenario.startAll();
+      await untilRedundant(scenario);
+      const healthy = await untilShown(scenario, '2 more nodes may fail');
+      expect(healthy).toContain('No problems.');
+      expect(healthy).toContain('Shard placement');
 
-      const client = scene.client();
+      const client = scenario.client();
       await setText(client, '<b>hot</b>', 'x');
-      const cool = again(() => Promise.all(Array.from({ length: 500 }, () => client.get('<b>hot</b>'))));
-      await untilShown(scene, 'The hot key &lt;b&gt;hot&lt;/b&gt; receives');
-      await cool();
+      const stopHotLoad = again(() => Promise.all(Array.from({ length: 500 }, () => client.get('<b>hot</b>'))));
+      await untilShown(scenario, 'The hot key &lt;b&gt;hot&lt;/b&gt; receives');
+      await stopHotLoad();
 
-      await scene.node('n5').kill();
-      const ill = await untilShown(scene, 'n5 is unreachable');
-      expect(ill).toContain('dcache node start --id n5');
-      expect(ill).toContain('n5 is down');
+      await scenario.node('n5').kill();
+      const degraded = await untilShown(scenario, 'n5 is unreachable');
+      expect(degraded).toContain('dcache node start --id n5');
+      expect(degraded).toContain('n5 is down');
     }, RS_3_2),
 );
 
 test('a key lookup on the dashboard of any node shows its value, and the keys with that prefix', () =>
-  playScene(async (scene) => {
-    await scene.startAll();
-    await setText(scene.client(), 'user:7', 'Ann');
+  runScenario(async (scenario) => {
+    await scenario.startAll();
+    await setText(scenario.client(), 'user:7', 'Ann');
     const ask = async (path: string, question: object): Promise<unknown> => {
       const body = JSON.stringify(question);
       const headers = { 'content-type': 'application/json', connection: 'close' };
-      return (await fetch(`http://${scene.planOf('n3').http}${path}`, { method: 'POST', headers, body })).json();
+      return (await fetch(`http://${scenario.planOf('n3').http}${path}`, { method: 'POST', headers, body })).json();
     };
     expect(await ask('/key.json', { key: 'user:7' })).toMatchObject({ type: 'string', value: 'Ann', ttlMs: null });
     expect(await ask('/keys.json', { prefix: 'user:' })).toEqual({

@@ -16,7 +16,7 @@ import { MAX_WAIT_MS, until } from '../support/until.js';
 const KEYS = Array.from({ length: 60 }, (_, i) => `key:${i}`);
 
 /** The directions that are cut, among the leader (0) and the followers (1 and 2). */
-const CUTS: readonly (readonly [string, readonly (readonly [number, number])[]])[] = [
+const PARTITIONS: readonly (readonly [string, readonly (readonly [number, number])[]])[] = [
   [
     'between the followers',
     [
@@ -28,7 +28,7 @@ const CUTS: readonly (readonly [string, readonly (readonly [number, number])[]])
 ];
 
 /** Returns undefined if the node closes the connection. */
-async function askOnce(address: string, ...command: string[]): Promise<string | undefined> {
+async function sendOnce(address: string, ...command: string[]): Promise<string | undefined> {
   const socket = await RedisSocket.open(address);
   return socket
     .ask(...command)
@@ -38,16 +38,16 @@ async function askOnce(address: string, ...command: string[]): Promise<string | 
 
 /** A node's `cluster_state` follows its health checks. The MSET is a transaction across all partitions. */
 async function stateOf(cluster: SpawnedCluster, i: number): Promise<'serves' | 'declines' | 'fails'> {
-  const info = await askOnce(cluster.redisClusterEndpoints[i] ?? '', 'CLUSTER', 'INFO');
+  const info = await sendOnce(cluster.redisClusterEndpoints[i] ?? '', 'CLUSTER', 'INFO');
   if (info?.includes('cluster_state:fail') === true) return 'declines';
   const address = cluster.redisEndpoints[i] ?? '';
-  const replies = await Promise.all(KEYS.map((key) => askOnce(address, 'SET', key, 'v')));
-  replies.push(await askOnce(address, 'MSET', ...KEYS.flatMap((key) => [key, 'v'])));
+  const replies = await Promise.all(KEYS.map((key) => sendOnce(address, 'SET', key, 'v')));
+  replies.push(await sendOnce(address, 'MSET', ...KEYS.flatMap((key) => [key, 'v'])));
   return replies.every((reply) => reply === '+OK\r\n') ? 'serves' : 'fails';
 }
 
 describe.each(SHAPES)('in %s', NEEDS_LINUX, (_, shape) => {
-  test.each(CUTS)('a cut %s leaves two nodes that serve, and none that only claims to', async (_name, cuts) => {
+  test.each(PARTITIONS)('a cut %s leaves two nodes that serve, and none that only claims to', async (_name, cuts) => {
     requireBuild();
     const cluster = await SpawnedCluster.start({ ...shape, code: shape.code }, { network: new LinkProxies() });
     const client = new Cluster(cluster.redisClusterEndpoints.map((address) => `redis://${address}`));
@@ -60,19 +60,19 @@ describe.each(SHAPES)('in %s', NEEDS_LINUX, (_, shape) => {
       for (const link of links) await cluster.network.set(...link, { type: 'held' });
 
       // Followers of raft mode do not need each other.
-      const declining = shape.mode === 'raft' && cuts.flat().every((end) => end !== 0) ? 0 : 1;
+      const refusing = shape.mode === 'raft' && cuts.flat().every((end) => end !== 0) ? 0 : 1;
       await until('health and service agree', async () => {
         const found = await Promise.all(cluster.nodeIds.map((_id, i) => stateOf(cluster, i)));
-        return !found.includes('fails') && found.filter((state) => state === 'declines').length === declining;
+        return !found.includes('fails') && found.filter((state) => state === 'declines').length === refusing;
       });
       await until('a cluster client writes every key', async () => {
         const results = await Promise.allSettled(KEYS.map((key) => client.set(key, 'w')));
         return results.every(({ status }) => status === 'fulfilled');
       });
-      const expected = declining > 0 ? 'DEGRADED' : 'HEALTHY';
+      const expected = refusing > 0 ? 'DEGRADED' : 'HEALTHY';
       for (const address of cluster.endpoints) {
-        const source = new ReportSource([address, ...cluster.endpoints], 5_000, (...asked) =>
-          fetchClusterReport(...asked),
+        const source = new ReportSource([address, ...cluster.endpoints], 5_000, (...args) =>
+          fetchClusterReport(...args),
         );
         await until(`the status at ${address} is ${expected}`, async () => healthOf(await source.fetch()) === expected);
       }

@@ -7,17 +7,17 @@ import { parseAddress } from '../../src/base/address.js';
 import { DcacheError } from '../../src/index.js';
 import { Child } from '../support/child.js';
 import { DCACHE } from '../support/process-cluster.js';
-import { getText, scene, setText, type Scene } from './harness.js';
+import { getText, scenario, setText, type Scenario } from './harness.js';
 
 /** The command fails with this message on stderr and nothing else, and without a stack trace. */
 async function expectFailure(
-  scene: Scene,
+  scenario: Scenario,
   args: readonly string[],
   exitCode: number,
   message: string | RegExp,
   env: Readonly<Record<string, string>> = {},
 ): Promise<void> {
-  const answer = await scene.cli(args, { env });
+  const answer = await scenario.cli(args, { env });
   const output = args.join(' ');
   expect(answer.stderr, output).toMatch(message);
   expect(answer.exitCode, `${output}: ${answer.stderr}`).toBe(exitCode);
@@ -33,28 +33,28 @@ async function occupy(address: string): Promise<Server> {
 }
 
 describe.concurrent('the command line', () => {
-  scene('of an unbuilt clone says what to run', async (scene) => {
-    mkdirSync(join(scene.folder, 'bin'));
+  scenario('of an unbuilt clone says what to run', async (scenario) => {
+    mkdirSync(join(scenario.folder, 'bin'));
     for (const file of ['dcache', 'node-version.mjs'])
-      copyFileSync(join(DCACHE, '..', file), join(scene.folder, 'bin', file));
-    writeFileSync(join(scene.folder, 'package.json'), '{"type": "module", "engines": {"node": ">=20.19"}}');
-    const child = new Child('unbuilt dcache', [join(scene.folder, 'bin/dcache'), 'kv', 'get', 'fruit'], {
-      cwd: scene.folder,
+      copyFileSync(join(DCACHE, '..', file), join(scenario.folder, 'bin', file));
+    writeFileSync(join(scenario.folder, 'package.json'), '{"type": "module", "engines": {"node": ">=20.19"}}');
+    const child = new Child('unbuilt dcache', [join(scenario.folder, 'bin/dcache'), 'kv', 'get', 'fruit'], {
+      cwd: scenario.folder,
     });
-    expect((await child.ended).exitCode).toBe(5);
+    expect((await child.exited).exitCode).toBe(5);
     expect(child.stderr).toMatch(/^dcache is not built yet.*\n\n {4}npm run quickstart/);
   });
 
-  scene('names a port in use and the flag that chooses another', async (scene) => {
-    await scene.plan('n1', 'n2', 'n3');
-    const { client, control, http } = scene.planOf('n1');
+  scenario('names a port in use and the flag that chooses another', async (scenario) => {
+    await scenario.plan('n1', 'n2', 'n3');
+    const { client, control, http } = scenario.planOf('n1');
     for (const [address, flag] of [
       [client, '--listen'],
       [control, '--control-listen'],
       [http, '--http-listen'],
     ] as const) {
       const server = await occupy(address);
-      const answer = await scene.cli(scene.startCommand('n1'));
+      const answer = await scenario.cli(scenario.startCommand('n1'));
       expect(answer.exitCode, answer.stderr).toBe(5);
       expect(answer.stderr).toContain(address.split(':')[1]);
       expect(answer.stderr).toContain(`${flag}`);
@@ -63,39 +63,44 @@ describe.concurrent('the command line', () => {
   });
 });
 
-scene('a cluster that serves refuses keys and values that are too large, naming the limit', async (scene) => {
-  await scene.startAll();
+scenario('a cluster that serves refuses keys and values that are too large, naming the limit', async (scenario) => {
+  await scenario.startAll();
   const longKey = 'k'.repeat(64 * 1024 + 1);
-  await expectFailure(scene, ['kv', 'get', longKey], 2, 'error: the key has 65537 bytes; a key has 1 to 65536 bytes\n');
-  await expectFailure(scene, ['kv', 'get', ''], 2, 'error: the key is empty; a key has 1 to 65536 bytes\n');
-
-  writeFileSync(join(scene.folder, 'large'), Buffer.alloc(64 * 1024 * 1024 + 1));
   await expectFailure(
-    scene,
+    scenario,
+    ['kv', 'get', longKey],
+    2,
+    'error: the key has 65537 bytes; a key has 1 to 65536 bytes\n',
+  );
+  await expectFailure(scenario, ['kv', 'get', ''], 2, 'error: the key is empty; a key has 1 to 65536 bytes\n');
+
+  writeFileSync(join(scenario.folder, 'large'), Buffer.alloc(64 * 1024 * 1024 + 1));
+  await expectFailure(
+    scenario,
     ['kv', 'set', 'fruit', '--file', 'large'],
     2,
     'error: the value has 67108865 bytes, at most 67108864 are allowed; split it over several keys\n',
   );
 });
 
-scene('a write that a cut-off leader has taken is reported as unknown, and may well be done', async (scene) => {
-  await scene.startAll();
-  const writeWhileCutOff = async (): Promise<unknown> => {
-    const leader = await scene.leader();
+scenario('a write that a cut-off leader has taken is reported as unknown, and may well be done', async (scenario) => {
+  await scenario.startAll();
+  const writeWhileIsolated = async (): Promise<unknown> => {
+    const leader = await scenario.leader();
     const others = ['n1', 'n2', 'n3'].filter((id) => id !== leader);
-    const client = scene.client(leader);
+    const client = scenario.client(leader);
     await setText(client, 'fruit', 'apple');
-    for (const id of others) scene.node(id).signal('SIGSTOP');
+    for (const id of others) scenario.node(id).signal('SIGSTOP');
     const failure: unknown = await client.set('fruit', 'cherry', { timeoutMs: 1_500 }).catch((error: unknown) => error);
-    for (const id of others) scene.node(id).signal('SIGCONT');
+    for (const id of others) scenario.node(id).signal('SIGCONT');
     return failure;
   };
   // On a busy machine the change succeeds if the others have not stopped yet, and is refused if the leader has noticed.
-  const failure = await scene.until('a cut-off leader has taken a write', async () => {
-    const outcome = await writeWhileCutOff();
+  const failure = await scenario.until('a cut-off leader has taken a write', async () => {
+    const outcome = await writeWhileIsolated();
     return outcome instanceof DcacheError && outcome.outcome === 'unknown' ? outcome : undefined;
   });
   expect(failure).toMatchObject({ code: 'DEADLINE_EXCEEDED', outcome: 'unknown' });
   expect(String(failure)).toContain('the write may or may not have been applied');
-  expect(['apple', 'cherry']).toContain(await getText(scene.client(), 'fruit'));
+  expect(['apple', 'cherry']).toContain(await getText(scenario.client(), 'fruit'));
 });

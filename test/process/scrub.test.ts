@@ -3,25 +3,25 @@
  * actors/recovery/scrub.test.ts.
  */
 import { expect } from 'vitest';
-import { eccScene, untilRedundant } from './ecc-scene.js';
-import { scene, setText } from './harness.js';
+import { eccScenario, untilRedundant } from './ecc-scenario.js';
+import { scenario, setText } from './harness.js';
 
-eccScene(
+eccScenario(
   'cluster scrub checks all nodes, and says which one it could not check',
-  async (scene) => {
-    await scene.startAll();
-    await untilRedundant(scene);
-    const client = scene.client('n1');
+  async (scenario) => {
+    await scenario.startAll();
+    await untilRedundant(scenario);
+    const client = scenario.client('n1');
     await Promise.all(Array.from({ length: 500 }, (_, i) => setText(client, `key-${i}`, 'x'.repeat(2_000))));
 
-    await untilRedundant(scene); // the command advises this when it could not check everything
-    const whole = await scene.cli(['cluster', 'scrub']);
-    expect(whole, whole.stdout + whole.stderr).toMatchObject({ exitCode: 0 });
-    expect(whole.stdout).toMatch(/n1 +[1-9]\d* .*\n.*n2 +[1-9]\d* .*\n.*n3 +[1-9]\d* /);
-    expect(whole.stdout).toMatch(/\d+ shards checked, all intact/);
+    await untilRedundant(scenario); // the command advises this when it could not check everything
+    const full = await scenario.cli(['cluster', 'scrub']);
+    expect(full, full.stdout + full.stderr).toMatchObject({ exitCode: 0 });
+    expect(full.stdout).toMatch(/n1 +[1-9]\d* .*\n.*n2 +[1-9]\d* .*\n.*n3 +[1-9]\d* /);
+    expect(full.stdout).toMatch(/\d+ shards checked, all intact/);
 
-    await scene.node('n3').kill();
-    const { stdout, exitCode } = await scene.cli(['cluster', 'scrub', '--json']);
+    await scenario.node('n3').kill();
+    const { stdout, exitCode } = await scenario.cli(['cluster', 'scrub', '--json']);
     expect(exitCode).toBe(3);
     const events = stdout
       .trim()
@@ -33,9 +33,9 @@ eccScene(
   { mode: 'ecc', nodes: 3, code: { k: 2, m: 1 } },
 );
 
-scene('cluster scrub is refused in raft mode', async (scene) => {
-  await scene.startAll();
-  const { exitCode, stderr } = await scene.cli(['cluster', 'scrub']);
+scenario('cluster scrub is refused in raft mode', async (scenario) => {
+  await scenario.startAll();
+  const { exitCode, stderr } = await scenario.cli(['cluster', 'scrub']);
   expect(stderr).toContain('in raft mode there is no parity to scrub');
   expect(exitCode).toBe(2);
 });

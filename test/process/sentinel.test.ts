@@ -5,10 +5,10 @@ import { SHAPES } from '../redis-clients/redis-cluster.js';
 import { decodeReply } from '../support/redis-replies.js';
 import { RedisSocket } from '../support/redis-socket.js';
 import { agreedMaster, askSentinel, masterAt } from '../support/sentinel-queries.js';
-import { untilRedundant } from './ecc-scene.js';
-import { playScene, scene, SCENE_TIMEOUT_MS, type Scene } from './harness.js';
+import { untilRedundant } from './ecc-scenario.js';
+import { runScenario, scenario, SCENARIO_TIMEOUT_MS, type Scenario } from './harness.js';
 
-async function untilSpread(cluster: Scene): Promise<void> {
+async function untilSpread(cluster: Scenario): Promise<void> {
   await cluster.until('the names point to different nodes', async () => {
     const names = ['mymaster', 'mymaster-1', 'mymaster-2'];
     const named = await Promise.all(names.map((name) => masterAt(cluster, 'n1', name)));
@@ -16,9 +16,9 @@ async function untilSpread(cluster: Scene): Promise<void> {
   });
 }
 
-describe.each(SHAPES)('in %s', { timeout: SCENE_TIMEOUT_MS }, (_, shape) => {
+describe.each(SHAPES)('in %s', { timeout: SCENARIO_TIMEOUT_MS }, (_, shape) => {
   test.each(['SIGKILL', 'SIGSTOP', 'SIGTERM'] as const)('the others name a new master after %s', async (signal) => {
-    await playScene(async (cluster) => {
+    await runScenario(async (cluster) => {
       await cluster.startAll();
       if (shape.mode === 'ecc') await untilRedundant(cluster);
       await untilSpread(cluster);
@@ -49,7 +49,7 @@ describe.each(SHAPES)('in %s', { timeout: SCENE_TIMEOUT_MS }, (_, shape) => {
   });
 
   test('SENTINEL FAILOVER moves the master and disconnects its clients', async () => {
-    await playScene(async (cluster) => {
+    await runScenario(async (cluster) => {
       await cluster.startAll();
       await untilSpread(cluster);
       const master = await agreedMaster(cluster, cluster.founders);
@@ -66,7 +66,7 @@ describe.each(SHAPES)('in %s', { timeout: SCENE_TIMEOUT_MS }, (_, shape) => {
   });
 
   test('a node without a quorum ends blocked commands and subscriptions, and names no master', async () => {
-    await playScene(async (cluster) => {
+    await runScenario(async (cluster) => {
       await cluster.startAll();
       await untilSpread(cluster);
       const { redis, sentinel } = cluster.planOf('n1');
@@ -109,7 +109,7 @@ describe.each(SHAPES)('in %s', { timeout: SCENE_TIMEOUT_MS }, (_, shape) => {
   });
 });
 
-scene('a taken Sentinel port stops a node only if a setting names it', async (cluster) => {
+scenario('a taken Sentinel port stops a node only if a setting names it', async (cluster) => {
   await cluster.plan(...cluster.founders);
   const { sentinel } = cluster.planOf('n1');
   const port = Number(sentinel.split(':')[1]);

@@ -5,7 +5,7 @@
 import { spawn, type ChildProcess, type ChildProcessWithoutNullStreams, type StdioOptions } from 'node:child_process';
 import { closeSync, openSync } from 'node:fs';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { commandHere } from '../support/command-here.js';
+import { runInProcess } from '../support/command-here.js';
 import { DCACHE, ProcessCluster } from '../support/process-cluster.js';
 import { NEEDS_DEV_FULL, NEEDS_LINUX } from '../support/requirements.js';
 
@@ -79,10 +79,10 @@ test('a value that is missing in a loop over a pipe causes a warning, and a usua
   const note = 'the value came from stdin: several lines, 6 bytes\n';
   expect(await shell(loop)).toEqual({ exitCode: 0, out: 'OK\n', err: note });
   expect((await shell(loop.replace('kv set', 'kv append'))).err).toBe(note);
-  const usual = `
+  const commonUsage = `
     echo v | dcache kv set p; printf 'a\\nb' > lines; dcache kv set p < lines; cat lines | dcache kv set p --file -
     cat lines | gzip -c | dcache kv set p; cat lines | dcache kv set p --json > /dev/null; dcache kv set p "$(cat lines)"`;
-  expect(await shell(usual)).toEqual({ exitCode: 0, out: 'OK\n'.repeat(5), err: '' });
+  expect(await shell(commonUsage)).toEqual({ exitCode: 0, out: 'OK\n'.repeat(5), err: '' });
 });
 
 test('a command exits successfully when its output is closed', async () => {
@@ -102,9 +102,9 @@ test('a full disk behind stdout is reported, and the request is still executed',
   expect(await new Promise((resolve) => child.once('close', resolve))).toBe(6);
   expect(err).toMatch(/^error: the output cannot be written: ENOSPC.*\n$/);
   const env = { DCACHE_ENDPOINTS: cluster.endpoints.join(',') };
-  expect((await commandHere(['kv', 'get', 'told'], { env })).stdout).toBe('nobody');
+  expect((await runInProcess(['kv', 'get', 'told'], { env })).stdout).toBe('nobody');
   for (const command of ['get', 'dump']) {
     const toFullDisk = ['kv', command, 'told', '--output', '/dev/full'];
-    expect(await commandHere(toFullDisk, { env })).toMatchObject({ exitCode: 6 });
+    expect(await runInProcess(toFullDisk, { env })).toMatchObject({ exitCode: 6 });
   }
 });

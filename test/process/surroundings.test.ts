@@ -13,7 +13,7 @@ import { until } from '../support/until.js';
 
 const works = (command: string, ...args: string[]): boolean => spawnSync(command, args).status === 0;
 const MAY_CHANGE_USER = works('setpriv', '--reuid=10001', '--regid=10001', '--clear-groups', 'true');
-const MAY_BE_FIRST = works('unshare', '--pid', '--fork', '--kill-child', 'true');
+const CAN_RUN_AS_PID_1 = works('unshare', '--pid', '--fork', '--kill-child', 'true');
 const HAS_TERMINALS = works('script', '--version');
 
 /** Each test has its own single-node cluster, so that it affects no other test. */
@@ -34,19 +34,19 @@ function nodeCommand(id: Id, flags: Readonly<Record<string, string>> = {}): stri
 
 interface Started {
   readonly child: ChildProcess;
-  readonly ended: Promise<number | NodeJS.Signals | null>;
+  readonly exited: Promise<number | NodeJS.Signals | null>;
 }
 
 function start(command: string, args: readonly string[], stdio: StdioOptions, env: NodeJS.ProcessEnv = {}): Started {
   const child = spawn(command, args, { cwd: cluster.folder, stdio, env: { ...process.env, ...env } });
   running.add(child);
-  const ended = new Promise<number | NodeJS.Signals | null>((resolve) =>
+  const exited = new Promise<number | NodeJS.Signals | null>((resolve) =>
     child.once('exit', (code, signal) => {
       running.delete(child);
       resolve(code ?? signal);
     }),
   );
-  return { child, ended };
+  return { child, exited };
 }
 
 const serves = (id: Id): Promise<unknown> =>
@@ -54,11 +54,11 @@ const serves = (id: Id): Promise<unknown> =>
 
 describe('a node whose log has no reader', () => {
   test('continues when the reader has exited, and stops cleanly', async () => {
-    const { child, ended } = start(process.execPath, nodeCommand('n1'), ['ignore', 'ignore', 'pipe']);
+    const { child, exited } = start(process.execPath, nodeCommand('n1'), ['ignore', 'ignore', 'pipe']);
     await serves('n1');
     child.stderr?.destroy();
     child.kill('SIGTERM');
-    expect(await ended).toBe(0);
+    expect(await exited).toBe(0);
   });
 
   test.each([
@@ -73,25 +73,25 @@ describe('a node whose log has no reader', () => {
       for (;;) writeSync(unread, Buffer.alloc(4_096));
     }).toThrow('EAGAIN');
     const log = openSync(path, 'w');
-    const { child, ended } = start(process.execPath, nodeCommand(id, flags), ['ignore', log, log]);
+    const { child, exited } = start(process.execPath, nodeCommand(id, flags), ['ignore', log, log]);
     if (exitCode === 0) {
       await serves(id);
       child.kill('SIGTERM');
     }
-    expect(await ended).toBe(exitCode);
+    expect(await exited).toBe(exitCode);
     for (const fd of [log, unread]) closeSync(fd);
   });
 
   // Only Linux has a file that is always full.
   test('starts and stops where the disk of the log is full', NEEDS_DEV_FULL, async () => {
-    const { child, ended } = start(process.execPath, nodeCommand('n2'), [
+    const { child, exited } = start(process.execPath, nodeCommand('n2'), [
       'ignore',
       'ignore',
       openSync('/dev/full', 'w'),
     ]);
     await serves('n2');
     child.kill('SIGTERM');
-    expect(await ended).toBe(0);
+    expect(await exited).toBe(0);
   });
 
   test('stops cleanly when its terminal is closed', needs('script from util-linux', HAS_TERMINALS), async () => {
@@ -119,13 +119,13 @@ describe('a node whose log has no reader', () => {
 });
 
 test('a command that cannot print its error still has its exit code', async () => {
-  const { child, ended } = start(process.execPath, [DCACHE, 'kv', 'gte'], ['ignore', 'ignore', 'pipe']);
+  const { child, exited } = start(process.execPath, [DCACHE, 'kv', 'gte'], ['ignore', 'ignore', 'pipe']);
   child.stderr?.destroy();
-  expect(await ended).toBe(2);
+  expect(await exited).toBe(2);
 });
 
 test('a log that was asked for as JSON has nothing else in it, from the first word to the last', async () => {
-  const { child, ended } = start(process.execPath, nodeCommand('n4', { 'log-format': 'json' }), [
+  const { child, exited } = start(process.execPath, nodeCommand('n4', { 'log-format': 'json' }), [
     'ignore',
     'ignore',
     'pipe',
@@ -134,12 +134,12 @@ test('a log that was asked for as JSON has nothing else in it, from the first wo
   child.stderr?.on('data', (piece: Buffer) => (text += piece.toString()));
   await serves('n4');
   child.kill('SIGTERM');
-  expect(await ended).toBe(0);
+  expect(await exited).toBe(0);
   const refused = start(process.execPath, [DCACHE, 'node', 'start', '--listen', 'here'], ['ignore', 'ignore', 'pipe'], {
     DCACHE_LOG_FORMAT: 'json',
   });
   refused.child.stderr?.on('data', (piece: Buffer) => (text += piece.toString()));
-  expect(await refused.ended).toBe(5);
+  expect(await refused.exited).toBe(5);
   const output = text
     .trimEnd()
     .split('\n')
@@ -149,11 +149,11 @@ test('a log that was asked for as JSON has nothing else in it, from the first wo
 });
 
 test('a node that was started with nohup outlives the terminal', async () => {
-  const { child, ended } = start('nohup', [process.execPath, ...nodeCommand('n5')], ['ignore', 'pipe', 'pipe']);
+  const { child, exited } = start('nohup', [process.execPath, ...nodeCommand('n5')], ['ignore', 'pipe', 'pipe']);
   await serves('n5');
   child.kill('SIGHUP');
   child.kill('SIGTERM');
-  expect(await ended).toBe(0);
+  expect(await exited).toBe(0);
 });
 
 describe('a user whom /etc/passwd does not know', needs('root, to change the user', MAY_CHANGE_USER), () => {
@@ -168,43 +168,43 @@ describe('a user whom /etc/passwd does not know', needs('root, to change the use
   });
 });
 
-describe('the first process of a container', needs('root, for a PID namespace', MAY_BE_FIRST), () => {
+describe('the first process of a container', needs('root, for a PID namespace', CAN_RUN_AS_PID_1), () => {
   /** Returns the pid of the process that `unshare` has started. */
   const childOf = (pid: number): Promise<number> =>
     until('it has a child', () => Number(readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8')) || undefined);
 
   test('ends by a signal, as any other command does', async () => {
     const args = ['--pid', '--fork', '--kill-child', process.execPath, DCACHE, 'kv', 'load', '-'];
-    const { child, ended } = start('unshare', args, ['pipe', 'pipe', 'pipe']);
+    const { child, exited } = start('unshare', args, ['pipe', 'pipe', 'pipe']);
     const pid = await childOf(child.pid ?? 0);
     // The handler for SIGQUIT is installed last. Node's own earlier handler for SIGTERM does not count.
     const listens = (): boolean => /^SigCgt:.*[4-7c-f]$/m.test(readFileSync(`/proc/${pid}/status`, 'utf8'));
     await until('it listens to signals', listens);
     process.kill(pid, 'SIGTERM');
-    expect(await ended).toBe(143);
+    expect(await exited).toBe(143);
   });
 
   test('stops cleanly as a node that gets two signals at once', async () => {
     const args = ['--pid', '--fork', '--kill-child', process.execPath, ...nodeCommand('n6')];
-    const { child, ended } = start('unshare', args, 'ignore');
+    const { child, exited } = start('unshare', args, 'ignore');
     await serves('n6');
     const pid = await childOf(child.pid ?? 0);
     process.kill(pid, 'SIGSTOP');
     for (const signal of ['SIGTERM', 'SIGINT', 'SIGCONT']) process.kill(pid, signal);
-    expect(await ended).toBe(0);
+    expect(await exited).toBe(0);
   });
 
   test('exits on a later signal while it is stopping', async () => {
     const module = pathToFileURL(join(DCACHE, '../../dist/platform/system/stop-signals.js')).href;
     const program = `(await import('${module}')).handleStopSignals({ onStop() {} }); setInterval(() => {}, 1000); console.log('ready')`;
     const args = ['--pid', '--fork', '--kill-child', process.execPath, '--input-type=module', '-e', program];
-    const { child, ended } = start('unshare', args, 'pipe');
+    const { child, exited } = start('unshare', args, 'pipe');
     await new Promise((resolve) => child.stdout?.once('data', resolve));
     const pid = await childOf(child.pid ?? 0);
     await until(
       'it has exited',
       () => child.exitCode !== null || spawnSync('kill', ['-TERM', String(pid)]).status !== 0,
     );
-    expect(await ended).toBe(143);
+    expect(await exited).toBe(143);
   });
 });

@@ -3,8 +3,8 @@ import { Redis } from 'ioredis';
 import { readFileSync } from 'node:fs';
 import { get } from 'node:https';
 import { expect, test } from 'vitest';
-import { playScene, SCENE_TIMEOUT_MS } from './harness.js';
-import { makeCertificates, shows } from './tls-scene.js';
+import { runScenario, SCENARIO_TIMEOUT_MS } from './harness.js';
+import { makeCertificates, shows } from './tls-scenario.js';
 import type { ClusterShape } from '../support/process-cluster.js';
 
 const RAFT: ClusterShape = { mode: 'raft', nodes: 3 };
@@ -13,26 +13,26 @@ const ECC: ClusterShape = { mode: 'ecc', nodes: 3, code: { k: 2, m: 1 } };
 test.each([
   ['raft mode', RAFT],
   ['ecc mode', ECC],
-])('in %s, everything is encrypted with what `tls init` makes', { timeout: SCENE_TIMEOUT_MS }, (_, shape) =>
-  playScene(async (scene) => {
-    await makeCertificates(scene);
-    await scene.plan('n1', 'n2', 'n3');
-    await Promise.all(['n1', 'n2', 'n3'].map((id) => scene.start(id, shows(id))));
-    await scene.untilServing();
+])('in %s, everything is encrypted with what `tls init` makes', { timeout: SCENARIO_TIMEOUT_MS }, (_, shape) =>
+  runScenario(async (scenario) => {
+    await makeCertificates(scenario);
+    await scenario.plan('n1', 'n2', 'n3');
+    await Promise.all(['n1', 'n2', 'n3'].map((id) => scenario.start(id, shows(id))));
+    await scenario.untilServing();
     const flags = ['--tls-ca', 'tls/ca.pem'];
-    expect(await scene.cli(['kv', 'set', 'fruit', 'cherry', ...flags])).toMatchObject({ exitCode: 0, stderr: '' });
-    expect(await scene.cli(['cluster', 'status', ...flags])).toMatchObject({ exitCode: 0, stderr: '' });
-    const plain = await scene.cli(['kv', 'get', 'fruit']);
+    expect(await scenario.cli(['kv', 'set', 'fruit', 'cherry', ...flags])).toMatchObject({ exitCode: 0, stderr: '' });
+    expect(await scenario.cli(['cluster', 'status', ...flags])).toMatchObject({ exitCode: 0, stderr: '' });
+    const plain = await scenario.cli(['kv', 'get', 'fruit']);
     expect(plain.exitCode).toBe(3);
     expect(plain.stderr).toMatch(/requires TLS/);
 
-    const ca = readFileSync(`${scene.folder}/tls/ca.pem`);
-    const [host = '', port = ''] = scene.planOf('n2').redis.split(':');
+    const ca = readFileSync(`${scenario.folder}/tls/ca.pem`);
+    const [host = '', port = ''] = scenario.planOf('n2').redis.split(':');
     const redis = new Redis({ host, port: Number(port), tls: { ca }, lazyConnect: true });
     expect(await redis.get('fruit')).toBe('cherry');
     redis.disconnect();
     const status = await new Promise((resolve, reject) => {
-      get(`https://${scene.planOf('n3').http}/healthz`, { ca, agent: false }, ({ statusCode }) =>
+      get(`https://${scenario.planOf('n3').http}/healthz`, { ca, agent: false }, ({ statusCode }) =>
         resolve(statusCode),
       ).on('error', reject);
     });

@@ -1,7 +1,7 @@
 /** Tests that commands and scripts which write nothing stay out of the Raft log, whichever node is asked. */
 import { expect } from 'vitest';
 import { RedisSocket } from '../support/redis-socket.js';
-import { scene } from './harness.js';
+import { scenario } from './harness.js';
 
 const ROUNDS = 50;
 const LENGTH = "return redis.call('LLEN', KEYS[1])";
@@ -18,7 +18,7 @@ const READS: readonly (readonly [words: readonly string[], reply: string])[] = [
   [['EVAL', POLL, '3', 'empty', 'active', 'counter'], ':0\r\n'],
 ];
 
-scene('reads, read-only scripts and empty pops leave the Raft log unchanged', async (cluster) => {
+scenario('reads, read-only scripts and empty pops leave the Raft log unchanged', async (cluster) => {
   await cluster.startAll();
   const leader = cluster.planOf(await cluster.leader());
   const logMetrics = async (): Promise<readonly number[]> => {

@@ -3,14 +3,14 @@ import { randomBytes } from 'node:crypto';
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'vitest';
-import { commandHere } from '../support/command-here.js';
+import { runInProcess } from '../support/command-here.js';
 import { RedisSocket } from '../support/redis-socket.js';
-import { scene, type Scene } from './harness.js';
+import { scenario, type Scenario } from './harness.js';
 
 const PASSWORD = 'only-the-shop-knows-it';
 
-async function usersAt(scene: Scene, id: string): Promise<unknown> {
-  const { stdout } = await scene.cli(['user', 'list', '--json', '--endpoints', scene.planOf(id).client]);
+async function usersAt(scenario: Scenario, id: string): Promise<unknown> {
+  const { stdout } = await scenario.cli(['user', 'list', '--json', '--endpoints', scenario.planOf(id).client]);
   return JSON.parse(stdout);
 }
 
@@ -21,70 +21,83 @@ function filesUnder(folder: string): string[] {
 }
 
 /** @param login The flags of the user `shop`. */
-async function expectBackupsToNeedAnAdmin(scene: Scene, login: readonly string[]): Promise<void> {
-  const backup = ['backup', join(scene.folder, 'all.rdb'), '--json', '--endpoints', scene.endpoints.join(',')];
-  const socket = await RedisSocket.open(scene.planOf('n1').redis);
+async function expectBackupsToNeedAnAdmin(scenario: Scenario, login: readonly string[]): Promise<void> {
+  const backup = ['backup', join(scenario.folder, 'all.rdb'), '--json', '--endpoints', scenario.endpoints.join(',')];
+  const socket = await RedisSocket.open(scenario.planOf('n1').redis);
   expect(await socket.ask('SAVE')).toBe('+OK\r\n');
   await socket.ask('AUTH', 'shop', PASSWORD);
   for (const name of ['SAVE', 'BGSAVE', 'LASTSAVE', 'SYNC']) expect(await socket.ask(name)).toMatch(/^-NOPERM/);
-  expect((await commandHere([...backup, ...login])).stdout).toContain('NOT_ALLOWED');
-  await scene.cli(['user', 'set', 'shop', '--role', 'admin']);
-  await scene.until('the key prefixes are the obstacle', async () => {
-    const refusals = [await socket.ask('SYNC'), (await commandHere([...backup, ...login])).stdout];
+  expect((await runInProcess([...backup, ...login])).stdout).toContain('NOT_ALLOWED');
+  await scenario.cli(['user', 'set', 'shop', '--role', 'admin']);
+  await scenario.until('the key prefixes are the obstacle', async () => {
+    const refusals = [await socket.ask('SYNC'), (await runInProcess([...backup, ...login])).stdout];
     return refusals.every((text) => text.includes('restricted to key prefixes'));
   });
   socket.close();
 }
 
-scene('users are the same at every node, outlive a restart of all, and their passwords are nowhere', async (scene) => {
-  const secret = join(scene.folder, 'secret');
-  writeFileSync(secret, randomBytes(32).toString('hex'));
-  const protectedNodes = { 'cluster-secret-file': secret };
-  await scene.startAll(protectedNodes);
-  await scene.until('the cluster can have users', async () => (await scene.cli(['user', 'list'])).exitCode === 0);
-  const file = join(scene.folder, 'password.txt');
-  writeFileSync(file, `${PASSWORD}\n`);
-  const shop = ['user', 'set', 'shop', '--role', 'write', '--prefix', 'cart:', '--new-password-file', file];
+scenario(
+  'users are the same at every node, outlive a restart of all, and their passwords are nowhere',
+  async (scenario) => {
+    const secret = join(scenario.folder, 'secret');
+    writeFileSync(secret, randomBytes(32).toString('hex'));
+    const protectedNodes = { 'cluster-secret-file': secret };
+    await scenario.startAll(protectedNodes);
+    await scenario.until(
+      'the cluster can have users',
+      async () => (await scenario.cli(['user', 'list'])).exitCode === 0,
+    );
+    const file = join(scenario.folder, 'password.txt');
+    writeFileSync(file, `${PASSWORD}\n`);
+    const shop = ['user', 'set', 'shop', '--role', 'write', '--prefix', 'cart:', '--new-password-file', file];
 
-  expect(await scene.cli(shop)).toMatchObject({
-    exitCode: 2,
-    stderr: expect.stringContaining('the first user must be an admin') as string,
-  });
-  expect(await scene.cli(['user', 'set', 'default', '--role', 'admin', '--no-password'])).toMatchObject({
-    exitCode: 0,
-  });
-  expect(await scene.cli([...shop, '--channel', 'news.*'])).toMatchObject({
-    exitCode: 0,
-    stdout: 'shop may read and write keys that begin with cart:, and channels like news.*\n',
-  });
+    expect(await scenario.cli(shop)).toMatchObject({
+      exitCode: 2,
+      stderr: expect.stringContaining('the first user must be an admin') as string,
+    });
+    expect(await scenario.cli(['user', 'set', 'default', '--role', 'admin', '--no-password'])).toMatchObject({
+      exitCode: 0,
+    });
+    expect(await scenario.cli([...shop, '--channel', 'news.*'])).toMatchObject({
+      exitCode: 0,
+      stdout: 'shop may read and write keys that begin with cart:, and channels like news.*\n',
+    });
 
-  const users = {
-    users: [
-      { name: 'default', role: 'admin', prefixes: [], passwords: 0, needsNoPassword: true },
-      { name: 'shop', role: 'write', prefixes: ['cart:'], channels: ['news.*'], passwords: 1, needsNoPassword: false },
-    ],
-  };
-  for (const id of ['n1', 'n2', 'n3']) expect(await usersAt(scene, id)).toEqual(users);
+    const users = {
+      users: [
+        { name: 'default', role: 'admin', prefixes: [], passwords: 0, needsNoPassword: true },
+        {
+          name: 'shop',
+          role: 'write',
+          prefixes: ['cart:'],
+          channels: ['news.*'],
+          passwords: 1,
+          needsNoPassword: false,
+        },
+      ],
+    };
+    for (const id of ['n1', 'n2', 'n3']) expect(await usersAt(scenario, id)).toEqual(users);
 
-  const nodes = ['n1', 'n2', 'n3'].map((id) => scene.node(id));
-  const reported = nodes.map((node) => node.stdout + node.stderr).join('');
-  expect(reported).toContain('user list loaded');
-  await Promise.all(nodes.map((node) => node.kill()));
-  const kept = filesUnder(scene.folder).filter((path) => path !== file);
-  expect(kept.length).toBeGreaterThan(0);
-  expect(kept.filter((path) => readFileSync(path).includes(PASSWORD))).toEqual([]);
-  expect(reported).not.toContain(PASSWORD);
+    const nodes = ['n1', 'n2', 'n3'].map((id) => scenario.node(id));
+    const reported = nodes.map((node) => node.stdout + node.stderr).join('');
+    expect(reported).toContain('user list loaded');
+    await Promise.all(nodes.map((node) => node.kill()));
+    const kept = filesUnder(scenario.folder).filter((path) => path !== file);
+    expect(kept.length).toBeGreaterThan(0);
+    expect(kept.filter((path) => readFileSync(path).includes(PASSWORD))).toEqual([]);
+    expect(reported).not.toContain(PASSWORD);
 
-  await scene.startAll(protectedNodes);
-  await scene.leader();
-  expect(await scene.cli(['kv', 'mset', 'cart:1=a', 'cart:2=b', 'other=c'])).toMatchObject({ exitCode: 0 });
-  expect(await scene.cli(['kv', 'clear', '--yes', '--user', 'shop', '--password-file', file])).toMatchObject({
-    exitCode: 0,
-    stdout: '2 keys deleted\n',
-  });
-  expect(await scene.cli(['kv', 'clear', '--yes'])).toMatchObject({ exitCode: 0, stdout: '1 key deleted\n' });
-  expect(await usersAt(scene, 'n2')).toEqual(users);
-  await expectBackupsToNeedAnAdmin(scene, ['--user', 'shop', '--password-file', file]);
-  expect(await scene.cli(['user', 'remove', 'shop'])).toMatchObject({ exitCode: 0 });
-  expect(await scene.cli(['user', 'remove', 'shop'])).toMatchObject({ exitCode: 1 });
-});
+    await scenario.startAll(protectedNodes);
+    await scenario.leader();
+    expect(await scenario.cli(['kv', 'mset', 'cart:1=a', 'cart:2=b', 'other=c'])).toMatchObject({ exitCode: 0 });
+    expect(await scenario.cli(['kv', 'clear', '--yes', '--user', 'shop', '--password-file', file])).toMatchObject({
+      exitCode: 0,
+      stdout: '2 keys deleted\n',
+    });
+    expect(await scenario.cli(['kv', 'clear', '--yes'])).toMatchObject({ exitCode: 0, stdout: '1 key deleted\n' });
+    expect(await usersAt(scenario, 'n2')).toEqual(users);
+    await expectBackupsToNeedAnAdmin(scenario, ['--user', 'shop', '--password-file', file]);
+    expect(await scenario.cli(['user', 'remove', 'shop'])).toMatchObject({ exitCode: 0 });
+    expect(await scenario.cli(['user', 'remove', 'shop'])).toMatchObject({ exitCode: 1 });
+  },
+);

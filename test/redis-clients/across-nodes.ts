@@ -90,14 +90,14 @@ export function testAcrossNodes(cluster: () => ProcessCluster): void {
   });
 
   test('clients at all nodes are woken by a push under a name that a script builds', async () => {
-    const taken: Promise<string>[] = [];
+    const popped: Promise<string>[] = [];
     for (const id of cluster().founders) {
       const [worker, watcher] = [await connect(id), await connect(id)];
-      taken.push(worker.ask('BLPOP', 'other', 'jobs', '0'));
+      popped.push(worker.ask('BLPOP', 'other', 'jobs', '0'));
       await cluster().until('it waits', async () => (await watcher.ask('INFO')).includes('blocked_clients:1'));
     }
     await writer.ask('EVAL', "redis.call('RPUSH', 'jo' .. 'bs', 'a', 'b', 'c')", '0');
-    expect((await Promise.all(taken)).map((reply) => wordsOf(reply)[1]).sort()).toEqual(['a', 'b', 'c']);
+    expect((await Promise.all(popped)).map((reply) => wordsOf(reply)[1]).sort()).toEqual(['a', 'b', 'c']);
   });
 
   test.each([

@@ -7,8 +7,8 @@ import { Cluster as Cluster6 } from 'ioredis6';
 import { createCluster as createCluster5 } from 'redis5';
 import { createCluster as createCluster6 } from 'redis6';
 import { describe, expect, test } from 'vitest';
-import { untilRedundant } from '../process/ecc-scene.js';
-import { playScene, SCENE_TIMEOUT_MS, type Scene } from '../process/harness.js';
+import { untilRedundant } from '../process/ecc-scenario.js';
+import { runScenario, SCENARIO_TIMEOUT_MS, type Scenario } from '../process/harness.js';
 import { RedisSocket } from '../support/redis-socket.js';
 import { SHAPES } from './redis-cluster.js';
 
@@ -62,15 +62,15 @@ const REFRESHES_SLOTS = (name: string): boolean => name !== 'node-redis 5';
 
 /** A request for a dead node may wait forever. */
 function withRetries(answers: Promise<unknown[]>): Promise<unknown[]> {
-  const given = new Promise<unknown[]>((resolve) => setTimeout(() => resolve([]), MAX_WAIT_MS).unref());
-  return Promise.race([answers.catch(() => []), given]);
+  const timeout = new Promise<unknown[]>((resolve) => setTimeout(() => resolve([]), MAX_WAIT_MS).unref());
+  return Promise.race([answers.catch(() => []), timeout]);
 }
 
 /** Counts the keys of each node in the two ways that cluster clients and tools use, which must agree. */
-async function sizes(scene: Scene, ids: readonly string[]): Promise<number[]> {
+async function sizes(scenario: Scenario, ids: readonly string[]): Promise<number[]> {
   return Promise.all(
     ids.map(async (id) => {
-      const socket = await RedisSocket.open(scene.planOf(id).redisCluster);
+      const socket = await RedisSocket.open(scenario.planOf(id).redisCluster);
       const size = Number((await socket.ask('DBSIZE')).slice(1));
       const keyspace = await socket.ask('INFO', 'keyspace');
       socket.close();
@@ -83,28 +83,28 @@ async function sizes(scene: Scene, ids: readonly string[]): Promise<number[]> {
 describe.each(SHAPES)('in %s', (_, shape) => {
   test(
     'clients ask the owners, and find the next ones when one of them dies',
-    { timeout: SCENE_TIMEOUT_MS },
+    { timeout: SCENARIO_TIMEOUT_MS },
     async () => {
-      await playScene(async (scene) => {
-        await scene.startAll();
-        if (shape.mode === 'ecc') await untilRedundant(scene);
-        const { founders } = scene;
-        const victim = await scene.leader();
+      await runScenario(async (scenario) => {
+        await scenario.startAll();
+        if (shape.mode === 'ecc') await untilRedundant(scenario);
+        const { founders } = scenario;
+        const victim = await scenario.leader();
         const survivor = founders.find((id) => id !== victim) ?? '';
         const clients = await Promise.all(
-          CLIENTS.map(async ([name, open]) => [name, await open(scene.planOf(survivor).redisCluster)] as const),
+          CLIENTS.map(async ([name, open]) => [name, await open(scenario.planOf(survivor).redisCluster)] as const),
         );
         try {
           for (const [name, client] of clients) {
             await Promise.all(KEYS.map((key) => client.set(`${name} ${key}`, key)));
             expect(await Promise.all(KEYS.map((key) => client.get(`${name} ${key}`))), name).toEqual(KEYS);
           }
-          const counts = await sizes(scene, founders);
+          const counts = await sizes(scenario, founders);
           expect(counts.reduce((sum, count) => sum + count, 0)).toBe(CLIENTS.length * KEYS.length);
 
-          await scene.node(victim).kill();
+          await scenario.node(victim).kill();
           for (const [name, client] of clients.filter(([name]) => REFRESHES_SLOTS(name))) {
-            await scene.until(`${name} has found the next owners`, async () => {
+            await scenario.until(`${name} has found the next owners`, async () => {
               const values = await withRetries(Promise.all(KEYS.map((key) => client.get(`${name} ${key}`))));
               return values.length === KEYS.length && values.every((value, i) => value === KEYS[i]);
             });

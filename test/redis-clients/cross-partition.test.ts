@@ -63,7 +63,7 @@ test('readers see no half of a transfer, whether it uses MULTI, WATCH or a scrip
 });
 
 test('large collections give the replies that they give within one partition', async () => {
-  const [spread, together] = await Promise.all(
+  const [spread, colocated] = await Promise.all(
     [redis, connect(1, 8)].map(async (client) => {
       const members = times(3_000, (i) => `member:${i}`);
       await client.rpush('list', ...members);
@@ -93,7 +93,7 @@ test('large collections give the replies that they give within one partition', a
       return [replies, await client.pipeline(commands.slice(-5)).exec(), await client.xpending('stream', 'group')];
     }),
   );
-  expect(spread).toEqual(together);
+  expect(spread).toEqual(colocated);
 });
 
 test('a script that chooses keys and members at random finishes, and applies what it returns', async () => {

@@ -3,7 +3,7 @@
  * midway.
  */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { Scene } from '../process/harness.js';
+import { Scenario } from '../process/harness.js';
 import { FakeRedis } from '../support/fake-redis.js';
 import { ProcessCluster } from '../support/process-cluster.js';
 import { RedisSocket } from '../support/redis-socket.js';
@@ -12,7 +12,7 @@ const ONE_NODE = { mode: 'raft', nodes: 1 } as const;
 const MANY = 2_500;
 
 let source: ProcessCluster;
-const target = new Scene(ONE_NODE);
+const target = new Scenario(ONE_NODE);
 
 beforeAll(async () => {
   [source] = await Promise.all([ProcessCluster.start(ONE_NODE), target.startAll()]);
@@ -103,7 +103,7 @@ test('Ctrl-C stops it and reports the progress', async () => {
   const client = target.client();
   await target.until('one key is loaded', async () => isStuck && (await client.get('a')) === '1');
   child.signal('SIGINT');
-  expect(await child.ended).toEqual({ exitCode: null, signal: 'SIGINT' });
+  expect(await child.exited).toEqual({ exitCode: null, signal: 'SIGINT' });
   expect(child.stderr).toMatch(/^\nstopped: (0 keys were|1 key was) set\n$/);
   await redis.close();
 });

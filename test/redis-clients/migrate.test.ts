@@ -4,25 +4,25 @@ import { mkdtempSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
 import { DcacheError } from '../../src/base/errors.js';
-import { Scene } from '../process/harness.js';
+import { Scenario } from '../process/harness.js';
 import { Child } from '../support/child.js';
 import { freePorts } from '../support/free-ports.js';
 import { until } from '../support/until.js';
 import { NEWER_SERVERS, needsServer } from './newer-servers.js';
 
-const scene = new Scene({ mode: 'ecc', nodes: 3, code: { k: 2, m: 1 } });
+const scenario = new Scenario({ mode: 'ecc', nodes: 3, code: { k: 2, m: 1 } });
 const LIBRARY = "#!lua name=greeting\nredis.register_function('hello', function() return 'grüß' end)";
 const cleanups: (() => unknown)[] = [];
 let dcache: Redis;
 
 beforeAll(async () => {
-  await scene.startAll();
-  dcache = new Redis(`redis://${scene.planOf('n2').redis}`);
+  await scenario.startAll();
+  dcache = new Redis(`redis://${scenario.planOf('n2').redis}`);
 });
 afterEach(() => Promise.all(cleanups.splice(0).map(async (cleanup) => await cleanup())));
 afterAll(async () => {
   dcache.disconnect();
-  await scene.close();
+  await scenario.close();
 });
 
 interface Server {
@@ -34,7 +34,7 @@ interface Server {
 
 async function startServer(lines: readonly string[] = [], program = 'redis-server'): Promise<Server> {
   const [port = 0] = await freePorts(1);
-  const cwd = mkdtempSync(join(scene.folder, 'redis-'));
+  const cwd = mkdtempSync(join(scenario.folder, 'redis-'));
   const config = [`port ${port}`, 'bind 127.0.0.1', 'save ""', 'repl-diskless-sync-delay 0', ...lines];
   writeFileSync(join(cwd, 'redis.conf'), config.join('\n'));
   const isSentinel = lines.some((line) => line.startsWith('sentinel'));
@@ -54,13 +54,13 @@ async function send({ client }: Server, script: string): Promise<void> {
 }
 
 function migrate(...args: string[]): Child {
-  const child = scene.spawn('migrate', ['migrate', ...args, '--json', '--endpoints', scene.endpoints.join(',')]);
+  const child = scenario.spawn('migrate', ['migrate', ...args, '--json', '--endpoints', scenario.endpoints.join(',')]);
   cleanups.push(() => child.kill());
   return child;
 }
 
 async function resultOf(child: Child, exitCode = 0): Promise<Record<string, unknown>> {
-  expect((await child.ended).exitCode, child.output).toBe(exitCode);
+  expect((await child.exited).exitCode, child.output).toBe(exitCode);
   return JSON.parse(child.stdout) as Record<string, unknown>;
 }
 
@@ -84,7 +84,7 @@ test.for([
   '%s is followed across a broken connection, and gets everything back',
   async ([, program, extra], { skip }) => {
     skip(program === undefined, needsServer(program).meta?.skipReason);
-    const [source, back] = [await startServer([], program), await startServer([], program)];
+    const [source, reverseTarget] = [await startServer([], program), await startServer([], program)];
     await send(source, `${ALL_TYPES}; ${extra}`);
     await source.client.function('LOAD', LIBRARY);
     const child = migrate('--from', source.url, '--follow', '--replace');
@@ -95,9 +95,11 @@ test.for([
     expect(await cutOver(child, source)).toMatchObject({ method: 'psync', loaded: 8 });
 
     expect(
-      await resultOf(migrate('--to', back.url, ...(program === 'redis-server' ? ['--allow', 'metadata'] : []))),
+      await resultOf(
+        migrate('--to', reverseTarget.url, ...(program === 'redis-server' ? ['--allow', 'metadata'] : [])),
+      ),
     ).toMatchObject({ written: 9 });
-    expect(await resultOf(migrate('--to', back.url, '--verify'))).toMatchObject({ compared: 9 });
+    expect(await resultOf(migrate('--to', reverseTarget.url, '--verify'))).toMatchObject({ compared: 9 });
     await dcache.function('FLUSH');
   },
 );
@@ -128,7 +130,7 @@ test.for([
   const last = migrate('--from', replica.url, '--follow', '--replace');
   await last.waitForOutput('in sync');
   replica.child.signal('SIGTERM');
-  await replica.child.ended;
+  await replica.child.exited;
 });
 
 test('without PSYNC the keys are scanned, and each kind of difference and omission is named', async () => {
@@ -229,7 +231,7 @@ test('no write is lost or repeated when the node in use is killed, and a renewal
   await until('the key has arrived', async () => (await dcache.del('session')) === 1);
   await send(source, 'EXPIRE session 5000');
   for (let round = 0; round < 2_000; round++) {
-    if (round === 1_000) scene.node('n1').signal('SIGKILL');
+    if (round === 1_000) scenario.node('n1').signal('SIGKILL');
     await send(source, `INCR counter${round % 50}; RPUSH queue${round % 7} ${round}`);
   }
   expect((await cutOver(child, source)).repaired).toBeGreaterThan(1);

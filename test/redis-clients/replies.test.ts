@@ -15,11 +15,11 @@ import { CONNECTION } from './scripts/connection.js';
 import { DATABASES } from './scripts/databases.js';
 import { HASHES } from './scripts/hashes.js';
 import { KEYSPACE } from './scripts/keyspace.js';
-import { LIFETIMES } from './scripts/lifetimes.js';
+import { EXPIRY } from './scripts/lifetimes.js';
 import { LISTS } from './scripts/lists.js';
 import { LUA } from './scripts/lua.js';
 import { NUMBERS } from './scripts/numbers.js';
-import { OURS } from './scripts/ours.js';
+import { DCACHE_SPECIFIC } from './scripts/ours.js';
 import { RENAMES } from './scripts/renames.js';
 import { requestOf, shown, type Line } from './scripts/script.js';
 import { SETS } from './scripts/sets.js';
@@ -35,22 +35,22 @@ const SCRIPTS = Object.entries({
   ...LISTS,
   ...SORTED_SETS,
   ...STREAMS,
-  ...LIFETIMES,
+  ...EXPIRY,
   ...KEYSPACE,
   ...RENAMES,
   ...LUA,
   ...CONNECTION,
   ...DATABASES,
   ...NEWER_COMMANDS,
-  ...OURS,
+  ...DCACHE_SPECIFIC,
 });
 
 test('the scripts have every command', () => {
-  const asked = new Set(SCRIPTS.flatMap(([, lines]) => lines.map(([line]) => line.split(' ')[0]?.toLowerCase())));
+  const covered = new Set(SCRIPTS.flatMap(([, lines]) => lines.map(([line]) => line.split(' ')[0]?.toLowerCase())));
   // These commands close the connection or have node-specific replies, and are tested separately.
   const others = ['quit', 'info', 'command', 'monitor', 'time'];
   for (const { name, group } of COMMANDS.values()) if (group === 'pubsub') others.push(name);
-  expect([...COMMANDS.keys()].filter((name) => !asked.has(name) && !others.includes(name))).toEqual([]);
+  expect([...COMMANDS.keys()].filter((name) => !covered.has(name) && !others.includes(name))).toEqual([]);
 });
 
 describe.each(SHAPES)('in %s', (_, shape) => {
@@ -75,7 +75,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
   }
 
   test.each(SCRIPTS)('%s', async (__, lines) => {
-    const scatterGather = await connected(async (socket) => {
+    const sequential = await connected(async (socket) => {
       const answered: Line[] = [];
       for (const [line, expected] of lines) {
         socket.send(requestOf(line));
@@ -83,15 +83,15 @@ describe.each(SHAPES)('in %s', (_, shape) => {
       }
       return answered;
     });
-    expect(scatterGather).toEqual(lines);
+    expect(sequential).toEqual(lines);
 
-    const together = await connected(async (socket) => {
+    const pipelined = await connected(async (socket) => {
       socket.send(Buffer.concat(lines.map(([line]) => requestOf(line))));
       const answered: Line[] = [];
       for (const [line, expected] of lines) answered.push([line, shown(await socket.reply(), expected)]);
       return answered;
     });
-    expect(together).toEqual(lines);
+    expect(pipelined).toEqual(lines);
   });
 
   const started = (): ProcessCluster => cluster ?? expect.fail('it has started');

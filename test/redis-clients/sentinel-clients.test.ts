@@ -7,9 +7,9 @@ import { createSentinel as createSentinel5 } from 'redis5';
 import { createSentinel as createSentinel6 } from 'redis6';
 import { expect, test } from 'vitest';
 import { parseAddress } from '../../src/base/address.js';
-import { untilRedundant } from '../process/ecc-scene.js';
-import { playScene, readAll, SCENE_TIMEOUT_MS, type Scene } from '../process/harness.js';
-import { makeCertificates, shows } from '../process/tls-scene.js';
+import { untilRedundant } from '../process/ecc-scenario.js';
+import { runScenario, readAll, SCENARIO_TIMEOUT_MS, type Scenario } from '../process/harness.js';
+import { makeCertificates, shows } from '../process/tls-scenario.js';
 import { RedisSocket } from '../support/redis-socket.js';
 import { SHAPES } from './redis-cluster.js';
 
@@ -101,29 +101,29 @@ class Writer {
 }
 
 /** Starts the nodes with TLS. The test is the admin by its certificate, and there is no user `default`. */
-async function startProtected(scene: Scene): Promise<Target> {
-  await makeCertificates(scene);
-  await scene.plan(...scene.founders);
-  await Promise.all(scene.founders.map((id) => scene.start(id, shows(id))));
-  await scene.untilServing();
+async function startWithTls(scenario: Scenario): Promise<Target> {
+  await makeCertificates(scenario);
+  await scenario.plan(...scenario.founders);
+  await Promise.all(scenario.founders.map((id) => scenario.start(id, shows(id))));
+  await scenario.untilServing();
   const admin = ['--tls-ca', 'tls/ca.pem', '--tls-cert', 'tls/admin.pem', '--tls-key', 'tls/admin-key.pem'].map(
-    (word) => (word.startsWith('tls/') ? join(scene.folder, word) : word),
+    (word) => (word.startsWith('tls/') ? join(scenario.folder, word) : word),
   );
-  const file = join(scene.folder, 'password.txt');
+  const file = join(scenario.folder, 'password.txt');
   writeFileSync(file, USER.password);
   for (const user of [
     ['admin', '--role', 'admin', '--new-password-file', file],
     [USER.username, '--role', 'write', '--prefix', PREFIX, '--new-password-file', file],
   ]) {
-    await scene.until(
+    await scenario.until(
       `${user[0]} exists`,
-      async () => (await scene.cli(['user', 'set', ...user, ...admin])).exitCode === 0,
+      async () => (await scenario.cli(['user', 'set', ...user, ...admin])).exitCode === 0,
     );
   }
-  const sentinels = scene.founders.flatMap((id) => parseAddress(scene.planOf(id).sentinel) ?? []);
-  const ca = readFileSync(join(scene.folder, 'tls/ca.pem'), 'utf8');
-  for (const id of scene.founders) {
-    await scene.until(`${id} knows the user`, async () => (await askSentinel(scene, id, ca, AUTH)) === '+OK\r\n');
+  const sentinels = scenario.founders.flatMap((id) => parseAddress(scenario.planOf(id).sentinel) ?? []);
+  const ca = readFileSync(join(scenario.folder, 'tls/ca.pem'), 'utf8');
+  for (const id of scenario.founders) {
+    await scenario.until(`${id} knows the user`, async () => (await askSentinel(scenario, id, ca, AUTH)) === '+OK\r\n');
   }
   return { sentinels, ca };
 }
@@ -132,8 +132,13 @@ const AUTH = ['AUTH', USER.username, USER.password];
 const GET_MASTER = ['SENTINEL', 'GET-MASTER-ADDR-BY-NAME', NAME];
 
 /** Returns the reply to the last command, or undefined if the Sentinel closes the connection because it knows no master yet. */
-async function askSentinel(scene: Scene, id: string, ca: string, ...commands: string[][]): Promise<string | undefined> {
-  const socket = await RedisSocket.open(scene.planOf(id).sentinel, ca);
+async function askSentinel(
+  scenario: Scenario,
+  id: string,
+  ca: string,
+  ...commands: string[][]
+): Promise<string | undefined> {
+  const socket = await RedisSocket.open(scenario.planOf(id).sentinel, ca);
   try {
     let reply;
     for (const command of commands) reply = await socket.ask(...command);
@@ -146,31 +151,31 @@ async function askSentinel(scene: Scene, id: string, ca: string, ...commands: st
 }
 
 /** Waits until all Sentinels name the same node, and returns its id. */
-function agreedMaster(scene: Scene, ca: string): Promise<string> {
-  return scene.until('all Sentinels name one master', async () => {
-    const replies = await Promise.all(scene.founders.map((id) => askSentinel(scene, id, ca, AUTH, GET_MASTER)));
+function agreedMaster(scenario: Scenario, ca: string): Promise<string> {
+  return scenario.until('all Sentinels name one master', async () => {
+    const replies = await Promise.all(scenario.founders.map((id) => askSentinel(scenario, id, ca, AUTH, GET_MASTER)));
     const isNamed = (id: string): boolean =>
-      replies.every((reply) => reply?.endsWith(`\r\n${parseAddress(scene.planOf(id).redis)?.port}\r\n`) === true);
-    return scene.founders.find(isNamed);
+      replies.every((reply) => reply?.endsWith(`\r\n${parseAddress(scenario.planOf(id).redis)?.port}\r\n`) === true);
+    return scenario.founders.find(isNamed);
   });
 }
 
-async function untilEachHasWritten(scene: Scene, writers: readonly Writer[]): Promise<void> {
+async function untilEachHasWritten(scenario: Scenario, writers: readonly Writer[]): Promise<void> {
   const goals = writers.map((writer) => ({ writer, count: writer.acknowledged.length + WRITES }));
   for (const { writer, count } of goals) {
-    await scene.until(`${writer.name} writes`, () => writer.acknowledged.length >= count);
+    await scenario.until(`${writer.name} writes`, () => writer.acknowledged.length >= count);
   }
 }
 
-test.each(SHAPES)('in %s', { timeout: SCENE_TIMEOUT_MS }, (_, shape) =>
-  playScene(async (scene) => {
-    const target = await startProtected(scene);
+test.each(SHAPES)('in %s', { timeout: SCENARIO_TIMEOUT_MS }, (_, shape) =>
+  runScenario(async (scenario) => {
+    const target = await startWithTls(scenario);
     const { ca } = target;
-    if (shape.mode === 'ecc') await untilRedundant(scene);
-    await agreedMaster(scene, ca);
+    if (shape.mode === 'ecc') await untilRedundant(scenario);
+    await agreedMaster(scenario, ca);
 
     const replyTo = (...commands: string[][]): Promise<string> =>
-      scene.until('the Sentinel replies', () => askSentinel(scene, 'n1', ca, ...commands));
+      scenario.until('the Sentinel replies', () => askSentinel(scenario, 'n1', ca, ...commands));
     expect(await replyTo(GET_MASTER)).toMatch(/^-NOAUTH /);
     expect(await replyTo(['SUBSCRIBE', '+switch-master'])).toMatch(/^-NOAUTH /);
     expect(await replyTo(AUTH, ['SENTINEL', 'FAILOVER', NAME])).toMatch(/^-NOPERM /);
@@ -178,15 +183,15 @@ test.each(SHAPES)('in %s', { timeout: SCENE_TIMEOUT_MS }, (_, shape) =>
     const writers: Writer[] = [];
     try {
       for (const [name, open] of CLIENTS) writers.push(new Writer(name, await open(target)));
-      await untilEachHasWritten(scene, writers);
-      const master = await agreedMaster(scene, ca);
-      await scene.node(master).kill();
-      await untilEachHasWritten(scene, writers);
+      await untilEachHasWritten(scenario, writers);
+      const master = await agreedMaster(scenario, ca);
+      await scenario.node(master).kill();
+      await untilEachHasWritten(scenario, writers);
 
       const keys = writers.flatMap(({ acknowledged }) => acknowledged);
       await Promise.all(writers.splice(0).map((writer) => writer.stop()));
-      const reader = scene.client(...scene.founders.filter((id) => id !== master));
-      expect(await readAll(scene, reader, keys)).toEqual(keys);
+      const reader = scenario.client(...scenario.founders.filter((id) => id !== master));
+      expect(await readAll(scenario, reader, keys)).toEqual(keys);
     } finally {
       await Promise.all(writers.map((writer) => writer.stop()));
     }

@@ -28,7 +28,7 @@ export async function startStaging(shape: ClusterShape): Promise<StagingCluster>
 }
 
 /** Contends for the key like any write, but never meets its condition, so neither WATCH nor events reveal it. */
-export function idleWrite(key: string): readonly string[] {
+export function noOpWrite(key: string): readonly string[] {
   return ['PEXPIREAT', key, '1', 'GT'];
 }
 
@@ -41,7 +41,7 @@ export function rewrite(key: string): readonly string[] {
 }
 
 /** Repeats the writes, each of which must reply 0, until `work` has ended. */
-export async function besideWriter<Result>(
+export async function withConcurrentWriter<Result>(
   writer: RedisSocket,
   writes: readonly (readonly string[])[],
   work: Promise<Result>,

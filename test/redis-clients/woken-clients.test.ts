@@ -84,11 +84,11 @@ describe.each(SHAPES)('in %s', (_, shape) => {
   test('a concurrent transaction of one BLPOP takes nothing, at any node', async () => {
     const { reply } = await block('n2', 'BLPOP a 0');
     const state = { isPushed: false };
-    const rivals = (await Promise.all(cluster.founders.map(connect))).map(async (socket) => {
+    const competitors = (await Promise.all(cluster.founders.map(connect))).map(async (socket) => {
       while (!state.isPushed)
         expect(await pipeline(socket, ['MULTI', 'BLPOP a 0', 'EXEC'])).toEqual(['OK', 'QUEUED', [null]]);
     });
-    await Promise.all([...rivals, lastReply(producer, 'RPUSH a job').then(() => (state.isPushed = true))]);
+    await Promise.all([...competitors, lastReply(producer, 'RPUSH a job').then(() => (state.isPushed = true))]);
     expect(await reply).toContain('job');
   });
 

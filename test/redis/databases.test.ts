@@ -14,14 +14,14 @@ import type { RedisSocket } from '../support/redis-socket.js';
 let port: FakeRedisPort;
 let client: RedisSocket;
 let access: Access;
-let asked: KvRequest[];
+let requests: KvRequest[];
 
 beforeEach(async () => {
   const store = new SegmentKvStore();
-  asked = [];
+  requests = [];
   access = new Access();
   port = await FakeRedisPort.open((request) => {
-    asked.push(request);
+    requests.push(request);
     return Promise.resolve(isWrite(request) ? store.apply(request) : store.read(request, 1_000));
   }, access);
   client = await port.connect();
@@ -38,8 +38,8 @@ test('while nodes of earlier releases remain, all keys are in database 0', async
   expect(await ask('COPY a b DB 1')).toMatch(/^-ERR databases other than 0 need release/);
   expect(await ask('SELECT 0')).toBe('+OK');
   for (const line of ['MULTI', 'SELECT 2', 'SET a 1', 'EXEC', 'FLUSHDB', 'FLUSHALL']) await ask(line);
-  expect(asked).toMatchObject([{ type: 'set', key: Buffer.from('a') }, { type: 'flush' }, { type: 'flush' }]);
-  expect(asked.every((request) => !('database' in request))).toBe(true);
+  expect(requests).toMatchObject([{ type: 'set', key: Buffer.from('a') }, { type: 'flush' }, { type: 'flush' }]);
+  expect(requests.every((request) => !('database' in request))).toBe(true);
   port.cache.clusterVersion = FEATURE_VERSIONS.databases;
   expect(await ask('SELECT 1')).toBe('+OK');
 });
@@ -54,7 +54,7 @@ test('the permissions of a user apply to key names in every database', async () 
     expect(await ask('SET yours:a 1')).toBe('-NOPERM the user default may not use the key "yours:a"');
     expect(await ask('KEYS *')).toBe('*1\r\n$6\r\nmine:a');
   }
-  const writes = asked.flatMap((request) => (request.type === 'set' ? [request.key] : []));
+  const writes = requests.flatMap((request) => (request.type === 'set' ? [request.key] : []));
   expect(writes.map((key) => [databaseOf(key), String(Buffer.from(nameOf(key)))])).toEqual([
     [0, 'mine:a'],
     [1, 'mine:a'],

@@ -28,14 +28,14 @@ const last = (...commands: readonly (string | readonly string[])[]): Promise<Dec
 const firstOf = (reply: Decoded): Decoded => (typeof reply === 'object' && reply !== null ? (reply[0] ?? null) : reply);
 const error = (start: string): unknown => expect.stringMatching(new RegExp(`^-${start}`));
 
-const WAYS = {
+const CONTEXTS = {
   'by itself': (words: readonly string[]) => last(words),
   'in MULTI': async (words: readonly string[]) => firstOf(await last('MULTI', words, 'EXISTS other', 'EXEC')),
   'in a script': (words: readonly string[]) =>
     last(['EVAL', 'return redis.pcall(unpack(ARGV))', '1', 'other', ...words]),
 };
 
-describe.each(Object.entries(WAYS))('%s', (_, run) => {
+describe.each(Object.entries(CONTEXTS))('%s', (_, run) => {
   test('each length command refuses every other type', async () => {
     await last('SET STRLEN v', 'HSET HLEN f v', 'SADD SCARD m', 'RPUSH LLEN e', 'ZADD ZCARD 1 m', 'XADD XLEN * f v');
     const names = ['STRLEN', 'HLEN', 'SCARD', 'LLEN', 'ZCARD', 'XLEN'];

@@ -6,7 +6,7 @@ import { describe, expect, test } from 'vitest';
 import type { DcacheClient } from '../../src/client/client.js';
 import * as thisBuild from '../../src/index.js';
 import type { ClusterShape } from '../support/process-cluster.js';
-import { withRelease, type ReleaseScene } from './release-scene.js';
+import { withRelease, type ReleaseScenario } from './release-scenario.js';
 import { isAtLeast, RELEASES } from './releases.js';
 
 type Library = typeof thisBuild;
@@ -19,7 +19,7 @@ const HOUR_MS = 3_600_000;
 /** A value that is large enough to be sent in pieces. */
 const LARGE = 'large '.repeat(500_000);
 /** The private methods, and those that depend on the release (publishing and near caches), which are tested below. */
-const NOT_ASKED = ['constructor', 'encode', 'decode', 'publish', 'subscribe', 'nearStatistics'];
+const NOT_CALLED = ['constructor', 'encode', 'decode', 'publish', 'subscribe', 'nearStatistics'];
 
 async function listOf<T>(items: AsyncIterable<T>): Promise<T[]> {
   const list: T[] = [];
@@ -70,9 +70,9 @@ async function useText(client: DcacheClient): Promise<void> {
 }
 
 /** Calls the methods that release 0.2.0 added. Nodes of 0.1.0 refuse them without any effect. */
-async function askNewer(client: DcacheClient, areRefused: boolean): Promise<string[]> {
+async function callNewerMethods(client: DcacheClient, areRefused: boolean): Promise<string[]> {
   await client.set('old', '1');
-  const asked = {
+  const calls = {
     getAndDelete: () => client.getAndDelete('old'),
     getAndExpire: () => client.getAndExpire('old', 1),
     getRange: () => client.getRange('old', 0, 0),
@@ -82,16 +82,16 @@ async function askNewer(client: DcacheClient, areRefused: boolean): Promise<stri
     transaction: () => client.transaction().delete('old').execute(),
   };
   if (!areRefused) {
-    for (const ask of Object.values(asked)) await ask();
-    return Object.keys(asked);
+    for (const ask of Object.values(calls)) await ask();
+    return Object.keys(calls);
   }
   const refused = { code: 'INVALID_ARGUMENT', outcome: 'not-done' };
-  for (const ask of Object.values(asked)) await expect(ask()).rejects.toMatchObject(refused);
+  for (const ask of Object.values(calls)) await expect(ask()).rejects.toMatchObject(refused);
   await expect(client.set('old', '2', { endsAt: 1 })).rejects.toMatchObject(refused);
   await expect(client.expire('old', 1, { onlyIf: 'none' })).rejects.toMatchObject(refused);
   expect(await client.getWithVersion('old')).toMatchObject({ value: '1' });
   expect(await client.ttl('old')).toBeNull();
-  return Object.keys(asked);
+  return Object.keys(calls);
 }
 
 /**
@@ -111,7 +111,10 @@ async function useLibrary(
   await bytes.close();
 
   const client = new Client({ endpoints, timeoutMs: 30_000 });
-  const called = new Set([...NOT_ASKED, ...(newer === 'unknown' ? [] : await askNewer(client, newer === 'refused'))]);
+  const called = new Set([
+    ...NOT_CALLED,
+    ...(newer === 'unknown' ? [] : await callNewerMethods(client, newer === 'refused')),
+  ]);
   await client.flush();
   const recorded = new Proxy(client, {
     get(target, name) {
@@ -125,7 +128,7 @@ async function useLibrary(
 }
 
 /** Nodes before release 0.3.0 have no Pub/Sub and grant no near-cache leases, so every read goes to a node. */
-async function expectNoChannelsOrNearCache({ endpoints }: ReleaseScene): Promise<void> {
+async function expectNoChannelsOrNearCache({ endpoints }: ReleaseScenario): Promise<void> {
   const client = new thisBuild.DcacheClient({ endpoints, timeoutMs: 1_000, nearCache: '1mb' });
   await expect(client.publish('news', 'text')).rejects.toMatchObject({ code: 'UNREACHABLE' });
   await expect(client.subscribe('news', () => undefined)).rejects.toMatchObject({ code: 'UNREACHABLE' });
@@ -135,12 +138,12 @@ async function expectNoChannelsOrNearCache({ endpoints }: ReleaseScene): Promise
   await client.close();
 }
 
-async function useChannelsAndNearCache(scene: ReleaseScene): Promise<void> {
-  const client = new thisBuild.DcacheClient({ endpoints: scene.endpoints, timeoutMs: 60_000, nearCache: '1mb' });
+async function useChannelsAndNearCache(scenario: ReleaseScenario): Promise<void> {
+  const client = new thisBuild.DcacheClient({ endpoints: scenario.endpoints, timeoutMs: 60_000, nearCache: '1mb' });
   const received: string[] = [];
   await client.subscribe('news', (message) => void received.push(message));
   await client.publish('news', 'text');
-  await scene.until('the subscriber receives the message', () => received.includes('text'));
+  await scenario.until('the subscriber receives the message', () => received.includes('text'));
   for (const value of ['first', 'second']) {
     await client.set('near', value);
     for (let i = 0; i < 20; i++) expect(await client.get('near')).toBe(value);
@@ -152,21 +155,21 @@ describe.each(SHAPES)('$mode mode', (shape) => {
   test('the library of every release with nodes of this build', async () => {
     const [anyRelease] = RELEASES;
     if (anyRelease === undefined) throw new Error('test/releases.json is empty');
-    await withRelease(anyRelease, shape, async (scene) => {
-      for (const id of scene.founders) scene.choose(id, 'this build');
-      await scene.startAll();
+    await withRelease(anyRelease, shape, async (scenario) => {
+      for (const id of scenario.founders) scenario.choose(id, 'this build');
+      await scenario.startAll();
       for (const { folder, release } of RELEASES) {
         const library = (await import(join(folder, 'dist/index.js'))) as Library;
-        await useLibrary(library, scene.endpoints, release === '0.1.0' ? 'unknown' : 'done');
+        await useLibrary(library, scenario.endpoints, release === '0.1.0' ? 'unknown' : 'done');
       }
     });
   });
 
   test.each(RELEASES)('nodes of $release with the library of this build', async (old) => {
-    await withRelease(old, shape, async (scene) => {
-      await scene.startAll();
-      await useLibrary(thisBuild, scene.endpoints, old.release === '0.1.0' ? 'refused' : 'done');
-      await (isAtLeast(old, '0.3.0') ? useChannelsAndNearCache(scene) : expectNoChannelsOrNearCache(scene));
+    await withRelease(old, shape, async (scenario) => {
+      await scenario.startAll();
+      await useLibrary(thisBuild, scenario.endpoints, old.release === '0.1.0' ? 'refused' : 'done');
+      await (isAtLeast(old, '0.3.0') ? useChannelsAndNearCache(scenario) : expectNoChannelsOrNearCache(scenario));
     });
   });
 });

@@ -185,10 +185,10 @@ describe('with a compiled command line', () => {
     child.stdout.on('data', (chunk: Buffer) => {
       output += chunk.toString();
     });
-    const ended = new Promise((resolve) => child.on('close', resolve));
+    const closed = new Promise((resolve) => child.on('close', resolve));
     await expect.poll(() => output, { timeout: MAX_WAIT_MS }).toContain('cluster start --debug');
     child.kill('SIGTERM');
-    expect(await ended).toBe(7);
+    expect(await closed).toBe(7);
     expect(output).toContain('stopped cleanly');
   });
 });

@@ -7,12 +7,12 @@
  */
 import { describe, expect, test } from 'vitest';
 import { RELAXED_TIMEOUTS } from '../kv-conformance/processes.js';
-import { untilRedundant } from '../process/ecc-scene.js';
+import { untilRedundant } from '../process/ecc-scenario.js';
 import type { ClusterShape } from '../support/process-cluster.js';
 import { decodeReply, scalarsOf } from '../support/redis-replies.js';
 import { RedisSocket } from '../support/redis-socket.js';
 import { send } from './contents.js';
-import { ECC_OF_THREE, RAFT_OF_THREE, type ReleaseScene, withRelease } from './release-scene.js';
+import { ECC_OF_THREE, RAFT_OF_THREE, type ReleaseScenario, withRelease } from './release-scenario.js';
 import { RELEASES } from './releases.js';
 
 const INDEXES = Array.from({ length: 4_000 }, (_, i) => i);
@@ -48,24 +48,24 @@ const COLLECTIONS = [
 ];
 
 /** Returns the live bytes of one copy of the data. */
-async function liveBytes(scene: ReleaseScene, { mode }: ClusterShape): Promise<number> {
-  const nodes = mode === 'raft' ? (await scene.untilEqual()).slice(0, 1) : (await untilRedundant(scene)).nodes;
+async function liveBytes(scenario: ReleaseScenario, { mode }: ClusterShape): Promise<number> {
+  const nodes = mode === 'raft' ? (await scenario.untilEqual()).slice(0, 1) : (await untilRedundant(scenario)).nodes;
   return nodes.reduce((sum, { bytesFor }) => sum + (bytesFor.live ?? 0), 0);
 }
 
 /** Rewrites these elements of each collection, and asserts that this converts a part of it. */
-async function convert(scene: ReleaseScene, shape: ClusterShape, indexes: readonly number[]): Promise<void> {
+async function convert(scenario: ReleaseScenario, shape: ClusterShape, indexes: readonly number[]): Promise<void> {
   for (const { key, rewrite } of COLLECTIONS) {
-    const before = await liveBytes(scene, shape);
-    await send(scene, indexes.map(rewrite));
-    expect((await liveBytes(scene, shape)) - before, `the growth of ${key}`).toBeGreaterThan(NOISE_BYTES);
+    const before = await liveBytes(scenario, shape);
+    await send(scenario, indexes.map(rewrite));
+    expect((await liveBytes(scenario, shape)) - before, `the growth of ${key}`).toBeGreaterThan(NOISE_BYTES);
   }
 }
 
 /** The writes during the kill were not acknowledged, so their elements may have either value. */
-async function expectRewritten(scene: ReleaseScene, indexes: readonly number[]): Promise<void> {
+async function expectRewritten(scenario: ReleaseScenario, indexes: readonly number[]): Promise<void> {
   const reads = ['ZRANGE sorted 0 -1 WITHSCORES', 'HLEN hash', ...COLLECTIONS.map(({ read }) => read)];
-  const [ranked, fieldCount, ...contents] = (await send(scene, reads)).map((reply) => scalarsOf(decodeReply(reply)));
+  const [ranked, fieldCount, ...contents] = (await send(scenario, reads)).map((reply) => scalarsOf(decodeReply(reply)));
   for (const values of contents) {
     const isNew = (i: number): boolean => indexes.includes(i) || (DURING.includes(i) && values[i] === newValue(i));
     expect(values).toEqual(INDEXES.map((i) => (isNew(i) ? newValue(i) : oldValue(i))));
@@ -77,25 +77,25 @@ async function expectRewritten(scene: ReleaseScene, indexes: readonly number[]):
 
 describe.each(RELEASES.filter(({ release }) => release === '0.3.0'))('collections of $release', (old) => {
   test.each([ECC_OF_THREE, RAFT_OF_THREE])('survive a kill during their conversion in $mode mode', (shape) =>
-    withRelease(old, shape, async (scene) => {
-      await scene.startAll({ ...RELAXED_TIMEOUTS[shape.mode], ...(shape.mode === 'ecc' && { persist: 'always' }) });
-      await scene.untilReady(...scene.founders);
-      for (const { create } of COLLECTIONS) await send(scene, [create]);
-      await scene.killAll();
-      await scene.startAllUpgraded();
-      await convert(scene, shape, BEFORE);
+    withRelease(old, shape, async (scenario) => {
+      await scenario.startAll({ ...RELAXED_TIMEOUTS[shape.mode], ...(shape.mode === 'ecc' && { persist: 'always' }) });
+      await scenario.untilReady(...scenario.founders);
+      for (const { create } of COLLECTIONS) await send(scenario, [create]);
+      await scenario.killAll();
+      await scenario.startAllUpgraded();
+      await convert(scenario, shape, BEFORE);
 
-      const socket = await RedisSocket.open(scene.planOf('n1').redis);
+      const socket = await RedisSocket.open(scenario.planOf('n1').redis);
       socket.send(DURING.flatMap((i) => COLLECTIONS.map(({ rewrite }) => `${rewrite(i)}\r\n`)).join(''));
       expect(await socket.reply()).toBe('+OK\r\n');
-      await scene.killAll();
+      await scenario.killAll();
       socket.close();
 
-      await scene.startAllUpgraded();
-      await expectRewritten(scene, BEFORE);
+      await scenario.startAllUpgraded();
+      await expectRewritten(scenario, BEFORE);
       // This proves that the conversion was unfinished at the kill.
-      await convert(scene, shape, AFTER);
-      await expectRewritten(scene, [...BEFORE, ...AFTER]);
+      await convert(scenario, shape, AFTER);
+      await expectRewritten(scenario, [...BEFORE, ...AFTER]);
     }),
   );
 });

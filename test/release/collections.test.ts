@@ -1,5 +1,5 @@
 /**
- * Collections and consumer groups that an earlier release has stored stay whole through a rolling upgrade, whichever
+ * Collections and consumer groups that an earlier release has stored stay intact through a rolling upgrade, whichever
  * node runs a command. Afterwards that release's `kv dump` still reads them.
  */
 import { describe, expect, test } from 'vitest';
@@ -7,7 +7,7 @@ import { NEWEST_CLUSTER_VERSION } from '../../src/core/cluster/cluster-version.j
 import { SHAPES } from '../redis-clients/redis-cluster.js';
 import { type Decoded, lastReply, scalarsOf } from '../support/redis-replies.js';
 import { RedisSocket } from '../support/redis-socket.js';
-import { type ReleaseScene, withRelease } from './release-scene.js';
+import { type ReleaseScenario, withRelease } from './release-scenario.js';
 import { isAtLeast, type Release, RELEASES } from './releases.js';
 
 /** In ecc mode these have different primaries. */
@@ -17,8 +17,8 @@ const ENTRIES_PER_READ = 60;
 const NEW_COMMAND = 'HSETEX expiring EX 3600 FIELDS 1 f v';
 
 /** Returns the last reply. The commands are not pipelined, because release 0.3.0 may reorder them. */
-async function ask(scene: ReleaseScene, id: string, ...commands: readonly string[]): Promise<Decoded> {
-  const socket = await RedisSocket.open(scene.planOf(id).redis);
+async function ask(scenario: ReleaseScenario, id: string, ...commands: readonly string[]): Promise<Decoded> {
+  const socket = await RedisSocket.open(scenario.planOf(id).redis);
   try {
     let reply: Decoded = null;
     for (const command of commands) reply = await lastReply(socket, command);
@@ -38,16 +38,16 @@ class Collections {
   private elements: string[] = [];
   private next = 0;
 
-  async change(scene: ReleaseScene): Promise<void> {
+  async change(scenario: ReleaseScenario): Promise<void> {
     const added = Array.from({ length: 200 }, () => `${1e12 + this.next++}`);
     const all = [...this.elements, ...added];
     const pairs = added.map((each) => `${each} ${each}`);
     this.elements = all.slice(1, -10);
-    const gone = [all[0], ...all.slice(-10)].join(' ');
-    await ask(scene, 'n1', `RPUSH list ${added.join(' ')}`, 'LPOP list', 'RPOP list 10');
-    await ask(scene, 'n2', `HSET hash ${pairs.join(' ')}`, `HDEL hash ${gone}`);
-    await ask(scene, 'n3', `ZADD large ${pairs.join(' ')}`, `ZREM large ${gone}`, `ZADD small ${this.next} last`);
-    await this.expectOn(scene, scene.founders);
+    const removed = [all[0], ...all.slice(-10)].join(' ');
+    await ask(scenario, 'n1', `RPUSH list ${added.join(' ')}`, 'LPOP list', 'RPOP list 10');
+    await ask(scenario, 'n2', `HSET hash ${pairs.join(' ')}`, `HDEL hash ${removed}`);
+    await ask(scenario, 'n3', `ZADD large ${pairs.join(' ')}`, `ZREM large ${removed}`, `ZADD small ${this.next} last`);
+    await this.expectOn(scenario, scenario.founders);
   }
 
   /** Returns inline commands that rewrite some elements, and leave the same contents however many of them take effect. */
@@ -58,17 +58,17 @@ class Collections {
     return this.elements.slice(0, 100).map(rewrite).join('');
   }
 
-  async expectOn(scene: ReleaseScene, ids: readonly string[]): Promise<void> {
+  async expectOn(scenario: ReleaseScenario, ids: readonly string[]): Promise<void> {
     for (const id of ids) {
-      expect(await ask(scene, id, 'LRANGE list 0 -1')).toEqual(this.elements);
-      expect(await ask(scene, id, 'ZRANGE large 0 -1')).toEqual(this.elements);
-      expect(await ask(scene, id, `HMGET hash ${this.elements.join(' ')}`)).toEqual(this.elements);
-      expect(await ask(scene, id, 'ZSCORE small last')).toBe(`${this.next}`);
+      expect(await ask(scenario, id, 'LRANGE list 0 -1')).toEqual(this.elements);
+      expect(await ask(scenario, id, 'ZRANGE large 0 -1')).toEqual(this.elements);
+      expect(await ask(scenario, id, `HMGET hash ${this.elements.join(' ')}`)).toEqual(this.elements);
+      expect(await ask(scenario, id, 'ZSCORE small last')).toBe(`${this.next}`);
     }
   }
 
-  async expectInDump(scene: ReleaseScene): Promise<void> {
-    const { stdout, stderr } = await scene.cli(['kv', 'dump']);
+  async expectInDump(scenario: ReleaseScenario): Promise<void> {
+    const { stdout, stderr } = await scenario.cli(['kv', 'dump']);
     const { elements } = this;
     const byName = Object.fromEntries(elements.map((each) => [each, each]));
     const records = stdout
@@ -81,24 +81,24 @@ class Collections {
 }
 
 /** Each write converts a few buckets and pages, so the node dies while the collections have parts in both layouts. */
-async function killDuringConversion(scene: ReleaseScene, collections: Collections): Promise<void> {
-  const id = await scene.leader(...scene.founders);
-  const [node, socket] = [scene.node(id), await RedisSocket.open(scene.planOf(id).redis)];
+async function killDuringConversion(scenario: ReleaseScenario, collections: Collections): Promise<void> {
+  const id = await scenario.leader(...scenario.founders);
+  const [node, socket] = [scenario.node(id), await RedisSocket.open(scenario.planOf(id).redis)];
   socket.send(collections.rewrites());
   for (let i = 0; i < 30; i++) expect(await socket.reply()).not.toMatch(/^-/);
   node.signal('SIGKILL');
-  await node.ended;
+  await node.exited;
   socket.close();
-  const survivors = scene.founders.filter((other) => other !== id);
-  await scene.untilServing(...survivors);
-  await collections.expectOn(scene, survivors);
-  await scene.start(id);
-  await scene.untilFullyRedundant();
+  const survivors = scenario.founders.filter((other) => other !== id);
+  await scenario.untilServing(...survivors);
+  await collections.expectOn(scenario, survivors);
+  await scenario.start(id);
+  await scenario.untilFullyRedundant();
 }
 
-async function upgrade(scene: ReleaseScene, old: Release): Promise<void> {
-  await scene.startAll();
-  await scene.untilFullyRedundant();
+async function upgrade(scenario: ReleaseScenario, old: Release): Promise<void> {
+  await scenario.startAll();
+  await scenario.untilFullyRedundant();
   const collections = new Collections();
   let lastId = 0;
   const expected = new Map<string, readonly string[]>();
@@ -109,53 +109,53 @@ async function upgrade(scene: ReleaseScene, old: Release): Promise<void> {
     expected.set(consumer, ids.slice(1));
     for (const key of STREAMS) {
       const adds = ids.map((id) => `XADD ${key} ${id} f v`);
-      expect(idsIn(await ask(scene, 'n1', ...adds, `XREADGROUP GROUP g ${consumer} STREAMS ${key} >`))).toEqual(ids);
-      expect(await ask(scene, 'n3', `XACK ${key} g ${ids[0]}`)).toBe(1);
+      expect(idsIn(await ask(scenario, 'n1', ...adds, `XREADGROUP GROUP g ${consumer} STREAMS ${key} >`))).toEqual(ids);
+      expect(await ask(scenario, 'n3', `XACK ${key} g ${ids[0]}`)).toBe(1);
       for (const [name, pending] of expected) {
-        for (const id of scene.founders)
-          expect(idsIn(await ask(scene, id, `XPENDING ${key} g - + 999 ${name}`))).toEqual(pending);
+        for (const id of scenario.founders)
+          expect(idsIn(await ask(scenario, id, `XPENDING ${key} g - + 999 ${name}`))).toEqual(pending);
       }
     }
   };
 
-  for (const key of STREAMS) expect(await ask(scene, 'n1', `XGROUP CREATE ${key} g 0 MKSTREAM`)).toBe('OK');
-  for (const id of scene.founders) {
+  for (const key of STREAMS) expect(await ask(scenario, 'n1', `XGROUP CREATE ${key} g 0 MKSTREAM`)).toBe('OK');
+  for (const id of scenario.founders) {
     await consume();
-    await collections.change(scene);
+    await collections.change(scenario);
     if (id === 'n2') {
-      const reply = await ask(scene, 'n1', NEW_COMMAND);
+      const reply = await ask(scenario, 'n1', NEW_COMMAND);
       if (isAtLeast(old, '0.4.0')) expect(reply).toBe(1);
       else expect(reply).toContain('HSETEX commands');
     }
-    await scene.replace(id, 'this build');
-    await scene.untilFullyRedundant();
+    await scenario.replace(id, 'this build');
+    await scenario.untilFullyRedundant();
   }
-  await scene.until(
+  await scenario.until(
     'the cluster version rises',
-    async () => (await scene.status('n1'))?.clusterVersion === NEWEST_CLUSTER_VERSION,
+    async () => (await scenario.status('n1'))?.clusterVersion === NEWEST_CLUSTER_VERSION,
   );
-  await killDuringConversion(scene, collections);
+  await killDuringConversion(scenario, collections);
   await consume();
-  await collections.change(scene);
-  await collections.expectInDump(scene);
-  scene.commandsOf = 'old release';
-  await collections.expectInDump(scene);
+  await collections.change(scenario);
+  await collections.expectInDump(scenario);
+  scenario.commandsOf = 'old release';
+  await collections.expectInDump(scenario);
 
-  expect(await ask(scene, 'n1', NEW_COMMAND)).toBe(1);
+  expect(await ask(scenario, 'n1', NEW_COMMAND)).toBe(1);
 
   const all = [...expected.values()].flat();
   for (const key of STREAMS) {
-    expect(idsIn(await ask(scene, 'n2', `XAUTOCLAIM ${key} g heir 0 0 COUNT 999 JUSTID`))).toEqual(all);
-    expect(await ask(scene, 'n2', `XPENDING ${key} g`)).toEqual([
+    expect(idsIn(await ask(scenario, 'n2', `XAUTOCLAIM ${key} g heir 0 0 COUNT 999 JUSTID`))).toEqual(all);
+    expect(await ask(scenario, 'n2', `XPENDING ${key} g`)).toEqual([
       all.length,
       all[0],
       all.at(-1),
       [['heir', String(all.length)]],
     ]);
-    expect(await ask(scene, 'n2', `XGROUP DELCONSUMER ${key} g heir`)).toBe(all.length);
+    expect(await ask(scenario, 'n2', `XGROUP DELCONSUMER ${key} g heir`)).toBe(all.length);
   }
 }
 
 describe.each(RELEASES.filter((old) => isAtLeast(old, '0.3.0')))('from $release', (old) => {
-  test.each(SHAPES)('in %s', (_, shape) => withRelease(old, shape, (scene) => upgrade(scene, old)));
+  test.each(SHAPES)('in %s', (_, shape) => withRelease(old, shape, (scenario) => upgrade(scenario, old)));
 });

@@ -1,7 +1,7 @@
 /** Writes the contents of the data directory tests, and compares them before and after an upgrade. */
 import { expect } from 'vitest';
 import { RedisSocket } from '../support/redis-socket.js';
-import type { ReleaseScene } from './release-scene.js';
+import type { ReleaseScenario } from './release-scenario.js';
 
 const HOUR_MS = 3_600_000;
 
@@ -24,8 +24,8 @@ export interface Dump {
   readonly entries: ReadonlyMap<string, Entry>;
 }
 
-export async function dump(scene: ReleaseScene): Promise<Dump> {
-  const { exitCode, stdout, stderr } = await scene.cli(['kv', 'dump']);
+export async function dump(scenario: ReleaseScenario): Promise<Dump> {
+  const { exitCode, stdout, stderr } = await scenario.cli(['kv', 'dump']);
   expect(exitCode, stderr).toBe(0);
   const entries = stdout
     .trimEnd()
@@ -40,23 +40,23 @@ export async function dump(scene: ReleaseScene): Promise<Dump> {
 }
 
 /** Checks that the entries are the same, allowing for elapsed TTLs. */
-export function expectSame(now: Dump, then: Dump): void {
-  expect(now.entries.size).toBe(then.entries.size);
-  for (const [key, { ttlMs, endsAtMs: _then, dumpedMs: _copyThen, ...entry }] of then.entries) {
-    const { ttlMs: left, endsAtMs: _now, dumpedMs: _copyNow, ...same } = now.entries.get(key) ?? {};
+export function expectSame(after: Dump, before: Dump): void {
+  expect(after.entries.size).toBe(before.entries.size);
+  for (const [key, { ttlMs, endsAtMs: _then, dumpedMs: _copyThen, ...entry }] of before.entries) {
+    const { ttlMs: left, endsAtMs: _now, dumpedMs: _copyNow, ...same } = after.entries.get(key) ?? {};
     expect(same).toEqual(entry);
     if (ttlMs === undefined) expect(left).toBeUndefined();
     else {
       expect(left).toBeLessThanOrEqual(ttlMs);
       // A dump takes a while, and its time is that of its end.
-      expect(left).toBeGreaterThan(ttlMs - (now.atMs - then.atMs) - HOUR_MS / 2);
+      expect(left).toBeGreaterThan(ttlMs - (after.atMs - before.atMs) - HOUR_MS / 2);
     }
   }
 }
 
 /** Writes entries of every kind, both in snapshots and in the log after them. */
-export async function fill(scene: ReleaseScene): Promise<void> {
-  const client = scene.client();
+export async function fill(scenario: ReleaseScenario): Promise<void> {
+  const client = scenario.client();
   const names = Array.from({ length: 3_000 }, (_, i) => `key ${i}`);
   await client.mset(names.map((key) => [key, `${key} `.repeat(50)]));
   await client.mset(
@@ -86,8 +86,8 @@ export const COLLECTIONS: readonly (readonly [write: string, read: string])[] = 
 ];
 
 /** Sends the commands on one connection, and returns their replies, none of which may be an error. */
-export async function send(scene: ReleaseScene, commands: readonly string[]): Promise<string[]> {
-  const socket = await RedisSocket.open(scene.planOf('n1').redis);
+export async function send(scenario: ReleaseScenario, commands: readonly string[]): Promise<string[]> {
+  const socket = await RedisSocket.open(scenario.planOf('n1').redis);
   try {
     const replies: string[] = [];
     for (const command of commands) replies.push(await socket.ask(...command.split(' ')));

@@ -5,28 +5,28 @@
 import { describe, expect, test } from 'vitest';
 import { COLLECTIONS, dump, expectSame, fill, send } from './contents.js';
 import { isAtLeast, RELEASES } from './releases.js';
-import { ECC_OF_THREE, RAFT_OF_THREE, withRelease } from './release-scene.js';
+import { ECC_OF_THREE, RAFT_OF_THREE, withRelease } from './release-scenario.js';
 
 describe.each(RELEASES)('of $release', (old) => {
   test.each(['SIGTERM', 'SIGKILL'] as const)('three raft nodes that ended by %s', async (signal) => {
-    await withRelease(old, RAFT_OF_THREE, async (scene) => {
-      await scene.startAll({ 'snapshot-bytes': '1000000' });
-      await fill(scene);
-      scene.commandsOf = 'old release';
-      const then = await dump(scene);
-      expect(then.entries.size).toBeGreaterThan(2_700);
+    await withRelease(old, RAFT_OF_THREE, async (scenario) => {
+      await scenario.startAll({ 'snapshot-bytes': '1000000' });
+      await fill(scenario);
+      scenario.commandsOf = 'old release';
+      const before = await dump(scenario);
+      expect(before.entries.size).toBeGreaterThan(2_700);
       await Promise.all(
-        scene.founders.map(async (id) => {
-          scene.node(id).signal(signal);
-          await scene.node(id).ended;
+        scenario.founders.map(async (id) => {
+          scenario.node(id).signal(signal);
+          await scenario.node(id).exited;
         }),
       );
 
-      scene.commandsOf = 'this build';
-      for (const id of scene.founders) scene.choose(id, 'this build');
-      await Promise.all(scene.founders.map((id) => scene.start(id)));
-      await scene.untilServing();
-      expectSame(await dump(scene), then);
+      scenario.commandsOf = 'this build';
+      for (const id of scenario.founders) scenario.choose(id, 'this build');
+      await Promise.all(scenario.founders.map((id) => scenario.start(id)));
+      await scenario.untilServing();
+      expectSame(await dump(scenario), before);
     });
   });
 });
@@ -48,39 +48,39 @@ describe.each(RELEASES.filter((release) => isAtLeast(release, '0.3.0')))('of $re
       signal: 'SIGKILL',
     },
   ] as const)('three $name', async ({ shape, flags, signal }) => {
-    await withRelease(old, shape, async (scene) => {
+    await withRelease(old, shape, async (scenario) => {
       const reads = COLLECTIONS.map(([, read]) => read);
-      await scene.startAll(flags);
-      await scene.untilReady(...scene.founders);
+      await scenario.startAll(flags);
+      await scenario.untilReady(...scenario.founders);
       await send(
-        scene,
+        scenario,
         COLLECTIONS.map(([write]) => write),
       );
-      await fill(scene);
-      scene.commandsOf = 'old release';
-      const [then, collections] = [await dump(scene), await send(scene, reads)];
-      if (signal === 'SIGTERM') expect((await scene.cli(['cluster', 'stop'])).exitCode).toBe(0);
-      else for (const id of scene.founders) scene.node(id).signal(signal);
-      await Promise.all(scene.founders.map((id) => scene.node(id).ended));
+      await fill(scenario);
+      scenario.commandsOf = 'old release';
+      const [before, collections] = [await dump(scenario), await send(scenario, reads)];
+      if (signal === 'SIGTERM') expect((await scenario.cli(['cluster', 'stop'])).exitCode).toBe(0);
+      else for (const id of scenario.founders) scenario.node(id).signal(signal);
+      await Promise.all(scenario.founders.map((id) => scenario.node(id).exited));
 
-      scene.commandsOf = 'this build';
-      for (const id of scene.founders) scene.choose(id, 'this build');
-      await Promise.all(scene.founders.map((id) => scene.start(id, flags)));
-      await scene.untilReady(...scene.founders);
+      scenario.commandsOf = 'this build';
+      for (const id of scenario.founders) scenario.choose(id, 'this build');
+      await Promise.all(scenario.founders.map((id) => scenario.start(id, flags)));
+      await scenario.untilReady(...scenario.founders);
       // This build adds a readable form to the fields that release 0.3.0 wrote for a stream.
       const streamJson: unknown = expect.objectContaining({ entries: [{ id: '1-1', fields: ['a', 'b'] }] });
-      const entries = new Map(then.entries).set('stream', { streamJson, ...then.entries.get('stream') });
-      expectSame(await dump(scene), { ...then, entries });
-      expect(await send(scene, reads)).toEqual(collections);
+      const entries = new Map(before.entries).set('stream', { streamJson, ...before.entries.get('stream') });
+      expectSame(await dump(scenario), { ...before, entries });
+      expect(await send(scenario, reads)).toEqual(collections);
 
       // A rollback by way of a dump needs the earlier release to read what this build writes.
-      const { stdout: input } = await scene.cli(['kv', 'dump', 'key 1']);
+      const { stdout: input } = await scenario.cli(['kv', 'dump', 'key 1']);
       expect(input).toContain('endsAtMs');
-      const { stdout: stream } = await scene.cli(['kv', 'dump', 'stream']);
-      scene.commandsOf = 'old release';
-      expect(await scene.cli(['kv', 'load', '-'], { input: stream })).toMatchObject({ exitCode: 0 });
-      expect(await send(scene, reads)).toEqual(collections);
-      expect(await scene.cli(['kv', 'load', '-'], { input })).toMatchObject({ exitCode: 0 });
+      const { stdout: stream } = await scenario.cli(['kv', 'dump', 'stream']);
+      scenario.commandsOf = 'old release';
+      expect(await scenario.cli(['kv', 'load', '-'], { input: stream })).toMatchObject({ exitCode: 0 });
+      expect(await send(scenario, reads)).toEqual(collections);
+      expect(await scenario.cli(['kv', 'load', '-'], { input })).toMatchObject({ exitCode: 0 });
     });
   });
 });

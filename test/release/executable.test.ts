@@ -37,7 +37,7 @@ const call = (...args: string[]): Child =>
 
 async function answer(...args: string[]): Promise<string> {
   const child = call(...args);
-  await child.ended;
+  await child.exited;
   return child.output;
 }
 
@@ -58,7 +58,7 @@ test('without a writable directory, it lists the directories that it tried', NEE
     cwd: join(folder, 'empty'),
     env: { DCACHE_UNPACK_DIR: '/dev/full' },
   });
-  expect((await child.ended).exitCode).toBe(5);
+  expect((await child.exited).exitCode).toBe(5);
   expect(child.stderr).toContain('Name a folder that it may write to by DCACHE_UNPACK_DIR');
   expect(child.stderr).toContain('/dev/full/');
 });
@@ -82,7 +82,7 @@ test('a cluster of five survives a kill, serves Redis and native clients, and st
   expect(await redis.get('fruit')).toBe('cherry');
   redis.disconnect();
   cluster.signal('SIGINT');
-  expect(await cluster.ended).toEqual({ exitCode: 0, signal: null });
+  expect(await cluster.exited).toEqual({ exitCode: 0, signal: null });
 });
 
 const MAY_MOUNT = spawnSync('unshare', ['--mount', 'true']).status === 0;

@@ -36,7 +36,7 @@ class Project {
   readonly folder: string;
 
   constructor(name: string) {
-    this.folder = join(apart, name);
+    this.folder = join(outsideDir, name);
     mkdirSync(join(this.folder, 'node_modules'), { recursive: true });
     this.write('package.json', '{ "private": true }');
   }
@@ -46,7 +46,7 @@ class Project {
   }
 
   /** Links development tools of the clone into the project. */
-  borrow(...names: string[]): void {
+  linkTools(...names: string[]): void {
     for (const name of names) {
       if (existsSync(join(this.folder, 'node_modules', name))) continue;
       mkdirSync(join(this.folder, 'node_modules', name, '..'), { recursive: true });
@@ -63,7 +63,7 @@ class Project {
     // npm may need them for its registry.
     const env = { NODE_EXTRA_CA_CERTS: process.env.NODE_EXTRA_CA_CERTS ?? '' };
     const child = new Child(script, [script, ...args], { cwd: this.folder, env });
-    const { exitCode } = await child.ended;
+    const { exitCode } = await child.exited;
     return { exitCode, output: child.stdout + child.stderr };
   }
 
@@ -76,7 +76,7 @@ class Project {
   }
 }
 
-let apart: string;
+let outsideDir: string;
 let npmScript: string;
 let packed: string;
 /** A project with the packed file installed, shared by the tests that do not modify it. */
@@ -86,7 +86,7 @@ let address: string;
 const nodes: Child[] = [];
 
 beforeAll(async () => {
-  apart = realpathSync(mkdtempSync(join(tmpdir(), 'dcache-package-')));
+  outsideDir = realpathSync(mkdtempSync(join(tmpdir(), 'dcache-package-')));
   npmScript = realpathSync(join(process.execPath, '../npm'));
   const packing = new Project('packing');
   expect(await packing.npm('pack', ROOT)).toMatchObject({ exitCode: 0 });
@@ -99,9 +99,9 @@ beforeAll(async () => {
 afterAll(async () => {
   for (const node of nodes) {
     node.signal('SIGTERM');
-    await node.ended;
+    await node.exited;
   }
-  rmSync(apart, { recursive: true, force: true });
+  rmSync(outsideDir, { recursive: true, force: true });
 });
 
 /**
@@ -111,7 +111,7 @@ afterAll(async () => {
 async function startNode(project: Project): Promise<string> {
   const [client, control] = await freePorts(2);
   const address = `127.0.0.1:${client}`;
-  const places = [
+  const installations = [
     '--listen',
     address,
     '--control-listen',
@@ -120,7 +120,7 @@ async function startNode(project: Project): Promise<string> {
     `n1=127.0.0.1:${control}`,
   ];
   const others = ['--http-listen', 'off', '--redis-listen', 'off', '--data-dir', join(project.folder, 'data')];
-  const args = [project.dcache, 'node', 'start', '--mode', 'raft', '--id', 'n1', ...places, ...others];
+  const args = [project.dcache, 'node', 'start', '--mode', 'raft', '--id', 'n1', ...installations, ...others];
   const node = new Child('node', args, { cwd: project.folder });
   nodes.push(node);
   for (;;) {
@@ -147,7 +147,7 @@ const BUILD_TOOLS = ['@types/cli-progress', '@types/node', 'esbuild', 'typescrip
  * packed file covers the addon.
  */
 async function repository(): Promise<string> {
-  const folder = join(apart, 'repository');
+  const folder = join(outsideDir, 'repository');
   const git = async (...args: string[]): Promise<void> => void (await promisify(execFile)('git', args));
   await git('clone', '--quiet', '--depth=1', `file://${ROOT}`, folder);
   const manifest = JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8')) as Record<string, unknown>;
@@ -193,7 +193,7 @@ describe('installed from', () => {
 });
 
 describe('a program that is', () => {
-  beforeAll(() => installed.borrow('@types/node', 'vitest'));
+  beforeAll(() => installed.linkTools('@types/node', 'vitest'));
 
   const asImport = (): string => `import { DcacheClient } from 'dcache'; ${CLIENT(address)}`;
   const asRequire = (): string => `const { DcacheClient } = require('dcache'); ${CLIENT(address)}`;
@@ -240,11 +240,11 @@ describe('a program that is', () => {
   ] as const)('an esbuild bundle, format %s, run elsewhere', async (format, source) => {
     installed.write('main.js', source());
     const esbuild = await import('esbuild');
-    const outfile = join(apart, `elsewhere-${format}-${source.name}`, format === 'esm' ? 'main.mjs' : 'main.cjs');
+    const outfile = join(outsideDir, `elsewhere-${format}-${source.name}`, format === 'esm' ? 'main.mjs' : 'main.cjs');
     const banner = "import { createRequire } from 'node:module'; const require = createRequire(import.meta.url);";
-    const places = { absWorkingDir: installed.folder, entryPoints: ['main.js'], outfile };
+    const installations = { absWorkingDir: installed.folder, entryPoints: ['main.js'], outfile };
     await esbuild.build({
-      ...places,
+      ...installations,
       bundle: true,
       platform: 'node',
       format,

@@ -6,11 +6,11 @@ import { Client, credentials } from '@grpc/grpc-js';
 import { beforeAll, expect, test } from 'vitest';
 import { NEWEST_CLUSTER_VERSION } from '../../src/core/cluster/cluster-version.js';
 import { takeDefaultPorts, useDefaultLayout } from '../process/default-ports.js';
-import { RS_3_2 } from '../process/ecc-scene.js';
+import { RS_3_2 } from '../process/ecc-scenario.js';
 import { Load } from '../process/load/load.js';
 import type { Child } from '../support/child.js';
 import { Installation, packedFiles } from './installation.js';
-import { withRelease, type ReleaseScene } from './release-scene.js';
+import { withRelease, type ReleaseScenario } from './release-scenario.js';
 import { isAtLeast, RELEASES } from './releases.js';
 
 // Beside a cluster under load, this would take several times as long.
@@ -22,16 +22,16 @@ const VALUES = KEYS.map((key) => `${key} `.repeat(100));
 
 /** Runs `dcache cluster start`, by default of this build, and writes values. */
 async function startInstalled(
-  scene: ReleaseScene,
+  scenario: ReleaseScenario,
   source?: string,
 ): Promise<{ readonly installed: Installation; readonly cluster: Child }> {
-  useDefaultLayout(scene, 5);
-  const installed = new Installation(join(scene.folder, 'lib/dcache'));
+  useDefaultLayout(scenario, 5);
+  const installed = new Installation(join(scenario.folder, 'lib/dcache'));
   await installed.install(source);
-  const cluster = scene.spawn('cluster start', ['cluster', 'start'], {}, installed.program);
+  const cluster = scenario.spawn('cluster start', ['cluster', 'start'], {}, installed.program);
   // This part of the startup message is the same in every release.
   await cluster.waitForOutput('Logs: ');
-  await scene.client().mset(KEYS.map((key, i) => [key, VALUES[i] ?? '']));
+  await scenario.client().mset(KEYS.map((key, i) => [key, VALUES[i] ?? '']));
   return { installed, cluster };
 }
 
@@ -39,25 +39,25 @@ async function startInstalled(
 const REPLACED = RELEASES.filter((old) => isAtLeast(old, '0.3.0'));
 
 test.each(REPLACED)('from $release: npm install, then cluster restart, under load', async (old) => {
-  await withRelease(old, RS_3_2, async (scene) => {
-    const { installed, cluster } = await startInstalled(scene, old.folder);
-    const load = new Load(scene.client());
+  await withRelease(old, RS_3_2, async (scenario) => {
+    const { installed, cluster } = await startInstalled(scenario, old.folder);
+    const load = new Load(scenario.client());
     await load.untilWritten(300);
 
     await installed.install();
-    const restart = scene.spawn('cluster restart', ['cluster', 'restart'], {}, installed.program);
-    expect(await restart.ended, restart.tail).toEqual({ exitCode: 0, signal: null });
+    const restart = scenario.spawn('cluster restart', ['cluster', 'restart'], {}, installed.program);
+    expect(await restart.exited, restart.tail).toEqual({ exitCode: 0, signal: null });
 
     await load.untilWritten(300);
-    await load.settle(scene.client());
-    expect(await scene.client().mget(KEYS)).toEqual(VALUES);
-    await scene.until('the cluster version rises', async () => {
-      return (await scene.status('n1'))?.clusterVersion === NEWEST_CLUSTER_VERSION;
+    await load.settle(scenario.client());
+    expect(await scenario.client().mget(KEYS)).toEqual(VALUES);
+    await scenario.until('the cluster version rises', async () => {
+      return (await scenario.status('n1'))?.clusterVersion === NEWEST_CLUSTER_VERSION;
     });
     // The cluster version proves nothing if the release already had the newest one.
-    expect((await scene.untilServing()).nodes.map(({ version }) => version)).not.toContain(old.release);
+    expect((await scenario.untilServing()).nodes.map(({ version }) => version)).not.toContain(old.release);
     cluster.signal('SIGINT');
-    expect(await cluster.ended).toEqual({ exitCode: 0, signal: null });
+    expect(await cluster.exited).toEqual({ exitCode: 0, signal: null });
   });
 });
 
@@ -77,17 +77,17 @@ function checkHealth(address: string): Promise<Buffer | undefined> {
 test('a running cluster keeps working while the files of its package are missing', async () => {
   const [anyRelease] = RELEASES;
   if (anyRelease === undefined) throw new Error('test/releases.json is empty');
-  await withRelease(anyRelease, RS_3_2, async (scene) => {
-    const { installed, cluster } = await startInstalled(scene);
-    const client = scene.client();
+  await withRelease(anyRelease, RS_3_2, async (scenario) => {
+    const { installed, cluster } = await startInstalled(scenario);
+    const client = scenario.client();
     // Enough for sealed segments, which have to be rebuilt below.
     const large = Array.from({ length: 60 }, (_, i): [string, string] => [`large ${i}`, `${i} `.repeat(200_000)]);
     await client.mset(large);
-    await scene.untilReady('n1', 'n2', 'n3', 'n4', 'n5');
-    const { nodes } = await scene.untilServing();
+    await scenario.untilReady('n1', 'n2', 'n3', 'n4', 'n5');
+    const { nodes } = await scenario.untilServing();
     await installed.remove();
 
-    const { http, client: address } = scene.planOf('n1');
+    const { http, client: address } = scenario.planOf('n1');
     expect((await fetch(`http://${http}/metrics`)).status).toBe(200);
     // status: SERVING
     expect(await checkHealth(address)).toEqual(Buffer.from([8, 1]));
@@ -97,6 +97,6 @@ test('a running cluster keeps working while the files of its package are missing
     expect(await client.mget(KEYS)).toEqual(VALUES);
 
     cluster.signal('SIGINT');
-    expect(await cluster.ended).toEqual({ exitCode: 0, signal: null });
+    expect(await cluster.exited).toEqual({ exitCode: 0, signal: null });
   });
 });

@@ -7,7 +7,7 @@ import { Transactions } from '../process/load/transactions.js';
 import type { ClusterShape } from '../support/process-cluster.js';
 import { RedisSocket } from '../support/redis-socket.js';
 import { agreedMaster, masterAt } from '../support/sentinel-queries.js';
-import { withRelease, type Program, type ReleaseScene } from './release-scene.js';
+import { withRelease, type Program, type ReleaseScenario } from './release-scenario.js';
 import { isAtLeast, type Release } from './releases.js';
 
 interface VersionReport {
@@ -16,9 +16,9 @@ interface VersionReport {
 }
 
 /** Reads the cluster version as an operator's script would. */
-async function versionOf(scene: ReleaseScene, asked: string): Promise<VersionReport> {
-  return scene.until('the status answers', async () => {
-    const answer = await scene.cli(['cluster', 'status', '--json', '--endpoints', scene.planOf(asked).client]);
+async function versionOf(scenario: ReleaseScenario, queried: string): Promise<VersionReport> {
+  return scenario.until('the status answers', async () => {
+    const answer = await scenario.cli(['cluster', 'status', '--json', '--endpoints', scenario.planOf(queried).client]);
     return answer.exitCode === 0 && (JSON.parse(answer.stdout) as VersionReport);
   });
 }
@@ -27,30 +27,30 @@ async function versionOf(scene: ReleaseScene, asked: string): Promise<VersionRep
  * Stops the node, and checks that the earlier release is refused instead of it, both by its peers and by the data
  * directory.
  */
-async function expectRefusal(scene: ReleaseScene, id: string, { release }: Release): Promise<void> {
-  const node = scene.node(id);
+async function expectRefusal(scenario: ReleaseScenario, id: string, { release }: Release): Promise<void> {
+  const node = scenario.node(id);
   node.signal('SIGTERM');
-  await node.ended;
-  scene.choose(id, 'old release');
-  const start = (name: string, dataDir: string): ReturnType<ReleaseScene['spawn']> =>
-    scene.spawn(name, scene.startCommand(id, { 'data-dir': dataDir }), {}, scene.oldProgram);
+  await node.exited;
+  scenario.choose(id, 'old release');
+  const start = (name: string, dataDir: string): ReturnType<ReleaseScenario['spawn']> =>
+    scenario.spawn(name, scenario.startCommand(id, { 'data-dir': dataDir }), {}, scenario.oldProgram);
 
-  const onItsFolder = start(`${id}, old, on its folder`, `data-${id}`);
-  await onItsFolder.waitForOutput(release === '0.1.0' ? 'format version' : 'the log is of cluster version');
-  expect((await onItsFolder.ended).exitCode).not.toBe(0);
+  const onOwnDataDir = start(`${id}, old, on its folder`, `data-${id}`);
+  await onOwnDataDir.waitForOutput(release === '0.1.0' ? 'format version' : 'the log is of cluster version');
+  expect((await onOwnDataDir.exited).exitCode).not.toBe(0);
 
-  const onAnEmptyFolder = start(`${id}, old, on an empty folder`, `empty-${id}`);
-  await onAnEmptyFolder.waitForOutput('runs a release of dcache that is too old for its cluster');
-  await onAnEmptyFolder.kill();
+  const onEmptyDataDir = start(`${id}, old, on an empty folder`, `empty-${id}`);
+  await onEmptyDataDir.waitForOutput('runs a release of dcache that is too old for its cluster');
+  await onEmptyDataDir.kill();
 
-  scene.choose(id, 'this build');
-  await scene.start(id);
-  await scene.untilReady(id);
+  scenario.choose(id, 'this build');
+  await scenario.start(id);
+  await scenario.untilReady(id);
 }
 
 /** Checks that requests which the first release lacks are emulated, or refused if they cannot be. */
-async function useNewCommands(scene: ReleaseScene, id: string, isMixed: boolean): Promise<void> {
-  const socket = await RedisSocket.open(scene.planOf(id).redis);
+async function useNewCommands(scenario: ReleaseScenario, id: string, isMixed: boolean): Promise<void> {
+  const socket = await RedisSocket.open(scenario.planOf(id).redis);
   try {
     const ask = async (line: string): Promise<string> =>
       (await socket.ask(...line.split(' '))).replaceAll('\r\n', ' ').trimEnd();
@@ -75,22 +75,22 @@ async function useNewCommands(scene: ReleaseScene, id: string, isMixed: boolean)
  * Nodes are named in the order of their replacement. The second to last is rolled back once, while the last one still
  * allows that.
  */
-async function upgrade(scene: ReleaseScene, old: Release, { mode }: ClusterShape): Promise<void> {
-  const { founders } = scene;
+async function upgrade(scenario: ReleaseScenario, old: Release, { mode }: ClusterShape): Promise<void> {
+  const { founders } = scenario;
   const [beforeLast = '', last = ''] = founders.slice(-2);
-  await scene.startAll();
-  await scene.untilFullyRedundant();
-  const load = new Load(scene.client(), scene.client(last));
+  await scenario.startAll();
+  await scenario.untilFullyRedundant();
+  const load = new Load(scenario.client(), scenario.client(last));
   await load.untilWritten(300);
   // Raft mode has only one partition.
-  const transactions = mode === 'ecc' && isAtLeast(old, '0.4.0') ? await Transactions.start(scene) : undefined;
+  const transactions = mode === 'ecc' && isAtLeast(old, '0.4.0') ? await Transactions.start(scenario) : undefined;
   await transactions?.untilCoordinatedBy(...founders);
   let seed = 0;
   const replace = async (id: string, program: Program): Promise<void> => {
     // A history for each: a long one would take long to judge.
-    const contention = new Contention(++seed * 100, scene.client(), scene.client(id));
-    await scene.replace(id, program);
-    await (program === 'this build' ? scene.untilReady(id) : scene.untilFullyRedundant());
+    const contention = new Contention(++seed * 100, scenario.client(), scenario.client(id));
+    await scenario.replace(id, program);
+    await (program === 'this build' ? scenario.untilReady(id) : scenario.untilFullyRedundant());
     await load.untilWritten(300);
     await contention.settle();
     // Both programs coordinate transactions in which the other one participates.
@@ -98,24 +98,24 @@ async function upgrade(scene: ReleaseScene, old: Release, { mode }: ClusterShape
   };
 
   for (const id of founders.slice(0, -1)) await replace(id, 'this build');
-  await useNewCommands(scene, founders[0] ?? '', old.release === '0.1.0');
-  await scene.until('a master is named in the mixed cluster', () => masterAt(scene, 'n1', 'mymaster'));
-  expect(await versionOf(scene, 'n1')).toMatchObject({ heldBackBy: old.knowsNewestVersion ? [] : [last] });
-  const { nodes } = await scene.untilServing();
+  await useNewCommands(scenario, founders[0] ?? '', old.release === '0.1.0');
+  await scenario.until('a master is named in the mixed cluster', () => masterAt(scenario, 'n1', 'mymaster'));
+  expect(await versionOf(scenario, 'n1')).toMatchObject({ heldBackBy: old.knowsNewestVersion ? [] : [last] });
+  const { nodes } = await scenario.untilServing();
   expect(nodes.filter(({ version }) => version === old.release).map(({ nodeId }) => nodeId)).toEqual([last]);
   await replace(beforeLast, 'old release');
   await replace(beforeLast, 'this build');
   await replace(last, 'this build');
 
-  await scene.until('the cluster version rises', async () => {
-    const { clusterVersion, heldBackBy } = await versionOf(scene, 'n1');
+  await scenario.until('the cluster version rises', async () => {
+    const { clusterVersion, heldBackBy } = await versionOf(scenario, 'n1');
     return clusterVersion === NEWEST_CLUSTER_VERSION && heldBackBy.length === 0;
   });
-  await agreedMaster(scene, founders);
-  if (!old.knowsNewestVersion) await expectRefusal(scene, 'n2', old);
-  await useNewCommands(scene, 'n1', false);
+  await agreedMaster(scenario, founders);
+  if (!old.knowsNewestVersion) await expectRefusal(scenario, 'n2', old);
+  await useNewCommands(scenario, 'n1', false);
   await load.untilWritten(300);
-  await load.settle(scene.client());
+  await load.settle(scenario.client());
   await transactions?.settle();
 }
 
@@ -123,7 +123,7 @@ async function upgrade(scene: ReleaseScene, old: Release, { mode }: ClusterShape
 export function describeUpgrades(releases: readonly Release[], shapes: readonly ClusterShape[]): void {
   describe.each(releases)('from $release', (old) => {
     test.each(shapes)('three nodes in $mode mode, under load', (shape) =>
-      withRelease(old, shape, (scene) => upgrade(scene, old, shape)),
+      withRelease(old, shape, (scenario) => upgrade(scenario, old, shape)),
     );
   });
 }

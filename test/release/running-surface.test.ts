@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import type { ClusterShape } from '../support/process-cluster.js';
 import { RELEASES, type Release } from './releases.js';
-import { withRelease, type Program } from './release-scene.js';
+import { withRelease, type Program } from './release-scenario.js';
 import { surfaceOf } from './surface.js';
 
 const SHAPES: readonly ClusterShape[] = [
@@ -12,12 +12,12 @@ const SHAPES: readonly ClusterShape[] = [
 
 async function surfaceFrom(release: Release, shape: ClusterShape, program: Program): Promise<ReadonlySet<string>> {
   let surface: ReadonlySet<string> = new Set();
-  await withRelease(release, shape, async (scene) => {
-    for (const id of scene.founders) scene.choose(id, program);
-    scene.commandsOf = program;
-    await scene.startAll();
-    await scene.untilReady(...scene.founders);
-    surface = await surfaceOf(scene);
+  await withRelease(release, shape, async (scenario) => {
+    for (const id of scenario.founders) scenario.choose(id, program);
+    scenario.commandsOf = program;
+    await scenario.startAll();
+    await scenario.untilReady(...scenario.founders);
+    surface = await surfaceOf(scenario);
   });
   return surface;
 }

@@ -13,10 +13,10 @@ type Errors = typeof errors;
 
 const ROOT = join(import.meta.dirname, '../..');
 
-/** What `then` has and `now` lacks. */
-function missing(then: Iterable<string>, now: Iterable<string>): string[] {
-  const present = new Set(now);
-  return [...then].filter((line) => !present.has(line));
+/** What `previous` has and `current` lacks. */
+function missing(previous: Iterable<string>, current: Iterable<string>): string[] {
+  const present = new Set(current);
+  return [...previous].filter((line) => !present.has(line));
 }
 
 /** A module of the earlier release, by its path in src/. */
@@ -27,7 +27,7 @@ function commandLines({ commands }: Manifest): string[] {
   return Object.entries(commands).flatMap(([id, { aliases, args, flags }]) => [
     id,
     ...aliases.map((alias) => `${alias}, for ${id}`),
-    ...Object.keys(args).map((name, place) => `${id}: argument ${place + 1}, ${name}`),
+    ...Object.keys(args).map((name, index) => `${id}: argument ${index + 1}, ${name}`),
     ...Object.entries(flags).flatMap(([name, { type, char, env, options = [] }]) => [
       `${id} --${name}, ${type}`,
       ...(char === undefined ? [] : [`${id} -${char}, for --${name}`]),
@@ -52,10 +52,10 @@ function variables(folder: string): Set<string> {
   const texts = files
     .filter((path) => path.endsWith('.js'))
     .map((path) => readFileSync(join(folder, 'dist', path), 'utf8'));
-  const ofFlags = Object.values(readManifest(folder).commands).flatMap(({ flags }) =>
+  const flagVariables = Object.values(readManifest(folder).commands).flatMap(({ flags }) =>
     Object.values(flags).flatMap(({ env }) => env ?? []),
   );
-  return new Set([...texts.flatMap((text) => text.match(/\bDCACHE_[A-Z_]+\b/g) ?? []), ...ofFlags]);
+  return new Set([...texts.flatMap((text) => text.match(/\bDCACHE_[A-Z_]+\b/g) ?? []), ...flagVariables]);
 }
 
 /** Returns the library's exported names and their members. `!` marks required ones. */
@@ -78,18 +78,18 @@ function libraryNames(folder: string): string[] {
     const isType = (symbol.flags & ts.SymbolFlags.Type) !== 0;
     const type = isType ? checker.getDeclaredTypeOfSymbol(symbol) : checker.getTypeOfSymbol(symbol);
     const members = type.isUnion() || !(type.flags & ts.TypeFlags.Object) ? [] : checker.getPropertiesOfType(type);
-    const offered = members.filter(({ valueDeclaration: at }) => {
+    const publicMembers = members.filter(({ valueDeclaration: at }) => {
       return at === undefined || (ts.getCombinedModifierFlags(at) & ts.ModifierFlags.Private) === 0;
     });
-    return [exported.name, ...offered.map((member) => `${exported.name}.${member.name}`)];
+    return [exported.name, ...publicMembers.map((member) => `${exported.name}.${member.name}`)];
   });
 }
 
 describe.each(RELEASES)('from $release', ({ folder }) => {
   test('commands, arguments, flags and their variables', () => {
-    const [then, now] = [readManifest(folder), readManifest(ROOT)];
-    expect(missing(commandLines(then), commandLines(now))).toEqual([]);
-    expect(missing(requirements(now, then), requirements(then, now))).toEqual([]);
+    const [previous, current] = [readManifest(folder), readManifest(ROOT)];
+    expect(missing(commandLines(previous), commandLines(current))).toEqual([]);
+    expect(missing(requirements(current, previous), requirements(previous, current))).toEqual([]);
     expect(missing(variables(folder), variables(ROOT))).toEqual([]);
   });
 
@@ -97,26 +97,26 @@ describe.each(RELEASES)('from $release', ({ folder }) => {
     const names = libraryNames(folder);
     expect(names).toContain('DcacheClient.get');
     expect(missing(names, libraryNames(ROOT))).toEqual([]);
-    const then = await moduleOf<object>(folder, 'index.js');
-    expect(missing(Object.keys(then), Object.keys(await import('../../src/index.js')))).toEqual([]);
+    const previous = await moduleOf<object>(folder, 'index.js');
+    expect(missing(Object.keys(previous), Object.keys(await import('../../src/index.js')))).toEqual([]);
   });
 
   test('error codes, each with the same consequences, and exit codes', async () => {
-    const then = await moduleOf<Errors>(folder, 'base/errors.js');
-    const consequences = (table: Errors['ERRORS']): string[] =>
+    const previous = await moduleOf<Errors>(folder, 'base/errors.js');
+    const errorProperties = (table: Errors['ERRORS']): string[] =>
       Object.entries(table).map(([code, { grpcStatus, exitCode, outcome, retryable }]) =>
         [code, grpcStatus, exitCode, outcome, retryable].join(' '),
       );
-    expect(missing(consequences(then.ERRORS), consequences(errors.ERRORS))).toEqual([]);
+    expect(missing(errorProperties(previous.ERRORS), errorProperties(errors.ERRORS))).toEqual([]);
     const exitCodes = (codes: Errors['EXIT_CODES']): string[] => codes.map(({ exitCode }) => String(exitCode));
-    expect(missing(exitCodes(then.EXIT_CODES), exitCodes(errors.EXIT_CODES))).toEqual([]);
+    expect(missing(exitCodes(previous.EXIT_CODES), exitCodes(errors.EXIT_CODES))).toEqual([]);
   });
 
   test('metrics, with their types and labels', async () => {
-    const then = await moduleOf<{ METRICS: typeof METRICS }>(folder, 'base/metrics.js');
+    const previous = await moduleOf<{ METRICS: typeof METRICS }>(folder, 'base/metrics.js');
     const lines = (metrics: typeof METRICS): string[] =>
       Object.values(metrics).map(({ name, type, labels }) => `${type} ${name}{${labels.join()}}`);
-    expect(missing(lines(then.METRICS), lines(METRICS))).toEqual([]);
+    expect(missing(lines(previous.METRICS), lines(METRICS))).toEqual([]);
   });
 
   test('gRPC methods, messages and fields', () => {

@@ -2,7 +2,7 @@
  * Lists the public interface of a running cluster, one item per line: `--json` fields, exit codes, HTTP routes and
  * metrics.
  */
-import type { ReleaseScene } from './release-scene.js';
+import type { ReleaseScenario } from './release-scenario.js';
 
 /** The commands run in this order on an empty cluster, each once with --json. */
 const COMMANDS: readonly (readonly string[])[] = [
@@ -48,13 +48,13 @@ export function fieldsOf(value: unknown, path = ''): string[] {
   return Object.entries(value).flatMap(([name, field]) => fieldsOf(field, `${path}.${name}`));
 }
 
-async function surfaceOfCommand(scene: ReleaseScene, args: readonly string[]): Promise<string[]> {
+async function surfaceOfCommand(scenario: ReleaseScenario, args: readonly string[]): Promise<string[]> {
   const name = args.join(' ');
   // `cli` names the nodes to the others.
   const endpoints = ['doctor', 'bench run'].some((command) => name.startsWith(command))
-    ? ['--endpoints', scene.endpoints.join(',')]
+    ? ['--endpoints', scenario.endpoints.join(',')]
     : [];
-  const { exitCode, stdout } = await scene.cli([...args, ...endpoints, '--json']);
+  const { exitCode, stdout } = await scenario.cli([...args, ...endpoints, '--json']);
   const texts = stdout.trim() === '' ? [] : isJson(stdout) ? [stdout] : stdout.trim().split('\n');
   const fields = texts.flatMap((text) => fieldsOf(JSON.parse(text)));
   return [`${name}: exit code ${exitCode}`, ...fields.map((field) => `${name}: ${field}`)];
@@ -88,10 +88,10 @@ function metricsIn(text: string): string[] {
 }
 
 /** Returns each line once. The cluster must be healthy and empty. */
-export async function surfaceOf(scene: ReleaseScene): Promise<ReadonlySet<string>> {
+export async function surfaceOf(scenario: ReleaseScenario): Promise<ReadonlySet<string>> {
   const lines: string[] = [];
-  for (const command of COMMANDS) lines.push(...(await surfaceOfCommand(scene, command)));
-  await scene.untilReady('n1');
-  lines.push(...(await surfaceOfHttp(scene.planOf('n1').http)));
+  for (const command of COMMANDS) lines.push(...(await surfaceOfCommand(scenario, command)));
+  await scenario.untilReady('n1');
+  lines.push(...(await surfaceOfHttp(scenario.planOf('n1').http)));
   return new Set(lines);
 }

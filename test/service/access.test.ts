@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { DcacheError } from '../../src/base/errors.js';
 import { NULL_LOGGER } from '../../src/base/log.js';
 import type { PasswordHash, Role, User } from '../../src/core/cluster/users/users.js';
-import { ALWAYS, FOREVER, type KvRequest } from '../../src/core/store/requests.js';
+import { ALWAYS, NO_EXPIRY, type KvRequest } from '../../src/core/store/requests.js';
 import { PasswordLogins } from '../../src/net/security/logins.js';
 import { hashPassword } from '../../src/net/security/passwords.js';
 import {
@@ -18,7 +18,7 @@ import { FakeCache } from '../support/fake-cache.js';
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 const get = (key: string): KvRequest => ({ type: 'get', key: bytes(key) });
 const set = (key: string): KvRequest => {
-  return { type: 'set', key: bytes(key), value: bytes('x'), lifetime: FOREVER, condition: ALWAYS, returnOld: false };
+  return { type: 'set', key: bytes(key), value: bytes('x'), lifetime: NO_EXPIRY, condition: ALWAYS, returnOld: false };
 };
 
 const [rightHash, newHash] = await Promise.all([hashPassword('right'), hashPassword('new')]);
@@ -32,7 +32,7 @@ function logins(): { readonly logins: PasswordLogins; readonly waitedMs: number[
   let nowMs = 0;
   let failed = 0;
   const waitedMs: number[] = [];
-  const made = new PasswordLogins({
+  const verifier = new PasswordLogins({
     logger: NULL_LOGGER,
     nowMs: () => nowMs,
     pause: (ms) => {
@@ -42,7 +42,7 @@ function logins(): { readonly logins: PasswordLogins; readonly waitedMs: number[
     },
     onFailed: () => failed++,
   });
-  return { logins: made, waitedMs, failed: () => failed };
+  return { logins: verifier, waitedMs, failed: () => failed };
 }
 
 function accessFor(...users: User[]): Access {
@@ -56,15 +56,19 @@ const authContext = (access: Access, identity: Identity = UNAUTHENTICATED_IDENTI
 
 describe('without users', () => {
   test('every client may do everything', () => {
-    const anybody = authContext(accessFor());
-    anybody.check(set('a'));
-    anybody.may('admin');
+    const anonymous = authContext(accessFor());
+    anonymous.check(set('a'));
+    anonymous.requireRole('admin');
   });
 
   test('a port that requires users serves no client', () => {
     const access = accessFor();
-    const asked = new AuthContext(access, { identity: UNAUTHENTICATED_IDENTITY, from: '10.0.0.9', needsUser: true });
-    expect(() => asked.check(get('a'))).toThrow(expect.objectContaining({ code: 'NOT_AUTHENTICATED' }));
+    const needsAuth = new AuthContext(access, {
+      identity: UNAUTHENTICATED_IDENTITY,
+      from: '10.0.0.9',
+      needsUser: true,
+    });
+    expect(() => needsAuth.check(get('a'))).toThrow(expect.objectContaining({ code: 'NOT_AUTHENTICATED' }));
   });
 
   test('a request that claims to be forwarded is trusted only until a user exists', () => {
@@ -81,11 +85,11 @@ describe('before it is known whether there are users', () => {
   const unknown = (): Access => new Access(logins().logins, false);
 
   test('only the cluster status is served, and nodes keep working', () => {
-    const asked = authContext(unknown(), UNRESTRICTED_IDENTITY);
-    expect(asked.mustWait).toBe(true);
-    asked.may('read');
-    expect(() => asked.may('admin')).toThrow(expect.objectContaining({ code: 'NO_LEADER' }));
-    expect(asked.mayForward).toBe(true);
+    const needsAuth = authContext(unknown(), UNRESTRICTED_IDENTITY);
+    expect(needsAuth.mustWait).toBe(true);
+    needsAuth.requireRole('read');
+    expect(() => needsAuth.requireRole('admin')).toThrow(expect.objectContaining({ code: 'NO_LEADER' }));
+    expect(needsAuth.mayForward).toBe(true);
     expect(authContext(unknown(), { ...UNAUTHENTICATED_IDENTITY, node: 'proven' }).mustWait).toBe(false);
   });
 
@@ -144,7 +148,7 @@ describe('with users', () => {
         await shop.logIn('shop', 'right');
         return roles.filter((needed) => {
           try {
-            shop.may(needed);
+            shop.requireRole(needed);
             return true;
           } catch {
             return false;
@@ -223,22 +227,22 @@ describe('passwords', () => {
   const shop = user('shop', 'read');
 
   test('wrong ones do not change a connection, and repeated guesses back off', async () => {
-    const { logins: made, waitedMs, failed } = logins();
-    const access = new Access(made);
+    const { logins: verifier, waitedMs, failed } = logins();
+    const access = new Access(verifier);
     access.setUsers([shop]);
-    const asked = authContext(access);
-    await asked.logIn('shop', 'right');
+    const needsAuth = authContext(access);
+    await needsAuth.logIn('shop', 'right');
     for (const password of 'abcdefghi') {
-      await expect(asked.logIn('shop', password)).rejects.toMatchObject({ code: 'NOT_AUTHENTICATED' });
+      await expect(needsAuth.logIn('shop', password)).rejects.toMatchObject({ code: 'NOT_AUTHENTICATED' });
     }
     expect(waitedMs).toEqual([100, 200, 400, 800, 1_000, 1_000]);
     expect(failed()).toBe(9);
-    asked.check(get('a'));
+    needsAuth.check(get('a'));
   });
 
   test('an old one that programs keep trying is refused at once, and does not delay the new one', async () => {
-    const { logins: made, waitedMs, failed } = logins();
-    const access = new Access(made);
+    const { logins: verifier, waitedMs, failed } = logins();
+    const access = new Access(verifier);
     access.setUsers([user('shop', 'read', { passwords: [newHash] })]);
     for (let i = 0; i < 100; i++) {
       await expect(authContext(access).logIn('shop', 'right')).rejects.toMatchObject({ code: 'NOT_AUTHENTICATED' });
@@ -251,19 +255,19 @@ describe('passwords', () => {
   });
 
   test('concurrent attempts are limited, including those in backoff', async () => {
-    const made = new PasswordLogins({
+    const verifier = new PasswordLogins({
       logger: NULL_LOGGER,
       nowMs: () => 0,
       pause: () => new Promise(() => undefined),
       onFailed: () => undefined,
     });
-    for (let guess = 0; guess < 1_000; guess++) void made.check(shop, 'shop', `guess ${guess}`, 'there');
-    await expect(made.check(shop, 'shop', 'one more', 'there')).rejects.toMatchObject({ code: 'OVERLOADED' });
+    for (let guess = 0; guess < 1_000; guess++) void verifier.check(shop, 'shop', `guess ${guess}`, 'there');
+    await expect(verifier.check(shop, 'shop', 'one more', 'there')).rejects.toMatchObject({ code: 'OVERLOADED' });
   });
 
   test('unknown users are indistinguishable from others', async () => {
-    const { logins: made } = logins();
-    const access = new Access(made);
+    const { logins: verifier } = logins();
+    const access = new Access(verifier);
     access.setUsers([shop]);
     const messages = await Promise.all(
       ['shop', 'nobody'].map((name) =>
@@ -284,13 +288,13 @@ describe('passwords', () => {
         return rightHash.salt;
       },
     };
-    const { logins: made } = logins();
+    const { logins: verifier } = logins();
     const pooled = user('shop', 'read', { passwords: [counted] });
     const proofs = await Promise.all(
-      Array.from({ length: 100 }, async () => made.check(pooled, 'shop', 'right', 'here')),
+      Array.from({ length: 100 }, async () => verifier.check(pooled, 'shop', 'right', 'here')),
     );
     expect(new Set(proofs).size).toBe(1);
-    expect(made.check(pooled, 'shop', 'right', 'elsewhere')).toBe(proofs[0]);
+    expect(verifier.check(pooled, 'shop', 'right', 'elsewhere')).toBe(proofs[0]);
     expect(checks).toBe(1);
   });
 });

@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
 import { Captures } from '../../src/actors/data/capture.js';
 import { fromLatin1 } from '../../src/base/bytes.js';
-import { LeftOut } from '../../src/base/left-out.js';
+import { OmissionReport } from '../../src/base/left-out.js';
 import { eventLoopScheduler } from '../../src/base/scheduling/scheduler.js';
-import { ValuePacker } from '../../src/core/compression/value-packer.js';
+import { ValueCompressor } from '../../src/core/compression/value-packer.js';
 import { recordsUnder } from '../../src/core/store/collections/bucket-records.js';
 import { seedOfCluster, SipKeyHash } from '../../src/core/store/index/key-hash.js';
 import { SegmentStore } from '../../src/core/store/segments/segment-store.js';
@@ -15,7 +15,7 @@ import { memorySpool, stringsIn } from '../support/memory-spool.js';
 const NOW_MS = 5_000;
 
 class OneNode {
-  readonly packer = new ValuePacker();
+  readonly packer = new ValueCompressor();
   readonly store = new SegmentStore({ hash: new SipKeyHash(seedOfCluster('c')), packer: this.packer });
   readonly captures = new Captures({
     scheduler: eventLoopScheduler,
@@ -76,9 +76,9 @@ test('a partly evicted value is skipped and named', async () => {
   partition.find(partition.keyTag(key), key, 0, key.length);
   const records = recordsUnder(partition, partition.found);
   values.removeFragment(records.tagOf(1), records.find(1), partition.found.sizeBytes, 'evict');
-  const leftOut = new LeftOut();
-  expect(await (await node.capture()).keys(leftOut).next()).toMatchObject({ done: true });
-  expect(leftOut.toJSON()).toMatchObject({ omissions: [{ kind: 'leftover', count: 1, named: [{ key: 'k' }] }] });
+  const omissions = new OmissionReport();
+  expect(await (await node.capture()).keys(omissions).next()).toMatchObject({ done: true });
+  expect(omissions.toJSON()).toMatchObject({ omissions: [{ kind: 'leftover', count: 1, named: [{ key: 'k' }] }] });
 });
 
 test('a compressed value outlives its dictionary', async () => {
@@ -87,14 +87,14 @@ test('a compressed value outlives its dictionary', async () => {
   node.packer.take([{ number: 7, bytes: fromLatin1(text) }], 7);
   node.store.set(
     fromLatin1('k'),
-    node.packer.pack(fromLatin1(text), 1_000) ?? expect.unreachable(),
+    node.packer.compress(fromLatin1(text), 1_000) ?? expect.unreachable(),
     1,
     0,
     0,
     undefined,
     true,
   );
-  const capture = await node.capture((step) => step === 'resume' && node.packer.keepOnly(new Set()));
+  const capture = await node.capture((step) => step === 'resume' && node.packer.retainOnly(new Set()));
   expect(await stringsIn(capture)).toEqual({ k: text });
 });
 

@@ -16,9 +16,9 @@ interface Key {
 /** Pages as src/core/store/scan/scan-page.ts makes them: they may end between two keys of one tag. */
 function pageOf(keys: readonly Key[], { cursor, limit }: ScanRequest): ScanReply {
   const { tag, after } = decodePosition(cursor);
-  const walked = Buffer.from(after).toString();
+  const position = Buffer.from(after).toString();
   const left = keys
-    .filter((key) => key.tag > tag || (key.tag === tag && key.name > walked))
+    .filter((key) => key.tag > tag || (key.tag === tag && key.name > position))
     .sort((a, b) => a.tag - b.tag || (a.name < b.name ? -1 : 1));
   const page = left.slice(0, limit);
   const next = left[limit];
@@ -44,9 +44,9 @@ class Cache {
 
   page(from: number, limit: number, space = this.space): Promise<NumberedPage> {
     const request = { type: 'scan', prefix: NO_BYTES, limit, withValues: false } as const;
-    return numberedScan(from, space, request, (asked) => {
-      if (!space.isPartitioned) return Promise.resolve(pageOf(this.partitions[0] ?? [], asked));
-      return scanAll(this.partitions.length, asked, (one) => {
+    return numberedScan(from, space, request, (scanRequest) => {
+      if (!space.isPartitioned) return Promise.resolve(pageOf(this.partitions[0] ?? [], scanRequest));
+      return scanAll(this.partitions.length, scanRequest, (one) => {
         if (one.type !== 'scan') throw new Error('only scans are asked for');
         return Promise.resolve(pageOf(this.partitions[one.partition ?? 0] ?? [], one));
       });
@@ -87,8 +87,8 @@ describe.each([
           expect(next === 0 || next > from).toBe(true);
           expect(Number.isSafeInteger(next)).toBe(true);
           from = next;
-          const gone = leaving.pop();
-          if (gone !== undefined) place(gone).splice(place(gone).indexOf(gone), 1);
+          const removed = leaving.pop();
+          if (removed !== undefined) place(removed).splice(place(removed).indexOf(removed), 1);
         } while (from !== 0 && ++pages <= keys.length);
         expect(from).toBe(0);
         expect(new Set(seen).size).toBe(seen.length);

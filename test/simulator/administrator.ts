@@ -13,10 +13,10 @@ export function atLeader(world: World, step: Step): Promise<void> {
       reject(new DcacheError('NO_LEADER', 'nobody leads'));
       return;
     }
-    const forgetEnd = proc.controlThread.whenEnded(() => reject(new DcacheError('OUTCOME_UNKNOWN', 'it ended')));
+    const removeExitListener = proc.controlThread.onExit(() => reject(new DcacheError('OUTCOME_UNKNOWN', 'it ended')));
     proc.controlThread.post(() => {
       try {
-        step(proc.control).then(resolve, reject).finally(forgetEnd);
+        step(proc.control).then(resolve, reject).finally(removeExitListener);
       } catch (error) {
         reject(asDcacheError(error));
       }
@@ -29,9 +29,9 @@ export function atLeader(world: World, step: Step): Promise<void> {
  * @returns Whether it was such an error.
  */
 export function reportDefect(world: World, error: unknown): boolean {
-  const isAnswer = error instanceof DcacheError && error.code !== 'INTERNAL';
-  if (!isAnswer) world.onDefect('administrator', error);
-  return !isAnswer;
+  const isExpected = error instanceof DcacheError && error.code !== 'INTERNAL';
+  if (!isExpected) world.onDefect('administrator', error);
+  return !isExpected;
 }
 
 export function pause(world: World, ms: number): Promise<void> {

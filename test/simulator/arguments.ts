@@ -1,10 +1,10 @@
 /** Parses the arguments of `npm run simulate`, and defines its help text. */
 import { parseArgs } from 'node:util';
 import { isMode, type Mode } from '../../src/base/ids.js';
-import { parseCut, type Cut } from './minimize/cut.js';
+import { parseReduction, type Reduction } from './minimize/cut.js';
 
 /** With at least this many seeds of one mode, a run fails if some situation was never reached. */
-export const REACH_SEEDS = 100;
+export const COVERAGE_SEEDS = 100;
 
 export const EXIT_CODES = {
   passed: 0,
@@ -12,7 +12,7 @@ export const EXIT_CODES = {
   usage: 2,
   stuck: 3,
   defect: 4,
-  unreached: 5,
+  uncovered: 5,
 } as const;
 
 export const HELP = `npm run simulate -- [flags]
@@ -36,7 +36,7 @@ Exit codes:
   2  the arguments cannot be used
   3  the healed cluster did not recover within its bound
   4  the program crashed: an assertion, or an error that nobody handles
-  5  ${REACH_SEEDS} or more seeds of a mode never came to something that they are meant to meet, a kind of fault for one`;
+  5  ${COVERAGE_SEEDS} or more seeds of a mode never came to something that they are meant to meet, a kind of fault for one`;
 
 export interface Arguments {
   /** If it is undefined, each seed draws its own mode. */
@@ -47,7 +47,7 @@ export interface Arguments {
   readonly trace: boolean;
   readonly history: string | undefined;
   readonly minimize: boolean;
-  readonly cut: Cut | undefined;
+  readonly cut: Reduction | undefined;
   readonly help: boolean;
 }
 
@@ -81,7 +81,7 @@ function parse(args: readonly string[]): Arguments | string {
   if (!Number.isSafeInteger(seeds) || seeds < 1) return `--seeds is a whole number from 1, not "${values.seeds}"`;
   const { mode, trace, history, minimize, help } = values;
   if (mode !== undefined && !isMode(mode)) return `--mode is raft or ecc, not "${mode}"`;
-  const cut = values.cut === undefined ? undefined : parseCut(values.cut);
+  const cut = values.cut === undefined ? undefined : parseReduction(values.cut);
   if ((minimize || cut !== undefined) && seeds !== 1) return '--minimize and --cut are for one seed, leave --seeds out';
   return { mode, firstSeed, seeds, keepGoing: values['keep-going'], trace, history, minimize, cut, help };
 }

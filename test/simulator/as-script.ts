@@ -10,7 +10,7 @@ import { asLongProgram, type ScriptEngine } from '../../src/core/store/scripts.j
 import type { KeyWatch } from '../../src/core/store/watch/key-watch.js';
 import { NodeScripts } from '../../src/redis/scripts/node-scripts.js';
 import { encodeProgram } from '../../src/redis/scripts/program.js';
-import type { Rephrased } from './rephrase.js';
+import type { RequestVariant } from './rephrase.js';
 
 /** All simulated nodes share it, since they run one at a time and it keeps no state between scripts. */
 const SHARED = new NodeScripts(NULL_LOGGER).engine;
@@ -23,9 +23,9 @@ export function scriptsOf(watch: KeyWatch): ScriptEngine {
   return {
     begin: (...all) => SHARED.begin(...all),
     run: (...all) => shared().run(...all),
-    runLone: (...all) => shared().runLone(...all),
+    runSingle: (...all) => shared().runSingle(...all),
     kill: () => false,
-    faultOf: (text) => SHARED.faultOf(text),
+    compileErrorOf: (text) => SHARED.compileErrorOf(text),
     changes: () => SHARED.changes(),
     get seen() {
       return SHARED.seen;
@@ -70,7 +70,7 @@ export function asScript(
   builds: boolean,
   isLong: boolean,
   mayWrite = false,
-): Rephrased | undefined {
+): RequestVariant | undefined {
   const script = scriptOf(request);
   if (script === undefined || !('key' in request)) return undefined;
   const { key } = request;

@@ -7,14 +7,14 @@ import type { Network } from './network.js';
 import type { SimThread } from './thread.js';
 
 /** One end of a call. */
-export interface Party {
+export interface CallEndpoint {
   readonly host: string;
   readonly thread: SimThread;
 }
 
-export interface CallOptions<Listener extends Party, Answer> {
+export interface CallOptions<Listener extends CallEndpoint, Answer> {
   readonly network: Network;
-  readonly from: Party;
+  readonly from: CallEndpoint;
   readonly toHost: string;
   /** Returns the listener when the request arrives, or undefined if there is none. */
   readonly listener: () => Listener | undefined;
@@ -27,7 +27,7 @@ export interface CallOptions<Listener extends Party, Answer> {
   readonly onDefect: (error: unknown) => void;
 }
 
-export function call<Listener extends Party, Answer>(options: CallOptions<Listener, Answer>): Promise<Answer> {
+export function call<Listener extends CallEndpoint, Answer>(options: CallOptions<Listener, Answer>): Promise<Answer> {
   const { network, from, toHost, listener, serve } = options;
   return new Promise((resolve, reject) => {
     let open = true;
@@ -38,29 +38,29 @@ export function call<Listener extends Party, Answer>(options: CallOptions<Listen
       outcome();
     };
     const stopTimer = from.thread.after(options.timeoutMs, () => settle(() => reject(options.onTimeout())));
-    const returnFrom = (departMs: number, outcome: () => void): void => {
+    const sendBack = (departMs: number, outcome: () => void): void => {
       network.send(toHost, from.host, 'call', departMs, () => from.thread.post(() => settle(outcome)));
     };
-    const breakOff = (): void => returnFrom(0, () => reject(options.onBroken()));
+    const abort = (): void => sendBack(0, () => reject(options.onBroken()));
     const fail = (error: unknown): void => {
       if (!(error instanceof DcacheError)) options.onDefect(error);
       else reject(error);
     };
     const first = listener();
     network.send(from.host, toHost, 'call', from.thread.effectMs, () => {
-      const there = listener();
+      const remote = listener();
       // A process that has exited does not reconnect.
-      if (there === undefined || (!from.thread.alive && there.thread !== first?.thread)) {
-        breakOff();
+      if (remote === undefined || (!from.thread.alive && remote.thread !== first?.thread)) {
+        abort();
         return;
       }
-      const forgetEnd = there.thread.whenEnded(breakOff);
+      const removeExitListener = remote.thread.onExit(abort);
       const answer = (outcome: () => void): void => {
-        forgetEnd();
-        if (there.thread.alive) returnFrom(there.thread.effectMs, outcome);
+        removeExitListener();
+        if (remote.thread.alive) sendBack(remote.thread.effectMs, outcome);
       };
-      there.thread.post(() => {
-        startServing(() => serve(there)).then(
+      remote.thread.post(() => {
+        startServing(() => serve(remote)).then(
           (value) => answer(() => resolve(value)),
           (error: unknown) => (error instanceof DcacheError ? answer(() => fail(error)) : fail(error)),
         );

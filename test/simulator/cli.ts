@@ -6,9 +6,9 @@ import { writeFileSync } from 'node:fs';
 import type { Mode } from '../../src/base/ids.js';
 import { kvCodec } from '../checker/history-codec.js';
 import { writeHistory } from '../checker/history-file.js';
-import { EXIT_CODES, HELP, parseArguments, REACH_SEEDS, type Arguments } from './arguments.js';
+import { EXIT_CODES, HELP, parseArguments, COVERAGE_SEEDS, type Arguments } from './arguments.js';
 import { describeFailure, describeSchedule, describeSize } from './describe.js';
-import { cutDown, NOTHING } from './minimize/cut.js';
+import { applyReduction, NOTHING } from './minimize/cut.js';
 import { minimize } from './minimize/minimize.js';
 import { runWith, type RunReport } from './run.js';
 import { drawParameters } from './scenario/parameters.js';
@@ -34,49 +34,51 @@ export async function simulate(args: readonly string[], out: (line: string) => v
   let exitCode: number = EXIT_CODES.passed;
   for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
     const report = await runSeed(seed, parsed, out);
-    const ofMode = totals.get(report.mode) ?? new Totals(report.mode);
-    totals.set(report.mode, ofMode.add(report));
+    const modeTotals = totals.get(report.mode) ?? new Totals(report.mode);
+    totals.set(report.mode, modeTotals.add(report));
     if (report.verdict.type === 'passed') continue;
     out(describeFailure(report, parsed.trace));
     if (exitCode === EXIT_CODES.passed) exitCode = EXIT_CODES[report.verdict.type];
-    if (parsed.minimize) await shorten(report, out);
+    if (parsed.minimize) await minimizeFailure(report, out);
     if (!parsed.keepGoing) return exitCode;
   }
-  for (const ofMode of totals.values()) out(ofMode.describe());
-  return exitCode === EXIT_CODES.passed ? checkReach(totals.values(), out) : exitCode;
+  for (const modeTotals of totals.values()) out(modeTotals.describe());
+  return exitCode === EXIT_CODES.passed ? checkCoverage(totals.values(), out) : exitCode;
 }
 
 async function runSeed(seed: number, parsed: Arguments, out: (line: string) => void): Promise<RunReport> {
   const { mode, cut, trace, history, seeds } = parsed;
-  const parameters = cutDown(drawParameters(seed, mode), cut ?? NOTHING);
+  const parameters = applyReduction(drawParameters(seed, mode), cut ?? NOTHING);
   const report = await runWith(seed, parameters, trace ? linePrinter(out) : {});
   if (history !== undefined) writeFileSync(history, writeHistory(kvCodec, report.history));
-  const ended = report.beyondPromise === undefined ? '' : `; it ended early: ${report.beyondPromise}`;
+  const earlyEnd = report.beyondTolerance === undefined ? '' : `; it ended early: ${report.beyondTolerance}`;
   if (report.verdict.type === 'passed' && (seeds === 1 || trace)) {
-    out(`seed ${seed} passed, trace ${report.traceHash}${ended}`);
+    out(`seed ${seed} passed, trace ${report.traceHash}${earlyEnd}`);
   }
   return report;
 }
 
-async function shorten(failed: RunReport, out: (line: string) => void): Promise<void> {
+async function minimizeFailure(failed: RunReport, out: (line: string) => void): Promise<void> {
   const { seed } = failed;
-  const { cut, report, runs } = await minimize(failed, {
+  const { reduction, report, runs } = await minimize(failed, {
     parameters: failed.parameters,
     run: (parameters) => runWith(seed, parameters),
     onProgress: (parameters, done) => out(`  after ${done} runs: ${describeSize(parameters)}`),
     maxRuns: MAX_MINIMIZING_RUNS,
   });
   out(`shortened in ${runs} runs:\n${describeSchedule(report)}`);
-  out(`to see how: npm run simulate -- --mode ${report.mode} --seed ${seed} --trace --cut '${JSON.stringify(cut)}'`);
+  out(
+    `to see how: npm run simulate -- --mode ${report.mode} --seed ${seed} --trace --cut '${JSON.stringify(reduction)}'`,
+  );
 }
 
-function checkReach(totals: Iterable<Totals>, out: (line: string) => void): number {
+function checkCoverage(totals: Iterable<Totals>, out: (line: string) => void): number {
   let exitCode: number = EXIT_CODES.passed;
-  for (const ofMode of totals) {
-    const unreached = ofMode.seeds < REACH_SEEDS ? [] : ofMode.unreached();
-    if (unreached.length === 0) continue;
-    out(`${ofMode.seeds} seeds of ${ofMode.mode} mode have never come to: ${unreached.join('; ')}`);
-    exitCode = EXIT_CODES.unreached;
+  for (const modeTotals of totals) {
+    const uncovered = modeTotals.seeds < COVERAGE_SEEDS ? [] : modeTotals.uncovered();
+    if (uncovered.length === 0) continue;
+    out(`${modeTotals.seeds} seeds of ${modeTotals.mode} mode have never come to: ${uncovered.join('; ')}`);
+    exitCode = EXIT_CODES.uncovered;
   }
   return exitCode;
 }

@@ -10,7 +10,7 @@ import type { Prng } from '../../src/base/prng.js';
 import { isWrite, type KvReply, type KvRequest } from '../../src/core/store/requests.js';
 import { isLongScript, isScripted } from '../../src/core/store/scripts.js';
 import { STANDARD_LAYOUT } from '../../src/core/store/segments/layout.js';
-import { FirstCluster } from '../../src/net/grpc/cluster-pin.js';
+import { FirstClusterPin } from '../../src/net/grpc/cluster-pin.js';
 import type { Ask } from '../../src/service/ask.js';
 import type { KvResult } from '../checker/kv-model.js';
 import { asScript } from './as-script.js';
@@ -18,7 +18,7 @@ import { maybeStaged } from './as-staged.js';
 import { trueWallMs } from './clock.js';
 import type { HashWork } from './hashes.js';
 import type { SimNode } from './node.js';
-import { maybeAlone, maybeScripted, rephrase, type Rephrased } from './rephrase.js';
+import { maybeInTransaction, maybeScripted, pickVariant, type RequestVariant } from './rephrase.js';
 import { RequestSender } from './requests.js';
 import { SimThread } from './thread.js';
 import { type Operation, REFUSED_INCREMENT, toRequest, toResult, Workload } from './workload.js';
@@ -26,7 +26,7 @@ import type { World } from './world.js';
 
 const FIRST_PAUSE_MS = 20;
 const LONGEST_PAUSE_MS = 250;
-const FILLING_RETRIES = 30;
+const PRELOAD_RETRIES = 30;
 const ABSOLUTE_TTL_MS = 600_000;
 const POLLED_TTL_MS = 60;
 const MAX_POLLS = 200;
@@ -38,18 +38,18 @@ export class SimClient {
   private readonly world: World;
   private readonly prng: Prng;
   /** Draws how it phrases its requests. */
-  private readonly words: Prng;
+  private readonly variantPrng: Prng;
   private readonly thread: SimThread;
   private readonly sender: RequestSender;
   private readonly workload: Workload;
   private readonly seen = new Map<string, number>();
-  private readonly pin = new FirstCluster();
+  private readonly pin = new FirstClusterPin();
   /** The node addresses that it knows, and the one that it uses. */
   private readonly endpoints = new Set<string>();
   private endpoint: number;
   private stopped = false;
   /** Numbers of the keys that it writes before anything else. */
-  private unfilled: number[] = [];
+  private toPreload: number[] = [];
   private operationsLeft: number;
   private readonly outcomes: Record<ClientOutcome, number> = { done: 0, 'not-done': 0, unknown: 0 };
 
@@ -57,7 +57,7 @@ export class SimClient {
     this.world = world;
     this.prng = world.prng.fork();
     this.host = `c${number}`;
-    this.words = world.words.fork();
+    this.variantPrng = world.words.fork();
     this.thread = new SimThread(world.time, {
       clockRate: 1,
       onDefect: (error) => world.onDefect(this.host, error),
@@ -65,10 +65,9 @@ export class SimClient {
     this.sender = new RequestSender(world, { host: this.host, thread: this.thread }, this.prng.fork(), this.pin);
     this.workload = new Workload(this.host, world.parameters.workload, this.prng.fork());
     this.endpoint = this.prng.below(world.nodes.length);
-    const { keys, clients, filledFirst, maxOperations } = world.parameters.workload;
+    const { keys, clients, preloads, maxOperations } = world.parameters.workload;
     this.operationsLeft = maxOperations;
-    if (filledFirst)
-      this.unfilled = Array.from({ length: keys }, (_, i) => i).filter((i) => i % clients === number - 1);
+    if (preloads) this.toPreload = Array.from({ length: keys }, (_, i) => i).filter((i) => i % clients === number - 1);
   }
 
   /** Operations by outcome. */
@@ -94,7 +93,7 @@ export class SimClient {
     const { history, time, trace } = this.world;
     const call = history.invoke(this.host, operation, time.nowMs);
     trace.record(time.nowMs, this.host, operation.input.type, operation.key, call.id);
-    const { request, meaning } = this.rephrased(toRequest(operation));
+    const { request, meaning } = this.variant(toRequest(operation));
     const reply = await this.tryUntilDone(request, maxRetries);
     const outcome = reply instanceof DcacheError ? reply : meaning(reply);
     if (isScripted(request) && !(reply instanceof DcacheError)) this.world.reach.count('scripts carried out');
@@ -106,13 +105,13 @@ export class SimClient {
         return this.count('unknown');
       }
       if ('version' in result && result.version !== undefined) this.seen.set(operation.key, result.version);
-      this.countSituations(operation, result);
+      this.countCoverage(operation, result);
       call.done(result, time.nowMs);
       return this.count('done');
     }
     if (outcome.code === 'INVALID_ARGUMENT') {
       assert(operation.input.type === 'incr', 'only the increment of something else than a number is refused');
-      this.countSituations(operation, REFUSED_INCREMENT);
+      this.countCoverage(operation, REFUSED_INCREMENT);
       call.done(REFUSED_INCREMENT, time.nowMs);
       return this.count('done');
     }
@@ -126,7 +125,7 @@ export class SimClient {
   }
 
   /** Writes a key with a short TTL, and reads it until it has expired. Call it when everything is healed. */
-  async seeOneExpire(maxRetries: number): Promise<void> {
+  async observeExpiry(maxRetries: number): Promise<void> {
     const { expiry, time, invariants } = this.world;
     const request = this.workload.shortLived();
     const written = await this.tryUntilDone(request, maxRetries);
@@ -147,7 +146,7 @@ export class SimClient {
    * Polls a key with a script until it is missing, and checks that a get agrees (I39). Call it when everything is healed:
    * without writes, the log time lags behind the clocks.
    */
-  async seeScriptExpire(mayWrite: boolean, maxRetries: number): Promise<void> {
+  async observeScriptExpiry(mayWrite: boolean, maxRetries: number): Promise<void> {
     const { expiry, parameters } = this.world;
     if (parameters.workload.scriptsPercent === 0) return;
     const key = Buffer.from(`polled ${mayWrite}`).slice();
@@ -178,7 +177,7 @@ export class SimClient {
       proc?.view?.role === 'leader' && !featuresOf(proc.view.clusterVersion).clockOffset;
     while (nodes.some(isTooOld)) await this.pause(LONGEST_PAUSE_MS);
     // Few runs would otherwise end with a large offset in the log of this very key.
-    if (this.words.chance(1, 2)) {
+    if (this.variantPrng.chance(1, 2)) {
       for (const { clock } of nodes) clock.jump(2 * ABSOLUTE_TTL_MS);
       await this.tryUntilDone(this.workload.shortLived(), maxRetries);
     }
@@ -186,7 +185,7 @@ export class SimClient {
     const correctedAtMs = time.nowMs;
     const atMs = trueWallMs(time) + ABSOLUTE_TTL_MS;
     const request = { ...this.workload.shortLived(), lifetime: { type: 'until', atMs } } as const;
-    const written = await this.tryUntilDone(rephrase(request, this.words).request, maxRetries);
+    const written = await this.tryUntilDone(pickVariant(request, this.variantPrng).request, maxRetries);
     if (written instanceof DcacheError || written.type === 'rejected') return; // There may be no memory for it.
     const check = (what: string, errorMs: number): void =>
       expiry.onAbsoluteTime(what, errorMs, time.nowMs - correctedAtMs);
@@ -196,7 +195,7 @@ export class SimClient {
     check('the TTL', (reply.ttlMs ?? Infinity) - (atMs - trueWallMs(time)));
     check('the expiry time', (reply.expiresAtMs ?? Infinity) - atMs);
     reach.count('absolute times checked');
-    await this.seeOneExpire(maxRetries);
+    await this.observeExpiry(maxRetries);
   }
 
   drawOperation(): Operation {
@@ -204,35 +203,41 @@ export class SimClient {
   }
 
   private async work(): Promise<void> {
-    const { maxRetries, expiringPercent, twinsPercent, makersPercent, hashesPercent, databasesPercent } =
+    const { maxRetries, expiringPercent, keyPairsPercent, getOrSetPercent, hashesPercent, databasesPercent } =
       this.world.parameters.workload;
-    if (this.unfilled.length > 0) {
-      const fillings = this.unfilled.map((number) => this.workload.filling(number));
-      this.unfilled = [];
-      await Promise.all(fillings.map((filling) => this.perform(filling, FILLING_RETRIES)));
+    if (this.toPreload.length > 0) {
+      const preloads = this.toPreload.map((number) => this.workload.preload(number));
+      this.toPreload = [];
+      await Promise.all(preloads.map((preload) => this.perform(preload, PRELOAD_RETRIES)));
       return;
     }
     if (this.operationsLeft <= 0) return this.stop();
     this.operationsLeft--;
-    if (twinsPercent > 0 && this.words.chance(twinsPercent, 100)) await this.performTwins();
-    else if (makersPercent > 0 && this.words.chance(makersPercent, 100)) await this.performMaking();
-    else if (hashesPercent > 0 && this.words.chance(hashesPercent, 100)) {
+    if (keyPairsPercent > 0 && this.variantPrng.chance(keyPairsPercent, 100)) await this.performKeyPairs();
+    else if (getOrSetPercent > 0 && this.variantPrng.chance(getOrSetPercent, 100)) await this.performGetOrSet();
+    else if (hashesPercent > 0 && this.variantPrng.chance(hashesPercent, 100)) {
       const { hashes, largeCollections } = this.world;
-      await this.performHash((this.words.chance(1, 5) ? largeCollections : hashes).next(this.words), 0);
-    } else if (databasesPercent > 0 && this.words.chance(databasesPercent, 100)) await this.performDatabases();
+      await this.performHash((this.variantPrng.chance(1, 5) ? largeCollections : hashes).next(this.variantPrng), 0);
+    } else if (databasesPercent > 0 && this.variantPrng.chance(databasesPercent, 100)) await this.performDatabases();
     else if (this.prng.chance(expiringPercent, 100)) await this.performExpiring();
     else await this.perform(this.drawOperation(), maxRetries);
   }
 
   /** Never rejects. */
-  async performHash({ request: asked, calls, onReply }: HashWork, maxRetries: number): Promise<void> {
+  async performHash({ request: original, calls, onReply }: HashWork, maxRetries: number): Promise<void> {
     const { history, time, trace } = this.world;
     const handles = calls.map((call) => history.invoke(this.host, call, time.nowMs));
-    trace.record(time.nowMs, this.host, asked.type, Buffer.from(asked.key).toString('latin1'), handles[0]?.id ?? '');
+    trace.record(
+      time.nowMs,
+      this.host,
+      original.type,
+      Buffer.from(original.key).toString('latin1'),
+      handles[0]?.id ?? '',
+    );
     const { request, meaning } =
-      asked.type === 'transaction'
-        ? { request: asked, meaning: (reply: KvReply) => reply }
-        : maybeAlone(asked, this.words);
+      original.type === 'transaction'
+        ? { request: original, meaning: (reply: KvReply) => reply }
+        : maybeInTransaction(original, this.variantPrng);
     const reply = await this.tryUntilDone(request, maxRetries);
     const outcome = reply instanceof DcacheError ? reply : meaning(reply);
     onReply(outcome);
@@ -246,10 +251,10 @@ export class SimClient {
     }
   }
 
-  private async performTwins(): Promise<void> {
-    const { twins } = this.world;
-    const reply = await this.tryUntilDone(twins.next(this.words), 0);
-    if (!(reply instanceof DcacheError)) twins.onReply(reply);
+  private async performKeyPairs(): Promise<void> {
+    const { keyPairs } = this.world;
+    const reply = await this.tryUntilDone(keyPairs.next(this.variantPrng), 0);
+    if (!(reply instanceof DcacheError)) keyPairs.onReply(reply);
   }
 
   private async performDatabases(): Promise<void> {
@@ -260,17 +265,17 @@ export class SimClient {
       return reply;
     };
     try {
-      await this.world.databases.perform(this.host, this.words, ask);
+      await this.world.databases.perform(this.host, this.variantPrng, ask);
     } catch (error) {
       if (!(error instanceof DcacheError)) throw error; // no node replied in time
     }
   }
 
-  private async performMaking(): Promise<void> {
-    const { request, onReply } = this.world.makers.next(this.words);
-    const inWords = this.rephrased(request);
-    const reply = await this.tryUntilDone(inWords.request, 0);
-    const outcome = reply instanceof DcacheError ? reply : inWords.meaning(reply);
+  private async performGetOrSet(): Promise<void> {
+    const { request, onReply } = this.world.getOrSets.next(this.variantPrng);
+    const variant = this.variant(request);
+    const reply = await this.tryUntilDone(variant.request, 0);
+    const outcome = reply instanceof DcacheError ? reply : variant.meaning(reply);
     if (!(outcome instanceof DcacheError)) onReply(outcome);
   }
 
@@ -291,17 +296,17 @@ export class SimClient {
     if (expiry.expired > misses) reach.count('keys seen to expire');
   }
 
-  private rephrased(request: KvRequest): Rephrased {
-    const rephrased = this.maybeScripted(request) ?? rephrase(request, this.words);
-    const stages = isLongScript(rephrased.request) && this.words.chance(1, 2);
-    return stages ? { ...rephrased, request: maybeStaged(this.world, rephrased.request) } : rephrased;
+  private variant(request: KvRequest): RequestVariant {
+    const variant = this.maybeScripted(request) ?? pickVariant(request, this.variantPrng);
+    const stages = isLongScript(variant.request) && this.variantPrng.chance(1, 2);
+    return stages ? { ...variant, request: maybeStaged(this.world, variant.request) } : variant;
   }
 
-  private maybeScripted(request: KvRequest): Rephrased | undefined {
-    return maybeScripted(request, this.words, this.world.parameters.workload.scriptsPercent);
+  private maybeScripted(request: KvRequest): RequestVariant | undefined {
+    return maybeScripted(request, this.variantPrng, this.world.parameters.workload.scriptsPercent);
   }
 
-  private countSituations({ input }: Operation, result: KvResult): void {
+  private countCoverage({ input }: Operation, result: KvResult): void {
     const { reach } = this.world;
     const value = input.type === 'set' || input.type === 'append' ? input.value : '';
     if (value.length > STANDARD_LAYOUT.fragmentAboveBytes) reach.count('values of several fragments written');
@@ -324,7 +329,7 @@ export class SimClient {
       } catch (error) {
         const failure = asDcacheError(error);
         if (failure.code === 'INTERNAL') this.world.onDefect(address, error);
-        if (!mayTryAgain(failure, request) || tried >= maxRetries) return failure;
+        if (!mayRetry(failure, request) || tried >= maxRetries) return failure;
       }
       this.endpoint++;
       await this.pause(pauseMs);
@@ -347,7 +352,7 @@ export class SimClient {
   }
 }
 
-function mayTryAgain(error: DcacheError, request: KvRequest): boolean {
+function mayRetry(error: DcacheError, request: KvRequest): boolean {
   if (error.retryable) return error.outcome === 'not-done';
   return !isWrite(request) && error.outcome === 'unknown';
 }

@@ -50,7 +50,7 @@ export class SimCluster {
 
   /** Heals all faults. The cluster must then recover. */
   heal(): void {
-    this.injector.healEverything();
+    this.injector.healAll();
     this.userChanges.stop();
     this.world.discovery.stopFailovers();
     for (const reader of this.nearReaders) reader.stop();
@@ -59,18 +59,18 @@ export class SimCluster {
 
   /** Whether it has recovered, or its time to recover is up. */
   get isDone(): boolean {
-    return this.recovery?.ended ?? false;
+    return this.recovery?.isFinished ?? false;
   }
 
   /** Whether the run has already failed. */
   get isOver(): boolean {
     const { mode, defect, invariants } = this.world;
-    return mode.ended !== undefined || defect !== undefined || invariants.violation !== undefined;
+    return mode.earlyEndReason !== undefined || defect !== undefined || invariants.violation !== undefined;
   }
 
   checkHistory(): CheckReport<KvState, KvInput, KvResult> {
     const { history, mode } = this.world;
-    const operations = operationsOf(mode.judged?.(history.events()) ?? history.events());
+    const operations = operationsOf(mode.adjustHistory?.(history.events()) ?? history.events());
     return checkLinearizability(kvModel, operations, { maxStepsPerKey: MAX_CHECKER_STEPS });
   }
 

@@ -8,25 +8,25 @@
 import { DcacheError } from '../../src/base/errors.js';
 import type { Prng } from '../../src/base/prng.js';
 import { keyIn } from '../../src/core/store/databases.js';
-import { ALWAYS, FOREVER, type KvRequest } from '../../src/core/store/requests.js';
+import { ALWAYS, NO_EXPIRY, type KvRequest } from '../../src/core/store/requests.js';
 import { transferInSteps } from '../../src/redis/fallback/index.js';
 import type { Ask, KvAnswer } from '../../src/service/ask.js';
-import type { Reach } from './reach.js';
+import type { Coverage } from './reach.js';
 
 /** A name has the same slot in databases 0 and 1. */
 const DATABASES = [0, 1, 8, 13];
 const FLUSHED = 4;
 
-export class DatabaseWatch {
+export class DatabaseChecker {
   private readonly fail: (invariant: string, details: string) => void;
-  private readonly reach: Reach;
+  private readonly reach: Coverage;
   private readonly mayBeMissed: boolean;
   /** The names of the clients whose value exists. */
-  private readonly begun = new Set<string>();
+  private readonly started = new Set<string>();
   private flushes = 0;
 
   /** @param mayBeMissed Whether values may be evicted, or lost in a declared loss. */
-  constructor(mayBeMissed: boolean, reach: Reach, fail: DatabaseWatch['fail']) {
+  constructor(mayBeMissed: boolean, reach: Coverage, fail: DatabaseChecker['fail']) {
     this.mayBeMissed = mayBeMissed;
     this.reach = reach;
     this.fail = fail;
@@ -34,14 +34,14 @@ export class DatabaseWatch {
 
   /** Performs one action of the client, with all its requests. Rejects with a DcacheError if a node does not reply. */
   async perform(client: string, prng: Prng, ask: Ask): Promise<void> {
-    const places = DATABASES.map((database) => Buffer.from(keyIn(database, Buffer.from(`value of ${client}`))));
-    if (!this.begun.has(client)) {
-      await ask(setOf(places[0]!));
-      this.begun.add(client);
+    const keys = DATABASES.map((database) => Buffer.from(keyIn(database, Buffer.from(`value of ${client}`))));
+    if (!this.started.has(client)) {
+      await ask(setOf(keys[0]!));
+      this.started.add(client);
     } else if (prng.chance(1, 3)) await this.flush(client, ask);
     else {
-      await this.move(prng.pick(places), prng.pick(places), prng.chance(1, 2), ask);
-      const found = await Promise.all(places.map((key) => ask({ type: 'get', key })));
+      await this.move(prng.pick(keys), prng.pick(keys), prng.chance(1, 2), ask);
+      const found = await Promise.all(keys.map((key) => ask({ type: 'get', key })));
       if (this.mayBeMissed || found.some(exists)) return;
       this.fail('a key that moves is always there', `the value of ${client} is in no database`);
     }
@@ -66,7 +66,7 @@ export class DatabaseWatch {
 }
 
 function setOf(key: Uint8Array): KvRequest {
-  return { type: 'set', key, value: Buffer.from('here'), lifetime: FOREVER, condition: ALWAYS, returnOld: false };
+  return { type: 'set', key, value: Buffer.from('here'), lifetime: NO_EXPIRY, condition: ALWAYS, returnOld: false };
 }
 
 function exists(answer: KvAnswer): boolean {

@@ -38,8 +38,8 @@ export function describeSchedule({ parameters, verdict }: RunReport): string {
   return [
     `  ${code}${describeSize(parameters)}`,
     ...schedule.map(({ atMs, fault, victim }) => {
-      const whom = victim === 'leader' ? 'the leader' : `n${victim + 1}`;
-      return `  ${String(atMs).padStart(6)} ms  ${fault.padEnd(34)}${whom}`;
+      const target = victim === 'leader' ? 'the leader' : `n${victim + 1}`;
+      return `  ${String(atMs).padStart(6)} ms  ${fault.padEnd(34)}${target}`;
     }),
     `  ${describeVerdict(verdict)}`,
   ].join('\n');

@@ -6,16 +6,16 @@ import { isDeepStrictEqual } from 'node:util';
 import type { Prng } from '../../src/base/prng.js';
 import { type Directory, isOlder } from '../../src/core/cluster/discovery/directory.js';
 import { type DiscoveryView, resolveMasters } from '../../src/core/cluster/discovery/discovery-view.js';
-import type { Reach } from './reach.js';
+import type { Coverage } from './reach.js';
 import type { SimProcess } from './sim-process.js';
 import type { VirtualTime } from './virtual-time.js';
 
 const LONGEST_PAUSE_MS = 6_000;
 
-export interface DiscoveryWatchDeps {
+export interface DiscoveryCheckerDeps {
   readonly time: VirtualTime;
   readonly prng: Prng;
-  readonly reach: Reach;
+  readonly reach: Coverage;
   readonly followsLeader: boolean;
   readonly fail: (invariant: string, details: string) => void;
 }
@@ -27,13 +27,13 @@ interface NodeState {
   newest?: Directory;
 }
 
-export class DiscoveryWatch {
-  private readonly deps: DiscoveryWatchDeps;
+export class DiscoveryChecker {
+  private readonly deps: DiscoveryCheckerDeps;
   private readonly nodes = new Map<string, NodeState>();
   private readonly directories = new Map<string, Directory>();
   private isStopped = false;
 
-  constructor(deps: DiscoveryWatchDeps) {
+  constructor(deps: DiscoveryCheckerDeps) {
     this.deps = deps;
   }
 
@@ -76,7 +76,7 @@ export class DiscoveryWatch {
   }
 
   /** Returns undefined once every node counts as up, and all resolve each name to the same running process. */
-  disagreement(): string | undefined {
+  divergence(): string | undefined {
     const nodes = [...this.nodes.values()];
     const runIds = nodes.map(({ proc }) => proc.nodeReport.runId);
     const answers = new Set<string>();

@@ -9,7 +9,7 @@ import type { LogBatch, LogIdentity, RaftLog } from '../../src/core/raft/log-sto
 import type { ConfState, Entry, HardState, LogGap, Snapshot, SnapshotMetadata } from '../../src/core/raft/types.js';
 import { MemoryRaftLog, type StoredState } from '../core/raft/memory-raft-log.js';
 import type { FaultCounts } from './fault-counts.js';
-import { isWhole, type SnapshotFolder } from './snapshot-files.js';
+import { isWhole, type SnapshotDir } from './snapshot-files.js';
 
 /**
  * Thrown through the node's code when its process exits in the middle of a write, so that the incarnation does nothing
@@ -43,7 +43,7 @@ export class SimDisk implements RaftLog {
   /** No write completes. Only a log that has a thread of its own can hang in a simulation. */
   isHung = false;
   /** Files that hold the state of snapshots. */
-  readonly folder: SnapshotFolder = { files: new Map(), onRemove: () => this.checkSnapshot() };
+  readonly folder: SnapshotDir = { files: new Map(), onRemove: () => this.checkSnapshot() };
   private readonly observer: DiskObserver;
   private readonly faults: FaultCounts;
   private log = new MemoryRaftLog();

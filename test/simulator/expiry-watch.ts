@@ -6,16 +6,16 @@
  */
 
 /** Clocks run at no less than half the true rate. */
-const SLOWEST_PACE = 0.5;
+const MIN_CLOCK_RATE = 0.5;
 /** A new leader continues from the last time in the log. */
 const ELECTIONS_MS = 3_000;
 
-export class ExpiryWatch {
+export class ExpiryChecker {
   private readonly fail: (invariant: string, details: string) => void;
   /** The newest version that any client has seen, by key. */
   private readonly newest = new Map<string, number>();
   /** The newest version that is known to have expired, by key. */
-  private readonly gone = new Map<string, number>();
+  private readonly expiredVersions = new Map<string, number>();
   private misses = 0;
 
   constructor(fail: (invariant: string, details: string) => void) {
@@ -31,13 +31,13 @@ export class ExpiryWatch {
    * Records a write with that TTL at `nowMs`, after all faults have healed. Returns a function that checks the start
    * time of a read that found the key.
    */
-  startTtl(key: string, ttlMs: number, nowMs: number): (askedMs: number) => void {
-    const overMs = nowMs + ttlMs / SLOWEST_PACE + ELECTIONS_MS;
-    return (askedMs) => {
-      if (askedMs <= overMs) return;
+  startTtl(key: string, ttlMs: number, nowMs: number): (sentAtMs: number) => void {
+    const expiredByMs = nowMs + ttlMs / MIN_CLOCK_RATE + ELECTIONS_MS;
+    return (sentAtMs) => {
+      if (sentAtMs <= expiredByMs) return;
       this.fail(
         'what has a time to live ends with it',
-        `${key} exists ${askedMs - nowMs} ms after it was given ${ttlMs}`,
+        `${key} exists ${sentAtMs - nowMs} ms after it was given ${ttlMs}`,
       );
     };
   }
@@ -55,16 +55,16 @@ export class ExpiryWatch {
   /** Starts a read, and returns a function that takes its result: the version, or 0 if the key was missing. */
   startRead(key: string): (version: number) => void {
     const newest = this.newest.get(key) ?? 0;
-    const gone = this.gone.get(key) ?? 0;
+    const expiredVersions = this.expiredVersions.get(key) ?? 0;
     return (version) => {
       if (version > 0) {
         this.onSeen(key, version);
-        if (version <= gone)
-          this.fail('I2: what has expired stays so', `${key}: version ${version} after ${gone} was gone`);
+        if (version <= expiredVersions)
+          this.fail('I2: what has expired stays so', `${key}: version ${version} after ${expiredVersions} was gone`);
         return;
       }
-      if (newest > gone) this.misses++;
-      this.gone.set(key, Math.max(newest, this.gone.get(key) ?? 0));
+      if (newest > expiredVersions) this.misses++;
+      this.expiredVersions.set(key, Math.max(newest, this.expiredVersions.get(key) ?? 0));
     };
   }
 

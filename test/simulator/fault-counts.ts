@@ -37,11 +37,11 @@ export const RAFT_FAULTS = [
 const DATA_LINK_FAULTS = ['control links cut', 'data link cut', 'data links stalled', 'data link reset'] as const;
 const MEMORY_FAULTS = ['bit flipped in a parity shard', 'bit flipped in a segment'] as const;
 /** It results from the clients' writes, in runs that write more than fits. */
-export const MEMORY_SHORT = 'node short of memory';
-const FAULTS_OF_SEVERAL = ['several nodes crashed', 'several nodes paused'] as const;
+export const LOW_MEMORY = 'node short of memory';
+const MULTI_NODE_FAULTS = ['several nodes crashed', 'several nodes paused'] as const;
 
 /** It occurs once in a run, in some runs (scenario/ecc-parameters.ts). */
-export const FAULT_BEYOND_PROMISE = 'more lost than is promised';
+export const FAULT_BEYOND_TOLERANCE = 'more lost than is promised';
 
 /** All nodes of a zone at once, in runs that have zones (scenario/ecc-parameters.ts). */
 export const ZONE_CRASHED = 'whole zone crashed';
@@ -62,24 +62,24 @@ export type FaultKind =
   | (typeof RAFT_FAULTS)[number]
   | (typeof DATA_LINK_FAULTS)[number]
   | (typeof MEMORY_FAULTS)[number]
-  | typeof MEMORY_SHORT
-  | (typeof FAULTS_OF_SEVERAL)[number]
+  | typeof LOW_MEMORY
+  | (typeof MULTI_NODE_FAULTS)[number]
   | typeof ZONE_CRASHED
   | typeof ALL_STOPPED
   | (typeof STOP_FAULTS)[number]
-  | typeof FAULT_BEYOND_PROMISE;
+  | typeof FAULT_BEYOND_TOLERANCE;
 
 export const ECC_FAULTS: readonly FaultKind[] = [
   ...RAFT_FAULTS.filter((kind) => kind !== 'all nodes crashed'),
   ...DATA_LINK_FAULTS,
   ...MEMORY_FAULTS,
-  MEMORY_SHORT,
-  ...FAULTS_OF_SEVERAL,
+  LOW_MEMORY,
+  ...MULTI_NODE_FAULTS,
   ZONE_CRASHED,
   ALL_STOPPED,
   ...STOP_FAULTS,
   ...JOURNAL_FAULTS,
-  FAULT_BEYOND_PROMISE,
+  FAULT_BEYOND_TOLERANCE,
 ];
 
 /** The kinds of each mode. */
@@ -98,12 +98,12 @@ const NOT_SCHEDULED: readonly FaultKind[] = [
   'request or answer lost',
   'node back at another address',
   'address taken by another cluster',
-  MEMORY_SHORT,
+  LOW_MEMORY,
   ZONE_CRASHED,
   ALL_STOPPED,
   ...STOP_FAULTS,
   ...JOURNAL_FAULTS,
-  FAULT_BEYOND_PROMISE,
+  FAULT_BEYOND_TOLERANCE,
 ];
 
 /** Returns the kinds of a mode that the schedule of a run injects. */
@@ -112,12 +112,12 @@ export function scheduledKindsOf(mode: Mode): readonly FaultKind[] {
 }
 
 /** These destroy their victim's memory. */
-export const LOSING: readonly FaultKind[] = ['node crashed', 'several nodes crashed', 'disk lost'];
+export const MEMORY_LOSS_FAULTS: readonly FaultKind[] = ['node crashed', 'several nodes crashed', 'disk lost'];
 /**
  * These destroy it later: at some write, or after a handover, or once the cluster has agreed to continue without the
  * node.
  */
-export const DOOMING: readonly FaultKind[] = [
+export const DELAYED_CRASH_FAULTS: readonly FaultKind[] = [
   'crashed before a write',
   'crashed after a write',
   'planned restart',
@@ -125,17 +125,17 @@ export const DOOMING: readonly FaultKind[] = [
   'node stopped cleanly',
 ];
 /** These never make a node appear dead. */
-export const HARMLESS: readonly FaultKind[] = ['clock jumped', 'leader moved on request', ...MEMORY_FAULTS];
+export const BENIGN_FAULTS: readonly FaultKind[] = ['clock jumped', 'leader moved on request', ...MEMORY_FAULTS];
 /** These affect more than one node. */
-export const WIDE: readonly FaultKind[] = ['network split in two', 'link cut one way'];
+export const PARTITION_FAULTS: readonly FaultKind[] = ['network split in two', 'link cut one way'];
 
 /** The focus of an ecc mode run: lost memory, stalled nodes, or both. */
-export const TROUBLES = ['losses', 'disturbances', 'both'] as const;
-export type FaultFocus = (typeof TROUBLES)[number];
+export const FAULT_FOCUSES = ['losses', 'disturbances', 'both'] as const;
+export type FaultFocus = (typeof FAULT_FOCUSES)[number];
 
-export function hasFocus(fault: FaultKind, trouble: FaultFocus): boolean {
-  if (trouble === 'both' || HARMLESS.includes(fault)) return true;
-  return (LOSING.includes(fault) || DOOMING.includes(fault)) === (trouble === 'losses');
+export function hasFocus(fault: FaultKind, focus: FaultFocus): boolean {
+  if (focus === 'both' || BENIGN_FAULTS.includes(fault)) return true;
+  return (MEMORY_LOSS_FAULTS.includes(fault) || DELAYED_CRASH_FAULTS.includes(fault)) === (focus === 'losses');
 }
 
 export class FaultCounts {

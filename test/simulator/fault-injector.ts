@@ -32,7 +32,7 @@ export class FaultInjector {
   }
 
   /** Heals all faults permanently. */
-  healEverything(): void {
+  healAll(): void {
     this.healed = true;
     const { world } = this;
     world.trace.record(world.time.nowMs, 'world', 'healed');
@@ -59,15 +59,15 @@ export class FaultInjector {
 
   private contextOf(prng: Prng): FaultContext {
     const { world } = this;
-    const endLater = (end: () => void): void => {
+    const healLater = (heal: () => void): void => {
       world.time.after(prng.between(1, world.parameters.faults.maxDurationMs), () => {
-        if (!this.healed) end();
+        if (!this.healed) heal();
       });
     };
     const startLater = (node: SimNode): void => {
       if (this.healed) node.start();
-      else endLater(() => node.start());
+      else healLater(() => node.start());
     };
-    return { world, prng, endLater, startLater };
+    return { world, prng, healLater, startLater };
   }
 }

@@ -10,8 +10,8 @@ export interface FaultContext {
   readonly world: World;
   /** The random stream of this fault. */
   readonly prng: Prng;
-  /** Runs `end` after some time, unless everything is healed by then. */
-  endLater(end: () => void): void;
+  /** Runs `heal` after some time, unless everything is healed by then. */
+  healLater(heal: () => void): void;
   /** Starts the node after some time, or at once when everything is healed. */
   startLater(node: SimNode): void;
 }
@@ -31,22 +31,22 @@ export const FAULTS: readonly Fault[] = [
   fault('network split in two', (context) => {
     const hosts = allHosts(context.world);
     const side = hosts.filter(() => context.prng.chance(1, 2));
-    return cutForAWhile(context, between(side, hosts));
+    return cutTemporarily(context, between(side, hosts));
   }),
   fault('link cut one way', (context, victim) => {
     const other = context.prng.pick(context.world.nodes);
     const toVictim = context.prng.chance(1, 2);
     if (other === victim) return false;
-    return cutForAWhile(context, [toVictim ? [other.host, victim.host] : [victim.host, other.host]]);
+    return cutTemporarily(context, [toVictim ? [other.host, victim.host] : [victim.host, other.host]]);
   }),
   fault('node cut off', (context, victim) => {
     const others = context.world.nodes.filter((node) => node !== victim).map(({ host }) => host);
     const directions = between([victim.host], [...others, victim.host]);
-    const way = context.prng.below(3);
-    if (way === 0) return cutForAWhile(context, directions);
-    return cutForAWhile(
+    const variant = context.prng.below(3);
+    if (variant === 0) return cutTemporarily(context, directions);
+    return cutTemporarily(
       context,
-      directions.filter(([from]) => (from === victim.host) === (way === 1)),
+      directions.filter(([from]) => (from === victim.host) === (variant === 1)),
     );
   }),
   fault('links of a node stalled', (context, victim) => {
@@ -56,7 +56,7 @@ export const FAULTS: readonly Fault[] = [
       nodes.map(({ host }) => host),
     );
     for (const [from, to] of directions) network.stall(from, to);
-    context.endLater(() => {
+    context.healLater(() => {
       for (const [from, to] of directions) network.release(from, to);
     });
     return directions.length > 0;
@@ -106,7 +106,7 @@ export const FAULTS: readonly Fault[] = [
   }),
   fault('disk slow', (context, victim) => {
     victim.disk.slowDown(context.prng.between(5, 100));
-    context.endLater(() => victim.disk.recover());
+    context.healLater(() => victim.disk.recover());
     return true;
   }),
   fault('node paused', (context, victim) => pause(context, victim, 'both')),
@@ -147,11 +147,11 @@ function between(side: readonly string[], hosts: readonly string[]): Direction[]
   );
 }
 
-function cutForAWhile(context: FaultContext, directions: readonly Direction[]): boolean {
+function cutTemporarily(context: FaultContext, directions: readonly Direction[]): boolean {
   if (directions.length === 0) return false;
   const { network } = context.world;
   for (const [from, to] of directions) network.cut(from, to);
-  context.endLater(() => {
+  context.healLater(() => {
     for (const [from, to] of directions) network.restore(from, to);
   });
   return true;
@@ -168,7 +168,7 @@ export function pause(context: FaultContext, { proc }: SimNode, threads: 'both' 
   if (threads !== 'control') proc.dataThread.pause();
   if (threads !== 'data') proc.controlThread.pause();
   if (threads === 'both' && context.world.parameters.ecc?.clocksPause === true) proc.machine.stop();
-  context.endLater(() => proc.resume());
+  context.healLater(() => proc.resume());
   return true;
 }
 

@@ -11,17 +11,17 @@ import { toLatin1 } from '../../src/base/bytes.js';
 import { DcacheError } from '../../src/base/errors.js';
 import type { Prng } from '../../src/base/prng.js';
 import { type Field, fieldsIn } from '../../src/core/store/collections/fields.js';
-import { valuesIn } from '../../src/core/store/collections/hash-answers.js';
-import { ALWAYS, FOREVER, type HashChange, type KeyRequest, type KvReply } from '../../src/core/store/requests.js';
+import { decodeValues } from '../../src/core/store/collections/hash-answers.js';
+import { ALWAYS, NO_EXPIRY, type HashChange, type KeyRequest, type KvReply } from '../../src/core/store/requests.js';
 import type { ScriptedTransaction } from '../../src/core/store/scripts.js';
 import type { KvInput, KvResult } from '../checker/kv-model.js';
-import type { Reach } from './reach.js';
+import type { Coverage } from './reach.js';
 
 const HASHES = ['h0', 'h1'];
 const FIELDS = ['f0', 'f1', 'f2', 'f3', 'f4', 'f5'];
 /** This one holds numbers. */
 const COUNTER = 'f0';
-const TWINS = ['twin', 'other twin'];
+const PAIRED_FIELDS = ['twin', 'other twin'];
 const OTHERS = 60;
 const OTHER_BYTES = [10, 200, 200, 3_000];
 
@@ -53,11 +53,11 @@ function nameOf(hash: string, field: string): string {
 }
 
 export class HashWorkload {
-  private readonly reach: Reach;
+  private readonly reach: Coverage;
   private readonly fail: (invariant: string, details: string) => void;
   private values = 0;
 
-  constructor(reach: Reach, fail: (invariant: string, details: string) => void) {
+  constructor(reach: Coverage, fail: (invariant: string, details: string) => void) {
     this.reach = reach;
     this.fail = fail;
   }
@@ -72,18 +72,18 @@ export class HashWorkload {
       case 2:
         return this.fill(hash, prng);
       case 3:
-        return this.setTwins(hash);
+        return this.setPair(hash);
       case 4:
         return this.increment(hash);
       case 5:
-        return prng.chance(1, 2) ? this.remove(hash, field) : this.thin(hash, prng);
+        return prng.chance(1, 2) ? this.remove(hash, field) : this.deleteSomeFields(hash, prng);
       case 6:
-        return prng.chance(1, 4) ? this.end(hash, prng) : this.set(hash, field, prng);
+        return prng.chance(1, 4) ? this.removeHash(hash, prng) : this.set(hash, field, prng);
       case 7:
       case 8:
         return this.readAll(hash);
       case 9:
-        return this.readTwins(hash);
+        return this.readPair(hash);
       default:
         return this.read(hash, [field, prng.pick(FIELDS)]);
     }
@@ -99,13 +99,13 @@ export class HashWorkload {
         : new Map(fieldsOf(reply).map(({ name, value }) => [toLatin1(name), toLatin1(value)]));
     };
     const calls = FIELDS.map((field): HashCall => {
-      return { ...this.getting(hash, field), resultOf: (reply) => seen(found(reply)?.get(field), found(reply)) };
+      return { ...this.getCall(hash, field), resultOf: (reply) => seen(found(reply)?.get(field), found(reply)) };
     });
     const onReply = (reply: KvReply | DcacheError): void => {
       const fields = found(reply);
       if (fields === undefined) return;
       if (fields.size > OTHERS / 2) this.reach.count('hashes of several buckets read');
-      this.compare(TWINS.map((twin) => fields.get(twin)));
+      this.compare(PAIRED_FIELDS.map((twin) => fields.get(twin)));
     };
     return { request, calls, onReply };
   }
@@ -117,17 +117,17 @@ export class HashWorkload {
         const values = valuesOf(reply, fields.length);
         return seen(values?.[fields.indexOf(field)] ?? undefined, values);
       };
-      return { ...this.getting(hash, field), resultOf };
+      return { ...this.getCall(hash, field), resultOf };
     });
     return { request, calls, onReply: () => undefined };
   }
 
-  private readTwins(hash: string): HashWork {
+  private readPair(hash: string): HashWork {
     const onReply = (reply: KvReply | DcacheError): void => {
-      const values = valuesOf(reply, TWINS.length);
+      const values = valuesOf(reply, PAIRED_FIELDS.length);
       if (values !== undefined) this.compare(values);
     };
-    return { request: this.asking(hash, TWINS), calls: [], onReply };
+    return { request: this.asking(hash, PAIRED_FIELDS), calls: [], onReply };
   }
 
   private compare(values: readonly (string | null | undefined)[]): void {
@@ -169,9 +169,9 @@ export class HashWorkload {
     ]);
   }
 
-  private setTwins(hash: string): HashWork {
+  private setPair(hash: string): HashWork {
     const value = bytes(`${this.values++}`);
-    return this.change(hash, { type: 'set', fields: TWINS.map((name) => ({ name: bytes(name), value })) }, []);
+    return this.change(hash, { type: 'set', fields: PAIRED_FIELDS.map((name) => ({ name: bytes(name), value })) }, []);
   }
 
   /** Pads the hash with fields that no client reads. */
@@ -182,14 +182,14 @@ export class HashWorkload {
     return this.change(hash, { type: 'set', fields }, []);
   }
 
-  private thin(hash: string, prng: Prng): HashWork {
+  private deleteSomeFields(hash: string, prng: Prng): HashWork {
     const from = prng.below(OTHERS);
     const names = Array.from({ length: 40 }, (_, i) => bytes(`other ${(from + i) % OTHERS}`));
     return this.change(hash, { type: 'remove', names }, []);
   }
 
   /** Deletes the hash, or replaces it with a string that is deleted later. */
-  private end(hash: string, prng: Prng): HashWork {
+  private removeHash(hash: string, prng: Prng): HashWork {
     const key = bytes(hash);
     const calls = FIELDS.map((field): HashCall => {
       const resultOf = (reply: KvReply | DcacheError): KvResult | undefined =>
@@ -198,7 +198,7 @@ export class HashWorkload {
     });
     const request: KeyRequest = prng.chance(2, 3)
       ? { type: 'delete', key, condition: ALWAYS }
-      : { type: 'set', key, value: bytes('string'), lifetime: FOREVER, condition: ALWAYS, returnOld: false };
+      : { type: 'set', key, value: bytes('string'), lifetime: NO_EXPIRY, condition: ALWAYS, returnOld: false };
     return { request, calls, onReply: () => undefined };
   }
 
@@ -206,7 +206,7 @@ export class HashWorkload {
     return { request: { type: 'change-hash', key: bytes(hash), change }, calls, onReply: () => undefined };
   }
 
-  private getting(hash: string, field: string): Pick<HashCall, 'key' | 'input'> {
+  private getCall(hash: string, field: string): Pick<HashCall, 'key' | 'input'> {
     return { key: nameOf(hash, field), input: { type: 'get' } };
   }
 
@@ -227,10 +227,10 @@ function fieldsOf(reply: KvReply): readonly Field[] {
 
 /** Undefined stands for an unknown outcome. */
 function valuesOf(reply: KvReply | DcacheError, count: number): readonly (string | null)[] | undefined {
-  if (isMissing(reply)) return valuesIn(null, count).map(() => null);
+  if (isMissing(reply)) return decodeValues(null, count).map(() => null);
   if (reply instanceof DcacheError) return undefined;
   assert(reply.type === 'get', 'an answer is to its request');
-  return valuesIn(reply.value, count).map((value) => value && toLatin1(value));
+  return decodeValues(reply.value, count).map((value) => value && toLatin1(value));
 }
 
 function seen(value: string | undefined, answer: object | undefined): KvResult | undefined {

@@ -18,17 +18,17 @@ export interface Violation {
 }
 
 /** The part of an entry that determines its identity. */
-interface Known {
+interface EntryIdentity {
   readonly term: number;
   readonly digest: string;
 }
 
-interface Committed extends Known {
+interface Committed extends EntryIdentity {
   /** The term of the node that first reported it. */
   readonly inTerm: number;
 }
 
-export const KEEPS_TO_ITSELF = 'a cluster keeps to itself';
+export const CLUSTER_ISOLATION = 'a cluster keeps to itself';
 
 /** State hashes are compared at every multiple of this index, which is often enough to find any difference. */
 const HASH_EVERY = 16;
@@ -39,7 +39,7 @@ export class Invariants implements DiskObserver {
   private snapshotCount = 0;
   private readonly leaderOfTerm = new Map<number, number>();
   /** By "index/term": the entry and the term before it. */
-  private readonly logEntries = new Map<string, Known & { readonly previousTerm: number }>();
+  private readonly logEntries = new Map<string, EntryIdentity & { readonly previousTerm: number }>();
   private readonly committed: (Committed | undefined)[] = [];
   /** The largest index that any state machine has applied. Every later read must see it. */
   private highestApplied = 0;
@@ -94,7 +94,7 @@ export class Invariants implements DiskObserver {
    * what is committed.
    */
   onCommitDurable(disk: SimDisk, before: HardState, after: HardState): void {
-    this.checkGrows(disk.identity()?.raftId ?? 0, before, after);
+    this.checkMonotonic(disk.identity()?.raftId ?? 0, before, after);
   }
 
   onAppend(disk: SimDisk, before: HardState, batch: LogBatch): void {
@@ -102,8 +102,8 @@ export class Invariants implements DiskObserver {
     const { hardState } = batch;
     if (hardState !== undefined) {
       const revoted = hardState.term === before.term && before.vote !== 0 && hardState.vote !== before.vote;
-      this.checkGrows(raftId, before, hardState);
-      this.checkCommitOfLeader(disk, raftId, before, hardState);
+      this.checkMonotonic(raftId, before, hardState);
+      this.checkLeaderCommit(disk, raftId, before, hardState);
       if (revoted) this.fail('one vote a term', describe(raftId, before, hardState));
     }
     const first = batch.entries[0];
@@ -225,13 +225,13 @@ export class Invariants implements DiskObserver {
     }
   }
 
-  private checkGrows(raftId: number, before: HardState, after: HardState): void {
-    const wentBack = after.term < before.term || after.commit < before.commit;
-    if (wentBack) this.fail('term and commit index never go back', describe(raftId, before, after));
+  private checkMonotonic(raftId: number, before: HardState, after: HardState): void {
+    const regressed = after.term < before.term || after.commit < before.commit;
+    if (regressed) this.fail('term and commit index never go back', describe(raftId, before, after));
   }
 
   /** Raft paper, 5.4.2: a leader commits by counting only entries of its own term. */
-  private checkCommitOfLeader(disk: SimDisk, raftId: number, before: HardState, { term, commit }: HardState): void {
+  private checkLeaderCommit(disk: SimDisk, raftId: number, before: HardState, { term, commit }: HardState): void {
     if (before.term !== term || commit <= before.commit || this.leaderOfTerm.get(term) !== raftId) return;
     const committedTerm = disk.term(commit);
     if (committedTerm === term) return;

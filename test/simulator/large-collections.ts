@@ -6,10 +6,10 @@
 import { DcacheError } from '../../src/base/errors.js';
 import type { Prng } from '../../src/base/prng.js';
 import type { KvReply } from '../../src/core/store/requests.js';
-import { encodedReplyIn } from '../../src/redis/exec/program-request.js';
+import { encodedReplyOf } from '../../src/redis/exec/program-request.js';
 import { encodeProgram } from '../../src/redis/scripts/program.js';
 import type { HashWork } from './hashes.js';
-import type { Reach } from './reach.js';
+import type { Coverage } from './reach.js';
 
 export const LARGE_KEYS = ['{large}a', '{large}other'];
 const INVARIANT = 'I26: a collection is whole, and has nothing of one that has ended';
@@ -37,11 +37,11 @@ const STEPS: Readonly<Record<string, string>> = {
 };
 
 export class LargeCollections {
-  private readonly reach: Reach;
+  private readonly reach: Coverage;
   private readonly fail: (invariant: string, details: string) => void;
   private count = 0;
 
-  constructor(reach: Reach, fail: (invariant: string, details: string) => void) {
+  constructor(reach: Coverage, fail: (invariant: string, details: string) => void) {
     this.reach = reach;
     this.fail = fail;
   }
@@ -56,7 +56,7 @@ export class LargeCollections {
     );
     const onReply = (reply: KvReply | DcacheError): void => {
       if (reply instanceof DcacheError || reply.type !== 'transaction') return;
-      const encodedReply = Buffer.from(encodedReplyIn(reply)).toString();
+      const encodedReply = Buffer.from(encodedReplyOf(reply)).toString();
       if (!encodedReply.startsWith(':')) this.fail(INVARIANT, `${name}: ${encodedReply}`);
       else if (Number(encodedReply.slice(1)) >= 55) this.reach.count('large collections changed or ended');
     };

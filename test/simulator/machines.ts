@@ -48,12 +48,12 @@ export class Machines {
   /** Returns a vacated machine if there is one, preferably from a cluster other than `cluster`. */
   vacant(cluster: string, prng: Prng): Machine {
     const left = this.all.filter((machine) => machine.node === undefined && machine.cluster !== undefined);
-    const ofOthers = left.filter((machine) => machine.cluster !== cluster);
-    return prng.pick(ofOthers.length > 0 ? ofOthers : [...left, this.unused()]);
+    const foreign = left.filter((machine) => machine.cluster !== cluster);
+    return prng.pick(foreign.length > 0 ? foreign : [...left, this.unused()]);
   }
 
   /** Returns whether a cluster other than `cluster` has vacated a machine. */
-  hasVacantOfOthers(cluster: string): boolean {
+  hasForeignVacancy(cluster: string): boolean {
     return this.all.some((machine) => machine.node === undefined && (machine.cluster ?? cluster) !== cluster);
   }
 }

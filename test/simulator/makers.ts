@@ -7,12 +7,12 @@
  */
 import { assert } from '../../src/base/assert.js';
 import type { Prng } from '../../src/base/prng.js';
-import { ALWAYS, FOREVER, type KvReply, type KvRequest } from '../../src/core/store/requests.js';
-import type { Reach } from './reach.js';
+import { ALWAYS, NO_EXPIRY, type KvReply, type KvRequest } from '../../src/core/store/requests.js';
+import type { Coverage } from './reach.js';
 
 const KEYS = 3;
 /** Enough misses are kept for some to predate a failover. */
-const REMEMBERED = 12;
+const MAX_MISSES = 12;
 
 interface Miss {
   readonly key: number;
@@ -21,58 +21,58 @@ interface Miss {
 }
 
 /** A request, and the function that takes its reply. */
-export interface Making {
+export interface GetOrSetStep {
   readonly request: KvRequest;
   readonly onReply: (reply: KvReply) => void;
 }
 
-export class MakerWatch {
+export class GetOrSetChecker {
   private readonly fail: (invariant: string, details: string) => void;
-  private readonly reach: Reach;
+  private readonly reach: Coverage;
   /** A logical clock that orders requests and replies. */
   private now = 0;
   /** The start time of the last acknowledged write, by key. */
   private readonly written = new Map<number, number>();
   private readonly misses: Miss[] = [];
 
-  constructor(reach: Reach, fail: (invariant: string, details: string) => void) {
+  constructor(reach: Coverage, fail: (invariant: string, details: string) => void) {
     this.reach = reach;
     this.fail = fail;
   }
 
-  next(prng: Prng): Making {
+  next(prng: Prng): GetOrSetStep {
     const key = prng.below(KEYS);
     const draw = prng.below(6);
     if (draw === 0) return this.remove(key);
     return draw < 3 && this.misses.length > 0 ? this.store(prng.pick(this.misses)) : this.read(key);
   }
 
-  private read(key: number): Making {
+  private read(key: number): GetOrSetStep {
     return {
       request: { type: 'get', key: nameOf(key), notesMiss: true },
       onReply: (reply) => {
         if (reply.type !== 'get' || reply.miss === undefined) return;
         this.misses.push({ key, name: reply.miss, repliedAt: ++this.now });
-        if (this.misses.length > REMEMBERED) this.misses.shift();
+        if (this.misses.length > MAX_MISSES) this.misses.shift();
       },
     };
   }
 
-  private remove(key: number): Making {
-    const askedAt = ++this.now;
+  private remove(key: number): GetOrSetStep {
+    const invokedAt = ++this.now;
     return {
       request: { type: 'delete', key: nameOf(key), condition: ALWAYS },
-      onReply: () => this.onWritten(key, askedAt),
+      onReply: () => this.onWritten(key, invokedAt),
     };
   }
 
-  private store({ key, name, repliedAt }: Miss): Making {
-    const askedAt = ++this.now;
+  private store({ key, name, repliedAt }: Miss): GetOrSetStep {
+    const invokedAt = ++this.now;
     const isLate = (this.written.get(key) ?? 0) > repliedAt;
     const condition = { type: 'absent', miss: name } as const;
     const value = Buffer.from(`made after ${name}`).slice();
     return {
-      request: { type: 'set', key: nameOf(key), value, lifetime: FOREVER, condition, returnOld: false },
+      request: { type: 'set', key: nameOf(key), value, lifetime: NO_EXPIRY, condition, returnOld: false },
       onReply: (reply) => {
         assert(reply.type === 'set', 'an answer is to its request');
         if (!reply.applied) {
@@ -80,14 +80,14 @@ export class MakerWatch {
           return;
         }
         this.reach.count('computed values stored');
-        this.onWritten(key, askedAt);
+        this.onWritten(key, invokedAt);
         if (isLate) this.fail('I14: what is computed follows no newer write', `key ${key}, missed as ${name}`);
       },
     };
   }
 
-  private onWritten(key: number, askedAt: number): void {
-    this.written.set(key, Math.max(askedAt, this.written.get(key) ?? 0));
+  private onWritten(key: number, invokedAt: number): void {
+    this.written.set(key, Math.max(invokedAt, this.written.get(key) ?? 0));
   }
 }
 

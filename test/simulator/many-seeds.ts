@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import type { Mode } from '../../src/base/ids.js';
 import { SHARES } from '../suites.mjs';
-import { GATE_SHARE, TRIES_ALL } from '../support/effort.js';
+import { GATE_SHARE, IS_EXHAUSTIVE } from '../support/effort.js';
 import { describeFailure } from './describe.js';
 import { run } from './run.js';
 import { Totals } from './totals.js';
@@ -16,7 +16,7 @@ interface SeedCounts {
 
 export function testManySeeds(mode: Mode, counts: SeedCounts): void {
   const totals = new Totals(mode);
-  const seeds = Array.from({ length: TRIES_ALL ? counts.all : counts.short }, (_, i) => 1 + i).filter(
+  const seeds = Array.from({ length: IS_EXHAUSTIVE ? counts.all : counts.short }, (_, i) => 1 + i).filter(
     (seed) => GATE_SHARE === undefined || seed % SHARES === GATE_SHARE % SHARES,
   );
 
@@ -30,6 +30,6 @@ export function testManySeeds(mode: Mode, counts: SeedCounts): void {
   test('the seeds together reach every kind of fault and every checked situation', () => {
     console.log(totals.describe());
     expect(totals.seeds).toBe(counts.all);
-    expect(totals.unreached()).toEqual([]);
+    expect(totals.uncovered()).toEqual([]);
   });
 }

@@ -4,13 +4,13 @@ import { changeConfiguration } from '../../src/core/raft/configuration.js';
 import { majorityIndex } from '../../src/core/raft/quorum.js';
 import { EMPTY_CONF_STATE, type ConfState, type Entry } from '../../src/core/raft/types.js';
 
-interface InForce {
+interface ActiveConfig {
   readonly from: number;
   readonly conf: ConfState;
 }
 
 export class MembershipOracle {
-  private readonly history: InForce[];
+  private readonly history: ActiveConfig[];
 
   /** @param founders The number of founding nodes. Their Raft IDs are 1, 2, ... */
   constructor(founders: number) {

@@ -27,11 +27,11 @@ export interface NeighbourDeps {
   readonly print: ((line: string) => void) | undefined;
   readonly logger: Logger | undefined;
   /** Starts the cluster. */
-  onBegun(neighbour: SimCluster): void;
+  onStarted(neighbour: SimCluster): void;
 }
 
 /** Schedules the neighbour of `first`, if the run has one. */
-export function expectNeighbour(first: World, deps: NeighbourDeps): void {
+export function scheduleNeighbour(first: World, deps: NeighbourDeps): void {
   const { time, machines, parameters } = first;
   const begin = (): void => {
     const print = deps.print && ((line: string): void => deps.print?.(`    ${line}`));
@@ -40,15 +40,15 @@ export function expectNeighbour(first: World, deps: NeighbourDeps): void {
       trace,
       logger: deps.logger,
       name: NAME,
-      beside: first,
+      sibling: first,
     });
     const neighbour = new SimCluster(world, FIRST_CLIENT);
-    deps.onBegun(neighbour);
+    deps.onStarted(neighbour);
     neighbour.start();
   };
   const check = (): void => {
     if (time.nowMs >= parameters.safetyMs) return;
-    if (machines.hasVacantOfOthers(NAME)) begin();
+    if (machines.hasForeignVacancy(NAME)) begin();
     else time.after(POLL_INTERVAL_MS, check);
   };
   if (parameters.addresses.neighbour === 'moves in') begin();
@@ -71,12 +71,12 @@ function parametersOf(parameters: Parameters): Parameters {
       ...workload,
       clients: CLIENTS,
       keys: Math.min(workload.keys, KEYS),
-      filledFirst: false,
+      preloads: false,
       maxValueBytes: 20,
       maxThinkMs: 60,
       expiringPercent: 0,
-      twinsPercent: 0,
-      makersPercent: 0,
+      keyPairsPercent: 0,
+      getOrSetPercent: 0,
       hashesPercent: 0,
       databasesPercent: 0,
     },

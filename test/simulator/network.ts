@@ -17,7 +17,7 @@ export class Network {
   private parameters: NetworkParameters;
   /** The number of cuts on each direction "from>to". */
   private readonly cuts = new Map<string, number>();
-  private readonly cutsAlone = new Set<string>();
+  private readonly controlCuts = new Set<string>();
   /** The stalled directions, with their delayed packets. */
   private readonly stalls = new Map<string, (() => void)[]>();
   /** When the last packet of each ordered direction arrives. */
@@ -60,12 +60,12 @@ export class Network {
   /** Ends all cuts, stalls and losses. */
   heal(): void {
     this.cuts.clear();
-    this.cutsAlone.clear();
+    this.controlCuts.clear();
     for (const direction of [...this.stalls.keys()]) {
       const [from = '', to = ''] = direction.split('>');
       this.release(from, to);
     }
-    this.parameters = { ...this.parameters, lossPerMille: 0, doublePerMille: 0, straggleMs: 0, callLossPerMille: 0 };
+    this.parameters = { ...this.parameters, lossPerMille: 0, duplicatePerMille: 0, straggleMs: 0, callLossPerMille: 0 };
   }
 
   get losesCalls(): boolean {
@@ -74,7 +74,7 @@ export class Network {
 
   reaches(from: string, to: string): boolean {
     const direction = `${from}>${to}`;
-    return !this.cuts.has(direction) && !this.cutsAlone.has(direction);
+    return !this.cuts.has(direction) && !this.controlCuts.has(direction);
   }
 
   /**
@@ -87,12 +87,12 @@ export class Network {
   }
 
   /** Cuts one direction of this network, but not of the data links. */
-  cutAlone(from: string, to: string): void {
-    this.cutsAlone.add(`${from}>${to}`);
+  cutControl(from: string, to: string): void {
+    this.controlCuts.add(`${from}>${to}`);
   }
 
-  restoreAlone(from: string, to: string): void {
-    this.cutsAlone.delete(`${from}>${to}`);
+  restoreControl(from: string, to: string): void {
+    this.controlCuts.delete(`${from}>${to}`);
   }
 
   /** Returns whether both directions are open, as a connection needs. */
@@ -107,26 +107,26 @@ export class Network {
   }
 
   /** Draws how long it takes to notice that a peer is gone. */
-  noticeMs(): number {
-    return this.prng.between(1, this.parameters.maxNoticeMs);
+  detectionMs(): number {
+    return this.prng.between(1, this.parameters.maxDetectionMs);
   }
 
   /** Returns false if the packet is lost. `departMs` is its departure time, which is not in the past. */
   send(from: string, to: string, kind: PacketKind, departMs: number, deliver: () => void): boolean {
     if (!this.reaches(from, to)) return false;
-    const { lossPerMille, doublePerMille, callLossPerMille } = this.parameters;
+    const { lossPerMille, duplicatePerMille, callLossPerMille } = this.parameters;
     if (kind === 'call') {
-      if (this.happens('request or answer lost', callLossPerMille)) return false;
+      if (this.rollFault('request or answer lost', callLossPerMille)) return false;
       this.arrive(from, to, departMs, deliver);
       return true;
     }
-    if (this.happens('message lost', lossPerMille)) return false;
+    if (this.rollFault('message lost', lossPerMille)) return false;
     this.arrive(from, to, departMs, deliver);
-    if (this.happens('message doubled', doublePerMille)) this.arrive(from, to, departMs, deliver);
+    if (this.rollFault('message doubled', duplicatePerMille)) this.arrive(from, to, departMs, deliver);
     return true;
   }
 
-  private happens(fault: 'message lost' | 'message doubled' | 'request or answer lost', perMille: number): boolean {
+  private rollFault(fault: 'message lost' | 'message doubled' | 'request or answer lost', perMille: number): boolean {
     if (perMille === 0 || !this.prng.chance(perMille, 1000)) return false;
     this.faults.add(fault);
     return true;

@@ -110,7 +110,7 @@ export class SimNode {
 
   /** Kills the process immediately. */
   crash(): void {
-    this.currentProcess?.end();
+    this.currentProcess?.kill();
     this.currentProcess = undefined;
   }
 

@@ -7,7 +7,7 @@ import { RECORD_PACKED, RecordView } from '../../src/core/store/segments/record.
 
 const LOWEST_TAG = -(2 ** 31);
 
-export function packedWith({ index, table, checksBytes }: PartitionStore): ReadonlyMap<number, number> {
+export function packedWith({ index, table, verifiesBytes }: PartitionStore): ReadonlyMap<number, number> {
   const counts = new Map<number, number>();
   const view = new RecordView();
   const cursor = new IndexCursor();
@@ -18,7 +18,7 @@ export function packedWith({ index, table, checksBytes }: PartitionStore): Reado
     view.read(segment.bytes, offset);
     if (view.kind !== RECORD_PACKED) continue;
     // A flipped bit could change the number.
-    if (checksBytes && segment.state === 'sealed' && !segment.isAsNoted(offset, view.sizeBytes)) continue;
+    if (verifiesBytes && segment.state === 'sealed' && !segment.matchesSums(offset, view.sizeBytes)) continue;
     const number = dictionaryOf(view.bytes, view.keyEnd);
     counts.set(number, (counts.get(number) ?? 0) + 1);
   }

@@ -11,7 +11,7 @@ import type { Prng } from '../../src/base/prng.js';
 import type { NodeIdentity } from '../../src/core/cluster/membership/node-identity.js';
 import { decodePeerMessage, encodePeerMessage } from '../../src/core/raft/message-codec.js';
 import type { PeerMessage, SnapshotMessage } from '../../src/core/raft/messages.js';
-import { call, type Party } from './call.js';
+import { call, type CallEndpoint } from './call.js';
 import type { Network } from './network.js';
 import { streamSnapshot } from './snapshot-stream.js';
 import type { VirtualTime } from './virtual-time.js';
@@ -23,7 +23,7 @@ const FIRST_PAUSE_MS = 50;
 const LONGEST_PAUSE_MS = 1_000;
 
 /** One incarnation of a node, as the listener on its control port. */
-export interface PeerListener extends Party {
+export interface PeerListener extends CallEndpoint {
   readonly cluster: string;
   readonly handler: PeerHandler;
 }
@@ -63,14 +63,14 @@ interface Link {
 
 export class SimPeerTransport implements PeerTransport {
   private readonly world: PeerWorld;
-  private readonly self: Party;
+  private readonly self: CallEndpoint;
   private readonly prng: Prng;
   /** Called with each message before it is sent. */
   private readonly onSend: (message: PeerMessage) => void;
   private readonly links = new Map<number, Link>();
   private handler: PeerHandler | undefined;
 
-  constructor(world: PeerWorld, self: Party, prng: Prng, onSend: (message: PeerMessage) => void) {
+  constructor(world: PeerWorld, self: CallEndpoint, prng: Prng, onSend: (message: PeerMessage) => void) {
     this.world = world;
     this.self = self;
     this.prng = prng;
@@ -228,7 +228,7 @@ export class SimPeerTransport implements PeerTransport {
       this.world.onLinked(this.self.host, listener);
       link.session = session;
       link.pauseMs = FIRST_PAUSE_MS;
-      listener.thread.whenEnded(() => this.breakSoon(link, session));
+      listener.thread.onExit(() => this.breakSoon(link, session));
       this.handler?.onPeerConnected();
     } catch (error) {
       if (!(error instanceof DcacheError)) this.world.onDefect(this.self.host, error);
@@ -270,7 +270,7 @@ export class SimPeerTransport implements PeerTransport {
   private breakSoon(link: Link, session: Session, refusal?: DcacheError): void {
     if (session.breaking || !this.self.thread.alive) return;
     session.breaking = true;
-    this.world.time.after(this.world.network.noticeMs(), () =>
+    this.world.time.after(this.world.network.detectionMs(), () =>
       this.self.thread.post(() => {
         if (link.session !== session) return;
         this.onBroken(link, refusal ?? new DcacheError('UNREACHABLE', 'the connection broke'));

@@ -11,7 +11,7 @@ import { ENTRY_KIND } from '../../src/base/entry-kind.js';
 import { NULL_METRICS } from '../../src/base/metrics.js';
 import type { DictionaryCommand } from '../../src/core/cluster/dictionaries/dictionaries.js';
 import { decodeDictionaryCommand } from '../../src/core/cluster/dictionaries/dictionary-codec.js';
-import type { ValuePacker } from '../../src/core/compression/value-packer.js';
+import type { ValueCompressor } from '../../src/core/compression/value-packer.js';
 import type { Entry } from '../../src/core/raft/types.js';
 import type { Caller, KvRequest, WriteReply } from '../../src/core/store/requests.js';
 import { SegmentKvStore } from '../../src/core/store/segment-kv-store.js';
@@ -19,7 +19,7 @@ import type { KvStore } from '../../src/core/store/store.js';
 import { KeyEventBuffer } from '../../src/core/store/watch/key-event-buffer.js';
 import { pinTo } from '../../src/net/grpc/cluster-pin.js';
 import { MapStore } from '../oracle/map-store.js';
-import { leftoversIn } from '../support/leftovers.js';
+import { findLeaks } from '../support/leftovers.js';
 import { scriptsOf } from './as-script.js';
 import { DictionaryCounts } from './dictionary-counts.js';
 import { RAFT_FAULTS } from './fault-counts.js';
@@ -39,7 +39,7 @@ import type { World } from './world.js';
 const DICTIONARIES_AFTER_HEALING_MS = 20_000;
 
 /** The node's state machine, with checks. */
-class WatchedStateMachine extends StateMachine {
+class CheckedStateMachine extends StateMachine {
   private readonly host: string;
   private readonly invariants: Invariants;
 
@@ -66,7 +66,7 @@ class WatchedStateMachine extends StateMachine {
 }
 
 /** Both stores give the same guarantees, so a failure with only one of them is a bug in that store. */
-function newStore(kind: StoreKind, packer: ValuePacker, keyEvents: KeyEventBuffer): KvStore {
+function newStore(kind: StoreKind, packer: ValueCompressor, keyEvents: KeyEventBuffer): KvStore {
   return kind === 'map' ? new MapStore() : new SegmentKvStore({ packer, keyEvents });
 }
 
@@ -93,7 +93,7 @@ export class RaftSimPlane implements SimPlane {
     this.compression = compression;
     const keyEvents = new KeyEventBuffer(parts.watch);
     const store = newStore(world.parameters.store, compression.packer, keyEvents);
-    this.stateMachine = new WatchedStateMachine(host, world.invariants, store);
+    this.stateMachine = new CheckedStateMachine(host, world.invariants, store);
     this.router = new Router({
       stateMachine: this.stateMachine,
       forwarder: new RequestSender(world, { host, thread }, prng.fork(), pinTo(parts.clusterId)),
@@ -145,7 +145,7 @@ export class RaftSimPlane implements SimPlane {
 
 export class RaftMode implements SimMode {
   readonly faultKinds = FAULTS;
-  readonly ended = undefined;
+  readonly earlyEndReason = undefined;
   readonly keysToRead = [];
   readonly faults = RAFT_FAULTS;
   private readonly world: World;
@@ -164,7 +164,7 @@ export class RaftMode implements SimMode {
   newPlane(deps: PlaneDeps): PlaneSetup {
     const plane = new RaftSimPlane(this.world, deps);
     this.planes.set(deps.host, plane);
-    return { plane, controlOptions: {}, controlParts: {} };
+    return { plane, controlOptions: {}, controlDeps: {} };
   }
 
   onEvent(_host: string, event: ControlEvent): void {
@@ -192,7 +192,7 @@ export class RaftMode implements SimMode {
     // The invariants are checked where they apply: in disks, control sides and state machines.
   }
 
-  disagreement(): string | undefined {
+  divergence(): string | undefined {
     const { world } = this;
     const leader = world.leader();
     if (leader === undefined) return 'nobody leads';
@@ -204,7 +204,7 @@ export class RaftMode implements SimMode {
       world.invariants.compareState(host, stateMachine.appliedIndex, stateMachine.store.stateHash());
       const { store } = stateMachine;
       if (!store.batches.isEmpty) return `I52: ${host} keeps a staged batch`;
-      const left = store instanceof SegmentKvStore ? leftoversIn(store.segmentStore) : undefined;
+      const left = store instanceof SegmentKvStore ? findLeaks(store.segmentStore) : undefined;
       if (left !== undefined) return `I26: ${left}`;
     }
     return undefined;
@@ -215,11 +215,11 @@ export class RaftMode implements SimMode {
   }
 
   checkAtEnd(): void {
-    // `disagreement` has compared everything.
+    // `divergence` has compared everything.
   }
 
   private problemOf(node: SimNode, leader: SimNode): string | undefined {
-    const problem = followingProblem(node, leader);
+    const problem = followerProblem(node, leader);
     if (problem !== undefined) return problem;
     const applied = this.planes.get(node.host)?.stateMachine.appliedIndex;
     const needed = this.planes.get(leader.host)?.stateMachine.appliedIndex;
@@ -231,7 +231,7 @@ export class RaftMode implements SimMode {
  * Why the node does not follow `leader` as a voter; undefined when it does, or is the leader.
  * @param spareRole The role that the node must have instead, if it is not to vote.
  */
-export function followingProblem(
+export function followerProblem(
   { proc }: SimNode,
   leader: SimNode,
   spareRole?: 'learner' | 'worker',

@@ -1,7 +1,7 @@
 /** Lists the situations that clients must reach over many runs, and counts their occurrences. */
 import type { Mode } from '../../src/base/ids.js';
 
-const IN_ANY_MODE = [
+const COMMON_POINTS = [
   'values of several fragments written',
   'keys seen to expire',
   'absolute times checked',
@@ -22,7 +22,7 @@ const IN_ANY_MODE = [
   'manual failovers',
 ] as const;
 /** Memory limits and near caches are drawn only in ecc mode. */
-const IN_ECC_MODE = [
+const ECC_POINTS = [
   'writes refused for want of memory',
   'reads answered near',
   'transaction histories found serializable',
@@ -32,18 +32,18 @@ const IN_ECC_MODE = [
   'shutdown images adopted by a journal',
 ] as const;
 
-export type Situation = (typeof IN_ANY_MODE)[number] | (typeof IN_ECC_MODE)[number];
+export type CoveragePoint = (typeof COMMON_POINTS)[number] | (typeof ECC_POINTS)[number];
 
-export class Reach {
-  private readonly times: Map<Situation, number>;
+export class Coverage {
+  private readonly times: Map<CoveragePoint, number>;
 
   constructor(mode: Mode) {
-    const situations = mode === 'ecc' ? [...IN_ANY_MODE, ...IN_ECC_MODE] : IN_ANY_MODE;
-    this.times = new Map(situations.map((name) => [name, 0]));
+    const points = mode === 'ecc' ? [...COMMON_POINTS, ...ECC_POINTS] : COMMON_POINTS;
+    this.times = new Map(points.map((name) => [name, 0]));
   }
 
-  count(situation: Situation): void {
-    this.times.set(situation, (this.times.get(situation) ?? 0) + 1);
+  count(point: CoveragePoint): void {
+    this.times.set(point, (this.times.get(point) ?? 0) + 1);
   }
 
   counts(): Readonly<Record<string, number>> {

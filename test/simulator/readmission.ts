@@ -15,11 +15,11 @@ const PAUSE_MS = 200;
  */
 export async function readmit(world: World, node: SimNode): Promise<void> {
   const { host } = node;
-  if (!(await untilInForce(world, (control) => control.removeNode(host), 'NOT_A_MEMBER'))) return;
+  if (!(await untilApplied(world, (control) => control.removeNode(host), 'NOT_A_MEMBER'))) return;
   world.trace.record(world.time.nowMs, host, 'removed');
   node.crash();
   node.loseDisk();
-  await untilInForce(world, (control) => control.expectNode(host), 'INVALID_ARGUMENT');
+  await untilApplied(world, (control) => control.expectNode(host), 'INVALID_ARGUMENT');
   world.trace.record(world.time.nowMs, host, 'expected');
   node.start();
 }
@@ -28,7 +28,7 @@ export async function readmit(world: World, node: SimNode): Promise<void> {
  * @param already The refusal which means that the step had taken effect and its reply was lost.
  * @returns Whether the step is in effect, which is false if it is refused permanently.
  */
-async function untilInForce(world: World, step: Step, already: DcacheError['code']): Promise<boolean> {
+async function untilApplied(world: World, step: Step, already: DcacheError['code']): Promise<boolean> {
   for (;;) {
     try {
       await atLeader(world, step);

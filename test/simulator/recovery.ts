@@ -12,30 +12,30 @@ import { pause } from './administrator.js';
  * This exceeds every timeout of a node, of which joining is the longest, so that requests lost before the healing have
  * timed out.
  */
-const BOUND_MS = 60_000;
+const TIMEOUT_MS = 60_000;
 const POLL_INTERVAL_MS = 100;
 const MAX_RETRIES = 400;
-const OPERATIONS_EACH = 3;
+const OPERATIONS_PER_CLIENT = 3;
 const PAUSE_MS = 50;
 
 export interface Recovery {
-  readonly ended: boolean;
+  readonly isFinished: boolean;
   /** Returns what has not happened within the bound, or undefined. */
   readonly problem: string | undefined;
 }
 
 export function recover(world: World, clients: readonly SimClient[]): Recovery {
   const { time } = world;
-  const deadlineMs = time.nowMs + BOUND_MS;
-  const state = { ended: false, problem: undefined as string | undefined };
+  const deadlineMs = time.nowMs + TIMEOUT_MS;
+  const state = { isFinished: false, problem: undefined as string | undefined };
   let unanswered = clients.length;
   for (const [number, client] of clients.entries()) {
     client.stop();
     const keys = world.mode.keysToRead.filter((_, i) => i % clients.length === number);
     void serve(world, client, keys)
-      .then(() => (number === 0 ? client.seeOneExpire(MAX_RETRIES) : undefined))
-      .then(() => (number === 0 ? client.seeScriptExpire(false, MAX_RETRIES) : undefined))
-      .then(() => (number === 0 ? client.seeScriptExpire(true, MAX_RETRIES) : undefined))
+      .then(() => (number === 0 ? client.observeExpiry(MAX_RETRIES) : undefined))
+      .then(() => (number === 0 ? client.observeScriptExpiry(false, MAX_RETRIES) : undefined))
+      .then(() => (number === 0 ? client.observeScriptExpiry(true, MAX_RETRIES) : undefined))
       .then(() => (number === 0 ? client.checkAbsoluteTime(MAX_RETRIES) : undefined))
       .then(() => unanswered--);
   }
@@ -44,20 +44,20 @@ export function recover(world: World, clients: readonly SimClient[]): Recovery {
   const check = (): void => {
     // This is always checked, because nodes whose memory limit cannot hold their share end the run and refuse all
     // requests.
-    const disagreement =
-      world.mode.disagreement() ??
-      world.users.disagreement(world.nodes.map(({ host }) => host)) ??
-      world.discovery.disagreement();
+    const divergence =
+      world.mode.divergence() ??
+      world.users.divergence(world.nodes.map(({ host }) => host)) ??
+      world.discovery.divergence();
     const problem =
       unanswered > 0
         ? `${unanswered} clients wait for an answer`
-        : (disagreement ?? world.queue.problem ?? world.transactions.problem);
+        : (divergence ?? world.queue.problem ?? world.transactions.problem);
     if (problem !== undefined && time.nowMs < deadlineMs) {
       time.after(POLL_INTERVAL_MS, check);
       return;
     }
     if (problem === undefined) world.mode.checkAtEnd();
-    state.ended = true;
+    state.isFinished = true;
     state.problem = problem;
   };
   time.after(POLL_INTERVAL_MS, check);
@@ -77,7 +77,7 @@ async function serve(world: World, client: SimClient, keys: readonly string[]): 
   if (world.parameters.workload.hashesPercent > 0) {
     for (const hash of HASH_KEYS) await client.performHash(world.hashes.readAll(hash), MAX_RETRIES);
   }
-  for (let done = 0; done < OPERATIONS_EACH;) {
+  for (let done = 0; done < OPERATIONS_PER_CLIENT;) {
     const operation = client.drawOperation();
     const outcome = await client.perform(operation, MAX_RETRIES);
     done = outcome === 'done' ? done + 1 : 0;

@@ -8,7 +8,7 @@ import type { KvReply, KvRequest } from '../../src/core/store/requests.js';
 
 import { asScript } from './as-script.js';
 
-export interface Rephrased {
+export interface RequestVariant {
   readonly request: KvRequest;
   /** Converts the reply to the operation's result, or a refusal to its error. */
   readonly meaning: (reply: KvReply) => KvReply | DcacheError;
@@ -18,20 +18,20 @@ const ONE_IN = 5;
 const unchanged = (reply: KvReply): KvReply => reply;
 
 /** Turns that share of the requests into scripts. Half of the reads among them are allowed to write. */
-export function maybeScripted(request: KvRequest, prng: Prng, percent: number): Rephrased | undefined {
+export function maybeScripted(request: KvRequest, prng: Prng, percent: number): RequestVariant | undefined {
   if (percent === 0 || !prng.chance(percent, 100)) return undefined;
   return asScript(request, prng.chance(1, 2), prng.chance(1, 8), prng.chance(1, 2));
 }
 
-export function rephrase(request: KvRequest, prng: Prng): Rephrased {
+export function pickVariant(request: KvRequest, prng: Prng): RequestVariant {
   if (!prng.chance(1, ONE_IN)) return { request, meaning: unchanged };
   const script = prng.chance(1, 3) ? asScript(request, prng.chance(1, 2), prng.chance(1, 5)) : undefined;
   if (script !== undefined) return script;
-  const inOtherWords = prng.chance(1, 2) ? differently(request) : { request, meaning: unchanged };
-  return prng.chance(1, 2) ? alone(inOtherWords) : inOtherWords;
+  const variant = prng.chance(1, 2) ? equivalentRequest(request) : { request, meaning: unchanged };
+  return prng.chance(1, 2) ? inTransaction(variant) : variant;
 }
 
-function differently(request: KvRequest): Rephrased {
+function equivalentRequest(request: KvRequest): RequestVariant {
   switch (request.type) {
     case 'get':
       return { request: { ...request, range: { first: 0, last: -1 } }, meaning: unchanged };
@@ -48,13 +48,13 @@ function differently(request: KvRequest): Rephrased {
 }
 
 /** Returns the same request, or occasionally a transaction that contains only it. */
-export function maybeAlone(request: KvRequest, prng: Prng): Rephrased {
+export function maybeInTransaction(request: KvRequest, prng: Prng): RequestVariant {
   const reported = { request, meaning: unchanged };
-  return prng.chance(1, ONE_IN) ? alone(reported) : reported;
+  return prng.chance(1, ONE_IN) ? inTransaction(reported) : reported;
 }
 
 /** Wraps a request in a transaction. */
-function alone({ request, meaning }: Rephrased): Rephrased {
+function inTransaction({ request, meaning }: RequestVariant): RequestVariant {
   if (!('key' in request) || request.type === 'transaction') return { request, meaning };
   return {
     request: { type: 'transaction', key: request.key, unchanged: [], requests: [request] },

@@ -11,13 +11,13 @@ import type { Prng } from '../../src/base/prng.js';
 import { type Caller, isWrite, type KvReply, type KvRequest } from '../../src/core/store/requests.js';
 import type { ClusterPin } from '../../src/net/grpc/cluster-pin.js';
 import { settle } from '../support/callers.js';
-import { call, type Party } from './call.js';
+import { call, type CallEndpoint } from './call.js';
 import type { Network } from './network.js';
 
 /** A node replies within the request's timeout. This allows for the round trip. */
 const GRACE_MS = 100;
 
-export interface RequestListener extends Party {
+export interface RequestListener extends CallEndpoint {
   readonly cluster: string;
   readonly service: Pick<RpcServer, 'checkCluster' | 'checkFounded' | 'topology'>;
   execute(request: KvRequest, timeoutMs: number, forwarded: boolean): Promise<KvReply>;
@@ -40,11 +40,11 @@ export interface RequestWorld {
 
 export class RequestSender implements Forwarder {
   private readonly world: RequestWorld;
-  private readonly self: Party;
+  private readonly self: CallEndpoint;
   private readonly prng: Prng;
   private readonly pin: ClusterPin;
 
-  constructor(world: RequestWorld, self: Party, prng: Prng, pin: ClusterPin) {
+  constructor(world: RequestWorld, self: CallEndpoint, prng: Prng, pin: ClusterPin) {
     this.world = world;
     this.self = self;
     this.prng = prng;
@@ -61,7 +61,7 @@ export class RequestSender implements Forwarder {
 
   async execute(clientAddress: string, request: KvRequest, timeoutMs: number, forwarded: boolean): Promise<KvReply> {
     const { network } = this.world;
-    const meant = this.pin.id;
+    const expectedId = this.pin.id;
     const port = this.world.requestPort(clientAddress);
     const { listener } = port;
     if (listener === undefined || !network.connects(this.self.host, port.host)) {
@@ -69,7 +69,7 @@ export class RequestSender implements Forwarder {
     }
     // A lost packet shows as a broken connection, or as no answer at all.
     const breaks = network.losesCalls && this.prng.chance(1, 2);
-    const maxWaitMs = !breaks ? timeoutMs + GRACE_MS : Math.min(timeoutMs, network.noticeMs() + 200);
+    const maxWaitMs = !breaks ? timeoutMs + GRACE_MS : Math.min(timeoutMs, network.detectionMs() + 200);
     const answer = await call({
       network,
       from: this.self,
@@ -77,8 +77,8 @@ export class RequestSender implements Forwarder {
       // The connection is to this incarnation, not to a later one.
       listener: () => (listener.thread.alive ? listener : undefined),
       serve: async () => {
-        if (!isFor(meant, listener)) return undefined;
-        listener.service.checkFounded(meant);
+        if (!isFor(expectedId, listener)) return undefined;
+        listener.service.checkFounded(expectedId);
         const reply = await listener.execute(request, timeoutMs, forwarded);
         return { reply, listener, clusterId: listener.service.topology.current.clusterId };
       },
@@ -99,7 +99,7 @@ export class RequestSender implements Forwarder {
 
   private notConnected(clientAddress: string): Promise<KvReply> {
     return new Promise((_, reject) => {
-      this.self.thread.after(this.world.network.noticeMs(), () =>
+      this.self.thread.after(this.world.network.detectionMs(), () =>
         reject(new DcacheError('UNREACHABLE', `${clientAddress} cannot be connected to`)),
       );
     });

@@ -10,7 +10,7 @@ import type { KvInput, KvResult } from '../checker/kv-model.js';
 import type { HistoryEvent } from '../checker/recorder.js';
 import { SimCluster, type Verdict } from './cluster.js';
 import type { FaultCounts } from './fault-counts.js';
-import { expectNeighbour } from './neighbour.js';
+import { scheduleNeighbour } from './neighbour.js';
 import { drawParameters, type Parameters } from './scenario/parameters.js';
 import { Trace } from './trace.js';
 import { promisesSettled } from './virtual-time.js';
@@ -34,7 +34,7 @@ export interface RunReport {
   readonly snapshotsSent: number;
   readonly faults: FaultCounts;
   /** Describes the loss beyond the fault tolerance that ended the run early. */
-  readonly beyondPromise: string | undefined;
+  readonly beyondTolerance: string | undefined;
   /** The counts of actions and checks, with the same names in every run of a mode. */
   readonly counts: Readonly<Record<string, number>>;
   /** False when the checker gave up on some key. */
@@ -66,7 +66,7 @@ export async function runWith(seed: number, parameters: Parameters, options: Run
   process.on('unhandledRejection', onRejection);
   const cluster = new SimCluster(world, 1);
   const clusters = [cluster];
-  expectNeighbour(world, { seed, print, logger, onBegun: (neighbour) => clusters.push(neighbour) });
+  scheduleNeighbour(world, { seed, print, logger, onStarted: (neighbour) => clusters.push(neighbour) });
   try {
     cluster.start();
     let isDirected = false;
@@ -137,7 +137,7 @@ function report(seed: number, cluster: SimCluster, clusters: readonly SimCluster
     snapshots: invariants.snapshots,
     snapshotsSent: world.snapshotsSent,
     faults,
-    beyondPromise: clusters.map(({ world: { mode } }) => mode.ended).find((reason) => reason !== undefined),
+    beyondTolerance: clusters.map(({ world: { mode } }) => mode.earlyEndReason).find((reason) => reason !== undefined),
     counts: { ...world.mode.counts(), ...world.reach.counts() },
     historyDecided: check.verdict !== 'undecided',
     history: history.events(),

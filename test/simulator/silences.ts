@@ -3,36 +3,36 @@
  * silences do the recording.
  */
 
-interface Silence {
+interface MessageGap {
   readonly lastMs: number;
   /** The longest gap between two messages, or from the leader's election to the first. */
   readonly longestMs: number;
 }
 
-interface Leading {
+interface Leadership {
   readonly host: string;
   readonly sinceMs: number;
   /** The silences by node name. */
-  readonly silences: Map<string, Silence>;
+  readonly gaps: Map<string, MessageGap>;
 }
 
-export class Silences {
+export class MessageGaps {
   private readonly nowMs: () => number;
-  private readonly leaders = new Map<number, Leading>();
+  private readonly leaders = new Map<number, Leadership>();
 
   constructor(nowMs: () => number) {
     this.nowMs = nowMs;
   }
 
   onLeader(host: string, term: number): void {
-    if (!this.leaders.has(term)) this.leaders.set(term, { host, sinceMs: this.nowMs(), silences: new Map() });
+    if (!this.leaders.has(term)) this.leaders.set(term, { host, sinceMs: this.nowMs(), gaps: new Map() });
   }
 
   /** Records that the leader of that term has received a message with that term from `from`. */
-  onHeard(host: string, term: number, from: string): void {
+  onReceived(host: string, term: number, from: string): void {
     const leading = this.leaders.get(term);
     if (leading?.host !== host) return;
-    leading.silences.set(from, { lastMs: this.nowMs(), longestMs: this.silentMs(leading, from) });
+    leading.gaps.set(from, { lastMs: this.nowMs(), longestMs: this.silentMs(leading, from) });
   }
 
   /** Returns the longest silence so far, or Infinity if no leader of that term is known. */
@@ -43,11 +43,11 @@ export class Silences {
 
   /** The time since the leader last heard from that node, or Infinity if it never has, as with the leader itself. */
   currentMs(term: number, from: string): number {
-    return this.nowMs() - (this.leaders.get(term)?.silences.get(from)?.lastMs ?? -Infinity);
+    return this.nowMs() - (this.leaders.get(term)?.gaps.get(from)?.lastMs ?? -Infinity);
   }
 
-  private silentMs({ sinceMs, silences }: Leading, from: string): number {
-    const { lastMs, longestMs } = silences.get(from) ?? { lastMs: sinceMs, longestMs: 0 };
+  private silentMs({ sinceMs, gaps }: Leadership, from: string): number {
+    const { lastMs, longestMs } = gaps.get(from) ?? { lastMs: sinceMs, longestMs: 0 };
     return Math.max(longestMs, this.nowMs() - lastMs);
   }
 }

@@ -8,7 +8,7 @@ import type { SimThread } from './thread.js';
 
 const TIMINGS = {
   checkIntervalMs: 20,
-  againMs: 40,
+  retryMs: 40,
   renewMs: 80,
   changedMs: 30,
   minStoredBytes: 100,
@@ -16,8 +16,8 @@ const TIMINGS = {
 };
 const MAX_TRIAL_MS = 40;
 
-/** @param isOver Whether trials have stopped returning, so that no further dictionaries are added. */
-export function simCompression(thread: SimThread, prng: Prng, isOver = (): boolean => false): CompressionOptions {
+/** @param isStopped Whether trials have stopped returning, so that no further dictionaries are added. */
+export function simCompression(thread: SimThread, prng: Prng, isStopped = (): boolean => false): CompressionOptions {
   return {
     rules: { isOn: true, exceptPrefixes: [] },
     timings: TIMINGS,
@@ -26,7 +26,7 @@ export function simCompression(thread: SimThread, prng: Prng, isOver = (): boole
     random: () => prng.below(1_000_000) / 1_000_000,
     tryDictionary: (job) =>
       new Promise((resolve) => {
-        if (isOver()) return;
+        if (isStopped()) return;
         // Each dictionary is better than the previous one, as if the cached data had changed.
         const trial = { ...tryDictionary({ ...job, mostBytes: 2_000 }), share: 0.5, presentShare: 1 };
         thread.after(prng.between(1, MAX_TRIAL_MS), () => resolve(trial));

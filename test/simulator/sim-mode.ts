@@ -49,7 +49,7 @@ export interface PlaneDeps {
 export interface PlaneSetup {
   readonly plane: SimPlane;
   readonly controlOptions: Partial<ControlOptions>;
-  readonly controlParts: Partial<ControlDeps>;
+  readonly controlDeps: Partial<ControlDeps>;
 }
 
 export interface SimMode {
@@ -72,11 +72,11 @@ export interface SimMode {
   /** Called after each event of the run. */
   check(): void;
   /** Returns how the healed cluster deviates from the expected state, or undefined. */
-  disagreement(): string | undefined;
+  divergence(): string | undefined;
   /** Called when all faults are healed. */
   onHealed(): void;
   /** Returns why the run ends here without a failure, or undefined if it continues. */
-  readonly ended: string | undefined;
+  readonly earlyEndReason: string | undefined;
   /** Keys that are read once more after the recovery. */
   readonly keysToRead: readonly string[];
   /** The counts of actions and checks, with the same names in every run of the mode. */
@@ -84,5 +84,5 @@ export interface SimMode {
   /** Called once, when the cluster has recovered. */
   checkAtEnd(): void;
   /** Adjusts the history before it is checked. By default it is unchanged. */
-  judged?(events: readonly HistoryEvent<KvInput, KvResult>[]): readonly HistoryEvent<KvInput, KvResult>[];
+  adjustHistory?(events: readonly HistoryEvent<KvInput, KvResult>[]): readonly HistoryEvent<KvInput, KvResult>[];
 }

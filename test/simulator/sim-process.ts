@@ -36,7 +36,7 @@ import { SimSnapshotFiles } from './snapshot-files.js';
 import { MachineClock, SimThread } from './thread.js';
 
 /** The time that an exiting process gives its sockets to flush. */
-const LAST_ANSWERS_MS = 5;
+const FLUSH_GRACE_MS = 5;
 
 export interface ProcessWorld extends PeerWorld, RequestWorld {
   /** The identity of its cluster. */
@@ -68,7 +68,7 @@ export interface ProcessOptions {
   readonly crash: () => void;
 }
 
-const BEAT_MS = 100;
+const HEARTBEAT_MS = 100;
 
 export class SimProcess implements PeerListener {
   readonly host: string;
@@ -131,7 +131,7 @@ export class SimProcess implements PeerListener {
     this.transport = new SimPeerTransport(world, { host, thread: this.controlThread }, prng.fork(), (message) =>
       world.invariants.onSend(disk, message),
     );
-    const { plane, controlOptions, controlParts } = world.mode.newPlane({
+    const { plane, controlOptions, controlDeps } = world.mode.newPlane({
       host,
       nodeIdentity,
       disk,
@@ -169,12 +169,12 @@ export class SimProcess implements PeerListener {
         publishLease: () => undefined,
         newClusterId: () => Array.from({ length: 4 }, () => prng.uint32().toString(16).padStart(8, '0')).join(''),
         close: () => Promise.resolve(),
-        ...controlParts,
+        ...controlDeps,
       },
       { emit: (event) => this.emit(event), fail: onDefect },
     );
     this.transport.serve(this.control);
-    this.beat();
+    this.heartbeat();
     world.onProcess(this);
   }
 
@@ -182,9 +182,9 @@ export class SimProcess implements PeerListener {
     return this.service.topology;
   }
 
-  private beat(): void {
+  private heartbeat(): void {
     this.pulse++;
-    this.dataThread.after(BEAT_MS, () => this.beat());
+    this.dataThread.after(HEARTBEAT_MS, () => this.heartbeat());
   }
 
   /** PeerListener: the control port belongs to the control thread. */
@@ -220,7 +220,7 @@ export class SimProcess implements PeerListener {
   }
 
   resume(): void {
-    this.machine.goOn();
+    this.machine.resume();
     this.controlThread.resume();
     this.dataThread.resume();
   }
@@ -248,7 +248,7 @@ export class SimProcess implements PeerListener {
         stopWaiting();
         this.plane.stop();
         // The last replies are sent.
-        dataThread.after(LAST_ANSWERS_MS, onStopped);
+        dataThread.after(FLUSH_GRACE_MS, onStopped);
       };
       const stopWaiting = dataThread.after(maxWaitMs, finish);
       void this.plane.drain().then(() => dataThread.soon(finish));
@@ -256,10 +256,10 @@ export class SimProcess implements PeerListener {
   }
 
   /** Stops both threads immediately. */
-  end(): void {
-    this.controlThread.end();
-    this.dataThread.end();
-    this.logThread.end();
+  kill(): void {
+    this.controlThread.terminate();
+    this.dataThread.terminate();
+    this.logThread.terminate();
     this.disk.unmount();
     this.world.onEnded(this.host);
   }

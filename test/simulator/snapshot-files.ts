@@ -17,7 +17,7 @@ import type { Prng } from '../../src/base/prng.js';
 import type { SimThread } from './thread.js';
 
 /** What is durable on one disk. */
-export interface SnapshotFolder {
+export interface SnapshotDir {
   readonly files: Map<string, Uint8Array>;
   /** How long a removal waits before it lists the directory. */
   removalDelayMs?: number;
@@ -27,12 +27,12 @@ export interface SnapshotFolder {
 const PIECE_BYTES = 8192;
 
 export class SimSnapshotFiles implements SnapshotFiles {
-  private readonly folder: SnapshotFolder;
+  private readonly folder: SnapshotDir;
   private readonly thread: SimThread;
   private readonly prng: Prng;
   private readonly maxStepMs: number;
 
-  constructor(folder: SnapshotFolder, thread: SimThread, maxStepMs: number, prng: Prng) {
+  constructor(folder: SnapshotDir, thread: SimThread, maxStepMs: number, prng: Prng) {
     this.folder = folder;
     this.thread = thread;
     this.maxStepMs = maxStepMs;
@@ -73,11 +73,11 @@ export class SimSnapshotFiles implements SnapshotFiles {
 
   async removeUpTo(index: number, kept: readonly string[]): Promise<void> {
     await this.step(this.folder.removalDelayMs);
-    const gone = [...this.folder.files.keys()].filter(
+    const obsolete = [...this.folder.files.keys()].filter(
       (name) => (indexOfSnapshot(name) ?? Infinity) <= index && !kept.includes(name),
     );
     await this.step();
-    for (const name of gone) {
+    for (const name of obsolete) {
       this.folder.files.delete(name);
       this.folder.onRemove(name);
     }

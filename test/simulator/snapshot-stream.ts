@@ -7,11 +7,11 @@ import { DcacheError } from '../../src/base/errors.js';
 import type { NodeIdentity } from '../../src/core/cluster/membership/node-identity.js';
 import { decodePeerMessage, encodePeerMessage } from '../../src/core/raft/message-codec.js';
 import type { SnapshotMessage } from '../../src/core/raft/messages.js';
-import type { Party } from './call.js';
+import type { CallEndpoint } from './call.js';
 
 export interface SnapshotStreamOptions {
-  readonly from: Party;
-  readonly to: Party;
+  readonly from: CallEndpoint;
+  readonly to: CallEndpoint;
   readonly handler: PeerHandler;
   readonly nodeIdentity: NodeIdentity;
   readonly message: SnapshotMessage;
@@ -22,8 +22,8 @@ export interface SnapshotStreamOptions {
 
 export async function streamSnapshot(options: SnapshotStreamOptions): Promise<void> {
   const { from, to, handler, nodeIdentity, message, pieces, ask } = options;
-  const stream = new ReceivingEnd(handler);
-  const forget = from.thread.whenEnded(() => to.thread.post(() => void stream.abort()));
+  const stream = new SnapshotSink(handler);
+  const removeExitListener = from.thread.onExit(() => to.thread.post(() => void stream.abort()));
   try {
     await ask(() => stream.open(nodeIdentity, encodePeerMessage(message)));
     for await (const piece of pieces) await ask(() => stream.write(piece));
@@ -32,15 +32,15 @@ export async function streamSnapshot(options: SnapshotStreamOptions): Promise<vo
     to.thread.post(() => void stream.abort());
     throw error;
   } finally {
-    forget();
+    removeExitListener();
   }
 }
 
 /** On the receiver's thread. */
-class ReceivingEnd {
+class SnapshotSink {
   private readonly handler: PeerHandler;
   private receiver: SnapshotReceiver | undefined;
-  private ended = false;
+  private isClosed = false;
 
   constructor(handler: PeerHandler) {
     this.handler = handler;
@@ -51,7 +51,7 @@ class ReceivingEnd {
     const message = decodePeerMessage(bytes);
     if (message.type !== 'snapshot') throw new DcacheError('INVALID_ARGUMENT', 'not a snapshot');
     const receiver = await this.handler.onSnapshotStream(message);
-    if (this.ended) await receiver.abort();
+    if (this.isClosed) await receiver.abort();
     else this.receiver = receiver;
   }
 
@@ -61,8 +61,8 @@ class ReceivingEnd {
 
   async finish(): Promise<void> {
     const { receiver } = this;
-    if (receiver === undefined || this.ended) throw new DcacheError('UNREACHABLE', 'the stream has ended');
-    this.ended = true;
+    if (receiver === undefined || this.isClosed) throw new DcacheError('UNREACHABLE', 'the stream has ended');
+    this.isClosed = true;
     try {
       await receiver.finish();
     } catch (error) {
@@ -72,8 +72,8 @@ class ReceivingEnd {
   }
 
   async abort(): Promise<void> {
-    if (this.ended) return;
-    this.ended = true;
+    if (this.isClosed) return;
+    this.isClosed = true;
     await this.receiver?.abort();
   }
 }

@@ -27,7 +27,7 @@ export class MachineClock {
     this.stoppedAtMs ??= this.time.nowMs;
   }
 
-  goOn(): void {
+  resume(): void {
     this.pausedMs += this.time.nowMs - (this.stoppedAtMs ?? this.time.nowMs);
     this.stoppedAtMs = undefined;
   }
@@ -47,12 +47,12 @@ export class SimThread implements Scheduler {
   private readonly options: ThreadOptions;
   private readonly waiting: (() => void)[] = [];
   private iterationCount = 0;
-  private ended = false;
+  private hasExited = false;
   private held = false;
   /** The thread is blocked in a system call until this time. */
   private busyUntilMs = 0;
   private wakeScheduled = false;
-  private readonly endListeners = new Set<() => void>();
+  private readonly exitListeners = new Set<() => void>();
 
   constructor(time: VirtualTime, options: ThreadOptions) {
     this.time = time;
@@ -60,7 +60,7 @@ export class SimThread implements Scheduler {
   }
 
   get alive(): boolean {
-    return !this.ended;
+    return !this.hasExited;
   }
 
   get paused(): boolean {
@@ -79,7 +79,7 @@ export class SimThread implements Scheduler {
 
   /** Queues a task for the thread, from its own timers or from outside. */
   post(task: () => void): void {
-    if (this.ended) return;
+    if (this.hasExited) return;
     if (this.waiting.length === 0 && !this.held && this.busyUntilMs <= this.time.nowMs) {
       this.perform(task);
       return;
@@ -103,18 +103,18 @@ export class SimThread implements Scheduler {
   }
 
   /** Stops the thread permanently. */
-  end(): void {
-    if (this.ended) return;
-    this.ended = true;
+  terminate(): void {
+    if (this.hasExited) return;
+    this.hasExited = true;
     this.waiting.length = 0;
-    for (const listener of this.endListeners) listener();
-    this.endListeners.clear();
+    for (const listener of this.exitListeners) listener();
+    this.exitListeners.clear();
   }
 
   /** Calls `listener` when the thread ends, and returns the function that unregisters it. */
-  whenEnded(listener: () => void): () => void {
-    this.endListeners.add(listener);
-    return () => this.endListeners.delete(listener);
+  onExit(listener: () => void): () => void {
+    this.exitListeners.add(listener);
+    return () => this.exitListeners.delete(listener);
   }
 
   soon(task: () => void): void {
@@ -125,7 +125,7 @@ export class SimThread implements Scheduler {
     this.time.after(SLICE_MS, () => this.post(task));
   }
 
-  whenGathered(task: () => void): void {
+  whenBatched(task: () => void): void {
     this.nextIteration(task);
   }
 
@@ -148,7 +148,7 @@ export class SimThread implements Scheduler {
   }
 
   private perform(task: () => void): void {
-    if (this.ended) return;
+    if (this.hasExited) return;
     this.iterationCount++;
     try {
       task();
@@ -158,11 +158,11 @@ export class SimThread implements Scheduler {
   }
 
   private wakeLater(): void {
-    if (this.wakeScheduled || this.held || this.ended) return;
+    if (this.wakeScheduled || this.held || this.hasExited) return;
     this.wakeScheduled = true;
     this.time.at(this.busyUntilMs, () => {
       this.wakeScheduled = false;
-      if (this.held || this.ended) return;
+      if (this.held || this.hasExited) return;
       const task = this.waiting.shift();
       if (task !== undefined) this.perform(task);
       if (this.waiting.length > 0) this.wakeLater();

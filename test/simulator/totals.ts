@@ -17,7 +17,7 @@ export class Totals {
   snapshots = 0;
   snapshotsSent = 0;
   undecidedHistories = 0;
-  beyondPromise = 0;
+  beyondTolerance = 0;
   private readonly counts = new Map<string, number>();
 
   constructor(mode: Mode) {
@@ -36,7 +36,7 @@ export class Totals {
     this.snapshots += report.snapshots;
     this.snapshotsSent += report.snapshotsSent;
     if (!report.historyDecided) this.undecidedHistories++;
-    if (report.beyondPromise !== undefined) this.beyondPromise++;
+    if (report.beyondTolerance !== undefined) this.beyondTolerance++;
     for (const [name, count] of Object.entries(report.counts)) {
       this.counts.set(name, (this.counts.get(name) ?? 0) + count);
     }
@@ -50,9 +50,9 @@ export class Totals {
   }
 
   /** Returns the kinds of faults that never occurred, and the situations that no run reached. */
-  unreached(): readonly string[] {
-    const situations = [...this.counts].flatMap(([name, count]) => (count === 0 ? [name.trim()] : []));
-    return [...this.faults.missing(faultsOf(this.mode)), ...situations];
+  uncovered(): readonly string[] {
+    const points = [...this.counts].flatMap(([name, count]) => (count === 0 ? [name.trim()] : []));
+    return [...this.faults.missing(faultsOf(this.mode)), ...points];
   }
 
   describe(): string {
@@ -63,8 +63,8 @@ export class Totals {
       `  ${this.undecidedHistories} histories were too tangled for the checker`,
       `  ${this.committedEntries} entries committed under ${this.leaders} leaders`,
       `  ${this.snapshots} snapshots named in a log, ${this.snapshotsSent} sent`,
-      ...(this.beyondPromise > 0
-        ? [`  ${this.beyondPromise} ended early: more was lost than is promised, or a cap could not hold its part`]
+      ...(this.beyondTolerance > 0
+        ? [`  ${this.beyondTolerance} ended early: more was lost than is promised, or a cap could not hold its part`]
         : []),
       ...[...this.counts].map(([name, count]) => `  ${String(count)} ${name}`),
       ...faultsOf(this.mode).map((kind) => `  ${kind.padEnd(34)}${String(this.faults.of(kind)).padStart(8)}`),

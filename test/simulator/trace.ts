@@ -16,15 +16,15 @@ export class Trace {
     this.print = print;
   }
 
-  record(nowMs: number, who: string, what: string, ...details: readonly TraceDetail[]): void {
+  record(nowMs: number, source: string, event: string, ...details: readonly TraceDetail[]): void {
     this.number(nowMs * 1000);
-    this.text(who);
-    this.text(what);
+    this.text(source);
+    this.text(event);
     for (const detail of details) {
       if (typeof detail === 'number') this.number(detail);
       else this.text(String(detail));
     }
-    this.print?.(`${nowMs.toFixed(3).padStart(11)}  ${who.padEnd(8)}${what} ${details.join(' ')}`.trimEnd());
+    this.print?.(`${nowMs.toFixed(3).padStart(11)}  ${source.padEnd(8)}${event} ${details.join(' ')}`.trimEnd());
   }
 
   /** 16 hexadecimal digits. */
@@ -33,9 +33,9 @@ export class Trace {
   }
 
   private number(value: number): void {
-    const whole = Math.trunc(value);
-    this.mix(whole | 0);
-    this.mix(Math.trunc(whole / 2 ** 32) | 0);
+    const integer = Math.trunc(value);
+    this.mix(integer | 0);
+    this.mix(Math.trunc(integer / 2 ** 32) | 0);
   }
 
   private text(text: string): void {

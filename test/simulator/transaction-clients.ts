@@ -8,7 +8,7 @@ import { DcacheError } from '../../src/base/errors.js';
 import type { Prng } from '../../src/base/prng.js';
 import type { KvReply, KvRequest } from '../../src/core/store/requests.js';
 import type { ScriptedTransaction } from '../../src/core/store/scripts.js';
-import { encodedReplyIn, requestFor } from '../../src/redis/exec/program-request.js';
+import { encodedReplyOf, requestFor } from '../../src/redis/exec/program-request.js';
 import { decodeReplies, encodeCommands, encodeProgram } from '../../src/redis/scripts/program.js';
 import { APPEND_SCRIPT, AppendHistory, type AppendTransaction, commandsOf } from '../checker/append-history.js';
 import { decodeReply } from '../support/redis-replies.js';
@@ -133,7 +133,7 @@ export function commandsRequest(
 export function repliesIn(reply: KvReply): readonly unknown[] | undefined {
   if (reply.type === 'get') return [reply.value && toLatin1(reply.value)];
   assert(reply.type === 'transaction' && reply.encodedReply !== undefined, 'a program is answered with replies');
-  const replies = decodeReplies(encodedReplyIn(reply));
+  const replies = decodeReplies(encodedReplyOf(reply));
   assert(typeof replies === 'object', 'a small transaction is executed');
   const text =
     'refused' in replies ? toLatin1(replies.refused) : `*${replies.length}\r\n${replies.map(toLatin1).join('')}`;

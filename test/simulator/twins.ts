@@ -3,7 +3,7 @@
  * and deleted together. An atomic read of both must find them equal.
  */
 import type { Prng } from '../../src/base/prng.js';
-import { ALWAYS, FOREVER, type KeyRequest, type KvReply, type KvRequest } from '../../src/core/store/requests.js';
+import { ALWAYS, NO_EXPIRY, type KeyRequest, type KvReply, type KvRequest } from '../../src/core/store/requests.js';
 
 const PAIRS = 2;
 /** Together, two values exceed a segment of the smallest size. */
@@ -11,7 +11,7 @@ const VALUE_BYTES = [10, 10, 5_000, 40_000];
 
 const bytes = (text: string): Uint8Array => Buffer.from(text, 'latin1').slice();
 
-export class TwinWatch {
+export class KeyPairChecker {
   private readonly fail: (invariant: string, details: string) => void;
   private readonly mayBeMissed: boolean;
   private written = 0;
@@ -32,7 +32,7 @@ export class TwinWatch {
     const requests = keys.map((name): KeyRequest => {
       if (draw < 4) return { type: 'get', key: name };
       if (draw === 4) return { type: 'delete', key: name, condition: ALWAYS };
-      return { type: 'set', key: name, value, lifetime: FOREVER, condition: ALWAYS, returnOld: false };
+      return { type: 'set', key: name, value, lifetime: NO_EXPIRY, condition: ALWAYS, returnOld: false };
     });
     return { type: 'transaction', key, unchanged: [], requests };
   }
@@ -40,8 +40,8 @@ export class TwinWatch {
   onReply(reply: KvReply): void {
     const replies = reply.type === 'transaction' ? (reply.replies ?? []) : [];
     const values = replies.map((part) => (part.type === 'get' ? Buffer.from(part.value ?? []).toString('latin1') : ''));
-    const isParted = this.mayBeMissed && values.includes('');
-    if (!isParted && new Set(values).size > 1) {
+    const isPartlyMissing = this.mayBeMissed && values.includes('');
+    if (!isPartlyMissing && new Set(values).size > 1) {
       const shown = values.map((value) => `"${value.slice(0, 12)}"`).join(' and ');
       this.fail('a transaction is atomic', `two keys that are written together are ${shown}`);
     }

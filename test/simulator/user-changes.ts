@@ -16,7 +16,7 @@ export class UserChanges {
   }
 
   start(): void {
-    if (this.world.userLots.chance(1, 2)) void this.work();
+    if (this.world.userPrng.chance(1, 2)) void this.work();
   }
 
   /** A change in flight may still take effect. */
@@ -28,7 +28,7 @@ export class UserChanges {
   private async work(): Promise<void> {
     const { world } = this;
     for (;;) {
-      await pause(world, world.userLots.between(1, LONGEST_PAUSE_MS));
+      await pause(world, world.userPrng.between(1, LONGEST_PAUSE_MS));
       if (this.stopped) return;
       try {
         await atLeader(world, this.draw());
@@ -41,7 +41,7 @@ export class UserChanges {
   }
 
   private draw(): (control: ControlActor) => Promise<void> {
-    const prng = this.world.userLots;
+    const prng = this.world.userPrng;
     const name = prng.pick(NAMES);
     if (prng.chance(1, 4)) return (control) => control.removeUser(name);
     const hash = { salt: Uint8Array.of(prng.below(256)), cost: 14, hash: Uint8Array.of(prng.below(256)) };

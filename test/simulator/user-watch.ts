@@ -12,7 +12,7 @@ import type { Entry } from '../../src/core/raft/types.js';
 
 const textOf = (users: Users): string => toHex(encodeUsers(users));
 
-export class UserWatch {
+export class UserChecker {
   private readonly fail: (invariant: string, details: string) => void;
   private users = NO_USERS;
   /** The successive states of the users. The last one is current. */
@@ -22,7 +22,7 @@ export class UserWatch {
    * For the running incarnation on each host, the index in `history` of the state that it last reported, or must at
    * least report.
    */
-  private readonly places = new Map<string, number>();
+  private readonly positions = new Map<string, number>();
   private readonly reported = new Map<string, string>();
 
   constructor(fail: (invariant: string, details: string) => void) {
@@ -30,18 +30,18 @@ export class UserWatch {
   }
 
   onEvent(host: string, event: ControlEvent): void {
-    if (!this.places.has(host)) this.places.set(host, this.history.length - 1);
+    if (!this.positions.has(host)) this.positions.set(host, this.history.length - 1);
     if (event.type === 'committed') for (const entry of event.entries) this.onCommitted(entry);
     if (event.type === 'users') this.onReported(host, event.users);
   }
 
   onEnded(host: string): void {
-    this.places.delete(host);
+    this.positions.delete(host);
     this.reported.delete(host);
   }
 
   /** Returns undefined if all of `hosts` have reported the current users. */
-  disagreement(hosts: readonly string[]): string | undefined {
+  divergence(hosts: readonly string[]): string | undefined {
     const late = hosts.find((host) => this.reported.get(host) !== this.history.at(-1));
     return late === undefined ? undefined : `${late} does not know the users as they are`;
   }
@@ -56,12 +56,12 @@ export class UserWatch {
 
   private onReported(host: string, users: Users): void {
     const text = textOf(users);
-    const place = this.history.indexOf(text, this.places.get(host));
-    if (place < 0) {
+    const position = this.history.indexOf(text, this.positions.get(host));
+    if (position < 0) {
       const names = users.map(({ name, role }) => `${name} (${role})`);
       this.fail('users are those of the log', `${host} reports ${names.join(', ') || 'none'}`);
     }
-    this.places.set(host, place);
+    this.positions.set(host, position);
     this.reported.set(host, text);
   }
 }

@@ -14,7 +14,7 @@ export class VirtualTime {
   private readonly queue = new Heap<Event>((a, b) => a.atMs < b.atMs || (a.atMs === b.atMs && a.sequence < b.sequence));
   private now = 0;
   private nextSequence = 0;
-  private happened = 0;
+  private eventCount = 0;
 
   /** In ms since the beginning of the run. Only `step` moves it. */
   get nowMs(): number {
@@ -23,7 +23,7 @@ export class VirtualTime {
 
   /** Events so far. */
   get events(): number {
-    return this.happened;
+    return this.eventCount;
   }
 
   /** The time of the next event, or Infinity if there is none. */
@@ -50,7 +50,7 @@ export class VirtualTime {
     if (event === undefined) return;
     this.now = event.atMs;
     if (event.task === undefined) return;
-    this.happened++;
+    this.eventCount++;
     event.task();
   }
 }

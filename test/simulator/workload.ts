@@ -1,7 +1,7 @@
 /** Chooses a client's operations, and converts them to requests and their replies to history results. */
 import { assert } from '../../src/base/assert.js';
 import type { Prng } from '../../src/base/prng.js';
-import { ALWAYS, FOREVER, type KvReply, type KvRequest, type Lifetime } from '../../src/core/store/requests.js';
+import { ALWAYS, NO_EXPIRY, type KvReply, type KvRequest, type Lifetime } from '../../src/core/store/requests.js';
 import type { KvCondition, KvInput, KvResult } from '../checker/kv-model.js';
 import type { WorkloadParameters, WriteMix } from './scenario/workload-parameters.js';
 
@@ -53,15 +53,15 @@ export class Workload {
         return { key, input: { type: 'delete', condition: this.drawCondition(seenVersion(key)) } };
       case 'set': {
         const value = isCounter ? String(prng.below(1000)) : this.newValue('=');
-        return this.mortal({ key, input: { type: 'set', value, condition: this.drawCondition(seenVersion(key)) } });
+        return this.withTtl({ key, input: { type: 'set', value, condition: this.drawCondition(seenVersion(key)) } });
       }
     }
   }
 
   /** The first write of the key with that number. */
-  filling(number: number): Operation {
+  preload(number: number): Operation {
     const key = this.parameters.keyNames[number] ?? `k${number}`;
-    return this.mortal({ key, input: { type: 'set', value: this.newValue('=') } });
+    return this.withTtl({ key, input: { type: 'set', value: this.newValue('=') } });
   }
 
   /**
@@ -84,8 +84,8 @@ export class Workload {
     return { type: 'set', key: bytes(`last-${this.client}`), value, lifetime, condition: ALWAYS, returnOld: false };
   }
 
-  private mortal(operation: Operation): Operation {
-    if (!this.parameters.mortal) return operation;
+  private withTtl(operation: Operation): Operation {
+    if (!this.parameters.hasTtl) return operation;
     return { ...operation, lifetime: { type: 'ttl', ttlMs: DAY_MS * this.prng.between(1, MAX_DAYS) } };
   }
 
@@ -99,10 +99,10 @@ export class Workload {
   private drawWrite(isCounter: boolean): keyof WriteMix {
     const { incr, append, set, delete: deletes } = this.parameters.writes;
     if (isCounter && incr > 0 && this.prng.chance(2, 3)) return 'incr';
-    const lot = this.prng.below(append + set + deletes) + (this.prng.chance(1, 20) ? -incr : 0);
-    if (lot < 0) return 'incr';
-    if (lot < append) return 'append';
-    return lot < append + deletes ? 'delete' : 'set';
+    const draw = this.prng.below(append + set + deletes) + (this.prng.chance(1, 20) ? -incr : 0);
+    if (draw < 0) return 'incr';
+    if (draw < append) return 'append';
+    return draw < append + deletes ? 'delete' : 'set';
   }
 
   private drawCondition(version: number): KvCondition | undefined {
@@ -114,7 +114,7 @@ export class Workload {
   }
 }
 
-export function toRequest({ key, input, lifetime = FOREVER }: Operation): KvRequest {
+export function toRequest({ key, input, lifetime = NO_EXPIRY }: Operation): KvRequest {
   const name = bytes(key);
   switch (input.type) {
     case 'get':

@@ -11,33 +11,33 @@ import type { ClusterView } from '../../src/core/cluster/view.js';
 import type { PeerMessage, SnapshotMessage } from '../../src/core/raft/messages.js';
 import type { KvInput, KvResult } from '../checker/kv-model.js';
 import { HistoryRecorder } from '../checker/recorder.js';
-import { DatabaseWatch } from './databases.js';
-import { DiscoveryWatch } from './discovery-watch.js';
+import { DatabaseChecker } from './databases.js';
+import { DiscoveryChecker } from './discovery-watch.js';
 import { SimDisk } from './disk.js';
 import { EccMode } from './ecc/ecc-mode.js';
 import { founderCount, locationOf } from './ecc/sim-locations.js';
-import { ExpiryWatch } from './expiry-watch.js';
+import { ExpiryChecker } from './expiry-watch.js';
 import { FaultCounts } from './fault-counts.js';
 import { HashWorkload } from './hashes.js';
-import { Invariants, KEEPS_TO_ITSELF } from './invariants.js';
+import { Invariants, CLUSTER_ISOLATION } from './invariants.js';
 import { LargeCollections } from './large-collections.js';
 import { Machines } from './machines.js';
-import { MakerWatch } from './makers.js';
+import { GetOrSetChecker } from './makers.js';
 import { maybeMove } from './moving.js';
 import { Network } from './network.js';
 import { SimNode } from './node.js';
 import type { PeerListener, PeerPort } from './peer-links.js';
 import { QueueClients } from './queues/queue-clients.js';
 import { RaftMode } from './raft-mode.js';
-import { Reach } from './reach.js';
+import { Coverage } from './reach.js';
 import type { RequestListener, RequestPort } from './requests.js';
 import type { Parameters } from './scenario/parameters.js';
 import type { SimMode } from './sim-mode.js';
 import type { SimProcess, ProcessWorld } from './sim-process.js';
 import type { Trace } from './trace.js';
 import { TransactionClients } from './transaction-clients.js';
-import { TwinWatch } from './twins.js';
-import { UserWatch } from './user-watch.js';
+import { KeyPairChecker } from './twins.js';
+import { UserChecker } from './user-watch.js';
 import { VirtualTime } from './virtual-time.js';
 
 /** An unexpected failure of the simulated program: an assertion, or an unhandled error. */
@@ -53,7 +53,7 @@ export interface WorldDeps {
   readonly trace: Trace;
   readonly logger: Logger | undefined;
   /** A world whose time and machines this one shares. */
-  readonly beside?: World;
+  readonly sibling?: World;
 }
 
 export class World implements ProcessWorld {
@@ -65,17 +65,17 @@ export class World implements ProcessWorld {
   readonly logger: Logger;
   readonly faults: FaultCounts;
   readonly invariants: Invariants;
-  readonly twins: TwinWatch;
-  readonly makers: MakerWatch;
+  readonly keyPairs: KeyPairChecker;
+  readonly getOrSets: GetOrSetChecker;
   readonly hashes: HashWorkload;
   readonly queue: QueueClients;
   readonly transactions: TransactionClients;
   readonly largeCollections: LargeCollections;
-  readonly databases: DatabaseWatch;
-  readonly discovery: DiscoveryWatch;
-  readonly expiry = new ExpiryWatch((invariant, details) => this.invariants.fail(invariant, details));
-  readonly users = new UserWatch((invariant, details) => this.invariants.fail(invariant, details));
-  readonly reach: Reach;
+  readonly databases: DatabaseChecker;
+  readonly discovery: DiscoveryChecker;
+  readonly expiry = new ExpiryChecker((invariant, details) => this.invariants.fail(invariant, details));
+  readonly users = new UserChecker((invariant, details) => this.invariants.fail(invariant, details));
+  readonly reach: Coverage;
   readonly history = new HistoryRecorder<KvInput, KvResult>();
   readonly network: Network;
   readonly mode: SimMode;
@@ -85,7 +85,7 @@ export class World implements ProcessWorld {
   /** The random stream for how clients phrase their requests. */
   readonly words: Prng;
   /** The random stream for changes of users. */
-  readonly userLots: Prng;
+  readonly userPrng: Prng;
   snapshotsSent = 0;
   /** Clients start no operations while this is set. */
   areClientsIdle = false;
@@ -95,36 +95,36 @@ export class World implements ProcessWorld {
   private diskCount = 0;
   private firstDefect: Defect | undefined;
 
-  constructor(seed: number, parameters: Parameters, { name, trace, logger = NULL_LOGGER, beside }: WorldDeps) {
+  constructor(seed: number, parameters: Parameters, { name, trace, logger = NULL_LOGGER, sibling }: WorldDeps) {
     this.name = name;
-    this.time = beside?.time ?? new VirtualTime();
-    this.machines = beside?.machines ?? new Machines();
-    this.faults = beside?.faults ?? new FaultCounts();
+    this.time = sibling?.time ?? new VirtualTime();
+    this.machines = sibling?.machines ?? new Machines();
+    this.faults = sibling?.faults ?? new FaultCounts();
     this.parameters = parameters;
     this.trace = trace;
     this.logger = logger;
     this.prng = new Prng(seed + parameters.salt * 2 ** 32).fork();
     this.words = new Prng(seed ^ 0x5eed);
-    this.userLots = new Prng(seed ^ 0xacce5);
+    this.userPrng = new Prng(seed ^ 0xacce5);
     const evicts = parameters.memoryRules.some(({ policy }) => policy !== 'noeviction');
     const mayBeMissed = evicts || parameters.ecc?.loss !== undefined;
-    this.twins = new TwinWatch(mayBeMissed, (invariant, details) => this.invariants.fail(invariant, details));
+    this.keyPairs = new KeyPairChecker(mayBeMissed, (invariant, details) => this.invariants.fail(invariant, details));
     this.invariants = new Invariants(founderCount(parameters), () => this.time.nowMs);
     this.network = new Network(this.time, this.prng.fork(), parameters.network, this.faults);
     const { ecc } = parameters;
-    this.reach = new Reach(ecc === undefined ? 'raft' : 'ecc');
-    this.databases = new DatabaseWatch(mayBeMissed, this.reach, (invariant, details) =>
+    this.reach = new Coverage(ecc === undefined ? 'raft' : 'ecc');
+    this.databases = new DatabaseChecker(mayBeMissed, this.reach, (invariant, details) =>
       this.invariants.fail(invariant, details),
     );
     const fail = (invariant: string, details: string): void => this.invariants.fail(invariant, details);
-    this.discovery = new DiscoveryWatch({
+    this.discovery = new DiscoveryChecker({
       time: this.time,
       prng: new Prng(seed ^ 0x5e27),
       reach: this.reach,
       followsLeader: ecc === undefined,
       fail,
     });
-    this.makers = new MakerWatch(this.reach, fail);
+    this.getOrSets = new GetOrSetChecker(this.reach, fail);
     this.hashes = new HashWorkload(this.reach, fail);
     this.queue = new QueueClients(this, new Prng(seed ^ 0x11575));
     this.transactions = new TransactionClients(this, new Prng(seed ^ 0x2bc));
@@ -135,7 +135,7 @@ export class World implements ProcessWorld {
       const newDisk = (): SimDisk => this.newDisk(prng.fork());
       return new SimNode(this, {
         host: nodeId,
-        machine: beside === undefined ? this.machines.unused() : this.machines.vacant(name, prng),
+        machine: sibling === undefined ? this.machines.unused() : this.machines.vacant(name, prng),
         founders: () => this.founders(),
         beforeStart: (node) => maybeMove(this, node, prng),
         prng,
@@ -189,12 +189,13 @@ export class World implements ProcessWorld {
   }
 
   onLinked(host: string, { host: peer, cluster }: PeerListener): void {
-    if (cluster !== this.name) this.invariants.fail(KEEPS_TO_ITSELF, `${host} takes ${peer} of ${cluster} for a peer`);
+    if (cluster !== this.name)
+      this.invariants.fail(CLUSTER_ISOLATION, `${host} takes ${peer} of ${cluster} for a peer`);
   }
 
   onAnswered(host: string, by: RequestListener): void {
     if (by.cluster === this.name) return;
-    this.invariants.fail(KEEPS_TO_ITSELF, `${host} believes an answer of ${by.host} of ${by.cluster}`);
+    this.invariants.fail(CLUSTER_ISOLATION, `${host} believes an answer of ${by.host} of ${by.cluster}`);
   }
 
   onReceived(host: string, message: PeerMessage): void {

@@ -5,7 +5,7 @@ import type { KvPlane } from '../../src/actors/rpc-server.js';
 import { asDcacheError, type DcacheError } from '../../src/base/errors.js';
 import { requestBytes } from '../../src/core/store/request-sizes.js';
 import type { Caller, KvReply, KvRequest } from '../../src/core/store/requests.js';
-import { answerTo } from '../../src/service/ask.js';
+import { awaitReply } from '../../src/service/ask.js';
 
 /** Wraps the `ask` of a data plane. Rejects with a DcacheError. */
 export type Execute = (
@@ -21,11 +21,11 @@ export function execute(
   timeoutMs = 5_000,
   forwarded = false,
 ): Promise<KvReply> {
-  return answerTo((caller) => plane.ask(request, timeoutMs, forwarded, caller));
+  return awaitReply((caller) => plane.ask(request, timeoutMs, forwarded, caller));
 }
 
 export function forward(to: Forwarder, address: string, request: KvRequest, timeoutMs: number): Promise<KvReply> {
-  return answerTo((caller) => to.forward(address, request, timeoutMs, caller));
+  return awaitReply((caller) => to.forward(address, request, timeoutMs, caller));
 }
 
 export function settle(caller: Caller, answer: Promise<KvReply>): void {
@@ -53,7 +53,7 @@ export function pendingRequest<Request extends KvRequest>(
   settle: (outcome: KvReply | DcacheError) => void = () => undefined,
 ): PendingRequest<Request> {
   const caller = { onReply: settle, onFailure: settle };
-  const among = { onSettled: () => undefined, onForwardFailed: () => undefined };
-  const terms = { among, bytes: requestBytes(request), timeoutMs: 1_000, deadlineMs: 1_000 };
+  const owner = { onSettled: () => undefined, onForwardFailed: () => undefined };
+  const terms = { owner, bytes: requestBytes(request), timeoutMs: 1_000, deadlineMs: 1_000 };
   return Object.assign(pendingOf(request, caller), terms);
 }

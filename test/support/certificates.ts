@@ -6,14 +6,14 @@ import { newCertificateAuthority, signedBy, type CertificateAndKey } from '../..
 
 const DAY_MS = 86_400_000;
 
-export interface Wanted {
+export interface CertificateOptions {
   readonly hosts?: readonly string[];
   readonly isNode?: boolean;
   /** The validity from now on. A negative value gives an expired certificate. */
   readonly days?: number;
 }
 
-export class TestAuthority {
+export class TestCa {
   readonly folder = mkdtempSync(join(tmpdir(), 'dcache-tls-'));
   private readonly own: CertificateAndKey;
 
@@ -22,9 +22,9 @@ export class TestAuthority {
     writeFileSync(this.ca, own.cert);
   }
 
-  static async make(): Promise<TestAuthority> {
+  static async make(): Promise<TestCa> {
     const from = new Date(Date.now() - 100 * DAY_MS);
-    return new TestAuthority(await newCertificateAuthority('test', { from, to: new Date(Date.now() + 100 * DAY_MS) }));
+    return new TestCa(await newCertificateAuthority('test', { from, to: new Date(Date.now() + 100 * DAY_MS) }));
   }
 
   /** Path of its certificate. */
@@ -36,7 +36,7 @@ export class TestAuthority {
     return this.own.cert;
   }
 
-  sign(name: string, { hosts = [], isNode = false, days = 50 }: Wanted = {}): Promise<CertificateAndKey> {
+  sign(name: string, { hosts = [], isNode = false, days = 50 }: CertificateOptions = {}): Promise<CertificateAndKey> {
     const to = Date.now() + days * DAY_MS;
     return signedBy(this.own, {
       name,
@@ -49,9 +49,9 @@ export class TestAuthority {
   /** Files of a node on this machine. */
   async files(
     name: string,
-    wanted: Wanted = {},
+    options: CertificateOptions = {},
   ): Promise<{ readonly cert: string; readonly key: string; readonly ca: string }> {
-    const { cert, key } = await this.sign(name, { hosts: ['localhost', '127.0.0.1'], isNode: true, ...wanted });
+    const { cert, key } = await this.sign(name, { hosts: ['localhost', '127.0.0.1'], isNode: true, ...options });
     const paths = { cert: join(this.folder, `${name}.pem`), key: join(this.folder, `${name}-key.pem`) };
     writeFileSync(paths.key, key);
     writeFileSync(paths.cert, cert);

@@ -2,7 +2,7 @@
 import { spawn, type ChildProcess } from 'node:child_process';
 import { MAX_WAIT_MS, until } from './until.js';
 
-export interface Ended {
+export interface ExitStatus {
   /** Null when a signal ended it. */
   readonly exitCode: number | null;
   readonly signal: NodeJS.Signals | null;
@@ -27,24 +27,24 @@ process.once('exit', () => {
 });
 
 /** The children that ended last, oldest first. Some tests run hundreds of commands, so the number is limited. */
-const lastEnded: Child[] = [];
-const MAX_ENDED = 8;
+const recentlyExited: Child[] = [];
+const MAX_EXITED = 8;
 
 /** Returns the children that ended last, and those that are running. */
 export function recentChildren(): readonly Child[] {
-  return [...lastEnded, ...living];
+  return [...recentlyExited, ...living];
 }
 
-export function forgetEndedChildren(): void {
-  lastEnded.length = 0;
+export function clearExitedChildren(): void {
+  recentlyExited.length = 0;
 }
 
 export class Child {
   readonly name: string;
-  readonly ended: Promise<Ended>;
+  readonly exited: Promise<ExitStatus>;
   private readonly child: ChildProcess;
   private readonly parts: { readonly stdout: string[]; readonly stderr: string[] } = { stdout: [], stderr: [] };
-  private end: Ended | undefined;
+  private exitStatus: ExitStatus | undefined;
 
   /** @param name for messages of failed tests. @param args of Node, the script first. */
   constructor(
@@ -65,16 +65,16 @@ export class Child {
     child.stderr.setEncoding('utf8').on('data', (text: string) => this.parts.stderr.push(text));
     child.stdin.on('error', () => undefined); // a command that fails early does not read its input
     child.stdin.end(input ?? '');
-    this.ended = new Promise((resolve, reject) => {
+    this.exited = new Promise((resolve, reject) => {
       child.once('error', reject);
       child.once('close', (exitCode, signal) => {
         living.delete(this);
-        if (lastEnded.push(this) > MAX_ENDED) lastEnded.shift();
-        this.end = { exitCode, signal };
-        resolve(this.end);
+        if (recentlyExited.push(this) > MAX_EXITED) recentlyExited.shift();
+        this.exitStatus = { exitCode, signal };
+        resolve(this.exitStatus);
       });
     });
-    this.ended.catch(() => undefined); // the exit promise reports the error
+    this.exited.catch(() => undefined); // the exit promise reports the error
   }
 
   get pid(): number {
@@ -82,7 +82,7 @@ export class Child {
   }
 
   get running(): boolean {
-    return this.end === undefined;
+    return this.exitStatus === undefined;
   }
 
   get stdout(): string {
@@ -100,8 +100,9 @@ export class Child {
 
   /** The last lines of the output, for the message of a failed test. */
   get tail(): string {
-    const how = this.end === undefined ? 'runs' : `ended: ${this.end.exitCode ?? this.end.signal}`;
-    return `--- ${this.name} (pid ${this.pid}, ${how})\n${this.output.trimEnd().split('\n').slice(-8).join('\n')}`;
+    const status =
+      this.exitStatus === undefined ? 'runs' : `ended: ${this.exitStatus.exitCode ?? this.exitStatus.signal}`;
+    return `--- ${this.name} (pid ${this.pid}, ${status})\n${this.output.trimEnd().split('\n').slice(-8).join('\n')}`;
   }
 
   signal(signal: NodeJS.Signals): void {
@@ -111,7 +112,7 @@ export class Child {
   /** Kills the process immediately. */
   async kill(): Promise<void> {
     this.signal('SIGKILL');
-    await this.ended;
+    await this.exited;
   }
 
   /** Waits until `text` is in the output; fails at once when the process ends without it. */

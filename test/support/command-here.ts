@@ -25,7 +25,7 @@ export interface CommandResult {
 const ROOT = new URL('../../', import.meta.url);
 
 /** Returns a function that removes the listeners which were added since this call. */
-function keepListeners(emitter: EventEmitter): () => void {
+function snapshotListeners(emitter: EventEmitter): () => void {
   const before = new Set(emitter.eventNames().flatMap((name) => emitter.rawListeners(name)));
   return () => {
     for (const name of emitter.eventNames()) {
@@ -47,7 +47,7 @@ function replace(target: object, name: string, value: unknown): () => void {
 }
 
 /** Captures the writes to stdout or stderr. */
-class Written {
+class CapturedOutput {
   private readonly parts: Buffer[] = [];
 
   readonly write = (chunk: string | Uint8Array, ...rest: unknown[]): boolean => {
@@ -71,9 +71,9 @@ async function run(args: readonly string[], { env = {}, cwd, input = '' }: Comma
   };
   const inherited = Object.entries(process.env).filter(([variable]) => !variable.startsWith('DCACHE_'));
   const folder = process.cwd();
-  const [stdout, stderr] = [new Written(), new Written()];
-  const putBack = [
-    ...[process, process.stdout, process.stderr].map(keepListeners),
+  const [stdout, stderr] = [new CapturedOutput(), new CapturedOutput()];
+  const restorers = [
+    ...[process, process.stdout, process.stderr].map(snapshotListeners),
     replace(process, 'argv', [process.execPath, DCACHE, ...args]),
     replace(process, 'env', { ...Object.fromEntries(inherited), ...env }),
     replace(process, 'stdin', input instanceof Readable ? input : Readable.from([Buffer.from(input)])),
@@ -88,7 +88,7 @@ async function run(args: readonly string[], { env = {}, cwd, input = '' }: Comma
   try {
     await main(args, ROOT.href);
   } finally {
-    for (const restore of putBack) restore();
+    for (const restore of restorers) restore();
     process.chdir(folder);
   }
   const exitCode = Number(process.exitCode ?? 0);
@@ -99,7 +99,7 @@ async function run(args: readonly string[], { env = {}, cwd, input = '' }: Comma
 /** Commands replace process-wide state, so they run one at a time. */
 let last: Promise<unknown> = Promise.resolve();
 
-export function commandHere(args: readonly string[], options: CommandOptions = {}): Promise<CommandResult> {
+export function runInProcess(args: readonly string[], options: CommandOptions = {}): Promise<CommandResult> {
   requireBuild();
   const result = last.then(() => run(args, options));
   last = result.catch(() => undefined);

@@ -4,7 +4,7 @@ import fc from 'fast-check';
 import type { DataMessage, LogEntry, SegmentListing, ShardReply } from '../../src/core/replication/messages.js';
 import type { HeadlessFragment } from '../../src/core/store/segments/fragments.js';
 import { lineCount } from '../../src/core/store/segments/line-sums.js';
-import type { SegmentFacts, SegmentImage } from '../../src/core/store/segments/segment-table.js';
+import type { SegmentMetadata, SegmentImage } from '../../src/core/store/segments/segment-table.js';
 
 const number = fc.oneof(fc.nat(300), fc.integer({ min: 0, max: Number.MAX_SAFE_INTEGER }));
 const int32 = fc.integer({ min: -(2 ** 31), max: 2 ** 31 - 1 });
@@ -30,7 +30,7 @@ function image(state: SegmentImage['state']): fc.Arbitrary<SegmentImage> {
   return block.chain((bytes) => facts(state, bytes.length).map((known) => ({ ...known, bytes })));
 }
 
-function facts(state: SegmentImage['state'], length: number): fc.Arbitrary<SegmentFacts> {
+function facts(state: SegmentImage['state'], length: number): fc.Arbitrary<SegmentMetadata> {
   const bits = fc.uint8Array({ maxLength: Math.ceil(length / 512) * 4 });
   return fc.record({
     number: segmentNumber,

@@ -7,8 +7,8 @@ import { expect } from 'vitest';
 const REGISTERED = Symbol.for('dcache.equalBytes');
 
 function equalBytes(a: unknown, b: unknown): true | undefined {
-  const areAlike = a instanceof Uint8Array && b instanceof Uint8Array && a.constructor === b.constructor;
-  return areAlike && Buffer.compare(a, b) === 0 ? true : undefined;
+  const areSameType = a instanceof Uint8Array && b instanceof Uint8Array && a.constructor === b.constructor;
+  return areSameType && Buffer.compare(a, b) === 0 ? true : undefined;
 }
 
 // A worker runs many files, and would otherwise register a tester for each.

@@ -1,9 +1,9 @@
 /** A Vitest setup file that prints the last output of a failed test's processes, including those of a shared cluster. */
 import { beforeEach } from 'vitest';
-import { forgetEndedChildren, recentChildren } from './child.js';
+import { clearExitedChildren, recentChildren } from './child.js';
 
 beforeEach(({ onTestFailed }) => {
-  forgetEndedChildren();
+  clearExitedChildren();
   onTestFailed(({ task }) => {
     const error = task.result?.errors?.[0];
     if (error?.message === undefined) return;

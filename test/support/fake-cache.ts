@@ -21,11 +21,11 @@ class CountedListeners extends TopologyUpdates {
   }
 
   override listen(listener: () => void): () => void {
-    const forget = super.listen(listener);
-    this.open.add(forget);
+    const unsubscribe = super.listen(listener);
+    this.open.add(unsubscribe);
     return () => {
-      this.open.delete(forget);
-      forget();
+      this.open.delete(unsubscribe);
+      unsubscribe();
     };
   }
 }
@@ -70,7 +70,7 @@ export class FakeCache {
   }
 }
 
-const notAsked = (): Promise<never> => Promise.reject(new Error('not part of this test'));
+const unexpectedCall = (): Promise<never> => Promise.reject(new Error('not part of this test'));
 
 export const NO_ADMIN: ClusterAdmin = {
   nodeActivity: () => ({
@@ -85,24 +85,24 @@ export const NO_ADMIN: ClusterAdmin = {
     events: [],
   }),
   clusterActivity: () => Promise.resolve([]),
-  nodeReport: notAsked,
-  clusterReport: notAsked,
+  nodeReport: unexpectedCall,
+  clusterReport: unexpectedCall,
   clusterMap: () => ({ k: 0, m: 0, mapIndex: 0, groups: [] }),
-  addNode: notAsked,
-  removeNode: notAsked,
-  restartNode: notAsked,
-  stopCluster: notAsked,
-  setPersist: notAsked,
-  changeSettings: notAsked,
-  changeRegistry: notAsked,
-  awaitRegistry: notAsked,
-  previewLosses: notAsked,
-  acceptLosses: notAsked,
-  acknowledgeLosses: notAsked,
-  setUser: notAsked,
-  removeUser: notAsked,
-  listUsers: notAsked,
-  capture: notAsked,
+  addNode: unexpectedCall,
+  removeNode: unexpectedCall,
+  restartNode: unexpectedCall,
+  stopCluster: unexpectedCall,
+  setPersist: unexpectedCall,
+  changeSettings: unexpectedCall,
+  changeRegistry: unexpectedCall,
+  awaitRegistry: unexpectedCall,
+  previewLosses: unexpectedCall,
+  acceptLosses: unexpectedCall,
+  acknowledgeLosses: unexpectedCall,
+  setUser: unexpectedCall,
+  removeUser: unexpectedCall,
+  listUsers: unexpectedCall,
+  capture: unexpectedCall,
   findScript: () => undefined,
   killScripts: () => false,
   scrub: () => {

@@ -55,8 +55,8 @@ export class FakeNode {
   }
 
   /** The reason that health checks report for not serving. It answers requests anyway. */
-  set obstacle(why: string | undefined) {
-    this.cache.notServing = why;
+  set notServingReason(reason: string | undefined) {
+    this.cache.notServing = reason;
   }
 
   private execute(request: KvRequest, timeoutMs: number): Promise<KvReply> {

@@ -27,9 +27,9 @@ function describeNode(service: RpcServer, scripts: NodeScripts, owners: SlotOwne
   return {
     serverMode: owners === undefined ? 'standalone' : 'cluster',
     owners,
-    servesUsersOnly: false,
-    hangsUp: false,
-    stagesEverything: false,
+    requiresAuth: false,
+    disconnectsOnFailure: false,
+    alwaysStages: false,
     service,
     ...identity,
     scripts,
@@ -63,7 +63,10 @@ export class FakeRedisPort {
   readonly watch = new KeyWatch();
   readonly scripts = new NodeScripts(NULL_LOGGER, this.watch);
   /** Its settings may be changed. */
-  readonly node: Omit<RedisNode, 'hangsUp' | 'isLoading'> & { hangsUp: boolean; isLoading: boolean };
+  readonly node: Omit<RedisNode, 'disconnectsOnFailure' | 'isLoading'> & {
+    disconnectsOnFailure: boolean;
+    isLoading: boolean;
+  };
   readonly cache: FakeCache;
   private readonly clients: RedisSocket[] = [];
   private port = 0;

@@ -58,14 +58,14 @@ export class FakeRedis {
       parser.push(bytes);
       for (let request = parser.next(); request !== undefined; request = parser.next()) {
         const [name = '', ...args] = request.args.map((arg) => arg.toString('latin1'));
-        const answer = this.answer(name.toUpperCase(), args) ?? this.usual(name.toUpperCase(), args);
+        const answer = this.answer(name.toUpperCase(), args) ?? this.defaultReply(name.toUpperCase(), args);
         if (answer === 'hang up') return void socket.destroy();
         if (answer !== 'silence') socket.write(answer, 'latin1');
       }
     });
   }
 
-  private usual(name: string, [first = '', ...rest]: readonly string[]): string {
+  private defaultReply(name: string, [first = '', ...rest]: readonly string[]): string {
     const key = this.keys.get(first);
     const value = key?.value?.toString('latin1') ?? '';
     const isOther = key?.type !== undefined && key.type !== 'string';

@@ -10,7 +10,7 @@ export function fakeRegistries(): readonly [NodeRegistry, NodeRegistry] {
       setImmediate(() => nodes.forEach((node) => node.onApplied(atLeader)));
       return Promise.resolve(atLeader.changeId === change.changeId);
     },
-    untilOthersHave: () => Promise.resolve(),
+    untilReplicated: () => Promise.resolve(),
   };
   const nodes = [new NodeRegistry(deps), new NodeRegistry(deps)] as const;
   return nodes;

@@ -18,18 +18,18 @@ export class FullDisks {
   }
 
   environmentOf(nodeId: string): Readonly<Record<string, string>> {
-    return { LD_PRELOAD: this.library, FULL_DISK: this.flagOf(nodeId) };
+    return { LD_PRELOAD: this.library, FULL_DISK: this.flagFileOf(nodeId) };
   }
 
   fill(nodeId: string): void {
-    writeFileSync(this.flagOf(nodeId), '');
+    writeFileSync(this.flagFileOf(nodeId), '');
   }
 
   free(nodeId: string): void {
-    rmSync(this.flagOf(nodeId));
+    rmSync(this.flagFileOf(nodeId));
   }
 
-  private flagOf(nodeId: string): string {
+  private flagFileOf(nodeId: string): string {
     return join(this.folder, `disk-of-${nodeId}-is-full`);
   }
 }

@@ -13,22 +13,22 @@ export class HangingDisks {
   }
 
   environmentOf(nodeId: string): Readonly<Record<string, string>> {
-    return { LD_PRELOAD: this.library, HANGING_DISK: this.flagOf(nodeId) };
+    return { LD_PRELOAD: this.library, HANGING_DISK: this.flagFileOf(nodeId) };
   }
 
   hang(nodeId: string): void {
-    writeFileSync(this.flagOf(nodeId), '');
+    writeFileSync(this.flagFileOf(nodeId), '');
   }
 
   recover(nodeId: string): void {
-    rmSync(this.flagOf(nodeId));
+    rmSync(this.flagFileOf(nodeId));
   }
 
   private get library(): string {
     return join(this.folder, 'hanging-disk.so');
   }
 
-  private flagOf(nodeId: string): string {
+  private flagFileOf(nodeId: string): string {
     return join(this.folder, `disk-of-${nodeId}-hangs`);
   }
 }

@@ -14,12 +14,12 @@ export function fileOf(image: GroupImage): Uint8Array {
 /** Throws MalformedBytes. */
 export function imageIn(file: Uint8Array, memory: ImageMemory): ReadImage {
   const source = {
-    leftBytes: file.length,
+    remainingBytes: file.length,
     readInto(target: Uint8Array): boolean {
-      const at = file.length - this.leftBytes;
-      this.leftBytes -= target.length;
+      const at = file.length - this.remainingBytes;
+      this.remainingBytes -= target.length;
       target.set(file.subarray(at, at + target.length));
-      return this.leftBytes >= 0;
+      return this.remainingBytes >= 0;
     },
   };
   const steps = decodeImage(source, memory);

@@ -38,7 +38,7 @@ export class ValueFiles {
   }
 }
 
-interface Chore {
+interface DiskOperation {
   /** Returns false if there is more to do. Throws if the disk fails. */
   step(): boolean;
   /** What remains after a power cut, if the operation is not atomic. */
@@ -58,13 +58,13 @@ export class MemoryDisk implements ValueDisk {
   /** The groups whose images make no progress, while the journal does. */
   readonly hungImages = new Set<number>();
   /** Whether operations complete before the call returns. */
-  isAtOnce = false;
+  isSynchronous = false;
   /** Lets a checker verify that nothing in the file is still needed. */
   onRemovingJournal: (file: number) => void = () => undefined;
   private readonly files: ValueFiles;
   private readonly later: (task: () => void) => void;
-  private readonly lines = new Map<number | 'journal', Chore[]>();
-  private readonly unnamed = new Map<number, Uint8Array>();
+  private readonly queues = new Map<number | 'journal', DiskOperation[]>();
+  private readonly uncommitted = new Map<number, Uint8Array>();
 
   /** @param later runs a task when the disk has taken its time */
   constructor(files: ValueFiles, later: (task: () => void) => void) {
@@ -97,10 +97,10 @@ export class MemoryDisk implements ValueDisk {
     const taken: Uint8Array[] = [];
     return this.ask(group, () => {
       this.requireSpace();
-      if (this.hungImages.has(group) && !this.isAtOnce) return false;
+      if (this.hungImages.has(group) && !this.isSynchronous) return false;
       for (let count = 0; count < PIECES_PER_STEP; count++) {
         const next = source.next();
-        if (next.done === true) return this.unnamed.set(group, Buffer.concat(taken)).size > 0;
+        if (next.done === true) return this.uncommitted.set(group, Buffer.concat(taken)).size > 0;
         taken.push(Uint8Array.from(next.value));
       }
       return false;
@@ -108,15 +108,15 @@ export class MemoryDisk implements ValueDisk {
   }
 
   isBusyWithImage(group: number): boolean {
-    return (this.lines.get(group)?.length ?? 0) > 0 || this.unnamed.has(group);
+    return (this.queues.get(group)?.length ?? 0) > 0 || this.uncommitted.has(group);
   }
 
   nameImage(group: number): Promise<void> {
     return this.ask(group, () => {
-      const image = this.unnamed.get(group);
+      const image = this.uncommitted.get(group);
       if (image === undefined) throw new Error('no image has been written');
       this.files.images.set(group, image);
-      return this.unnamed.delete(group);
+      return this.uncommitted.delete(group);
     });
   }
 
@@ -125,23 +125,23 @@ export class MemoryDisk implements ValueDisk {
   }
 
   /** Completes all pending operations now, and later ones immediately. */
-  hurry(): void {
-    this.isAtOnce = true;
-    for (const line of this.lines.values()) while (line.length > 0) this.work(line);
+  completeAll(): void {
+    this.isSynchronous = true;
+    for (const queue of this.queues.values()) while (queue.length > 0) this.work(queue);
   }
 
   /** @returns whether a write was torn */
   cutPower(prng: Prng): boolean {
     let isTorn = false;
-    for (const line of this.lines.values()) {
-      const [chore] = line;
+    for (const queue of this.queues.values()) {
+      const [operation] = queue;
       const fate = prng.pick(['kept', 'lost', 'torn'] as const);
-      if (chore !== undefined && fate === 'kept') this.work(line);
-      else if (chore?.tear !== undefined && fate === 'torn') {
-        chore.tear(prng);
+      if (operation !== undefined && fate === 'kept') this.work(queue);
+      else if (operation?.tear !== undefined && fate === 'torn') {
+        operation.tear(prng);
         isTorn = true;
       }
-      line.length = 0;
+      queue.length = 0;
     }
     return isTorn;
   }
@@ -150,29 +150,29 @@ export class MemoryDisk implements ValueDisk {
     if (this.isFull) throw new Error('ENOSPC: no space left on device');
   }
 
-  private ask(name: number | 'journal', step: Chore['step'], tear?: Chore['tear']): Promise<void> {
-    const line = this.lines.get(name) ?? [];
-    this.lines.set(name, line);
+  private ask(name: number | 'journal', step: DiskOperation['step'], tear?: DiskOperation['tear']): Promise<void> {
+    const queue = this.queues.get(name) ?? [];
+    this.queues.set(name, queue);
     return new Promise((resolve, reject) => {
-      line.push({ step, ...(tear && { tear }), settle: (error) => (error === undefined ? resolve() : reject(error)) });
-      if (this.isAtOnce) this.hurry();
-      else if (line.length === 1) this.workLater(line);
+      queue.push({ step, ...(tear && { tear }), settle: (error) => (error === undefined ? resolve() : reject(error)) });
+      if (this.isSynchronous) this.completeAll();
+      else if (queue.length === 1) this.scheduleQueue(queue);
     });
   }
 
-  private workLater(line: Chore[]): void {
+  private scheduleQueue(queue: DiskOperation[]): void {
     this.later(() => {
-      if (!this.isHung) this.work(line);
-      if (line.length > 0) this.workLater(line);
+      if (!this.isHung) this.work(queue);
+      if (queue.length > 0) this.scheduleQueue(queue);
     });
   }
 
-  private work(line: Chore[]): void {
+  private work(queue: DiskOperation[]): void {
     try {
-      if (line[0]?.step() === true) line.shift()?.settle();
+      if (queue[0]?.step() === true) queue.shift()?.settle();
     } catch (error) {
       if (!(error instanceof Error && error.constructor === Error)) throw error;
-      line.shift()?.settle(error);
+      queue.shift()?.settle(error);
     }
   }
 }

@@ -9,7 +9,7 @@ import { join } from 'node:path';
 export class NodeClocks {
   private readonly folder: string;
 
-  /** Compiles the library. @param folder of the scene */
+  /** Compiles the library. @param folder of the scenario */
   constructor(folder: string) {
     this.folder = folder;
     const source = join(import.meta.dirname, 'node-clocks.cc');

@@ -90,8 +90,8 @@ export class ProcessCluster {
     const ports = await freePorts(7 * ids.length, this.shape.workers);
     const next = (): string => `127.0.0.1:${ports.pop()}`;
     for (const id of ids) {
-      const ofNodes = { client: next(), control: next(), data: next(), http: next() };
-      this.plans.set(id, { id, ...ofNodes, redis: next(), redisCluster: next(), sentinel: next() });
+      const nodePorts = { client: next(), control: next(), data: next(), http: next() };
+      this.plans.set(id, { id, ...nodePorts, redis: next(), redisCluster: next(), sentinel: next() });
     }
   }
 
@@ -168,8 +168,8 @@ export class ProcessCluster {
     return this.until(`${wanted.join(', ')} serve`, async () => {
       const report = await this.status(wanted[0] ?? '');
       const rows = wanted.map((id) => report?.nodes.find((node) => node.nodeId === id));
-      const led = report?.nodes.some(({ role }) => role === 'leader');
-      return led && rows.every((row) => row?.up === true && row.notServing === '') ? report : undefined;
+      const hasLeader = report?.nodes.some(({ role }) => role === 'leader');
+      return hasLeader && rows.every((row) => row?.up === true && row.notServing === '') ? report : undefined;
     });
   }
 
@@ -196,7 +196,7 @@ export class ProcessCluster {
   async stop(signal: 'SIGTERM' | 'SIGKILL' = 'SIGKILL'): Promise<void> {
     const running = this.children.filter((child) => child.running);
     for (const child of running) child.signal(signal);
-    await Promise.all(running.map((child) => child.ended));
+    await Promise.all(running.map((child) => child.exited));
     rmSync(this.folder, { recursive: true, force: true });
   }
 
@@ -206,10 +206,10 @@ export class ProcessCluster {
     const peers = this.founders.map((founder) => `${founder}=${this.planOf(founder).control}`).join(',');
     const ofRedis = { 'redis-listen': redis, 'redis-cluster-listen': redisCluster, 'sentinel-listen': sentinel };
     const listen = { listen: client, 'control-listen': control, 'http-listen': http, ...ofRedis };
-    const ofMode = mode === 'raft' ? {} : { 'data-listen': data };
-    const ofCode = code === undefined ? {} : { k: String(code.k), m: String(code.m) };
-    const ofWorkers = workers === undefined ? {} : { workers: String(workers) };
-    return { mode, id, peers, 'data-dir': `data-${id}`, ...listen, ...ofMode, ...ofCode, ...ofWorkers };
+    const modeFlags = mode === 'raft' ? {} : { 'data-listen': data };
+    const codeFlags = code === undefined ? {} : { k: String(code.k), m: String(code.m) };
+    const workerFlags = workers === undefined ? {} : { workers: String(workers) };
+    return { mode, id, peers, 'data-dir': `data-${id}`, ...listen, ...modeFlags, ...codeFlags, ...workerFlags };
   }
 }
 

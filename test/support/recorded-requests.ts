@@ -5,7 +5,7 @@ import type { DcacheClient } from '../../src/client/client.js';
 import type { CallOptions } from '../../src/client/options.js';
 import type { KvCondition, KvInput, KvResult } from '../checker/kv-model.js';
 import type { HistoryRecorder } from '../checker/recorder.js';
-import { contract, expand, isSized } from './sized-values.js';
+import { abbreviate, expand, isSized } from './sized-values.js';
 
 export type KvRecorder = HistoryRecorder<KvInput, KvResult>;
 
@@ -14,7 +14,7 @@ export type Recorded =
   | { readonly type: 'failed'; readonly error: DcacheError };
 
 /** A client of some protocol. */
-export interface Asker {
+export interface ProtocolClient {
   /** Rejects with a DcacheError, whose `outcome` says whether a write may be done. */
   ask(key: string, input: KvInput, options?: CallOptions): Promise<KvResult>;
   close(): Promise<void>;
@@ -23,7 +23,7 @@ export interface Asker {
 /** The client, and the history that records its requests. */
 export interface RecordedClient {
   readonly name: string;
-  readonly client: Asker;
+  readonly client: ProtocolClient;
   readonly recorder: KvRecorder;
 }
 
@@ -53,7 +53,7 @@ export function versionIn(result: KvResult): number | undefined {
 }
 
 /** The client library. */
-export class LibraryAsker implements Asker {
+export class LibraryAdapter implements ProtocolClient {
   private readonly client: DcacheClient;
 
   constructor(client: DcacheClient) {
@@ -73,7 +73,7 @@ async function perform(client: DcacheClient, key: string, input: KvInput, option
   switch (input.type) {
     case 'get': {
       const found = await client.getWithVersion(key, options);
-      return { type: 'get', value: found === undefined ? null : contract(found.value), version: found?.version ?? 0 };
+      return { type: 'get', value: found === undefined ? null : abbreviate(found.value), version: found?.version ?? 0 };
     }
     case 'inspect': {
       const state = await client.inspect(key, options);
@@ -88,7 +88,7 @@ async function perform(client: DcacheClient, key: string, input: KvInput, option
         ...conditionOf(condition),
         getOld,
       });
-      const before = old === undefined ? null : contract(old);
+      const before = old === undefined ? null : abbreviate(old);
       return { type: 'set', applied, version, ...(getOld ? { old: before } : {}) };
     }
     case 'delete': {

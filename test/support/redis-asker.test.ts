@@ -7,10 +7,10 @@ import { afterEach, expect, test } from 'vitest';
 import { asDcacheError, type Outcome } from '../../src/base/errors.js';
 import { beforeTimeout, LONG_TIMEOUT_MS, waitFor } from './wait-for.js';
 import type { KvInput } from '../checker/kv-model.js';
-import { RedisAsker } from './redis-asker.js';
+import { RedisAdapter } from './redis-asker.js';
 import { endOfReply } from './redis-socket.js';
 
-const HANGS_UP = 'hangs up';
+const DISCONNECTS = 'hangs up';
 const SILENT = 'silent';
 
 const open: { close(): unknown }[] = [];
@@ -32,7 +32,7 @@ async function port(answer: (request: string) => string, seen: string[] = []): P
         received = received.subarray(end);
         seen.push(request);
         const reply = answer(request);
-        if (reply === HANGS_UP) socket.destroy();
+        if (reply === DISCONNECTS) socket.destroy();
         else if (reply !== SILENT) socket.write(reply);
       }
     });
@@ -52,10 +52,10 @@ function wordsOf(request: string): string[] {
   return request.split('\r\n').filter((_, i) => i > 0 && i % 2 === 0);
 }
 
-function askerOf(...addresses: string[]): RedisAsker {
-  const asker = new RedisAsker(addresses);
-  open.push(asker);
-  return asker;
+function adapterOf(...addresses: string[]): RedisAdapter {
+  const adapter = new RedisAdapter(addresses);
+  open.push(adapter);
+  return adapter;
 }
 
 const APPEND: KvInput = { type: 'append', value: 'b' };
@@ -72,31 +72,31 @@ test.each<[string, string, Outcome]>([
   ['CLUSTERDOWN', '-CLUSTERDOWN too few nodes\r\n', 'not-done'],
   ['OOM', "-OOM command not allowed when used memory > 'maxmemory'\r\n", 'not-done'],
   ['an unknown outcome', '-ERR outcome unknown: the answer was lost\r\n', 'unknown'],
-  ['a connection that ends', HANGS_UP, 'unknown'],
+  ['a connection that ends', DISCONNECTS, 'unknown'],
   ['no answer in time', SILENT, 'unknown'],
 ])('%s: the write is sent once, and its outcome is reported', async (_name, reply, outcome) => {
   const seen: string[] = [];
-  const asker = askerOf(await port(() => reply, seen));
+  const adapter = adapterOf(await port(() => reply, seen));
   const timeoutMs = reply === SILENT ? 200 : LONG_TIMEOUT_MS;
-  expect(await beforeTimeout('the write fails', outcomeOf(asker.ask('k', APPEND, { timeoutMs })))).toBe(outcome);
+  expect(await beforeTimeout('the write fails', outcomeOf(adapter.ask('k', APPEND, { timeoutMs })))).toBe(outcome);
   await waitFor('the write has arrived', () => seen.length > 0);
   expect(seen).toEqual(['APPEND k b']);
 });
 
 test('a refused connection has no effect, and the next request goes to the next node', async () => {
-  const gone = await port(() => SILENT);
+  const closed = await port(() => SILENT);
   await open.pop()?.close();
-  const asker = askerOf(gone, await port(() => ':1\r\n'));
-  expect(await outcomeOf(asker.ask('k', APPEND))).toBe('not-done');
-  expect(await asker.ask('k', APPEND)).toEqual({ type: 'append', length: 1 });
+  const adapter = adapterOf(closed, await port(() => ':1\r\n'));
+  expect(await outcomeOf(adapter.ask('k', APPEND))).toBe('not-done');
+  expect(await adapter.ask('k', APPEND)).toEqual({ type: 'append', length: 1 });
 });
 
 test('a redirection is followed, and remembered', async () => {
   const [first, owner] = [[], []] as [string[], string[]];
   const address = await port(() => ':1\r\n', owner);
-  const asker = askerOf(await port(() => `-MOVED 7629 ${address}\r\n`, first));
-  await asker.ask('k', APPEND);
-  await asker.ask('k', APPEND);
+  const adapter = adapterOf(await port(() => `-MOVED 7629 ${address}\r\n`, first));
+  await adapter.ask('k', APPEND);
+  await adapter.ask('k', APPEND);
   expect([first.length, owner.length]).toEqual([1, 2]);
 });
 
@@ -123,7 +123,7 @@ test.each<[KvInput, string, string, object]>([
   [{ type: 'incr', delta: '2' }, 'INCRBY k 2', '-ERR value is not an integer or out of range\r\n', { value: null }],
 ])('%j is "%s"', async (input, request, reply, result) => {
   const seen: string[] = [];
-  const asker = askerOf(await port(() => reply, seen));
-  expect(await asker.ask('k', input)).toMatchObject({ type: input.type, ...result });
+  const adapter = adapterOf(await port(() => reply, seen));
+  expect(await adapter.ask('k', input)).toMatchObject({ type: input.type, ...result });
   expect(seen).toEqual([request]);
 });

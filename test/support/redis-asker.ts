@@ -8,16 +8,16 @@ import { LIMITS } from '../../src/base/limits.js';
 import type { CallOptions } from '../../src/client/options.js';
 import { slotOf } from '../../src/core/cluster/slots.js';
 import type { KvInput, KvResult } from '../checker/kv-model.js';
-import type { Asker } from './recorded-requests.js';
+import type { ProtocolClient } from './recorded-requests.js';
 import { errorOfReply } from './redis-errors.js';
 import { RedisPipeline } from './redis-pipeline.js';
-import { contract, expand, isSized } from './sized-values.js';
+import { abbreviate, expand, isSized } from './sized-values.js';
 
 /** The maximum number of redirections per request. */
 const MAX_REDIRECTIONS = 5;
-const NO_NUMBER = /^ERR (value is not an integer|increment or decrement would overflow)/;
+const NOT_AN_INTEGER = /^ERR (value is not an integer|increment or decrement would overflow)/;
 
-export class RedisAsker implements Asker {
+export class RedisAdapter implements ProtocolClient {
   private readonly addresses: readonly string[];
   private readonly connections = new Map<string, Promise<RedisPipeline>>();
   /** The connections on which a request timed out, and which still carry others. */
@@ -25,7 +25,7 @@ export class RedisAsker implements Asker {
   /** The slot owners that MOVED replies have named. */
   private readonly owners = new Map<number, string>();
   /** The node for requests whose owner is unknown. */
-  private turn = 0;
+  private nextNode = 0;
   private deletes = 0;
 
   /** @param addresses host:port, all of one kind of port. The next one is used when one does not reply. */
@@ -39,7 +39,7 @@ export class RedisAsker implements Asker {
     switch (input.type) {
       case 'get': {
         const value = await send('GET', key);
-        return { type: 'get', value: value === null ? null : contract(value) };
+        return { type: 'get', value: value === null ? null : abbreviate(value) };
       }
       case 'inspect':
         return { type: 'inspect', found: (await send('EXISTS', key)) === '1' };
@@ -52,7 +52,7 @@ export class RedisAsker implements Asker {
         try {
           return { type: 'incr', value: await send('INCRBY', key, input.delta) };
         } catch (error) {
-          if (error instanceof DcacheError && NO_NUMBER.test(error.message)) return { type: 'incr', value: null };
+          if (error instanceof DcacheError && NOT_AN_INTEGER.test(error.message)) return { type: 'incr', value: null };
           throw error;
         }
       case 'append':
@@ -74,7 +74,7 @@ export class RedisAsker implements Asker {
   private async send(key: string, words: readonly string[], deadlineMs: number): Promise<string | null> {
     const slot = slotOf(Buffer.from(key));
     for (let i = 0; i <= MAX_REDIRECTIONS; i++) {
-      const address = this.owners.get(slot) ?? this.addresses[this.turn % this.addresses.length] ?? '';
+      const address = this.owners.get(slot) ?? this.addresses[this.nextNode % this.addresses.length] ?? '';
       const reply = await this.sendTo(address, slot, words, deadlineMs);
       if (!reply.startsWith('-')) return valueOf(reply);
       const [first, , owner] = reply.trimEnd().split(' ');
@@ -96,7 +96,7 @@ export class RedisAsker implements Asker {
       // The next request tries another node, or reconnects to this one.
       if (this.connections.get(address) === opening) {
         this.connections.delete(address);
-        this.turn++;
+        this.nextNode++;
         connection?.leave();
         if (connection !== undefined) this.left.push(connection);
       }
@@ -117,15 +117,15 @@ async function set(
   // The reply contains the previous value, which would be as large as a sized value.
   if (isSized(value)) return { type: 'set', applied: (await send('SET', key, expand(value), ...option)) !== null };
   const reply = await send('SET', key, value, ...option, 'GET');
-  const old = reply === null ? null : contract(reply);
+  const old = reply === null ? null : abbreviate(reply);
   const applied = condition === undefined || (condition.type === 'absent') === (old === null);
   return { type: 'set', applied, old };
 }
 
-async function remove(key: string, asksValue: boolean, send: Send): Promise<KvResult> {
-  if (!asksValue) return { type: 'delete', deleted: (await send('DEL', key)) === '1' };
+async function remove(key: string, returnsValue: boolean, send: Send): Promise<KvResult> {
+  if (!returnsValue) return { type: 'delete', deleted: (await send('DEL', key)) === '1' };
   const value = await send('GETDEL', key);
-  return { type: 'delete', deleted: value !== null, old: value === null ? null : contract(value) };
+  return { type: 'delete', deleted: value !== null, old: value === null ? null : abbreviate(value) };
 }
 
 /** Converts a reply that is not an error. */

@@ -8,7 +8,7 @@ export class RedisPipeline {
   private readonly waiting: { readonly resolve: (reply: string) => void; readonly reject: (error: Error) => void }[] =
     [];
   private hasEnded = false;
-  private isLeft = false;
+  private isAbandoned = false;
 
   private constructor(socket: RedisSocket) {
     this.socket = socket;
@@ -33,10 +33,10 @@ export class RedisPipeline {
         Math.max(0, deadlineMs - performance.now()),
       );
       const settle =
-        <Outcome>(how: (outcome: Outcome) => void) =>
+        <Outcome>(settle: (outcome: Outcome) => void) =>
         (outcome: Outcome): void => {
           clearTimeout(timer);
-          how(outcome);
+          settle(outcome);
         };
       this.waiting.push({ resolve: settle(resolve), reject: settle(reject) });
       this.socket.send(request(...words));
@@ -45,7 +45,7 @@ export class RedisPipeline {
 
   /** Sends nothing more, and closes after the last pending reply. */
   leave(): void {
-    this.isLeft = true;
+    this.isAbandoned = true;
     if (this.waiting.length === 0) this.close();
   }
 
@@ -58,7 +58,7 @@ export class RedisPipeline {
       for (;;) {
         const reply = await this.socket.reply();
         this.waiting.shift()?.resolve(reply);
-        if (this.isLeft && this.waiting.length === 0) this.close();
+        if (this.isAbandoned && this.waiting.length === 0) this.close();
       }
     } catch {
       this.hasEnded = true;

@@ -53,10 +53,10 @@ const someDecimal = fc.oneof(
   fc.constantFrom('0.1', '-1.1', '1e3', '+5', '1e300'),
 );
 
-const isAsked = fc.option(fc.constant(true as const), { nil: undefined });
+const optionalTrue = fc.option(fc.constant(true as const), { nil: undefined });
 
 /** Omits undefined fields, as a codec does. */
-function given<Value extends object>(value: Value): Value {
+function omitUndefined<Value extends object>(value: Value): Value {
   return Object.fromEntries(Object.entries(value).filter(([, field]) => field !== undefined)) as Value;
 }
 
@@ -67,9 +67,9 @@ const someHashChange: fc.Arbitrary<HashChange> = fc.oneof(
     .record({
       type: fc.constant('set' as const),
       fields: fc.array(fc.record({ name: someKey, value: someValue }), { minLength: 1, maxLength: 4 }),
-      onlyNew: isAsked,
+      onlyNew: optionalTrue,
     })
-    .map((change) => given(change) as HashChange),
+    .map((change) => omitUndefined(change) as HashChange),
   fc.record({ type: fc.constant('remove' as const), names: someNames }),
   fc.record({ type: fc.constant('increment' as const), name: someKey, delta: fc.bigInt({ min: -9n, max: 9n }) }),
   fc.record({ type: fc.constant('add' as const), name: someKey, delta: someDecimal }),
@@ -85,17 +85,17 @@ const someKeyWrite: fc.Arbitrary<Exclude<KeyRequest, { type: 'get' | 'inspect' }
     returnOld: fc.boolean(),
   }),
   fc
-    .record({ type: fc.constant('delete' as const), key: someKey, condition: someCondition, returnOld: isAsked })
-    .map((request) => given(request) as Extract<KeyRequest, { type: 'delete' }>),
+    .record({ type: fc.constant('delete' as const), key: someKey, condition: someCondition, returnOld: optionalTrue })
+    .map((request) => omitUndefined(request) as Extract<KeyRequest, { type: 'delete' }>),
   fc
     .record({
       type: fc.constant('expire' as const),
       key: someKey,
       lifetime: foreverOrTtl,
       conditions: fc.option(fc.subarray([...LIFETIME_CONDITIONS], { minLength: 1 }), { nil: undefined }),
-      returnValue: isAsked,
+      returnValue: optionalTrue,
     })
-    .map((request) => given(request) as Extract<KeyRequest, { type: 'expire' }>),
+    .map((request) => omitUndefined(request) as Extract<KeyRequest, { type: 'expire' }>),
   fc.record({
     type: fc.constant('increment' as const),
     key: someKey,
@@ -123,7 +123,7 @@ const somePlainGet: fc.Arbitrary<Extract<KeyRequest, { type: 'get' }>> = fc
     key: someKey,
     range: fc.option(fc.record({ first: fc.integer(), last: fc.integer({ min: -70, max: 70 }) }), { nil: undefined }),
   })
-  .map((request) => given(request) as Extract<KeyRequest, { type: 'get' }>);
+  .map((request) => omitUndefined(request) as Extract<KeyRequest, { type: 'get' }>);
 
 const someGet: fc.Arbitrary<Extract<KeyRequest, { type: 'get' }>> = fc.oneof(
   { weight: 2, arbitrary: somePlainGet },
@@ -171,14 +171,14 @@ export const someRead: fc.Arbitrary<ReadRequest> = fc.oneof(
       cursor: fc.uint8Array({ maxLength: 3 }),
       limit: fc.integer({ min: 1, max: 10_000 }),
       withValues: fc.boolean(),
-      withHashes: isAsked,
+      withHashes: optionalTrue,
     })
-    .map((request) => given(request) as ReadRequest),
+    .map((request) => omitUndefined(request) as ReadRequest),
   fc.constant<ReadRequest>({ type: 'count' }),
 );
 
 /** The requests of getOrSet, which are never logged. */
-const someOfMaker: fc.Arbitrary<KvRequest> = fc.oneof(
+const someGetOrSetRequest: fc.Arbitrary<KvRequest> = fc.oneof(
   somePlainGet.map((request) => ({ ...request, notesMiss: true as const })),
   fc.record({
     type: fc.constant('set' as const),
@@ -193,7 +193,7 @@ const someOfMaker: fc.Arbitrary<KvRequest> = fc.oneof(
 export const someRequest: fc.Arbitrary<KvRequest> = fc.oneof(
   { weight: 4, arbitrary: someWrite },
   { weight: 4, arbitrary: someRead },
-  someOfMaker,
+  someGetOrSetRequest,
   someScripted,
 );
 
@@ -201,8 +201,8 @@ const count = fc.integer({ min: 0, max: Number.MAX_SAFE_INTEGER });
 const timeLeft = fc.oneof(ttlMs, fc.constant(null));
 
 const someScanEntry: fc.Arbitrary<ScanEntry> = fc
-  .record({ key: someKey, value: someValue, version, ttlMs: timeLeft, isHash: isAsked })
-  .map((entry) => given(entry) as ScanEntry);
+  .record({ key: someKey, value: someValue, version, ttlMs: timeLeft, isHash: optionalTrue })
+  .map((entry) => omitUndefined(entry) as ScanEntry);
 
 const maybeValue = fc.oneof(someValue, fc.constant(null));
 
@@ -233,7 +233,7 @@ const someKeyReply: fc.Arbitrary<Exclude<KeyReply, { type: 'rejected' }>> = fc.o
       deleted: fc.boolean(),
       old: fc.option(someValue, { nil: undefined }),
     })
-    .map((reply) => given(reply) as Extract<KeyReply, { type: 'delete' }>),
+    .map((reply) => omitUndefined(reply) as Extract<KeyReply, { type: 'delete' }>),
   fc
     .record({
       type: fc.constant('expire' as const),
@@ -241,7 +241,7 @@ const someKeyReply: fc.Arbitrary<Exclude<KeyReply, { type: 'rejected' }>> = fc.o
       applied: fc.boolean(),
       value: fc.option(someValue, { nil: undefined }),
     })
-    .map((reply) => given(reply) as Extract<KeyReply, { type: 'expire' }>),
+    .map((reply) => omitUndefined(reply) as Extract<KeyReply, { type: 'expire' }>),
   fc.record({
     type: fc.constant('increment' as const),
     value: fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n }),

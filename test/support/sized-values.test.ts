@@ -1,14 +1,14 @@
 import { expect, test } from 'vitest';
-import { contract, expand, sizedValue } from './sized-values.js';
+import { abbreviate, expand, sizedValue } from './sized-values.js';
 
 test.each([0, 1, 20, 5_000, 3_000_000])('a value of %i bytes is its name in a history', (bytes) => {
   const value = sizedValue('c1.7', bytes);
   expect(expand(value).length).toBe(Math.max(bytes, `${value} `.length));
-  expect(contract(expand(value))).toBe(value);
+  expect(abbreviate(expand(value))).toBe(value);
 });
 
 test('other values stand for themselves', () => {
-  for (const value of ['', '12', 'a/b c']) expect(contract(expand(value))).toBe(value);
+  for (const value of ['', '12', 'a/b c']) expect(abbreviate(expand(value))).toBe(value);
 });
 
 test('a value that was truncated, extended, changed or mixed up matches no written value', () => {
@@ -20,5 +20,5 @@ test('a value that was truncated, extended, changed or mixed up matches no writt
     `${value.slice(0, 4_000)}?${value.slice(4_001)}`,
     value.slice(0, 999) + other.slice(999),
   ];
-  for (const bytes of wrong) expect(contract(bytes)).toMatch(/^damaged/);
+  for (const bytes of wrong) expect(abbreviate(bytes)).toMatch(/^damaged/);
 });

@@ -26,7 +26,7 @@ export function expand(value: string): string {
 }
 
 /** Returns the value of a history that these bytes represent. */
-export function contract(bytes: string): string {
+export function abbreviate(bytes: string): string {
   if (!bytes.startsWith('~')) return bytes;
   const value = bytes.slice(0, bytes.indexOf(' '));
   if (isSized(value) && expand(value) === bytes) return value;

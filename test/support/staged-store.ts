@@ -43,7 +43,7 @@ export class StagedStore {
     this.store.onFounded('staged');
     this.store.setMemoryRules({
       ...rules,
-      knowsCollections: true,
+      supportsCollections: true,
       hasSmallRecords: true,
       hasLargeElements: true,
       patchesAppends: true,
@@ -124,7 +124,7 @@ export class StagedStore {
     const reader: SnapshotReader = {
       read: (read, atMs) => store.read(read, atMs),
       recordsNeeded: () => [],
-      isAboutLost: () => false,
+      refersToLostData: () => false,
     };
     const terms = { nowMs: store.timeMs, maxBytes: 1_024, consumers: 0 };
     return {

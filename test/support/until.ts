@@ -2,7 +2,7 @@
 
 /**
  * The poll interval is a tenth of the time waited so far, within these bounds. Polling five nodes takes 20 ms of CPU
- * time, which concurrent scenes need.
+ * time, which concurrent scenarios need.
  */
 const MIN_POLL_MS = 50;
 const MAX_POLL_MS = 200;

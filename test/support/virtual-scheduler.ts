@@ -22,7 +22,7 @@ export class VirtualScheduler implements Scheduler {
     this.laterIterations.push(task);
   }
 
-  whenGathered(task: () => void): void {
+  whenBatched(task: () => void): void {
     this.nextIteration(task);
   }
 

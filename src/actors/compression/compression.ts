@@ -18,13 +18,13 @@ import {
 import { encodeDictionaryCommand } from '../../core/cluster/dictionaries/dictionary-codec.js';
 import type { ClusterView } from '../../core/cluster/view.js';
 import type { Trial, TrialJob } from '../../core/compression/dictionary-trial.js';
-import { ValuePacker } from '../../core/compression/value-packer.js';
+import { ValueCompressor } from '../../core/compression/value-packer.js';
 import type { LoggedWrite } from '../../core/store/log/logged-writes.js';
-import { repacked, Repacking } from '../../core/store/segments/repacking.js';
+import { recompressed, Recompression } from '../../core/store/segments/repacking.js';
 import type { SegmentStore } from '../../core/store/segments/segment-store.js';
 import type { ControlRequests } from '../control/control-options.js';
-import { DICTIONARY_TIMINGS, DictionaryMaker, type DictionaryTimings } from './dictionary-maker.js';
-import { type CompressionRules, NO_COMPRESSION, PackedWrites } from './packed-writes.js';
+import { DICTIONARY_TIMINGS, DictionaryTrainer, type DictionaryTimings } from './dictionary-maker.js';
+import { type CompressionRules, NO_COMPRESSION, CompressedWrites } from './packed-writes.js';
 
 /** The ticket of a proposal whose outcome no caller waits for. */
 const NO_TICKET = 0;
@@ -56,36 +56,36 @@ export interface CompressionDeps {
 }
 
 export class Compression {
-  readonly packer = new ValuePacker();
-  readonly writes: PackedWrites;
-  private readonly keeper = new DictionaryKeeper(this.packer);
-  private readonly maker: DictionaryMaker | undefined;
+  readonly packer = new ValueCompressor();
+  readonly writes: CompressedWrites;
+  private readonly registry = new DictionaryRegistry(this.packer);
+  private readonly trainer: DictionaryTrainer | undefined;
   /** Drives recompression in raft mode. */
-  readonly repacking: LoggedRepacking;
+  readonly repacking: LoggedRecompression;
   private readonly visitsPerStep: number | undefined;
 
   constructor({ options, scheduler, logger, metrics, maxBytes, view, stores, submit }: CompressionDeps) {
-    const { packer, keeper } = this;
+    const { packer, registry } = this;
     const rules = options?.rules ?? NO_COMPRESSION;
     this.visitsPerStep = options?.visitsPerStep;
-    this.writes = new PackedWrites({ packer, rules, maxBytes: maxBytes ?? LIMITS.maxPackedBytes, metrics });
+    this.writes = new CompressedWrites({ packer, rules, maxBytes: maxBytes ?? LIMITS.maxPackedBytes, metrics });
     const propose = (command: DictionaryCommand): void => {
       const proposals = [{ ticket: NO_TICKET, data: encodeDictionaryCommand(command) }];
       submit({ proposals, reads: [], applied: 0 }, () => undefined);
     };
-    this.repacking = new LoggedRepacking({
-      newRepacking: () => this.newRepacking(),
+    this.repacking = new LoggedRecompression({
+      newRecompression: () => this.newRecompression(),
       writes: this.writes,
       store: () => {
         const [store] = stores();
         assert(store !== undefined, 'in raft mode every node has a store');
         return store;
       },
-      dictionaries: () => keeper.current,
+      dictionaries: () => registry.current,
       propose,
     });
     if (options === undefined) return;
-    this.maker = new DictionaryMaker({
+    this.trainer = new DictionaryTrainer({
       get isOn() {
         return rules.isOn;
       },
@@ -95,45 +95,45 @@ export class Compression {
       stores,
       random: () => options.random(),
       tryDictionary: (job) => options.tryDictionary(job),
-      leads: () => {
+      isLeader: () => {
         const now = view();
         return now !== undefined && now.leader === now.raftId && featuresOf(now.clusterVersion).compression;
       },
-      dictionaries: () => keeper.current,
+      dictionaries: () => registry.current,
       propose,
     });
   }
 
   /** Creates the recompression state for a store of which this node has just become primary or leader. */
-  newRepacking(): Repacking {
-    return new Repacking(this.packer, this.visitsPerStep);
+  newRecompression(): Recompression {
+    return new Recompression(this.packer, this.visitsPerStep);
   }
 
   get droppedDictionaries(): number {
-    return droppedDictionaryCount(this.keeper.current);
+    return droppedDictionaryCount(this.registry.current);
   }
 
   start(): void {
-    this.maker?.start();
+    this.trainer?.start();
   }
 
   stop(): void {
-    this.maker?.stop();
+    this.trainer?.stop();
   }
 
   onDictionaries(index: number, dictionaries: Dictionaries): void {
-    this.keeper.onDictionaries(index, dictionaries);
+    this.registry.onDictionaries(index, dictionaries);
   }
 
   /** Reports that this node has applied the log up to `index`. */
   onApplied(index: number): void {
-    this.keeper.onApplied(index);
+    this.registry.onApplied(index);
   }
 }
 
-interface LoggedRepackingDeps {
-  newRepacking(): Repacking;
-  readonly writes: Pick<PackedWrites, 'pack'>;
+interface LoggedRecompressionDeps {
+  newRecompression(): Recompression;
+  readonly writes: Pick<CompressedWrites, 'pack'>;
   /** Returns the store with the state that this node has applied. */
   store(): SegmentStore;
   dictionaries(): Dictionaries;
@@ -144,16 +144,16 @@ interface LoggedRepackingDeps {
  * Recompression (store/segments/repacking.ts) in raft mode. Replicas hold identical bytes, so the leader proposes the
  * re-encoded values through the log, a few at a time. It proposes to drop an earlier dictionary once no value needs it.
  */
-export class LoggedRepacking {
-  private readonly deps: LoggedRepackingDeps;
+export class LoggedRecompression {
+  private readonly deps: LoggedRecompressionDeps;
   /** Set only while this node is the leader, because another leader may have changed anything before. */
-  private repacking: Repacking | undefined;
+  private repacking: Recompression | undefined;
 
-  constructor(deps: LoggedRepackingDeps) {
+  constructor(deps: LoggedRecompressionDeps) {
     this.deps = deps;
   }
 
-  onFollowing(): void {
+  onBecameFollower(): void {
     this.repacking = undefined;
   }
 
@@ -164,12 +164,12 @@ export class LoggedRepacking {
    */
   next(): readonly LoggedWrite[] | undefined {
     const { writes: packed } = this.deps;
-    this.repacking ??= this.deps.newRepacking();
+    this.repacking ??= this.deps.newRecompression();
     if (!this.repacking.isDue) return this.dropUnneeded(this.repacking.clearedBelow) ? [] : undefined;
     const store = this.deps.store();
     const writes: LoggedWrite[] = [];
     this.repacking.step(store, (key) => {
-      const value = repacked(store, key, (plain) => packed.pack(key, plain));
+      const value = recompressed(store, key, (plain) => packed.pack(key, plain));
       if (value !== undefined) writes.push({ type: 'repack', key, ...value });
     });
     return writes.length === 0 ? undefined : writes;
@@ -179,7 +179,7 @@ export class LoggedRepacking {
   writesFor(keys: readonly Uint8Array[]): readonly LoggedWrite[] {
     const store = this.deps.store();
     return keys.flatMap((key): LoggedWrite | [] => {
-      const value = repacked(store, key, (plain) => this.deps.writes.pack(key, plain));
+      const value = recompressed(store, key, (plain) => this.deps.writes.pack(key, plain));
       return value === undefined ? [] : { type: 'repack', key, ...value };
     });
   }
@@ -196,14 +196,14 @@ export class LoggedRepacking {
  * Passes the cluster's dictionaries to this node's packer. A dropped dictionary is kept until all earlier log entries
  * are applied, because they may be compressed with it (I22).
  */
-class DictionaryKeeper {
-  private readonly packer: ValuePacker;
+class DictionaryRegistry {
+  private readonly packer: ValueCompressor;
   private latest: Dictionaries = NO_DICTIONARIES;
   /** The log index from which `latest` is in effect. */
   private index = 0;
-  private isTidy = true;
+  private isPruned = true;
 
-  constructor(packer: ValuePacker) {
+  constructor(packer: ValueCompressor) {
     this.packer = packer;
   }
 
@@ -214,14 +214,14 @@ class DictionaryKeeper {
   onDictionaries(index: number, dictionaries: Dictionaries): void {
     this.latest = dictionaries;
     this.index = index;
-    this.isTidy = false;
+    this.isPruned = false;
     this.packer.take(dictionaries.list, dictionaries.open);
   }
 
   /** Called when all entries up to `index` have been applied on this node. */
   onApplied(index: number): void {
-    if (this.isTidy || index < this.index) return;
-    this.isTidy = true;
-    this.packer.keepOnly(new Set(this.latest.list.map(({ number }) => number)));
+    if (this.isPruned || index < this.index) return;
+    this.isPruned = true;
+    this.packer.retainOnly(new Set(this.latest.list.map(({ number }) => number)));
   }
 }

@@ -15,10 +15,10 @@ export interface DictionaryTimings {
   /** The interval between checks for pending work. */
   readonly checkIntervalMs: number;
   /**
-   * The delay until the next trial: `againMs` if the last dictionary was not useful, `renewMs` if a dictionary is in
+   * The delay until the next trial: `retryMs` if the last dictionary was not useful, `renewMs` if a dictionary is in
    * use.
    */
-  readonly againMs: number;
+  readonly retryMs: number;
   readonly renewMs: number;
   /**
    * The shorter delay that applies if much has been written since the last trial. It doubles after each unsuccessful
@@ -33,7 +33,7 @@ export interface DictionaryTimings {
 
 export const DICTIONARY_TIMINGS: DictionaryTimings = {
   checkIntervalMs: 2_000,
-  againMs: 600_000,
+  retryMs: 600_000,
   renewMs: 3_600_000,
   changedMs: 15_000,
   minStoredBytes: 1024 * 1024,
@@ -41,20 +41,20 @@ export const DICTIONARY_TIMINGS: DictionaryTimings = {
 };
 
 /** The fraction of the stored data that must change for the data to count as changed. */
-const CHANGED_SHARE = 1 / 4;
+const CHANGED_FRACTION = 1 / 4;
 /**
  * A new dictionary is adopted only if it shrinks values to at most this fraction of their size under the current one.
  */
-const WORTH_CHANGING = 0.9;
+const MAX_REPLACEMENT_RATIO = 0.9;
 
-export interface DictionaryMakerDeps {
+export interface DictionaryTrainerDeps {
   /** Whether this node compresses values. */
   readonly isOn: boolean;
   readonly timings: DictionaryTimings;
   readonly scheduler: Scheduler;
   readonly logger: Logger;
   /** Returns whether this node is Raft leader and all nodes of the cluster support dictionaries. */
-  readonly leads: () => boolean;
+  readonly isLeader: () => boolean;
   readonly dictionaries: () => Dictionaries;
   /** Returns the stores that this node may read. */
   readonly stores: () => readonly SegmentStore[];
@@ -65,8 +65,8 @@ export interface DictionaryMakerDeps {
   propose(command: DictionaryCommand): void;
 }
 
-export class DictionaryMaker {
-  private readonly deps: DictionaryMakerDeps;
+export class DictionaryTrainer {
+  private readonly deps: DictionaryTrainerDeps;
   private cancel: () => void = () => undefined;
   private nextTrialMs = -Infinity;
   /** The earliest time of the next trial if the stored data has changed. */
@@ -76,10 +76,10 @@ export class DictionaryMaker {
   private openedBefore = 0;
   /** The number of live bytes at the last trial. */
   private storedBefore = 0;
-  private isTrying = false;
+  private isTrialRunning = false;
   private stopped = false;
 
-  constructor(deps: DictionaryMakerDeps) {
+  constructor(deps: DictionaryTrainerDeps) {
     this.deps = deps;
     this.pauseMs = deps.timings.changedMs;
   }
@@ -99,8 +99,8 @@ export class DictionaryMaker {
   }
 
   private check(): void {
-    const { isOn, scheduler, timings, stores, leads } = this.deps;
-    if (this.isTrying || !leads()) return;
+    const { isOn, scheduler, timings, stores, isLeader } = this.deps;
+    if (this.isTrialRunning || !isLeader()) return;
     const { open, list } = this.deps.dictionaries();
     if (!isOn) {
       if (open !== 0) this.deps.propose({ type: 'close-dictionary', number: open });
@@ -115,31 +115,31 @@ export class DictionaryMaker {
     const opened = tables.reduce((sum, table) => sum + table.opened, 0);
     const inUse = tables.reduce((sum, table) => sum + table.count, 0);
     // The first segments of a store are small, so their number alone would hide its growth.
-    const hasGrown = storedBytes - this.storedBefore >= CHANGED_SHARE * this.storedBefore;
-    if (nowMs < this.nextTrialMs && !hasGrown && opened - this.openedBefore < CHANGED_SHARE * inUse) return;
+    const hasGrown = storedBytes - this.storedBefore >= CHANGED_FRACTION * this.storedBefore;
+    if (nowMs < this.nextTrialMs && !hasGrown && opened - this.openedBefore < CHANGED_FRACTION * inUse) return;
     this.openedBefore = opened;
     this.storedBefore = storedBytes;
-    this.nextTrialMs = nowMs + timings.againMs;
+    this.nextTrialMs = nowMs + timings.retryMs;
     this.nextIfChangedMs = nowMs + this.pauseMs;
-    this.pauseMs = Math.min(2 * this.pauseMs, timings.againMs);
+    this.pauseMs = Math.min(2 * this.pauseMs, timings.retryMs);
     const values = sampleValues(sampled, timings.sampleBytes, this.deps.random);
-    void this.tryWith(values);
+    void this.runTrial(values);
   }
 
-  private async tryWith(values: readonly Uint8Array[]): Promise<void> {
+  private async runTrial(values: readonly Uint8Array[]): Promise<void> {
     const { logger, scheduler, timings } = this.deps;
     const { list, open } = this.deps.dictionaries();
     const present = list.find(({ number }) => number === open)?.bytes;
-    this.isTrying = true;
+    this.isTrialRunning = true;
     try {
       const trial = await this.deps.tryDictionary({ values, present, mostBytes: LIMITS.maxDictionaryBytes });
       const { dictionary, share, presentShare } = trial;
       const now = this.deps.dictionaries();
-      if (this.stopped || now.open !== open || !this.deps.leads()) return;
-      const isBetter = share <= presentShare * WORTH_CHANGING;
-      const kept = { values: values.length, keptPercent: Math.round(share * 100) };
+      if (this.stopped || now.open !== open || !this.deps.isLeader()) return;
+      const isBetter = share <= presentShare * MAX_REPLACEMENT_RATIO;
+      const logFields = { values: values.length, keptPercent: Math.round(share * 100) };
       logger.info(
-        { ...kept, bytes: dictionary.length },
+        { ...logFields, bytes: dictionary.length },
         isBetter ? 'trained a new compression dictionary' : 'keeping the current compression dictionary',
       );
       if (!isBetter) return;
@@ -150,7 +150,7 @@ export class DictionaryMaker {
       // Values stay uncompressed until the next attempt.
       logger.warn(errorFields(error), 'training a compression dictionary failed');
     } finally {
-      this.isTrying = false;
+      this.isTrialRunning = false;
     }
   }
 }

@@ -3,7 +3,7 @@
  * all later stages handle fewer bytes.
  */
 import type { Counter, Metrics } from '../../base/metrics.js';
-import type { ValuePacker } from '../../core/compression/value-packer.js';
+import type { ValueCompressor } from '../../core/compression/value-packer.js';
 import type { KeyWrite } from '../../core/store/requests.js';
 
 type SetRequest = Extract<KeyWrite, { readonly type: 'set' }>;
@@ -16,7 +16,7 @@ export interface CompressionRules {
 }
 
 /** Totals over all values compressed on this node. */
-export interface PackedTotals {
+export interface CompressionTotals {
   readonly rawBytes: number;
   readonly storedBytes: number;
   readonly ms: number;
@@ -24,16 +24,16 @@ export interface PackedTotals {
 
 export const NO_COMPRESSION: CompressionRules = { isOn: false, exceptPrefixes: [] };
 
-export interface PackedWritesDeps {
-  readonly packer: ValuePacker;
+export interface CompressedWritesDeps {
+  readonly packer: ValueCompressor;
   readonly rules: CompressionRules;
   /** The largest value that fits in one record. */
   readonly maxBytes: number;
   readonly metrics: Metrics;
 }
 
-export class PackedWrites {
-  private readonly deps: PackedWritesDeps;
+export class CompressedWrites {
+  private readonly deps: CompressedWritesDeps;
   private readonly before: Counter;
   private readonly after: Counter;
   private readonly seconds: Counter;
@@ -41,7 +41,7 @@ export class PackedWrites {
   private storedBytes = 0;
   private ms = 0;
 
-  constructor(deps: PackedWritesDeps) {
+  constructor(deps: CompressedWritesDeps) {
     this.deps = deps;
     const { metrics } = deps;
     this.before = metrics.counter('packedBytes', { as: 'raw' });
@@ -49,7 +49,7 @@ export class PackedWrites {
     this.seconds = metrics.counter('packingTime', {});
   }
 
-  get totals(): PackedTotals {
+  get totals(): CompressionTotals {
     const { rawBytes, storedBytes, ms } = this;
     return { rawBytes, storedBytes, ms };
   }
@@ -65,9 +65,9 @@ export class PackedWrites {
   /** Returns the compressed value, or undefined if the value is to be stored unchanged. */
   pack(key: Uint8Array, value: Uint8Array): Uint8Array | undefined {
     const { packer, rules, maxBytes } = this.deps;
-    if (!rules.isOn || packer.number === 0 || this.isExcepted(key)) return undefined;
+    if (!rules.isOn || packer.number === 0 || this.isExcluded(key)) return undefined;
     const startMs = performance.now();
-    const packed = packer.pack(value, maxBytes);
+    const packed = packer.compress(value, maxBytes);
     const ms = performance.now() - startMs;
     this.ms += ms;
     this.seconds.add(ms / 1000);
@@ -84,7 +84,7 @@ export class PackedWrites {
     return value === undefined ? set : { ...set, value, isPacked: true };
   }
 
-  private isExcepted(key: Uint8Array): boolean {
+  private isExcluded(key: Uint8Array): boolean {
     const { exceptPrefixes } = this.deps.rules;
     return exceptPrefixes.some((prefix) => prefix.every((byte, i) => key[i] === byte));
   }

@@ -6,7 +6,7 @@
  * time with fewer of them. It has caught up once it has applied the commit index that it asked the leader for after its
  * start, as a read does, and the version is not about to rise, as that of a new cluster is.
  */
-import type { VersionOutlook } from '../../core/cluster/cluster-version.js';
+import type { VersionUpgradeState } from '../../core/cluster/cluster-version.js';
 import type { Users } from '../../core/cluster/users/users.js';
 import type { ReadState } from '../../core/raft/ready.js';
 import type { RaftStateMachine } from '../raft-state-machine.js';
@@ -14,17 +14,17 @@ import type { UserTable } from './cluster-state.js';
 import { encodeCatchUpContext, isCatchUpContext } from './raft/read-context.js';
 
 /** The ticks between retries of the catch-up request. A reply takes a round trip, and either message may be lost. */
-const TICKS_BETWEEN_QUESTIONS = 5;
+const RETRY_TICKS = 5;
 /**
  * The ticks for which a rise of the version is awaited. It may never come: a member that has not been seen may be down,
  * and the leader may not have seen what this node has.
  */
-const MAX_WAIT_TICKS: Readonly<Record<VersionOutlook, number>> = { settled: 0, unclear: 40, rising: 200 };
+const MAX_WAIT_TICKS: Readonly<Record<VersionUpgradeState, number>> = { settled: 0, unclear: 40, rising: 200 };
 
 export interface CatchUpDeps {
   readonly raft: Pick<RaftStateMachine, 'readIndex'>;
   readonly users: Pick<UserTable, 'current'>;
-  readonly versionOutlook: () => VersionOutlook;
+  readonly versionUpgradeState: () => VersionUpgradeState;
   /** The incarnation of this process. */
   readonly incarnation: number;
   readonly emit: (users: Users) => void;
@@ -52,7 +52,7 @@ export class CatchUp {
   }
 
   onTick(): void {
-    if (this.needed === undefined && ++this.ticks % TICKS_BETWEEN_QUESTIONS === 0) this.ask();
+    if (this.needed === undefined && ++this.ticks % RETRY_TICKS === 0) this.ask();
     if (this.published !== undefined || !this.hasAppliedNeeded) return;
     this.waitedTicks++;
     this.maybePublish();
@@ -84,7 +84,7 @@ export class CatchUp {
   private maybePublish(): void {
     const { current } = this.deps.users;
     if (!this.hasAppliedNeeded || current === this.published) return;
-    if (this.published === undefined && this.waitedTicks < MAX_WAIT_TICKS[this.deps.versionOutlook()]) return;
+    if (this.published === undefined && this.waitedTicks < MAX_WAIT_TICKS[this.deps.versionUpgradeState()]) return;
     this.published = current;
     this.deps.emit(current);
   }

@@ -23,12 +23,12 @@ import type { ControlEvent } from './events.js';
 import type { ClusterIdentity } from './membership/cluster-identity.js';
 import { MemberTable } from './membership/member-table.js';
 import { decodeDescription } from './snapshots/snapshot-description.js';
-import type { SnapshotKeeper } from './snapshots/snapshot-keeper.js';
+import type { SnapshotStore } from './snapshots/snapshot-keeper.js';
 
 export interface ClusterStateDeps {
   readonly log: RaftLog;
   readonly identity: ClusterIdentity;
-  readonly snapshots: SnapshotKeeper;
+  readonly snapshots: SnapshotStore;
   emit(event: ControlEvent): void;
   onChanged(): void;
 }
@@ -60,7 +60,7 @@ export class ClusterState {
   }
 
   onEntry(entry: Entry): void {
-    if (this.members.onEntry(entry)) this.belongToCluster();
+    if (this.members.onEntry(entry)) this.commitClusterId();
     else if (this.dictionaries.onEntry(entry)) this.publishDictionaries(entry.index);
     else if (!this.map.onEntry(entry) && !this.users.onEntry(entry)) return;
     this.onConfiguration(entry.index);
@@ -76,7 +76,7 @@ export class ClusterState {
   onSnapshot(snapshot: Snapshot): void {
     this.configuration = snapshot.metadata.confState;
     this.restoreTables(snapshot);
-    this.belongToCluster();
+    this.commitClusterId();
     this.restore();
     this.deps.onChanged();
   }
@@ -94,16 +94,16 @@ export class ClusterState {
     this.deps.emit({ type: 'dictionaries', index, dictionaries: this.dictionaries.current });
   }
 
-  private belongToCluster(): void {
-    if (this.members.clusterId !== undefined) this.deps.identity.belongTo(this.members.clusterId);
+  private commitClusterId(): void {
+    if (this.members.clusterId !== undefined) this.deps.identity.commitClusterId(this.members.clusterId);
   }
 
   private onConfiguration(index: number): void {
-    this.remember(index);
+    this.recordConfiguration(index);
     this.deps.onChanged();
   }
 
-  private remember(index: number): void {
+  private recordConfiguration(index: number): void {
     const { configuration: confState, members, map, users, dictionaries } = this;
     this.deps.snapshots.onConfiguration({
       index,
@@ -120,7 +120,7 @@ export class ClusterState {
     const { log, snapshots } = this.deps;
     const snapshot = log.snapshot();
     const index = snapshot === 'unavailable' ? 0 : snapshot.metadata.index;
-    this.remember(index);
+    this.recordConfiguration(index);
     const file = snapshots.currentFile();
     if (snapshot === 'unavailable' || file === undefined) return;
     snapshots.onRestore(file.name, index);

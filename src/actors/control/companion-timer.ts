@@ -5,19 +5,19 @@
 import type { Scheduler } from '../../base/scheduling/scheduler.js';
 
 /** The fraction of a period after which the task may piggyback on another wake-up. */
-const EARLIEST = 0.75;
+const MIN_PERIOD_FRACTION = 0.75;
 
-export interface CompanionTimes {
+export interface PiggybackTimings {
   readonly periodMs: number;
   /**
    * The delay after which the task runs on its own timer. Infinity means that the owner calls `onAwake` often enough.
    */
-  readonly latestMs: number;
+  readonly maxDelayMs: number;
 }
 
-export class CompanionTimer {
+export class PiggybackTimer {
   private readonly scheduler: Scheduler;
-  private readonly times: CompanionTimes;
+  private readonly times: PiggybackTimings;
   private readonly task: () => void;
   /** The time of the last run, or Infinity while stopped. */
   private lastMs = Infinity;
@@ -28,7 +28,7 @@ export class CompanionTimer {
   private stopTimer: (() => void) | undefined;
 
   /** @param task Run immediately by `start`, and about every `periodMs` afterwards. */
-  constructor(scheduler: Scheduler, times: CompanionTimes, task: () => void) {
+  constructor(scheduler: Scheduler, times: PiggybackTimings, task: () => void) {
     this.scheduler = scheduler;
     this.times = times;
     this.task = task;
@@ -36,13 +36,13 @@ export class CompanionTimer {
 
   start(): void {
     this.lastMs = this.scheduler.nowMs();
-    if (this.stopTimer === undefined) this.plan(this.times.latestMs);
+    if (this.stopTimer === undefined) this.plan(this.times.maxDelayMs);
     this.task();
   }
 
   /** Runs the task if it is nearly due, since the thread is awake for other work anyway. */
   onAwake(): void {
-    if (this.scheduler.nowMs() - this.lastMs >= this.times.periodMs * EARLIEST) this.start();
+    if (this.scheduler.nowMs() - this.lastMs >= this.times.periodMs * MIN_PERIOD_FRACTION) this.start();
   }
 
   stop(): void {
@@ -55,7 +55,7 @@ export class CompanionTimer {
     if (delayMs === Infinity) return;
     this.stopTimer = this.scheduler.after(delayMs, () => {
       this.stopTimer = undefined;
-      const leftMs = this.lastMs + this.times.latestMs - this.scheduler.nowMs();
+      const leftMs = this.lastMs + this.times.maxDelayMs - this.scheduler.nowMs();
       if (leftMs > 1) this.plan(leftMs);
       else this.start();
     });

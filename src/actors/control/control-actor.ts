@@ -30,13 +30,13 @@ import { ClusterIdentity } from './membership/cluster-identity.js';
 import { Founding } from './membership/founding.js';
 import { JoinRequests } from './membership/join-requests.js';
 import { KnownPeers } from './membership/known-peers.js';
-import { PeerBook, PeerGate } from './membership/peer-gate.js';
-import { notLeading, Participant } from './participant.js';
+import { PeerDirectory, PeerGate } from './membership/peer-gate.js';
+import { notLeaderError, Participant } from './participant.js';
 import type { ControlSender, JoinAnswer, PeerHandler, SnapshotReceiver } from './ports.js';
 import { LogWatch } from './raft/log-watch.js';
 import { RaftClock } from './raft/raft-clock.js';
-import { askRaft } from './raft/raft-requests.js';
-import { SnapshotKeeper, type WrittenSnapshot } from './snapshots/snapshot-keeper.js';
+import { submitToRaft } from './raft/raft-requests.js';
+import { SnapshotStore, type WrittenSnapshot } from './snapshots/snapshot-keeper.js';
 import { type SnapshotSending, SnapshotTransfer } from './snapshots/snapshot-transfer.js';
 import { ViewPublisher } from './view-publisher.js';
 
@@ -48,7 +48,7 @@ export class ControlActor implements PeerHandler {
   private readonly identity: ClusterIdentity;
   private readonly state: ClusterState;
   private readonly prng: Prng;
-  private readonly snapshots: SnapshotKeeper;
+  private readonly snapshots: SnapshotStore;
   private readonly mainWatchdog: MainWatchdog;
   private readonly logWatch: LogWatch | undefined;
   /** Set until the node has enrolled in a cluster. */
@@ -57,7 +57,7 @@ export class ControlActor implements PeerHandler {
   private participant: Participant | undefined;
   private readonly knownPeers: KnownPeers;
   private readonly gate: PeerGate;
-  private readonly peers: PeerBook;
+  private readonly peers: PeerDirectory;
   private readonly joinRequests: JoinRequests;
   private readonly traffic: SnapshotTransfer;
   private readonly viewPublisher: ViewPublisher;
@@ -73,7 +73,9 @@ export class ControlActor implements PeerHandler {
     this.outbox = new EventOutbox(deps.scheduler, (event) => context.emit(event));
     this.prng = new Prng(options.seed);
     this.identity = new ClusterIdentity(deps.log, options.nodeIdentity, () => this.state.members.version);
-    this.mainWatchdog = new MainWatchdog(deps.mainLiveness, options.timings.hangMs, (hangs) => this.onMainHangs(hangs));
+    this.mainWatchdog = new MainWatchdog(deps.mainLiveness, options.timings.hangMs, (isHung) =>
+      this.onMainHungChanged(isHung),
+    );
     const { log, logActivity, files, logger } = deps;
     if (logActivity !== undefined && options.ecc !== undefined) {
       this.logWatch = new LogWatch(logActivity, overdueFlushMs(options.ecc.timings), (isOverdue) => {
@@ -85,7 +87,7 @@ export class ControlActor implements PeerHandler {
       options.snapshots.minLogBytes,
       options.ecc === undefined ? Infinity : LIMITS.maxLogTailBytes,
     );
-    this.snapshots = new SnapshotKeeper({ log, files, logger, policy: { ...options.snapshots, minLogBytes } });
+    this.snapshots = new SnapshotStore({ log, files, logger, policy: { ...options.snapshots, minLogBytes } });
     this.state = new ClusterState({
       log,
       identity: this.identity,
@@ -107,7 +109,7 @@ export class ControlActor implements PeerHandler {
       transport: deps.transport,
       onFound: (nodeIdentity) => {
         if (nodeIdentity.clusterId !== '' && nodeIdentity.clusterId === this.identity.clusterId)
-          this.getToKnow(nodeIdentity);
+          this.registerPeer(nodeIdentity);
       },
       onFailure: (error) => this.context.fail(error),
     });
@@ -119,7 +121,7 @@ export class ControlActor implements PeerHandler {
       onTicks: (count, isAwake) => this.onTicks(count, isAwake),
     });
     this.gate = new PeerGate(this.state.members, this.knownPeers);
-    this.peers = new PeerBook(options.founders, this.state.members);
+    this.peers = new PeerDirectory(options.founders, this.state.members);
     this.joinRequests = new JoinRequests({ transport: deps.transport, leading: () => this.placed().leading() });
     this.traffic = new SnapshotTransfer({
       transport: deps.transport,
@@ -137,7 +139,7 @@ export class ControlActor implements PeerHandler {
   start(): void {
     this.clock.start();
     if (this.identity.raftId !== 0) {
-      this.participate();
+      this.startParticipant();
       return;
     }
     this.founding = new Founding({
@@ -154,7 +156,7 @@ export class ControlActor implements PeerHandler {
           { raftId: enrollment.raftId },
           enrollment.type === 'found' ? 'bootstrapping a new cluster' : 'joined the cluster',
         );
-        this.participate();
+        this.startParticipant();
       },
       onProgress: (obstacle) => {
         this.outbox.emit({ type: 'obstacle', message: obstacle });
@@ -172,7 +174,7 @@ export class ControlActor implements PeerHandler {
    */
   submit(requests: ControlRequests): void {
     const { incarnation } = this.options.nodeIdentity;
-    for (const event of this.participant?.ask(requests) ?? askRaft(requests, undefined, incarnation)) {
+    for (const event of this.participant?.ask(requests) ?? submitToRaft(requests, undefined, incarnation)) {
       if (event.type === 'proposed') this.outbox.emitLater(event);
       else this.outbox.emit(event);
     }
@@ -205,8 +207,8 @@ export class ControlActor implements PeerHandler {
    * Stops the heartbeats in ecc mode. The main thread no longer serves requests, but the process keeps running until it
    * has written its memory to disk.
    */
-  endHeartbeats(): void {
-    this.participant?.endHeartbeats();
+  stopHeartbeats(): void {
+    this.participant?.stopHeartbeats();
   }
 
   /** Reports that the snapshot requested by `snapshot-due` is durable, or (undefined) could not be written. */
@@ -268,17 +270,17 @@ export class ControlActor implements PeerHandler {
 
   /** Previews the effect of declaring the loss of the lost groups now (ecc mode). Throws NO_LEADER. */
   previewLosses(): readonly LossPreview[] {
-    return this.placed().leadingLosses().preview();
+    return this.placed().requireDataLosses().preview();
   }
 
   /** Declares losses as previewed. Resolves when the declaration has been applied; rejects like DataLosses.accept. */
   async acceptLosses(losses: readonly AcceptedLoss[]): Promise<void> {
-    await this.placed().leadingLosses().accept(losses);
+    await this.placed().requireDataLosses().accept(losses);
   }
 
   /** Acknowledges all losses so far, so that they are no longer reported. Resolves when that has been applied. */
   async acknowledgeLosses(): Promise<void> {
-    await this.placed().leadingLosses().acknowledge();
+    await this.placed().requireDataLosses().acknowledge();
   }
 
   /** Transfers leadership to the best other voter, if this node is leader. Returns false if there is no candidate. */
@@ -303,11 +305,11 @@ export class ControlActor implements PeerHandler {
 
   admitPeer(nodeIdentity: NodeIdentity): void {
     this.gate.admit(this.identity.nodeIdentity(), nodeIdentity);
-    this.getToKnow(nodeIdentity);
+    this.registerPeer(nodeIdentity);
   }
 
   /** Records a peer's identity. Throws NODE_ID_IN_USE if the peer is a duplicate of a running node. */
-  private getToKnow(nodeIdentity: NodeIdentity): void {
+  private registerPeer(nodeIdentity: NodeIdentity): void {
     // A node that is not a member yet has no member list to consult.
     if (this.participant === undefined || this.disposed) return;
     this.participant.onPeerIdentity(nodeIdentity);
@@ -354,7 +356,7 @@ export class ControlActor implements PeerHandler {
 
   // ------------------------------------------------------------------ the participant
 
-  private participate(): void {
+  private startParticipant(): void {
     const { options, identity, state, snapshots, traffic, prng } = this;
     this.participant = new Participant({
       ...this.deps,
@@ -379,7 +381,7 @@ export class ControlActor implements PeerHandler {
 
   /** Returns the participant. Throws NO_LEADER if the node has not enrolled yet. */
   private placed(): Participant {
-    if (this.participant === undefined) throw notLeading();
+    if (this.participant === undefined) throw notLeaderError();
     return this.participant;
   }
 
@@ -392,7 +394,7 @@ export class ControlActor implements PeerHandler {
 
   private onTicks(count: number, isAwake: boolean): void {
     // This node cannot serve clients, so it transfers leadership to one that can.
-    const isStalled = this.mainWatchdog.hangs(this.deps.scheduler.nowMs()) || this.isLogOverdue;
+    const isStalled = this.mainWatchdog.checkHung(this.deps.scheduler.nowMs()) || this.isLogOverdue;
     this.participant?.discovery.onTicks(count);
     if (isStalled) return this.pollDiscovery();
     for (let i = 0; i < count; i++) this.participant?.tick();
@@ -409,12 +411,12 @@ export class ControlActor implements PeerHandler {
     return this.logWatch?.check(this.deps.scheduler.nowMs()) === true;
   }
 
-  private onMainHangs(hangs: boolean): void {
+  private onMainHungChanged(isHung: boolean): void {
     const { logger } = this.deps;
     const { hangMs } = this.options.timings;
-    if (!hangs) logger.info({}, 'the main thread is responsive again');
+    if (!isHung) logger.info({}, 'the main thread is responsive again');
     else logger.error({ hangMs }, 'the main thread hangs: this node stops sending messages to its peers');
-    if (hangs) this.handOverLeadership();
+    if (isHung) this.handOverLeadership();
   }
 
   private emitView(): void {

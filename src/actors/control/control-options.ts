@@ -11,7 +11,7 @@ import type { LossPolicy } from '../../core/cluster/loss/losses.js';
 import type { Founder, NodeIdentity } from '../../core/cluster/membership/node-identity.js';
 import type { RaftLog } from '../../core/raft/log-store.js';
 import type { SnapshotFiles } from '../data/snapshot-files.js';
-import { HANDED_OVER_BYTES, handOver } from '../runtime/hand-over.js';
+import { MIN_TRANSFER_BYTES, handOver } from '../runtime/hand-over.js';
 import type { PeerTransport } from './ports.js';
 import type { SnapshotPolicy } from './snapshots/snapshot-keeper.js';
 
@@ -112,13 +112,13 @@ export interface ControlRequests {
 }
 
 /** Returns the bytes that a batch of requests occupies in the control actor's mailbox. */
-export function weighRequests({ proposals }: ControlRequests): number {
+export function requestsBytes({ proposals }: ControlRequests): number {
   return proposals.reduce((sum, { data }) => sum + data.byteLength, 0);
 }
 
 /** Marks the proposal buffers of a large batch for transfer, so that they change owner instead of being copied. */
-export function forAnotherThread(requests: ControlRequests): ControlRequests {
-  if (weighRequests(requests) < HANDED_OVER_BYTES) return requests;
+export function markForTransfer(requests: ControlRequests): ControlRequests {
+  if (requestsBytes(requests) < MIN_TRANSFER_BYTES) return requests;
   return handOver(
     requests,
     requests.proposals.map(({ data }) => data.buffer),

@@ -7,22 +7,22 @@
 export class MainWatchdog {
   private readonly pulse: () => number;
   private readonly limitMs: number;
-  private readonly onChange: (hangs: boolean) => void;
+  private readonly onChange: (checkHung: boolean) => void;
   private lastLiveness = -1;
   private lastChangeMs = 0;
   private hung = false;
 
   /**
    * @param pulse Returns a number that the main thread changes several times within `limitMs` as long as it is running.
-   * @param onChange Called by `hangs` when its result changes.
+   * @param onChange Called by `checkHung` when its result changes.
    */
-  constructor(pulse: () => number, limitMs: number, onChange: (hangs: boolean) => void) {
+  constructor(pulse: () => number, limitMs: number, onChange: (checkHung: boolean) => void) {
     this.pulse = pulse;
     this.limitMs = limitMs;
     this.onChange = onChange;
   }
 
-  /** The last result of `hangs`. */
+  /** The last result of `checkHung`. */
   get isHung(): boolean {
     return this.hung;
   }
@@ -31,17 +31,17 @@ export class MainWatchdog {
    * Returns whether the main thread hangs. Call it regularly.
    * @param nowMs Monotonic time.
    */
-  hangs(nowMs: number): boolean {
+  checkHung(nowMs: number): boolean {
     const pulse = this.pulse();
     if (pulse !== this.lastLiveness) {
       this.lastLiveness = pulse;
       this.lastChangeMs = nowMs;
     }
-    const hangs = nowMs - this.lastChangeMs > this.limitMs;
-    if (hangs !== this.hung) {
-      this.hung = hangs;
-      this.onChange(hangs);
+    const checkHung = nowMs - this.lastChangeMs > this.limitMs;
+    if (checkHung !== this.hung) {
+      this.hung = checkHung;
+      this.onChange(checkHung);
     }
-    return hangs;
+    return checkHung;
   }
 }

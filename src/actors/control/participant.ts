@@ -9,7 +9,7 @@
 import { MAX_TIMEOUT_FACTOR } from '../../base/adaptive-timeout.js';
 import { DcacheError } from '../../base/errors.js';
 import type { Prng } from '../../base/prng.js';
-import type { VersionOutlook } from '../../core/cluster/cluster-version.js';
+import type { VersionUpgradeState } from '../../core/cluster/cluster-version.js';
 import type { DataReport } from '../../core/cluster/leases/heartbeat.js';
 import type { WorkerLocations } from '../../core/cluster/membership/machines.js';
 import { foundersAsMembers } from '../../core/cluster/membership/members.js';
@@ -22,7 +22,7 @@ import type { ReadState, SoftState } from '../../core/raft/ready.js';
 import type { NodeStatus } from '../../core/raft/status.js';
 import type { Entry, Snapshot } from '../../core/raft/types.js';
 import { RaftStateMachine } from '../raft-state-machine.js';
-import { HANDED_OVER_BYTES, handOver } from '../runtime/hand-over.js';
+import { MIN_TRANSFER_BYTES, handOver } from '../runtime/hand-over.js';
 import { CatchUp } from './catch-up.js';
 import type { ClusterState } from './cluster-state.js';
 import { type ControlMessage, isHeartbeatMessage } from './control-message.js';
@@ -32,12 +32,12 @@ import type { DataLosses } from './ecc/data-losses.js';
 import { EccControl } from './ecc/ecc-control.js';
 import type { ControlEvent } from './events.js';
 import type { ClusterIdentity } from './membership/cluster-identity.js';
-import type { Leading } from './membership/join-requests.js';
+import type { LeaderState } from './membership/join-requests.js';
 import { Membership } from './membership/membership.js';
 import type { ControlSender } from './ports.js';
-import { askRaft } from './raft/raft-requests.js';
+import { submitToRaft } from './raft/raft-requests.js';
 import { ticketOfReadContext } from './raft/read-context.js';
-import type { SnapshotKeeper } from './snapshots/snapshot-keeper.js';
+import type { SnapshotStore } from './snapshots/snapshot-keeper.js';
 import type { SnapshotTransfer } from './snapshots/snapshot-transfer.js';
 import { UserAdmin } from './user-admin.js';
 
@@ -48,7 +48,7 @@ export interface ParticipantDeps extends Omit<ControlDeps, 'files' | 'close'> {
   /** The identity of this node, which is already enrolled. */
   readonly identity: ClusterIdentity;
   readonly state: ClusterState;
-  readonly snapshots: SnapshotKeeper;
+  readonly snapshots: SnapshotStore;
   readonly traffic: SnapshotTransfer;
   readonly prng: Prng;
   readonly emit: (event: ControlEvent) => void;
@@ -89,7 +89,7 @@ export class Participant {
       confState: () => state.confState,
       replaceAfterMs: options.ecc?.replaceAfterMs ?? 0,
       tickMs: options.timings.tickMs,
-      hasTakenOver: () => this.hasTakenOver,
+      hasAppliedOwnTerm: () => this.hasAppliedOwnTerm,
       connected: () => transport.connected(),
       handOverLeadership: () => this.handOverLeadership(),
       whenDrained: (nodeId, remove, workers) => this.ecc?.drains?.drain(nodeId, remove, workers) ?? remove(),
@@ -103,8 +103,8 @@ export class Participant {
       deps.emitView();
       deps.emit({ type: 'users', users: published });
     };
-    const versionOutlook = (): VersionOutlook => this.membership.versionOutlook;
-    this.catchUp = new CatchUp({ raft, users, versionOutlook, incarnation, emit }, raft.status().applied);
+    const versionUpgradeState = (): VersionUpgradeState => this.membership.versionUpgradeState;
+    this.catchUp = new CatchUp({ raft, users, versionUpgradeState, incarnation, emit }, raft.status().applied);
     const nodeIdentity = identity.nodeIdentity();
     this.membership.onPeerIdentity(nodeIdentity);
     const { ecc } = options;
@@ -145,7 +145,7 @@ export class Participant {
 
   /** Submits the proposals and reads of one event-loop iteration. Returns the results that are known immediately. */
   ask(requests: ControlRequests): readonly ControlEvent[] {
-    return askRaft(requests, this.raft, this.deps.options.nodeIdentity.incarnation);
+    return submitToRaft(requests, this.raft, this.deps.options.nodeIdentity.incarnation);
   }
 
   /** The main thread has applied everything up to `index`. */
@@ -191,8 +191,8 @@ export class Participant {
     this.ecc?.onReport(report);
   }
 
-  endHeartbeats(): void {
-    this.ecc?.endHeartbeats();
+  stopHeartbeats(): void {
+    this.ecc?.stopHeartbeats();
   }
 
   onPeerIdentity(nodeIdentity: NodeIdentity): void {
@@ -209,7 +209,7 @@ export class Participant {
   }
 
   /** Whether this leader has applied everything that earlier leaders committed. */
-  private get hasTakenOver(): boolean {
+  private get hasAppliedOwnTerm(): boolean {
     return this.isLeader && this.status().hardState.term === this.appliedTerm;
   }
 
@@ -220,18 +220,18 @@ export class Participant {
   }
 
   /** Returns the leader-only services. Throws NO_LEADER. */
-  leading(): Leading & { readonly membership: Membership; readonly users: UserAdmin } {
-    if (!this.isLeader) throw notLeading();
-    if (!this.hasTakenOver) throw notTakenOver();
+  leading(): LeaderState & { readonly membership: Membership; readonly users: UserAdmin } {
+    if (!this.isLeader) throw notLeaderError();
+    if (!this.hasAppliedOwnTerm) throw leaderNotReadyError();
     return { membership: this.membership, users: this.userAdmin, term: this.appliedTerm };
   }
 
   /** Returns the leader's data-loss service. Throws NO_LEADER, or INVALID_ARGUMENT in raft mode. */
-  leadingLosses(): DataLosses {
+  requireDataLosses(): DataLosses {
     this.leading();
     const losses = this.ecc?.losses;
     if (losses !== undefined) return losses;
-    if (this.ecc !== undefined) throw notTakenOver();
+    if (this.ecc !== undefined) throw leaderNotReadyError();
     const message = 'data loss can be declared only in ecc mode; in raft mode a majority of the disks decides';
     throw new DcacheError('INVALID_ARGUMENT', message);
   }
@@ -328,7 +328,7 @@ export class Participant {
     this.appliedTerm = last?.term ?? this.appliedTerm;
     // Only a follower's own reads need its store, so it applies entries in large batches.
     const isAwaited = this.isLeader || this.ecc !== undefined || (entries[0]?.index ?? 0) <= this.awaitedIndex;
-    if (isAwaited || payloadBytes(entries) >= HANDED_OVER_BYTES) this.deps.emit(committedEvent(entries));
+    if (isAwaited || payloadBytes(entries) >= MIN_TRANSFER_BYTES) this.deps.emit(committedEvent(entries));
     else this.deps.emitLater(committedEvent(entries));
     if (last !== undefined) this.catchUp.onApplied(last.index);
     this.ecc?.onCommitted(entries);
@@ -353,11 +353,11 @@ export class Participant {
 }
 
 /** Builds the error that sends the caller to the leader. */
-export function notLeading(): DcacheError {
+export function notLeaderError(): DcacheError {
   return new DcacheError('NO_LEADER', 'this node is not the leader; send the request to the leader');
 }
 
-function notTakenOver(): DcacheError {
+function leaderNotReadyError(): DcacheError {
   return new DcacheError('NO_LEADER', 'the new leader is not ready yet; try again in a moment');
 }
 
@@ -369,7 +369,7 @@ function notTakenOver(): DcacheError {
  * is transferred.
  */
 export function committedEvent(entries: readonly Entry[]): ControlEvent {
-  if (entries.every(({ data }) => data.buffer.byteLength < HANDED_OVER_BYTES)) return { type: 'committed', entries };
+  if (entries.every(({ data }) => data.buffer.byteLength < MIN_TRANSFER_BYTES)) return { type: 'committed', entries };
   const bytes = new Uint8Array(payloadBytes(entries));
   let end = 0;
   const moved = entries.map((entry) => {

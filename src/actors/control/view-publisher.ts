@@ -106,25 +106,25 @@ export function buildView(deps: ViewDeps): ClusterView {
       missing,
     };
   }
-  return { ...common, ...scarcest(deps) };
+  return { ...common, ...worstAvailability(deps) };
 }
 
-type Presence = Pick<ClusterView, 'size' | 'needed' | 'up' | 'missing'>;
+type Availability = Pick<ClusterView, 'size' | 'needed' | 'up' | 'missing'>;
 
 /**
  * A majority of the voters must be up, and in ecc mode also k of all nodes. Returns the requirement that tolerates
  * fewer further failures, or the one on all nodes in a tie.
  */
-function scarcest(deps: ViewDeps): Presence {
+function worstAvailability(deps: ViewDeps): Availability {
   const { confState, ecc } = deps;
-  const votes = presenceOf(confState.voters, majorityOf(confState.voters.length), deps);
+  const votes = availabilityOf(confState.voters, majorityOf(confState.voters.length), deps);
   if (ecc === undefined) return votes;
-  const nodes = presenceOf([...confState.voters, ...confState.learners], ecc.k, deps);
+  const nodes = availabilityOf([...confState.voters, ...confState.learners], ecc.k, deps);
   return nodes.up - nodes.needed <= votes.up - votes.needed ? nodes : { ...votes, missing: nodes.missing };
 }
 
 /** @param raftIds A node that has lost its disk may appear under two ids, one of which is up. */
-function presenceOf(raftIds: readonly number[], needed: number, deps: ViewDeps): Presence {
+function availabilityOf(raftIds: readonly number[], needed: number, deps: ViewDeps): Availability {
   const { nodeIdentity, connected, members, founders } = deps;
   const nameOf = (raftId: number): string => members.byRaftId(raftId)?.nodeId ?? founderName(founders, raftId);
   const isUp = (raftId: number): boolean => raftId === nodeIdentity.raftId || connected.has(raftId);

@@ -8,7 +8,7 @@ import { asDcacheError, DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import type { Scheduler } from '../../base/scheduling/scheduler.js';
 import { EMPTY_REGISTRY, type Registry, writeRegistry } from '../../core/cluster/membership/registry.js';
-import type { NumberedDictionary, ValuePacker } from '../../core/compression/value-packer.js';
+import type { NumberedDictionary, ValueCompressor } from '../../core/compression/value-packer.js';
 import type { SegmentStore } from '../../core/store/segments/segment-store.js';
 import { CutSegments } from '../../core/store/snapshot/cut-segments.js';
 import type { PartitionCut } from '../../core/store/snapshot/spooled-partition.js';
@@ -42,7 +42,7 @@ export interface PartitionToCut {
 
 export interface CapturesDeps {
   readonly scheduler: Scheduler;
-  readonly packer: ValuePacker;
+  readonly packer: ValueCompressor;
   registry(): Registry | undefined;
   /** Resolves with partitions that have all writes acknowledged so far. */
   partitions(): Promise<readonly PartitionToCut[]>;
@@ -54,7 +54,7 @@ const GATE_PAUSES = 5;
 /** A collector that waits for staged batches asks again within this time. */
 const DEFER_BATCHES_MS = 2_000;
 const BATCH_BYTES = 480 * 1024;
-const REBUILDS_AT_ONCE = 4;
+const MAX_CONCURRENT_REBUILDS = 4;
 
 /** Makes the collector wait at `open`, where it pauses no writes. */
 export function batchInProgress(): DcacheError {
@@ -162,7 +162,7 @@ class NodeCapture {
 
   private async closeGate(): Promise<void> {
     const gateMs = GATE_PAUSES * this.pauseMs;
-    this.endAfter(gateMs, `the nodes did not finish their transactions and their cuts within ${gateMs} ms`);
+    this.abortAfter(gateMs, `the nodes did not finish their transactions and their cuts within ${gateMs} ms`);
     this.gate.close();
     while (this.gate.passed > 0) await this.wait();
   }
@@ -207,7 +207,7 @@ class NodeCapture {
     const { segments, batch } = this;
     this.expectCollector();
     const rebuilds = segments
-      .missing(REBUILDS_AT_ONCE)
+      .missing(MAX_CONCURRENT_REBUILDS)
       .flatMap(
         (cut) => this.partitions.find(({ number }) => number === cut.partition)?.primary?.rebuild(cut.number) ?? [],
       );
@@ -233,12 +233,12 @@ class NodeCapture {
   }
 
   private expectCollector(): void {
-    this.endAfter(LIMITS.captureIdleMs, `a node was not read for ${LIMITS.captureIdleMs} ms`);
+    this.abortAfter(LIMITS.captureIdleMs, `a node was not read for ${LIMITS.captureIdleMs} ms`);
   }
 
-  private endAfter(ms: number, why: string): void {
+  private abortAfter(ms: number, reason: string): void {
     this.cancelDeadline?.();
-    this.cancelDeadline = this.deps.scheduler.after(ms, () => this.end(interrupted(why)));
+    this.cancelDeadline = this.deps.scheduler.after(ms, () => this.end(interrupted(reason)));
   }
 
   private async wait(): Promise<void> {

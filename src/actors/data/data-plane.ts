@@ -11,7 +11,7 @@ import type { FastRequest } from '../../core/store/scripts.js';
 import type { SegmentStore } from '../../core/store/segments/segment-store.js';
 import type { Holdable } from '../../service/near/near-holds.js';
 import type { ScrubRun } from '../../service/scrub-run.js';
-import type { PackedTotals } from '../compression/packed-writes.js';
+import type { CompressionTotals } from '../compression/packed-writes.js';
 import type { ControlEvent } from '../control/events.js';
 import type { Captures } from './capture.js';
 
@@ -70,7 +70,7 @@ export interface DataPlane {
   /** The last Raft index that the main thread has applied. */
   readonly appliedIndex: number;
   readonly storeStats: DataStats;
-  readonly packed: PackedTotals;
+  readonly packed: CompressionTotals;
   /** The stores that this node may read. In ecc mode each key is in exactly one such store cluster-wide. */
   readonly stores: readonly SegmentStore[];
   /** Undefined until the control side has published a view. */

@@ -11,13 +11,13 @@ import { LIMITS } from '../../base/limits.js';
 import type { Collection } from '../../core/store/collection.js';
 import { PAGE_FIELD, pageTagOf } from '../../core/store/collections/bucket-tables.js';
 import { type Field, fieldsIn } from '../../core/store/collections/fields.js';
-import { encodeNamedFields, namedFieldsIn } from '../../core/store/collections/hash-answers.js';
+import { encodeNamedFields, decodeNamedFields } from '../../core/store/collections/hash-answers.js';
 import { partOf } from '../../core/store/operations/get.js';
 import type { ReadKey } from '../../core/store/overlay/overlay-key.js';
 import { type GetRequest, type KeyRequest, type ReadReply, rejected } from '../../core/store/requests.js';
 import { isMemberField } from '../../core/types/sorted-set.js';
 import { GROUPS_FIELD } from '../../core/types/stream.js';
-import { type KeySnapshot, wholeRead } from './key-snapshots.js';
+import { type KeySnapshot, fullRead } from './key-snapshots.js';
 
 export const MISSING_KEY: ReadReply = {
   type: 'inspect',
@@ -29,8 +29,8 @@ export const MISSING_KEY: ReadReply = {
 };
 export const NOT_FETCHED = rejected('OVERLOADED', 'the value has not been fetched yet');
 /** A collection of this size is fetched whole at its first miss. The size doubles with each further round trip. */
-const FIRST_WHOLE_BYTES = 4 * 1024;
-const MAX_WHOLE_BYTES = LIMITS.maxTransactionBytes;
+const EAGER_FETCH_BYTES = 4 * 1024;
+const MAX_FULL_FETCH_BYTES = LIMITS.maxTransactionBytes;
 /** A range of a larger collection takes three round trips and runs for each branch, so a long one counts as too large. */
 const MAX_ROUND_TRIPS = 128;
 /** Pages are fetched unasked only if they are this small on average. */
@@ -40,28 +40,28 @@ const SMALL_PAGE_BYTES = 1024;
 export class FetchedKey {
   readonly key: Uint8Array;
   readonly snapshot: KeySnapshot;
-  protected whole: Uint8Array | undefined;
+  protected fullValue: Uint8Array | undefined;
   /** The known fields by name in Latin-1, with undefined for a missing one. */
   protected fields: LargeMap<Field | undefined> | undefined;
   /** The replies to other reads, by `describeRead`. */
   private replies: Map<string, Uint8Array> | undefined;
-  protected wantedFields: LargeMap<Uint8Array> | undefined;
-  protected wantedReads: Map<string, GetRequest> | undefined;
+  protected missedFields: LargeMap<Uint8Array> | undefined;
+  protected missedReads: Map<string, GetRequest> | undefined;
   protected roundTrips = 0;
 
   constructor(key: Uint8Array, snapshot: KeySnapshot) {
     this.key = key;
     this.snapshot = snapshot;
-    if (snapshot.isWhole) this.whole = snapshot.content;
+    if (snapshot.isWhole) this.fullValue = snapshot.content;
     if (snapshot.of !== undefined) this.addFields(fieldsIn(snapshot.content));
   }
 
   get hasMisses(): boolean {
-    return (this.wantedFields ?? this.wantedReads) !== undefined;
+    return (this.missedFields ?? this.missedReads) !== undefined;
   }
 
   get missCount(): number {
-    return (this.wantedFields?.size ?? 0) + (this.wantedReads?.size ?? 0);
+    return (this.missedFields?.size ?? 0) + (this.missedReads?.size ?? 0);
   }
 
   /** The overlay computes the remaining TTL itself. */
@@ -74,29 +74,29 @@ export class FetchedKey {
   /** Returns undefined if the reply is unknown and cannot be guessed. */
   answer(request: GetRequest): Uint8Array | undefined {
     const { hash, range } = request;
-    const { whole } = this;
+    const { fullValue } = this;
     if (hash?.type === 'fields') return this.valuesOf(hash.names);
-    if (whole !== undefined && hash?.type !== 'page' && hash?.type !== 'any')
-      return range === undefined ? whole : whole.subarray(...partOf(whole.length, range));
+    if (fullValue !== undefined && hash?.type !== 'page' && hash?.type !== 'any')
+      return range === undefined ? fullValue : fullValue.subarray(...partOf(fullValue.length, range));
     const reply = this.replies?.get(describeRead(request));
-    if (reply === undefined) (this.wantedReads ??= new Map()).set(describeRead(request), request);
+    if (reply === undefined) (this.missedReads ??= new Map()).set(describeRead(request), request);
     return reply;
   }
 
   /** @param programs The number of programs that share the attempt. */
   takeReads(programs: number): readonly GetRequest[] {
-    const { key, wantedFields, wantedReads } = this;
+    const { key, missedFields, missedReads } = this;
     const { of, valueBytes } = this.snapshot;
-    const reads = [...(wantedReads?.values() ?? [])];
+    const reads = [...(missedReads?.values() ?? [])];
     if (this.roundTrips === MAX_ROUND_TRIPS) throw tooLarge('read');
-    if (of !== undefined && wantedFields !== undefined && !reads.some(isWholeRead)) {
-      const isSmall = valueBytes <= Math.min(MAX_WHOLE_BYTES, FIRST_WHOLE_BYTES * 2 ** this.roundTrips++);
-      const names = Array.from(wantedFields, ([, name]) => name);
-      if (programs > 1 && !isSmall) names.push(...this.pagesNear(wantedFields, programs).map(fromLatin1));
-      reads.push(isSmall ? wholeRead(key, of) : { type: 'get', key, hash: { type: 'fields', names, of } });
+    if (of !== undefined && missedFields !== undefined && !reads.some(isFullRead)) {
+      const isSmall = valueBytes <= Math.min(MAX_FULL_FETCH_BYTES, EAGER_FETCH_BYTES * 2 ** this.roundTrips++);
+      const names = Array.from(missedFields, ([, name]) => name);
+      if (programs > 1 && !isSmall) names.push(...this.pagesNear(missedFields, programs).map(fromLatin1));
+      reads.push(isSmall ? fullRead(key, of) : { type: 'get', key, hash: { type: 'fields', names, of } });
     }
-    this.wantedFields = undefined;
-    this.wantedReads = undefined;
+    this.missedFields = undefined;
+    this.missedReads = undefined;
     return reads;
   }
 
@@ -104,11 +104,11 @@ export class FetchedKey {
   onReply(request: GetRequest, value: Uint8Array): boolean {
     const { hash } = request;
     if (hash?.type === 'fields') {
-      const values = namedFieldsIn(value, hash.names);
+      const values = decodeNamedFields(value, hash.names);
       for (const [i, name] of hash.names.entries()) (this.fields ??= new LargeMap()).set(toLatin1(name), values[i]);
       return values.every((each) => each === undefined);
     }
-    if (isWholeRead(request)) this.whole = value;
+    if (isFullRead(request)) this.fullValue = value;
     else (this.replies ??= new Map()).set(describeRead(request), value);
     if (hash?.type === 'all' || hash?.type === 'some') this.addFields(fieldsIn(value));
     return false;
@@ -135,8 +135,8 @@ export class FetchedKey {
     for (const name of names) {
       const text = toLatin1(name);
       values.push(this.fields?.get(text));
-      if (this.whole !== undefined || this.fields?.has(text) === true) continue;
-      (this.wantedFields ??= new LargeMap()).set(text, name);
+      if (this.fullValue !== undefined || this.fields?.has(text) === true) continue;
+      (this.missedFields ??= new LargeMap()).set(text, name);
       canGuess &&= mayBeMissing(of, name, text);
     }
     return canGuess ? encodeNamedFields(values) : undefined;
@@ -170,14 +170,14 @@ export function pagesAround(prefix: string, center: number, distance: number): s
 }
 
 export const describeRead = ({ hash, range }: GetRequest): string => JSON.stringify(hash ?? range ?? null);
-export const isWholeRead = ({ hash, range }: GetRequest): boolean => (hash ? hash.type === 'all' : range === undefined);
+export const isFullRead = ({ hash, range }: GetRequest): boolean => (hash ? hash.type === 'all' : range === undefined);
 
 export class FetchedKeys {
   /** Whether nothing has contradicted the answers given since it was last set. */
-  areGuessesRight = true;
+  areGuessesValid = true;
   /** The keys by name in Latin-1, with undefined for one that is missing or is being fetched. */
   private readonly keys = new Map<string, FetchedKey | undefined>();
-  private wantedKeys: Uint8Array[] = [];
+  private keysToFetch: Uint8Array[] = [];
   private readonly incomplete = new Set<FetchedKey>();
   /** The names of the missing keys on which clients are blocked. */
   private awaited: Set<string> | undefined;
@@ -190,7 +190,7 @@ export class FetchedKeys {
   }
 
   get hasMisses(): boolean {
-    return this.wantedKeys.length + this.incomplete.size > 0;
+    return this.keysToFetch.length + this.incomplete.size > 0;
   }
 
   readonly read: ReadKey = (request) => {
@@ -201,7 +201,7 @@ export class FetchedKeys {
     const value = known.answer(request);
     if (known.hasMisses) this.incomplete.add(known);
     if (value !== undefined) return { type: 'get', value, version };
-    this.areGuessesRight = false;
+    this.areGuessesValid = false;
     return NOT_FETCHED;
   };
 
@@ -211,15 +211,15 @@ export class FetchedKeys {
     const known = this.keys.get(name);
     if (known !== undefined || this.keys.has(name)) return known;
     this.keys.set(name, undefined);
-    this.wantedKeys.push(key);
+    this.keysToFetch.push(key);
     return undefined;
   }
 
   /** Returns an inspect for each new key, and the gets that have missed. All must be answered before the next run. */
   takeReads(programs: number): readonly KeyRequest[] {
-    const reads = this.wantedKeys.map((key): KeyRequest => ({ type: 'inspect', key }));
+    const reads = this.keysToFetch.map((key): KeyRequest => ({ type: 'inspect', key }));
     for (const known of this.incomplete) for (const read of known.takeReads(programs)) reads.push(read);
-    this.wantedKeys = [];
+    this.keysToFetch = [];
     this.incomplete.clear();
     return reads;
   }
@@ -237,17 +237,17 @@ export class FetchedKeys {
 
   onAwaited(key: Uint8Array): void {
     (this.awaited ??= new Set()).add(toLatin1(key));
-    if (this.hasGuessedConsumers) this.areGuessesRight = false;
+    if (this.hasGuessedConsumers) this.areGuessesValid = false;
   }
 
   onFound(key: Uint8Array, snapshot: KeySnapshot): void {
     this.keys.set(toLatin1(key), new FetchedKey(key, snapshot));
     this.hasReserved ||= snapshot.reservedMs !== undefined;
-    this.areGuessesRight = false;
+    this.areGuessesValid = false;
   }
 
   onReply(request: GetRequest, value: Uint8Array): void {
-    if (this.want(request.key)?.onReply(request, value) !== true) this.areGuessesRight = false;
+    if (this.want(request.key)?.onReply(request, value) !== true) this.areGuessesValid = false;
   }
 }
 

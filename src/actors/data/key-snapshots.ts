@@ -39,7 +39,7 @@ const NEARBY_ELEMENTS = 32;
 
 const SLAB = new ByteSlab();
 
-export function wholeRead(key: Uint8Array, of: Collection | undefined): GetRequest {
+export function fullRead(key: Uint8Array, of: Collection | undefined): GetRequest {
   return of === undefined ? { type: 'get', key } : { type: 'get', key, hash: { type: 'all', of } };
 }
 
@@ -47,10 +47,10 @@ export function wholeRead(key: Uint8Array, of: Collection | undefined): GetReque
 export interface SnapshotReader {
   read(request: ReadRequest, nowMs: number): ReadReply;
   recordsNeeded(request: KeyRequest): readonly number[];
-  isAboutLost(request: KeyRequest): boolean;
+  refersToLostData(request: KeyRequest): boolean;
 }
 
-export interface SnapshotTerms {
+export interface SnapshotOptions {
   readonly nowMs: number;
   /** The size of the largest string to include, or 0 to include no content at all. */
   readonly maxBytes: number;
@@ -64,17 +64,17 @@ export interface SnapshotTerms {
 export function snapshotOf(
   decisions: SnapshotReader,
   key: Uint8Array,
-  { nowMs, maxBytes, horizonMs = 0, consumers, reservedMs }: SnapshotTerms,
+  { nowMs, maxBytes, horizonMs = 0, consumers, reservedMs }: SnapshotOptions,
 ): KeySnapshot | undefined {
   const found = decisions.read({ type: 'inspect', key, opens: true }, nowMs);
   if (found.type !== 'inspect' || !found.found) return undefined;
   const { version, expiresAtMs, valueBytes, of, fieldCount = 0, reader } = found;
-  const read = wholeRead(key, of);
+  const read = fullRead(key, of);
   const isCopied = (found.ttlMs ?? Infinity) < horizonMs && valueBytes <= LIMITS.largeValueBytes;
   const isSmall = isCopied || valueBytes <= (of === undefined ? maxBytes : Math.min(maxBytes, SMALL_BYTES));
-  const isLocal = isSmall && decisions.recordsNeeded(read).length === 0 && !decisions.isAboutLost(read);
-  const whole = isLocal ? decisions.read(read, nowMs) : undefined;
-  const value = whole?.type === 'get' ? whole.value : null;
+  const isLocal = isSmall && decisions.recordsNeeded(read).length === 0 && !decisions.refersToLostData(read);
+  const fullValue = isLocal ? decisions.read(read, nowMs) : undefined;
+  const value = fullValue?.type === 'get' ? fullValue.value : null;
   const hasTree = !isSmall && maxBytes > 0 && reader !== undefined && of !== 'hash' && of !== 'set';
   const content = value ?? (hasTree ? encodeFields(endPagesOf(reader, of, valueBytes)) : EMPTY_BYTES);
   return { version, expiresAtMs, valueBytes, of, fieldCount, consumers, reservedMs, content, isWhole: value !== null };
@@ -123,7 +123,7 @@ function endPagesOf(reader: FieldReader, of: Collection | undefined, valueBytes:
 /** Stands for a missing key on which clients are blocked. From cluster version 10 on. */
 const AWAITED_KIND = 255;
 /** The flags of a snapshot. */
-const WHOLE = 1;
+const FULL_VALUE = 1;
 const RESERVED = 2;
 
 export function writeSnapshot(writer: ByteWriter, snapshot: KeySnapshot | undefined, isAwaited = false): void {
@@ -132,7 +132,7 @@ export function writeSnapshot(writer: ByteWriter, snapshot: KeySnapshot | undefi
   writer.uint8(of === undefined ? 1 : 2 + collectionNumber(of)).varint(version);
   writer.varint(expiresAtMs === null ? 0 : expiresAtMs + 1).varint(valueBytes);
   writer.varint(fieldCount).varint(consumers).lengthAndBytes(content);
-  writer.uint8((isWhole ? WHOLE : 0) | (reservedMs === undefined ? 0 : RESERVED));
+  writer.uint8((isWhole ? FULL_VALUE : 0) | (reservedMs === undefined ? 0 : RESERVED));
   if (reservedMs !== undefined) writer.varint(Math.ceil(reservedMs));
 }
 
@@ -152,6 +152,6 @@ export function readSnapshot(reader: ByteReader, onAwaited?: () => void): KeySna
     consumers,
     reservedMs: (flags & RESERVED) === 0 ? undefined : reader.varint(),
     content,
-    isWhole: (flags & WHOLE) !== 0,
+    isWhole: (flags & FULL_VALUE) !== 0,
   };
 }

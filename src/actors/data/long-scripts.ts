@@ -11,7 +11,7 @@ import {
   isLongScript,
   KeyNeeded,
   type LongScript,
-  type ScriptAnswer,
+  type ScriptReply,
   type ScriptedTransaction,
 } from '../../core/store/scripts.js';
 import type { PendingRequest } from './pending-request.js';
@@ -22,7 +22,7 @@ interface InProgress {
   readonly script: LongScript;
   readonly clockOffsetMs: number;
   /** Undefined while the script is running. */
-  outcome?: ScriptAnswer | KeyNeeded | undefined;
+  outcome?: ScriptReply | KeyNeeded | undefined;
 }
 
 /** Returns the error if a script makes more changes than ecc mode allows, and otherwise undefined. */
@@ -60,7 +60,7 @@ export class LongScripts {
   }
 
   /** Returns whether a script must wait for the one in progress. */
-  holdsUp(request: ScriptedTransaction): boolean {
+  delays(request: ScriptedTransaction): boolean {
     const { inProgress } = this;
     if (inProgress === undefined || inProgress.pending.request === request) return false;
     return isLongScript(request) || request.requests.some(({ key }) => inProgress.keys.has(toLatin1(key)));
@@ -78,8 +78,8 @@ export class LongScripts {
     request: ScriptedTransaction,
     clockOffsetMs: number,
     begin: () => LongScript,
-  ): (ScriptAnswer & ReturnType<LongScript['effects']>) | undefined {
-    if (this.inProgress?.script.isOvertaken === true) this.drop();
+  ): (ScriptReply & ReturnType<LongScript['effects']>) | undefined {
+    if (this.inProgress?.script.isInvalidated === true) this.drop();
     if (this.current?.clockOffsetMs !== clockOffsetMs) this.drop();
     if (this.current === undefined) {
       const keys = new Set(request.requests.map(({ key }) => toLatin1(key)));
@@ -96,7 +96,7 @@ export class LongScripts {
 
   /** Abandons the current script, which has had no effect. */
   drop(): void {
-    this.current?.script.end();
+    this.current?.script.finishCommand();
     this.current = undefined;
   }
 
@@ -107,7 +107,7 @@ export class LongScripts {
 
   private stepLater(own: InProgress): void {
     this.scheduler.nextIteration(() => {
-      if (this.inProgress !== own || own.script.isOvertaken) return this.onProgress();
+      if (this.inProgress !== own || own.script.isInvalidated) return this.onProgress();
       try {
         own.outcome = own.script.step();
       } catch (error) {

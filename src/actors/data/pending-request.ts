@@ -3,7 +3,7 @@
  * to define how the reply is sent. The RPC server, the router and the partition keep their per-request state on it,
  * because many requests are in flight and every extra object on the reply path is costly.
  *
- * A request is settled once. A retry after that is a new request, which replies through this one (`sequel`).
+ * A request is settled once. A retry after that is a new request, which replies through this one (`retryCaller`).
  */
 import { DcacheError } from '../../base/errors.js';
 import type { NodeId } from '../../base/ids.js';
@@ -17,7 +17,7 @@ import { NO_INVALIDATIONS } from '../../core/store/watch/invalidations.js';
 import type { KvAnswer } from '../../service/ask.js';
 
 /** Observes a request's outcome before the listener does. */
-export interface Counting {
+export interface OutcomeObserver {
   onReply(pending: PendingRequest, answer: KvAnswer): void;
   /** Returns false if the request is being retried and has not failed yet. */
   onFailure(pending: PendingRequest, error: DcacheError): boolean;
@@ -29,17 +29,17 @@ export interface RequestSet {
   onForwardFailed(pending: PendingRequest, failure: DcacheError): void;
 }
 
-const NOT_ASKED: KvRequest = { type: 'count' };
+const PLACEHOLDER_REQUEST: KvRequest = { type: 'count' };
 
 export abstract class PendingRequest<Request extends KvRequest = KvRequest> implements Caller {
   /** The request, set when it is counted or accepted. */
-  request = NOT_ASKED as Request;
+  request = PLACEHOLDER_REQUEST as Request;
   settled = false;
   /** Whether its change has a position in a log. Later changes may follow it there, so it is not retried. */
-  isPlaced = false;
+  hasLogPosition = false;
 
   // The fields of the RPC server.
-  counting: Counting | undefined;
+  observer: OutcomeObserver | undefined;
   /** The client's address. Undefined for a forwarded request, since the forwarding node has recorded it. */
   from: string | null | undefined;
   /** The arrival time, by performance.now(). */
@@ -61,7 +61,7 @@ export abstract class PendingRequest<Request extends KvRequest = KvRequest> impl
   /** Whether the request may have had an effect. Once it is set, a failed write has an unknown outcome. */
   mayHaveApplied = false;
   /** The node that it was forwarded to, or empty if none. */
-  askedOf: NodeId | '' = '';
+  forwardedTo: NodeId | '' = '';
   /** A script's keys as text, in raft mode, where a waiting script is examined in every event-loop iteration. */
   keyNames: readonly string[] | undefined;
   /** When it first met a key that is reserved for blocked clients (I56), on the scheduler's clock. */
@@ -70,7 +70,7 @@ export abstract class PendingRequest<Request extends KvRequest = KvRequest> impl
   // The fields of the partition in ecc mode, once the request is decided.
   decided: KvReply | undefined;
   /** The log index that must be committed before the reply may be sent. */
-  restsOn = 0;
+  dependsOnIndex = 0;
   /** Whether the request has itself written to the log. */
   hasCommand = false;
   /** The pending invalidations of near-cache copies older than what the request has read (I30). */
@@ -95,7 +95,7 @@ export abstract class PendingRequest<Request extends KvRequest = KvRequest> impl
   }
 
   onPlaced(): void {
-    this.isPlaced = true;
+    this.hasLogPosition = true;
   }
 
   /** See `Caller`. Only a client that cannot state a timeout has its requests retried, or their deadlines extended. */
@@ -125,7 +125,7 @@ export abstract class PendingRequest<Request extends KvRequest = KvRequest> impl
   }
 
   /** For a request that was settled without an outcome, returns the caller for the request that replaces it. */
-  sequel(): Caller {
+  retryCaller(): Caller {
     return {
       onReply: (reply) => this.deliver(reply),
       onFailure: (error) => this.replyWithFailure(error),
@@ -136,12 +136,12 @@ export abstract class PendingRequest<Request extends KvRequest = KvRequest> impl
 
   private deliver(reply: KvReply): void {
     if (reply.type === 'rejected') return this.replyWithFailure(new DcacheError(reply.code, reply.message));
-    this.counting?.onReply(this, reply);
+    this.observer?.onReply(this, reply);
     this.answered(reply);
   }
 
   private replyWithFailure(error: DcacheError): void {
-    if (this.counting?.onFailure(this, error) !== false) this.refused(error);
+    if (this.observer?.onFailure(this, error) !== false) this.refused(error);
   }
 }
 
@@ -150,7 +150,7 @@ export function keyLocked(): DcacheError {
 }
 
 /** Wraps a caller that is not itself a PendingRequest. */
-class Relayed extends PendingRequest {
+class RelayedRequest extends PendingRequest {
   private readonly caller: Caller<KvAnswer>;
 
   constructor(caller: Caller<KvAnswer>) {
@@ -163,7 +163,7 @@ class Relayed extends PendingRequest {
   }
 
   override onPlaced(): void {
-    this.isPlaced = true;
+    this.hasLogPosition = true;
     this.caller.onPlaced?.();
   }
 
@@ -185,7 +185,7 @@ export function pendingOf<Request extends KvRequest>(
   caller: Caller<KvAnswer>,
 ): PendingRequest<Request> {
   const isFresh = caller instanceof PendingRequest && caller.owner === undefined;
-  const pending = (isFresh ? caller : new Relayed(caller)) as PendingRequest<Request>;
+  const pending = (isFresh ? caller : new RelayedRequest(caller)) as PendingRequest<Request>;
   pending.request = request;
   return pending;
 }
@@ -274,7 +274,7 @@ export class PendingRequests implements RequestSet {
     pending.settled = true;
     this.open.delete(pending);
     const terms = { owner: this, bytes, forwarded, timeoutMs, deadlineMs };
-    const renewed = Object.assign(pendingOf(request, pending.sequel()), terms);
+    const renewed = Object.assign(pendingOf(request, pending.retryCaller()), terms);
     this.open.add(renewed);
     return renewed;
   }

@@ -8,7 +8,7 @@ import type { KvAnswer } from '../../service/ask.js';
 import type { Activity } from '../../service/reports/activity/activity.js';
 import type { RequestCounts } from '../../service/reports/activity/request-counts.js';
 import type { DataPlane } from './data-plane.js';
-import { type Counting, pendingOf, type PendingRequest } from './pending-request.js';
+import { type OutcomeObserver, pendingOf, type PendingRequest } from './pending-request.js';
 
 /** The initial and maximum backoff between attempts of a request that was not executed. */
 export const FIRST_PAUSE_MS = 2;
@@ -21,7 +21,7 @@ export const LONGEST_PAUSE_MS = 100;
 export const SHORTAGE_RETRY_MS = 1_000;
 
 /** The rate at which a busy cluster accepts a large value. */
-const SLOWEST_BYTES_PER_MS = 2 * 1024;
+const MIN_BYTES_PER_MS = 2 * 1024;
 
 const FLUSH_RETRY_MS = 60_000;
 
@@ -29,7 +29,7 @@ const FLUSH_RETRY_MS = 60_000;
 export function retryWindowOf(request: KvRequest): number {
   if (isStaged(request)) return LIMITS.stagedTimeoutMs;
   if (request.type === 'flush' || isLongScript(request)) return FLUSH_RETRY_MS;
-  return Math.ceil(LIMITS.defaultRequestTimeoutMs + bytesToMove(request) / SLOWEST_BYTES_PER_MS);
+  return Math.ceil(LIMITS.defaultRequestTimeoutMs + bytesToMove(request) / MIN_BYTES_PER_MS);
 }
 
 function bytesToMove(request: KvRequest): number {
@@ -47,7 +47,7 @@ interface OutcomesDeps {
   readonly plane: Pick<DataPlane, 'ask'>;
 }
 
-export class Outcomes implements Counting {
+export class Outcomes implements OutcomeObserver {
   private readonly deps: OutcomesDeps;
 
   constructor(deps: OutcomesDeps) {
@@ -65,7 +65,7 @@ export class Outcomes implements Counting {
     pauseMs: number,
   ): PendingRequest {
     const pending = pendingOf(request, caller);
-    pending.counting = this;
+    pending.observer = this;
     pending.from = from;
     pending.pauseMs = pauseMs;
     pending.askedAtMs = performance.now();
@@ -78,21 +78,21 @@ export class Outcomes implements Counting {
   }
 
   onFailure(pending: PendingRequest, error: DcacheError): boolean {
-    const { request, from, askedAtMs, pauseMs, isPlaced } = pending;
-    if (pauseMs > 0 && !isPlaced && mayBeDoneLater(error, request) && this.asksAgain(pending, error)) return false;
+    const { request, from, askedAtMs, pauseMs, hasLogPosition } = pending;
+    if (pauseMs > 0 && !hasLogPosition && isRetryable(error, request) && this.maybeRetry(pending, error)) return false;
     const ms = this.deps.counts.onAnswered(request.type, error.code, askedAtMs);
     if (from !== undefined) this.deps.activity.onFailure(request, error.code, ms, from);
     return true;
   }
 
   /** Schedules a retry after a backoff, unless no time is left for one. */
-  private asksAgain(pending: PendingRequest, { code }: DcacheError): boolean {
+  private maybeRetry(pending: PendingRequest, { code }: DcacheError): boolean {
     const { request, pauseMs } = pending;
     const maxWaitMs = code === 'NOT_ENOUGH_NODES' ? SHORTAGE_RETRY_MS : retryWindowOf(request);
     const leftMs = Math.floor(pending.askedAtMs + maxWaitMs - performance.now() - pauseMs);
     if (leftMs < 1) return false;
     pending.pauseMs = Math.min(2 * pauseMs, LONGEST_PAUSE_MS);
-    setTimeout(() => this.deps.plane.ask(request, leftMs, false, pending.sequel()), pauseMs);
+    setTimeout(() => this.deps.plane.ask(request, leftMs, false, pending.retryCaller()), pauseMs);
     return true;
   }
 }
@@ -101,7 +101,7 @@ export class Outcomes implements Counting {
  * Returns whether a failed request may be retried here. A stopping node will not execute it, so the client must ask
  * another node.
  */
-function mayBeDoneLater({ code, retryable }: DcacheError, request: KvRequest): boolean {
+function isRetryable({ code, retryable }: DcacheError, request: KvRequest): boolean {
   // A forwarded read-only script has changed nothing, whatever its outcome.
   if (code === 'OUTCOME_UNKNOWN') return isScripted(request) && request.script.readsOnly;
   return retryable && code !== 'SHUTTING_DOWN';

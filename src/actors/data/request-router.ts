@@ -24,8 +24,8 @@ export interface RequestRouterDeps {
   readonly scheduler: Scheduler;
 }
 
-export abstract class RequestRouter<Parts extends RequestRouterDeps> {
-  protected readonly deps: Parts;
+export abstract class RequestRouter<Deps extends RequestRouterDeps> {
+  protected readonly deps: Deps;
   protected readonly pending: PendingRequests;
   protected view: ClusterView | undefined;
   /** The reason why this node cannot participate in the cluster, if any. */
@@ -36,18 +36,18 @@ export abstract class RequestRouter<Parts extends RequestRouterDeps> {
   private readonly backoff: RetryBackoff;
   private parked: PendingRequest[] = [];
 
-  /** @param longestWaitMs The maximum backoff before a request refused by another node is rerouted. */
-  constructor(deps: Parts, longestWaitMs: number) {
+  /** @param maxBackoffMs The maximum backoff before a request refused by another node is rerouted. */
+  constructor(deps: Deps, maxBackoffMs: number) {
     this.deps = deps;
     this.pending = new PendingRequests(deps.scheduler, {
       deadlineError: (pending) => this.deadlineError(pending),
       onForwardFailed: (pending, failure) => {
         if (failure.code !== 'KEY_LOCKED' || isMessage(pending.request)) return this.onForwardFailed(pending, failure);
         pending.extendDeadline(deps.scheduler.nowMs());
-        this.routeAgain(pending);
+        this.reroute(pending);
       },
     });
-    this.backoff = new RetryBackoff(longestWaitMs);
+    this.backoff = new RetryBackoff(maxBackoffMs);
   }
 
   /** The reason why this node cannot serve now, or undefined if it can. */
@@ -55,7 +55,7 @@ export abstract class RequestRouter<Parts extends RequestRouterDeps> {
   /** The error for waiting requests when too few nodes are up, or undefined while waiting may still succeed. */
   abstract get shortage(): DcacheError | undefined;
   /** The error for a request that no node took while this node could not serve. */
-  protected abstract get unserved(): DcacheError | undefined;
+  protected abstract get unservedError(): DcacheError | undefined;
   protected abstract route(pending: PendingRequest): void;
   /** Handles the failure of a forwarded request. */
   protected abstract onForwardFailed(pending: PendingRequest, failure: DcacheError): void;
@@ -99,7 +99,7 @@ export abstract class RequestRouter<Parts extends RequestRouterDeps> {
   }
 
   /** Drops parked requests that have timed out. */
-  forgetSettled(): void {
+  dropSettled(): void {
     this.parked = this.parked.filter(({ settled }) => !settled);
   }
 
@@ -126,9 +126,9 @@ export abstract class RequestRouter<Parts extends RequestRouterDeps> {
    * Reroutes a request that another node did not execute. One of the two nodes has a stale view, so this backs off
    * first.
    */
-  protected routeAgain(pending: PendingRequest): void {
+  protected reroute(pending: PendingRequest): void {
     pending.mayHaveApplied = false;
-    pending.askedOf = '';
+    pending.forwardedTo = '';
     this.deps.scheduler.after(this.backoff.waitMs(pending), () => {
       if (!pending.settled) this.route(pending);
     });
@@ -141,8 +141,8 @@ export abstract class RequestRouter<Parts extends RequestRouterDeps> {
   }
 
   private deadlineError({ request, mayHaveApplied, timeoutMs }: PendingRequest): DcacheError {
-    const unserved = mayHaveApplied || this.notServing === undefined ? undefined : this.unserved;
-    if (unserved !== undefined) return unserved;
+    const unservedError = mayHaveApplied || this.notServing === undefined ? undefined : this.unservedError;
+    if (unservedError !== undefined) return unservedError;
     const waited = `no reply within ${timeoutMs} ms`;
     if (!isWrite(request))
       return new DcacheError('DEADLINE_EXCEEDED', `${waited}; nothing was changed, retry the read`);
@@ -156,24 +156,24 @@ function stopping(): DcacheError {
   return new DcacheError('SHUTTING_DOWN', 'this node is stopping; try another node');
 }
 
-const FIRST_MS = 2;
+const INITIAL_BACKOFF_MS = 2;
 
 /**
  * Exponential backoff for rerouting a request that another node has refused. The first delay is short, because two
  * nodes' views differ only briefly, and each further delay doubles.
  */
 export class RetryBackoff {
-  private readonly longestMs: number;
+  private readonly maxMs: number;
   private readonly nextMs = new WeakMap<PendingRequest, number>();
 
-  constructor(longestMs: number) {
-    this.longestMs = longestMs;
+  constructor(maxMs: number) {
+    this.maxMs = maxMs;
   }
 
   /** Returns the request's next delay, in ms. */
   waitMs(pending: PendingRequest): number {
-    const waitMs = this.nextMs.get(pending) ?? FIRST_MS;
-    this.nextMs.set(pending, Math.min(this.longestMs, 2 * waitMs));
+    const waitMs = this.nextMs.get(pending) ?? INITIAL_BACKOFF_MS;
+    this.nextMs.set(pending, Math.min(this.maxMs, 2 * waitMs));
     return waitMs;
   }
 }
@@ -190,8 +190,9 @@ export function lacksNodes(view: ClusterView): boolean {
  * Builds the error that explains why no node can take a request.
  * @param obstacle The reason why this node cannot participate in the cluster, if any.
  */
-export function noLeaderError(view: ClusterView, obstacle: string | undefined): DcacheError {
-  if (obstacle !== undefined) return new DcacheError('NO_LEADER', `this node cannot participate: ${obstacle}`);
+export function noLeaderError(view: ClusterView, notServingReason: string | undefined): DcacheError {
+  if (notServingReason !== undefined)
+    return new DcacheError('NO_LEADER', `this node cannot participate: ${notServingReason}`);
   if (view.role === 'removed') {
     return new DcacheError('SHUTTING_DOWN', 'this node was removed from the cluster; try another node');
   }

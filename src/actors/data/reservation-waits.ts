@@ -25,7 +25,7 @@ export class ReservationWaits {
    * Returns whether the request has been parked. A program finds out about reservations while it runs.
    * @param isPushing Returns whether a push to the key is ahead of the request in the log.
    */
-  holdsUp(pending: PendingRequest, isPushing?: (key: Uint8Array) => boolean): boolean {
+  delays(pending: PendingRequest, isPushing?: (key: Uint8Array) => boolean): boolean {
     const { watch } = this;
     if (watch === undefined || watch.isEmpty) return false;
     const waitedMs = waitedMsOf(pending, this.scheduler);
@@ -37,11 +37,11 @@ export class ReservationWaits {
   park(pending: PendingRequest, key: Uint8Array): void {
     const resume = (): void => {
       cancel();
-      forget?.();
+      unwatch?.();
       if (!pending.settled) this.resume(pending);
     };
     const cancel = this.scheduler.after(RECHECK_MS, resume);
-    const forget = this.watch?.watchQueue(key, resume);
+    const unwatch = this.watch?.watchQueue(key, resume);
     pending.deferredAtMs ??= this.scheduler.nowMs();
   }
 }

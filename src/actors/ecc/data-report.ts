@@ -12,7 +12,7 @@ import type { Replica } from './replica.js';
  */
 const REPORT_MS = 40;
 /** The minimum interval at which an unchanged report wakes the control thread. */
-const SAME_REPORT_MS = 500;
+const UNCHANGED_REPORT_MS = 500;
 
 export function reportOf(
   replicas: Iterable<Pick<Replica, 'report'>>,
@@ -49,7 +49,8 @@ export class Reporter {
     const { published } = this;
     const isUrgent =
       published === undefined || published.mapIndex !== report.mapIndex || !sameRequests(published, report);
-    if (!isUrgent && nowMs - this.reportedAtMs < (sameNumbers(published, report) ? SAME_REPORT_MS : REPORT_MS)) return;
+    if (!isUrgent && nowMs - this.reportedAtMs < (sameNumbers(published, report) ? UNCHANGED_REPORT_MS : REPORT_MS))
+      return;
     this.published = report;
     this.reportedAtMs = nowMs;
     this.send(report);

@@ -18,7 +18,7 @@ import type { ScanReply, ScanRequest } from '../../core/store/scan/scan-page.js'
 import { isMessage } from '../../core/store/scripts.js';
 import type { PendingRequest } from '../data/pending-request.js';
 import { lacksNodes, noLeaderError, RequestRouter, type RequestRouterDeps } from '../data/request-router.js';
-import { isRepeatable } from './transactions/messages.js';
+import { isIdempotent } from './transactions/messages.js';
 import type { UnavailableGroups } from './unavailable-groups.js';
 
 /** The maximum backoff of a request that another node has refused. */
@@ -27,7 +27,7 @@ const RECHECK_MS = 20;
  * Error codes from another node that mean that nothing was executed, and that a retry elsewhere or slightly later may
  * succeed.
  */
-const ELSEWHERE: readonly ErrorCode[] = ['WRONG_NODE', 'NO_LEADER', 'UNREACHABLE', 'SHUTTING_DOWN'];
+const REROUTE_CODES: readonly ErrorCode[] = ['WRONG_NODE', 'NO_LEADER', 'UNREACHABLE', 'SHUTTING_DOWN'];
 
 export interface EccRouterDeps extends RequestRouterDeps {
   readonly self: NodeId;
@@ -68,13 +68,13 @@ export class EccRouter extends RequestRouter<EccRouterDeps> {
   get notServing(): string | undefined {
     if (this.draining) return 'the node is stopping';
     if (this.outOfService !== undefined) return this.outOfService;
-    const { map, view, reportedObstacle: obstacle } = this;
+    const { map, view, notServingReason: obstacle } = this;
     if (view === undefined) return 'the node is starting';
     const unavailable = this.shortage ?? this.deps.troubles.worst;
     if (obstacle === undefined && unavailable !== undefined) return unavailable.message;
     const orphan = this.routes.find(({ primary }) => primary === undefined)?.name;
-    const serves = obstacle === undefined && this.shortage === undefined && map.groups.length > 0;
-    return serves && orphan === undefined ? undefined : noPrimaryError(this.knowledge, orphan).message;
+    const isServing = obstacle === undefined && this.shortage === undefined && map.groups.length > 0;
+    return isServing && orphan === undefined ? undefined : noPrimaryError(this.routingState, orphan).message;
   }
 
   get shortage(): DcacheError | undefined {
@@ -82,8 +82,8 @@ export class EccRouter extends RequestRouter<EccRouterDeps> {
     return view !== undefined && lacksNodes(view) ? noLeaderError(view, undefined) : undefined;
   }
 
-  protected get unserved(): DcacheError {
-    return noPrimaryError(this.knowledge, undefined);
+  protected get unservedError(): DcacheError {
+    return noPrimaryError(this.routingState, undefined);
   }
 
   onMap(map: ClusterMap): void {
@@ -110,7 +110,7 @@ export class EccRouter extends RequestRouter<EccRouterDeps> {
   }
 
   /** Called when this node has become, or ceased to be, the primary of a partition. */
-  onRoles(): void {
+  onRolesChanged(): void {
     this.unpark();
   }
 
@@ -123,16 +123,16 @@ export class EccRouter extends RequestRouter<EccRouterDeps> {
   }
 
   /** Takes back a request from a service that can no longer answer it. */
-  giveBack(pending: PendingRequest): void {
+  release(pending: PendingRequest): void {
     this.park(pending);
   }
 
-  private get knowledge(): { view: ClusterView | undefined; map: ClusterMap; obstacle: string | undefined } {
-    return { view: this.view, map: this.map, obstacle: this.reportedObstacle };
+  private get routingState(): { view: ClusterView | undefined; map: ClusterMap; obstacle: string | undefined } {
+    return { view: this.view, map: this.map, obstacle: this.notServingReason };
   }
 
   /** The obstacle to report. One peer's objection does not count once this node has enrolled and follows a leader. */
-  private get reportedObstacle(): string | undefined {
+  private get notServingReason(): string | undefined {
     return (this.view?.leader ?? 0) === 0 ? this.obstacle : undefined;
   }
 
@@ -143,14 +143,14 @@ export class EccRouter extends RequestRouter<EccRouterDeps> {
 
   /**
    * See `PartitionRoutes`.
-   * @param whole The request of which it is a part.
+   * @param parent The request of which it is a part.
    */
-  send(request: KvRequest, timeoutMs: number, whole?: PendingRequest): Promise<KvReply> {
-    const extendDeadline = (nowMs: number): boolean => whole?.extendDeadline(nowMs) === true;
+  send(request: KvRequest, timeoutMs: number, parent?: PendingRequest): Promise<KvReply> {
+    const extendDeadline = (nowMs: number): boolean => parent?.extendDeadline(nowMs) === true;
     return new Promise((onReply, onFailure) => {
-      const asked = this.pending.accept(request, timeoutMs, false, { onReply, onFailure, extendDeadline });
+      const subrequest = this.pending.accept(request, timeoutMs, false, { onReply, onFailure, extendDeadline });
       try {
-        if (asked !== undefined) this.route(asked);
+        if (subrequest !== undefined) this.route(subrequest);
       } catch (error) {
         // A defect in the middle of a change must stop the node, and not only reject this promise.
         this.deps.scheduler.soon(() => {
@@ -178,7 +178,8 @@ export class EccRouter extends RequestRouter<EccRouterDeps> {
   private async routeToAll(pending: PendingRequest): Promise<void> {
     const { request } = pending;
     const { length: partitions } = this.routes;
-    const ask: Ask = (part) => this.send(part, Math.max(1, pending.deadlineMs - this.deps.scheduler.nowMs()), pending);
+    const ask: RouteRequest = (part) =>
+      this.send(part, Math.max(1, pending.deadlineMs - this.deps.scheduler.nowMs()), pending);
     const isLate = (): boolean => this.deps.scheduler.nowMs() >= pending.deadlineMs - pending.timeoutMs / 2;
     try {
       if (request.type === 'count') pending.done(await countAll(partitions, ask, request));
@@ -208,26 +209,26 @@ export class EccRouter extends RequestRouter<EccRouterDeps> {
     }
     if (address === '' || (this.isImpaired && this.shortage !== undefined)) this.park(pending);
     else {
-      pending.askedOf = primary;
+      pending.forwardedTo = primary;
       this.forward(pending, address);
     }
   }
 
   protected onForwardFailed(pending: PendingRequest, failure: DcacheError): void {
     const isRead = !isWrite(pending.request);
-    const isForAnother = ELSEWHERE.includes(failure.code) || (isRead && failure.code === 'OUTCOME_UNKNOWN');
+    const shouldReroute = REROUTE_CODES.includes(failure.code) || (isRead && failure.code === 'OUTCOME_UNKNOWN');
     // When all nodes stop, a transaction message would keep this one from draining. Its sender repeats it if necessary.
-    if (isForAnother && !(this.draining && isMessage(pending.request))) this.routeAgain(pending);
+    if (shouldReroute && !(this.draining && isMessage(pending.request))) this.reroute(pending);
     else pending.failed(failure);
   }
 
   /** Reroutes reads and transaction messages that were sent to a former primary, which may be down or partitioned and never reply. */
   private rerouteReads(): void {
     for (const pending of [...this.pending.all]) {
-      const { request, askedOf } = pending;
-      if (askedOf === '' || (isWrite(request) && !isRepeatable(request))) continue;
+      const { request, forwardedTo } = pending;
+      if (forwardedTo === '' || (isWrite(request) && !isIdempotent(request))) continue;
       const number = 'key' in request ? this.numberOf(request.key) : request.partition;
-      if (number !== undefined && this.routes[number]?.primary !== askedOf) this.route(this.pending.renew(pending));
+      if (number !== undefined && this.routes[number]?.primary !== forwardedTo) this.route(this.pending.renew(pending));
     }
   }
 
@@ -244,7 +245,7 @@ export class EccRouter extends RequestRouter<EccRouterDeps> {
 }
 
 /** What this node knows of the cluster. */
-export interface Knowledge {
+export interface RoutingState {
   readonly view: ClusterView | undefined;
   readonly map: ClusterMap;
   /** The reason why this node cannot participate in the cluster, if any. */
@@ -255,8 +256,8 @@ export interface Knowledge {
  * Builds the error for a request without a primary. The request was definitely not executed and may be retried.
  * @param partition The requested partition, if known.
  */
-export function noPrimaryError(knowledge: Knowledge, partition: PartitionName | undefined): DcacheError {
-  const { view, map, obstacle } = knowledge;
+export function noPrimaryError(routingState: RoutingState, partition: PartitionName | undefined): DcacheError {
+  const { view, map, obstacle } = routingState;
   if (view === undefined) return new DcacheError('NO_LEADER', 'this node is starting; try again in a moment');
   if (obstacle !== undefined || lacksNodes(view) || view.role === 'removed') return noLeaderError(view, obstacle);
   if (map.groups.length === 0) {
@@ -270,7 +271,7 @@ export function noPrimaryError(knowledge: Knowledge, partition: PartitionName | 
 const NUMBER_BYTES = 2;
 
 /** Routes a request that names its partition. */
-export type Ask = (request: KvRequest) => Promise<KvReply>;
+export type RouteRequest = (request: KvRequest) => Promise<KvReply>;
 
 /**
  * Splits requests that concern all partitions into one request per partition. Count and flush query all partitions
@@ -280,7 +281,7 @@ export type Ask = (request: KvRequest) => Promise<KvReply>;
  */
 export async function countAll(
   partitions: number,
-  ask: Ask,
+  ask: RouteRequest,
   request: Extract<KvRequest, { type: 'count' }> = { type: 'count' },
 ): Promise<KvReply> {
   const replies = await Promise.all(eachPartition(partitions, (partition) => ask({ ...request, partition })));
@@ -298,7 +299,7 @@ export async function countAll(
 export async function flushAll(
   partitions: number,
   request: Extract<KvRequest, { readonly type: 'flush' }>,
-  ask: Ask,
+  ask: RouteRequest,
 ): Promise<KvReply> {
   const results = await Promise.allSettled(eachPartition(partitions, (partition) => ask({ ...request, partition })));
   const failures = results.flatMap((result) => (result.status === 'rejected' ? [asDcacheError(result.reason)] : []));
@@ -323,11 +324,11 @@ export async function flushAll(
 export async function scanAll(
   partitions: number,
   request: ScanRequest,
-  ask: Ask,
+  ask: RouteRequest,
   isLate = (): boolean => false,
 ): Promise<ScanReply> {
   const entries: ScanEntry[] = [];
-  let { partition, cursor } = openPosition(request.cursor, partitions);
+  let { partition, cursor } = decodeCursor(request.cursor, partitions);
   for (;;) {
     const limit = request.limit - entries.length;
     const reply = await ask({ ...request, partition, cursor, limit });
@@ -344,7 +345,7 @@ export async function scanAll(
   }
 }
 
-function openPosition(position: Uint8Array, partitions: number): { partition: number; cursor: Uint8Array } {
+function decodeCursor(position: Uint8Array, partitions: number): { partition: number; cursor: Uint8Array } {
   if (position.length === 0) return { partition: 0, cursor: EMPTY_BYTES };
   const [high = 0, low = 0] = position;
   const partition = high * 256 + low;

@@ -6,7 +6,7 @@ import type { Scheduler } from '../../base/scheduling/scheduler.js';
 import type { Slices } from '../../base/scheduling/slices.js';
 import type { KeyWrite } from '../../core/store/requests.js';
 import type { ScriptEngine } from '../../core/store/scripts.js';
-import type { Repacking } from '../../core/store/segments/repacking.js';
+import type { Recompression } from '../../core/store/segments/repacking.js';
 import type { KeyWatch } from '../../core/store/watch/key-watch.js';
 import type { NearRules } from '../../service/near/near-holds.js';
 import type { PendingRequest } from '../data/pending-request.js';
@@ -27,16 +27,16 @@ export interface NodeDeps {
   readonly spec: ReplicaSpec;
   readonly pool: RebuildPool;
   readonly links: Pick<DataLinks, 'send'>;
-  readonly lease: { isHeldFor(group: number): boolean; leftMsFor(group: number): number };
+  readonly lease: { isHeldFor(group: number): boolean; remainingMsFor(group: number): number };
   readonly nearRules: NearRules;
   /** Whether reads are confirmed by the other members. Otherwise the lease suffices. */
   readonly confirmsReads: boolean;
   /** Compresses a write's values before they are stored. */
   readonly pack: (write: KeyWrite) => KeyWrite;
   /** Returns the compressed value for `key`, or undefined if it is to be stored unchanged. */
-  packValue(key: Uint8Array, value: Uint8Array): Uint8Array | undefined;
+  compressValue(key: Uint8Array, value: Uint8Array): Uint8Array | undefined;
   /** Creates the recompression state for a partition of which this node has just become primary. */
-  newRepacking(): Repacking;
+  newRecompression(): Recompression;
   /** If undefined, scripts are refused. */
   readonly scripts?: ScriptEngine | undefined;
   /** The table of key watchers, or undefined if there never are any. */
@@ -63,7 +63,7 @@ export interface NodeDeps {
   readonly gate: TransactionGate;
   readonly coordinatorState: CoordinatorState;
   readonly workingMemory: WorkingMemory;
-  giveBack(pending: PendingRequest): void;
+  release(pending: PendingRequest): void;
   /** Returns the error for writes while the journal waits for a failed disk. */
   diskProblem(): DcacheError | undefined;
   /** Whether acknowledgements wait for a disk that has failed or hangs. */

@@ -19,7 +19,7 @@ export interface GroupStepsDeps {
   readonly scheduler: Scheduler;
   readonly reclaim: Pick<MemoryReclaim, 'isInProgress' | 'step'>;
   /** Called when a partition's service has been created or removed on this node. */
-  onRoles(): void;
+  onRolesChanged(): void;
   /**
    * Called when the Raft leader must act: a group has been released in a graceful handover, or a commit is waiting for
    * the leader.
@@ -39,10 +39,10 @@ export class GroupSteps {
   later(group: SteppingGroup): void {
     if (group.isDue) return;
     group.isDue = true;
-    if (this.due.push(group) === 1) this.deps.scheduler.whenGathered(this.stepDue);
+    if (this.due.push(group) === 1) this.deps.scheduler.whenBatched(this.stepDue);
   }
 
-  forget(left: SteppingGroup): void {
+  remove(left: SteppingGroup): void {
     this.due = this.due.filter((group) => group !== left);
   }
 
@@ -57,7 +57,7 @@ export class GroupSteps {
       if (group.step(nowMs)) rolesChanged = true;
       if (group.handOver.step(nowMs) || group.replica.waitsToCommit) isReportDue = true;
     }
-    if (rolesChanged) this.deps.onRoles();
+    if (rolesChanged) this.deps.onRolesChanged();
     if (isReportDue) this.deps.onReportDue();
     if (reclaim.isInProgress) reclaim.step();
   }

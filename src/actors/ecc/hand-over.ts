@@ -28,25 +28,25 @@ export class HandOver {
   /** The epoch in which the group is being handed over, or 0 if no handover is in progress. */
   private epoch = 0;
   private sinceMs = 0;
-  private hasLetGo = false;
+  private hasReleased = false;
 
   constructor(deps: HandOverDeps) {
     this.deps = deps;
   }
 
   /** Whether a handover is requested. Otherwise `step` has nothing to do. */
-  get isAskedFor(): boolean {
+  get isRequested(): boolean {
     return this.epoch !== 0;
   }
 
   begin(epoch: number, nowMs: number): void {
-    const isOfAnotherEpoch = epoch !== this.deps.replica.epoch;
-    if (isOfAnotherEpoch) return;
-    const hasBegun = epoch === this.epoch;
-    if (hasBegun) return;
+    const isOtherEpoch = epoch !== this.deps.replica.epoch;
+    if (isOtherEpoch) return;
+    const hasStarted = epoch === this.epoch;
+    if (hasStarted) return;
     this.epoch = epoch;
     this.sinceMs = nowMs;
-    this.hasLetGo = false;
+    this.hasReleased = false;
     for (const service of this.deps.services()) service.drain();
   }
 
@@ -55,15 +55,15 @@ export class HandOver {
    * @returns Whether this call released the group.
    */
   step(nowMs: number): boolean {
-    if (!this.isAskedFor) return false;
+    if (!this.isRequested) return false;
     const { group, replica, logger } = this.deps;
     const { epoch } = this;
     const drainMs = Math.round(nowMs - this.sinceMs);
     const isOver = replica.epoch !== this.epoch;
     if (isOver) return this.end();
-    if (this.hasLetGo) return false;
+    if (this.hasReleased) return false;
     if (this.deps.isStuck?.() === true || [...this.deps.services()].every(({ isDrained }) => isDrained)) {
-      this.hasLetGo = true;
+      this.hasReleased = true;
       replica.letGo(epoch);
       logger.info({ group, epoch, drainMs }, 'handed over a group');
       return true;

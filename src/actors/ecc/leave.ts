@@ -14,7 +14,7 @@ const LEAVE_MS = 10_000;
 export class Leave {
   private readonly self: GroupMember;
   private readonly scheduler: Scheduler;
-  private begun: Promise<void> | undefined;
+  private pending: Promise<void> | undefined;
   private finish: () => void = () => undefined;
   /**
    * Whether other nodes are still copying this node's data. It would be lost if this node stopped first, however long
@@ -28,7 +28,7 @@ export class Leave {
   }
 
   get isLeaving(): boolean {
-    return this.begun !== undefined;
+    return this.pending !== undefined;
   }
 
   /**
@@ -36,7 +36,7 @@ export class Leave {
    * any of its groups for LEAVE_MS. Idempotent.
    */
   begin(): Promise<void> {
-    this.begun ??= new Promise((resolve) => {
+    this.pending ??= new Promise((resolve) => {
       let stopTimer: () => void = () => undefined;
       const wait = (): void => {
         stopTimer = this.scheduler.after(LEAVE_MS, () => (this.othersLearn ? wait() : this.finish()));
@@ -47,17 +47,17 @@ export class Leave {
         resolve();
       };
     });
-    return this.begun;
+    return this.pending;
   }
 
-  /** @param isOfNoUse Whether there is no leader that could remove this node. */
-  onKnown(map: ClusterMap, isOfNoUse: boolean): void {
+  /** @param isFutile Whether there is no leader that could remove this node. */
+  onMap(map: ClusterMap, isFutile: boolean): void {
     const isSelf = (member: GroupMember): boolean => sameMember(member, this.self);
-    const hasPart = map.groups.some(({ inSync, joining }) => [...inSync, ...joining].some(isSelf));
+    const isMember = map.groups.some(({ inSync, joining }) => [...inSync, ...joining].some(isSelf));
     this.othersLearn = map.groups.some(({ inSync, joining }) => {
       return inSync.some(isSelf) && joining.some((learner) => !isSelf(learner));
     });
-    if (isOfNoUse || !hasPart) this.finish();
+    if (isFutile || !isMember) this.finish();
   }
 
   /** Stops waiting, because the other nodes are leaving too. */

@@ -40,21 +40,21 @@ export class LoadMeter {
 
   /** Samples the shard positions periodically. Call it often. */
   check(nowMs: number, positions: () => readonly MeteredPosition[]): void {
-    const passedMs = nowMs - this.sampledAtMs;
-    if (passedMs < SAMPLE_MS) return;
+    const elapsedMs = nowMs - this.sampledAtMs;
+    if (elapsedMs < SAMPLE_MS) return;
     const cpuTimeMs = this.cpuTimeMs();
     const answered = positions().map((position) => ({
       ...position,
       answered: answeredSince(this.known.get(position.group), position),
     }));
     const total = answered.reduce((sum, position) => sum + position.answered, 0);
-    const millionths = ((cpuTimeMs - this.cpuTimeBefore) * 1e6) / passedMs;
+    const cpuPpm = ((cpuTimeMs - this.cpuTimeBefore) * 1e6) / elapsedMs;
     const next = new Map<number, Known>();
     for (const { group, requests, answered: ofPosition } of answered) {
       const { sinceMs, processor } = this.known.get(group) ?? { sinceMs: nowMs, processor: 0 };
-      const share = total === 0 ? 0 : (millionths * ofPosition) / total;
+      const share = total === 0 ? 0 : (cpuPpm * ofPosition) / total;
       // While the position is new here, this is the average since its arrival.
-      const part = sinceMs === nowMs ? 0 : passedMs / Math.min(AVERAGE_MS, nowMs - sinceMs);
+      const part = sinceMs === nowMs ? 0 : elapsedMs / Math.min(AVERAGE_MS, nowMs - sinceMs);
       next.set(group, { sinceMs, requests, processor: processor + (share - processor) * Math.min(1, part) });
     }
     this.known = next;

@@ -34,7 +34,7 @@ export class LocalGroup implements GroupPort {
   /** Whether the group will step in this event-loop iteration. Owned by GroupSteps. */
   isDue = false;
   /** The cached report, set while ticks have no work in this group. */
-  private restingReport: ReturnType<Replica['report']> | undefined;
+  private idleReport: ReturnType<Replica['report']> | undefined;
   private readonly confirmation: ReadConfirmation | undefined;
   private readonly deps: GroupDeps;
   private group: Group;
@@ -43,7 +43,7 @@ export class LocalGroup implements GroupPort {
   /** Set while the core is sending. Events that it emits meanwhile are handled in the same step. */
   private isFlushing = false;
   // The core's outputs, which the next step processes.
-  private hasOtherRoles = false;
+  private rolesChanged = false;
   private committed: number[] = [];
   private readonly needed: (readonly [position: number, number: number])[] = [];
   /** Set after disk progress, which may unblock requests that wait here. */
@@ -61,7 +61,7 @@ export class LocalGroup implements GroupPort {
     const asking = { self: spec.self, k: spec.k, scheduler, send: links.send.bind(links) };
     this.confirmation = deps.confirmsReads ? new ReadConfirmation(group, asking) : undefined;
     const isStuck = (): boolean => deps.isDiskStuck();
-    this.handOver = new HandOver({ group: group.id, replica, logger, services: () => this.led(), isStuck });
+    this.handOver = new HandOver({ group: group.id, replica, logger, services: () => this.primaryServices(), isStuck });
   }
 
   onMessage(from: GroupMember, message: DataMessage, nowMs: number): void {
@@ -83,21 +83,21 @@ export class LocalGroup implements GroupPort {
    * or removed.
    */
   step(nowMs: number): boolean {
-    this.restingReport = undefined;
+    this.idleReport = undefined;
     this.isFlushing = true;
     this.replica.flush(nowMs);
     this.isFlushing = false;
-    const { hasOtherRoles, committed, needed } = this;
-    this.hasOtherRoles = false;
+    const { rolesChanged, committed, needed } = this;
+    this.rolesChanged = false;
     this.committed = [];
     if (needed.length > 0) for (const segment of needed.splice(0)) this.recovery.onNeeded(...segment);
-    if (hasOtherRoles) this.takeRoles();
+    if (rolesChanged) this.applyRoles();
     for (const position of committed) this.services[position]?.onProgress();
     if (this.hasDiskProgress) {
       this.hasDiskProgress = false;
-      for (const service of this.led()) if (service.isWaiting) service.onProgress();
+      for (const service of this.primaryServices()) if (service.isWaiting) service.onProgress();
     }
-    return hasOtherRoles;
+    return rolesChanged;
   }
 
   // ------------------------------------------------------------------ GroupPort
@@ -127,7 +127,7 @@ export class LocalGroup implements GroupPort {
   }
 
   onRolesChanged(): void {
-    this.hasOtherRoles = true;
+    this.rolesChanged = true;
     if (!this.isFlushing) this.deps.steps.later(this);
   }
 
@@ -135,23 +135,23 @@ export class LocalGroup implements GroupPort {
     this.deps.metrics.counter('misdirected', {}).add();
   }
 
-  onLacksCommitted(): void {
+  onCommittedMissing(): void {
     this.deps.onOldDisk(this.id);
   }
 
   // ------------------------------------------------------------------ rare events
 
-  get isAtRest(): boolean {
-    return this.restingReport !== undefined && !this.isDue;
+  get isIdle(): boolean {
+    return this.idleReport !== undefined && !this.isDue;
   }
 
   /** Marks the group as idle if it has nothing to do. Call it after a step. */
-  maybeRest(nowMs: number): void {
-    if (!this.handOver.isAskedFor && this.replica.isAtRest) this.restingReport = this.replica.report(nowMs);
+  maybeMarkIdle(nowMs: number): void {
+    if (!this.handOver.isRequested && this.replica.isIdle) this.idleReport = this.replica.report(nowMs);
   }
 
   /** Yields the services of the partitions of which this node is primary. */
-  *led(): IterableIterator<PartitionService> {
+  *primaryServices(): IterableIterator<PartitionService> {
     for (const service of this.services) if (service !== undefined) yield service;
   }
 
@@ -171,7 +171,7 @@ export class LocalGroup implements GroupPort {
     this.recovery.onMap(group);
     this.replica.onMap(group);
     this.confirmation?.onMap(group);
-    this.noteDeparted(group);
+    this.trackDeparted(group);
   }
 
   /** Whether the group refuses writes (I61 b, I64). */
@@ -182,7 +182,7 @@ export class LocalGroup implements GroupPort {
   /** Whether even a memory shortage must not outdate retained copies (I64 c). A resync or a staged batch may need memory. */
   get defersReclaim(): boolean {
     if (!this.lacksReplicas || this.replica.transfers().length > 0) return false;
-    return [...this.led()].every(({ primary }) => primary.notes.batchBytes === 0);
+    return [...this.primaryServices()].every(({ primary }) => primary.notes.batchBytes === 0);
   }
 
   /** Whether expiry and cleaning wait, because their entries would outdate the copy of a node that has left (I35 b, I64 c). */
@@ -193,7 +193,7 @@ export class LocalGroup implements GroupPort {
     return !spec.memory.isShort && scheduler.nowMs() - this.departedSinceMs < DEFERRED_MAINTENANCE_MS;
   }
 
-  private noteDeparted(group: Group): void {
+  private trackDeparted(group: Group): void {
     if (departedMembers(group).length === 0) this.departedSinceMs = undefined;
     else this.departedSinceMs ??= this.deps.scheduler.nowMs();
   }
@@ -208,7 +208,7 @@ export class LocalGroup implements GroupPort {
    * keys, because the next primary then waits for no lease (I30 e).
    */
   report(nowMs: number): ReturnType<Replica['report']> {
-    if (this.restingReport !== undefined && !this.isDue) return this.restingReport;
+    if (this.idleReport !== undefined && !this.isDue) return this.idleReport;
     const report = this.replica.report(nowMs);
     const isHeld = report.letGo.length > 0 && [...this.holds.values()].some(({ isEmpty }) => !isEmpty);
     return isHeld ? { ...report, letGo: [] } : report;
@@ -220,7 +220,7 @@ export class LocalGroup implements GroupPort {
       const primary = this.services[position]?.primary;
       if (holds.isEmpty || primary?.serving !== true) continue;
       const { store } = primary;
-      holds.maintenance(tracksReads(store.cap.policy) ? (tag) => store.touchTag(tag) : undefined);
+      holds.maintenance(tracksReads(store.limiter.policy) ? (tag) => store.touchTag(tag) : undefined);
     }
   }
 
@@ -253,7 +253,7 @@ export class LocalGroup implements GroupPort {
     this.replica.close();
   }
 
-  private takeRoles(): void {
+  private applyRoles(): void {
     for (let position = 0; position < this.deps.spec.k; position++) {
       const primary = this.replica.primary(position);
       const before = this.services[position];
@@ -290,9 +290,9 @@ export class LocalGroup implements GroupPort {
       clock,
       deletesKeysAtomically: () => featuresOf(this.deps.clusterVersion()).atomicFlush,
       features: () => featuresOf(this.deps.clusterVersion()),
-      repacking: this.deps.newRepacking(),
+      repacking: this.deps.newRecompression(),
       pack: this.deps.pack,
-      packValue: (key, value) => this.deps.packValue(key, value),
+      compressValue: (key, value) => this.deps.compressValue(key, value),
       scripts: this.deps.scripts,
       watch: this.deps.watch,
       holds: this.holds.get(position) ?? this.newHolds(position),
@@ -322,7 +322,7 @@ export class LocalGroup implements GroupPort {
       diskProblem: () => this.deps.diskProblem(),
       isDiskStuck: () => this.deps.isDiskStuck(),
       onChanged: () => this.deps.steps.later(this),
-      giveBack: (pending) => this.deps.giveBack(pending),
+      release: (pending) => this.deps.release(pending),
     });
   }
 
@@ -338,7 +338,7 @@ export class LocalGroup implements GroupPort {
         assert(service !== undefined, 'only a primary decides requests for keys');
         return service.primary.store.partition.keyTag(key);
       },
-      sureForMs: () => (services[position]?.mayPromise === true ? lease.leftMsFor(id) : 0),
+      leaseRemainingMs: () => (services[position]?.mayGrantHolds === true ? lease.remainingMsFor(id) : 0),
       onRecalled: () => services[position]?.onProgress(),
     });
     this.holds.set(position, holds);

@@ -14,14 +14,14 @@ import {
 } from '../../core/cluster/map/cluster-map.js';
 import { TransferWatch, type TransferReport } from '../../core/recovery/transfer-watch.js';
 import { type GroupImage, heldBytesOf } from '../../core/replication/group-image.js';
-import { type ImageHistory, whyOutdated } from '../../core/replication/image-history.js';
+import { type ImageHistory, staleReason } from '../../core/replication/image-history.js';
 import type { EvictionPolicy } from '../../core/store/reclaim/eviction-policy.js';
 import type { SegmentStore } from '../../core/store/segments/segment-store.js';
 import { RebuildScheduler } from '../recovery/rebuild-scheduler.js';
 import { Scrubber, type ScrubbedGroup } from '../recovery/scrubber.js';
 import { ShardBuffers } from '../recovery/shard-buffers.js';
 import type { Checkpoints } from './disk/checkpoints.js';
-import type { KeptGroup } from './disk/kept-group.js';
+import type { PersistedGroup } from './disk/kept-group.js';
 import type { GroupDeps, NodeDeps } from './group-deps.js';
 import { GroupSteps } from './group-steps.js';
 import type { MeteredPosition } from './load-meter.js';
@@ -44,7 +44,7 @@ export interface LocalGroupsDeps extends NodeDeps {
   /** The interval between full scrubs of this node's data. 0 disables automatic scrubs. */
   readonly scrubIntervalMs: number;
   /** Called when a partition's service has been created or removed on this node. */
-  onRoles(): void;
+  onRolesChanged(): void;
   /** See GroupStepsDeps. */
   onReportDue(): void;
 }
@@ -62,12 +62,12 @@ export class LocalGroups {
   private maintenanceRounds = 0;
   private policy: EvictionPolicy;
   private readonly reclaim: MemoryReclaim;
-  private readonly groupParts: GroupDeps;
+  private readonly groupDeps: GroupDeps;
   private readonly slices: Slices;
   /** The services whose maintenance is queued for a time slice. */
-  private readonly keptUp = new Set<PartitionService>();
+  private readonly maintenanceQueued = new Set<PartitionService>();
   /** Whether segments that were corrupt on disk may still be missing. */
-  private lacksInherited = false;
+  private hasMissingRestored = false;
   /** The histories of the images whose states this node retains, by group. */
   private readonly retainedImages = new Map<number, ImageHistory>();
   private stopped = false;
@@ -88,13 +88,13 @@ export class LocalGroups {
     this.steps = new GroupSteps({
       scheduler,
       reclaim: this.reclaim,
-      onRoles: () => {
+      onRolesChanged: () => {
         this.listServices();
-        deps.onRoles();
+        deps.onRolesChanged();
       },
       onReportDue: () => deps.onReportDue(),
     });
-    this.groupParts = {
+    this.groupDeps = {
       ...deps,
       steps: this.steps,
       slices: this.slices,
@@ -105,11 +105,11 @@ export class LocalGroups {
       pumpLater: (group) => this.pumpLater(this.groups.get(group)),
     };
     this.scrubber = new Scrubber({ scheduler, logger, metrics, intervalMs, groups: () => this.scrubbedGroups() });
-    metrics.gauge('owedSegments', {}, () => this.owedSegments);
+    metrics.gauge('owedSegments', {}, () => this.missingSegments);
   }
 
   /** The number of partitions of which this node is primary. */
-  get led(): number {
+  get primaryCount(): number {
     return this.services.length;
   }
 
@@ -120,10 +120,10 @@ export class LocalGroups {
 
   private get reclaimable(): readonly PartitionService[] {
     if (this.deps.minReplicas() === 0) return this.services;
-    return [...this.groups.values()].flatMap((group) => (group.defersReclaim ? [] : [...group.led()]));
+    return [...this.groups.values()].flatMap((group) => (group.defersReclaim ? [] : [...group.primaryServices()]));
   }
 
-  private get owedSegments(): number {
+  private get missingSegments(): number {
     let owed = 0;
     for (const { parity } of this.replicas()) owed += parity?.owed().length ?? 0;
     return owed;
@@ -170,9 +170,9 @@ export class LocalGroups {
   }
 
   /** Frees retained memory when memory is short. */
-  private giveBackKept(): void {
+  private freeRetained(): void {
     for (const { replica, lacksReplicas } of this.groups.values())
-      if (!lacksReplicas || !replica.isInSync) replica.giveBackKept();
+      if (!lacksReplicas || !replica.isInSync) replica.freeRetained();
   }
 
   onMap(map: ClusterMap, mapIndex: number): void {
@@ -200,25 +200,25 @@ export class LocalGroups {
         const local = new LocalGroup(
           group,
           (port) => newReplica(group, { ...spec, inherited, journal }, port),
-          this.groupParts,
+          this.groupDeps,
         );
         if (journal !== undefined)
-          journal.isLacking = (inherited?.damaged ?? 0) > 0 || this.mustReplaceAdopted(journal);
-        this.lacksInherited ||= inherited !== undefined;
+          journal.isIncomplete = (inherited?.damaged ?? 0) > 0 || this.mustReplaceAdopted(journal);
+        this.hasMissingRestored ||= inherited !== undefined;
         this.groups.set(group.id, local);
         if (inherited !== undefined) this.retainedImages.set(group.id, inherited.history);
         this.maybeDropRetainedImage(local);
       }
     }
     this.pump();
-    this.closeLeft();
+    this.closeDeparted();
   }
 
   /** I60: a state from disk may be much older than the node's removal, for example in a restored directory. */
   private maybeDropRetainedImage({ id, replica }: LocalGroup): void {
     if (replica.isInSync) this.retainedImages.delete(id);
     const saved = this.retainedImages.get(id);
-    const reason = saved && whyOutdated(saved, this.deps.historyOf(id));
+    const reason = saved && staleReason(saved, this.deps.historyOf(id));
     if (reason === undefined) return;
     this.retainedImages.delete(id);
     if (replica.retainedStates.length === 0) return;
@@ -232,8 +232,8 @@ export class LocalGroups {
   /**
    * Without the list of former members (I36), the group falls back to writing a regular image, as earlier releases do.
    */
-  private mustReplaceAdopted({ hasAdopted }: KeptGroup): boolean {
-    return hasAdopted && !featuresOf(this.groupParts.clusterVersion()).formerMembers;
+  private mustReplaceAdopted({ hasAdopted }: PersistedGroup): boolean {
+    return hasAdopted && !featuresOf(this.groupDeps.clusterVersion()).formerMembers;
   }
 
   /**
@@ -241,7 +241,7 @@ export class LocalGroups {
    * released. The node may get another position there: a node that was removed and added again replays its old position
    * from the Raft log and is then a spare.
    */
-  private closeLeft(): void {
+  private closeDeparted(): void {
     for (const id of this.groups.keys()) {
       const group = this.map.groups[id];
       if (group === undefined || shardPositionOf(group, this.deps.spec.self.nodeId) < 0) this.close(id);
@@ -276,7 +276,7 @@ export class LocalGroups {
     const left = this.groups.get(id);
     left?.close();
     this.deps.checkpoints?.close(id);
-    if (left !== undefined) this.steps.forget(left);
+    if (left !== undefined) this.steps.remove(left);
     this.groups.delete(id);
     this.retainedImages.delete(id);
     this.listServices();
@@ -320,22 +320,22 @@ export class LocalGroups {
 
   /** Advances work that waits for time or for the lease. Called every few milliseconds. */
   tick(): void {
-    const awake = [...this.groups.values()].filter(({ isAtRest }) => !isAtRest);
-    this.steps.now(awake);
+    const active = [...this.groups.values()].filter(({ isIdle }) => !isIdle);
+    this.steps.now(active);
     const nowMs = this.deps.scheduler.nowMs();
-    for (const group of awake) group.maybeRest(nowMs);
+    for (const group of active) group.maybeMarkIdle(nowMs);
     this.reclaim.step();
     for (const service of this.services) service.onProgress();
     if (!this.stopped) this.scrubber.tick();
   }
 
   /** Adopts the memory limit and the eviction policy, if they have changed. */
-  followRules(): void {
+  applyMemoryRules(): void {
     const { memory } = this.deps.spec;
-    const change = memory.followLimit();
+    const change = memory.applyLimit();
     if (change === undefined && this.policy === memory.rules.policy) return;
     this.policy = memory.rules.policy;
-    memory.onEase();
+    memory.onShortageEnded();
     const nowMs = this.deps.scheduler.nowMs();
     for (const { primary } of this.services) primary.memory.onRulesChanged(change === 'lowered', nowMs);
     this.pumpAllLater();
@@ -344,18 +344,18 @@ export class LocalGroups {
   maintenance(): void {
     const { memory } = this.deps.spec;
     memory.descend();
-    memory.resync.review(this.deps.scheduler.nowMs());
-    if (memory.isShort || memory.resync.isWaiting) this.giveBackKept();
+    memory.resync.reevaluate(this.deps.scheduler.nowMs());
+    if (memory.isShort || memory.resync.isWaiting) this.freeRetained();
     const streams = [...this.replicas()].flatMap((replica) => replica.transfers());
     this.watch.observe(streams, this.map, this.deps.scheduler.nowMs());
-    for (const service of this.services) service.forgetSettled();
+    for (const service of this.services) service.dropSettled();
     for (const group of this.groups.values()) {
-      if (!group.defersMaintenance) for (const service of group.led()) this.keepUp(service);
+      if (!group.defersMaintenance) for (const service of group.primaryServices()) this.scheduleMaintenance(service);
     }
     for (const group of this.groups.values()) group.maintenance();
     if (this.maintenanceRounds++ % ROUNDS_PER_ADOPTION !== 0) return;
     for (const group of this.groups.values()) group.trimCache();
-    if (this.lacksInherited) this.repairRestored();
+    if (this.hasMissingRestored) this.repairRestored();
   }
 
   /**
@@ -363,10 +363,10 @@ export class LocalGroups {
    * them until the other nodes are back.
    */
   private repairRestored(): void {
-    this.lacksInherited = false;
+    this.hasMissingRestored = false;
     for (const group of this.groups.values()) {
       for (const stripe of group.missingStripes()) {
-        this.lacksInherited = true;
+        this.hasMissingRestored = true;
         this.scrubber.suspect(group.id, stripe);
       }
     }
@@ -375,12 +375,12 @@ export class LocalGroups {
   /**
    * Schedules maintenance. Expired keys are removed as fast as allowed; all other work runs once per maintenance tick.
    */
-  private keepUp(service: PartitionService): void {
-    if (this.keptUp.has(service)) return;
-    this.keptUp.add(service);
+  private scheduleMaintenance(service: PartitionService): void {
+    if (this.maintenanceQueued.has(service)) return;
+    this.maintenanceQueued.add(service);
     this.slices.add(() => {
-      this.keptUp.delete(service);
-      if (!this.stopped && service.maintenance.step()) this.keepUp(service);
+      this.maintenanceQueued.delete(service);
+      if (!this.stopped && service.maintenance.step()) this.scheduleMaintenance(service);
     });
   }
 
@@ -404,7 +404,7 @@ export class LocalGroups {
   }
 
   private listServices(): void {
-    this.services = [...this.groups.values()].flatMap((group) => [...group.led()]);
+    this.services = [...this.groups.values()].flatMap((group) => [...group.primaryServices()]);
   }
 
   private pumpAllLater(): void {

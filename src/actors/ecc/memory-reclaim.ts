@@ -16,7 +16,7 @@
  * for a while, it notifies all nodes.
  */
 import type { NodeMemory } from '../../core/replication/memory/node-memory.js';
-import { AFTER_ALL_OTHERS } from '../../core/store/reclaim/lasting-segments.js';
+import { LAST_RANK } from '../../core/store/reclaim/lasting-segments.js';
 import type { PartitionMaintenance } from './partition/partition-maintenance.js';
 import { RemoteCleaning } from './remote-cleaning.js';
 import type { PrimaryPartition } from './replica.js';
@@ -26,7 +26,7 @@ const MAX_STEPS = 6;
 /** How long a full node waits for the nodes that it has asked for help, counted from when parity was last freed. */
 const MAX_WAIT_MS = 500;
 /** The fraction of written bytes that may be dead without being worth cleaning (store/reclaim/reclaim.ts). */
-const USUAL_DEAD_SHARE = 1 / 8;
+const TOLERATED_DEAD_SHARE = 1 / 8;
 
 /** The part of PartitionService that this module uses. */
 interface PrimaryService {
@@ -48,8 +48,8 @@ export class MemoryReclaim {
   private readonly deps: MemoryReclaimDeps;
   private readonly remoteCleaning: RemoteCleaning;
   /** The round-robin position among the partitions. */
-  private turn = 0;
-  private helping = false;
+  private cursor = 0;
+  private isReclaimingForPeers = false;
   /** While the node is full, the parity bytes that it holds and the time since which they have not decreased. */
   private parity: { readonly bytes: number; readonly sinceMs: number } | undefined;
 
@@ -60,24 +60,25 @@ export class MemoryReclaim {
 
   /** Whether each commit should trigger a step, because this node is short of memory or is reclaiming for others. */
   get isInProgress(): boolean {
-    return this.helping || this.deps.memory.isShort;
+    return this.isReclaimingForPeers || this.deps.memory.isShort;
   }
 
   /** Does one step of reclamation. Call it every few milliseconds and after commits. */
   step(): void {
     const { memory } = this.deps;
     const services = [...this.deps.services()];
-    this.helping = false;
-    for (const { maintenance } of services) if (maintenance.cleanForMembers(memory.unitBytes / 2)) this.helping = true;
+    this.isReclaimingForPeers = false;
+    for (const { maintenance } of services)
+      if (maintenance.cleanForMembers(memory.unitBytes / 2)) this.isReclaimingForPeers = true;
     if (memory.isShort) this.deps.trimCaches();
     if (memory.isShort) return this.relieve(services.filter(({ primary }) => primary.serving));
-    memory.onEase();
-    this.remoteCleaning.onEase();
+    memory.onShortageEnded();
+    this.remoteCleaning.onShortageEnded();
     this.parity = undefined;
     // A partition without writes notices that a member is short of memory only through this check.
-    if (!services.some(({ primary }) => primary.memory.mayBeAskedToReclaim)) return;
+    if (!services.some(({ primary }) => primary.memory.mayGetReclaimRequest)) return;
     for (const service of services) {
-      this.helping ||= service.primary.memory.isAskedToReclaim;
+      this.isReclaimingForPeers ||= service.primary.memory.isReclaimRequested;
       service.maintenance.relieveMembers(memory.unitBytes / 2);
     }
   }
@@ -85,9 +86,9 @@ export class MemoryReclaim {
   private relieve(services: readonly PrimaryService[]): void {
     const { memory } = this.deps;
     const budgetBytes = memory.unitBytes / 2;
-    const comingBytes = services.reduce((sum, { primary }) => sum + primary.memory.releasingBytes, 0);
-    if (comingBytes > 0 && memory.isEnough(comingBytes)) return;
-    const neededBytes = memory.missingBytes - comingBytes - deadBytesOf(services);
+    const releasingBytes = services.reduce((sum, { primary }) => sum + primary.memory.releasingBytes, 0);
+    if (releasingBytes > 0 && memory.willSuffice(releasingBytes)) return;
+    const neededBytes = memory.missingBytes - releasingBytes - deadBytesOf(services);
     const cleansAny = (): boolean =>
       services.some(
         (service) => deadBytesOf([service]) > 0 && service.maintenance.relieve(budgetBytes, { onlyCleans: true }),
@@ -100,38 +101,38 @@ export class MemoryReclaim {
       cleansAny();
       return this.deps.reportPressure();
     }
-    let hasGained = comingBytes > 0;
+    let hasFreed = releasingBytes > 0;
     // Partitions open segments in rotation, so everything that was last used within one round counts as equally cold,
     // as does anything that must be evicted anyway.
     const coldestAt = Math.min(...services.map(({ primary }) => primary.store.coldestAt));
     const coldUntil = coldestAt + services.length + memory.missingBytes / memory.unitBytes;
-    memory.evictedAt = coldestAt < AFTER_ALL_OTHERS ? coldestAt : coldestAt - AFTER_ALL_OTHERS;
+    memory.evictedAt = coldestAt < LAST_RANK ? coldestAt : coldestAt - LAST_RANK;
     for (let step = 0; step < services.length && step < MAX_STEPS; step++) {
-      const service = services[this.turn++ % services.length];
+      const service = services[this.cursor++ % services.length];
       if (service === undefined) continue;
       const onlyCleans =
-        service.primary.store.coldestAt > coldUntil || memory.isEnough(comingBytes + deadBytesOf(services));
-      if (service.maintenance.relieve(budgetBytes, { onlyCleans })) hasGained = true;
+        service.primary.store.coldestAt > coldUntil || memory.willSuffice(releasingBytes + deadBytesOf(services));
+      if (service.maintenance.relieve(budgetBytes, { onlyCleans })) hasFreed = true;
     }
     // The dead bytes may be in a partition that this step has not reached.
-    hasGained ||= neededBytes <= 0 && cleansAny();
+    hasFreed ||= neededBytes <= 0 && cleansAny();
     // With more partitions than steps, the others may still have reclaimable memory.
-    if (!hasGained && services.length > MAX_STEPS && this.turn % services.length >= MAX_STEPS) return;
+    if (!hasFreed && services.length > MAX_STEPS && this.cursor % services.length >= MAX_STEPS) return;
     // Only the values of an acting primary remain, which are evicted last.
-    if (!hasGained)
-      hasGained = services.some((service) => service.maintenance.relieve(budgetBytes, { isLastResort: true }));
-    memory.onReclaim(hasGained);
-    if (hasGained) this.parity = undefined;
-    else this.callOnOthers();
+    if (!hasFreed)
+      hasFreed = services.some((service) => service.maintenance.relieve(budgetBytes, { isLastResort: true }));
+    memory.onReclaim(hasFreed);
+    if (hasFreed) this.parity = undefined;
+    else this.requestPeerReclaim();
   }
 
-  private callOnOthers(): void {
+  private requestPeerReclaim(): void {
     const { memory } = this.deps;
     const nowMs = this.deps.nowMs();
     const bytes = memory.parityBytes;
     const isLess = bytes < (this.parity?.bytes ?? Infinity);
     this.parity = { bytes, sinceMs: isLess ? nowMs : (this.parity?.sinceMs ?? nowMs) };
-    memory.onCalled(nowMs - this.parity.sinceMs < MAX_WAIT_MS);
+    memory.onReclaimRequested(nowMs - this.parity.sinceMs < MAX_WAIT_MS);
   }
 }
 
@@ -141,6 +142,6 @@ export class MemoryReclaim {
 function deadBytesOf(services: readonly PrimaryService[]): number {
   return services.reduce((sum, { primary }) => {
     const { writtenBytes, liveBytes } = primary.store.partition.table;
-    return sum + Math.max(0, writtenBytes * (1 - USUAL_DEAD_SHARE) - liveBytes);
+    return sum + Math.max(0, writtenBytes * (1 - TOLERATED_DEAD_SHARE) - liveBytes);
   }, 0);
 }

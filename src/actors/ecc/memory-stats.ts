@@ -36,8 +36,8 @@ export function statsOf(replicas: Iterable<Replica>, k: number, memory: NodeMemo
 }
 
 /** @param memory Undefined while there are no groups. */
-export function freeBytesOf(memory: NodeMemory | undefined, capBytes: number): number {
-  return Math.min(Number.MAX_SAFE_INTEGER, Math.floor(memory?.freeBytes ?? capBytes));
+export function freeBytesOf(memory: NodeMemory | undefined, limitBytes: number): number {
+  return Math.min(Number.MAX_SAFE_INTEGER, Math.floor(memory?.freeBytes ?? limitBytes));
 }
 
 export function underLimit(memory: NodeMemory | undefined, capBytes: number): EccMemory {

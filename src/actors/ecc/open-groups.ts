@@ -16,7 +16,7 @@ import { LocalGroups, type LocalGroupsDeps } from './local-groups.js';
 import type { ShardStoreDeps } from './ports.js';
 import { CoordinatorState } from './transactions/transaction-deps.js';
 
-type PassedParts =
+type ForwardedDeps =
   | 'restoredImages'
   | 'historyOf'
   | 'onOldDisk'
@@ -27,7 +27,7 @@ type PassedParts =
   | 'onReportDue';
 
 /** The parts of the shard store that its groups use. */
-export interface ShardStoreParts extends Pick<LocalGroupsDeps, PassedParts> {
+export interface OpenGroupsDeps extends Pick<LocalGroupsDeps, ForwardedDeps> {
   readonly checkpoints: Checkpoints | undefined;
   readonly compression: Compression;
   readonly peers: DataPeers;
@@ -42,7 +42,7 @@ export interface OpenGroups {
 
 export function openGroups(
   deps: ShardStoreDeps,
-  parts: ShardStoreParts,
+  parts: OpenGroupsDeps,
   clusterId: ClusterId,
   map: ClusterMap,
 ): OpenGroups {
@@ -51,7 +51,7 @@ export function openGroups(
   const { checkpoints } = parts;
   const { k, m } = map;
   const { codec, pool } = deps.openCoding(k, m);
-  checkpoints?.takeSetting();
+  checkpoints?.applySetting();
   const shape = { k, m, layout: deps.layout ?? STANDARD_LAYOUT, shardCounts: shardCountsOf(map, self.nodeId) };
   const memory = new NodeMemory(parts.restoredImages.pool, memoryRules, shape, deps.buffers);
   const backlogBytes = (to: NodeId): number => peers.links?.backlogBytes(to) ?? 0;
@@ -60,8 +60,8 @@ export function openGroups(
     ...passed,
     spec: { self, k, m, clusterId, codec, memory, packer: compression.packer, pace },
     pack: (write) => compression.writes.of(write),
-    packValue: (key, value) => compression.writes.pack(key, value),
-    newRepacking: () => compression.newRepacking(),
+    compressValue: (key, value) => compression.writes.pack(key, value),
+    newRecompression: () => compression.newRecompression(),
     scripts: deps.scripts,
     watch: deps.watch,
     ...(newReplica === undefined ? {} : { newReplica }),
@@ -85,8 +85,8 @@ export function openGroups(
     routes: router,
     coordinatorState: new CoordinatorState(),
     workingMemory: deps.workingMemory,
-    giveBack: (pending) => router.giveBack(pending),
-    onRoles: () => router.onRoles(),
+    release: (pending) => router.release(pending),
+    onRolesChanged: () => router.onRolesChanged(),
   });
   return { groups, memory, pace };
 }

@@ -24,11 +24,11 @@ export interface ReadConfirmationDeps {
 }
 
 /** Receives whether the read may be answered. If not, it must be executed again. */
-type OnKnown = (isConfirmed: boolean) => void;
+type OnConfirmation = (isConfirmed: boolean) => void;
 
 interface Round {
   readonly askedAtMs: number;
-  readonly reads: readonly OnKnown[];
+  readonly reads: readonly OnConfirmation[];
   /** The members that have not replied yet. */
   missing: readonly GroupMember[];
 }
@@ -38,13 +38,13 @@ const NO_STRIPE = 2 ** 31 - 1;
 /** The first id of a confirmation request. The ids of other requests count up from 1. */
 const FIRST_REQUEST_ID = 2 ** 40;
 /** The retry interval. A reply takes about a millisecond, but is lost if the connection breaks. */
-const ASK_AGAIN_MS = 50;
+const RETRY_MS = 50;
 
 export class ReadConfirmation {
   private readonly deps: ReadConfirmationDeps;
   private group: Group;
   private others: readonly GroupMember[];
-  private waiting: OnKnown[] = [];
+  private waiting: OnConfirmation[] = [];
   private readonly rounds = new Map<number, Round>();
   private nextRequestId = FIRST_REQUEST_ID;
   private isCheckScheduled = false;
@@ -64,8 +64,8 @@ export class ReadConfirmation {
   }
 
   /** Requests a confirmation. Call it in the event-loop iteration in which the value was read, or later. */
-  confirm(onKnown: OnKnown): void {
-    this.waiting.push(onKnown);
+  confirm(onResult: OnConfirmation): void {
+    this.waiting.push(onResult);
     if (this.waiting.length === 1) this.deps.scheduler.nextIteration(() => this.ask(this.waiting.splice(0)));
   }
 
@@ -77,7 +77,7 @@ export class ReadConfirmation {
     if (epoch === this.group.epoch) round.missing = round.missing.filter((member) => !sameMember(member, from));
     if (epoch === this.group.epoch && round.missing.length > 0) return true;
     this.rounds.delete(requestId);
-    for (const onKnown of round.reads) onKnown(epoch === this.group.epoch);
+    for (const onResult of round.reads) onResult(epoch === this.group.epoch);
     return true;
   }
 
@@ -85,13 +85,13 @@ export class ReadConfirmation {
   stop(): void {
     const reads = [...this.rounds.values()].flatMap((round) => round.reads);
     this.rounds.clear();
-    for (const onKnown of reads) onKnown(false);
+    for (const onResult of reads) onResult(false);
   }
 
-  private ask(reads: readonly OnKnown[]): void {
+  private ask(reads: readonly OnConfirmation[]): void {
     const { scheduler } = this.deps;
     if (reads.length === 0) return;
-    if (this.others.length === 0) return reads.forEach((onKnown) => onKnown(true));
+    if (this.others.length === 0) return reads.forEach((onResult) => onResult(true));
     const requestId = this.nextRequestId++;
     this.rounds.set(requestId, { askedAtMs: scheduler.nowMs(), reads, missing: this.others });
     const confirmation = { type: 'shard-request', group: this.group.id, requestId, stripe: NO_STRIPE } as const;
@@ -102,9 +102,9 @@ export class ReadConfirmation {
   private checkLater(): void {
     if (this.isCheckScheduled) return;
     this.isCheckScheduled = true;
-    this.deps.scheduler.after(ASK_AGAIN_MS, () => {
+    this.deps.scheduler.after(RETRY_MS, () => {
       this.isCheckScheduled = false;
-      const sinceMs = this.deps.scheduler.nowMs() - ASK_AGAIN_MS;
+      const sinceMs = this.deps.scheduler.nowMs() - RETRY_MS;
       for (const [requestId, { askedAtMs, reads }] of [...this.rounds]) {
         if (askedAtMs > sinceMs) continue;
         this.rounds.delete(requestId);

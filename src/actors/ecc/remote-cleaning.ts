@@ -43,7 +43,7 @@ export class RemoteCleaning {
   }
 
   /** Called when the shortage has ended. */
-  onEase(): void {
+  onShortageEnded(): void {
     this.min = undefined;
   }
 }

@@ -5,7 +5,7 @@
 import { assert } from '../../base/assert.js';
 import type { ClusterId } from '../../base/ids.js';
 import { type Group, type GroupMember, shardPositionOf } from '../../core/cluster/map/cluster-map.js';
-import type { ValuePacker } from '../../core/compression/value-packer.js';
+import type { ValueCompressor } from '../../core/compression/value-packer.js';
 import type { ErasureCodec } from '../../core/erasure/erasure-codec.js';
 import type { GroupHoldings } from '../../core/replication/group-image.js';
 import type { GroupJournal } from '../../core/replication/group-journal.js';
@@ -26,7 +26,7 @@ export interface PrimaryPartition {
   /** Whether requests may be executed and answered now. */
   readonly serving: boolean;
   /** Whether there is no other member, in which case acknowledgements need the lease. */
-  readonly isAlone: boolean;
+  readonly isSoleMember: boolean;
   readonly lastIndex: number;
   readonly commitIndex: number;
   /** With journals, the index up to which entries survive a power failure. Otherwise the commit index. */
@@ -44,7 +44,7 @@ export interface PrimaryPartition {
    * Deletes all keys with a single entry, however many there are. Maintenance removes their records later. The reply
    * must wait for `index`. Call it only while serving.
    */
-  endAllKeys(): { readonly removed: number; readonly index: number };
+  removeAllKeys(): { readonly removed: number; readonly index: number };
   /** Logs only the store's time and clock offset. Call it only while serving. */
   logTime(): void;
   /** Returns the version for a new value of a key with this tag, which exceeds all of the key's earlier versions. */
@@ -83,11 +83,11 @@ export interface PartitionMemory {
   /** Whether another member is short of memory. */
   readonly isMemberShort: boolean;
   /** Whether a member is full and cannot free memory itself, so that this partition must. */
-  readonly isAskedToReclaim: boolean;
+  readonly isReclaimRequested: boolean;
   /** Whether a member is short of memory and may soon need this partition's help. */
-  readonly mayBeAskedToReclaim: boolean;
+  readonly mayGetReclaimRequest: boolean;
   /** Reports whether this partition was able to free memory for that member. */
-  onHelped(hasGained: boolean): void;
+  onHelped(hasFreed: boolean): void;
   /** Reports that the partition is being written to, and returns its share of the node's allowance of dead bytes. */
   claimDeadBytes(nowMs: number): number;
   /** Returns whether every member has reported its memory state since `sinceMs`. */
@@ -116,7 +116,7 @@ export interface ReplicaSpec {
   readonly codec: ErasureCodec;
   readonly memory: NodeMemory;
   /** The packer, which knows the compression dictionaries. */
-  readonly packer: ValuePacker;
+  readonly packer: ValueCompressor;
   /** The rate limiter for transfers to learners. */
   readonly pace: TransferPace;
   /** Specific to one replica: the data that an earlier incarnation left for its shard position. */

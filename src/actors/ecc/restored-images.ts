@@ -18,7 +18,7 @@ import { SlabPool } from '../../core/store/segments/slab-pool.js';
 
 export interface RestoredImagesListener {
   /** Called when the cluster has no further use for the image file of that group. */
-  onSpent(group: number): void;
+  onObsolete(group: number): void;
   /** Called when a copy that this node has read goes unused, and no other node is known to have its data. */
   onIrreplaceable(reason: string): void;
 }
@@ -103,7 +103,7 @@ export class RestoredImages {
       const isResumed = fits && inSyncMember(group, self.nodeId)?.incarnation === self.incarnation;
       if (isResumed) this.unused.delete(id);
       // An image with a journal is adopted by the code that replays the journal.
-      if (image.journal === undefined && !(isResumed && tryAdopt(image))) listener?.onSpent(id);
+      if (image.journal === undefined && !(isResumed && tryAdopt(image))) listener?.onObsolete(id);
     }
     this.watchForLosses(map, mapIndex);
     return useful;
@@ -130,10 +130,10 @@ export class RestoredImages {
    * Returns the images to write back when the process exits before it has seen a decision on them. The map may already
    * have put this incarnation in sync, so it is added to them: they also contain everything that it has acknowledged.
    */
-  passOn(): readonly GroupImage[] {
-    const whole = [...this.images.values()].filter(
+  exportImages(): readonly GroupImage[] {
+    const complete = [...this.images.values()].filter(
       ({ incarnations, journal }) => incarnations.length > 0 && journal === undefined,
     );
-    return whole.map((image) => ({ ...image, incarnations: [...image.incarnations, this.self.incarnation] }));
+    return complete.map((image) => ({ ...image, incarnations: [...image.incarnations, this.self.incarnation] }));
   }
 }

@@ -23,7 +23,7 @@ export class ResyncWatch {
     if (replicas.every(({ isInSync }) => isInSync)) this.backoff.onInSync();
     if (memory?.exceedsLimit === true) this.tryRaiseLimit(memory, false);
     if (!replicas.some(({ lacksMemory }) => lacksMemory)) return;
-    const pauseMs = this.backoff.onLack(nowMs);
+    const pauseMs = this.backoff.onOutOfMemory(nowMs);
     if (pauseMs === undefined || this.tryRaiseLimit(memory, true)) return;
     const { maxBytes } = this.deps.memoryRules;
     this.deps.logger.warn(

@@ -8,14 +8,14 @@ import { untilNext, type Scheduler } from '../../base/scheduling/scheduler.js';
 const TICK_MS = 10;
 const MAINTENANCE_TICKS = 5;
 /** The number of ticks merged into one while the node is idle. */
-const RARE_TICKS = 10 * MAINTENANCE_TICKS;
+const IDLE_COALESCED_TICKS = 10 * MAINTENANCE_TICKS;
 /** The number of idle ticks after which ticks are merged. */
-const QUIET_TICKS = 20;
+const IDLE_AFTER_TICKS = 20;
 
 export interface TicksDeps {
   readonly scheduler: Scheduler;
   /** Returns whether no work needs attention within the next few milliseconds. */
-  isAtRest(): boolean;
+  isIdle(): boolean;
   /** @param lateMs How late the tick fired, which measures the load on the thread. */
   onTick(lateMs: number): void;
   onMaintenance(): void;
@@ -29,7 +29,7 @@ export class Ticks {
   private ticksWithoutWork = 0;
   private ticksWithoutRequests = 0;
   /** The number of ticks coalesced into the next one. */
-  private together = 1;
+  private coalescedTicks = 1;
   private stopped = false;
 
   constructor(deps: TicksDeps) {
@@ -43,13 +43,13 @@ export class Ticks {
   /** Returns to the full tick rate because there is work to do. */
   wake(): void {
     this.ticksWithoutWork = 0;
-    if (this.together > 1 && !this.stopped) this.next();
+    if (this.coalescedTicks > 1 && !this.stopped) this.next();
   }
 
   /** Notes request traffic that waits for nothing but other nodes. */
-  stir(): void {
+  onTraffic(): void {
     this.ticksWithoutRequests = 0;
-    if (this.together === RARE_TICKS && !this.stopped) this.next();
+    if (this.coalescedTicks === IDLE_COALESCED_TICKS && !this.stopped) this.next();
   }
 
   stop(): void {
@@ -60,9 +60,13 @@ export class Ticks {
   private next(): void {
     const { scheduler } = this.deps;
     this.cancel(); // A tick that found work has already scheduled the next one.
-    const isQuiescent = this.ticksWithoutWork >= QUIET_TICKS && this.deps.isAtRest();
-    const ticks = !isQuiescent ? 1 : this.ticksWithoutRequests < QUIET_TICKS ? MAINTENANCE_TICKS : RARE_TICKS;
-    this.together = ticks;
+    const isQuiescent = this.ticksWithoutWork >= IDLE_AFTER_TICKS && this.deps.isIdle();
+    const ticks = !isQuiescent
+      ? 1
+      : this.ticksWithoutRequests < IDLE_AFTER_TICKS
+        ? MAINTENANCE_TICKS
+        : IDLE_COALESCED_TICKS;
+    this.coalescedTicks = ticks;
     const nowMs = scheduler.nowMs();
     const delayMs = isQuiescent ? untilNext(ticks * TICK_MS, nowMs) : TICK_MS;
     const dueMs = nowMs + delayMs;

@@ -25,8 +25,8 @@ export class UnavailableGroups {
     this.map = map;
   }
 
-  onUnavailableGroups(troubles: readonly UnavailableGroup[]): void {
-    this.reported = troubles;
+  onUnavailableGroups(groups: readonly UnavailableGroup[]): void {
+    this.reported = groups;
   }
 
   /** Whether any group is reported. Otherwise none of the queries here returns an error. */
@@ -68,24 +68,24 @@ export class UnavailableGroups {
     return this.reported.filter(({ group, epoch }) => this.map.groups[group]?.epoch === epoch);
   }
 
-  private ofGroup(id: number, concerned: (group: Group) => readonly GroupMember[]): DcacheError | undefined {
+  private ofGroup(id: number, affected: (group: Group) => readonly GroupMember[]): DcacheError | undefined {
     if (this.reported.length === 0) return undefined; // This runs for every request.
     const group = this.map.groups[id];
     const unavailable = this.current.find((reported) => reported.group === id);
     if (group === undefined || unavailable === undefined) return undefined;
     const down = new Set([...unavailable.over, ...unavailable.silent]);
-    return concerned(group).some(({ nodeId }) => down.has(nodeId)) ? errorOf(unavailable) : undefined;
+    return affected(group).some(({ nodeId }) => down.has(nodeId)) ? errorOf(unavailable) : undefined;
   }
 }
 
 function errorOf({ group, over, silent, isLost }: UnavailableGroup): DcacheError {
   if (isLost) {
-    const gone = `${listed(over)} cannot recover the data that ${over.length === 1 ? 'it' : 'they'} held`;
+    const lostMessage = `${listed(over)} cannot recover the data that ${over.length === 1 ? 'it' : 'they'} held`;
     const remedy =
       '`dcache cluster recover --accept-data-loss` shows what can be kept, and continues without the rest, ' +
       'and --roll-back uses older copies if there are any';
     const first = silent.length === 0 ? '' : `start ${listed(silent)} first if you can; `;
-    const what = `group ${group} has lost more shards than its parity tolerates: ${gone}`;
+    const what = `group ${group} has lost more shards than its parity tolerates: ${lostMessage}`;
     return new DcacheError('DATA_LOSS', `${what}; ${first}${remedy}`);
   }
   const waits = `group ${group} is waiting for ${listed(silent)}: too few of its in-sync nodes are up`;

@@ -23,7 +23,7 @@ export class ExpiredListings {
   }
 
   /** Returns whether the scan will be routed again. */
-  holdsUp(scan: PendingRequest, entries: readonly ScanEntry[]): boolean {
+  delays(scan: PendingRequest, entries: readonly ScanEntry[]): boolean {
     // The remaining TTL of a stored key is at least 1.
     const key = entries.find(({ ttlMs }) => ttlMs === 1)?.key;
     if (key === undefined || this.repeated.has(scan) || !this.deps.isExpiryDue()) return false;

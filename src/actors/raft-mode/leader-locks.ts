@@ -14,7 +14,7 @@ export interface LockHolder {
   /** The keys in Latin-1. */
   names: LargeMap<true>;
   /** Whether a write to one of them has been applied during the current attempt. */
-  isOvertaken: boolean;
+  isInvalidated: boolean;
   /** Whether an older program has taken its locks during the current attempt. */
   isWounded: boolean;
   /** The id of its batch, once that is being staged. It is not wounded from then on. */
@@ -39,7 +39,7 @@ export class LeaderLocks {
     const holder = {
       serial: ++this.lastSerial,
       names: new LargeMap<true>(),
-      isOvertaken: false,
+      isInvalidated: false,
       isWounded: false,
       batch: undefined,
     };
@@ -71,7 +71,8 @@ export class LeaderLocks {
 
   onApplied(write: WriteRequest, reply: WriteReply): void {
     if (this.holders.size === 0 || reply.type === 'rejected') return;
-    for (const holder of this.holders) holder.isOvertaken ||= usesKey(write, (key) => holder.names.has(toLatin1(key)));
+    for (const holder of this.holders)
+      holder.isInvalidated ||= usesKey(write, (key) => holder.names.has(toLatin1(key)));
   }
 
   private holderOf(name: string): LockHolder | undefined {

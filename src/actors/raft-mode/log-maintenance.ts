@@ -48,11 +48,11 @@ export class LogMaintenance {
   }
 
   /** Returns a maintenance entry if one is due, or if there are recompressed values to log. */
-  maybePropose(now: LogTime, repacked: readonly LoggedWrite[] | undefined): Proposal | undefined {
+  maybePropose(now: LogTime, recompressed: readonly LoggedWrite[] | undefined): Proposal | undefined {
     const { store, clock, writes } = this.deps;
     const isDue = clock.isEntryDue(now) || !sameRules(store.memoryRules, this.memoryRules);
-    if (!isDue && repacked === undefined) return undefined;
-    const proposal = writes.proposeMaintenance(this.batchHeader(now), repacked);
+    if (!isDue && recompressed === undefined) return undefined;
+    const proposal = writes.proposeMaintenance(this.batchHeader(now), recompressed);
     this.entry = { ticket: proposal.ticket, term: this.deps.view()?.term ?? 0, index: undefined };
     return proposal;
   }
@@ -80,14 +80,14 @@ export class LogMaintenance {
   batchHeader({ timeMs, clockOffsetMs }: LogTime): BatchHeader {
     const { store } = this.deps;
     const { memoryRules } = this;
-    const isInForce =
+    const isInEffect =
       sameRules(store.memoryRules, memoryRules) && sameRules(this.proposedRules ?? memoryRules, memoryRules);
     this.proposedRules = memoryRules;
     return {
       timeMs,
       clockOffsetMs,
       pausedSinceMs: this.deps.clock.pausedSinceMs,
-      memoryRules: isInForce ? undefined : memoryRules,
+      memoryRules: isInEffect ? undefined : memoryRules,
       readMarks: store.takeReadMarks(),
       awaitedKeys: this.deps.reserved.takeAnnouncements(),
     };
@@ -101,7 +101,7 @@ export class LogMaintenance {
       maxBytes,
       policy: policy === 'volatile-lru' && !features.liveSettings ? 'ttl' : policy,
       ...(features.largeValueRetention && policy === 'lru' && { keepsLarge: true }),
-      ...(features.collections && { knowsCollections: true }),
+      ...(features.collections && { supportsCollections: true }),
       ...(features.smallRecords && { hasSmallRecords: true }),
       ...(features.largeElements && { hasLargeElements: true }),
       ...(features.patchedAppends && { patchesAppends: true }),

@@ -13,7 +13,7 @@ export class RaftModeClock {
   }
 
   /** @param term A term in which this node is leader and has applied all entries of earlier terms. */
-  ofLeader(term: number): LogTime {
+  leaderTime(term: number): LogTime {
     if (this.leadership?.term !== term) this.leadership = { term, clock: new LogClock(this.deps, this.store) };
     const { clock } = this.leadership;
     return { timeMs: Math.max(clock.timeMs(), this.store.timeMs), clockOffsetMs: clock.clockOffsetMs };
@@ -23,7 +23,7 @@ export class RaftModeClock {
    * Estimates the log time, only for reporting remaining TTLs. It keeps no state, so a wrong clock has no lasting
    * effect.
    */
-  ofFollower(): number {
+  followerTimeMs(): number {
     return Math.max(this.deps.wallMs() + this.store.clockOffsetMs, this.store.timeMs);
   }
 

@@ -84,7 +84,7 @@ export class ReadPath {
    * While the entry at `index` is being applied, answers the reads that need no later entry and are unaffected by the
    * rest of this one. Scripts wait, because they may access keys that they do not declare.
    */
-  onBegun(index: number, isSettled: (key: Uint8Array) => boolean): void {
+  onEntryStarted(index: number, isSettled: (key: Uint8Array) => boolean): void {
     this.waiting = this.waiting.flatMap((each) => {
       if (each.index > index) return each;
       const reads: PendingRead[] = [];

@@ -16,7 +16,7 @@ export interface ReservedKeysDeps {
   readonly watch: KeyWatch | undefined;
   readonly scheduler: Scheduler;
   readonly stateMachine: StateMachine;
-  leads(): boolean;
+  isLeader(): boolean;
   readonly route: (pending: PendingRequest) => void;
 }
 
@@ -54,18 +54,18 @@ export class ReservedKeys {
   }
 
   /** Parks the queued writes that would come between a push and the pops of its blocked clients. */
-  holdBack(writes: WritePath): void {
+  parkConflicting(writes: WritePath): void {
     if (this.deps.watch?.isEmpty !== false) return;
     const isPushing = (key: Uint8Array): boolean =>
       this.pushes.size > 0 && this.pushes.get(toLatin1(key))?.settled === false;
     // Only the effects of programs have events, and those programs have waited already.
-    writes.removeQueued((write) => !hasEvents(write) && this.waits.holdsUp(write, isPushing));
+    writes.removeQueued((write) => !hasEvents(write) && this.waits.delays(write, isPushing));
   }
 
   /** Returns whether a read of the local store could see elements that belong to blocked clients. */
   readonly mayBeReserved = (key: Uint8Array): boolean => {
     const { watch, stateMachine } = this.deps;
-    if (this.deps.leads()) return watch?.reservedMs(key) !== undefined;
+    if (this.deps.isLeader()) return watch?.reservedMs(key) !== undefined;
     if (this.announcedAtMs.size === 0 || !this.announcedAtMs.has(toLatin1(key))) return false;
     const reply = stateMachine.store.read({ type: 'inspect', key }, stateMachine.store.timeMs);
     return reply.type === 'inspect' && reply.found;
@@ -73,11 +73,11 @@ export class ReservedKeys {
 
   /** Returns whether a follower must forward the read. */
   needsLeader({ request }: PendingRequest): boolean {
-    return this.announcedAtMs.size > 0 && !this.deps.leads() && findKey(request, this.mayBeReserved) !== undefined;
+    return this.announcedAtMs.size > 0 && !this.deps.isLeader() && findKey(request, this.mayBeReserved) !== undefined;
   }
 
   /** Call it periodically. */
-  forgetOld(): void {
+  pruneStale(): void {
     const { scheduler, stateMachine } = this.deps;
     const nowMs = scheduler.nowMs();
     for (const [name, { settled }] of this.pushes) if (settled) this.pushes.delete(name);

@@ -31,7 +31,7 @@ export interface ScriptPathDeps {
   /** Returns a reader with a fixed time, so that no field expires in the middle of a script. */
   readonly beginReads: () => ReadKey;
   /** These return the corresponding settings of the store's `MemoryRules`. */
-  knowsCollections(): boolean;
+  supportsCollections(): boolean;
   hasLargeElements(): boolean;
   /** Proposes a request ahead of the queued writes. Without `mustBeFirst`, it passes only those in its own entry. */
   propose(request: KvRequest, timeoutMs: number, caller: Caller, mustBeFirst: boolean): void;
@@ -76,7 +76,7 @@ export class ScriptPath {
    * Whether a concurrent write has changed a script's keys. The script then runs again when no proposal is in flight,
    * so that it cannot starve.
    */
-  get isOvertaken(): boolean {
+  get isInvalidated(): boolean {
     return (this.overtaken || this.deps.long.isReady) && this.waiting.length > 0;
   }
 
@@ -113,7 +113,7 @@ export class ScriptPath {
       (each) =>
         isLongScript(each.request) &&
         !each.settled &&
-        !long.holdsUp(each.request) &&
+        !long.delays(each.request) &&
         !keysOf(each).some((key) => this.uploading.has(key)),
     );
     if (pending === undefined) return false;
@@ -125,7 +125,7 @@ export class ScriptPath {
     this.waiting = this.waiting.filter((each) => each !== pending);
     const { encodedReply, unchanged, requests, events = [], mayUseReserve } = done;
     const reply = scriptReply(encodedReply);
-    if (done.isStopped || (events.length === 0 && unlogged.changeNothing(requests) && unlogged.allHold(unchanged))) {
+    if (done.isStopped || (events.length === 0 && unlogged.areNoOps(requests) && unlogged.areUnchanged(unchanged))) {
       pending.done(reply);
       return false;
     }
@@ -163,10 +163,10 @@ export class ScriptPath {
     const groupOf = new Map<string, Group>();
     const left: PendingScript[] = [];
     // Later scripts for the same keys wait behind it.
-    const heldUp = new Set<string>();
+    const blockedKeys = new Set<string>();
     for (const pending of this.waiting) {
       if (pending.settled) continue;
-      if (isLongScript(pending.request) || this.deps.long.holdsUp(pending.request)) {
+      if (isLongScript(pending.request) || this.deps.long.delays(pending.request)) {
         left.push(pending);
         continue;
       }
@@ -176,8 +176,8 @@ export class ScriptPath {
         const group = groupOf.get(key);
         if (group !== undefined && !found.includes(group)) found.push(group);
       }
-      if (keys.some((key) => this.busy.has(key) || heldUp.has(key)) || !this.mayJoin(pending, found)) {
-        for (const key of keys) heldUp.add(key);
+      if (keys.some((key) => this.busy.has(key) || blockedKeys.has(key)) || !this.mayJoin(pending, found)) {
+        for (const key of keys) blockedKeys.add(key);
         left.push(pending);
         continue;
       }
@@ -209,12 +209,12 @@ export class ScriptPath {
 
   private runAsBatch({ keys, scripts }: Group, wallMs: number): void {
     const { engine, beginReads, unlogged } = this.deps;
-    engine.begin(beginReads(), wallMs, undefined, this.deps.knowsCollections());
+    engine.begin(beginReads(), wallMs, undefined, this.deps.supportsCollections());
     const answers: KvReply[] = [];
     const events: KeyEvent[] = [];
     let mayUseReserve = true;
     // It is checked after each script, because a push and a pop cancel out but must take effect together.
-    let isWriteFree = true;
+    let isReadOnly = true;
     let changes: readonly KeyRequest[] | undefined;
     for (const [index, pending] of scripts.entries()) {
       const answer = this.unlessLocked(pending, () =>
@@ -223,22 +223,22 @@ export class ScriptPath {
       if (answer === undefined) return this.runAsBatch({ keys, scripts: scripts.toSpliced(index, 1) }, wallMs);
       const reply = scriptReply(answer.encodedReply);
       if (answer.isStopped) {
-        if (isWriteFree) unlogged.answer(pending, reply, unlogged.basisOf(engine.seen));
+        if (isReadOnly) unlogged.answer(pending, reply, unlogged.readSetOf(engine.seen));
         else this.runAloneLater(pending);
         return this.runAsBatch({ keys, scripts: scripts.toSpliced(index, 1) }, wallMs);
       }
       answers.push(reply);
       mayUseReserve &&= answer.mayUseReserve === true;
       for (const event of answer.events ?? []) events.push(event);
-      changes = isWriteFree ? engine.changes() : undefined;
-      isWriteFree = changes !== undefined && events.length === 0 && unlogged.changeNothing(changes);
+      changes = isReadOnly ? engine.changes() : undefined;
+      isReadOnly = changes !== undefined && events.length === 0 && unlogged.areNoOps(changes);
     }
     const { key } = scripts[0]?.request ?? {};
     if (key === undefined) return;
     const [seen, requests] = [engine.seen, changes ?? engine.changes()];
     // A script that saw a key expire needs the entry, which makes that expiry final (I2).
-    if (isWriteFree && unlogged.allHold(seen)) {
-      const basis = unlogged.basisOf(seen, requests);
+    if (isReadOnly && unlogged.areUnchanged(seen)) {
+      const basis = unlogged.readSetOf(seen, requests);
       return scripts.forEach((pending, index) => unlogged.answer(pending, answers[index]!, basis));
     }
     const request = { type: 'transaction', key, events, unchanged: seen, requests } as const;
@@ -284,8 +284,8 @@ export class ScriptPath {
         this.waiting.unshift(...scripts);
       },
       onFailure: (error: DcacheError) => {
-        const isForSize = error.code === 'STORE_FULL' || error.code === 'VALUE_TOO_LARGE';
-        if (!isForSize || scripts.length === 1) return settle((pending) => pending.failed(error));
+        const isSizeError = error.code === 'STORE_FULL' || error.code === 'VALUE_TOO_LARGE';
+        if (!isSizeError || scripts.length === 1) return settle((pending) => pending.failed(error));
         settle((pending) => {
           pending.mayHaveApplied = false;
           this.separated.add(pending);

@@ -6,7 +6,7 @@ import { asDcacheError, DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { errorFields, type Logger } from '../../base/log.js';
 import type { Metrics } from '../../base/metrics.js';
-import { forEachPaced, ITEMS_PER_PIECE } from '../../base/paced.js';
+import { forEachPaced, ITEMS_PER_SLICE } from '../../base/paced.js';
 import type { Scheduler } from '../../base/scheduling/scheduler.js';
 import type { BatchWrite, LoggedWrite } from '../../core/store/log/logged-writes.js';
 import { noScripts, type ScriptEngine } from '../../core/store/scripts.js';
@@ -46,7 +46,7 @@ export interface StagedPathDeps {
   readonly watch: KeyWatch | undefined;
   readonly logger: Logger;
   readonly metrics: Metrics;
-  leads(): boolean;
+  isLeader(): boolean;
   /** Returns this leader's term once it has applied all entries of earlier ones, and otherwise 0. */
   term(): number;
   isWithinEntry(): boolean;
@@ -102,7 +102,7 @@ export class StagedPath {
   }
 
   /** Returns whether a write or script has been parked, because it names a locked key. */
-  holdsUp(pending: PendingRequest): boolean {
+  delays(pending: PendingRequest): boolean {
     const { locks } = this.deps;
     const { request } = pending;
     if (request.type === 'flush')
@@ -118,8 +118,8 @@ export class StagedPath {
     const { locks, store } = deps;
     if (locks.isEmpty && this.queue.length === 0 && this.waiters.isEmpty) return;
     this.wakeSleepers();
-    if (!deps.leads() || locks.isEmpty) this.releaseWaiters();
-    for (const { pending, claim } of deps.leads() ? [] : this.queue.splice(0)) {
+    if (!deps.isLeader() || locks.isEmpty) this.releaseWaiters();
+    for (const { pending, claim } of deps.isLeader() ? [] : this.queue.splice(0)) {
       claim.release();
       if (!pending.settled) deps.route(pending);
     }
@@ -190,7 +190,7 @@ export class StagedPath {
     const needsEntry = writes.hasQueue || writes.isInProgress || store.isMaintenanceDueAt(this.deps.readTimeMs());
     if (needsEntry && (await this.log([])) !== undefined) throw new Conflict();
     await this.until(running, () => !this.deps.isWithinEntry());
-    holder.isOvertaken = false;
+    holder.isInvalidated = false;
     const source = this.sourceFor(running, horizonMs);
     const wallMs = (): number => this.deps.readTimeMs() - store.clockOffsetMs;
     const seed = wallMs() * 1024 + (holder.serial % 1024);
@@ -222,7 +222,7 @@ export class StagedPath {
 
   private async commit(running: Running, pieces: Iterable<PlannedPiece>): Promise<void> {
     const { pending, holder, term } = running;
-    await this.until(running, () => !this.deps.defersBatches() && !this.owesGap);
+    await this.until(running, () => !this.deps.defersBatches() && !this.needsGap);
     const batch = (holder.batch = `${term}.${++this.lastBatch}`);
     if (this.deps.store.batches.isEmpty) this.busy = { sinceMs: this.deps.scheduler.nowMs(), first: batch };
     for (const piece of pieces) {
@@ -247,7 +247,7 @@ export class StagedPath {
   /** Applies a batch, after aborting it unless it has an outcome. Never rejects. */
   private async finish(id: string, term: number): Promise<void> {
     const { deps } = this;
-    let repacks: readonly LoggedWrite[] = [];
+    let recompressed: readonly LoggedWrite[] = [];
     this.applying.add(id);
     for (
       let batch = deps.store.batches.all.get(id);
@@ -260,15 +260,15 @@ export class StagedPath {
         : { type: 'resolve', batch: id, commits: false };
       const keys = piece && decodePiece(piece).keys;
       for (const key of keys ?? []) deps.reserved.maybeAnnounce(key);
-      const outcome = await this.log([write, ...repacks]);
+      const outcome = await this.log([write, ...recompressed]);
       if (typeof outcome === 'string') await this.sleep(RETRY_MS);
       else if (outcome?.type === 'rejected')
         deps.logger.error({ reason: outcome.message }, 'a key of a staged batch was dropped');
       else if (piece !== undefined) deps.metrics.counter('stagedEntries', { phase: 'apply' }).add();
       // Pieces are not compressed, because their dictionary could be dropped before they are applied.
-      repacks = keys === undefined || deps.term() !== term ? [] : deps.repack(keys);
+      recompressed = keys === undefined || deps.term() !== term ? [] : deps.repack(keys);
     }
-    if (repacks.length > 0) void this.log(repacks);
+    if (recompressed.length > 0) void this.log(recompressed);
     this.applying.delete(id);
     this.releaseWaiters();
   }
@@ -278,7 +278,7 @@ export class StagedPath {
     const reader: SnapshotReader = {
       read: (read, atMs) => store.read(read, atMs),
       recordsNeeded: () => [],
-      isAboutLost: () => false,
+      refersToLostData: () => false,
     };
     const nowMs = this.deps.readTimeMs();
     const describe = (key: Uint8Array): KeySnapshot | null =>
@@ -316,7 +316,7 @@ export class StagedPath {
   private async lockAll(running: Running, keys: readonly Uint8Array[]): Promise<void> {
     const tryLock = (key: Uint8Array): boolean => this.yielding === 0 && this.deps.locks.tryLock(running.holder, key);
     for (const [i, key] of keys.entries()) {
-      if (i % ITEMS_PER_PIECE === 0) await this.pause(running);
+      if (i % ITEMS_PER_SLICE === 0) await this.pause(running);
       if (!tryLock(key)) await this.until(running, () => tryLock(key));
     }
   }
@@ -324,11 +324,11 @@ export class StagedPath {
   /** Rejects with a Conflict unless the program's reads still hold (I51). */
   private async validate(running: Running): Promise<void> {
     await this.until(running, () => !this.deps.isWithinEntry());
-    if (running.holder.isOvertaken) throw new Conflict();
+    if (running.holder.isInvalidated) throw new Conflict();
   }
 
   /** Scans at any node wait for a moment without batches, so batches must not overlap for ever (I55). */
-  private get owesGap(): boolean {
+  private get needsGap(): boolean {
     const { batches } = this.deps.store;
     const { sinceMs, first } = this.busy;
     return !batches.isEmpty && !batches.all.has(first) && this.deps.scheduler.nowMs() - sinceMs > MAX_OVERLAP_MS;

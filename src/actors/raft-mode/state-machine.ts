@@ -24,7 +24,7 @@ import type { KvStore } from '../../core/store/store.js';
 type Replies = readonly (WriteReply | undefined)[];
 
 /** An entry that is fully applied except for some deletes. */
-interface Begun {
+interface PendingEntry {
   readonly replies: Replies;
   readonly deletes?: LastDeletes | undefined;
   /** Set if it has done a time slice of work for a staged batch, of which a lagging replica gets many at once. */
@@ -46,7 +46,7 @@ export class StateMachine {
   /** The dictionaries at the current log position. */
   private dictionaries = NO_DICTIONARIES;
   /** The entry after `applied`, set between `work` and `apply`. */
-  private begun: Begun | undefined;
+  private pending: PendingEntry | undefined;
 
   constructor(store: KvStore) {
     this.store = store;
@@ -62,7 +62,7 @@ export class StateMachine {
 
   /** Returns whether the key already has the state that it will have once the entry in progress is applied. */
   isSettled(key: Uint8Array): boolean {
-    return this.begun?.deletes?.mayHave(key) !== true;
+    return this.pending?.deletes?.mayContain(key) !== true;
   }
 
   /**
@@ -70,9 +70,9 @@ export class StateMachine {
    * Throws like `apply`.
    */
   work(entry: Entry): boolean {
-    const begun = this.begin(entry);
-    if (begun.needsPause !== true) return begun.deletes?.execute(this.store, DELETES_PER_ITERATION) === true;
-    begun.needsPause = false;
+    const pending = this.begin(entry);
+    if (pending.needsPause !== true) return pending.deletes?.execute(this.store, DELETES_PER_ITERATION) === true;
+    pending.needsPause = false;
     return true;
   }
 
@@ -83,7 +83,7 @@ export class StateMachine {
   apply(entry: Entry): Replies {
     const { replies, deletes } = this.begin(entry);
     deletes?.execute(this.store, Infinity);
-    this.begun = undefined;
+    this.pending = undefined;
     this.applied = entry.index;
     this.appliedEntryTerm = entry.term;
     return replies;
@@ -92,20 +92,20 @@ export class StateMachine {
   /** Called after the store has been replaced by a snapshot. */
   onRestored(index: number, term: number, dictionaries: Dictionaries): void {
     assert(index >= this.applied, 'a snapshot is not older than the state');
-    assert(this.begun === undefined, 'a snapshot is installed between two entries');
-    this.takeDictionaries(dictionaries);
+    assert(this.pending === undefined, 'a snapshot is installed between two entries');
+    this.applyDictionaries(dictionaries);
     this.applied = index;
     this.appliedEntryTerm = term;
   }
 
-  private begin(entry: Entry): Begun {
+  private begin(entry: Entry): PendingEntry {
     assert(entry.index === this.applied + 1, 'entries are applied in order, without gaps');
-    if (this.begun !== undefined) return this.begun;
+    if (this.pending !== undefined) return this.pending;
     if (entry.term !== this.appliedEntryTerm) this.store.dropUploads();
-    return (this.begun = this.decide(entry));
+    return (this.pending = this.decide(entry));
   }
 
-  private decide(entry: Entry): Begun {
+  private decide(entry: Entry): PendingEntry {
     switch (entry.type === 'normal' ? entry.data[0] : undefined) {
       case ENTRY_KIND.writes:
         return this.decideWrites(entry);
@@ -115,14 +115,14 @@ export class StateMachine {
         return { replies: [] };
       }
       case ENTRY_KIND.dictionaries:
-        this.takeDictionaries(applyDictionaryCommand(this.dictionaries, decodeDictionaryCommand(entry.data)));
+        this.applyDictionaries(applyDictionaryCommand(this.dictionaries, decodeDictionaryCommand(entry.data)));
         return { replies: [] };
       default:
         return { replies: [] };
     }
   }
 
-  private decideWrites({ index, data }: Entry): Begun {
+  private decideWrites({ index, data }: Entry): PendingEntry {
     const { store } = this;
     const {
       timeMs,
@@ -155,8 +155,8 @@ export class StateMachine {
     return { replies, deletes, needsPause: writes[0]?.type === 'step' || writes[0]?.type === 'stage' };
   }
 
-  private takeDictionaries(dictionaries: Dictionaries): void {
+  private applyDictionaries(dictionaries: Dictionaries): void {
     this.dictionaries = dictionaries;
-    this.store.packsWith(dictionaries.open, new Set(dictionaries.list.map(({ number }) => number)));
+    this.store.setDictionaries(dictionaries.open, new Set(dictionaries.list.map(({ number }) => number)));
   }
 }

@@ -35,19 +35,19 @@ export interface UnloggedScriptsDeps {
 }
 
 /** What the replies of one run depend on. All scripts of the run share it. */
-export interface Basis {
+export interface ReadSet {
   readonly seen: readonly SeenKey[];
   /** The run's changes, which had no effect on the store that it saw. */
   readonly requests: readonly KeyRequest[];
   /** An applied index at which `seen` is known to hold. It saves checking the keys for each script. */
-  heldAtIndex: number;
+  validAtIndex: number;
 }
 
 export class UnloggedScripts {
   private readonly deps: UnloggedScriptsDeps;
   private readonly confirmed = new WeakSet<PendingScript>();
   /** The replies of scripts that ran before their confirmation. */
-  private readonly withheld = new WeakMap<PendingScript, { readonly reply: KvReply; readonly basis: Basis }>();
+  private readonly withheld = new WeakMap<PendingScript, { readonly reply: KvReply; readonly readSet: ReadSet }>();
 
   constructor(deps: UnloggedScriptsDeps) {
     this.deps = deps;
@@ -70,7 +70,7 @@ export class UnloggedScripts {
   }
 
   /** Returns whether the requests would have no effect. Idle queue workers delete missing keys in every poll. */
-  changeNothing(requests: readonly KeyRequest[]): boolean {
+  areNoOps(requests: readonly KeyRequest[]): boolean {
     if (requests.length === 0) return true;
     if (this.deps.mayHaveNotedMisses()) return false;
     return requests.every(({ type, key }) => type === 'delete' && this.holds({ key, version: 0, expiresAtMs: null }));
@@ -80,19 +80,19 @@ export class UnloggedScripts {
    * Returns whether the store has the keys as a script saw them. Directly after a run, that is false only if the script
    * saw a key as expired before the log time has reached its expiry.
    */
-  allHold(seen: readonly SeenKey[]): boolean {
+  areUnchanged(seen: readonly SeenKey[]): boolean {
     return seen.every((each) => this.holds(each));
   }
 
   /** Returns the basis of a run that has just ended. */
-  basisOf(seen: readonly SeenKey[], requests: readonly KeyRequest[] = []): Basis {
-    return { seen, requests, heldAtIndex: this.deps.appliedIndex() };
+  readSetOf(seen: readonly SeenKey[], requests: readonly KeyRequest[] = []): ReadSet {
+    return { seen, requests, validAtIndex: this.deps.appliedIndex() };
   }
 
   /** Answers a script that has just run without effect, or withholds the reply until the script is confirmed. */
-  answer(pending: PendingScript, reply: KvReply, basis: Basis): void {
+  answer(pending: PendingScript, reply: KvReply, readSet: ReadSet): void {
     // A reply that depends on no key cannot be stale.
-    if (basis.seen.length > 0 && this.maybeConfirm(pending)) this.withheld.set(pending, { reply, basis });
+    if (readSet.seen.length > 0 && this.maybeConfirm(pending)) this.withheld.set(pending, { reply, readSet });
     else pending.done(reply);
   }
 
@@ -112,11 +112,11 @@ export class UnloggedScripts {
     const withheld = this.withheld.get(pending);
     if (withheld === undefined) return undefined;
     this.withheld.delete(pending);
-    const { reply, basis } = withheld;
+    const { reply, readSet } = withheld;
     const index = this.deps.appliedIndex();
-    if (basis.heldAtIndex !== index && !this.allHold(basis.seen)) return undefined;
-    basis.heldAtIndex = index;
-    return this.changeNothing(basis.requests) ? reply : undefined;
+    if (readSet.validAtIndex !== index && !this.areUnchanged(readSet.seen)) return undefined;
+    readSet.validAtIndex = index;
+    return this.areNoOps(readSet.requests) ? reply : undefined;
   }
 
   /** A script that meets a locked or reserved key waits for it on the leader. */
@@ -136,13 +136,13 @@ export class UnloggedScripts {
     const nowMs = this.deps.readTimeMs();
     const timeMs = Math.max(store.timeMs, store.isMaintenanceDueAt(nowMs) ? store.maintenanceDueMs - 1 : nowMs);
     const wallMs = timeMs - store.clockOffsetMs;
-    const lone = engine.runLone(request, this.readApplied, wallMs);
+    const lone = engine.runSingle(request, this.readApplied, wallMs);
     if (lone !== undefined && lone.write === undefined) return scriptReply(lone.encodedReply);
     engine.begin(
       unlessLocked(beginReads(), this.locks),
       wallMs,
       undefined,
-      store.memoryRules.knowsCollections === true,
+      store.memoryRules.supportsCollections === true,
     );
     const { encodedReply, isStopped } = engine.run(request.script, request.requests);
     return isStopped || engine.changes().length === 0 ? scriptReply(encodedReply) : undefined;

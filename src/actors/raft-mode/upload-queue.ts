@@ -22,7 +22,7 @@ export interface Upload {
   readonly number: number;
   readonly pending: PendingLarge;
   /** Whether all other writes wait for it, so that none of them can invalidate its condition. */
-  readonly isExclusive: boolean;
+  readonly isSoleMember: boolean;
   /** What is uploaded, once the upload has begun. */
   content?: Uint8Array;
   /** The bytes proposed so far. */
@@ -57,19 +57,19 @@ export class UploadQueue {
   }
 
   /** Queues the write if it is large, and returns whether it did. */
-  maybeAdd(pending: PendingLarge, isExclusive = false): boolean {
+  maybeAdd(pending: PendingLarge, isSoleMember = false): boolean {
     const { request } = pending;
     const isLarge =
       request.type === 'set' || request.type === 'append'
         ? request.value.length > this.sizes.largeValueBytes
         : pending.bytes > LIMITS.maxTransactionBytes && mayBeUploaded(request) && this.allowsWrites();
     if (!isLarge) return false;
-    this.uploads.push({ number: this.nextNumber++, pending, isExclusive, proposedBytes: 0, inFlightBytes: 0 });
+    this.uploads.push({ number: this.nextNumber++, pending, isSoleMember, proposedBytes: 0, inFlightBytes: 0 });
     return true;
   }
 
   get hasExclusive(): boolean {
-    return this.uploads.some(({ isExclusive, pending }) => isExclusive && !pending.settled);
+    return this.uploads.some(({ isSoleMember, pending }) => isSoleMember && !pending.settled);
   }
 
   get isEmpty(): boolean {
@@ -92,7 +92,7 @@ export class UploadQueue {
     const [upload] = this.uploads;
     if (upload === undefined) return undefined;
     if (upload.pending.settled) {
-      this.giveUp(upload);
+      this.abandon(upload);
       return this.next();
     }
     const { number, pending, proposedBytes } = upload;
@@ -131,7 +131,7 @@ export class UploadQueue {
    * Requeues a step that the log cannot accept for now. Later pieces that were already proposed may be proposed twice;
    * the store accepts each once, in order.
    */
-  onHeldUp(step: UploadStep): void {
+  onBlocked(step: UploadStep): void {
     switch (step.type) {
       case 'piece':
         step.upload.inFlightBytes -= step.bytes;
@@ -155,7 +155,7 @@ export class UploadQueue {
   onRefused(step: UploadStep): readonly PendingLarge[] {
     switch (step.type) {
       case 'piece':
-        return this.giveUp(step.upload) ? [step.upload.pending] : [];
+        return this.abandon(step.upload) ? [step.upload.pending] : [];
       case 'finish':
         this.dropped.push(step.upload.number);
         return [step.upload.pending];
@@ -171,7 +171,7 @@ export class UploadQueue {
    * Abandons an upload.
    * @returns Whether it was still queued.
    */
-  giveUp(upload: Upload): boolean {
+  abandon(upload: Upload): boolean {
     const at = this.uploads.indexOf(upload);
     if (at < 0) return false;
     this.uploads.splice(at, 1);

@@ -82,19 +82,19 @@ export class WritePath {
 
   /** Whether any miss was noted in this term. Its computed value may still come, or be in flight. */
   get hasNotedMisses(): boolean {
-    return this.lastMissEra === this.noted.era;
+    return this.lastMissEra === this.noted.generation;
   }
 
   /** Returns `reply`, adding the miss if `request` asked for one to be noted. */
   noteMiss(request: ReadRequest, reply: ReadReply): ReadReply {
     const answer = this.noted.answer(request, reply);
-    if (answer.type === 'get' && answer.miss !== undefined) this.lastMissEra = this.noted.era;
+    if (answer.type === 'get' && answer.miss !== undefined) this.lastMissEra = this.noted.generation;
     return answer;
   }
 
   /** Discards the misses noted in an earlier term, because another leader may have written those keys since. */
   onTerm(term: number): void {
-    if (term !== this.noted.era) this.noted = new NotedMisses(term);
+    if (term !== this.noted.generation) this.noted = new NotedMisses(term);
   }
 
   /** Whether large values are queued or being uploaded. */
@@ -140,14 +140,14 @@ export class WritePath {
   /** Whether a proposal of this term has not been applied yet. */
   get isInProgress(): boolean {
     if (this.proposed.size > 0) return true;
-    return [...this.awaited.values()].some((entries) => entries.some(({ term }) => term === this.noted.era));
+    return [...this.awaited.values()].some((entries) => entries.some(({ term }) => term === this.noted.generation));
   }
 
   /**
    * Whether proposals are blocked until a long script's deletes are applied. Reads would have to wait for any later
    * entry, and hence for those deletes.
    */
-  get isHeldUp(): boolean {
+  get isBlocked(): boolean {
     return (this.isLastLong &&= this.isInProgress);
   }
 
@@ -248,7 +248,7 @@ export class WritePath {
     for (const write of batch) write.mayHaveApplied = false;
     if (step !== undefined) {
       if (reason !== 'uncommitted-limit') return this.uploads.onRefused(step);
-      this.uploads.onHeldUp(step);
+      this.uploads.onBlocked(step);
       return [];
     }
     if (reason !== 'uncommitted-limit') return batch;
@@ -301,7 +301,7 @@ export class WritePath {
     reply: WriteReply | undefined,
   ): void {
     if (isOurs && reply === undefined) this.uploads.onApplied(upload, bytes);
-    else if (this.uploads.giveUp(upload)) {
+    else if (this.uploads.abandon(upload)) {
       if (reply !== undefined && isOurs) upload.pending.done(reply);
       else upload.pending.failed(lostLeadership());
     }

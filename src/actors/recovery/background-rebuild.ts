@@ -17,20 +17,20 @@ export interface BackgroundRebuildDeps {
   /** How long a holder must be down before rebuilding starts. 0 means that segments are rebuilt only on demand. */
   readonly delayMs: number;
   readonly replica: Pick<Replica, 'primary' | 'state' | 'parity'>;
-  readonly reads: Pick<DegradedReads, 'rebuild' | 'isBusy' | 'mayKeep'>;
+  readonly reads: Pick<DegradedReads, 'rebuild' | 'isBusy' | 'canCache'>;
   readonly scheduler: Scheduler;
   readonly logger: Logger;
 }
 
 /** The retry delay after a segment could not be rebuilt or did not fit in memory. */
-const AGAIN_MS = 5_000;
+const RETRY_MS = 5_000;
 
 export class BackgroundRebuild {
   private readonly deps: BackgroundRebuildDeps;
   /** The time since which this node has been acting primary for each position. */
   private readonly actingSinceMs = new Map<number, number>();
   /** The highest segment number examined so far, by position. */
-  private readonly looked = new Map<number, number>();
+  private readonly scannedUpTo = new Map<number, number>();
   private pausedUntilMs = 0;
   private isRunning = false;
 
@@ -56,7 +56,7 @@ export class BackgroundRebuild {
       const isActing = replica.parity !== undefined && replica.primary(position)?.serving === true;
       if (!isActing) {
         this.actingSinceMs.delete(position);
-        this.looked.delete(position);
+        this.scannedUpTo.delete(position);
       } else if (!this.actingSinceMs.has(position)) this.actingSinceMs.set(position, nowMs);
     }
     if (!this.isRunning && this.isInProgress && nowMs >= this.pausedUntilMs) this.resume();
@@ -67,7 +67,7 @@ export class BackgroundRebuild {
     const next = reads.isBusy ? undefined : this.next();
     if (next === undefined) return;
     const { position, number } = next;
-    if (!reads.mayKeep(next.bytes)) {
+    if (!reads.canCache(next.bytes)) {
       this.pauseBefore(position, number);
       return;
     }
@@ -89,8 +89,8 @@ export class BackgroundRebuild {
   }
 
   private pauseBefore(position: number, number: number): void {
-    this.pausedUntilMs = this.deps.scheduler.nowMs() + AGAIN_MS;
-    if (this.looked.get(position) === number) this.looked.set(position, number - 1);
+    this.pausedUntilMs = this.deps.scheduler.nowMs() + RETRY_MS;
+    if (this.scannedUpTo.get(position) === number) this.scannedUpTo.set(position, number - 1);
   }
 
   /** Returns the next locally missing segment of a holder that has been down for long enough. */
@@ -99,8 +99,8 @@ export class BackgroundRebuild {
     for (const [position, sinceMs] of this.actingSinceMs) {
       const table = replica.state(position)?.store.table;
       if (table === undefined || scheduler.nowMs() - sinceMs < delayMs || table.droppedCount === 0) continue;
-      for (let number = (this.looked.get(position) ?? 0) + 1; number < table.limit; number++) {
-        this.looked.set(position, number);
+      for (let number = (this.scannedUpTo.get(position) ?? 0) + 1; number < table.limit; number++) {
+        this.scannedUpTo.set(position, number);
         const segment = table.maybe(number);
         if (segment?.state === 'sealed' && !segment.isRaw) return { position, number, bytes: segment.sizeBytes };
       }

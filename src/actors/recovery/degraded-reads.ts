@@ -39,12 +39,12 @@ export interface DegradedReadsDeps {
   /** A segment has been rebuilt. */
   onRebuilt?(): void;
   /** Called when the in-sync nodes have failed for a while to rebuild the segment, so it may be lost. */
-  onGivenUp?(position: number, segment: Segment): void;
+  onRebuildFailed?(position: number, segment: Segment): void;
   /** Returns the error if retrying is futile, because too few members are up and there is no failover. */
-  hopeless?(): DcacheError | undefined;
+  fatalError?(): DcacheError | undefined;
 }
 
-const GIVE_UP_MS = 5_000;
+const REBUILD_TIMEOUT_MS = 5_000;
 /** The default budget per group for cached rebuilt segments. */
 export const REBUILT_BYTES = 64 * 1024 * 1024;
 
@@ -74,7 +74,7 @@ export class DegradedReads implements SegmentRebuilder {
   }
 
   /** Returns whether a segment of this size can be cached without evicting another. */
-  mayKeep(bytes: number): boolean {
+  canCache(bytes: number): boolean {
     return this.cache.hasSpaceFor(bytes);
   }
 
@@ -112,7 +112,7 @@ export class DegradedReads implements SegmentRebuilder {
    * @param isHeld Returns whether the holder of a data position is in sync, so that its segments will be available
    *   eventually.
    */
-  async judge(position: number, number: number, isHeld: (position: number) => boolean): Promise<Verdict> {
+  async checkRecoverable(position: number, number: number, isHeld: (position: number) => boolean): Promise<Verdict> {
     const segment = this.missing(position, number);
     if (segment === undefined) return 'here';
     const { replica, fetcher } = this.deps;
@@ -146,10 +146,10 @@ export class DegradedReads implements SegmentRebuilder {
       if (priority === 'urgent') known.prioritize();
       return known.done;
     }
-    const { done, prioritize } = this.deps.turns.run((begun) => this.persist(position, number, begun), priority);
-    const turn = { done: done.finally(() => this.inProgress.delete(name)), prioritize };
-    this.inProgress.set(name, turn);
-    return turn.done;
+    const { done, prioritize } = this.deps.turns.run((started) => this.persist(position, number, started), priority);
+    const permit = { done: done.finally(() => this.inProgress.delete(name)), prioritize };
+    this.inProgress.set(name, permit);
+    return permit.done;
   }
 
   /** Retries until the segment is rebuilt or no longer needed. */
@@ -161,10 +161,10 @@ export class DegradedReads implements SegmentRebuilder {
       if (segment === undefined) return;
       if (fetcher.isStopped) throw new DcacheError('SHUTTING_DOWN', 'this node is stopping; try another node');
       if ((await this.ask(position, segment, priority)) === 'done') return;
-      const hopeless = this.deps.hopeless?.();
-      if (hopeless !== undefined) throw hopeless;
-      if (scheduler.nowMs() - startedAtMs >= GIVE_UP_MS) {
-        this.deps.onGivenUp?.(position, segment);
+      const fatalError = this.deps.fatalError?.();
+      if (fatalError !== undefined) throw fatalError;
+      if (scheduler.nowMs() - startedAtMs >= REBUILD_TIMEOUT_MS) {
+        this.deps.onRebuildFailed?.(position, segment);
         const message = `the ${fetcher.members + 1} in-sync nodes of group ${group} have too few shards of stripe ${number}`;
         const remedy = 'if this persists, `dcache cluster recover --explain` shows what to do';
         throw new DcacheError('ECC_UNDECODABLE', `${message}, or it is corrupt; try again in a moment, and ${remedy}`);
@@ -186,9 +186,9 @@ export class DegradedReads implements SegmentRebuilder {
     const { fetcher, k } = this.deps;
     return this.withView(segment, async (view) => {
       const { data, parities } = view.offers;
-      const enough = Math.max(1, k - data.length - parities.length);
+      const firstWaveSize = Math.max(1, k - data.length - parities.length);
       const attempt = this.attempt(position, segment, view, new TriedPlans(priority));
-      const bytes = await fetcher.ask(segment.number, view, attempt, () => undefined, enough);
+      const bytes = await fetcher.ask(segment.number, view, attempt, () => undefined, firstWaveSize);
       if (bytes === undefined) return 'undetermined';
       this.giveBack(position, segment, bytes);
       return 'done';

@@ -31,7 +31,7 @@ import type { DegradedReads } from './degraded-reads.js';
 export interface LossSweepDeps {
   readonly k: number;
   readonly replica: Pick<Replica, 'state' | 'parity' | 'epoch'>;
-  readonly reads: Pick<DegradedReads, 'judge'>;
+  readonly reads: Pick<DegradedReads, 'checkRecoverable'>;
   readonly nowMs: () => number;
   readonly logger: Logger;
   /** Returns the partition while this node is its primary. */
@@ -44,11 +44,11 @@ export interface LossSweepDeps {
 const ROUNDS = 3;
 const ROUND_MS = 1_000;
 /** The maximum number of doubtful segments. Further ones become doubtful when they are requested again. */
-const MAX_DOUBTFUL = 1_024;
+const MAX_FAILED_SEGMENTS = 1_024;
 /** The segments discarded per entry. Finding their records scans the entire index. */
-const SEGMENTS_AT_A_TIME = 256;
+const SEGMENTS_PER_ENTRY = 256;
 
-interface Doubt {
+interface RebuildFailure {
   readonly position: number;
   readonly lossGeneration: number;
 }
@@ -72,7 +72,7 @@ export class LossSweep {
    * The segments that could not be rebuilt for a request, each with its position and the group's lossGeneration at that
    * time.
    */
-  private readonly doubtful = new Map<Segment, Doubt>();
+  private readonly failedSegments = new Map<Segment, RebuildFailure>();
   private isRunning = false;
   private nextRoundMs = 0;
 
@@ -86,9 +86,10 @@ export class LossSweep {
   }
 
   /** Marks a segment as doubtful after it could not be rebuilt for a request. */
-  onGivenUp(position: number, segment: Segment): void {
-    if (this.group === undefined || this.doubtful.has(segment) || this.doubtful.size >= MAX_DOUBTFUL) return;
-    this.doubtful.set(segment, { position, lossGeneration: this.group.lossGeneration });
+  onRebuildFailed(position: number, segment: Segment): void {
+    if (this.group === undefined || this.failedSegments.has(segment) || this.failedSegments.size >= MAX_FAILED_SEGMENTS)
+      return;
+    this.failedSegments.set(segment, { position, lossGeneration: this.group.lossGeneration });
   }
 
   /** Whether data of which this node is primary is undecodable, and no loss has been declared for it. */
@@ -101,7 +102,7 @@ export class LossSweep {
     const { group } = this;
     const { nowMs, logger } = this.deps;
     if (group === undefined || this.isRunning || nowMs() < this.nextRoundMs) return;
-    if (group.lossGeneration === 0 && this.doubtful.size === 0) return;
+    if (group.lossGeneration === 0 && this.failedSegments.size === 0) return;
     this.isRunning = true;
     this.round(group)
       .catch((error: unknown) =>
@@ -116,14 +117,16 @@ export class LossSweep {
   private async round(group: Group): Promise<void> {
     for (let position = 0; position < this.deps.k; position++) {
       if (this.deps.primary(position)?.serving !== true) {
-        this.forget(position);
+        this.reset(position);
         continue;
       }
       const before = this.suspicions.get(position) ?? [];
       const found: Suspicion[] = [];
       for (const suspect of this.suspects(group, position)) {
         const { segment } = suspect;
-        const verdict = await this.deps.reads.judge(position, segment.number, (other) => this.isHeld(group, other));
+        const verdict = await this.deps.reads.checkRecoverable(position, segment.number, (other) =>
+          this.isHeld(group, other),
+        );
         const rounds = (before.find((known) => known.segment === segment)?.rounds ?? 0) + 1;
         if (verdict === 'undecodable') found.push({ ...suspect, rounds });
       }
@@ -135,29 +138,30 @@ export class LossSweep {
   }
 
   /** Called when another node has become primary of the partition. */
-  private forget(position: number): void {
+  private reset(position: number): void {
     this.suspicions.delete(position);
-    for (const [segment, doubt] of this.doubtful) if (doubt.position === position) this.doubtful.delete(segment);
+    for (const [segment, failure] of this.failedSegments)
+      if (failure.position === position) this.failedSegments.delete(segment);
   }
 
   private suspects(group: Group, position: number): Suspect[] {
     const table = this.deps.replica.state(position)?.store.table;
     const hasLost = group.lossGeneration > 0 && group.isSalvaging !== true && !this.isHeld(group, position);
     const suspects: Suspect[] = hasLost
-      ? this.lacking(group, position).map((segment) => ({ segment, isDeclared: true }))
+      ? this.undecodableCandidates(group, position).map((segment) => ({ segment, isDeclared: true }))
       : [];
-    for (const [segment, doubt] of this.doubtful) {
-      if (doubt.position !== position) continue;
-      if (!isMissing(table, segment)) this.doubtful.delete(segment);
+    for (const [segment, failure] of this.failedSegments) {
+      if (failure.position !== position) continue;
+      if (!isMissing(table, segment)) this.failedSegments.delete(segment);
       else if (!suspects.some((known) => known.segment === segment)) {
-        suspects.push({ segment, isDeclared: group.lossGeneration > doubt.lossGeneration });
+        suspects.push({ segment, isDeclared: group.lossGeneration > failure.lossGeneration });
       }
     }
     return suspects;
   }
 
   /** Returns the segments that may be undecodable since a loss was declared. */
-  private lacking(group: Group, position: number): Segment[] {
+  private undecodableCandidates(group: Group, position: number): Segment[] {
     const { replica, k } = this.deps;
     const { parity } = replica;
     const table = replica.state(position)?.store.table;
@@ -177,7 +181,7 @@ export class LossSweep {
     if (primary?.serving !== true || primary.isFull || table === undefined) return;
     const lost = found
       .filter(({ segment, rounds, isDeclared }) => isDeclared && rounds >= ROUNDS && isMissing(table, segment))
-      .slice(0, SEGMENTS_AT_A_TIME)
+      .slice(0, SEGMENTS_PER_ENTRY)
       .map(({ segment }) => segment.number);
     if (lost.length === 0) return;
     const keysBefore = primary.store.values.keyCount;

@@ -223,7 +223,7 @@ export class RangeReads {
     let batch = this.unsent.findLast((other) => other.to === to);
     if (batch === undefined || batch.replyWords + words > MAX_REPLY_WORDS) {
       batch = { to, position, ranges: [], pieces: [], replyWords: 0, sentAtMs: 0 };
-      if (this.unsent.push(batch) === 1) this.deps.scheduler.whenGathered(this.flush);
+      if (this.unsent.push(batch) === 1) this.deps.scheduler.whenBatched(this.flush);
     }
     batch.ranges.push(range);
     batch.pieces.push(piece);

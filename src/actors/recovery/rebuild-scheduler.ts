@@ -44,8 +44,8 @@ export class RebuildScheduler {
   /** @param work Receives the priority that the rebuild had when it started. */
   run(work: (priority: RebuildPriority) => Promise<void>, priority: RebuildPriority): RebuildPermit {
     const waiting: Waiting = { priority, begin: () => undefined };
-    const turn = new Promise<RebuildPriority>((resolve) => (waiting.begin = resolve));
-    const done = this.execute(turn, work);
+    const started = new Promise<RebuildPriority>((resolve) => (waiting.begin = resolve));
+    const done = this.execute(started, work);
     this.waiting.push(waiting);
     this.beginNext();
     const prioritize = (): void => {
@@ -56,10 +56,10 @@ export class RebuildScheduler {
   }
 
   private async execute(
-    turn: Promise<RebuildPriority>,
+    started: Promise<RebuildPriority>,
     work: (priority: RebuildPriority) => Promise<void>,
   ): Promise<void> {
-    const priority = await turn;
+    const priority = await started;
     try {
       await work(priority);
     } finally {
@@ -82,10 +82,10 @@ export class RebuildScheduler {
   /** Returns the first waiting rebuild that may start now. */
   private nextOf(priority: RebuildPriority): Waiting | undefined {
     const inProgress = this.running.urgent + this.running.background;
-    const bytesOfOne = this.memory.unitBytes * (this.nodes + 2);
+    const bytesPerRebuild = this.memory.unitBytes * (this.nodes + 2);
     // Rebuilds that began in this iteration have not allocated their buffers yet.
     const hasSpace =
-      this.running[priority] < MAX_IN_FLIGHT[priority] && this.memory.hasSpace(bytesOfOne * (inProgress + 1));
+      this.running[priority] < MAX_IN_FLIGHT[priority] && this.memory.hasSpace(bytesPerRebuild * (inProgress + 1));
     if (inProgress > 0 && !hasSpace) return undefined;
     return this.waiting.find((other) => other.priority === priority);
   }

@@ -72,7 +72,7 @@ export class RebuiltCache {
         if (entry.bytes < REGION_BYTES && !this.awaited.has(segment)) this.evict(segment, entry);
     }
     for (const [segment, entry] of this.entries) {
-      if (this.heldBytes <= maxBytes && memory.hasCacheSpace('kept')) return;
+      if (this.heldBytes <= maxBytes && memory.hasCacheSpace('cached')) return;
       if (!this.awaited.has(segment)) this.evict(segment, entry);
     }
     for (const [segment, entry] of [...this.entries].reverse()) {
@@ -82,22 +82,22 @@ export class RebuiltCache {
   }
 
   /** Forgets the segments that the store has released or dropped itself. */
-  forgetGone(): void {
-    for (const [segment, entry] of this.entries) if (!isCached(segment, entry)) this.forget(segment, entry);
+  pruneReleased(): void {
+    for (const [segment, entry] of this.entries) if (!isCached(segment, entry)) this.remove(segment, entry);
   }
 
-  forgetAll(): void {
-    for (const [segment, entry] of this.entries) this.forget(segment, entry);
+  clear(): void {
+    for (const [segment, entry] of this.entries) this.remove(segment, entry);
   }
 
   private evict(segment: Segment, entry: Rebuilt): void {
     if (this.pins.has(segment)) return;
-    this.forget(segment, entry);
+    this.remove(segment, entry);
     if (isCached(segment, entry)) entry.table.dropBytes(segment.number);
     this.onDropped();
   }
 
-  private forget(segment: Segment, { bytes }: Rebuilt): void {
+  private remove(segment: Segment, { bytes }: Rebuilt): void {
     this.entries.delete(segment);
     this.awaited.delete(segment);
     this.count(-bytes);

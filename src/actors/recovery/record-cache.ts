@@ -15,7 +15,7 @@ export class RecordCache {
   private young: DecodedRecord[] = [];
   private old: DecodedRecord[] = [];
   private youngBytes = 0;
-  private agedAtMs = 0;
+  private rotatedAtMs = 0;
 
   constructor(memory: NodeMemory) {
     this.memory = memory;
@@ -33,24 +33,24 @@ export class RecordCache {
     const { isLimited, slackBytes } = this.memory;
     const maxBytes = isLimited ? Math.min(GENERATION_BYTES, slackBytes * SLACK_SHARE) : GENERATION_BYTES;
     if (record.heldBytes > maxBytes / 4) return;
-    if (this.youngBytes + record.heldBytes > maxBytes) this.age();
+    if (this.youngBytes + record.heldBytes > maxBytes) this.rotate();
     this.retain(record);
     this.young.push(record);
     this.youngBytes += record.heldBytes;
   }
 
   onTime(nowMs: number): void {
-    if (nowMs - this.agedAtMs < GENERATION_MS) return;
-    this.agedAtMs = nowMs;
-    this.age();
+    if (nowMs - this.rotatedAtMs < GENERATION_MS) return;
+    this.rotatedAtMs = nowMs;
+    this.rotate();
   }
 
   clear(): void {
-    this.age();
-    this.age();
+    this.rotate();
+    this.rotate();
   }
 
-  private age(): void {
+  private rotate(): void {
     for (const record of this.old) this.release(record);
     this.old = this.young;
     this.young = [];

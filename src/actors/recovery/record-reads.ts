@@ -39,7 +39,7 @@ const MIN_HEADER_BYTES = 64;
 export interface RecordReadsDeps {
   readonly replica: Pick<Replica, 'state'>;
   readonly ranges: Pick<RangeReads, 'canRead' | 'read'>;
-  readonly segments: Pick<DegradedReads, 'rebuild' | 'mayKeep'>;
+  readonly segments: Pick<DegradedReads, 'rebuild' | 'canCache'>;
   readonly cache: RecordCache;
   readonly memory: NodeMemory;
   readonly scheduler: Scheduler;
@@ -262,7 +262,7 @@ export class RecordReads {
   private copyOf({ position, segment, offset, part }: Decoding): Int32Array | undefined {
     const store = this.deps.replica.state(position)?.store;
     if (store?.table.maybe(segment.number) !== segment || !segment.isRaw || !segment.isLive(offset)) return undefined;
-    if (!store.isSound(locationAt(segment.number, offset))) return undefined;
+    if (!store.isVerified(locationAt(segment.number, offset))) return undefined;
     this.counters.rebuilt.add();
     return segment.words.slice(offset >>> 2, (offset + this.sizeOf(segment.bytes, offset, part)) >>> 2);
   }
@@ -306,7 +306,7 @@ export class RecordReads {
     if (++this.readsSincePromotion < READS_BETWEEN_REBUILDS || use.reads < READS_PER_REBUILD || this.isPromoting)
       return;
     use.reads = this.readsSincePromotion = 0;
-    if (!segments.mayKeep(sizeBytes)) return;
+    if (!segments.canCache(sizeBytes)) return;
     this.isPromoting = true;
     segments
       .rebuild(position, [number], 'background')

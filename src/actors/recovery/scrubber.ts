@@ -16,11 +16,11 @@ export interface ScrubbedGroup {
   /** Whether requests are waiting for segments of this group. */
   readonly isBusy: boolean;
   /** Returns the numbers of the stripes whose local shards owe segments. */
-  owing(): readonly number[];
+  incompleteStripes(): readonly number[];
   stripes(): readonly number[];
   check(stripe: number): Promise<StripeFindings>;
   /** Folds in the owed segments, and resolves with the number of bytes folded. */
-  refold(stripe: number): Promise<number>;
+  foldMissing(stripe: number): Promise<number>;
 }
 
 export interface ScrubberDeps {
@@ -61,7 +61,7 @@ const MAX_CHECKS = 3;
  * The retry delay for owed segments that are unavailable, and the minimum interval between suspicions accepted for one
  * stripe.
  */
-const AGAIN_MS = 2_000;
+const RETRY_MS = 2_000;
 /** The maximum number of queued suspect stripes. The next pass finds the others. */
 const MAX_SUSPECTS = 256;
 
@@ -84,7 +84,7 @@ export class Scrubber {
    * while.
    */
   private readonly suspects = new Map<string, { group: number; stripe: number; atMs: number; isChecked: boolean }>();
-  private isMending = false;
+  private isRepairing = false;
   /** The earliest time to retry the pending folds. `refolds` selects the one to continue with. */
   private refoldAtMs = 0;
   private refolds = 0;
@@ -113,7 +113,7 @@ export class Scrubber {
     const { scheduler, intervalMs } = this.deps;
     const nowMs = scheduler.nowMs();
     for (const [name, { atMs, isChecked }] of this.suspects) {
-      if (isChecked && nowMs - atMs >= AGAIN_MS) this.suspects.delete(name);
+      if (isChecked && nowMs - atMs >= RETRY_MS) this.suspects.delete(name);
     }
     this.maybeRepair();
     if (intervalMs > 0 && nowMs >= this.nextPassMs && this.pass === undefined) {
@@ -145,7 +145,7 @@ export class Scrubber {
     try {
       let left = work;
       for (let attempt = 1; left.length > 0 && !this.stopped; attempt++) {
-        if (attempt > 1) await this.pause(AGAIN_MS);
+        if (attempt > 1) await this.pause(RETRY_MS);
         left = await this.checkAll(pass, left, attempt < MAX_CHECKS ? MAX_RECHECKS : 0);
       }
     } finally {
@@ -198,13 +198,13 @@ export class Scrubber {
 
   /** Processes pending folds and suspect stripes, one stripe at a time. */
   private maybeRepair(): void {
-    if (this.isMending || this.stopped) return;
-    const toRepair = this.nextSuspect() ?? this.nextOwing();
-    if (toRepair === undefined) return;
-    this.isMending = true;
-    void toRepair().then((bytes) => {
+    if (this.isRepairing || this.stopped) return;
+    const repairTask = this.nextSuspect() ?? this.nextIncomplete();
+    if (repairTask === undefined) return;
+    this.isRepairing = true;
+    void repairTask().then((bytes) => {
       this.deps.scheduler.after((bytes / EAGER_BYTES_PER_SECOND) * 1000, () => {
-        this.isMending = false;
+        this.isRepairing = false;
         this.maybeRepair();
       });
     });
@@ -222,21 +222,23 @@ export class Scrubber {
     return undefined;
   }
 
-  private nextOwing(): (() => Promise<number>) | undefined {
+  private nextIncomplete(): (() => Promise<number>) | undefined {
     const { scheduler, logger } = this.deps;
     if (scheduler.nowMs() < this.refoldAtMs) return undefined;
-    const owing = [...this.deps.groups()].flatMap((group) => group.owing().map((stripe) => ({ group, stripe })));
-    const next = owing[this.refolds++ % owing.length];
+    const incompleteStripes = [...this.deps.groups()].flatMap((group) =>
+      group.incompleteStripes().map((stripe) => ({ group, stripe })),
+    );
+    const next = incompleteStripes[this.refolds++ % incompleteStripes.length];
     if (next === undefined) return undefined;
     const { group, stripe } = next;
     return async () => {
       let bytes = 0;
       try {
-        bytes = await group.refold(stripe);
+        bytes = await group.foldMissing(stripe);
       } catch (error) {
         logger.error({ group: group.group, stripe, ...errorFields(error) }, 'a parity shard could not be recomputed');
       }
-      if (bytes === 0) this.refoldAtMs = scheduler.nowMs() + AGAIN_MS / owing.length;
+      if (bytes === 0) this.refoldAtMs = scheduler.nowMs() + RETRY_MS / incompleteStripes.length;
       return bytes;
     };
   }

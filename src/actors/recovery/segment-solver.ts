@@ -35,10 +35,10 @@ export interface SegmentSolverDeps {
   readonly pool: RebuildPool;
   readonly logger: Logger;
   /** Called after a wrong result. One of these nodes, possibly this one, has a damaged shard of the stripe. */
-  onWrong(stripe: number, givers: readonly NodeId[]): void;
+  onMismatch(stripe: number, donors: readonly NodeId[]): void;
 }
 
-export interface WantedSegment extends NamedSegment {
+export interface NeededSegment extends NamedSegment {
   /** The segment's number, which is also that of its stripe. */
   readonly number: number;
   readonly length: number;
@@ -76,7 +76,7 @@ export class SegmentSolver {
    * @param tried The plans that have failed, to which new failures are added. A plan on which the codec itself failed
    *   is retried in the next call.
    */
-  async solve(view: ShardSet, wanted: WantedSegment, tried: TriedPlans): Promise<Uint8Array | undefined> {
+  async solve(view: ShardSet, wanted: NeededSegment, tried: TriedPlans): Promise<Uint8Array | undefined> {
     const { code, group, logger } = this.deps;
     const { position, number, length, checksum } = wanted;
     for (const plan of planRebuilds(wanted, view.offers, (pattern) => code.determines(pattern))) {
@@ -85,12 +85,12 @@ export class SegmentSolver {
       if (found === undefined) continue;
       if (found.checksum === checksum) return found.target.subarray(0, length);
       tried.wrong.add(plan.name);
-      const givers = view.donorsOf(plan, wanted);
+      const donors = view.donorsOf(plan, wanted);
       logger.warn(
-        { group, position, stripe: number, plan: plan.name, givers: givers.join(' ') },
+        { group, position, stripe: number, plan: plan.name, givers: donors.join(' ') },
         'a rebuilt segment failed its checksum: a shard is corrupt',
       );
-      this.deps.onWrong(number, givers);
+      this.deps.onMismatch(number, donors);
     }
     return undefined;
   }
@@ -98,7 +98,7 @@ export class SegmentSolver {
   private async compute(
     view: ShardSet,
     plan: Extract<RebuildPlan, { type: 'solve' }>,
-    wanted: WantedSegment,
+    wanted: NeededSegment,
     tried: TriedPlans,
   ): Promise<Computed | undefined> {
     const job = view.job(plan, wanted, this.deps.k);
@@ -112,7 +112,7 @@ export class SegmentSolver {
   }
 }
 
-function copyOf(view: ShardSet, wanted: WantedSegment): Computed | undefined {
+function copyOf(view: ShardSet, wanted: NeededSegment): Computed | undefined {
   const target = view.bytesOf(wanted);
   return target && { target, checksum: hashBytes(target, wanted.length, 0) };
 }

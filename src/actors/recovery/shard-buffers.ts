@@ -30,7 +30,7 @@ export class ShardBuffers {
   }
 
   /** Takes back a buffer obtained from `take`. No codec job or other user may access it any more. */
-  giveBack(buffer: Uint8Array): void {
+  release(buffer: Uint8Array): void {
     const sizeBytes = buffer.length;
     assert(
       buffer.buffer instanceof SharedArrayBuffer && buffer.buffer.byteLength === sizeBytes,

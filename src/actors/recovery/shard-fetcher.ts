@@ -22,14 +22,14 @@ export interface ShardFetcherDeps {
 }
 
 /** The next wave of nodes is asked after this delay, or sooner if the earlier replies were insufficient. */
-const REST_MS = 50;
+const WAVE_DELAY_MS = 50;
 /** The duration of a round, after which the received shards may be stale. */
 const ROUND_MS = 200;
 /**
  * Both times stretch with the latency of replies, by at most this factor. On congested links every round would otherwise
  * ask all nodes and discard their late replies, which congests the links further.
  */
-const MAX_STRETCH = 8;
+const MAX_TIMEOUT_FACTOR = 8;
 /** The number of requests whose start time is remembered beyond their round. */
 const TIMED_REQUESTS = 64;
 
@@ -97,7 +97,7 @@ export class ShardFetcher {
    * Runs one round of shard requests. It calls `attempt` immediately and after every reply, until that returns a result
    * or the round ends. Resolves with the result, or undefined if there is none.
    * @param onAnswer Called for every reply, before `attempt`.
-   * @param enough The number of replies that usually suffices. That many nodes are asked first, data holders before
+   * @param firstWaveSize The number of replies that usually suffices. That many nodes are asked first, data holders before
    *   others. The remaining members, and then the learners, are asked if those replies are insufficient or slow. This
    *   saves traffic, since each reply carries a shard.
    */
@@ -106,16 +106,18 @@ export class ShardFetcher {
     view: ShardSet,
     attempt: () => Promise<Result | undefined>,
     onAnswer: (from: GroupMember, epoch: number) => void = () => undefined,
-    enough = Infinity,
+    firstWaveSize = Infinity,
   ): Promise<Result | undefined> {
     const { group, memory, scheduler } = this.deps;
     const requestId = this.nextRequestId++;
     const startedAtMs = scheduler.nowMs();
     this.startTimesMs.set(requestId, startedAtMs).delete(requestId - TIMED_REQUESTS);
-    const stretch = Math.min(MAX_STRETCH, Math.max(1, (4 * this.latencyMs) / REST_MS));
-    const deadlineMs = startedAtMs + stretch * ROUND_MS;
-    const waves = [this.others.slice(0, enough), this.others.slice(enough), this.learners].filter(isNotEmpty);
-    let askedCount = 0;
+    const timeoutFactor = Math.min(MAX_TIMEOUT_FACTOR, Math.max(1, (4 * this.latencyMs) / WAVE_DELAY_MS));
+    const deadlineMs = startedAtMs + timeoutFactor * ROUND_MS;
+    const waves = [this.others.slice(0, firstWaveSize), this.others.slice(firstWaveSize), this.learners].filter(
+      isNotEmpty,
+    );
+    let requestCount = 0;
     let nextWaveMs = startedAtMs;
     let answers = 0;
     const fetch: ShardFetch = {
@@ -126,29 +128,29 @@ export class ShardFetcher {
       },
       wake: () => undefined,
     };
-    const askNext = (nowMs: number): void => {
+    const sendNextWave = (nowMs: number): void => {
       const wave = waves.shift() ?? [];
       for (const { nodeId } of wave) this.deps.send(nodeId, { type: 'shard-request', group, requestId, stripe });
-      askedCount += wave.length;
-      nextWaveMs = nowMs + stretch * REST_MS;
+      requestCount += wave.length;
+      nextWaveMs = nowMs + timeoutFactor * WAVE_DELAY_MS;
     };
     this.fetches.set(requestId, fetch);
     // Memory for every shard and the result is reserved with the request, since replies can arrive at any time.
     const bufferBytes = (this.others.length + this.learners.length + 2) * view.shardBytes;
     memory.addBuffer(bufferBytes);
     try {
-      askNext(startedAtMs);
+      sendNextWave(startedAtMs);
       for (;;) {
         view.takeUpdate();
         const result = await attempt();
         if (result !== undefined) return result;
         const nowMs = scheduler.nowMs();
-        const isAnswered = waves.length === 0 && answers >= askedCount;
+        const isAnswered = waves.length === 0 && answers >= requestCount;
         const leftMs = (isAnswered ? startedAtMs + ROUND_MS : deadlineMs) - nowMs;
         if (leftMs <= 0 || this.stopped) return undefined;
-        if (answers >= askedCount || nowMs >= nextWaveMs) askNext(nowMs);
+        if (answers >= requestCount || nowMs >= nextWaveMs) sendNextWave(nowMs);
         const waitMs = waves.length > 0 ? Math.min(leftMs, nextWaveMs - nowMs) : leftMs;
-        if (!view.takeUpdate()) await this.wokenWithin(fetch, waitMs);
+        if (!view.takeUpdate()) await this.waitForReply(fetch, waitMs);
       }
     } finally {
       this.fetches.delete(requestId);
@@ -156,7 +158,7 @@ export class ShardFetcher {
     }
   }
 
-  private wokenWithin(fetch: ShardFetch, timeoutMs: number): Promise<void> {
+  private waitForReply(fetch: ShardFetch, timeoutMs: number): Promise<void> {
     return new Promise((resolve) => {
       const cancel = this.deps.scheduler.after(timeoutMs, resolve);
       fetch.wake = () => {

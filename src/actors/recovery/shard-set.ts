@@ -18,7 +18,7 @@ import type { ShardBuffers } from './shard-buffers.js';
 type Shards = Pick<ShardReply, 'data' | 'parity'>;
 interface Held {
   readonly bytes: Uint8Array;
-  readonly giver: NodeId;
+  readonly donor: NodeId;
 }
 type HeldSegment = NamedSegment & Held;
 /**
@@ -35,7 +35,7 @@ export class ShardSet {
   private readonly parities: HeldParity[] = [];
   private readonly buffers: ShardBuffers;
   /** All buffers taken from `buffers`. */
-  private taken: Uint8Array[] = [];
+  private borrowed: Uint8Array[] = [];
   private hasUpdate = false;
 
   /**
@@ -68,11 +68,11 @@ export class ShardSet {
    * Copies the shards into the set, ignoring any that cannot belong to this stripe.
    * @param isCurrent Whether the sender is in sync.
    */
-  add({ data, parity }: Shards, giver: NodeId, isCurrent = true): void {
-    this.addData(data, giver);
+  add({ data, parity }: Shards, donor: NodeId, isCurrent = true): void {
+    this.addData(data, donor);
     const isUsable = parity !== null && parity.bytes.length <= this.shardBytes;
     if (isUsable && !this.parities.some(({ index }) => index === parity.index)) {
-      this.parities.push({ ...parity, bytes: this.copy(parity.bytes), giver, isCurrent });
+      this.parities.push({ ...parity, bytes: this.copy(parity.bytes), donor, isCurrent });
     }
     this.hasUpdate = true;
   }
@@ -82,8 +82,8 @@ export class ShardSet {
    * afterwards.
    */
   release(): void {
-    for (const buffer of this.taken) this.buffers.giveBack(buffer);
-    this.taken = [];
+    for (const buffer of this.borrowed) this.buffers.release(buffer);
+    this.borrowed = [];
     this.data.length = this.parities.length = 0;
   }
 
@@ -119,17 +119,17 @@ export class ShardSet {
   donorsOf(plan: RebuildPlan, wanted: NamedSegment): NodeId[] {
     const segments = plan.type === 'copy' ? [wanted] : plan.data;
     const parities = plan.type === 'copy' ? [] : plan.parities;
-    const givers = [
+    const donors = [
       ...this.data.filter((held) => segments.some((segment) => sameSegment(held, segment))),
       ...this.parities.filter((held) => parities.some(({ index }) => index === held.index)),
     ];
-    return [...new Set(givers.map(({ giver }) => giver))];
+    return [...new Set(donors.map(({ donor }) => donor))];
   }
 
-  private addData(shards: readonly DataShard[], giver: NodeId): void {
+  private addData(shards: readonly DataShard[], donor: NodeId): void {
     for (const { position, checksum, bytes } of shards) {
       if (bytes.length > this.shardBytes || this.bytesOf({ position, checksum }) !== undefined) continue;
-      this.data.push({ position, checksum, bytes: this.copy(bytes), giver });
+      this.data.push({ position, checksum, bytes: this.copy(bytes), donor });
     }
   }
 
@@ -142,7 +142,7 @@ export class ShardSet {
 
   private take(): Uint8Array {
     const buffer = this.buffers.take(this.shardBytes);
-    this.taken.push(buffer);
+    this.borrowed.push(buffer);
     return buffer;
   }
 }

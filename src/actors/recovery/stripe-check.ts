@@ -57,7 +57,7 @@ export interface StripeFindings {
 interface Gathered {
   /** The segments by position, omitting those that could not be obtained. */
   readonly segments: ReadonlyMap<number, Uint8Array>;
-  readonly hadWrongResults: boolean;
+  readonly hadMismatches: boolean;
 }
 
 /** The maximum number of attempts for a shard whose contributions change during the check. */
@@ -109,7 +109,7 @@ export class StripeCheck {
    * Folds in the segments that the shard of `stripe` owes, as far as they are available now. Resolves with the number
    * of bytes folded.
    */
-  async refold(stripe: number): Promise<number> {
+  async foldMissing(stripe: number): Promise<number> {
     const { replica } = this.deps;
     const owed = (replica.parity?.owed() ?? []).filter(({ number }) => number === stripe);
     return this.gather(stripe, owed, ({ segments }) => {
@@ -163,7 +163,7 @@ export class StripeCheck {
       const contributions = parity.contributions(stripe);
       const finding = await this.gather(stripe, contributions, (gathered) => {
         if (!sameContributions(contributions, parity.contributions(stripe))) return undefined;
-        return this.judge(stripe, parity, contributions, gathered);
+        return this.verifyParity(stripe, parity, contributions, gathered);
       });
       if (finding !== undefined) return finding;
     }
@@ -171,16 +171,16 @@ export class StripeCheck {
   }
 
   /** @param contributions The shard's current contributions. */
-  private judge(
+  private verifyParity(
     stripe: number,
     parity: ParityShards,
     contributions: readonly Contribution[],
-    { segments, hadWrongResults }: Gathered,
+    { segments, hadMismatches }: Gathered,
   ): Finding {
     const { replica, group, logger } = this.deps;
-    if (segments.size < contributions.length) return hadWrongResults ? 'unmended' : 'unchecked';
+    if (segments.size < contributions.length) return hadMismatches ? 'unmended' : 'unchecked';
     const shard = parity.shard(stripe);
-    if (shard === undefined || this.isCodeOf(shard, segments, parity.parityIndex)) return 'right';
+    if (shard === undefined || this.isParityOf(shard, segments, parity.parityIndex)) return 'right';
     logger.warn({ group, stripe, parity: parity.parityIndex }, 'a parity shard is corrupt: recomputing it');
     replica.resetShard(stripe);
     for (const { position, checksum } of contributions) {
@@ -209,7 +209,7 @@ export class StripeCheck {
     }
     const sizeBytes = replica.state(0)?.store.table.layout.sizeBytes(stripe);
     if (!replica.isInSync || sizeBytes === undefined || wanted.length === 0)
-      return use({ segments, hadWrongResults: false });
+      return use({ segments, hadMismatches: false });
     const view = new ShardSet(sizeBytes, replica.shardsOf(stripe), self, buffers);
     let wrong = 0;
     const attempt = async (): Promise<true | undefined> => {
@@ -227,13 +227,13 @@ export class StripeCheck {
     };
     try {
       await turns.run(async () => void (await fetcher.ask(stripe, view, attempt)), 'background').done;
-      return use({ segments, hadWrongResults: wrong > 0 });
+      return use({ segments, hadMismatches: wrong > 0 });
     } finally {
       view.release();
     }
   }
 
-  private isCodeOf(shard: Uint8Array, segments: ReadonlyMap<number, Uint8Array>, parityIndex: number): boolean {
+  private isParityOf(shard: Uint8Array, segments: ReadonlyMap<number, Uint8Array>, parityIndex: number): boolean {
     const expected = new Uint8Array(shard.length);
     const segment = new Uint8Array(shard.length);
     for (const [position, bytes] of segments) {

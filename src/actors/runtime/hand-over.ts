@@ -5,7 +5,7 @@
  */
 
 /** Below this size, copying between threads is cheaper than a transfer. */
-export const HANDED_OVER_BYTES = 32 * 1024;
+export const MIN_TRANSFER_BYTES = 32 * 1024;
 
 const buffersOf = new WeakMap<object, readonly ArrayBuffer[]>();
 
@@ -20,7 +20,7 @@ export function handOver<T extends object>(value: T, buffers: readonly ArrayBuff
 }
 
 /** Returns the buffers marked on the given values, without duplicates. */
-export function handedOver(values: readonly unknown[]): ArrayBuffer[] {
+export function transferListOf(values: readonly unknown[]): ArrayBuffer[] {
   let found: Set<ArrayBuffer> | undefined;
   for (const value of values) {
     if (typeof value !== 'object' || value === null) continue;

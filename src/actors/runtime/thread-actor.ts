@@ -10,7 +10,7 @@ import { assert, assertNever } from '../../base/assert.js';
 import { asDcacheError, DcacheError, isErrorCode, reasonOf } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import type { ActorRef } from './actor.js';
-import { handedOver } from './hand-over.js';
+import { transferListOf } from './hand-over.js';
 import {
   isThreadPost,
   type Reply,
@@ -30,7 +30,7 @@ export interface ThreadActorDeps<Options, Event> {
   /** Plain data passed to the factory. SharedArrayBuffers stay shared. */
   readonly options: Options;
   /** Returns the bytes that a queued message occupies. Defaults to 0. */
-  readonly weigh?: (method: string, args: readonly unknown[]) => number;
+  readonly sizeOf?: (method: string, args: readonly unknown[]) => number;
   /** The limits on accepted but unanswered messages. They default to the values in LIMITS. */
   readonly maxMessages?: number;
   readonly maxBytes?: number;
@@ -85,10 +85,10 @@ export class ThreadActor<A, Event = never> {
   private state: 'starting' | 'running' | 'stopping' | 'stopped' | 'failed' = 'starting';
   /** These callbacks settle the promise of `start`, and later that of `stop`. */
   private onReady: () => void = () => undefined;
-  private onEndedEarly: (error: Error) => void = () => undefined;
+  private onEarlyExit: (error: Error) => void = () => undefined;
   private stopped: Promise<void> | undefined;
   /** Settles when the thread has exited, once termination has been requested. */
-  private ended: Promise<unknown> = Promise.resolve();
+  private exited: Promise<unknown> = Promise.resolve();
 
   private constructor(deps: ThreadActorDeps<unknown, Event>) {
     const { name, entry, options, maxMessages, maxBytes } = deps;
@@ -122,11 +122,11 @@ export class ThreadActor<A, Event = never> {
           startMs,
         );
         actor.onReady = resolve;
-        actor.onEndedEarly = reject;
+        actor.onEarlyExit = reject;
       });
     } catch (error) {
       actor.end('failed');
-      await actor.ended;
+      await actor.exited;
       throw error;
     } finally {
       clearTimeout(timer);
@@ -147,9 +147,9 @@ export class ThreadActor<A, Event = never> {
     if (this.state !== 'running') return;
     try {
       const args = [argument];
-      const weight = this.mailbox.admit(this.deps.weigh?.(method, args) ?? 0);
+      const weight = this.mailbox.admit(this.deps.sizeOf?.(method, args) ?? 0);
       const isAwaited = this.queued.push({ weight, onHandled }) >= DEFERRABLE_MESSAGES || weight > DEFERRABLE_BYTES;
-      this.port.postMessage([method, argument, isAwaited] satisfies MailboxMessage, handedOver(args));
+      this.port.postMessage([method, argument, isAwaited] satisfies MailboxMessage, transferListOf(args));
     } catch (error) {
       this.onEnded(error);
     }
@@ -173,19 +173,19 @@ export class ThreadActor<A, Event = never> {
    * the thread has exited.
    */
   stop(): Promise<void> {
-    this.stopped ??= this.disposeAndEnd();
+    this.stopped ??= this.disposeAndTerminate();
     return this.stopped;
   }
 
   private call(method: string, args: readonly unknown[]): Promise<unknown> {
     return new Promise((resolve, reject) => {
-      const { name, weigh } = this.deps;
+      const { name, sizeOf } = this.deps;
       if (this.state !== 'running') {
         throw new DcacheError('SHUTTING_DOWN', `${name} is ${this.state} and accepts no messages; try another node`);
       }
-      const call = { method, weight: this.mailbox.admit(weigh?.(method, args) ?? 0), reject };
+      const call = { method, weight: this.mailbox.admit(sizeOf?.(method, args) ?? 0), reject };
       this.pending.add(call);
-      this.ask(method, () => this.host.deliver(method, transfer(args, handedOver(args)))).then(
+      this.ask(method, () => this.host.deliver(method, transfer(args, transferListOf(args)))).then(
         (value) => this.close(call) && resolve(value),
         (error: unknown) => this.close(call) && reject(asDcacheError(error)),
       );
@@ -247,21 +247,21 @@ export class ThreadActor<A, Event = never> {
   private onEnded(cause: unknown): void {
     const { state, deps } = this;
     if (state === 'starting' || state === 'stopping') {
-      this.onEndedEarly(cause instanceof Error ? cause : new DcacheError('INTERNAL', String(cause)));
+      this.onEarlyExit(cause instanceof Error ? cause : new DcacheError('INTERNAL', String(cause)));
     }
     if (state !== 'running') return;
     this.end('failed', cause);
     deps.onFailure(this.describe(cause, 'failed, so the node stops'));
   }
 
-  private async disposeAndEnd(): Promise<void> {
+  private async disposeAndTerminate(): Promise<void> {
     let timer: NodeJS.Timeout | undefined;
     const { drainMs } = this.deps;
     try {
       if (this.state === 'failed') return;
       this.state = 'stopping';
       await new Promise<unknown>((resolve, reject) => {
-        this.onEndedEarly = reject;
+        this.onEarlyExit = reject;
         timer = setTimeout(() => reject(new DcacheError('INTERNAL', `it did not stop within ${drainMs} ms`)), drainMs);
         this.ask('dispose', () => this.host.dispose()).then(resolve, reject);
       });
@@ -270,7 +270,7 @@ export class ThreadActor<A, Event = never> {
     } finally {
       clearTimeout(timer);
       this.end('stopped');
-      await this.ended;
+      await this.exited;
     }
   }
 
@@ -278,12 +278,12 @@ export class ThreadActor<A, Event = never> {
     this.state = state;
     for (const call of [...this.pending]) {
       this.close(call);
-      const why = `${this.deps.name} ${state} before it answered ${call.method}`;
-      call.reject(new DcacheError('OUTCOME_UNKNOWN', why, { cause }));
+      const reason = `${this.deps.name} ${state} before it answered ${call.method}`;
+      call.reject(new DcacheError('OUTCOME_UNKNOWN', reason, { cause }));
     }
     this.port.close();
     const timer = setTimeout(() => this.deps.onStuck(), this.deps.endMs);
-    this.ended = this.worker.terminate().finally(() => clearTimeout(timer));
+    this.exited = this.worker.terminate().finally(() => clearTimeout(timer));
   }
 
   private describe(cause: unknown, what: string): DcacheError {
@@ -373,10 +373,10 @@ export class Mailbox {
     return this.bytes;
   }
 
-  private full(why: string): DcacheError {
+  private full(reason: string): DcacheError {
     return new DcacheError(
       'OVERLOADED',
-      `mailbox of ${this.actor} is full: ${why}; send less at a time, or retry later`,
+      `mailbox of ${this.actor} is full: ${reason}; send less at a time, or retry later`,
     );
   }
 }

@@ -15,9 +15,9 @@ import { setImmediate as nextIteration } from 'node:timers/promises';
 import { workerData, type MessagePort } from 'node:worker_threads';
 import { assert } from '../../base/assert.js';
 import { DcacheError, EXIT_DATA, EXIT_INTERNAL } from '../../base/errors.js';
-import { gathering } from '../../base/scheduling/flush-policy.js';
+import { flushPolicy } from '../../base/scheduling/flush-policy.js';
 import type { ActorFactory } from './actor.js';
-import { handedOver } from './hand-over.js';
+import { transferListOf } from './hand-over.js';
 import { encodeError, type WireError } from './wire-error.js';
 
 /** The `workerData` of an actor's thread. */
@@ -57,13 +57,13 @@ export function isThreadPost(message: unknown): message is ThreadPost {
 /**
  * Creates the actor in this thread and serves it to the owner. `Options` is what the owner passed to
  * `ThreadActor.start`.
- * @param hangUp Closes the listeners. It is called when the actor has failed, before the owner learns of that and
+ * @param disconnect Closes the listeners. It is called when the actor has failed, before the owner learns of that and
  *   terminates the thread, because Node aborts the whole process if a thread is terminated while an HTTP/2 request is
  *   arriving in it.
  */
 export function runActorThread<A extends object, Options, Event = never>(
   factory: ActorFactory<A, Options, Event>,
-  hangUp: () => void = () => undefined,
+  disconnect: () => void = () => undefined,
 ): void {
   const start = workerData as (ThreadStart & { readonly options: Options }) | null; // `ThreadActor` sets this.
   assert(start !== null && typeof start === 'object' && 'port' in start, 'an actor thread is started by its owner');
@@ -80,7 +80,7 @@ export function runActorThread<A extends object, Options, Event = never>(
     events = [];
     if ((batch.length === 0 && !isAwaited) || hasFailed) return;
     try {
-      post({ post: 'events', events: batch, taken }, handedOver(batch));
+      post({ post: 'events', events: batch, taken }, transferListOf(batch));
       taken = 0;
       isAwaited = false;
     } catch (error) {
@@ -93,12 +93,12 @@ export function runActorThread<A extends object, Options, Event = never>(
     hasFailed = true;
     // The failure may stem from a request that is still being read, so it is reported in a later iteration.
     void nextIteration().then(() => {
-      hangUp();
+      disconnect();
       post({ post: 'failed', error: encodeError(error) });
     });
   };
   const emit = (event: Event): void => {
-    if (events.push(event) === 1) gathering.add(flush);
+    if (events.push(event) === 1) flushPolicy.add(flush);
   };
 
   const answer = async (actor: A, method: string, args: readonly unknown[]): Promise<Reply> => {
@@ -106,9 +106,9 @@ export function runActorThread<A extends object, Options, Event = never>(
     try {
       // The call is one synchronous step, but may return a promise.
       const value = hasFailed ? undefined : await call(actor, method, args);
-      reply = transfer({ type: 'answer', value }, handedOver([value]));
+      reply = transfer({ type: 'answer', value }, transferListOf([value]));
     } catch (error) {
-      if (error instanceof DcacheError && !isOfBrokenNode(error))
+      if (error instanceof DcacheError && !isFatalNodeError(error))
         reply = { type: 'refusal', error: encodeError(error) };
       else fail(error);
     }
@@ -130,7 +130,7 @@ export function runActorThread<A extends object, Options, Event = never>(
       taken++;
       if (!queued[2]) return;
       isAwaited = true;
-      gathering.add(flush);
+      flushPolicy.add(flush);
     };
     expose(
       host,
@@ -150,7 +150,7 @@ export function sharedEndpoint<Own>(
 ): Endpoint {
   const others = Object.assign(new EventEmitter(), { postMessage: port.postMessage.bind(port) });
   port.on('message', (message: unknown) => {
-    if (isOwn(message)) gathering.read(take, message);
+    if (isOwn(message)) flushPolicy.read(take, message);
     else others.emit('message', message);
   });
   return nodeEndpoint(others);
@@ -166,6 +166,6 @@ function call(actor: object, method: string, args: readonly unknown[]): unknown 
 }
 
 /** Whether `error` says that the node itself is broken or its data folder unusable, rather than that a request is refused. */
-function isOfBrokenNode({ exitCode }: DcacheError): boolean {
+function isFatalNodeError({ exitCode }: DcacheError): boolean {
   return exitCode === EXIT_INTERNAL || exitCode === EXIT_DATA;
 }

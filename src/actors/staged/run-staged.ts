@@ -5,7 +5,7 @@ import { Prng } from '../../base/prng.js';
 import { fieldsIn } from '../../core/store/collections/fields.js';
 import type { RemoteKeys } from '../../core/store/overlay/overlay-key.js';
 import { isStorableKey } from '../../core/store/request-checks.js';
-import { ALWAYS, FOREVER, type KeyRequest, type Script } from '../../core/store/requests.js';
+import { ALWAYS, NO_EXPIRY, type KeyRequest, type Script } from '../../core/store/requests.js';
 import type { BuiltKeys, ScriptEngine, StagedProgram, StagedResult } from '../../core/store/scripts.js';
 import type { BatchEffects, StoredKey } from '../../core/store/staged/plan-batch.js';
 import type { ExecutionClaim } from './execution-claim.js';
@@ -54,17 +54,17 @@ export async function runStaged(deps: StagedRunDeps): Promise<StagedOutcome> {
     for (let allowance = 0; ; await source.pause()) {
       const waits = { left: allowance };
       // A kill has been acknowledged, so it holds even if the run has ended or failed since.
-      const ended = await runOnce(deps, program, keys, nowMs, waits).catch((error: unknown) => {
+      const outcome = await runOnce(deps, program, keys, nowMs, waits).catch((error: unknown) => {
         if (program.resultIfKilled() === undefined) throw error;
         return undefined;
       });
-      const result = program.resultIfKilled() ?? ended;
+      const result = program.resultIfKilled() ?? outcome;
       const copiesUntilMs = horizonMs > 0 ? deps.wallMs() + horizonMs : 0;
       if (result !== undefined) return { ...result, stored: (name) => storedKey(keys.find(name), copiesUntilMs) };
       if (waits.left === 0) allowance = WAITS_FACTOR * Math.max(1, allowance);
     }
   } finally {
-    program.end();
+    program.finishCommand();
   }
 }
 
@@ -124,7 +124,7 @@ function storedKey(known: StagedKey | undefined, copiesUntilMs: number): StoredK
   const { version, expiresAtMs, valueBytes, of, content, isWhole } = known.snapshot;
   const recreate = (): readonly KeyRequest[] =>
     of === undefined
-      ? [{ type: 'set', key, value: content, lifetime: FOREVER, condition: ALWAYS, returnOld: false }]
+      ? [{ type: 'set', key, value: content, lifetime: NO_EXPIRY, condition: ALWAYS, returnOld: false }]
       : [
           { type: 'delete', key, condition: ALWAYS },
           { type: 'change-hash', key, change: { type: 'set', fields: fieldsIn(content), of } },

@@ -14,7 +14,7 @@ import { encodeFields, type Field, fieldsIn } from '../../core/store/collections
 import { encodeAny } from '../../core/store/collections/hash-answers.js';
 import type { GetRequest } from '../../core/store/requests.js';
 import { describeRead, FetchedKey, pagesAround } from '../data/fetched-keys.js';
-import { wholeRead } from '../data/key-snapshots.js';
+import { fullRead } from '../data/key-snapshots.js';
 
 const PART_BYTES = LIMITS.valuePieceBytes;
 const FIELDS_PER_PAGE = 2_000;
@@ -45,7 +45,7 @@ export class StagedKey extends FetchedKey {
   private pagesAhead: Map<string, number> | undefined;
 
   get isWhole(): boolean {
-    return this.whole !== undefined || this.download !== undefined;
+    return this.fullValue !== undefined || this.download !== undefined;
   }
 
   override get hasMisses(): boolean {
@@ -53,58 +53,58 @@ export class StagedKey extends FetchedKey {
   }
 
   /** Whether the program has asked for the whole value. */
-  get needsWhole(): boolean {
-    return this.wantedReads?.has(describeRead(wholeRead(this.key, this.snapshot.of))) === true;
+  get needsFullValue(): boolean {
+    return this.missedReads?.has(describeRead(fullRead(this.key, this.snapshot.of))) === true;
   }
 
   /** The cost of fetching the whole value, in the unit of `StagedKeys.costBytes`. */
-  get wholeCostBytes(): number {
+  get fullFetchCostBytes(): number {
     const { of, valueBytes } = this.snapshot;
     return of === undefined ? valueBytes : valueBytes * FIELD_COST_FACTOR;
   }
 
   /** Returns whether it is cheaper to fetch the whole value than to go on at this cost for each miss. */
-  isWorthWhole(costBytes: number): boolean {
+  isFullFetchCheaper(costBytes: number): boolean {
     const { fieldCount } = this.snapshot;
-    if (this.wantedFields !== undefined && 4 * this.wantedFields.size >= fieldCount) return true;
-    return this.roundTrips > 0 && this.wholeCostBytes <= costBytes;
+    if (this.missedFields !== undefined && 4 * this.missedFields.size >= fieldCount) return true;
+    return this.roundTrips > 0 && this.fullFetchCostBytes <= costBytes;
   }
 
   override answer(request: GetRequest): Uint8Array | undefined {
     const { hash } = request;
-    const { all, whole } = this;
-    if (hash?.type === 'some' && whole !== undefined && all !== undefined && all.length > SAMPLE_FIELDS)
+    const { all, fullValue } = this;
+    if (hash?.type === 'some' && fullValue !== undefined && all !== undefined && all.length > SAMPLE_FIELDS)
       return encodeFields(
         Array.from({ length: SAMPLE_FIELDS }, (_, i) => all[(hash.at + i) % all.length] ?? []).flat(),
       );
     if (hash?.type !== 'any') return super.answer(request);
-    const value = super.answer(wholeRead(this.key, this.snapshot.of));
+    const value = super.answer(fullRead(this.key, this.snapshot.of));
     return value && encodeAny(this.snapshot.of, value);
   }
 
-  wantWhole(): void {
+  requestFullValue(): void {
     const { valueBytes, of } = this.snapshot;
-    const read = valueBytes <= PART_BYTES / 8 ? wholeRead(this.key, of) : this.partAt(0);
+    const read = valueBytes <= PART_BYTES / 8 ? fullRead(this.key, of) : this.partAt(0);
     this.download = { writer: new ByteWriter(valueBytes), read };
     this.followUp(read);
   }
 
   /** Yields the reads for all misses so far. Their replies may lead to more. */
   *reads(): Generator<GetRequest, void> {
-    const { key, wantedFields, wantedReads, followUps = [] } = this;
+    const { key, missedFields, missedReads, followUps = [] } = this;
     const { of, valueBytes, fieldCount } = this.snapshot;
-    this.wantedFields = this.wantedReads = this.followUps = undefined;
+    this.missedFields = this.missedReads = this.followUps = undefined;
     yield* followUps;
-    if ((wantedFields ?? wantedReads) === undefined) return;
+    if ((missedFields ?? missedReads) === undefined) return;
     const ahead = Math.min(2 ** this.roundTrips++ - 1, MAX_READ_AHEAD);
     this.scanPagesAhead = ahead;
-    for (const read of wantedReads?.values() ?? []) if (!this.isWhole || read.hash?.type === 'page') yield read;
-    if (wantedReads?.size === 1 && !this.isWhole)
-      for (const read of wantedReads.values()) yield* this.rangesAfter(read, ahead);
-    if (of === undefined || wantedFields === undefined || this.isWhole) return;
+    for (const read of missedReads?.values() ?? []) if (!this.isWhole || read.hash?.type === 'page') yield read;
+    if (missedReads?.size === 1 && !this.isWhole)
+      for (const read of missedReads.values()) yield* this.rangesAfter(read, ahead);
+    if (of === undefined || missedFields === undefined || this.isWhole) return;
     const averageBytes = valueBytes / fieldCount;
     const maxPages = of === 'hash' || of === 'set' ? 0 : Math.min(MAX_READ_AHEAD, (32 * PART_BYTES) / averageBytes);
-    const wanted = this.withNeighbours(wantedFields, maxPages);
+    const wanted = this.withNeighbours(missedFields, maxPages);
     for (const names of groupsOf(wanted, MAX_NAMES, PART_BYTES, ({ length }) => length + averageBytes))
       yield { type: 'get', key, hash: { type: 'fields', names, of } };
   }
@@ -143,7 +143,7 @@ export class StagedKey extends FetchedKey {
       for (const field of fields) (this.all ??= []).push(field);
     }
     if (next > 0) return this.followUp((download.read = this.partAt(next)));
-    this.whole = writer.written();
+    this.fullValue = writer.written();
     this.download = undefined;
   }
 

@@ -12,7 +12,7 @@ import { forEachPaced } from '../../base/paced.js';
 import type { Collection } from '../../core/store/collection.js';
 import type { ReadKey } from '../../core/store/overlay/overlay-key.js';
 import type { GetReply, GetRequest } from '../../core/store/requests.js';
-import { isWholeRead, MISSING_KEY, NOT_FETCHED } from '../data/fetched-keys.js';
+import { isFullRead, MISSING_KEY, NOT_FETCHED } from '../data/fetched-keys.js';
 import type { KeySnapshot } from '../data/key-snapshots.js';
 import { Conflict, inSlices, type KeySource, type ReadReceiver, type StagedRead } from './key-source.js';
 import { StagedKey } from './staged-key.js';
@@ -35,7 +35,7 @@ export class StagedKeys implements ReadReceiver {
   private readonly source: KeySource;
   /** The keys by name in Latin-1, with null for a missing one. `eager` ones are awaited by the next command. */
   private readonly keys = new LargeMap<StagedKey | null | 'wanted' | 'eager'>();
-  private wantedKeys: Uint8Array[] = [];
+  private keysToFetch: Uint8Array[] = [];
   private incomplete = new Set<StagedKey>();
   /** The types of the values that the program has missed. Other keys of these types are likely to be read too. */
   private readonly missedTypes = new Set<Collection | undefined>();
@@ -48,7 +48,7 @@ export class StagedKeys implements ReadReceiver {
   }
 
   get hasMisses(): boolean {
-    return this.wantedKeys.length + this.incomplete.size > 0;
+    return this.keysToFetch.length + this.incomplete.size > 0;
   }
 
   /** @param name The key in Latin-1. */
@@ -87,7 +87,7 @@ export class StagedKeys implements ReadReceiver {
     known = snapshot === undefined ? state : snapshot && new StagedKey(key, snapshot);
     this.keys.set(name, known);
     if (snapshot !== undefined) return known;
-    this.wantedKeys.push(key);
+    this.keysToFetch.push(key);
     this.missCount++;
     return known;
   }
@@ -95,7 +95,7 @@ export class StagedKeys implements ReadReceiver {
   /** Asks for what the next command probably needs of the key. Returns whether anything has to be fetched. */
   prefetch(key: Uint8Array): boolean {
     const known = this.want(key, 'eager');
-    return known instanceof StagedKey ? this.maybeAnticipate(known) : known !== null;
+    return known instanceof StagedKey ? this.maybePrefetch(known) : known !== null;
   }
 
   /** Locks and reads everything that has been missed. */
@@ -103,14 +103,14 @@ export class StagedKeys implements ReadReceiver {
     const itemsOf = (read: StagedRead): number =>
       read.type === 'get' && read.hash?.type === 'fields' ? read.hash.names.length : 1;
     while (this.hasMisses) {
-      const { wantedKeys, incomplete } = this;
-      [this.wantedKeys, this.incomplete] = [[], new Set()];
+      const { keysToFetch, incomplete } = this;
+      [this.keysToFetch, this.incomplete] = [[], new Set()];
       const costBytes = ROUND_TRIP_BYTES + this.costBytes / Math.max(1, incomplete.size);
       await inSlices(
         this.source,
         forEachPaced(incomplete, (known) => this.plan(known, costBytes)),
       );
-      for (const reads of groupsOf(readsFor(wantedKeys, incomplete), ITEMS_PER_FETCH, ITEMS_PER_FETCH, itemsOf))
+      for (const reads of groupsOf(readsFor(keysToFetch, incomplete), ITEMS_PER_FETCH, ITEMS_PER_FETCH, itemsOf))
         await this.source.fetch(reads, this);
     }
     this.hasGuessed = false;
@@ -119,7 +119,7 @@ export class StagedKeys implements ReadReceiver {
   onLocked(key: Uint8Array, snapshot: KeySnapshot | null): void {
     const name = toLatin1(key);
     const known = snapshot && new StagedKey(key, snapshot);
-    if (known !== null && this.keys.get(name) === 'eager') this.maybeAnticipate(known);
+    if (known !== null && this.keys.get(name) === 'eager') this.maybePrefetch(known);
     this.keys.set(name, known);
     this.isRunInvalid ||= this.hasGuessed && known !== null;
   }
@@ -140,7 +140,7 @@ export class StagedKeys implements ReadReceiver {
   }
 
   private tryInPlace({ snapshot, isWhole }: StagedKey, request: GetRequest): GetReply | undefined {
-    const readsAll = isWholeRead(request) || request.hash?.type === 'any';
+    const readsAll = isFullRead(request) || request.hash?.type === 'any';
     if (readsAll && (isWhole || snapshot.valueBytes > MAX_IN_PLACE_BYTES)) return undefined;
     const reply = this.source.tryRead(request);
     return reply?.type === 'get' && reply.version === snapshot.version ? reply : undefined;
@@ -149,28 +149,28 @@ export class StagedKeys implements ReadReceiver {
   /** Decides whether to fetch a key's whole value instead of what was missed. */
   private plan(known: StagedKey, costBytes: number): void {
     if (known.isWhole) return;
-    if (!known.needsWhole) return void (known.isWorthWhole(costBytes) && this.tryWantWhole(known));
+    if (!known.needsFullValue) return void (known.isFullFetchCheaper(costBytes) && this.tryRequestFullValue(known));
     this.neededBytes += known.snapshot.valueBytes;
     if (this.neededBytes > LIMITS.maxAtomicBytes) {
       const problem = `the request reads more than ${LIMITS.maxAtomicBytes} bytes, the limit of one atomic operation`;
       throw new DcacheError('VALUE_TOO_LARGE', `${problem}; nothing was changed: read less at a time`);
     }
-    known.wantWhole();
+    known.requestFullValue();
   }
 
-  private maybeAnticipate(known: StagedKey): boolean {
+  private maybePrefetch(known: StagedKey): boolean {
     const { of, valueBytes } = known.snapshot;
-    if (known.isWhole || !this.missedTypes.has(of) || known.wholeCostBytes > this.costBytes) return false;
+    if (known.isWhole || !this.missedTypes.has(of) || known.fullFetchCostBytes > this.costBytes) return false;
     const isInPlace = valueBytes <= MAX_IN_PLACE_BYTES && this.source.isLocal(known.key);
-    if (isInPlace || !this.tryWantWhole(known)) return false;
+    if (isInPlace || !this.tryRequestFullValue(known)) return false;
     this.incomplete.add(known);
     return true;
   }
 
-  private tryWantWhole(known: StagedKey): boolean {
+  private tryRequestFullValue(known: StagedKey): boolean {
     if (this.optionalBytes + known.snapshot.valueBytes > LIMITS.maxAtomicBytes) return false;
     this.optionalBytes += known.snapshot.valueBytes;
-    known.wantWhole();
+    known.requestFullValue();
     return true;
   }
 }

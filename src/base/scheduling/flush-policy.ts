@@ -6,9 +6,9 @@
  */
 
 /** The number of consecutive iterations with a single read after which the thread flushes immediately. */
-const LONE_ITERATIONS = 3;
+const SINGLE_READ_ITERATIONS = 3;
 /** The number of reads flushed immediately before the thread tries waiting again. */
-const READS_AT_ONCE = 32;
+const MAX_IMMEDIATE_READS = 32;
 /**
  * The maximum rounds of tasks per run. A task may add another, as a group's step adds the writing of its frames, but
  * longer chains yield to the event loop.
@@ -23,9 +23,9 @@ export class FlushPolicy {
   /** What will trigger the tasks. */
   private runner: 'none' | 'read' | 'iteration' = 'none';
   /** The number of further reads since the flush was scheduled for the end of the event-loop iteration. */
-  private gathered = 0;
-  private loneIterations = 0;
-  private readsAtOnce = 0;
+  private batchedReads = 0;
+  private singleReadIterations = 0;
+  private immediateReads = 0;
 
   constructor(nextIteration: (task: () => void) => void) {
     this.nextIteration = nextIteration;
@@ -42,11 +42,11 @@ export class FlushPolicy {
    */
   read<Input>(take: (input: Input) => void, input: Input): void {
     this.totalReads++;
-    if (this.runner !== 'none' || this.readsAtOnce === 0) {
-      this.gathered++;
+    if (this.runner !== 'none' || this.immediateReads === 0) {
+      this.batchedReads++;
       return take(input);
     }
-    this.readsAtOnce--;
+    this.immediateReads--;
     this.runner = 'read';
     try {
       take(input);
@@ -57,13 +57,13 @@ export class FlushPolicy {
 
   private wait(): void {
     this.runner = 'iteration';
-    this.gathered = 0;
+    this.batchedReads = 0;
     this.nextIteration(this.onIterationEnd);
   }
 
   private readonly onIterationEnd = (): void => {
-    this.loneIterations = this.gathered === 0 ? this.loneIterations + 1 : 0;
-    this.readsAtOnce = this.loneIterations >= LONE_ITERATIONS ? READS_AT_ONCE : 0;
+    this.singleReadIterations = this.batchedReads === 0 ? this.singleReadIterations + 1 : 0;
+    this.immediateReads = this.singleReadIterations >= SINGLE_READ_ITERATIONS ? MAX_IMMEDIATE_READS : 0;
     this.run();
   };
 
@@ -88,4 +88,4 @@ export class FlushPolicy {
 const { setImmediate } = globalThis;
 
 /** This thread's flush policy. */
-export const gathering = new FlushPolicy((task) => void setImmediate(task));
+export const flushPolicy = new FlushPolicy((task) => void setImmediate(task));

@@ -2,7 +2,7 @@
  * Schedules the tasks of actors and provides the time. It is injected, so that a simulator can run local actors on
  * virtual time from one queue.
  */
-import { gathering } from './flush-policy.js';
+import { flushPolicy } from './flush-policy.js';
 
 export interface Scheduler {
   /** Runs `task` in this event-loop iteration, after the currently running code. */
@@ -13,7 +13,7 @@ export interface Scheduler {
    * Runs `task`, which sends batched output, when no more input is expected: by the next event-loop iteration, and
    * never synchronously.
    */
-  whenGathered(task: () => void): void;
+  whenBatched(task: () => void): void;
   /** Runs `task` after `delayMs`. Returns a function that cancels it. */
   after(delayMs: number, task: () => void): () => void;
   /**
@@ -39,7 +39,7 @@ const { hrtime } = process;
 export const eventLoopScheduler: Scheduler = {
   soon: (task) => queueMicrotask(task),
   nextIteration: (task) => void setImmediate(task),
-  whenGathered: (task) => gathering.add(task),
+  whenBatched: (task) => flushPolicy.add(task),
   after: (delayMs, task) => {
     const timer = setTimeout(task, delayMs);
     return () => clearTimeout(timer);
@@ -57,7 +57,7 @@ export function guardedScheduler(scheduler: Scheduler, guard: (task: () => void)
   return {
     soon: (task) => scheduler.soon(guarded(task)),
     nextIteration: (task) => scheduler.nextIteration(guarded(task)),
-    whenGathered: (task) => scheduler.whenGathered(guarded(task)),
+    whenBatched: (task) => scheduler.whenBatched(guarded(task)),
     after: (delayMs, task) => scheduler.after(delayMs, guarded(task)),
     nowMs: scheduler.nowMs.bind(scheduler),
   };

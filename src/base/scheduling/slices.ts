@@ -11,56 +11,56 @@ const SLICE_MS = 4;
  * cleaning up at the same time, and every request passes through a few of them. When CPU is scarce, a slice takes
  * longer, and so does the pause.
  */
-const REST = 2;
+const PAUSE_FACTOR = 2;
 
 export class Slices {
   private readonly scheduler: Scheduler;
   private waiting: (() => void)[] = [];
   private readonly urgent: (() => void)[] = [];
-  private isPlanned = false;
-  private restsUntilMs = -Infinity;
+  private isScheduled = false;
+  private pausedUntilMs = -Infinity;
 
   constructor(scheduler: Scheduler) {
     this.scheduler = scheduler;
   }
 
-  /** Runs `piece` in an upcoming slice, after all pieces added earlier. */
-  add(piece: () => void): void {
-    this.waiting.push(piece);
+  /** Runs `task` in an upcoming slice, after all pieces added earlier. */
+  add(task: () => void): void {
+    this.waiting.push(task);
     this.plan();
   }
 
   /** Runs work for which clients wait. It gets no rest, but each piece has an event-loop iteration to itself. */
-  addUrgent(piece: () => void): void {
-    if (this.urgent.push(piece) === 1) this.scheduler.nextIteration(this.runUrgent);
+  addUrgent(task: () => void): void {
+    if (this.urgent.push(task) === 1) this.scheduler.nextIteration(this.runUrgent);
   }
 
   private readonly runUrgent = (): void => {
-    const piece = this.urgent.shift();
+    const task = this.urgent.shift();
     if (this.urgent.length > 0) this.scheduler.nextIteration(this.runUrgent);
-    piece?.();
+    task?.();
   };
 
   private plan(): void {
-    if (this.isPlanned || this.waiting.length === 0) return;
-    this.isPlanned = true;
-    const restMs = this.restsUntilMs - this.scheduler.nowMs();
-    if (restMs > 0) this.scheduler.after(restMs, () => this.run());
+    if (this.isScheduled || this.waiting.length === 0) return;
+    this.isScheduled = true;
+    const pauseMs = this.pausedUntilMs - this.scheduler.nowMs();
+    if (pauseMs > 0) this.scheduler.after(pauseMs, () => this.run());
     else this.scheduler.nextIteration(() => this.run());
   }
 
   private run(): void {
-    const beganMs = this.scheduler.nowMs();
+    const startedAtMs = this.scheduler.nowMs();
     // Work that a piece adds belongs to the next slice.
     const pieces = this.waiting;
     this.waiting = [];
     let done = 0;
     do pieces[done++]?.();
-    while (done < pieces.length && this.scheduler.nowMs() < beganMs + SLICE_MS);
+    while (done < pieces.length && this.scheduler.nowMs() < startedAtMs + SLICE_MS);
     this.waiting = [...pieces.slice(done), ...this.waiting];
     const nowMs = this.scheduler.nowMs();
-    this.restsUntilMs = nowMs + REST * (nowMs - beganMs);
-    this.isPlanned = false;
+    this.pausedUntilMs = nowMs + PAUSE_FACTOR * (nowMs - startedAtMs);
+    this.isScheduled = false;
     this.plan();
   }
 }

@@ -2,10 +2,10 @@
 import { createServer } from 'node:net';
 
 /** The range lies below the system's ephemeral ports, so a port stays free while its node is down. */
-const FIRST = 20_000;
-const LAST = 32_000;
+const FIRST_PORT = 20_000;
+const LAST_PORT = 32_000;
 
-const handedOut = new Set<number>();
+const allocated = new Set<number>();
 
 /**
  * Returns random free ports on 127.0.0.1. On Linux they are also claimed, so that no other process allocating ports
@@ -15,17 +15,17 @@ const handedOut = new Set<number>();
 export async function freePorts(count: number, width = 1): Promise<number[]> {
   const ports: number[] = [];
   while (ports.length < count) {
-    const port = FIRST + Math.floor(Math.random() * (LAST - FIRST));
+    const port = FIRST_PORT + Math.floor(Math.random() * (LAST_PORT - FIRST_PORT));
     let taken = 0;
-    while (taken < width && (await tryTake(port + taken))) taken++;
+    while (taken < width && (await tryReserve(port + taken))) taken++;
     if (taken === width) ports.push(port);
   }
   return ports;
 }
 
-async function tryTake(port: number): Promise<boolean> {
-  if (handedOut.has(port) || !(await isFree(port)) || !(await claim(port))) return false;
-  handedOut.add(port);
+async function tryReserve(port: number): Promise<boolean> {
+  if (allocated.has(port) || !(await isFree(port)) || !(await claim(port))) return false;
+  allocated.add(port);
   return true;
 }
 

@@ -18,7 +18,7 @@ import type { NodeAddresses } from './node-addresses.js';
 const HELD: LinkCondition = { type: 'held' };
 const NO_NODE = Symbol('no node');
 /** Connections opened within this interval are looked up in one batch. */
-const GATHER_MS = 5;
+const BATCH_MS = 5;
 
 interface Connection {
   /**
@@ -29,9 +29,9 @@ interface Connection {
   readonly to: string;
   readonly near: Socket;
   /** The traffic that `from` sends. */
-  readonly there: LinkFlow;
+  readonly outbound: LinkFlow;
   /** The traffic that `from` receives. */
-  readonly back: LinkFlow;
+  readonly inbound: LinkFlow;
 }
 
 export class LinkProxies implements ClusterNetwork {
@@ -40,10 +40,10 @@ export class LinkProxies implements ClusterNetwork {
   private readonly connections = new Set<Connection>();
   /** The conditions of the links that are not open, keyed by "from>to". */
   private readonly conditions = new Map<string, LinkCondition>();
-  private gathering: NodeJS.Timeout | undefined;
+  private batchTimer: NodeJS.Timeout | undefined;
 
   /** Throws INVALID_ARGUMENT on platforms where the origin of a connection cannot be determined. */
-  static refuseWhereImpossible(): void {
+  static requirePlatformSupport(): void {
     if (process.platform === 'linux') return;
     throw new DcacheError(
       'INVALID_ARGUMENT',
@@ -80,7 +80,7 @@ export class LinkProxies implements ClusterNetwork {
     if (condition.type === 'open') this.conditions.delete(`${from}>${to}`);
     else this.conditions.set(`${from}>${to}`, condition);
     this.lookUp();
-    for (const connection of this.connections) this.direct(connection);
+    for (const connection of this.connections) this.applyConditions(connection);
     return Promise.resolve();
   }
 
@@ -94,48 +94,48 @@ export class LinkProxies implements ClusterNetwork {
   }
 
   async close(): Promise<void> {
-    clearTimeout(this.gathering);
+    clearTimeout(this.batchTimer);
     for (const { near } of this.connections) near.destroy();
     await Promise.all(this.servers.map((server) => new Promise((resolve) => server.close(resolve))));
   }
 
   private accept({ nodeId, host }: NodeAddresses, port: number, near: Socket): void {
-    const far = connect({ host, port, allowHalfOpen: true });
+    const upstream = connect({ host, port, allowHalfOpen: true });
     near.setNoDelay(true);
-    far.setNoDelay(true);
+    upstream.setNoDelay(true);
     const connection: Connection = {
       from: undefined,
       to: nodeId,
       near,
-      there: new LinkFlow(near, far),
-      back: new LinkFlow(far, near),
+      outbound: new LinkFlow(near, upstream),
+      inbound: new LinkFlow(upstream, near),
     };
     this.connections.add(connection);
     near.on('close', () => this.connections.delete(connection));
-    this.direct(connection);
+    this.applyConditions(connection);
   }
 
-  private direct(connection: Connection): void {
-    const { from, to, there, back } = connection;
-    if (from === undefined && this.isDisturbed(to)) {
-      there.set(HELD);
-      back.set(HELD);
-      this.gathering ??= setTimeout(() => {
+  private applyConditions(connection: Connection): void {
+    const { from, to, outbound, inbound } = connection;
+    if (from === undefined && this.hasFault(to)) {
+      outbound.set(HELD);
+      inbound.set(HELD);
+      this.batchTimer ??= setTimeout(() => {
         this.lookUp();
-        for (const each of this.connections) this.direct(each);
-      }, GATHER_MS);
+        for (const each of this.connections) this.applyConditions(each);
+      }, BATCH_MS);
       return;
     }
     const node = typeof from === 'string' ? from : '';
-    there.set(this.conditions.get(`${node}>${to}`) ?? OPEN);
-    back.set(this.conditions.get(`${to}>${node}`) ?? OPEN);
+    outbound.set(this.conditions.get(`${node}>${to}`) ?? OPEN);
+    inbound.set(this.conditions.get(`${to}>${node}`) ?? OPEN);
   }
 
   /** Looks up the originator of each connection for which it matters and is not yet known. */
-  private lookUp(matters = (to: string): boolean => this.isDisturbed(to)): void {
-    clearTimeout(this.gathering);
-    this.gathering = undefined;
-    const unknown = [...this.connections].filter(({ from, to }) => from === undefined && matters(to));
+  private lookUp(isRelevant = (to: string): boolean => this.hasFault(to)): void {
+    clearTimeout(this.batchTimer);
+    this.batchTimer = undefined;
+    const unknown = [...this.connections].filter(({ from, to }) => from === undefined && isRelevant(to));
     if (unknown.length === 0) return;
     const owners = ownersOf(
       unknown.map(({ near }) => near),
@@ -144,12 +144,12 @@ export class LinkProxies implements ClusterNetwork {
     for (const connection of unknown) connection.from = owners.get(connection.near) ?? NO_NODE;
   }
 
-  private isDisturbed(nodeId: string): boolean {
+  private hasFault(nodeId: string): boolean {
     return [...this.conditions.keys()].some((link) => link.split('>').includes(nodeId));
   }
 }
 
-const MAX_READINGS = 3;
+const MAX_READ_ATTEMPTS = 3;
 
 /**
  * Finds the local processes that hold the other ends of connections, using the kernel's tables (/proc, Linux only).
@@ -159,12 +159,12 @@ const MAX_READINGS = 3;
  * number of sockets, so batch the lookups.
  */
 function ownersOf(sockets: readonly Socket[], pids: ReadonlyMap<string, number>): Map<Socket, string> {
-  const inodes = inodesOf(sockets.map(otherEnd));
+  const inodes = inodesOf(sockets.map(peerSocketKey));
   const names = new Map<string, string>();
   for (const [name, pid] of pids) for (const inode of inodesHeldBy(pid)) names.set(inode, name);
   return new Map(
     sockets.flatMap((socket) => {
-      const name = names.get(inodes.get(otherEnd(socket)) ?? '');
+      const name = names.get(inodes.get(peerSocketKey(socket)) ?? '');
       return name === undefined ? [] : [[socket, name] as const];
     }),
   );
@@ -177,7 +177,7 @@ function ownersOf(sockets: readonly Socket[], pids: ReadonlyMap<string, number>)
  */
 function inodesOf(addresses: readonly string[]): ReadonlyMap<string, string> {
   const inodes = inodesByAddress();
-  for (let i = 1; i < MAX_READINGS && !addresses.every((address) => inodes.has(address)); i++) {
+  for (let i = 1; i < MAX_READ_ATTEMPTS && !addresses.every((address) => inodes.has(address)); i++) {
     for (const [address, inode] of inodesByAddress()) inodes.set(address, inode);
   }
   return inodes;
@@ -200,7 +200,7 @@ function inodesByAddress(): Map<string, string> {
  * Formats the other end of a connection as in the kernel's table: its address, then ours, each as reversed bytes and a
  * port in hexadecimal.
  */
-function otherEnd({ remoteAddress = '', remotePort = 0, localAddress = '', localPort = 0 }: Socket): string {
+function peerSocketKey({ remoteAddress = '', remotePort = 0, localAddress = '', localPort = 0 }: Socket): string {
   return `${kernelAddress(remoteAddress, remotePort)} ${kernelAddress(localAddress, localPort)}`;
 }
 

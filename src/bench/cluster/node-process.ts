@@ -28,9 +28,9 @@ export class NodeProcess {
   readonly name: string;
   readonly logFile: string;
   /** Resolves with a description of how the process exited. Never rejects. */
-  readonly ended: Promise<string>;
+  readonly exited: Promise<string>;
   private readonly child: ChildProcess;
-  private end: string | undefined;
+  private exitDescription: string | undefined;
 
   constructor(
     name: string,
@@ -52,16 +52,16 @@ export class NodeProcess {
     closeSync(log);
     this.child = child;
     living.add(child);
-    this.ended = new Promise((resolve) => {
-      const onEnd = (how: string): void => {
+    this.exited = new Promise((resolve) => {
+      const onExit = (description: string): void => {
         living.delete(child);
-        this.end ??= how;
-        resolve(this.end);
+        this.exitDescription ??= description;
+        resolve(this.exitDescription);
       };
       child.once('exit', (code, signal) =>
-        onEnd(signal === null ? `exited with code ${code}` : `was killed by ${signal}`),
+        onExit(signal === null ? `exited with code ${code}` : `was killed by ${signal}`),
       );
-      child.once('error', (error) => onEnd(`could not be started: ${error.message}`));
+      child.once('error', (error) => onExit(`could not be started: ${error.message}`));
     });
   }
 
@@ -71,7 +71,7 @@ export class NodeProcess {
   }
 
   get running(): boolean {
-    return this.end === undefined;
+    return this.exitDescription === undefined;
   }
 
   /** The exit code, or null if the process is still running or was terminated by a signal. */
@@ -86,7 +86,7 @@ export class NodeProcess {
   /** Kills the process immediately with SIGKILL. Rejects if it does not exit. */
   async kill(): Promise<void> {
     this.child.kill('SIGKILL');
-    await Promise.race([this.ended, delay(KILL_MS, undefined, { ref: false })]);
+    await Promise.race([this.exited, delay(KILL_MS, undefined, { ref: false })]);
     if (!this.running) return;
     this.child.unref();
     throw new DcacheError('INTERNAL', `${this.name} (pid ${this.pid}) has not exited after SIGKILL`);

@@ -17,12 +17,12 @@ import type { ClusterNetwork } from './network.js';
 import type { NodeAddresses } from './node-addresses.js';
 import { NodeProcess } from './node-process.js';
 import type { ClusterShape } from './shape.js';
-import { makeTemporaryFolder, removeTemporaryFolder } from './temporary-folder.js';
+import { makeTempDir, removeTempDir } from './temporary-folder.js';
 
 const DCACHE = fileURLToPath(new URL('../../../bin/dcache', import.meta.url));
 const START_TIMEOUT_MS = 60_000;
 const POLL_MS = 100;
-const ASK_TIMEOUT_MS = 1_000;
+const REQUEST_TIMEOUT_MS = 1_000;
 
 export interface SpawnOptions {
   /** Enables link faults between nodes, which `cut` requires. Without it, nodes listen directly on loopback. */
@@ -30,7 +30,7 @@ export interface SpawnOptions {
   /** Restarts nodes that exit because a restart was requested, as `cluster start` does. */
   readonly supervised?: boolean | undefined;
   /** The directory in which the nodes' logs are kept. By default they are stored with the data and removed with it. */
-  readonly logFolder?: string | undefined;
+  readonly logDir?: string | undefined;
   /** Defaults to `warn`. */
   readonly logLevel?: 'info' | 'warn' | undefined;
   /** Additional command-line flags for every node. */
@@ -42,12 +42,12 @@ export interface SpawnOptions {
 export class SpawnedCluster {
   readonly shape: ClusterShape;
   private readonly addresses: readonly NodeAddresses[];
-  private readonly folder = makeTemporaryFolder('bench');
+  private readonly folder = makeTempDir('bench');
   private readonly processes = new Map<string, NodeProcess>();
   private readonly paused = new Set<string>();
   private readonly givenNetwork: ClusterNetwork | undefined;
   private readonly supervised: boolean;
-  private readonly logFolder: string;
+  private readonly logDir: string;
   private readonly logLevel: string;
   private readonly flags: readonly string[];
   private stopping = false;
@@ -57,7 +57,7 @@ export class SpawnedCluster {
     this.addresses = addresses;
     this.givenNetwork = options.network;
     this.supervised = options.supervised === true;
-    this.logFolder = options.logFolder ?? this.folder;
+    this.logDir = options.logDir ?? this.folder;
     this.flags = options.flags ?? [];
     this.logLevel = options.logLevel ?? 'warn';
   }
@@ -155,14 +155,14 @@ export class SpawnedCluster {
   }
 
   /**
-   * Returns what `cluster status` would show: the report of the first responding node that is not in `leftOut`, or
+   * Returns what `cluster status` would show: the report of the first responding node that is not in `omissions`, or
    * undefined if none responds.
    */
-  async report(leftOut: ReadonlySet<string> = new Set()): Promise<ClusterReport | undefined> {
+  async report(omissions: ReadonlySet<string> = new Set()): Promise<ClusterReport | undefined> {
     for (const [i, { nodeId }] of this.addresses.entries()) {
-      if (this.processes.get(nodeId)?.running !== true || this.paused.has(nodeId) || leftOut.has(nodeId)) continue;
+      if (this.processes.get(nodeId)?.running !== true || this.paused.has(nodeId) || omissions.has(nodeId)) continue;
       try {
-        return await fetchClusterReport(this.endpoints[i] ?? '', ASK_TIMEOUT_MS);
+        return await fetchClusterReport(this.endpoints[i] ?? '', REQUEST_TIMEOUT_MS);
       } catch (error) {
         if (!(error instanceof DcacheError)) throw error; // This node is not up yet, but the next may be.
       }
@@ -181,7 +181,7 @@ export class SpawnedCluster {
       signal?.throwIfAborted();
       const dead = [...this.processes.values()].find(({ running }) => !running);
       if (dead !== undefined)
-        throw new DcacheError('CONFIG_INVALID', `${dead.name} ${await dead.ended}. Its last output:\n${dead.tail()}`);
+        throw new DcacheError('CONFIG_INVALID', `${dead.name} ${await dead.exited}. Its last output:\n${dead.tail()}`);
       const report = await this.report();
       if (
         report !== undefined &&
@@ -203,7 +203,7 @@ export class SpawnedCluster {
     this.stopping = true;
     await Promise.all([...this.processes.values()].map((node) => node.kill()));
     await this.givenNetwork?.close();
-    removeTemporaryFolder(this.folder);
+    removeTempDir(this.folder);
   }
 
   /** Returns the most recent process of a node. Throws INVALID_ARGUMENT for a node that this cluster did not start. */
@@ -223,11 +223,11 @@ export class SpawnedCluster {
     mkdirSync(data, { recursive: true });
     const command = [process.execPath, DCACHE, 'node', 'start', ...this.flagsOf(address, data), ...this.flags];
     const env = this.supervised ? { DCACHE_SUPERVISED: '1' } : {};
-    const logFile = join(this.logFolder, `${nodeId}.log`);
+    const logFile = join(this.logDir, `${nodeId}.log`);
     const placed = this.givenNetwork?.commandAt(nodeId, command) ?? command;
     const node = new NodeProcess(nodeId, placed, logFile, { withChannel: true, env });
     this.processes.set(nodeId, node);
-    void node.ended.then(() => {
+    void node.exited.then(() => {
       if (node.exitCode === EXIT_RESTART && this.supervised && !this.stopping) this.startNode(nodeId);
     });
   }

@@ -8,7 +8,7 @@ import { join } from 'node:path';
 
 const folders = new Set<string>();
 process.once('exit', () => {
-  for (const folder of folders) removeTemporaryFolder(folder);
+  for (const dir of folders) removeTempDir(dir);
 });
 
 /** The file system type of tmpfs, as reported by statfs(2). */
@@ -21,24 +21,24 @@ const ON_DISK = '/var/tmp';
  * involve a disk. TMPDIR takes precedence.
  * @param typeOf Returns the file system type of a directory.
  */
-export function temporaryRoot(typeOf: (folder: string) => number = (folder) => statfsSync(folder).type): string {
-  const usual = tmpdir();
-  if (process.env['TMPDIR'] !== undefined) return usual;
+export function temporaryRoot(typeOf: (dir: string) => number = (dir) => statfsSync(dir).type): string {
+  const defaultDir = tmpdir();
+  if (process.env['TMPDIR'] !== undefined) return defaultDir;
   try {
-    return typeOf(usual) === TMPFS && typeOf(ON_DISK) !== TMPFS ? ON_DISK : usual;
+    return typeOf(defaultDir) === TMPFS && typeOf(ON_DISK) !== TMPFS ? ON_DISK : defaultDir;
   } catch {
-    return usual; // No other directory exists.
+    return defaultDir; // No other directory exists.
   }
 }
 
-export function makeTemporaryFolder(name: string): string {
-  const folder = mkdtempSync(join(temporaryRoot(), `dcache-${name}-`));
-  folders.add(folder);
-  return folder;
+export function makeTempDir(name: string): string {
+  const dir = mkdtempSync(join(temporaryRoot(), `dcache-${name}-`));
+  folders.add(dir);
+  return dir;
 }
 
-export function removeTemporaryFolder(folder: string): void {
+export function removeTempDir(dir: string): void {
   // The kernel may still be writing the last pages of a process that was just killed.
-  rmSync(folder, { recursive: true, force: true, maxRetries: 5, retryDelay: 50 });
-  folders.delete(folder);
+  rmSync(dir, { recursive: true, force: true, maxRetries: 5, retryDelay: 50 });
+  folders.delete(dir);
 }

@@ -12,7 +12,7 @@ import { startDcache } from '../rivals/dcache.js';
 import { EtcdCluster, etcdVersion } from '../rivals/etcd.js';
 import { memcachedVersion, startMemcached } from '../rivals/memcached.js';
 import { redisVersion, startRedis } from '../rivals/redis.js';
-import type { Contender } from '../rivals/rival.js';
+import type { BenchSystem } from '../rivals/rival.js';
 import { describeMachine } from '../run/machine.js';
 import { execute, inBatches } from '../run/requests.js';
 import { pause } from '../run/stop-signals.js';
@@ -65,7 +65,7 @@ export function notInstalled(systems: readonly SystemName[]): SystemName[] {
 export async function compare(plan: ComparePlan, events: CompareEvents, signal: AbortSignal): Promise<CompareReport> {
   const startedAt = new Date().toISOString();
   const machine = describeMachine(true);
-  const contenders: Contender[] = [];
+  const contenders: BenchSystem[] = [];
   try {
     const values = new Values(plan.workload.valueBytes);
     const loaded: Loaded[] = [];
@@ -115,7 +115,7 @@ export async function compare(plan: ComparePlan, events: CompareEvents, signal: 
 }
 
 interface Loaded {
-  readonly contender: Contender;
+  readonly contender: BenchSystem;
   readonly system: SystemName;
   readonly heldBytes: number;
   readonly grownBytes: number;
@@ -125,7 +125,7 @@ function start(
   system: SystemName,
   { k, m, clients, dcacheVersion }: ComparePlan,
   signal: AbortSignal,
-): Promise<Contender> {
+): Promise<BenchSystem> {
   switch (system) {
     case 'ecc':
       return startDcache(resolveShape({ mode: 'ecc', k, m }), dcacheVersion, signal);
@@ -145,7 +145,7 @@ function start(
 }
 
 async function load(
-  contender: Contender,
+  contender: BenchSystem,
   { keys, valueBytes }: Workload,
   values: Values,
   signal: AbortSignal,
@@ -156,7 +156,7 @@ async function load(
 }
 
 /** Builds the scenario for a system. Every system gets the same requests in the same order. */
-function scenarioOf(contender: Contender, { workload, clients, seed }: ComparePlan, values: Values): Scenario {
+function scenarioOf(contender: BenchSystem, { workload, clients, seed }: ComparePlan, values: Values): Scenario {
   const keys = new KeySpace(workload.keys);
   const stream = new RequestStream(workload, keys, seed);
   return {
@@ -168,7 +168,7 @@ function scenarioOf(contender: Contender, { workload, clients, seed }: ComparePl
   };
 }
 
-async function memoryOf(contender: Contender): Promise<ComparedMemory> {
+async function memoryOf(contender: BenchSystem): Promise<ComparedMemory> {
   const residentBytes = residentBytesOf(contender.pids);
   // A system's accounting is relative to its empty state, so it can be slightly negative with very few keys.
   const heldBytes = Math.max(0, await contender.heldBytes());

@@ -73,14 +73,14 @@ export async function runDemo(values: number, events: DemoEvents, signal: AbortS
       `They form an RS(${CODE.k},${CODE.m}) cluster: any ${CODE.k} of the ${CODE.k + CODE.m} nodes can serve ` +
         'and rebuild all data.',
     );
-    return await new Story(cluster, client, events, signal).report(values);
+    return await new DemoRun(cluster, client, events, signal).report(values);
   } finally {
     await client.close();
     await cluster.stop();
   }
 }
 
-class Story {
+class DemoRun {
   private readonly cluster: SpawnedCluster;
   private readonly client: DcacheClient<Buffer>;
   private readonly events: DemoEvents;

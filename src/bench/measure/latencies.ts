@@ -2,19 +2,19 @@
 import { build, type Histogram } from 'hdr-histogram-js';
 import type { LatencySummary } from '../report/run-report.js';
 
-const LONGEST_US = 600_000_000;
+const MAX_LATENCY_US = 600_000_000;
 /** The percentiles of a latency curve: the customary ones, spaced more densely towards the tail. */
 const CURVE = [0, 10, 20, 30, 40, 50, 60, 70, 75, 80, 85, 90, 95, 97.5, 99, 99.5, 99.9, 99.95, 99.99, 99.999, 100];
 
 export class Latencies {
   private readonly histogram: Histogram = build({
     lowestDiscernibleValue: 1,
-    highestTrackableValue: LONGEST_US,
+    highestTrackableValue: MAX_LATENCY_US,
     numberOfSignificantValueDigits: 3,
   });
 
   record(ms: number): void {
-    this.histogram.recordValue(Math.min(LONGEST_US, Math.max(1, Math.round(ms * 1000))));
+    this.histogram.recordValue(Math.min(MAX_LATENCY_US, Math.max(1, Math.round(ms * 1000))));
   }
 
   get count(): number {

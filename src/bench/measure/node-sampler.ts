@@ -21,7 +21,7 @@ export interface SamplerOptions {
   readonly pids: (report: ClusterReport | undefined) => ReadonlyMap<string, number>;
 }
 
-interface Before {
+interface PreviousSample {
   readonly atMs: number;
   readonly cpuSeconds: number;
 }
@@ -32,15 +32,15 @@ export class NodeSampler {
   private readonly driverSamples: ProcessSample[] = [];
   private readonly traffic = new TrafficMeter();
   /** The previous sample by pid. */
-  private readonly before = new Map<number, Before>();
+  private readonly before = new Map<number, PreviousSample>();
   private lastAtMs: number | undefined;
   private stopped = false;
-  private readonly over: Promise<void>;
+  private readonly finished: Promise<void>;
 
   constructor(options: SamplerOptions) {
     this.options = options;
     this.series = new Map(options.nodeIds.map((nodeId) => [nodeId, []]));
-    this.over = this.run();
+    this.finished = this.run();
   }
 
   get nodes(): NodeSeries[] {
@@ -54,7 +54,7 @@ export class NodeSampler {
   /** Stops sampling and resolves after a final sample. */
   stop(): Promise<void> {
     this.stopped = true;
-    return this.over;
+    return this.finished;
   }
 
   private async run(): Promise<void> {
@@ -71,8 +71,8 @@ export class NodeSampler {
   }
 
   private async sample(): Promise<void> {
-    const { report: ask, pids: pidsOf, beginsAtMs, proxied } = this.options;
-    const [report, sockets] = await Promise.all([ask(), readSockets()]);
+    const { report: fetchReport, pids: pidsOf, beginsAtMs, proxied } = this.options;
+    const [report, sockets] = await Promise.all([fetchReport(), readSockets()]);
     const nowMs = performance.now();
     const atMs = Math.round(nowMs - beginsAtMs);
     const pids = pidsOf(report);

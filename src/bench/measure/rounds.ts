@@ -53,7 +53,7 @@ export interface RoundsPlan {
   readonly signal?: AbortSignal | undefined;
 }
 
-interface Lap {
+interface RoundSample {
   readonly latencies: Latencies;
   readonly requests: number;
   readonly perSecond: number;
@@ -66,22 +66,22 @@ export async function measureRounds(
   { rounds, roundMs, warmUpMs = roundMs / 4, signal }: RoundsPlan,
   onRound: (round: number, scenario: Scenario) => void,
 ): Promise<ScenarioResult[]> {
-  for (const scenario of scenarios) await runLap(scenario, warmUpMs, signal);
-  const laps = scenarios.map((): Lap[] => []);
+  for (const scenario of scenarios) await runRound(scenario, warmUpMs, signal);
+  const samples = scenarios.map((): RoundSample[] => []);
   for (let round = 1; round <= rounds; round++) {
     for (const [i, scenario] of scenarios.entries()) {
       onRound(round, scenario);
-      laps[i]?.push(await runLap(scenario, roundMs, signal));
+      samples[i]?.push(await runRound(scenario, roundMs, signal));
     }
   }
-  return scenarios.map((scenario, i) => resultOf(scenario, laps[i] ?? []));
+  return scenarios.map((scenario, i) => resultOf(scenario, samples[i] ?? []));
 }
 
-async function runLap(
+async function runRound(
   { inFlight, send, cpuSeconds = () => 0 }: Scenario,
   roundMs: number,
   signal: AbortSignal | undefined,
-): Promise<Lap> {
+): Promise<RoundSample> {
   const latencies = new Latencies();
   const cpuBefore = cpuSeconds();
   const startedAtMs = performance.now();
@@ -95,23 +95,26 @@ async function runLap(
   return { latencies, requests, perSecond, cpuSeconds: cpuSeconds() - cpuBefore };
 }
 
-function resultOf({ system, operation, inFlight, cpuSeconds }: Scenario, laps: readonly Lap[]): ScenarioResult {
+function resultOf(
+  { system, operation, inFlight, cpuSeconds }: Scenario,
+  samples: readonly RoundSample[],
+): ScenarioResult {
   const all = new Latencies();
-  for (const { latencies } of laps) all.add(latencies);
+  for (const { latencies } of samples) all.add(latencies);
   const perMillion = (seconds: number, requests: number): number | undefined =>
     cpuSeconds === undefined ? undefined : (seconds * 1e6) / requests;
-  const sum = (of: (lap: Lap) => number): number => laps.reduce((total, lap) => total + of(lap), 0);
+  const sum = (of: (lap: RoundSample) => number): number => samples.reduce((total, lap) => total + of(lap), 0);
   return {
     system,
     operation,
     inFlight,
-    rounds: laps.map((lap) => ({
+    rounds: samples.map((lap) => ({
       perSecond: lap.perSecond,
       p50Ms: lap.latencies.at(50),
       p99Ms: lap.latencies.at(99),
       cpuSecondsPerMillion: perMillion(lap.cpuSeconds, lap.requests),
     })),
-    perSecond: Math.round(median(laps.map(({ perSecond }) => perSecond))),
+    perSecond: Math.round(median(samples.map(({ perSecond }) => perSecond))),
     p50Ms: all.at(50),
     p99Ms: all.at(99),
     p999Ms: all.at(99.9),

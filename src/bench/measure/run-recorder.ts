@@ -1,5 +1,5 @@
 /** Records the outcomes of a run's requests, by operation type and over time. */
-import type { OperationFigures, TimelineWindow } from '../report/run-report.js';
+import type { OperationStats, TimelineWindow } from '../report/run-report.js';
 import type { OperationType } from '../workload/workloads.js';
 import { Latencies } from './latencies.js';
 
@@ -11,13 +11,13 @@ interface Tally {
 }
 
 /** The start and duration of the measured phase, on the `performance` clock. */
-export interface MeasuredPart {
+export interface MeasuredPhase {
   readonly beginsAtMs: number;
   readonly durationMs: number;
   readonly windowMs: number;
 }
 
-export interface RunningFigures {
+export interface RunningStats {
   readonly answered: number;
   readonly failed: number;
   readonly p50Ms: number;
@@ -25,7 +25,7 @@ export interface RunningFigures {
 }
 
 export class RunRecorder {
-  private readonly part: MeasuredPart;
+  private readonly part: MeasuredPhase;
   private readonly tallies = new Map<OperationType, Tally>();
   private readonly windows: TimelineWindow[] = [];
   /** The latencies of the open window, which follows those in `windows`. */
@@ -36,7 +36,7 @@ export class RunRecorder {
   private stallMs = 0;
   private stallFromMs: number;
 
-  constructor(part: MeasuredPart) {
+  constructor(part: MeasuredPhase) {
     this.part = part;
     this.lastAnswerMs = part.beginsAtMs;
     this.stallFromMs = part.beginsAtMs;
@@ -53,7 +53,7 @@ export class RunRecorder {
     if (nowMs > this.endsAtMs) return;
     tally.answeredInTime++;
     this.windowLatencies.record(latencyMs);
-    this.noteSilenceUntil(nowMs);
+    this.recordStall(nowMs);
   }
 
   failed(type: OperationType, dueMs: number, nowMs: number, code: string): void {
@@ -65,32 +65,32 @@ export class RunRecorder {
   }
 
   /** Returns the figures of the last completed window for the progress line, or undefined if there is none yet. */
-  newest(nowMs: number): RunningFigures | undefined {
+  newest(nowMs: number): RunningStats | undefined {
     this.advance(nowMs);
     return this.windows.at(-1);
   }
 
   /** Returns the results. Call it after the last request has completed. */
   figures(): {
-    total: OperationFigures;
-    byOperation: Partial<Record<OperationType, OperationFigures>>;
+    total: OperationStats;
+    byOperation: Partial<Record<OperationType, OperationStats>>;
     timeline: readonly TimelineWindow[];
     longestStallMs: number;
     longestStallAtMs: number;
   } {
     this.advance(this.endsAtMs);
-    this.noteSilenceUntil(this.endsAtMs);
-    const byOperation: Partial<Record<OperationType, OperationFigures>> = {};
+    this.recordStall(this.endsAtMs);
+    const byOperation: Partial<Record<OperationType, OperationStats>> = {};
     const all: Tally = newTally();
     for (const [type, tally] of this.tallies) {
-      byOperation[type] = this.figuresOf(tally);
+      byOperation[type] = this.statsOf(tally);
       all.latencies.add(tally.latencies);
       all.answeredInTime += tally.answeredInTime;
       all.missing += tally.missing;
       for (const [code, count] of tally.failed) all.failed.set(code, (all.failed.get(code) ?? 0) + count);
     }
     return {
-      total: this.figuresOf(all),
+      total: this.statsOf(all),
       byOperation,
       timeline: this.windows,
       longestStallMs: this.stallMs,
@@ -110,7 +110,7 @@ export class RunRecorder {
     return tally;
   }
 
-  private noteSilenceUntil(nowMs: number): void {
+  private recordStall(nowMs: number): void {
     if (nowMs - this.lastAnswerMs > this.stallMs) {
       this.stallMs = nowMs - this.lastAnswerMs;
       this.stallFromMs = this.lastAnswerMs;
@@ -139,7 +139,7 @@ export class RunRecorder {
     }
   }
 
-  private figuresOf({ latencies, answeredInTime, missing, failed }: Tally): OperationFigures {
+  private statsOf({ latencies, answeredInTime, missing, failed }: Tally): OperationStats {
     return {
       answered: latencies.count,
       perSecond: (answeredInTime / this.part.durationMs) * 1000,

@@ -1,7 +1,7 @@
 /**
  * Formats the ratios of the first system in a comparison to each of the others, or the reason why there is no ratio.
  */
-import { presentBytes } from '../../base/amounts.js';
+import { formatBytes } from '../../base/amounts.js';
 import { presentResident } from '../../service/reports/resident.js';
 import { ratioOf } from '../measure/statistics.js';
 import type { ComparedRound, ComparedSystem, CompareReport } from './compare-report.js';
@@ -15,7 +15,7 @@ export function ratioRows({ systems }: Pick<CompareReport, 'systems'>): string[]
   return others.map((other) => {
     const of = (get: (round: ComparedRound) => number): string => {
       const ratio = ratioOf(first.rounds.map(get), other.rounds.map(get));
-      return ratio === undefined ? 'overlap' : presentRatio(ratio);
+      return ratio === undefined ? 'overlap' : formatRatio(ratio);
     };
     return [
       other.name,
@@ -36,7 +36,7 @@ export function residentRows({ systems }: Pick<CompareReport, 'systems'>): strin
   if (first === undefined) return [];
   return systems.map((system) => [
     system.name,
-    system.memoryAfter === undefined ? 'unknown' : presentBytes(system.memoryAfter.heldBytes),
+    system.memoryAfter === undefined ? 'unknown' : formatBytes(system.memoryAfter.heldBytes),
     presentResident(system.memoryAfter?.residentBytes),
     system === first ? '-' : memoryRatio(first, system, ({ memoryAfter }) => memoryAfter?.residentBytes ?? null),
   ]);
@@ -55,9 +55,9 @@ function memoryRatio(
     return other.tolerates === 0 ? 'tolerates none' : `tolerates ${other.tolerates}`;
   if (other.system === 'etcd') return 'on disk';
   const [ours, theirs] = [bytesOf(first), bytesOf(other)];
-  return ours === null || theirs === null || theirs === 0 ? 'unknown' : presentRatio(ours / theirs);
+  return ours === null || theirs === null || theirs === 0 ? 'unknown' : formatRatio(ours / theirs);
 }
 
-export function presentRatio(ratio: number): string {
+export function formatRatio(ratio: number): string {
   return ratio >= 10 ? ratio.toFixed(0) : ratio >= 0.095 ? ratio.toFixed(2) : ratio.toPrecision(1);
 }

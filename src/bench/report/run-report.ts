@@ -26,8 +26,8 @@ export interface RunReport {
   /** The duration of one element of `timeline`. */
   readonly windowMs: number;
   /** The figures for all requests that were due in the measured phase, across operation types. */
-  readonly total: OperationFigures;
-  readonly byOperation: Readonly<Partial<Record<OperationType, OperationFigures>>>;
+  readonly total: OperationStats;
+  readonly byOperation: Readonly<Partial<Record<OperationType, OperationStats>>>;
   /** The longest interval without a reply, including the interval from the last reply to the end. */
   readonly longestStallMs: number;
   /** The start of the longest stall. */
@@ -39,9 +39,9 @@ export interface RunReport {
   readonly faults: readonly FaultRecord[];
   readonly recoveries: readonly Recovery[];
   /** The memory after loading and settling, before the first measured request. */
-  readonly memory: MemoryFigures;
+  readonly memory: MemoryStats;
   /** The memory after the last measured request. */
-  readonly memoryAfter: MemoryFigures;
+  readonly memoryAfter: MemoryStats;
 }
 
 export interface Machine {
@@ -101,7 +101,7 @@ export interface LatencySummary {
   readonly curve: readonly (readonly [number, number])[];
 }
 
-export interface OperationFigures {
+export interface OperationStats {
   readonly answered: number;
   /** The replies per second within the measured phase. */
   readonly perSecond: number;
@@ -170,7 +170,7 @@ export interface Recovery {
   readonly wholeAtMs: number | null;
 }
 
-export interface MemoryFigures {
+export interface MemoryStats {
   readonly entries: number;
   /** The size of one copy of these entries' keys and values. */
   readonly payloadBytes: number;

@@ -3,11 +3,11 @@ import type { ClusterReport } from '../../service/reports/cluster-report.js';
 import { describeShape, toleratedFailures, type ClusterShape } from '../cluster/shape.js';
 import { SpawnedCluster } from '../cluster/spawned-cluster.js';
 import { DcacheConnection } from '../run/cache-connection.js';
-import type { Contender } from './rival.js';
+import type { BenchSystem } from './rival.js';
 
 const TIMEOUT_MS = 20_000;
 
-export async function startDcache(shape: ClusterShape, version: string, signal: AbortSignal): Promise<Contender> {
+export async function startDcache(shape: ClusterShape, version: string, signal: AbortSignal): Promise<BenchSystem> {
   const cluster = await SpawnedCluster.start(shape, { signal });
   const connection = new DcacheConnection(cluster.endpoints, TIMEOUT_MS);
   const bytesOf = (report: ClusterReport | undefined): number =>

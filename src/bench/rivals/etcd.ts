@@ -8,8 +8,8 @@ import { BinaryReader, BinaryWriter } from '@bufbuild/protobuf/wire';
 import { DcacheError } from '../../base/errors.js';
 import { freePorts } from '../cluster/free-ports.js';
 import { NodeProcess } from '../cluster/node-process.js';
-import { makeTemporaryFolder, removeTemporaryFolder } from '../cluster/temporary-folder.js';
-import { untilReady, versionOf, type Contender } from './rival.js';
+import { makeTempDir, removeTempDir } from '../cluster/temporary-folder.js';
+import { untilReady, versionOf, type BenchSystem } from './rival.js';
 
 const PUT = '/etcdserverpb.KV/Put';
 const RANGE = '/etcdserverpb.KV/Range';
@@ -23,12 +23,12 @@ export function etcdVersion(): string | undefined {
   return versionOf('etcd');
 }
 
-export class EtcdCluster implements Contender {
+export class EtcdCluster implements BenchSystem {
   readonly name: string;
   readonly version = etcdVersion() ?? '';
   readonly tolerates: number;
   readonly processes: number;
-  private readonly folder = makeTemporaryFolder('etcd');
+  private readonly folder = makeTempDir('etcd');
   private nodes: NodeProcess[] = [];
   private channels: Client[] = [];
   private leader: Client | undefined;
@@ -81,7 +81,7 @@ export class EtcdCluster implements Contender {
   async close(): Promise<void> {
     for (const channel of this.channels) channel.close();
     await Promise.all(this.nodes.map((node) => node.kill()));
-    removeTemporaryFolder(this.folder);
+    removeTempDir(this.folder);
   }
 
   private async startNodes(nodes: number, signal: AbortSignal): Promise<void> {
@@ -124,7 +124,7 @@ export function openEtcdChannel(address: string): Client {
 async function findLeader(channels: readonly Client[]): Promise<Client | undefined> {
   for (const channel of channels) {
     const status = await unary(channel, STATUS, Buffer.alloc(0)).catch(() => undefined); // It is not up yet.
-    if (status !== undefined && leads(status)) return channel;
+    if (status !== undefined && isLeader(status)) return channel;
   }
   return undefined;
 }
@@ -133,17 +133,17 @@ async function findLeader(channels: readonly Client[]): Promise<Client | undefin
  * Returns whether a StatusResponse comes from the leader. Field 1 is the header, whose field 2 is the member's id;
  * field 4 is the leader's id.
  */
-function leads(status: Buffer): boolean {
+function isLeader(status: Buffer): boolean {
   const header = fieldOf(new BinaryReader(status), 1, (reader) => reader.bytes());
   const leader = fieldOf(new BinaryReader(status), 4, (reader) => reader.uint64().toString());
   const member = header && fieldOf(new BinaryReader(header), 2, (reader) => reader.uint64().toString());
   return leader !== undefined && leader === member;
 }
 
-function fieldOf<T>(reader: BinaryReader, wanted: number, read: (reader: BinaryReader) => T): T | undefined {
+function fieldOf<T>(reader: BinaryReader, fieldNumber: number, read: (reader: BinaryReader) => T): T | undefined {
   while (reader.pos < reader.len) {
     const [field, type] = reader.tag();
-    if (field === wanted) return read(reader);
+    if (field === fieldNumber) return read(reader);
     reader.skip(type);
   }
   return undefined;

@@ -2,8 +2,8 @@
 import { join } from 'node:path';
 import { freePorts } from '../cluster/free-ports.js';
 import { NodeProcess } from '../cluster/node-process.js';
-import { makeTemporaryFolder, removeTemporaryFolder } from '../cluster/temporary-folder.js';
-import { missingClient, untilReady, versionOf, type Contender } from './rival.js';
+import { makeTempDir, removeTempDir } from '../cluster/temporary-folder.js';
+import { missingClient, untilReady, versionOf, type BenchSystem } from './rival.js';
 
 /** The capacity in MiB, large enough that nothing is evicted. */
 const CAPACITY_MIB = 4096;
@@ -16,11 +16,11 @@ export function memcachedVersion(): string | undefined {
 }
 
 /** Starts memcached. Rejects with CONFIG_INVALID if memjs is not installed. */
-export async function startMemcached(signal: AbortSignal): Promise<Contender> {
+export async function startMemcached(signal: AbortSignal): Promise<BenchSystem> {
   const { default: memjs } = await import('memjs').catch((error: unknown) => {
     throw missingClient('memjs', 'memcached', error);
   });
-  const folder = makeTemporaryFolder('memcached');
+  const folder = makeTempDir('memcached');
   const [port = 0] = await freePorts(1);
   // memcached refuses to run as root without `-u`. It uses no files.
   const user = process.getuid?.() === 0 ? ['-u', 'root'] : [];
@@ -37,7 +37,7 @@ export async function startMemcached(signal: AbortSignal): Promise<Contender> {
   const stop = async (): Promise<void> => {
     client.close();
     await server.kill();
-    removeTemporaryFolder(folder);
+    removeTempDir(folder);
   };
   try {
     await untilReady('memcached', signal, stats);

@@ -10,9 +10,9 @@ import { join } from 'node:path';
 import type { Redis } from 'ioredis';
 import { freePorts } from '../cluster/free-ports.js';
 import { NodeProcess } from '../cluster/node-process.js';
-import { makeTemporaryFolder, removeTemporaryFolder } from '../cluster/temporary-folder.js';
+import { makeTempDir, removeTempDir } from '../cluster/temporary-folder.js';
 import { OwnConnections, SharedWaits } from './redis-waits.js';
-import { type Contender, untilReady, versionOf } from './rival.js';
+import { type BenchSystem, untilReady, versionOf } from './rival.js';
 
 export function redisVersion(): string | undefined {
   return versionOf('redis-server');
@@ -23,7 +23,7 @@ export function redisVersion(): string | undefined {
  * @param connections The pool size if each request has its own connection and each SET its own WAIT; 0 if requests
  *   share both.
  */
-export async function startRedis(replicas: number, connections: number, signal: AbortSignal): Promise<Contender> {
+export async function startRedis(replicas: number, connections: number, signal: AbortSignal): Promise<BenchSystem> {
   const { Redis } = await import('ioredis');
   const servers = await startRedisServers(replicas, signal);
   const { ports, pids } = servers;
@@ -119,34 +119,34 @@ export interface TlsFiles {
  * Starts the servers and resolves when all replicas are replicating.
  * @param replicas The number of replicas; 0 starts only the primary.
  * @param tls If given, the servers accept only TLS.
- * @param ofPrimary Additional flags for the primary.
+ * @param primaryFlags Additional flags for the primary.
  * @param program A server that accepts Redis flags, such as `valkey-server`.
  */
 export async function startRedisServers(
   replicas: number,
   signal: AbortSignal,
   tls?: TlsFiles,
-  ofPrimary: readonly string[] = [],
+  primaryFlags: readonly string[] = [],
   program = 'redis-server',
 ): Promise<RedisServers> {
   const { Redis } = await import('ioredis');
-  const folder = makeTemporaryFolder('redis');
+  const folder = makeTempDir('redis');
   const ports = await freePorts(1 + replicas);
   const [primaryPort = 0] = ports;
   const processes = ports.map((port) => {
     const listener =
       tls === undefined ? ['--port', String(port)] : ['--port', '0', '--tls-port', String(port), ...flagsOf(tls)];
     const listenFlags = [...listener, '--bind', '127.0.0.1', '--dir', folder];
-    const role = port === primaryPort ? ofPrimary : ['--replicaof', '127.0.0.1', String(primaryPort)];
+    const role = port === primaryPort ? primaryFlags : ['--replicaof', '127.0.0.1', String(primaryPort)];
     const command = [program, ...listenFlags, ...MEMORY_ONLY, ...role];
     return new NodeProcess(`redis on ${port}`, command, join(folder, `${port}.log`));
   });
   const stop = async (): Promise<void> => {
     await Promise.all(processes.map((process) => process.kill()));
-    removeTemporaryFolder(folder);
+    removeTempDir(folder);
   };
-  const safe = tls === undefined ? {} : { tls: { ca: readFileSync(tls.ca) } };
-  const primary = new Redis({ host: '127.0.0.1', port: primaryPort, maxRetriesPerRequest: null, ...safe });
+  const tlsOptions = tls === undefined ? {} : { tls: { ca: readFileSync(tls.ca) } };
+  const primary = new Redis({ host: '127.0.0.1', port: primaryPort, maxRetriesPerRequest: null, ...tlsOptions });
   primary.on('error', () => undefined); // The client reconnects until the primary is up.
   try {
     await untilReady('redis', signal, async () => {

@@ -6,7 +6,7 @@ import { spawnSync } from 'node:child_process';
 import { DcacheError } from '../../base/errors.js';
 import type { CacheConnection } from '../run/cache-connection.js';
 
-export interface Contender extends CacheConnection {
+export interface BenchSystem extends CacheConnection {
   /** The name shown in tables, such as "ecc RS(3,2)" or "redis, 2 replicas, WAIT 2". */
   readonly name: string;
   readonly version: string;
@@ -59,11 +59,11 @@ export async function untilReady<T>(
  * Creates the error for a missing client library that a source checkout has but the published package does not depend
  * on.
  */
-export function missingClient(library: string, rival: string, cause: unknown): DcacheError {
+export function missingClient(library: string, system: string, cause: unknown): DcacheError {
   return new DcacheError(
     'CONFIG_INVALID',
-    `a comparison with ${rival} needs the package ${library}, which cannot be loaded: npm install ` +
-      `${library}, or exclude ${rival} with --only`,
+    `a comparison with ${system} needs the package ${library}, which cannot be loaded: npm install ` +
+      `${library}, or exclude ${system} with --only`,
     { cause },
   );
 }

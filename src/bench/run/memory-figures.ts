@@ -1,7 +1,7 @@
 /** Measures the memory that a cluster holds for a benchmark's entries, next to the theoretical minimum. */
 import type { ClusterReport } from '../../service/reports/cluster-report.js';
 import { residentBytesOf } from '../measure/proc.js';
-import type { MemoryFigures, TargetDescription } from '../report/run-report.js';
+import type { MemoryStats, TargetDescription } from '../report/run-report.js';
 import { KEY_BYTES } from '../workload/entries.js';
 import type { RunTarget } from './run-target.js';
 import { pause } from './stop-signals.js';
@@ -23,7 +23,7 @@ export async function settledMemory(
   { entries, valueBytes }: { readonly entries: number; readonly valueBytes: number },
   base: ClusterReport | undefined,
   signal: AbortSignal,
-): Promise<MemoryFigures> {
+): Promise<MemoryStats> {
   const deadlineMs = performance.now() + SETTLE_DEADLINE_MS;
   let report = await target.report();
   for (let same = 0; same < SETTLED_POLLS && performance.now() < deadlineMs;) {
@@ -47,7 +47,7 @@ export async function settledMemory(
 function boundsOf(
   { mode, nodes, k, m, tolerates }: TargetDescription,
   payloadBytes: number,
-): Pick<MemoryFigures, 'floorBytes' | 'replicationBytes'> {
+): Pick<MemoryStats, 'floorBytes' | 'replicationBytes'> {
   const copies = mode === 'ecc' && k !== undefined && m !== undefined ? (k + m) / k : nodes;
   return { floorBytes: copies * payloadBytes, replicationBytes: (tolerates + 1) * payloadBytes };
 }

@@ -47,7 +47,7 @@ export interface RunEvents {
   /** Reports `done` of `total`, in keys while loading and in ms, including the warm-up, while measuring. */
   readonly onProgress: (phase: 'load' | 'measure', done: number, total: number, note: string) => void;
   readonly onFault: (step: FaultStep) => void;
-  readonly onWhole: (recovery: Recovery) => void;
+  readonly onRecovered: (recovery: Recovery) => void;
 }
 
 /** Keeps a client whose requests fail immediately from spinning. */
@@ -124,11 +124,11 @@ async function loadKeys(
 }
 
 async function removeKeys({ client }: DcacheConnection, count: number): Promise<void> {
-  const unstoppable = { signal: new AbortController().signal, onProgress: () => undefined };
-  await inBatches(count, KEY_BYTES, unstoppable, (numbers) => client.mdel(numbers.map(keyOf)));
+  const uncancellable = { signal: new AbortController().signal, onProgress: () => undefined };
+  await inBatches(count, KEY_BYTES, uncancellable, (numbers) => client.mdel(numbers.map(keyOf)));
 }
 
-interface Means {
+interface MeasureDeps {
   readonly connection: DcacheConnection;
   readonly keys: KeySpace;
   readonly values: Values;
@@ -151,7 +151,7 @@ async function measure(
   target: RunTarget,
   plan: RunPlan,
   events: RunEvents,
-  { connection, keys, values }: Means,
+  { connection, keys, values }: MeasureDeps,
   signal: AbortSignal,
 ): Promise<Measured> {
   const startsAtMs = performance.now();
@@ -168,8 +168,8 @@ async function measure(
       await new Promise((resolve) => setTimeout(resolve, PAUSE_AFTER_FAILURE_MS));
     }
   };
-  const over = new AbortController();
-  const whileMeasuring = AbortSignal.any([signal, over.signal]);
+  const finished = new AbortController();
+  const whileMeasuring = AbortSignal.any([signal, finished.signal]);
   const sampler = new NodeSampler({
     nodeIds: target.nodeIds,
     intervalMs: plan.windowMs,
@@ -179,7 +179,7 @@ async function measure(
     pids: (report) => target.pids(report),
   });
   const faults = new FaultRunner(target, beginsAtMs, events);
-  const runningFaults = unlessAborted(faults.run(plan.faults, whileMeasuring), over.signal);
+  const runningFaults = unlessAborted(faults.run(plan.faults, whileMeasuring), finished.signal);
   const progress = setInterval(() => {
     const nowMs = performance.now();
     const { answered = 0, failed = 0, p50Ms = 0, p99Ms = 0 } = recorder.newest(nowMs) ?? {};
@@ -198,7 +198,7 @@ async function measure(
     signal.throwIfAborted();
   } finally {
     clearInterval(progress);
-    over.abort(new DcacheError('CANCELLED', 'the run is over'));
+    finished.abort(new DcacheError('CANCELLED', 'the run is over'));
     await sampler.stop();
   }
   await runningFaults;
@@ -219,14 +219,14 @@ function drive(load: LoadDescription, startsAtMs: number, span: Span, send: Send
 }
 
 /**
- * Awaits `work` and ignores its failure once `over` is aborted, since work still in progress then was abandoned on
+ * Awaits `work` and ignores its failure once `finished` is aborted, since work still in progress then was abandoned on
  * purpose.
  */
-async function unlessAborted(work: Promise<void>, over: AbortSignal): Promise<void> {
+async function unlessAborted(work: Promise<void>, finished: AbortSignal): Promise<void> {
   try {
     await work;
   } catch (error) {
-    if (!over.aborted) throw error;
+    if (!finished.aborted) throw error;
   }
 }
 
@@ -239,7 +239,7 @@ const POLL_MS = 200;
 
 interface FaultEvents {
   readonly onFault: (step: FaultStep) => void;
-  readonly onWhole: (recovery: Recovery) => void;
+  readonly onRecovered: (recovery: Recovery) => void;
 }
 
 /**
@@ -250,13 +250,13 @@ class FaultRunner {
   readonly faults: FaultRecord[] = [];
   private readonly recovered: Recovery[] = [];
   private readonly target: RunTarget;
-  private readonly beginsAtMs: number;
+  private readonly measureStartMs: number;
   private readonly events: FaultEvents;
 
-  /** @param beginsAtMs The start of the measured phase, on the `performance` clock. */
-  constructor(target: RunTarget, beginsAtMs: number, events: FaultEvents) {
+  /** @param measureStartMs The start of the measured phase, on the `performance` clock. */
+  constructor(target: RunTarget, measureStartMs: number, events: FaultEvents) {
     this.target = target;
-    this.beginsAtMs = beginsAtMs;
+    this.measureStartMs = measureStartMs;
     this.events = events;
   }
 
@@ -268,7 +268,7 @@ class FaultRunner {
   async run(steps: readonly FaultStep[], signal: AbortSignal): Promise<void> {
     const watches: Promise<void>[] = [];
     for (const step of steps) {
-      await pause(Math.max(0, this.beginsAtMs + step.atMs - performance.now()), signal);
+      await pause(Math.max(0, this.measureStartMs + step.atMs - performance.now()), signal);
       const atMs = this.now();
       await this.target.execute?.(step);
       this.faults.push({ type: step.type, nodes: nodesOf(step), plannedAtMs: step.atMs, atMs });
@@ -279,21 +279,21 @@ class FaultRunner {
   }
 
   private now(): number {
-    return Math.round(performance.now() - this.beginsAtMs);
+    return Math.round(performance.now() - this.measureStartMs);
   }
 
   private async watch(nodeId: string, signal: AbortSignal): Promise<void> {
     const index = this.recovered.length;
-    const begun: Recovery = { nodeId, restartedAtMs: this.now(), wholeAtMs: null };
-    this.recovered.push(begun);
+    const recovery: Recovery = { nodeId, restartedAtMs: this.now(), wholeAtMs: null };
+    this.recovered.push(recovery);
     let before: ClusterReport | undefined;
     while (!signal.aborted) {
       await pause(POLL_MS, signal);
       const report = await this.target.report();
       if (report !== undefined && before !== undefined && isFullyRedundant(report, committedIn(before))) {
-        const done = { ...begun, wholeAtMs: this.now() };
+        const done = { ...recovery, wholeAtMs: this.now() };
         this.recovered[index] = done;
-        this.events.onWhole(done);
+        this.events.onRecovered(done);
         return;
       }
       before = report;

@@ -25,7 +25,7 @@ export interface RunTarget {
   stop(): Promise<void>;
 }
 
-const ASK_TIMEOUT_MS = 2_000;
+const REQUEST_TIMEOUT_MS = 2_000;
 
 export interface SpawnTargetOptions {
   /** Puts a proxy in front of every node, which `cut` requires. */
@@ -36,7 +36,7 @@ export interface SpawnTargetOptions {
 /** Starts a cluster for the run. Rejects with INVALID_ARGUMENT if links cannot be cut on this platform. */
 export async function spawnTarget(shape: ClusterShape, options: SpawnTargetOptions): Promise<RunTarget> {
   const { proxied, signal } = options;
-  if (proxied) LinkProxies.refuseWhereImpossible();
+  if (proxied) LinkProxies.requirePlatformSupport();
   const cluster = await SpawnedCluster.start(shape, { network: proxied ? new LinkProxies() : undefined, signal });
   return {
     description: { kind: 'spawned', ...describe(shape), proxied },
@@ -63,11 +63,11 @@ export async function runningTarget(
   const ecc = nodes.find((node) => node.ecc !== undefined)?.ecc;
   const code = map === undefined ? undefined : ecc && { k: ecc.k, m: ecc.m };
   const shape: ClusterShape = { mode: map === undefined ? 'raft' : 'ecc', nodes: nodes.length, code };
-  const dumb = nodes.find(({ up, notServing }) => up && notServing !== '');
-  if (dumb !== undefined)
+  const notServingNode = nodes.find(({ up, notServing }) => up && notServing !== '');
+  if (notServingNode !== undefined)
     throw new DcacheError(
       'NOT_ENOUGH_NODES',
-      `${dumb.nodeId} is not serving: ${dumb.notServing}; see \`dcache cluster status\``,
+      `${notServingNode.nodeId} is not serving: ${notServingNode.notServing}; see \`dcache cluster status\``,
     );
   return {
     description: { kind: 'running', ...describe(shape), proxied: false },
@@ -88,7 +88,7 @@ function describe(shape: ClusterShape): Omit<TargetDescription, 'kind' | 'proxie
 async function firstReport(endpoints: readonly string[], dialer: Dialer): Promise<ClusterReport> {
   for (const address of endpoints) {
     try {
-      return await fetchClusterReport(address, ASK_TIMEOUT_MS, dialer);
+      return await fetchClusterReport(address, REQUEST_TIMEOUT_MS, dialer);
     } catch (error) {
       if (!(error instanceof DcacheError)) throw error; // The next node may be up.
     }

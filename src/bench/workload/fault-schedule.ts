@@ -28,8 +28,8 @@ const UNITS_MS = { ms: 1, s: 1_000, m: 60_000 } as const;
 const TIME = String.raw`(\d+(?:\.\d+)?)(ms|s|m)`;
 const NODE = String.raw`([A-Za-z0-9_.]+)`;
 const AT = new RegExp(`^${NODE}@${TIME}$`);
-const FOR_A_WHILE = new RegExp(`^${NODE}@${TIME}\\+${TIME}$`);
-const BETWEEN = new RegExp(`^${NODE}-${NODE}@${TIME}\\+${TIME}$`);
+const NODE_INTERVAL = new RegExp(`^${NODE}@${TIME}\\+${TIME}$`);
+const LINK_INTERVAL = new RegExp(`^${NODE}-${NODE}@${TIME}\\+${TIME}$`);
 
 /**
  * Returns the steps in time order. Throws INVALID_ARGUMENT for a fault that cannot be parsed or executed.
@@ -117,7 +117,7 @@ function parseAt(type: 'kill' | 'restart', text: string): FaultStep {
 }
 
 function parsePause(text: string): FaultStep[] {
-  const [, nodeId, time, unit, length, lengthUnit] = FOR_A_WHILE.exec(text) ?? [];
+  const [, nodeId, time, unit, length, lengthUnit] = NODE_INTERVAL.exec(text) ?? [];
   if (nodeId === undefined) throw invalid(`--pause is "${text}"; it must be NODE@TIME+LENGTH, like n3@5s+3s`);
   const atMs = toMs(time, unit);
   return [
@@ -127,7 +127,7 @@ function parsePause(text: string): FaultStep[] {
 }
 
 function parseCut(text: string): FaultStep[] {
-  const [, one, other, time, unit, length, lengthUnit] = BETWEEN.exec(text) ?? [];
+  const [, one, other, time, unit, length, lengthUnit] = LINK_INTERVAL.exec(text) ?? [];
   if (one === undefined || other === undefined)
     throw invalid(`--cut is "${text}"; it must be NODE-NODE@TIME+LENGTH, like n1-n2@8s+4s`);
   if (one === other) throw invalid(`--cut is "${text}"; a node cannot be partitioned from itself`);

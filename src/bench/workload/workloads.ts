@@ -22,16 +22,16 @@ export interface Workload {
 }
 
 /** The parameters with which this project's predecessor was measured. */
-const FORERUNNER = { distribution: 'uniform', keys: 10_000, valueBytes: 100 } as const;
+const LEGACY_DEFAULTS = { distribution: 'uniform', keys: 10_000, valueBytes: 100 } as const;
 /**
  * The parameters of Cooper et al., "Benchmarking Cloud Serving Systems with YCSB", SoCC 2010, whose records are 1 KB.
  */
 const YCSB = { keys: 100_000, valueBytes: 1024 } as const;
 
 export const WORKLOADS: readonly Workload[] = [
-  { name: 'forerunner-a', summary: 'half sets, half gets', mix: { set: 50, get: 50 }, ...FORERUNNER },
-  { name: 'forerunner-b', summary: '5% sets, 95% gets', mix: { set: 5, get: 95 }, ...FORERUNNER },
-  { name: 'forerunner-c', summary: 'sets only', mix: { set: 100 }, ...FORERUNNER },
+  { name: 'forerunner-a', summary: 'half sets, half gets', mix: { set: 50, get: 50 }, ...LEGACY_DEFAULTS },
+  { name: 'forerunner-b', summary: '5% sets, 95% gets', mix: { set: 5, get: 95 }, ...LEGACY_DEFAULTS },
+  { name: 'forerunner-c', summary: 'sets only', mix: { set: 100 }, ...LEGACY_DEFAULTS },
   { name: 'ycsb-a', summary: 'half gets, half sets', mix: { get: 50, set: 50 }, distribution: 'zipfian', ...YCSB },
   { name: 'ycsb-b', summary: '95% gets, 5% sets', mix: { get: 95, set: 5 }, distribution: 'zipfian', ...YCSB },
   { name: 'ycsb-c', summary: 'gets only', mix: { get: 100 }, distribution: 'zipfian', ...YCSB },

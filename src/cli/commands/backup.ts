@@ -1,7 +1,7 @@
-import { LeftOut } from '../../base/left-out.js';
+import { OmissionReport } from '../../base/left-out.js';
 import { allowFlag } from '../flags/allow-flag.js';
 import { Args, Flags } from '@oclif/core';
-import { presentBytes } from '../../base/amounts.js';
+import { formatBytes } from '../../base/amounts.js';
 import { DcacheError } from '../../base/errors.js';
 import { RDB_FORMATS, writeRdb } from '../../redis/rdb/write-rdb.js';
 import { BaseCommand, connectionFlags } from '../base-command.js';
@@ -10,9 +10,9 @@ import { startProgress } from '../output/progress.js';
 import { openCapture } from '../transfer/backup/open-capture.js';
 
 /** Reading the nodes and writing the file each take this part of the progress bar. */
-const HALF = 500;
+const PHASE_WEIGHT = 500;
 
-const MOMENTS = {
+const CONSISTENCY_LABELS = {
   cluster: 'the whole cluster at one moment',
   partition: 'each partition at its own moment, with every transaction complete',
 } as const;
@@ -59,19 +59,22 @@ export default class Backup extends BaseCommand {
         throw new DcacheError('INVALID_ARGUMENT', 'the backup and --json cannot share stdout; specify a file');
       if (file.isStdout && process.stdout.isTTY)
         throw new DcacheError('INVALID_ARGUMENT', 'a backup is binary; redirect stdout, or specify a file');
-      const progress = await startProgress(2 * HALF, !this.jsonEnabled());
-      const leftOut = new LeftOut();
+      const progress = await startProgress(2 * PHASE_WEIGHT, !this.jsonEnabled());
+      const omissions = new OmissionReport();
       let [bytes, keys] = [0, 0];
       let capture;
       try {
         capture = await openCapture(flags, {
-          tempDir: flags['temp-dir'] ?? file.temporaryFolder,
-          onProgress: (done, total) => progress.update((HALF * done) / total, `${presentBytes(done)} read`),
+          tempDir: flags['temp-dir'] ?? file.tempDir,
+          onProgress: (done, total) => progress.update((PHASE_WEIGHT * done) / total, `${formatBytes(done)} read`),
         });
-        for await (const chunk of writeRdb(capture, format, leftOut, () => keys++)) {
+        for await (const chunk of writeRdb(capture, format, omissions, () => keys++)) {
           file.write(chunk);
           bytes += chunk.length;
-          progress.update(HALF + (HALF * keys) / Math.max(1, capture.keyCount), `${presentBytes(bytes)} written`);
+          progress.update(
+            PHASE_WEIGHT + (PHASE_WEIGHT * keys) / Math.max(1, capture.keyCount),
+            `${formatBytes(bytes)} written`,
+          );
         }
       } finally {
         progress.stop();
@@ -80,11 +83,11 @@ export default class Backup extends BaseCommand {
       file.commit();
 
       const { moment, atMs, libraries, groupsWithLoss } = capture;
-      const written = `${keys} ${keys === 1 ? 'key' : 'keys'} (${presentBytes(bytes)}) written`;
-      const when = `${MOMENTS[moment]}, ${new Date(atMs).toISOString()}`;
+      const written = `${keys} ${keys === 1 ? 'key' : 'keys'} (${formatBytes(bytes)}) written`;
+      const when = `${CONSISTENCY_LABELS[moment]}, ${new Date(atMs).toISOString()}`;
       if (file.isStdout) this.logToStderr(`${written}: ${when}`);
       else this.log(`${written} to ${args.file}: ${when}`);
-      for (const line of leftOut.lines()) this.logToStderr(line);
+      for (const line of omissions.lines()) this.logToStderr(line);
       if (groupsWithLoss.length > 0)
         this.logToStderr(`warning: groups that lost data before this backup: ${groupsWithLoss.join(', ')}`);
       const result = {
@@ -95,10 +98,10 @@ export default class Backup extends BaseCommand {
         bytes,
         moment,
         atMs,
-        ...leftOut.toJSON(),
+        ...omissions.toJSON(),
         groupsWithLoss,
       };
-      leftOut.check(flags.allow, true, result);
+      omissions.check(flags.allow, true, result);
       return result;
     } finally {
       file.close();

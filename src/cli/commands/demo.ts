@@ -2,12 +2,12 @@ import { Flags } from '@oclif/core';
 import type { DemoEvents, DemoMemory, DemoResult } from '../../bench/demo/demo.js';
 import { BaseCommand } from '../base-command.js';
 import { inRange } from '../flags/bench-flags.js';
-import { progressMaker, type Progress } from '../output/progress.js';
-import { presentBytes } from '../../base/amounts.js';
+import { progressFactory, type Progress } from '../output/progress.js';
+import { formatBytes } from '../../base/amounts.js';
 
 const MAX_VALUES = 10_000_000;
 /** The width of the longer of the two bars that compare memory use. */
-const BAR = 48;
+const BAR_WIDTH = 48;
 
 export default class Demo extends BaseCommand {
   static override summary = 'Watch a temporary cluster lose two of five nodes without losing data, in about a minute';
@@ -26,7 +26,7 @@ export default class Demo extends BaseCommand {
     // The import is lazy, so that other commands start faster.
     const { runDemo } = await import('../../bench/demo/demo.js');
     const { untilStopped } = await import('../../bench/run/stop-signals.js');
-    const printer = new DemoPrinter((line) => this.advise(line), await progressMaker(!this.jsonEnabled()));
+    const printer = new DemoPrinter((line) => this.printNotice(line), await progressFactory(!this.jsonEnabled()));
     try {
       return await untilStopped((signal) => runDemo(values, printer, signal)).then((result) => {
         printer.onFact('The nodes are stopped and their data removed. To start your own cluster: dcache cluster start');
@@ -42,7 +42,7 @@ export default class Demo extends BaseCommand {
 class DemoPrinter implements DemoEvents {
   private readonly print: (line: string) => void;
   private readonly start: (total: number) => Progress;
-  private chapter = 0;
+  private stage = 0;
   private bar: Progress | undefined;
 
   constructor(print: (line: string) => void, start: (total: number) => Progress) {
@@ -52,7 +52,7 @@ class DemoPrinter implements DemoEvents {
 
   readonly onChapter = (title: string): void => {
     this.stop();
-    this.print(`${this.chapter === 0 ? '' : '\n'}${++this.chapter}. ${title}`);
+    this.print(`${this.stage === 0 ? '' : '\n'}${++this.stage}. ${title}`);
   };
 
   readonly onProgress = (done: number, total: number, note: string): void => {
@@ -68,9 +68,9 @@ class DemoPrinter implements DemoEvents {
   readonly onLoaded = ({ heldBytes, replicatedBytes, copies, payloadBytes }: DemoMemory): void => {
     const longest = Math.max(heldBytes, replicatedBytes);
     const line = (name: string, bytes: number): string =>
-      `${name.padEnd(18)} ${'█'.repeat(Math.max(1, Math.round((bytes / longest) * BAR))).padEnd(BAR)} ${presentBytes(bytes)}`;
+      `${name.padEnd(18)} ${'█'.repeat(Math.max(1, Math.round((bytes / longest) * BAR_WIDTH))).padEnd(BAR_WIDTH)} ${formatBytes(bytes)}`;
     this.onFact(
-      `Keys and values total ${presentBytes(payloadBytes)}. Memory needed to tolerate the loss of any two nodes:`,
+      `Keys and values total ${formatBytes(payloadBytes)}. Memory needed to tolerate the loss of any two nodes:`,
     );
     this.onFact(line('dcache, in total', heldBytes));
     this.onFact(line(`${copies} full copies`, replicatedBytes));

@@ -12,8 +12,8 @@ import { readMachineLimits } from '../../platform/system/machine-limits.js';
 import { BaseCommand, connectionFlags, parseDuration, splitEndpoints } from '../base-command.js';
 import { checkOwnCertificate, fetchCertificate } from '../doctor/certificate-checks.js';
 import { checkCluster, type ClusterProbe } from '../doctor/cluster-checks.js';
-import { presentFindings } from '../doctor/finding.js';
-import { checkAddons, checkDataFolder, checkLimits, checkNode, checkPorts } from '../doctor/machine-checks.js';
+import { formatFindings } from '../doctor/finding.js';
+import { checkAddons, checkDataDir, checkLimits, checkNode, checkPorts } from '../doctor/machine-checks.js';
 import { credentialsOf } from '../flags/credentials.js';
 
 export default class Doctor extends BaseCommand {
@@ -51,8 +51,8 @@ export default class Doctor extends BaseCommand {
     const { tls } = credentialsOf(flags);
     const own = typeof tls === 'object' && tls.cert !== undefined ? [checkOwnCertificate(tls.cert, Date.now())] : [];
     const runsNode = (address: string): Promise<boolean> => answers(probe.nodeReport(address));
-    const [dataFolder, ports, cluster] = await Promise.all([
-      checkDataFolder(resolveDataDir(flags['data-dir'])),
+    const [dataDir, ports, cluster] = await Promise.all([
+      checkDataDir(resolveDataDir(flags['data-dir'])),
       checkPorts(flags.nodes, runsNode, flags['base-port']),
       checkCluster(splitEndpoints(flags.endpoints), probe, named),
     ]);
@@ -60,12 +60,12 @@ export default class Doctor extends BaseCommand {
       checkNode(),
       ...checkAddons(),
       ...checkLimits(readMachineLimits()),
-      dataFolder,
+      dataDir,
       ...ports,
       ...own,
       ...cluster,
     ];
-    this.advise(presentFindings(findings));
+    this.printNotice(formatFindings(findings));
     if (findings.some(({ state }) => state === 'problem')) process.exitCode = EXIT_NEGATIVE;
     return { findings };
   }

@@ -1,7 +1,7 @@
 import { Flags, type Interfaces } from '@oclif/core';
 import { tmpdir } from 'node:os';
 import { asDcacheError, DcacheError, EXIT_NEGATIVE } from '../../base/errors.js';
-import { counted, LeftOut } from '../../base/left-out.js';
+import { counted, OmissionReport } from '../../base/left-out.js';
 import { BaseCommand, connectionFlags, parseDuration } from '../base-command.js';
 import { allowFlag } from '../flags/allow-flag.js';
 import { scratchOf } from '../flags/temp-dir-flag.js';
@@ -131,16 +131,16 @@ export default class Migrate extends BaseCommand {
     );
     try {
       const { keyCount, moment } = capture;
-      const leftOut = new LeftOut();
+      const omissions = new OmissionReport();
       if (flags.replace) await clearRedis(redis.primaries);
       const written = await this.withProgress(keyCount, (progress) =>
-        copyToRedis(capture, redis.primaries, leftOut, progress),
+        copyToRedis(capture, redis.primaries, omissions, progress),
       );
       const scope = moment === 'cluster' ? 'the cluster' : 'each partition';
       return this.finish(
         `${counted(written, 'key', 'keys')} copied, with ${scope} as of one moment`,
         { written, moment },
-        leftOut,
+        omissions,
         flags,
       );
     } finally {
@@ -148,11 +148,11 @@ export default class Migrate extends BaseCommand {
     }
   }
 
-  private finish(summary: string, result: object, leftOut: LeftOut, { allow, to }: MigrateFlags): object {
+  private finish(summary: string, result: object, omissions: OmissionReport, { allow, to }: MigrateFlags): object {
     this.log(summary);
-    for (const line of leftOut.lines()) this.logToStderr(line);
-    leftOut.check(allow, to !== undefined, result);
-    return { ...result, ...leftOut.toJSON() };
+    for (const line of omissions.lines()) this.logToStderr(line);
+    omissions.check(allow, to !== undefined, result);
+    return { ...result, ...omissions.toJSON() };
   }
 
   private async withProgress<Result>(

@@ -1,6 +1,6 @@
 import { Args, Flags } from '@oclif/core';
 import { DcacheError } from '../../base/errors.js';
-import { counted, LeftOut } from '../../base/left-out.js';
+import { counted, OmissionReport } from '../../base/left-out.js';
 import { BaseCommand, connectionFlags } from '../base-command.js';
 import { allowFlag } from '../flags/allow-flag.js';
 import { scratchOf, tempDirFlag } from '../flags/temp-dir-flag.js';
@@ -46,16 +46,16 @@ export default class Restore extends BaseCommand {
         'restore reads a file or stdin; dcache migrate --from copies a running Redis',
       );
     const input = await openInput(args.file);
-    if (input.files[0]?.head === '' && !input.isOfRedis)
+    if (input.files[0]?.head === '' && !input.isRedisSource)
       throw new DcacheError('DATA_CORRUPT', `${input.name} is empty`);
-    if (!input.isOfRedis) {
+    if (!input.isRedisSource) {
       throw new DcacheError(
         'INVALID_ARGUMENT',
         `${input.name} is not an RDB or AOF file. Decompress it if it is compressed other than with gzip; dcache kv load reads JSON lines and tables`,
       );
     }
     const startedAtMs = performance.now();
-    const leftOut = new LeftOut();
+    const leftOut = new OmissionReport();
     const mode = flags.replace ? 'replace' : flags.merge ? 'merge' : 'empty';
     const showsProgress = !this.jsonEnabled();
     const reportEvictions = await watchEvictions(flags);

@@ -2,10 +2,10 @@ import { asDcacheError } from '../../base/errors.js';
 import { fetchActivity } from '../../net/grpc/cluster-client.js';
 import { handleInterrupt } from '../../platform/system/stop-signals.js';
 import { FINDINGS_MS, overviewOf, type Overview } from '../../service/reports/status/overview.js';
-import { WORDS } from '../../service/reports/status/words.js';
-import { askCluster } from '../ask-cluster.js';
+import { GLOSSARY } from '../../service/reports/status/words.js';
+import { callCluster } from '../ask-cluster.js';
 import { BaseCommand, connectionFlags } from '../base-command.js';
-import { reaching } from '../hints/connection-hints.js';
+import { withConnectionFlags } from '../hints/connection-hints.js';
 import { isStdoutClosed, terminalWidth } from '../output/output.js';
 import { reportSource, type ReportSource } from '../report-source.js';
 import { COLUMNS, overviewTables } from '../tables/overview-tables.js';
@@ -21,7 +21,7 @@ export default class Top extends BaseCommand {
   static override description = [
     'On a terminal it refreshes every two seconds, until q or Ctrl-C; to a file or pipe, and with --json, it ' +
       'prints once. The HTTP port of each node serves the same data as a web dashboard.',
-    ...COLUMNS.map((word) => `${word}: ${WORDS[word]}`),
+    ...COLUMNS.map((word) => `${word}: ${GLOSSARY[word]}`),
   ].join('\n\n');
   static override examples = ['<%= config.bin %> top', '<%= config.bin %> top --json'];
   static override flags = { ...connectionFlags };
@@ -39,21 +39,21 @@ export default class Top extends BaseCommand {
     return undefined;
   }
 
-  private async read(source: ReportSource, flags: Parameters<typeof askCluster>[0]): Promise<Overview> {
+  private async read(source: ReportSource, flags: Parameters<typeof callCluster>[0]): Promise<Overview> {
     const [report, activity] = await Promise.all([
       source.fetch(),
-      askCluster(flags, (address, timeoutMs, dialer) => fetchActivity(address, FINDINGS_MS, timeoutMs, dialer)),
+      callCluster(flags, (address, timeoutMs, dialer) => fetchActivity(address, FINDINGS_MS, timeoutMs, dialer)),
     ]);
-    return overviewOf(report, activity, Date.now(), reaching);
+    return overviewOf(report, activity, Date.now(), withConnectionFlags);
   }
 
   /** An unreachable cluster is displayed and is not an error. */
   private async watch(read: () => Promise<Overview>): Promise<void> {
-    const leave = onceLeaving();
+    const leave = untilQuit();
     for (let left = false; !left && !isStdoutClosed();) {
       const shown = await read().then(
         (overview) => overviewTables(overview, terminalWidth(), process.stdout.rows - 2),
-        (error: unknown) => reaching(asDcacheError(error).message),
+        (error: unknown) => withConnectionFlags(asDcacheError(error).message),
       );
       process.stdout.write(`${CLEAR}${shown}\nPress q to quit\n`);
       left = await Promise.race([leave, new Promise<false>((resolve) => setTimeout(resolve, PERIOD_MS, false))]);
@@ -64,7 +64,7 @@ export default class Top extends BaseCommand {
 }
 
 /** Resolves when the operator types q or Ctrl-C. */
-function onceLeaving(): Promise<true> {
+function untilQuit(): Promise<true> {
   if (process.stdin.isTTY) process.stdin.setRawMode(true);
   return new Promise((resolve) => {
     handleInterrupt(() => resolve(true));

@@ -3,13 +3,13 @@ import { X509Certificate } from 'node:crypto';
 import { isIP } from 'node:net';
 import { checkServerIdentity, connect, type ConnectionOptions, type PeerCertificate } from 'node:tls';
 import { parseAddress } from '../../base/address.js';
-import { flawOf } from '../../net/security/certificate-flaws.js';
+import { certificateProblemOf } from '../../net/security/certificate-flaws.js';
 import { ok, problem, warning, type Finding } from './finding.js';
 
 const DAY_MS = 86_400_000;
 /** The warning period before expiry, long enough for an unhurried renewal. */
-const SOON_DAYS = 30;
-const RENEW = 'dcache tls init --renew, or renew them with their issuer; nodes load new files without a restart';
+const EXPIRY_WARNING_DAYS = 30;
+const RENEW_HINT = 'dcache tls init --renew, or renew them with their issuer; nodes load new files without a restart';
 
 export interface PresentedCertificate {
   readonly certificate: PeerCertificate;
@@ -46,7 +46,7 @@ export function checkCertificate(
 ): Finding {
   const check = `certificate of ${owner}`;
   const daysLeft = Math.floor((Date.parse(certificate.valid_to) - nowMs) / DAY_MS);
-  if (daysLeft < 0) return problem(check, `it expired on ${certificate.valid_to}`, RENEW);
+  if (daysLeft < 0) return problem(check, `it expired on ${certificate.valid_to}`, RENEW_HINT);
   if (Date.parse(certificate.valid_from) > nowMs) {
     return problem(
       check,
@@ -57,12 +57,12 @@ export function checkCertificate(
   const wrongName = checkServerIdentity(host, certificate);
   if (wrongName !== undefined) {
     const names = certificate.subjectaltname ?? 'none';
-    return problem(check, `it is not valid for ${host}, the address of the node, only for ${names}`, RENEW);
+    return problem(check, `it is not valid for ${host}, the address of the node, only for ${names}`, RENEW_HINT);
   }
   if (reason !== undefined)
     return problem(check, `it is not trusted: ${reason}`, '--tls-ca FILE, the CA that signed it');
-  return daysLeft < SOON_DAYS
-    ? warning(check, describeValidity(daysLeft), RENEW)
+  return daysLeft < EXPIRY_WARNING_DAYS
+    ? warning(check, describeValidity(daysLeft), RENEW_HINT)
     : ok(check, describeValidity(daysLeft));
 }
 
@@ -71,11 +71,11 @@ export function checkOwnCertificate(pem: string | Uint8Array, nowMs: number): Fi
   const check = 'your certificate';
   const { validTo, subject } = new X509Certificate(Buffer.from(pem));
   const daysLeft = Math.floor((Date.parse(validTo) - nowMs) / DAY_MS);
-  if (daysLeft < 0) return problem(check, `it expired on ${validTo}`, RENEW);
-  const flaw = flawOf(Buffer.from(pem), nowMs);
-  if (flaw !== undefined) return problem(check, `it ${flaw}`, RENEW);
+  if (daysLeft < 0) return problem(check, `it expired on ${validTo}`, RENEW_HINT);
+  const flaw = certificateProblemOf(Buffer.from(pem), nowMs);
+  if (flaw !== undefined) return problem(check, `it ${flaw}`, RENEW_HINT);
   const detail = `${subject.replaceAll('\n', ', ')}: ${describeValidity(daysLeft)}`;
-  return daysLeft < SOON_DAYS ? warning(check, detail, RENEW) : ok(check, detail);
+  return daysLeft < EXPIRY_WARNING_DAYS ? warning(check, detail, RENEW_HINT) : ok(check, detail);
 }
 
 function describeValidity(days: number): string {

@@ -3,8 +3,8 @@ import { parseAddress } from '../../base/address.js';
 import { asDcacheError, reasonOf, UnsafeAddress } from '../../base/errors.js';
 import { PERSISTS } from '../../core/cluster/membership/members.js';
 import type { ClusterReport, NodeReport } from '../../service/reports/cluster-report.js';
-import { electorsUp } from '../../service/reports/status/machines.js';
-import { MORE_DISK, diskProblems, summary } from '../../service/reports/status/sentences.js';
+import { machinesUp } from '../../service/reports/status/machines.js';
+import { DISK_SPACE_HINT, diskProblems, summary } from '../../service/reports/status/sentences.js';
 import { startCommand } from '../hints/start-command.js';
 import { checkCertificate, type PresentedCertificate } from './certificate-checks.js';
 import { ok, problem, warning, type Finding } from './finding.js';
@@ -15,8 +15,8 @@ const MAX_SKEW_MS = 2_000;
 
 const TLS_FLAGS =
   '--tls-ca FILE, the CA of the nodes, with --tls-cert and --tls-key if they require a client certificate';
-const START = 'dcache cluster start, or dcache node start';
-const LOGIN = '--user NAME with --password-file FILE, or DCACHE_USER and DCACHE_PASSWORD';
+const START_HINT = 'dcache cluster start, or dcache node start';
+const LOGIN_HINT = '--user NAME with --password-file FILE, or DCACHE_USER and DCACHE_PASSWORD';
 
 export interface ClusterProbe {
   nodeReport(address: string): Promise<NodeReport>;
@@ -39,9 +39,9 @@ export async function checkCluster(
   const found = await Promise.all(endpoints.map((address) => checkEndpoint(address, probe)));
   const first = endpoints.find((_, i) => found[i]?.state === 'ok');
   // These nodes are running, but require TLS or credentials.
-  const guarded = found.filter(({ fix }) => fix === TLS_FLAGS || fix === LOGIN);
+  const guarded = found.filter(({ fix }) => fix === TLS_FLAGS || fix === LOGIN_HINT);
   if (first === undefined && guarded.length > 0) return guarded;
-  if (first === undefined) return named ? found : [nothingRuns(endpoints)];
+  if (first === undefined) return named ? found : [noClusterFinding(endpoints)];
   const report = await probe.clusterReport(first);
   const lines = found
     .filter((_, i) => named || isUsed(endpoints[i], report))
@@ -51,9 +51,13 @@ export async function checkCluster(
 }
 
 /** Returns a single finding, instead of one for each node of the default layout. */
-function nothingRuns(endpoints: readonly string[]): Finding {
+function noClusterFinding(endpoints: readonly string[]): Finding {
   const message = `no node is reachable at ${endpoints.join(', ')}: no cluster was started here, or it has stopped`;
-  return problem('cluster', message, `${START}; if it is elsewhere: --endpoints HOST:PORT,... or DCACHE_ENDPOINTS`);
+  return problem(
+    'cluster',
+    message,
+    `${START_HINT}; if it is elsewhere: --endpoints HOST:PORT,... or DCACHE_ENDPOINTS`,
+  );
 }
 
 function isUsed(address: string | undefined, { nodes }: ClusterReport): boolean {
@@ -70,9 +74,9 @@ async function checkEndpoint(address: string, probe: ClusterProbe): Promise<Find
     return warning(check, `${nodeId} is reachable but not serving: ${notServing}`, 'dcache cluster status --watch');
   } catch (error) {
     const { code, message } = asDcacheError(error);
-    const fix = `${START}; if the cluster is elsewhere: --endpoints HOST:PORT,... or DCACHE_ENDPOINTS`;
+    const fix = `${START_HINT}; if the cluster is elsewhere: --endpoints HOST:PORT,... or DCACHE_ENDPOINTS`;
     if (error instanceof UnsafeAddress) return problem(check, message, TLS_FLAGS);
-    if (code === 'NOT_AUTHENTICATED') return problem(check, message, LOGIN);
+    if (code === 'NOT_AUTHENTICATED') return problem(check, message, LOGIN_HINT);
     return problem(check, code === 'UNREACHABLE' ? 'unreachable' : message, fix);
   }
 }
@@ -89,7 +93,7 @@ function checkService(report: ClusterReport): Finding {
   const { nodes, needed } = report;
   const down = nodes.filter((node) => !node.up);
   const start = [...new Set(down.map((node) => startCommand(node, report)))].join(' and ');
-  if (electorsUp(report) < needed) return problem('cluster', summary(report), start);
+  if (machinesUp(report) < needed) return problem('cluster', summary(report), start);
   if (down.length > 0) return warning('cluster', summary(report), start);
   return ok('cluster', summary(report));
 }
@@ -97,19 +101,19 @@ function checkService(report: ClusterReport): Finding {
 /** Warns about data that a shutdown of all nodes would lose, although the operator did not choose that. */
 function checkStop(report: ClusterReport): Finding[] {
   const check = 'persistence';
-  const findings = diskProblems(report).map((lack) => warning(check, lack, MORE_DISK));
-  const those = (persist: string | undefined): string =>
+  const findings = diskProblems(report).map((lack) => warning(check, lack, DISK_SPACE_HINT));
+  const nodesWith = (persist: string | undefined): string =>
     report.nodes
       .filter(({ ecc }) => ecc !== undefined && ecc.persistence?.persist === persist)
       .map(({ nodeId }) => nodeId)
       .join(', ');
-  if (those(undefined) !== '') {
-    const message = `the release of ${those(undefined)} writes nothing to disk: stopping all nodes empties the cluster`;
+  if (nodesWith(undefined) !== '') {
+    const message = `the release of ${nodesWith(undefined)} writes nothing to disk: stopping all nodes empties the cluster`;
     findings.push(warning(check, message, 'do a rolling upgrade: dcache cluster restart'));
   }
-  const [weakest, ...stronger] = PERSISTS.filter((persist) => those(persist) !== '');
+  const [weakest, ...stronger] = PERSISTS.filter((persist) => nodesWith(persist) !== '');
   if (stronger.length > 0) {
-    const message = `--persist is ${weakest} at ${those(weakest)} only`;
+    const message = `--persist is ${weakest} at ${nodesWith(weakest)} only`;
     findings.push(warning(check, message, `dcache cluster persist ${stronger.at(-1)}`));
   }
   return findings;
@@ -128,21 +132,21 @@ async function checkCertificates({ nodes }: ClusterReport, probe: ClusterProbe):
 }
 
 function checkClocks({ nodes }: ClusterReport, probe: ClusterProbe): Promise<Finding[]> {
-  const asked = nodes.filter(({ up, httpAddress }) => up && httpAddress !== '');
-  return Promise.all(asked.map((node) => checkClock(node, probe)));
+  const reachable = nodes.filter(({ up, httpAddress }) => up && httpAddress !== '');
+  return Promise.all(reachable.map((node) => checkClock(node, probe)));
 }
 
 async function checkClock({ nodeId, httpAddress }: NodeReport, probe: ClusterProbe): Promise<Finding> {
   const check = `clock of ${nodeId}`;
-  let theirsMs: number;
+  let remoteMs: number;
   try {
-    theirsMs = await probe.wallClock(httpAddress);
+    remoteMs = await probe.wallClock(httpAddress);
   } catch (error) {
-    const why = reasonOf(error);
+    const reason = reasonOf(error);
     const fix = 'run dcache doctor on its machine, or set an --http-listen that is reachable from here';
-    return warning(check, `not compared: ${httpAddress} does not report its time (${why})`, fix);
+    return warning(check, `not compared: ${httpAddress} does not report its time (${reason})`, fix);
   }
-  const skewMs = Math.abs(theirsMs - Date.now());
+  const skewMs = Math.abs(remoteMs - Date.now());
   if (skewMs <= MAX_SKEW_MS) return ok(check, 'agrees with this machine');
   const message = `${Math.round(skewMs / 1000)} s of skew from this machine; keys may expire too early or too late`;
   return problem(check, message, 'sudo timedatectl set-ntp true, on that machine and on this one');

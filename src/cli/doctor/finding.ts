@@ -24,7 +24,7 @@ export function problem(check: string, message: string, fix: string): Finding {
 const MARKS = { ok: '✓', warning: '!', problem: '✗' } as const;
 
 /** Formats findings for display: one line each, with the fix below it. */
-export function presentFindings(findings: readonly Finding[]): string {
+export function formatFindings(findings: readonly Finding[]): string {
   const width = Math.max(...findings.map(({ check }) => check.length));
   const lines = findings.flatMap(({ check, state, message, fix }) => [
     `${MARKS[state]} ${check.padEnd(width)}  ${message}`,

@@ -8,7 +8,7 @@ import { createServer } from 'node:net';
 import { dirname, resolve } from 'node:path';
 import { isSea } from 'node:sea';
 import { parseAddress } from '../../base/address.js';
-import { presentBytes } from '../../base/amounts.js';
+import { formatBytes } from '../../base/amounts.js';
 import { defaultNode } from '../../core/cluster/default-layout.js';
 import { planConnections } from '../../net/security/connection-limits.js';
 import { derivedLimitBytes, mayExceed } from '../../node/memory/memory-limit.js';
@@ -20,7 +20,7 @@ import { ok, problem, warning, type Finding } from './finding.js';
 const require = createRequire(import.meta.url);
 /** Less free space than this on the log's disk causes a warning. */
 const LOW_DISK_BYTES = 1024 ** 3;
-const FEW_CLIENTS = 1_000;
+const MIN_CLIENTS = 1_000;
 /** Earlier Node releases no longer receive security fixes. */
 const RECOMMENDED_NODE = 22;
 
@@ -45,12 +45,12 @@ export function checkLimits({ memoryBytes, openFiles }: MachineLimits): Finding[
   if (memoryBytes < Infinity) {
     const cgroup = { limitBytes: memoryBytes, nodes: 1 };
     const maxBytes = derivedLimitBytes(cgroup);
-    const message = `this cgroup has ${presentBytes(memoryBytes)}; without --max-memory a single node in it holds up to ${presentBytes(maxBytes)}`;
+    const message = `this cgroup has ${formatBytes(memoryBytes)}; without --max-memory a single node in it holds up to ${formatBytes(maxBytes)}`;
     const fix = 'give the container or service 512 MiB or more, since a node needs about 200 MiB beside its data';
     findings.push(mayExceed(cgroup, maxBytes) ? warning('memory limit', message, fix) : ok('memory limit', message));
   }
   const { clients } = planConnections(openFiles);
-  if (clients < FEW_CLIENTS) {
+  if (clients < MIN_CLIENTS) {
     const message = `the limit of ${openFiles} leaves a node ${clients} client connections`;
     findings.push(warning('open files', message, 'ulimit -n 65536, or LimitNOFILE=65536 in the systemd unit'));
   }
@@ -113,7 +113,7 @@ const REMOTE: Readonly<Record<number, string>> = {
  * @param folder Need not exist yet, in which case its nearest existing ancestor is checked.
  * @param statFileSystem Returns the statistics of a file system.
  */
-export async function checkDataFolder(
+export async function checkDataDir(
   folder: string,
   statFileSystem: (
     path: string,
@@ -131,7 +131,7 @@ export async function checkDataFolder(
       const message = `${path} is on ${remote}: the log needs a local disk, or a volume that only this machine mounts`;
       return problem(check, message, 'choose another with --data-dir');
     }
-    const diskSummary = `${path}, ${presentBytes(freeBytesIn(fileSystem))} free`;
+    const diskSummary = `${path}, ${formatBytes(freeBytesIn(fileSystem))} free`;
     if (freeBytesIn(fileSystem) >= LOW_DISK_BYTES) return ok(check, diskSummary);
     return warning(
       check,

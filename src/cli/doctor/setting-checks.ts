@@ -1,7 +1,7 @@
 /** Checks that the nodes agree on their settings, have a memory limit, and admit clients at their Redis ports. */
 import type { ClusterReport } from '../../service/reports/cluster-report.js';
-import { memoryLimitSentence } from '../../service/reports/status/sentences.js';
-import { expiryPauseSentence, RESUME_EXPIRY, summarizeSettings } from '../../service/reports/status/settings.js';
+import { describeMemoryLimits } from '../../service/reports/status/sentences.js';
+import { describeExpiryPause, RESUME_EXPIRY, summarizeSettings } from '../../service/reports/status/settings.js';
 import { type Finding, ok, warning } from './finding.js';
 
 export function checkSettings(report: ClusterReport): Finding[] {
@@ -13,7 +13,8 @@ function checkLimit(report: ClusterReport): Finding[] {
   const unlimited = report.nodes
     .filter(({ settings }) => settings?.values.maxmemory === '0')
     .map(({ nodeId }) => nodeId);
-  if (unlimited.length === 0) return memoryLimitSentence(report) === '' ? [] : [ok(check, memoryLimitSentence(report))];
+  if (unlimited.length === 0)
+    return describeMemoryLimits(report) === '' ? [] : [ok(check, describeMemoryLimits(report))];
   const message = `no memory limit at ${unlimited.join(', ')}: the data can grow until the node is killed`;
   return [warning(check, message, 'dcache cluster config maxmemory SIZE')];
 }
@@ -31,7 +32,7 @@ function checkAgreement(report: ClusterReport): Finding[] {
 }
 
 function checkExpiry(report: ClusterReport): Finding[] {
-  const paused = expiryPauseSentence(report);
+  const paused = describeExpiryPause(report);
   return paused === undefined ? [] : [warning('settings', paused, `unless that is still running: ${RESUME_EXPIRY}`)];
 }
 

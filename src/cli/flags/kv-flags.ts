@@ -17,7 +17,7 @@ export const fileFlag = {
   file: Flags.file({ char: 'f', description: 'read the value from this file; - for stdin', env: 'DCACHE_FILE' }),
 };
 
-/** The key prefix argument. `typedKey` converts it to bytes. */
+/** The key prefix argument. `parseKeyArgument` converts it to bytes. */
 export const prefixArg = {
   prefix: Args.string({ description: 'key prefix; if omitted, all keys' }),
 };

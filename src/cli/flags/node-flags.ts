@@ -7,37 +7,41 @@ import type { NodeOptions } from '../../node/config/node-options.js';
 import { flagOf, SETTING_NAMES, settingOf, type SettingName } from '../../node/config/settings.js';
 
 /** Returns the help text and the environment variable of a setting. */
-function words(name: SettingName): { readonly description: string; readonly env: string; readonly helpValue?: string } {
-  const { description, helpValue, default: usual, onlyIn } = settingOf(name);
+function helpOf(name: SettingName): {
+  readonly description: string;
+  readonly env: string;
+  readonly helpValue?: string;
+} {
+  const { description, helpValue, default: defaultValue, onlyIn } = settingOf(name);
   const mode = onlyIn === undefined ? '' : `${onlyIn} mode: `;
   return {
-    description: `${mode}${description}${usual === undefined ? '' : ` [default: ${usual}]`}`,
+    description: `${mode}${description}${defaultValue === undefined ? '' : ` [default: ${defaultValue}]`}`,
     env: `DCACHE_${flagOf(name).toUpperCase().replaceAll('-', '_')}`,
     ...(helpValue === undefined ? {} : { helpValue }),
   };
 }
 
 /** The flags for the RS(k, m) code of ecc mode. */
-export const codeFlags = { k: Flags.integer(words('k')), m: Flags.integer(words('m')) };
+export const codeFlags = { k: Flags.integer(helpOf('k')), m: Flags.integer(helpOf('m')) };
 
 /** The flags that must be the same on all nodes of a cluster. */
 export const shapeFlags = {
-  mode: Flags.string(words('mode')),
-  nodes: Flags.integer(words('nodes')),
-  'base-port': Flags.integer(words('basePort')),
+  mode: Flags.string(helpOf('mode')),
+  nodes: Flags.integer(helpOf('nodes')),
+  'base-port': Flags.integer(helpOf('basePort')),
   ...codeFlags,
 };
 
 function flagFor(name: SettingName) {
   switch (settingOf(name).kind) {
     case 'whole number':
-      return Flags.integer(words(name));
+      return Flags.integer(helpOf(name));
     case 'true or false':
-      return Flags.boolean(words(name));
+      return Flags.boolean(helpOf(name));
     case 'text':
     case 'text or whole number':
     case 'list of texts':
-      return Flags.string(words(name));
+      return Flags.string(helpOf(name));
   }
 }
 
@@ -55,7 +59,7 @@ export const nodeFlags = {
  * The settings that `cluster start` does not pass on: those that it decides itself or that belong to one node, and the
  * client certificates, which it needs in the environment for its own connections.
  */
-const NOT_PASSED_ON: readonly SettingName[] = [
+const PER_NODE_SETTINGS: readonly SettingName[] = [
   'mode',
   'nodes',
   'workers',
@@ -75,7 +79,7 @@ const NOT_PASSED_ON: readonly SettingName[] = [
   'tlsCa',
 ];
 const SHARED_SETTINGS = SETTING_NAMES.filter(
-  (name) => !NOT_PASSED_ON.includes(name) && !/(Listen|Advertise)$/.test(name),
+  (name) => !PER_NODE_SETTINGS.includes(name) && !/(Listen|Advertise)$/.test(name),
 );
 
 /** The flags that `cluster start` passes on to every node. The nodes read the variables themselves. */

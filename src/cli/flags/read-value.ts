@@ -40,9 +40,9 @@ export async function readNewValue(
   const isPair = argument === undefined && file === undefined && rest.length > 0;
   if (isPair && process.stdin.isTTY) throw notPair(name, rest);
   const value = await readValue(argument, file);
-  const isMeant = argument !== undefined || file !== undefined || value.length > 0 || fstatSync(0).isFile();
-  if (!isMeant && isPair) throw notPair(name, rest);
-  if (!isMeant) throw noValue('stdin is empty. Write an empty value as ""');
+  const isIntentional = argument !== undefined || file !== undefined || value.length > 0 || fstatSync(0).isFile();
+  if (!isIntentional && isPair) throw notPair(name, rest);
+  if (!isIntentional) throw noValue('stdin is empty. Write an empty value as ""');
   return value;
 }
 

@@ -4,7 +4,7 @@
  */
 
 /** The flags that all or most commands accept, and whether each takes a value. */
-const LEADING: ReadonlyMap<string, boolean> = new Map([
+const GLOBAL_FLAGS: ReadonlyMap<string, boolean> = new Map([
   ['--json', false],
   ['--debug', false],
   ['-e', true],
@@ -12,14 +12,14 @@ const LEADING: ReadonlyMap<string, boolean> = new Map([
   ['--timeout', true],
 ]);
 
-export function asOclifTakesIt(typed: readonly string[], topics: readonly string[]): string[] {
-  const end = typed.indexOf('--');
-  const before = end === -1 ? typed : typed.slice(0, end);
-  const behind = end === -1 ? [] : typed.slice(end);
+export function normalizeArgv(argv: readonly string[], topics: readonly string[]): string[] {
+  const end = argv.indexOf('--');
+  const before = end === -1 ? argv : argv.slice(0, end);
+  const trailing = end === -1 ? [] : argv.slice(end);
   const flags: string[] = [];
   let words = [...before];
   for (let first = words[0]; first?.startsWith('-') === true; first = words[0]) {
-    const hasValue = LEADING.get(first.split('=', 1)[0] ?? '');
+    const hasValue = GLOBAL_FLAGS.get(first.split('=', 1)[0] ?? '');
     if (hasValue === undefined || words.length < 2) break;
     flags.push(...words.splice(0, hasValue && !first.includes('=') ? 2 : 1));
   }
@@ -27,5 +27,5 @@ export function asOclifTakesIt(typed: readonly string[], topics: readonly string
   if (['version', '-v', '-V'].includes(first) && second === undefined) return ['--version'];
   if (first === 'help') words = [...words.slice(1), '--help'];
   else if (second === 'help' && topics.includes(first)) words = [first, ...words.slice(2), '--help'];
-  return [...words.map((word) => (word === '-h' ? '--help' : word)), ...flags, ...behind];
+  return [...words.map((word) => (word === '-h' ? '--help' : word)), ...flags, ...trailing];
 }

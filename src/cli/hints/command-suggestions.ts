@@ -6,7 +6,7 @@ import { distance } from 'fastest-levenshtein';
 import { DcacheError } from '../../base/errors.js';
 
 /** The names that other tools use for a command. They match after a topic (`kv ls`) and without one (`ls`). */
-const OTHER_WORDS: ReadonlyMap<string, string> = new Map(
+const SYNONYMS: ReadonlyMap<string, string> = new Map(
   Object.entries({
     'kv scan': 'ls list keys all find search',
     'kv get': 'read fetch show cat print',
@@ -37,7 +37,7 @@ const OTHER_WORDS: ReadonlyMap<string, string> = new Map(
 );
 
 /** Synonyms that apply after `user` or `users`. Elsewhere the same words refer to keys and nodes. */
-const OF_USERS: ReadonlyMap<string, string> = new Map(
+const USER_SYNONYMS: ReadonlyMap<string, string> = new Map(
   Object.entries({
     'user set': 'set add create new update change password passwd',
     'user remove': 'remove delete del rm drop',
@@ -46,7 +46,7 @@ const OF_USERS: ReadonlyMap<string, string> = new Map(
 );
 
 /** Destructive commands, which are never suggested on spelling alone. */
-const DESTROY = [
+const DESTRUCTIVE_COMMANDS = [
   'kv del',
   'kv clear',
   'kv expire',
@@ -79,15 +79,15 @@ export function adviceFor(words: readonly string[], names: readonly string[]): s
   const word = isTopic ? second : first;
   if (STOP.includes(word))
     return 'stop a cluster or a node with Ctrl-C in its terminal, or with `kill PID` (cluster status shows the PID)';
-  const ofTopic = names.filter((name) => name.startsWith(`${first} `));
-  const meant =
+  const topicCommands = names.filter((name) => name.startsWith(`${first} `));
+  const suggestion =
     names.find((name) => name === `${first} ${second}` || name === first) ??
-    (first === 'user' || first === 'users' ? OF_USERS.get(second) : undefined) ??
+    (first === 'user' || first === 'users' ? USER_SYNONYMS.get(second) : undefined) ??
     names.find((name) => word !== '' && name.endsWith(` ${word}`) && !name.startsWith('user ')) ??
-    OTHER_WORDS.get(word) ??
+    SYNONYMS.get(word) ??
     nearest(`${first} ${isTopic || topicsNear(first, topics) ? second : ''}`.trim(), names);
-  if (meant !== undefined) return `did you mean "dcache ${meant}"?`;
-  return isTopic ? `available: ${ofTopic.join(', ')}` : 'see `dcache --help` for the available commands';
+  if (suggestion !== undefined) return `did you mean "dcache ${suggestion}"?`;
+  return isTopic ? `available: ${topicCommands.join(', ')}` : 'see `dcache --help` for the available commands';
 }
 
 function topicsNear(word: string, topics: ReadonlySet<string | undefined>): boolean {
@@ -96,7 +96,7 @@ function topicsNear(word: string, topics: ReadonlySet<string | undefined>): bool
 
 function nearest(typed: string, names: readonly string[]): string | undefined {
   const [best] = names
-    .filter((name) => !DESTROY.includes(name))
+    .filter((name) => !DESTRUCTIVE_COMMANDS.includes(name))
     .map((name) => ({ name, far: distance(name, typed) }))
     .sort((a, b) => a.far - b.far);
   return best !== undefined && best.far <= MAX_DISTANCE ? best.name : undefined;

@@ -5,7 +5,7 @@ import type { Mode } from '../../base/ids.js';
 import { quoted } from '../../base/shell-words.js';
 import { BASE_PORT } from '../../core/cluster/default-layout.js';
 import type { NodeReport } from '../../service/reports/cluster-report.js';
-import { typedBy } from '../../service/reports/status/typed-commands.js';
+import { withConnectionArgs } from '../../service/reports/status/typed-commands.js';
 
 export interface StartedNode extends Pick<
   NodeReport,
@@ -18,13 +18,13 @@ export interface StartedCluster {
   readonly mode: Mode;
   readonly basePort: number;
   /** How many failed nodes the cluster tolerates. */
-  readonly mayFail: number;
+  readonly toleratedFailures: number;
   readonly nodes: readonly StartedNode[];
 }
 
 /** @param environment The environment variables with which the nodes were started. */
 export function nextSteps(cluster: StartedCluster, program: string, environment: NodeJS.ProcessEnv): string {
-  const { mode, basePort, mayFail, nodes } = cluster;
+  const { mode, basePort, toleratedFailures, nodes } = cluster;
   const tls = tlsOf(environment);
   const redisCli = `redis-cli${tls?.redisCliFlags ?? ''}`;
   const clientOf = (node: StartedNode | undefined): string =>
@@ -34,7 +34,7 @@ export function nextSteps(cluster: StartedCluster, program: string, environment:
   // The other victims are the last nodes, so that the examples in the README, which name the first nodes, still reach one.
   const victims = [...(used === undefined ? [] : [used]), ...nodes.filter((node) => node !== used).reverse()].slice(
     0,
-    mayFail,
+    toleratedFailures,
   );
   const survivors = nodes.filter((node) => !victims.includes(node));
   const reader = survivors.find(hasRedisPort);
@@ -53,7 +53,7 @@ export function nextSteps(cluster: StartedCluster, program: string, environment:
         ];
   const commands = [
     `${clientOf(used)} set fruit cherry`,
-    ...(mayFail === 0 ? [`${clientOf(used)} get fruit`] : failover),
+    ...(toleratedFailures === 0 ? [`${clientOf(used)} get fruit`] : failover),
     '',
     `${program} cluster status`,
     ...(mode === 'ecc' ? [`${program} cluster map`] : []),
@@ -79,7 +79,7 @@ export function nextSteps(cluster: StartedCluster, program: string, environment:
       ? 'Ctrl-C stops all nodes, and their data is lost: after a restart the cluster is empty.'
       : 'Ctrl-C stops all nodes; acknowledged writes survive a restart.',
   ];
-  return typedBy({ program, flags: `${basePortFlag(basePort)}${tls?.dcacheFlags ?? ''}` }, lines.join('\n'));
+  return withConnectionArgs({ program, flags: `${basePortFlag(basePort)}${tls?.dcacheFlags ?? ''}` }, lines.join('\n'));
 }
 
 export function basePortFlag(basePort: number): string {

@@ -11,8 +11,8 @@ import { defaultNode } from '../../core/cluster/default-layout.js';
 import { fetchClusterReport } from '../../net/grpc/cluster-client.js';
 import { resolveConfig } from '../../node/config/config.js';
 import type { ClusterReport } from '../../service/reports/cluster-report.js';
-import { READS_VALUES } from '../../service/reports/status/sentences.js';
-import { typedBy } from '../../service/reports/status/typed-commands.js';
+import { LOADING_REASON } from '../../service/reports/status/sentences.js';
+import { withConnectionArgs } from '../../service/reports/status/typed-commands.js';
 import { dialerOfEnvironment } from '../flags/credentials.js';
 import { basePortFlag, nextSteps, type StartedCluster } from '../hints/next-steps.js';
 import { programName } from '../hints/program.js';
@@ -25,7 +25,7 @@ import { type NodeExit, sharedEnvironment, SupervisedNode } from './supervised-n
 const START_TIMEOUT_MS = 20_000;
 const POLL_MS = 150;
 /** The base-port distance between two clusters on one machine at which none of their ports collide. */
-const PORTS_APART = 1_000;
+const BASE_PORT_STEP = 1_000;
 
 export interface LocalClusterOptions {
   /** The mode and size. Omitted values default as in `node start`. */
@@ -50,7 +50,7 @@ export interface LocalClusterOptions {
 export async function runLocalCluster(options: LocalClusterOptions): Promise<string | undefined> {
   const { print } = options;
   const shape = resolveShape(options);
-  await refuseSecond(options);
+  await rejectIfRunning(options);
   const running: SupervisedNode[] = [];
   // The handlers are installed first, because a signal that killed this process would orphan the nodes.
   const shutdown = new ClusterShutdown(print);
@@ -94,13 +94,13 @@ function writesValuesOnStop(report: ClusterReport | undefined): boolean {
 }
 
 /** Throws PORT_IN_USE if a default-layout cluster is already running on these ports. */
-async function refuseSecond(options: LocalClusterOptions): Promise<void> {
+async function rejectIfRunning(options: LocalClusterOptions): Promise<void> {
   const { basePort } = options;
-  const { nodes, mode } = (await askFirst(options)) ?? {};
+  const { nodes, mode } = (await queryFirstNode(options)) ?? {};
   if (nodes === undefined) return;
   const names = nodes.filter(({ up }) => up).map(({ nodeId }) => nodeId);
-  const status = typedBy({ program: programName(), flags: basePortFlag(basePort) }, 'dcache cluster status');
-  const another = `--base-port ${basePort + PORTS_APART}`;
+  const status = withConnectionArgs({ program: programName(), flags: basePortFlag(basePort) }, 'dcache cluster status');
+  const another = `--base-port ${basePort + BASE_PORT_STEP}`;
   throw new DcacheError(
     'PORT_IN_USE',
     `a cluster is already running here: ${names.join(', ')}, ${mode} mode. A second cluster needs other ` +
@@ -159,7 +159,7 @@ async function untilServing(running: readonly SupervisedNode[], options: LocalCl
     running.map(async ({ nodeId, logFile, exited }) => ({ nodeId, logFile, how: (await exited).how })),
   );
   for (;;) {
-    const outcome = await Promise.race([someExit, askFirst(options)]);
+    const outcome = await Promise.race([someExit, queryFirstNode(options)]);
     if (outcome !== undefined && 'how' in outcome) {
       throw new DcacheError(
         'CONFIG_INVALID',
@@ -168,7 +168,7 @@ async function untilServing(running: readonly SupervisedNode[], options: LocalCl
     }
     if (outcome !== undefined && isServing(outcome, running)) return outcome;
     // Loading gigabytes is slow.
-    if (outcome?.nodes.some(({ notServing }) => notServing === READS_VALUES) === true)
+    if (outcome?.nodes.some(({ notServing }) => notServing === LOADING_REASON) === true)
       deadline = performance.now() + START_TIMEOUT_MS;
     if (performance.now() > deadline) {
       throw new DcacheError(
@@ -200,7 +200,7 @@ function isServing({ up, nodes }: ClusterReport, running: readonly SupervisedNod
  * Fetches the first node's report, or undefined if it does not respond. Rejects if the environment specifies an
  * unusable user or files.
  */
-async function askFirst({ basePort, secretFile }: LocalClusterOptions): Promise<ClusterReport | undefined> {
+async function queryFirstNode({ basePort, secretFile }: LocalClusterOptions): Promise<ClusterReport | undefined> {
   const dialer = dialerOfEnvironment(secretFile);
   try {
     return await fetchClusterReport(defaultNode(1, basePort).clientListen, 1_000, dialer);
@@ -216,5 +216,5 @@ function describeStarted(report: ClusterReport, running: readonly SupervisedNode
     return node === undefined ? [] : [{ ...node, logFile: child.logFile }];
   });
   const { mode, basePort, code } = shape;
-  return { mode, basePort, mayFail: code?.m ?? Math.floor((nodes.length - 1) / 2), nodes };
+  return { mode, basePort, toleratedFailures: code?.m ?? Math.floor((nodes.length - 1) / 2), nodes };
 }

@@ -11,9 +11,9 @@ import type { Scheduler } from '../../base/scheduling/scheduler.js';
 import type { NodeExit, Supervision, SupervisedNode } from './supervised-node.js';
 import { REPORT_EVERY_MS, type StopReason, type WorkerMessage } from './worker-channel.js';
 
-const FIRST_RESTART_MS = 250;
+const MIN_BACKOFF_MS = 250;
 /** The longest delay of a restart. A worker that has run for this long starts over with the shortest. */
-const LONGEST_RESTART_MS = 30_000;
+const MAX_BACKOFF_MS = 30_000;
 const SILENT_AFTER_MS = 10 * REPORT_EVERY_MS;
 /** `cluster stop` reaches each worker directly. One that it has missed is stopped after this long. */
 const CLUSTER_STOP_MS = 5_000;
@@ -91,11 +91,11 @@ export class MachineSupervisor {
     worker.heardAtMs = this.deps.scheduler.nowMs();
     worker.problem = message.problem;
     if (isFirstReport && this.workers.every(({ heardAtMs }) => heardAtMs !== undefined)) this.deps.onStarted();
-    worker.process.send({ problem: this.problemBesides(worker) });
+    worker.process.send({ problem: this.siblingProblem(worker) });
   }
 
-  private problemBesides(asking: Worker): string {
-    for (const { nodeId, problem, heardAtMs = 0 } of this.workers.filter((worker) => worker !== asking)) {
+  private siblingProblem(requester: Worker): string {
+    for (const { nodeId, problem, heardAtMs = 0 } of this.workers.filter((worker) => worker !== requester)) {
       if (problem !== '') return `worker ${nodeId} is not ready: ${problem}`;
       if (this.deps.scheduler.nowMs() - heardAtMs > SILENT_AFTER_MS) return `worker ${nodeId} does not respond`;
     }
@@ -117,8 +117,8 @@ export class MachineSupervisor {
     if (this.reason !== undefined || worker.heardAtMs === undefined || code === EXIT_OK) return undefined;
     if (code === EXIT_RESTART) return 0;
     const nowMs = this.deps.scheduler.nowMs();
-    if (nowMs - worker.spawnedAtMs >= LONGEST_RESTART_MS) worker.backoffMs = 0;
-    worker.backoffMs = Math.min(Math.max(2 * worker.backoffMs, FIRST_RESTART_MS), LONGEST_RESTART_MS);
+    if (nowMs - worker.spawnedAtMs >= MAX_BACKOFF_MS) worker.backoffMs = 0;
+    worker.backoffMs = Math.min(Math.max(2 * worker.backoffMs, MIN_BACKOFF_MS), MAX_BACKOFF_MS);
     worker.spawnedAtMs = nowMs + worker.backoffMs;
     this.deps.print(`worker ${worker.nodeId} ${how}; it restarts in ${worker.backoffMs} ms`);
     return worker.backoffMs;

@@ -10,7 +10,7 @@ import { openLogger } from '../../platform/system/logger.js';
 export interface NodeReporter {
   print(line: string): void;
   /** Reports why the node failed to start or has exited. */
-  complain(failure: DcacheError): void;
+  reportFailure(failure: DcacheError): void;
   /** Resolves when everything has been written. */
   close(): Promise<void>;
 }
@@ -29,7 +29,7 @@ export async function jsonReporter({
   });
   return {
     print: (line) => logger.info({}, line),
-    complain: ({ code, message }) => logger.fatal({ code }, message),
+    reportFailure: ({ code, message }) => logger.fatal({ code }, message),
     close,
   };
 }

@@ -5,7 +5,7 @@
  * workers stands for all of them: its supervisor restarts them together.
  */
 import { asDcacheError, DcacheError } from '../../base/errors.js';
-import { isBack, rejoinProgress } from '../../core/cluster/redundancy.js';
+import { hasRejoined, rejoinProgress } from '../../core/cluster/redundancy.js';
 import { restartNode } from '../../net/grpc/cluster-client.js';
 import type { Dialer } from '../../net/security/dialer.js';
 import { pause } from '../../platform/system/pause.js';
@@ -16,7 +16,7 @@ import { summary } from '../../service/reports/status/sentences.js';
 import { startCommand } from '../hints/start-command.js';
 
 const POLL_MS = 100;
-const ASK_TIMEOUT_MS = 2_000;
+const REQUEST_TIMEOUT_MS = 2_000;
 /**
  * A busy node may miss one report and appear down in it, so a problem that waiting cannot fix is believed only after
  * this long.
@@ -50,17 +50,17 @@ export interface RestartDeps {
  * Returns the nodes to restart, in order: those requested, or else all with the Raft leader last, so that leadership
  * moves only once. Throws INVALID_ARGUMENT.
  */
-export function restartOrder({ nodes }: ClusterReport, asked: readonly string[]): readonly string[] {
-  const unknown = asked.find((nodeId) => !nodes.some((node) => node.nodeId === nodeId));
+export function restartOrder({ nodes }: ClusterReport, requested: readonly string[]): readonly string[] {
+  const unknown = requested.find((nodeId) => !nodes.some((node) => node.nodeId === nodeId));
   if (unknown !== undefined) {
     const names = nodes.map(({ nodeId }) => nodeId).join(', ');
     throw new DcacheError('INVALID_ARGUMENT', `the cluster has no node named ${unknown}; it has ${names}`);
   }
-  if (asked.length > 0) return [...new Set(asked)];
-  const leads = (node: NodeReport): number => (node.role === 'leader' ? 1 : 0);
+  if (requested.length > 0) return [...new Set(requested)];
+  const leaderRank = (node: NodeReport): number => (node.role === 'leader' ? 1 : 0);
   return nodes
     .filter((node) => machineOf(node) === node.nodeId)
-    .toSorted((a, b) => leads(a) - leads(b))
+    .toSorted((a, b) => leaderRank(a) - leaderRank(b))
     .map(({ nodeId }) => nodeId);
 }
 
@@ -78,7 +78,7 @@ export async function restartOne(nodeId: string, { fetchReport, dialer, onEvent,
 
   const { node: before, report: seen } = await untilTolerable(nodeId, poll, onEvent, check);
   if (before.supervised) {
-    await restartNode(before.clientAddress, nodeId, ASK_TIMEOUT_MS, dialer).catch((error: unknown) => {
+    await restartNode(before.clientAddress, nodeId, REQUEST_TIMEOUT_MS, dialer).catch((error: unknown) => {
       // The node may have exited before it replied, which the next check detects.
       if (asDcacheError(error).outcome !== 'unknown') throw error;
     });
@@ -105,7 +105,7 @@ export async function restartOne(nodeId: string, { fetchReport, dialer, onEvent,
     const { done, total } = rejoinProgress(report, node, index);
     if (done !== lastDone) onEvent({ event: 'returning', node: nodeId, done, total });
     lastDone = done;
-    if (isBack(report, node, index) && report.nodes.every((other) => isBack(report, other))) break;
+    if (hasRejoined(report, node, index) && report.nodes.every((other) => hasRejoined(report, other))) break;
   }
   onEvent({ event: 'back', node: nodeId, elapsedMs: elapsedMs() });
 }
@@ -175,12 +175,12 @@ export function absenceProblem(
   const others = report.nodes.filter((node) => !absent.includes(node.nodeId));
   const down = others.filter(({ up }) => !up).map((node) => node.nodeId);
   if (down.length > 0) return { reason: `${down.join(', ')} ${down.length === 1 ? 'is' : 'are'} down`, isFinal: true };
-  const unready = report.nodes.filter((node) => node.up && !isBack(report, node)).map((node) => node.nodeId);
+  const unready = report.nodes.filter((node) => node.up && !hasRejoined(report, node)).map((node) => node.nodeId);
   if (unready.length > 0)
     return { reason: `${unready.join(', ')} ${unready.length === 1 ? 'is' : 'are'} not in sync yet`, isFinal: false };
   const target = report.nodes.find((node) => node.nodeId === nodeId);
   if (target?.up === true && absent.length > 1) return machineProblem(report, absent);
-  if (target?.up === true && mayFail(report) < 1) return { reason: summary(report), isFinal: true };
+  if (target?.up === true && remainingTolerance(report) < 1) return { reason: summary(report), isFinal: true };
   return undefined;
 }
 
@@ -201,8 +201,8 @@ function machineProblem(report: ClusterReport, workers: readonly string[]): Retu
 }
 
 /** Returns how many more nodes may fail. A negative number means that the cluster is not serving. */
-function mayFail(report: ClusterReport): number {
+function remainingTolerance(report: ClusterReport): number {
   if (report.map === undefined) return report.up - report.needed;
   const state = serviceStateOf(report, report.map);
-  return state.type === 'serving' ? state.mayFail : -1;
+  return state.type === 'serving' ? state.toleratedFailures : -1;
 }

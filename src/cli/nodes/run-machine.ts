@@ -29,7 +29,7 @@ const FROZEN_AFTER_HANGS = 5;
  */
 export async function runMachine(options: NodeOptions, flags: readonly string[], print: Print): Promise<number> {
   sendHeartbeats();
-  const { machine, timings } = resolveConfig(options, await placeNumberOf(options), readMachineLimits());
+  const { machine, timings } = resolveConfig(options, await layoutIndexOf(options), readMachineLimits());
   const frozenAfterMs = Math.max(FROZEN_AFTER_MS, FROZEN_AFTER_HANGS * timings.hangMs);
   assert(machine !== undefined, 'a machine has several workers');
   checkWorkerCount(machine);
@@ -70,7 +70,7 @@ async function runWorkers(
 }
 
 /** Returns the node of the default layout that supplies the defaults: the one named, or else the first free one. */
-async function placeNumberOf(options: NodeOptions): Promise<number> {
+async function layoutIndexOf(options: NodeOptions): Promise<number> {
   if (options.id !== undefined) return nodeNumberOf(options.id) ?? 1;
   if (options.listen !== undefined || options.peers !== undefined) return 1;
   const nodes = nodesOf(options);

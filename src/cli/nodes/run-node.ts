@@ -25,9 +25,9 @@ export async function runNode(options: NodeOptions, print: (line: string) => voi
   const failed = new Promise<never>((_, reject) => {
     onFailed = reject;
   });
-  let onAsked: (what: 'to-restart' | 'stopped') => void = () => undefined;
-  const asked = new Promise<'to-restart' | 'stopped'>((resolve) => {
-    onAsked = resolve;
+  let onStopAsked: (what: 'to-restart' | 'stopped') => void = () => undefined;
+  const stopRequested = new Promise<'to-restart' | 'stopped'>((resolve) => {
+    onStopAsked = resolve;
   });
   failed.catch(() => undefined); // It is awaited below, and must not count as an unhandled rejection until then.
   const announcer = new StatusAnnouncer(print);
@@ -47,8 +47,8 @@ export async function runNode(options: NodeOptions, print: (line: string) => voi
       onObstacle: (message: string | undefined) => announcer.obstacle(message),
       onFailure: onFailed,
       onProgress: print,
-      onStopAsked: () => onAsked('stopped'),
-      ...(options.supervised === true ? { onRestartAsked: () => onAsked('to-restart') } : {}),
+      onStopAsked: () => onStopAsked('stopped'),
+      ...(options.supervised === true ? { onRestartAsked: () => onStopAsked('to-restart') } : {}),
     };
     const { node, closeLog } = await startNode(options, listener, programName());
     running = node;
@@ -61,15 +61,15 @@ export async function runNode(options: NodeOptions, print: (line: string) => voi
       // The first worker describes the cluster for the whole machine.
       if ((options.worker ?? 1) === 1) announcer.begin(node.config.ecc);
       supervisor?.open(() => node.notReady);
-      const why = await Promise.race([stopSignal.received, asked, failed]);
-      const withAll = why === 'stopped';
-      supervisor?.onStopping(why === undefined ? 'signal' : withAll ? 'cluster-stop' : 'restart');
+      const reason = await Promise.race([stopSignal.received, stopRequested, failed]);
+      const isClusterStop = reason === 'stopped';
+      supervisor?.onStopping(reason === undefined ? 'signal' : isClusterStop ? 'cluster-stop' : 'restart');
       const afterHandOver =
         node.config.ecc === undefined ? '' : ' after handing over its data; a second signal stops it immediately';
-      print(`${nodeId} is stopping${withAll ? ' with the whole cluster' : afterHandOver}`);
-      await node.stop(withAll, why === 'to-restart');
+      print(`${nodeId} is stopping${isClusterStop ? ' with the whole cluster' : afterHandOver}`);
+      await node.stop(isClusterStop, reason === 'to-restart');
       print(`${nodeId} has stopped`);
-      return why ?? 'stopped';
+      return reason ?? 'stopped';
     } catch (error) {
       warnOfUnwrittenValues();
       throw error;
@@ -78,7 +78,7 @@ export async function runNode(options: NodeOptions, print: (line: string) => voi
     }
   } finally {
     // The channel to the supervisor would keep the process alive, also after a failed start.
-    stopSignal.forget();
+    stopSignal.dispose();
     supervisor?.close();
   }
 }
@@ -88,9 +88,9 @@ export class StatusAnnouncer {
   private readonly print: (line: string) => void;
   private last = '';
   /** What currently prevents the node from participating, if anything. */
-  private obstacleNow: string | undefined;
+  private notServingReason: string | undefined;
   private waiting: readonly [ClusterView, EccReport | undefined] | undefined;
-  private begun = false;
+  private hasStarted = false;
   private code: Code | undefined;
 
   constructor(print: (line: string) => void) {
@@ -99,23 +99,23 @@ export class StatusAnnouncer {
 
   /** Starts reporting, after the node has printed its introduction. Any earlier state is reported now. */
   begin(code: Code | undefined): void {
-    this.begun = true;
+    this.hasStarted = true;
     this.code = code;
     if (this.waiting !== undefined) this.view(...this.waiting);
   }
 
   obstacle(message: string | undefined): void {
-    this.obstacleNow = message;
+    this.notServingReason = message;
     if (message !== undefined) this.once(message);
   }
 
   view(view: ClusterView, ecc: EccReport | undefined): void {
-    if (!this.begun) {
+    if (!this.hasStarted) {
       this.waiting = [view, ecc];
       return;
     }
     // Other nodes are running but reject this one, so starting more would not help.
-    if (this.obstacleNow !== undefined && view.up < view.needed) return;
+    if (this.notServingReason !== undefined && view.up < view.needed) return;
     this.once(sentence(view, this.code, ecc));
   }
 
@@ -143,10 +143,10 @@ export function sentence(view: ClusterView, code: Code | undefined, ecc: EccRepo
   }
   if (view.leader === 0 || view.clusterId === undefined) return `${nodeId} is waiting for a leader election`;
   const leader = view.members.find((member) => member.raftId === view.leader)?.nodeId ?? 'another node';
-  const lead = leader === nodeId ? `${nodeId} leads` : `${nodeId} follows ${leader}`;
-  if (ecc !== undefined && code !== undefined) return `${lead}: ${describeEcc(view, code, ecc)}`;
+  const roleText = leader === nodeId ? `${nodeId} leads` : `${nodeId} follows ${leader}`;
+  if (ecc !== undefined && code !== undefined) return `${roleText}: ${describeEcc(view, code, ecc)}`;
   const spare = view.up - view.needed;
-  return `serving: ${lead}, ${view.up} of ${view.size} nodes up; ${spare === 0 ? 'no further node may fail' : `${spare} more may fail`}`;
+  return `serving: ${roleText}, ${view.up} of ${view.size} nodes up; ${spare === 0 ? 'no further node may fail' : `${spare} more may fail`}`;
 }
 
 /**
@@ -156,7 +156,7 @@ export function sentence(view: ClusterView, code: Code | undefined, ecc: EccRepo
 function describeEcc(view: ClusterView, { k, m }: Code, { map, mapIndex, lostGroups }: EccReport): string {
   const { size, up, needed, members, missing } = view;
   const nodes = Math.max(members.length, size);
-  const attendance = {
+  const liveness = {
     nodes,
     up: nodes - missing.length,
     votersUp: up,
@@ -164,12 +164,12 @@ function describeEcc(view: ClusterView, { k, m }: Code, { map, mapIndex, lostGro
     lostGroups,
     isUp: (nodeId: string) => !missing.includes(nodeId),
   };
-  return describeService(serviceState(reportMap(map, mapIndex), k + m, true, attendance));
+  return describeService(serviceState(reportMap(map, mapIndex), k + m, true, liveness));
 }
 
 interface StopSignal {
   readonly received: Promise<undefined>;
-  forget(): void;
+  dispose(): void;
 }
 
 /**
@@ -192,7 +192,7 @@ function nextStopSignal(beforeForcedExit: () => void): StopSignal {
   if (isOrphan()) stop();
   return {
     received,
-    forget: () => {
+    dispose: () => {
       stopHandling();
       process.off('disconnect', stop);
     },

@@ -24,7 +24,7 @@ const KILL_MS = 10_000;
  * Per-node settings, such as the Docker image sets for its own node. If they were inherited, all nodes would have the
  * same identity and addresses.
  */
-const OF_ONE_NODE = [
+const PER_NODE_VARIABLES = [
   'DCACHE_ID',
   'DCACHE_PEERS',
   'DCACHE_WORKERS',
@@ -43,7 +43,7 @@ const OF_ONE_NODE = [
 /** Returns the environment for a node of `cluster start`. A port set to "off" is disabled on all nodes. */
 export function sharedEnvironment(environment: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
   const isShared = ([name, value]: [string, string | undefined]): boolean =>
-    !OF_ONE_NODE.includes(name) || value === 'off';
+    !PER_NODE_VARIABLES.includes(name) || value === 'off';
   return Object.fromEntries(Object.entries(environment).filter(isShared));
 }
 
@@ -133,7 +133,7 @@ export class SupervisedNode {
    * node that is still loading its code.
    */
   stop(): void {
-    this.endRestarts();
+    this.disableRestarts();
     if (this.phase === 'frozen') return this.kill();
     if (this.child.connected) this.child.disconnect();
     // A paused worker can still save its data. The nodes of `cluster start` may stay paused, for experiments with failures.
@@ -144,7 +144,7 @@ export class SupervisedNode {
   }
 
   kill(): void {
-    this.endRestarts();
+    this.disableRestarts();
     if (this.phase === 'exited') return;
     this.child.kill('SIGKILL');
     this.cancelAbandon ??= this.deps.scheduler.after(KILL_MS, () => this.abandon());
@@ -155,7 +155,7 @@ export class SupervisedNode {
     if (this.child.connected) this.child.send(message, () => undefined);
   }
 
-  private endRestarts(): void {
+  private disableRestarts(): void {
     this.stopping = true;
     if (this.pendingRestart === undefined) return;
     clearTimeout(this.pendingRestart.timer);
@@ -181,9 +181,9 @@ export class SupervisedNode {
     child.stdio[HEARTBEAT_FD]?.on('data', () => this.onHeartbeat()).on('error', () => undefined);
     child.on('message', (message: WorkerMessage) => this.onMessage(message));
     child.once('exit', (code, signal) => {
-      const how = signal === null ? `exited with code ${code}` : `was killed by ${signal}`;
+      const description = signal === null ? `exited with code ${code}` : `was killed by ${signal}`;
       child.stdio[HEARTBEAT_FD]?.destroy();
-      this.onExit({ code, how: this.phase === 'frozen' ? `did not respond and ${how}` : how });
+      this.onExit({ code, how: this.phase === 'frozen' ? `did not respond and ${description}` : description });
     });
     child.on('error', (error) => {
       if (child.pid === undefined) this.onExit({ code: null, how: `could not be started: ${error.message}` });

@@ -44,7 +44,7 @@ export class OutputFile {
   }
 
   /** The directory in which the content is assembled, or undefined if it is written directly. */
-  get temporaryFolder(): string | undefined {
+  get tempDir(): string | undefined {
     return this.sink instanceof Replacement ? dirname(this.sink.temporary) : undefined;
   }
 
@@ -93,9 +93,8 @@ export function replaceFiles(...files: readonly FileContent[]): void {
 
 /** Throws INVALID_ARGUMENT if `--output` cannot be written, so that no long work is wasted. Changes nothing. */
 export function checkOutput(path: string): void {
-  const folder = dirname(path);
-  if (!fs.existsSync(folder))
-    throw new DcacheError('INVALID_ARGUMENT', `--output: the directory ${folder} does not exist`);
+  const dir = dirname(path);
+  if (!fs.existsSync(dir)) throw new DcacheError('INVALID_ARGUMENT', `--output: the directory ${dir} does not exist`);
   const found = fs.existsSync(path) ? fs.statSync(path) : undefined;
   if (found?.isDirectory() === true) {
     throw new DcacheError('INVALID_ARGUMENT', `--output: ${path} is a directory; specify a file`);
@@ -126,19 +125,19 @@ function openSink(path: string, mode: number | undefined): Sink {
 function followLinks(path: string): string | number {
   let current = path;
   for (let links = 0; links <= MAX_LINKS; links++) {
-    const folder = fs.realpathSync.native(dirname(current));
-    current = join(folder, basename(current));
+    const dir = fs.realpathSync.native(dirname(current));
+    current = join(dir, basename(current));
     const found = fs.lstatSync(current, { throwIfNoEntry: false });
-    if (found !== undefined && listsOwnDescriptors(folder)) return Number(basename(current));
+    if (found !== undefined && listsOwnDescriptors(dir)) return Number(basename(current));
     if (found?.isSymbolicLink() !== true) return current;
     const link = fs.readlinkSync(current);
-    current = isAbsolute(link) ? link : `${folder}/${link}`;
+    current = isAbsolute(link) ? link : `${dir}/${link}`;
   }
   throw new Error('too many levels of symbolic links');
 }
 
-function listsOwnDescriptors(folder: string): boolean {
-  return ['/dev/fd', '/proc/self/fd'].some((list) => fs.existsSync(list) && fs.realpathSync.native(list) === folder);
+function listsOwnDescriptors(dir: string): boolean {
+  return ['/dev/fd', '/proc/self/fd'].some((list) => fs.existsSync(list) && fs.realpathSync.native(list) === dir);
 }
 
 function directSink(fd: number, close: () => void): Sink {
@@ -162,8 +161,8 @@ class Replacement implements Sink {
     this.previous = previous;
     this.mode = mode;
     this.isBesideTarget = previous === undefined || succeeds(() => fs.accessSync(dirname(target), fs.constants.W_OK));
-    const folder = this.isBesideTarget ? dirname(target) : tmpdir();
-    this.temporary = join(folder, `.dcache-${randomBytes(6).toString('hex')}.tmp`);
+    const dir = this.isBesideTarget ? dirname(target) : tmpdir();
+    this.temporary = join(dir, `.dcache-${randomBytes(6).toString('hex')}.tmp`);
     this.cancelCleanup = cleanUpOnExit(() => this.removeTemporary());
     try {
       // The content is never readable by more users than the finished file is.

@@ -1,6 +1,6 @@
 /** Shows several stacked progress bars on stderr, only if it is a terminal. */
 import type { MultiBar, SingleBar } from 'cli-progress';
-import { LEAVES_TERMINAL_ALONE, progressLine } from './progress.js';
+import { TERMINAL_OPTIONS, progressLine } from './progress.js';
 
 export interface ProgressBars {
   /**
@@ -23,7 +23,7 @@ export async function startBars(): Promise<ProgressBars | undefined> {
   const all: MultiBar = new cliProgress.MultiBar({
     format: progressLine,
     stream: process.stderr,
-    ...LEAVES_TERMINAL_ALONE,
+    ...TERMINAL_OPTIONS,
     clearOnComplete: true,
     stopOnComplete: false,
     // The caller handles Ctrl-C.

@@ -14,7 +14,7 @@ export interface Progress {
  * Options that leave nothing to restore if a signal terminates the command: the cursor stays visible, and cli-progress
  * truncates lines to the terminal width.
  */
-export const LEAVES_TERMINAL_ALONE = { hideCursor: false, linewrap: true } as const;
+export const TERMINAL_OPTIONS = { hideCursor: false, linewrap: true } as const;
 
 /** The candidate bar lengths. The longest that leaves space for the text is used. */
 const BAR_LENGTHS = [40, 20, 10, 0];
@@ -41,11 +41,11 @@ export const SILENT: Progress = { update: () => undefined, stop: () => undefined
 /** @param total Undefined if unknown. No bar is shown in that case, or without a terminal. */
 export async function startProgress(total: number | undefined, shown: boolean): Promise<Progress> {
   if (total === undefined) return SILENT;
-  return (await progressMaker(shown))(total);
+  return (await progressFactory(shown))(total);
 }
 
 /** Returns a function that starts a bar synchronously, for showing several bars in sequence. */
-export async function progressMaker(shown: boolean): Promise<(total: number) => Progress> {
+export async function progressFactory(shown: boolean): Promise<(total: number) => Progress> {
   if (!shown || !process.stderr.isTTY) return () => SILENT;
   const { default: cliProgress } = await import('cli-progress');
   return (total) => {
@@ -53,7 +53,7 @@ export async function progressMaker(shown: boolean): Promise<(total: number) => 
     const bar: SingleBar = new cliProgress.SingleBar({
       format: progressLine,
       stream: process.stderr,
-      ...LEAVES_TERMINAL_ALONE,
+      ...TERMINAL_OPTIONS,
       clearOnComplete: true,
       stopOnComplete: false,
     });

@@ -11,9 +11,9 @@ import type { AcceptedLoss } from '../../core/cluster/map/observations.js';
 import { recoveryState } from '../../core/recovery/recovery-state.js';
 import { acceptLosses, fetchLosses } from '../../net/grpc/cluster-client.js';
 import type { ClusterReport } from '../../service/reports/cluster-report.js';
-import { explain, toBeginEmpty } from '../../service/reports/status/explanation.js';
+import { explain, emptyRestartSteps } from '../../service/reports/status/explanation.js';
 import { summary } from '../../service/reports/status/sentences.js';
-import { askCluster } from '../ask-cluster.js';
+import { callCluster } from '../ask-cluster.js';
 import type { Connection } from '../base-command.js';
 import { startCommand } from '../hints/start-command.js';
 import { fetchReport } from '../report-source.js';
@@ -59,7 +59,9 @@ export async function acceptDataLoss(deps: AcceptLossDeps): Promise<AcceptedLoss
   const report = await fetchReport(flags);
   const { map } = report;
   if (found.length === 0 || map === undefined) {
-    print([`No group is lost: there is no data loss to accept.\n${summary(report)}`, ...whatElse(report)].join('\n'));
+    print(
+      [`No group is lost: there is no data loss to accept.\n${summary(report)}`, ...alternatives(report)].join('\n'),
+    );
     return { losses: found, accepted: false };
   }
   const restorable = found.filter(({ copies }) => copies.length > 0);
@@ -78,7 +80,7 @@ export async function acceptDataLoss(deps: AcceptLossDeps): Promise<AcceptedLoss
   if (missing.length > 0) {
     throw new DcacheError('NOT_ENOUGH_NODES', describeNeededNodes(missing, report));
   }
-  if (!(await isAgreed(deps))) return { losses, accepted: false };
+  if (!(await confirmLoss(deps))) return { losses, accepted: false };
   const decisions = losses.map(({ group, epoch, copies }) => ({
     group,
     epoch,
@@ -99,7 +101,7 @@ export async function acceptDataLoss(deps: AcceptLossDeps): Promise<AcceptedLoss
 async function preparedLosses({ flags, print, rollBack }: AcceptLossDeps): Promise<readonly GroupLossReport[]> {
   const startedAtMs = performance.now();
   for (let polls = 0; ; polls++) {
-    const losses = await askCluster(flags, fetchLosses);
+    const losses = await callCluster(flags, fetchLosses);
     const preparing = preparingNodes(losses);
     if (rollBack === undefined || preparing.length === 0) return losses;
     if (performance.now() - startedAtMs >= rollBack.waitMs) return losses;
@@ -113,7 +115,7 @@ async function preparedLosses({ flags, print, rollBack }: AcceptLossDeps): Promi
  * Lists what the operator can do. While nodes that may return with their data are down, there is nothing to decide, but
  * there is something to do.
  */
-export function whatElse(report: ClusterReport): readonly string[] {
+export function alternatives(report: ClusterReport): readonly string[] {
   const { toDo } = explain(report, recoveryState(report, new Map()), startCommand);
   if (toDo.length === 0) return [];
   return ['', 'What you can do:', ...toDo.map((step) => `  - ${step}`)];
@@ -121,7 +123,7 @@ export function whatElse(report: ClusterReport): readonly string[] {
 
 /** Lists the steps that bring up the missing nodes, ending with running this command again. */
 export function describeNeededNodes(missing: readonly string[], report: ClusterReport): string {
-  const steps = missing.flatMap((nodeId) => toBeginEmpty(nodeId, report, startCommand));
+  const steps = missing.flatMap((nodeId) => emptyRestartSteps(nodeId, report, startCommand));
   const message = `partitions restart empty on ${missing.join(', ')}, so a node with that id must be up first`;
   return [`${message}:`, ...steps.map((step) => `  - ${step}`), 'Then run this command again.'].join('\n');
 }
@@ -134,19 +136,19 @@ async function declare(flags: AcceptLossDeps['flags'], losses: readonly Accepted
   let left = losses;
   for (let tries = 1; left.length > 0; tries++) {
     try {
-      await askCluster(flags, (address, timeoutMs, dialer) =>
+      await callCluster(flags, (address, timeoutMs, dialer) =>
         acceptLosses(address, left, Math.max(timeoutMs, DECLARE_MS), dialer),
       );
       return;
     } catch (error) {
       if (asDcacheError(error).outcome !== 'unknown' || tries >= MAX_TRIES) throw error;
     }
-    const now = await askCluster(flags, fetchLosses);
+    const now = await callCluster(flags, fetchLosses);
     left = losses.filter(({ group, epoch }) => now.some((loss) => loss.group === group && loss.epoch === epoch));
   }
 }
 
-async function isAgreed({ confirm, isConfirmed, rollBack }: AcceptLossDeps): Promise<boolean> {
+async function confirmLoss({ confirm, isConfirmed, rollBack }: AcceptLossDeps): Promise<boolean> {
   if (isConfirmed) return true;
   if (confirm === undefined) {
     throw new DcacheError('INVALID_ARGUMENT', 'no data was discarded: pass --yes to accept the loss');
@@ -154,7 +156,7 @@ async function isAgreed({ confirm, isConfirmed, rollBack }: AcceptLossDeps): Pro
   return confirm(rollBack === undefined ? 'Continue without the lost data?' : 'Roll back to these copies?');
 }
 
-const FATES: Readonly<Record<string, string>> = {
+const OUTCOMES: Readonly<Record<string, string>> = {
   kept: 'kept',
   decoded: 'partly',
   emptied: 'lost',
@@ -174,7 +176,7 @@ export function describeLoss(losses: readonly GroupLossReport[], map: MapReport)
       names(over),
       names(silent),
       names(survivors),
-      ...fates.map((fate) => FATES[fate] ?? fate),
+      ...fates.map((fate) => OUTCOMES[fate] ?? fate),
     ]),
   );
   return [table, '', ...sentences(losses, map)].join('\n');

@@ -1,5 +1,5 @@
 /** Describes the older states to which `cluster recover --roll-back` returns partitions. */
-import { presentTime } from '../../base/amounts.js';
+import { formatDuration } from '../../base/amounts.js';
 import type { GroupLossReport } from '../../core/cluster/loss/loss-report.js';
 import type { MapReport } from '../../core/cluster/map/map-report.js';
 import { plainTable } from '../tables/tables.js';
@@ -46,7 +46,9 @@ export function describeCopies(losses: readonly GroupLossReport[], nowMs: number
       group,
       position,
       nodeId,
-      ...(asOfMs === 0 ? ['never', '-'] : [new Date(asOfMs).toISOString(), presentTime(Math.max(0, nowMs - asOfMs))]),
+      ...(asOfMs === 0
+        ? ['never', '-']
+        : [new Date(asOfMs).toISOString(), formatDuration(Math.max(0, nowMs - asOfMs))]),
       lostRecords,
     ]),
   );

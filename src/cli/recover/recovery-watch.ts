@@ -4,7 +4,7 @@
  */
 import { DcacheError } from '../../base/errors.js';
 import { committedIn, hasVote } from '../../core/cluster/redundancy.js';
-import { recoveryState, type EntryGoal, type RecoveringNode } from '../../core/recovery/recovery-state.js';
+import { recoveryState, type CatchUpTarget, type RecoveringNode } from '../../core/recovery/recovery-state.js';
 import type { ClusterReport } from '../../service/reports/cluster-report.js';
 import { lostGroups, reportsLoss } from '../../service/reports/status/cluster-state.js';
 import { explain, type Explanation } from '../../service/reports/status/explanation.js';
@@ -18,7 +18,7 @@ import { startCommand } from '../hints/start-command.js';
 export type Verdict = 'whole' | 'loss' | 'not-whole';
 
 /** In raft mode, a node that lags by at most this many entries is as current as any follower of a busy cluster. */
-const NEAR_ENTRIES = 512;
+const MAX_LAG_ENTRIES = 512;
 /** How long a previously running node must be unresponsive before the operator is told to start it. */
 const DOWN_SETTLES_MS = 3_000;
 /**
@@ -28,9 +28,9 @@ const DOWN_SETTLES_MS = 3_000;
 const LOSS_SETTLES_MS = 5_000;
 
 export class RecoveryWatch {
-  private readonly asked: readonly string[];
+  private readonly requested: readonly string[];
   /** The catch-up target of each node, in raft mode. */
-  private readonly goals = new Map<string, EntryGoal>();
+  private readonly targets = new Map<string, CatchUpTarget>();
   /** The time since which each node that has not returned has been missing. */
   private readonly missingSinceMs = new Map<string, number>();
   /** For every node that has been seen up, the time since which it has not responded, or Infinity if it responds. */
@@ -41,9 +41,9 @@ export class RecoveryWatch {
   private state: readonly RecoveringNode[] = [];
   private report: ClusterReport | undefined;
 
-  /** @param asked The nodes to watch, or empty for all. */
-  constructor(asked: readonly string[]) {
-    this.asked = asked;
+  /** @param requested The nodes to watch, or empty for all. */
+  constructor(requested: readonly string[]) {
+    this.requested = requested;
   }
 
   /**
@@ -54,11 +54,11 @@ export class RecoveryWatch {
     this.report = report;
     if (report === undefined) return this.ifChanged('', { event: 'unreachable' });
     this.reported.delete('');
-    this.setGoals(report);
-    const state = recoveryState(report, this.goals);
-    const unknown = this.asked.find((nodeId) => !state.some((node) => node.nodeId === nodeId));
+    this.setTargets(report);
+    const state = recoveryState(report, this.targets);
+    const unknown = this.requested.find((nodeId) => !state.some((node) => node.nodeId === nodeId));
     if (unknown !== undefined) throw unknownNodeError(unknown, state);
-    this.state = state.filter(({ nodeId }) => this.asked.length === 0 || this.asked.includes(nodeId));
+    this.state = state.filter(({ nodeId }) => this.requested.length === 0 || this.requested.includes(nodeId));
     return [...this.state.flatMap((node) => this.onNode(node, report, nowMs)), ...this.onLoss(report, nowMs)];
   }
 
@@ -78,9 +78,9 @@ export class RecoveryWatch {
 
   /** The watched nodes that are not fully in sync. A node that is up and only waiting for them is not included. */
   get missing(): readonly RecoveringNode[] {
-    const notBack = this.state.filter(({ stage }) => stage !== 'back' && stage !== 'short-of-nodes');
-    const others = notBack.filter(({ stage }) => stage !== 'starting');
-    return others.length > 0 ? others : notBack;
+    const unrecovered = this.state.filter(({ stage }) => stage !== 'back' && stage !== 'short-of-nodes');
+    const others = unrecovered.filter(({ stage }) => stage !== 'starting');
+    return others.length > 0 ? others : unrecovered;
   }
 
   /** The last report, or undefined if no node responded. */
@@ -98,7 +98,7 @@ export class RecoveryWatch {
     if (this.report === undefined) {
       return { summary: 'no node is reachable', missing: [], underWay: [], order: [], toDo: ['start a node'] };
     }
-    return explain(this.report, recoveryState(this.report, this.goals), startCommand);
+    return explain(this.report, recoveryState(this.report, this.targets), startCommand);
   }
 
   private hasLeaderAndGroups({ nodes, map }: ClusterReport): boolean {
@@ -106,14 +106,14 @@ export class RecoveryWatch {
   }
 
   /** A node's target is the commit index at the time it was first seen lagging, because writes continue meanwhile. */
-  private setGoals(report: ClusterReport): void {
+  private setTargets(report: ClusterReport): void {
     if (report.map !== undefined) return;
     const to = committedIn(report);
     for (const node of report.nodes) {
       const { nodeId, up, applied, notServing } = node;
-      const isBehind = notServing !== '' || !hasVote(node) || to - applied > NEAR_ENTRIES;
-      if (!up) this.goals.delete(nodeId);
-      else if (isBehind && !this.goals.has(nodeId)) this.goals.set(nodeId, { from: applied, to });
+      const isBehind = notServing !== '' || !hasVote(node) || to - applied > MAX_LAG_ENTRIES;
+      if (!up) this.targets.delete(nodeId);
+      else if (isBehind && !this.targets.has(nodeId)) this.targets.set(nodeId, { from: applied, to });
     }
   }
 

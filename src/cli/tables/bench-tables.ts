@@ -1,8 +1,8 @@
 /** Formats the results of a benchmark run for display. */
-import type { MemoryFigures, NodeSeries, OperationFigures, RunReport } from '../../bench/report/run-report.js';
+import type { MemoryStats, NodeSeries, OperationStats, RunReport } from '../../bench/report/run-report.js';
 import { median } from '../../bench/measure/statistics.js';
 import { narrowTable, type Cell } from './tables.js';
-import { presentBytes } from '../../base/amounts.js';
+import { formatBytes } from '../../base/amounts.js';
 
 export function runTables(report: RunReport): string {
   return [
@@ -16,15 +16,16 @@ export function runTables(report: RunReport): string {
 }
 
 function headline({ workload, load, target, durationMs }: RunReport): string {
-  const how = load.type === 'closed' ? `${load.clients} clients, closed loop` : `${load.perSecond} ops/s, open loop`;
+  const loadText =
+    load.type === 'closed' ? `${load.clients} clients, closed loop` : `${load.perSecond} ops/s, open loop`;
   const code = target.k === undefined ? '' : ` RS(${target.k},${target.m})`;
-  return `${workload.name} (${workload.distribution}, ${workload.keys} keys, values of ${workload.valueBytes} bytes) for ${durationMs / 1000} s, ${how}, on ${target.mode}${code}, ${target.nodes} nodes`;
+  return `${workload.name} (${workload.distribution}, ${workload.keys} keys, values of ${workload.valueBytes} bytes) for ${durationMs / 1000} s, ${loadText}, on ${target.mode}${code}, ${target.nodes} nodes`;
 }
 
 /** Uses two tables, so that each fits in 80 columns. */
 function operationsTables({ byOperation, total }: RunReport): string {
   const kinds = Object.entries(byOperation);
-  const rows: [string, OperationFigures][] = kinds.length > 1 ? [...kinds, ['all', total]] : kinds;
+  const rows: [string, OperationStats][] = kinds.length > 1 ? [...kinds, ['all', total]] : kinds;
   const counts = rows.map(([type, { answered, perSecond, missing, failed }]): Cell[] => [
     type,
     answered,
@@ -64,19 +65,19 @@ function nodesTable(nodes: readonly NodeSeries[]): string {
       return [
         nodeId,
         cpus.length === 0 ? '-' : `${(median(cpus) * 100).toFixed(0)}%`,
-        resident.length === 0 ? '-' : presentBytes(Math.max(...resident)),
-        store === undefined ? '-' : presentBytes(store),
-        sent.length === 0 ? '-' : presentBytes(Math.round(median(sent))),
-        toNodes.length === 0 ? '-' : presentBytes(Math.round(median(toNodes))),
+        resident.length === 0 ? '-' : formatBytes(Math.max(...resident)),
+        store === undefined ? '-' : formatBytes(store),
+        sent.length === 0 ? '-' : formatBytes(Math.round(median(sent))),
+        toNodes.length === 0 ? '-' : formatBytes(Math.round(median(toNodes))),
       ];
     }),
   );
 }
 
 function memoryLines({ memory, memoryAfter, target }: RunReport): string {
-  const held = (when: string, figures: MemoryFigures): string => {
+  const held = (when: string, figures: MemoryStats): string => {
     const each = (bytes: number): string => (bytes / figures.entries).toFixed(0);
-    return `${when} ${presentBytes(figures.storeBytes)} for ${figures.entries} entries, ${each(figures.storeBytes)} bytes each; the floor is ${each(figures.floorBytes)}, ${target.tolerates + 1} full copies would take ${each(figures.replicationBytes)}`;
+    return `${when} ${formatBytes(figures.storeBytes)} for ${figures.entries} entries, ${each(figures.storeBytes)} bytes each; the floor is ${each(figures.floorBytes)}, ${target.tolerates + 1} full copies would take ${each(figures.replicationBytes)}`;
   };
   return `${held('The stores hold', memory)}.\n${held('After the run,', memoryAfter)}.`;
 }

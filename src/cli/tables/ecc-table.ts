@@ -1,6 +1,6 @@
 /** Formats the nodes of an ecc-mode cluster as a table, with their leases, groups and bytes. */
 import { ECC_BYTES } from '../../actors/data/data-plane.js';
-import { presentBytes, presentTime } from '../../base/amounts.js';
+import { formatBytes, formatDuration } from '../../base/amounts.js';
 import type { MapReport } from '../../core/cluster/map/map-report.js';
 import type { NodeReport } from '../../service/reports/cluster-report.js';
 import { presentResident, totalResidentBytes } from '../../service/reports/resident.js';
@@ -21,7 +21,7 @@ const COLUMNS = [
 ];
 
 /** The columns shown on a narrow terminal, most important first. */
-const FIRST = ['node', 'role', 'in sync', 'keys', 'bytes', 'resident', 'uptime', 'pid', 'client', 'lease'];
+const PRIORITY_COLUMNS = ['node', 'role', 'in sync', 'keys', 'bytes', 'resident', 'uptime', 'pid', 'client', 'lease'];
 
 /**
  * Formats one row per node, followed by the totals. `in sync` counts the groups in which the node is in sync, out of
@@ -29,28 +29,28 @@ const FIRST = ['node', 'role', 'in sync', 'keys', 'bytes', 'resident', 'uptime',
  * @param maxColumns The maximum line width in characters.
  */
 export function eccTable(nodes: readonly NodeReport[], map: MapReport, maxColumns: number): string {
-  return fittingTable(COLUMNS, [...nodes.map((node) => row(node, map)), total(nodes)], FIRST, maxColumns);
+  return fittingTable(COLUMNS, [...nodes.map((node) => row(node, map)), total(nodes)], PRIORITY_COLUMNS, maxColumns);
 }
 
 function row(node: NodeReport, map: MapReport): Cell[] {
   const { nodeId, pid, clientAddress, role, keys, bytes, bytesFor, uptimeMs, ecc } = node;
   if (!node.up) return [nodeId, '-', clientAddress || '-', 'down', '-', inSync(node, map), ...dashes(10)];
   const lease = ecc === undefined || ecc.leaseLeftMs === 0 ? 'none' : `${ecc.leaseLeftMs} ms`;
-  const classes = ECC_BYTES.map((what) => presentBytes(bytesFor[what] ?? 0));
-  const amounts = [keys, ...classes, presentBytes(bytes), presentResident(node.residentBytes), presentTime(uptimeMs)];
+  const classes = ECC_BYTES.map((what) => formatBytes(bytesFor[what] ?? 0));
+  const amounts = [keys, ...classes, formatBytes(bytes), presentResident(node.residentBytes), formatDuration(uptimeMs)];
   return [nodeId, pid, clientAddress, role, lease, inSync(node, map), ...amounts];
 }
 
 function total(nodes: readonly NodeReport[]): Cell[] {
   const sum = (of: (node: NodeReport) => number): number => nodes.reduce((total, node) => total + of(node), 0);
-  const classes = ECC_BYTES.map((what) => presentBytes(sum(({ bytesFor }) => bytesFor[what] ?? 0)));
+  const classes = ECC_BYTES.map((what) => formatBytes(sum(({ bytesFor }) => bytesFor[what] ?? 0)));
   const resident = presentResident(totalResidentBytes(nodes.filter(({ up }) => up)));
   return [
     'total',
     ...dashes(5),
     sum(({ keys }) => keys),
     ...classes,
-    presentBytes(sum(({ bytes }) => bytes)),
+    formatBytes(sum(({ bytes }) => bytes)),
     resident,
     '-',
   ];

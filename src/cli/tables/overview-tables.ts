@@ -1,13 +1,13 @@
 /** Formats a cluster overview for terminals. It shows as much of a node's web dashboard as fits. */
-import { presentBytes, presentTime } from '../../base/amounts.js';
-import { legible } from '../../base/legible.js';
+import { formatBytes, formatDuration } from '../../base/amounts.js';
+import { sanitizeText } from '../../base/legible.js';
 import { presentResident } from '../../service/reports/resident.js';
 import type { NodeOverview, Overview } from '../../service/reports/status/overview.js';
-import type { Word } from '../../service/reports/status/words.js';
+import type { GlossaryTerm } from '../../service/reports/status/words.js';
 import { fittingTable, type Cell } from './tables.js';
 
 /** The column names, which are keys of WORDS, where they are explained. */
-export const COLUMNS: readonly Word[] = [
+export const COLUMNS: readonly GlossaryTerm[] = [
   'node',
   'role',
   'reads/s',
@@ -22,11 +22,21 @@ export const COLUMNS: readonly Word[] = [
   'uptime',
 ];
 /** The columns shown on a narrow terminal, most important first. */
-const FIRST: readonly Word[] = ['node', 'role', 'reads/s', 'writes/s', 'p99', 'memory', 'resident', 'loop lag', 'hits'];
+const PRIORITY_COLUMNS: readonly GlossaryTerm[] = [
+  'node',
+  'role',
+  'reads/s',
+  'writes/s',
+  'p99',
+  'memory',
+  'resident',
+  'loop lag',
+  'hits',
+];
 /** The number of lines other than list rows: sentences, headings, and the node table without its node rows. */
 const OTHER_LINES = 11;
 const MIN_ROWS = 3;
-const LONGEST_KEY = 40;
+const MAX_KEY_LENGTH = 40;
 
 /**
  * @param maxColumns The maximum line width in characters.
@@ -45,10 +55,10 @@ export function overviewTables(overview: Overview, maxColumns: number, lines: nu
   return [
     summary,
     [...findingLines, ...recovery].join('\n'),
-    fittingTable(COLUMNS, [...nodes.map(row), total(overview)], FIRST, maxColumns),
+    fittingTable(COLUMNS, [...nodes.map(row), total(overview)], PRIORITY_COLUMNS, maxColumns),
     list(
       ['hot key', 'ops/s', 'share'],
-      busiest.map(({ key, perSecond, share }) => [legible(key, LONGEST_KEY), rate(perSecond), percent(share)]),
+      busiest.map(({ key, perSecond, share }) => [sanitizeText(key, MAX_KEY_LENGTH), rate(perSecond), percent(share)]),
     ),
     list(
       ['slow request', 'duration', 'time', 'node', 'key', 'result', 'client'],
@@ -57,14 +67,14 @@ export function overviewTables(overview: Overview, maxColumns: number, lines: nu
         time(ms),
         clock(atMs),
         nodeId,
-        legible(key, LONGEST_KEY),
+        sanitizeText(key, MAX_KEY_LENGTH),
         code,
         client,
       ]),
     ),
     list(
       ['largest key found', 'size'],
-      largest.map(({ key, bytes }) => [legible(key, LONGEST_KEY), presentBytes(bytes)]),
+      largest.map(({ key, bytes }) => [sanitizeText(key, MAX_KEY_LENGTH), formatBytes(bytes)]),
     ),
     now.failuresPerSecond > 0 ? `${rate(now.failuresPerSecond)} requests per second fail` : '',
   ]
@@ -85,7 +95,7 @@ function row({ nodeId, up, role, now, keys, bytes, residentBytes, uptimeMs }: No
           time(now.lateMs),
           percent(now.hitRate),
         ];
-  return [nodeId, role, ...work, keys, presentBytes(bytes), presentResident(residentBytes), presentTime(uptimeMs)];
+  return [nodeId, role, ...work, keys, formatBytes(bytes), presentResident(residentBytes), formatDuration(uptimeMs)];
 }
 
 function total({ now, total: { keys, bytes, residentBytes } }: Overview): Cell[] {
@@ -97,7 +107,7 @@ function total({ now, total: { keys, bytes, residentBytes } }: Overview): Cell[]
     '-',
     percent(now.hitRate),
   ];
-  return ['total', '-', ...work, keys, presentBytes(bytes), presentResident(residentBytes), '-'];
+  return ['total', '-', ...work, keys, formatBytes(bytes), presentResident(residentBytes), '-'];
 }
 
 const rate = (perSecond: number): string => perSecond.toFixed(perSecond > 0 && perSecond < 10 ? 1 : 0);

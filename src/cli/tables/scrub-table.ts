@@ -1,5 +1,5 @@
 /** Formats the results of a cluster scrub for display: a table of nodes and a one-sentence summary. */
-import { presentBytes } from '../../base/amounts.js';
+import { formatBytes } from '../../base/amounts.js';
 import type { ScrubProgress } from '../../service/scrub-run.js';
 import { plainTable, type Cell } from './tables.js';
 
@@ -30,9 +30,9 @@ export function totalOf(parts: readonly ScrubProgress[]): ScrubProgress {
   };
 }
 
-/** @param isWhole Whether every node was scrubbed and every shard could be checked. */
-export function verdictOf({ shards, mended, unmended }: ScrubProgress, isWhole: boolean): string {
-  const rest = isWhole ? '' : '; not everything could be checked: scrub again when all nodes are up and in sync';
+/** @param isComplete Whether every node was scrubbed and every shard could be checked. */
+export function verdictOf({ shards, mended, unmended }: ScrubProgress, isComplete: boolean): string {
+  const rest = isComplete ? '' : '; not everything could be checked: scrub again when all nodes are up and in sync';
   if (unmended > 0) {
     return `${many(unmended, 'shard')} could not be repaired: too much of the stripe is corrupt or missing${rest}`;
   }
@@ -48,5 +48,5 @@ function many(count: number, what: string): string {
 function row({ nodeId, progress, problem }: ScrubbedNode): Cell[] {
   if (progress === undefined) return [nodeId, '-', '-', '-', '-', '-', problem ?? ''];
   const { shards, bytes, mended, unmended, unchecked } = progress;
-  return [nodeId, shards, presentBytes(bytes), mended, unmended, unchecked, problem ?? ''];
+  return [nodeId, shards, formatBytes(bytes), mended, unmended, unchecked, problem ?? ''];
 }

@@ -1,21 +1,21 @@
 /** Formats the state of a cluster for display: a table of nodes and a one-sentence summary. */
-import { presentBytes, presentTime } from '../../base/amounts.js';
+import { formatBytes, formatDuration } from '../../base/amounts.js';
 import type { ClusterReport, NodeReport } from '../../service/reports/cluster-report.js';
 import { presentResident } from '../../service/reports/resident.js';
 import {
-  obstacles,
-  memoryLimitSentence,
-  MORE_DISK,
+  notServingReasons,
+  describeMemoryLimits,
+  DISK_SPACE_HINT,
   recoveryLines,
   diskProblems,
-  savingSentence,
+  describeCompression,
   summary,
-  TAKE_NOTE,
-  undoneSentence,
-  versionSentence,
+  ACKNOWLEDGE_LOSS_HINT,
+  describeRollback,
+  describeVersion,
   waitingSlots,
 } from '../../service/reports/status/sentences.js';
-import { expiryPauseSentence, RESUME_EXPIRY, settingLines } from '../../service/reports/status/settings.js';
+import { describeExpiryPause, RESUME_EXPIRY, settingLines } from '../../service/reports/status/settings.js';
 import { guaranteeLines } from '../../service/reports/status/write-guarantee.js';
 import { eccTable } from './ecc-table.js';
 import { fittingTable, type Cell } from './tables.js';
@@ -36,32 +36,34 @@ const COLUMNS = [
 ];
 
 /** The columns shown on a narrow terminal, most important first. */
-const FIRST = ['node', 'role', 'keys', 'bytes', 'resident', 'uptime', 'pid', 'client'];
+const PRIORITY_COLUMNS = ['node', 'role', 'keys', 'bytes', 'resident', 'uptime', 'pid', 'client'];
 
 /** @param maxColumns The maximum line width in characters. */
 export function statusTable(report: ClusterReport, maxColumns = Infinity): string {
   const { nodes, map } = report;
   const table =
-    map === undefined ? fittingTable(COLUMNS, nodes.map(row), FIRST, maxColumns) : eccTable(nodes, map, maxColumns);
-  const disks = diskProblems(report).map((lack) => `${lack}; ${MORE_DISK}`);
+    map === undefined
+      ? fittingTable(COLUMNS, nodes.map(row), PRIORITY_COLUMNS, maxColumns)
+      : eccTable(nodes, map, maxColumns);
+  const disks = diskProblems(report).map((problem) => `${problem}; ${DISK_SPACE_HINT}`);
   const lines = [
-    ...obstacles(report),
+    ...notServingReasons(report),
     ...recoveryLines(nodes),
     ...waitingSlots(report),
     ...disks,
     ...guaranteeLines(report),
   ];
-  const paused = expiryPauseSentence(report);
+  const paused = describeExpiryPause(report);
   if (paused !== undefined) lines.push(`${paused}; if that was killed, repeat it, or run: ${RESUME_EXPIRY}`);
-  const undone = undoneSentence(report);
-  if (undone !== undefined) lines.push(`${undone}; ${TAKE_NOTE}`);
+  const undone = describeRollback(report);
+  if (undone !== undefined) lines.push(`${undone}; ${ACKNOWLEDGE_LOSS_HINT}`);
   const paragraphs = [
     table,
-    [memoryLimitSentence(report), ...settingLines(report)].join('\n').trim(),
+    [describeMemoryLimits(report), ...settingLines(report)].join('\n').trim(),
     lines.join('\n'),
     summary(report),
-    savingSentence(report),
-    versionSentence(report),
+    describeCompression(report),
+    describeVersion(report),
   ];
   return paragraphs.filter((paragraph) => paragraph !== '').join('\n\n');
 }
@@ -80,8 +82,8 @@ function row(node: NodeReport): Cell[] {
     commit,
     applied,
     keys,
-    presentBytes(bytes),
+    formatBytes(bytes),
     presentResident(node.residentBytes),
-    presentTime(uptimeMs),
+    formatDuration(uptimeMs),
   ];
 }

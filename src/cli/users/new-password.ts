@@ -12,10 +12,10 @@ import { readValue } from '../flags/read-value.js';
  * Returns the file's text without the trailing newline that editors and `echo` add. Rejects with INVALID_ARGUMENT.
  * @param file A path, or - for stdin.
  */
-export async function passwordOfFile(file: string): Promise<string> {
+export async function readPasswordFile(file: string): Promise<string> {
   const text = asText(file === '-' ? await readValue(undefined, '-') : await readOrThrow(file)).replace(/\r?\n$/, '');
-  if (text === '') throw refused('is empty');
-  if (/[\r\n]/.test(text)) throw refused('has several lines; a password must be one line');
+  if (text === '') throw invalidPassword('is empty');
+  if (/[\r\n]/.test(text)) throw invalidPassword('has several lines; a password must be one line');
   return text;
 }
 
@@ -23,7 +23,7 @@ async function readOrThrow(file: string): Promise<Buffer> {
   try {
     return await readFile(file);
   } catch (error) {
-    throw refused(`cannot be read: ${reasonOf(error)}`);
+    throw invalidPassword(`cannot be read: ${reasonOf(error)}`);
   }
 }
 
@@ -31,16 +31,16 @@ function asText(bytes: Buffer): string {
   try {
     return new TextDecoder('utf-8', { fatal: true }).decode(bytes);
   } catch {
-    throw refused('is not text');
+    throw invalidPassword('is not text');
   }
 }
 
-function refused(why: string): DcacheError {
-  return new DcacheError('INVALID_ARGUMENT', `--new-password-file ${why}`);
+function invalidPassword(reason: string): DcacheError {
+  return new DcacheError('INVALID_ARGUMENT', `--new-password-file ${reason}`);
 }
 
 /** Prompts twice on stderr, without echo. Rejects with INVALID_ARGUMENT, also if there is no terminal. */
-export async function typedPassword(name: string): Promise<string> {
+export async function promptPassword(name: string): Promise<string> {
   if (!process.stdin.isTTY || !process.stderr.isTTY) {
     throw new DcacheError(
       'INVALID_ARGUMENT',
@@ -48,8 +48,8 @@ export async function typedPassword(name: string): Promise<string> {
         '--new-password-file',
     );
   }
-  const nowhere = new Writable({ write: (_chunk, _encoding, done) => done() });
-  const lines = createInterface({ input: process.stdin, output: nowhere, terminal: true, historySize: 0 });
+  const nullOutput = new Writable({ write: (_chunk, _encoding, done) => done() });
+  const lines = createInterface({ input: process.stdin, output: nullOutput, terminal: true, historySize: 0 });
   const typed = lines[Symbol.asyncIterator]();
   const ask = async (question: string): Promise<string> => {
     process.stderr.write(question);

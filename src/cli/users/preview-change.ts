@@ -11,7 +11,7 @@ import {
 import { reportUser, type UserReport, type UserSetting } from '../../service/cluster-admin.js';
 
 /** A placeholder for any password hash. */
-const SOME_HASH: PasswordHash = { salt: new Uint8Array(0), cost: 0, hash: new Uint8Array(0) };
+const PLACEHOLDER_HASH: PasswordHash = { salt: new Uint8Array(0), cost: 0, hash: new Uint8Array(0) };
 
 /**
  * Returns the users after the change. Throws INVALID_ARGUMENT.
@@ -22,11 +22,14 @@ export function previewUserChange(
   setting: Omit<UserSetting, 'password'>,
   password: 'replace' | 'add' | 'none' | undefined,
 ): readonly UserReport[] {
-  const known = users.map((user) => ({ ...user, passwords: Array.from({ length: user.passwords }, () => SOME_HASH) }));
+  const known = users.map((user) => ({
+    ...user,
+    passwords: Array.from({ length: user.passwords }, () => PLACEHOLDER_HASH),
+  }));
   const change: UserChange = password === undefined ? setting : { ...setting, password: changeOf(password) };
   return applyUserCommand(known, planUserChange(known, change)).map(reportUser);
 }
 
 function changeOf(type: 'replace' | 'add' | 'none'): NonNullable<UserChange['password']> {
-  return type === 'none' ? { type } : { type, hash: SOME_HASH };
+  return type === 'none' ? { type } : { type, hash: PLACEHOLDER_HASH };
 }

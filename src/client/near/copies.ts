@@ -10,12 +10,12 @@ export interface Lease {
   untilMs: number;
   readonly byTag: Map<number, Copy>;
   /** Dropped tags that have not yet been reported to the node. */
-  forgotten: Set<number>;
+  unreportedDrops: Set<number>;
   /**
    * Dropped tags whose report is in flight. The node will also forget any promise for them that it makes before the
    * report arrives.
    */
-  forgetting: Set<number>;
+  reportingDrops: Set<number>;
 }
 
 export interface Copy {
@@ -38,7 +38,7 @@ export interface Copy {
 }
 
 /** The fields from which a copy is created. */
-export type CopyFacts = Pick<Copy, 'name' | 'text' | 'isAscii' | 'version' | 'endMs' | 'lease' | 'tag'>;
+export type CopyInit = Pick<Copy, 'name' | 'text' | 'isAscii' | 'version' | 'endMs' | 'lease' | 'tag'>;
 
 /** The overhead of a copy: the object, its string headers and its slots in two half-empty tables. */
 const COPY_BYTES = 240;
@@ -80,7 +80,7 @@ export class Copies {
     return copy;
   }
 
-  add({ name, text, isAscii, version, endMs, lease, tag }: CopyFacts): void {
+  add({ name, text, isAscii, version, endMs, lease, tag }: CopyInit): void {
     const hash = hashOf(name);
     // The fields that a hit reads are adjacent in memory.
     const copy: Copy = {
@@ -97,10 +97,10 @@ export class Copies {
       older: undefined,
       newer: undefined,
     };
-    this.forget(this.named(name, hash));
+    this.drop(this.named(name, hash));
     this.remove(lease.byTag.get(tag));
-    if (bytesOf(copy) > this.maxBytes) return void lease.forgotten.add(tag);
-    while (this.heldBytes + bytesOf(copy) > this.maxBytes) this.moveHand();
+    if (bytesOf(copy) > this.maxBytes) return void lease.unreportedDrops.add(tag);
+    while (this.heldBytes + bytesOf(copy) > this.maxBytes) this.advanceHand();
     if (2 * ++this.heldCount > this.buckets.length) this.grow();
     this.putInBucket(copy);
     copy.older = this.newest;
@@ -108,7 +108,7 @@ export class Copies {
     else this.newest.newer = copy;
     this.newest = copy;
     lease.byTag.set(tag, copy);
-    lease.forgotten.delete(tag);
+    lease.unreportedDrops.delete(tag);
     this.heldBytes += bytesOf(copy);
   }
 
@@ -152,16 +152,16 @@ export class Copies {
     for (let copy = this.oldest; copy !== undefined; copy = copy.newer) this.putInBucket(copy);
   }
 
-  private forget(copy: Copy | undefined): void {
-    copy?.lease.forgotten.add(copy.tag);
+  private drop(copy: Copy | undefined): void {
+    copy?.lease.unreportedDrops.add(copy.tag);
     this.remove(copy);
   }
 
-  private moveHand(): void {
+  private advanceHand(): void {
     const copy = this.hand ?? this.oldest;
     this.hand = copy?.newer;
     if (copy?.isRead === true) copy.isRead = false;
-    else this.forget(copy);
+    else this.drop(copy);
   }
 }
 

@@ -6,7 +6,15 @@
 import { isAscii } from 'node:buffer';
 import { assertNever } from '../../base/assert.js';
 import { ALL_KEYS, type InvalidatedKeys } from '../../core/store/watch/invalidations.js';
-import type { Found, HeldKey, Promised, ReadAnswer, Term, ToHolder, ToNode } from '../../service/near/messages.js';
+import type {
+  Found,
+  HeldKey,
+  LeasedKey,
+  ReadResult,
+  LeaseTerm,
+  ToHolder,
+  ToNode,
+} from '../../service/near/messages.js';
 import type { Copies, Lease } from './copies.js';
 
 /**
@@ -15,12 +23,12 @@ import type { Copies, Lease } from './copies.js';
  */
 export type OnFound = (found: Found | undefined) => void;
 
-interface Asked {
+interface PendingRequest {
   readonly atMs: number;
   /** The name of the key, or undefined for a renewal. */
   readonly name: string | undefined;
   onFound: OnFound | undefined;
-  next: Asked | undefined;
+  next: PendingRequest | undefined;
 }
 
 export class Holding {
@@ -30,11 +38,11 @@ export class Holding {
   /** The leases by partition. */
   private readonly leases = new Map<number, Lease>();
   /** The head of a linked list of unanswered requests, oldest first. */
-  private first: Asked | undefined;
-  private last: Asked | undefined;
+  private first: PendingRequest | undefined;
+  private last: PendingRequest | undefined;
   /** The reads that the node has deferred, by request number, oldest first. */
-  private readonly putOff = new Map<number, Asked>();
-  private putOffCount = 0;
+  private readonly deferred = new Map<number, PendingRequest>();
+  private deferredCount = 0;
   private isRenewing = false;
 
   constructor(copies: Copies, send: (message: ToNode) => void, nowMs: () => number) {
@@ -44,7 +52,7 @@ export class Holding {
   }
 
   /** When the oldest unanswered request was sent, or Infinity if there is none. */
-  get owesSinceMs(): number {
+  get pendingSinceMs(): number {
     return this.first?.atMs ?? Infinity;
   }
 
@@ -60,12 +68,12 @@ export class Holding {
   renew(hits: number): boolean {
     if (this.isRenewing) return false;
     this.isRenewing = true;
-    const forgotten: HeldKey[] = [];
+    const dropped: HeldKey[] = [];
     for (const [partition, lease] of this.leases) {
-      for (const tag of lease.forgotten) forgotten.push({ partition, tag });
-      [lease.forgetting, lease.forgotten] = [lease.forgotten, lease.forgetting];
+      for (const tag of lease.unreportedDrops) dropped.push({ partition, tag });
+      [lease.reportingDrops, lease.unreportedDrops] = [lease.unreportedDrops, lease.reportingDrops];
     }
-    this.ask({ type: 'renew', hits, forgotten }, undefined, undefined);
+    this.ask({ type: 'renew', hits, dropped }, undefined, undefined);
     return true;
   }
 
@@ -75,24 +83,24 @@ export class Holding {
       return this.send({ type: 'released' });
     }
     if (message.type === 'late') {
-      const asked = this.putOff.get(message.number);
-      this.putOff.delete(message.number);
-      return asked && this.onAnswer(asked, message.answer);
+      const pending = this.deferred.get(message.number);
+      this.deferred.delete(message.number);
+      return pending && this.onAnswer(pending, message.answer);
     }
-    const asked = this.first;
-    if (asked === undefined) return; // The link is closed.
-    this.first = asked.next;
-    asked.next = undefined;
+    const pending = this.first;
+    if (pending === undefined) return; // The link is closed.
+    this.first = pending.next;
+    pending.next = undefined;
     switch (message.type) {
       case 'found':
       case 'declined':
-        return this.onAnswer(asked, message);
+        return this.onAnswer(pending, message);
       case 'put-off':
-        return void this.putOff.set(this.putOffCount++, asked);
+        return void this.deferred.set(this.deferredCount++, pending);
       case 'renewed':
         this.isRenewing = false;
-        for (const term of message.terms) this.extend(term, asked);
-        for (const { forgetting } of this.leases.values()) forgetting.clear();
+        for (const term of message.terms) this.extend(term, pending);
+        for (const { reportingDrops } of this.leases.values()) reportingDrops.clear();
         return;
       default:
         assertNever(message, 'message to a near cache');
@@ -103,12 +111,13 @@ export class Holding {
    * Redirects reads that have waited since before `beforeMs` to the normal path, along with all reads queued behind
    * them.
    */
-  giveUp(beforeMs = Infinity): void {
-    const owed = [...this.putOff.values()].filter(({ atMs }) => atMs < beforeMs);
-    if (this.owesSinceMs < beforeMs) for (let asked = this.first; asked; asked = asked.next) owed.push(asked);
-    for (const asked of owed) {
-      const { onFound } = asked;
-      asked.onFound = undefined;
+  failPending(beforeMs = Infinity): void {
+    const owed = [...this.deferred.values()].filter(({ atMs }) => atMs < beforeMs);
+    if (this.pendingSinceMs < beforeMs)
+      for (let pending = this.first; pending; pending = pending.next) owed.push(pending);
+    for (const pending of owed) {
+      const { onFound } = pending;
+      pending.onFound = undefined;
       onFound?.(undefined);
     }
   }
@@ -116,43 +125,43 @@ export class Holding {
   /** Called when the link has closed or is about to. No further requests are sent. */
   close(): void {
     for (const partition of this.leases.keys()) this.drop(partition, ALL_KEYS);
-    this.giveUp();
+    this.failPending();
     this.first = undefined;
-    this.putOff.clear();
+    this.deferred.clear();
     this.send({ type: 'goodbye' });
   }
 
   private ask(message: ToNode, name: string | undefined, onFound: OnFound | undefined): void {
-    const asked = { atMs: this.nowMs(), name, onFound, next: undefined };
-    if (this.first === undefined || this.last === undefined) this.first = asked;
-    else this.last.next = asked;
-    this.last = asked;
+    const pending = { atMs: this.nowMs(), name, onFound, next: undefined };
+    if (this.first === undefined || this.last === undefined) this.first = pending;
+    else this.last.next = pending;
+    this.last = pending;
     this.send(message);
   }
 
-  private onAnswer(asked: Asked, answer: ReadAnswer): void {
-    if (answer.type === 'declined') return asked.onFound?.(undefined);
-    if (answer.promised !== undefined) this.keep(asked, answer, answer.promised);
-    asked.onFound?.(answer);
+  private onAnswer(pending: PendingRequest, answer: ReadResult): void {
+    if (answer.type === 'declined') return pending.onFound?.(undefined);
+    if (answer.promised !== undefined) this.keep(pending, answer, answer.promised);
+    pending.onFound?.(answer);
   }
 
-  private keep(asked: Asked, { value, version }: Found, promised: Promised): void {
+  private keep(pending: PendingRequest, { value, version }: Found, promised: LeasedKey): void {
     const { tag, ttlMs } = promised;
-    const { name, atMs } = asked;
-    const lease = this.extend(promised, asked);
-    if (name === undefined || lease.forgetting.has(tag)) return;
+    const { name, atMs } = pending;
+    const lease = this.extend(promised, pending);
+    if (name === undefined || lease.reportingDrops.has(tag)) return;
     const text = value && Buffer.from(value.buffer, value.byteOffset, value.length).toString('latin1');
     const endMs = ttlMs === 0 ? undefined : atMs + ttlMs;
     this.copies.add({ name, text, isAscii: value !== null && isAscii(value), version, endMs, lease, tag });
   }
 
-  private extend({ partition, forMs }: Term, { atMs }: Asked): Lease {
+  private extend({ partition, durationMs }: LeaseTerm, { atMs }: PendingRequest): Lease {
     let lease = this.leases.get(partition);
     if (lease === undefined) {
-      lease = { untilMs: -Infinity, byTag: new Map(), forgotten: new Set(), forgetting: new Set() };
+      lease = { untilMs: -Infinity, byTag: new Map(), unreportedDrops: new Set(), reportingDrops: new Set() };
       this.leases.set(partition, lease);
     }
-    lease.untilMs = Math.max(lease.untilMs, atMs + forMs);
+    lease.untilMs = Math.max(lease.untilMs, atMs + durationMs);
     return lease;
   }
 

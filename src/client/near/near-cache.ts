@@ -8,7 +8,7 @@ import { LinkPool } from '../../net/link/link-pool.js';
 import { NearLink } from '../../net/protocols/near/near-link.js';
 import type { Dialer } from '../../net/security/dialer.js';
 import { clearTimeout, nowMs, setImmediate, setTimeout } from '../../platform/system/real-timers.js';
-import { PROMISE_MS } from '../../service/near/messages.js';
+import { NEAR_LEASE_MS } from '../../service/near/messages.js';
 import type { Key } from '../options.js';
 import { Copies, type Copy } from './copies.js';
 import { Holding, type OnFound } from './holding.js';
@@ -32,20 +32,20 @@ export interface NearCacheDeps {
   readonly clusterId: () => string;
 }
 
-const RENEW_MS = PROMISE_MS / 3;
+const RENEW_MS = NEAR_LEASE_MS / 3;
 /** A client that has not read for this long stops renewing, so that it does not delay writers. */
 const IDLE_MS = 2_000;
 /** Once a node's reply is overdue by this long, reads take the normal path. The next renewal detects this. */
 const MAX_WAIT_MS = 200;
-export const LONGEST_NEAR_MS = MAX_WAIT_MS + RENEW_MS;
+export const MAX_NEAR_WAIT_MS = MAX_WAIT_MS + RENEW_MS;
 /** The backoff before reconnecting to a node whose link closed or that refused the link. */
 const PAUSE_MS = { ended: 500, refused: 5_000 };
 /** How long hits may be served without yielding to the event loop, which delivers invalidations. */
 const SLICE_MS = 1;
 /** Stands for all keys among the names being written. No real key is empty. */
-const EVERY_NAME = '';
+const ALL_KEYS = '';
 
-interface Linked {
+interface NodeLink {
   readonly link: NearLink;
   readonly holding: Holding;
 }
@@ -62,7 +62,7 @@ export class NearCache {
   private readonly counts = { hits: 0, misses: 0, recalls: 0 };
   private reportedHits = 0;
   private readAtMs = 0;
-  private turn: { readonly sinceMs: number; readonly next: Promise<void> } | undefined;
+  private slice: { readonly sinceMs: number; readonly next: Promise<void> } | undefined;
   private timer: NodeJS.Timeout | undefined;
 
   constructor(deps: NearCacheDeps) {
@@ -79,14 +79,14 @@ export class NearCache {
    * have been suspended since the last one.
    */
   find(key: Key): Copy | undefined {
-    const copy = this.findAgain(nameOf(key));
+    const copy = this.findUncounted(nameOf(key));
     if (copy === undefined) this.counts.misses++;
     else this.counts.hits++;
     return copy;
   }
 
   /** Works like `find`, for a read that has already been counted. */
-  findAgain(name: string): Copy | undefined {
+  findUncounted(name: string): Copy | undefined {
     this.readAtMs = nowMs();
     return this.isWritten(name) ? undefined : this.copies.find(name, this.readAtMs);
   }
@@ -96,16 +96,16 @@ export class NearCache {
    * loop read a socket.
    */
   yieldIfDue(): Promise<void> | undefined {
-    this.turn ??= {
+    this.slice ??= {
       sinceMs: this.readAtMs,
       next: new Promise((resolve) => {
         setImmediate(() => {
-          this.turn = undefined;
+          this.slice = undefined;
           resolve();
         });
       }),
     };
-    return this.readAtMs - this.turn.sinceMs < SLICE_MS ? undefined : this.turn.next;
+    return this.readAtMs - this.slice.sinceMs < SLICE_MS ? undefined : this.slice.next;
   }
 
   /**
@@ -117,7 +117,7 @@ export class NearCache {
   fetch(name: string, key: Uint8Array, onFound: OnFound): boolean {
     const address = this.deps.primaryOf(key);
     const node = address === undefined ? undefined : this.nodes.to(address);
-    if (node?.link.isReady !== true || node.holding.owesSinceMs < this.readAtMs - MAX_WAIT_MS) return false;
+    if (node?.link.isReady !== true || node.holding.pendingSinceMs < this.readAtMs - MAX_WAIT_MS) return false;
     if (this.isWritten(name)) return false;
     node.holding.read(name, key, onFound);
     this.timer ??= setTimeout(() => this.renew(), RENEW_MS);
@@ -128,7 +128,7 @@ export class NearCache {
   onRequest(request: KvRequest): (() => void) | undefined {
     if (!isWrite(request)) return undefined;
     const parts = request.type === 'transaction' ? request.requests : [request];
-    const names = parts.map((part) => ('key' in part ? nameOf(part.key) : EVERY_NAME));
+    const names = parts.map((part) => ('key' in part ? nameOf(part.key) : ALL_KEYS));
     this.countWrites(names, 1);
     return () => this.countWrites(names, -1);
   }
@@ -143,7 +143,7 @@ export class NearCache {
 
   /** Returns whether this client has a write in flight that may affect the key. */
   isWritten(name: string): boolean {
-    return this.writing.size > 0 && (this.writing.has(name) || this.writing.has(EVERY_NAME));
+    return this.writing.size > 0 && (this.writing.has(name) || this.writing.has(ALL_KEYS));
   }
 
   private countWrites(names: readonly string[], change: number): void {
@@ -158,13 +158,13 @@ export class NearCache {
     const { hits } = this.counts;
     const atMs = nowMs();
     for (const { link, holding } of this.nodes.all) {
-      holding.giveUp(atMs - MAX_WAIT_MS);
+      holding.failPending(atMs - MAX_WAIT_MS);
       if (link.isReady && holding.renew(hits - this.reportedHits)) this.reportedHits = hits;
     }
     this.timer = atMs - this.readAtMs > IDLE_MS ? undefined : setTimeout(() => this.renew(), RENEW_MS);
   }
 
-  private dial(address: string): Linked {
+  private dial(address: string): NodeLink {
     const holding = new Holding(this.copies, (message) => link.send(message), nowMs);
     const link: NearLink = new NearLink(address, this.deps.clusterId(), this.deps.dialer, {
       onMessage: (message) => {
@@ -187,7 +187,7 @@ export class NearCache {
 export function nameOf(key: Key): string {
   if (typeof key === 'string') return key;
   // JavaScript callers may pass any type. Such a key misses, and its request is rejected.
-  if (!(key instanceof Uint8Array)) return EVERY_NAME;
+  if (!(key instanceof Uint8Array)) return ALL_KEYS;
   const bytes = Buffer.from(key.buffer, key.byteOffset, key.length);
   return isUtf8(bytes) ? bytes.toString() : `\ud800${bytes.toString('latin1')}`;
 }

@@ -10,13 +10,13 @@ import { checkCallOptions } from '../option-names.js';
 import { type CallOptions, checkTimeout, encodeKey, type Key } from '../options.js';
 import type { Requester } from '../requester.js';
 import type { Copy } from './copies.js';
-import { LONGEST_NEAR_MS, nameOf, NearCache } from './near-cache.js';
+import { MAX_NEAR_WAIT_MS, nameOf, NearCache } from './near-cache.js';
 
 /**
  * Builds a read's result from a key's value and version.
  * @param value Undefined if the key does not exist.
  */
-export type Shape<V, Answer> = (value: V | undefined, version: number) => Answer;
+export type ToResult<V, Answer> = (value: V | undefined, version: number) => Answer;
 
 export interface NearReadsDeps<V> {
   readonly requester: Requester;
@@ -25,10 +25,10 @@ export interface NearReadsDeps<V> {
   /** Decodes a value. The bytes are handed over. */
   readonly decode: (bytes: Uint8Array) => V;
   /** Set if values are strings, which are immutable and so need not be decoded again for each reader. */
-  readonly ofText: ((text: string) => V) | undefined;
+  readonly fromText: ((text: string) => V) | undefined;
 }
 
-type Follower = (found: Found | Promise<Found>) => void;
+type Waiter = (found: Found | Promise<Found>) => void;
 
 export class NearReads<V> {
   readonly cache: NearCache;
@@ -37,7 +37,7 @@ export class NearReads<V> {
    * The reads waiting for a fetch in flight, by key name. When a hot key changes, all its readers miss at the same
    * time.
    */
-  private readonly followers = new Map<string, Follower[]>();
+  private readonly followers = new Map<string, Waiter[]>();
 
   constructor(deps: NearReadsDeps<V>) {
     const { requester, maxBytes, dialer } = deps;
@@ -59,20 +59,20 @@ export class NearReads<V> {
   read<Answer>(
     key: Key,
     options: CallOptions | undefined,
-    shape: Shape<V, Answer>,
+    shape: ToResult<V, Answer>,
     isOptional = false,
   ): Answer | Promise<Answer> {
     const copy = options === undefined || isWanted(options) ? this.cache.find(key) : undefined;
-    if (copy === undefined) return this.readFar(key, options, shape, isOptional);
+    if (copy === undefined) return this.readRemote(key, options, shape, isOptional);
     const answer = shape(this.valueOf(copy), copy.version);
-    const turn = this.cache.yieldIfDue();
-    return turn === undefined ? answer : after(turn, answer);
+    const pause = this.cache.yieldIfDue();
+    return pause === undefined ? answer : after(pause, answer);
   }
 
-  private readFar<Answer>(
+  private readRemote<Answer>(
     key: Key,
     options: CallOptions | undefined,
-    shape: Shape<V, Answer>,
+    shape: ToResult<V, Answer>,
     isOptional: boolean,
   ): Promise<Answer> {
     return this.fetch(encodeKey(key), options, isOptional).then(({ value, version }) => {
@@ -81,9 +81,9 @@ export class NearReads<V> {
   }
 
   private valueOf({ text, isAscii }: Copy): V | undefined {
-    const { ofText, decode } = this.deps;
+    const { fromText, decode } = this.deps;
     if (text === null) return undefined;
-    return isAscii && ofText !== undefined ? ofText(text) : decode(Buffer.from(text, 'latin1'));
+    return isAscii && fromText !== undefined ? fromText(text) : decode(Buffer.from(text, 'latin1'));
   }
 
   private fetch(key: Uint8Array, options: CallOptions | undefined, isOptional: boolean): Promise<Found> {
@@ -97,30 +97,30 @@ export class NearReads<V> {
     if (isPlain) this.followers.set(name, []);
     const endMs = nowMs() + timeoutMs;
     const signal = options?.signal;
-    const ask = (): Promise<Found> =>
+    const send = (): Promise<Found> =>
       requester.execute(request, { signal, timeoutMs: Math.max(1, Math.min(timeoutMs, endMs - nowMs())) });
     return new Promise((resolve) => {
       let isOver = false;
       const onFound = (found?: Found): void => {
         if (isOver) return;
         isOver = true;
-        forgetSignal?.();
+        removeAbortListener?.();
         if (timer !== undefined) clearTimeout(timer);
-        const followers = isPlain ? this.takeFollowers(name) : [];
-        if (found !== undefined) resolve(ownOf(found));
+        const followers = isPlain ? this.takeWaiters(name) : [];
+        if (found !== undefined) resolve(copyOf(found));
         else if (isOptional) resolve({ value: null, version: 0 });
         else if (isPlain) followers.push(resolve);
-        else resolve(ask());
-        if (followers.length > 0) this.answer(followers, name, ask);
+        else resolve(send());
+        if (followers.length > 0) this.answer(followers, name, send);
       };
-      const forgetSignal = signal && onAbort(signal, () => onFound());
+      const removeAbortListener = signal && onAbort(signal, () => onFound());
       // Half of a short timeout is reserved for the fallback to a normal read.
-      const timer = timeoutMs < 2 * LONGEST_NEAR_MS ? setTimeout(() => onFound(), timeoutMs / 2) : undefined;
+      const timer = timeoutMs < 2 * MAX_NEAR_WAIT_MS ? setTimeout(() => onFound(), timeoutMs / 2) : undefined;
       if (signal?.aborted === true || !this.cache.fetch(name, key, onFound)) onFound();
     });
   }
 
-  private takeFollowers(name: string): Follower[] {
+  private takeWaiters(name: string): Waiter[] {
     const followers = this.followers.get(name) ?? [];
     this.followers.delete(name);
     return followers;
@@ -130,11 +130,11 @@ export class NearReads<V> {
    * The fetched value may predate the waiting reads, so they are answered from a valid copy or by a new request,
    * neither of which can be stale.
    */
-  private answer(followers: readonly Follower[], name: string, ask: () => Promise<Found>): void {
-    const copy = this.cache.findAgain(name);
+  private answer(followers: readonly Waiter[], name: string, send: () => Promise<Found>): void {
+    const copy = this.cache.findUncounted(name);
     if (copy === undefined) {
-      const asked = ask();
-      for (const follower of followers) follower(followers.length === 1 ? asked : asked.then(ownOf));
+      const pending = send();
+      for (const follower of followers) follower(followers.length === 1 ? pending : pending.then(copyOf));
     } else {
       const { text, version } = copy;
       for (const follower of followers)
@@ -143,13 +143,13 @@ export class NearReads<V> {
   }
 }
 
-function ownOf({ value, version }: Found): Found {
+function copyOf({ value, version }: Found): Found {
   return { value: value && Buffer.from(value), version };
 }
 
 /** This is a separate function so that a hit allocates no closure. */
-function after<Answer>(turn: Promise<void>, answer: Answer): Promise<Answer> {
-  return turn.then(() => answer);
+function after<Answer>(pause: Promise<void>, answer: Answer): Promise<Answer> {
+  return pause.then(() => answer);
 }
 
 /**

@@ -14,25 +14,25 @@ import type { NodeId } from '../../base/ids.js';
  * be upgraded directly to this one. Code tests for a feature through base/features.ts.
  */
 export const CLUSTER_VERSIONS = [
-  { version: 1, release: '0.1.0', switchesOn: 'the formats of the first release' },
+  { version: 1, release: '0.1.0', enables: 'the formats of the first release' },
   {
     version: 2,
     release: '0.2.0',
-    switchesOn:
+    enables:
       'protobuf heartbeats; the cluster version in the member list; transactions, decimal increments, value ' +
       'ranges, absolute expiry times and TTL conditions; users; shard positions assigned by free memory, and ' +
       'rebalancing; compressed values',
   },
-  { version: 3, release: '0.2.0', switchesOn: 'hashes and scripts' },
+  { version: 3, release: '0.2.0', enables: 'hashes and scripts' },
   {
     version: 4,
     release: '0.3.0',
-    switchesOn: 'a partition flush as one log entry; large values that raft mode does not evict while they are in use',
+    enables: 'a partition flush as one log entry; large values that raft mode does not evict while they are in use',
   },
   {
     version: 5,
     release: '0.3.0',
-    switchesOn:
+    enables:
       'Redis databases 1 to 15; sets, sorted sets, lists and streams; collections of any size, deleted and ' +
       'renamed through their head records; batched and time-sliced scripts; wait queues of blocked clients, ' +
       'and key tracking; the keyspace notification setting; channel permissions; framed links between control ' +
@@ -41,12 +41,12 @@ export const CLUSTER_VERSIONS = [
   {
     version: 6,
     release: '0.3.0',
-    switchesOn: 'one Append and one reply per peer and event-loop iteration, for all partitions',
+    enables: 'one Append and one reply per peer and event-loop iteration, for all partitions',
   },
   {
     version: 7,
     release: '0.4.0',
-    switchesOn: [
+    enables: [
       'shutdown images that stay valid after a handover',
       'the offset between log time and wall clock',
       'indexed consumer groups, delivery limits and a memory reserve for consumers',
@@ -56,20 +56,20 @@ export const CLUSTER_VERSIONS = [
   {
     version: 8,
     release: '0.4.0',
-    switchesOn:
+    enables:
       'small records for large collections, compact sorted sets, and pushes and pops that write only the head of a list',
   },
   {
     version: 9,
     release: '0.4.0',
-    switchesOn:
+    enables:
       'collection elements of up to 16 MiB; transactions across partitions; the commands of Valkey 9; ' +
       'live settings; workers; less cleaning of small stores in raft mode',
   },
   {
     version: 10,
     release: '0.5.0',
-    switchesOn:
+    enables:
       'staged batches, which make large commands, transactions and scripts atomic; ' +
       'degraded reads of single records; recovery from the copies of removed nodes; min-replicas-to-write; pause-expiry; ' +
       'appends that do not rewrite a large string',
@@ -80,7 +80,7 @@ export interface ClusterVersion {
   readonly version: number;
   /** The first release that supports the version. */
   readonly release: string;
-  readonly switchesOn: string;
+  readonly enables: string;
 }
 
 export const FIRST_CLUSTER_VERSION = 1;
@@ -116,18 +116,18 @@ export function planClusterVersion(
     .filter(({ clientAddress }) => clientAddress !== '')
     .map(({ raftId, nodeId }) => ({ nodeId, newest: newestOf(raftId) ?? members.version }));
   const version = Math.min(NEWEST_CLUSTER_VERSION, ...known.map(({ newest }) => newest));
-  const behind = known.filter(({ newest }) => newest < NEWEST_CLUSTER_VERSION);
-  return { version: Math.max(members.version, version), heldBackBy: behind.map(({ nodeId }) => nodeId) };
+  const outdated = known.filter(({ newest }) => newest < NEWEST_CLUSTER_VERSION);
+  return { version: Math.max(members.version, version), heldBackBy: outdated.map(({ nodeId }) => nodeId) };
 }
 
 /** Whether the cluster version stays as it is, is about to rise, or depends on members that have not been seen. */
-export type VersionOutlook = 'settled' | 'rising' | 'unclear';
+export type VersionUpgradeState = 'settled' | 'rising' | 'unclear';
 
 /** @param newestOf See `planClusterVersion`. */
-export function versionOutlookOf(
+export function upgradeStateOf(
   members: VersionedMembers,
   newestOf: (raftId: number) => number | undefined,
-): VersionOutlook {
+): VersionUpgradeState {
   if (members.version >= NEWEST_CLUSTER_VERSION) return 'settled';
   if (planClusterVersion(members, newestOf).version > members.version) return 'rising';
   return members.list.some(({ raftId }) => (newestOf(raftId) ?? Infinity) <= members.version) ? 'settled' : 'unclear';

@@ -28,11 +28,11 @@ export function defaultCode(nodes: number): Code {
 
 /** Returns a CONFIG_INVALID error if RS(k, m) cannot be used on this many nodes, otherwise undefined. */
 export function checkCode(k: number, m: number, nodes: number): DcacheError | undefined {
-  const reason = reasonAgainst(k, m, nodes);
+  const reason = validationError(k, m, nodes);
   return reason === undefined ? undefined : new DcacheError('CONFIG_INVALID', `RS(${k}, ${m}): ${reason}`);
 }
 
-function reasonAgainst(k: number, m: number, nodes: number): string | undefined {
+function validationError(k: number, m: number, nodes: number): string | undefined {
   const { maxDataPositions, maxParityPositions } = LIMITS;
   if (!Number.isSafeInteger(k) || k < 1) return 'k must be a positive integer';
   if (k > maxDataPositions) return `k is at most ${maxDataPositions}`;

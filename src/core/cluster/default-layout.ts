@@ -84,12 +84,12 @@ export function defaultEndpoints(basePort = BASE_PORT): readonly string[] {
 }
 
 /** Returns the directory that contains the data directories of a cluster's nodes. */
-export function defaultClusterFolder(basePort = BASE_PORT): string {
+export function defaultClusterDir(basePort = BASE_PORT): string {
   return basePort === BASE_PORT ? '.dcache' : `.dcache/${basePort}`;
 }
 
-export function defaultDataFolder(mode: Mode, nodeId: string, basePort = BASE_PORT): string {
-  return `${defaultClusterFolder(basePort)}/${mode}/${nodeId}`;
+export function defaultDataDir(mode: Mode, nodeId: string, basePort = BASE_PORT): string {
+  return `${defaultClusterDir(basePort)}/${mode}/${nodeId}`;
 }
 
 /**
@@ -117,8 +117,8 @@ export function defaultGroups(
 ): readonly (readonly NodeId[])[] {
   const n = k + m;
   assert(nodes.length >= n && new Set(nodes).size === nodes.length, 'every position has a node');
-  const once = nodes.map((_, group) => [...nodes.slice(group), ...nodes.slice(0, group)].slice(0, n));
-  return Array.from({ length: perNode }, () => once).flat();
+  const rotations = nodes.map((_, group) => [...nodes.slice(group), ...nodes.slice(0, group)].slice(0, n));
+  return Array.from({ length: perNode }, () => rotations).flat();
 }
 
 /** Returns a copy sorted by character code, so that every machine has the same order. */

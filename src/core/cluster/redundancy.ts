@@ -34,9 +34,11 @@ export interface ReportedCluster {
 export function isFullyRedundant(cluster: ReportedCluster | undefined, index = 0): boolean {
   if (cluster === undefined) return false;
   const { nodes, map } = cluster;
-  if (nodes.length === 0 || !nodes.every((node) => isBack(cluster, node, index))) return false;
+  if (nodes.length === 0 || !nodes.every((node) => hasRejoined(cluster, node, index))) return false;
   if (!nodes.some(({ role }) => role === 'leader')) return false;
-  return map === undefined || (noNodeIsMissing(cluster, map) && nodes.every(({ nodeId }) => leadsItsOwn(map, nodeId)));
+  return (
+    map === undefined || (noNodeIsMissing(cluster, map) && nodes.every(({ nodeId }) => isPrimaryOfOwn(map, nodeId)))
+  );
 }
 
 /** Returns the largest index that any node knew to be committed, in raft mode. */
@@ -50,7 +52,7 @@ export function committedIn(cluster: { readonly nodes: readonly { readonly commi
  *
  * @param index In raft mode, the index that the node must have applied.
  */
-export function isBack(cluster: ReportedCluster, node: ReportedNode, index = 0): boolean {
+export function hasRejoined(cluster: ReportedCluster, node: ReportedNode, index = 0): boolean {
   const { done, total } = rejoinProgress(cluster, node, index);
   return done === total;
 }
@@ -79,7 +81,7 @@ export function hasVote({ role, clusterSize }: ReportedNode): boolean {
 }
 
 /** Returns whether no partition has an acting primary in place of this node, in ecc mode. */
-export function leadsItsOwn({ groups }: MapReport, nodeId: string): boolean {
+export function isPrimaryOfOwn({ groups }: MapReport, nodeId: string): boolean {
   return groups.every(({ positions }) =>
     positions.every(({ holder, role, primary }) => holder !== nodeId || role === 'parity' || primary === nodeId),
   );

@@ -7,7 +7,7 @@ import { assertNever } from '../../base/assert.js';
 import { LOSS_NOTICES } from './map/cluster-map.js';
 import type { GroupReport, MapReport } from './map/map-report.js';
 
-export interface Attendance {
+export interface Liveness {
   /** The number of nodes that the cluster has or expects, and how many of them are up. */
   readonly nodes: number;
   readonly up: number;
@@ -40,7 +40,7 @@ export type ServiceState =
   | { readonly type: 'no-leader'; readonly nodes: number; readonly up: number }
   | {
       readonly type: 'serving';
-      readonly mayFail: number;
+      readonly toleratedFailures: number;
       readonly zonesMayFail: number | undefined;
       readonly recovering: readonly Recovering[];
       /** The nodes that are down and whose partitions have not failed over yet. */
@@ -58,31 +58,31 @@ export interface UnacknowledgedLoss {
  * @param hasLeader Whether the control plane has a Raft leader.
  * @param n The number of nodes that the groups are created with.
  */
-export function serviceState(map: MapReport, n: number, hasLeader: boolean, attendance: Attendance): ServiceState {
-  const { nodes, up, votersUp, votersNeeded } = attendance;
+export function serviceState(map: MapReport, n: number, hasLeader: boolean, liveness: Liveness): ServiceState {
+  const { nodes, up, votersUp, votersNeeded } = liveness;
   if (votersUp < votersNeeded) {
     return { type: 'too-few-nodes', nodes, up, needed: Math.max(votersNeeded, map.k) };
   }
   if (!hasLeader) return { type: 'no-leader', nodes, up };
   if (map.groups.length === 0) return { type: 'founding', nodes, up, needed: n };
-  const { lostGroups } = attendance;
+  const { lostGroups } = liveness;
   if (lostGroups.length > 0) return { type: 'lost', groups: lostGroups };
-  let mayFail = votersUp - votersNeeded;
+  let toleratedFailures = votersUp - votersNeeded;
   for (const group of map.groups) {
-    const inSync = inSyncAndUp(group, attendance);
+    const inSync = inSyncAndUp(group, liveness);
     const needed = neededPositions(group, map.k);
     if (inSync < needed) {
       if (up < map.k) return { type: 'too-few-nodes', nodes, up, needed: map.k };
       return { type: 'out-of-sync', group: group.id, inSync, needed };
     }
-    mayFail = Math.min(mayFail, inSync - needed);
+    toleratedFailures = Math.min(toleratedFailures, inSync - needed);
   }
   return {
     type: 'serving',
-    mayFail,
-    zonesMayFail: attendance.zonesMayFail,
+    toleratedFailures,
+    zonesMayFail: liveness.zonesMayFail,
     recovering: recoveringNodes(map),
-    takingOver: deadPrimaries(map, attendance),
+    takingOver: deadPrimaries(map, liveness),
     losses: unacknowledgedLosses(map),
   };
 }
@@ -100,7 +100,7 @@ function neededPositions({ positions }: GroupReport, k: number): number {
   return Math.min(k, positions.filter(({ state }) => state === 'in-sync').length);
 }
 
-function inSyncAndUp({ positions }: GroupReport, { isUp }: Attendance): number {
+function inSyncAndUp({ positions }: GroupReport, { isUp }: Liveness): number {
   return positions.filter(({ state, holder, incarnation }) => state === 'in-sync' && isUp(holder, incarnation)).length;
 }
 
@@ -114,7 +114,7 @@ function recoveringNodes({ groups }: MapReport): readonly Recovering[] {
   });
 }
 
-function deadPrimaries({ groups }: MapReport, { isUp }: Attendance): readonly string[] {
+function deadPrimaries({ groups }: MapReport, { isUp }: Liveness): readonly string[] {
   const dead = groups.flatMap(({ positions }) =>
     positions
       .map(({ primary }) => positions.find(({ holder }) => holder === primary))
@@ -136,7 +136,7 @@ export function describeService(state: ServiceState): string {
       return `not serving; ${state.up} of ${state.nodes} nodes up, ${state.needed} needed`;
     case 'lost':
       return (
-        `partly serving; data of ${groupsInWords(state.groups)} is lost: more nodes failed than the erasure code ` +
+        `partly serving; data of ${formatGroups(state.groups)} is lost: more nodes failed than the erasure code ` +
         'tolerates. Bring back nodes that still have it, or continue without it: `dcache cluster recover ' +
         '--accept-data-loss`'
       );
@@ -148,7 +148,7 @@ export function describeService(state: ServiceState): string {
       return [
         'serving',
         ...state.takingOver.map(takingOver),
-        ...state.recovering.map(recovery),
+        ...state.recovering.map(describeRecovery),
         spare(state),
         ...state.losses.map(describeLoss),
       ].join('; ');
@@ -163,14 +163,14 @@ function founders({ nodes, up, needed }: ServiceState & { type: 'founding' }): s
 }
 
 function describeLoss({ loss, groups }: UnacknowledgedLoss): string {
-  const hide = '`dcache cluster recover --acknowledge-loss` hides this note';
-  if (loss === 'declared') return `${groupsInWords(groups)} lost data in a declared loss (${hide})`;
-  if (loss === 'undone') return `${groupsInWords(groups)} rolled back to the state on disk (${hide})`;
-  return `all nodes were stopped, so the cache started empty (${hide})`;
+  const acknowledgeHint = '`dcache cluster recover --acknowledge-loss` hides this note';
+  if (loss === 'declared') return `${formatGroups(groups)} lost data in a declared loss (${acknowledgeHint})`;
+  if (loss === 'undone') return `${formatGroups(groups)} rolled back to the state on disk (${acknowledgeHint})`;
+  return `all nodes were stopped, so the cache started empty (${acknowledgeHint})`;
 }
 
 /** Formats group ids as "group 3" or "groups 0, 1, 2". */
-function groupsInWords(groups: readonly number[]): string {
+function formatGroups(groups: readonly number[]): string {
   return `${groups.length === 1 ? 'group' : 'groups'} ${groups.join(', ')}`;
 }
 
@@ -178,16 +178,16 @@ function takingOver(nodeId: string): string {
   return `failing over from ${nodeId}`;
 }
 
-function recovery({ nodeId, joining, groups }: Recovering): string {
+function describeRecovery({ nodeId, joining, groups }: Recovering): string {
   return `recovering ${nodeId} (joining ${joining} of ${groups} groups)`;
 }
 
 function spare({
-  mayFail,
+  toleratedFailures,
   zonesMayFail,
-}: Pick<ServiceState & { type: 'serving' }, 'mayFail' | 'zonesMayFail'>): string {
-  if (mayFail === 0) return 'no further node may fail';
-  const nodes = `${mayFail} more ${mayFail === 1 ? 'node' : 'nodes'} may fail`;
+}: Pick<ServiceState & { type: 'serving' }, 'toleratedFailures' | 'zonesMayFail'>): string {
+  if (toleratedFailures === 0) return 'no further node may fail';
+  const nodes = `${toleratedFailures} more ${toleratedFailures === 1 ? 'node' : 'nodes'} may fail`;
   if (zonesMayFail === undefined) return nodes;
   if (zonesMayFail === 0) return `${nodes}, but no whole zone`;
   return `${nodes}, or ${zonesMayFail} whole ${zonesMayFail === 1 ? 'zone' : 'zones'}`;

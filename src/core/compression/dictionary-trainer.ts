@@ -196,7 +196,7 @@ function piecesOf(values: readonly Uint8Array[], grams: GramTable): Piece[] {
 }
 
 /** Returns the benefit per byte of adding a piece to the dictionary. */
-function worthOf({ value, from, end }: Piece, grams: GramTable): number {
+function benefitOf({ value, from, end }: Piece, grams: GramTable): number {
   let sum = 0;
   eachGram(value.subarray(from, end), (low, high) => (sum += grams.countOf(low, high)));
   return sum / (end - from);
@@ -204,15 +204,15 @@ function worthOf({ value, from, end }: Piece, grams: GramTable): number {
 
 /** Chooses pieces, best first. Content that a piece shares with better ones no longer counts. */
 function choose(pieces: readonly Piece[], grams: GramTable, maxBytes: number): Piece[] {
-  const queue = new Queue(pieces.map((piece) => ({ piece, worth: worthOf(piece, grams) })));
+  const queue = new MaxHeap(pieces.map((piece) => ({ piece, benefit: benefitOf(piece, grams) })));
   const chosen: Piece[] = [];
   let bytes = 0;
-  for (let best = queue.take(); best !== undefined && best.worth > 0; best = queue.take()) {
+  for (let best = queue.take(); best !== undefined && best.benefit > 0; best = queue.take()) {
     const { piece } = best;
-    const worth = worthOf(piece, grams);
+    const benefit = benefitOf(piece, grams);
     // Its score may have fallen, because other candidates have been chosen since.
-    if (worth < queue.largest) {
-      queue.add({ piece, worth });
+    if (benefit < queue.largest) {
+      queue.add({ piece, benefit });
       continue;
     }
     const length = piece.end - piece.from;
@@ -224,43 +224,43 @@ function choose(pieces: readonly Piece[], grams: GramTable, maxBytes: number): P
   return chosen;
 }
 
-interface Rated {
+interface ScoredPiece {
   readonly piece: Piece;
-  readonly worth: number;
+  readonly benefit: number;
 }
 
 /** A binary max-heap ordered by worth. */
-class Queue {
-  private readonly heap: Rated[];
+class MaxHeap {
+  private readonly heap: ScoredPiece[];
 
-  constructor(items: Rated[]) {
-    this.heap = items.sort((a, b) => b.worth - a.worth);
+  constructor(items: ScoredPiece[]) {
+    this.heap = items.sort((a, b) => b.benefit - a.benefit);
   }
 
   get largest(): number {
-    return this.heap[0]?.worth ?? 0;
+    return this.heap[0]?.benefit ?? 0;
   }
 
-  add(item: Rated): void {
+  add(item: ScoredPiece): void {
     const { heap } = this;
     let at = heap.length;
     for (; at > 0; at = (at - 1) >> 1) {
       const parent = heap[(at - 1) >> 1]!;
-      if (parent.worth >= item.worth) break;
+      if (parent.benefit >= item.benefit) break;
       heap[at] = parent;
     }
     heap[at] = item;
   }
 
-  take(): Rated | undefined {
+  take(): ScoredPiece | undefined {
     const { heap } = this;
     const top = heap[0];
     const last = heap.pop();
     if (last === undefined || heap.length === 0) return top;
     let at = 0;
     for (let child = 1; child < heap.length; child = 2 * at + 1) {
-      if (child + 1 < heap.length && heap[child + 1]!.worth > heap[child]!.worth) child++;
-      if (heap[child]!.worth <= last.worth) break;
+      if (child + 1 < heap.length && heap[child + 1]!.benefit > heap[child]!.benefit) child++;
+      if (heap[child]!.benefit <= last.benefit) break;
       heap[at] = heap[child]!;
       at = child;
     }

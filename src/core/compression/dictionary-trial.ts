@@ -3,7 +3,7 @@
  * tests it on the other.
  */
 import { trainDictionary } from './dictionary-trainer.js';
-import { ValuePacker } from './value-packer.js';
+import { ValueCompressor } from './value-packer.js';
 
 export interface TrialJob {
   /** A random sample of the cluster's values. */
@@ -22,26 +22,26 @@ export interface Trial {
 }
 
 export function tryDictionary({ values, present, mostBytes: maxBytes }: TrialJob): Trial {
-  const different = [...new Map(values.map((value) => [Buffer.from(value).toString('latin1'), value])).values()];
+  const distinct = [...new Map(values.map((value) => [Buffer.from(value).toString('latin1'), value])).values()];
   const dictionary = trainDictionary(
-    different.filter((_, i) => i % 2 === 0),
+    distinct.filter((_, i) => i % 2 === 0),
     maxBytes,
   );
-  const others = different.filter((_, i) => i % 2 === 1);
+  const others = distinct.filter((_, i) => i % 2 === 1);
   return {
     dictionary,
-    share: shareWith(dictionary, others),
-    presentShare: present === undefined ? 1 : shareWith(present, others),
+    share: ratioWith(dictionary, others),
+    presentShare: present === undefined ? 1 : ratioWith(present, others),
   };
 }
 
-function shareWith(dictionary: Uint8Array, values: readonly Uint8Array[]): number {
-  const packer = new ValuePacker();
+function ratioWith(dictionary: Uint8Array, values: readonly Uint8Array[]): number {
+  const packer = new ValueCompressor();
   packer.take([{ number: 1, bytes: dictionary }], 1);
   let [before, after] = [0, 0];
   for (const value of values) {
     before += value.length;
-    after += packer.pack(value, Infinity)?.length ?? value.length;
+    after += packer.compress(value, Infinity)?.length ?? value.length;
   }
   return before === 0 ? 1 : after / before;
 }

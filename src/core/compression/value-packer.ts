@@ -13,9 +13,9 @@ import { maxBlockBytes, PreparedDictionary, readBlock, writeBlock } from './lz-b
 /** The minimum length to compress. For shorter values the gain is negligible next to the record overhead. */
 const MIN_BYTES = 64;
 /** The maximum length to compress. Longer values would delay other requests. */
-export const MAX_PACKED_VALUE_BYTES = 64 * 1024;
+export const MAX_COMPRESSIBLE_BYTES = 64 * 1024;
 /** A value stays uncompressed if its compressed form exceeds this share of its length. */
-const MAX_SHARE = 0.9;
+const MAX_RATIO = 0.9;
 const HEADER_BYTES = 8;
 
 /** A dictionary with its number, which is never reused. */
@@ -24,7 +24,7 @@ export interface NumberedDictionary {
   readonly bytes: Uint8Array;
 }
 
-export class ValuePacker {
+export class ValueCompressor {
   private readonly dictionaries = new Map<number, PreparedDictionary>();
   private openNumber = 0;
   private scratch = new Uint8Array(4096);
@@ -58,7 +58,7 @@ export class ValuePacker {
   /**
    * Drops all other dictionaries. The caller guarantees that nothing that will be read here is compressed with them.
    */
-  keepOnly(numbers: ReadonlySet<number>): void {
+  retainOnly(numbers: ReadonlySet<number>): void {
     for (const number of this.dictionaries.keys()) if (!numbers.has(number)) this.dictionaries.delete(number);
   }
 
@@ -66,10 +66,10 @@ export class ValuePacker {
    * Returns the compressed value in its own memory, or undefined if the value is better left uncompressed.
    * @param maxBytes The maximum compressed size, which is what fits in a record.
    */
-  pack(value: Uint8Array, maxBytes: number): Uint8Array | undefined {
+  compress(value: Uint8Array, maxBytes: number): Uint8Array | undefined {
     const dictionary = this.dictionaries.get(this.openNumber);
     const { length } = value;
-    if (dictionary === undefined || !isWorthPacking(length) || isPackedAlready(value)) return undefined;
+    if (dictionary === undefined || !isWorthCompressing(length) || isAlreadyCompressed(value)) return undefined;
     const max = HEADER_BYTES + maxBlockBytes(length);
     if (this.scratch.length < max) this.scratch = new Uint8Array(2 * max);
     const { scratch } = this;
@@ -79,27 +79,27 @@ export class ValuePacker {
       scratch,
       writeVarint(scratch, writeVarint(scratch, 0, this.openNumber), length),
     );
-    return end > Math.min(maxBytes, length * MAX_SHARE) ? undefined : scratch.slice(0, end);
+    return end > Math.min(maxBytes, length * MAX_RATIO) ? undefined : scratch.slice(0, end);
   }
 
   /**
    * Decompresses the value in `bytes` from `start` to `end` into its own memory. Throws MalformedBytes on invalid
    * input.
    */
-  unpack(bytes: Uint8Array, start: number, end: number): Uint8Array<ArrayBuffer> {
+  decompress(bytes: Uint8Array, start: number, end: number): Uint8Array<ArrayBuffer> {
     const dictionary = this.dictionaries.get(readVarint(bytes, start));
     if (dictionary === undefined) {
       throw new InvariantViolation(`dictionary ${readVarint(bytes, start)} exists while values are compressed with it`);
     }
-    const value = new Uint8Array(packedLength(bytes, start));
-    readBlock(bytes, afterVarint(bytes, afterVarint(bytes, start)), end, dictionary, value);
+    const value = new Uint8Array(compressedLength(bytes, start));
+    readBlock(bytes, skipVarint(bytes, skipVarint(bytes, start)), end, dictionary, value);
     return value;
   }
 }
 
 /** Returns whether a value is worth compressing, judging by its length alone. */
-export function isWorthPacking(valueBytes: number): boolean {
-  return valueBytes >= MIN_BYTES && valueBytes <= MAX_PACKED_VALUE_BYTES;
+export function isWorthCompressing(valueBytes: number): boolean {
+  return valueBytes >= MIN_BYTES && valueBytes <= MAX_COMPRESSIBLE_BYTES;
 }
 
 /** Returns the dictionary number of the compressed value at `start`. */
@@ -111,14 +111,14 @@ export function dictionaryOf(bytes: Uint8Array, start: number): number {
  * Returns the uncompressed length of the value at `start`. Throws MalformedBytes if it exceeds the maximum that is ever
  * compressed.
  */
-export function packedLength(bytes: Uint8Array, start: number): number {
-  const length = readVarint(bytes, afterVarint(bytes, start));
-  if (length > MAX_PACKED_VALUE_BYTES) throw new MalformedBytes(`a compressed value of ${length} bytes`);
+export function compressedLength(bytes: Uint8Array, start: number): number {
+  const length = readVarint(bytes, skipVarint(bytes, start));
+  if (length > MAX_COMPRESSIBLE_BYTES) throw new MalformedBytes(`a compressed value of ${length} bytes`);
   return length;
 }
 
 /** The magic numbers of already compressed formats: gzip, zlib, zstd, LZ4, PNG, JPEG, ZIP, GIF, WebP and other RIFF. */
-const PACKED_ALREADY: readonly (readonly number[])[] = [
+const COMPRESSED_MAGICS: readonly (readonly number[])[] = [
   [0x1f, 0x8b],
   [0x78, 0x01],
   [0x78, 0x5e],
@@ -133,9 +133,9 @@ const PACKED_ALREADY: readonly (readonly number[])[] = [
   [0x52, 0x49, 0x46, 0x46],
 ];
 
-function isPackedAlready(value: Uint8Array): boolean {
+function isAlreadyCompressed(value: Uint8Array): boolean {
   const first = value[0];
-  return PACKED_ALREADY.some((magic) => magic[0] === first && magic.every((byte, i) => value[i] === byte));
+  return COMPRESSED_MAGICS.some((magic) => magic[0] === first && magic.every((byte, i) => value[i] === byte));
 }
 
 function writeVarint(target: Uint8Array, at: number, value: number): number {
@@ -155,7 +155,7 @@ function readVarint(bytes: Uint8Array, at: number): number {
   throw new MalformedBytes('a compressed value has an invalid number');
 }
 
-function afterVarint(bytes: Uint8Array, at: number): number {
+function skipVarint(bytes: Uint8Array, at: number): number {
   while ((bytes[at] ?? 0) >= 0x80) at++;
   return at + 1;
 }

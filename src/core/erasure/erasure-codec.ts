@@ -359,8 +359,8 @@ export class ScheduleCache {
 }
 
 function keyOf({ known, parities, wanted }: RebuildPattern): string {
-  const atHand = parities.map(({ index, contributions }) => `${index}=${contributions}`);
-  return `${known}|${atHand.join()}|${wanted.map(nameOf).join()}`;
+  const available = parities.map(({ index, contributions }) => `${index}=${contributions}`);
+  return `${known}|${available.join()}|${wanted.map(nameOf).join()}`;
 }
 
 function nameOf(shard: WantedShard): string {

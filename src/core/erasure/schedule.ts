@@ -52,26 +52,26 @@ export function compileSchedules(program: XorProgram, width: number, mode: Outpu
   let best: Schedule[] = [];
   for (const variant of [inlineSingleUses(program), ofThree, ofTwo]) {
     const candidate = compileSchedule(variant, width, mode);
-    if (best.some((schedule) => isAsGood(schedule, candidate))) continue;
-    best = best.filter((schedule) => !isAsGood(candidate, schedule));
+    if (best.some((schedule) => dominates(schedule, candidate))) continue;
+    best = best.filter((schedule) => !dominates(candidate, schedule));
     best.push(candidate);
   }
   return best;
 }
 
 /** Returns whether `a` is at least as good as `b` for every kernel and packet size. */
-function isAsGood(a: Schedule, b: Schedule): boolean {
+function dominates(a: Schedule, b: Schedule): boolean {
   return a.packetOperations <= b.packetOperations && a.steps.length <= b.steps.length;
 }
 
 /** Compiles one schedule that computes the sums exactly as the program specifies. */
 export function compileSchedule(program: XorProgram, width: number, mode: OutputMode): Schedule {
   const order = orderSums(program);
-  const { moves, scratchPackets } = emitMoves(program, order, chooseHeirs(program, order, mode), mode);
+  const { moves, scratchPackets } = emitMoves(program, order, planBufferReuse(program, order, mode), mode);
   const shardBlocks = (program.inputs + program.outputs) / width;
   assert(Number.isInteger(shardBlocks), 'inputs and outputs are whole shards');
   return {
-    steps: joinNeighbours(moves, width, shardBlocks),
+    steps: mergeAdjacent(moves, width, shardBlocks),
     shardBlocks,
     scratchPackets,
     packetOperations: moves.length,
@@ -97,25 +97,25 @@ function orderSums({ inputs, outputs, sums }: XorProgram): number[] {
  * saves its first copy. A sum inherits at most one location, and an accumulating output inherits none, since it has its
  * own.
  */
-function chooseHeirs(program: XorProgram, order: readonly number[], mode: OutputMode): Map<number, number> {
+function planBufferReuse(program: XorProgram, order: readonly number[], mode: OutputMode): Map<number, number> {
   const { inputs, outputs, sums } = program;
   const lastUser = new Map<number, number>();
   for (const signal of order) for (const operand of sums[signal - inputs] ?? []) lastUser.set(operand, signal);
-  const heirs = new Map<number, number>();
+  const reusedBy = new Map<number, number>();
   for (const signal of order) {
     if (mode === 'accumulate' && signal < inputs + outputs) continue;
     const inherited = (sums[signal - inputs] ?? []).find(
       (operand) => operand >= inputs + outputs && lastUser.get(operand) === signal,
     );
-    if (inherited !== undefined) heirs.set(inherited, signal);
+    if (inherited !== undefined) reusedBy.set(inherited, signal);
   }
-  return heirs;
+  return reusedBy;
 }
 
 function emitMoves(
   program: XorProgram,
   order: readonly number[],
-  heirs: ReadonlyMap<number, number>,
+  reusedBy: ReadonlyMap<number, number>,
   mode: OutputMode,
 ): { moves: Move[]; scratchPackets: number } {
   const { inputs, outputs, sums } = program;
@@ -124,13 +124,13 @@ function emitMoves(
   const freeScratch: number[] = [];
   let scratchPackets = 0;
 
-  const lastHeir = (signal: number): number => {
-    const heir = heirs.get(signal);
-    return heir === undefined ? signal : lastHeir(heir);
+  const lastReuser = (signal: number): number => {
+    const reuser = reusedBy.get(signal);
+    return reuser === undefined ? signal : lastReuser(reuser);
   };
-  const placeOf = (signal: number): number => {
+  const packetOf = (signal: number): number => {
     if (signal < inputs) return signal;
-    const end = lastHeir(signal);
+    const end = lastReuser(signal);
     if (end < inputs + outputs) return end;
     let slot = scratchOf.get(end);
     if (slot === undefined) {
@@ -150,11 +150,11 @@ function emitMoves(
     const operands = sums[signal - inputs] ?? [];
     assert(operands.length > 0, 'a sum has operands');
     const accumulates = mode === 'accumulate' && signal < inputs + outputs;
-    const target = placeOf(signal);
-    let holdsValue = accumulates || operands.some((operand) => heirs.get(operand) === signal);
+    const target = packetOf(signal);
+    let holdsValue = accumulates || operands.some((operand) => reusedBy.get(operand) === signal);
     for (const operand of operands) {
-      if (heirs.get(operand) === signal) continue;
-      moves.push({ copies: !holdsValue, source: placeOf(operand), target });
+      if (reusedBy.get(operand) === signal) continue;
+      moves.push({ copies: !holdsValue, source: packetOf(operand), target });
       holdsValue = true;
     }
     operands.forEach(release);
@@ -166,7 +166,7 @@ function emitMoves(
  * Merges moves of adjacent packets between the same two blocks into steps. A move may be hoisted next to its neighbor
  * if it commutes with all moves that it passes.
  */
-function joinNeighbours(moves: readonly Move[], width: number, shardBlocks: number): Step[] {
+function mergeAdjacent(moves: readonly Move[], width: number, shardBlocks: number): Step[] {
   const blockOf = (packet: number): number => Math.min(Math.floor(packet / width), shardBlocks);
   const isJoined = new Array<boolean>(moves.length).fill(false);
   /** Returns the index of the move that can extend the run now, or -1. */

@@ -9,7 +9,7 @@
  */
 import { BitMatrix } from './bit-matrix.js';
 import { type ErasureCode, hasPosition, type PositionSet, positionsOf } from './erasure-code.js';
-import { addUp, type XorProgram } from './xor-program.js';
+import { xorSum, type XorProgram } from './xor-program.js';
 
 /** A parity shard: its index 0..m-1 (position k + index) and the data positions that are folded into it. */
 export interface ParityContents {
@@ -180,7 +180,7 @@ function throughSyndromes(code: ErasureCode, pattern: RebuildPattern, wanted: re
     inputs,
     outputs: wanted.length,
     sums: [
-      ...wanted.map((sum) => addUp([...sum.knownPackets, ...sum.syndromes.flatMap((e) => signalOf.get(e) ?? [])])),
+      ...wanted.map((sum) => xorSum([...sum.knownPackets, ...sum.syndromes.flatMap((e) => signalOf.get(e) ?? [])])),
       ...used.map((equation) => syndromeInputs(code, pattern, equation)),
     ],
   };

@@ -61,14 +61,14 @@ export function inlineSingleUses(program: XorProgram): XorProgram {
   return {
     inputs,
     outputs,
-    sums: kept.map((index) => addUp((sums[index] ?? []).flatMap(expand)).map((s) => renamed.get(s) ?? s)),
+    sums: kept.map((index) => xorSum((sums[index] ?? []).flatMap(expand)).map((s) => renamed.get(s) ?? s)),
   };
 }
 
 /**
  * Returns the signals that occur an odd number of times, in ascending order. Over GF(2), equal signals cancel in pairs.
  */
-export function addUp(signals: readonly number[]): number[] {
+export function xorSum(signals: readonly number[]): number[] {
   const odd = new Set<number>();
   for (const signal of signals) if (!odd.delete(signal)) odd.add(signal);
   return [...odd].sort((a, b) => a - b);

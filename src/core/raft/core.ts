@@ -17,7 +17,7 @@ import type { HardState } from './types.js';
  * The number of election timeouts for which a leader's long silence or a slow vote is remembered. With dcache's timings
  * this is one minute.
  */
-const REMEMBERED_TIMEOUTS = 200;
+const HISTORY_TIMEOUTS = 200;
 
 export class RaftCore {
   readonly config: ResolvedConfig;
@@ -62,10 +62,10 @@ export class RaftCore {
   private ticks = 0;
   /** The tick at which a leader was last heard from, and its term. */
   private leaderHeardAt = 0;
-  private leaderHeardIn = 0;
+  private leaderHeardTerm = 0;
   /** The tick at which this node last became a candidate, and the term of that election. */
   private campaignedAt = 0;
-  private campaignedIn = 0;
+  private campaignTerm = 0;
   private readonly adaptiveTimeout: AdaptiveTimeout;
 
   /** The messages that may be sent immediately. */
@@ -83,7 +83,7 @@ export class RaftCore {
     this.log = new RaftLog(config.storage, config.maxCommittedBytesPerReady);
     this.tracker = new Tracker(config);
     const { electionTicks, maxTimeoutFactor } = config;
-    this.adaptiveTimeout = new AdaptiveTimeout(electionTicks, maxTimeoutFactor, REMEMBERED_TIMEOUTS * electionTicks);
+    this.adaptiveTimeout = new AdaptiveTimeout(electionTicks, maxTimeoutFactor, HISTORY_TIMEOUTS * electionTicks);
   }
 
   onTick(): void {
@@ -93,14 +93,14 @@ export class RaftCore {
 
   /** Records a message from the leader of `term`. */
   onLeaderHeard(term: number): void {
-    if (this.leaderHeardIn === term) this.adaptiveTimeout.onHeardAfter(this.ticks - this.leaderHeardAt, this.ticks);
-    this.leaderHeardIn = term;
+    if (this.leaderHeardTerm === term) this.adaptiveTimeout.recordSilence(this.ticks - this.leaderHeardAt, this.ticks);
+    this.leaderHeardTerm = term;
     this.leaderHeardAt = this.ticks;
   }
 
   /** Records that this node has become a candidate in the current term. */
   onCampaign(): void {
-    this.campaignedIn = this.term;
+    this.campaignTerm = this.term;
     this.campaignedAt = this.ticks;
   }
 
@@ -110,8 +110,8 @@ export class RaftCore {
    * Votes that arrive once there is a leader are ignored, because a slow minority must not delay failovers.
    */
   onVoteGranted(): void {
-    if (this.campaignedIn !== this.term || this.leader !== 0) return;
-    this.adaptiveTimeout.onHeardAfter(this.ticks - this.campaignedAt, this.ticks);
+    if (this.campaignTerm !== this.term || this.leader !== 0) return;
+    this.adaptiveTimeout.recordSilence(this.ticks - this.campaignedAt, this.ticks);
   }
 
   /** The factor, at least 1, by which this node currently stretches its timeouts. */

@@ -80,8 +80,8 @@ function onNewerTerm(core: RaftCore, message: PeerMessage): Refusal | undefined 
 }
 
 function onOlderTerm(core: RaftCore, message: PeerMessage): Refusal {
-  const isLeaders = message.type === 'append' || message.type === 'heartbeat';
-  if (isLeaders && (core.config.checkQuorum || core.config.preVote)) {
+  const isFromLeader = message.type === 'append' || message.type === 'heartbeat';
+  if (isFromLeader && (core.config.checkQuorum || core.config.preVote)) {
     // This node's higher term makes it ignore the leader, whose lease makes it ignore this node's vote requests.
     // Sending the term resolves that with one election.
     core.sendAccepted(message.from, 0);

@@ -84,14 +84,14 @@ function solve(
   determines: (pattern: RebuildPattern) => boolean,
 ): Extract<RebuildPlan, { type: 'solve' }> | undefined {
   const checksums = new Map([[wanted.position, wanted.checksum]]);
-  const taken: OfferedParity[] = [];
+  const selected: OfferedParity[] = [];
   let inUse: PositionSet = NO_POSITIONS;
   for (const parity of parities) {
     const agrees = parity.contributions.every(({ position, checksum }) => {
       return (checksums.get(position) ?? checksum) === checksum;
     });
     if (!agrees) continue;
-    taken.push(parity);
+    selected.push(parity);
     for (const { position, checksum } of parity.contributions) {
       checksums.set(position, checksum);
       inUse = withPosition(inUse, position);
@@ -101,11 +101,11 @@ function solve(
     });
     const pattern: RebuildPattern = {
       known: setOf(known.map(({ position }) => position)),
-      parities: taken.map(({ index, contributions }) => ({ index, contributions: positionsIn(contributions) })),
+      parities: selected.map(({ index, contributions }) => ({ index, contributions: positionsIn(contributions) })),
       wanted: [{ type: 'data', position: wanted.position }],
     };
     if (hasPosition(inUse, wanted.position) && determines(pattern)) {
-      return { type: 'solve', name: nameOf(known, taken), data: known, parities: taken };
+      return { type: 'solve', name: nameOf(known, selected), data: known, parities: selected };
     }
   }
   return undefined;

@@ -4,7 +4,7 @@
  */
 
 /** The part of a node's report that this module reads. */
-export interface FeederReport {
+export interface SenderReport {
   readonly nodeId: string;
   readonly ecc:
     | {
@@ -35,10 +35,10 @@ export interface NodeRecovery {
   readonly leftMs: number | undefined;
 }
 
-export type Transfer = NonNullable<FeederReport['ecc']>['transfers'][number];
+export type Transfer = NonNullable<SenderReport['ecc']>['transfers'][number];
 
 /** @param reports See transfersInProgress. */
-export function recoveryProgress(reports: readonly FeederReport[]): readonly NodeRecovery[] {
+export function recoveryProgress(reports: readonly SenderReport[]): readonly NodeRecovery[] {
   const streams = transfersInProgress(reports);
   const nodeIds = [...new Set(streams.map(({ nodeId }) => nodeId))].sort();
   return nodeIds.map((nodeId) =>
@@ -54,7 +54,7 @@ export function recoveryProgress(reports: readonly FeederReport[]): readonly Nod
  * @param reports The reports of all nodes that replied. Transfers to an obsolete incarnation are ignored. If two nodes
  *   report the same stream, one of which is no longer primary, the more advanced report is used.
  */
-export function transfersInProgress(reports: readonly FeederReport[]): readonly Transfer[] {
+export function transfersInProgress(reports: readonly SenderReport[]): readonly Transfer[] {
   const incarnations = new Map(reports.map(({ nodeId, ecc }) => [nodeId, ecc?.incarnation]));
   const streams = new Map<string, Transfer>();
   for (const transfer of reports.flatMap(({ ecc }) => ecc?.transfers ?? [])) {
@@ -69,9 +69,9 @@ export function transfersInProgress(reports: readonly FeederReport[]): readonly 
 }
 
 /** Estimates the time left, or returns undefined while nothing is arriving. */
-export function leftMsOf(leftBytes: number, bytesPerSecond: number): number | undefined {
-  if (leftBytes === 0) return 0;
-  return bytesPerSecond === 0 ? undefined : Math.round((leftBytes * 1000) / bytesPerSecond);
+export function remainingMsOf(remainingBytes: number, bytesPerSecond: number): number | undefined {
+  if (remainingBytes === 0) return 0;
+  return bytesPerSecond === 0 ? undefined : Math.round((remainingBytes * 1000) / bytesPerSecond);
 }
 
 function sumOf(nodeId: string, streams: readonly Transfer[]): NodeRecovery {
@@ -80,6 +80,6 @@ function sumOf(nodeId: string, streams: readonly Transfer[]): NodeRecovery {
   const totalBytes = sum((stream) => stream.totalBytes);
   const keptBytes = sum((stream) => stream.keptBytes);
   const bytesPerSecond = sum((stream) => stream.bytesPerSecond);
-  const leftMs = leftMsOf(totalBytes - doneBytes, bytesPerSecond);
+  const leftMs = remainingMsOf(totalBytes - doneBytes, bytesPerSecond);
   return { nodeId, doneBytes, totalBytes, keptBytes, bytesPerSecond, leftMs };
 }

@@ -2,13 +2,13 @@
  * Computes each node's recovery progress, in both modes, from the reports of all nodes and, in ecc mode, from the map.
  * The result is for operators and scripts, never for protocol decisions. It is pure.
  */
-import { hasVote, isBack, leadsItsOwn, removedHolders, type ReportedNode } from '../cluster/redundancy.js';
+import { hasVote, hasRejoined, isPrimaryOfOwn, removedHolders, type ReportedNode } from '../cluster/redundancy.js';
 import type { MapReport, PositionReport } from '../cluster/map/map-report.js';
 import {
-  leftMsOf,
+  remainingMsOf,
   recoveryProgress,
   transfersInProgress,
-  type FeederReport,
+  type SenderReport,
   type NodeRecovery,
   type Transfer,
 } from './recovery-progress.js';
@@ -58,8 +58,8 @@ export interface RecoveringNode {
 }
 
 /** The part of a node's report that this module reads. */
-interface RecoveryReport extends ReportedNode, FeederReport {
-  readonly ecc: (ReportedNode['ecc'] & FeederReport['ecc']) | undefined;
+interface RecoveryReport extends ReportedNode, SenderReport {
+  readonly ecc: (ReportedNode['ecc'] & SenderReport['ecc']) | undefined;
   /** The number of nodes that this node is connected to, including itself, and the number required. */
   readonly reachable: number;
   readonly needed: number;
@@ -82,45 +82,49 @@ export interface RecoveringCluster {
  * In raft mode, the entry that a node had applied when it was first seen lagging, and the entry that it must reach;
  * from < to.
  */
-export interface EntryGoal {
+export interface CatchUpTarget {
   readonly from: number;
   readonly to: number;
 }
 
 /**
  * Returns the state of all nodes, sorted by name.
- * @param goals In raft mode, the goals by node id. A node without one has no particular entry to reach.
+ * @param targets In raft mode, the goals by node id. A node without one has no particular entry to reach.
  */
 export function recoveryState(
   cluster: RecoveringCluster,
-  goals: ReadonlyMap<string, EntryGoal>,
+  targets: ReadonlyMap<string, CatchUpTarget>,
 ): readonly RecoveringNode[] {
   const { nodes, map } = cluster;
   const removed = removedHolders(cluster).map((nodeId) => nodeAt(nodeId, 'removed', positionsOf(map, nodeId).length));
   const known = nodes.map((node) =>
     map === undefined
-      ? inRaftMode(node, goals.get(node.nodeId), snapshotTo(nodes, node.nodeId))
+      ? inRaftMode(node, targets.get(node.nodeId), snapshotTo(nodes, node.nodeId))
       : inEccMode(node, cluster, map),
   );
   return [...known, ...removed].sort((a, b) => (a.nodeId < b.nodeId ? -1 : 1));
 }
 
-function inRaftMode(node: RecoveryReport, goal: EntryGoal | undefined, bytes: RecoveringNode['bytes']): RecoveringNode {
+function inRaftMode(
+  node: RecoveryReport,
+  target: CatchUpTarget | undefined,
+  bytes: RecoveringNode['bytes'],
+): RecoveringNode {
   const { nodeId, up, notServing, applied } = node;
-  const to = goal?.to ?? applied;
-  const from = Math.min(goal?.from ?? applied, to);
+  const to = target?.to ?? applied;
+  const from = Math.min(target?.from ?? applied, to);
   const done = Math.min(applied, to);
   // A snapshot precedes the entries after it, and takes longer.
   const byEntries = to === from ? 0 : (done - from) / (to - from);
   const fraction = bytes === undefined || bytes.totalBytes === 0 ? byEntries : bytes.doneBytes / bytes.totalBytes;
   const at = (stage: RecoveryStage): RecoveringNode => ({ ...nodeAt(nodeId, stage, to), done, fraction, bytes });
   if (!up) return nodeAt(nodeId, 'down', to);
-  if (notServing !== '') return { ...at(obstacleOf(node)), reason: notServing };
+  if (notServing !== '') return { ...at(blockedStageOf(node)), reason: notServing };
   if (!hasVote(node)) return at('learning');
   return done < to ? at('catching-up') : { ...at('back'), fraction: 1, bytes: undefined };
 }
 
-function obstacleOf({ reachable, needed }: RecoveryReport): RecoveryStage {
+function blockedStageOf({ reachable, needed }: RecoveryReport): RecoveryStage {
   return reachable < needed ? 'short-of-nodes' : 'starting';
 }
 
@@ -128,7 +132,7 @@ function snapshotTo(nodes: readonly RecoveryReport[], nodeId: string): Recoverin
   const found = nodes.flatMap(({ snapshots }) => snapshots).find((snapshot) => snapshot.nodeId === nodeId);
   if (found === undefined) return undefined;
   const { totalBytes, doneBytes, bytesPerSecond } = found;
-  const leftMs = leftMsOf(totalBytes - doneBytes, bytesPerSecond);
+  const leftMs = remainingMsOf(totalBytes - doneBytes, bytesPerSecond);
   return { totalBytes, doneBytes, keptBytes: 0, bytesPerSecond, leftMs };
 }
 
@@ -148,8 +152,8 @@ function inEccMode(node: RecoveryReport, cluster: RecoveringCluster, map: MapRep
     fraction: positions.length === 0 ? 1 : sent / positions.length,
     bytes,
   });
-  if (notServing !== '') return { ...at(obstacleOf(node)), reason: notServing };
-  if (isBack(cluster, node)) return at(leadsItsOwn(map, nodeId) ? 'back' : 'handing-back');
+  if (notServing !== '') return { ...at(blockedStageOf(node)), reason: notServing };
+  if (hasRejoined(cluster, node)) return at(isPrimaryOfOwn(map, nodeId) ? 'back' : 'handing-back');
   return at(joining.length > 0 ? 'refilling' : 'waiting');
 }
 

@@ -18,7 +18,7 @@ export class ResyncBackoff {
    * Records that a resync was aborted for lack of memory. Returns the length of the pause that starts now, or undefined
    * if one is already in progress.
    */
-  onLack(nowMs: number): number | undefined {
+  onOutOfMemory(nowMs: number): number | undefined {
     if (this.isPaused(nowMs)) return undefined;
     const pauseMs = Math.min(LONGEST_PAUSE_MS, FIRST_PAUSE_MS * 2 ** this.attempts);
     this.attempts++;

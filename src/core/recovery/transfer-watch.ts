@@ -22,7 +22,7 @@ export interface TransferReport extends TransferProgress {
   readonly bytesPerSecond: number;
 }
 
-interface Watched {
+interface TrackedTransfer {
   progress: TransferProgress;
   /** Samples of doneBytes within the last WINDOW_MS, oldest first. */
   points: { readonly atMs: number; readonly doneBytes: number }[];
@@ -33,7 +33,7 @@ const WINDOW_MS = 2_000;
 const STEP_MS = 200;
 
 export class TransferWatch {
-  private readonly watched = new Map<string, Watched>();
+  private readonly watched = new Map<string, TrackedTransfer>();
   private nowMs = 0;
 
   observe(streams: readonly TransferProgress[], map: ClusterMap, nowMs: number): void {
@@ -61,11 +61,11 @@ export class TransferWatch {
     this.watched.set(name, { progress, points });
   }
 
-  private end(name: string, entry: Watched, map: ClusterMap): void {
+  private end(name: string, entry: TrackedTransfer, map: ClusterMap): void {
     const { progress } = entry;
     const isInSync = map.groups[progress.group]?.inSync.some((member) => sameMember(member, progress)) === true;
-    const learnsOn = map.groups.some(({ joining }) => joining.some((member) => sameMember(member, progress)));
-    if (!isInSync || !learnsOn) this.watched.delete(name);
+    const isStillLearner = map.groups.some(({ joining }) => joining.some((member) => sameMember(member, progress)));
+    if (!isInSync || !isStillLearner) this.watched.delete(name);
     else this.watched.set(name, { progress: { ...progress, doneBytes: progress.totalBytes }, points: [] });
   }
 }
@@ -74,7 +74,7 @@ function nameOf({ group, position, nodeId, incarnation }: TransferProgress): str
   return `${group} ${position} ${nodeId} ${incarnation}`;
 }
 
-function rateOf(points: Watched['points'], doneBytes: number, nowMs: number): number {
+function rateOf(points: TrackedTransfer['points'], doneBytes: number, nowMs: number): number {
   const [first] = points;
   if (first === undefined || nowMs <= first.atMs) return 0;
   return Math.round(((doneBytes - first.doneBytes) * 1000) / (nowMs - first.atMs));

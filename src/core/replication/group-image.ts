@@ -10,7 +10,7 @@ import type { SlabPool } from '../store/segments/slab-pool.js';
 import type { EntryHeader } from './codecs/entry-codec.js';
 import type { ImageHistory } from './image-history.js';
 import type { LogEntry } from './messages.js';
-import type { LooseShards } from './parity-shards.js';
+import type { DetachedShards } from './parity-shards.js';
 import type { SegmentCandidates } from './resync/reusable-segments.js';
 
 /** A partition's state, in the form in which a replica holds it. */
@@ -40,8 +40,8 @@ export interface GroupHoldings {
   /** Whether the node had handed the group over, so that k other nodes were in sync without it (I35). */
   readonly hasDeparted?: boolean;
   readonly partitions: readonly PartitionImage[];
-  readonly parity: LooseShards;
-  readonly kept: SegmentCandidates;
+  readonly parity: DetachedShards;
+  readonly retained: SegmentCandidates;
 }
 
 /** Identifies the node and shard position that an image belongs to. */
@@ -109,8 +109,8 @@ export function hasRestartedEmpty(image: ImageHead, group: Group): boolean {
 }
 
 /** Returns the memory that the image holds. */
-export function heldBytesOf({ partitions, parity, kept }: GroupHoldings): number {
-  let bytes = kept.heldBytes;
+export function heldBytesOf({ partitions, parity, retained }: GroupHoldings): number {
+  let bytes = retained.heldBytes;
   for (const { block } of parity.shards) bytes += block.bytes.length;
   for (const { store } of partitions) {
     bytes += store.index.heldBytes + store.table.overheadBytes;
@@ -121,10 +121,10 @@ export function heldBytesOf({ partitions, parity, kept }: GroupHoldings): number
 
 /** Frees the image's memory. */
 export function discard(
-  { partitions, parity, kept }: Pick<GroupHoldings, 'partitions' | 'parity' | 'kept'>,
+  { partitions, parity, retained }: Pick<GroupHoldings, 'partitions' | 'parity' | 'retained'>,
   pool: SlabPool,
 ): void {
   for (const { store } of partitions) store.clear();
   for (const { block } of parity.shards) pool.free(block);
-  kept.clear();
+  retained.clear();
 }

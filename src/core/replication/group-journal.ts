@@ -11,11 +11,11 @@ export interface GroupJournal {
    */
   onLog(position: number, log: PartitionLog, isInherited: boolean): void;
   /** Called when the node discards its state of the group. */
-  onLaidDown(): void;
+  onRoleReleased(): void;
   /**
    * Whether a fully resynced learner may report completion, because its disk has the data too or guarantees nothing.
    */
   readonly mayComplete: boolean;
   /** Set while the primaries accept no changes, so that an image of the committed state can be taken. */
-  readonly restsSinceMs: number | undefined;
+  readonly quiescingSinceMs: number | undefined;
 }

@@ -25,7 +25,7 @@ export class GroupReplica {
   private readonly deps: GroupRolesDeps;
   private group: Group;
   private readonly roles: GroupRoles;
-  private letGoEpoch = 0;
+  private releasedEpoch = 0;
   /**
    * The opening Append of an epoch that the local map has not reached, by position. It is rejected, and reprocessed
    * once the map catches up, so that the primary need not resend it before it can serve. This is equivalent to a longer
@@ -41,7 +41,7 @@ export class GroupReplica {
 
   /** The parity shards, if this node has a parity position. */
   get parity(): ParityShards | undefined {
-    this.roles.sums.forget();
+    this.roles.sums.invalidate();
     return this.roles.parity;
   }
 
@@ -54,11 +54,11 @@ export class GroupReplica {
   }
 
   /** Whether `flush` has nothing to do and `report` nothing new to report until the next input. */
-  get isAtRest(): boolean {
+  get isIdle(): boolean {
     return (
       this.roles.joinIndex === 0 &&
-      this.letGoEpoch !== this.epoch &&
-      this.roles.primaries.every(({ isAtRest }) => isAtRest)
+      this.releasedEpoch !== this.epoch &&
+      this.roles.primaries.every(({ isIdle }) => isIdle)
     );
   }
 
@@ -75,7 +75,7 @@ export class GroupReplica {
 
   /** Returns this node's state of a partition, in any role. */
   state(position: number): PartitionState | undefined {
-    this.roles.sums.forget();
+    this.roles.sums.invalidate();
     return this.roles.state(position);
   }
 
@@ -86,7 +86,7 @@ export class GroupReplica {
 
   /** Reports that a caller has changed a store that it obtained before this event-loop iteration. */
   onStoreChanged(): void {
-    this.roles.sums.forget();
+    this.roles.sums.invalidate();
   }
 
   // ------------------------------------------------------------------ inputs
@@ -97,7 +97,7 @@ export class GroupReplica {
     this.roles.sums.begin();
     this.group = group;
     this.roles.take(group);
-    this.takeEarly();
+    this.replayHeldAppends();
     this.roles.sums.end();
   }
 
@@ -111,7 +111,7 @@ export class GroupReplica {
 
   /** Hands over all state when the process exits. The replica is not used afterwards. */
   exportImages(): GroupHoldings {
-    this.roles.sums.forget();
+    this.roles.sums.invalidate();
     return this.roles.exportImages();
   }
 
@@ -138,7 +138,7 @@ export class GroupReplica {
   /** Stops serving the group's partitions until this node applies an epoch above `epoch`. */
   letGo(epoch: number): void {
     if (epoch !== this.group.epoch) return;
-    this.letGoEpoch = epoch;
+    this.releasedEpoch = epoch;
     for (const primary of this.roles.primaries) primary.letGo(epoch);
     this.deps.port.onRolesChanged();
   }
@@ -182,7 +182,7 @@ export class GroupReplica {
         if (holding.role === 'primary') holding.primary.onAppendReply(from, message, nowMs);
         return;
       case 'transfer-kept':
-        if (holding.role === 'primary') holding.primary.onTransferKept(from, message, nowMs);
+        if (holding.role === 'primary') holding.primary.onTransferRetained(from, message, nowMs);
         return;
       case 'transfer-taken':
         if (holding.role === 'primary') holding.primary.onTransferAck(from, message, nowMs);
@@ -201,7 +201,7 @@ export class GroupReplica {
         if (holding.role === 'receiver') holding.receiver.onTransferSegment(from, message);
         return;
       case 'transfer-facts':
-        if (holding.role === 'receiver') holding.receiver.onTransferFacts(from, message);
+        if (holding.role === 'receiver') holding.receiver.onTransferMetadata(from, message);
         return;
       case 'transfer-verify':
         if (holding.role === 'receiver') holding.receiver.onTransferVerify(from, message);
@@ -255,7 +255,7 @@ export class GroupReplica {
     return {
       commitsWaiting: this.waitsToCommit ? [group] : [],
       retained: this.roles.retainedReport,
-      letGo: this.letGoEpoch === epoch ? [{ group, epoch }] : [],
+      letGo: this.releasedEpoch === epoch ? [{ group, epoch }] : [],
       declarations: primaries.flatMap((primary) => primary.declarations()),
       brokenJoins: [...broken].map((joinIndex) => ({ group, joinIndex })),
       unacknowledged: [...ages].map(([nodeId, ageMs]) => ({ nodeId, ageMs })),
@@ -288,9 +288,9 @@ export class GroupReplica {
    * Frees the data that this node, being out of the group, retains only to avoid a transfer. Called when memory is
    * short.
    */
-  giveBackKept(): void {
+  freeRetained(): void {
     this.roles.sums.begin();
-    this.roles.giveBackKept();
+    this.roles.freeRetained();
     this.roles.sums.end();
   }
 
@@ -314,9 +314,9 @@ export class GroupReplica {
       const { checksum, length } = segment;
       data.push({ position, checksum, bytes: segment.bytes.subarray(0, length) });
     }
-    const kept = this.roles.keptShard(stripe);
+    const retained = this.roles.retainedShard(stripe);
     // The segment number may have been reused since.
-    if (kept !== undefined && data.every(({ position }) => position !== kept.position)) data.push(kept);
+    if (retained !== undefined && data.every(({ position }) => position !== retained.position)) data.push(retained);
     const bytes = this.parity?.shard(stripe);
     if (this.parity === undefined || bytes === undefined) return { data, parity: null };
     const index = this.parity.parityIndex;
@@ -335,7 +335,7 @@ export class GroupReplica {
     if (opensForReplica && append.epoch > newest) this.early.set(append.position, { from, append });
   }
 
-  private takeEarly(): void {
+  private replayHeldAppends(): void {
     for (const [position, { from, append }] of this.early) {
       if (append.epoch > this.group.epoch) continue;
       this.early.delete(position);

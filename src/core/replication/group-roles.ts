@@ -20,7 +20,7 @@ import {
   type Group,
   type GroupMember,
 } from '../cluster/map/cluster-map.js';
-import type { ValuePacker } from '../compression/value-packer.js';
+import type { ValueCompressor } from '../compression/value-packer.js';
 import type { ErasureCodec } from '../erasure/erasure-codec.js';
 import type { KeyHash } from '../store/index/key-hash.js';
 import { STANDARD_LAYOUT, type SegmentLayout } from '../store/segments/layout.js';
@@ -39,7 +39,7 @@ import { applierTo, applyThrough, imageOfState, type PartitionState } from './pa
 import { Primary, type PartitionConfiguration } from './primary.js';
 import { Receiver, type ReceiverConfiguration } from './receiver.js';
 import { RecordedStore } from './recorded-store.js';
-import { KeptSums, type MemorySums } from './resync/kept-sums.js';
+import { MemorySumsCache, type MemorySums } from './resync/kept-sums.js';
 import type { ResyncNeed } from './resync/resync-space.js';
 import { type ReusableSegments, ReusableShards, SegmentCandidates } from './resync/reusable-segments.js';
 import { TransferPace } from './resync/transfer-pace.js';
@@ -59,7 +59,7 @@ export interface GroupRolesDeps {
   /** The node's memory accounting: what it holds and may still allocate. */
   readonly memory: NodeMemory;
   /** The packer, which knows the compression dictionaries. By default no value is compressed. */
-  readonly packer?: ValuePacker;
+  readonly packer?: ValueCompressor;
   /** The transfer rate limiter shared by all groups of this node. Unlimited by default. */
   readonly pace?: TransferPace;
   /** The data that an earlier incarnation left for this shard position. Ownership of its memory is taken over. */
@@ -77,7 +77,7 @@ export type Holding =
 export class GroupRoles {
   /** Set at a parity position. */
   readonly parity: ParityShards | undefined;
-  readonly sums = new KeptSums(() => this.countMemory());
+  readonly sums = new MemorySumsCache(() => this.countMemory());
   /** The primaries among the holdings. */
   primaries: readonly Primary[] = [];
   private readonly deps: GroupRolesDeps;
@@ -119,7 +119,7 @@ export class GroupRoles {
     this.folds = Array.from({ length: k }, (_, position) =>
       this.parity === undefined ? undefined : new ParityFolds(this.parity, position),
     );
-    this.candidates = inherited?.kept ?? new SegmentCandidates();
+    this.candidates = inherited?.retained ?? new SegmentCandidates();
     if (inherited !== undefined) this.inherit(inherited);
     memory.join(this);
     this.take(group);
@@ -156,26 +156,26 @@ export class GroupRoles {
 
   private countMemory(): MemorySums {
     let heldBytes = (this.parity?.overheadBytes ?? 0) + this.retained.overheadBytes;
-    let promisedBytes = 0;
+    let reservedBytes = 0;
     let transientBytes = 0;
     for (const holding of this.holdings) {
       if (holding === undefined) continue;
       const state = holding.role === 'primary' ? holding.state : holding.receiver.state;
-      promisedBytes += holding.role === 'primary' ? holding.primary.promisedBytes : holding.receiver.promisedBytes;
+      reservedBytes += holding.role === 'primary' ? holding.primary.reservedBytes : holding.receiver.reservedBytes;
       if (state === undefined) continue;
       const { index, table } = state.store;
       heldBytes += index.heldBytes + table.overheadBytes + state.log.heldBytes;
-      promisedBytes += table.openGrowthBytes;
+      reservedBytes += table.openGrowthBytes;
       transientBytes += state.log.heldBytes;
       if (holding.role === 'primary') {
         heldBytes += holding.primary.frameBytes;
         transientBytes += holding.primary.frameBytes;
       } else if (this.parity === undefined) {
         // A data holder's grant ends when it becomes primary.
-        transientBytes += holding.receiver.promisedBytes;
+        transientBytes += holding.receiver.reservedBytes;
       }
     }
-    return { heldBytes, promisedBytes, transientBytes };
+    return { heldBytes, reservedBytes, transientBytes };
   }
 
   /** The Raft index of this node's current join attempt, or 0 if there is none. */
@@ -201,9 +201,9 @@ export class GroupRoles {
   }
 
   /** Returns a segment from before this node left the group, if it still has the raw bytes. They are borrowed. */
-  keptShard(stripe: number): DataShard | undefined {
-    const kept = this.candidates.find(stripe);
-    return kept && { position: this.shardPosition, ...kept };
+  retainedShard(stripe: number): DataShard | undefined {
+    const retained = this.candidates.find(stripe);
+    return retained && { position: this.shardPosition, ...retained };
   }
 
   *receivers(): IterableIterator<Receiver> {
@@ -221,7 +221,7 @@ export class GroupRoles {
     this.parity?.reset(number);
     for (let position = 0; position < this.deps.k; position++) {
       const state = this.state(position);
-      if (state !== undefined) this.folds[position]?.refoldRaw(state.store);
+      if (state !== undefined) this.folds[position]?.foldMissingRaw(state.store);
     }
   }
 
@@ -235,22 +235,22 @@ export class GroupRoles {
       shardPosition < 0 || shardPosition === this.shardPosition,
       'a replica has one position in its group, and another position needs a new replica',
     );
-    this.keepReleased(group);
+    this.retainReleased(group);
     this.hasDeparted = isFormer(group, self) && !hasLost && (this.hasDeparted || this.isInSync);
     this.group = group;
     const { joinIndex = 0, orphans = [] } = group.joining.find((member) => sameMember(member, self)) ?? {};
     const isOutOrRejoining =
       !this.isInSync && !this.hasDeparted && (joinIndex === 0 || joinIndex !== this.attempt || hasLost);
-    if (hasRestartedEmpty || isOutOrRejoining) this.layDown();
+    if (hasRestartedEmpty || isOutOrRejoining) this.releaseRoles();
     // The state belongs to what was lost, in any role, or can no longer be used.
     const isObsolete = hasRestartedEmpty || shardPosition < 0;
-    if (isObsolete) this.giveUpKept();
+    if (isObsolete) this.discardRetained();
     // The group continues without these states. Checksums still tell which shards are of use (I61 c).
     if (hasLost) this.retained.dropStates();
     if (joinIndex > 0 && joinIndex !== this.attempt) this.reusableShards?.begin();
     this.attempt = joinIndex;
     this.orphans = orphans;
-    for (let position = 0; position < k; position++) this.takeRole(position);
+    for (let position = 0; position < k; position++) this.assumeRole(position);
     this.primaries = this.holdings.flatMap((holding) => (holding?.role === 'primary' ? [holding.primary] : []));
     // The listed segments have been adopted, and the others are useless.
     if (this.isInSync) {
@@ -260,7 +260,7 @@ export class GroupRoles {
     this.deps.port.onRolesChanged();
   }
 
-  private keepReleased(next: Group): void {
+  private retainReleased(next: Group): void {
     const { shardPosition, group } = this;
     const { k, m, self } = this.deps;
     if (shardPosition >= k) return;
@@ -272,38 +272,38 @@ export class GroupRoles {
   }
 
   /** Frees the memory that this node, while out of the group, retains only to avoid a transfer. */
-  giveBackKept(): void {
+  freeRetained(): void {
     this.released.clear();
     this.retained.dropReplaced();
-    if (!this.isInSync && !this.hasDeparted && this.attempt === 0 && !this.isKeptNeeded) this.giveUpKept();
+    if (!this.isInSync && !this.hasDeparted && this.attempt === 0 && !this.isRetainedNeeded) this.discardRetained();
   }
 
   /** Whether the group depends on what this node has retained, or would after one more failure (I60). */
-  private get isKeptNeeded(): boolean {
+  private get isRetainedNeeded(): boolean {
     const spare = this.group.inSync.length - this.deps.k;
     return spare < 0 ? this.retained.hasShards : spare === 0 && this.retained.hasStates;
   }
 
-  private tryGiveUpKept(position: number): boolean {
+  private tryDiscardRetained(position: number): boolean {
     this.retained.dropReplaced();
-    if (this.isKeptNeeded) return false;
-    this.keptAt(position).giveUp();
+    if (this.isRetainedNeeded) return false;
+    this.retainedAt(position).discard();
     return true;
   }
 
   /** Relinquishes all roles and hands over their state. Called when the process exits and acknowledges nothing more. */
   exportImages(): GroupHoldings {
-    if ([...this.receivers()].some(({ isComplete }) => !isComplete)) this.layDown();
-    const partitions = this.holdings.flatMap((_, position) => this.takeOut(position) ?? []);
+    if ([...this.receivers()].some(({ isComplete }) => !isComplete)) this.releaseRoles();
+    const partitions = this.holdings.flatMap((_, position) => this.detach(position) ?? []);
     this.primaries = [];
     const { id: group, logStarts } = this.group;
     const incarnations = partitions.length > 0 ? [this.deps.self.incarnation] : [];
-    const parity = this.parity?.takeOut() ?? { shards: [], owed: [] };
-    const { shardPosition, hasDeparted, candidates: kept } = this;
-    return { group, shardPosition, logStarts, incarnations, hasDeparted, partitions, parity, kept };
+    const parity = this.parity?.detach() ?? { shards: [], owed: [] };
+    const { shardPosition, hasDeparted, candidates: retained } = this;
+    return { group, shardPosition, logStarts, incarnations, hasDeparted, partitions, parity, retained };
   }
 
-  private takeOut(position: number): PartitionImage | undefined {
+  private detach(position: number): PartitionImage | undefined {
     const holding = this.holdings[position];
     const state = this.state(position);
     if (state === undefined) return undefined;
@@ -357,7 +357,7 @@ export class GroupRoles {
     );
   }
 
-  private takeRole(position: number): void {
+  private assumeRole(position: number): void {
     const { group } = this;
     const { self, k } = this.deps;
     const holding = this.holdings[position];
@@ -390,7 +390,7 @@ export class GroupRoles {
         name: { group: this.group.id, position },
         state,
         folds: this.folds[position],
-        leads: (other) => this.holdings[other]?.role === 'primary',
+        isPrimaryOf: (other) => this.holdings[other]?.role === 'primary',
         newStore: () => new RecordedStore(state, this.deps),
         memory: this.deps.memory,
         sums: this.sums,
@@ -413,8 +413,8 @@ export class GroupRoles {
       {
         name: { group: this.group.id, position },
         folds,
-        kept: this.keptAt(position),
-        tryGiveUpKept: () => this.tryGiveUpKept(position),
+        retained: this.retainedAt(position),
+        tryDiscardRetained: () => this.tryDiscardRetained(position),
         newStore: () => {
           this.retained.onReplacing(position);
           if (!this.deps.memory.hasSpareMemory(this.retained.overheadBytes)) this.retained.dropReplaced();
@@ -437,9 +437,10 @@ export class GroupRoles {
     const state = this.orphans.includes(position) ? retained.lend(position) : undefined;
     if (state === undefined) return undefined;
     const folds = this.folds[position];
-    if (folds === undefined) retained.reconcile(position, (segment) => candidates.tryRefill(state.store, segment));
+    if (folds === undefined)
+      retained.reconcile(position, (segment) => candidates.tryRestoreBytes(state.store, segment));
     else
-      this.keptAt(position).onList(state.store.sealedListings(), () =>
+      this.retainedAt(position).onList(state.store.sealedListings(), () =>
         retained.reconcile(position, ({ number, checksum }) => folds.has(number, checksum)),
       );
     return state;
@@ -465,7 +466,7 @@ export class GroupRoles {
   }
 
   private inherit({ partitions, parity }: GroupHoldings): void {
-    this.parity?.putIn(parity);
+    this.parity?.attach(parity);
     if (this.isInSync) this.inherited = partitions;
     else for (const image of partitions) this.retain(image.position, this.stateOf(image));
     this.retained.hasShards = !this.isInSync;
@@ -510,18 +511,18 @@ export class GroupRoles {
     return new PartitionLog(index, epoch, costOf, memory.entryBuffers);
   }
 
-  private keptAt(position: number): ReusableSegments {
+  private retainedAt(position: number): ReusableSegments {
     return this.reusableShards?.at(position) ?? this.candidates;
   }
 
   /** Releases every role, but keeps the bytes and the complete states. */
-  private layDown(): void {
+  private releaseRoles(): void {
     this.attempt = 0;
     for (let position = 0; position < this.deps.k; position++) this.drop(position);
-    this.parity?.forgetOwed();
+    this.parity?.clearMissing();
   }
 
-  private giveUpKept(): void {
+  private discardRetained(): void {
     this.retained.clear();
     this.candidates.clear();
     this.parity?.clear();
@@ -531,14 +532,14 @@ export class GroupRoles {
     const holding = this.holdings[position];
     if (holding === undefined) return;
     if (holding.role === 'primary') this.resign(position, holding);
-    this.deps.journal?.onLaidDown();
+    this.deps.journal?.onRoleReleased();
     const state = this.state(position);
     this.holdings[position] = undefined;
     if (state === undefined) return;
-    if (this.retained.tryTakeBack(position)) this.keepBytesOf(state.store);
+    if (this.retained.tryReclaim(position)) this.retainBytesOf(state.store);
     else if (holding.role === 'primary' || holding.receiver.isSettled) this.retain(position, state);
     else {
-      this.keepBytesOf(state.store);
+      this.retainBytesOf(state.store);
       state.store.clear();
     }
   }
@@ -551,15 +552,15 @@ export class GroupRoles {
       log: { lastIndex, lastEpoch },
     } = before;
     const state = { ...before };
-    this.keepBytesOf(store);
+    this.retainBytesOf(store);
     applyThrough(state, lastIndex, applierTo(store, this.folds[position], new Set()));
-    this.keepBytesOf(store);
+    this.retainBytesOf(store);
     const log = this.newLog(lastIndex, lastEpoch);
     log.durableIndex = lastIndex;
     this.retained.keep(position, { ...state, log }, Math.max(0, header.timeMs - header.clockOffsetMs));
   }
 
-  private keepBytesOf(store: PartitionStore): void {
+  private retainBytesOf(store: PartitionStore): void {
     if (this.parity === undefined) this.candidates.keep(store);
   }
 }

@@ -15,7 +15,7 @@ export interface ImageHistory {
 export const NO_HISTORY: ImageHistory = { lossGeneration: 0, droppedDictionaries: 0 };
 
 /** Returns why a state that was saved at `saved` is of no use at `now`, or undefined if it still is. */
-export function whyOutdated(saved: ImageHistory, now: ImageHistory): string | undefined {
+export function staleReason(saved: ImageHistory, now: ImageHistory): string | undefined {
   if (saved.lossGeneration < now.lossGeneration) return 'the group has continued after a loss without it';
   if (saved.droppedDictionaries < now.droppedDictionaries)
     return 'its values may need a compression dictionary that has been dropped';

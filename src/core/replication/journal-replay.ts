@@ -167,7 +167,7 @@ export class JournalReplay {
       incarnations: [],
       partitions,
       parity,
-      kept: new SegmentCandidates(),
+      retained: new SegmentCandidates(),
       damaged: 0,
     };
   }
@@ -186,7 +186,7 @@ class ReplayedGroup {
     this.image = image;
     this.parity =
       shardPosition < k ? undefined : new ParityShards(deps.codecOf(k, m), shardPosition - k, deps.layout, deps.pool);
-    this.parity?.putIn(image.parity);
+    this.parity?.attach(image.parity);
     for (const { position, store, appliedIndex, appliedEpoch, header, entries } of image.partitions) {
       const log = new PartitionLog(appliedIndex, appliedEpoch);
       log.append(entries);
@@ -223,7 +223,7 @@ class ReplayedGroup {
   /** @param incarnations Undefined if the journal does not cover the group. */
   finish(incarnations: readonly JournalIncarnation[] | undefined): ReadImage {
     const partitions = [...this.partitions].map(([position, { state }]) => imageOfState(position, state));
-    const image = { ...this.image, partitions, parity: this.parity?.takeOut() ?? this.image.parity };
+    const image = { ...this.image, partitions, parity: this.parity?.detach() ?? this.image.parity };
     if (incarnations === undefined) return image;
     const partial = incarnations.filter(({ isWhole }) => !isWhole).map(({ incarnation }) => incarnation);
     return { ...image, incarnations: incarnations.map(({ incarnation }) => incarnation), journal: { partial } };

@@ -7,7 +7,7 @@ import { assertNever } from '../../base/assert.js';
 import type { NodeId } from '../../base/ids.js';
 import type { PartitionName } from '../cluster/map/cluster-map.js';
 import type { HeadlessFragment } from '../store/segments/fragments.js';
-import type { SegmentFacts, SegmentImage } from '../store/segments/segment-table.js';
+import type { SegmentMetadata, SegmentImage } from '../store/segments/segment-table.js';
 import type { Pressure } from './memory/node-memory.js';
 
 /**
@@ -98,7 +98,7 @@ export interface TransferBegin extends PartitionName {
  * Sent by a learner once it knows which of its earlier data it can reuse. It names the listed segments whose bytes need
  * not be sent. No segment is sent to the learner before this message.
  */
-export interface TransferKept extends PartitionName {
+export interface TransferRetained extends PartitionName {
   readonly type: 'transfer-kept';
   readonly joinIndex: number;
   /** `folded` means that the segments are in a parity shard, from which no key can be read. */
@@ -108,11 +108,11 @@ export interface TransferKept extends PartitionName {
 }
 
 /** Replaces a TransferSegment if the learner already has the bytes. It carries the segment's metadata as of `index`. */
-export interface TransferFacts extends PartitionName {
+export interface TransferMetadata extends PartitionName {
   readonly type: 'transfer-facts';
   readonly joinIndex: number;
   readonly index: number;
-  readonly facts: SegmentFacts;
+  readonly facts: SegmentMetadata;
   /** The length of the segment in bytes. */
   readonly length: number;
   /**
@@ -135,7 +135,7 @@ export interface TransferSegment extends PartitionName {
 }
 
 /** A learner's acknowledgement that a segment is installed (and folded, at a parity position). */
-export interface TransferTaken extends PartitionName {
+export interface TransferAck extends PartitionName {
   readonly type: 'transfer-taken';
   readonly joinIndex: number;
   /**
@@ -260,10 +260,10 @@ export type DataMessage =
   | Append
   | AppendReply
   | TransferBegin
-  | TransferKept
+  | TransferRetained
   | TransferSegment
-  | TransferFacts
-  | TransferTaken
+  | TransferMetadata
+  | TransferAck
   | TransferVerify
   | TransferReleased
   | RecoveryMessage;
@@ -312,7 +312,7 @@ export interface GroupPort {
    * Called when other nodes know of committed entries that this member lacks, because it resumed from a disk that lost
    * flushed data.
    */
-  onLacksCommitted(): void;
+  onCommittedMissing(): void;
   /** Called when this node has become primary of a partition, has started serving it, or has stopped. */
   onRolesChanged(): void;
 }

@@ -24,20 +24,20 @@ import { visitEntry } from './codecs/entry-codec.js';
 import type { Contribution, SegmentListing } from './messages.js';
 
 /** A segment that belongs in the shard of its stripe but is not folded in. */
-export interface OwedSegment extends SegmentListing {
+export interface MissingSegment extends SegmentListing {
   readonly position: number;
 }
 
-export interface LooseShard {
+export interface DetachedShard {
   readonly number: number;
   readonly block: Block;
   readonly contributions: readonly Contribution[];
 }
 
 /** The entire state of one parity position, being written to or read from disk. */
-export interface LooseShards {
-  readonly shards: readonly LooseShard[];
-  readonly owed: readonly OwedSegment[];
+export interface DetachedShards {
+  readonly shards: readonly DetachedShard[];
+  readonly owed: readonly MissingSegment[];
 }
 
 /** A parity shard as range reads use it. It is borrowed until the next fold or unfold. */
@@ -78,7 +78,7 @@ export class ParityShards {
   private readonly pool: SlabPool;
   private readonly stripes = new Map<number, ParityStripe>();
   /** The checksums of the segments still to be folded in, by stripe number and data position. No inner map is empty. */
-  private readonly owing = new Map<number, Map<number, number>>();
+  private readonly missingByStripe = new Map<number, Map<number, number>>();
   private shardBytes = 0;
   /** The highest stripe number of any shard, or 0 if there are none. */
   private highest = 0;
@@ -141,7 +141,7 @@ export class ParityShards {
    * to be owed. `bytes` are only read.
    */
   unfold(position: number, number: number, bytes: Uint8Array, checksum: number): void {
-    if (this.owes(position, number, checksum)) {
+    if (this.isMissing(position, number, checksum)) {
       this.settle(position, number);
       return;
     }
@@ -151,22 +151,25 @@ export class ParityShards {
     assert(hashBytes(segment, bytes.length, 0) === checksum, CHANGED);
     stripe.checksums.delete(position);
     if (stripe.checksums.size === 0) this.dropStripe(number, stripe);
-    else this.mix(position, segment, stripe.block);
+    else this.xorInto(position, segment, stripe.block);
   }
 
   /** Marks as owed a segment that belongs in its stripe's shard but whose bytes are not local. */
-  owe(position: number, number: number, checksum: number): void {
+  markMissing(position: number, number: number, checksum: number): void {
     assert(this.isEmptyAt(position, number), 'a segment is owed at an empty position');
-    this.owing.set(number, (this.owing.get(number) ?? new Map<number, number>()).set(position, checksum));
+    this.missingByStripe.set(
+      number,
+      (this.missingByStripe.get(number) ?? new Map<number, number>()).set(position, checksum),
+    );
   }
 
   /** Drops the shard of stripe `number`, if there is one, and marks the segments that it recorded as owed. */
   reset(number: number): void {
     const stripe = this.stripes.get(number);
     if (stripe === undefined) return;
-    const owed = this.owing.get(number) ?? new Map<number, number>();
-    for (const [position, checksum] of stripe.checksums) owed.set(position, checksum);
-    this.owing.set(number, owed);
+    const missing = this.missingByStripe.get(number) ?? new Map<number, number>();
+    for (const [position, checksum] of stripe.checksums) missing.set(position, checksum);
+    this.missingByStripe.set(number, missing);
     this.dropStripe(number, stripe);
   }
 
@@ -175,7 +178,7 @@ export class ParityShards {
    * differ from what was sealed.
    */
   refold(position: number, number: number, bytes: Uint8Array, checksum: number): boolean {
-    if (!this.owes(position, number, checksum)) return false;
+    if (!this.isMissing(position, number, checksum)) return false;
     const segment = this.verified(number, bytes, checksum);
     if (segment === undefined) return false;
     this.settle(position, number);
@@ -189,18 +192,18 @@ export class ParityShards {
    */
   forget(position: number, number: number, checksum: number): void {
     if (this.has(position, number, checksum)) this.reset(number);
-    if (this.owes(position, number, checksum)) this.settle(position, number);
+    if (this.isMissing(position, number, checksum)) this.settle(position, number);
   }
 
   /** Returns whether exactly this segment is owed. */
-  owes(position: number, number: number, checksum: number): boolean {
-    return this.owing.get(number)?.get(position) === checksum;
+  isMissing(position: number, number: number, checksum: number): boolean {
+    return this.missingByStripe.get(number)?.get(position) === checksum;
   }
 
   /** Returns all owed segments, ordered by number and position. */
-  owed(): OwedSegment[] {
-    const found: OwedSegment[] = [];
-    for (const [number, checksums] of this.owing) {
+  owed(): MissingSegment[] {
+    const found: MissingSegment[] = [];
+    for (const [number, checksums] of this.missingByStripe) {
       for (const [position, checksum] of checksums) found.push({ position, number, checksum });
     }
     return found.sort((a, b) => a.number - b.number || a.position - b.position);
@@ -252,12 +255,12 @@ export class ParityShards {
    * Forgets all owed segments when the holder is out of its group. Its primaries determine what it owes when it
    * resyncs.
    */
-  forgetOwed(): void {
-    this.owing.clear();
+  clearMissing(): void {
+    this.missingByStripe.clear();
   }
 
   /** Drops every shard that contains a segment rejected by `isKept`. */
-  keepOnly(isKept: (position: number, listing: SegmentListing) => boolean): void {
+  retainOnly(isKept: (position: number, listing: SegmentListing) => boolean): void {
     for (const [number, stripe] of [...this.stripes]) {
       const isWhole = [...stripe.checksums].every(([position, checksum]) => isKept(position, { number, checksum }));
       if (!isWhole) this.dropStripe(number, stripe);
@@ -265,7 +268,7 @@ export class ParityShards {
   }
 
   /** Returns all shards and owed segments. The shards are borrowed. */
-  all(): LooseShards {
+  all(): DetachedShards {
     const shards = [...this.stripes].map(([number, { block }]) => ({
       number,
       block,
@@ -275,32 +278,32 @@ export class ParityShards {
   }
 
   /** Hands over all shards and owed segments, including ownership of their memory. */
-  takeOut(): LooseShards {
+  detach(): DetachedShards {
     const all = this.all();
     this.stripes.clear();
-    this.owing.clear();
+    this.missingByStripe.clear();
     this.shardBytes = this.highest = 0;
     return all;
   }
 
-  /** Reverses `takeOut`. This instance must be empty. */
-  putIn({ shards, owed }: LooseShards): void {
+  /** Reverses `detach`. This instance must be empty. */
+  attach({ shards, owed }: DetachedShards): void {
     for (const { number, block, contributions } of shards) {
       const { checksums } = this.putStripe(number, block);
       for (const each of contributions) checksums.set(each.position, each.checksum);
     }
-    for (const { position, number, checksum } of owed) this.owe(position, number, checksum);
+    for (const { position, number, checksum } of owed) this.markMissing(position, number, checksum);
   }
 
   /** Drops all shards and owed segments. */
   clear(): void {
-    this.owing.clear();
+    this.missingByStripe.clear();
     for (const [number, stripe] of this.stripes) this.dropStripe(number, stripe);
   }
 
   /** Returns whether the shard contains no segment of this position and none is still to be folded in. */
   private isEmptyAt(position: number, number: number): boolean {
-    return this.stripes.get(number)?.checksums.has(position) !== true && !this.owesAt(position, number);
+    return this.stripes.get(number)?.checksums.has(position) !== true && !this.isMissingAt(position, number);
   }
 
   /**
@@ -313,25 +316,25 @@ export class ParityShards {
     return hashBytes(segment, bytes.length, 0) === checksum ? segment : undefined;
   }
 
-  private owesAt(position: number, number: number): boolean {
-    return this.owing.get(number)?.has(position) === true;
+  private isMissingAt(position: number, number: number): boolean {
+    return this.missingByStripe.get(number)?.has(position) === true;
   }
 
   /** Marks the segment of this position as no longer owed. */
   private settle(position: number, number: number): void {
-    const owed = this.owing.get(number);
-    owed?.delete(position);
-    if (owed?.size === 0) this.owing.delete(number);
+    const missing = this.missingByStripe.get(number);
+    missing?.delete(position);
+    if (missing?.size === 0) this.missingByStripe.delete(number);
   }
 
   private foldIn(position: number, number: number, segment: Uint8Array, checksum: number): void {
     const { block, checksums } = this.stripes.get(number) ?? this.addStripe(number);
-    this.mix(position, segment, block);
+    this.xorInto(position, segment, block);
     checksums.set(position, checksum);
   }
 
   /** Folds the segment in or out, which is the same operation. */
-  private mix(position: number, segment: Uint8Array, shard: Block): void {
+  private xorInto(position: number, segment: Uint8Array, shard: Block): void {
     shard.loan?.detach();
     this.codec.fold(position, segment, this.parityIndex, shard.bytes);
   }
@@ -393,7 +396,7 @@ export class ParityFolds {
   fold(store: PartitionStore, number: number): void {
     const segment = store.table.get(number);
     if (store.isIntact(segment)) this.foldIntact(store, number);
-    else this.owe(number, segment.checksum);
+    else this.markMissing(number, segment.checksum);
   }
 
   /** Folds a sealed segment whose checksum has been verified in this event-loop iteration. */
@@ -401,7 +404,7 @@ export class ParityFolds {
     const segment = store.table.get(number);
     const { bytes, length, checksum } = segment;
     // Range reads are verified against these once the bytes are dropped (I58).
-    if (segment.lineSums === undefined) store.table.noteBytes(segment);
+    if (segment.lineSums === undefined) store.table.computeLineSums(segment);
     this.shards.fold(this.position, number, bytes.subarray(0, length), checksum);
   }
 
@@ -409,7 +412,7 @@ export class ParityFolds {
    * Installs a sealed segment that arrived with its bytes. The bytes are folded in place, and only its records enter
    * the store. Returns false if it is already folded or is not intact, after which the store must not be used.
    */
-  takeIn(store: PartitionStore, image: SegmentImage): boolean {
+  install(store: PartitionStore, image: SegmentImage): boolean {
     return this.shards.maybeFold(this.position, image.number, image.bytes, image.checksum) && store.restoreCoded(image);
   }
 
@@ -418,8 +421,8 @@ export class ParityFolds {
   }
 
   /** Marks as owed a sealed segment whose bytes are not local. */
-  owe(number: number, checksum: number): void {
-    this.shards.owe(this.position, number, checksum);
+  markMissing(number: number, checksum: number): void {
+    this.shards.markMissing(this.position, number, checksum);
   }
 
   /** Returns whether the stripe has a shard, with contributions from any position. */
@@ -427,9 +430,9 @@ export class ParityFolds {
     return this.shards.shard(number) !== undefined;
   }
 
-  /** Returns whether the stripe's shard contains only segments of positions for which `mayGo` holds. */
-  holdsOnly(number: number, mayGo: (position: number) => boolean): boolean {
-    return this.shards.contributions(number).every(({ position }) => mayGo(position));
+  /** Returns whether the stripe's shard contains only segments of positions for which `shouldDelete` holds. */
+  holdsOnly(number: number, shouldDelete: (position: number) => boolean): boolean {
+    return this.shards.contributions(number).every(({ position }) => shouldDelete(position));
   }
 
   /** The memory of all shards of the group. */
@@ -454,12 +457,12 @@ export class ParityFolds {
     visitEntry(bytes, {
       seal: (number) => this.fold(store, number),
       release: (number, checksum, content) => this.unfold(number, content, checksum),
-      lose: (number, checksum) => this.forget(number, checksum),
+      lose: (number, checksum) => this.unmarkMissing(number, checksum),
     });
   }
 
   /** Gives up a lost segment, whose bytes no node has any more. See `ParityShards.forget`. */
-  forget(number: number, checksum: number): void {
+  unmarkMissing(number: number, checksum: number): void {
     this.shards.forget(this.position, number, checksum);
   }
 
@@ -469,7 +472,7 @@ export class ParityFolds {
   }
 
   /** Folds in the owed segments whose bytes are local. */
-  refoldRaw(store: PartitionStore): void {
+  foldMissingRaw(store: PartitionStore): void {
     for (const { position, number, checksum } of this.shards.owed()) {
       const segment = store.table.maybe(number);
       if (position !== this.position || segment?.checksum !== checksum || !segment.isRaw) continue;
@@ -482,7 +485,7 @@ export class ParityFolds {
    * owed.
    */
   dropSealedBytes(store: PartitionStore): void {
-    this.refoldRaw(store);
+    this.foldMissingRaw(store);
     for (const { number } of store.sealedListings()) if (store.table.get(number).isRaw) store.dropBytes(number);
   }
 }

@@ -21,7 +21,7 @@ export interface LogJournal {
   /** The index up to which entries are flushed, at most the last index of the log. */
   readonly flushedIndex: number;
   /** Whether acknowledgements wait for the flush. */
-  readonly isWaitedFor: boolean;
+  readonly hasWaiters: boolean;
   /** Whether all nodes support the messages that report flush progress. */
   readonly reportsFlushes: boolean;
 }
@@ -69,8 +69,8 @@ export class PartitionLog {
   }
 
   /** The index up to which this member may acknowledge entries (I31). */
-  get vouchedIndex(): number {
-    return this.journal?.isWaitedFor === true ? this.journal.flushedIndex : this.lastIndex;
+  get ackableIndex(): number {
+    return this.journal?.hasWaiters === true ? this.journal.flushedIndex : this.lastIndex;
   }
 
   get lastEpoch(): number {
@@ -171,7 +171,7 @@ export class PartitionLog {
     while (this.base < end) {
       const entry = this.entries[this.dropped];
       this.baseEpoch = entry?.epoch ?? 0;
-      if (entry !== undefined) this.buffers.giveBack(entry.bytes);
+      if (entry !== undefined) this.buffers.release(entry.bytes);
       this.baseEnd = this.ends[this.dropped] ?? this.baseEnd;
       this.baseCost = this.costs[this.dropped] ?? this.baseCost;
       this.entries[this.dropped] = undefined;

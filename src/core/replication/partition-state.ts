@@ -65,7 +65,7 @@ export function applierTo(store: PartitionStore, folds: ParityFolds | undefined,
       folds.foldIntact(store, number);
       store.dropBytes(number);
     },
-    onSealedDamaged: (number, checksum) => folds?.owe(number, checksum),
+    onSealedDamaged: (number, checksum) => folds?.markMissing(number, checksum),
     onReleased: (number, content, checksum) => folds?.unfold(number, content, checksum),
     onAwaitedReleased: (number, content, checksum) => {
       awaited.delete(number);
@@ -73,7 +73,7 @@ export function applierTo(store: PartitionStore, folds: ParityFolds | undefined,
     },
     onLost: (number, checksum) => {
       awaited.delete(number);
-      folds?.forget(number, checksum);
+      folds?.unmarkMissing(number, checksum);
     },
   });
 }
@@ -186,11 +186,11 @@ export class EntryApplier implements EntryVisitor {
   }
 
   lose(number: number, checksum: number, _liveBytes: number, records: RecordRefs): void {
-    if (!this.hooks.awaited.has(number)) this.loseHere(number, checksum, records);
+    if (!this.hooks.awaited.has(number)) this.applyLoss(number, checksum, records);
     this.hooks.onLost(number, checksum);
   }
 
-  private loseHere(number: number, checksum: number, records: RecordRefs): void {
+  private applyLoss(number: number, checksum: number, records: RecordRefs): void {
     const segment = this.store.table.get(number);
     assert(segment.checksum === checksum, 'a member loses the same segment as the primary');
     // A member may happen to have the raw bytes, but all members must drop the segment alike.
@@ -212,7 +212,7 @@ export class EntryApplier implements EntryVisitor {
     this.kept.clear();
     for (let i = 0; i < refs.count; i++) {
       const location = refs.location(i);
-      if (this.isAwaited(location)) this.store.headless.forget(location);
+      if (this.isAwaited(location)) this.store.headless.remove(location);
       else this.kept.add(refs.tag(i), location, refs.sizeBytes(i));
     }
     return this.kept;

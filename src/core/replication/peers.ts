@@ -50,16 +50,16 @@ export class AppendSender {
     const stream = this.learners.streamOf(peer);
     if (stream === undefined) return;
     const { appliedIndex } = this.state;
-    if (!stream.hasBegun) {
+    if (!stream.hasStarted) {
       // Accepting this append is the learner's promise, after which the stream begins.
-      if (peer.owesAppend || this.isProbeDue(peer, nowMs)) this.send(peer, epoch, 0, [], 0, nowMs);
+      if (peer.needsAppend || this.isProbeDue(peer, nowMs)) this.send(peer, epoch, 0, [], 0, nowMs);
       return;
     }
     const commitIndex = Math.min(appliedIndex, stream.commitLimit);
     // In a new epoch nothing is sent before the promise, because a refused message would be missing from the stream.
-    if (stream.isBegunAtLearner && !peer.isFollowing) return this.sendLog(peer, epoch, commitIndex, nowMs);
+    if (stream.isStartSent && !peer.isFollowing) return this.sendLog(peer, epoch, commitIndex, nowMs);
     this.sendFrames(peer, nowMs);
-    if (!stream.isBegunAtLearner) return;
+    if (!stream.isStartSent) return;
     this.sendLog(peer, epoch, Math.min(appliedIndex, stream.commitLimit), nowMs);
     this.sendFrames(peer, nowMs);
   }
@@ -79,27 +79,27 @@ export class AppendSender {
       const entries = log.slice(peer.next, log.lastIndex, LIMITS.maxPartitionAppendBytes);
       this.send(peer, epoch, peer.next - 1, entries, commitIndex, nowMs);
     }
-    const waitMs = !isUrgent && log.journal?.isWaitedFor === true ? FLUSHED_COMMIT_NOTICE_MS : COMMIT_NOTICE_MS;
-    const reportsFlushes = this.knowsAll(peer, commitIndex) || nowMs - peer.lastSentMs < waitMs;
-    if (peer.owesAppend || !reportsFlushes || this.isProbeDue(peer, nowMs)) {
+    const waitMs = !isUrgent && log.journal?.hasWaiters === true ? FLUSHED_COMMIT_NOTICE_MS : COMMIT_NOTICE_MS;
+    const reportsFlushes = this.isUpToDate(peer, commitIndex) || nowMs - peer.lastSentMs < waitMs;
+    if (peer.needsAppend || !reportsFlushes || this.isProbeDue(peer, nowMs)) {
       this.send(peer, epoch, peer.next - 1, [], commitIndex, nowMs);
     }
   }
 
   /** Returns whether nothing needs to be sent to a replica, however much time passes. */
   isSettled(peer: PeerProgress): boolean {
-    const hasAll = peer.isFollowing && peer.next > this.state.log.lastIndex;
-    return hasAll && !peer.owesAppend && !peer.isWaitedFor && this.knowsAll(peer, this.state.appliedIndex);
+    const hasAllEntries = peer.isFollowing && peer.next > this.state.log.lastIndex;
+    return hasAllEntries && !peer.needsAppend && !peer.hasWaiters && this.isUpToDate(peer, this.state.appliedIndex);
   }
 
-  private knowsAll(peer: PeerProgress, commitIndex: number): boolean {
+  private isUpToDate(peer: PeerProgress, commitIndex: number): boolean {
     return (
       peer.reportedCommit >= commitIndex && (!peer.hasJournal || peer.reportedDurable >= this.state.log.durableIndex)
     );
   }
 
   private isProbeDue(peer: PeerProgress, nowMs: number): boolean {
-    return nowMs - peer.lastSentMs >= PROBE_MS && peer.isWaitedFor;
+    return nowMs - peer.lastSentMs >= PROBE_MS && peer.hasWaiters;
   }
 
   private send(
@@ -171,7 +171,7 @@ export class PeerProgress {
   /**
    * Whether an Append must be sent even if empty: to open the epoch, to announce the commit index, or to get a reply.
    */
-  owesAppend = true;
+  needsAppend = true;
   /** The last commit index sent to it. */
   reportedCommit = 0;
   lastSentMs = -Infinity;
@@ -205,7 +205,7 @@ export class PeerProgress {
   }
 
   /** Whether the primary is waiting for its acknowledgement or its flush. */
-  get isWaitedFor(): boolean {
+  get hasWaiters(): boolean {
     return this.unacknowledgedSinceMs !== undefined || this.flushed < this.matched;
   }
 
@@ -216,9 +216,9 @@ export class PeerProgress {
   }
 
   /** Drops its grant, and asks for a new one. */
-  voidGrant(): void {
+  revokeGrant(): void {
     this.grantedThrough = 0;
-    this.owesAppend = true;
+    this.needsAppend = true;
   }
 
   /**
@@ -237,20 +237,20 @@ export class PeerProgress {
     this.matched = this.held = this.flushed = index;
     this.next = index + 1;
     // The reply says whether the listed segments fit at the learner (resync-space.ts).
-    this.owesAppend = true;
+    this.needsAppend = true;
   }
 
   /** Reopens the epoch, because the opening Append or its reply may have been lost. */
   reopen(): void {
     this.state = 'asked';
-    this.owesAppend = true;
+    this.needsAppend = true;
   }
 
   /** An Append ending at `lastIndex` has been sent. */
   onSent(lastIndex: number, commitIndex: number, nowMs: number): void {
     this.next = lastIndex + 1;
     this.reportedCommit = Math.max(this.reportedCommit, commitIndex);
-    this.owesAppend = false;
+    this.needsAppend = false;
     this.askedBytes = 0;
     this.lastSentMs = nowMs;
     this.unacknowledgedSinceMs ??= nowMs;
@@ -272,6 +272,6 @@ export class PeerProgress {
   rewind(): void {
     if (this.state === 'following') this.state = 'comparing';
     this.next = this.held + 1;
-    this.owesAppend = true;
+    this.needsAppend = true;
   }
 }

@@ -29,7 +29,7 @@ import { decodeHeader, encodeHeader, type EntryHeader } from './codecs/entry-cod
 import type { GroupJournal } from './group-journal.js';
 import type { NodeMemory } from './memory/node-memory.js';
 import { PrimaryMemory, ReleaseQueue } from './memory/primary-memory.js';
-import type { AppendReply, GroupPort, TransferKept, TransferTaken } from './messages.js';
+import type { AppendReply, GroupPort, TransferRetained, TransferAck } from './messages.js';
 import type { Note, Notes } from './notes.js';
 import type { ParityFolds } from './parity-shards.js';
 import {
@@ -42,7 +42,7 @@ import {
 } from './partition-state.js';
 import { AppendSender, PeerProgress } from './peers.js';
 import type { RecordedStore } from './recorded-store.js';
-import type { KeptSums } from './resync/kept-sums.js';
+import type { MemorySumsCache } from './resync/kept-sums.js';
 import { Learners } from './resync/learners.js';
 import type { TransferPace } from './resync/transfer-pace.js';
 import type { LearnerProgress } from './resync/transfer-stream.js';
@@ -75,15 +75,15 @@ export interface PrimaryDeps {
   /** Set at a parity position, where an acting primary folds committed segments like any other parity holder. */
   readonly folds: ParityFolds | undefined;
   /** Returns whether this node is also primary of that other position of the group. */
-  readonly leads: (position: number) => boolean;
+  readonly isPrimaryOf: (position: number) => boolean;
   /** Creates the store that executes requests on `state`, which by then is applied to the end of its log. */
   readonly newStore: () => RecordedStore;
   /** The node's memory accounting. */
   readonly memory: NodeMemory;
   /** The group's cached memory sums. */
-  readonly sums: KeptSums;
+  readonly sums: MemorySumsCache;
   readonly pace: TransferPace;
-  readonly journal?: Pick<GroupJournal, 'restsSinceMs'> | undefined;
+  readonly journal?: Pick<GroupJournal, 'quiescingSinceMs'> | undefined;
   readonly port: GroupPort;
 }
 
@@ -106,10 +106,10 @@ export class Primary {
    */
   private newest: RecordedStore | undefined;
   /** The primary serves nothing in epochs up to and including this one. */
-  private letGoEpoch = 0;
+  private releasedEpoch = 0;
 
   constructor(deps: PrimaryDeps, configuration: PartitionConfiguration) {
-    const { state, name, folds, leads, pace, port } = deps;
+    const { state, name, folds, isPrimaryOf, pace, port } = deps;
     this.deps = deps;
     this.configuration = configuration;
     this.epoch = configuration.epoch;
@@ -123,9 +123,9 @@ export class Primary {
       releases: this.releases,
       peers: () => this.peers(),
       pausedLearners: () => (this.learners.isEmpty ? NO_PEERS : [...this.learners.paused()]),
-      appliedEverywhere: () => this.appliedEverywhere(),
+      minAppliedIndex: () => this.minAppliedIndex(),
       folds,
-      leads,
+      isPrimaryOf,
       recorder: () => this.newest?.recorder,
     });
     this.openEpoch([]);
@@ -134,7 +134,7 @@ export class Primary {
   /** The newest state. It may be modified only inside `change`. */
   get store(): SegmentStore {
     if (this.newest === undefined) assert(false, 'a primary serves only after it has taken over');
-    this.deps.sums.forget();
+    this.deps.sums.invalidate();
     return this.newest.segments;
   }
 
@@ -155,7 +155,7 @@ export class Primary {
 
   /** Whether this primary has taken over and has not released the partition. Its replies still need a lease. */
   get serving(): boolean {
-    return this.newest !== undefined && this.letGoEpoch < this.epoch;
+    return this.newest !== undefined && this.releasedEpoch < this.epoch;
   }
 
   /** Whether its store has uncommitted changes. */
@@ -169,13 +169,13 @@ export class Primary {
   }
 
   /** Whether `flush` has nothing to do until the next input. */
-  get isAtRest(): boolean {
+  get isIdle(): boolean {
     const isSettled = this.newest !== undefined && !this.isAhead && this.learners.isEmpty;
     return isSettled && this.replicas.every((peer) => this.sender.isSettled(peer));
   }
 
   /** Whether there is no other member, in which case even acknowledgements of writes need the lease (I6). */
-  get isAlone(): boolean {
+  get isSoleMember(): boolean {
     return this.replicas.length === 0;
   }
 
@@ -189,13 +189,13 @@ export class Primary {
       log.bytesBetween(this.commitIndex, log.lastIndex) >= LIMITS.maxPartitionUncommittedBytes ||
       log.lastIndex + LIMITS.maxEntriesPerChange >= this.configuration.versionFloor ||
       log.lastIndex - log.durableIndex >= UNDONE_VERSIONS / 2 ||
-      this.deps.journal?.restsSinceMs !== undefined ||
+      this.deps.journal?.quiescingSinceMs !== undefined ||
       this.memory.isBehind
     );
   }
 
   /** The memory that may still be needed to apply the inherited entries, and that notes hold or reserve. */
-  get promisedBytes(): number {
+  get reservedBytes(): number {
     return (this.newest === undefined ? unappliedCost(this.deps.state) : 0) + this.notes.costBytes;
   }
 
@@ -221,14 +221,14 @@ export class Primary {
     let result: Result;
     this.deps.sums.begin();
     try {
-      result = isOneStep ? newest.inOneStep(work) : work();
+      result = isOneStep ? newest.inOneEntry(work) : work();
     } finally {
       hasChanged = recorder.openBytes !== before || recorder.pieceCount > piecesBefore;
       this.append(recorder.takePieces());
       if (hasChanged) {
         this.changes.add(this.lastIndex, recorder.takeTags());
         this.releases.add(this.lastIndex, recorder.takeReleased());
-        if (this.isAlone || recorder.openBytes >= FULL_ENTRY_BYTES) this.closeEntry();
+        if (this.isSoleMember || recorder.openBytes >= FULL_ENTRY_BYTES) this.closeEntry();
       }
       this.deps.sums.end();
     }
@@ -239,7 +239,7 @@ export class Primary {
    * Deletes all keys with a separate entry that consists only of a header. It covers the keys whose value has a lower
    * version than that of its index. The reply must wait for `index`.
    */
-  endAllKeys(): { readonly removed: number; readonly index: number } {
+  removeAllKeys(): { readonly removed: number; readonly index: number } {
     assert(this.serving && this.newest !== undefined, 'only a primary that serves changes its partition');
     const { newest } = this;
     this.deps.sums.begin();
@@ -333,7 +333,7 @@ export class Primary {
 
   /** Stops serving in epochs up to `epoch`. */
   letGo(epoch: number): void {
-    this.letGoEpoch = Math.max(this.letGoEpoch, epoch);
+    this.releasedEpoch = Math.max(this.releasedEpoch, epoch);
   }
 
   onConnected(peer: GroupMember): void {
@@ -352,7 +352,7 @@ export class Primary {
     const { store } = this.deps.state;
     this.learners.close();
     if (this.newest !== undefined) this.append(this.newest.recorder.takeEntry());
-    this.newest?.takeBack();
+    this.newest?.rollBack();
     this.newest = undefined;
     // Pending releases are committed, so a replica treats them as finished.
     for (const number of store.releasingNumbers()) store.finishRelease(number);
@@ -365,7 +365,7 @@ export class Primary {
     if (peer === undefined || reply.epoch !== this.epoch) return;
     switch (reply.status) {
       case 'matched':
-        if (reply.appliedIndex > this.deps.state.log.lastIndex) return this.deps.port.onLacksCommitted();
+        if (reply.appliedIndex > this.deps.state.log.lastIndex) return this.deps.port.onCommittedMissing();
         // The reply belongs to a log that this one has replaced.
         if (reply.index > this.deps.state.log.lastIndex) return;
         peer.applied = Math.max(peer.applied, reply.appliedIndex);
@@ -393,12 +393,12 @@ export class Primary {
     this.maybeCommit();
   }
 
-  onTransferKept(from: GroupMember, kept: TransferKept, nowMs: number): void {
-    this.learners.onKept(from, kept, nowMs);
+  onTransferRetained(from: GroupMember, retained: TransferRetained, nowMs: number): void {
+    this.learners.onRetained(from, retained, nowMs);
   }
 
-  onTransferAck(from: GroupMember, taken: TransferTaken, nowMs: number): void {
-    this.learners.onAcknowledged(from, taken, nowMs);
+  onTransferAck(from: GroupMember, ack: TransferAck, nowMs: number): void {
+    this.learners.onAcknowledged(from, ack, nowMs);
     this.maybeCommit();
   }
 
@@ -474,7 +474,7 @@ export class Primary {
     const { learners } = this;
     const { log } = this.deps.state;
     const hasLearners = !learners.isEmpty;
-    let index = Math.min(log.vouchedIndex, hasLearners ? learners.countedIndex() : Infinity);
+    let index = Math.min(log.ackableIndex, hasLearners ? learners.countedIndex() : Infinity);
     let flushed = Math.min(log.journal?.flushedIndex ?? Infinity, hasLearners ? learners.flushedIndex() : Infinity);
     for (const peer of this.replicas) {
       index = Math.min(index, peer.matched);
@@ -485,7 +485,7 @@ export class Primary {
     log.durableIndex = Math.max(log.durableIndex, Math.min(flushed, this.commitIndex));
     if (hasLearners) learners.maybeCount(this.commitIndex);
     this.maybeTakeOver();
-    this.releases.free(this.appliedEverywhere());
+    this.releases.free(this.minAppliedIndex());
   }
 
   /** A replica may know of more committed entries than a primary does just after a failover. */
@@ -510,7 +510,7 @@ export class Primary {
     const { newStore, port } = this.deps;
     if (this.newest !== undefined || this.commitIndex < this.inheritedIndex) return;
     this.newest = newStore();
-    this.newest.segments.cap.share(this.memory);
+    this.newest.segments.limiter.share(this.memory);
     // The previous primary may have left incomplete large values.
     if (this.deps.state.store.headless.count > 0) this.change(() => this.store.dropHeadless());
     port.onRolesChanged();
@@ -521,7 +521,7 @@ export class Primary {
   }
 
   /** Returns the index up to which every member, including this one, has applied. */
-  private appliedEverywhere(): number {
+  private minAppliedIndex(): number {
     let index = this.commitIndex;
     for (const peer of this.replicas) index = Math.min(index, peer.applied);
     return index;
@@ -529,7 +529,7 @@ export class Primary {
 }
 
 /** The number of buckets for tags. It must be a power of two. */
-const TAG_PLACES = 4_096;
+const TAG_BUCKETS = 4_096;
 
 /**
  * Tracks, per tag, the index up to which the log must be committed for that tag's data to be committed
@@ -537,11 +537,11 @@ const TAG_PLACES = 4_096;
  * another, which is harmless.
  */
 class NewestChanges {
-  private readonly indexes = new Float64Array(TAG_PLACES);
+  private readonly indexes = new Float64Array(TAG_BUCKETS);
 
   /** Records that the newest entry, at `index`, changes the keys with these tags. */
   add(index: number, tags: readonly number[]): void {
-    for (const tag of tags) this.indexes[tag & (TAG_PLACES - 1)] = index;
+    for (const tag of tags) this.indexes[tag & (TAG_BUCKETS - 1)] = index;
   }
 
   /** Records that the newest entry, at `index`, changes all keys. */
@@ -551,6 +551,6 @@ class NewestChanges {
 
   /** Returns the index of the last change under the tag, or 0 if there has been none since this node became primary. */
   indexOf(tag: number): number {
-    return this.indexes[tag & (TAG_PLACES - 1)] ?? 0;
+    return this.indexes[tag & (TAG_BUCKETS - 1)] ?? 0;
   }
 }

@@ -26,9 +26,9 @@ import type {
   AppendReply,
   GroupPort,
   TransferBegin,
-  TransferFacts,
+  TransferMetadata,
   TransferSegment,
-  TransferTaken,
+  TransferAck,
   TransferVerify,
 } from './messages.js';
 import { Notes } from './notes.js';
@@ -42,9 +42,9 @@ export interface ReceiverDeps {
   /** Set at a parity position. */
   readonly folds: ParityFolds | undefined;
   /** The segments that a learner has retained from before. */
-  readonly kept: ReusableSegments;
+  readonly retained: ReusableSegments;
   /** Gives up `kept`, unless the group may depend on it (I60). Returns whether it has. */
-  readonly tryGiveUpKept: () => boolean;
+  readonly tryDiscardRetained: () => boolean;
   /** Creates an empty store for a new stream. */
   readonly newStore: () => PartitionStore;
   readonly newLog: (index: number, epoch: number) => PartitionLog;
@@ -84,7 +84,7 @@ export class Receiver {
   /** The segments listed at the start of the stream that are neither received nor released yet. Empty on a replica. */
   private readonly awaited = new Set<number>();
   /** The reply to the primary's segment list; undefined once the primary is known to have received it. */
-  private keptNumbers: readonly number[] | undefined;
+  private retainedNumbers: readonly number[] | undefined;
   /** The awaited segments whose bytes this node has retained, so that they need no further memory. */
   private reused: ReadonlySet<number> = new Set();
   /** The pressure in the last reply. */
@@ -97,9 +97,9 @@ export class Receiver {
   /** The index flushed to the journal when that Append was last fully acknowledged, or -1 if it has not been. */
   private reportedFlushed = -1;
   /** The memory that the primary has requested and not yet had a reply for. */
-  private askedBytes = 0;
+  private requestedBytes = 0;
   /** The reply that would make this learner complete, withheld until its data is on disk. */
-  private withheld: { readonly to: NodeId; readonly answer: TransferTaken } | undefined;
+  private withheld: { readonly to: NodeId; readonly answer: TransferAck } | undefined;
 
   /** @param state The state of a replica. A learner starts without one, unless the partition is orphaned (I62). */
   constructor(deps: ReceiverDeps, configuration: ReceiverConfiguration, state: PartitionState | undefined) {
@@ -118,7 +118,7 @@ export class Receiver {
    * The memory that may still be needed for entries that the primary may send without asking, and to apply those
    * already received.
    */
-  get promisedBytes(): number {
+  get reservedBytes(): number {
     const { current } = this;
     if (current === undefined || !this.deps.memory.isLimited) return 0;
     return this.grant.outstanding(current.log) + unappliedCost(current) + current.notes.costBytes;
@@ -167,7 +167,7 @@ export class Receiver {
       assert(this.isComplete, 'only a complete learner is promoted');
       this.phase = 'following';
     } else if (this.joinIndex > 0 && !isSamePrimary && primary !== undefined) {
-      this.breakOff();
+      this.abortTransfer();
     }
     if (configuration.epoch !== this.configuration.epoch) this.grant.onNewEpoch();
     if (configuration.epoch !== this.configuration.epoch || isPromoted) this.matched = -1;
@@ -177,8 +177,8 @@ export class Receiver {
   /** Called when the connection from `peer` is replaced. Anything sent on the previous one may be lost. */
   onIncoming(peer: GroupMember): void {
     const { primary } = this.configuration;
-    const isMine = primary !== undefined && sameMember(primary, peer);
-    if (this.joinIndex > 0 && this.phase !== 'waiting' && isMine) this.breakOff();
+    const isFromPrimary = primary !== undefined && sameMember(primary, peer);
+    if (this.joinIndex > 0 && this.phase !== 'waiting' && isFromPrimary) this.abortTransfer();
   }
 
   // ------------------------------------------------------------------ messages
@@ -201,13 +201,13 @@ export class Receiver {
       return;
     }
     if (!isMatched(current, append)) {
-      if (this.joinIndex > 0) this.breakOff();
+      if (this.joinIndex > 0) this.abortTransfer();
       else if (Math.min(append.prevIndex, append.commitIndex) > current.log.lastIndex)
-        this.deps.port.onLacksCommitted();
+        this.deps.port.onCommittedMissing();
       this.reply(from, append, 'gap', current.appliedIndex);
       return;
     }
-    takeEntries(current.log, append, current.appliedIndex);
+    appendEntries(current.log, append, current.appliedIndex);
     const matched = append.prevIndex + append.entries.length;
     if (this.phase === 'undecided') this.hold(current, Math.min(append.commitIndex, matched));
     else this.applyThrough(current, Math.min(append.commitIndex, matched));
@@ -217,8 +217,8 @@ export class Receiver {
     log.durableIndex = Math.max(log.durableIndex, Math.min(durableIndex, matched));
     this.matched = matched;
     this.reportedFlushed = -1;
-    this.askedBytes = Math.max(this.askedBytes, append.askedBytes);
-    if (log.vouchedIndex >= matched) this.acknowledge(from, matched);
+    this.requestedBytes = Math.max(this.requestedBytes, append.askedBytes);
+    if (log.ackableIndex >= matched) this.acknowledge(from, matched);
   }
 
   /** Called when the journal has flushed more of the log or the group, or is no longer waited for. */
@@ -227,7 +227,7 @@ export class Receiver {
     const { primary } = this.configuration;
     if (current === undefined || primary === undefined || this.isBroken) return;
     const isSignificant = matched >= 0 && this.reportedFlushed !== current.log.journal?.flushedIndex;
-    if (isSignificant) this.acknowledge(primary, Math.min(matched, current.log.vouchedIndex));
+    if (isSignificant) this.acknowledge(primary, Math.min(matched, current.log.ackableIndex));
     if (withheld === undefined || this.deps.journal?.mayComplete === false) return;
     this.withheld = undefined;
     this.deps.port.send(withheld.to, withheld.answer);
@@ -238,45 +238,45 @@ export class Receiver {
     const { current, matched } = this;
     const { primary } = this.configuration;
     if (current === undefined || primary === undefined || matched < 0 || this.isBroken) return;
-    if (this.pressure !== this.reportedPressure) this.acknowledge(primary, Math.min(matched, current.log.vouchedIndex));
+    if (this.pressure !== this.reportedPressure) this.acknowledge(primary, Math.min(matched, current.log.ackableIndex));
   }
 
   onTransferBegin(from: GroupMember, begin: TransferBegin): void {
-    if (!this.isMyStream(from, begin.joinIndex)) return;
-    if (this.current !== undefined) return this.breakOff();
+    if (!this.isCurrentStream(from, begin.joinIndex)) return;
+    if (this.current !== undefined) return this.abortTransfer();
     const store = this.deps.newStore();
-    if (!store.beginTransfer(begin)) return this.breakOff();
+    if (!store.beginTransfer(begin)) return this.abortTransfer();
     const log = this.deps.newLog(begin.index, begin.indexEpoch);
     const header = decodeHeader(begin.header);
     this.current = { store, log, appliedIndex: begin.index, header, notes: new Notes(header.notes) };
     for (const { number } of begin.sealed) this.awaited.add(number);
     this.phase = 'undecided';
-    this.deps.kept.onList(begin.sealed, (numbers) => this.onDecided(from, numbers));
+    this.deps.retained.onList(begin.sealed, (numbers) => this.onDecided(from, numbers));
   }
 
   onTransferSegment(from: GroupMember, { joinIndex, index, image }: TransferSegment): void {
-    if (!this.isMyStream(from, joinIndex)) return;
+    if (!this.isCurrentStream(from, joinIndex)) return;
     const { folds } = this.deps;
-    this.takeIn(from, joinIndex, index, image.number, segmentCharge(image.bytes.length), (store) =>
-      folds === undefined ? store.restoreSegment(image) : folds.takeIn(store, image),
+    this.install(from, joinIndex, index, image.number, segmentCharge(image.bytes.length), (store) =>
+      folds === undefined ? store.restoreSegment(image) : folds.install(store, image),
     );
   }
 
-  onTransferFacts(from: GroupMember, message: TransferFacts): void {
+  onTransferMetadata(from: GroupMember, message: TransferMetadata): void {
     const { joinIndex, index, facts } = message;
-    if (!this.isMyStream(from, joinIndex)) return;
-    this.takeIn(from, joinIndex, index, facts.number, 0, (store) => this.deps.kept.restore(store, message));
+    if (!this.isCurrentStream(from, joinIndex)) return;
+    this.install(from, joinIndex, index, facts.number, 0, (store) => this.deps.retained.restore(store, message));
   }
 
   onTransferVerify(from: GroupMember, { joinIndex, index }: TransferVerify): void {
-    if (!this.isMyStream(from, joinIndex)) return;
+    if (!this.isCurrentStream(from, joinIndex)) return;
     // The primary repeats the request.
     if (this.phase === 'undecided') return;
     const { current } = this;
-    if (!isInOrder(current, index)) return this.breakOff();
+    if (!isInOrder(current, index)) return this.abortTransfer();
     this.applyThrough(current, index);
-    if (this.keptNumbers !== undefined) this.sendKept(from, this.keptNumbers);
-    const answer = this.taken({ joinIndex, number: 0, index });
+    if (this.retainedNumbers !== undefined) this.sendRetained(from, this.retainedNumbers);
+    const answer = this.ackFor({ joinIndex, number: 0, index });
     this.withheld =
       this.isComplete && this.deps.journal?.mayComplete === false ? { to: from.nodeId, answer } : undefined;
     if (this.withheld === undefined) this.deps.port.send(from.nodeId, answer);
@@ -284,15 +284,15 @@ export class Receiver {
 
   // ------------------------------------------------------------------ inside
 
-  private breakOff(why: 'broken' | 'short' = 'broken'): void {
-    if (!this.isBroken) this.phase = why;
+  private abortTransfer(phase: 'broken' | 'short' = 'broken'): void {
+    if (!this.isBroken) this.phase = phase;
   }
 
   /**
    * Applies the log exactly up to the frame's cut, then installs the frame's segment, which needs `bytes` of free
    * memory.
    */
-  private takeIn(
+  private install(
     from: GroupMember,
     joinIndex: number,
     index: number,
@@ -301,45 +301,46 @@ export class Receiver {
     restore: (store: PartitionStore) => boolean,
   ): void {
     const { current } = this;
-    this.keptNumbers = undefined;
-    if (this.phase === 'undecided' || !isInOrder(current, index) || !this.awaited.has(number)) return this.breakOff();
+    this.retainedNumbers = undefined;
+    if (this.phase === 'undecided' || !isInOrder(current, index) || !this.awaited.has(number))
+      return this.abortTransfer();
     // The cut is committed, or it would not have been sent.
     this.applyThrough(current, index);
     const { memory } = this.deps;
     // Retained copies are dropped to free memory.
-    if (!memory.hasSpace(bytes)) this.deps.tryGiveUpKept();
-    memory.maybeStretch(bytes);
-    if (!memory.hasSpace(bytes)) return this.breakOff('short');
-    if (!this.awaited.delete(number) || !restore(current.store)) return this.breakOff();
+    if (!memory.hasSpace(bytes)) this.deps.tryDiscardRetained();
+    memory.maybeExtendLimit(bytes);
+    if (!memory.hasSpace(bytes)) return this.abortTransfer('short');
+    if (!this.awaited.delete(number) || !restore(current.store)) return this.abortTransfer();
     this.maybeReportPressure();
-    this.deps.port.send(from.nodeId, this.taken({ joinIndex, number, index: 0 }));
+    this.deps.port.send(from.nodeId, this.ackFor({ joinIndex, number, index: 0 }));
   }
 
   /** Bounds the growth of the log while applying is suspended. */
   private hold({ log }: PartitionState, commitIndex: number): void {
     this.reportedCommit = Math.max(this.reportedCommit, commitIndex);
-    if (log.bytes > LIMITS.maxUndecidedLogBytes && !this.deps.tryGiveUpKept()) this.breakOff();
+    if (log.bytes > LIMITS.maxUndecidedLogBytes && !this.deps.tryDiscardRetained()) this.abortTransfer();
   }
 
   private onDecided(primary: GroupMember, numbers: readonly number[]): void {
     const { current } = this;
     if (this.phase !== 'undecided' || current === undefined) return;
     this.phase = 'taking';
-    this.keptNumbers = numbers;
+    this.retainedNumbers = numbers;
     this.reused = new Set(numbers);
     this.applyThrough(current, this.reportedCommit);
     this.deps.memory.resync.onNeedChanged();
     this.maybeReportPressure();
-    this.sendKept(primary, numbers);
+    this.sendRetained(primary, numbers);
   }
 
-  private sendKept({ nodeId: to }: GroupMember, numbers: readonly number[]): void {
-    const { name, kept, port } = this.deps;
+  private sendRetained({ nodeId: to }: GroupMember, numbers: readonly number[]): void {
+    const { name, retained, port } = this.deps;
     const { joinIndex } = this;
-    port.send(to, { type: 'transfer-kept', ...name, joinIndex, form: kept.form, numbers });
+    port.send(to, { type: 'transfer-kept', ...name, joinIndex, form: retained.form, numbers });
   }
 
-  private isMyStream(from: GroupMember, joinIndex: number): boolean {
+  private isCurrentStream(from: GroupMember, joinIndex: number): boolean {
     const { primary } = this.configuration;
     if (this.joinIndex === 0 || joinIndex !== this.joinIndex || this.isBroken) return false;
     return primary !== undefined && sameMember(primary, from);
@@ -354,9 +355,9 @@ export class Receiver {
     state.log.dropThrough(state.appliedIndex);
   }
 
-  private taken(taken: Pick<TransferTaken, 'joinIndex' | 'number' | 'index'>): TransferTaken {
-    const digest = taken.number === 0 ? this.digest() : 0;
-    return { type: 'transfer-taken', ...this.deps.name, ...taken, digest };
+  private ackFor(ackFor: Pick<TransferAck, 'joinIndex' | 'number' | 'index'>): TransferAck {
+    const digest = ackFor.number === 0 ? this.digest() : 0;
+    return { type: 'transfer-taken', ...this.deps.name, ...ackFor, digest };
   }
 
   /** Computes the digest over all sealed segments received. With many segments, that costs more than installing one. */
@@ -380,8 +381,8 @@ export class Receiver {
     const { name, port } = this.deps;
     const appliedIndex = current?.appliedIndex ?? 0;
     const isGranted = status === 'matched' && current !== undefined;
-    const freeBytes = isGranted ? this.grant.renew(current.log, index, this.askedBytes) : 0;
-    if (isGranted) this.askedBytes = 0;
+    const freeBytes = isGranted ? this.grant.renew(current.log, index, this.requestedBytes) : 0;
+    if (isGranted) this.requestedBytes = 0;
     const journal = current?.log.journal;
     const { group, position } = name;
     const { pressure } = this;
@@ -428,7 +429,7 @@ function isMatched({ log, appliedIndex }: PartitionState, { prevIndex, prevEpoch
 }
 
 /** Appends the new entries, dropping a conflicting uncommitted suffix. */
-function takeEntries(log: PartitionLog, { entries }: Append, appliedIndex: number): void {
+function appendEntries(log: PartitionLog, { entries }: Append, appliedIndex: number): void {
   if (entries[0]?.index === log.lastIndex + 1) return log.appendCopies(entries);
   for (const [i, entry] of entries.entries()) {
     if (entry.index <= appliedIndex) continue;
@@ -454,7 +455,7 @@ class MemoryGrant {
   private limit = 0;
   private mayShrink = true;
   /** `NodeMemory.lowerings` at the last renewal. A grant from a higher limit could fill the node by itself. */
-  private lowerings = 0;
+  private limitReductions = 0;
 
   constructor(memory: NodeMemory) {
     this.memory = memory;
@@ -462,7 +463,7 @@ class MemoryGrant {
 
   /** Returns the unused part of the grant. */
   outstanding(log: PartitionLog): number {
-    if (this.lowerings !== this.memory.lowerings) return 0;
+    if (this.limitReductions !== this.memory.limitReductions) return 0;
     return Math.max(0, this.limit - log.costAt(log.lastIndex));
   }
 
@@ -472,15 +473,15 @@ class MemoryGrant {
 
   /**
    * Renews the grant and returns what the entries after `index` may cost.
-   * @param askedBytes The amount that the primary needs in one piece, if that exceeds its usual grant.
+   * @param requestedBytes The amount that the primary needs in one piece, if that exceeds its usual grant.
    */
-  renew(log: PartitionLog, index: number, askedBytes: number): number {
+  renew(log: PartitionLog, index: number, requestedBytes: number): number {
     if (!this.memory.isLimited) return Number.MAX_SAFE_INTEGER;
     const outstanding = this.outstanding(log);
-    const granted = this.memory.grantableBytes(askedBytes, outstanding);
+    const granted = this.memory.grantableBytes(requestedBytes, outstanding);
     this.limit = log.costAt(log.lastIndex) + (this.mayShrink ? granted : Math.max(granted, outstanding));
     this.mayShrink = false;
-    this.lowerings = this.memory.lowerings;
+    this.limitReductions = this.memory.limitReductions;
     return Math.max(0, Math.floor(this.limit - log.costAt(index)));
   }
 }

@@ -5,7 +5,7 @@
 import { assert } from '../../base/assert.js';
 import type { BufferPool } from '../../base/buffer-pool.js';
 import { LIMITS } from '../../base/limits.js';
-import { ValuePacker } from '../compression/value-packer.js';
+import { ValueCompressor } from '../compression/value-packer.js';
 import { decodeHeadValue } from '../store/segments/fragments.js';
 import { type Location, offsetOf, segmentOf, STANDARD_LAYOUT } from '../store/segments/layout.js';
 import type { LocationCommands, RemoveReason } from '../store/segments/location-commands.js';
@@ -27,7 +27,7 @@ import type { PartitionState } from './partition-state.js';
 
 interface RecordedStoreOptions {
   readonly maxKeyBytes?: number | undefined;
-  readonly packer?: ValuePacker | undefined;
+  readonly packer?: ValueCompressor | undefined;
 }
 
 export class RecordedStore {
@@ -43,19 +43,19 @@ export class RecordedStore {
    */
   constructor(
     state: PartitionState,
-    { maxKeyBytes = LIMITS.maxKeyBytes, packer = new ValuePacker() }: RecordedStoreOptions = {},
+    { maxKeyBytes = LIMITS.maxKeyBytes, packer = new ValueCompressor() }: RecordedStoreOptions = {},
   ) {
     const { store, header } = state;
     this.state = state;
     this.notes = state.notes.fork();
-    store.checksBytes = true;
+    store.verifiesBytes = true;
     this.recorder = new EntryRecorder(store, () => this.header(), LIMITS.maxEntryBytes, state.log.buffers);
     this.segments = new SegmentStore({
       hash: store.hash,
       partition: store,
       maxKeyBytes,
       packer,
-      cleansAtRest: true,
+      cleansWhenIdle: true,
       state: { ...header, clockMs: header.timeMs },
       intercept: () => this.recorder,
     });
@@ -70,14 +70,14 @@ export class RecordedStore {
    * Records the changes of `work` as one entry, which members receive atomically. Cleaning, which would make the entry
    * large, is deferred to the next change.
    */
-  inOneStep<Result>(work: () => Result): Result {
+  inOneEntry<Result>(work: () => Result): Result {
     this.recorder.isWhole = true;
-    this.segments.leavesCleaning = true;
+    this.segments.defersCleaning = true;
     try {
       return work();
     } finally {
       this.recorder.isWhole = false;
-      this.segments.leavesCleaning = false;
+      this.segments.defersCleaning = false;
     }
   }
 
@@ -85,7 +85,7 @@ export class RecordedStore {
    * Rolls back all entries after the commit index, newest first. All changes must already be in entries. The segment
    * store must not be used afterwards.
    */
-  takeBack(): void {
+  rollBack(): void {
     this.state.notes.dropFork();
     const { log, store, appliedIndex } = this.state;
     for (let index = log.lastIndex; index > appliedIndex; index--) undoEntry(store, log.get(index).bytes);
@@ -114,7 +114,7 @@ const LOST_RECORD_BYTES = 9;
  */
 export class EntryRecorder implements LocationCommands {
   private readonly store: PartitionStore;
-  private readonly headerNow: () => EntryHeader;
+  private readonly currentHeader: () => EntryHeader;
   private readonly maxBytes: number;
   private readonly writer: EntryWriter;
   private readonly adopted = new RecordRefs();
@@ -136,19 +136,19 @@ export class EntryRecorder implements LocationCommands {
   private justOpened = false;
 
   /**
-   * @param headerNow Returns the counters of the executing store. It is called each time an entry is closed, so that
+   * @param currentHeader Returns the counters of the executing store. It is called each time an entry is closed, so that
    *   every entry's counters are exact.
    * @param maxBytes Overrides the entry size limit, for tests.
    */
   constructor(
     store: PartitionStore,
-    headerNow: () => EntryHeader,
+    currentHeader: () => EntryHeader,
     maxBytes: number = LIMITS.maxEntryBytes,
     buffers?: BufferPool,
   ) {
     this.writer = new EntryWriter(buffers);
     this.store = store;
-    this.headerNow = headerNow;
+    this.currentHeader = currentHeader;
     this.maxBytes = maxBytes;
   }
 
@@ -208,7 +208,9 @@ export class EntryRecorder implements LocationCommands {
   cut(): void {
     if (this.openBytes === 0) return;
     const { notes } = this;
-    this.pieces.push(this.writer.finish(notes === undefined ? this.headerNow() : { ...this.headerNow(), notes }));
+    this.pieces.push(
+      this.writer.finish(notes === undefined ? this.currentHeader() : { ...this.currentHeader(), notes }),
+    );
     this.notes = undefined;
     this.noteBytes = this.openCost = 0;
   }
@@ -220,7 +222,7 @@ export class EntryRecorder implements LocationCommands {
   }
 
   /** Records the changes of `work` in one entry, so that members get them atomically, like a transaction. */
-  together(bytes: number, work: () => void): void {
+  atomically(bytes: number, work: () => void): void {
     if (!this.isWhole) this.makeSpace(bytes);
     this.writer.reserve(bytes);
     if (this.isWhole) return work();
@@ -355,17 +357,17 @@ class Inverter implements EntryVisitor {
   }
 
   put(to: Location, tag: number, supersedes: RecordRefs, record: Uint8Array, adopted: RecordRefs): void {
-    const ended = listOf(supersedes);
+    const superseded = listOf(supersedes);
     const fragments = listOf(adopted);
     const view = new RecordView();
     view.read(record, 0);
     const version = view.kind === RECORD_HEAD ? decodeHeadValue(view).version : 0;
     this.inverses.push(() => {
       this.store.index.remove(tag, to);
-      for (const ref of ended) this.revive(ref);
+      for (const ref of superseded) this.revive(ref);
       for (const fragment of fragments) this.store.headless.add({ ...fragment, version });
-      if (view.kind === RECORD_FRAGMENT) this.store.headless.forget(to);
-      this.takeBack(to, view.sizeBytes);
+      if (view.kind === RECORD_FRAGMENT) this.store.headless.remove(to);
+      this.rollBack(to, view.sizeBytes);
     });
   }
 
@@ -374,16 +376,16 @@ class Inverter implements EntryVisitor {
     this.inverses.push(() => {
       this.store.index.replace(tag, to, from);
       this.store.table.setLive(from, sizeBytes);
-      this.mayBeDue(from);
+      this.markPossiblyDue(from);
       this.store.headless.moved(to, from);
-      this.takeBack(to, sizeBytes);
+      this.rollBack(to, sizeBytes);
     });
   }
 
   remove(records: RecordRefs, _reason: string, fragmentsOf: number): void {
-    const ended = listOf(records);
+    const superseded = listOf(records);
     this.inverses.push(() => {
-      for (const ref of ended) {
+      for (const ref of superseded) {
         this.revive(ref);
         if (fragmentsOf > 0) this.store.headless.add({ ...ref, version: fragmentsOf });
       }
@@ -407,7 +409,7 @@ class Inverter implements EntryVisitor {
   }
 
   /** Undoes the write of the record at `to`, which is the last of its segment. */
-  private takeBack(to: Location, sizeBytes: number): void {
+  private rollBack(to: Location, sizeBytes: number): void {
     const { table } = this.store;
     table.setDead(to, sizeBytes);
     assert(table.get(segmentOf(to)).length === offsetOf(to) + sizeBytes, 'records are undone in reverse order');
@@ -417,11 +419,11 @@ class Inverter implements EntryVisitor {
   private revive({ tag, location, sizeBytes }: Ref): void {
     this.store.index.insert(tag, location);
     this.store.table.setLive(location, sizeBytes);
-    this.mayBeDue(location);
+    this.markPossiblyDue(location);
   }
 
   /** The record's expiry is unknown here, but a segment's soonest expiry is allowed to be too early. */
-  private mayBeDue(location: Location): void {
+  private markPossiblyDue(location: Location): void {
     this.store.table.get(segmentOf(location)).soonestExpiryMs = 0;
   }
 }

@@ -81,7 +81,7 @@ export class RetainedCopy {
   }
 
   /** Returns false if the partition's state was not lent. */
-  tryTakeBack(position: number): boolean {
+  tryReclaim(position: number): boolean {
     const retained = this.partitions.get(position);
     if (retained === undefined || !isLent(retained)) return false;
     retained.phase = 'whole';

@@ -25,7 +25,7 @@ const MARK_BYTES = 5;
 const spread = (number: number, high: number, low: number): Uint8Array =>
   Uint8Array.of(MARK_BYTE, SECOND_BYTE, number, high, low);
 /** Builds a mark with a hash tag. The letters' slots are far apart, so that the databases have different primaries. */
-const together = (letter: string): Uint8Array =>
+const taggedMark = (letter: string): Uint8Array =>
   Uint8Array.of(MARK_BYTE, SECOND_BYTE, 0x7b, letter.charCodeAt(0), 0x7d);
 
 /** The marks by database number. That of database 0 is empty. */
@@ -38,7 +38,7 @@ const MARKS: readonly Uint8Array[] = [
   spread(5, 0x56, 0x1b),
   spread(6, 0x66, 0x78),
   spread(7, 0x76, 0x59),
-  ...Array.from('&$#!HWIV', together),
+  ...Array.from('&$#!HWIV', taggedMark),
 ];
 
 /** Returns the prefix of a database's keys. */
@@ -66,7 +66,7 @@ export function nameOf(key: Uint8Array): Uint8Array {
 }
 
 /** Formats a key for displays that span all databases. */
-export function shownName(key: Uint8Array): Uint8Array {
+export function displayName(key: Uint8Array): Uint8Array {
   const database = databaseOf(key);
   return database === 0 ? key : concatBytes([nameOf(key), fromLatin1(` (database ${database})`)]);
 }
@@ -76,7 +76,7 @@ export type MarkedCounts = readonly number[];
 export const NONE_MARKED: MarkedCounts = [];
 
 /** @param change Either 1 or -1. */
-export function recounted(counts: MarkedCounts, key: Uint8Array, change: number): MarkedCounts {
+export function adjustCounts(counts: MarkedCounts, key: Uint8Array, change: number): MarkedCounts {
   const database = databaseOf(key);
   if (database === 0) return counts;
   const before = counts.length === 0 ? new Array<number>(DATABASES - 1).fill(0) : counts;

@@ -20,7 +20,7 @@ import type { RequestOf, StoreKeys } from './operations/command.js';
 import { decideWrite } from './operations/commands.js';
 import { get, inspect } from './operations/get.js';
 import { set } from './operations/set.js';
-import { type Present, storedExpiry } from './operations/write-options.js';
+import { type CurrentValue, storedExpiry } from './operations/write-options.js';
 import {
   type KeyReply,
   type KeyRequest,
@@ -160,7 +160,7 @@ export class KvDecisions implements StoreKeys {
    * Returns whether a part of a hash that the request needs was lost with its segment, in ecc mode. The hash then does
    * not exist, and the request that discovers this deletes it before replying, as with an expired value.
    */
-  isAboutLost(request: KeyRequest): boolean {
+  refersToLostData(request: KeyRequest): boolean {
     if (request.type !== 'get' || request.hash === undefined) return false;
     if (this.find(request.key) === undefined || !this.segments.entry.isHash) return false;
     const hash = this.segments.hashes.found(request.key);
@@ -170,7 +170,7 @@ export class KvDecisions implements StoreKeys {
 
   dropExpiredKeysOf(request: KeyRequest): void {
     if (this.deps.removesExpired !== true || this.removeIfExpired(request.key)) return;
-    if (this.isAboutLost(request)) this.segments.delete(request.key, this.timeMs);
+    if (this.refersToLostData(request)) this.segments.delete(request.key, this.timeMs);
   }
 
   dropExpired(key: Uint8Array): void {
@@ -199,7 +199,7 @@ export class KvDecisions implements StoreKeys {
 
   part(request: KeyRequest): KeyReply {
     if (request.type === 'get' || request.type === 'inspect') {
-      const { pin: _whole, ...read } = { pin: undefined, ...request };
+      const { pin: _pin, ...read } = { pin: undefined, ...request };
       return this.read(read, Math.max(this.timeMs, this.expiryPause?.nowMs ?? 0)) as KeyReply;
     }
     return this.write(request) as KeyReply;
@@ -210,14 +210,14 @@ export class KvDecisions implements StoreKeys {
   }
 
   /** Returns the key's current state, which `segments.entry` then describes. */
-  find(key: Uint8Array): Present | undefined {
+  find(key: Uint8Array): CurrentValue | undefined {
     const { segments } = this;
     if (segments.lookUp(key, segments.clockMs) !== 'hit') return undefined;
     const { version, expiresAtMs } = segments.entry;
     return { version, expiresAtMs: expiresAtMs === 0 ? Infinity : expiresAtMs };
   }
 
-  findString(key: Uint8Array): Present | undefined {
+  findString(key: Uint8Array): CurrentValue | undefined {
     const present = this.find(key);
     if (present !== undefined && this.segments.entry.isHash) throw wrongTypeError(this.segments.entry.collection);
     return present;

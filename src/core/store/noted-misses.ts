@@ -19,14 +19,14 @@ const NO_VERSION = { type: 'version', version: Number.MAX_SAFE_INTEGER } as cons
  * own, because each carries the epoch or term in which it was recorded.
  */
 export class NotedMisses {
-  readonly era: number;
+  readonly generation: number;
   /** The noted misses by key hash. Keys that share a hash are noted and forgotten together. */
   private readonly numbers = new Map<number, number>();
   private lastNumber = 0;
 
-  /** @param era A number that differs for each tenure of a primary or leader. */
-  constructor(era: number) {
-    this.era = era;
+  /** @param generation A number that differs for each tenure of a primary or leader. */
+  constructor(generation: number) {
+    this.generation = generation;
   }
 
   /** Returns `reply`, adding the miss if `request` asked for one to be recorded. */
@@ -41,7 +41,7 @@ export class NotedMisses {
     if (number === undefined) {
       number = ++this.lastNumber;
       this.numbers.set(hash, number);
-      if (this.numbers.size > MAX_MISSES) this.forgetOldest();
+      if (this.numbers.size > MAX_MISSES) this.evictOldest();
     }
     return this.nameOf(number);
   }
@@ -54,7 +54,7 @@ export class NotedMisses {
     if (write.type === 'set' && write.condition.type === 'absent' && write.condition.miss !== undefined) {
       const number = this.numbers.get(fnv1a(write.key));
       const isKnown = number !== undefined && this.nameOf(number) === write.condition.miss;
-      this.forget(write.key);
+      this.invalidate(write.key);
       return { ...write, condition: isKnown ? { type: 'absent' } : NO_VERSION };
     }
     // A time-sliced script omits its deletes of missing keys.
@@ -62,16 +62,16 @@ export class NotedMisses {
     if (write.type === 'transaction') return { ...write, requests: write.requests.map((part) => this.settle(part)) };
     if (this.numbers.size === 0) return write;
     if (write.type === 'flush') this.numbers.clear();
-    else if (write.type !== 'get' && write.type !== 'inspect') this.forget(write.key);
+    else if (write.type !== 'get' && write.type !== 'inspect') this.invalidate(write.key);
     return write;
   }
 
   /** Forgets the key's miss because the key is being written. */
-  forget(key: Uint8Array): void {
+  invalidate(key: Uint8Array): void {
     if (this.numbers.size > 0) this.numbers.delete(fnv1a(key));
   }
 
-  private forgetOldest(): void {
+  private evictOldest(): void {
     for (const hash of this.numbers.keys()) {
       this.numbers.delete(hash);
       return;
@@ -79,6 +79,6 @@ export class NotedMisses {
   }
 
   private nameOf(number: number): string {
-    return `${this.era}.${number}`;
+    return `${this.generation}.${number}`;
   }
 }

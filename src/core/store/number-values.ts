@@ -2,32 +2,32 @@
 import { fromLatin1, toLatin1 } from '../../base/bytes.js';
 
 /** The number of decimal places to which sums are exact, so that 1 - 1.1 is -0.1 and not -0.10000000000000009. */
-const PLACES = 17;
-const UNIT = 10n ** BigInt(PLACES);
+const DECIMAL_PLACES = 17;
+const UNIT = 10n ** BigInt(DECIMAL_PLACES);
 /** The maximum exponent, which matches the range of numbers in other systems. */
 const MAX_EXPONENT = 308;
 /** The maximum length of a number, as in Redis. Parsing time grows faster than linearly with the length. */
 export const MAX_LENGTH = 5 * 1024;
 /** The exclusive upper bound of all numbers, in units. */
-const END = 10n ** BigInt(MAX_EXPONENT + 1 + PLACES);
+const UPPER_BOUND = 10n ** BigInt(MAX_EXPONENT + 1 + DECIMAL_PLACES);
 const DECIMAL = /^([+-]?)(\d*)(?:\.(\d*))?(?:e([+-]?\d{1,4}))?$/i;
 
 /** Parses a decimal into units of 10^-17, rounding the rest. Returns undefined if the text is not a number. */
 export function parseDecimal(text: string): bigint | undefined {
   if (text.length > MAX_LENGTH) return undefined;
-  const [, sign, whole = '', fraction = '', exponentText = '0'] = DECIMAL.exec(text) ?? [];
+  const [, sign, integerPart = '', fraction = '', exponentText = '0'] = DECIMAL.exec(text) ?? [];
   const exponent = Number(exponentText);
-  if (sign === undefined || whole + fraction === '' || Math.abs(exponent) > MAX_EXPONENT) return undefined;
-  const shift = PLACES + exponent - fraction.length;
-  const digits = BigInt(whole + fraction);
+  if (sign === undefined || integerPart + fraction === '' || Math.abs(exponent) > MAX_EXPONENT) return undefined;
+  const shift = DECIMAL_PLACES + exponent - fraction.length;
+  const digits = BigInt(integerPart + fraction);
   const units = shift >= 0 ? digits * 10n ** BigInt(shift) : divideRounded(digits, 10n ** BigInt(-shift));
-  if (units >= END) return undefined;
+  if (units >= UPPER_BOUND) return undefined;
   return sign === '-' ? -units : units;
 }
 
 export function formatDecimal(units: bigint): string {
   const size = units < 0n ? -units : units;
-  const fraction = (size % UNIT).toString().padStart(PLACES, '0').replace(/0+$/, '');
+  const fraction = (size % UNIT).toString().padStart(DECIMAL_PLACES, '0').replace(/0+$/, '');
   const text = `${size / UNIT}${fraction === '' ? '' : `.${fraction}`}`;
   return units < 0n ? `-${text}` : text;
 }
@@ -38,7 +38,7 @@ function divideRounded(value: bigint, by: bigint): bigint {
 
 const MIN = -(2n ** 63n);
 const MAX = 2n ** 63n - 1n;
-const LONGEST = 20;
+const MAX_INTEGER_LENGTH = 20;
 const CANONICAL = /^(0|-?[1-9][0-9]*)$/;
 
 /**
@@ -47,7 +47,7 @@ const CANONICAL = /^(0|-?[1-9][0-9]*)$/;
  * Returns undefined if `value` is not an integer, has leading zeros or a redundant sign, or exceeds 64 bits.
  */
 export function decodeInteger(value: Uint8Array): bigint | undefined {
-  if (value.length === 0 || value.length > LONGEST) return undefined;
+  if (value.length === 0 || value.length > MAX_INTEGER_LENGTH) return undefined;
   const text = toLatin1(value);
   if (!CANONICAL.test(text)) return undefined;
   const integer = BigInt(text);

@@ -8,7 +8,7 @@
  * segment with a corrupt record is dropped, so that the record becomes needed.
  */
 import { LIMITS } from '../../base/limits.js';
-import { SIGNPOST } from './collections/bucket-records.js';
+import { KEY_POINTER } from './collections/bucket-records.js';
 import { bucketsFor, namesIn } from './collections/hash-answers.js';
 import { StoredHash } from './collections/stored-hash.js';
 import { namesOf } from './operations/change-hash.js';
@@ -68,7 +68,7 @@ function neededForRange(store: SegmentStore, request: KeyRequest, timeMs: () => 
   const { partition, entry, values } = store;
   const { key } = request;
   const range = rangeOf(request);
-  if (range === undefined || !partition.checksBytes || neededFor(partition, key, false).size > 0) return undefined;
+  if (range === undefined || !partition.verifiesBytes || neededFor(partition, key, false).size > 0) return undefined;
   if (request.type !== 'get' && patchOf(store, request) === undefined) return undefined;
   if (store.lookUp(key, store.clockMs) !== 'hit' || partition.found.kind !== RECORD_HEAD) return undefined;
   const head = new RecordView();
@@ -82,7 +82,7 @@ function neededForRange(store: SegmentStore, request: KeyRequest, timeMs: () => 
   // A write beyond the end may extend the last page.
   for (const { number } of extents.spans(Math.min(from, valueBytes - 1), end)) {
     const location = partition.findFragment(key, entry.tag, version, number);
-    if (location !== 0 && partition.isSound(location)) continue;
+    if (location !== 0 && partition.isVerified(location)) continue;
     addUnreadable(partition, partition.hash.fragmentTag(entry.tag, version, number), needed);
     if (needed.size === 0) return undefined;
   }
@@ -99,14 +99,14 @@ function rangeOf(request: KeyRequest): ByteRange | undefined {
 
 function neededForPart(store: SegmentStore, request: KeyRequest, timeMs: () => number): ReadonlySet<Location> {
   const { partition } = store;
-  const ofRange = neededForRange(store, request, timeMs);
-  if (ofRange !== undefined) return ofRange;
+  const rangeRecords = neededForRange(store, request, timeMs);
+  if (rangeRecords !== undefined) return rangeRecords;
   if (request.type === 'change-hash') {
     const needed = neededForChange(partition, request.key, request.change);
     return partition.table.droppedCount === 0 ? needed : addForResizing(store, request.key, request.change, needed);
   }
   if (request.type === 'get' && request.hash !== undefined)
-    return neededForAnswer(partition, request.key, isOnlyDescribed(store, request) ? NO_FIELDS : request.hash);
+    return neededForQuery(partition, request.key, isOnlyDescribed(store, request) ? NO_FIELDS : request.hash);
   return neededFor(partition, request.key, request.type !== 'inspect');
 }
 
@@ -117,13 +117,13 @@ function isOnlyDescribed(store: SegmentStore, { key, ifLarge }: GetRequest): boo
 
 /** Returns the records needed to read a whole hash. */
 export function neededForFields(partition: PartitionStore, key: Uint8Array): ReadonlySet<Location> {
-  return neededForAnswer(partition, key, { type: 'all' });
+  return neededForQuery(partition, key, { type: 'all' });
 }
 
-function neededForAnswer(partition: PartitionStore, key: Uint8Array, query: FieldQuery): ReadonlySet<Location> {
+function neededForQuery(partition: PartitionStore, key: Uint8Array, query: FieldQuery): ReadonlySet<Location> {
   if (query.type !== 'any') return neededForHash(partition, key, query);
-  const ofString = neededFor(partition, key, true);
-  return ofString.size > 0 ? ofString : neededForFields(partition, key);
+  const stringRecords = neededFor(partition, key, true);
+  return stringRecords.size > 0 ? stringRecords : neededForFields(partition, key);
 }
 
 function neededForChange(partition: PartitionStore, key: Uint8Array, change: HashChange): ReadonlySet<Location> {
@@ -133,12 +133,12 @@ function neededForChange(partition: PartitionStore, key: Uint8Array, change: Has
       ...neededForHash(partition, change.from, { type: 'fields', names: [] }),
     ]);
   }
-  const needed = neededForAnswer(partition, key, { type: 'fields', names: namesOf(change) });
+  const needed = neededForQuery(partition, key, { type: 'fields', names: namesOf(change) });
   if (change.type !== 'sweep' || needed.size > 0) return needed;
   if (partition.find(partition.keyTag(key), key, 0, key.length) === 0 || !partition.found.hasExpiringFields)
     return NONE;
   const at = new StoredHash(partition, key, partition.found).sweep?.position ?? 0;
-  return neededForAnswer(partition, key, { type: 'some', at });
+  return neededForQuery(partition, key, { type: 'some', at });
 }
 
 /**
@@ -153,7 +153,7 @@ function addForResizing(
 ): ReadonlySet<Location> {
   const location = partition.find(partition.keyTag(key), key, 0, key.length);
   if (change.type === 'rename' || location === 0 || partition.found.kind !== RECORD_HASH_HEAD) return others;
-  if (!partition.isSound(location)) return others;
+  if (!partition.isVerified(location)) return others;
   const hash = new StoredHash(partition, key, partition.found);
   const steps = Math.min(MAX_RESIZE_STEPS, 2 + 2 * namesOf(change).length);
   const needed = new Set(others);
@@ -165,14 +165,14 @@ function addForResizing(
 /** Returns the records needed to find the hash at `key` and to answer the query. */
 function neededForHash(partition: PartitionStore, key: Uint8Array, query: FieldQuery): ReadonlySet<Location> {
   const first = neededFor(partition, key, false);
-  if (first.size > 0 || (!partition.checksBytes && partition.table.droppedCount === 0)) return first;
+  if (first.size > 0 || (!partition.verifiesBytes && partition.table.droppedCount === 0)) return first;
   const tag = partition.keyTag(key);
   if (partition.find(tag, key, 0, key.length) === 0 || partition.found.kind !== RECORD_HASH_HEAD) return first;
   const hash = new StoredHash(partition, key, partition.found);
   const needed = new Set<Location>();
   // The signpost is replaced by the next rename, and deleted when the collection becomes small again.
   if (hash.head?.home !== undefined && hash.records !== undefined)
-    addUnreadable(partition, hash.records.tagOf(SIGNPOST), needed);
+    addUnreadable(partition, hash.records.tagOf(KEY_POINTER), needed);
   for (const bucket of bucketsFor(hash, query)) {
     for (const bucketTag of hash.unreadableTags(bucket, namesIn(query))) addUnreadable(partition, bucketTag, needed);
   }
@@ -186,7 +186,7 @@ function listOf(needed: ReadonlySet<Location>): readonly Location[] {
 
 /** Returns the records needed to find the record of `key` and, with `withFragments`, all of its value. */
 export function neededFor(partition: PartitionStore, key: Uint8Array, withFragments: boolean): ReadonlySet<Location> {
-  if (!partition.checksBytes && partition.table.droppedCount === 0) return NONE;
+  if (!partition.verifiesBytes && partition.table.droppedCount === 0) return NONE;
   const tag = partition.keyTag(key);
   const location = partition.find(tag, key, 0, key.length);
   const isHere = location !== 0 && partition.isReadable(location);
@@ -202,7 +202,7 @@ export function neededFor(partition: PartitionStore, key: Uint8Array, withFragme
     valueBytes > LIMITS.maxValueBytes ? recordBytes(RECORD_FRAGMENT, key.length, 0, false) : undefined;
   for (let number = 0; number < count; number++) {
     const fragment = partition.findFragment(key, tag, version, number);
-    if (fragment !== 0 && (partition.isSound(fragment, verifiedBytes) || partition.isReadable(fragment))) continue;
+    if (fragment !== 0 && (partition.isVerified(fragment, verifiedBytes) || partition.isReadable(fragment))) continue;
     addUnreadable(partition, partition.hash.fragmentTag(tag, version, number), needed);
   }
   return needed;

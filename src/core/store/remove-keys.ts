@@ -6,7 +6,7 @@
 import { ALL_DATABASES, databaseOf } from './databases.js';
 import { IndexCursor } from './index/hash-index.js';
 import { type Location, offsetOf, segmentOf } from './segments/layout.js';
-import { beginsKey, RECORD_HASH_HEAD, RecordView } from './segments/record.js';
+import { isKeyRecord, RECORD_HASH_HEAD, RecordView } from './segments/record.js';
 import type { SegmentStore } from './segments/segment-store.js';
 import { neededFor } from './records-needed.js';
 
@@ -68,7 +68,7 @@ function keysFrom(
     last = tag;
     if (!partition.isReadable(location)) return { keys, end: tag, missing: unreadableFrom(store, cursor, limit) };
     partition.readAt(location, record);
-    if (!beginsKey(record.kind) || partition.isFlushed(record)) continue;
+    if (!isKeyRecord(record.kind) || partition.isFlushed(record)) continue;
     if (database !== ALL_DATABASES && databaseOf(record.key()) !== database) continue;
     if (keys.length >= limit) return { keys, end: tag, missing: [] };
     keys.push({ tag, location });
@@ -82,7 +82,7 @@ function unreadableFrom({ partition }: SegmentStore, cursor: IndexCursor, limit:
   let [visits, bytes] = [0, 0];
   do {
     const { location } = cursor;
-    if (partition.isSound(location)) continue;
+    if (partition.isVerified(location)) continue;
     missing.push(location);
     bytes += partition.table.get(segmentOf(location)).boundOfRecord(offsetOf(location), READ_AHEAD_BYTES);
   } while (++visits < limit && bytes < READ_AHEAD_BYTES && partition.index.advance(cursor));

@@ -35,7 +35,7 @@ export function tooLongToRead(bytes: number): DcacheError {
  * Throws INVALID_ARGUMENT unless the value is an integer in the given range.
  * @param what The name of the number, for the message.
  */
-export function checkWhole(what: string, value: number, low: number, high: number): void {
+export function checkInteger(what: string, value: number, low: number, high: number): void {
   if (Number.isSafeInteger(value) && value >= low && value <= high) return;
   throw invalid(`${what} is ${value}; it must be an integer from ${low} to ${high}`);
 }

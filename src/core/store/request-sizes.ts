@@ -53,8 +53,8 @@ export function requestBytes(request: KvRequest): number {
       return request.key.length + changeBytes(request.change);
     case 'transaction': {
       const seen = request.unchanged.reduce((sum, { key }) => sum + key.length + PART_BYTES, 0);
-      const whole = request.script?.bytes ?? (request.script?.program ?? request.lastDeletes)?.length ?? 0;
-      return request.requests.reduce((sum, part) => sum + requestBytes(part) + PART_BYTES, seen + whole);
+      const extraBytes = request.script?.bytes ?? (request.script?.program ?? request.lastDeletes)?.length ?? 0;
+      return request.requests.reduce((sum, part) => sum + requestBytes(part) + PART_BYTES, seen + extraBytes);
     }
     case 'scan':
       return request.prefix.length + request.cursor.length;

@@ -30,7 +30,7 @@ export type Lifetime =
   /** An absolute time in ms since the Unix epoch. A time in the past deletes the key immediately. */
   | { readonly type: 'until'; readonly atMs: number };
 
-export const FOREVER: Lifetime = { type: 'forever' };
+export const NO_EXPIRY: Lifetime = { type: 'forever' };
 
 /**
  * The conditions on a new TTL: that the key has none or has one, or that the new one is longer or shorter. A key
@@ -354,7 +354,7 @@ export type GetRequest = Extract<ReadRequest, { readonly type: 'get' }>;
  * Returns the request for a caller that accepts a `pinned` reply. The common case is an object literal, because V8 may
  * give each spread object its own shape, which slows down the code that reads it.
  */
-export function pinning(request: GetRequest): GetRequest {
+export function withPin(request: GetRequest): GetRequest {
   const { key, range, hash, notesMiss } = request;
   // A part is copied anyway.
   if (range !== undefined || (hash !== undefined && hash.type !== 'all')) return request;
@@ -362,7 +362,7 @@ export function pinning(request: GetRequest): GetRequest {
 }
 
 /** Returns the request for a caller that wants to know the size of a large value before it is read. */
-export function describing(request: GetRequest): GetRequest {
+export function withDescribe(request: GetRequest): GetRequest {
   const { key, hash, pin, notesMiss } = request;
   if (pin === undefined || notesMiss !== undefined) return request;
   const ifLarge = 'describe';
@@ -439,7 +439,7 @@ export function isWrite(request: KvRequest): request is WriteRequest {
 }
 
 /** Returns whether the request concerns a hash, which only newer nodes support. */
-export function isAboutHash(request: KvRequest): boolean {
+export function isHashRequest(request: KvRequest): boolean {
   switch (request.type) {
     case 'change-hash':
       return true;
@@ -448,7 +448,7 @@ export function isAboutHash(request: KvRequest): boolean {
     case 'scan':
       return request.withHashes === true;
     case 'transaction':
-      return request.requests.some(isAboutHash);
+      return request.requests.some(isHashRequest);
     default:
       return false;
   }
@@ -461,14 +461,14 @@ export function setsFieldExpiry(request: KvRequest): boolean {
 }
 
 /** Returns whether the request concerns a collection other than a hash. */
-export function isAboutCollection(request: KvRequest): boolean {
+export function isCollectionRequest(request: KvRequest): boolean {
   switch (request.type) {
     case 'change-hash':
       return (request.change.of ?? 'hash') !== 'hash';
     case 'get':
       return request.hash !== undefined && (request.hash.of ?? 'hash') !== 'hash';
     case 'transaction':
-      return request.requests.some(isAboutCollection);
+      return request.requests.some(isCollectionRequest);
     default:
       return false;
   }

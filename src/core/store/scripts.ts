@@ -45,7 +45,7 @@ export function noScripts(): DcacheError {
   return new DcacheError('INVALID_ARGUMENT', 'this node cannot run scripts');
 }
 
-export interface ScriptAnswer {
+export interface ScriptReply {
   /** The reply for the client. */
   readonly encodedReply: Uint8Array;
   /** The script's keyspace events. They are omitted while there are no subscribers. */
@@ -92,9 +92,9 @@ export type BuiltKeys = (key: Uint8Array, isCluster: boolean) => boolean;
  */
 export interface LongScript {
   /** Runs for a few milliseconds. Returns undefined if there is more to do, and may throw KeyNeeded. */
-  step(): ScriptAnswer | undefined;
+  step(): ScriptReply | undefined;
   /** Whether a key has changed since the script accessed it, so that the script must restart. */
-  readonly isOvertaken: boolean;
+  readonly isInvalidated: boolean;
   hasSeen(key: Uint8Array): boolean;
   /**
    * Returns the script's effects, which are valid as long as it is not overtaken. `unchanged` lists only the keys that
@@ -102,10 +102,10 @@ export interface LongScript {
    */
   effects(): { readonly unchanged: readonly SeenKey[]; readonly requests: readonly KeyRequest[] };
   /** Releases the script. Call it whatever the outcome. */
-  end(): void;
+  finishCommand(): void;
 }
 
-export interface StagedResult extends ScriptAnswer {
+export interface StagedResult extends ScriptReply {
   /** The effects, as the overlay returns them for remote keys. A stopped program has none. */
   readonly writes: readonly KeyRequest[];
   /** By how many bytes each written key grows, with its name. It is negative for a key that shrinks or is deleted. */
@@ -117,19 +117,19 @@ export interface StagedProgram {
   /**
    * Runs the program on a new overlay, and yields every few milliseconds. A run may be abandoned at any pause, and
    * followed by another. Its pauses depend only on the work done, so that a simulation can be repeated.
-   * @throws KeyNeeded if `read` or `isHere` does.
+   * @throws KeyNeeded if `read` or `isLocal` does.
    */
-  run(read: ReadKey, nowMs: number, remote: RemoteKeys, isHere?: BuiltKeys): Paced<StagedResult>;
+  run(read: ReadKey, nowMs: number, remote: RemoteKeys, isLocal?: BuiltKeys): Paced<StagedResult>;
   /** Returns the result that replaces that of any run, once the program has been killed. */
   resultIfKilled(): StagedResult | undefined;
   /** Releases the program, which can no longer be killed. Call it whatever the outcome. */
-  end(): void;
+  finishCommand(): void;
 }
 
 export type ScriptKind = 'script' | 'function';
 
 /** The result of a lone command that has run without an overlay. */
-export interface LoneResult {
+export interface SingleCommandResult {
   readonly encodedReply: Uint8Array;
   /** The one write that it comes down to, which must be executed in the same event-loop iteration. */
   readonly write: RequestOfType<'change-hash'> | undefined;
@@ -142,28 +142,28 @@ export interface ScriptEngine {
    * Starts a new private copy.
    * @param read Reads the current state of a key.
    * @param nowMs The time for all subsequent scripts.
-   * @param isHere Checks undeclared keys. By default all keys are local.
-   * @param knowsCollections The value in the store's `MemoryRules`.
+   * @param isLocal Checks undeclared keys. By default all keys are local.
+   * @param supportsCollections The value in the store's `MemoryRules`.
    */
-  begin(read: ReadKey, nowMs: number, isHere?: BuiltKeys, knowsCollections?: boolean, remote?: RemoteKeys): void;
+  begin(read: ReadKey, nowMs: number, isLocal?: BuiltKeys, supportsCollections?: boolean, remote?: RemoteKeys): void;
   /**
    * Runs a script. Nothing in the script makes it throw, except KeyNeeded.
    * @param keys Gets of the keys that the script has declared.
    * @param waitedMs How long it has waited for reserved keys. If it is omitted, reservations are ignored.
    */
-  run(script: Script, keys: readonly KeyRequest[], waitedMs?: number): ScriptAnswer;
+  run(script: Script, keys: readonly KeyRequest[], waitedMs?: number): ScriptReply;
   /**
    * The fast path for a program of small commands on one collection. It needs no `begin`, and changes nothing.
    * Returns undefined for any other program.
    * @throws KeyNeeded
    */
-  runLone(request: ScriptedTransaction, read: ReadKey, nowMs: number): LoneResult | undefined;
+  runSingle(request: ScriptedTransaction, read: ReadKey, nowMs: number): SingleCommandResult | undefined;
   /** Like `begin` followed by `run`, but runs alongside other scripts. */
   beginLong(
     request: ScriptedTransaction,
     read: ReadKey,
     nowMs: number,
-    isHere?: BuiltKeys,
+    isLocal?: BuiltKeys,
     remote?: RemoteKeys,
   ): LongScript;
   /** @param script The program and its declared keys are the result of `splitStagedProgram`. */
@@ -171,7 +171,7 @@ export interface ScriptEngine {
   /** Stops the staged programs on this node that run a script of this kind, and returns whether there were any. */
   kill(kind: ScriptKind): boolean;
   /** Returns why the text is not a valid script, or undefined if it is. */
-  faultOf(text: Uint8Array): Paced<string | undefined>;
+  compileErrorOf(text: Uint8Array): Paced<string | undefined>;
   /** The keys that scripts have accessed since `begin`, in their state at that time. */
   readonly seen: readonly SeenKey[];
   /** Returns the combined changes of those scripts. */

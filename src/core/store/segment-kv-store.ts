@@ -13,7 +13,7 @@
 import { assert } from '../../base/assert.js';
 import { Fnv32 } from '../../base/fnv.js';
 import { LIMITS } from '../../base/limits.js';
-import { dictionaryOf, type ValuePacker } from '../compression/value-packer.js';
+import { dictionaryOf, type ValueCompressor } from '../compression/value-packer.js';
 import { ALL_DATABASES } from './databases.js';
 import { FIRST_TAG } from './index/hash-index.js';
 import { type HashSeed, seedOfCluster, SipKeyHash } from './index/key-hash.js';
@@ -26,7 +26,7 @@ import { type MemoryRules, sameRules } from './reclaim/memory-limiter.js';
 import { removeKeys } from './remove-keys.js';
 import type { KeyWrite, ReadReply, ReadRequest, Rejection, WriteReply, WriteRequest } from './requests.js';
 import type { SegmentLayout } from './segments/layout.js';
-import { storeRepacked } from './segments/repacking.js';
+import { storeRecompressed } from './segments/repacking.js';
 import { SEGMENT_OBJECT_BYTES } from './segments/segment.js';
 import { SegmentStore } from './segments/segment-store.js';
 import { SlabPool } from './segments/slab-pool.js';
@@ -45,7 +45,7 @@ export interface SegmentKvStoreOptions {
   readonly layout?: SegmentLayout;
   readonly maxKeyBytes?: number;
   /** The compressor, which knows the dictionaries. */
-  readonly packer?: ValuePacker;
+  readonly packer?: ValueCompressor;
   readonly keyEvents?: KeyEventBuffer;
   readonly pool?: SlabPool;
 }
@@ -79,14 +79,14 @@ export class SegmentKvStore implements KvStore {
     logsRequests: true,
   });
   private readonly uploads = new Uploads();
-  private readonly packing: LoggedPacking;
+  private readonly compression: LoggedCompression;
   /** The tags of values read on this node that are not marked yet. They are not part of the replicated state. */
   private readonly readMarks = new Set<number>();
 
   constructor(options: SegmentKvStoreOptions = {}) {
     this.options = options;
     this.pool = options.pool ?? new SlabPool();
-    this.packing = new LoggedPacking(options.packer);
+    this.compression = new LoggedCompression(options.packer);
     this.segments = this.newStore(UNFOUNDED);
   }
 
@@ -116,24 +116,24 @@ export class SegmentKvStore implements KvStore {
   }
 
   get maintenanceDueMs(): number {
-    return this.segments.hasToEvict ? this.timeMs : this.segments.expirer.dueMs;
+    return this.segments.mustEvict ? this.timeMs : this.segments.expirer.dueMs;
   }
 
   isMaintenanceDueAt(timeMs: number): boolean {
     return (
-      this.segments.hasToEvict ||
+      this.segments.mustEvict ||
       this.segments.expirer.isDueAt(this.expiryPause === undefined ? timeMs : this.segments.clockAt(timeMs))
     );
   }
 
   get memoryRules(): MemoryRules {
-    const { maxBytes, policy, keepsLarge, knowsCollections, hasSmallRecords, hasLargeElements, patchesAppends } =
-      this.segments.cap;
+    const { maxBytes, policy, keepsLarge, supportsCollections, hasSmallRecords, hasLargeElements, patchesAppends } =
+      this.segments.limiter;
     return {
       maxBytes,
       policy,
       ...(keepsLarge ? { keepsLarge } : {}),
-      ...(knowsCollections ? { knowsCollections } : {}),
+      ...(supportsCollections ? { supportsCollections } : {}),
       ...(hasSmallRecords ? { hasSmallRecords } : {}),
       ...(hasLargeElements ? { hasLargeElements } : {}),
       ...(patchesAppends ? { patchesAppends } : {}),
@@ -142,10 +142,10 @@ export class SegmentKvStore implements KvStore {
 
   setMemoryRules(rules: MemoryRules): void {
     if (!sameRules(rules, this.memoryRules)) this.segments.setLimit(rules.maxBytes, rules.policy, rules.keepsLarge);
-    this.segments.cap.knowsCollections ||= rules.knowsCollections === true;
-    this.segments.cap.hasSmallRecords ||= rules.hasSmallRecords === true;
-    this.segments.cap.hasLargeElements ||= rules.hasLargeElements === true;
-    this.segments.cap.patchesAppends ||= rules.patchesAppends === true;
+    this.segments.limiter.supportsCollections ||= rules.supportsCollections === true;
+    this.segments.limiter.hasSmallRecords ||= rules.hasSmallRecords === true;
+    this.segments.limiter.hasLargeElements ||= rules.hasLargeElements === true;
+    this.segments.limiter.patchesAppends ||= rules.patchesAppends === true;
   }
 
   applyReadMarks(marks: readonly number[]): void {
@@ -195,11 +195,11 @@ export class SegmentKvStore implements KvStore {
         this.uploads.drop(this.segments, write.upload);
         return undefined;
       case 'repack':
-        if (this.packing.takes(write)) storeRepacked(this.segments, write.key, write);
+        if (this.compression.accepts(write)) storeRecompressed(this.segments, write.key, write);
         return undefined;
       case 'set':
       case 'transaction': {
-        const decided = this.batches.refusalOf(write) ?? this.packing.asDecided(write);
+        const decided = this.batches.refusalOf(write) ?? this.compression.asDecided(write);
         return decided.type === 'rejected' ? decided : this.decisions.write(decided);
       }
       default:
@@ -219,8 +219,8 @@ export class SegmentKvStore implements KvStore {
     return { type: 'flush', removed: keyCount };
   }
 
-  packsWith(open: number, known: ReadonlySet<number>): void {
-    this.packing.packsWith(open, known);
+  setDictionaries(open: number, known: ReadonlySet<number>): void {
+    this.compression.setDictionaries(open, known);
   }
 
   dropUploads(): void {
@@ -283,7 +283,7 @@ export class SegmentKvStore implements KvStore {
     this.clockOffsetMs = state.clockOffsetMs;
     this.uploads.restore(state.uploads);
     this.batches.replace(state.batches);
-    store.cap.reservedBytes = this.batches.reservedBytes;
+    store.limiter.reservedBytes = this.batches.reservedBytes;
     this.options.keyEvents?.watch.onAllChanged();
   }
 
@@ -297,11 +297,11 @@ export class SegmentKvStore implements KvStore {
   private startEmpty(): void {
     const before = this.segments;
     this.segments = this.newStore(this.seed);
-    this.segments.setLimit(before.cap.maxBytes, before.cap.policy);
-    this.segments.cap.knowsCollections = before.cap.knowsCollections;
-    this.segments.cap.hasSmallRecords = before.cap.hasSmallRecords;
-    this.segments.cap.hasLargeElements = before.cap.hasLargeElements;
-    this.segments.cap.patchesAppends = before.cap.patchesAppends;
+    this.segments.setLimit(before.limiter.maxBytes, before.limiter.policy);
+    this.segments.limiter.supportsCollections = before.limiter.supportsCollections;
+    this.segments.limiter.hasSmallRecords = before.limiter.hasSmallRecords;
+    this.segments.limiter.hasLargeElements = before.limiter.hasLargeElements;
+    this.segments.limiter.patchesAppends = before.limiter.patchesAppends;
     this.segments.tick(before.clockMs, 0);
     this.clockOffsetMs = before.clockOffsetMs;
     this.expiryPause = before.expiryPause;
@@ -313,8 +313,8 @@ export class SegmentKvStore implements KvStore {
    * Marks the value that was just found as recently used. That is replicated state, so the mark goes through the log.
    */
   private markAsRead(): void {
-    const { cap, entry } = this.segments;
-    if (!tracksReads(cap.policy) || this.readMarks.size >= LIMITS.maxReadMarks || entry.isTouched) return;
+    const { limiter, entry } = this.segments;
+    if (!tracksReads(limiter.policy) || this.readMarks.size >= LIMITS.maxReadMarks || entry.isTouched) return;
     this.readMarks.add(entry.tag);
   }
 }
@@ -381,17 +381,17 @@ export function accountOf(store: SegmentStore): StoreAccount {
     lingeringBytes,
     idleBytes,
     totalBytes: memoryBytes + tableBytes + indexBytes + lingeringBytes + idleBytes,
-    chargedBytes: store.cap.chargedBytes,
+    chargedBytes: store.limiter.chargedBytes,
   };
 }
 
 type SetRequest = Extract<KeyWrite, { readonly type: 'set' }>;
-type PackingWrite = Extract<KeyWrite, { readonly type: 'set' | 'transaction' }>;
+type CompressibleWrite = Extract<KeyWrite, { readonly type: 'set' | 'transaction' }>;
 
 /**
  * The rejection of a value compressed with a dropped dictionary, because its leader was far behind in applying the log.
  */
-const DICTIONARY_GONE: Rejection = {
+const DICTIONARY_DROPPED: Rejection = {
   type: 'rejected',
   code: 'OVERLOADED',
   message:
@@ -404,8 +404,8 @@ const DICTIONARY_GONE: Rejection = {
  * which an earlier log entry may have replaced. What is stored depends only on the position in the log, so that
  * replicas agree (I22).
  */
-class LoggedPacking {
-  private readonly packer: ValuePacker | undefined;
+class LoggedCompression {
+  private readonly packer: ValueCompressor | undefined;
   /** The number of the dictionary that values are compressed with from this log position on, or 0 if none. */
   private open = 0;
   /**
@@ -414,11 +414,11 @@ class LoggedPacking {
    */
   private known: ReadonlySet<number> = new Set();
 
-  constructor(packer: ValuePacker | undefined) {
+  constructor(packer: ValueCompressor | undefined) {
     this.packer = packer;
   }
 
-  packsWith(open: number, known: ReadonlySet<number>): void {
+  setDictionaries(open: number, known: ReadonlySet<number>): void {
     this.open = open;
     this.known = known;
   }
@@ -427,24 +427,26 @@ class LoggedPacking {
    * Returns the write to decide. Values compressed with a closed dictionary are decompressed, so that none is stored
    * after the closing.
    */
-  asDecided(write: PackingWrite): KeyWrite | Rejection {
+  asDecided(write: CompressibleWrite): KeyWrite | Rejection {
     const sets = write.type === 'set' ? [write] : write.requests.filter((part) => part.type === 'set');
-    const packedWith = sets.filter(({ isPacked }) => isPacked === true).map(({ value }) => dictionaryOf(value, 0));
-    if (packedWith.every((number) => number === this.open)) return write;
-    if (!packedWith.every((number) => this.known.has(number))) return DICTIONARY_GONE;
+    const dictionaryNumbers = sets
+      .filter(({ isPacked }) => isPacked === true)
+      .map(({ value }) => dictionaryOf(value, 0));
+    if (dictionaryNumbers.every((number) => number === this.open)) return write;
+    if (!dictionaryNumbers.every((number) => this.known.has(number))) return DICTIONARY_DROPPED;
     if (write.type === 'set') return this.asStored(write);
     return { ...write, requests: write.requests.map((part) => (part.type === 'set' ? this.asStored(part) : part)) };
   }
 
   /** Returns whether a value may be repacked in this form. */
-  takes({ isPacked, value }: Extract<LoggedWrite, { readonly type: 'repack' }>): boolean {
+  accepts({ isPacked, value }: Extract<LoggedWrite, { readonly type: 'repack' }>): boolean {
     return !isPacked || dictionaryOf(value, 0) === this.open;
   }
 
   private asStored(set: SetRequest): SetRequest {
     const { packer } = this;
     if (set.isPacked !== true || packer === undefined || dictionaryOf(set.value, 0) === this.open) return set;
-    const { isPacked: _packed, ...plain } = { ...set, value: packer.unpack(set.value, 0, set.value.length) };
+    const { isPacked: _packed, ...plain } = { ...set, value: packer.decompress(set.value, 0, set.value.length) };
     return plain;
   }
 }

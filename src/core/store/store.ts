@@ -92,7 +92,7 @@ export interface KvStore {
    * From this log position on, values are compressed only with dictionary number `open`, or not at all if it is 0.
    * `known` lists the dictionaries that have not been dropped.
    */
-  packsWith(open: number, known: ReadonlySet<number>): void;
+  setDictionaries(open: number, known: ReadonlySet<number>): void;
   /** Drops the unfinished uploads of large values, because the log's term has changed. */
   dropUploads(): void;
   /**

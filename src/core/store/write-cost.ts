@@ -78,11 +78,11 @@ function costOfChange(store: SegmentStore, request: ChangeHash): WriteCost {
   const prepared =
     (exists ? prepareChange(store, request, store.hashes.found(key)) : undefined) ??
     prepareChange(store, request, undefined);
-  return placedBuckets(store, key.length, prepared?.plan ?? NO_COST);
+  return costOfBuckets(store, key.length, prepared?.plan ?? NO_COST);
 }
 
 /** Returns the cost of writing the records of a collection. */
-export function placedBuckets(store: SegmentStore, keyBytes: number, { bytes, records, grows }: HashCost): WriteCost {
+export function costOfBuckets(store: SegmentStore, keyBytes: number, { bytes, records, grows }: HashCost): WriteCost {
   if (records === 0) return FREE;
   const { largestBytes, fragmentAboveBytes } = store.partition.table.layout;
   const isOneSegment = bytes <= largestBytes;
@@ -107,11 +107,11 @@ function costOfTransaction(store: SegmentStore, requests: readonly KeyRequest[],
   }
   const keyBytes = requests.reduce((max, { key }) => Math.max(max, key.length), 0);
   const runs = costOfRuns(store, requests);
-  const hashes = placedBuckets(store, keyBytes, runs);
+  const hashes = costOfBuckets(store, keyBytes, runs);
   bytes += hashes.bytes;
   grows ||= hashes.grows;
   if (patches.records > 0) {
-    bytes += placedBuckets(store, keyBytes, { ...NO_COST, bytes: patches.bytes, records: patches.records }).bytes;
+    bytes += costOfBuckets(store, keyBytes, { ...NO_COST, bytes: patches.bytes, records: patches.records }).bytes;
     grows = true;
   }
   if (bytes === 0) return FREE;

@@ -20,7 +20,7 @@ import type { Paced } from '../../base/paced.js';
 import { PackedStrings } from '../../base/packed-strings.js';
 import { PAGE_FIELD, ROOT_FIELD } from '../store/collections/bucket-tables.js';
 import type { BranchMemo, Fields } from '../store/keyspace.js';
-import { decodeBranch, encodeBranch, encodeChild, numberBytes, Page, shortestSeparator } from './page.js';
+import { decodeBranch, encodeBranch, encodeChild, varintBytes, Page, shortestSeparator } from './page.js';
 import { RankIndex } from './rank-index.js';
 import { type RankRange, readPagesAhead } from './read-ahead.js';
 import { MAX_SEPARATOR_BYTES, type TreeForm, TreeRoot } from './tree-root.js';
@@ -45,7 +45,7 @@ export const SEQUENCE_PAGE_BYTES = 448;
 /** The size up to which a collection is one page. */
 export const ONE_PAGE_BYTES = 1024;
 /** A page may have this many items, and this many times its usual size, because each page costs a record. */
-const FEW_ITEMS = 4;
+const MIN_PAGE_ITEMS = 4;
 /** An element above this size is large. */
 const LARGE_BYTES = 16 * 1024;
 /** The bytes that are read between two pauses, which take a few milliseconds. */
@@ -244,7 +244,7 @@ export class CountedBTree {
       const first = at;
       for (let bytes = page.sizeBytes; at < elements.length; at++) {
         const length = elements[at]?.length ?? 0;
-        bytes += numberBytes(length) + length;
+        bytes += varintBytes(length) + length;
         if (!this.fits(page.length + at - first + 1, bytes, 0)) break;
         this.appendedBytes += length + 1;
       }
@@ -452,12 +452,12 @@ export class CountedBTree {
     return { page, number, index: page.rankOf(key) };
   }
 
-  private addToCounts(path: readonly Step[], more: number): void {
-    this.header.count += more;
+  private addToCounts(path: readonly Step[], delta: number): void {
+    this.header.count += delta;
     this.isRootChanged = true;
     let level = this.header.height;
     for (const { page, number, index } of path) {
-      page.addToCount(index, more);
+      page.addToCount(index, delta);
       if (page.implied !== index) this.markChanged(number, level);
       level--;
       page.implied = index;
@@ -497,7 +497,7 @@ export class CountedBTree {
 
   /** Returns whether a page other than the root may have this many items and bytes. */
   private fits(items: number, bytes: number, level: number): boolean {
-    return bytes <= this.pageBytes * (items <= FEW_ITEMS ? FEW_ITEMS : 1) || items <= (level > 0 ? 3 : 1);
+    return bytes <= this.pageBytes * (items <= MIN_PAGE_ITEMS ? MIN_PAGE_ITEMS : 1) || items <= (level > 0 ? 3 : 1);
   }
 
   /** Every change writes the root, so it is kept small where the branches below it are rarely written. */
@@ -522,12 +522,12 @@ export class CountedBTree {
       this.header.height++;
       above = { page: this.root, number: 0, index: 0 };
     }
-    const isOversized = sizeBytes > 2 * this.pageBytes && length > FEW_ITEMS + 1;
+    const isOversized = sizeBytes > 2 * this.pageBytes && length > MIN_PAGE_ITEMS + 1;
     const halves =
       isOversized || length === 1
         ? [page]
         : [page, page.cut(isEven ? Math.min(page.middle, length - 1) : Math.max(1, at))];
-    const pieces = halves.flatMap((half) => this.cutToFit(half, level));
+    const pieces = halves.flatMap((half) => this.splitToFit(half, level));
     const { page: parent, number, index } = above;
     for (const [i, piece] of pieces.entries()) {
       if (i === 0) continue;
@@ -539,10 +539,10 @@ export class CountedBTree {
   }
 
   /** Cuts a page into full ones, of which it is the first. */
-  private cutToFit(page: Page, level: number): Page[] {
+  private splitToFit(page: Page, level: number): Page[] {
     let items = 1;
     while (items < page.length && this.fits(items + 1, page.bytesBefore(items + 1), level)) items++;
-    return items === page.length ? [page] : [page, ...this.cutToFit(page.cut(items), level)];
+    return items === page.length ? [page] : [page, ...this.splitToFit(page.cut(items), level)];
   }
 
   /** @param previous The page before it in a sorted tree. */
@@ -573,21 +573,21 @@ export class CountedBTree {
   private discardAt(path: readonly Step[], { page, number, index }: Step, from: number, max: number): number {
     this.maybeSavePages();
     const above = path.at(-1);
-    const gone = Math.min(max, (above?.page.countAt(above.index) ?? this.count) - index);
-    const isAtEnd = from === 0 || from + gone === this.count;
+    const removed = Math.min(max, (above?.page.countAt(above.index) ?? this.count) - index);
+    const isAtEnd = from === 0 || from + removed === this.count;
     // The memory of large elements is freed at once.
-    const isLazy = isAtEnd && this.form === 'deque' && page.sizeBytes <= FEW_ITEMS * this.pageBytes;
-    if (page.length > 0) page.splice(index, gone);
-    this.addToCounts(path, -gone);
-    if (isLazy && page.length > 0) this.notePopped(page, number, from === 0);
+    const isLazy = isAtEnd && this.form === 'deque' && page.sizeBytes <= MIN_PAGE_ITEMS * this.pageBytes;
+    if (page.length > 0) page.splice(index, removed);
+    this.addToCounts(path, -removed);
+    if (isLazy && page.length > 0) this.markPopped(page, number, from === 0);
     else this.markChanged(number, 0);
     // A small page at an end is not merged, because the next pops will empty it.
     if (above !== undefined && (page.length === 0 || !isAtEnd))
       this.rebalance(path, page, from > 0 && index === 0 && this.keyBytes > 0 && !this.hasShortSeparators);
-    return gone;
+    return removed;
   }
 
-  private notePopped(page: Page, number: number, isFirst: boolean): void {
+  private markPopped(page: Page, number: number, isFirst: boolean): void {
     const { header } = this;
     page.hasPopped = true;
     if (isFirst) header.firstLeaf = number | 0;

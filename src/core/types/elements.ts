@@ -14,13 +14,13 @@ export interface Element {
   readonly score?: number;
 }
 
-type OfElements = 'set' | 'list' | 'zset';
+type ElementCollection = 'set' | 'list' | 'zset';
 
 /**
  * Returns the elements of a collection, in order for a list.
  * @param fields The fields in the encoding of fields.ts.
  */
-export function* elementsIn(of: OfElements, fields: Uint8Array): Paced<readonly Element[]> {
+export function* elementsIn(of: ElementCollection, fields: Uint8Array): Paced<readonly Element[]> {
   if (of === 'set') return yield* mapPaced(eachFieldIn(fields), ({ name }) => ({ bytes: name }));
   if (of === 'zset') {
     const elements: Element[] = [];
@@ -37,7 +37,7 @@ export function* elementsIn(of: OfElements, fields: Uint8Array): Paced<readonly 
  * Returns the fields of a new collection with these elements, in the plain form. The collection appears empty until the last field is
  * written.
  */
-export function* fieldsOfNew(of: OfElements, elements: readonly Element[]): Paced<readonly Field[]> {
+export function* fieldsOfNew(of: ElementCollection, elements: readonly Element[]): Paced<readonly Field[]> {
   if (of === 'set') return yield* mapPaced(elements, ({ bytes }) => ({ name: bytes, value: EMPTY_BYTES }));
   const fields = new MemoryFields();
   if (of === 'list') {

@@ -28,7 +28,7 @@ const DENSE_BYTES = HEADER_BYTES + (6 * REGISTERS) / 8;
 /** A sparse value becomes dense instead of growing beyond this size, which is Redis's default. */
 const MAX_SPARSE_BYTES = 3000;
 const MAX_SPARSE_VALUE = 32;
-const LONGEST_VALUE_RUN = 4;
+const MAX_VALUE_RUN = 4;
 /** The steps taken to join runs after a change. Any number is correct, and this one gives the same bytes as Redis. */
 const JOIN_STEPS = 5;
 
@@ -211,7 +211,7 @@ export class HyperLogLog {
       const value = runValue(buffer[at] ?? 0);
       const isRepeated = value > 0 && value === runValue(buffer[at + 1] ?? 0);
       const length = isRepeated ? runLength(buffer, at) + runLength(buffer, at + 1) : Infinity;
-      if (length <= LONGEST_VALUE_RUN) this.splice(at, 2, encodeRun(value, length));
+      if (length <= MAX_VALUE_RUN) this.splice(at, 2, encodeRun(value, length));
       else at += runBytes(buffer[at] ?? 0);
     }
   }

@@ -3,7 +3,7 @@
  * that are pushed onto a large list collect in a buffer in the root (tree-root.ts), and enter the tree together.
  */
 import { EMPTY_BYTES } from '../../base/bytes.js';
-import { announced, ITEMS_PER_PIECE, type Paced } from '../../base/paced.js';
+import { announced, ITEMS_PER_SLICE, type Paced } from '../../base/paced.js';
 import { PackedStrings } from '../../base/packed-strings.js';
 import type { CollectionFields, Keyspace, OpenCollection } from '../store/keyspace.js';
 import { CountedBTree, ONE_PAGE_BYTES, type OrderedOptions, SEQUENCE_PAGE_BYTES } from './counted-btree.js';
@@ -90,7 +90,7 @@ export class List implements OpenCollection {
     const { tree, treeStart } = this;
     const found = new PackedStrings();
     if (treeStart > 0) this.collectBuffered(from, to, found);
-    if (to - from > ITEMS_PER_PIECE || !tree.collect(from - treeStart, to - treeStart, found)) return undefined;
+    if (to - from > ITEMS_PER_SLICE || !tree.collect(from - treeStart, to - treeStart, found)) return undefined;
     if (treeStart === 0) this.collectBuffered(from, to, found);
     return found;
   }
@@ -143,7 +143,7 @@ export class List implements OpenCollection {
     let count = 0;
     for (const element of elements) {
       this.push(end, element);
-      if (++count % ITEMS_PER_PIECE === 0) yield;
+      if (++count % ITEMS_PER_SLICE === 0) yield;
     }
   }
 
@@ -194,14 +194,14 @@ export class List implements OpenCollection {
     const found: number[] = [];
     const last = Math.min(this.length, maxRead);
     const step = from === 'left' ? 1 : -1;
-    for (let read = 0, pausesAt = ITEMS_PER_PIECE; read < last && found.length < count;) {
+    for (let read = 0, pausesAt = ITEMS_PER_SLICE; read < last && found.length < count;) {
       const index = from === 'left' ? read : this.length - 1 - read;
       const { page, first } = this.pageAt(index);
       for (let at = index - first; at >= 0 && at < page.length && read < last; at += step, read++) {
         if (page.equals(at, element)) found.push(first + at);
       }
       if (read < pausesAt) continue;
-      pausesAt = read + ITEMS_PER_PIECE;
+      pausesAt = read + ITEMS_PER_SLICE;
       yield;
     }
     return found.slice(0, count);

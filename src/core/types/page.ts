@@ -132,14 +132,14 @@ export class Page {
     return count;
   }
 
-  addToCount(index: number, more: number): void {
+  addToCount(index: number, delta: number): void {
     if (index !== this.pendingIndex && this.pendingCount !== 0) this.content = this.bytes;
     this.pendingIndex = index;
-    this.pendingCount += more;
+    this.pendingCount += delta;
   }
 
   numberAt(index: number): number {
-    return readNumber(this.content, this.itemAt(index) + COUNT_BYTES);
+    return readVarint(this.content, this.itemAt(index) + COUNT_BYTES);
   }
 
   firstAt(index: number): Uint8Array {
@@ -174,11 +174,11 @@ export class Page {
     if (item === undefined && index + count === length) for (let i = 0; i < count; i++) starts.pop();
     else if (item === undefined && index === 0) this.starts = starts.slice(count);
     else {
-      const added = item === undefined ? 0 : numberBytes(item.length) + item.length;
+      const added = item === undefined ? 0 : varintBytes(item.length) + item.length;
       const before = this.bytesBefore(index);
       const bytes = SLAB.take(before + added + this.sizeBytes - this.bytesBefore(index + count));
       copyPart(content, this.startOf(0), this.startOf(index), bytes, 0);
-      if (item !== undefined) copyPart(item, 0, item.length, bytes, writeNumber(bytes, before, item.length));
+      if (item !== undefined) copyPart(item, 0, item.length, bytes, writeVarint(bytes, before, item.length));
       copyPart(content, this.startOf(index + count), this.startOf(length), bytes, before + added);
       this.content = bytes;
       this.isOwn = true;
@@ -200,10 +200,10 @@ export class Page {
 
   /** Appends copies of the items. */
   push(items: readonly Uint8Array[]): void {
-    const bytes = SLAB.take(items.reduce((sum, { length }) => sum + numberBytes(length) + length, 0));
+    const bytes = SLAB.take(items.reduce((sum, { length }) => sum + varintBytes(length) + length, 0));
     let at = 0;
     for (const item of items) {
-      at = writeNumber(bytes, at, item.length);
+      at = writeVarint(bytes, at, item.length);
       copyPart(item, 0, item.length, bytes, at);
       at += item.length;
     }
@@ -224,11 +224,11 @@ export class Page {
   }
 
   private itemAt(index: number): number {
-    return behindNumber(this.content, this.startOf(index));
+    return skipVarint(this.content, this.startOf(index));
   }
 
   private firstStart(index: number): number {
-    return behindNumber(this.content, this.itemAt(index) + COUNT_BYTES);
+    return skipVarint(this.content, this.itemAt(index) + COUNT_BYTES);
   }
 
   /** Compares the bytes from `start` to the end of item `index` with `key`. */
@@ -256,9 +256,9 @@ export class Page {
 }
 
 export function encodeChild(count: number, number: number, first: Uint8Array): Uint8Array {
-  const bytes = SLAB.take(COUNT_BYTES + numberBytes(number) + first.length);
+  const bytes = SLAB.take(COUNT_BYTES + varintBytes(number) + first.length);
   writeInt32(bytes, 0, count);
-  bytes.set(first, writeNumber(bytes, COUNT_BYTES, number));
+  bytes.set(first, writeVarint(bytes, COUNT_BYTES, number));
   return bytes;
 }
 
@@ -270,15 +270,15 @@ export function shortestSeparator(lower: Uint8Array, upper: Uint8Array): Uint8Ar
 }
 
 export function encodeBranch(branch: Page): Uint8Array {
-  const bytes = SLAB.take(numberBytes(branch.implied) + branch.sizeBytes);
-  branch.writeTo(bytes, writeNumber(bytes, 0, branch.implied));
+  const bytes = SLAB.take(varintBytes(branch.implied) + branch.sizeBytes);
+  branch.writeTo(bytes, writeVarint(bytes, 0, branch.implied));
   return bytes;
 }
 
 /** @param count The number of elements below the branch. */
 export function decodeBranch(bytes: Uint8Array, count: number): Page {
-  const page = new Page(bytes, behindNumber(bytes, 0));
-  page.implied = readNumber(bytes, 0);
+  const page = new Page(bytes, skipVarint(bytes, 0));
+  page.implied = readVarint(bytes, 0);
   page.addToCount(page.implied, count - page.countBefore(page.length));
   return page;
 }
@@ -299,7 +299,7 @@ function startsIn(bytes: Uint8Array, from: number): number[] {
   for (let at = from; at < bytes.length;) {
     STARTS[count++] = at;
     const length = bytes[at] ?? 0;
-    at = length < 0x80 ? at + 1 + length : behindNumber(bytes, at) + readNumber(bytes, at);
+    at = length < 0x80 ? at + 1 + length : skipVarint(bytes, at) + readVarint(bytes, at);
   }
   STARTS[count++] = bytes.length;
   const starts = STARTS.slice(0, count);
@@ -312,20 +312,20 @@ export function writeInt32(bytes: Uint8Array, at: number, count: number): void {
 }
 
 /** Reads a varint without shifts, because a queue can go through more than 2^32 pages. */
-function readNumber(bytes: Uint8Array, start: number): number {
+function readVarint(bytes: Uint8Array, start: number): number {
   if ((bytes[start] ?? 0) < 0x80) return bytes[start] ?? 0;
   let value = 0;
-  for (let at = behindNumber(bytes, start) - 1; at >= start; at--) value = value * 0x80 + ((bytes[at] ?? 0) & 0x7f);
+  for (let at = skipVarint(bytes, start) - 1; at >= start; at--) value = value * 0x80 + ((bytes[at] ?? 0) & 0x7f);
   return value;
 }
 
-function behindNumber(bytes: Uint8Array, start: number): number {
+function skipVarint(bytes: Uint8Array, start: number): number {
   let at = start;
   while ((bytes[at] ?? 0) >= 0x80) at++;
   return at + 1;
 }
 
-export function writeNumber(bytes: Uint8Array, start: number, value: number): number {
+export function writeVarint(bytes: Uint8Array, start: number, value: number): number {
   let at = start;
   let rest = value;
   for (; rest >= 0x80; rest = Math.floor(rest / 0x80)) bytes[at++] = (rest % 0x80) | 0x80;
@@ -333,6 +333,6 @@ export function writeNumber(bytes: Uint8Array, start: number, value: number): nu
   return at + 1;
 }
 
-export function numberBytes(value: number): number {
-  return value < 0x80 ? 1 : 1 + numberBytes(Math.floor(value / 0x80));
+export function varintBytes(value: number): number {
+  return value < 0x80 ? 1 : 1 + varintBytes(Math.floor(value / 0x80));
 }

@@ -9,7 +9,7 @@
  * Encoded scores compare bytewise as the numbers do, because a double without its sign compares like an integer.
  */
 import { bytesEqual, ByteSlab, fromLatin1, toLatin1 } from '../../base/bytes.js';
-import { announced, finished, forEachPaced, ITEMS_PER_PIECE, mapPaced, type Paced } from '../../base/paced.js';
+import { announced, finished, forEachPaced, ITEMS_PER_SLICE, mapPaced, type Paced } from '../../base/paced.js';
 import { PackedStrings } from '../../base/packed-strings.js';
 import type { Field } from '../store/collections/fields.js';
 import type { CollectionFields, Keyspace, OpenCollection } from '../store/keyspace.js';
@@ -170,18 +170,18 @@ export class SortedSet implements OpenCollection {
   /** Works like `members` for a range that needs no pause, and otherwise returns undefined. */
   tryPacked(from: number, to: number): PackedStrings | undefined {
     const found = new PackedStrings(SCORE_BYTES);
-    return to - from <= ITEMS_PER_PIECE && this.tree.collect(from, to, found) ? found : undefined;
+    return to - from <= ITEMS_PER_SLICE && this.tree.collect(from, to, found) ? found : undefined;
   }
 
   rankOf(scored: ScoredMember): number {
     return this.tree.rankOf(elementOf(scored));
   }
 
-  /** Returns the number of members with a lower score or, with `andThis`, a lower or equal score. */
-  rankOfScore(score: number, andThis: boolean): number {
+  /** Returns the number of members with a lower score or, with `isInclusive`, a lower or equal score. */
+  rankOfScore(score: number, isInclusive: boolean): number {
     const bytes = scoreBytes(score);
     // All members with this score sort before the next higher encoding.
-    for (let at = SCORE_BYTES - 1, carries = andThis; carries; at--) {
+    for (let at = SCORE_BYTES - 1, carries = isInclusive; carries; at--) {
       bytes[at] = (bytes[at] ?? 0) + 1;
       carries = bytes[at] === 0;
     }
@@ -228,9 +228,9 @@ export class SortedSet implements OpenCollection {
     // The form of the set is settled once it has outgrown one page.
     for (let next = members[0]; next !== undefined && this.tree.isOnePage; next = members[++at])
       this.put(next, undefined);
-    for (; at < members.length; at += ITEMS_PER_PIECE) {
-      this.appendAll(members.slice(at, at + ITEMS_PER_PIECE).map(elementOf));
-      if (at + ITEMS_PER_PIECE <= members.length) yield;
+    for (; at < members.length; at += ITEMS_PER_SLICE) {
+      this.appendAll(members.slice(at, at + ITEMS_PER_SLICE).map(elementOf));
+      if (at + ITEMS_PER_SLICE <= members.length) yield;
     }
   }
 
@@ -238,7 +238,7 @@ export class SortedSet implements OpenCollection {
    * Works like `fill`, for a set that replaces one which was not compact. It is not compact either, because a scan may
    * be in progress.
    */
-  *refill(members: readonly ScoredMember[]): Paced<void> {
+  *rebuild(members: readonly ScoredMember[]): Paced<void> {
     if (this.fields.allowsCompactTrees) this.tree.convertTo('separated');
     yield* this.fill(members);
   }

@@ -76,7 +76,7 @@ export class Consumers {
     if (known !== undefined || this.directory.count === 0) return known;
     const record = this.records.get(toLatin1(name));
     if (record === undefined) return undefined;
-    const consumer = this.remember(decodeConsumer(new ByteReader(record)));
+    const consumer = this.cache(decodeConsumer(new ByteReader(record)));
     this.stored.set(consumer, record);
     return consumer;
   }
@@ -84,7 +84,7 @@ export class Consumers {
   findOrCreate(name: Uint8Array, nowMs: number): Consumer {
     let consumer = this.find(name);
     if (consumer === undefined) {
-      consumer = this.remember({ number: this.nextNumber++, name, seenMs: nowMs, activeMs: 0, pending: 0 });
+      consumer = this.cache({ number: this.nextNumber++, name, seenMs: nowMs, activeMs: 0, pending: 0 });
       this.inline.add(consumer);
     }
     if (this.writesRecords) this.moveInlineToRecords();
@@ -135,7 +135,7 @@ export class Consumers {
   /** Reads the end of the group's state field: next number(varint) consumer*. */
   decodeInline(reader: ByteReader): void {
     this.nextNumber = reader.varint();
-    while (reader.remaining > 0) this.inline.add(this.remember(decodeConsumer(reader)));
+    while (reader.remaining > 0) this.inline.add(this.cache(decodeConsumer(reader)));
   }
 
   /**
@@ -162,7 +162,7 @@ export class Consumers {
     }
   }
 
-  private remember(consumer: Consumer): Consumer {
+  private cache(consumer: Consumer): Consumer {
     this.byName.set(toLatin1(consumer.name), consumer);
     this.byNumber.set(consumer.number, consumer);
     return consumer;

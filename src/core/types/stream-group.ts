@@ -59,7 +59,7 @@ interface GroupDeps {
 
 const ID_BYTES = 16;
 /** The number of pending entries read at a time, and changed between two pauses. */
-const STRETCH = 256;
+const BATCH_SIZE = 256;
 
 export class Group {
   /** The ID of the last entry that was delivered. */
@@ -101,7 +101,7 @@ export class Group {
     if (element !== undefined) this.removeAt(rank, element);
     this.insertPending(rank, entry);
     if (this.deps.writesIndex) this.deps.index.add(indexKey(entry.consumer, entry.id));
-    if (++this.changes % STRETCH === 0) yield;
+    if (++this.changes % BATCH_SIZE === 0) yield;
   }
 
   /** Fills a new group, in ID order. `appendToIndex` must follow for every entry. */
@@ -128,7 +128,7 @@ export class Group {
     const { rank, element } = this.locate(id);
     if (element === undefined) return false;
     this.removeAt(rank, element);
-    if (++this.changes % STRETCH === 0) yield;
+    if (++this.changes % BATCH_SIZE === 0) yield;
     return true;
   }
 
@@ -169,9 +169,13 @@ export class Group {
     const found: Pending[] = [];
     let rank = usesIndex ? index.rankOf(indexKey(consumer, from)) : pending.rankOf(idBytes(from));
     // The first stretch is no longer than the result, which is enough unless a filter drops entries.
-    for (let length = Math.min(count, STRETCH); rank < end && found.length < count; rank += length, length = STRETCH) {
-      const behind = Math.min(end, rank + length);
-      const elements = yield* usesIndex ? this.indexedElements(rank, behind) : pending.slice(rank, behind);
+    for (
+      let length = Math.min(count, BATCH_SIZE);
+      rank < end && found.length < count;
+      rank += length, length = BATCH_SIZE
+    ) {
+      const batchEnd = Math.min(end, rank + length);
+      const elements = yield* usesIndex ? this.indexedElements(rank, batchEnd) : pending.slice(rank, batchEnd);
       for (const element of elements) {
         const [number, deliveredMs, deliveries] = this.deliveryOf(element);
         if (to < MAX_ID && idIn(element) > to) return found;
@@ -201,7 +205,7 @@ export class Group {
   *removeConsumer(consumer: Consumer): Paced<number> {
     const { pending } = consumer;
     for (let from = 0n; consumer.pending > 0;) {
-      const own = yield* this.findPending({ consumer, from, count: Math.min(consumer.pending, STRETCH) });
+      const own = yield* this.findPending({ consumer, from, count: Math.min(consumer.pending, BATCH_SIZE) });
       if (own.length === 0) break;
       for (const { id } of own) yield* this.settle(id);
       from = own.at(-1)?.id ?? from;
@@ -267,8 +271,8 @@ export class Group {
     consumer.pending--;
     if (isBareId(element)) fields.delete(this.deliveryName(element));
     else {
-      const indexPlace = index.rankOf(indexKey(consumer, id));
-      index.removeAt(indexPlace);
+      const indexRank = index.rankOf(indexKey(consumer, id));
+      index.removeAt(indexRank);
     }
     pending.removeAt(rank);
   }

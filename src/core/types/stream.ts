@@ -11,7 +11,7 @@
 import { ByteReader } from '../../base/byte-reader.js';
 import { ByteWriter } from '../../base/byte-writer.js';
 import { bytesEqual, ByteSlab, EMPTY_BYTES, toLatin1 } from '../../base/bytes.js';
-import { announce, ITEMS_PER_PIECE, mapPaced, type Paced } from '../../base/paced.js';
+import { announce, ITEMS_PER_SLICE, mapPaced, type Paced } from '../../base/paced.js';
 import { STATE_FIELD } from '../store/collections/bucket-tables.js';
 import type { CollectionFields, Keyspace, OpenCollection } from '../store/keyspace.js';
 import { CountedBTree, ONE_PAGE_BYTES, SEQUENCE_PAGE_BYTES } from './counted-btree.js';
@@ -126,9 +126,9 @@ export class Stream implements OpenCollection {
   *range(from: bigint, to: bigint, count = Infinity, isReversed = false): Paced<Entry[]> {
     const first = this.rankOf(from);
     const end = to >= MAX_ID ? this.length : this.rankOf(to + 1n);
-    const [begin, behind] = isReversed ? [Math.max(first, end - count), end] : [first, Math.min(end, first + count)];
-    yield* announce(behind - begin);
-    const entries = yield* mapPaced(yield* this.tree.slice(begin, behind), entryIn);
+    const [begin, endRank] = isReversed ? [Math.max(first, end - count), end] : [first, Math.min(end, first + count)];
+    yield* announce(endRank - begin);
+    const entries = yield* mapPaced(yield* this.tree.slice(begin, endRank), entryIn);
     return isReversed ? entries.reverse() : entries;
   }
 
@@ -146,7 +146,7 @@ export class Stream implements OpenCollection {
         entries.push(entryIn(element));
         bytes += element.length;
         if (bytes >= maxBytes) return entries;
-        if (entries.length % ITEMS_PER_PIECE === 0) yield;
+        if (entries.length % ITEMS_PER_SLICE === 0) yield;
       }
     }
     return entries;

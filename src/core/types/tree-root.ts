@@ -10,7 +10,7 @@
 import { ByteReader } from '../../base/byte-reader.js';
 import { ByteSlab, EMPTY_BYTES, fromLatin1 } from '../../base/bytes.js';
 import { ROOT_FIELD } from '../store/collections/bucket-tables.js';
-import { numberBytes, Page, writeInt32, writeNumber } from './page.js';
+import { varintBytes, Page, writeInt32, writeVarint } from './page.js';
 
 /**
  * The forms, whose indexes are stored.
@@ -78,15 +78,15 @@ export class TreeRoot {
   encode(page: Page): Uint8Array {
     const { count, nextNumber, form, buffer } = this;
     const buffered = 2 * (buffer?.sizeBytes ?? 0) + (this.isBufferLeft ? 1 : 0);
-    const endsBytes = form === 'deque' ? 8 + numberBytes(buffered) + (buffered >> 1) : 0;
-    const bytes = SLAB.take(numberBytes(count) + 1 + numberBytes(nextNumber) + endsBytes + page.sizeBytes);
-    let at = writeNumber(bytes, 0, count);
+    const endsBytes = form === 'deque' ? 8 + varintBytes(buffered) + (buffered >> 1) : 0;
+    const bytes = SLAB.take(varintBytes(count) + 1 + varintBytes(nextNumber) + endsBytes + page.sizeBytes);
+    let at = writeVarint(bytes, 0, count);
     bytes[at++] = FORMS.indexOf(form) * HEIGHTS + this.height;
-    at = writeNumber(bytes, at, nextNumber);
+    at = writeVarint(bytes, at, nextNumber);
     if (form === 'deque') {
       writeInt32(bytes, at, this.firstLeaf);
       writeInt32(bytes, at + 4, this.lastLeaf);
-      const bufferAt = writeNumber(bytes, at + 8, buffered);
+      const bufferAt = writeVarint(bytes, at + 8, buffered);
       buffer?.writeTo(bytes, bufferAt);
     }
     page.writeTo(bytes, at + endsBytes);

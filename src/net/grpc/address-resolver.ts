@@ -13,7 +13,7 @@ import { hostNames } from '../link/host-names.js';
 
 const SCHEME = 'dcache';
 /** The time that an established connection gets to close gracefully. */
-const LEAVE_MS = 200;
+const CLOSE_GRACE_MS = 200;
 
 type Target = experimental.GrpcUri;
 
@@ -45,7 +45,7 @@ class AddressResolver implements experimental.Resolver {
     const { sockets } = this;
     this.sockets = undefined;
     // A pending connection keeps the process alive until then, but the timer does not.
-    if (sockets !== undefined) setTimeout(() => sockets.abort(), LEAVE_MS).unref();
+    if (sockets !== undefined) setTimeout(() => sockets.abort(), CLOSE_GRACE_MS).unref();
   }
 
   /** Passes the resolved endpoints to the listener. Never rejects. */

@@ -49,63 +49,63 @@ export function channelOptions(maxMessageBytes: number): ChannelOptions {
 }
 
 export function openChannel(address: string, maxMessageBytes: number, dialer: Dialer = PLAIN): Client {
-  const obstacle = { reason: '' };
+  const failure = { reason: '' };
   const client = new Client(
     targetOf(address),
-    credentialsOf(dialer, address, obstacle),
+    credentialsOf(dialer, address, failure),
     channelOptions(maxMessageBytes),
   );
-  obstacles.set(client, obstacle);
+  connectFailures.set(client, failure);
   return client;
 }
 
-const WANTS_TLS =
+const TLS_REQUIRED_HINT =
   'it closes connections without a response, as a port that requires TLS does: specify the CA of the nodes ' +
   'with --tls-ca FILE or the option `tls`';
 
 /** The most recent reason why each channel of this process failed to connect. */
-const obstacles = new WeakMap<Client, { reason: string }>();
+const connectFailures = new WeakMap<Client, { reason: string }>();
 
 /**
  * Creates credentials with which grpc-js opens the connection and `dialer` secures it. The dialer knows which
  * certificate to present, and which nodes do not speak TLS yet.
  */
-function credentialsOf(dialer: Dialer, address: string, obstacle: { reason: string }): ChannelCredentials {
+function credentialsOf(dialer: Dialer, address: string, failure: { reason: string }): ChannelCredentials {
   const own = credentials.createInsecure();
   const { host = '', port = 0 } = parseAddress(address) ?? {};
   const { callHeaders = {} } = dialer;
-  const ofCalls = credentials.createFromMetadataGenerator((_, done) =>
+  const callCredentials = credentials.createFromMetadataGenerator((_, done) =>
     done(null, Metadata.fromHttp2Headers(callHeaders)),
   );
   const connector: ReturnType<ChannelCredentials['_createSecureConnector']> = {
     connect: async (socket) => {
       socket.once('close', () => {
-        if (socket.bytesRead === 0) obstacle.reason = WANTS_TLS;
+        if (socket.bytesRead === 0) failure.reason = TLS_REQUIRED_HINT;
       });
-      const safe = await dialer.secure(socket, host, port, ['h2']).catch((error: unknown) => {
-        obstacle.reason = `the TLS handshake failed: ${reasonOf(error)}`;
+      const secured = await dialer.secure(socket, host, port, ['h2']).catch((error: unknown) => {
+        failure.reason = `the TLS handshake failed: ${reasonOf(error)}`;
         throw error;
       });
-      if (safe !== socket) {
+      if (secured !== socket) {
         const onEnded = (): void => {
-          if (safe.bytesRead === 0) obstacle.reason = whyRefused(dialer);
+          if (secured.bytesRead === 0) failure.reason = refusalReason(dialer);
         };
         // An error is emitted before the connection closes.
-        safe.once('error', onEnded).once('close', onEnded);
+        secured.once('error', onEnded).once('close', onEnded);
       }
-      return { socket: safe, secure: safe !== socket };
+      return { socket: secured, secure: secured !== socket };
     },
     waitForReady: () => Promise.resolve(),
-    getCallCredentials: () => (dialer.callHeaders === undefined ? credentials.createEmpty() : ofCalls),
+    getCallCredentials: () => (dialer.callHeaders === undefined ? credentials.createEmpty() : callCredentials),
     destroy: () => undefined,
   };
   return Object.assign(own, { _createSecureConnector: () => connector, _equals: (other: object) => other === own });
 }
 
 /** Explains a connection that was secured and then closed without any data. */
-function whyRefused({ flaw }: Dialer): string {
-  if (flaw === undefined) return 'it rejects this client; its log has the reason';
-  return `it rejects the client certificate, which ${flaw}`;
+function refusalReason({ certificateProblem }: Dialer): string {
+  if (certificateProblem === undefined) return 'it rejects this client; its log has the reason';
+  return `it rejects the client certificate, which ${certificateProblem}`;
 }
 
 /** @param side Whether clients or nodes connect to the server, which determines the keepalive timeout. */
@@ -120,15 +120,15 @@ export function createGrpcServer(maxMessageBytes: number, side: 'clients' | 'nod
 /**
  * A connection attempt that was neither refused nor answered. A busy node and a vanished machine both look like this.
  */
-export class SilentAddress extends DcacheError {
+export class UnresponsiveAddress extends DcacheError {
   constructor(address: string, timeoutMs: number) {
     super('UNREACHABLE', `no node responded at ${address} within ${timeoutMs} ms`);
   }
 }
 
 /** Returns why a channel has no connection, if more is known than that the peer does not respond. */
-export function whyUnsafe(client: Client, address: string): UnsafeAddress | undefined {
-  const reason = obstacles.get(client)?.reason ?? '';
+export function unsafeErrorOf(client: Client, address: string): UnsafeAddress | undefined {
+  const reason = connectFailures.get(client)?.reason ?? '';
   return reason === '' ? undefined : new UnsafeAddress(address, reason);
 }
 
@@ -151,7 +151,7 @@ export function waitUntilReady(client: Client, address: string, timeoutMs: numbe
       timer = setTimeout(() => {
         const lateMs = nowMs() - dueMs;
         if (lateMs > BUSY_MS) wait(Math.min(lateMs, timeoutMs));
-        else end(new SilentAddress(address, timeoutMs));
+        else end(new UnresponsiveAddress(address, timeoutMs));
       }, ms);
     };
     const check = (): void => {
@@ -159,7 +159,7 @@ export function waitUntilReady(client: Client, address: string, timeoutMs: numbe
       const state = channel.getConnectivityState(true);
       if (state === connectivityState.READY) end();
       else if (state === connectivityState.TRANSIENT_FAILURE || state === connectivityState.SHUTDOWN)
-        end(whyUnsafe(client, address) ?? new DcacheError('UNREACHABLE', `no node is reachable at ${address}`));
+        end(unsafeErrorOf(client, address) ?? new DcacheError('UNREACHABLE', `no node is reachable at ${address}`));
       else channel.watchConnectivityState(state, Infinity, check);
     };
     wait(timeoutMs);

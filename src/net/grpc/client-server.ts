@@ -171,7 +171,7 @@ export class ClientServer {
             // The status can be queried even without a leader.
             const isAsked = this.service.access.isKnown || role !== 'read';
             const authContext = isAsked ? await this.authContextOf(call) : undefined;
-            authContext?.may(role);
+            authContext?.requireRole(role);
             return work(call.request, authContext);
           }),
         );
@@ -249,7 +249,7 @@ export class ClientServer {
         Promise.resolve({ killed: admin.killScripts(functions ? 'function' : 'script') }),
       ),
       capture: cluster('capture', 'admin', (request: CaptureRequest, authContext) => {
-        authContext?.mayBackUp();
+        authContext?.requireBackupAccess();
         const step = CAPTURE_STEPS.find((known) => known === request.step);
         if (step === undefined)
           throw new DcacheError('INVALID_ARGUMENT', `a capture has the steps ${CAPTURE_STEPS.join(', ')}`);
@@ -257,7 +257,7 @@ export class ClientServer {
       }),
       scrub: (call: ServerWritableStream<ScrubRequest, ScrubResponse>) => {
         this.admit(call, (authContext) => {
-          authContext.may('admin');
+          authContext.requireRole('admin');
           serveScrub(admin, call);
         });
       },
@@ -266,7 +266,7 @@ export class ClientServer {
 
   get clients(): readonly Connected[] {
     return [...this.sessions]
-      .filter(({ isOfClient }) => isOfClient)
+      .filter(({ isClientSession }) => isClientSession)
       .map(({ authContext }) => ({
         from: authContext.from,
         protocol: 'gRPC',

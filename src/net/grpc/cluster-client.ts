@@ -13,7 +13,7 @@ import type { SettingChanges } from '../../service/live-settings.js';
 import type { NodeActivity } from '../../service/reports/activity/node-activity.js';
 import type { ClusterReport, NodeReport } from '../../service/reports/cluster-report.js';
 import type { Dialer } from '../security/dialer.js';
-import { openChannel, waitUntilReady, whyUnsafe } from './channel.js';
+import { openChannel, waitUntilReady, unsafeErrorOf } from './channel.js';
 import { ClusterDefinition } from './generated/dcache/v1/cluster.js';
 import { serviceDefinition } from './service-definition.js';
 import { callUnary } from './unary.js';
@@ -245,7 +245,7 @@ async function withChannel<T>(
   try {
     return await call(client);
   } catch (error) {
-    if (error instanceof DcacheError && error.code === 'UNREACHABLE') throw whyUnsafe(client, address) ?? error;
+    if (error instanceof DcacheError && error.code === 'UNREACHABLE') throw unsafeErrorOf(client, address) ?? error;
     throw error;
   } finally {
     client.close();

@@ -12,7 +12,7 @@ export interface ClusterPin {
   accepts(clusterId: string): boolean;
 }
 
-export class FirstCluster implements ClusterPin {
+export class FirstClusterPin implements ClusterPin {
   id = '';
 
   accepts(clusterId: string): boolean {

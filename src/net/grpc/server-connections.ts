@@ -18,13 +18,13 @@ import { parseAddress } from '../../base/address.js';
 import { DcacheError } from '../../base/errors.js';
 import { UNAUTHENTICATED_IDENTITY, type Identity } from '../../service/access.js';
 import { AcceptedSockets } from '../link/accepted-sockets.js';
-import { MARK } from '../link/frame.js';
+import { MAGIC } from '../link/frame.js';
 import { listenError } from '../link/listen.js';
 import { OPEN_PORT, type OnConnection, type PortGuard } from '../security/port-guard.js';
 import { widenConnectionWindows } from './session/session-server.js';
 
 /** How long idle connections may take to exchange GOAWAY, and then to close. */
-const GOODBYE_MS = 200;
+const GOAWAY_MS = 200;
 
 class ServerConnections {
   private readonly listeners: NetServer[] = [];
@@ -52,7 +52,7 @@ class ServerConnections {
         ? inject
         : (socket, identity) => {
             onFirstByte(socket, (byte) => {
-              if (byte !== MARK) return inject(socket, identity);
+              if (byte !== MAGIC) return inject(socket, identity);
               this.begin(socket);
               onLink(socket, identity);
             });
@@ -101,7 +101,7 @@ class ServerConnections {
     for (const listener of this.listeners.splice(0)) listener.close();
   }
 
-  cutOff(): void {
+  disconnect(): void {
     for (const session of this.sessions) session.destroy(undefined, constants.NGHTTP2_CANCEL);
   }
 
@@ -110,7 +110,7 @@ class ServerConnections {
    * learn of it.
    */
   endSockets(): Promise<void> {
-    return this.sockets.end(GOODBYE_MS);
+    return this.sockets.end(GOAWAY_MS);
   }
 
   private watch(http2: EventEmitter): void {
@@ -175,10 +175,10 @@ export function identityOf(server: Server, call: { getPeer(): string }): Identit
 }
 
 /** Closes the server and its connections immediately, without notifying peers. */
-export function hangUpGrpcServer(server: Server): void {
+export function abortGrpcServer(server: Server): void {
   const open = connections.get(server);
   open?.stopListening();
-  open?.cutOff();
+  open?.disconnect();
 }
 
 /** Lets calls in flight finish for up to `graceMs`, then aborts them. No connection remains afterwards. */
@@ -188,13 +188,13 @@ export async function closeGrpcServer(server: Server, graceMs: number): Promise<
   let timer: NodeJS.Timeout | undefined;
   await new Promise<void>((resolve) => {
     const end = (): void => {
-      open?.cutOff();
+      open?.disconnect();
       server.forceShutdown();
       resolve(); // `tryShutdown` does not always call back after a forced shutdown.
     };
     server.tryShutdown(() => resolve());
     if (isIdle === false) end();
-    else timer = setTimeout(end, isIdle === undefined ? graceMs : GOODBYE_MS);
+    else timer = setTimeout(end, isIdle === undefined ? graceMs : GOAWAY_MS);
   });
   clearTimeout(timer);
   await open?.endSockets();

@@ -28,7 +28,7 @@ export function fromGrpcError(error: unknown, peer: string): DcacheError {
   if (!isServiceError(error)) return asDcacheError(error);
   const sent = error.metadata?.get(CODE_KEY)[0];
   if (typeof sent === 'string' && isErrorCode(sent)) return new DcacheError(sent, error.details, { cause: error });
-  const [code, message] = meaningOf(error.code, peer, error.details);
+  const [code, message] = interpretStatus(error.code, peer, error.details);
   return new DcacheError(code, message, { cause: error });
 }
 
@@ -46,16 +46,16 @@ export function wasStreamRefused(error: unknown): boolean {
  * Converts the failure of a state-changing call that was sent. gRPC reports UNAVAILABLE both when it cannot connect and
  * when a connection breaks during a call, but in the second case the call may have taken effect.
  */
-export function lostChange(error: unknown, peer: string): DcacheError {
+export function unknownOutcomeError(error: unknown, peer: string): DcacheError {
   const failure = fromGrpcError(error, peer);
-  const isOwnWord = isServiceError(error) && error.metadata?.get(CODE_KEY).length > 0;
-  if (failure.code !== 'UNREACHABLE' || isOwnWord || wasStreamRefused(error)) return failure;
+  const hasDcacheCode = isServiceError(error) && error.metadata?.get(CODE_KEY).length > 0;
+  if (failure.code !== 'UNREACHABLE' || hasDcacheCode || wasStreamRefused(error)) return failure;
   const message = `${failure.message} while it was in flight; it may or may not have been applied`;
   return new DcacheError('OUTCOME_UNKNOWN', message, { cause: error });
 }
 
 /** Interprets a status that came from gRPC itself rather than from a dcache node. */
-function meaningOf(grpcCode: status, peer: string, details: string): readonly [ErrorCode, string] {
+function interpretStatus(grpcCode: status, peer: string, details: string): readonly [ErrorCode, string] {
   if (grpcCode === status.UNAVAILABLE) return ['UNREACHABLE', `${peer} is unreachable (${details})`];
   if (grpcCode === status.DEADLINE_EXCEEDED) {
     return ['DEADLINE_EXCEEDED', `${peer} did not reply in time; the outcome is unknown`];

@@ -1,6 +1,6 @@
 /** Wraps a unary call in a promise, with a deadline and errors from the error table. */
 import { Metadata, type Client, type MethodDefinition } from '@grpc/grpc-js';
-import { fromGrpcError, lostChange } from './status.js';
+import { fromGrpcError, unknownOutcomeError } from './status.js';
 
 /**
  * Makes a unary call. Rejects with a DcacheError.
@@ -24,7 +24,10 @@ export function callUnary<Request, Response>(
       { deadline: Date.now() + options.timeoutMs },
       (error, response) => {
         if (response !== undefined && error === null) resolve(response);
-        else reject(options.changes === true ? lostChange(error, options.peer) : fromGrpcError(error, options.peer));
+        else
+          reject(
+            options.changes === true ? unknownOutcomeError(error, options.peer) : fromGrpcError(error, options.peer),
+          );
       },
     );
   });

@@ -13,7 +13,7 @@ import type { Role } from '../../core/cluster/users/users.js';
 import {
   type Access,
   type Identity,
-  NO_USERS_YET,
+  NO_USERS_ERROR,
   UNAUTHENTICATED_IDENTITY,
   notCaughtUp,
   type AuthContext,
@@ -87,7 +87,7 @@ function healthReply(health: Health): Reply {
   return json(503, { status: 'not ready', reason: health.reason, ...details });
 }
 
-interface Asked {
+interface RouteRequest {
   readonly query: URLSearchParams;
   readonly question: HttpQuery;
   readonly authContext: AuthContext | undefined;
@@ -98,7 +98,7 @@ interface Route {
   readonly needs: Role | undefined;
   /** Set if the route takes its query in the request body. */
   readonly method?: 'POST';
-  readonly answer: (options: HttpServerOptions, asked: Asked) => Reply | Promise<Reply>;
+  readonly answer: (options: HttpServerOptions, request: RouteRequest) => Reply | Promise<Reply>;
 }
 
 export const ROUTES: Readonly<Record<string, Route>> = {
@@ -175,7 +175,7 @@ async function reply(request: IncomingMessage, options: HttpServerOptions): Prom
   if (route.method === undefined)
     return route.answer(options, { query: new URLSearchParams(query), question: {}, authContext });
   const isOpen = options.access?.isOpen !== false;
-  if (isOpen && options.showsKeysToUsersOnly === true) return json(403, { error: NO_USERS_YET });
+  if (isOpen && options.showsKeysToUsersOnly === true) return json(403, { error: NO_USERS_ERROR });
   if (isOpen && !isOwnName(request.headers.host, options.hostNames ?? [])) {
     const remedy = 'use its IP address, or create users (dcache user set)';
     return json(403, {
@@ -203,7 +203,7 @@ async function admit(
     const { authorization } = headers;
     const identity = identities.get(socket) ?? UNAUTHENTICATED_IDENTITY;
     const authContext = await authContextWith(access, { authorization, identity, from: socket.remoteAddress ?? '' });
-    authContext.may(needs);
+    authContext.requireRole(needs);
     return authContext;
   } catch (error) {
     const { code, message } = asDcacheError(error);

@@ -20,10 +20,12 @@ export interface PageFile {
   readonly policy: string;
 }
 
-const FOLDER = new URL('../../../bundle/page/', import.meta.url);
+const PAGE_DIR = new URL('../../../bundle/page/', import.meta.url);
 
 export function pageFile({ name, title, body, asks }: PageDeps): PageFile {
-  const [script, style] = ['js', 'css'].map((type) => readFileSync(new URL(`${name}.${type}`, FOLDER), 'utf8').trim());
+  const [script, style] = ['js', 'css'].map((type) =>
+    readFileSync(new URL(`${name}.${type}`, PAGE_DIR), 'utf8').trim(),
+  );
   const hash = createHash('sha256')
     .update(script ?? '')
     .digest('base64');

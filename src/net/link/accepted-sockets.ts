@@ -19,11 +19,11 @@ export class AcceptedSockets {
    * has stopped accepting.
    */
   async end(graceMs: number): Promise<void> {
-    const ended = [...this.open].map((socket) => new Promise((resolve) => socket.once('close', resolve)));
+    const closed = [...this.open].map((socket) => new Promise((resolve) => socket.once('close', resolve)));
     const timer = setTimeout(() => {
       for (const socket of this.open) socket.destroy();
     }, graceMs);
-    await Promise.all(ended);
+    await Promise.all(closed);
     clearTimeout(timer);
   }
 }

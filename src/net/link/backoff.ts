@@ -2,8 +2,8 @@
 import type { Scheduler } from '../../base/scheduling/scheduler.js';
 
 export interface BackoffRange {
-  readonly firstPauseMs: number;
-  readonly longestPauseMs: number;
+  readonly initialDelayMs: number;
+  readonly maxDelayMs: number;
 }
 
 /** A delay that doubles with each use. */
@@ -14,21 +14,21 @@ export class Backoff {
 
   constructor(range: BackoffRange) {
     this.range = range;
-    this.delayMs = range.firstPauseMs;
+    this.delayMs = range.initialDelayMs;
   }
 
-  get isAtLongest(): boolean {
-    return this.delayMs >= this.range.longestPauseMs;
+  get isAtMax(): boolean {
+    return this.delayMs >= this.range.maxDelayMs;
   }
 
   next(): number {
     const { delayMs } = this;
-    this.delayMs = Math.min(this.range.longestPauseMs, 2 * delayMs);
+    this.delayMs = Math.min(this.range.maxDelayMs, 2 * delayMs);
     return delayMs;
   }
 
   reset(): void {
-    this.delayMs = this.range.firstPauseMs;
+    this.delayMs = this.range.initialDelayMs;
   }
 }
 
@@ -59,7 +59,7 @@ export class Reconnector extends Backoff {
   onPeerSeen(incarnation: number): void {
     const { lastSeen } = this;
     const atMs = this.scheduler.nowMs();
-    if (lastSeen?.incarnation === incarnation && atMs - lastSeen.atMs < this.range.longestPauseMs) return;
+    if (lastSeen?.incarnation === incarnation && atMs - lastSeen.atMs < this.range.maxDelayMs) return;
     this.lastSeen = { incarnation, atMs };
     this.reset();
     if (this.cancelTimer !== undefined) this.dialNow();

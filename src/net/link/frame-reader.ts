@@ -11,7 +11,7 @@ const INBOX_BYTES = 64 * 1024;
 const MIN_DIRECT_BYTES = 16 * 1024;
 /** The slab size. Payloads of up to a quarter of it share a slab. */
 const SLAB_BYTES = 64 * 1024;
-const LARGEST_REUSED_BYTES = 1024 * 1024;
+const MAX_REUSED_BYTES = 1024 * 1024;
 /**
  * Reusable buffers are at most this much longer than needed, because payloads with segments of the same length differ
  * slightly in size.
@@ -81,7 +81,7 @@ export class FrameReader {
   take(piece: Uint8Array, end = piece.length): Frame[] {
     const frames: Frame[] = [];
     this.lent = undefined;
-    this.slabKept = this.slabUsed - this.begunInSlab;
+    this.slabKept = this.slabUsed - this.partialSlabBytes;
     let at = 0;
     for (;;) {
       if (this.header === undefined) {
@@ -110,22 +110,22 @@ export class FrameReader {
     this.spare = this.lent ?? this.spare;
     this.lent = undefined;
     // The next frame may begin after them.
-    if (this.begunInSlab === 0) this.slabUsed = this.slabKept;
+    if (this.partialSlabBytes === 0) this.slabUsed = this.slabKept;
   }
 
   /** The number of bytes at the end of the slab's used part that the incomplete frame occupies. */
-  private get begunInSlab(): number {
+  private get partialSlabBytes(): number {
     return this.payload !== undefined && this.payload.length <= SLAB_BYTES / 4 ? this.payload.length : 0;
   }
 
   /** @returns a buffer of exactly that size, aligned to 8 bytes. The receiver owns it until it is given back. */
   private memoryFor(bytes: number): Uint8Array {
     if (bytes <= SLAB_BYTES / 4) return this.partOfSlab(bytes);
-    if (bytes > LARGEST_REUSED_BYTES) return Buffer.allocUnsafeSlow(bytes);
+    if (bytes > MAX_REUSED_BYTES) return Buffer.allocUnsafeSlow(bytes);
     const { spare } = this;
-    const isFit = spare !== undefined && spare.length >= bytes && spare.length * (1 - MAX_WASTE) <= bytes;
-    const memory = isFit ? spare : Buffer.allocUnsafeSlow(Math.ceil(bytes / REUSED_UNIT_BYTES) * REUSED_UNIT_BYTES);
-    if (isFit) this.spare = undefined;
+    const fits = spare !== undefined && spare.length >= bytes && spare.length * (1 - MAX_WASTE) <= bytes;
+    const memory = fits ? spare : Buffer.allocUnsafeSlow(Math.ceil(bytes / REUSED_UNIT_BYTES) * REUSED_UNIT_BYTES);
+    if (fits) this.spare = undefined;
     this.memory = memory;
     return memory.subarray(0, bytes);
   }

@@ -22,7 +22,7 @@ export const FRAME_HEADER_BYTES = 16;
 export const PAYLOAD_UNIT_BYTES = 8;
 
 /** The first byte of a frame. Neither HTTP/2 nor TLS, which share ports with these frames, starts with it. */
-export const MARK = 0xdc;
+export const MAGIC = 0xdc;
 /**
  * The frame types, whose indexes are their numbers on the wire. Those from `forwarding` on belong to forwarding links
  * (links/forwarding/), and are sent only to nodes that have announced support, because older nodes know none of them.
@@ -90,7 +90,7 @@ export function readPayload<Content>(payload: Uint8Array, read: (reader: ByteRea
 }
 
 /** Decodes a zero-terminated list whose items each begin with a positive id or kind. Throws LinkFault on invalid input. */
-export function itemsIn<Item>(payload: Uint8Array, read: (reader: ByteReader, tag: number) => Item): Item[] {
+export function decodeItems<Item>(payload: Uint8Array, read: (reader: ByteReader, tag: number) => Item): Item[] {
   return readPayload(payload, (reader) => {
     const items: Item[] = [];
     for (let tag = reader.varint(); tag !== 0; tag = reader.varint()) items.push(read(reader, tag));
@@ -102,7 +102,7 @@ export function itemsIn<Item>(payload: Uint8Array, read: (reader: ByteReader, ta
 export function sealFrame(type: FrameType, frame: Uint8Array): void {
   const payloadBytes = frame.length - FRAME_HEADER_BYTES;
   assert(payloadBytes % PAYLOAD_UNIT_BYTES === 0, 'payloads are padded');
-  frame[0] = MARK;
+  frame[0] = MAGIC;
   frame[1] = DATA_LINK_VERSION;
   frame[2] = TYPES.indexOf(type);
   frame[3] = 0;
@@ -123,7 +123,7 @@ export function emptyFrame(type: FrameType): Uint8Array {
  * @throws LinkFault if the bytes are not a valid header, or the payload exceeds the limit.
  */
 export function readHeader(header: Uint8Array, maxPayloadBytes: number): FrameHeader {
-  if (header[0] !== MARK) throw new LinkFault('garbage', 'the received data is not a data link frame');
+  if (header[0] !== MAGIC) throw new LinkFault('garbage', 'the received data is not a data link frame');
   if (wordAt(header, 12) !== checksumOf(header, 0, 12)) {
     throw new LinkFault('checksum', 'the checksum of a header is wrong');
   }

@@ -142,7 +142,7 @@ export function readClientHandshake(payload: Uint8Array): ClientHandshake {
 }
 
 /** The handshake as the dialing end performs it. */
-export interface Introduction {
+export interface DialHandshake {
   /** A human-readable name of the other end. */
   readonly name: string;
   /** The host:port to dial. */
@@ -156,7 +156,11 @@ export interface Introduction {
 }
 
 /** Returns the handshake for a link to the data port of a node. */
-export function nodeIntroduction(type: HandshakeType, self: LinkSelf, { nodeId, dataAddress }: DataPeer): Introduction {
+export function nodeDialHandshake(
+  type: HandshakeType,
+  self: LinkSelf,
+  { nodeId, dataAddress }: DataPeer,
+): DialHandshake {
   const refuse = (response: Uint8Array): Refusal | undefined => {
     const other = readHandshake(response);
     const refusal = refuseHandshake(self, other);
@@ -167,7 +171,7 @@ export function nodeIntroduction(type: HandshakeType, self: LinkSelf, { nodeId, 
 }
 
 /** Returns the handshake for a link to the client port at `address`. */
-export function clientIntroduction(type: ClientLinkType, address: string, self: ClientIdentity): Introduction {
+export function clientDialHandshake(type: ClientLinkType, address: string, self: ClientIdentity): DialHandshake {
   const refuse = (response: Uint8Array): Refusal | undefined => {
     const { clusterId } = readClientHandshake(response);
     return clusterId === self.clusterId

@@ -16,13 +16,13 @@ const MAX_NAMES = 1_000;
 
 export type LookUp = (host: string) => Promise<readonly LookupAddress[]>;
 
-interface Known {
+interface CachedHost {
   last: readonly LookupAddress[] | undefined;
   inProgress: Promise<readonly LookupAddress[]> | undefined;
 }
 
 export class HostNames {
-  private readonly names = new Map<string, Known>();
+  private readonly names = new Map<string, CachedHost>();
   private readonly lookUp: LookUp;
   private readonly maxWaitMs: number;
 
@@ -33,7 +33,7 @@ export class HostNames {
 
   /** Resolves with at least one address. Rejects with the lookup's error if the name has never been resolved. */
   async resolve(host: string): Promise<readonly LookupAddress[]> {
-    const known = this.knownOf(host);
+    const known = this.cacheEntryOf(host);
     const answer = (known.inProgress ??= this.ask(host, known));
     const { last } = known;
     if (last === undefined) return answer;
@@ -50,7 +50,7 @@ export class HostNames {
     }
   }
 
-  private async ask(host: string, known: Known): Promise<readonly LookupAddress[]> {
+  private async ask(host: string, known: CachedHost): Promise<readonly LookupAddress[]> {
     try {
       known.last = await this.lookUp(host);
       return known.last;
@@ -59,7 +59,7 @@ export class HostNames {
     }
   }
 
-  private knownOf(host: string): Known {
+  private cacheEntryOf(host: string): CachedHost {
     let known = this.names.get(host);
     if (known === undefined) {
       known = { last: undefined, inProgress: undefined };
@@ -101,7 +101,7 @@ function systemLookUp(host: string): Promise<readonly LookupAddress[]> {
     timer = setTimeout(() => {
       const listed = addressesIn(hostsFile(), host);
       if (listed.length > 0) resolve(listed);
-      else for (const family of [4, 6] as const) askServers(resolver, host, family).then(resolve, () => undefined);
+      else for (const family of [4, 6] as const) queryDns(resolver, host, family).then(resolve, () => undefined);
     }, MAX_WAIT_MS);
   });
   return answer.finally(() => {
@@ -110,7 +110,7 @@ function systemLookUp(host: string): Promise<readonly LookupAddress[]> {
   });
 }
 
-async function askServers(resolver: Resolver, host: string, family: 4 | 6): Promise<readonly LookupAddress[]> {
+async function queryDns(resolver: Resolver, host: string, family: 4 | 6): Promise<readonly LookupAddress[]> {
   const addresses = await (family === 4 ? resolver.resolve4(host) : resolver.resolve6(host));
   return addresses.map((address) => ({ address, family }));
 }

@@ -12,14 +12,14 @@
 import type { OnReadOpts, Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
 import { parseAddress } from '../../base/address.js';
-import { gathering } from '../../base/scheduling/flush-policy.js';
+import { flushPolicy } from '../../base/scheduling/flush-policy.js';
 import { type Scheduler, untilNext } from '../../base/scheduling/scheduler.js';
 import type { Dialer } from '../security/dialer.js';
 import { deferredFlush } from './deferred-flush.js';
 import { emptyFrame, type Frame, LinkFault, unexpectedFrame } from './frame.js';
 import type { FrameCollector } from './frame-collector.js';
 import { FrameReader } from './frame-reader.js';
-import { type Introduction, type Refusal, readRefusal, refusalFrame } from './handshake.js';
+import { type DialHandshake, type Refusal, readRefusal, refusalFrame } from './handshake.js';
 import { lookupHost } from './host-names.js';
 import { readSocket } from './socket-reads.js';
 
@@ -34,9 +34,9 @@ const ITERATION_BYTES = 256 * 1024;
 /** The time after which a connection that is closing with a final frame is closed without it. */
 const CLOSE_TIMEOUT_MS = 1_000;
 /** The number of keepalive intervals without a sign of life after which the peer counts as gone. */
-const MAX_SILENT_PULSES = 3;
+const MAX_MISSED_KEEPALIVES = 3;
 /** The keepalive intervals without input after which a ping or its reply is overdue. */
-const QUIET_PULSES = 1.25;
+const OVERDUE_KEEPALIVES = 1.25;
 
 const PING = emptyFrame('ping');
 const PONG = emptyFrame('pong');
@@ -92,7 +92,7 @@ interface LinkOptions {
 }
 
 export interface DialOptions extends LinkOptions {
-  readonly introduction: Introduction;
+  readonly introduction: DialHandshake;
   readonly dialer: Pick<Dialer, 'connect'>;
 }
 
@@ -109,7 +109,7 @@ export interface AcceptOptions extends LinkOptions {
 
 interface WaitingFrame {
   readonly bytes: Uint8Array;
-  readonly onLeft: (() => void) | undefined;
+  readonly onSent: (() => void) | undefined;
 }
 
 export class Link {
@@ -136,7 +136,7 @@ export class Link {
   private readBytes = 0;
   /** The signs of life since the last keepalive. */
   private activityCount = 0;
-  private silentPulses = 0;
+  private missedKeepalives = 0;
   private lastReadMs = -Infinity;
   private cancelTimer: () => void;
 
@@ -175,7 +175,7 @@ export class Link {
     this.socket.setNoDelay(true);
     this.socket.on('drain', () => {
       this.activityCount++;
-      this.feed();
+      this.writeQueued();
     });
     // Every error is followed by 'close', which reports it.
     this.socket.on('error', (error) => {
@@ -212,7 +212,7 @@ export class Link {
 
   /** Tells the peer why its handshake is refused, then closes. */
   refuse(refusal: Refusal): void {
-    this.noteRefusal(refusal);
+    this.recordRefusal(refusal);
     this.closeWith(refusalFrame(refusal));
   }
 
@@ -227,23 +227,23 @@ export class Link {
   }
 
   /** Sends the contents of a batch as one frame, unless it is empty. */
-  sendBatch(batch: FrameCollector, onLeft?: () => void): void {
-    if (batch.bytes > 0) this.send(batch.take(), onLeft);
+  sendBatch(batch: FrameCollector, onSent?: () => void): void {
+    if (batch.bytes > 0) this.send(batch.take(), onSent);
   }
 
   /**
    * Sends a frame and takes ownership of it. It does nothing once the connection is closed.
-   * @param onLeft Called when the bytes are no longer needed. It is not called for frames that are still queued when
+   * @param onSent Called when the bytes are no longer needed. It is not called for frames that are still queued when
    *   the connection closes.
    */
-  send(bytes: Uint8Array, onLeft?: () => void): void {
+  send(bytes: Uint8Array, onSent?: () => void): void {
     if (!this.open) return;
     if (this.waiting.length === 0 && this.socket.writableLength < SOCKET_SHARE_BYTES) {
-      return void this.socket.write(bytes, onLeft);
+      return void this.socket.write(bytes, onSent);
     }
-    this.waiting.push({ bytes, onLeft });
+    this.waiting.push({ bytes, onSent });
     this.waitingBytes += bytes.length;
-    this.feed();
+    this.writeQueued();
     const { backlogBytes } = this;
     if (backlogBytes > this.maxBacklogBytes)
       this.fail(new LinkFault('backlog', `the backlog reached ${backlogBytes} bytes`));
@@ -280,12 +280,12 @@ export class Link {
     this.batchBytes = batchBytes;
     this.maxBacklogBytes = maxBacklogBytes;
     this.flushLater = deferredFlush(
-      (task) => (awaitsIteration ? this.scheduler.nextIteration(task) : this.scheduler.whenGathered(task)),
+      (task) => (awaitsIteration ? this.scheduler.nextIteration(task) : this.scheduler.whenBatched(task)),
       () => protocol.flush?.(),
     );
   }
 
-  private noteRefusal(refusal: Refusal): void {
+  private recordRefusal(refusal: Refusal): void {
     this.refusal = refusal;
     (this.dialed ?? this.accepted)?.onRefused?.(refusal);
   }
@@ -305,16 +305,16 @@ export class Link {
     this.cancelTimer();
   }
 
-  private feed(): void {
+  private writeQueued(): void {
     const { socket, waiting } = this;
-    let given = 0;
-    for (; given < waiting.length && socket.writableLength < SOCKET_SHARE_BYTES; given++) {
-      const frame = waiting[given];
+    let writtenBytes = 0;
+    for (; writtenBytes < waiting.length && socket.writableLength < SOCKET_SHARE_BYTES; writtenBytes++) {
+      const frame = waiting[writtenBytes];
       if (frame === undefined) break;
       this.waitingBytes -= frame.bytes.length;
-      socket.write(frame.bytes, frame.onLeft);
+      socket.write(frame.bytes, frame.onSent);
     }
-    if (given > 0) waiting.splice(0, given);
+    if (writtenBytes > 0) waiting.splice(0, writtenBytes);
   }
 
   private reading(): OnReadOpts {
@@ -328,7 +328,7 @@ export class Link {
       },
       callback: (count) => {
         const isEmpty = count < freeSpace;
-        gathering.read(this.onRead, count);
+        flushPolicy.read(this.onRead, count);
         this.readBytes = isEmpty ? 0 : this.readBytes + count;
         if (this.readBytes < ITERATION_BYTES) return true;
         this.readBytes = 0;
@@ -363,7 +363,7 @@ export class Link {
       // If the socket has a backlog, that is a sign of life as soon as the peer reads it.
       if (this.socket.writableLength === 0) this.socket.write(PONG);
     } else if (type === 'refusal') {
-      this.noteRefusal(readRefusal(frame.payload));
+      this.recordRefusal(readRefusal(frame.payload));
       this.close();
     } else if (this.phase === 'established') return false;
     else this.onHandshake(frame);
@@ -385,7 +385,7 @@ export class Link {
 
   /** Whether the link is established and no keepalive is overdue. It turns false long before a silent link is closed. */
   get isResponsive(): boolean {
-    return this.isReady && this.scheduler.nowMs() - this.lastReadMs <= QUIET_PULSES * this.timings.keepaliveMs;
+    return this.isReady && this.scheduler.nowMs() - this.lastReadMs <= OVERDUE_KEEPALIVES * this.timings.keepaliveMs;
   }
 
   private scheduleKeepalive(): void {
@@ -398,10 +398,12 @@ export class Link {
    * before the next keepalive.
    */
   private onKeepalive(): void {
-    this.silentPulses = this.activityCount > 0 ? 0 : this.silentPulses + 1;
+    this.missedKeepalives = this.activityCount > 0 ? 0 : this.missedKeepalives + 1;
     this.activityCount = 0;
-    if (this.silentPulses > MAX_SILENT_PULSES) {
-      this.fail(new LinkFault('silent', `nothing was received for ${this.silentPulses * this.timings.keepaliveMs} ms`));
+    if (this.missedKeepalives > MAX_MISSED_KEEPALIVES) {
+      this.fail(
+        new LinkFault('silent', `nothing was received for ${this.missedKeepalives * this.timings.keepaliveMs} ms`),
+      );
       return;
     }
     if (this.dialed !== undefined) this.socket.write(PING);

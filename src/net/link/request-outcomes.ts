@@ -6,12 +6,12 @@
 import { DcacheError } from '../../base/errors.js';
 import { isWrite, type KvRequest } from '../../core/store/requests.js';
 
-export interface Exposable {
+export interface InFlightRequest {
   readonly request: KvRequest;
   readonly mayHaveApplied: boolean;
 }
 
-export function brokenError({ request, mayHaveApplied }: Exposable, reason: string): DcacheError {
+export function brokenError({ request, mayHaveApplied }: InFlightRequest, reason: string): DcacheError {
   if (mayHaveApplied && isWrite(request)) {
     return new DcacheError(
       'OUTCOME_UNKNOWN',
@@ -21,14 +21,18 @@ export function brokenError({ request, mayHaveApplied }: Exposable, reason: stri
   return new DcacheError('UNREACHABLE', reason);
 }
 
-export function timeoutError({ request, mayHaveApplied }: Exposable, address: string, timeoutMs: number): DcacheError {
+export function timeoutError(
+  { request, mayHaveApplied }: InFlightRequest,
+  address: string,
+  timeoutMs: number,
+): DcacheError {
   const waited = `${address} did not reply within ${timeoutMs} ms`;
   if (!mayHaveApplied) return new DcacheError('UNREACHABLE', waited);
   const outcome = isWrite(request) ? 'the write may or may not have been applied' : 'nothing was changed';
   return new DcacheError('DEADLINE_EXCEEDED', `${waited}; ${outcome}`);
 }
 
-export function abortError({ request, mayHaveApplied }: Exposable): DcacheError {
+export function abortError({ request, mayHaveApplied }: InFlightRequest): DcacheError {
   if (mayHaveApplied && isWrite(request)) {
     return new DcacheError(
       'OUTCOME_UNKNOWN',

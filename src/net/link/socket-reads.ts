@@ -6,7 +6,7 @@
  */
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
-import { gathering } from '../../base/scheduling/flush-policy.js';
+import { flushPolicy } from '../../base/scheduling/flush-policy.js';
 
 const INBOX = Buffer.allocUnsafeSlow(64 * 1024);
 
@@ -26,11 +26,11 @@ export function readSocket(socket: Socket, reader: SocketReader): void {
   const maybeChange = (): void => {
     if (!mayChange || socket.isPaused() || socket.readableLength > 0) return;
     mayChange = false;
-    useInbox(socket, (count) => gathering.read(onCount, count));
+    useInbox(socket, (count) => flushPolicy.read(onCount, count));
   };
   socket.on('data', (bytes) => {
     if (mayChange) setImmediate(maybeChange);
-    gathering.read(onBytes, bytes);
+    flushPolicy.read(onBytes, bytes);
   });
 }
 

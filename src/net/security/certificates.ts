@@ -30,7 +30,7 @@ export class Certificates {
   private readonly files: CertificateFiles;
   private readonly logger: Logger;
   private readonly listeners = new Set<() => void>();
-  private readonly check = (): void => this.readAgain();
+  private readonly check = (): void => this.reload();
   private bytes: CertificateBytes;
   private endsAtMs: number;
 
@@ -39,7 +39,7 @@ export class Certificates {
     this.files = files;
     this.logger = logger;
     this.bytes = readCertificates(files);
-    this.endsAtMs = endOf(this.bytes);
+    this.endsAtMs = expiryOf(this.bytes);
     for (const path of this.paths) watchFile(path, { interval: CHECK_INTERVAL_MS, persistent: false }, this.check);
   }
 
@@ -70,7 +70,7 @@ export class Certificates {
    * Reloads the files. While they are being replaced they may briefly not match; the last file to change triggers
    * another reload.
    */
-  readAgain(): void {
+  reload(): void {
     let bytes: CertificateBytes;
     try {
       bytes = readCertificates(this.files);
@@ -81,7 +81,7 @@ export class Certificates {
     const isSame = bytes.cert.equals(this.bytes.cert) && sameBytes(bytes.ca, this.bytes.ca);
     if (isSame && bytes.key.equals(this.bytes.key)) return;
     this.bytes = bytes;
-    this.endsAtMs = endOf(bytes);
+    this.endsAtMs = expiryOf(bytes);
     this.logger.info(
       { cert: this.files.cert, daysLeft: Math.floor(this.daysLeft(Date.now())) },
       'certificates reloaded',
@@ -99,8 +99,8 @@ export function readCertificates({ cert, key, ca }: CertificateFiles): Certifica
   try {
     privateKey = createPrivateKey(bytes.key);
   } catch (error) {
-    const isLocked = /passphrase|password|ENCRYPTED/i.test(`${String(error)} ${bytes.key.toString('latin1')}`);
-    const reason = isLocked ? 'is encrypted; save it without a passphrase' : 'is not a private key in PEM format';
+    const isEncrypted = /passphrase|password|ENCRYPTED/i.test(`${String(error)} ${bytes.key.toString('latin1')}`);
+    const reason = isEncrypted ? 'is encrypted; save it without a passphrase' : 'is not a private key in PEM format';
     throw new DcacheError('CONFIG_INVALID', `${key} ${reason}`, { cause: error });
   }
   if (own?.checkPrivateKey(privateKey) !== true) {
@@ -134,7 +134,7 @@ export function certificatesIn(bytes: Buffer, path: string): readonly X509Certif
   }
 }
 
-function endOf({ cert, ca }: CertificateBytes): number {
+function expiryOf({ cert, ca }: CertificateBytes): number {
   const all = [cert, ...(ca === undefined ? [] : [ca])].flatMap((bytes) => certificatesIn(bytes, 'a file'));
   return Math.min(...all.map(({ validTo }) => Date.parse(validTo)));
 }

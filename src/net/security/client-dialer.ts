@@ -1,7 +1,7 @@
 /** This module defines the credentials that a client presents, and how it verifies the nodes. */
 import type { ConnectionOptions } from 'node:tls';
 import { DcacheError } from '../../base/errors.js';
-import { keyOfSecret } from './cluster-secret.js';
+import { deriveKey } from './cluster-secret.js';
 import { PLAIN, TlsDialer, withSecret, type Dialer } from './dialer.js';
 
 /** The PEM text or bytes of a file, not its path. */
@@ -28,9 +28,9 @@ export interface ClientCredentials {
 
 /** Creates the dialer for a client's credentials. Throws CONFIG_INVALID if they cannot be used. */
 export function clientDialer({ tls, user, password }: ClientCredentials): Dialer {
-  const safe = tls === undefined || tls === false ? PLAIN : new TlsDialer(tlsOptions(tls === true ? {} : tls));
+  const transport = tls === undefined || tls === false ? PLAIN : new TlsDialer(tlsOptions(tls === true ? {} : tls));
   if (password === undefined) {
-    if (user === undefined) return safe;
+    if (user === undefined) return transport;
     throw new DcacheError(
       'CONFIG_INVALID',
       `the user "${user}" has no password: give both, or a certificate with that name`,
@@ -40,10 +40,10 @@ export function clientDialer({ tls, user, password }: ClientCredentials): Dialer
   if (name.includes(':')) throw new DcacheError('CONFIG_INVALID', `the user name "${name}" contains a colon`);
   const word = Buffer.from(`${name}:${password}`).toString('base64');
   return {
-    connect: (options) => safe.connect(options),
-    secure: (socket, host, port, protocols) => safe.secure(socket, host, port, protocols),
-    get flaw() {
-      return safe.flaw;
+    connect: (options) => transport.connect(options),
+    secure: (socket, host, port, protocols) => transport.secure(socket, host, port, protocols),
+    get certificateProblem() {
+      return transport.certificateProblem;
     },
     callHeaders: { authorization: `Basic ${word}` },
   };
@@ -51,7 +51,7 @@ export function clientDialer({ tls, user, password }: ClientCredentials): Dialer
 
 export function tlsOptions({ ca, cert, key, serverName, clusterSecret }: TlsOptions): () => ConnectionOptions {
   if (clusterSecret !== undefined) {
-    const options = withSecret(keyOfSecret(clusterSecret.trim(), 'the cluster secret'));
+    const options = withSecret(deriveKey(clusterSecret.trim(), 'the cluster secret'));
     return () => options;
   }
   if ((cert === undefined) !== (key === undefined)) {

@@ -13,7 +13,7 @@ const MIN_CHARACTERS = 32;
 const KEY_BYTES = 32;
 
 /** The PSK identity that a node sends when it connects. */
-export const SECRET_NAME = 'dcache-node';
+export const PSK_IDENTITY = 'dcache-node';
 
 /**
  * Returns the key derived from the secret in the file, ignoring surrounding white space. Throws CONFIG_INVALID if the
@@ -27,14 +27,14 @@ export function readClusterSecret(path: string): Buffer {
     const reason = reasonOf(error);
     throw new DcacheError('CONFIG_INVALID', `the cluster secret cannot be read: ${reason}`, { cause: error });
   }
-  return keyOfSecret(text, path);
+  return deriveKey(text, path);
 }
 
 /**
  * Derives the key from a secret. Throws CONFIG_INVALID if the secret is short enough to be guessed.
  * @param source The origin of the secret, for the error message.
  */
-export function keyOfSecret(text: string, source: string): Buffer {
+export function deriveKey(text: string, source: string): Buffer {
   if (text.length < MIN_CHARACTERS) {
     const remedy = 'openssl rand -hex 32 generates one';
     throw new DcacheError('CONFIG_INVALID', `${source} must have at least ${MIN_CHARACTERS} characters: ${remedy}`);

@@ -13,7 +13,7 @@ import type { PortGuard } from './port-guard.js';
 /**
  * The descriptors reserved for the runtime's threads, the listeners, the Raft log, the journal, images and snapshots.
  */
-const OWN_FILES = 96;
+const RESERVED_FILES = 96;
 const MIN_CONNECTIONS = 16;
 const PEER_SHARE = 1 / 16;
 /**
@@ -33,7 +33,7 @@ export interface ConnectionBudget {
 
 export function planConnections(openFiles: number): ConnectionBudget {
   const peers = Math.max(MIN_CONNECTIONS, Math.min(4 * LIMITS.maxIncomingLinks, Math.floor(openFiles * PEER_SHARE)));
-  const rest = openFiles - OWN_FILES - LIMITS.maxHttpConnections - PEER_SIZED_POOLS * peers;
+  const rest = openFiles - RESERVED_FILES - LIMITS.maxHttpConnections - PEER_SIZED_POOLS * peers;
   return { clients: Math.max(MIN_CONNECTIONS, rest), peers, http: LIMITS.maxHttpConnections + peers };
 }
 
@@ -44,7 +44,7 @@ export class ConnectionLimit {
   private open = 0;
   /** The connections in the reserve that have not been identified as a node's, oldest first. */
   private readonly excess = new Map<string, Excess>();
-  private ofNodes = 0;
+  private nodeConnections = 0;
 
   /**
    * @param reserve How many connections beyond `max` reach the port, marked as excess. Without a reserve they are
@@ -77,7 +77,7 @@ export class ConnectionLimit {
       return true;
     }
     this.onRefused();
-    if (this.excess.size + this.ofNodes >= this.reserve) {
+    if (this.excess.size + this.nodeConnections >= this.reserve) {
       const [oldest] = this.excess.values();
       if (oldest === undefined) return false;
       oldest.close();
@@ -99,8 +99,8 @@ export class ConnectionLimit {
       },
       keepForNode: () => {
         if (!leave()) return;
-        this.ofNodes++;
-        socket.once('close', () => this.ofNodes--);
+        this.nodeConnections++;
+        socket.once('close', () => this.nodeConnections--);
       },
     };
     const timer = setTimeout(() => excess.close(), EXCESS_MS).unref();

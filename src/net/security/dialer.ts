@@ -1,8 +1,8 @@
 /** This module opens this process's outgoing connections, either in plain text or over TLS with its credentials. */
 import { isIP, connect as connectPlain, type Socket, type TcpNetConnectOpts } from 'node:net';
 import { connect as connectTls, type ConnectionOptions } from 'node:tls';
-import { flawOf, whyNotTrusted } from './certificate-flaws.js';
-import { SECRET_NAME } from './cluster-secret.js';
+import { certificateProblemOf, untrustedReason } from './certificate-flaws.js';
+import { PSK_IDENTITY } from './cluster-secret.js';
 
 /**
  * The key exchange curves, one of which every client supports. By default, two Node.js peers choose one that costs each
@@ -19,7 +19,7 @@ export interface Dialer {
    */
   secure(socket: Socket, host: string, port: number, protocols: readonly string[]): Promise<Socket>;
   /** The reason why peers may refuse this side's certificate, if it can be determined locally. */
-  readonly flaw?: string | undefined;
+  readonly certificateProblem?: string | undefined;
   /** The headers to send with each gRPC call. */
   readonly callHeaders?: Readonly<Record<string, string>>;
 }
@@ -50,10 +50,10 @@ export class TlsDialer implements Dialer {
     this.triesTlsFirst = triesTlsFirst ?? (() => true);
   }
 
-  get flaw(): string | undefined {
+  get certificateProblem(): string | undefined {
     const { cert } = this.options();
     const pem = [cert].flat()[0];
-    return pem === undefined ? undefined : flawOf(pem, Date.now());
+    return pem === undefined ? undefined : certificateProblemOf(pem, Date.now());
   }
 
   connect(options: TcpNetConnectOpts): Socket {
@@ -61,9 +61,9 @@ export class TlsDialer implements Dialer {
     const address = `${host}:${port}`;
     if (!this.usesTls(address)) return this.watched(connectPlain(options), address);
     const socket = connectTls({ ...options, ...this.optionsFor(host) });
-    let stands = false;
-    socket.once('connect', () => (stands = true));
-    this.watchHandshake(socket, address, () => stands);
+    let isAlive = false;
+    socket.once('connect', () => (isAlive = true));
+    this.watchHandshake(socket, address, () => isAlive);
     return socket;
   }
 
@@ -75,8 +75,8 @@ export class TlsDialer implements Dialer {
     return new Promise((resolve, reject) => {
       secured.once('secureConnect', () => resolve(secured));
       secured.once('error', (error: Error) => {
-        const why = whyNotTrusted(error);
-        reject(why === undefined ? error : new Error(`its certificate ${why}`, { cause: error }));
+        const reason = untrustedReason(error);
+        reject(reason === undefined ? error : new Error(`its certificate ${reason}`, { cause: error }));
       });
       secured.once('close', () => reject(new Error(`${address} closed the connection during the TLS handshake`)));
     });
@@ -91,25 +91,25 @@ export class TlsDialer implements Dialer {
     return !this.mayTryPlain || (this.found.get(address) ?? (this.triesTlsFirst() ? 'tls' : 'plain')) === 'tls';
   }
 
-  private watchHandshake(socket: Socket, address: string, stands: () => boolean): void {
+  private watchHandshake(socket: Socket, address: string, isAlive: () => boolean): void {
     if (!this.mayTryPlain) return;
-    let isSafe = false;
+    let isSecured = false;
     socket.once('secureConnect', () => {
-      isSafe = true;
+      isSecured = true;
       this.found.set(address, 'tls');
     });
     socket.once('close', () => {
-      if (!isSafe && stands()) this.found.set(address, 'plain');
+      if (!isSecured && isAlive()) this.found.set(address, 'plain');
     });
   }
 
   /** A server that requires TLS closes a plain connection without sending anything. */
   private watched(socket: Socket, address: string): Socket {
     const wasConnecting = socket.connecting;
-    let stands = !wasConnecting;
-    if (wasConnecting) socket.once('connect', () => (stands = true));
+    let isAlive = !wasConnecting;
+    if (wasConnecting) socket.once('connect', () => (isAlive = true));
     socket.once('close', () => {
-      if (stands && socket.bytesRead === 0) this.found.set(address, 'tls');
+      if (isAlive && socket.bytesRead === 0) this.found.set(address, 'tls');
     });
     return socket;
   }
@@ -120,7 +120,7 @@ export function withSecret(secret: Buffer): ConnectionOptions {
   return {
     ciphers: 'TLS_AES_128_GCM_SHA256:TLS_CHACHA20_POLY1305_SHA256',
     minVersion: 'TLSv1.3',
-    pskCallback: () => ({ psk: secret, identity: SECRET_NAME }),
+    pskCallback: () => ({ psk: secret, identity: PSK_IDENTITY }),
     // A handshake with the pre-shared key has no certificate, so a certificate means that the key was rejected.
     checkServerIdentity: () => new Error('it does not know the cluster secret'),
   };

@@ -17,14 +17,14 @@ import { checkPassword } from './passwords.js';
 /** The maximum number of concurrent checks. Node's thread pool is also needed for files and DNS. */
 const MAX_CHECKS = 2;
 const MAX_WAITING = 1_000;
-const MAX_REMEMBERED = 10_000;
+const MAX_CACHED = 10_000;
 /** The number of distinct wrong passwords allowed before the backoff starts. */
 const FREE_GUESSES = 3;
 /** The first backoff before the next password is checked. It doubles with each guess. */
 const FIRST_PAUSE_MS = 100;
 const LONGEST_PAUSE_MS = 1_000;
 /** The time without a wrong guess after which the backoff is reset. */
-const FORGIVEN_MS = 60_000;
+const BACKOFF_RESET_MS = 60_000;
 
 interface Failures {
   /** The number of wrong passwords, including repeats of the same one. */
@@ -59,37 +59,37 @@ export class PasswordLogins implements Logins {
   }
 
   check(user: User | undefined, name: string, password: string, from: string): Promise<string | undefined> | string {
-    const asked = createHmac('sha256', this.key).update(`${name}\0${password}`).digest('base64');
-    const known = this.right.get(asked);
-    if (known !== undefined && user !== undefined && this.stillHolds(user, known)) return known;
-    const who = `${from} ${name}`;
+    const credentialKey = createHmac('sha256', this.key).update(`${name}\0${password}`).digest('base64');
+    const known = this.right.get(credentialKey);
+    if (known !== undefined && user !== undefined && this.isStillValid(user, known)) return known;
+    const clientKey = `${from} ${name}`;
     const valid = (user?.passwords ?? []).map(({ hash }) => nameOf(hash)).join(' ');
-    if (this.wrong.get(asked) === valid) {
-      this.onWrong(who, false);
+    if (this.wrong.get(credentialKey) === valid) {
+      this.onWrongPassword(clientKey, false);
       return Promise.resolve(undefined);
     }
-    const begun = this.inProgress.get(asked);
-    if (begun !== undefined) return begun;
-    const check = this.compare(user, password, who)
+    const pending = this.inProgress.get(credentialKey);
+    if (pending !== undefined) return pending;
+    const check = this.compare(user, password, clientKey)
       .then((proof) => {
-        remember(proof === undefined ? this.wrong : this.right, asked, proof ?? valid);
+        putBounded(proof === undefined ? this.wrong : this.right, credentialKey, proof ?? valid);
         return proof;
       })
-      .finally(() => this.inProgress.delete(asked));
-    this.inProgress.set(asked, check);
+      .finally(() => this.inProgress.delete(credentialKey));
+    this.inProgress.set(credentialKey, check);
     return check;
   }
 
-  stillHolds({ passwords }: User, proof: string): boolean {
+  isStillValid({ passwords }: User, proof: string): boolean {
     return passwords.some(({ hash }) => nameOf(hash) === proof);
   }
 
-  private async compare(user: User | undefined, password: string, who: string): Promise<string | undefined> {
+  private async compare(user: User | undefined, password: string, clientKey: string): Promise<string | undefined> {
     // This includes logins that are being delayed.
     if (this.inProgress.size >= MAX_WAITING) {
       throw new DcacheError('OVERLOADED', 'too many password checks are in progress; retry shortly');
     }
-    await this.deps.pause(this.pauseOf(who));
+    await this.deps.pause(this.backoffOf(clientKey));
     if (this.running >= MAX_CHECKS) await new Promise<void>((resolve) => this.waiting.push(resolve));
     this.running++;
     try {
@@ -102,27 +102,27 @@ export class PasswordLogins implements Logins {
       this.running--;
       this.waiting.shift()?.();
     }
-    this.onWrong(who, true);
+    this.onWrongPassword(clientKey, true);
     return undefined;
   }
 
-  private pauseOf(who: string): number {
-    const failures = this.failures.get(who);
+  private backoffOf(clientKey: string): number {
+    const failures = this.failures.get(clientKey);
     if (failures === undefined || failures.guesses < FREE_GUESSES) return 0;
     const sinceMs = this.deps.nowMs() - failures.lastGuessMs;
-    if (sinceMs > FORGIVEN_MS) this.failures.delete(who);
+    if (sinceMs > BACKOFF_RESET_MS) this.failures.delete(clientKey);
     const pauseMs = Math.min(FIRST_PAUSE_MS * 2 ** (failures.guesses - FREE_GUESSES), LONGEST_PAUSE_MS);
     return Math.max(0, pauseMs - sinceMs);
   }
 
-  private onWrong(who: string, isGuess: boolean): void {
+  private onWrongPassword(clientKey: string, isGuess: boolean): void {
     const { logger, nowMs, onFailed } = this.deps;
-    const failures = this.failures.get(who) ?? { times: 0, guesses: 0, lastGuessMs: 0 };
+    const failures = this.failures.get(clientKey) ?? { times: 0, guesses: 0, lastGuessMs: 0 };
     const times = failures.times + 1;
     const guess = isGuess ? { guesses: failures.guesses + 1, lastGuessMs: nowMs() } : {};
-    remember(this.failures, who, { ...failures, ...guess, times });
+    putBounded(this.failures, clientKey, { ...failures, ...guess, times });
     onFailed();
-    const [from = '', user = ''] = who.split(' ');
+    const [from = '', user = ''] = clientKey.split(' ');
     // Only powers of two are logged, because a client with an old password retries indefinitely.
     if (Number.isInteger(Math.log2(times))) logger.warn({ from, user, times }, 'authentication failed: wrong password');
   }
@@ -132,9 +132,9 @@ function nameOf(hash: Uint8Array): string {
   return Buffer.from(hash).toString('base64');
 }
 
-function remember<T>(map: Map<string, T>, name: string, value: T): void {
+function putBounded<T>(map: Map<string, T>, name: string, value: T): void {
   map.delete(name);
   map.set(name, value);
   const [oldest] = map.keys();
-  if (map.size > MAX_REMEMBERED && oldest !== undefined) map.delete(oldest);
+  if (map.size > MAX_CACHED && oldest !== undefined) map.delete(oldest);
 }

@@ -13,7 +13,7 @@ import { UNRESTRICTED_IDENTITY, UNAUTHENTICATED_IDENTITY, type Identity } from '
 import { Certificates, certificatesIn, readCertificates, type CertificateFiles } from './certificates.js';
 import { readClusterSecret } from './cluster-secret.js';
 import { PLAIN, TlsDialer, withSecret, type Dialer } from './dialer.js';
-import { OPEN_PORT, TlsPortGuard, type PortGuard, type RefusedFor } from './port-guard.js';
+import { OPEN_PORT, TlsPortGuard, type PortGuard, type RefusalReason } from './port-guard.js';
 
 /** The security options. They are plain data because they are sent to the control thread. */
 export interface SecurityOptions {
@@ -21,10 +21,10 @@ export interface SecurityOptions {
   readonly takesPlain: boolean;
   /** The certificate that is presented to clients, or undefined if they connect in plain text. */
   readonly clients: CertificateFiles | undefined;
-  readonly nodes: NodeProof;
+  readonly nodes: NodeAuth;
 }
 
-export type NodeProof =
+export type NodeAuth =
   | { readonly by: 'secret'; readonly file: string }
   | {
       readonly by: 'certificate';
@@ -58,7 +58,7 @@ export function protectsNodes(options: SecurityOptions | undefined): boolean {
 export interface SecurityDeps {
   readonly logger: Logger;
   /** Called for each refused connection, so that it can be counted. */
-  readonly onRefused: (reason: RefusedFor) => void;
+  readonly onRefused: (reason: RefusalReason) => void;
   /** Returns the cluster version as far as this node knows it, initially 0. */
   readonly clusterVersion: () => number;
 }
@@ -67,7 +67,7 @@ export interface SecurityDeps {
  * Creates a node's security. Throws CONFIG_INVALID if a file cannot be used.
  * @param options The options, or undefined if nothing is protected.
  */
-export function protect(options: SecurityOptions | undefined, deps: SecurityDeps): Security {
+export function createSecurity(options: SecurityOptions | undefined, deps: SecurityDeps): Security {
   return options === undefined ? UNPROTECTED : new NodeSecurity(options, deps);
 }
 
@@ -84,10 +84,10 @@ export class NodeSecurity {
   readonly dialer: Dialer;
   private readonly options: SecurityOptions;
   private readonly logger: Logger;
-  private readonly onRefused: (reason: RefusedFor) => void;
+  private readonly onRefused: (reason: RefusalReason) => void;
   private readonly secret: Buffer | undefined;
-  private readonly ofClients: Certificates | undefined;
-  private readonly ofNodes: Certificates | undefined;
+  private readonly clientCertificates: Certificates | undefined;
+  private readonly nodeCertificates: Certificates | undefined;
 
   /** Throws CONFIG_INVALID if a file cannot be used. */
   constructor(options: SecurityOptions, { logger, onRefused, clusterVersion }: SecurityDeps) {
@@ -97,15 +97,15 @@ export class NodeSecurity {
     this.onRefused = onRefused;
     this.secret = nodes.by === 'secret' ? readClusterSecret(nodes.file) : undefined;
     if (nodes.by === 'certificate' && !nodes.hasOwnAuthority) checkUnit(nodes.files);
-    this.ofNodes = nodes.by === 'certificate' ? new Certificates(nodes.files, logger) : undefined;
-    this.ofClients = clients && new Certificates(clients, logger);
+    this.nodeCertificates = nodes.by === 'certificate' ? new Certificates(nodes.files, logger) : undefined;
+    this.clientCertificates = clients && new Certificates(clients, logger);
     this.dialer = new TlsDialer(() => this.dialing, takesPlain ? () => featuresOf(clusterVersion()).tls : undefined);
   }
 
   /** Returns the guard for a port that only nodes connect to. */
   guardNodes(protocol: PortProtocol): PortGuard {
     return this.guard(protocol, true, this.options.takesPlain ? UNRESTRICTED_IDENTITY : undefined, () =>
-      contextOf([this.ofNodes]),
+      contextOf([this.nodeCertificates]),
     );
   }
 
@@ -113,7 +113,7 @@ export class NodeSecurity {
   guardClients(protocol: PortProtocol): PortGuard {
     const { takesPlain, clients } = this.options;
     const plain = takesPlain ? UNRESTRICTED_IDENTITY : clients === undefined ? UNAUTHENTICATED_IDENTITY : undefined;
-    return this.guard(protocol, false, plain, () => contextOf([this.ofClients, this.ofNodes]));
+    return this.guard(protocol, false, plain, () => contextOf([this.clientCertificates, this.nodeCertificates]));
   }
 
   /**
@@ -121,24 +121,26 @@ export class NodeSecurity {
    * none.
    */
   daysLeft(nowMs: number): number | undefined {
-    const all = [this.ofClients, this.ofNodes].flatMap((one) => (one === undefined ? [] : [one.daysLeft(nowMs)]));
+    const all = [this.clientCertificates, this.nodeCertificates].flatMap((one) =>
+      one === undefined ? [] : [one.daysLeft(nowMs)],
+    );
     return all.length === 0 ? undefined : Math.min(...all);
   }
 
   /** Reloads the certificate files, which also happens automatically. */
-  readAgain(): void {
-    this.ofClients?.readAgain();
-    this.ofNodes?.readAgain();
+  reload(): void {
+    this.clientCertificates?.reload();
+    this.nodeCertificates?.reload();
   }
 
   close(): void {
-    this.ofClients?.close();
-    this.ofNodes?.close();
+    this.clientCertificates?.close();
+    this.nodeCertificates?.close();
   }
 
   private get dialing(): ConnectionOptions {
     if (this.secret !== undefined) return withSecret(this.secret);
-    return contextOf([this.ofNodes]);
+    return contextOf([this.nodeCertificates]);
   }
 
   private guard(
@@ -158,7 +160,8 @@ export class NodeSecurity {
       logger: this.logger,
       onRefused: this.onRefused,
     });
-    for (const certificates of [this.ofClients, this.ofNodes]) certificates?.onChanged(() => guard.renew());
+    for (const certificates of [this.clientCertificates, this.nodeCertificates])
+      certificates?.onChanged(() => guard.renew());
     return guard;
   }
 
@@ -166,7 +169,7 @@ export class NodeSecurity {
     const { nodes } = this.options;
     if (nodes.by === 'secret') return false;
     if (!nodes.hasOwnAuthority) return hasNodeUnit(certificate);
-    const { ca } = this.ofNodes?.current ?? {};
+    const { ca } = this.nodeCertificates?.current ?? {};
     const authorities = ca === undefined ? [] : certificatesIn(ca, nodes.files.ca);
     return issuersOf(certificate).some((issuer) => authorities.some(({ fingerprint256 }) => fingerprint256 === issuer));
   }

@@ -25,7 +25,7 @@ export async function hashPassword(text: string): Promise<PasswordHash> {
 }
 
 /** A dummy hash that matches no password. */
-const NOBODYS: PasswordHash = { salt: new Uint8Array(SALT_BYTES), cost: COST, hash: new Uint8Array(HASH_BYTES) };
+const DUMMY_HASH: PasswordHash = { salt: new Uint8Array(SALT_BYTES), cost: COST, hash: new Uint8Array(HASH_BYTES) };
 
 /**
  * Returns whether the password matches one of `hashes`. With no hashes it returns false after the same time, so the
@@ -33,7 +33,7 @@ const NOBODYS: PasswordHash = { salt: new Uint8Array(SALT_BYTES), cost: COST, ha
  */
 export async function checkPassword(text: string, hashes: readonly PasswordHash[]): Promise<boolean> {
   if (text.length > MAX_CHARACTERS) return false;
-  for (const { salt, cost, hash } of hashes.length === 0 ? [NOBODYS] : hashes) {
+  for (const { salt, cost, hash } of hashes.length === 0 ? [DUMMY_HASH] : hashes) {
     const derived = await derive(text, salt, cost);
     if (derived.length === hash.length && timingSafeEqual(derived, hash)) return true;
   }

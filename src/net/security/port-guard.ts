@@ -15,8 +15,8 @@ import {
 } from 'node:tls';
 import type { Logger } from '../../base/log.js';
 import { UNRESTRICTED_IDENTITY, UNAUTHENTICATED_IDENTITY, type Identity } from '../../service/access.js';
-import { whyNotTrusted } from './certificate-flaws.js';
-import { SECRET_NAME } from './cluster-secret.js';
+import { untrustedReason } from './certificate-flaws.js';
+import { PSK_IDENTITY } from './cluster-secret.js';
 import { FAST_CURVES } from './dialer.js';
 
 /** The identity of a peer that has proven to be a node. */
@@ -50,10 +50,10 @@ export interface GuardOptions {
   readonly refusal: string;
   readonly logger: Logger;
   /** Called for each refused connection, so that it can be counted. */
-  readonly onRefused: (reason: RefusedFor) => void;
+  readonly onRefused: (reason: RefusalReason) => void;
 }
 
-export type RefusedFor = 'plain' | 'handshake' | 'certificate' | 'not-a-node';
+export type RefusalReason = 'plain' | 'handshake' | 'certificate' | 'not-a-node';
 
 const TLS_HANDSHAKE = 0x16;
 const HANDSHAKE_MS = 10_000;
@@ -65,7 +65,7 @@ const MAX_LOGGED_PEERS = 1_000;
 const CIPHERS =
   'TLS_AES_128_GCM_SHA256:TLS_CHACHA20_POLY1305_SHA256:ECDHE-ECDSA-AES128-GCM-SHA256:ECDHE-RSA-AES128-GCM-SHA256:ECDHE-ECDSA-AES256-GCM-SHA384:ECDHE-RSA-AES256-GCM-SHA384:ECDHE-ECDSA-CHACHA20-POLY1305:ECDHE-RSA-CHACHA20-POLY1305';
 
-const ALWAYS: SecureContextOptions = {
+const BASE_TLS_OPTIONS: SecureContextOptions = {
   ciphers: CIPHERS,
   ecdhCurve: FAST_CURVES,
   // Without tickets, a reused session can only be one that used the nodes' pre-shared key.
@@ -85,18 +85,18 @@ export class TlsPortGuard implements PortGuard {
     const context = options.context();
     this.server = createServer({
       ...context,
-      ...ALWAYS,
+      ...BASE_TLS_OPTIONS,
       requestCert: context.ca !== undefined,
       rejectUnauthorized: false,
       handshakeTimeout: HANDSHAKE_MS,
       ...(protocols.length === 0 ? {} : { ALPNProtocols: [...protocols] }),
       ...(secret === undefined
         ? {}
-        : { pskCallback: (_: unknown, name: string) => (name === SECRET_NAME ? secret : null) }),
+        : { pskCallback: (_: unknown, name: string) => (name === PSK_IDENTITY ? secret : null) }),
     });
     this.server.on('secureConnection', (socket) => this.onSecure(socket));
     this.server.on('tlsClientError', (error, socket) => {
-      const below = socketBelow(socket);
+      const below = rawSocketOf(socket);
       this.refuse('handshake', below, `it aborted the handshake (${error.message})`);
       // TLS leaves a half-open socket open.
       below.destroy();
@@ -105,7 +105,7 @@ export class TlsPortGuard implements PortGuard {
 
   /** Applies changed certificates. Established connections continue. */
   renew(): void {
-    this.server.setSecureContext({ ...this.options.context(), ...ALWAYS });
+    this.server.setSecureContext({ ...this.options.context(), ...BASE_TLS_OPTIONS });
   }
 
   watch(onConnection: OnConnection): (socket: Socket) => void {
@@ -143,8 +143,8 @@ export class TlsPortGuard implements PortGuard {
     if (identity === undefined) {
       const { subject } = socket.getPeerCertificate();
       const error: unknown = socket.authorizationError;
-      const why = whyNotTrusted(error) ?? `is not valid (${String(error)})`;
-      this.refuse('certificate', socket, `the certificate of ${[subject.CN].flat()[0] ?? 'the peer'} ${why}`);
+      const reason = untrustedReason(error) ?? `is not valid (${String(error)})`;
+      this.refuse('certificate', socket, `the certificate of ${[subject.CN].flat()[0] ?? 'the peer'} ${reason}`);
     } else if (this.options.onlyNodes && identity.node === 'no')
       this.refuse('not-a-node', socket, 'it did not authenticate as a node of this cluster');
     else return this.onConnection(socket, identity);
@@ -161,7 +161,7 @@ export class TlsPortGuard implements PortGuard {
     return { node, certificateName: [certificate.subject.CN].flat()[0] };
   }
 
-  private refuse(reason: RefusedFor, socket: Socket, why: string): void {
+  private refuse(reason: RefusalReason, socket: Socket, why: string): void {
     this.options.onRefused(reason);
     const from = socket.remoteAddress ?? 'an unknown address';
     const key = `${reason} ${from}`;
@@ -177,7 +177,7 @@ export class TlsPortGuard implements PortGuard {
  * Returns the socket underneath a TLS socket, which forgets its address when the connection closes. The field is
  * private in Node, but without it the log could not name the peer.
  */
-function socketBelow(socket: TLSSocket): Socket {
+function rawSocketOf(socket: TLSSocket): Socket {
   const below: unknown = Reflect.get(socket, '_parent');
   return below instanceof Socket ? below : socket;
 }

@@ -2,9 +2,9 @@
 import { open, rename, rm, stat } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { DcacheError, reasonOf } from '../../base/errors.js';
-import { LeftOut } from '../../base/left-out.js';
+import { OmissionReport } from '../../base/left-out.js';
 import { errorFields, type Logger } from '../../base/log.js';
-import { hasCode, syncFolder } from '../../platform/disk/folders.js';
+import { hasCode, syncDir } from '../../platform/disk/folders.js';
 import { requireSpace } from '../../platform/disk/spool-file.js';
 import { type Backups, DUMP_FILE, type SaveStatus } from '../../redis/backup/backups.js';
 import { writeRdb } from '../../redis/rdb/write-rdb.js';
@@ -59,16 +59,16 @@ export class NodeBackups implements Backups {
       onProgress: check,
     });
     try {
-      let [leftOut, keys] = [new LeftOut(), 0];
+      let [omissions, keys] = [new OmissionReport(), 0];
       await use(async function* () {
-        [leftOut, keys] = [new LeftOut(), 0];
-        for await (const chunk of writeRdb(capture, 'redis7', leftOut, () => keys++)) {
+        [omissions, keys] = [new OmissionReport(), 0];
+        for await (const chunk of writeRdb(capture, 'redis7', omissions, () => keys++)) {
           check();
           yield chunk;
         }
       });
       logger.info({ keys, moment: capture.moment }, 'a backup is complete');
-      for (const line of leftOut.lines()) logger.warn({}, line);
+      for (const line of omissions.lines()) logger.warn({}, line);
       const { groupsWithLoss } = capture;
       if (groupsWithLoss.length > 0)
         logger.warn({}, `groups that lost data before this backup: ${groupsWithLoss.join(', ')}`);
@@ -110,7 +110,7 @@ export class NodeBackups implements Backups {
       }
       await file.sync();
       await rename(temporary, path);
-      await syncFolder(this.folder);
+      await syncDir(this.folder);
     } finally {
       await file.close();
       await rm(temporary, { force: true });

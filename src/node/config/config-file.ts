@@ -22,8 +22,8 @@ export function readConfigFile(path: string): NodeOptions {
   return parseConfig(path, readText(path));
 }
 
-export function parseConfig(path: string, typed: string): NodeOptions {
-  const text = asPlainText(typed);
+export function parseConfig(path: string, source: string): NodeOptions {
+  const text = asPlainText(source);
   if (text.length > MAX_FILE_BYTES)
     throw invalid(path, 1, `the file is too large: at most ${MAX_FILE_BYTES} bytes are read`);
   const lines = new LineCounter();
@@ -61,18 +61,20 @@ function valuesOf(path: string, document: Document): Readonly<Record<string, unk
   }
 }
 
-const lettersOf = (name: string): string => name.toLowerCase().replace(/[-_ ]/g, '');
-const BY_LETTERS: ReadonlyMap<string, SettingName> = new Map(SETTING_NAMES.map((name) => [lettersOf(name), name]));
+const normalizeName = (name: string): string => name.toLowerCase().replace(/[-_ ]/g, '');
+const BY_NORMALIZED_NAME: ReadonlyMap<string, SettingName> = new Map(
+  SETTING_NAMES.map((name) => [normalizeName(name), name]),
+);
 /** The largest edit distance that counts as a typo. */
 const MAX_DISTANCE = 2;
 
 /** Looks up a setting, accepting both maxMemory and the flag spelling max-memory. */
 function fieldOf(name: string): SettingName | undefined {
-  return BY_LETTERS.get(lettersOf(name));
+  return BY_NORMALIZED_NAME.get(normalizeName(name));
 }
 
 function unknownField(name: string): string {
-  const near = SETTING_NAMES.filter((known) => distance(lettersOf(name), lettersOf(known)) <= MAX_DISTANCE);
+  const near = SETTING_NAMES.filter((known) => distance(normalizeName(name), normalizeName(known)) <= MAX_DISTANCE);
   return (
     `unknown field "${name}"; ` +
     `${near.length > 0 ? `did you mean ${near.join(' or ')}?` : `the fields are ${SETTING_NAMES.join(', ')}`}`

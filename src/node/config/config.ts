@@ -13,7 +13,7 @@ import { isLogLevel, type LogLevel } from '../../base/log.js';
 import {
   DEFAULT_MODE,
   DEFAULT_NODES,
-  defaultDataFolder,
+  defaultDataDir,
   defaultFounders,
   MAX_DEFAULT_NODES,
   defaultNode,
@@ -23,7 +23,7 @@ import { nearestPolicyHint, POLICIES, policyNamed } from '../../core/store/recla
 import type { MemoryRules } from '../../core/store/reclaim/memory-limiter.js';
 import type { CertificateFiles } from '../../net/security/certificates.js';
 import { type ConnectionBudget, planConnections } from '../../net/security/connection-limits.js';
-import type { NodeProof, SecurityOptions } from '../../net/security/node-security.js';
+import type { NodeAuth, SecurityOptions } from '../../net/security/node-security.js';
 import { LOG_FORMATS, type LogFormat } from '../../platform/system/logger.js';
 import { type MachineLimits, NO_LIMITS } from '../../platform/system/machine-limits.js';
 import { tryDictionaryInWorker } from '../../platform/threads/dictionary-trainer/dictionary-trainer.js';
@@ -78,18 +78,18 @@ export const MAX_MAX_MEMORY_BYTES = 16 * 1024 ** 3;
 
 /**
  * Validates the options and applies defaults. Throws CONFIG_INVALID.
- * @param placeNumber The node of the default layout that supplies defaults for omitted options.
+ * @param layoutIndex The node of the default layout that supplies defaults for omitted options.
  */
-export function resolveConfig(options: NodeOptions, placeNumber: number, limits = NO_LIMITS): NodeConfig {
+export function resolveConfig(options: NodeOptions, layoutIndex: number, limits = NO_LIMITS): NodeConfig {
   try {
-    return resolveWithWorkers(withPlainWords(options), placeNumber, limits);
+    return resolveWithWorkers(normalizeCase(options), layoutIndex, limits);
   } catch (error) {
     throw error instanceof InvalidOption ? error.named(options.origins ?? {}) : error;
   }
 }
 
 /** Normalises the case of case-insensitive values, such as ECC or Info. */
-function withPlainWords(options: NodeOptions): NodeOptions {
+function normalizeCase(options: NodeOptions): NodeOptions {
   const words = SETTING_NAMES.filter((name) => settingOf(name).anyCase);
   const given = words.flatMap((name) => {
     const value = options[name];
@@ -98,20 +98,20 @@ function withPlainWords(options: NodeOptions): NodeOptions {
   return { ...options, ...(Object.fromEntries(given) as Partial<NodeOptions>) };
 }
 
-function resolveWithWorkers(options: NodeOptions, placeNumber: number, limits: MachineLimits): NodeConfig {
-  const config = resolve(options, placeNumber, limits);
+function resolveWithWorkers(options: NodeOptions, layoutIndex: number, limits: MachineLimits): NodeConfig {
+  const config = resolve(options, layoutIndex, limits);
   const { workers = 1, peers = [] } = options;
   if (workers === 1) return config;
   const { nodeId: id, dataFolder, founders } = config;
   const machine = { id, workers, dataFolder };
-  const portStep = peers.length === 0 ? defaultPortStep(workers, Math.max(placeNumber, founders.length)) : 1;
-  const worker = planWorker(options, machine, defaultNode(placeNumber, basePortOf(options)), portStep);
-  return { ...resolve(worker.options, placeNumber + worker.portOffset, limits), founders, machine };
+  const portStep = peers.length === 0 ? defaultPortStep(workers, Math.max(layoutIndex, founders.length)) : 1;
+  const worker = planWorker(options, machine, defaultNode(layoutIndex, basePortOf(options)), portStep);
+  return { ...resolve(worker.options, layoutIndex + worker.portOffset, limits), founders, machine };
 }
 
-function resolve(options: NodeOptions, placeNumber: number, limits: MachineLimits): NodeConfig {
+function resolve(options: NodeOptions, layoutIndex: number, limits: MachineLimits): NodeConfig {
   const basePort = basePortOf(options);
-  const defaults = defaultNode(placeNumber, basePort);
+  const defaults = defaultNode(layoutIndex, basePort);
   const mode = resolveMode(options.mode);
   const nodeId = options.id ?? defaults.nodeId;
   if (!isNodeId(nodeId)) {
@@ -129,9 +129,9 @@ function resolve(options: NodeOptions, placeNumber: number, limits: MachineLimit
   const timings = resolveTimings(options);
   const founders = resolveFounders(options, nodesOf(options), nodeId, controlListen);
   // The nodes of the default layout run on one machine, usually as children of one `cluster start`.
-  const nodesHere =
+  const localNodes =
     ((options.peers ?? []).length === 0 ? founders.length : 1) * resolveWorkers(options, founders.length);
-  const cgroup = limits.memoryBytes === Infinity ? undefined : { limitBytes: limits.memoryBytes, nodes: nodesHere };
+  const cgroup = limits.memoryBytes === Infinity ? undefined : { limitBytes: limits.memoryBytes, nodes: localNodes };
   const memoryRules = resolveMemoryRules(options, founders.length, cgroup);
   const withZone = { ...options, zone: options.zone ?? advertiseHost };
   if (mode === 'raft') refuseEccOptions(options);
@@ -145,7 +145,7 @@ function resolve(options: NodeOptions, placeNumber: number, limits: MachineLimit
     ...resolveRedisPorts(options, defaults, advertiseHost),
     advertiseHost,
     dataFolder:
-      options.dataDir === undefined ? defaultDataFolder(mode, nodeId, basePort) : resolveDataDir(options.dataDir),
+      options.dataDir === undefined ? defaultDataDir(mode, nodeId, basePort) : resolveDataDir(options.dataDir),
     replaces: options.replace ?? false,
     logLevel,
     logFormat,
@@ -307,8 +307,8 @@ export function isExposed(config: NodeConfig): boolean {
  */
 function resolveSecurity(options: NodeOptions): SecurityOptions | undefined {
   const clients = filesOf('tls', options.tlsCert, options.tlsKey, options.tlsCa);
-  const ofNodes = filesOf('node-tls', options.nodeTlsCert, options.nodeTlsKey, options.nodeTlsCa);
-  const nodes = proofOf(options.clusterSecretFile, clients, ofNodes);
+  const nodeTlsFiles = filesOf('node-tls', options.nodeTlsCert, options.nodeTlsKey, options.nodeTlsCa);
+  const nodes = nodeAuthOf(options.clusterSecretFile, clients, nodeTlsFiles);
   const mode = options.tlsMode ?? (nodes === undefined ? 'off' : 'require');
   if (mode !== 'off' && mode !== 'prefer' && mode !== 'require')
     throw invalid('tlsMode', mode, 'off, prefer or require');
@@ -337,23 +337,23 @@ function filesOf(
   return { cert, key, ca };
 }
 
-function proofOf(
+function nodeAuthOf(
   secretFile: string | undefined,
   clients: CertificateFiles | undefined,
-  ofNodes: CertificateFiles | undefined,
-): NodeProof | undefined {
+  nodeTlsFiles: CertificateFiles | undefined,
+): NodeAuth | undefined {
   if (secretFile !== undefined) {
-    if (ofNodes === undefined) return { by: 'secret', file: secretFile };
+    if (nodeTlsFiles === undefined) return { by: 'secret', file: secretFile };
     throw new DcacheError('CONFIG_INVALID', '--cluster-secret-file and --node-tls-cert are mutually exclusive');
   }
-  const files = ofNodes ?? clients;
+  const files = nodeTlsFiles ?? clients;
   if (files === undefined) return undefined;
   if (files.ca === undefined) {
-    const flag = ofNodes === undefined ? '--tls-ca' : '--node-tls-ca';
+    const flag = nodeTlsFiles === undefined ? '--tls-ca' : '--node-tls-ca';
     const remedy = `give ${flag}, the CA of their certificates, or --cluster-secret-file`;
     throw new DcacheError('CONFIG_INVALID', `TLS requires that nodes can authenticate each other: ${remedy}`);
   }
-  return { by: 'certificate', files: { ...files, ca: files.ca }, hasOwnAuthority: ofNodes !== undefined };
+  return { by: 'certificate', files: { ...files, ca: files.ca }, hasOwnAuthority: nodeTlsFiles !== undefined };
 }
 
 /** Returns this node's compression options for the configured rules. */

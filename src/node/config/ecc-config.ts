@@ -173,11 +173,11 @@ function checkMemoryLimit({ maxBytes }: MemoryRules, { k, m }: Code, workers: nu
   const shape = { k, m, layout: STANDARD_LAYOUT };
   const min = minMemoryBytes(shape) / 1024 ** 2;
   if (maxBytes >= min * 1024 ** 2) return;
-  const sharers = workers === 1 ? '' : `${workers} workers with `;
+  const workersText = workers === 1 ? '' : `${workers} workers with `;
   throw invalid(
     'maxMemory',
     String(maxBytes * workers),
-    `${min * workers}mb at least for ${sharers}RS(${k}, ${m}), whose nodes hold ${partitionsHeld(shape)} partitions each: each ` +
+    `${min * workers}mb at least for ${workersText}RS(${k}, ${m}), whose nodes hold ${partitionsHeld(shape)} partitions each: each ` +
       'partition reserves memory for deletes and cleaning',
   );
 }

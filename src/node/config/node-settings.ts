@@ -20,7 +20,7 @@ import {
   type SettingChanges,
 } from '../../service/live-settings.js';
 import { SLOW_MS } from '../../service/reports/activity/slow-requests.js';
-import { derivedLimitBytes, USUAL_OVERHEAD_BYTES } from '../memory/memory-limit.js';
+import { derivedLimitBytes, BASE_OVERHEAD_BYTES } from '../memory/memory-limit.js';
 import { MAX_MAX_MEMORY_BYTES, MIN_MAX_MEMORY_BYTES, type NodeConfig } from './config.js';
 import { minMemoryBytes } from './ecc-config.js';
 import { parseBytes } from './option-checks.js';
@@ -61,7 +61,7 @@ export class NodeSettings implements LiveSettings {
   /** The time at which `pause-expiry` was switched on, in ms since 1970. Read-only for other classes. */
   pausedSinceMs: number | undefined;
   private readonly memory: LiveMemoryRules;
-  private readonly packing: CompressionRules & { isOn: boolean };
+  private readonly compressionRules: CompressionRules & { isOn: boolean };
   private readonly own: OwnSettings;
   private readonly propose: Propose;
   private readonly listeners = new Set<() => void>();
@@ -70,7 +70,7 @@ export class NodeSettings implements LiveSettings {
     this.own = own;
     this.propose = propose;
     this.memory = new LiveMemoryRules(own.memoryRules);
-    this.packing = { ...own.compression };
+    this.compressionRules = { ...own.compression };
   }
 
   /** The object changes in place. */
@@ -80,7 +80,7 @@ export class NodeSettings implements LiveSettings {
 
   /** The object changes in place. */
   get compression(): CompressionRules {
-    return this.packing;
+    return this.compressionRules;
   }
 
   /** Whether the cluster has, or once had, a memory limit that overrides the flags. */
@@ -106,7 +106,7 @@ export class NodeSettings implements LiveSettings {
       'slowlog-log-slower-than': this.overrides['slowlog-log-slower-than'] ?? String(SLOW_MS * 1000),
       timeout: this.overrides.timeout ?? '0',
       'min-replicas-to-write': String(this.minReplicas),
-      compression: this.packing.isOn ? 'on' : 'off',
+      compression: this.compressionRules.isOn ? 'on' : 'off',
       'pause-expiry': this.overrides['pause-expiry'] ?? 'no',
     };
   }
@@ -130,7 +130,7 @@ export class NodeSettings implements LiveSettings {
     if (maxmemory === undefined) memory.overrideBytes = undefined;
     else memory.overrideBytes = maxmemory === '0' ? Infinity : Math.min(this.shareOf(Number(maxmemory)), ceilingBytes);
     memory.policy = policyNamed(policy) ?? own.memoryRules.policy;
-    this.packing.isOn = compression === undefined ? own.compression.isOn : compression === 'on';
+    this.compressionRules.isOn = compression === undefined ? own.compression.isOn : compression === 'on';
     for (const listener of this.listeners) listener();
   }
 
@@ -182,7 +182,7 @@ export class NodeSettings implements LiveSettings {
   private get ceilingBytes(): number {
     const { cgroup, memoryRules } = this.own;
     if (cgroup === undefined) return Infinity;
-    const fitting = Math.floor(cgroup.limitBytes / cgroup.nodes - USUAL_OVERHEAD_BYTES);
+    const fitting = Math.floor(cgroup.limitBytes / cgroup.nodes - BASE_OVERHEAD_BYTES);
     return Math.max(fitting, derivedLimitBytes(cgroup), memoryRules.maxBytes);
   }
 

@@ -10,7 +10,7 @@ export interface Encoding {
   /** The encoding's name as TextDecoder knows it, or utf-32, which is unsupported. */
   readonly name: string;
   /** The length of the byte-order mark, which is not part of the text. */
-  readonly markBytes: number;
+  readonly bomBytes: number;
 }
 
 /**
@@ -19,12 +19,12 @@ export interface Encoding {
  */
 export function encodingOf(head: Uint8Array): Encoding {
   const [a = 1, b = 1, c = 1, d = 1] = head;
-  if (a === 0xef && b === 0xbb && c === 0xbf) return { name: 'utf-8', markBytes: 3 };
-  if (a === 0xff && b === 0xfe) return { name: c + d === 0 ? 'utf-32' : 'utf-16le', markBytes: 2 };
-  if (a === 0xfe && b === 0xff) return { name: 'utf-16be', markBytes: 2 };
-  if (a === 0 && b === 0) return { name: 'utf-32', markBytes: 0 };
-  if (b === 0) return { name: c + d === 0 ? 'utf-32' : 'utf-16le', markBytes: 0 };
-  return { name: a === 0 ? 'utf-16be' : 'utf-8', markBytes: 0 };
+  if (a === 0xef && b === 0xbb && c === 0xbf) return { name: 'utf-8', bomBytes: 3 };
+  if (a === 0xff && b === 0xfe) return { name: c + d === 0 ? 'utf-32' : 'utf-16le', bomBytes: 2 };
+  if (a === 0xfe && b === 0xff) return { name: 'utf-16be', bomBytes: 2 };
+  if (a === 0 && b === 0) return { name: 'utf-32', bomBytes: 0 };
+  if (b === 0) return { name: c + d === 0 ? 'utf-32' : 'utf-16le', bomBytes: 0 };
+  return { name: a === 0 ? 'utf-16be' : 'utf-8', bomBytes: 0 };
 }
 
 /** Resolves a common encoding name such as latin1 or cp1252. Returns undefined for an unknown name. */
@@ -56,13 +56,13 @@ export class UnreadableText extends Error {
 
 /** Decodes a whole file. Throws UnreadableText. */
 export function decodeText(bytes: Buffer): string {
-  const { name, markBytes } = encodingOf(bytes);
-  const pieces = new TextPieces(name);
-  return pieces.take(bytes.subarray(markBytes)) + pieces.end();
+  const { name, bomBytes } = encodingOf(bytes);
+  const pieces = new ChunkDecoder(name);
+  return pieces.take(bytes.subarray(bomBytes)) + pieces.end();
 }
 
 /** Decodes text in chunks. UTF-8 must be supplied in complete lines. */
-export class TextPieces {
+export class ChunkDecoder {
   private readonly encoding: string;
   /** Undefined for UTF-8. */
   private readonly decoder: Decoder | undefined;
@@ -92,7 +92,7 @@ export class TextPieces {
   private decode(decoder: Decoder, bytes: Buffer | undefined): string {
     try {
       const text = decoder.decode(bytes, { stream: bytes !== undefined });
-      return this.encoding === 'windows-1252' ? withPrintedSigns(text) : text;
+      return this.encoding === 'windows-1252' ? mapCp1252(text) : text;
     } catch {
       throw new UnreadableText(this.encoding);
     }
@@ -102,13 +102,13 @@ export class TextPieces {
     // In Latin-1 every byte is a character, so offsets in the text are byte offsets.
     const lines = bytes.toString('latin1').match(/[^\r\n]*(?:\r\n|\r|\n|$)/g) ?? [];
     let start = 0;
-    let good = 0;
+    let validBytes = 0;
     for (const { length } of lines) {
       if (!isUtf8(bytes.subarray(start, start + length))) break;
       start += length;
-      good++;
+      validBytes++;
     }
-    return new UnreadableText(this.encoding, this.lines + good + 1, bytes.toString('utf8', 0, start));
+    return new UnreadableText(this.encoding, this.lines + validBytes + 1, bytes.toString('utf8', 0, start));
   }
 }
 
@@ -120,8 +120,8 @@ function countLines(text: string): number {
  * The characters of Windows-1252 from 0x80 to 0x9f. Node 20 decodes that encoding as Latin-1, which has control
  * characters there.
  */
-const PRINTED_SIGNS = '€\u0081‚ƒ„…†‡ˆ‰Š‹Œ\u008dŽ\u008f\u0090‘’“”•–—˜™š›œ\u009džŸ';
+const CP1252_CHARACTERS = '€\u0081‚ƒ„…†‡ˆ‰Š‹Œ\u008dŽ\u008f\u0090‘’“”•–—˜™š›œ\u009džŸ';
 
-function withPrintedSigns(text: string): string {
-  return text.replace(/[\u0080-\u009f]/g, (sign) => PRINTED_SIGNS[sign.charCodeAt(0) - 0x80] ?? sign);
+function mapCp1252(text: string): string {
+  return text.replace(/[\u0080-\u009f]/g, (sign) => CP1252_CHARACTERS[sign.charCodeAt(0) - 0x80] ?? sign);
 }

@@ -6,7 +6,7 @@ import { existsSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { errorFields, type Logger } from '../../base/log.js';
-import { syncFolder } from '../../platform/disk/folders.js';
+import { syncDir } from '../../platform/disk/folders.js';
 
 const FILE = 'max-memory-overridden';
 
@@ -32,7 +32,7 @@ export class LimitMarker {
   private async save(): Promise<void> {
     try {
       await writeFile(join(this.folder, FILE), '');
-      await syncFolder(this.folder);
+      await syncDir(this.folder);
     } catch (error) {
       this.isSet = false;
       this.logger.error(

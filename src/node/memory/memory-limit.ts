@@ -10,7 +10,7 @@ import type { MemoryRules } from '../../core/store/reclaim/memory-limiter.js';
 
 const MIB = 1024 ** 2;
 /** The memory that a process usually needs in addition to its data. */
-export const USUAL_OVERHEAD_BYTES = 200 * MIB;
+export const BASE_OVERHEAD_BYTES = 200 * MIB;
 /** The overhead while large values are in flight. */
 const PEAK_OVERHEAD_BYTES = 300 * MIB;
 /**
@@ -32,12 +32,12 @@ export interface Cgroup {
 
 export function derivedLimitBytes({ limitBytes, nodes }: Cgroup): number {
   const ownBytes = limitBytes / nodes;
-  return inWholeMib(Math.max(ownBytes * USABLE_SHARE - PEAK_OVERHEAD_BYTES, ownBytes * SMALL_SHARE));
+  return roundToMib(Math.max(ownBytes * USABLE_SHARE - PEAK_OVERHEAD_BYTES, ownBytes * SMALL_SHARE));
 }
 
 /** Returns whether nodes that are filled to `maxBytes` risk being OOM-killed in their cgroup. */
 export function mayExceed({ limitBytes, nodes }: Cgroup, maxBytes: number): boolean {
-  return nodes * (maxBytes + USUAL_OVERHEAD_BYTES) > limitBytes;
+  return nodes * (maxBytes + BASE_OVERHEAD_BYTES) > limitBytes;
 }
 
 export class DerivedMemoryRules implements MemoryRules {
@@ -60,13 +60,13 @@ export class DerivedMemoryRules implements MemoryRules {
     const { limitBytes, nodes } = this.cgroup;
     const forResync = isResyncing ? Math.min(limitBytes, this.maxBytes * RESYNC_FACTOR) : neededBytes * SLACK_FACTOR;
     // A deployment that has grown so far without a limit may go on growing for as long as its cgroup is likely to allow.
-    const raised = inWholeMib(Math.max(forResync, limitBytes / nodes - USUAL_OVERHEAD_BYTES));
+    const raised = roundToMib(Math.max(forResync, limitBytes / nodes - BASE_OVERHEAD_BYTES));
     if (raised <= this.maxBytes) return false;
     this.maxBytes = raised;
     return true;
   }
 }
 
-function inWholeMib(bytes: number): number {
+function roundToMib(bytes: number): number {
   return Math.ceil(bytes / MIB) * MIB;
 }

@@ -11,8 +11,8 @@ import type { Activity } from '../../service/reports/activity/activity.js';
 import { ClusterEvents } from '../../service/reports/activity/cluster-events.js';
 import { type Connected, countClients } from '../../service/reports/activity/connected-clients.js';
 import { EvictedKeys } from '../../service/reports/activity/evicted-keys.js';
-import { type ActivitySample, keptSamples, type NodeActivity } from '../../service/reports/activity/node-activity.js';
-import { BUSY_SPANS, SPAN_MS } from '../../service/reports/status/overview.js';
+import { type ActivitySample, downsample, type NodeActivity } from '../../service/reports/activity/node-activity.js';
+import { HOT_KEY_SPANS, SPAN_MS } from '../../service/reports/status/overview.js';
 import { BackgroundPass } from './background-pass.js';
 
 const MAX_HOT_KEYS = 32;
@@ -127,9 +127,9 @@ export class ActivityWatch {
     };
     this.activity.totals.peakBytes = Math.max(this.activity.totals.peakBytes, bytes);
     this.tallyPass.maybeStart();
-    this.samples = keptSamples([...this.samples, sample], endMs);
-    if (++this.taken % BUSY_SPANS === 0)
-      for (const keys of [this.activity.busyKeys, this.activity.spanningKeys]) keys.turn(MAX_HOT_KEYS);
+    this.samples = downsample([...this.samples, sample], endMs);
+    if (++this.taken % HOT_KEY_SPANS === 0)
+      for (const keys of [this.activity.busyKeys, this.activity.spanningKeys]) keys.rotate(MAX_HOT_KEYS);
   }
 
   /** Keeps the counts of expiring keys current, so that INFO finds little left to do. */

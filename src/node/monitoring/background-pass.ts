@@ -3,7 +3,7 @@ import type { Paced } from '../../base/paced.js';
 
 const SLICE_MS = 4;
 /** After a pass, the next one waits for this multiple of its CPU time. */
-const REST_FACTOR = 50;
+const PAUSE_FACTOR = 50;
 
 export class BackgroundPass {
   private readonly begin: () => Paced<void>;
@@ -39,7 +39,7 @@ export class BackgroundPass {
       isDone = true;
     }
     const spentMs = earlierMs + performance.now() - startMs;
-    if (isDone) this.nextAtMs = performance.now() + REST_FACTOR * spentMs;
+    if (isDone) this.nextAtMs = performance.now() + PAUSE_FACTOR * spentMs;
     else this.timer = setTimeout(() => this.slice(pass, spentMs), SLICE_MS).unref();
   }
 }

@@ -14,14 +14,14 @@ import type { NodeReport } from '../../service/reports/cluster-report.js';
 const FILE = 'start-commands.json';
 const CHECK_INTERVAL_MS = 2_000;
 
-export class KnownStarts {
+export class StartCommands {
   /** Resolves when all commands received so far have been written. Never rejects. */
   saved = Promise.resolve();
   private readonly path: string;
   private readonly logger: Logger;
   private readonly commands: Map<string, string>;
   /** The nodes that have been queried since they were last seen down. */
-  private readonly asked = new Set<string>();
+  private readonly queried = new Set<string>();
   private view: ClusterView | undefined;
   private timer: NodeJS.Timeout | undefined;
 
@@ -37,8 +37,8 @@ export class KnownStarts {
     return this.commands.get(nodeId) ?? '';
   }
 
-  hear({ nodeId, startCommand }: Pick<NodeReport, 'nodeId' | 'startCommand'>): void {
-    this.asked.add(nodeId);
+  record({ nodeId, startCommand }: Pick<NodeReport, 'nodeId' | 'startCommand'>): void {
+    this.queried.add(nodeId);
     if (startCommand === '' || startCommand === this.commands.get(nodeId)) return;
     this.commands.set(nodeId, startCommand);
     this.saved = this.saved.then(() => this.save());
@@ -60,17 +60,17 @@ export class KnownStarts {
   /** Marks missing nodes to be queried again, since they may return with other flags. */
   onView(view: ClusterView): void {
     this.view = view;
-    for (const nodeId of view.missing) this.asked.delete(nodeId);
+    for (const nodeId of view.missing) this.queried.delete(nodeId);
   }
 
   /**
-   * @param ask Requests a node's report, which is then passed to `hear`. A node that does not respond is asked again.
+   * @param ask Requests a node's report, which is then passed to `record`. A node that does not respond is asked again.
    */
   start(ask: (member: Member) => Promise<unknown>): void {
     this.timer = setInterval(() => {
-      const { view, asked } = this;
+      const { view, queried } = this;
       const isDue = ({ nodeId }: Member): boolean =>
-        nodeId !== view?.nodeId && view?.missing.includes(nodeId) === false && !asked.has(nodeId);
+        nodeId !== view?.nodeId && view?.missing.includes(nodeId) === false && !queried.has(nodeId);
       for (const member of view?.members.filter(isDue) ?? []) void ask(member);
     }, CHECK_INTERVAL_MS).unref();
   }

@@ -7,14 +7,18 @@ import type { ClusterAdmin } from '../../service/cluster-admin.js';
 import { type NodeActivity, SampleHistory, visibleTo } from '../../service/reports/activity/node-activity.js';
 import type { ClusterReport } from '../../service/reports/cluster-report.js';
 import { FINDINGS_MS, overviewOf, type Overview, SPAN_MS } from '../../service/reports/status/overview.js';
-import { endpointsFlag, typedBy, type ConnectionArguments } from '../../service/reports/status/typed-commands.js';
+import {
+  endpointsFlag,
+  withConnectionArgs,
+  type ConnectionArguments,
+} from '../../service/reports/status/typed-commands.js';
 
-const KEPT_MS = 900;
+const CACHE_MS = 900;
 /**
  * The most recent samples are sent again, because a node may have reported late, and lasting problems are detected from
  * them.
  */
-const AGAIN_MS = FINDINGS_MS;
+const REFRESH_MS = FINDINGS_MS;
 
 interface Round {
   readonly atMs: number;
@@ -39,21 +43,21 @@ export class Overviews {
    * @param authContext Undefined while the users are not yet known.
    */
   async read(sinceMs: number, authContext: AuthContext | undefined): Promise<Overview> {
-    const [report, activity] = await this.ask(Math.max(0, sinceMs - AGAIN_MS));
+    const [report, activity] = await this.ask(Math.max(0, sinceMs - REFRESH_MS));
     const { program, flags } = this.connectionArguments;
     const connectionArguments = { program, flags: `${flags}${endpointsFlag(report.nodes)}` };
     const visible = activity.map((node) => visibleTo(authContext, node));
     // Samples end near the multiples of a span, so a cut between those never splits the samples of one span.
-    const fromMs = (Math.floor((sinceMs - AGAIN_MS) / SPAN_MS) + 0.5) * SPAN_MS;
+    const fromMs = (Math.floor((sinceMs - REFRESH_MS) / SPAN_MS) + 0.5) * SPAN_MS;
     const history = this.history.merge(activity, fromMs, Date.now());
-    return overviewOf(report, visible, Date.now(), (text) => typedBy(connectionArguments, text), history);
+    return overviewOf(report, visible, Date.now(), (text) => withConnectionArgs(connectionArguments, text), history);
   }
 
   private ask(sinceMs: number): Round['answers'] {
     const { admin, last } = this;
     const atMs = performance.now();
-    if (last !== undefined && last.sinceMs === sinceMs && atMs - last.atMs < KEPT_MS) return last.answers;
-    const withinMs = sinceMs === 0 ? 0 : Math.max(AGAIN_MS, Date.now() - sinceMs);
+    if (last !== undefined && last.sinceMs === sinceMs && atMs - last.atMs < CACHE_MS) return last.answers;
+    const withinMs = sinceMs === 0 ? 0 : Math.max(REFRESH_MS, Date.now() - sinceMs);
     const answers = Promise.all([admin.clusterReport(), admin.clusterActivity(withinMs)]);
     this.last = { atMs, sinceMs, answers };
     return answers;

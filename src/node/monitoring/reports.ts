@@ -15,9 +15,9 @@ import { fetchMap, fetchNodeActivity, fetchNodeReport } from '../../net/grpc/clu
 import type { Dialer } from '../../net/security/dialer.js';
 import { ownResidentBytes } from '../../platform/system/resident-memory.js';
 import type { NodeScripts } from '../../redis/scripts/node-scripts.js';
-import { byClock, type NodeActivity } from '../../service/reports/activity/node-activity.js';
+import { shiftToClock, type NodeActivity } from '../../service/reports/activity/node-activity.js';
 import type { ClusterReport, EccNodeReport, NodeReport, SnapshotReport } from '../../service/reports/cluster-report.js';
-import { READS_VALUES } from '../../service/reports/status/sentences.js';
+import { LOADING_REASON } from '../../service/reports/status/sentences.js';
 import { mapOf } from '../../service/topology.js';
 import type { NodeConfig } from '../config/config.js';
 import type { EccConfig } from '../config/ecc-config.js';
@@ -25,7 +25,7 @@ import type { NodeSettings } from '../config/node-settings.js';
 import type { Persistence } from '../persistence.js';
 import { VERSION } from '../version.js';
 import type { ActivityWatch } from './activity-watch.js';
-import type { KnownStarts } from './known-starts.js';
+import type { StartCommands } from './known-starts.js';
 
 /** A member, or a future member, which has raft id 0. */
 type ListedNode = Omit<Member, 'raftId' | 'dataAddress' | 'admittedIncarnation'> & { readonly raftId: number };
@@ -44,18 +44,18 @@ function memoryUnder({ maxBytes }: MemoryRules, usedBytes: number): EccMemory {
 const MINUTE_MS = 60_000;
 
 /** Tracks the round-trip time from this node to another. */
-class AnswerTimes {
-  private usualMs: number | undefined;
+class RoundTripTimes {
+  private typicalMs: number | undefined;
   /** The samples of the last minute, plus one before it. */
   private recent: readonly { readonly atMs: number; readonly ms: number }[] = [];
 
   add(ms: number, atMs: number): Pick<NodeReport, 'answerMs' | 'leastAnswerMs'> {
     // A moving average damps single slow responses.
-    this.usualMs = ms * 0.4 + (this.usualMs ?? ms) * 0.6;
+    this.typicalMs = ms * 0.4 + (this.typicalMs ?? ms) * 0.6;
     const all = [...this.recent, { atMs, ms }];
     this.recent = all.filter((_, i) => (all[i + 1]?.atMs ?? atMs) > atMs - MINUTE_MS);
     const isFull = (this.recent[0]?.atMs ?? atMs) <= atMs - MINUTE_MS;
-    return { answerMs: this.usualMs, leastAnswerMs: isFull ? Math.min(...this.recent.map((one) => one.ms)) : 0 };
+    return { answerMs: this.typicalMs, leastAnswerMs: isFull ? Math.min(...this.recent.map((one) => one.ms)) : 0 };
   }
 }
 
@@ -77,7 +77,7 @@ export interface ReportDeps {
   readonly scripts: Pick<NodeScripts, 'texts' | 'engine'>;
   /** The command that restarts this node. `starts` has those of the others. */
   readonly startCommand: string;
-  readonly starts: KnownStarts;
+  readonly starts: StartCommands;
   /** Requests a restart. Undefined if no supervisor would start the node again. */
   readonly restart: (() => void) | undefined;
   /** Stops the node as part of a cluster-wide stop. */
@@ -90,13 +90,13 @@ export class Reports {
   private readonly deps: ReportDeps;
   private readonly startedAtMs = performance.now();
   /** The response times by node id. */
-  private readonly answers = new Map<string, AnswerTimes>();
+  private readonly answers = new Map<string, RoundTripTimes>();
 
   constructor(deps: ReportDeps) {
     this.deps = deps;
   }
 
-  async ofThisNode(): Promise<NodeReport> {
+  async localReport(): Promise<NodeReport> {
     const { config, plane, nodeIdentity, persistence, settings } = this.deps;
     const view = plane.currentView;
     const control = this.deps.control();
@@ -134,7 +134,7 @@ export class Reports {
       version: VERSION,
       clusterId: view?.clusterId ?? '',
       mode: config.mode,
-      notServing: persistence?.isReading === true ? READS_VALUES : (this.deps.service.notServing ?? ''),
+      notServing: persistence?.isReading === true ? LOADING_REASON : (this.deps.service.notServing ?? ''),
       clusterSize: view?.size ?? config.founders.length,
       needed: view?.needed ?? 0,
       reachable: view?.up ?? 1,
@@ -147,13 +147,13 @@ export class Reports {
     };
   }
 
-  async ofCluster(): Promise<ClusterReport> {
+  async clusterReport(): Promise<ClusterReport> {
     const { config, plane } = this.deps;
-    const own = await this.ofThisNode();
+    const own = await this.localReport();
     const members = plane.currentView?.members ?? [];
-    const known = members.length > 0 ? members : config.founders.map(notHeardOf);
+    const known = members.length > 0 ? members : config.founders.map(unseenFounder);
     const others = await Promise.all(
-      known.filter((member) => member.nodeId !== config.nodeId).map((member) => this.ofOther(member)),
+      known.filter((member) => member.nodeId !== config.nodeId).map((member) => this.peerReport(member)),
     );
     const nodes = [own, ...others].sort((a, b) => (a.nodeId < b.nodeId ? -1 : 1));
     return {
@@ -180,25 +180,25 @@ export class Reports {
       ),
     );
     const nodes = [activity.report(withinMs), ...found.flatMap((node) => node ?? [])].map((node) =>
-      byClock(Date.now(), node),
+      shiftToClock(Date.now(), node),
     );
     return nodes.sort((a, b) => (a.nodeId < b.nodeId ? -1 : 1));
   }
 
   /** Fetches another node's report. A node that does not respond is reported as down. */
-  async ofOther(member: ListedNode): Promise<NodeReport> {
+  async peerReport(member: ListedNode): Promise<NodeReport> {
     const { starts, config } = this.deps;
     const startedAtMs = performance.now();
-    const report = await unlessUnreachable(member.clientAddress, (...asked) =>
-      fetchNodeReport(...asked, this.deps.dialer),
+    const report = await unlessUnreachable(member.clientAddress, (...args) =>
+      fetchNodeReport(...args, this.deps.dialer),
     );
     const ms = performance.now() - startedAtMs;
     const own = this.deps.plane.currentView?.clusterId ?? report?.clusterId;
     // The address of a dead node may have been given to another cluster.
-    const isOurs = report !== undefined && (report.clusterId === '' || report.clusterId === own);
-    if (!isOurs) return { ...downReport(member, config.mode), startCommand: starts.commandOf(member.nodeId) };
-    starts.hear(report);
-    const answers = this.answers.get(member.nodeId) ?? new AnswerTimes();
+    const isSameCluster = report !== undefined && (report.clusterId === '' || report.clusterId === own);
+    if (!isSameCluster) return { ...downReport(member, config.mode), startCommand: starts.commandOf(member.nodeId) };
+    starts.record(report);
+    const answers = this.answers.get(member.nodeId) ?? new RoundTripTimes();
     this.answers.set(member.nodeId, answers);
     return { ...report, ...answers.add(ms, startedAtMs) };
   }
@@ -211,8 +211,7 @@ export class Reports {
       undefined,
     );
     return (
-      (ahead && (await unlessUnreachable(ahead.clientAddress, (...asked) => fetchMap(...asked, this.deps.dialer)))) ??
-      own
+      (ahead && (await unlessUnreachable(ahead.clientAddress, (...args) => fetchMap(...args, this.deps.dialer)))) ?? own
     );
   }
 }
@@ -242,7 +241,7 @@ async function unlessUnreachable<T>(
 }
 
 /** Lists a founder before the cluster is founded, when only its configured address is known. */
-function notHeardOf({ nodeId, controlAddress }: Founder): ListedNode {
+function unseenFounder({ nodeId, controlAddress }: Founder): ListedNode {
   return { nodeId, controlAddress, raftId: 0, clientAddress: '', httpAddress: '' };
 }
 

@@ -11,13 +11,13 @@ import type { NodeOptions } from '../config/node-options.js';
 import { flagOf, SETTING_NAMES, settingOf, type SettingName } from '../config/settings.js';
 
 /** How operators invoke this program to restart the node and to query its cluster. */
-export interface Calling {
+export interface Invocation {
   readonly startCommand: string;
   readonly connectionArguments: ConnectionArguments;
 }
 
 /** @param program The quoted name or path by which a shell finds the program. */
-export function callingOf(options: NodeOptions, config: NodeConfig, program: string): Calling {
+export function invocationOf(options: NodeOptions, config: NodeConfig, program: string): Invocation {
   return {
     startCommand: startLine(options, config, program),
     connectionArguments: { program, flags: tlsFlag(config) },
@@ -66,8 +66,8 @@ export function startLine(options: NodeOptions, config: NodeConfig, program: str
 /** Returns the flag for a setting, or nothing if the default or the configuration file already provides the value. */
 function wordsOf(name: SettingName, options: NodeOptions): readonly string[] {
   const value = options[name];
-  const { default: usual, helpValue } = settingOf(name);
-  if (value === undefined || value === false || value === usual) return [];
+  const { default: defaultValue, helpValue } = settingOf(name);
+  if (value === undefined || value === false || value === defaultValue) return [];
   const isFile = helpValue === 'FILE';
   const isInFile = options.origins?.[name] !== undefined;
   if (isInFile && !(isFile && !isAbsolute(String(value)))) return [];

@@ -2,7 +2,7 @@
  * Moves Redis clients away from a node that cannot serve them (docs/guides/client-failover.md). The node reports its availability for Sentinel
  * discovery, keeps its Sentinel port up to date, and closes its connections once it has been unavailable for a few seconds.
  */
-import type { CutOff } from '../../actors/rpc-server.js';
+import type { Isolation } from '../../actors/rpc-server.js';
 import type { Logger } from '../../base/log.js';
 import type { NodeReport } from '../../core/cluster/discovery/directory.js';
 import { type DiscoveryView, NO_DISCOVERY, resolveMasters } from '../../core/cluster/discovery/discovery-view.js';
@@ -32,7 +32,7 @@ export interface ClientFailoverDeps {
   readonly outage: () => string | undefined;
   readonly cannotForwardTo: (clientAddress: string) => boolean;
   /** Publishes whether the network keeps the node from serving. */
-  readonly setCutOff: (cutOff: CutOff | undefined) => void;
+  readonly setIsolation: (isolation: Isolation | undefined) => void;
   readonly report: (report: NodeReport) => void;
   /** Closes the Pub/Sub links of the client library, and returns their number. */
   readonly disconnectSubscribers: () => number;
@@ -62,10 +62,10 @@ export class ClientFailover {
     const { config, ports, logger } = this.deps;
     const before = this.view.directory?.names ?? [];
     this.view = view;
-    const isForcedAway = view.directory?.names.some(
+    const isForcedFailover = view.directory?.names.some(
       ({ forcedFrom }, index) => forcedFrom === config.nodeId && before[index]?.nodeId === config.nodeId,
     );
-    if (isForcedAway !== true) return;
+    if (isForcedFailover !== true) return;
     // Redis does the same after a failover: most clients ask a Sentinel only when they reconnect.
     const connections = ports.disconnectClients(0, 'standalone');
     logger.info(
@@ -92,7 +92,7 @@ export class ClientFailover {
     // An election does not fail health checks.
     const isMapStale = nowMs - (this.leaderlessSinceMs ?? nowMs) >= this.shedAfterMs;
     const reason = isMapStale ? NO_LEADER : isolation;
-    this.deps.setCutOff(reason === undefined ? undefined : { reason, isMapStale });
+    this.deps.setIsolation(reason === undefined ? undefined : { reason, isMapStale });
     // A leader that this node cannot reach marks it as down anyway.
     const outOfService = hasStarted() ? (outage() ?? (view.hasLeader ? reason : isolation)) : 'the node is starting';
     const ownProblem = this.isWithdrawn ? 'the node is stopping' : outOfService;

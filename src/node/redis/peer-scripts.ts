@@ -10,7 +10,7 @@ import type { Dialer } from '../../net/security/dialer.js';
 const TIMEOUT_MS = 700;
 const KILL_TIMEOUT_MS = 2_000;
 /** How long a script that no node had is remembered as missing. */
-const FORGET_MISS_MS = 1_000;
+const MISS_TTL_MS = 1_000;
 /** The maximum number of concurrent searches. Beyond it, no node is asked. */
 const MAX_SEARCHES = 64;
 
@@ -35,9 +35,9 @@ export class PeerScripts {
     const search = this.ask(digest);
     this.searches.set(digest, search);
     void search.then((text) => {
-      const forget = (): void => void this.searches.delete(digest);
-      if (text === undefined) setTimeout(forget, FORGET_MISS_MS).unref();
-      else forget();
+      const evict = (): void => void this.searches.delete(digest);
+      if (text === undefined) setTimeout(evict, MISS_TTL_MS).unref();
+      else evict();
     });
     return search;
   };

@@ -9,7 +9,7 @@ import type { SlotOwner, SlotOwners } from '../../redis/server/slot-owners.js';
 interface Derived {
   readonly view: ClusterView | undefined;
   readonly map: ClusterMap | undefined;
-  readonly isCutOff: boolean;
+  readonly isIsolated: boolean;
   readonly owners: SlotOwners;
 }
 
@@ -17,21 +17,21 @@ export class SlotOwnersOfNode {
   private readonly nodeId: string;
   private readonly ownAddress: string;
   private readonly plane: Pick<DataPlane, 'currentView' | 'map' | 'appliedIndex'>;
-  private readonly isCutOff: () => boolean;
+  private readonly isIsolated: () => boolean;
   /** The cached slot owners, with the view and map they were derived from. Every request reads them. */
   private made: Derived | undefined;
 
   /**
    * @param ownAddress The address at which clients reach this node.
-   * @param isCutOff Returns whether the nodes that this one misses are probably up, and can serve its clients.
+   * @param isIsolated Returns whether the nodes that this one misses are probably up, and can serve its clients.
    */
   constructor(
     nodeId: string,
     ownAddress: string,
     plane: Pick<DataPlane, 'currentView' | 'map' | 'appliedIndex'>,
-    isCutOff = (): boolean => false,
+    isIsolated = (): boolean => false,
   ) {
-    this.isCutOff = isCutOff;
+    this.isIsolated = isIsolated;
     this.nodeId = nodeId;
     this.ownAddress = ownAddress;
     this.plane = plane;
@@ -40,11 +40,12 @@ export class SlotOwnersOfNode {
   get current(): SlotOwners {
     const { currentView: view, map } = this.plane;
     const { made } = this;
-    const isCutOff = this.isCutOff();
-    if (made !== undefined && made.view === view && made.map === map && made.isCutOff === isCutOff) return made.owners;
+    const isIsolated = this.isIsolated();
+    if (made !== undefined && made.view === view && made.map === map && made.isIsolated === isIsolated)
+      return made.owners;
     const epoch = map === undefined ? (view?.term ?? 0) : this.plane.appliedIndex;
-    const owners = this.make(view, map ?? EMPTY_MAP, epoch, isCutOff ? [] : (view?.missing ?? []));
-    this.made = { view, map, isCutOff, owners };
+    const owners = this.make(view, map ?? EMPTY_MAP, epoch, isIsolated ? [] : (view?.missing ?? []));
+    this.made = { view, map, isIsolated, owners };
     return owners;
   }
 
@@ -54,13 +55,13 @@ export class SlotOwnersOfNode {
       Array.from({ length: map.k }, (_, position) => primaryOf(group, position)?.nodeId),
     );
     if (leaders.length === 0) leaders.push(view?.members.find(({ raftId }) => raftId === view.leader)?.nodeId);
-    const byPart = leaders.map((nodeId) => {
+    const byPartition = leaders.map((nodeId) => {
       const address = view?.redisClusterAddresses.find((known) => known.nodeId === nodeId)?.address;
       // A client is not redirected to a node that is down. This node holds its request until there is a new leader.
       const isUp = nodeId !== undefined && nodeId !== this.nodeId && !down.includes(nodeId);
       return isUp && address !== undefined ? this.ownerAt(nodeId, address, view) : self;
     });
-    return { self, byPart, epoch };
+    return { self, byPartition, epoch };
   }
 
   private ownerAt(nodeId: string, address: string, view: ClusterView | undefined): SlotOwner {

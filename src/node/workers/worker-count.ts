@@ -28,9 +28,9 @@ export function recordWorkerCount({ workers, dataFolder }: MachineConfig): void 
   if (recordedCount(dataFolder) !== workers) writeFileSync(join(dataFolder, FILE), `${workers}\n`, { flush: true });
 }
 
-function recordedCount(dataFolder: string): number | undefined {
+function recordedCount(dataDir: string): number | undefined {
   try {
-    return Number(readFileSync(join(dataFolder, FILE), 'utf8')) || undefined;
+    return Number(readFileSync(join(dataDir, FILE), 'utf8')) || undefined;
   } catch {
     // A directory that cannot be read is reported when the log is opened.
     return undefined;

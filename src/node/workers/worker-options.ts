@@ -34,7 +34,7 @@ const ADVERTISED = ['redisAdvertise', 'sentinelAdvertise', 'sentinelMasterAdvert
 const MAX_PORT = 65_535;
 /** The default layout has this many ports of each kind. */
 const PORTS_PER_KIND = 100;
-const USUAL_PORT_STEP = 10;
+const DEFAULT_PORT_STEP = 10;
 
 export interface WorkerPlan {
   readonly options: NodeOptions;
@@ -55,7 +55,7 @@ export function resolveWorkers({ workers = 1 }: NodeOptions, founders: number): 
  * other machines, including those added later. Throws CONFIG_INVALID if machine number `lastMachine` does not fit.
  */
 export function defaultPortStep(workers: number, lastMachine: number): number {
-  const step = Math.min(USUAL_PORT_STEP, Math.floor(PORTS_PER_KIND / workers));
+  const step = Math.min(DEFAULT_PORT_STEP, Math.floor(PORTS_PER_KIND / workers));
   if (lastMachine <= step) return step;
   throw new DcacheError(
     'CONFIG_INVALID',
@@ -81,13 +81,13 @@ export function planWorker(
   checkPorts(options, machine.workers, defaults, portStep);
   const { worker = 1 } = options;
   const portOffset = (worker - 1) * portStep;
-  const own = { ...options, id: workerId(machine.id, worker), dataDir: workerFolder(machine.dataFolder, worker) };
+  const own = { ...options, id: workerId(machine.id, worker), dataDir: workerDir(machine.dataFolder, worker) };
   for (const name of [...LISTENS, ...ADVERTISED]) own[name] = withPortOffset(options[name], portOffset);
   return { options: own, portOffset };
 }
 
-export function workerFolder(machineFolder: string, worker: number): string {
-  return join(machineFolder, `worker-${worker}`);
+export function workerDir(machineDir: string, worker: number): string {
+  return join(machineDir, `worker-${worker}`);
 }
 
 /** Leaves `off` and a host without a port unchanged. */

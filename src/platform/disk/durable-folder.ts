@@ -6,8 +6,8 @@ import { closeSync, fsyncSync, mkdirSync, openSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 
 /** Flushes the entries of a directory. */
-export function syncFolder(folder: string): void {
-  const fd = openSync(folder, 'r');
+export function syncDir(dir: string): void {
+  const fd = openSync(dir, 'r');
   try {
     fsyncSync(fd);
   } finally {
@@ -22,19 +22,19 @@ export function syncFolder(folder: string): void {
 const MAY_FAIL: ReadonlySet<unknown> = new Set(['EACCES', 'EPERM', 'EINVAL']);
 
 /** Durably creates a directory and any missing parents. */
-export function makeDurableFolder(folder: string): void {
-  const first = mkdirSync(folder, { recursive: true });
+export function makeDurableDir(dir: string): void {
+  const first = mkdirSync(dir, { recursive: true });
   if (first === undefined) return;
   const top = dirname(resolve(first));
-  for (let at = dirname(resolve(folder)); ; at = dirname(at)) {
+  for (let at = dirname(resolve(dir)); ; at = dirname(at)) {
     syncIfPossible(at);
     if (at === top || at === dirname(at)) return;
   }
 }
 
-export function syncIfPossible(folder: string): void {
+export function syncIfPossible(dir: string): void {
   try {
-    syncFolder(folder);
+    syncDir(dir);
   } catch (error) {
     if (!(error instanceof Error && 'code' in error && MAY_FAIL.has(error.code))) throw error;
   }

@@ -2,7 +2,7 @@
 import { open, readdir } from 'node:fs/promises';
 
 /** Makes the creation, renaming and removal of the directory's entries durable. */
-export async function syncFolder(path: string): Promise<void> {
+export async function syncDir(path: string): Promise<void> {
   const folder = await open(path, 'r');
   await folder.sync().finally(() => folder.close());
 }

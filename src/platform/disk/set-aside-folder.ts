@@ -7,15 +7,15 @@
 import { constants } from 'node:fs';
 import { copyFile, link, mkdir, rename, rm, rmdir } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
-import { hasCode, namesIn, syncFolder } from './folders.js';
+import { hasCode, namesIn, syncDir } from './folders.js';
 
 const PENDING = 'pending-';
 
-export class SetAsideFolder {
+export class QuarantineDir {
   readonly path: string;
 
-  constructor(dataFolder: string) {
-    this.path = join(dataFolder, 'set-aside');
+  constructor(dataDir: string) {
+    this.path = join(dataDir, 'set-aside');
   }
 
   /** Links the files under a pending name. Rejects on a file system without hard links. */
@@ -24,7 +24,7 @@ export class SetAsideFolder {
   }
 
   /** Like `hold`, but copies what cannot be linked. */
-  holdAtAnyCost(files: readonly string[]): Promise<void> {
+  holdOrCopy(files: readonly string[]): Promise<void> {
     return this.fill(files, (from, to) => link(from, to).catch(() => copyFile(from, to, constants.COPYFILE_FICLONE)));
   }
 
@@ -47,7 +47,7 @@ export class SetAsideFolder {
       await rename(join(this.path, name), path);
       kept.push(path);
     }
-    if (kept.length > 0) await syncFolder(this.path);
+    if (kept.length > 0) await syncDir(this.path);
     return kept;
   }
 
@@ -61,12 +61,12 @@ export class SetAsideFolder {
     const folder = join(this.path, `${PENDING}${new Date().toISOString().replaceAll(':', '-')}`);
     await mkdir(folder, { recursive: true, mode: 0o700 });
     try {
-      for (const file of files) await put(file, join(folder, basename(file))).catch(unlessMissing);
+      for (const file of files) await put(file, join(folder, basename(file))).catch(ignoreMissing);
     } catch (error) {
       await rm(folder, { recursive: true, force: true });
       throw error;
     }
-    for (const path of [folder, this.path, dirname(this.path)]) await syncFolder(path);
+    for (const path of [folder, this.path, dirname(this.path)]) await syncDir(path);
   }
 }
 
@@ -75,6 +75,6 @@ function isPending(name: string): boolean {
 }
 
 /** A running node may have trimmed its journal since the files were listed. */
-function unlessMissing(error: unknown): void {
+function ignoreMissing(error: unknown): void {
   if (!hasCode(error, 'ENOENT')) throw error;
 }

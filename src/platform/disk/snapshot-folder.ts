@@ -16,14 +16,14 @@ import {
 } from '../../actors/data/snapshot-files.js';
 import { crc32c } from '../../base/crc32c.js';
 import { DcacheError, reasonOf } from '../../base/errors.js';
-import { namesIn, syncFolder } from './folders.js';
+import { namesIn, syncDir } from './folders.js';
 
-const UNFINISHED = '.unfinished';
+const TEMP_SUFFIX = '.unfinished';
 const READ_BYTES = 256 * 1024;
 
 /** Returns the directory of a node's snapshots. */
-export function snapshotFolder(dataFolder: string): string {
-  return join(dataFolder, 'snapshots');
+export function snapshotFolder(dataDir: string): string {
+  return join(dataDir, 'snapshots');
 }
 
 export class SnapshotFolder implements SnapshotFiles {
@@ -35,12 +35,12 @@ export class SnapshotFolder implements SnapshotFiles {
   }
 
   async create(index: number, term: number): Promise<SnapshotWriter> {
-    const unfinished = join(this.folder, `${randomUUID()}${UNFINISHED}`);
+    const tempPath = join(this.folder, `${randomUUID()}${TEMP_SUFFIX}`);
     const nameOf = (checksum: number): string => snapshotName(index, term, checksum);
     try {
       // A new directory's own entry must be flushed too.
-      if ((await mkdir(this.folder, { recursive: true })) !== undefined) await syncFolder(dirname(this.folder));
-      return new FileWriter(this.folder, nameOf, unfinished, await open(unfinished, 'wx', 0o600));
+      if ((await mkdir(this.folder, { recursive: true })) !== undefined) await syncDir(dirname(this.folder));
+      return new FileWriter(this.folder, nameOf, tempPath, await open(tempPath, 'wx', 0o600));
     } catch (error) {
       throw diskError(this.folder, error);
     }
@@ -58,46 +58,51 @@ export class SnapshotFolder implements SnapshotFiles {
         yield new Uint8Array(part);
       }
     } catch (error) {
-      throw new DcacheError('DATA_CORRUPT', `the snapshot ${path} cannot be read: ${reasonOf(error)}; ${REMEDY}`, {
-        cause: error,
-      });
+      throw new DcacheError(
+        'DATA_CORRUPT',
+        `the snapshot ${path} cannot be read: ${reasonOf(error)}; ${RECOVERY_HINT}`,
+        {
+          cause: error,
+        },
+      );
     }
     if (bytes !== file.bytes || checksum !== file.checksum) {
       throw new DcacheError(
         'DATA_CORRUPT',
-        `the snapshot ${path} is damaged (${bytes} of ${file.bytes} bytes, checksum ${checksum === file.checksum ? 'right' : 'wrong'}); ${REMEDY}`,
+        `the snapshot ${path} is damaged (${bytes} of ${file.bytes} bytes, checksum ${checksum === file.checksum ? 'right' : 'wrong'}); ${RECOVERY_HINT}`,
       );
     }
   }
 
   async removeUpTo(index: number, kept: readonly string[]): Promise<void> {
     const present = await namesIn(this.folder);
-    const gone = present.filter((name) => (indexOfSnapshot(name) ?? Infinity) <= index && !kept.includes(name));
-    await Promise.all(gone.map((name) => rm(join(this.folder, name), { force: true })));
+    const obsolete = present.filter((name) => (indexOfSnapshot(name) ?? Infinity) <= index && !kept.includes(name));
+    await Promise.all(obsolete.map((name) => rm(join(this.folder, name), { force: true })));
   }
 
   /** Removes the files that a crash left unfinished. Call it before any other use of the directory. */
-  async removeUnfinished(): Promise<void> {
+  async removeTempFiles(): Promise<void> {
     const present = await namesIn(this.folder);
-    const left = present.filter((name) => name.endsWith(UNFINISHED));
+    const left = present.filter((name) => name.endsWith(TEMP_SUFFIX));
     await Promise.all(left.map((name) => rm(join(this.folder, name), { force: true })));
   }
 }
 
-const REMEDY = 'stop the node, remove its data directory and start it again: it rejoins and resyncs from its peers';
+const RECOVERY_HINT =
+  'stop the node, remove its data directory and start it again: it rejoins and resyncs from its peers';
 
 class FileWriter implements SnapshotWriter {
   private readonly folder: string;
   private readonly nameOf: (checksum: number) => string;
-  private readonly unfinished: string;
+  private readonly tempPath: string;
   private readonly handle: FileHandle;
   private bytes = 0;
   private checksum = 0;
 
-  constructor(folder: string, nameOf: (checksum: number) => string, unfinished: string, handle: FileHandle) {
+  constructor(folder: string, nameOf: (checksum: number) => string, tempPath: string, handle: FileHandle) {
     this.folder = folder;
     this.nameOf = nameOf;
-    this.unfinished = unfinished;
+    this.tempPath = tempPath;
     this.handle = handle;
   }
 
@@ -116,8 +121,8 @@ class FileWriter implements SnapshotWriter {
     try {
       await this.handle.sync();
       await this.handle.close();
-      await rename(this.unfinished, join(this.folder, name));
-      await syncFolder(this.folder);
+      await rename(this.tempPath, join(this.folder, name));
+      await syncDir(this.folder);
     } catch (error) {
       throw diskError(this.folder, error);
     }
@@ -126,7 +131,7 @@ class FileWriter implements SnapshotWriter {
 
   async abort(): Promise<void> {
     await this.handle.close().catch(() => undefined); // The file may be closed already.
-    await rm(this.unfinished, { force: true });
+    await rm(this.tempPath, { force: true });
   }
 }
 

@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { readSync } from 'node:fs';
 import { type FileHandle, open, statfs, unlink } from 'node:fs/promises';
 import { join } from 'node:path';
-import { presentBytes } from '../../base/amounts.js';
+import { formatBytes } from '../../base/amounts.js';
 import { DcacheError, reasonOf } from '../../base/errors.js';
 import type { Spool } from '../../service/collect-capture.js';
 import { freeBytesIn } from './free-space.js';
@@ -15,7 +15,7 @@ const RESERVE_BYTES = 128 * 1024 * 1024;
 export async function requireSpace(folder: string, bytes: number): Promise<void> {
   const [needed, free] = [bytes + RESERVE_BYTES, freeBytesIn(await statfs(folder))];
   if (free < needed)
-    throw new DcacheError('DISK_FULL', `it needs ${presentBytes(needed)}, and ${presentBytes(free)} are free`);
+    throw new DcacheError('DISK_FULL', `it needs ${formatBytes(needed)}, and ${formatBytes(free)} are free`);
 }
 
 /** All methods fail with DISK_FULL. */
@@ -36,7 +36,7 @@ export class SpoolFile implements Spool {
       await unlink(path);
       return new SpoolFile(folder, file);
     } catch (error) {
-      throw unusable(folder, error);
+      throw spoolError(folder, error);
     }
   }
 
@@ -76,11 +76,11 @@ export class SpoolFile implements Spool {
   }
 
   private readonly fail = (error: unknown): never => {
-    throw unusable(this.folder, error);
+    throw spoolError(this.folder, error);
   };
 }
 
-function unusable(folder: string, cause: unknown): DcacheError {
+function spoolError(folder: string, cause: unknown): DcacheError {
   return new DcacheError('DISK_FULL', `the backup cannot use a temporary file in ${folder}: ${reasonOf(cause)}`, {
     cause,
   });

@@ -11,12 +11,12 @@ import { setImmediate as nextIteration } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { DISK_RULES, type ValueDisk } from '../../actors/ecc/disk/value-disk.js';
 import type { ImageSource } from '../../core/replication/codecs/image-codec.js';
-import { hasCode, namesIn, syncFolder } from './folders.js';
+import { hasCode, namesIn, syncDir } from './folders.js';
 import { freeBytesIn } from './free-space.js';
 
-const UNFINISHED = 'unfinished';
+const TEMP_SUFFIX = 'unfinished';
 /** The number of steps per event-loop iteration, which amounts to a few MiB. */
-const AT_ONCE = 32;
+const STEPS_PER_ITERATION = 32;
 /** The number of bytes per system call. */
 const BATCH_BYTES = 2 * 1024 * 1024;
 /**
@@ -25,14 +25,14 @@ const BATCH_BYTES = 2 * 1024 * 1024;
  */
 const UNFLUSHED_BYTES = 8 * BATCH_BYTES;
 /** Makes a write and its flush one call to the thread pool. On macOS the flag leaves the drive's cache unflushed, and `datasync` does not. */
-const FLUSHED = process.platform === 'linux' ? constants.O_DSYNC : undefined;
+const SYNC_FLAG = process.platform === 'linux' ? constants.O_DSYNC : undefined;
 
 /**
  * The zeros written after a small frame that extends the file, so that flushing the next frames changes no file system
  * metadata.
  */
-const ZEROS_AHEAD_BYTES = DISK_RULES.preallocatedBytes;
-const SMALL_FRAME_BYTES = ZEROS_AHEAD_BYTES / 8;
+const PREALLOCATED_BYTES = DISK_RULES.preallocatedBytes;
+const SMALL_FRAME_BYTES = PREALLOCATED_BYTES / 8;
 
 interface OpenJournal {
   readonly number: number;
@@ -44,14 +44,14 @@ interface OpenJournal {
 export class ValueFolder implements ValueDisk {
   readonly path: string;
   /** The last operation queued for the journal and for each group's image. */
-  private readonly lines = new Map<number | 'journal', Promise<unknown>>();
+  private readonly queues = new Map<number | 'journal', Promise<unknown>>();
   private journal: OpenJournal | undefined;
-  private making: Promise<void> | undefined;
+  private creatingDir: Promise<void> | undefined;
   /** No file is removed or replaced before this has settled. */
   private barrier: Promise<unknown> = Promise.resolve();
 
-  constructor(dataFolder: string) {
-    this.path = join(dataFolder, 'values');
+  constructor(dataDir: string) {
+    this.path = join(dataDir, 'values');
   }
 
   /** Returns the groups that have images, in ascending order. */
@@ -67,8 +67,8 @@ export class ValueFolder implements ValueDisk {
   /** Returns the paths of all images and journal files. */
   async files(): Promise<readonly string[]> {
     return [
-      ...(await this.groups()).map((group) => this.imageOf(group)),
-      ...(await this.journalFiles()).map((number) => this.journalOf(number)),
+      ...(await this.groups()).map((group) => this.imagePath(group)),
+      ...(await this.journalFiles()).map((number) => this.journalPath(number)),
     ];
   }
 
@@ -88,7 +88,7 @@ export class ValueFolder implements ValueDisk {
       for (let count = 1; ; count++) {
         const step = steps.next();
         if (step.done === true) return step.value;
-        if (count % AT_ONCE === 0) await nextIteration();
+        if (count % STEPS_PER_ITERATION === 0) await nextIteration();
       }
     } finally {
       closeSync(fd);
@@ -96,12 +96,12 @@ export class ValueFolder implements ValueDisk {
   }
 
   writeJournal(number: number, offset: number, frame: Uint8Array): Promise<void> {
-    return this.inLine('journal', async () => {
+    return this.enqueue('journal', async () => {
       const journal = this.journal?.number === number ? this.journal : await this.openJournal(number);
       const preallocates = offset + frame.length > journal.length && frame.length < SMALL_FRAME_BYTES;
-      const bytes = preallocates ? Buffer.concat([frame], frame.length + ZEROS_AHEAD_BYTES) : frame;
+      const bytes = preallocates ? Buffer.concat([frame], frame.length + PREALLOCATED_BYTES) : frame;
       await writeAll(journal.file, bytes, offset);
-      if (FLUSHED === undefined) await journal.file.datasync();
+      if (SYNC_FLAG === undefined) await journal.file.datasync();
       journal.length = Math.max(journal.length, offset + bytes.length);
     });
   }
@@ -109,19 +109,19 @@ export class ValueFolder implements ValueDisk {
   removeJournal(number: number): Promise<void> {
     const remove = async (): Promise<void> => {
       await this.barrier;
-      await rm(this.journalOf(number), { force: true });
-      await syncFolder(this.path);
+      await rm(this.journalPath(number), { force: true });
+      await syncDir(this.path);
     };
     // Nothing is written to an old file, and no flush has to wait until it is gone.
     if (number < (this.journal?.number ?? 0)) return remove();
-    return this.inLine('journal', () => this.closeJournal().then(remove));
+    return this.enqueue('journal', () => this.closeJournal().then(remove));
   }
 
   /** Writes the image of a group under its temporary name. If it rejects, no disk space stays in use. */
   writeImage(group: number, pieces: Iterable<Uint8Array>, onWritten?: (bytes: number) => void): Promise<void> {
-    return this.inLine(group, async () => {
+    return this.enqueue(group, async () => {
       await this.make();
-      const file = await open(this.unfinishedOf(group), 'w', 0o600);
+      const file = await open(this.tempPath(group), 'w', 0o600);
       try {
         let [written, flushed] = [0, 0];
         for (const batch of batchesOf(pieces)) {
@@ -134,7 +134,7 @@ export class ValueFolder implements ValueDisk {
         }
         await file.datasync();
       } catch (error) {
-        await rm(this.unfinishedOf(group), { force: true });
+        await rm(this.tempPath(group), { force: true });
         throw error;
       } finally {
         await file.close();
@@ -143,28 +143,28 @@ export class ValueFolder implements ValueDisk {
   }
 
   nameImage(group: number): Promise<void> {
-    return this.inLine(group, async () => {
+    return this.enqueue(group, async () => {
       await this.barrier;
-      await rename(this.unfinishedOf(group), this.imageOf(group));
-      await syncFolder(this.path);
+      await rename(this.tempPath(group), this.imagePath(group));
+      await syncDir(this.path);
     });
   }
 
   removeImage(group: number): Promise<void> {
-    return this.inLine(group, async () => {
+    return this.enqueue(group, async () => {
       await this.barrier;
-      await rm(this.imageOf(group), { force: true });
-      await rm(this.unfinishedOf(group), { force: true });
+      await rm(this.imagePath(group), { force: true });
+      await rm(this.tempPath(group), { force: true });
     });
   }
 
-  async removeUnfinished(): Promise<void> {
-    for (const group of await this.numbersOf(UNFINISHED)) await rm(this.unfinishedOf(group), { force: true });
+  async removeTempFiles(): Promise<void> {
+    for (const group of await this.numbersOf(TEMP_SUFFIX)) await rm(this.tempPath(group), { force: true });
   }
 
   /** Closes the directory once all requested operations have settled. */
   async close(): Promise<void> {
-    await Promise.all(this.lines.values());
+    await Promise.all(this.queues.values());
     await this.closeJournal();
   }
 
@@ -178,16 +178,16 @@ export class ValueFolder implements ValueDisk {
     return Math.min(Number.MAX_SAFE_INTEGER, freeBytes + own);
   }
 
-  imageOf(group: number): string {
+  imagePath(group: number): string {
     return join(this.path, `group-${group}`);
   }
 
-  journalOf(number: number): string {
+  journalPath(number: number): string {
     return join(this.path, `journal-${number}`);
   }
 
-  private unfinishedOf(group: number): string {
-    return join(this.path, `${UNFINISHED}-${group}`);
+  private tempPath(group: number): string {
+    return join(this.path, `${TEMP_SUFFIX}-${group}`);
   }
 
   private async numbersOf(kind: string): Promise<readonly number[]> {
@@ -202,18 +202,18 @@ export class ValueFolder implements ValueDisk {
       .sort((a, b) => a - b);
   }
 
-  private inLine(line: number | 'journal', work: () => Promise<void>): Promise<void> {
-    const done = (this.lines.get(line) ?? Promise.resolve()).then(work);
+  private enqueue(queueId: number | 'journal', work: () => Promise<void>): Promise<void> {
+    const done = (this.queues.get(queueId) ?? Promise.resolve()).then(work);
     // The caller gets the failure, and the next operation still runs.
-    this.lines.set(line, Promise.allSettled([done]));
+    this.queues.set(queueId, Promise.allSettled([done]));
     return done;
   }
 
   private async openJournal(number: number): Promise<OpenJournal> {
     await this.closeJournal();
     await this.make();
-    const file = await open(this.journalOf(number), constants.O_WRONLY | constants.O_CREAT | (FLUSHED ?? 0), 0o600);
-    await syncFolder(this.path).catch(async (error: unknown) => {
+    const file = await open(this.journalPath(number), constants.O_WRONLY | constants.O_CREAT | (SYNC_FLAG ?? 0), 0o600);
+    await syncDir(this.path).catch(async (error: unknown) => {
       await file.close();
       throw error;
     });
@@ -230,10 +230,10 @@ export class ValueFolder implements ValueDisk {
   private make(): Promise<void> {
     const make = async (): Promise<void> => {
       await mkdir(this.path, { recursive: true, mode: 0o700 });
-      await syncFolder(dirname(this.path));
+      await syncDir(dirname(this.path));
     };
-    this.making ??= make().finally(() => (this.making = undefined));
-    return this.making;
+    this.creatingDir ??= make().finally(() => (this.creatingDir = undefined));
+    return this.creatingDir;
   }
 }
 
@@ -248,7 +248,7 @@ function* batchesOf(pieces: Iterable<Uint8Array>): Generator<Uint8Array, void> {
     if (length + piece.length > batch.length) batch = Buffer.concat([batch.subarray(0, length)], length + piece.length);
     batch.set(piece, length);
     length += piece.length;
-    if (length < BATCH_BYTES && (piece.length > 0 || ++count < AT_ONCE)) continue;
+    if (length < BATCH_BYTES && (piece.length > 0 || ++count < STEPS_PER_ITERATION)) continue;
     yield batch.subarray(0, length);
     [length, count] = [0, 0];
   }
@@ -278,7 +278,7 @@ class FileSource implements ImageSource {
     this.size = fstatSync(fd).size;
   }
 
-  get leftBytes(): number {
+  get remainingBytes(): number {
     return this.size - this.position;
   }
 

@@ -79,7 +79,7 @@ async function loadProcessMetrics(): Promise<Registry> {
 }
 
 /** Renders the process metrics, or nothing if the package's files have been replaced since startup. */
-async function processPart(): Promise<string> {
+async function renderProcessMetrics(): Promise<string> {
   try {
     processMetrics ??= loadProcessMetrics();
     return `\n${await (await processMetrics).metrics()}`;
@@ -91,5 +91,5 @@ async function processPart(): Promise<string> {
 
 /** Returns the response to one scrape. */
 export async function expose(recorder: MetricsRecorder): Promise<Exposition> {
-  return { contentType: CONTENT_TYPE, body: `${renderRecorded(recorder)}${await processPart()}` };
+  return { contentType: CONTENT_TYPE, body: `${renderRecorded(recorder)}${await renderProcessMetrics()}` };
 }

@@ -1,10 +1,10 @@
 /** Shares one listener per abort signal among all its requests, because Node 20 warns of a leak above ten listeners. */
-interface Shared {
+interface SharedListener {
   readonly listeners: Set<() => void>;
   readonly notifyAll: () => void;
 }
 
-const sharedOf = new WeakMap<AbortSignal, Shared>();
+const sharedBySignal = new WeakMap<AbortSignal, SharedListener>();
 
 /**
  * Calls `listener` when the signal is aborted. The signal must not be aborted yet, and each call must pass a distinct
@@ -12,7 +12,7 @@ const sharedOf = new WeakMap<AbortSignal, Shared>();
  * @returns A function that removes the listener.
  */
 export function onAbort(signal: AbortSignal, listener: () => void): () => void {
-  const { listeners, notifyAll } = sharedOf.get(signal) ?? share(signal);
+  const { listeners, notifyAll } = sharedBySignal.get(signal) ?? share(signal);
   if (listeners.size === 0) signal.addEventListener('abort', notifyAll);
   listeners.add(listener);
   return () => {
@@ -20,12 +20,12 @@ export function onAbort(signal: AbortSignal, listener: () => void): () => void {
   };
 }
 
-function share(signal: AbortSignal): Shared {
+function share(signal: AbortSignal): SharedListener {
   const listeners = new Set<() => void>();
   const notifyAll = (): void => {
     for (const listener of [...listeners]) listener();
   };
   const shared = { listeners, notifyAll };
-  sharedOf.set(signal, shared);
+  sharedBySignal.set(signal, shared);
   return shared;
 }

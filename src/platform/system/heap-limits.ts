@@ -15,7 +15,7 @@ const HEAP_GROWTH_PERCENT = 200;
  */
 const YOUNG_GENERATION_BYTES = 8 * 1024 ** 2;
 /** The share of the limit that counts as full, because the measured size is a few pages off the capacity. */
-const FULL_SHARE = 0.75;
+const FULL_RATIO = 0.75;
 
 export interface V8Control {
   setFlag(flag: string): void;
@@ -43,7 +43,7 @@ export class HeapLimits {
    * shrunk.
    */
   check(): void {
-    const mayGrow = this.v8.youngGenerationBytes() < YOUNG_GENERATION_BYTES * FULL_SHARE;
+    const mayGrow = this.v8.youngGenerationBytes() < YOUNG_GENERATION_BYTES * FULL_RATIO;
     if (mayGrow === this.mayGrow) return;
     this.mayGrow = mayGrow;
     this.v8.setFlag(`--semi-space-growth-factor=${mayGrow ? 2 : 1}`);

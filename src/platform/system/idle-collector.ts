@@ -1,9 +1,9 @@
 /** Shrinks V8's heap of one thread once it is idle. V8 sizes it for throughput, and may keep that size for minutes. */
 import { getHeapStatistics } from 'node:v8';
-import { gathering } from '../../base/scheduling/flush-policy.js';
+import { flushPolicy } from '../../base/scheduling/flush-policy.js';
 
 /** A thread counts as idle between two checks if it uses less than this share of one CPU. Heartbeats alone take 2 to 4%. */
-const IDLE_CPU_SHARE = 0.1;
+const IDLE_CPU_RATIO = 0.1;
 /**
  * It must also have fewer reads per second than this, of which keepalives take about four per peer. A collection drops
  * compiled code, and compiling it again would add a third to the CPU time of a lightly loaded node.
@@ -13,7 +13,7 @@ const IDLE_MS = 3_000;
 /** A trickle of requests counts as idle and grows the heap. This interval limits collections to about 1% of a CPU then. */
 const COLLECTION_INTERVAL_MS = 10_000;
 /** A collection is worth its CPU time once the heap has grown by this share since it was smallest. */
-const COLLECTED_GROWTH = 1 / 8;
+const MIN_GROWTH_RATIO = 1 / 8;
 
 export interface ProcessMeters {
   nowMs(): number;
@@ -32,7 +32,7 @@ export const PROCESS_METERS: ProcessMeters = {
     const { user, system } = process.cpuUsage();
     return (user + system) / 1000;
   },
-  reads: () => gathering.totalReads,
+  reads: () => flushPolicy.totalReads,
   heapBytes: () => {
     const { total_physical_size: heapBytes, external_memory: bufferBytes } = getHeapStatistics();
     return heapBytes + bufferBytes;
@@ -67,12 +67,12 @@ export class IdleCollector {
     this.last = { atMs, cpuMs: meters.cpuMs(), reads: meters.reads() };
     const elapsedMs = atMs - last.atMs;
     const isIdle =
-      this.last.cpuMs - last.cpuMs < elapsedMs * IDLE_CPU_SHARE &&
+      this.last.cpuMs - last.cpuMs < elapsedMs * IDLE_CPU_RATIO &&
       this.last.reads - last.reads < (elapsedMs / 1000) * IDLE_READS_PER_SECOND;
     if (!isIdle) this.nextCollectionMs = Math.max(this.nextCollectionMs, atMs + IDLE_MS);
     const heapBytes = meters.heapBytes();
     this.minHeapBytes = Math.min(this.minHeapBytes, heapBytes);
-    if (atMs < this.nextCollectionMs || heapBytes <= this.minHeapBytes * (1 + COLLECTED_GROWTH)) return;
+    if (atMs < this.nextCollectionMs || heapBytes <= this.minHeapBytes * (1 + MIN_GROWTH_RATIO)) return;
     this.nextCollectionMs = atMs + COLLECTION_INTERVAL_MS;
     this.minHeapBytes = Infinity;
     this.collect();

@@ -7,7 +7,7 @@
 import { constants, fstatSync, openSync, write, writeSync } from 'node:fs';
 import { isatty } from 'node:tty';
 
-const MAX_WAITING_BYTES = 4 * 1024 * 1024;
+const MAX_BUFFERED_BYTES = 4 * 1024 * 1024;
 const RETRY_MS = 10;
 /** The number of retries of flushSync while the reader is not reading. */
 const MAX_SYNC_RETRIES = 50;
@@ -56,7 +56,7 @@ function nonBlocking(fd: number): number {
 export class LineWriter {
   /** The lines not yet passed to a write. */
   private waiting: Buffer[] = [];
-  private waitingBytes = 0;
+  private bufferedBytes = 0;
   /** The number of lines dropped since the last notice. */
   private lost = 0;
   private writing = false;
@@ -65,23 +65,23 @@ export class LineWriter {
   private onIdle: (() => void)[] = [];
 
   private readonly fd: number;
-  private readonly maxWaitingBytes: number;
+  private readonly maxBufferedBytes: number;
 
-  /** @param maxWaitingBytes The buffer limit, beyond which lines are dropped. */
-  constructor(fd: number, maxWaitingBytes = MAX_WAITING_BYTES) {
+  /** @param maxBufferedBytes The buffer limit, beyond which lines are dropped. */
+  constructor(fd: number, maxBufferedBytes = MAX_BUFFERED_BYTES) {
     this.fd = fd;
-    this.maxWaitingBytes = maxWaitingBytes;
+    this.maxBufferedBytes = maxBufferedBytes;
   }
 
   /** @param line Must end with a newline. */
   write(line: string): void {
     const bytes = Buffer.from(line);
-    if (this.waitingBytes + bytes.length > this.maxWaitingBytes) {
+    if (this.bufferedBytes + bytes.length > this.maxBufferedBytes) {
       this.lost++;
       return;
     }
     this.waiting.push(bytes);
-    this.waitingBytes += bytes.length;
+    this.bufferedBytes += bytes.length;
     if (!this.writing) this.writeNext();
   }
 
@@ -101,7 +101,7 @@ export class LineWriter {
    * flight completes on its own.
    */
   flushSync(): void {
-    const chunks = [...(this.refused === undefined ? [] : [this.refused]), this.takeWaiting()];
+    const chunks = [...(this.refused === undefined ? [] : [this.refused]), this.takeBuffered()];
     this.refused = undefined;
     const lines = chunks.reduce((sum, chunk) => sum + chunk.lines, 0);
     let rest: Buffer = Buffer.concat(chunks.map(({ bytes }) => bytes));
@@ -136,7 +136,7 @@ export class LineWriter {
    * Takes the waiting lines, preceded by a notice of any lost lines. `lines` counts both, which is the number lost if
    * this chunk is lost.
    */
-  private takeWaiting(): Chunk {
+  private takeBuffered(): Chunk {
     const lines = this.waiting.length + this.lost;
     if (this.lost > 0) {
       const notice = {
@@ -150,14 +150,14 @@ export class LineWriter {
     }
     const bytes = Buffer.concat(this.waiting);
     this.waiting = [];
-    this.waitingBytes = 0;
+    this.bufferedBytes = 0;
     return { bytes, lines };
   }
 
   private writeNext(): void {
     this.writing = this.waiting.length > 0;
     if (this.writing) {
-      const { bytes, lines } = this.takeWaiting();
+      const { bytes, lines } = this.takeBuffered();
       this.writeRest(bytes, lines);
       return;
     }

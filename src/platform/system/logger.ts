@@ -33,7 +33,7 @@ export interface LoggerHandle {
 const REDACTED_NAMES = new Set(['value', 'oldValue', 'password', 'secret', 'token', 'authorization']);
 const MAX_STRING_LENGTH = 4096;
 
-function presentable(name: string, value: unknown): string | number | boolean {
+function sanitize(name: string, value: unknown): string | number | boolean {
   if (REDACTED_NAMES.has(name)) return '[redacted]';
   if (typeof value === 'number' || typeof value === 'boolean') return value;
   if (typeof value !== 'string') return `[${typeof value}]`;
@@ -46,10 +46,10 @@ function presentable(name: string, value: unknown): string | number | boolean {
  * Returns the fields in a form that may be logged. The types already exclude other values; this also catches those that
  * came through a cast or `any`.
  */
-export function presentableFields(fields: AnyLogFields): Record<string, string | number | boolean> {
+export function sanitizeFields(fields: AnyLogFields): Record<string, string | number | boolean> {
   const result: Record<string, string | number | boolean> = {};
   for (const [name, value] of Object.entries(fields)) {
-    if (value !== undefined) result[name] = presentable(name, value);
+    if (value !== undefined) result[name] = sanitize(name, value);
   }
   return result;
 }
@@ -86,16 +86,16 @@ class PinoAdapter implements Logger {
   }
 
   child(component: string, fields: LogFields = {}): Logger {
-    return new PinoAdapter(this.target.child({ component, ...presentableFields(fields) }));
+    return new PinoAdapter(this.target.child({ component, ...sanitizeFields(fields) }));
   }
 
   private write(level: LogLevel, fields: LogFields, message: string): void {
-    if (this.target.isLevelEnabled(level)) this.target[level](presentableFields(fields), message);
+    if (this.target.isLevelEnabled(level)) this.target[level](sanitizeFields(fields), message);
   }
 }
 
 /** Returns false if NO_COLOR is set to a non-empty value (https://no-color.org). */
-export function wantsColours({ NO_COLOR = '' }: { readonly NO_COLOR?: string }): boolean {
+export function isColorEnabled({ NO_COLOR = '' }: { readonly NO_COLOR?: string }): boolean {
   return NO_COLOR === '';
 }
 
@@ -117,7 +117,7 @@ export async function openLogger(options: LoggerOptions): Promise<LoggerHandle> 
   const onTerminal = isatty(fd);
   const present =
     format === 'pretty' || (format === 'auto' && onTerminal)
-      ? await prettifier(onTerminal && wantsColours(process.env))
+      ? await prettifier(onTerminal && isColorEnabled(process.env))
       : undefined;
   const writer = fd === 2 ? standardWriter(fd) : new LineWriter(fd);
   const destination = {
@@ -128,7 +128,7 @@ export async function openLogger(options: LoggerOptions): Promise<LoggerHandle> 
   const target = pino(
     {
       level,
-      base: presentableFields(fields),
+      base: sanitizeFields(fields),
       timestamp: pino.stdTimeFunctions.isoTime,
       formatters: { level: (label) => ({ level: label }) },
     },

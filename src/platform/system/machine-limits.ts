@@ -18,7 +18,7 @@ export type ReadText = (path: string) => string | undefined;
 const CGROUPS = '/sys/fs/cgroup';
 
 export function readMachineLimits(): MachineLimits {
-  if (process.platform !== 'linux') return { memoryBytes: Infinity, openFiles: openFilesByReport() };
+  if (process.platform !== 'linux') return { memoryBytes: Infinity, openFiles: openFilesFromReport() };
   const memoryBytes = cgroupMemoryBytes(readIfPresent);
   return {
     memoryBytes: memoryBytes < totalmem() ? memoryBytes : Infinity,
@@ -67,6 +67,6 @@ export function readIfPresent(path: string): string | undefined {
   }
 }
 
-function openFilesByReport(): number {
+function openFilesFromReport(): number {
   return limitOf(/"open_files":\{"soft":(\d+)/.exec(JSON.stringify(process.report.getReport()))?.[1]);
 }

@@ -4,12 +4,12 @@ import { clearTimeout, setTimeout } from './real-timers.js';
 /** Resolves after `ms`, or as soon as the signal aborts. */
 export function pause(ms: number, signal?: AbortSignal): Promise<void> {
   return new Promise((resolve) => {
-    const end = (): void => {
+    const finish = (): void => {
       clearTimeout(timer);
-      forgetSignal?.();
+      removeAbortListener?.();
       resolve();
     };
-    const timer = setTimeout(end, ms);
-    const forgetSignal = signal && onAbort(signal, end);
+    const timer = setTimeout(finish, ms);
+    const removeAbortListener = signal && onAbort(signal, finish);
   });
 }

@@ -15,7 +15,7 @@ export const realScheduler: Scheduler = {
   soon: (task) => queueMicrotask(task),
   nextIteration: (task) => void setImmediate(task),
   // An application issues its requests when promises settle, after the read that answered the previous ones.
-  whenGathered: (task) => void setImmediate(task),
+  whenBatched: (task) => void setImmediate(task),
   after: (delayMs, task) => {
     const timer = setTimeout(task, delayMs);
     return () => clearTimeout(timer);

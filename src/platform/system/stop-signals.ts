@@ -7,7 +7,7 @@
 import { constants } from 'node:os';
 import { STOP_SIGNALS } from './terminal.js';
 
-const SAME_SIGNAL_MS = 1_000;
+const DUPLICATE_WINDOW_MS = 1_000;
 
 export interface StopHandler {
   /** Called for the first signal. */
@@ -19,7 +19,7 @@ export interface StopHandler {
 /** The registered handlers. Signals go to the last one. */
 const registrations: { readonly handler: StopHandler; isStopping: boolean }[] = [];
 const cleanups = new Set<() => void>();
-const lastTasks = new Set<() => Promise<unknown>>();
+const exitTasks = new Set<() => Promise<unknown>>();
 let isListening = false;
 let ignoresDuplicates = false;
 
@@ -54,10 +54,10 @@ export function cleanUpOnExit(cleanup: () => void): () => void {
  * does not wait for it.
  */
 export function finishBeforeSignalExit(task: () => Promise<unknown>): () => void {
-  lastTasks.add(task);
+  exitTasks.add(task);
   updateListeners();
   return () => {
-    lastTasks.delete(task);
+    exitTasks.delete(task);
     updateListeners();
   };
 }
@@ -67,9 +67,9 @@ export function finishBeforeSignalExit(task: () => Promise<unknown>): () => void
  * wait for it forever if that thread is inside a log transaction.
  */
 export function exitBySignal(signal: NodeJS.Signals): void {
-  if (lastTasks.size > 0) {
-    const tasks = [...lastTasks].map((task) => task());
-    lastTasks.clear();
+  if (exitTasks.size > 0) {
+    const tasks = [...exitTasks].map((task) => task());
+    exitTasks.clear();
     return void Promise.allSettled(tasks).then(() => exitBySignal(signal));
   }
   // The first process of a container is immune to default actions.
@@ -97,17 +97,17 @@ function onSignal(signal: NodeJS.Signals): void {
 
 function ignoreDuplicates(): void {
   ignoresDuplicates = true;
-  const listenAgain = (): void => {
+  const resumeListening = (): void => {
     ignoresDuplicates = false;
     updateListeners();
   };
   // An immediate runs after pending signals are delivered, so a duplicate is also ignored if the event loop was blocked meanwhile.
-  setTimeout(() => setImmediate(listenAgain), SAME_SIGNAL_MS).unref();
+  setTimeout(() => setImmediate(resumeListening), DUPLICATE_WINDOW_MS).unref();
 }
 
 /** The listeners outlast the last handler by the rest of the second, so that a duplicate does not kill a command that is finishing. */
 function updateListeners(): void {
-  const isNeeded = registrations.length > 0 || cleanups.size > 0 || lastTasks.size > 0 || ignoresDuplicates;
+  const isNeeded = registrations.length > 0 || cleanups.size > 0 || exitTasks.size > 0 || ignoresDuplicates;
   if (isNeeded === isListening) return;
   isListening = isNeeded;
   if (isNeeded) process.on('exit', runCleanups);

@@ -2,8 +2,8 @@
 import { closeSync } from 'node:fs';
 import { isatty } from 'node:tty';
 
-const STANDARD = [0, 1, 2] as const;
-const onTerminal = STANDARD.filter((fd) => isatty(fd));
+const STDIO_FDS = [0, 1, 2] as const;
+const onTerminal = STDIO_FDS.filter((fd) => isatty(fd));
 
 /**
  * The signals that ask this process to stop. SIGHUP counts only if a standard stream is a terminal: `nohup` detaches

@@ -22,29 +22,29 @@ const STALL_MS = 60_000;
 const NO_REPLICAS = 'ERR dcache cannot have Redis replicas; use redis-cli --rdb, or dcache migrate --to';
 
 /** What clients have announced with REPLCONF. */
-const readsEndMark = new WeakSet<RedisClient>();
+const supportsEofMarker = new WeakSet<RedisClient>();
 const replicas = new WeakSet<RedisClient>();
 
 /** Resolves when the connection's earlier writes are acknowledged, so that a backup has them. */
-async function afterEarlierWrites({ isExecuting, requests, node }: RedisClient): Promise<Backups> {
+async function awaitEarlierWrites({ isExecuting, requests, node }: RedisClient): Promise<Backups> {
   if (isExecuting) throw new CommandError('ERR Command not allowed inside a transaction');
-  return requests.alone(() => Promise.resolve(node.backups));
+  return requests.runAsBarrier(() => Promise.resolve(node.backups));
 }
 
-function beginSave(backups: Backups): Promise<string | undefined> {
+function startSave(backups: Backups): Promise<string | undefined> {
   if (backups.status.startedAtMs !== undefined) throw new CommandError('ERR Background save already in progress');
   return backups.save();
 }
 
 async function save(client: RedisClient): Promise<Reply> {
-  const failure = await beginSave(await afterEarlierWrites(client));
+  const failure = await startSave(await awaitEarlierWrites(client));
   if (failure !== undefined) throw new CommandError(`ERR ${DUMP_FILE} was not saved: ${failure}`);
   return OK;
 }
 
 async function saveInBackground(client: RedisClient, args: readonly Buffer[]): Promise<Reply> {
   if (args.length > 1 || (args.length === 1 && word(args, 0) !== 'schedule')) throw syntaxError();
-  void beginSave(await afterEarlierWrites(client));
+  void startSave(await awaitEarlierWrites(client));
   return { type: 'status', text: 'Background saving started' };
 }
 
@@ -59,21 +59,21 @@ function configure(client: RedisClient, args: readonly Buffer[]): Reply {
     }
     if (option !== 'capa' && option !== 'rdb-only')
       throw new CommandError(`ERR Unrecognized REPLCONF option: ${option.slice(0, 128)}`);
-    if (option === 'capa' && word(args, i + 1) === 'eof') readsEndMark.add(client);
+    if (option === 'capa' && word(args, i + 1) === 'eof') supportsEofMarker.add(client);
   }
   return OK;
 }
 
 /** Sends an RDB file and closes the connection, because no stream of changes follows. */
 async function sync(client: RedisClient): Promise<Reply> {
-  client.authContext.mayBackUp();
+  client.authContext.requireBackupAccess();
   if (replicas.has(client)) throw new CommandError(NO_REPLICAS);
-  const backups = await afterEarlierWrites(client);
+  const backups = await awaitEarlierWrites(client);
   const socket = client.takeSocket();
   if (socket === undefined) throw new CommandError('ERR SYNC and PSYNC are invalid with pending output');
   const keepalive = setInterval(() => socket.write('\n'), KEEPALIVE_MS);
   const sendFile = async (rdb: () => AsyncIterable<Uint8Array>): Promise<void> => {
-    const mark = readsEndMark.has(client) ? randomBytes(20).toString('hex') : '';
+    const mark = supportsEofMarker.has(client) ? randomBytes(20).toString('hex') : '';
     let length = 0;
     if (mark === '') for await (const chunk of rdb()) length += chunk.length;
     clearInterval(keepalive);
@@ -83,12 +83,12 @@ async function sync(client: RedisClient): Promise<Reply> {
       await send(socket, mark);
     } catch (error) {
       // An error reply would be read as a part of the file.
-      client.cutOff();
+      client.disconnect();
       throw error;
     }
   };
   await backups.withRdb(sendFile, () => socket.writable).finally(() => clearInterval(keepalive));
-  client.hangUp();
+  client.closeWhenIdle();
   return { type: 'written', bytes: EMPTY_BYTES };
 }
 

@@ -1,8 +1,8 @@
 /** Reads the keys of a collected capture from its spool, one partition at a time (docs/internals/backup.md). */
 import { toLatin1 } from '../../base/bytes.js';
-import { LeftOut } from '../../base/left-out.js';
-import { ValuePacker } from '../../core/compression/value-packer.js';
-import { databaseOf, nameOf, shownName } from '../../core/store/databases.js';
+import { OmissionReport } from '../../base/left-out.js';
+import { ValueCompressor } from '../../core/compression/value-packer.js';
+import { databaseOf, nameOf, displayName } from '../../core/store/databases.js';
 import { seedOfCluster, SipKeyHash } from '../../core/store/index/key-hash.js';
 import { type SegmentLayout, STANDARD_LAYOUT } from '../../core/store/segments/layout.js';
 import { isHead, RECORD_HEAD, RECORD_PACKED, RECORD_VALUE, type RecordView } from '../../core/store/segments/record.js';
@@ -13,12 +13,12 @@ import {
   type SpooledSegment,
 } from '../../core/store/snapshot/spooled-partition.js';
 import type { Collected, Spool } from '../../service/collect-capture.js';
-import { isUnfinished } from '../../service/whole-collections.js';
+import { isPartialCopy } from '../../service/whole-collections.js';
 import type { BackLengths } from '../rdb/packed-lists.js';
 import { RdbWriter } from '../rdb/rdb-writer.js';
 import type { CapturedKey, RdbFormat, RdbSource } from '../rdb/write-rdb.js';
 import { ENCODINGS, type ValueSource, writeValue } from '../rdb/write-values.js';
-import { libraryCodesIn } from '../scripts/functions/library.js';
+import { librarySourcesOf } from '../scripts/functions/library.js';
 import { isComplete, largeString, SpooledCollection } from './spooled-values.js';
 
 export class SpooledCapture implements RdbSource {
@@ -30,7 +30,7 @@ export class SpooledCapture implements RdbSource {
   private readonly collected: Collected;
   private readonly spool: Spool;
   private readonly layout: SegmentLayout;
-  private readonly packer = new ValuePacker();
+  private readonly packer = new ValueCompressor();
 
   /** Takes ownership of the spool. */
   constructor(collected: Collected, spool: Spool, layout = STANDARD_LAYOUT) {
@@ -40,23 +40,23 @@ export class SpooledCapture implements RdbSource {
     this.moment = collected.moment;
     this.atMs = Math.max(...collected.partitions.map(({ timeMs, clockOffsetMs }) => timeMs - clockOffsetMs));
     this.keyCount = collected.keyCount;
-    this.libraries = libraryCodesIn(collected.registry.entries);
+    this.libraries = librarySourcesOf(collected.registry.entries);
     this.groupsWithLoss = collected.plan.groupsWithLoss;
     this.packer.take(collected.dictionaries, 0);
   }
 
-  async *keys(leftOut = new LeftOut()): AsyncGenerator<CapturedKey> {
-    for await (const batch of this.batches(leftOut)) for (const key of batch) if (key !== undefined) yield key;
+  async *keys(omissions = new OmissionReport()): AsyncGenerator<CapturedKey> {
+    for await (const batch of this.batches(omissions)) for (const key of batch) if (key !== undefined) yield key;
   }
 
-  async *batches(leftOut: LeftOut): AsyncGenerator<Iterable<CapturedKey | undefined>> {
+  async *batches(omissions: OmissionReport): AsyncGenerator<Iterable<CapturedKey | undefined>> {
     const { collected, spool, layout } = this;
     const hash = new SipKeyHash(seedOfCluster(collected.plan.clusterId));
     for (const cut of collected.partitions) {
       const partition = new SpooledPartition(cut, { hash, layout, spool });
       for (const [number, segment] of cut.segments)
         if (segment.hasNumbered) partition.indexSegment(number, await this.read(segment));
-      for (const segment of cut.segments.values()) yield this.keysIn(partition, await this.read(segment), leftOut);
+      for (const segment of cut.segments.values()) yield this.keysIn(partition, await this.read(segment), omissions);
     }
   }
 
@@ -73,7 +73,7 @@ export class SpooledCapture implements RdbSource {
   private *keysIn(
     partition: SpooledPartition,
     records: LiveRecords,
-    leftOut: LeftOut,
+    omissions: OmissionReport,
   ): Generator<CapturedKey | undefined, void, undefined> {
     const { cut } = partition;
     const { record } = records;
@@ -83,10 +83,10 @@ export class SpooledCapture implements RdbSource {
       const expiresAtMs = record.expiresAtMs === 0 ? null : record.expiresAtMs - cut.clockOffsetMs;
       const value = this.valueOf(partition, record);
       const isCollection = value instanceof SpooledCollection;
-      if (isCollection && expiresAtMs !== null && isUnfinished(toLatin1(key)))
-        leftOut.addTolerated('leftover', shownName(key), 'it is a temporary key of an unfinished command');
+      if (isCollection && expiresAtMs !== null && isPartialCopy(toLatin1(key)))
+        omissions.addTolerated('leftover', displayName(key), 'it is a temporary key of an unfinished command');
       else if (isHead(record.kind) && !(yield* isComplete(partition, record)))
-        leftOut.addTolerated('leftover', shownName(key), 'it is partly evicted or lost, and counts as missing');
+        omissions.addTolerated('leftover', displayName(key), 'it is partly evicted or lost, and counts as missing');
       else if (!isCollection || !value.hasExpiringFields || value.fields().next().done !== true)
         yield new SpooledKey(key, expiresAtMs, value);
     }
@@ -94,7 +94,7 @@ export class SpooledCapture implements RdbSource {
 
   private valueOf(partition: SpooledPartition, record: RecordView): ValueSource {
     if (record.kind === RECORD_VALUE) return record.value();
-    if (record.kind === RECORD_PACKED) return this.packer.unpack(record.bytes, record.keyEnd, record.valueEnd);
+    if (record.kind === RECORD_PACKED) return this.packer.decompress(record.bytes, record.keyEnd, record.valueEnd);
     return record.kind === RECORD_HEAD ? largeString(partition, record) : new SpooledCollection(partition, record);
   }
 }

@@ -97,15 +97,15 @@ const CONTAINERS = [
 function withHelp(command: Command): Command {
   if (!CONTAINERS.includes(command.name)) return command;
   const { run, handler } = command;
-  const asksHelp = (args: readonly Buffer[]): boolean => {
+  const isHelpRequest = (args: readonly Buffer[]): boolean => {
     if (args.length === 0 || word(args, 0) !== 'help') return false;
     if (args.length > 1) throw new CommandError(`ERR wrong number of arguments for '${command.name}|help' command`);
     return true;
   };
   return {
     ...command,
-    ...(run && { run: (client, args) => (asksHelp(args) ? helpOf(command) : run(client, args)) }),
-    ...(handler && { handler: (context, args) => (asksHelp(args) ? helpOf(command) : handler(context, args)) }),
+    ...(run && { run: (client, args) => (isHelpRequest(args) ? helpOf(command) : run(client, args)) }),
+    ...(handler && { handler: (context, args) => (isHelpRequest(args) ? helpOf(command) : handler(context, args)) }),
   };
 }
 

@@ -3,7 +3,7 @@
  */
 import { COMMANDS } from './command-table.js';
 
-interface Absent {
+interface Unsupported {
   readonly what: string;
   readonly why: string;
   /** The reason reported to a client that calls one of these commands. */
@@ -12,7 +12,7 @@ interface Absent {
   readonly names: string;
 }
 
-const ALL: readonly Absent[] = [
+const ALL: readonly Unsupported[] = [
   {
     what: 'Arrays and vector sets of Redis 8',
     why: 'they are data types that Valkey lacks too; use a list or hash, or a vector database',
@@ -53,9 +53,11 @@ const ALL: readonly Absent[] = [
 ];
 
 /** The unsupported commands, excluding any that are implemented by now. */
-export const UNSUPPORTED_COMMANDS: readonly (Omit<Absent, 'names'> & { readonly names: readonly string[] })[] = ALL.map(
-  ({ names, ...why }) => ({ ...why, names: names.split(' ').filter((name) => !COMMANDS.has(name.toLowerCase())) }),
-).filter(({ names }) => names.length > 0);
+export const UNSUPPORTED_COMMANDS: readonly (Omit<Unsupported, 'names'> & { readonly names: readonly string[] })[] =
+  ALL.map(({ names, ...why }) => ({
+    ...why,
+    names: names.split(' ').filter((name) => !COMMANDS.has(name.toLowerCase())),
+  })).filter(({ names }) => names.length > 0);
 
 const REASONS = new Map(
   UNSUPPORTED_COMMANDS.flatMap(({ names, reason }) => names.map((name) => [name, reason] as const)),

@@ -4,7 +4,7 @@
  */
 import type { Script } from '../../core/store/requests.js';
 import type { Ask } from '../../service/ask.js';
-import { askCommands, askWithRetries, possibleRetries, type Retries, retryAtFullStore } from '../fallback/index.js';
+import { sendCommands, sendWithRetries, possibleRetries, type Retries, retryAtFullStore } from '../fallback/index.js';
 import {
   type CommandList,
   type CommandReplies,
@@ -13,9 +13,9 @@ import {
   encodeCommands,
 } from '../scripts/program.js';
 import type { RedisClient } from '../server/redis-client.js';
-import { Pace } from './pacing.js';
+import { TimeSlicer } from './pacing.js';
 import { isStoreFull, tryOneStep } from './program-request.js';
-import { askStaged } from './staged-request.js';
+import { sendStaged } from './staged-request.js';
 import { needsStaging } from './unit-size.js';
 import { routingKeys } from './unstorable-keys.js';
 
@@ -38,15 +38,15 @@ export async function executeAtomically(
   keys: readonly Uint8Array[],
   list: Commands,
 ): Promise<CommandReplies> {
-  const { service, stagesEverything } = client.node;
-  const { readsOnly, isStaged = stagesEverything, retries } = list;
+  const { service, alwaysStages } = client.node;
+  const { readsOnly, isStaged = alwaysStages, retries } = list;
   const named = routingKeys(keys);
   const script = (): Script => ({ program: encodeCommands(list), readsOnly });
-  if (!service.features.stagedBatches) return (await askCommands(ask, named, script(), retries?.())).replies;
+  if (!service.features.stagedBatches) return (await sendCommands(ask, named, script(), retries?.())).replies;
   try {
     const encodedReply = isStaged ? undefined : await tryOneStep(ask, named, script());
     if (encodedReply !== undefined) return decodeReplies(encodedReply);
-    return await new Pace().through(decodeRepliesPaced(await askStaged(client, ask, named, list, readsOnly)));
+    return await new TimeSlicer().run(decodeRepliesPaced(await sendStaged(client, ask, named, list, readsOnly)));
   } catch (error) {
     if (!isStoreFull(error) || retries === undefined) throw error;
     return decodeReplies(await retryAtFullStore(client, ask, named, script(), retries(), error));
@@ -63,11 +63,11 @@ export async function executeScript(
   const { service } = client.node;
   const { program, readsOnly } = script;
   if (!service.features.stagedBatches)
-    return (await askWithRetries(ask, keys, script, possibleRetries(service))).encodedReply;
+    return (await sendWithRetries(ask, keys, script, possibleRetries(service))).encodedReply;
   try {
     const isStaged = needsStaging(client, { items: keys.length, elements: 0, bytes: program.length });
     const encodedReply = isStaged ? undefined : await tryOneStep(ask, keys, script);
-    return encodedReply ?? (await askStaged(client, ask, keys, program, readsOnly));
+    return encodedReply ?? (await sendStaged(client, ask, keys, program, readsOnly));
   } catch (error) {
     if (!isStoreFull(error)) throw error;
     return retryAtFullStore(client, ask, keys, script, possibleRetries(service), error);

@@ -16,16 +16,16 @@ import {
   type WatchedKey,
 } from '../scripts/program.js';
 import type { QueuedCommand, RedisClient } from '../server/redis-client.js';
-import { replyIn, YIELDED } from './command-reply.js';
+import { extractReply, YIELDED } from './command-reply.js';
 import type { Command } from './definition/command.js';
 import { checkElementSizes } from './definition/element-size.js';
 import { runDirect } from './direct-command.js';
-import { LoneCommand } from './lone-command.js';
+import { SingleCommand } from './lone-command.js';
 import type { BatchedCall } from './ordering/command-batch.js';
 import type { AccessKind } from './ordering/write-order.js';
 import { isStoreFull, isTooLarge, tryOneStep } from './program-request.js';
-import { askStaged } from './staged-request.js';
-import { argumentBytes, elementsAmong, needsStaging } from './unit-size.js';
+import { sendStaged } from './staged-request.js';
+import { argumentBytes, estimateElements, needsStaging } from './unit-size.js';
 
 export function kindOf({ flags, group }: Command): AccessKind {
   if (!flags.includes('write')) return 'read';
@@ -34,7 +34,7 @@ export function kindOf({ flags, group }: Command): AccessKind {
 }
 
 /** Returns whether a direct command may be too large for one step. One on a string handles a value of any size. */
-export function isOnFields({ group }: Command): boolean {
+export function isFieldCommand({ group }: Command): boolean {
   return group === 'hash' || group === 'set';
 }
 
@@ -76,7 +76,7 @@ export class CommandCall implements BatchedCall {
     this.bytes = argumentBytes(args);
     this.isStaged = needsStaging(client, {
       items: keys.length,
-      elements: elementsAmong(command, args),
+      elements: estimateElements(command, args),
       bytes: this.bytes,
     });
     this.direct = command.isDirect === true ? { command, args } : undefined;
@@ -92,9 +92,9 @@ export class CommandCall implements BatchedCall {
     return (this.encoded ??= { program: encodeCommands(this.list), readsOnly: this.kind === 'read' });
   }
 
-  asLone(): LoneCommand | undefined {
+  asSingle(): SingleCommand | undefined {
     const isPlain = this.usesOneKey && this.yields === undefined && this.direct === undefined;
-    return isPlain ? new LoneCommand(this.command, this.args, this.protocol) : undefined;
+    return isPlain ? new SingleCommand(this.command, this.args, this.protocol) : undefined;
   }
 
   replyOf(encodedReply: Uint8Array): Reply {
@@ -102,7 +102,7 @@ export class CommandCall implements BatchedCall {
   }
 
   /** @param isStaged Skips the attempt in one step. */
-  async byItself(ask: Ask, isStaged: boolean = this.isStaged): Promise<Reply> {
+  async runUnbatched(ask: Ask, isStaged: boolean = this.isStaged): Promise<Reply> {
     const { client, command, args, keys } = this;
     const { features } = client.node.service;
     // Each pass over a million arguments takes tens of milliseconds, and several have preceded this one.
@@ -113,7 +113,7 @@ export class CommandCall implements BatchedCall {
       const reply = isStaged ? undefined : await this.tryOneStep(ask);
       return reply !== undefined
         ? reply
-        : this.replyOf(await askStaged(client, ask, keys, this.list, this.kind === 'read'));
+        : this.replyOf(await sendStaged(client, ask, keys, this.list, this.kind === 'read'));
     } catch (error) {
       if (!isStoreFull(error)) throw error;
       return retryCommandAtFullStore(client, { command, args }, () => this.withoutStaging(ask), error);
@@ -129,7 +129,7 @@ export class CommandCall implements BatchedCall {
     try {
       return await runDirect({ execute: ask }, this.command, this.args);
     } catch (error) {
-      if (isTooLarge(error) && isOnFields(this.command)) return undefined;
+      if (isTooLarge(error) && isFieldCommand(this.command)) return undefined;
       throw error;
     }
   }
@@ -140,6 +140,6 @@ export class CommandCall implements BatchedCall {
   }
 
   replyFor(replies: CommandReplies): Reply {
-    return replies === 'changed' && this.yields !== undefined ? YIELDED : replyIn(replies);
+    return replies === 'changed' && this.yields !== undefined ? YIELDED : extractReply(replies);
   }
 }

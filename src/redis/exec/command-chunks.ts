@@ -1,10 +1,10 @@
 /** Divides a command that repeats its last arguments into commands with the same combined effect and reply. */
 import { checkKey } from '../../core/store/request-checks.js';
 import { isList, type Reply } from '../resp/replies.js';
-import { arg, type Command, type RepeatedElements, smallNumberIn, word } from './definition/command.js';
+import { arg, type Command, type RepeatedElements, tryParseSmallInt, word } from './definition/command.js';
 
 /** The size of a chunk: a few milliseconds of work. */
-const CHUNK_WORDS = 1_000;
+const CHUNK_ARGS = 1_000;
 const CHUNK_BYTES = 1024 * 1024;
 
 export interface Chunking {
@@ -42,7 +42,7 @@ const BY_NAME: ReadonlyMap<string, Chunking> = new Map([
 function countedFields({ usage }: Command, args: readonly Buffer[]): Chunking | undefined {
   if (!usage.endsWith('FIELDS numfields field [field ...]')) return undefined;
   const start = 2 + args.findIndex((each, i) => i > 0 && each.length === 'fields'.length && word(args, i) === 'fields');
-  const isValid = start > 2 && start <= args.length && smallNumberIn(arg(args, start - 1)) === args.length - start;
+  const isValid = start > 2 && start <= args.length && tryParseSmallInt(arg(args, start - 1)) === args.length - start;
   return isValid ? { start, width: 1, isCounted: true, reply: 'list' } : undefined;
 }
 
@@ -52,7 +52,7 @@ function countedFields({ usage }: Command, args: readonly Buffer[]): Chunking | 
  */
 export function chunkingOf(command: Command, args: readonly Buffer[]): Chunking | undefined {
   const { name, elements } = command;
-  if (args.length <= CHUNK_WORDS && args.reduce((sum, { length }) => sum + length, 0) <= CHUNK_BYTES) return undefined;
+  if (args.length <= CHUNK_ARGS && args.reduce((sum, { length }) => sum + length, 0) <= CHUNK_BYTES) return undefined;
   const chunking =
     elements === undefined
       ? (BY_NAME.get(name) ?? countedFields(command, args))
@@ -69,7 +69,7 @@ export function* chunksOf(
 ): Generator<readonly Buffer[], void> {
   for (let at = start; at < args.length;) {
     const chunk = args.slice(0, start);
-    for (let bytes = 0; at < args.length && chunk.length < start + CHUNK_WORDS && bytes < CHUNK_BYTES;) {
+    for (let bytes = 0; at < args.length && chunk.length < start + CHUNK_ARGS && bytes < CHUNK_BYTES;) {
       for (const end = at + width; at < end; at++) {
         chunk.push(arg(args, at));
         bytes += arg(args, at).length;

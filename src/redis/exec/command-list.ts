@@ -2,19 +2,19 @@
 import { bytesEqual } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
-import { valuesIn } from '../../core/store/collections/hash-answers.js';
+import { decodeValues } from '../../core/store/collections/hash-answers.js';
 import type { Script } from '../../core/store/requests.js';
-import type { ScriptAnswer } from '../../core/store/scripts.js';
+import type { ScriptReply } from '../../core/store/scripts.js';
 import type { KeyWatch } from '../../core/store/watch/key-watch.js';
 import { List } from '../../core/types/list.js';
 import { SortedSet } from '../../core/types/sorted-set.js';
 import { stampIn, STATE_NAME } from '../../core/types/stream.js';
-import { type Reply, replyBytes, writtenReply } from '../resp/replies.js';
-import { type CommandList, encodeReplies, listedScriptIn, type WatchedKey } from '../scripts/program.js';
+import { type Reply, replyBytes, toEncodedReply } from '../resp/replies.js';
+import { type CommandList, encodeReplies, decodeListedScript, type WatchedKey } from '../scripts/program.js';
 import type { Executor } from './executor.js';
 
 /** The maximum overhead of a result, in addition to its replies. */
-const ANSWER_OVERHEAD_BYTES = 64 * 1024;
+const RESULT_OVERHEAD_BYTES = 64 * 1024;
 
 /** Runs a script on the same overlay as the commands, and returns its encoded reply. */
 export type RunScript = (script: Script, keys: readonly Uint8Array[]) => Uint8Array;
@@ -25,7 +25,7 @@ export interface ListRun {
   readonly watch: KeyWatch | undefined;
 }
 
-export function runCommands(run: ListRun, list: CommandList<Buffer>): ScriptAnswer {
+export function runCommands(run: ListRun, list: CommandList<Buffer>): ScriptReply {
   try {
     if (isOutdated(run, list)) return { encodedReply: encodeReplies('changed'), isStopped: false };
     let left: number = LIMITS.maxTransactionBytes;
@@ -34,9 +34,9 @@ export function runCommands(run: ListRun, list: CommandList<Buffer>): ScriptAnsw
       const reply = scriptReply(run, words) ?? run.executor.execute(words);
       left -= replyBytes(reply);
       if (left < 0) return tooLarge();
-      replies.push(writtenReply(reply, list.protocol));
+      replies.push(toEncodedReply(reply, list.protocol));
     }
-    return answerOf(replies, LIMITS.maxForwardedBytes - ANSWER_OVERHEAD_BYTES);
+    return answerOf(replies, LIMITS.maxForwardedBytes - RESULT_OVERHEAD_BYTES);
   } catch (error) {
     if (error instanceof DcacheError && error.code === 'VALUE_TOO_LARGE') return tooLarge();
     throw error;
@@ -45,7 +45,7 @@ export function runCommands(run: ListRun, list: CommandList<Buffer>): ScriptAnsw
 
 /** Runs a list entry that is a script. Returns undefined if the entry is a plain command. */
 export function scriptReply({ runScript }: ListRun, words: readonly Uint8Array[]): Reply | undefined {
-  const listed = listedScriptIn(words);
+  const listed = decodeListedScript(words);
   return listed && { type: 'written', bytes: runScript(listed.script, listed.keys) };
 }
 
@@ -60,12 +60,12 @@ export function isUnchanged({ overlay }: Executor, watched: WatchedKey): boolean
   const found = overlay.execute({ type: 'inspect', key });
   const state = overlay.execute({ type: 'get', key, hash: { type: 'fields', names: [STATE_NAME], of: 'stream' } });
   if (found.type !== 'inspect' || state.type !== 'get') return false;
-  const stamp = stampIn(valuesIn(state.value, 1)[0]);
+  const stamp = stampIn(decodeValues(state.value, 1)[0]);
   return stamp !== undefined && bytesEqual(stamp, watched.stamp) && found.expiresAtMs === watched.expiresAtMs;
 }
 
 /** @param maxBytes The most that the link to the requesting node can carry. */
-export function answerOf(replies: readonly Uint8Array[], maxBytes: number): ScriptAnswer {
+export function answerOf(replies: readonly Uint8Array[], maxBytes: number): ScriptReply {
   const encodedReply = encodeReplies(replies);
   return encodedReply.length > maxBytes ? tooLarge() : { encodedReply, isStopped: false };
 }
@@ -86,6 +86,6 @@ export function isReservedForWaiters(run: Omit<ListRun, 'runScript'>, keys: read
   return false;
 }
 
-export function tooLarge(): ScriptAnswer {
+export function tooLarge(): ScriptReply {
   return { encodedReply: encodeReplies('tooLarge'), isStopped: true };
 }

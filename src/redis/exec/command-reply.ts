@@ -19,7 +19,7 @@ export const YIELDED: Reply = { type: 'no-array' };
  * Returns the reply of a single-command list that watches no keys.
  * @throws CommandError if the command was too large.
  */
-export function replyIn(replies: CommandReplies): Extract<Reply, { readonly type: 'written' }> {
+export function extractReply(replies: CommandReplies): Extract<Reply, { readonly type: 'written' }> {
   if (replies === 'tooLarge') throw new TooLargeForOneStep();
   if (replies === 'changed') throw new DcacheError('INTERNAL', 'a transaction without watched keys cannot conflict');
   return { type: 'written', bytes: 'refused' in replies ? replies.refused : (replies[0] ?? Buffer.alloc(0)) };

@@ -4,7 +4,7 @@ import { LargeMap } from '../../base/large-map.js';
 import { finished, forEachPaced, type Paced } from '../../base/paced.js';
 
 /** Up to this many keys are searched linearly. */
-const FEW_KEYS = 4;
+const LINEAR_SEARCH_KEYS = 4;
 
 export class DeclaredKeys {
   readonly all: readonly Uint8Array[];
@@ -16,7 +16,7 @@ export class DeclaredKeys {
 
   has(key: Uint8Array): boolean {
     const { all } = this;
-    if (all.length <= FEW_KEYS) return all.some((declared) => bytesEqual(declared, key));
+    if (all.length <= LINEAR_SEARCH_KEYS) return all.some((declared) => bytesEqual(declared, key));
     return (this.names ?? finished(this.index())).has(toLatin1(key));
   }
 

@@ -6,16 +6,16 @@
 import { assert } from '../../base/assert.js';
 import { asDcacheError, DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
-import { ITEMS_PER_PIECE } from '../../base/paced.js';
+import { ITEMS_PER_SLICE } from '../../base/paced.js';
 import { type AnswerTo, type Keyspace, placeholderFor, type RequestOfType } from '../../core/store/keyspace.js';
 import { isWrite, type KeyRequest } from '../../core/store/requests.js';
 import type { KvAnswer } from '../../service/ask.js';
 import type { Reply } from '../resp/replies.js';
 import type { Command } from './definition/command.js';
 import { remoteContext, replyOf } from './definition/handler.js';
-import { forEachKey, partlyWritten, writeEachKey } from './multi-key.js';
+import { forEachKey, partialWriteError, writeEachKey } from './multi-key.js';
 import type { OrderedRequests } from './ordering/ordered-requests.js';
-import { Pace } from './pacing.js';
+import { TimeSlicer } from './pacing.js';
 
 /** The answer to a request, or the reason why it failed. */
 export type Outcome = KvAnswer | DcacheError;
@@ -79,11 +79,11 @@ export type RequestSender = Pick<OrderedRequests, 'execute'>;
 
 /** Runs a direct command with any number of keys. With very many it runs in pieces, whose counts are summed. */
 export function runDirect(store: RequestSender, command: Command, args: readonly Buffer[]): Promise<Reply> {
-  const [, lastKey, wordsPerKey] = command.keys;
-  if (lastKey !== -1 || args.length <= ITEMS_PER_PIECE) return runRequests(store, command, args);
+  const [, lastKey, keyStep] = command.keys;
+  if (lastKey !== -1 || args.length <= ITEMS_PER_SLICE) return runRequests(store, command, args);
   // The handler reports a key that lacks its value.
-  if (args.length % wordsPerKey !== 0) return runRequests(store, command, args.slice(-1));
-  return inPieces(store, command, args, wordsPerKey);
+  if (args.length % keyStep !== 0) return runRequests(store, command, args.slice(-1));
+  return runInChunks(store, command, args, keyStep);
 }
 
 async function runRequests(store: RequestSender, command: Command, args: readonly Buffer[]): Promise<Reply> {
@@ -99,14 +99,14 @@ async function runRequests(store: RequestSender, command: Command, args: readonl
   );
 }
 
-async function inPieces(
+async function runInChunks(
   store: RequestSender,
   command: Command,
   args: readonly Buffer[],
-  wordsPerKey: number,
+  keyStep: number,
 ): Promise<Reply> {
-  const pace = new Pace();
-  const words = wordsPerKey * LIMITS.maxRequestsPerRedisConnection;
+  const pace = new TimeSlicer();
+  const words = keyStep * LIMITS.maxRequestsPerRedisConnection;
   let total: Reply = 0;
   for (let from = 0; from < args.length; from += words) {
     await pace.pause();
@@ -115,7 +115,7 @@ async function inPieces(
       total = typeof reply === 'number' && typeof total === 'number' ? total + reply : reply;
     } catch (error) {
       if (from === 0 || !command.flags.includes('write')) throw error;
-      throw partlyWritten((args.length - from) / wordsPerKey, args.length / wordsPerKey, asDcacheError(error));
+      throw partialWriteError((args.length - from) / keyStep, args.length / keyStep, asDcacheError(error));
     }
   }
   return total;

@@ -9,7 +9,7 @@ import { LIMITS } from '../../base/limits.js';
 import { finished, type Paced } from '../../base/paced.js';
 import { mayUseKey } from '../../core/cluster/users/users.js';
 import type { Collection } from '../../core/store/collection.js';
-import { anyIn } from '../../core/store/collections/hash-answers.js';
+import { decodeAny } from '../../core/store/collections/hash-answers.js';
 import { nameOf } from '../../core/store/databases.js';
 import type { AnswerTo, CollectionFields, Keyspace, OpenCollection, RequestOfType } from '../../core/store/keyspace.js';
 import { namesOf } from '../../core/store/operations/change-hash.js';
@@ -28,11 +28,11 @@ import type { OnWrite } from '../scripts/memory-claim.js';
 import { type ScriptScope, textOf } from '../scripts/program.js';
 import type { PublishedMessage } from '../scripts/published.js';
 import type { DeclaredKeys } from './declared-keys.js';
-import { arg, type Command, CommandError, hasArity, sameSlotAdvice } from './definition/command.js';
-import { databaseNumber, NOT_YET } from './definition/database-number.js';
+import { arg, type Command, CommandError, hasArity, sameSlotHint } from './definition/command.js';
+import { databaseNumber, UPGRADE_PENDING_ERROR } from './definition/database-number.js';
 import { checkElementSizes } from './definition/element-size.js';
 import { type CommandContext, isPaced } from './definition/handler.js';
-import { inDatabase, keysAmong } from './definition/key-arguments.js';
+import { inDatabase, extractKeys } from './definition/key-arguments.js';
 import type { DeliveryQuota } from './delivery-quota.js';
 import { mayCreateKeys } from './unstorable-keys.js';
 
@@ -79,10 +79,10 @@ export interface ExecutorDeps {
   readonly meter: Meter;
 }
 
-const USUAL_FIELD_BYTES = 32;
+const TYPICAL_FIELD_BYTES = 32;
 
 /** The commands on the whole keyspace, which are useless where only a few keys are available. */
-const ABOUT_ALL = new Set(['scan', 'keys', 'randomkey', 'dbsize', 'flushdb', 'flushall']);
+const KEYSPACE_COMMANDS = new Set(['scan', 'keys', 'randomkey', 'dbsize', 'flushdb', 'flushall']);
 const READ_ONLY = 'ERR Write commands are not allowed from read-only scripts.';
 
 export class Executor implements CommandContext, Keyspace, KeyListener {
@@ -132,8 +132,8 @@ export class Executor implements CommandContext, Keyspace, KeyListener {
     if (events === undefined || this.deleted?.has(textOf(key)) === true) return;
     // A storing command emits its event before it writes.
     const last = events.length > this.firstEvent ? events.at(-1) : undefined;
-    const isAnnounced = last !== undefined && bytesEqual(last.key, key);
-    events.splice(events.length - (isAnnounced ? 1 : 0), 0, { of: 'n', name: 'new', key });
+    const isNotified = last !== undefined && bytesEqual(last.key, key);
+    events.splice(events.length - (isNotified ? 1 : 0), 0, { of: 'n', name: 'new', key });
   }
 
   onDeleted(key: Uint8Array): void {
@@ -167,10 +167,10 @@ export class Executor implements CommandContext, Keyspace, KeyListener {
   execute(words: readonly Buffer[]): Reply {
     try {
       const result = this.begin(words);
-      if (!isPaced(result)) return this.end(result);
+      if (!isPaced(result)) return this.finishCommand(result);
       let next = result.next();
       for (; next.done !== true; next = result.next()) this.deps.meter.onPause?.();
-      return this.end(next.value);
+      return this.finishCommand(next.value);
     } catch (error) {
       return this.failed(error);
     }
@@ -180,7 +180,7 @@ export class Executor implements CommandContext, Keyspace, KeyListener {
   *executePaced(words: readonly Buffer[]): Paced<Reply> {
     try {
       const result = this.begin(words);
-      return this.end(isPaced(result) ? yield* result : result);
+      return this.finishCommand(isPaced(result) ? yield* result : result);
     } catch (error) {
       return this.failed(error);
     }
@@ -220,7 +220,7 @@ export class Executor implements CommandContext, Keyspace, KeyListener {
     this.enter(command);
     // A command that is refused for one of its keys must not have written to another.
     if (command.isDirect === true && command.keys[1] < 0)
-      for (const key of keysAmong(command, args)) this.requireUsable(key);
+      for (const key of extractKeys(command, args)) this.requireUsable(key);
     return handler(this, args);
   }
 
@@ -234,7 +234,7 @@ export class Executor implements CommandContext, Keyspace, KeyListener {
   }
 
   /** @throws DeliveryTooLarge if the reply of a consumer command exceeds the quota. */
-  protected end(reply: Reply): Reply {
+  protected finishCommand(reply: Reply): Reply {
     if (this.command?.delivers !== undefined && !this.isStaged) this.quota.onDelivered(replyBytes(reply));
     this.command = undefined;
     this.overlay.endCommand();
@@ -307,7 +307,7 @@ export class Executor implements CommandContext, Keyspace, KeyListener {
       );
     }
     if (!mayUseKey(scope, nameOf(key))) throw new CommandError(`NOPERM the user may not use the key "${name}"`);
-    throw elsewhere(name, scope.isCluster);
+    throw undeclaredKeyError(name, scope.isCluster);
   }
 
   protected withoutKeys(name: string, args: readonly Buffer[]): Reply | Paced<Reply> {
@@ -336,7 +336,7 @@ export class Executor implements CommandContext, Keyspace, KeyListener {
         .lists()
         .find({ database: scope.database, pattern: arg(args, 0) }, (names) => meter.onBytes(0, names));
     }
-    if (!ABOUT_ALL.has(name)) throw new CommandError('ERR This Redis command is not allowed from script');
+    if (!KEYSPACE_COMMANDS.has(name)) throw new CommandError('ERR This Redis command is not allowed from script');
     throw new CommandError(`ERR ${name.toUpperCase()} operates on all keys; call it outside the script`);
   }
 
@@ -345,7 +345,9 @@ export class Executor implements CommandContext, Keyspace, KeyListener {
     const { scope } = this.deps;
     const database = databaseNumber(index);
     if (database > 0 && scope?.isCluster !== false) {
-      throw new CommandError(`ERR ${scope === undefined ? NOT_YET : 'SELECT is not allowed in cluster mode'}`);
+      throw new CommandError(
+        `ERR ${scope === undefined ? UPGRADE_PENDING_ERROR : 'SELECT is not allowed in cluster mode'}`,
+      );
     }
     if (scope !== undefined) scope.database = database;
     return OK;
@@ -366,12 +368,15 @@ function fieldsHandled(overlay: TransactionOverlay, request: KeyRequest, reply: 
     return request.change.type === 'set' ? request.change.fields.length : namesOf(request.change).length;
   if (request.type !== 'get' || request.hash === undefined || reply.type !== 'get') return 0;
   if (request.hash.type === 'fields') return request.hash.names.length;
-  if (request.hash.type === 'any' && reply.value !== null && anyIn(reply.value).of === undefined) return 0;
+  if (request.hash.type === 'any' && reply.value !== null && decodeAny(reply.value).of === undefined) return 0;
   const bytes = reply.value?.length ?? 0;
-  if (bytes <= LIMITS.maxTransactionBytes) return bytes / USUAL_FIELD_BYTES;
+  if (bytes <= LIMITS.maxTransactionBytes) return bytes / TYPICAL_FIELD_BYTES;
   // Most of such a reply is large elements.
-  const whole = overlay.execute({ type: 'inspect', key: request.key });
-  return Math.min((whole.type === 'inspect' && whole.fieldCount) || 0, LIMITS.maxTransactionBytes / USUAL_FIELD_BYTES);
+  const inspected = overlay.execute({ type: 'inspect', key: request.key });
+  return Math.min(
+    (inspected.type === 'inspect' && inspected.fieldCount) || 0,
+    LIMITS.maxTransactionBytes / TYPICAL_FIELD_BYTES,
+  );
 }
 
 function handledBytes(overlay: TransactionOverlay, request: KeyRequest, reply: KeyReply): number {
@@ -384,7 +389,7 @@ function handledBytes(overlay: TransactionOverlay, request: KeyRequest, reply: K
   return overlay.costOfRange(request.key, reply.value?.length ?? 0, false);
 }
 
-function elsewhere(name: string, isCluster: boolean): CommandError {
+function undeclaredKeyError(name: string, isCluster: boolean): CommandError {
   const problem = `CROSSSLOT the script uses the key '${name}', which is not in the hash slot of its declared keys`;
-  return new CommandError(`${problem}: ${sameSlotAdvice(isCluster)}`);
+  return new CommandError(`${problem}: ${sameSlotHint(isCluster)}`);
 }

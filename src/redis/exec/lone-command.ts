@@ -13,10 +13,10 @@ import type { Field } from '../../core/store/collections/fields.js';
 import type { BranchMemo, CollectionFields, Keyspace, OpenCollection } from '../../core/store/keyspace.js';
 import type { ReadKey } from '../../core/store/overlay/overlay-key.js';
 import type { FieldReader, KeyEvent, Script } from '../../core/store/requests.js';
-import { KeyNeeded, type LoneResult } from '../../core/store/scripts.js';
+import { KeyNeeded, type SingleCommandResult } from '../../core/store/scripts.js';
 import type { KeyWatch } from '../../core/store/watch/key-watch.js';
 import { ROOT_NAME } from '../../core/types/tree-root.js';
-import { type Protocol, type Reply, writtenReply } from '../resp/replies.js';
+import { type Protocol, type Reply, toEncodedReply } from '../resp/replies.js';
 import {
   type CommandList,
   decodeProgram,
@@ -36,12 +36,12 @@ const MAX_BYTES = 128 * 1024;
 const MAX_ELEMENTS = 1_000;
 const MAX_CHANGES = 256;
 /** The overhead counted for a command and for each of its arguments. */
-const WORD_BYTES = 8;
+const ARG_OVERHEAD_BYTES = 8;
 
 const NOT_WATCHED: readonly WatchedKey[] = [];
 
 /** A command as a program. It is encoded only if it has to leave this node or to run on an overlay. */
-export class LoneCommand implements Script {
+export class SingleCommand implements Script {
   readonly command: Command;
   readonly args: readonly Buffer[];
   readonly protocol: Protocol;
@@ -54,8 +54,8 @@ export class LoneCommand implements Script {
     this.args = args;
     this.protocol = protocol;
     this.readsOnly = !command.flags.includes('write');
-    let bytes = command.name.length + 8 * WORD_BYTES;
-    for (const { length } of args) bytes += length + WORD_BYTES;
+    let bytes = command.name.length + 8 * ARG_OVERHEAD_BYTES;
+    for (const { length } of args) bytes += length + ARG_OVERHEAD_BYTES;
     this.bytes = bytes;
   }
 
@@ -77,16 +77,16 @@ function nameOf({ name }: Command): Buffer {
   return bytes;
 }
 
-/** Works like `LoneCommand`, for a batch of commands with one key each. */
-export class LoneBatch implements Script {
-  readonly commands: readonly LoneCommand[];
+/** Works like `SingleCommand`, for a batch of commands with one key each. */
+export class SingleKeyBatch implements Script {
+  readonly commands: readonly SingleCommand[];
   /** The index of each command's key among those of the request. */
   readonly indexes: readonly number[];
   readonly readsOnly: boolean;
   readonly bytes: number;
   private encoded: Uint8Array | undefined;
 
-  constructor(commands: readonly LoneCommand[], indexes: readonly number[]) {
+  constructor(commands: readonly SingleCommand[], indexes: readonly number[]) {
     this.indexes = indexes;
     this.commands = commands;
     this.readsOnly = commands.every(({ readsOnly }) => readsOnly);
@@ -106,7 +106,10 @@ export class LoneBatch implements Script {
 }
 
 /** Decodes a program that is a single unconditional command. Returns undefined for any other, and for a malformed one. */
-function loneCommandIn(table: ReadonlyMap<string, Command>, { program, readsOnly }: Script): LoneCommand | undefined {
+function decodeSingleCommand(
+  table: ReadonlyMap<string, Command>,
+  { program, readsOnly }: Script,
+): SingleCommand | undefined {
   if (!isCommandList(program) || program.length > MAX_BYTES) return undefined;
   let list: ReturnType<typeof decodeProgram>;
   try {
@@ -120,11 +123,11 @@ function loneCommandIn(table: ReadonlyMap<string, Command>, { program, readsOnly
   const [name, ...args] = list.commands[0] ?? [];
   const command = name && table.get(toLatin1(name));
   if (command === undefined || !hasArity(command, 1 + args.length)) return undefined;
-  const call = new LoneCommand(command, args, list.protocol);
+  const call = new SingleCommand(command, args, list.protocol);
   return call.readsOnly === readsOnly ? call : undefined;
 }
 
-export interface LoneSetting {
+export interface SingleCommandDeps {
   /** The commands by lower-case name. */
   readonly table: ReadonlyMap<string, Command>;
   readonly nowMs: number;
@@ -139,23 +142,23 @@ export interface LoneSetting {
  * Returns undefined if the program must run on an overlay.
  * @throws KeyNeeded
  */
-export function executeLone(
+export function executeSingle(
   script: Script,
   key: Uint8Array,
   read: ReadKey,
-  setting: LoneSetting,
-): LoneResult | undefined {
-  const isLocal = script instanceof LoneCommand || script instanceof LoneBatch;
-  const call = isLocal ? script : loneCommandIn(setting.table, script);
+  setting: SingleCommandDeps,
+): SingleCommandResult | undefined {
+  const isLocal = script instanceof SingleCommand || script instanceof SingleKeyBatch;
+  const call = isLocal ? script : decodeSingleCommand(setting.table, script);
   if (call === undefined || call.bytes > MAX_BYTES) return undefined;
-  if (call instanceof LoneBatch && call.indexes.some((index) => index > 0)) return undefined;
+  if (call instanceof SingleKeyBatch && call.indexes.some((index) => index > 0)) return undefined;
   const { features, watch } = setting;
   const hasConsumers = features.reservations && watch !== undefined && watch.consumersOf(key) > 0;
-  if (hasConsumers && mayHaveToWait(call, watch.reservedMs(key) !== undefined)) return undefined;
-  const context = new LoneContext(key, read, setting);
+  if (hasConsumers && mayNeedToWait(call, watch.reservedMs(key) !== undefined)) return undefined;
+  const context = new SingleKeyContext(key, read, setting);
   let reply: Uint8Array;
   try {
-    if (call instanceof LoneCommand) reply = context.execute(call);
+    if (call instanceof SingleCommand) reply = context.execute(call);
     else reply = encodeBatchResults(call.commands.map((each) => context.execute(each)));
   } catch (error) {
     // The overlay formats every error, and logs any defect.
@@ -166,18 +169,18 @@ export function executeLone(
   const result = isLocal ? reply : encodeReplies([reply]);
   const { write, events } = context;
   const wakes =
-    hasConsumers && write !== undefined && (call instanceof LoneBatch ? call.commands.some(isPush) : isPush(call));
+    hasConsumers && write !== undefined && (call instanceof SingleKeyBatch ? call.commands.some(isPush) : isPush(call));
   return { encodedReply: wakes ? withWokenKeys(result, [key]) : result, write, events };
 }
 
 /** Returns whether a command could see elements that belong to blocked clients (I56), which the overlay decides. */
-function mayHaveToWait(call: LoneCommand | LoneBatch, isReserved: boolean): boolean {
-  const calls = call instanceof LoneBatch ? call.commands : [call];
+function mayNeedToWait(call: SingleCommand | SingleKeyBatch, isReserved: boolean): boolean {
+  const calls = call instanceof SingleKeyBatch ? call.commands : [call];
   if (calls.every(({ command }) => onlyPushes(command) || command.flags.includes('blocking'))) return false;
   return isReserved || calls.some(isPush);
 }
 
-function isPush({ command: { group, flags } }: LoneCommand): boolean {
+function isPush({ command: { group, flags } }: SingleCommand): boolean {
   return group !== 'stream' && flags.includes('denyoom');
 }
 
@@ -207,7 +210,7 @@ function borrowedBytesOf(name: string): Uint8Array {
   return bytes;
 }
 
-class LoneContext implements CommandContext, Keyspace, CollectionFields {
+class SingleKeyContext implements CommandContext, Keyspace, CollectionFields {
   readonly keyspace: Keyspace = this;
   readonly random = Math.random;
   readonly quota = QUOTA;
@@ -238,7 +241,7 @@ class LoneContext implements CommandContext, Keyspace, CollectionFields {
   private replyBytes = 0;
   private bytes = 0;
 
-  constructor(key: Uint8Array, read: ReadKey, { nowMs, features, wantsEvents, branchCache }: LoneSetting) {
+  constructor(key: Uint8Array, read: ReadKey, { nowMs, features, wantsEvents, branchCache }: SingleCommandDeps) {
     this.branchCache = branchCache;
     this.key = key;
     this.read = read;
@@ -258,14 +261,14 @@ class LoneContext implements CommandContext, Keyspace, CollectionFields {
   }
 
   /** Returns the encoded reply. */
-  execute({ command: { handler, isDirect }, args, protocol }: LoneCommand): Uint8Array {
+  execute({ command: { handler, isDirect }, args, protocol }: SingleCommand): Uint8Array {
     if (handler === undefined || isDirect === true) throw NEEDS_OVERLAY;
     this.isOpen = false;
     this.wasEmptied = this.root === null;
     const result = handler(this, args);
     const step = isPaced(result) ? result.next() : undefined;
     if (this.hasUnsaved || (step !== undefined && step.done !== true)) throw NEEDS_OVERLAY;
-    const encoded = writtenReply(step === undefined ? (result as Reply) : step.value, protocol);
+    const encoded = toEncodedReply(step === undefined ? (result as Reply) : step.value, protocol);
     this.replyBytes += encoded.length;
     if (this.replyBytes > LIMITS.largeValueBytes) throw NEEDS_OVERLAY;
     return encoded;
@@ -321,7 +324,7 @@ class LoneContext implements CommandContext, Keyspace, CollectionFields {
     this.hasSaved = true;
   }
 
-  get write(): LoneResult['write'] {
+  get write(): SingleCommandResult['write'] {
     const { key, of, root, changes } = this;
     if (of === undefined || (changes === undefined && root === undefined)) return undefined;
     const fields: Field[] = [];

@@ -1,6 +1,6 @@
 /** Runs MGET, MSET, DEL and the like atomically. Across hash slots at the Redis Cluster port, each key gets a request of its own. */
 import { LIMITS } from '../../base/limits.js';
-import { finished, ITEMS_PER_PIECE, type Paced } from '../../base/paced.js';
+import { finished, ITEMS_PER_SLICE, type Paced } from '../../base/paced.js';
 import type { Ask } from '../../service/ask.js';
 import { countFallback } from '../fallback/index.js';
 import type { Reply } from '../resp/replies.js';
@@ -8,36 +8,36 @@ import type { CommandReplies } from '../scripts/program.js';
 import type { RedisClient } from '../server/redis-client.js';
 import { canBeAtomic, spansPartitions } from './atomicity.js';
 import { CommandCall } from './command-call.js';
-import { replyIn } from './command-reply.js';
+import { extractReply } from './command-reply.js';
 import type { Command } from './definition/command.js';
-import { keysAmong } from './definition/key-arguments.js';
+import { extractKeys } from './definition/key-arguments.js';
 import { type RequestSender, runDirect } from './direct-command.js';
 import { isDirectCall, runDirectTransaction } from './multi/direct-transaction.js';
 import { runBatched } from './ordering/command-batch.js';
-import { Pace } from './pacing.js';
+import { TimeSlicer } from './pacing.js';
 import { exceeds } from './unit-size.js';
 import { routingKeys } from './unstorable-keys.js';
 
 /** Returns whether a direct command names several keys. */
-export function isMultiKey({ keys: [, lastKey, wordsPerKey] }: Command, args: readonly Buffer[]): boolean {
-  return lastKey === -1 && args.length > wordsPerKey;
+export function isMultiKey({ keys: [, lastKey, keyStep] }: Command, args: readonly Buffer[]): boolean {
+  return lastKey === -1 && args.length > keyStep;
 }
 
-/** @param keyByKey Runs the command without a transaction. */
+/** @param runPerKey Runs the command without a transaction. */
 export function runMultiKey(
   client: RedisClient,
   command: Command,
   args: readonly Buffer[],
-  keyByKey = (sender: RequestSender): Promise<Reply> => runDirect(sender, command, args),
+  runPerKey = (sender: RequestSender): Promise<Reply> => runDirect(sender, command, args),
 ): Promise<Reply> {
-  const { service, stagesEverything } = client.node;
-  if (!isMultiKey(command, args) && !stagesEverything) return keyByKey(client.requests);
-  const keys = routingKeys(keysAmong(command, args));
+  const { service, alwaysStages } = client.node;
+  if (!isMultiKey(command, args) && !alwaysStages) return runPerKey(client.requests);
+  const keys = routingKeys(extractKeys(command, args));
   const { stagedBatches } = service.features;
-  if (!(stagedBatches ? canBeAtomic(client, keys) : spansPartitions(client))) return keyByKey(client.requests);
+  if (!(stagedBatches ? canBeAtomic(client, keys) : spansPartitions(client))) return runPerKey(client.requests);
   const fallBack = (sender: RequestSender): Promise<Reply> => {
     countFallback(client, 'keys');
-    return keyByKey(sender);
+    return runPerKey(sender);
   };
   if (!stagedBatches && !fitsTransaction(command, args)) return fallBack(client.requests);
   return runBatched(client, new MultiKeyCall(client, command, args, keys, fallBack));
@@ -77,10 +77,10 @@ class MultiKeyCall extends CommandCall {
   }
 
   override replyFor(replies: CommandReplies): Reply {
-    const reply = replyIn(replies);
+    const reply = extractReply(replies);
     if (this.command.name === 'mget' && reply.bytes[0] === ARRAY) {
       const count = (hits: number): void => this.client.node.service.activity.onGets(hits, this.args.length - hits);
-      if (this.isStaged) void new Pace().through(countStrings(reply.bytes)).then(count);
+      if (this.isStaged) void new TimeSlicer().run(countStrings(reply.bytes)).then(count);
       else count(finished(countStrings(reply.bytes)));
     }
     return reply;
@@ -93,7 +93,7 @@ const [ARRAY, BULK, MINUS, ZERO, LF] = [0x2a, 0x24, 0x2d, 0x30, 0x0a];
 function* countStrings(array: Uint8Array): Paced<number> {
   let count = 0;
   for (let at = array.indexOf(LF) + 1, items = 1; at > 0 && at < array.length; items++) {
-    if (items % ITEMS_PER_PIECE === 0) yield;
+    if (items % ITEMS_PER_SLICE === 0) yield;
     let next = array.indexOf(LF, at) + 1;
     if (array[at] === BULK && array[at + 1] !== MINUS) {
       let length = 0;

@@ -1,7 +1,7 @@
 /** Runs multi-key commands as one request per key, many of them concurrently. */
 import { asDcacheError, DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
-import { Pace } from './pacing.js';
+import { TimeSlicer } from './pacing.js';
 
 /**
  * Returns the results in the order of `items`. Waits for all of them, and then rejects with the first failure, if any.
@@ -28,13 +28,17 @@ export async function writeEachKey<Item, Result>(
   const [first] = errors;
   if (first === undefined) return results;
   if (results.length === 0 && errors.every(({ outcome }) => outcome === 'not-done')) throw first;
-  throw partlyWritten(items.length - results.length, items.length, first);
+  throw partialWriteError(items.length - results.length, items.length, first);
 }
 
-export function partlyWritten(left: number, all: number, cause: DcacheError): DcacheError {
-  return new DcacheError('OUTCOME_UNKNOWN', `${left} of ${all} keys may not have been written (${cause.message})`, {
-    cause,
-  });
+export function partialWriteError(remaining: number, total: number, cause: DcacheError): DcacheError {
+  return new DcacheError(
+    'OUTCOME_UNKNOWN',
+    `${remaining} of ${total} keys may not have been written (${cause.message})`,
+    {
+      cause,
+    },
+  );
 }
 
 /** Runs as many items at a time as a connection may have in flight, and starts no more after a failure. */
@@ -45,7 +49,7 @@ async function settleEach<Item, Result>(
   const results: Result[] = [];
   const failures: unknown[] = [];
   const step = LIMITS.maxRequestsPerRedisConnection;
-  const pace = new Pace();
+  const pace = new TimeSlicer();
   for (let from = 0; from < items.length && failures.length === 0; from += step) {
     // Local keys are read synchronously, so other requests need a pause to run.
     if (from > 0) await pace.pause();

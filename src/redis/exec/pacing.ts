@@ -5,7 +5,7 @@ import type { Paced } from '../../base/paced.js';
 const SLICE_MS = 4;
 
 /** Time-slices one task that spans many event-loop iterations. */
-export class Pace {
+export class TimeSlicer {
   private sinceMs = performance.now();
 
   /** Yields to the event loop if the task has run for a few milliseconds. */
@@ -15,17 +15,17 @@ export class Pace {
     this.sinceMs = performance.now();
   }
 
-  async through<Result>(pieces: Generator<undefined, Result, undefined>): Promise<Result> {
+  async run<Result>(pieces: Generator<undefined, Result, undefined>): Promise<Result> {
     let next = pieces.next();
     for (; next.done !== true; next = pieces.next()) await this.pause();
     return next.value;
   }
 }
 
-let lastTurn: Promise<void> = Promise.resolve();
+let lastSlice: Promise<void> = Promise.resolve();
 
 /**
- * Works like `Pace.through`, for work that any number of clients may start at little cost. After their first slices,
+ * Works like `TimeSlicer.through`, for work that any number of clients may start at little cost. After their first slices,
  * all such tasks together get one slice per event-loop iteration.
  */
 export async function inSharedSlices<Result>(work: Paced<Result>): Promise<Result> {
@@ -35,6 +35,6 @@ export async function inSharedSlices<Result>(work: Paced<Result>): Promise<Resul
       const next = work.next();
       if (next.done === true) return next.value;
     } while (performance.now() < endMs);
-    await (lastTurn = lastTurn.then(() => nextIteration()));
+    await (lastSlice = lastSlice.then(() => nextIteration()));
   }
 }

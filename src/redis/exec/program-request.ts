@@ -4,15 +4,15 @@ import { DcacheError } from '../../base/errors.js';
 import type { KeyRequest, Script } from '../../core/store/requests.js';
 import type { ScriptedTransaction } from '../../core/store/scripts.js';
 import type { Ask, KvAnswer } from '../../service/ask.js';
-import { isTooMuch } from '../scripts/program.js';
+import { isTooLargeResult } from '../scripts/program.js';
 import { splitWokenKeys } from '../scripts/woken-keys.js';
 
 /**
  * Runs a program once, and returns its encoded result.
  * @param ask Bypasses the connection's ordering, which the caller has already passed.
  */
-export async function askProgram(ask: Ask, keys: readonly Uint8Array[], script: Script): Promise<Uint8Array> {
-  return encodedReplyIn(await ask(requestFor(keys, script)));
+export async function sendProgram(ask: Ask, keys: readonly Uint8Array[], script: Script): Promise<Uint8Array> {
+  return encodedReplyOf(await ask(requestFor(keys, script)));
 }
 
 const ANY_TYPE = { type: 'any' } as const;
@@ -24,7 +24,7 @@ export function requestFor(keys: readonly Uint8Array[], script: Script): Scripte
   return { type: 'transaction', key, unchanged: [], requests, script };
 }
 
-export function encodedReplyIn(answer: KvAnswer): Uint8Array {
+export function encodedReplyOf(answer: KvAnswer): Uint8Array {
   if (answer.type === 'transaction' && answer.encodedReply !== undefined)
     return splitWokenKeys(answer.encodedReply)?.result ?? answer.encodedReply;
   throw new DcacheError('INTERNAL', 'the reply to a script has no result');
@@ -37,8 +37,8 @@ export async function tryOneStep(
   script: Script,
 ): Promise<Uint8Array | undefined> {
   try {
-    const encodedReply = await askProgram(ask, keys, script);
-    return isTooMuch(encodedReply) ? undefined : encodedReply;
+    const encodedReply = await sendProgram(ask, keys, script);
+    return isTooLargeResult(encodedReply) ? undefined : encodedReply;
   } catch (error) {
     if (isTooLarge(error)) return undefined;
     throw error;

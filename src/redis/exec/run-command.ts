@@ -3,30 +3,30 @@
  * node that owns its keys. One that has to wait for an earlier command joins a batch (command-call.ts).
  */
 import { DcacheError } from '../../base/errors.js';
-import { ITEMS_PER_PIECE } from '../../base/paced.js';
+import { ITEMS_PER_SLICE } from '../../base/paced.js';
 import { isStorableKey } from '../../core/store/request-checks.js';
 import { requestBytes } from '../../core/store/request-sizes.js';
-import { describing, isWrite } from '../../core/store/requests.js';
+import { withDescribe, isWrite } from '../../core/store/requests.js';
 import { mayFreeMemory, scatterGather } from '../fallback/index.js';
 import type { Reply } from '../resp/replies.js';
 import { decodeReplies } from '../scripts/program.js';
 import type { RedisClient } from '../server/redis-client.js';
 import { canBeAtomic } from './atomicity.js';
-import { CommandCall, isOnFields, kindOf } from './command-call.js';
-import { replyIn } from './command-reply.js';
+import { CommandCall, isFieldCommand, kindOf } from './command-call.js';
+import { extractReply } from './command-reply.js';
 import { type Command, crossSlot } from './definition/command.js';
-import { keysAmong } from './definition/key-arguments.js';
+import { extractKeys } from './definition/key-arguments.js';
 import { type Outcome, requestsOf, runDirect } from './direct-command.js';
-import { LoneCommand } from './lone-command.js';
+import { SingleCommand } from './lone-command.js';
 import { isMultiKey, runMultiKey } from './multi-key-command.js';
 import { runBatched } from './ordering/command-batch.js';
-import { type InOrder, SMALL_WRITE_BYTES } from './ordering/ordered-requests.js';
-import { encodedReplyIn, isStoreFull, isTooLarge, requestFor } from './program-request.js';
+import { type OrderedRequest, SMALL_WRITE_BYTES } from './ordering/ordered-requests.js';
+import { encodedReplyOf, isStoreFull, isTooLarge, requestFor } from './program-request.js';
 import { exceeds } from './unit-size.js';
 import { routingKeys } from './unstorable-keys.js';
 
 /** The receiver of a command's single request. */
-export interface CommandCaller extends InOrder {
+export interface CommandCaller extends OrderedRequest {
   /** The arguments of a direct command. */
   args: readonly Buffer[];
 }
@@ -42,7 +42,7 @@ export function startCommand(
   caller: CommandCaller,
 ): Reply | Promise<Reply> | undefined {
   const { requests } = client;
-  if (command.run !== undefined || args.length > ITEMS_PER_PIECE || client.node.stagesEverything)
+  if (command.run !== undefined || args.length > ITEMS_PER_SLICE || client.node.alwaysStages)
     return runCommand(client, command, args);
   if (command.isDirect === true) {
     if (isMultiKey(command, args)) return runMultiKey(client, command, args);
@@ -50,26 +50,26 @@ export function startCommand(
     const all = requestsOf(command, args);
     const [only] = all;
     if (only === undefined || all.length > 1) return runDirect(requests, command, args);
-    const request = only.type === 'get' ? describing(only) : only;
+    const request = only.type === 'get' ? withDescribe(only) : only;
     caller.args = args;
-    if (requests.tryAsk(request, caller)) return undefined;
+    if (requests.trySend(request, caller)) return undefined;
     if (isWrite(request) && requestBytes(request) <= SMALL_WRITE_BYTES) {
       return runBatched(client, new CommandCall(client, command, args, [request.key], undefined));
     }
     requests.ask(request, caller);
     return undefined;
   }
-  const keys = keysAmong(command, args);
+  const keys = extractKeys(command, args);
   if (keys.length !== 1 || !keys.every(isStorableKey)) return runHandler(client, command, args);
-  const request = requestFor(keys, new LoneCommand(command, args, client.protocol));
-  return requests.tryAskProgram(request, kindOf(command), caller) ? undefined : runHandler(client, command, args);
+  const request = requestFor(keys, new SingleCommand(command, args, client.protocol));
+  return requests.trySendProgram(request, kindOf(command), caller) ? undefined : runHandler(client, command, args);
 }
 
 /** Returns the reply to a program that `startCommand` has sent, or undefined if it needs `finishRefused`. */
-export function loneReplyFrom(command: Command, outcome: Outcome): Reply | undefined {
+export function singleReplyFrom(command: Command, outcome: Outcome): Reply | undefined {
   if (!(outcome instanceof DcacheError)) {
-    const replies = decodeReplies(encodedReplyIn(outcome));
-    return replies === 'tooLarge' ? undefined : replyIn(replies);
+    const replies = decodeReplies(encodedReplyOf(outcome));
+    return replies === 'tooLarge' ? undefined : extractReply(replies);
   }
   if (isTooLarge(outcome) || (isStoreFull(outcome) && mayFreeMemory(command))) return undefined;
   throw outcome;
@@ -77,22 +77,22 @@ export function loneReplyFrom(command: Command, outcome: Outcome): Reply | undef
 
 /** Returns whether a direct command that `startCommand` has sent needs `finishRefused`. */
 export function mustEscalate({ node }: RedisClient, command: Command, outcome: Outcome): boolean {
-  return isTooLarge(outcome) && isOnFields(command) && node.service.features.stagedBatches;
+  return isTooLarge(outcome) && isFieldCommand(command) && node.service.features.stagedBatches;
 }
 
 /** Runs a command that was refused for its size, while it keeps its position in the connection's ordering. */
 export function finishRefused(
   client: RedisClient,
-  { command, args, protocol }: LoneCommand,
+  { command, args, protocol }: SingleCommand,
   refusal: Outcome,
 ): Promise<Reply> {
-  const call = new CommandCall(client, command, args, keysAmong(command, args), undefined, protocol);
-  return call.byItself(client.requests.askImmediately, !isStoreFull(refusal));
+  const call = new CommandCall(client, command, args, extractKeys(command, args), undefined, protocol);
+  return call.runUnbatched(client.requests.sendImmediately, !isStoreFull(refusal));
 }
 
 export function runCommand(client: RedisClient, command: Command, args: readonly Buffer[]): Reply | Promise<Reply> {
   if (command.run !== undefined) return command.run(client, args);
-  if (command.isDirect === true && !isOnFields(command)) return runMultiKey(client, command, args);
+  if (command.isDirect === true && !isFieldCommand(command)) return runMultiKey(client, command, args);
   const isPlain =
     command.isDirect === true && !client.node.service.features.stagedBatches && !hasManyFields(command, args);
   return isPlain ? runDirect(client.requests, command, args) : runHandler(client, command, args);
@@ -100,7 +100,7 @@ export function runCommand(client: RedisClient, command: Command, args: readonly
 
 /** Returns whether a direct command is so large that it must keep its position in the ordering if it is refused. */
 function hasManyFields(command: Command, args: readonly Buffer[]): boolean {
-  return isOnFields(command) && (args.length > ITEMS_PER_PIECE || exceeds(args, SMALL_WRITE_BYTES));
+  return isFieldCommand(command) && (args.length > ITEMS_PER_SLICE || exceeds(args, SMALL_WRITE_BYTES));
 }
 
 /**
@@ -114,14 +114,14 @@ export function runHandler(
   args: readonly Buffer[],
   yields?: readonly Buffer[],
 ): Reply | Promise<Reply> {
-  const keys = routingKeys(keysAmong(command, args));
+  const keys = routingKeys(extractKeys(command, args));
   const { requests, node, protocol } = client;
   const { handler } = command;
   const call = new CommandCall(client, command, args, keys, yields);
   const isAtomic = canBeAtomic(client, keys);
   // Without keys the handler reports what is wrong with its arguments.
   if (handler !== undefined && (keys.length === 0 || (call.kind === 'read' && !isAtomic))) {
-    return requests.alone((ask) => scatterGather(ask, handler, args, protocol));
+    return requests.runAsBarrier((ask) => scatterGather(ask, handler, args, protocol));
   }
   if (!isAtomic) throw crossSlot(node.owners);
   return runBatched(client, call);

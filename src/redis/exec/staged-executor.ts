@@ -3,7 +3,7 @@
  * arguments runs in chunks on the overlay, where no other request sees the states between them.
  */
 import { DcacheError } from '../../base/errors.js';
-import { finished, forEachPaced, ITEMS_PER_PIECE, type Paced } from '../../base/paced.js';
+import { finished, forEachPaced, ITEMS_PER_SLICE, type Paced } from '../../base/paced.js';
 import { mayUseKey } from '../../core/cluster/users/users.js';
 import { nameOf } from '../../core/store/databases.js';
 import { isStorableKey } from '../../core/store/request-checks.js';
@@ -12,7 +12,7 @@ import { type Chunking, chunkingOf, chunksOf, joinReplies } from './command-chun
 import { CommandError } from './definition/command.js';
 import { checkElementSizesPaced } from './definition/element-size.js';
 import { type Handler, isPaced } from './definition/handler.js';
-import { inDatabase, keysAmong, keysAmongPaced } from './definition/key-arguments.js';
+import { inDatabase, extractKeys, extractKeysPaced } from './definition/key-arguments.js';
 import { Executor } from './executor.js';
 
 /** Interrupts a handler that has not written yet. It runs again once the work is done. */
@@ -44,7 +44,7 @@ export class StagedExecutor extends Executor {
     for (const key of keys) {
       const isAllowed = isStorableKey(key) && (scope === undefined ? declared.has(key) : mayUseKey(scope, nameOf(key)));
       if (isAllowed && remote.prefetch(key)) isWaiting = true;
-      if (++count % ITEMS_PER_PIECE === 0) yield;
+      if (++count % ITEMS_PER_SLICE === 0) yield;
     }
     if (isWaiting) yield;
   }
@@ -55,17 +55,17 @@ export class StagedExecutor extends Executor {
       const { handler } = command;
       if (handler === undefined) {
         const result = this.withoutKeys(command.name, words.slice(1));
-        return this.end(isPaced(result) ? yield* result : result);
+        return this.finishCommand(isPaced(result) ? yield* result : result);
       }
       const args = inDatabase(this.deps.scope?.database ?? 0, command, words.slice(1));
       yield* checkElementSizesPaced(command, args);
-      const keys = args.length > ITEMS_PER_PIECE ? yield* keysAmongPaced(command, args) : keysAmong(command, args);
+      const keys = args.length > ITEMS_PER_SLICE ? yield* extractKeysPaced(command, args) : extractKeys(command, args);
       yield* this.prefetch(command.keysOf?.(args) ?? keys);
       this.enter(command);
       // A command that is refused for one of its keys must not have written to another.
       if (command.isDirect === true && keys.length > 1) yield* forEachPaced(keys, (key) => this.requireUsable(key));
       const chunking = chunkingOf(command, args);
-      return this.end(
+      return this.finishCommand(
         yield* chunking === undefined ? this.call(handler, args) : this.callInChunks(handler, args, chunking),
       );
     } catch (error) {
@@ -96,7 +96,7 @@ export class StagedExecutor extends Executor {
     const { start, width, check } = chunking;
     for (let at = start, count = 1; check !== undefined && at < args.length; at += width, count++) {
       check(args, at);
-      if (count % ITEMS_PER_PIECE === 0) yield;
+      if (count % ITEMS_PER_SLICE === 0) yield;
     }
     const eventCount = events.length;
     const replies: Reply[] = [];

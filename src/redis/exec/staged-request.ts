@@ -4,15 +4,15 @@
  */
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
-import { forEachPaced, ITEMS_PER_PIECE, type Paced } from '../../base/paced.js';
+import { forEachPaced, ITEMS_PER_SLICE, type Paced } from '../../base/paced.js';
 import { checkKey } from '../../core/store/request-checks.js';
 import { asStagedProgram } from '../../core/store/staged/staged-program.js';
 import type { Ask } from '../../service/ask.js';
-import { type CommandList, isTooMuch, pendingCommands } from '../scripts/program.js';
+import { type CommandList, isTooLargeResult, pendingCommands } from '../scripts/program.js';
 import type { RedisClient } from '../server/redis-client.js';
-import { Pace } from './pacing.js';
-import { askProgram, isStoreFull } from './program-request.js';
-import { aboveLimit, limitRefusal } from './unit-size.js';
+import { TimeSlicer } from './pacing.js';
+import { sendProgram, isStoreFull } from './program-request.js';
+import { limitError, limitRefusal } from './unit-size.js';
 
 /** The size of a reply is not known in advance. This also limits how many staged requests a node has in flight. */
 const EXPECTED_REPLY_BYTES = 4 * 1024 * 1024;
@@ -29,7 +29,7 @@ export class NoMemoryToStage extends DcacheError {
  * @param keys All declared and watched keys: at least one.
  * @throws NoMemoryToStage, or DcacheError VALUE_TOO_LARGE above the limits.
  */
-export async function askStaged(
+export async function sendStaged(
   client: RedisClient,
   ask: Ask,
   keys: readonly Uint8Array[],
@@ -37,15 +37,16 @@ export async function askStaged(
   readsOnly: boolean,
 ): Promise<Uint8Array> {
   const run = async (): Promise<Uint8Array> => {
-    const staged = await new Pace().through(checkAndEncode(client, keys, program));
-    return askProgram(ask, keys.slice(0, 1), { program: staged, readsOnly });
+    const staged = await new TimeSlicer().run(checkAndEncode(client, keys, program));
+    return sendProgram(ask, keys.slice(0, 1), { program: staged, readsOnly });
   };
   const encodedReply = await client.memory
     .forReply(EXPECTED_REPLY_BYTES, client.wait === undefined, run, ({ length }) => length)
     .catch((error: unknown) => {
       throw isStoreFull(error) ? new NoMemoryToStage(error) : error;
     });
-  if (isTooMuch(encodedReply)) throw aboveLimit(`would read, write or return more than ${LIMITS.maxAtomicBytes} bytes`);
+  if (isTooLargeResult(encodedReply))
+    throw limitError(`would read, write or return more than ${LIMITS.maxAtomicBytes} bytes`);
   return encodedReply;
 }
 
@@ -61,7 +62,7 @@ function* checkAndEncode(
     // The first word is the name of the command.
     for (let i = 1; i < words.length; i++) {
       bytes += words[i]?.length ?? 0;
-      if (++count % ITEMS_PER_PIECE === 0) yield;
+      if (++count % ITEMS_PER_SLICE === 0) yield;
     }
   }
   const refusal = limitRefusal(keys.length, bytes);
@@ -71,6 +72,6 @@ function* checkAndEncode(
     authContext.check({ type: 'inspect', key });
   });
   const staged = yield* asStagedProgram(keys, isEncoded ? program : yield* pendingCommands(program));
-  if (staged.length > LIMITS.maxStagedMessageBytes) throw aboveLimit(`has more than ${LIMITS.maxAtomicBytes} bytes`);
+  if (staged.length > LIMITS.maxStagedMessageBytes) throw limitError(`has more than ${LIMITS.maxAtomicBytes} bytes`);
   return staged;
 }

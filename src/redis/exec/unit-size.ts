@@ -18,11 +18,11 @@ export interface UnitSize {
 /** Returns whether the unit runs as a staged batch without an attempt in one step. */
 export function needsStaging({ node }: RedisClient, { items, elements, bytes }: UnitSize): boolean {
   const isLarge = items > MAX_STEP_KEYS || elements > MAX_STEP_ELEMENTS || bytes > LIMITS.maxTransactionBytes;
-  return (isLarge || node.stagesEverything) && node.service.features.stagedBatches;
+  return (isLarge || node.alwaysStages) && node.service.features.stagedBatches;
 }
 
 /** Estimates the number of elements that a command names. */
-export function elementsAmong({ elements }: Command, args: readonly Buffer[]): number {
+export function estimateElements({ elements }: Command, args: readonly Buffer[]): number {
   return args.length / (elements?.width ?? 2);
 }
 
@@ -40,10 +40,10 @@ export function exceeds(args: readonly Buffer[], maxBytes: number): boolean {
 
 /** Returns the refusal of a unit whose arguments exceed the limits of a staged batch, or undefined if they fit. */
 export function limitRefusal(items: number, bytes: number): DcacheError | undefined {
-  if (items > LIMITS.maxAtomicItems) return aboveLimit(`has more than ${LIMITS.maxAtomicItems} keys or commands`);
-  return bytes > LIMITS.maxAtomicBytes ? aboveLimit(`has more than ${LIMITS.maxAtomicBytes} bytes`) : undefined;
+  if (items > LIMITS.maxAtomicItems) return limitError(`has more than ${LIMITS.maxAtomicItems} keys or commands`);
+  return bytes > LIMITS.maxAtomicBytes ? limitError(`has more than ${LIMITS.maxAtomicBytes} bytes`) : undefined;
 }
 
-export function aboveLimit(problem: string): DcacheError {
+export function limitError(problem: string): DcacheError {
   return new DcacheError('VALUE_TOO_LARGE', `the request ${problem}; split it into smaller ones; nothing was changed`);
 }

@@ -7,7 +7,7 @@ import { TransactionOverlay } from '../../core/store/overlay/transaction-overlay
 import { isStorableKey } from '../../core/store/request-checks.js';
 import type { KeyRequest } from '../../core/store/requests.js';
 import type { KvAnswer } from '../../service/ask.js';
-import type { CommandFacts } from './definition/command-facts.js';
+import type { CommandSpec } from './definition/command-facts.js';
 
 /** Commands that name no storable key can run anywhere, and run where this one is. */
 export const ANY_KEY = Buffer.from('-');
@@ -17,7 +17,7 @@ const MOVING_COMMANDS = new Set(['rename', 'renamenx', 'move', 'smove']);
  * Answers a request for a key that cannot be stored.
  * @throws DcacheError with KEY_TOO_LARGE if the request would give the key a value.
  */
-export function answerForUnstorable(request: KeyRequest): KvAnswer {
+export function resultForUnstorable(request: KeyRequest): KvAnswer {
   const reply = new TransactionOverlay().execute(request);
   if (reply.type === 'rejected') throw new DcacheError(reply.code, reply.message);
   return reply;
@@ -37,6 +37,6 @@ export function routingKeys(keys: readonly Uint8Array[]): readonly Uint8Array[] 
  * Returns whether a command may create one of its keys. Such a command is refused at its first access to an unstorable
  * key, before it has changed another.
  */
-export function mayCreateKeys({ name, flags }: CommandFacts): boolean {
+export function mayCreateKeys({ name, flags }: CommandSpec): boolean {
   return flags.includes('denyoom') || MOVING_COMMANDS.has(name);
 }

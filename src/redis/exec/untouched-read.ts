@@ -9,9 +9,9 @@ import type { Reply } from '../resp/replies.js';
 import type { RedisClient } from '../server/redis-client.js';
 import { executeAtomically } from './atomic-program.js';
 import { CommandCall } from './command-call.js';
-import { replyIn } from './command-reply.js';
+import { extractReply } from './command-reply.js';
 import { type Command, NO_KEYS, toCommand } from './definition/command.js';
-import { keysAmong } from './definition/key-arguments.js';
+import { extractKeys } from './definition/key-arguments.js';
 
 /** Only nodes send this command. */
 export const NO_TOUCH: Command = toCommand('connection', {
@@ -32,7 +32,7 @@ const isPlainRead = ({ name, flags, handler, buildsKeys }: Command): boolean =>
   name !== 'touch';
 
 /** Returns whether a transaction of these commands has to begin with `NO_TOUCH`. */
-export function isUntouchedTransaction(
+export function isNoTouchTransaction(
   { isNoTouch, node }: RedisClient,
   steps: readonly { readonly queued: { readonly command: Command } }[],
 ): boolean {
@@ -40,14 +40,14 @@ export function isUntouchedTransaction(
 }
 
 /** Returns undefined unless the command is a plain read. Before cluster version 10, a large read counts as a use. */
-export function tryReadUntouched(
+export function tryReadNoTouch(
   client: RedisClient,
   command: Command,
   args: readonly Buffer[],
 ): Promise<Reply> | undefined {
   const { service, owners } = client.node;
   if (!isPlainRead(command) || !service.features.valkey9Commands) return undefined;
-  const keys = keysAmong(command, args);
+  const keys = extractKeys(command, args);
   const [key] = keys;
   if (key === undefined || !keys.every(isStorableKey)) return undefined;
   // The Redis Cluster port splits a command by slot.
@@ -56,8 +56,8 @@ export function tryReadUntouched(
   const commands = [[fromLatin1(NO_TOUCH.name)], [fromLatin1(command.name), ...args]];
   const read = async (ask: Ask): Promise<Reply> => {
     const replies = await executeAtomically(client, ask, keys, { watched: [], commands, protocol, readsOnly: true });
-    if (typeof replies === 'object') return replyIn('refused' in replies ? replies : replies.slice(1));
-    return new CommandCall(client, command, args, keys, undefined, protocol).byItself(ask);
+    if (typeof replies === 'object') return extractReply('refused' in replies ? replies : replies.slice(1));
+    return new CommandCall(client, command, args, keys, undefined, protocol).runUnbatched(ask);
   };
-  return keys.length === 1 ? client.requests.change(key, 'read', read) : client.requests.alone(read);
+  return keys.length === 1 ? client.requests.change(key, 'read', read) : client.requests.runAsBarrier(read);
 }

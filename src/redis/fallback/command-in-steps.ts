@@ -8,7 +8,7 @@ import { LIMITS } from '../../base/limits.js';
 import type { Script } from '../../core/store/requests.js';
 import { asLongProgram } from '../../core/store/scripts.js';
 import type { Ask } from '../../service/ask.js';
-import { replyIn } from '../exec/command-reply.js';
+import { extractReply } from '../exec/command-reply.js';
 import { type Command, isTimeSliced, type RepeatedElements, usesScatterGather } from '../exec/definition/command.js';
 import type { Handler } from '../exec/definition/handler.js';
 import { runDirect } from '../exec/direct-command.js';
@@ -19,7 +19,7 @@ import { type CommandReplies, encodeCommands } from '../scripts/program.js';
 import type { RedisClient } from '../server/redis-client.js';
 import { countFallback } from './count-fallback.js';
 import { popInSteps } from './pop-in-steps.js';
-import { askCommands, possibleRetries } from './program-retries.js';
+import { sendCommands, possibleRetries } from './program-retries.js';
 import { BusyDestination, scatterGather } from './scatter-gather.js';
 import { isSplittable, runSplit } from './split-command.js';
 
@@ -48,7 +48,7 @@ function removesNamed({ elements, flags }: Command): boolean {
 
 export function runInSteps(call: Call, ask: Ask): Promise<Reply> {
   const { elements } = call.command;
-  return elements === undefined ? whole(call, ask) : wholeOrSplit(call, ask, elements);
+  return elements === undefined ? runUnsplit(call, ask) : runAtomicOrSplit(call, ask, elements);
 }
 
 function withArguments({ client, command, keys, protocol }: Call, args: readonly Buffer[]): Call {
@@ -56,12 +56,12 @@ function withArguments({ client, command, keys, protocol }: Call, args: readonly
     program: encodeCommands({ watched: [], commands: [[fromLatin1(command.name), ...args]], protocol }),
     readsOnly: !command.flags.includes('write'),
   });
-  return { client, command, args, keys, protocol, script, replyFor: replyIn };
+  return { client, command, args, keys, protocol, script, replyFor: extractReply };
 }
 
-async function wholeOrSplit(call: Call, ask: Ask, elements: RepeatedElements): Promise<Reply> {
+async function runAtomicOrSplit(call: Call, ask: Ask, elements: RepeatedElements): Promise<Reply> {
   const { client, command, args } = call;
-  if (!isSplittable(command, args)) return whole(call, ask);
+  if (!isSplittable(command, args)) return runUnsplit(call, ask);
   const { largeElements } = client.node.service.features;
   const longest = largeElements ? args.reduce((max, { length }) => Math.max(max, length), 0) : 0;
   // A step that is too large is halved instead of time-sliced, unless it is a single element.
@@ -70,7 +70,7 @@ async function wholeOrSplit(call: Call, ask: Ask, elements: RepeatedElements): P
   const isTooLarge = exceeds(args, LIMITS.maxTransactionBytes + longest);
   const reply = isTooLarge ? undefined : await tryAtomically(call, ask, true);
   if (reply === undefined) countFallback(client, 'elements');
-  return reply ?? (await runSplit(elements, args, tryStep, largeElements)) ?? replyIn('tooLarge');
+  return reply ?? (await runSplit(elements, args, tryStep, largeElements)) ?? extractReply('tooLarge');
 }
 
 /** Returns undefined, without any effect, if the command names too many elements for one step or for the free memory. */
@@ -78,10 +78,10 @@ async function tryAtomically(call: Call, ask: Ask, maySlice: boolean): Promise<R
   const { client, command, args, keys } = call;
   try {
     if (command.isDirect === true) return await runDirect({ execute: ask }, command, args);
-    let { replies } = await askCommands(ask, keys, call.script());
+    let { replies } = await sendCommands(ask, keys, call.script());
     if (replies === 'tooLarge' && maySlice && client.node.service.features.timeSlicing)
       replies = await timeSliced(call, ask);
-    return replies === 'tooLarge' ? undefined : replyIn(replies);
+    return replies === 'tooLarge' ? undefined : extractReply(replies);
   } catch (error) {
     if (!(error instanceof DcacheError)) throw error;
     const isFull = error.code === 'STORE_FULL' && removesNamed(command) && isSplittable(command, args);
@@ -94,18 +94,18 @@ async function timeSliced(call: Call, ask: Ask): Promise<CommandReplies> {
   const { program, readsOnly } = call.script();
   // A larger one has been time-sliced already.
   if (program.length > LIMITS.maxTransactionBytes) return 'tooLarge';
-  return (await askCommands(ask, call.keys, { program: asLongProgram(program), readsOnly })).replies;
+  return (await sendCommands(ask, call.keys, { program: asLongProgram(program), readsOnly })).replies;
 }
 
-async function whole(call: Call, ask: Ask): Promise<Reply> {
+async function runUnsplit(call: Call, ask: Ask): Promise<Reply> {
   const { client, command, args, keys } = call;
   if (command.isDirect === true) return runDirect({ execute: ask }, command, args);
   if (command.delivers !== undefined && command.flags.includes('write')) return deliver(call, ask);
   const { handler, inSteps } = command;
-  const hasSteps = (): boolean => inSteps?.suits(args) === true;
+  const hasSteps = (): boolean => inSteps?.appliesTo(args) === true;
   const { readsOnly } = call.script();
   const replies = await unlessFull(
-    askCommands(ask, keys, call.script()).then((done) => done.replies),
+    sendCommands(ask, keys, call.script()).then((done) => done.replies),
     hasSteps,
   );
   if (replies !== 'tooLarge' || handler === undefined) return call.replyFor(replies);
@@ -130,7 +130,7 @@ async function gather(call: Call, ask: Ask, handler: Handler): Promise<Reply> {
     return await scatterGather(ask, handler, call.args, call.protocol);
   } catch (error) {
     const maySlice = isTimeSliced(call.command) && call.client.node.service.features.timeSlicing;
-    if (!(error instanceof BusyDestination) || !maySlice || !(await mayHoldWriters(ask, call.keys))) throw error;
+    if (!(error instanceof BusyDestination) || !maySlice || !(await mayBlockWriters(ask, call.keys))) throw error;
     const replies = await timeSliced(call, ask);
     if (replies === 'tooLarge') throw error;
     return call.replyFor(replies);
@@ -142,14 +142,14 @@ async function deliver(call: Call, ask: Ask): Promise<Reply> {
   const { command, args, protocol } = call;
   const possible = possibleRetries(call.client.node.service);
   const retries = { mayLimit: possible.mayLimit, maySlice: possible.maySlice && isTimeSliced(command) };
-  const { replies, limit } = await askCommands(ask, call.keys, call.script(), retries);
-  const reply = firstReplyIn(replies);
+  const { replies, limit } = await sendCommands(ask, call.keys, call.script(), retries);
+  const reply = firstReplyOf(replies);
   if (limit !== Infinity) countFallback(call.client, 'elements');
   if (command.delivers !== 'wholeCount' || limit === Infinity || reply === undefined) return call.replyFor(replies);
   return popInSteps(command, args, { reply, limit }, async (key, words) => {
     const program = encodeCommands({ watched: [], commands: [words], protocol });
-    const step = await askCommands(ask, [key], { program, readsOnly: false }, retries);
-    const popped = firstReplyIn(step.replies);
+    const step = await sendCommands(ask, [key], { program, readsOnly: false }, retries);
+    const popped = firstReplyOf(step.replies);
     return popped && { reply: popped, limit: step.limit };
   });
 }
@@ -158,9 +158,9 @@ async function deliver(call: Call, ask: Ask): Promise<Reply> {
  * Treats an out-of-memory refusal as "too large" if the removal can be split into smaller steps. A removal needs memory
  * for the pages that it rewrites.
  */
-async function unlessFull(asked: Promise<CommandReplies>, hasSteps: () => boolean): Promise<CommandReplies> {
+async function unlessFull(request: Promise<CommandReplies>, hasSteps: () => boolean): Promise<CommandReplies> {
   try {
-    return await asked;
+    return await request;
   } catch (error) {
     if (error instanceof DcacheError && error.code === 'STORE_FULL' && hasSteps()) return 'tooLarge';
     throw error;
@@ -173,7 +173,7 @@ async function isTooLargeToFetch(ask: Ask, keys: readonly Uint8Array[]): Promise
 }
 
 /** Returns whether a storing command that is time-sliced on these keys would end before their writers' deadlines. */
-async function mayHoldWriters(ask: Ask, keys: readonly Uint8Array[]): Promise<boolean> {
+async function mayBlockWriters(ask: Ask, keys: readonly Uint8Array[]): Promise<boolean> {
   const distinct = [...new Map(keys.map((key) => [toLatin1(key), key])).values()];
   let bytes = 0;
   for (const answer of await forEachKey(distinct, (key) => ask({ type: 'inspect', key }))) {
@@ -184,6 +184,6 @@ async function mayHoldWriters(ask: Ask, keys: readonly Uint8Array[]): Promise<bo
   return bytes <= MAX_HELD_BYTES;
 }
 
-function firstReplyIn(replies: CommandReplies): Uint8Array | undefined {
+function firstReplyOf(replies: CommandReplies): Uint8Array | undefined {
   return typeof replies === 'string' || 'refused' in replies ? undefined : replies[0];
 }

@@ -7,12 +7,12 @@ import { TooLargeForOneStep } from '../exec/command-reply.js';
 import { isStoreFull, isTooLarge } from '../exec/program-request.js';
 import { NoMemoryToStage } from '../exec/staged-request.js';
 import type { Reply } from '../resp/replies.js';
-import { isTooMuch } from '../scripts/program.js';
+import { isTooLargeResult } from '../scripts/program.js';
 import type { QueuedCommand, RedisClient } from '../server/redis-client.js';
 import { mayFreeMemory } from './command-in-steps.js';
 import { countFallback } from './count-fallback.js';
 import { splitsInBulkLoad } from './pipeline.js';
-import { askWithRetries, FIRST_DELIVERY_LIMIT, type Retries } from './program-retries.js';
+import { sendWithRetries, FIRST_DELIVERY_LIMIT, type Retries } from './program-retries.js';
 
 /**
  * Retries a program that was refused for lack of memory. Time slicing needs no memory for staging, and a delivery limit
@@ -31,10 +31,10 @@ export async function retryAtFullStore(
     keys.length <= LIMITS.maxTransactionRequests && script.program.length <= LIMITS.maxTransactionBytes;
   if (!fitsRequest || !(isSliced ? retries.maySlice : retries.mayLimit)) throw refusal;
   const first = { isSliced, limit: isSliced ? Infinity : FIRST_DELIVERY_LIMIT, refusal };
-  const { encodedReply, limit } = await askWithRetries(ask, keys, script, retries, first).catch((error: unknown) => {
+  const { encodedReply, limit } = await sendWithRetries(ask, keys, script, retries, first).catch((error: unknown) => {
     throw isTooLarge(error) || isStoreFull(error) ? refusal : error;
   });
-  if (isTooMuch(encodedReply)) throw refusal;
+  if (isTooLargeResult(encodedReply)) throw refusal;
   if (limit !== Infinity) countFallback(client, 'elements');
   return encodedReply;
 }

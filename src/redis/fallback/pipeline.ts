@@ -2,9 +2,9 @@
 import { LIMITS } from '../../base/limits.js';
 import { filterPaced } from '../../base/paced.js';
 import { mustBeBarrier, word } from '../exec/definition/command.js';
-import { isEval, isOfConnection, usesKeys, writes } from '../exec/multi/queued-commands.js';
+import { isEval, isConnectionCommand, usesKeys, writes } from '../exec/multi/queued-commands.js';
 import { forEachKey } from '../exec/multi-key.js';
-import { Pace } from '../exec/pacing.js';
+import { TimeSlicer } from '../exec/pacing.js';
 import { errorReply, releaseRedisReply, type Reply } from '../resp/replies.js';
 import type { QueuedCommand, RedisClient } from '../server/redis-client.js';
 import { countFallback } from './count-fallback.js';
@@ -23,7 +23,7 @@ const BLIND_WRITES: ReadonlySet<string> = new Set(
   ].flatMap((names) => names.split(' ')),
 );
 
-function isBlind(queued: QueuedCommand): boolean {
+function isBlindWrite(queued: QueuedCommand): boolean {
   const { command, args } = queued;
   if (command.name === 'set') return !args.some((_, i) => i > 1 && ['get', 'ifeq', 'ifne'].includes(word(args, i)));
   return BLIND_WRITES.has(command.name) || !usesKeys(queued);
@@ -37,7 +37,7 @@ export async function tryBulkLoad(
   client: RedisClient,
   queued: readonly QueuedCommand[],
 ): Promise<readonly Reply[] | undefined> {
-  const reads = await new Pace().through(filterPaced(queued, (each) => !isBlind(each)));
+  const reads = await new TimeSlicer().run(filterPaced(queued, (each) => !isBlindWrite(each)));
   if (reads.length > 0) return undefined;
   client.logger.warn(
     { client: client.address, commands: queued.length },
@@ -49,7 +49,7 @@ export async function tryBulkLoad(
 
 /** Returns whether a command of a bulk load that cannot be staged may be split, and logs it if so. */
 export function splitsInBulkLoad(client: RedisClient, queued: QueuedCommand): boolean {
-  if (!client.isExecuting || !isBlind(queued)) return false;
+  if (!client.isExecuting || !isBlindWrite(queued)) return false;
   client.logger.warn(
     { client: client.address, command: queued.command.name },
     'a blind write of a transaction exceeds the free memory, and runs in steps',
@@ -60,7 +60,7 @@ export function splitsInBulkLoad(client: RedisClient, queued: QueuedCommand): bo
 /** Returns whether the command must neither overtake nor be overtaken by any other. */
 const isBarrier = (queued: QueuedCommand | undefined): boolean =>
   queued === undefined ||
-  isOfConnection(queued) ||
+  isConnectionCommand(queued) ||
   queued.command.storesResult === true ||
   mustBeBarrier(queued.command, queued.args);
 
@@ -70,7 +70,7 @@ const isBarrier = (queued: QueuedCommand | undefined): boolean =>
  */
 export async function runAsPipeline(client: RedisClient, queued: readonly QueuedCommand[]): Promise<readonly Reply[]> {
   const replies: Reply[] = [];
-  const pace = new Pace();
+  const pace = new TimeSlicer();
   let isAborted = false;
   const run = (each: QueuedCommand): Promise<Reply> =>
     isAborted && (writes(each) || isEval(each)) ? Promise.resolve(NOT_EXECUTED) : client.run(each);
@@ -80,9 +80,9 @@ export async function runAsPipeline(client: RedisClient, queued: readonly Queued
       const max = from + LIMITS.maxRequestsPerRedisConnection;
       if (!isBarrier(queued[from])) while (end < max && !isBarrier(queued[end])) end++;
       await pace.pause();
-      const together = await forEachKey(queued.slice(from, end), run, releaseRedisReply);
-      for (const reply of together) replies.push(reply);
-      isAborted ||= together.some(isRefusedStore);
+      const batchReplies = await forEachKey(queued.slice(from, end), run, releaseRedisReply);
+      for (const reply of batchReplies) replies.push(reply);
+      isAborted ||= batchReplies.some(isRefusedStore);
       from = end;
     }
   } catch (error) {
@@ -100,6 +100,7 @@ function isRefusedStore(reply: Reply): boolean {
 /** Returns whether an older cluster tries to run a transaction without WATCH atomically. */
 export function isAtomicWithoutStaging(queued: readonly QueuedCommand[]): boolean {
   return (
-    queued.length <= LIMITS.maxTransactionRequests && queued.every((each) => usesKeys(each) || isOfConnection(each))
+    queued.length <= LIMITS.maxTransactionRequests &&
+    queued.every((each) => usesKeys(each) || isConnectionCommand(each))
   );
 }

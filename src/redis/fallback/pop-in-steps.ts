@@ -7,8 +7,8 @@ import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { databaseOf, keyIn } from '../../core/store/databases.js';
 import { arg, type Command, integer, word } from '../exec/definition/command.js';
-import { keysAmong } from '../exec/definition/key-arguments.js';
-import { Pace } from '../exec/pacing.js';
+import { extractKeys } from '../exec/definition/key-arguments.js';
+import { TimeSlicer } from '../exec/pacing.js';
 import type { Reply } from '../resp/replies.js';
 import { textOf } from '../scripts/program.js';
 
@@ -31,7 +31,7 @@ interface Popped {
   readonly body: Uint8Array;
 }
 
-const LONGEST_HEADER_BYTES = 32;
+const MAX_HEADER_BYTES = 32;
 
 /** @param first The step that ran the client's own command and was cut short. */
 export async function popInSteps(
@@ -40,14 +40,14 @@ export async function popInSteps(
   first: PopStep,
   run: RunPop,
 ): Promise<Reply> {
-  const isNamed = command.name.endsWith('mpop');
-  const head = poppedIn(first.reply, isNamed);
+  const includesKey = command.name.endsWith('mpop');
+  const head = parsePopReply(first.reply, includesKey);
   assert(head !== undefined, 'a pop that was cut short has elements');
-  const keys = keysAmong(command, args);
+  const keys = extractKeys(command, args);
   const key = head.name === undefined ? arg(keys, 0) : keyIn(databaseOf(arg(keys, 0)), head.name);
-  const wordsFor = (count: number): readonly Uint8Array[] => {
+  const argsFor = (count: number): readonly Uint8Array[] => {
     const name = Buffer.from(command.name.replace(/^b/, ''));
-    if (!isNamed) return [name, key, Buffer.from(String(count))];
+    if (!includesKey) return [name, key, Buffer.from(String(count))];
     const end = word(args, args.length - 3);
     return [name, Buffer.from('1'), key, ...[end, 'count', String(count)].map((text) => Buffer.from(text))];
   };
@@ -58,12 +58,12 @@ export async function popInSteps(
   let { limit } = first;
   let bytes = head.body.length;
   let left = integer(arg(args, args.length - 1)) - limit;
-  const pace = new Pace();
+  const pace = new TimeSlicer();
   while (left > 0 && bytes < LIMITS.maxRedisValuesReplyBytes) {
     await pace.pause();
     const count = Math.min(left, limit);
-    const step = await runUnlessRefused(run, key, wordsFor(count));
-    const popped = step && poppedIn(step.reply, isNamed);
+    const step = await runUnlessRefused(run, key, argsFor(count));
+    const popped = step && parsePopReply(step.reply, includesKey);
     if (step === undefined || popped === undefined) break;
     bodies.push(popped.body);
     items += popped.items;
@@ -86,11 +86,11 @@ async function runUnlessRefused(run: RunPop, key: Uint8Array, words: readonly Ui
 }
 
 /** Returns undefined for a reply without elements: the key is empty by now, or holds another type. */
-function poppedIn(reply: Uint8Array, isNamed: boolean): Popped | undefined {
-  const textAt = (at: number): string => textOf(reply.subarray(at, at + LONGEST_HEADER_BYTES));
+function parsePopReply(reply: Uint8Array, includesKey: boolean): Popped | undefined {
+  const textAt = (at: number): string => textOf(reply.subarray(at, at + MAX_HEADER_BYTES));
   let name: Uint8Array | undefined;
   let start = 0;
-  if (isNamed) {
+  if (includesKey) {
     const [header, length] = /^\*2\r\n\$(\d+)\r\n/.exec(textAt(0)) ?? [];
     if (header === undefined) return undefined;
     name = reply.subarray(header.length, header.length + Number(length));

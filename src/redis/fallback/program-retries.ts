@@ -14,13 +14,13 @@ import { requestBytes } from '../../core/store/request-sizes.js';
 import type { Script } from '../../core/store/requests.js';
 import { asLongProgram, isLongScript } from '../../core/store/scripts.js';
 import type { Ask } from '../../service/ask.js';
-import { askProgram, requestFor } from '../exec/program-request.js';
+import { sendProgram, requestFor } from '../exec/program-request.js';
 import {
   type CommandReplies,
   decodeReplies,
-  isTooMuch,
-  largestDeliveryIn,
-  longestArgumentIn,
+  isTooLargeResult,
+  decodeLimitUnused,
+  maxArgumentBytes,
   NEEDS_SLICING,
   withDeliveryLimit,
 } from '../scripts/program.js';
@@ -56,10 +56,10 @@ export interface ProgramResult {
 }
 
 /**
- * Works like `askProgram`, with retries. If none succeeds, the last refusal is returned or thrown as `askProgram`
+ * Works like `sendProgram`, with retries. If none succeeds, the last refusal is returned or thrown as `sendProgram`
  * would.
  */
-export async function askWithRetries(
+export async function sendWithRetries(
   ask: Ask,
   keys: readonly Uint8Array[],
   { program, readsOnly }: Script,
@@ -68,15 +68,15 @@ export async function askWithRetries(
 ): Promise<ProgramResult> {
   if (carriesLargeElement(keys, { program, readsOnly }))
     return {
-      encodedReply: await askProgram(ask, keys, { program: asLongProgram(program), readsOnly }),
+      encodedReply: await sendProgram(ask, keys, { program: asLongProgram(program), readsOnly }),
       limit: Infinity,
     };
   let { isSliced, limit, refusal } = first;
   while (limit >= 1) {
     const limited = limit === Infinity ? program : withDeliveryLimit(program, limit);
     const outcome = await tryProgram(ask, keys, { program: isSliced ? asLongProgram(limited) : limited, readsOnly });
-    if (outcome instanceof Uint8Array && !isTooMuch(outcome)) {
-      const largest = limit === Infinity ? undefined : largestDeliveryIn(outcome);
+    if (outcome instanceof Uint8Array && !isTooLargeResult(outcome)) {
+      const largest = limit === Infinity ? undefined : decodeLimitUnused(outcome);
       if (largest === undefined) return { encodedReply: outcome, limit };
       limit = shrink(largest);
       continue;
@@ -100,7 +100,7 @@ function carriesLargeElement(keys: readonly Uint8Array[], script: Script): boole
   const request = requestFor(keys, script);
   const bytes = requestBytes(request);
   if (bytes <= LIMITS.maxTransactionBytes || isLongScript(request)) return false;
-  const max = atomicLimit(longestArgumentIn(script.program));
+  const max = atomicLimit(maxArgumentBytes(script.program));
   if (bytes <= max) return true;
   throw new DcacheError(
     'VALUE_TOO_LARGE',
@@ -116,15 +116,15 @@ function shrink(limit: number): number {
 /** Runs a program once. Returns the store's error if it refuses the effects for their size. */
 async function tryProgram(ask: Ask, keys: readonly Uint8Array[], script: Script): Promise<Uint8Array | DcacheError> {
   try {
-    return await askProgram(ask, keys, script);
+    return await sendProgram(ask, keys, script);
   } catch (error) {
     if (error instanceof DcacheError && (error.code === 'VALUE_TOO_LARGE' || error.code === 'STORE_FULL')) return error;
     throw error;
   }
 }
 
-/** Works like `askWithRetries` for a list of commands, and decodes its result. */
-export async function askCommands(
+/** Works like `sendWithRetries` for a list of commands, and decodes its result. */
+export async function sendCommands(
   ask: Ask,
   keys: readonly Uint8Array[],
   script: Script,
@@ -134,7 +134,7 @@ export async function askCommands(
   const named = keys.length <= max ? keys : [...new Map(keys.map((key) => [toLatin1(key), key])).values()];
   if (named.length > max) return { replies: 'tooLarge', limit: Infinity };
   try {
-    const { encodedReply, limit } = await askWithRetries(ask, named, script, retries);
+    const { encodedReply, limit } = await sendWithRetries(ask, named, script, retries);
     return { replies: decodeReplies(encodedReply), limit };
   } catch (error) {
     // All writes of the programs go into one log entry.

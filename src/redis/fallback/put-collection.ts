@@ -9,12 +9,12 @@ import { type Field, fieldBytes } from '../../core/store/collections/fields.js';
 import { ALWAYS, type KeyRequest, type Lifetime, type SeenKey } from '../../core/store/requests.js';
 import type { Ask } from '../../service/ask.js';
 import { chunksOf } from '../../service/whole-collections.js';
-import { keyBeside } from '../exec/temporary-key.js';
+import { tempKeyInSlot } from '../exec/temporary-key.js';
 import { routingKeys } from '../exec/unstorable-keys.js';
 import { encodeCommands } from '../scripts/program.js';
-import { askCommands } from './program-retries.js';
+import { sendCommands } from './program-retries.js';
 
-export interface WholeCollection {
+export interface CollectionValue {
   readonly of: Collection;
   /** The collection's fields. If there are none, the key is deleted. */
   readonly fields: Iterable<Field>;
@@ -22,7 +22,7 @@ export interface WholeCollection {
 }
 
 /** The temporary key's TTL, counted from the last fields added. */
-const WHILE_GROWING: Lifetime = { type: 'ttl', ttlMs: 60_000 };
+const TEMP_KEY_TTL: Lifetime = { type: 'ttl', ttlMs: 60_000 };
 
 /**
  * Writes the collection and returns the key's new version. Returns undefined, without any effect, if a key no longer
@@ -32,7 +32,7 @@ const WHILE_GROWING: Lifetime = { type: 'ttl', ttlMs: 60_000 };
 export async function putCollection(
   ask: Ask,
   key: Uint8Array,
-  { of, fields, lifetime }: WholeCollection,
+  { of, fields, lifetime }: CollectionValue,
   unchanged: readonly SeenKey[],
   source?: SeenKey,
 ): Promise<number | undefined> {
@@ -41,36 +41,36 @@ export async function putCollection(
   const first = chunk.done === true ? [] : chunk.value;
   chunk = chunks.next();
   if (chunk.done === true && source === undefined) {
-    const requests = [{ type: 'delete', key, condition: ALWAYS } as const, ...adding(key, of, first, lifetime)];
+    const requests = [{ type: 'delete', key, condition: ALWAYS } as const, ...addCommand(key, of, first, lifetime)];
     return (await transact(ask, key, unchanged, requests))?.version;
   }
-  const other = keyBeside(key);
+  const other = tempKeyInSlot(key);
   // A hash is measured in bytes, because its count omits the fields that expire meanwhile.
   const sizeOf = (some: readonly Field[]): number =>
     of === 'hash' ? some.reduce((sum, field) => sum + fieldBytes(field), 0) : some.length;
   let size = sizeOf(first);
-  let seen = await transact(ask, other, [], adding(other, of, first, WHILE_GROWING));
+  let seen = await transact(ask, other, [], addCommand(other, of, first, TEMP_KEY_TTL));
   try {
     for (; chunk.done !== true && seen !== undefined; chunk = chunks.next()) {
       size += sizeOf(chunk.value);
-      seen = await transact(ask, other, [seen], adding(other, of, chunk.value, WHILE_GROWING));
+      seen = await transact(ask, other, [seen], addCommand(other, of, chunk.value, TEMP_KEY_TTL));
     }
     // Its own fields may have caused its eviction.
-    if (seen === undefined || (of === 'hash' ? seen.valueBytes : seen.fieldCount) !== size) throw copyEnded();
+    if (seen === undefined || (of === 'hash' ? seen.valueBytes : seen.fieldCount) !== size) throw copyExpiredError();
     const commands =
       size === 0 ? [[Buffer.from('del'), key]] : [[Buffer.from('rename'), other, key], commandFor(key, lifetime)];
     if (source !== undefined) commands.push([Buffer.from('del'), source.key]);
     const watched = [seen, ...unchanged, ...(source === undefined ? [] : [source])];
     const keys = [key, ...watched.map((each) => each.key)];
     const program = encodeCommands({ watched, commands, protocol: 2 });
-    const { replies: answer } = await askCommands(ask, routingKeys(keys), { program, readsOnly: false });
+    const { replies: answer } = await sendCommands(ask, routingKeys(keys), { program, readsOnly: false });
     if (Array.isArray(answer)) return (await transact(ask, key, [], []))?.version;
     if (answer !== 'changed')
       throw new DcacheError(
         'VALUE_TOO_LARGE',
         'a collection of this size needs release 0.3.0 on all nodes; nothing was changed',
       );
-    if ((await transact(ask, other, [seen], [])) === undefined) throw copyEnded();
+    if ((await transact(ask, other, [seen], [])) === undefined) throw copyExpiredError();
     return undefined;
   } finally {
     await ask({ type: 'delete', key: other, condition: ALWAYS }).catch((error: unknown) => {
@@ -80,13 +80,18 @@ export async function putCollection(
   }
 }
 
-const copyEnded = (): DcacheError =>
+const copyExpiredError = (): DcacheError =>
   new DcacheError(
     'STORE_FULL',
     'the collection was evicted or flushed while it was being written; nothing was changed',
   );
 
-function adding(key: Uint8Array, of: Collection, fields: readonly Field[], lifetime: Lifetime): readonly KeyRequest[] {
+function addCommand(
+  key: Uint8Array,
+  of: Collection,
+  fields: readonly Field[],
+  lifetime: Lifetime,
+): readonly KeyRequest[] {
   const change: KeyRequest = { type: 'change-hash', key, change: { type: 'set', fields, of } };
   return lifetime.type === 'forever' ? [change] : [change, { type: 'expire', key, lifetime }];
 }

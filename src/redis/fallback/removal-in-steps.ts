@@ -6,13 +6,13 @@ import { toLatin1 } from '../../base/bytes.js';
 import { databaseOf } from '../../core/store/databases.js';
 import type { Ask } from '../../service/ask.js';
 import { arg, type Command, type CommandGroup, type CommandRow, toCommand } from '../exec/definition/command.js';
-import { keysAmong } from '../exec/definition/key-arguments.js';
-import { Pace } from '../exec/pacing.js';
+import { extractKeys } from '../exec/definition/key-arguments.js';
+import { TimeSlicer } from '../exec/pacing.js';
 import type { Reply } from '../resp/replies.js';
 import { encodeProgram } from '../scripts/program.js';
-import { messagesIn } from '../scripts/published.js';
+import { splitMessages } from '../scripts/published.js';
 import type { RedisClient } from '../server/redis-client.js';
-import { askWithRetries } from './program-retries.js';
+import { sendWithRetries } from './program-retries.js';
 
 /** The number of elements per step. Each may be on a page of its own. */
 export const ITEMS_PER_STEP = 250;
@@ -29,13 +29,13 @@ export interface Removal {
   readonly reply?: (args: readonly Buffer[], removed: number) => Reply;
 }
 
-export function removingCommand(group: CommandGroup, row: CommandRow, { step, isRepeatable, reply }: Removal): Command {
+export function removalCommand(group: CommandGroup, row: CommandRow, { step, isRepeatable, reply }: Removal): Command {
   const text = Buffer.from(step);
   const command: Command = toCommand(group, {
     ...row,
     inSteps: {
-      suits: (args) => isRepeatable?.(args) !== false,
-      run: (client, ask, args) => removeInSteps(client, ask, arg(keysAmong(command, args), 0), args, text, reply),
+      appliesTo: (args) => isRepeatable?.(args) !== false,
+      run: (client, ask, args) => removeInSteps(client, ask, arg(extractKeys(command, args), 0), args, text, reply),
     },
   });
   return command;
@@ -54,12 +54,12 @@ async function removeInSteps(
     program: encodeProgram({ text, args: args.toSpliced(args.indexOf(key), 1), protocol, scope }),
     readsOnly: false,
   };
-  const pace = new Pace();
+  const pace = new TimeSlicer();
   for (let removed = 0; ;) {
     // A node that is alone answers without returning to the event loop.
     await pace.pause();
-    const { encodedReply } = await askWithRetries(ask, [key], script, { maySlice: true, mayLimit: false });
-    const bytes = messagesIn(encodedReply).reply;
+    const { encodedReply } = await sendWithRetries(ask, [key], script, { maySlice: true, mayLimit: false });
+    const bytes = splitMessages(encodedReply).reply;
     const count = /^:(\d+)\r\n$/.exec(toLatin1(bytes))?.[1];
     // Another client has replaced the key with another type.
     if (count === undefined) return { type: 'written', bytes };

@@ -31,7 +31,7 @@ import {
   ALWAYS,
   type Condition,
   type FieldQuery,
-  FOREVER,
+  NO_EXPIRY,
   type GetRequest,
   type KeyRequest,
   type SeenKey,
@@ -42,14 +42,14 @@ import { readInPages } from '../../service/whole-collections.js';
 import { CommandError } from '../exec/definition/command.js';
 import { type Handler, isPaced, remoteContext } from '../exec/definition/handler.js';
 import { forEachKey } from '../exec/multi-key.js';
-import { Pace } from '../exec/pacing.js';
-import { joined, writtenInPieces } from '../resp/large-replies.js';
+import { TimeSlicer } from '../exec/pacing.js';
+import { joined, encodeReplyPaced } from '../resp/large-replies.js';
 import type { Protocol, Reply } from '../resp/replies.js';
 import { putCollection } from './put-collection.js';
 import { ReadVersions } from './read-versions.js';
 
 /** The number of random buckets fetched at first. It doubles whenever they run out. */
-const FIRST_SAMPLES = 256;
+const INITIAL_SAMPLES = 256;
 
 /** Each attempt reads all sources again, and a key that is written steadily defeats any number of them. */
 const MAX_ATTEMPTS = 3;
@@ -88,18 +88,18 @@ export async function scatterGather(
   args: readonly Buffer[],
   protocol: Protocol,
 ): Promise<Reply> {
-  const pace = new Pace();
+  const pace = new TimeSlicer();
   for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt++) {
     const keyspace = new GatheredKeyspace(ask, pace);
     const reply = await runUntilComplete(keyspace, pace, handler, args);
-    if (await keyspace.tryWrite(attempt === 0)) return pace.through(writtenInPieces(reply, protocol));
+    if (await keyspace.tryWrite(attempt === 0)) return pace.run(encodeReplyPaced(reply, protocol));
   }
   throw new BusyDestination();
 }
 
 async function runUntilComplete(
   keyspace: GatheredKeyspace,
-  pace: Pace,
+  pace: TimeSlicer,
   handler: Handler,
   args: readonly Buffer[],
 ): Promise<Reply> {
@@ -107,7 +107,7 @@ async function runUntilComplete(
   for (;;) {
     try {
       const result = handler(context, args);
-      const reply = isPaced(result) ? await pace.through(result) : result;
+      const reply = isPaced(result) ? await pace.run(result) : result;
       if (keyspace.isComplete) return reply;
     } catch (error) {
       // An error may be due to a placeholder.
@@ -119,7 +119,7 @@ async function runUntilComplete(
 
 class GatheredKeyspace implements Keyspace {
   private readonly send: Ask;
-  private readonly pace: Pace;
+  private readonly pace: TimeSlicer;
   private readonly versions = new ReadVersions();
   private readonly answers = new LargeMap<KvAnswer | DcacheError>();
   private readonly collections = new Map<string, MemoryFields | DcacheError>();
@@ -128,21 +128,21 @@ class GatheredKeyspace implements Keyspace {
   private usedSamples = 0;
   private largeStringBytes = 0;
   /** The fetches that the current run needs, by name. */
-  private wanted = new LargeMap<() => Promise<void>>();
+  private toFetch = new LargeMap<() => Promise<void>>();
   private replacement: Replacement | undefined;
 
-  constructor(send: Ask, pace: Pace) {
+  constructor(send: Ask, pace: TimeSlicer) {
     this.send = send;
     this.pace = pace;
   }
 
   get isComplete(): boolean {
-    return this.wanted.size === 0;
+    return this.toFetch.size === 0;
   }
 
   ask<Type extends KeyRequest['type']>(request: RequestOfType<Type>): AnswerTo<Type> {
     // A request is answered in kind.
-    return (this.answerTo(request) as AnswerTo<Type> | undefined) ?? placeholderFor(request);
+    return (this.resultFor(request) as AnswerTo<Type> | undefined) ?? placeholderFor(request);
   }
 
   open<Open extends OpenCollection>(key: Uint8Array, of: Collection, decode: (fields: CollectionFields) => Open): Open {
@@ -155,7 +155,7 @@ class GatheredKeyspace implements Keyspace {
     const fields = this.collections.get(name);
     if (fields instanceof DcacheError) throw fields;
     if (fields === undefined) {
-      this.wanted.set(
+      this.toFetch.set(
         name,
         async () => void this.collections.set(name, await this.fieldsOf(key, of).catch(unlessRejected)),
       );
@@ -165,8 +165,8 @@ class GatheredKeyspace implements Keyspace {
 
   /** Fetches what the last run lacked, and prepares the next one. */
   async fetch(): Promise<void> {
-    const fetches = await this.pace.through(mapPaced(this.wanted, ([, fetch]) => fetch));
-    this.wanted = new LargeMap();
+    const fetches = await this.pace.run(mapPaced(this.toFetch, ([, fetch]) => fetch));
+    this.toFetch = new LargeMap();
     this.replacement = undefined;
     this.usedSamples = 0;
     await forEachKey(fetches, (fetch) => fetch());
@@ -176,7 +176,7 @@ class GatheredKeyspace implements Keyspace {
   async tryWrite(checksAllSources: boolean): Promise<boolean> {
     if (this.replacement === undefined) return true;
     const { key, of, fields, set } = this.replacement;
-    const all = fields instanceof MemoryFields ? await this.pace.through(fields.all()) : (fields ?? []);
+    const all = fields instanceof MemoryFields ? await this.pace.run(fields.all()) : (fields ?? []);
     const sources = await this.versions.tryValidate(this.send, (read) => checksAllSources || bytesEqual(read, key));
     if (sources === undefined) return false;
     const unchanged = sources.filter((source) => bytesEqual(source.key, key));
@@ -185,7 +185,7 @@ class GatheredKeyspace implements Keyspace {
       return answer.type === 'set' && answer.applied;
     }
     if (of !== undefined && all.length > 0)
-      return (await putCollection(this.send, key, { of, fields: all, lifetime: FOREVER }, unchanged)) !== undefined;
+      return (await putCollection(this.send, key, { of, fields: all, lifetime: NO_EXPIRY }, unchanged)) !== undefined;
     const deletion = { type: 'delete', key, condition: ALWAYS } as const;
     const answer = await this.send(
       unchanged.length === 0 ? deletion : { type: 'transaction', key, unchanged, requests: [deletion] },
@@ -194,7 +194,7 @@ class GatheredKeyspace implements Keyspace {
   }
 
   /** Returns undefined for a write, and for a read that has not been fetched. */
-  private answerTo(request: KeyRequest): KvAnswer | undefined {
+  private resultFor(request: KeyRequest): KvAnswer | undefined {
     if (request.type === 'delete') this.replacement = { key: request.key };
     else if (request.type === 'get' && request.hash?.type === 'some') return this.nextSample(request, request.hash);
     else if (request.type === 'set') this.replacement = { key: request.key, set: request };
@@ -213,9 +213,9 @@ class GatheredKeyspace implements Keyspace {
   /** All ranges of a string come from one copy, so that they are consistent. */
   private get(request: GetRequest): KvAnswer | undefined {
     const { key, range, hash } = request;
-    const whole = this.read(hash === undefined ? { type: 'get', key, pin: true } : request);
-    if (range === undefined || whole?.type !== 'get' || whole.value === null) return whole;
-    return { ...whole, value: whole.value.subarray(...partOf(whole.value.length, range)) };
+    const fullValue = this.read(hash === undefined ? { type: 'get', key, pin: true } : request);
+    if (range === undefined || fullValue?.type !== 'get' || fullValue.value === null) return fullValue;
+    return { ...fullValue, value: fullValue.value.subarray(...partOf(fullValue.value.length, range)) };
   }
 
   /** Once a string has been fetched, its length is that of the copy. */
@@ -233,10 +233,10 @@ class GatheredKeyspace implements Keyspace {
     return answer;
   }
 
-  private async fetchAnswer(request: RequestOfType<'get' | 'inspect'>): Promise<KvAnswer> {
+  private async fetchResult(request: RequestOfType<'get' | 'inspect'>): Promise<KvAnswer> {
     const answer = await this.sendRead(request);
     if (answer.type !== 'pinned' || request.type !== 'get' || request.hash !== undefined) return answer;
-    const value = await this.pace.through(joined(answer.value));
+    const value = await this.pace.run(joined(answer.value));
     this.largeStringBytes += value.length;
     const max = LIMITS.maxRedisValuesReplyBytes;
     if (this.largeStringBytes > max)
@@ -249,9 +249,9 @@ class GatheredKeyspace implements Keyspace {
     const answer = this.answers.get(name);
     if (answer instanceof DcacheError) throw answer;
     if (answer === undefined) {
-      this.wanted.set(
+      this.toFetch.set(
         name,
-        async () => void this.answers.set(name, await this.fetchAnswer(request).catch(unlessRejected)),
+        async () => void this.answers.set(name, await this.fetchResult(request).catch(unlessRejected)),
       );
     }
     return answer;
@@ -261,9 +261,9 @@ class GatheredKeyspace implements Keyspace {
   private nextSample(request: GetRequest, query: Extract<FieldQuery, { readonly type: 'some' }>): KvAnswer {
     const sample = this.samples[this.usedSamples++];
     if (sample !== undefined) return sample;
-    for (let left = Math.max(FIRST_SAMPLES, this.samples.length); left > 0; left--) {
+    for (let left = Math.max(INITIAL_SAMPLES, this.samples.length); left > 0; left--) {
       const hash = { ...query, at: Math.floor(Math.random() * SCAN_END) };
-      this.wanted.set(`sample ${left}`, async () => void this.samples.push(await this.sendRead({ ...request, hash })));
+      this.toFetch.set(`sample ${left}`, async () => void this.samples.push(await this.sendRead({ ...request, hash })));
     }
     throw new NotFetched();
   }
@@ -277,11 +277,10 @@ class GatheredKeyspace implements Keyspace {
     } catch (error) {
       if (asDcacheError(error).code !== 'VALUE_TOO_LARGE') throw error;
       const page = (request: GetRequest): Promise<KvAnswer> => pace.pause().then(() => this.sendRead(request));
-      return pace.through(MemoryFields.of((await readInPages(page, key, of)).fields, key));
+      return pace.run(MemoryFields.of((await readInPages(page, key, of)).fields, key));
     }
-    const all =
-      answer.type === 'pinned' ? await pace.through(joined(answer.value)) : answer.type === 'get' && answer.value;
-    return pace.through(MemoryFields.of(eachFieldIn(all || EMPTY_BYTES), key));
+    const all = answer.type === 'pinned' ? await pace.run(joined(answer.value)) : answer.type === 'get' && answer.value;
+    return pace.run(MemoryFields.of(eachFieldIn(all || EMPTY_BYTES), key));
   }
 }
 

@@ -6,10 +6,10 @@
 import { toLatin1 } from '../../base/bytes.js';
 import { asDcacheError, DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
-import { ITEMS_PER_PIECE, type Paced } from '../../base/paced.js';
+import { ITEMS_PER_SLICE, type Paced } from '../../base/paced.js';
 import { arg, type Command, CommandError, type RepeatedElements } from '../exec/definition/command.js';
-import { Pace } from '../exec/pacing.js';
-import { isWritten, type Reply } from '../resp/replies.js';
+import { TimeSlicer } from '../exec/pacing.js';
+import { isEncoded, type Reply } from '../resp/replies.js';
 
 /** The limits of a step, which amount to a few milliseconds of work. */
 const STEP_ELEMENTS = 1_000;
@@ -44,29 +44,29 @@ export async function runSplit(
   const { width } = elements;
   const start = elements.start(args);
   const fixed = args.slice(0, start);
-  const pace = new Pace();
-  await pace.through(checkAll(elements, args, start, allowsLarge));
+  const pace = new TimeSlicer();
+  await pace.run(checkAll(elements, args, start, allowsLarge));
   let [size, successes] = [STEP_ELEMENTS, 0];
   let total: Reply = 0;
   for (let from = start; from < args.length;) {
     // A node that is alone answers without returning to the event loop.
     await pace.pause();
     const end = endOfStep(args, from, width, size);
-    const partly = (why: string, cause?: unknown): DcacheError => {
+    const partialError = (reason: string, cause?: unknown): DcacheError => {
       const done = `only the first ${(from - start) / width} of ${(args.length - start) / width} elements`;
-      return new DcacheError('OUTCOME_UNKNOWN', `${done} are known to have been processed (${why})`, { cause });
+      return new DcacheError('OUTCOME_UNKNOWN', `${done} are known to have been processed (${reason})`, { cause });
     };
     const reply = await tryStep(fixed.concat(args.slice(from, end))).catch((error: unknown) => {
-      throw from === start ? error : partly(asDcacheError(error).message, error);
+      throw from === start ? error : partialError(asDcacheError(error).message, error);
     });
     if (reply === undefined && end - from > width) {
       [size, successes] = [Math.ceil((end - from) / width / 2), 0];
       continue;
     }
-    const text = reply !== undefined && isWritten(reply) ? toLatin1(reply.bytes).trimEnd() : '';
+    const text = reply !== undefined && isEncoded(reply) ? toLatin1(reply.bytes).trimEnd() : '';
     if (reply === undefined || text.startsWith('-')) {
       if (from === start) return reply;
-      throw partly(reply === undefined ? 'the next one is too large' : text.slice(1));
+      throw partialError(reply === undefined ? 'the next one is too large' : text.slice(1));
     }
     const value = text.startsWith(':') ? Number(text.slice(1)) : reply;
     if (elements.reply === 'last' || typeof value !== 'number' || typeof total !== 'number') total = value;
@@ -94,7 +94,7 @@ function* checkAll(
     if (bytes > max) {
       throw new CommandError(`ERR an element has ${bytes} bytes, at most ${max} are allowed; nothing was changed`);
     }
-    if (count % ITEMS_PER_PIECE === 0) yield;
+    if (count % ITEMS_PER_SLICE === 0) yield;
   }
 }
 

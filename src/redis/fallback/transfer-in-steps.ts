@@ -8,9 +8,9 @@ import type { Collection } from '../../core/store/collection.js';
 import { eachFieldIn, type Field } from '../../core/store/collections/fields.js';
 import { ALWAYS, type Condition, type SeenKey } from '../../core/store/requests.js';
 import type { Ask, KvAnswer } from '../../service/ask.js';
-import { readInPages, TEMPORARY_MARK } from '../../service/whole-collections.js';
+import { readInPages, TEMP_KEY_MARKER } from '../../service/whole-collections.js';
 import { CommandError, lifetimeUntil } from '../exec/definition/command.js';
-import { Pace } from '../exec/pacing.js';
+import { TimeSlicer } from '../exec/pacing.js';
 import { joined } from '../resp/large-replies.js';
 import { putCollection } from './put-collection.js';
 
@@ -27,8 +27,8 @@ export interface KeyTransfer {
 export type TransferOutcome = 'done' | 'occupied' | 'missing';
 
 /** The maximum number of attempts for a value that other clients keep changing. */
-const MAX_TRIES = 1_000;
-const BYTES_PER_TRY = 16 * 1024;
+const MAX_ATTEMPTS = 1_000;
+const BYTES_PER_ATTEMPT = 16 * 1024;
 
 /**
  * Copies the value, and then deletes the source.
@@ -41,7 +41,7 @@ export async function transferInSteps(
 ): Promise<TransferOutcome> {
   /** The copy, if the source has changed since it was made. */
   let outdated: SeenKey | undefined;
-  for (let tries = 0; tries < MAX_TRIES; tries++) {
+  for (let tries = 0; tries < MAX_ATTEMPTS; tries++) {
     const source = await ask({ type: 'inspect', key: from });
     // Another client has deleted the key since it was copied, which counts as a later write.
     if (source.type !== 'inspect' || !source.found) return outdated === undefined ? 'missing' : 'done';
@@ -49,7 +49,7 @@ export async function transferInSteps(
     const { version, expiresAtMs, valueBytes, fieldCount } = source;
     const of = fieldCount === undefined ? undefined : (source.of ?? 'hash');
     // Each attempt on a large value is slow.
-    if (of !== undefined) tries += Math.floor(valueBytes / BYTES_PER_TRY);
+    if (of !== undefined) tries += Math.floor(valueBytes / BYTES_PER_ATTEMPT);
     const found =
       of !== undefined && valueBytes > LIMITS.maxValueBytes
         ? await readInPages(ask, from, of)
@@ -97,7 +97,7 @@ async function valueOf(
   if (answer.type === 'get')
     return answer.value === null ? undefined : { value: answer.value, version: answer.version };
   if (answer.type !== 'pinned') return undefined;
-  return { value: await new Pace().through(joined(answer.value)), version: answer.version };
+  return { value: await new TimeSlicer().run(joined(answer.value)), version: answer.version };
 }
 
 /** Writes the copy and returns the key's new version, or undefined if the condition does not hold. */
@@ -136,15 +136,15 @@ export async function swapInSteps(ask: Ask, first: Buffer, second: Buffer, spare
     await move(spare, second);
   } catch (error) {
     if (!(error instanceof CommandError || error instanceof DcacheError)) throw error;
-    const isUndone = await move(spare, first, false)
+    const isRolledBack = await move(spare, first, false)
       .then(() => ask({ type: 'inspect', key: spare }))
       .then(
         (left) => left.type === 'inspect' && !left.found,
         () => false,
       );
-    if (isUndone) throw error;
+    if (isRolledBack) throw error;
     throw new CommandError(
-      `ERR a value of the first database may remain under its name followed by '${TEMPORARY_MARK}'. The cause: ${error.message}`,
+      `ERR a value of the first database may remain under its name followed by '${TEMP_KEY_MARKER}'. The cause: ${error.message}`,
     );
   }
 }

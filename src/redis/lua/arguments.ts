@@ -23,32 +23,32 @@ export class Arguments {
 
   /** Runs the body of a long function, whose pauses take effect if the caller can be suspended. */
   paced(work: Paced<Values>): Values {
-    return this.mayPause ? this.machine.inPieces(work) : finished(work);
+    return this.mayPause ? this.machine.runPausable(work) : finished(work);
   }
 
   any(at: number): Value {
-    if (at >= this.count) throw this.fault(at, 'value expected');
+    if (at >= this.count) throw this.argumentError(at, 'value expected');
     return this.values[at];
   }
 
-  /** @param otherwise The default if the argument is omitted. */
-  number(at: number, otherwise?: number): number {
+  /** @param defaultValue The default if the argument is omitted. */
+  number(at: number, defaultValue?: number): number {
     const value = this.values[at];
-    if (value === undefined && otherwise !== undefined) return otherwise;
+    if (value === undefined && defaultValue !== undefined) return defaultValue;
     const number = toNumber(value);
     if (number === undefined) throw this.wrongType(at, 'number');
     return number;
   }
 
   /** Reads a number and truncates its fraction. */
-  integer(at: number, otherwise?: number): number {
-    const whole = Math.trunc(this.number(at, otherwise));
-    return Number.isNaN(whole) ? 0 : whole;
+  integer(at: number, defaultValue?: number): number {
+    const truncated = Math.trunc(this.number(at, defaultValue));
+    return Number.isNaN(truncated) ? 0 : truncated;
   }
 
-  text(at: number, otherwise?: string): string {
+  text(at: number, defaultValue?: string): string {
     const value = this.values[at];
-    if (value === undefined && otherwise !== undefined) return otherwise;
+    if (value === undefined && defaultValue !== undefined) return defaultValue;
     const text = this.machine.toText(value);
     if (text === undefined) throw this.wrongType(at, 'string');
     return text;
@@ -66,10 +66,10 @@ export class Arguments {
     return value;
   }
 
-  fault(at: number, why: string): LuaError {
+  argumentError(at: number, reason: string): LuaError {
     // Like Lua, this takes the name from the calling line.
     const name = this.machine.line === 0 ? '?' : this.name;
-    return this.machine.error(`bad argument #${at + 1} to '${name}' (${why})`);
+    return this.machine.error(`bad argument #${at + 1} to '${name}' (${reason})`);
   }
 
   /**
@@ -79,9 +79,9 @@ export class Arguments {
     return new LuaError('Attempt to modify a readonly table', this.machine.line);
   }
 
-  wrongType(at: number, wanted: string): LuaError {
+  wrongType(at: number, expected: string): LuaError {
     const found = at >= this.count ? 'no value' : typeOf(this.values[at]);
-    return this.fault(at, `${wanted} expected, got ${found}`);
+    return this.argumentError(at, `${expected} expected, got ${found}`);
   }
 }
 

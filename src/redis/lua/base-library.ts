@@ -16,7 +16,7 @@ const COMPILE_STEPS_PER_BYTE = 10;
 /** The memory that one byte of source takes once compiled. */
 const COMPILED_BYTES = 64;
 
-function following(machine: Machine, table: LuaTable, key: Value): Values {
+function nextEntry(machine: Machine, table: LuaTable, key: Value): Values {
   const found = table.next(key);
   machine.pass(table.passed);
   if (found === null) throw new LuaError("invalid key to 'next'", machine.line);
@@ -34,7 +34,7 @@ function* protect(args: Arguments, callee: Value, values: Values, onError: (valu
     return [true, ...(args.mayPause ? yield* machine.callPaced(callee, values) : machine.call(callee, values))];
   } catch (error) {
     if (!(error instanceof LuaError)) throw error;
-    machine.returnTo(depth);
+    machine.unwindTo(depth);
     machine.step(ERROR_STEPS);
     return [false, onError(error.value)];
   } finally {
@@ -43,7 +43,7 @@ function* protect(args: Arguments, callee: Value, values: Values, onError: (valu
 }
 
 /** Unwraps a Redis error, which is a table, to its message, as Redis does here. */
-function messageIn(value: Value): Value {
+function unwrapError(value: Value): Value {
   const message = value instanceof LuaTable ? value.get('err') : undefined;
   return typeof message === 'string' ? message : value;
 }
@@ -68,9 +68,9 @@ function parseInBase(text: string, base: number): number | undefined {
     .replace(base === 16 ? /^0x/ : /^$/, '');
   let value = 0;
   for (const digit of digits) {
-    const worth = /[\da-z]/.test(digit) ? parseInt(digit, 36) : base;
-    if (worth >= base) return undefined;
-    value = value * base + worth;
+    const digitValue = /[\da-z]/.test(digit) ? parseInt(digit, 36) : base;
+    if (digitValue >= base) return undefined;
+    value = value * base + digitValue;
   }
   return digits === '' ? undefined : value;
 }
@@ -114,14 +114,14 @@ export const BASE_LIBRARY: Readonly<Record<string, Builtin>> = {
     }
   },
   loadstring: (args) => load(args, args.text(0)),
-  next: (args) => following(args.machine, args.table(0), args.values[1]),
+  next: (args) => nextEntry(args.machine, args.table(0), args.values[1]),
   pairs(args) {
     const table = args.table(0);
-    return [([, key]) => following(args.machine, table, key), table, undefined];
+    return [([, key]) => nextEntry(args.machine, table, key), table, undefined];
   },
   pcall(args) {
     const callee = args.any(0);
-    return args.paced(protect(args, callee, args.values.slice(1), messageIn));
+    return args.paced(protect(args, callee, args.values.slice(1), unwrapError));
   },
   rawequal: (args) => [args.any(0) === args.any(1)],
   rawget: (args) => [args.table(0).get(args.any(1))],
@@ -134,14 +134,14 @@ export const BASE_LIBRARY: Readonly<Record<string, Builtin>> = {
     const rest = args.values.slice(1);
     if (args.values[0] === '#') return [rest.length];
     const from = args.integer(0);
-    if (from === 0 || from < -rest.length) throw args.fault(0, 'index out of range');
+    if (from === 0 || from < -rest.length) throw args.argumentError(0, 'index out of range');
     return rest.slice(from < 0 ? from : from - 1);
   },
   setmetatable(args) {
     const table = args.table(0);
     const metatable = args.values[1];
     if (args.count < 2 || !(metatable === undefined || metatable instanceof LuaTable)) {
-      throw args.fault(1, 'nil or table expected');
+      throw args.argumentError(1, 'nil or table expected');
     }
     if (table.isReadOnly) throw args.readOnly();
     if (table.metatable?.get('__metatable') !== undefined)
@@ -155,7 +155,7 @@ export const BASE_LIBRARY: Readonly<Record<string, Builtin>> = {
     // Parsing takes time in proportion to the length.
     if (typeof value === 'string') args.machine.step(value.length);
     if (base === 10) return [toNumber(args.any(0))];
-    if (base < 2 || base > 36) throw args.fault(1, 'base out of range');
+    if (base < 2 || base > 36) throw args.argumentError(1, 'base out of range');
     return [parseInBase(args.text(0), base)];
   },
   tostring: (args) => [args.machine.textOf(args.any(0))],

@@ -4,15 +4,15 @@ import type { Paced } from '../../base/paced.js';
 import { type Evaluate, type EvaluateAll, Expressions } from './expressions.js';
 import type { Machine } from './machine.js';
 import { parse } from './parser.js';
-import { BREAK, type Ended, leaveLoop, type Outcome, Paused, valuesOf } from './pause.js';
+import { BREAK, type Completion, leaveLoop, type Outcome, Paused, valuesOf } from './pause.js';
 import { Replay } from './replay.js';
-import { type Cell, Frame, Keeping, type VariableLocation, Scope } from './scope.js';
+import { type Cell, Frame, Captures, type VariableLocation, Scope } from './scope.js';
 import { CompileError, type Block, type Expression, type FunctionBody, type Statement } from './syntax.js';
 import { isTruthy, NOTHING, toNumber, type LuaFunction, type Value, type Values } from './values.js';
 
 type Execute = (frame: Frame) => Outcome;
 /** A compiled block and the cost in steps of running it once, which the caller must charge. */
-interface Weighed {
+interface CostedBlock {
   readonly run: Execute;
   readonly steps: number;
 }
@@ -25,13 +25,13 @@ type StatementOf<Type extends Statement['type']> = Extract<Statement, { readonly
  * @throws CompileError if the source is invalid.
  */
 export function* compile(machine: Machine, text: string): Paced<LuaFunction> {
-  const chunk: FunctionBody = { parameters: [], hasRest: true, body: yield* parse(text), line: 0 };
-  const keeping = new Keeping();
+  const chunk: FunctionBody = { parameters: [], isVararg: true, body: yield* parse(text), line: 0 };
+  const captures = new Captures();
   try {
-    let make = yield* new Compiler(machine, keeping).functionOf(chunk);
-    keeping.declared = 0;
+    let make = yield* new Compiler(machine, captures).functionOf(chunk);
+    captures.declared = 0;
     // The first pass has found out which locals are captured.
-    if (keeping.kept.size > 0) make = yield* new Compiler(machine, keeping).functionOf(chunk);
+    if (captures.kept.size > 0) make = yield* new Compiler(machine, captures).functionOf(chunk);
     return make(new Frame([], NOTHING));
   } catch (error) {
     // The parser does not limit chains such as `1 + 1 + ...`, which may overflow the stack here.
@@ -41,32 +41,32 @@ export function* compile(machine: Machine, text: string): Paced<LuaFunction> {
 
 class Compiler {
   private readonly machine: Machine;
-  private readonly keeping: Keeping;
+  private readonly captures: Captures;
   private readonly expressions: Expressions;
 
-  constructor(machine: Machine, keeping: Keeping) {
+  constructor(machine: Machine, captures: Captures) {
     this.machine = machine;
-    this.keeping = keeping;
-    const scope = new Scope(keeping, undefined);
+    this.captures = captures;
+    const scope = new Scope(captures, undefined);
     this.expressions = new Expressions(machine, scope, (made) => this.functionOf(made));
   }
 
-  *functionOf({ parameters, hasRest, body, line }: FunctionBody): Paced<(frame: Frame) => LuaFunction> {
+  *functionOf({ parameters, isVararg, body, line }: FunctionBody): Paced<(frame: Frame) => LuaFunction> {
     const { machine } = this;
-    const scope = new Scope(this.keeping, this.expressions.scope);
+    const scope = new Scope(this.captures, this.expressions.scope);
     const { assigns, run, steps } = yield* this.expressions.within(scope, this.functionBody(parameters, body, line));
-    const { sources, levels } = scope;
+    const { sources, depth } = scope;
     const { length } = assigns;
-    const leave = (ended: Ended): Values => {
-      machine.leave(levels);
-      return valuesOf(ended);
+    const leave = (completion: Completion): Values => {
+      machine.leave(depth);
+      return valuesOf(completion);
     };
     return (frame) => {
-      const kept = new Array<Cell>(sources.length);
-      for (let i = 0; i < kept.length; i++) kept[i] = cellAt(frame, sources[i]);
+      const upvalues = new Array<Cell>(sources.length);
+      for (let i = 0; i < upvalues.length; i++) upvalues[i] = cellAt(frame, sources[i]);
       return function made(args) {
-        machine.enter(levels, args.length, steps);
-        const inner = new Frame(kept, hasRest ? args.slice(length) : NOTHING);
+        machine.enter(depth, args.length, steps);
+        const inner = new Frame(upvalues, isVararg ? args.slice(length) : NOTHING);
         for (let i = 0; i < length; i++) assigns[i]?.(inner, args[i]);
         inner.mayPause = machine.pausable === made;
         machine.pausable = undefined;
@@ -82,7 +82,7 @@ class Compiler {
     names: readonly string[],
     body: Block,
     line: number,
-  ): Paced<Weighed & { readonly assigns: Assign[] }> {
+  ): Paced<CostedBlock & { readonly assigns: Assign[] }> {
     const assigns = names.map((name) => this.declare(name, line));
     return { assigns, ...(yield* this.block(body)) };
   }
@@ -96,12 +96,12 @@ class Compiler {
     return (frame, value) => void (frame.cells[at] = { value });
   }
 
-  private *block(body: Block): Paced<Weighed> {
+  private *block(body: Block): Paced<CostedBlock> {
     const { scope } = this.expressions;
     scope.open();
-    const weighed = yield* this.sequence(body);
+    const costed = yield* this.sequence(body);
     scope.close();
-    return weighed;
+    return costed;
   }
 
   /** Compiles a block that counts its own steps. */
@@ -114,13 +114,13 @@ class Compiler {
     };
   }
 
-  private *sequence(body: Block): Paced<Weighed> {
+  private *sequence(body: Block): Paced<CostedBlock> {
     const { expressions } = this;
-    const { made: each, steps } = yield* expressions.weighed(this.statements(body));
+    const { compiled: each, steps } = yield* expressions.withCost(this.statements(body));
     const [only] = each;
     if (only !== undefined && each.length === 1) return { run: only, steps };
     const later = (paused: Paused, frame: Frame, from: number): Paused =>
-      paused.followedBy((ended) => ended ?? run(frame, from));
+      paused.followedBy((completion) => completion ?? run(frame, from));
     const run = (frame: Frame, from = 0): Outcome => {
       for (let i = from; i < each.length; i++) {
         const outcome = each[i]?.(frame);
@@ -154,7 +154,7 @@ class Compiler {
       case 'assign':
         return yield* this.assignment(node);
       case 'call':
-        return using(yield* expressions.all([node.call]), []);
+        return assignAll(yield* expressions.all([node.call]), []);
       case 'local-function': {
         const assign = this.declare(node.name, node.line);
         const location = expressions.scope.find(node.name);
@@ -168,11 +168,11 @@ class Compiler {
             return undefined;
           };
         }
-        const setAgain = location === undefined ? assign : expressions.assign(location);
+        const reassign = location === undefined ? assign : expressions.assign(location);
         return (frame) => {
           // The local exists before the closure is created, so that it can recurse.
           assign(frame, undefined);
-          setAgain(frame, make(frame));
+          reassign(frame, make(frame));
           return undefined;
         };
       }
@@ -185,17 +185,17 @@ class Compiler {
       case 'if':
         return yield* this.choice(node);
       case 'while': {
-        const condition = yield* expressions.weighed(expressions.one(node.condition));
+        const condition = yield* expressions.withCost(expressions.one(node.condition));
         const { run, steps } = yield* this.block(node.body);
-        return this.repeated(condition.made, run, () => false, condition.steps + steps);
+        return this.repeated(condition.compiled, run, () => false, condition.steps + steps);
       }
       case 'repeat': {
         // The condition sees the locals of the body.
         expressions.scope.open();
         const { run, steps } = yield* this.sequence(node.body);
-        const until = yield* expressions.weighed(expressions.one(node.until));
+        const until = yield* expressions.withCost(expressions.one(node.until));
         expressions.scope.close();
-        return this.repeated(() => true, run, until.made, until.steps + steps);
+        return this.repeated(() => true, run, until.compiled, until.steps + steps);
       }
       case 'count':
         return yield* this.count(node);
@@ -215,7 +215,7 @@ class Compiler {
       return (frame) => void assign(frame, one(frame));
     }
     const all = yield* this.expressions.all(values);
-    return using(
+    return assignAll(
       all,
       names.map((each) => this.declare(each, line)),
     );
@@ -268,11 +268,11 @@ class Compiler {
     };
   }
 
-  private *choice({ clauses, otherwise }: StatementOf<'if'>): Paced<Execute> {
+  private *choice({ clauses, elseBlock }: StatementOf<'if'>): Paced<Execute> {
     const each: { readonly holds: Evaluate; readonly run: Execute }[] = [];
     for (const { condition, body } of clauses)
       each.push({ holds: yield* this.expressions.one(condition), run: yield* this.countedBlock(body) });
-    const last = otherwise && (yield* this.countedBlock(otherwise));
+    const last = elseBlock && (yield* this.countedBlock(elseBlock));
     return (frame) => {
       for (const { holds, run } of each) if (isTruthy(holds(frame))) return run(frame);
       return last?.(frame);
@@ -306,13 +306,13 @@ class Compiler {
       if (number === undefined) throw machine.error(`'for' ${what} must be a number`);
       return number;
     };
-    const loop = (frame: Frame, start: number, end: number, distance: number): Outcome => {
-      for (let at = start; distance > 0 ? at <= end : at >= end; at += distance) {
+    const loop = (frame: Frame, start: number, end: number, increment: number): Outcome => {
+      for (let at = start; increment > 0 ? at <= end : at >= end; at += increment) {
         machine.step(1 + steps);
         assigns[0]?.(frame, at);
         const outcome = run(frame);
         if (outcome !== undefined || (frame.mayPause && machine.isPauseDue))
-          return leaveLoop(outcome, loop.bind(undefined, frame, at + distance, end, distance));
+          return leaveLoop(outcome, loop.bind(undefined, frame, at + increment, end, increment));
       }
       return undefined;
     };
@@ -345,7 +345,7 @@ class Compiler {
     names: readonly string[],
     body: Block,
     line: number,
-  ): Paced<Weighed & { readonly assigns: Assign[] }> {
+  ): Paced<CostedBlock & { readonly assigns: Assign[] }> {
     const { scope } = this.expressions;
     scope.open();
     const made = yield* this.functionBody(names, body, line);
@@ -359,7 +359,7 @@ function cellAt(frame: Frame, location: VariableLocation | undefined): Cell {
 }
 
 /** Builds a statement that assigns the results of `values`. */
-function using(values: EvaluateAll, assigns: readonly Assign[]): Execute {
+function assignAll(values: EvaluateAll, assigns: readonly Assign[]): Execute {
   return (frame) => {
     const given = values(frame);
     for (let i = 0; i < assigns.length; i++) assigns[i]?.(frame, given[i]);
@@ -371,10 +371,10 @@ function using(values: EvaluateAll, assigns: readonly Assign[]): Execute {
 function withInnerCondition(node: StatementOf<'while' | 'repeat'>): Statement {
   const { body, line } = node;
   const exit: Block = [{ type: 'break', line }];
-  const choice = (condition: Expression, chosen: Block, otherwise?: Block): Statement => ({
+  const choice = (condition: Expression, chosen: Block, elseBlock?: Block): Statement => ({
     type: 'if',
     clauses: [{ condition, body: chosen }],
-    otherwise,
+    elseBlock,
     line,
     hasCalls: true,
   });

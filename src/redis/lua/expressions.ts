@@ -3,7 +3,7 @@
  * as code.
  */
 import { assertNever } from '../../base/assert.js';
-import { ITEMS_PER_PIECE, type Paced } from '../../base/paced.js';
+import { ITEMS_PER_SLICE, type Paced } from '../../base/paced.js';
 import { calculate, remainder, type Machine } from './machine.js';
 import type { Invoke, Replay } from './replay.js';
 import type { Frame, VariableLocation, Scope } from './scope.js';
@@ -18,7 +18,7 @@ type ExpressionOf<Type extends Expression['type']> = Extract<Expression, { reado
 const EVENTS = { '+': '__add', '-': '__sub', '*': '__mul', '/': '__div', '%': '__mod', '^': '__pow' } as const;
 
 /** The cost in steps of a single operator, value or statement. */
-const PART_STEPS = 0.15;
+const NODE_STEPS = 0.15;
 const POWER_STEPS = 2;
 const FUNCTION_STEPS = 1;
 
@@ -27,7 +27,7 @@ export class Expressions {
   /** The scope of the function being compiled. */
   scope: Scope;
   /** Compiles a function body into code that creates the closure at run time. */
-  private readonly functionOf: (made: FunctionBody) => Paced<(frame: Frame) => LuaFunction>;
+  private readonly functionOf: (compiled: FunctionBody) => Paced<(frame: Frame) => LuaFunction>;
   /** Set while a statement whose calls may pause is compiled. */
   replay: Replay | undefined;
   private nodes = 0;
@@ -51,21 +51,21 @@ export class Expressions {
   }
 
   /** Compiles code that runs more or less often than the surrounding code, and returns its cost per run. */
-  *weighed<Result>(work: Paced<Result>): Paced<{ readonly made: Result; readonly steps: number }> {
+  *withCost<Result>(work: Paced<Result>): Paced<{ readonly compiled: Result; readonly steps: number }> {
     const around = this.steps;
     this.steps = 0;
-    const made = yield* work;
+    const compiled = yield* work;
     const { steps } = this;
     this.steps = around;
-    return { made, steps };
+    return { compiled, steps };
   }
 
   /** Runs `work` one nesting level deeper. */
   *nested<Result>(work: Paced<Result>): Paced<Result> {
-    if (++this.nodes % ITEMS_PER_PIECE === 0) yield;
-    this.steps += PART_STEPS;
+    if (++this.nodes % ITEMS_PER_SLICE === 0) yield;
+    this.steps += NODE_STEPS;
     this.level++;
-    this.scope.levels = Math.max(this.scope.levels, this.level);
+    this.scope.depth = Math.max(this.scope.depth, this.level);
     const result = yield* work;
     this.level--;
     return result;
@@ -73,13 +73,13 @@ export class Expressions {
 
   /** Compiles an expression that yields one value. */
   *one(node: Expression): Paced<Evaluate> {
-    const evaluate = yield* this.nested(this.oneOf(node));
+    const evaluate = yield* this.nested(this.compileNode(node));
     return this.replay === undefined || node.type === 'constant' || node.type === 'call'
       ? evaluate
       : this.replay.recorded(evaluate);
   }
 
-  private *several(nodes: readonly Expression[]): Paced<readonly Evaluate[]> {
+  private *compileList(nodes: readonly Expression[]): Paced<readonly Evaluate[]> {
     const all: Evaluate[] = [];
     for (const node of nodes) all.push(yield* this.one(node));
     return all;
@@ -89,12 +89,12 @@ export class Expressions {
   *all(nodes: readonly Expression[]): Paced<EvaluateAll> {
     const last = nodes.at(-1);
     if (last === undefined) return () => NOTHING;
-    if (last.type !== 'call' && last.type !== 'rest') return each(yield* this.several(nodes));
-    const first = yield* this.several(nodes.slice(0, -1));
+    if (last.type !== 'call' && last.type !== 'rest') return each(yield* this.compileList(nodes));
+    const first = yield* this.compileList(nodes.slice(0, -1));
     const rest = last.type === 'call' ? yield* this.nested(this.call(last)) : (frame: Frame): Values => frame.rest;
     if (first.length === 0) return rest;
     return (frame) => {
-      const values = valuesOfEach(first, frame);
+      const values = evaluateEach(first, frame);
       for (const value of rest(frame)) values.push(value);
       return values;
     };
@@ -124,7 +124,7 @@ export class Expressions {
     }
   }
 
-  private *oneOf(node: Expression): Paced<Evaluate> {
+  private *compileNode(node: Expression): Paced<Evaluate> {
     switch (node.type) {
       case 'constant': {
         const { value } = node;
@@ -192,13 +192,13 @@ export class Expressions {
     };
   }
 
-  private methodCall(of: Evaluate, ofName: string, method: string, args: EvaluateAll, line: number): EvaluateAll {
+  private methodCall(of: Evaluate, receiverName: string, method: string, args: EvaluateAll, line: number): EvaluateAll {
     const { machine, replay } = this;
     const name = `method '${method}'`;
     const lookUp = (frame: Frame): Values => {
       const self = of(frame);
       machine.line = line;
-      return [self, machine.index(self, method, ofName)];
+      return [self, machine.index(self, method, receiverName)];
     };
     const target = replay?.recorded(lookUp) ?? lookUp;
     const build =
@@ -291,9 +291,9 @@ export class Expressions {
     const [a, b] = [yield* this.one(left), yield* this.one(right)];
     if (operator === '^') this.steps += POWER_STEPS;
     const names = [this.nameOf(left), this.nameOf(right)] as const;
-    const work = workOf(machine, operator, names);
-    const fast = typeof work === 'function' ? undefined : work.ofNumbers;
-    const any = typeof work === 'function' ? work : work.ofAny;
+    const work = operationFor(machine, operator, names);
+    const fast = typeof work === 'function' ? undefined : work.onNumbers;
+    const any = typeof work === 'function' ? work : work.onValues;
     return (frame) => {
       const first = a(frame);
       const second = b(frame);
@@ -306,11 +306,11 @@ export class Expressions {
 
 type Work = (a: Value, b: Value) => Value;
 
-function workOf(
+function operationFor(
   machine: Machine,
   operator: Operator,
   names: readonly [string, string],
-): Work | { readonly ofNumbers: (a: number, b: number) => Value; readonly ofAny: Work } {
+): Work | { readonly onNumbers: (a: number, b: number) => Value; readonly onValues: Work } {
   switch (operator) {
     case '==':
       return (a, b) => machine.equals(a, b);
@@ -319,20 +319,20 @@ function workOf(
     case '<':
       return (a, b) => machine.isLess(a, b);
     case '<=':
-      return (a, b) => machine.isAtMost(a, b);
+      return (a, b) => machine.isLessOrEqual(a, b);
     case '>':
       return (a, b) => machine.isLess(b, a);
     case '>=':
-      return (a, b) => machine.isAtMost(b, a);
+      return (a, b) => machine.isLessOrEqual(b, a);
     case '..':
       return (a, b) => machine.concat(a, b, names);
     default: {
       const event = EVENTS[operator];
-      const ofAny: Work = (a, b) => machine.arithmetic(event, a, b, names);
-      if (operator === '+') return { ofNumbers: (a, b) => a + b, ofAny };
-      if (operator === '-') return { ofNumbers: (a, b) => a - b, ofAny };
-      if (operator === '%') return { ofNumbers: remainder, ofAny };
-      return { ofNumbers: (a, b) => calculate(event, a, b), ofAny };
+      const onValues: Work = (a, b) => machine.arithmetic(event, a, b, names);
+      if (operator === '+') return { onNumbers: (a, b) => a + b, onValues };
+      if (operator === '-') return { onNumbers: (a, b) => a - b, onValues };
+      if (operator === '%') return { onNumbers: remainder, onValues };
+      return { onNumbers: (a, b) => calculate(event, a, b), onValues };
     }
   }
 }
@@ -341,10 +341,10 @@ function each(evaluate: readonly Evaluate[]): EvaluateAll {
   const [a, b, c] = evaluate;
   if (a !== undefined && b === undefined) return (frame) => [a(frame)];
   if (a !== undefined && b !== undefined && c === undefined) return (frame) => [a(frame), b(frame)];
-  return (frame) => valuesOfEach(evaluate, frame);
+  return (frame) => evaluateEach(evaluate, frame);
 }
 
-function valuesOfEach(evaluate: readonly Evaluate[], frame: Frame): Value[] {
+function evaluateEach(evaluate: readonly Evaluate[], frame: Frame): Value[] {
   const values = new Array<Value>(evaluate.length);
   for (let i = 0; i < values.length; i++) values[i] = evaluate[i]?.(frame);
   return values;

@@ -1,6 +1,6 @@
 /** Implements `string.format`, which formats numbers and strings like C's printf. */
 import type { Arguments } from './arguments.js';
-import { exponential, fixed, general, stepsToWrite } from './number-text.js';
+import { formatExponential, fixed, formatGeneral, formattingSteps } from './number-text.js';
 
 const DIRECTIVE = /%([-+ #0]*)(\d*)(?:\.(\d*))?(.?)/gs;
 const MAX_DIGITS = 99;
@@ -19,8 +19,8 @@ export function format(args: Arguments): string {
   let at = 0;
   const text = pattern.replace(
     DIRECTIVE,
-    (whole: string, flags: string, width: string, digits: string | undefined, kind: string) => {
-      if (whole === '%%') return '%';
+    (match: string, flags: string, width: string, digits: string | undefined, kind: string) => {
+      if (match === '%%') return '%';
       if (width.length > 2 || (digits?.length ?? 0) > 2)
         throw args.machine.error('invalid format (width or precision too long)');
       if (flags.length > 5) throw args.machine.error('invalid format (repeated flags)');
@@ -37,8 +37,8 @@ export function format(args: Arguments): string {
 }
 
 function valueOf(args: Arguments, at: number, kind: string, { flags, precision }: Directive): string {
-  const isExact = flags.includes('#');
-  if (at >= args.count && /[ciduoxXeEfgGqs]/.test(kind)) throw args.fault(at, 'no value');
+  const isAlternate = flags.includes('#');
+  if (at >= args.count && /[ciduoxXeEfgGqs]/.test(kind)) throw args.argumentError(at, 'no value');
   switch (kind) {
     case 'c':
       return String.fromCharCode(args.integer(at) & 255);
@@ -46,13 +46,13 @@ function valueOf(args: Arguments, at: number, kind: string, { flags, precision }
     case 'i':
       return signed(integerOf(args.number(at)), flags, precision);
     case 'u':
-      return atLeast(unsignedOf(args.number(at)).toString(), precision);
+      return padDigits(unsignedOf(args.number(at)).toString(), precision);
     case 'o':
     case 'x':
     case 'X': {
       const value = unsignedOf(args.number(at));
-      const text = atLeast(value.toString(kind === 'o' ? 8 : 16), precision);
-      const prefixed = isExact && value !== 0n ? (kind === 'o' ? '0' : '0x') + text : text;
+      const text = padDigits(value.toString(kind === 'o' ? 8 : 16), precision);
+      const prefixed = isAlternate && value !== 0n ? (kind === 'o' ? '0' : '0x') + text : text;
       return kind === 'X' ? prefixed.toUpperCase() : prefixed;
     }
     case 'e':
@@ -61,11 +61,11 @@ function valueOf(args: Arguments, at: number, kind: string, { flags, precision }
     case 'g':
     case 'G': {
       const number = args.number(at);
-      args.machine.step(stepsToWrite(number) + (precision ?? 0) / DIGITS_PER_STEP);
-      const write = { e: exponential, f: fixed, g: general }[kind.toLowerCase() as 'e' | 'f' | 'g'];
-      const written = write(number, precision ?? 6, isExact);
+      args.machine.step(formattingSteps(number) + (precision ?? 0) / DIGITS_PER_STEP);
+      const write = { e: formatExponential, f: fixed, g: formatGeneral }[kind.toLowerCase() as 'e' | 'f' | 'g'];
+      const written = write(number, precision ?? 6, isAlternate);
       // With the flag # there is always a point.
-      const hasPoint = !isExact || written.includes('.') || !Number.isFinite(number);
+      const hasPoint = !isAlternate || written.includes('.') || !Number.isFinite(number);
       const text = withSign(hasPoint ? written : written.replace(/(?=e|$)/, '.'), flags);
       return kind === 'E' || kind === 'G' ? text.toUpperCase() : text;
     }
@@ -91,8 +91,8 @@ function padded(value: string, kind: string, flags: string, width: number, preci
 
 /** Converts a number to a signed 64-bit integer as C does, including out-of-range numbers. */
 export function integerOf(value: number): bigint {
-  const isFit = value >= -(2 ** 63) && value < 2 ** 63;
-  return isFit ? BigInt(Math.trunc(value)) : -(2n ** 63n);
+  const isInRange = value >= -(2 ** 63) && value < 2 ** 63;
+  return isInRange ? BigInt(Math.trunc(value)) : -(2n ** 63n);
 }
 
 /** Converts a number to an unsigned 64-bit integer as C does. Negative numbers wrap around. */
@@ -102,11 +102,11 @@ function unsignedOf(value: number): bigint {
 }
 
 function signed(value: bigint, flags: string, precision: number | undefined): string {
-  const digits = atLeast((value < 0n ? -value : value).toString(), precision);
+  const digits = padDigits((value < 0n ? -value : value).toString(), precision);
   return withSign(value < 0n ? `-${digits}` : digits, flags);
 }
 
-function atLeast(digits: string, precision: number | undefined): string {
+function padDigits(digits: string, precision: number | undefined): string {
   return precision === 0 && digits === '0' ? '' : digits.padStart(precision ?? 0, '0');
 }
 

@@ -9,7 +9,7 @@ import { BASE_LIBRARY } from './base-library.js';
 import { BIT_LIBRARY } from './bit-library.js';
 import { compile } from './compile.js';
 import { jsonLibrary } from './json-library.js';
-import { type Bounds, Machine, withoutStackTraces } from './machine.js';
+import { type ScriptLimits, Machine, withoutStackTraces } from './machine.js';
 import { MATH_CONSTANTS, mathLibrary, Random } from './math-library.js';
 import { messagePackLibrary } from './message-pack-library.js';
 import { Paused } from './pause.js';
@@ -73,7 +73,7 @@ export class Interpreter {
   }
 
   /** @throws LuaError if the script fails, or Stopped if it exceeds its bounds. */
-  run(script: LuaFunction, bounds: Bounds, args: Values = []): Value {
+  run(script: LuaFunction, bounds: ScriptLimits, args: Values = []): Value {
     return this.machine.run(bounds, () => script(args)[0]);
   }
 
@@ -84,10 +84,10 @@ export class Interpreter {
    */
   *runTimeSliced(
     script: LuaFunction,
-    bounds: Bounds,
+    bounds: ScriptLimits,
     steps: number,
     args: Values = [],
-  ): Generator<Bounds, Value, undefined> {
+  ): Generator<ScriptLimits, Value, undefined> {
     const { machine } = this;
     let outcome = machine.run(bounds, () => {
       machine.renew(bounds, steps);

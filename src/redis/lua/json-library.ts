@@ -1,15 +1,15 @@
 /** Implements `cjson`, which converts tables to and from JSON, with the rules and settings that it has in Redis. */
 import { finished, type Paced } from '../../base/paced.js';
 import { type Arguments, type Builtin, library, pausable } from './arguments.js';
-import { jsonSettingFunctions, usualSettings, type JsonSettings } from './json-settings.js';
+import { jsonSettingFunctions, defaultSettings, type JsonSettings } from './json-settings.js';
 import type { Machine } from './machine.js';
-import { general, numberToText, stepsToWrite } from './number-text.js';
+import { formatGeneral, numberToText, formattingSteps } from './number-text.js';
 import { PIECE_LENGTH, TextBuilder } from './text-builder.js';
 import { LuaTable, NULL, typeOf, type Value } from './values.js';
 
 const VALUE_STEPS = 12;
 /** The number of characters written per step. */
-const LETTERS_PER_STEP = 8;
+const CHARS_PER_STEP = 8;
 const ESCAPES: Readonly<Record<string, string>> = {
   '"': '\\"',
   '\\': '\\\\',
@@ -71,16 +71,16 @@ function keyText(machine: Machine, settings: JsonSettings, key: Value): string {
 }
 
 function numberText(machine: Machine, { encodesInvalid, precision }: JsonSettings, value: number): string {
-  machine.step(stepsToWrite(value));
-  if (Number.isFinite(value)) return precision === 14 ? numberToText(value) : general(value, precision);
+  machine.step(formattingSteps(value));
+  if (Number.isFinite(value)) return precision === 14 ? numberToText(value) : formatGeneral(value, precision);
   if (encodesInvalid === false) throw machine.error('Cannot serialise number: must not be NaN or Inf');
   if (encodesInvalid === 'null') return 'null';
-  return Number.isNaN(value) ? 'nan' : general(value, precision);
+  return Number.isNaN(value) ? 'nan' : formatGeneral(value, precision);
 }
 
 function escaped(machine: Machine, text: string): string {
   machine.make(text.length);
-  machine.step(text.length / LETTERS_PER_STEP);
+  machine.step(text.length / CHARS_PER_STEP);
   return text.replace(
     // eslint-disable-next-line no-control-regex -- they are what is escaped
     /["\\/\x00-\x1f\x7f]/g,
@@ -107,12 +107,12 @@ function* listLength(machine: Machine, settings: JsonSettings, table: LuaTable):
 
 // ------------------------------------------------------------------ reading
 
-const BLANK = /[ \t\n\r]*/y;
+const WHITESPACE = /[ \t\n\r]*/y;
 const NUMBER = /-?(?:0[xX][\da-fA-F]+|\d+(?:\.\d*)?(?:[eE][-+]?\d+)?|\.\d+(?:[eE][-+]?\d+)?|inf(?:inity)?|nan)/iy;
 /** Matches those numbers that are valid in JSON. */
 const VALID_NUMBER = /^-?(?:0|[1-9]\d*)(?:\.\d*)?(?:[eE][-+]?\d+)?$/;
 const PLAIN = /[^"\\]*/y;
-const SIGNS: Readonly<Record<string, string>> = {
+const PUNCTUATION: Readonly<Record<string, string>> = {
   '{': 'T_OBJ_BEGIN',
   '}': 'T_OBJ_END',
   '[': 'T_ARR_BEGIN',
@@ -150,7 +150,7 @@ class JsonReader {
     this.text = text;
   }
 
-  *whole(): Paced<Value> {
+  *readDocument(): Paced<Value> {
     const value = yield* this.value(this.next(), 1);
     const rest = this.next();
     if (rest.type !== 'T_END') throw this.expected('the end', rest);
@@ -204,12 +204,12 @@ class JsonReader {
 
   private next(): JsonToken {
     this.machine.step(VALUE_STEPS);
-    this.take(BLANK);
+    this.take(WHITESPACE);
     const { text } = this;
     const at = this.at + 1;
     const sign = text[this.at];
     if (sign === undefined) return { type: 'T_END', at };
-    const type = SIGNS[sign];
+    const type = PUNCTUATION[sign];
     if (type !== undefined) {
       this.at++;
       return { type, at };
@@ -237,8 +237,8 @@ class JsonReader {
     if (!this.settings.decodesInvalid && !VALID_NUMBER.test(number)) {
       return { type: /^[-\d]/.test(number) ? 'invalid number' : 'invalid token', at };
     }
-    const isHuge = /inf/i.test(number);
-    const size = isHuge ? Infinity : Number(number.replace(/^-/, ''));
+    const isInfinite = /inf/i.test(number);
+    const size = isInfinite ? Infinity : Number(number.replace(/^-/, ''));
     return { type: 'T_NUMBER', value: number.startsWith('-') ? -size : size, at };
   }
 
@@ -289,8 +289,8 @@ class JsonReader {
     const first = unit(this.at);
     if (Number.isNaN(first)) return undefined;
     this.at += 4;
-    const isHigh = first >= 0xd800 && first < 0xdc00;
-    if (!isHigh || !this.text.startsWith('\\u', this.at)) return utf8(first);
+    const isHighSurrogate = first >= 0xd800 && first < 0xdc00;
+    if (!isHighSurrogate || !this.text.startsWith('\\u', this.at)) return utf8(first);
     const second = unit(this.at + 2);
     if (Number.isNaN(second)) return undefined;
     this.at += 6;
@@ -313,11 +313,11 @@ function utf8(code: number): string {
 }
 
 function only(args: Arguments): Value {
-  if (args.count !== 1) throw args.fault(0, 'expected 1 argument');
+  if (args.count !== 1) throw args.argumentError(0, 'expected 1 argument');
   return args.values[0];
 }
 
-function textIn(args: Arguments): string {
+function textArgument(args: Arguments): string {
   only(args);
   return args.text(0);
 }
@@ -331,15 +331,15 @@ const CONSTANTS = { null: NULL, _NAME: 'cjson', _VERSION: '2.1.0' } as const;
  * only to that table.
  */
 export function jsonLibrary(machine: Machine, own?: JsonSettings): LuaTable {
-  let [settings, script] = [usualSettings(), machine.script];
+  let [settings, script] = [defaultSettings(), machine.script];
   const settingsOf = (): JsonSettings => {
     if (own !== undefined) return own;
-    if (script !== machine.script) [settings, script] = [usualSettings(), machine.script];
+    if (script !== machine.script) [settings, script] = [defaultSettings(), machine.script];
     return settings;
   };
   const functions: Readonly<Record<string, Builtin>> = {
     decode: pausable(function* (args) {
-      return [yield* new JsonReader(machine, settingsOf(), textIn(args)).whole()];
+      return [yield* new JsonReader(machine, settingsOf(), textArgument(args)).readDocument()];
     }),
     encode: pausable(function* (args) {
       const text = tryEncode(machine, settingsOf(), only(args));
@@ -350,7 +350,7 @@ export function jsonLibrary(machine: Machine, own?: JsonSettings): LuaTable {
     }),
     new() {
       machine.make(LIBRARY_BYTES);
-      return [jsonLibrary(machine, usualSettings())];
+      return [jsonLibrary(machine, defaultSettings())];
     },
     ...jsonSettingFunctions(settingsOf),
   };

@@ -20,7 +20,7 @@ export interface JsonSettings {
   keepsBuffer: boolean;
 }
 
-export function usualSettings(): JsonSettings {
+export function defaultSettings(): JsonSettings {
   return {
     convertsSparse: false,
     sparseRatio: 2,
@@ -37,52 +37,56 @@ export function usualSettings(): JsonSettings {
 const MAX_INT32 = 2 ** 31 - 1;
 
 /** Reads an integer argument, or returns the current setting if it is omitted. */
-function whole(args: Arguments, at: number, now: number, min: number, max = MAX_INT32): number {
-  if (args.values[at] === undefined) return now;
+function integerOption(args: Arguments, at: number, current: number, min: number, max = MAX_INT32): number {
+  if (args.values[at] === undefined) return current;
   const value = args.integer(at);
-  if (value < min || value > max) throw args.fault(0, `expected integer between ${min} and ${max}`);
+  if (value < min || value > max) throw args.argumentError(0, `expected integer between ${min} and ${max}`);
   return value;
 }
 
-function choice<Choice extends boolean | 'null'>(args: Arguments, now: Choice, others: readonly Choice[]): Choice {
+function enumOption<Choice extends boolean | 'null'>(
+  args: Arguments,
+  current: Choice,
+  others: readonly Choice[],
+): Choice {
   const value: Value = args.values[0];
-  if (value === undefined) return now;
+  if (value === undefined) return current;
   const wanted = typeof value === 'boolean' ? value : ({ on: true, off: false }[args.text(0)] ?? args.text(0));
   const found = others.find((one) => one === wanted);
-  if (found === undefined) throw args.fault(0, `invalid option '${args.text(0)}'`);
+  if (found === undefined) throw args.argumentError(0, `invalid option '${args.text(0)}'`);
   return found;
 }
 
 /** @param settingsOf Returns the settings that a call applies to. */
 export function jsonSettingFunctions(settingsOf: (args: Arguments) => JsonSettings): Readonly<Record<string, Builtin>> {
-  const eitherWay = [true, false] as const;
+  const booleans = [true, false] as const;
   const setting =
     <Name extends keyof JsonSettings>(
       name: Name,
-      read: (args: Arguments, now: JsonSettings[Name]) => JsonSettings[Name],
+      read: (args: Arguments, current: JsonSettings[Name]) => JsonSettings[Name],
     ) =>
     (args: Arguments): readonly Value[] => {
-      if (args.count > 1) throw args.fault(1, 'found too many arguments');
+      if (args.count > 1) throw args.argumentError(1, 'found too many arguments');
       const settings = settingsOf(args);
       settings[name] = read(args, settings[name]);
       return [settings[name]];
     };
   return {
     encode_sparse_array(args) {
-      if (args.count > 3) throw args.fault(3, 'found too many arguments');
+      if (args.count > 3) throw args.argumentError(3, 'found too many arguments');
       const settings = settingsOf(args);
-      settings.convertsSparse = choice<boolean>(args, settings.convertsSparse, eitherWay);
-      settings.sparseRatio = whole(args, 1, settings.sparseRatio, 0);
-      settings.sparseSafe = whole(args, 2, settings.sparseSafe, 0);
+      settings.convertsSparse = enumOption<boolean>(args, settings.convertsSparse, booleans);
+      settings.sparseRatio = integerOption(args, 1, settings.sparseRatio, 0);
+      settings.sparseSafe = integerOption(args, 2, settings.sparseSafe, 0);
       return [settings.convertsSparse, settings.sparseRatio, settings.sparseSafe];
     },
-    encode_max_depth: setting('encodeDepth', (args, now) => whole(args, 0, now, 1)),
-    decode_max_depth: setting('decodeDepth', (args, now) => whole(args, 0, now, 1)),
-    encode_number_precision: setting('precision', (args, now) => whole(args, 0, now, 1, 14)),
-    encode_keep_buffer: setting('keepsBuffer', (args, now) => choice<boolean>(args, now, eitherWay)),
-    encode_invalid_numbers: setting('encodesInvalid', (args, now) =>
-      choice<boolean | 'null'>(args, now, [...eitherWay, 'null']),
+    encode_max_depth: setting('encodeDepth', (args, current) => integerOption(args, 0, current, 1)),
+    decode_max_depth: setting('decodeDepth', (args, current) => integerOption(args, 0, current, 1)),
+    encode_number_precision: setting('precision', (args, current) => integerOption(args, 0, current, 1, 14)),
+    encode_keep_buffer: setting('keepsBuffer', (args, current) => enumOption<boolean>(args, current, booleans)),
+    encode_invalid_numbers: setting('encodesInvalid', (args, current) =>
+      enumOption<boolean | 'null'>(args, current, [...booleans, 'null']),
     ),
-    decode_invalid_numbers: setting('decodesInvalid', (args, now) => choice<boolean>(args, now, eitherWay)),
+    decode_invalid_numbers: setting('decodesInvalid', (args, current) => enumOption<boolean>(args, current, booleans)),
   };
 }

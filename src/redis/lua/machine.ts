@@ -3,7 +3,7 @@
  * runs at a time.
  */
 import type { Paced } from '../../base/paced.js';
-import { stepsToWrite } from './number-text.js';
+import { formattingSteps } from './number-text.js';
 import { type Outcome, Paused, valuesOf } from './pause.js';
 import {
   LuaTable,
@@ -20,16 +20,16 @@ import {
 } from './values.js';
 
 /** Thrown to terminate a script that exceeds its bounds. `pcall` cannot catch it. */
-export class Stopped extends Error {
-  readonly why: 'time' | 'memory';
+export class ScriptAborted extends Error {
+  readonly reason: 'time' | 'memory';
 
-  constructor(why: Stopped['why']) {
-    super(`the script was stopped for its ${why}`);
-    this.why = why;
+  constructor(reason: ScriptAborted['reason']) {
+    super(`the script was stopped for its ${reason}`);
+    this.reason = reason;
   }
 }
 
-export interface Bounds {
+export interface ScriptLimits {
   /** The step limit. A step is a repeated statement, a call or a field; operations on long strings count as several. */
   readonly steps: number;
   /** The limit on the total size of all strings and tables that the script creates, whether or not it keeps them. */
@@ -47,7 +47,7 @@ const COMPARED_PER_STEP = 1_024;
 const VALUES_PER_STEP = 4;
 const FIELD_BYTES = 64;
 /** The maximum total nesting depth across all active calls, chosen to fit the JavaScript stack. */
-const MAX_LEVELS = 1_800;
+const MAX_DEPTH = 1_800;
 const MAX_STRING_BYTES = 128 * 1024 * 1024;
 const LARGE_BYTES = 1024 * 1024;
 const MAX_CHARGED_BYTES = 8 * LARGE_BYTES;
@@ -96,7 +96,7 @@ export class Machine {
    * Runs `work` within `bounds`.
    * @throws LuaError if the script fails, or Stopped if it exceeds its bounds.
    */
-  run<Result>(bounds: Bounds, work: () => Result): Result {
+  run<Result>(bounds: ScriptLimits, work: () => Result): Result {
     [this.steps, this.bytes, this.levels, this.calls, this.line] = [bounds.steps, bounds.bytes, 0, [], 0];
     this.extraBytes = 0;
     this.script++;
@@ -106,7 +106,7 @@ export class Machine {
   }
 
   /** Resets the limits until the next pause, which is due after `steps` steps. */
-  renew(bounds: Bounds, steps: number): void {
+  renew(bounds: ScriptLimits, steps: number): void {
     [this.steps, this.bytes, this.pauseBelow] = [bounds.steps, bounds.bytes, bounds.steps - steps];
   }
 
@@ -136,7 +136,7 @@ export class Machine {
   }
 
   /** Returns the result of a pausable library function, which pauses after each of its pieces. */
-  inPieces(pieces: Iterator<undefined, Values>): Values {
+  runPausable(pieces: Iterator<undefined, Values>): Values {
     const proceed = (): Values | Paused => {
       const next = pieces.next();
       return next.done === true ? next.value : new Paused(proceed);
@@ -158,14 +158,14 @@ export class Machine {
 
   step(steps = 1): void {
     this.steps -= steps;
-    if (this.steps < 0) throw new Stopped('time');
+    if (this.steps < 0) throw new ScriptAborted('time');
   }
 
   /** Charges for an allocation of this size that is about to be made. */
   make(bytes: number): void {
     this.checkLength(bytes);
     this.bytes -= bytes;
-    if (this.bytes + this.extraBytes < 0) throw new Stopped('memory');
+    if (this.bytes + this.extraBytes < 0) throw new ScriptAborted('memory');
     if (bytes > LARGE_BYTES) this.onAllocation?.(bytes);
     this.scan(bytes);
   }
@@ -190,7 +190,7 @@ export class Machine {
 
   /** Converts a string or number to a string. Returns undefined for any other value. */
   toText(value: Value): string | undefined {
-    if (typeof value === 'number') this.step(stepsToWrite(value));
+    if (typeof value === 'number') this.step(formattingSteps(value));
     return toText(value);
   }
 
@@ -208,7 +208,7 @@ export class Machine {
     this.step(CALL_STEPS + count / VALUES_PER_STEP + steps);
     this.levels += levels;
     this.calls.push(this.line);
-    if (this.levels > MAX_LEVELS) throw this.error('stack overflow');
+    if (this.levels > MAX_DEPTH) throw this.error('stack overflow');
   }
 
   leave(levels: number): void {
@@ -221,7 +221,7 @@ export class Machine {
     return { levels: this.levels, calls: this.calls.length };
   }
 
-  returnTo({ levels, calls }: { readonly levels: number; readonly calls: number }): void {
+  unwindTo({ levels, calls }: { readonly levels: number; readonly calls: number }): void {
     this.levels = levels;
     this.calls.length = calls;
   }
@@ -278,7 +278,7 @@ export class Machine {
     if (table.isReadOnly) throw this.error('Attempt to modify a readonly table');
     if (key === undefined) throw this.error('table index is nil');
     if (key !== key) throw this.error('table index is NaN');
-    if (table.capacity > MAX_TABLE_ENTRIES) throw new Stopped('memory');
+    if (table.capacity > MAX_TABLE_ENTRIES) throw new ScriptAborted('memory');
     this.make(FIELD_BYTES);
     table.set(key, value);
   }
@@ -322,7 +322,7 @@ export class Machine {
   }
 
   equals(left: Value, right: Value): boolean {
-    if (typeof left === 'string' && typeof right === 'string') this.compareTexts(left, right);
+    if (typeof left === 'string' && typeof right === 'string') this.chargeComparison(left, right);
     if (left === right) return true;
     if (!(left instanceof LuaTable && right instanceof LuaTable)) return false;
     const handler = left.metatable?.get('__eq');
@@ -334,23 +334,23 @@ export class Machine {
   isLess(left: Value, right: Value): boolean {
     if (typeof left === 'number' && typeof right === 'number') return left < right;
     if (typeof left === 'string' && typeof right === 'string') {
-      this.compareTexts(left, right);
+      this.chargeComparison(left, right);
       return left < right;
     }
     return this.compare('__lt', left, right) ?? this.cannotCompare(left, right);
   }
 
   /** Evaluates `left <= right`. */
-  isAtMost(left: Value, right: Value): boolean {
+  isLessOrEqual(left: Value, right: Value): boolean {
     if (typeof left === 'number' && typeof right === 'number') return left <= right;
     if (typeof left === 'string' && typeof right === 'string') {
-      this.compareTexts(left, right);
+      this.chargeComparison(left, right);
       return left <= right;
     }
-    const isAtMost = this.compare('__le', left, right);
-    if (isAtMost !== undefined) return isAtMost;
-    const isMore = this.compare('__lt', right, left);
-    return isMore === undefined ? this.cannotCompare(left, right) : !isMore;
+    const isLessOrEqual = this.compare('__le', left, right);
+    if (isLessOrEqual !== undefined) return isLessOrEqual;
+    const isGreater = this.compare('__lt', right, left);
+    return isGreater === undefined ? this.cannotCompare(left, right) : !isGreater;
   }
 
   lengthOf(value: Value, name = ''): number {
@@ -374,7 +374,7 @@ export class Machine {
     return `${typeOf(value)}: 0x${numberOf(value).toString(16).padStart(12, '0')}`;
   }
 
-  private compareTexts(left: string, right: string): void {
+  private chargeComparison(left: string, right: string): void {
     this.step(Math.min(left.length, right.length) / COMPARED_PER_STEP);
   }
 
@@ -431,13 +431,13 @@ export function remainder(a: number, b: number): number {
 
 /** The numbers that identify tables and functions in place of addresses. */
 const numbers = new WeakMap<object, number>();
-let lastNumber = 0x7f0000000000;
+let lastAddress = 0x7f0000000000;
 
 function numberOf(value: object): number {
   let number = numbers.get(value);
   if (number === undefined) {
-    lastNumber += 32;
-    number = lastNumber;
+    lastAddress += 32;
+    number = lastAddress;
     numbers.set(value, number);
   }
   return number;

@@ -73,15 +73,15 @@ export function mathLibrary(random: Random): Readonly<Record<string, Builtin>> {
     min: (args) => [args.values.reduce((min: number, _, i) => Math.min(min, args.number(i)), args.number(0))],
     modf(args) {
       const value = args.number(0);
-      const whole = Math.trunc(value);
-      return [whole, Number.isFinite(value) ? value - whole : 0];
+      const integral = Math.trunc(value);
+      return [integral, Number.isFinite(value) ? value - integral : 0];
     },
     pow: (args) => [args.number(0) ** args.number(1)],
     random(args) {
       const share = (random.next() % RANGE) / RANGE;
       if (args.count === 0) return [share];
       const [low, high] = args.count === 1 ? [1, args.integer(0)] : [args.integer(0), args.integer(1)];
-      if (low > high) throw args.fault(args.count - 1, 'interval is empty');
+      if (low > high) throw args.argumentError(args.count - 1, 'interval is empty');
       return [Math.floor(share * (high - low + 1)) + low];
     },
     randomseed(args) {

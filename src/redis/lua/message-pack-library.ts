@@ -2,7 +2,7 @@
  * Implements `cmsgpack`, which converts values to and from MessagePack as in Redis: strings are `str`, and neither
  * `bin` nor extensions are supported.
  */
-import { ITEMS_PER_PIECE, type Paced } from '../../base/paced.js';
+import { ITEMS_PER_SLICE, type Paced } from '../../base/paced.js';
 import { type Arguments, type Builtin, library, pausable } from './arguments.js';
 import type { Machine } from './machine.js';
 import { floatAt, floatBytes, integerAt, integerBytes } from './packed-numbers.js';
@@ -11,11 +11,11 @@ import { LuaError, LuaTable, type Value, type Values } from './values.js';
 
 const VALUE_STEPS = 5;
 /** Values nested deeper than this are written as nil. */
-const MAX_LEVELS = 16;
+const MAX_ENCODE_DEPTH = 16;
 /** The maximum number of values read in one call, as in Redis. */
 const MAX_VALUES = 7_999;
 /** The maximum nesting depth when reading. Redis allows 4,000, which would overflow the JavaScript stack. */
-const MAX_LEVELS_READ = 1_000;
+const MAX_DECODE_DEPTH = 1_000;
 const INT64 = 2 ** 63;
 
 const NIL = '\xc0';
@@ -31,7 +31,7 @@ function encodeScalar(machine: Machine, value: Value, level: number): string | L
   }
   if (typeof value === 'boolean') return value ? '\xc3' : '\xc2';
   if (typeof value === 'number') return encodeNumber(value);
-  return value instanceof LuaTable && level < MAX_LEVELS ? value : NIL;
+  return value instanceof LuaTable && level < MAX_ENCODE_DEPTH ? value : NIL;
 }
 
 function* encodeAll(machine: Machine, output: TextBuilder, values: Values, level: number): Paced<void> {
@@ -60,7 +60,7 @@ function* openTable(machine: Machine, output: TextBuilder, table: LuaTable): Pac
   for (let entry = table.next(undefined); entry; entry = table.next(entry[0])) {
     if (isList) values.push(table.get(values.length + 1));
     else values.push(entry[0], entry[1]);
-    if (values.length % ITEMS_PER_PIECE === 0) yield;
+    if (values.length % ITEMS_PER_SLICE === 0) yield;
   }
   return values;
 }
@@ -168,7 +168,7 @@ class MessageReader {
   }
 
   private *list(length: number, level: number): Paced<LuaTable> {
-    if (level > MAX_LEVELS_READ) throw overflow(this.machine, 'in function mp_decode_to_lua_array');
+    if (level > MAX_DECODE_DEPTH) throw overflow(this.machine, 'in function mp_decode_to_lua_array');
     const table = new LuaTable();
     for (let index = 1; index <= length; index++) {
       const item = this.value(level + 1);
@@ -179,7 +179,7 @@ class MessageReader {
   }
 
   private *map(length: number, level: number): Paced<LuaTable> {
-    if (level > MAX_LEVELS_READ) throw overflow(this.machine, 'in function mp_decode_to_lua_hash');
+    if (level > MAX_DECODE_DEPTH) throw overflow(this.machine, 'in function mp_decode_to_lua_hash');
     const table = new LuaTable();
     for (let left = length; left > 0; left--) {
       let key = this.value(level + 1);
@@ -209,8 +209,8 @@ function isUnread(item: Value | Paced<LuaTable>): item is Paced<LuaTable> {
   return typeof item === 'object';
 }
 
-function overflow(machine: Machine, why: string): LuaError {
-  return machine.error(`stack overflow (${why})`);
+function overflow(machine: Machine, reason: string): LuaError {
+  return machine.error(`stack overflow (${reason})`);
 }
 
 /**
@@ -241,7 +241,7 @@ function* unpack(args: Arguments, limit: number, offset: number): Paced<Values> 
 
 const FUNCTIONS: Readonly<Record<string, Builtin>> = {
   pack: pausable(function* (args) {
-    if (args.count === 0) throw args.fault(-1, 'MessagePack pack needs input.');
+    if (args.count === 0) throw args.argumentError(-1, 'MessagePack pack needs input.');
     const output = new TextBuilder(args.machine);
     yield* encodeAll(args.machine, output, args.values, 0);
     return [output.finish()];

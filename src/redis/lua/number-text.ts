@@ -1,7 +1,7 @@
 /** Formats numbers as C does: exactly and rounding half to even, which JavaScript does not. */
 
 /** Returns the cost in steps of formatting a number. The smaller a fraction is, the more digits it has. */
-export function stepsToWrite(value: number): number {
+export function formattingSteps(value: number): number {
   if (isPlain(value) || !Number.isFinite(value)) return 2;
   return Math.abs(value) < 1 ? FRACTION_STEPS - Math.log2(Math.abs(value)) / 4 : FRACTION_STEPS;
 }
@@ -15,17 +15,17 @@ function isPlain(value: number): boolean {
 /** Formats a number as `print` and `..` do. */
 export function numberToText(value: number): string {
   if (isPlain(value)) return Object.is(value, -0) ? '-0' : String(value);
-  return general(value, 14);
+  return formatGeneral(value, 14);
 }
 
 /**
  * Formats a number like "%.*g".
  * @param keepsZeros The # flag.
  */
-export function general(value: number, precision: number, keepsZeros = false): string {
-  if (!Number.isFinite(value)) return infinite(value);
+export function formatGeneral(value: number, precision: number, keepsZeros = false): string {
+  if (!Number.isFinite(value)) return formatNonFinite(value);
   const digits = Math.max(1, precision);
-  const [mantissa = '0', exponentText = '0'] = exponential(value, digits - 1).split('e');
+  const [mantissa = '0', exponentText = '0'] = formatExponential(value, digits - 1).split('e');
   const exponent = Number(exponentText);
   const isShort = exponent >= -4 && exponent < digits;
   const text = isShort ? fixed(value, digits - 1 - exponent) : mantissa;
@@ -34,8 +34,8 @@ export function general(value: number, precision: number, keepsZeros = false): s
 }
 
 /** Formats a number like "%.*e". */
-export function exponential(value: number, precision: number): string {
-  if (!Number.isFinite(value)) return infinite(value);
+export function formatExponential(value: number, precision: number): string {
+  if (!Number.isFinite(value)) return formatNonFinite(value);
   const { sign, digits, point } = decimalOf(value);
   let exponent = value === 0 ? 0 : point - 1;
   let rounded = round(digits, precision + 1);
@@ -50,18 +50,18 @@ export function exponential(value: number, precision: number): string {
 
 /** Formats a number like "%.*f". */
 export function fixed(value: number, precision: number): string {
-  if (!Number.isFinite(value)) return infinite(value);
+  if (!Number.isFinite(value)) return formatNonFinite(value);
   const { sign, digits, point } = decimalOf(value);
   // A leading zero receives a carry from rounding.
-  const whole = point > 0 ? `0${digits.slice(0, point).padEnd(point, '0')}` : '0';
+  const integerPart = point > 0 ? `0${digits.slice(0, point).padEnd(point, '0')}` : '0';
   const fraction = point > 0 ? digits.slice(point) : '0'.repeat(-point) + digits;
-  const rounded = round(whole + fraction, whole.length + precision);
+  const rounded = round(integerPart + fraction, integerPart.length + precision);
   const at = rounded.length - precision;
   const text = rounded.slice(0, at).replace(/^0+(?=\d)/, '');
   return precision === 0 ? sign + text : `${sign}${text}.${rounded.slice(at)}`;
 }
 
-function infinite(value: number): string {
+function formatNonFinite(value: number): string {
   if (Number.isNaN(value)) return '-nan'; // x86 prints 0/0 with a sign.
   return value < 0 ? '-inf' : 'inf';
 }

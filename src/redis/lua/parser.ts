@@ -1,5 +1,5 @@
 /** Parses a script's source, with the grammar and error messages of Lua 5.1. */
-import { ITEMS_PER_PIECE, type Paced } from '../../base/paced.js';
+import { ITEMS_PER_SLICE, type Paced } from '../../base/paced.js';
 import {
   CompileError,
   type Block,
@@ -14,7 +14,7 @@ import { Tokens } from './tokens.js';
 /**
  * The left and right binding powers of the operators. An operator that binds tighter to the left is right-associative.
  */
-const BINDING: Readonly<Record<string, readonly [left: number, right: number]>> = {
+const PRECEDENCE: Readonly<Record<string, readonly [left: number, right: number]>> = {
   or: [1, 1],
   and: [2, 2],
   '<': [3, 3],
@@ -31,10 +31,10 @@ const BINDING: Readonly<Record<string, readonly [left: number, right: number]>> 
   '%': [7, 7],
   '^': [10, 9],
 };
-const UNARY_BINDING = 8;
+const UNARY_PRECEDENCE = 8;
 const BLOCK_ENDS = new Set(['else', 'elseif', 'end', 'until', '<eof>']);
 /** Lua's own limit. */
-const MAX_LEVELS = 200;
+const MAX_DEPTH = 200;
 
 /** @throws CompileError if the source is invalid. */
 export function parse(text: string): Paced<Block> {
@@ -49,7 +49,7 @@ class Parser {
   /** See `Statement`. */
   private hasCalls = false;
   /** Whether the function being parsed may use `...`. */
-  private hasRest = true;
+  private isVararg = true;
 
   constructor(text: string) {
     this.tokens = new Tokens(text);
@@ -63,24 +63,24 @@ class Parser {
 
   // ------------------------------------------------------------------ tokens
 
-  private is(sign: string): boolean {
+  private is(symbol: string): boolean {
     const { next } = this.tokens;
-    return next.type === 'sign' && next.text === sign;
+    return next.type === 'sign' && next.text === symbol;
   }
 
-  private maybe(sign: string): boolean {
-    const isNext = this.is(sign);
+  private accept(symbol: string): boolean {
+    const isNext = this.is(symbol);
     if (isNext) this.tokens.take();
     return isNext;
   }
 
   /** @param opening The opening token that `sign` closes, for the error message. */
-  private expect(sign: string, opening?: Token): void {
-    if (this.maybe(sign)) return;
+  private expect(symbol: string, opening?: Token): void {
+    if (this.accept(symbol)) return;
     const { next } = this.tokens;
-    const isElsewhere = opening !== undefined && opening.line !== next.line;
+    const isOtherLine = opening !== undefined && opening.line !== next.line;
     throw this.expected(
-      isElsewhere ? `'${sign}' expected (to close '${opening.text}' at line ${opening.line})` : `'${sign}'`,
+      isOtherLine ? `'${symbol}' expected (to close '${opening.text}' at line ${opening.line})` : `'${symbol}'`,
     );
   }
 
@@ -100,12 +100,12 @@ class Parser {
 
   /** Enters a block or an expression, and returns whether a pause is due. */
   private descend(): boolean {
-    if (++this.level > MAX_LEVELS) throw new CompileError(this.tokens.next.line, 'chunk has too many syntax levels');
+    if (++this.level > MAX_DEPTH) throw new CompileError(this.tokens.next.line, 'chunk has too many syntax levels');
     return this.takePause();
   }
 
   private takePause(): boolean {
-    if (this.tokens.count < this.pausedAt + ITEMS_PER_PIECE) return false;
+    if (this.tokens.count < this.pausedAt + ITEMS_PER_SLICE) return false;
     this.pausedAt = this.tokens.count;
     return true;
   }
@@ -121,7 +121,7 @@ class Parser {
       this.hasCalls = false;
       const statement = yield* this.statement();
       statement.hasCalls = this.hasCalls;
-      this.maybe(';');
+      this.accept(';');
       statements.push(statement);
       if (statement.type === 'return' || statement.type === 'break') break;
     }
@@ -198,25 +198,25 @@ class Parser {
       this.expect('then');
       clauses.push({ condition, body: yield* this.block() });
     } while (this.is('elseif'));
-    const otherwise = this.maybe('else') ? yield* this.block() : undefined;
+    const elseBlock = this.accept('else') ? yield* this.block() : undefined;
     this.expect('end', opening);
-    return { type: 'if', clauses, otherwise, line: opening.line };
+    return { type: 'if', clauses, elseBlock, line: opening.line };
   }
 
   private *forLoop(): Paced<Statement> {
     const opening = this.tokens.take();
     const { line } = opening;
     const name = this.name();
-    if (this.maybe('=')) {
+    if (this.accept('=')) {
       const from = yield* this.expression();
       this.expect(',');
       const to = yield* this.expression();
-      const step = this.maybe(',') ? yield* this.expression() : undefined;
+      const step = this.accept(',') ? yield* this.expression() : undefined;
       return { type: 'count', name, from, to, step, body: yield* this.forBody(opening), line };
     }
     const names = [name];
-    while (this.maybe(',')) names.push(this.name());
-    if (!this.maybe('in')) throw this.expected("'=' or 'in'");
+    while (this.accept(',')) names.push(this.name());
+    if (!this.accept('in')) throw this.expected("'=' or 'in'");
     const values = yield* this.expressions();
     return { type: 'iterate', names, values, body: yield* this.forBody(opening), line };
   }
@@ -232,8 +232,8 @@ class Parser {
     const opening = this.tokens.take();
     const { line } = opening;
     let target: Expression = { type: 'name', name: this.name(), line };
-    while (this.maybe('.')) target = { type: 'index', base: target, key: this.field(), line };
-    const isMethod = this.maybe(':');
+    while (this.accept('.')) target = { type: 'index', base: target, key: this.field(), line };
+    const isMethod = this.accept(':');
     if (isMethod) target = { type: 'index', base: target, key: this.field(), line };
     const made = yield* this.functionBody(opening, isMethod);
     return { type: 'assign', targets: [target], values: [{ type: 'function', ...made }], line };
@@ -246,8 +246,8 @@ class Parser {
       return { type: 'local-function', name: this.name(), made: yield* this.functionBody(opening, false), line };
     }
     const names = [this.name()];
-    while (this.maybe(',')) names.push(this.name());
-    return { type: 'local', names, values: this.maybe('=') ? yield* this.expressions() : [], line };
+    while (this.accept(',')) names.push(this.name());
+    return { type: 'local', names, values: this.accept('=') ? yield* this.expressions() : [], line };
   }
 
   private *callOrAssignment(): Paced<Statement> {
@@ -255,7 +255,7 @@ class Parser {
     const first = yield* this.suffixed();
     if (first.type === 'call') return { type: 'call', call: first, line };
     const targets: Expression[] = [first];
-    while (this.maybe(',')) targets.push(yield* this.suffixed());
+    while (this.accept(',')) targets.push(yield* this.suffixed());
     if (targets.some(({ type }) => type !== 'name' && type !== 'index')) throw this.fault('syntax error');
     this.expect('=');
     return { type: 'assign', targets, values: yield* this.expressions(), line };
@@ -265,7 +265,7 @@ class Parser {
 
   private *expressions(): Paced<Expression[]> {
     const list = [yield* this.expression()];
-    while (this.maybe(',')) list.push(yield* this.expression());
+    while (this.accept(',')) list.push(yield* this.expression());
     return list;
   }
 
@@ -275,10 +275,10 @@ class Parser {
     let left = yield* this.operand();
     for (;;) {
       const { type, text, line } = this.tokens.next;
-      const binding = type === 'sign' ? BINDING[text] : undefined;
-      if (binding === undefined || binding[0] <= limit) break;
+      const precedence = type === 'sign' ? PRECEDENCE[text] : undefined;
+      if (precedence === undefined || precedence[0] <= limit) break;
       this.tokens.take();
-      const right = yield* this.expression(binding[1]);
+      const right = yield* this.expression(precedence[1]);
       left =
         text === 'and' || text === 'or'
           ? { type: text, left, right, line }
@@ -300,14 +300,14 @@ class Parser {
       case '-':
       case '#':
         this.tokens.take();
-        return { type: 'unary', operator: text, argument: yield* this.expression(UNARY_BINDING), line };
+        return { type: 'unary', operator: text, argument: yield* this.expression(UNARY_PRECEDENCE), line };
       case 'nil':
       case 'true':
       case 'false':
         this.tokens.take();
         return { type: 'constant', value: text === 'nil' ? undefined : text === 'true', line };
       case '...':
-        if (!this.hasRest) throw this.fault("cannot use '...' outside a vararg function");
+        if (!this.isVararg) throw this.fault("cannot use '...' outside a vararg function");
         this.tokens.take();
         return { type: 'rest', line };
       case '{':
@@ -323,7 +323,7 @@ class Parser {
     const opening = this.tokens.next;
     let of: Expression;
     if (opening.type === 'name') of = { type: 'name', name: this.name(), line: opening.line };
-    else if (this.maybe('(')) {
+    else if (this.accept('(')) {
       of = { type: 'single', of: yield* this.expression(), line: opening.line };
       this.expect(')', opening);
     } else throw this.fault('unexpected symbol');
@@ -356,7 +356,7 @@ class Parser {
     if (!this.is('(')) throw this.expected('function arguments');
     if (next.line !== this.tokens.lastLine) throw this.fault('ambiguous syntax (function call x new statement)');
     this.tokens.take();
-    if (this.maybe(')')) return [];
+    if (this.accept(')')) return [];
     const args = yield* this.expressions();
     this.expect(')', next);
     return args;
@@ -375,13 +375,13 @@ class Parser {
       const isNamed =
         this.tokens.next.type === 'name' && this.tokens.afterNext.text === '=' && this.tokens.afterNext.type === 'sign';
       if (isNamed || this.is('[')) {
-        const isComputed = this.maybe('[');
+        const isComputed = this.accept('[');
         const key = isComputed ? yield* this.expression() : this.field();
         if (isComputed) this.expect(']');
         this.expect('=');
         fields.push({ key, value: yield* this.expression() });
       } else items.push(yield* this.expression());
-      if (!this.maybe(',') && !this.maybe(';')) break;
+      if (!this.accept(',') && !this.accept(';')) break;
     }
     this.expect('}', opening);
     return { type: 'table', items, fields, line: opening.line };
@@ -389,21 +389,21 @@ class Parser {
 
   private *functionBody(opening: Token, isMethod: boolean): Paced<FunctionBody> {
     const parameters = isMethod ? ['self'] : [];
-    let hasRest = false;
+    let isVararg = false;
     this.expect('(');
     if (!this.is(')')) {
       do {
-        hasRest = this.maybe('...');
-        if (!hasRest && this.tokens.next.type !== 'name') throw this.expected("<name> or '...'");
-        if (!hasRest) parameters.push(this.name());
-      } while (!hasRest && this.maybe(','));
+        isVararg = this.accept('...');
+        if (!isVararg && this.tokens.next.type !== 'name') throw this.expected("<name> or '...'");
+        if (!isVararg) parameters.push(this.name());
+      } while (!isVararg && this.accept(','));
     }
     this.expect(')');
-    const around = { loops: this.loops, hasRest: this.hasRest };
-    [this.loops, this.hasRest] = [0, hasRest];
+    const around = { loops: this.loops, isVararg: this.isVararg };
+    [this.loops, this.isVararg] = [0, isVararg];
     const body = yield* this.block();
-    [this.loops, this.hasRest] = [around.loops, around.hasRest];
+    [this.loops, this.isVararg] = [around.loops, around.isVararg];
     this.expect('end', opening);
-    return { parameters, hasRest, body, line: opening.line };
+    return { parameters, isVararg, body, line: opening.line };
   }
 }

@@ -4,7 +4,7 @@ import type { Value } from './values.js';
 
 /** The limits on captures and on the matcher's recursion depth. */
 const MAX_CAPTURES = 32;
-const MAX_LEVELS = 200;
+const MAX_DEPTH = 200;
 const UNCLOSED = -1;
 const POSITION = -2;
 
@@ -54,13 +54,13 @@ export class Match {
   }
 
   private match(from: number, patternFrom: number): number | undefined {
-    if (++this.level > MAX_LEVELS) throw this.machine.error('pattern too complex');
-    const end = this.matchOn(from, patternFrom);
+    if (++this.level > MAX_DEPTH) throw this.machine.error('pattern too complex');
+    const end = this.matchFrom(from, patternFrom);
     this.level--;
     return end;
   }
 
-  private matchOn(start: number, patternStart: number): number | undefined {
+  private matchFrom(start: number, patternStart: number): number | undefined {
     const { pattern, text } = this;
     let [at, p] = [start, patternStart];
     for (;;) {
@@ -105,9 +105,9 @@ export class Match {
           if (found !== undefined) return found;
         }
         p = end + 1;
-      } else if (repetition === '*') return this.matchLongest(at, p, end);
-      else if (repetition === '+') return this.fits(at, p, end) ? this.matchLongest(at + 1, p, end) : undefined;
-      else if (repetition === '-') return this.matchShortest(at, p, end);
+      } else if (repetition === '*') return this.matchGreedy(at, p, end);
+      else if (repetition === '+') return this.fits(at, p, end) ? this.matchGreedy(at + 1, p, end) : undefined;
+      else if (repetition === '-') return this.matchLazy(at, p, end);
       else {
         if (!this.fits(at, p, end)) return undefined;
         [at, p] = [at + 1, end];
@@ -134,7 +134,7 @@ export class Match {
   }
 
   /** Matches greedily, then backtracks. */
-  private matchLongest(from: number, p: number, end: number): number | undefined {
+  private matchGreedy(from: number, p: number, end: number): number | undefined {
     let at = from;
     while (this.fits(at, p, end)) at++;
     for (; at >= from; at--) {
@@ -144,7 +144,7 @@ export class Match {
     return undefined;
   }
 
-  private matchShortest(from: number, p: number, end: number): number | undefined {
+  private matchLazy(from: number, p: number, end: number): number | undefined {
     for (let at = from; ; at++) {
       const found = this.match(at, end + 1);
       if (found !== undefined || !this.fits(at, p, end)) return found;
@@ -190,7 +190,7 @@ export class Match {
       case '.':
         return true;
       case '%':
-        return isOfClass(code, this.pattern[p + 1] ?? '');
+        return matchesClass(code, this.pattern[p + 1] ?? '');
       case '[':
         return this.isInSet(code, p, end - 1);
       default:
@@ -204,7 +204,7 @@ export class Match {
     const isNegated = pattern[open + 1] === '^';
     for (let at = isNegated ? open + 2 : open + 1; at < close; at++) {
       if (pattern[at] === '%') {
-        if (isOfClass(code, pattern[++at] ?? '')) return !isNegated;
+        if (matchesClass(code, pattern[++at] ?? '')) return !isNegated;
       } else if (pattern[at + 1] === '-' && at + 2 < close) {
         if (pattern.charCodeAt(at) <= code && code <= pattern.charCodeAt(at + 2)) return !isNegated;
         at += 2;
@@ -228,7 +228,7 @@ const CLASSES: Readonly<Record<string, RegExp>> = {
 /** The results of `testClass` by class name and byte. A regular expression would be too slow for a long string. */
 const CLASS_TABLES: (readonly boolean[])[] = [];
 
-function isOfClass(code: number, name: string): boolean {
+function matchesClass(code: number, name: string): boolean {
   const table = (CLASS_TABLES[name.charCodeAt(0) || 0] ??= tableOf(name));
   return table[code] === true;
 }

@@ -7,10 +7,11 @@ import { NOTHING, type Values } from './values.js';
 
 export const BREAK = Symbol('break');
 /** How a statement ended. Undefined means that the next statement follows; values are the function's return values. */
-export type Ended = undefined | typeof BREAK | Values;
-export type Outcome = Ended | Paused;
+export type Completion = undefined | typeof BREAK | Values;
+export type Outcome = Completion | Paused;
 
-export const valuesOf = (ended: Ended): Values => (ended === undefined || ended === BREAK ? NOTHING : ended);
+export const valuesOf = (completion: Completion): Values =>
+  completion === undefined || completion === BREAK ? NOTHING : completion;
 
 export class Paused {
   readonly resume: () => Outcome;
@@ -20,7 +21,7 @@ export class Paused {
   }
 
   /** Returns a continuation that runs `next` after this one ends. */
-  followedBy(next: (ended: Ended) => Outcome): Paused {
+  followedBy(next: (completion: Completion) => Outcome): Paused {
     return new Paused(() => {
       const outcome = this.resume();
       return outcome instanceof Paused ? outcome.followedBy(next) : next(outcome);
@@ -35,6 +36,6 @@ export class Paused {
 export function leaveLoop(outcome: Outcome, proceed: () => Outcome): Outcome {
   if (outcome === undefined) return new Paused(proceed);
   if (outcome instanceof Paused)
-    return outcome.followedBy((ended) => (ended === undefined ? proceed() : leaveLoop(ended, proceed)));
+    return outcome.followedBy((completion) => (completion === undefined ? proceed() : leaveLoop(completion, proceed)));
   return outcome === BREAK ? undefined : outcome;
 }

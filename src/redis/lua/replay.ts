@@ -4,7 +4,7 @@
  * and each subexpression that had finished yields its recorded value, so no effect is repeated.
  */
 import type { Machine } from './machine.js';
-import { type Ended, type Outcome, Paused, valuesOf } from './pause.js';
+import { type Completion, type Outcome, Paused, valuesOf } from './pause.js';
 import type { Frame } from './scope.js';
 import type { Value, Values } from './values.js';
 
@@ -57,8 +57,8 @@ export class Replay {
   /** @param execute Evaluates each of its own expressions at most once, and before any nested statement. */
   statement(execute: (frame: Frame) => Outcome): (frame: Frame) => Outcome {
     const { slots } = this;
-    const resume = (frame: Frame, slot: number, ended: Ended): Outcome => {
-      frame.recorded[slot] = valuesOf(ended);
+    const resume = (frame: Frame, slot: number, completion: Completion): Outcome => {
+      frame.recorded[slot] = valuesOf(completion);
       return attempt(frame);
     };
     const attempt = (frame: Frame): Outcome => {

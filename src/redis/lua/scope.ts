@@ -23,8 +23,8 @@ export class Frame {
   /** The values of `...`. */
   readonly rest: readonly Value[];
 
-  constructor(kept: readonly Cell[], rest: readonly Value[]) {
-    this.kept = kept;
+  constructor(upvalues: readonly Cell[], rest: readonly Value[]) {
+    this.kept = upvalues;
     this.rest = rest;
   }
 }
@@ -38,7 +38,7 @@ export interface VariableLocation {
  * Records, by declaration number, which locals inner functions capture. This is known only after a first pass over the
  * whole source.
  */
-export class Keeping {
+export class Captures {
   readonly kept = new Set<number>();
   declared = 0;
 }
@@ -53,20 +53,20 @@ const MAX_LOCALS = 200;
 
 export class Scope {
   /** The enclosing scope, or undefined for the main chunk. */
-  private readonly around: Scope | undefined;
+  private readonly parent: Scope | undefined;
   /** The nesting depth of the function's source. */
-  levels = 0;
+  depth = 0;
   /** The locations of the cells that the function captures when it is created. */
   readonly sources: VariableLocation[] = [];
-  private readonly keeping: Keeping;
+  private readonly captures: Captures;
   private readonly blocks: Map<string, Local>[] = [new Map<string, Local>()];
-  private readonly keptNames = new Map<number, VariableLocation>();
+  private readonly upvalueLocations = new Map<number, VariableLocation>();
   private locals = 0;
   private cells = 0;
 
-  constructor(keeping: Keeping, around: Scope | undefined) {
-    this.keeping = keeping;
-    this.around = around;
+  constructor(captures: Captures, parent: Scope | undefined) {
+    this.captures = captures;
+    this.parent = parent;
   }
 
   open(): void {
@@ -78,8 +78,8 @@ export class Scope {
   }
 
   declare(name: string): VariableLocation {
-    const number = this.keeping.declared++;
-    const location: VariableLocation = this.keeping.kept.has(number)
+    const number = this.captures.declared++;
+    const location: VariableLocation = this.captures.kept.has(number)
       ? { in: 'cells', at: this.cells++ }
       : { in: 'locals', at: this.locals++ };
     this.blocks.at(-1)?.set(name, { number, location });
@@ -100,13 +100,13 @@ export class Scope {
       const found = this.blocks[at]?.get(name);
       if (found !== undefined) return found;
     }
-    const outer = this.around?.findLocal(name);
+    const outer = this.parent?.findLocal(name);
     if (outer === undefined) return undefined;
-    this.keeping.kept.add(outer.number);
-    let location = this.keptNames.get(outer.number);
+    this.captures.kept.add(outer.number);
+    let location = this.upvalueLocations.get(outer.number);
     if (location === undefined) {
       location = { in: 'kept', at: this.sources.push(outer.location) - 1 };
-      this.keptNames.set(outer.number, location);
+      this.upvalueLocations.set(outer.number, location);
     }
     return { number: outer.number, location };
   }

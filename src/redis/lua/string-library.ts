@@ -8,7 +8,7 @@ import { LuaTable, isTruthy, toText, typeOf, type Value, type Values } from './v
 /** Lua's own limit. */
 const MAX_RESULTS = 8_000;
 /** The number of characters transformed per step. */
-const LETTERS_PER_STEP = 8;
+const CHARS_PER_STEP = 8;
 const SPECIAL = /[\^$*+?.([%-]/;
 
 /** Resolves a 1-based position, where negative positions count from the end. */
@@ -38,7 +38,7 @@ function* find(args: Arguments, isFind: boolean): Paced<Values> {
   return [undefined];
 }
 
-function eachMatch(args: Arguments): Values {
+function gmatch(args: Arguments): Values {
   const [text, pattern] = [args.text(0), args.text(1)];
   const match = new Match(args.machine, text, pattern);
   let from = 0;
@@ -59,7 +59,7 @@ function* replace(args: Arguments): Paced<Values> {
   const [text, pattern] = [args.text(0), args.text(1)];
   const by = args.values[2];
   if (toText(by) === undefined && !(by instanceof LuaTable) && typeof by !== 'function') {
-    throw args.fault(2, 'string/function/table expected');
+    throw args.argumentError(2, 'string/function/table expected');
   }
   const max = args.integer(3, text.length + 1);
   const isAnchored = pattern.startsWith('^');
@@ -85,33 +85,33 @@ function* replace(args: Arguments): Paced<Values> {
   return [output.finish(), count];
 }
 
-function replacement({ machine }: Arguments, by: Value, match: Match, whole: string, captures: Values): string {
+function replacement({ machine }: Arguments, by: Value, match: Match, matched: string, captures: Values): string {
   const template = machine.toText(by);
   if (template !== undefined) {
     return template.replace(/%([\s\S]?)/g, (_, sign: string) => {
-      if (sign === '0') return whole;
+      if (sign === '0') return matched;
       if (sign === '') return '\0';
       if (!/\d/.test(sign)) return sign;
-      if (sign === '1' && match.captureCount === 0) return whole;
+      if (sign === '1' && match.captureCount === 0) return matched;
       return toText(match.capture(Number(sign) - 1)) ?? '';
     });
   }
   const value = typeof by === 'function' ? by(captures)[0] : machine.index(by, captures[0]);
-  if (!isTruthy(value)) return whole;
+  if (!isTruthy(value)) return matched;
   const converted = machine.toText(value);
   if (converted === undefined) throw machine.error(`invalid replacement value (a ${typeOf(value)})`);
   return converted;
 }
 
 /** @param change Transforms a piece of the text, which starts at `at`. */
-function changing(change: (piece: string, text: string, at: number) => string): Builtin {
+function transformer(change: (piece: string, text: string, at: number) => string): Builtin {
   return pausable(function* (args) {
     const { machine } = args;
     const text = args.text(0);
     const output = new TextBuilder(machine);
     machine.make(text.length);
     yield* output.addMapped(text, (piece, at) => {
-      machine.step(piece.length / LETTERS_PER_STEP);
+      machine.step(piece.length / CHARS_PER_STEP);
       return change(piece, text, at);
     });
     return [output.finish()];
@@ -130,16 +130,16 @@ export const STRING_LIBRARY: Readonly<Record<string, Builtin>> = {
   char(args) {
     const codes = args.values.map((_, i) => args.integer(i));
     const wrong = codes.findIndex((code) => code < 0 || code > 255);
-    if (wrong >= 0) throw args.fault(wrong, 'invalid value');
+    if (wrong >= 0) throw args.argumentError(wrong, 'invalid value');
     return [String.fromCharCode(...codes)];
   },
   find: (args) => args.paced(find(args, true)),
   format: (args) => [format(args)],
-  gfind: eachMatch,
-  gmatch: eachMatch,
+  gfind: gmatch,
+  gmatch: gmatch,
   gsub: pausable(replace),
   len: (args) => [args.text(0).length],
-  lower: changing((text) => text.replace(/[A-Z]+/g, (letters) => letters.toLowerCase())),
+  lower: transformer((text) => text.replace(/[A-Z]+/g, (letters) => letters.toLowerCase())),
   match: (args) => args.paced(find(args, false)),
   rep(args) {
     const text = args.text(0);
@@ -147,7 +147,7 @@ export const STRING_LIBRARY: Readonly<Record<string, Builtin>> = {
     args.machine.make(text.length * times);
     return [args.machine.flattened(text.repeat(times))];
   },
-  reverse: changing(({ length }, text, at) =>
+  reverse: transformer(({ length }, text, at) =>
     Buffer.from(text.slice(-at - length, text.length - at), 'latin1')
       .reverse()
       .toString('latin1'),
@@ -157,5 +157,5 @@ export const STRING_LIBRARY: Readonly<Record<string, Builtin>> = {
     const from = offsetOf(args.integer(1), text.length);
     return [text.slice(Math.max(from, 1) - 1, offsetOf(args.integer(2, -1), text.length))];
   },
-  upper: changing((text) => text.replace(/[a-z]+/g, (letters) => letters.toUpperCase())),
+  upper: transformer((text) => text.replace(/[a-z]+/g, (letters) => letters.toUpperCase())),
 };

@@ -39,7 +39,7 @@ interface Option {
   readonly size: number;
   /** The number of padding bytes before the value. */
   readonly padding: number;
-  readonly isLittle: boolean;
+  readonly isLittleEndian: boolean;
 }
 
 /** Parses a format one letter at a time. */
@@ -47,7 +47,7 @@ class Format {
   private readonly machine: Machine;
   private readonly text: string;
   private at = 0;
-  private isLittle = true;
+  private isLittleEndian = true;
   private alignment = 1;
 
   constructor(machine: Machine, text: string) {
@@ -67,9 +67,9 @@ class Format {
     const size = this.sizeOf(letter) ?? unknown(letter);
     const unit = Math.min(size, this.alignment);
     const padding = size === 0 || letter === 'c' ? 0 : (unit - (index & (unit - 1))) & (unit - 1);
-    if (letter === '<' || letter === '>') this.isLittle = letter === '<';
+    if (letter === '<' || letter === '>') this.isLittleEndian = letter === '<';
     if (letter === '!') this.alignment = this.powerOfTwo();
-    return { letter, size, padding, isLittle: this.isLittle };
+    return { letter, size, padding, isLittleEndian: this.isLittleEndian };
   }
 
   private sizeOf(letter: string): number | undefined {
@@ -86,27 +86,27 @@ class Format {
     throw this.machine.error(`alignment ${alignment} is not a power of 2`);
   }
 
-  private number(otherwise: number): number {
+  private number(defaultValue: number): number {
     const digits = /^\d*/.exec(this.text.slice(this.at, this.at + 20))?.[0] ?? '';
     this.at += digits.length;
-    const number = digits === '' ? otherwise : Number(digits);
+    const number = digits === '' ? defaultValue : Number(digits);
     if (number > MAX_SIZE) throw this.machine.error('integral size overflow');
     return number;
   }
 }
 
-function unknownTo(args: Arguments) {
+function unknownOptionHandler(args: Arguments) {
   return (letter: string): never => {
-    throw args.fault(0, `invalid format option '${letter}'`);
+    throw args.argumentError(0, `invalid format option '${letter}'`);
   };
 }
 
-function inOrder(bytes: string, isLittle: boolean): string {
-  return isLittle ? [...bytes].reverse().join('') : bytes;
+function withEndianness(bytes: string, isLittleEndian: boolean): string {
+  return isLittleEndian ? [...bytes].reverse().join('') : bytes;
 }
 
 /** Converts a number to a 64-bit integer as C does, including out-of-range numbers. */
-function wholeOf(value: number): number {
+function toInt64(value: number): number {
   if (value >= 2 ** 64) return 0;
   return value >= -(2 ** 63) ? Math.trunc(value) : -(2 ** 63);
 }
@@ -115,22 +115,22 @@ const pack: Builtin = ({ machine, values }) => {
   // As in Redis, a missing value is nil.
   const args = new Arguments(machine, 'pack', values.length === 0 ? values : [...values, undefined]);
   const format = new Format(machine, args.text(0));
-  const unknown = unknownTo(args);
+  const unknown = unknownOptionHandler(args);
   const parts: string[] = [];
   let index = 0;
   let at = 1;
   for (let option = format.next(index, unknown); option; option = format.next(index, unknown)) {
-    const { letter, size, padding, isLittle } = option;
+    const { letter, size, padding, isLittleEndian } = option;
     let bytes = '';
     if (/[bhli]/i.test(letter)) {
-      const whole = integerBytes(wholeOf(args.number(at++)), Math.min(size, WORD_BYTES));
-      bytes = inOrder(whole.padStart(size, '\0'), isLittle);
+      const encoded = integerBytes(toInt64(args.number(at++)), Math.min(size, WORD_BYTES));
+      bytes = withEndianness(encoded.padStart(size, '\0'), isLittleEndian);
     } else if (letter === 'f' || letter === 'd') {
-      bytes = inOrder(floatBytes(args.number(at++), letter === 'f' ? 4 : 8), isLittle);
+      bytes = withEndianness(floatBytes(args.number(at++), letter === 'f' ? 4 : 8), isLittleEndian);
     } else if (letter === 'x') bytes = '\0';
     else if (letter === 'c' || letter === 's') {
       const text = args.text(at++);
-      if (text.length < size) throw args.fault(at, 'string too short');
+      if (text.length < size) throw args.argumentError(at, 'string too short');
       bytes = letter === 's' ? `${text}\0` : size === 0 ? text : text.slice(0, size);
     }
     machine.make(padding + bytes.length);
@@ -146,30 +146,30 @@ const unpack: Builtin = (args) => {
   const format = new Format(machine, args.text(0));
   const text = args.text(1);
   const start = args.integer(2, 1);
-  if (start === 0) throw args.fault(2, 'offset must be 1 or greater');
-  const unknown = unknownTo(args);
+  if (start === 0) throw args.argumentError(2, 'offset must be 1 or greater');
+  const unknown = unknownOptionHandler(args);
   const values: Value[] = [];
   let index = start - 1;
-  const need = (size: number): void => {
-    if (index < 0 || size < 0 || index + size > text.length) throw args.fault(1, 'data string too short');
+  const requireBytes = (size: number): void => {
+    if (index < 0 || size < 0 || index + size > text.length) throw args.argumentError(1, 'data string too short');
   };
   for (let option = format.next(index, unknown); option; option = format.next(index, unknown)) {
-    const { letter, padding, isLittle } = option;
+    const { letter, padding, isLittleEndian } = option;
     let { size } = option;
     index += padding;
-    need(size);
+    requireBytes(size);
     if (values.length > MAX_RESULTS) throw machine.error('stack overflow (too many results)');
     if (/[bhli]/i.test(letter)) {
-      const bytes = inOrder(text.slice(index, index + size), isLittle).slice(-WORD_BYTES);
+      const bytes = withEndianness(text.slice(index, index + size), isLittleEndian).slice(-WORD_BYTES);
       values.push(integerAt(bytes, 0, bytes.length, letter === letter.toLowerCase()));
     } else if (letter === 'f' || letter === 'd') {
-      values.push(floatAt(inOrder(text.slice(index, index + size), isLittle), 0, letter === 'f' ? 4 : 8));
+      values.push(floatAt(withEndianness(text.slice(index, index + size), isLittleEndian), 0, letter === 'f' ? 4 : 8));
     } else if (letter === 'c') {
       if (size === 0) {
         const given = values.length === 0 ? undefined : toNumber(values.pop());
         if (given === undefined) throw machine.error("format 'c0' needs a previous size");
-        size = wholeOf(given);
-        need(size);
+        size = toInt64(given);
+        requireBytes(size);
       }
       machine.make(size);
       values.push(text.slice(index, index + size));
@@ -192,7 +192,7 @@ const size: Builtin = (args) => {
   for (let option = format.next(index, () => 0); option; option = format.next(index, () => 0)) {
     const { letter } = option;
     if (letter === 's' || (letter === 'c' && option.size === 0)) {
-      throw args.fault(0, `option '${letter === 's' ? 's' : 'c0'}' has no fixed size`);
+      throw args.argumentError(0, `option '${letter === 's' ? 's' : 'c0'}' has no fixed size`);
     }
     index += option.padding + option.size;
   }

@@ -16,18 +16,18 @@ export class CompileError extends Error {
 
 export type Operator = '+' | '-' | '*' | '/' | '%' | '^' | '..' | '==' | '~=' | '<' | '<=' | '>' | '>=';
 
-interface Placed {
+interface Located {
   readonly line: number;
 }
 
-export interface FunctionBody extends Placed {
+export interface FunctionBody extends Located {
   readonly parameters: readonly string[];
   /** Whether the parameter list ends with `...`. */
-  readonly hasRest: boolean;
+  readonly isVararg: boolean;
   readonly body: Block;
 }
 
-export type Expression = Placed &
+export type Expression = Located &
   (
     | { readonly type: 'constant'; readonly value: undefined | boolean | number | string }
     | { readonly type: 'rest' }
@@ -57,7 +57,7 @@ export type Expression = Placed &
 
 export type Block = readonly Statement[];
 
-export type Statement = Placed & {
+export type Statement = Located & {
   /** Whether its own expressions contain calls. Those in nested blocks do not count. */
   hasCalls?: boolean;
 } & (
@@ -71,7 +71,7 @@ export type Statement = Placed & {
     | {
         readonly type: 'if';
         readonly clauses: readonly { readonly condition: Expression; readonly body: Block }[];
-        readonly otherwise: Block | undefined;
+        readonly elseBlock: Block | undefined;
       }
     | { readonly type: 'while'; readonly condition: Expression; readonly body: Block }
     | { readonly type: 'repeat'; readonly body: Block; readonly until: Expression }

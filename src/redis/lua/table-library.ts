@@ -1,11 +1,11 @@
-import { ITEMS_PER_PIECE, type Paced } from '../../base/paced.js';
+import { ITEMS_PER_SLICE, type Paced } from '../../base/paced.js';
 import { type Arguments, type Builtin, pausable } from './arguments.js';
 import type { Machine } from './machine.js';
 import { TextBuilder } from './text-builder.js';
 import { isTruthy, type LuaTable, NOTHING, typeOf, type Value } from './values.js';
 
 /** Returns the sort comparator: the script's function if given, and otherwise `a < b`. */
-function orderOf(args: Arguments): (a: Value, b: Value) => boolean {
+function comparatorOf(args: Arguments): (a: Value, b: Value) => boolean {
   const { machine } = args;
   if (args.values[1] === undefined) return (a, b) => machine.isLess(a, b);
   const isLess = args.function(1);
@@ -13,7 +13,7 @@ function orderOf(args: Arguments): (a: Value, b: Value) => boolean {
 }
 
 /** Up to this many values are sorted or shifted one by one without a pause. */
-const FEW_VALUES = 64;
+const SMALL_ARRAY_LENGTH = 64;
 /** The bytes that a value takes in the array part. */
 const SLOT_BYTES = 8;
 
@@ -23,7 +23,7 @@ function* sorted(
   values: readonly Value[],
   isLess: (a: Value, b: Value) => boolean,
 ): Paced<readonly Value[]> {
-  if (values.length <= FEW_VALUES) {
+  if (values.length <= SMALL_ARRAY_LENGTH) {
     // JavaScript would not pass a nil to the comparator.
     const boxes = values
       .map((value) => ({ value }))
@@ -45,8 +45,8 @@ function* sorted(
 }
 
 /** Returns whether many values after a position can be moved natively, and charges for that if so. */
-function admitsSplice(machine: Machine, { items, length, isReadOnly }: LuaTable, at: number): boolean {
-  if (isReadOnly || at < 1 || length !== items.length || length - at <= FEW_VALUES) return false;
+function canSplice(machine: Machine, { items, length, isReadOnly }: LuaTable, at: number): boolean {
+  if (isReadOnly || at < 1 || length !== items.length || length - at <= SMALL_ARRAY_LENGTH) return false;
   machine.scan(SLOT_BYTES * (length - at));
   return true;
 }
@@ -66,7 +66,7 @@ export const TABLE_LIBRARY: Readonly<Record<string, Builtin>> = {
       args.machine.make(text.length + separator.length);
       if (at > from) output.add(separator);
       output.add(text);
-      if (at % ITEMS_PER_PIECE === 0 || args.machine.isPauseDue) yield;
+      if (at % ITEMS_PER_SLICE === 0 || args.machine.isPauseDue) yield;
     }
     return [output.finish()];
   }),
@@ -97,7 +97,7 @@ export const TABLE_LIBRARY: Readonly<Record<string, Builtin>> = {
     const end = list.length + 1;
     if (args.count !== 2 && args.count !== 3) throw args.machine.error("wrong number of arguments to 'insert'");
     const at = args.count === 2 ? end : args.integer(1);
-    if (admitsSplice(args.machine, list, at)) {
+    if (canSplice(args.machine, list, at)) {
       list.items.splice(at - 1, 0, args.values[2]);
       // The last value is appended anew, because fields may now continue the array part.
       args.machine.setRaw(list, end, list.items.pop());
@@ -125,7 +125,7 @@ export const TABLE_LIBRARY: Readonly<Record<string, Builtin>> = {
     const { length } = list;
     const at = args.integer(1, length);
     if (at < 1 || at > length) return NOTHING;
-    if (admitsSplice(args.machine, list, at)) return list.items.splice(at - 1, 1);
+    if (canSplice(args.machine, list, at)) return list.items.splice(at - 1, 1);
     const removed = list.get(at);
     for (let index = at; index < length; index++) {
       args.machine.step(0.1);
@@ -140,7 +140,7 @@ export const TABLE_LIBRARY: Readonly<Record<string, Builtin>> = {
   sort: pausable(function* (args) {
     const list = args.table(0);
     const { length } = list;
-    const isLess = orderOf(args);
+    const isLess = comparatorOf(args);
     const values = yield* sorted(args.machine, list.items.slice(0, length), isLess);
     for (let i = 0; i < length; i++) {
       args.machine.setRaw(list, i + 1, values[i]);

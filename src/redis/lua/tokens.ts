@@ -6,11 +6,11 @@ const KEYWORDS = new Set(
     ' ',
   ),
 );
-const BLANK = /[ \t\v\f\r\n]+/y;
+const WHITESPACE = /[ \t\v\f\r\n]+/y;
 const NAME = /[A-Za-z_]\w*/y;
 const NUMBER = /\.?\d(?:[eE][+-]?|[\w.])*/y;
 const DECIMAL_NUMBER = /^(?:0[xX][\da-fA-F]+|(?:\d+(?:\.\d*)?|\.\d+)(?:[eE][+-]?\d+)?)$/;
-const SIGN = /\.\.\.|\.\.|==|~=|<=|>=|[-+*/%^#<>=(){}[\];:,.]/y;
+const PUNCTUATION = /\.\.\.|\.\.|==|~=|<=|>=|[-+*/%^#<>=(){}[\];:,.]/y;
 const PLAIN = /[^\\\n"']*/y;
 const LONG = /\[(=*)\[/y;
 const ESCAPES: Readonly<Record<string, string>> = {
@@ -33,7 +33,7 @@ export class Tokens {
   count = 0;
   /** The next token, and the one after it once it has been requested. */
   next: Token;
-  private following: Token | undefined;
+  private lookahead: Token | undefined;
 
   constructor(text: string) {
     this.text = text;
@@ -44,20 +44,20 @@ export class Tokens {
   /** Consumes the next token. */
   take(): Token {
     const { next } = this;
-    this.next = this.following ?? this.read();
-    this.following = undefined;
+    this.next = this.lookahead ?? this.read();
+    this.lookahead = undefined;
     this.count++;
     this.lastLine = next.line;
     return next;
   }
 
   get afterNext(): Token {
-    this.following ??= this.read();
-    return this.following;
+    this.lookahead ??= this.read();
+    return this.lookahead;
   }
 
   private read(): Token {
-    this.skipBlanks();
+    this.skipWhitespace();
     const { at, line, text } = this;
     if (at >= text.length) return { type: 'end', text: '<eof>', line };
     const name = this.match(NAME);
@@ -72,7 +72,7 @@ export class Tokens {
       return { type: 'string', value: this.quoted(first), text: text.slice(at, this.at), line };
     const long = this.long();
     if (long !== undefined) return { type: 'string', value: long, text: text.slice(at, this.at), line: this.line };
-    const sign = this.match(SIGN);
+    const sign = this.match(PUNCTUATION);
     if (sign !== undefined) return { type: 'sign', text: sign, line };
     // The parser reports the character in its context.
     this.at++;
@@ -86,10 +86,10 @@ export class Tokens {
     return found;
   }
 
-  private skipBlanks(): void {
+  private skipWhitespace(): void {
     for (;;) {
-      const blank = this.match(BLANK);
-      if (blank !== undefined) this.countLines(blank);
+      const whitespace = this.match(WHITESPACE);
+      if (whitespace !== undefined) this.countLines(whitespace);
       else if (this.text.startsWith('--', this.at)) {
         this.at += 2;
         if (this.long('comment') !== undefined) continue;

@@ -116,7 +116,7 @@ export class LuaTable {
       if (key === items.length + 1 && value !== undefined) {
         if (this.fields !== undefined) this.setField(key, undefined);
         items.push(value);
-        return this.fields === undefined ? undefined : this.takeFollowing();
+        return this.fields === undefined ? undefined : this.migrateToArray();
       }
     }
     this.setField(key, value);
@@ -145,14 +145,14 @@ export class LuaTable {
    * if the key does not exist.
    */
   next(key: Value): readonly [key: Value, value: Value] | undefined | null {
-    const isListed = typeof key === 'number' && key >= 1 && key <= this.items.length && Number.isInteger(key);
-    if (key === undefined || isListed) {
+    const isInArrayPart = typeof key === 'number' && key >= 1 && key <= this.items.length && Number.isInteger(key);
+    if (key === undefined || isInArrayPart) {
       for (let at = key === undefined ? 0 : Number(key); at < this.items.length; at++) {
         if (this.items[at] !== undefined) return [at + 1, this.items[at]];
       }
     }
     let field = this.first;
-    if (key !== undefined && !isListed) {
+    if (key !== undefined && !isInArrayPart) {
       const found = this.fields?.get(key);
       if (found !== undefined) field = found.next;
       // The end of the array part may have been removed during the iteration.
@@ -173,7 +173,7 @@ export class LuaTable {
     }
     if (value === undefined) return;
     this.fields ??= new Map();
-    if (this.removed > MAX_REMOVED && this.removed * 2 > this.fields.size) this.forgetRemoved();
+    if (this.removed > MAX_REMOVED && this.removed * 2 > this.fields.size) this.purgeRemoved();
     if (this.fields.size === MAX_UNSHARDED_FIELDS && this.fields instanceof Map)
       this.fields = new ShardedMap(this.fields);
     const field = { key, value, next: undefined };
@@ -183,7 +183,7 @@ export class LuaTable {
     this.fields.set(key, field);
   }
 
-  private forgetRemoved(): void {
+  private purgeRemoved(): void {
     let field = this.first;
     [this.fields, this.first, this.last, this.removed] = [new Map(), undefined, undefined, 0];
     for (; field !== undefined; field = field.next)
@@ -191,7 +191,7 @@ export class LuaTable {
   }
 
   /** Moves fields that now continue the array part from the hash part into it. */
-  private takeFollowing(): void {
+  private migrateToArray(): void {
     const { items, fields } = this;
     for (let next = fields?.get(items.length + 1); next?.value !== undefined; next = fields?.get(items.length + 1)) {
       items.push(next.value);

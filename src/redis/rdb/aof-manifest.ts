@@ -4,7 +4,7 @@
  *   file appendonly.aof.1.base.rdb seq 1 type b              b: base, i: incremental, h: history, which is obsolete
  */
 import { DcacheError } from '../../base/errors.js';
-import { splitWords } from '../resp/request-parser.js';
+import { splitInlineArgs } from '../resp/request-parser.js';
 
 /**
  * Returns the names of the files to load, in order.
@@ -18,7 +18,7 @@ export function parseManifest(text: string): readonly string[] {
     if (line.trim() === '' || line.startsWith('#')) continue;
     const invalid = (problem: string): DcacheError =>
       new DcacheError('DATA_CORRUPT', `line ${index + 1} of the AOF manifest ${problem}`);
-    const words = splitWords(Buffer.from(line))?.map(String) ?? [];
+    const words = splitInlineArgs(Buffer.from(line))?.map(String) ?? [];
     const valueOf = (name: string): string => words.find((_, i) => i % 2 === 1 && words[i - 1] === name) ?? '';
     const [file, sequence, type] = [valueOf('file'), valueOf('seq'), valueOf('type')];
     if (file === '' || !/^\d+$/.test(sequence) || !/^[bih]$/.test(type))

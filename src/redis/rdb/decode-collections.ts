@@ -4,7 +4,7 @@
  */
 import { ByteSlab, EMPTY_BYTES, toLatin1 } from '../../base/bytes.js';
 import { groupsOf } from '../../base/groups.js';
-import { finished, ITEMS_PER_PIECE, type Paced } from '../../base/paced.js';
+import { finished, ITEMS_PER_SLICE, type Paced } from '../../base/paced.js';
 import type { Collection } from '../../core/store/collection.js';
 import type { Field } from '../../core/store/collections/fields.js';
 import { FieldQueue, type PacedFields } from '../../core/types/fields.js';
@@ -14,7 +14,7 @@ import { ExternalSort } from '../scratch/external-sort.js';
 import type { ScratchSpace } from '../scratch/scratch.js';
 import { isExpiringHash, readExpiringHash } from './dump-expiring-hashes.js';
 import { type DecodeOptions, readStream, STREAM_TYPES } from './dump-streams.js';
-import { badFormat, DumpError, type DumpReader, inList, scoreIn } from './dump-strings.js';
+import { badFormat, DumpError, type DumpReader, decodePackedList, parseScore } from './dump-strings.js';
 import { itemsOfIntset, itemsOfListpack, itemsOfZiplist, itemsOfZipmap } from './packed-lists.js';
 import { TYPE } from './rdb-types.js';
 
@@ -32,17 +32,17 @@ const strings = (each: number): Items =>
 const packed =
   (itemsOf: typeof itemsOfListpack): Items =>
   (body) =>
-    inList(body.string(), itemsOf);
+    decodePackedList(body.string(), itemsOf);
 
 function* ziplists(body: DumpReader): Iterable<Uint8Array> {
-  for (let left = body.length(); left > 0; left--) yield* inList(body.string(), itemsOfZiplist);
+  for (let left = body.length(); left > 0; left--) yield* decodePackedList(body.string(), itemsOfZiplist);
 }
 
 /** Each part is marked as either one large element or a packed list of elements. */
 function* listpacks(body: DumpReader): Iterable<Uint8Array> {
   for (let left = body.length(); left > 0; left--) {
     if (body.length() === 1) yield body.string();
-    else yield* inList(body.string(), itemsOfListpack);
+    else yield* decodePackedList(body.string(), itemsOfListpack);
   }
 }
 
@@ -98,7 +98,7 @@ function* itemsOf(type: number, body: DumpReader): Iterable<Uint8Array> {
     yield item;
   }
   if (isEmpty) throw badFormat();
-  body.mustEnd();
+  body.expectEnd();
 }
 
 function* setFields(members: Iterable<Uint8Array>): Generator<Field, void> {
@@ -115,7 +115,7 @@ function* hashFields(items: Iterable<Uint8Array>): Generator<Field, void> {
 }
 
 function piecesOf<Item extends Uint8Array | string>(items: Iterable<Item>): Iterable<readonly Item[]> {
-  return groupsOf(items, ITEMS_PER_PIECE, BYTES_PER_PIECE, ({ length }) => length);
+  return groupsOf(items, ITEMS_PER_SLICE, BYTES_PER_PIECE, ({ length }) => length);
 }
 
 function* listFields(elements: Iterable<Uint8Array>): PacedFields {
@@ -132,14 +132,13 @@ function* listFields(elements: Iterable<Uint8Array>): PacedFields {
 
 function* membersOf(type: number, body: DumpReader): Members {
   if (ENCODINGS.has(type)) {
-    for (const { name, value } of hashFields(itemsOf(type, body))) yield [name, scoreIn(value)];
+    for (const { name, value } of hashFields(itemsOf(type, body))) yield [name, parseScore(value)];
     return;
   }
   const count = body.length();
   if (count === 0) throw badFormat();
-  for (let left = count; left > 0; left--)
-    yield [body.string(), type === TYPE.zset ? body.scoreInText() : body.double()];
-  body.mustEnd();
+  for (let left = count; left > 0; left--) yield [body.string(), type === TYPE.zset ? body.textScore() : body.double()];
+  body.expectEnd();
 }
 
 /**
@@ -159,7 +158,7 @@ function* requireDistinct(members: Members, scratch: ScratchSpace, elements?: Ex
     for (const name of yield* names.sorted()) {
       if (name === previous) throw badFormat();
       previous = name;
-      if (++count % ITEMS_PER_PIECE === 0) yield;
+      if (++count % ITEMS_PER_SLICE === 0) yield;
     }
   } finally {
     names.close();

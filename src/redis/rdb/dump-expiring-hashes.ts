@@ -11,7 +11,7 @@
 import { EMPTY_BYTES, toLatin1 } from '../../base/bytes.js';
 import type { Field } from '../../core/store/collections/fields.js';
 import { MAX_48_BITS } from '../../core/store/segments/record.js';
-import { badFormat, type DumpReader, inList } from './dump-strings.js';
+import { badFormat, type DumpReader, decodePackedList } from './dump-strings.js';
 import { itemsOfListpack } from './packed-lists.js';
 
 export const EXPIRING_HASH_TYPES = { valkey: 22, redisTable: 24, redisListpack: 25 } as const;
@@ -39,7 +39,7 @@ export function* readExpiringHash(body: DumpReader, type: number): Generator<Fie
   // With an earliest time of 1, every offset equals its time.
   const earliestMs = type === EXPIRING_HASH_TYPES.valkey || type >= CANDIDATE ? 1 : time();
   const isPacked = type === EXPIRING_HASH_TYPES.redisListpack || type === CANDIDATE_LISTPACK;
-  const items = isPacked ? inList(body.string(), itemsOfListpack) : undefined;
+  const items = isPacked ? decodePackedList(body.string(), itemsOfListpack) : undefined;
   const count = items === undefined ? body.length() : items.length / 3;
   if (count === 0 || !Number.isInteger(count)) throw badFormat();
   const next = (index: number): Field => {
@@ -53,7 +53,7 @@ export function* readExpiringHash(body: DumpReader, type: number): Generator<Fie
     return fieldOf(name, value, atMs === 0 ? -1 : atMs);
   };
   for (let index = 0; index < count; index++) yield next(index);
-  body.mustEnd();
+  body.expectEnd();
 }
 
 function fieldOf(name: Uint8Array, value: Uint8Array, atMs: number): Field {

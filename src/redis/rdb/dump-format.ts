@@ -6,7 +6,7 @@
  *   value  := string | count(length) element* | list(string)          depending on the type. An element is a string; two for a hash; string and score for a sorted set
  */
 import { LIMITS } from '../../base/limits.js';
-import { finished, ITEMS_PER_PIECE, type Paced } from '../../base/paced.js';
+import { finished, ITEMS_PER_SLICE, type Paced } from '../../base/paced.js';
 import type { Collection } from '../../core/store/collection.js';
 import { eachFieldIn, type Field } from '../../core/store/collections/fields.js';
 import { IN_MEMORY } from '../scratch/scratch.js';
@@ -41,19 +41,19 @@ export type DumpedValue =
 const badChecksum = (): DumpError => new DumpError('ERR DUMP payload version or checksum are wrong');
 
 export function encodeDump(value: Uint8Array): Buffer {
-  return finished(dumpInPieces(undefined, value));
+  return finished(dumpPaced(undefined, value));
 }
 
 /** @param fields The fields in the encoding of fields.ts. */
 export function encodeCollectionDump(of: Collection, fields: Uint8Array): Buffer {
-  return finished(dumpInPieces(of, fields));
+  return finished(dumpPaced(of, fields));
 }
 
 /** The size of a piece: a few milliseconds of work, even before the code is JIT-compiled. */
 const CHECKED_BYTES_PER_PIECE = 128 * 1024;
 
 /** Incrementally builds the dump of a string, or of a collection in the encoding of fields.ts. */
-export function* dumpInPieces(of: Collection | undefined, value: Uint8Array): Generator<undefined, Buffer, undefined> {
+export function* dumpPaced(of: Collection | undefined, value: Uint8Array): Generator<undefined, Buffer, undefined> {
   const out = new RdbWriter(value.length + 2 * FOOTER_BYTES);
   yield* writeValue(out, of === undefined ? value : { of, fields: () => eachFieldIn(value) }, ENCODINGS.dump);
   const { buffer, length } = out.skip(FOOTER_BYTES).finishView();
@@ -62,12 +62,12 @@ export function* dumpInPieces(of: Collection | undefined, value: Uint8Array): Ge
   const version = dump[0] === EXPIRING_HASH_TYPES.valkey ? EXPIRING_HASH_VERSION : VERSION;
   dump.writeUInt16LE(of === 'stream' ? streamVersionOf(dump[0]) : version, end);
   const checksum = new Crc64();
-  yield* addInPieces(checksum, dump.subarray(0, end + 2));
+  yield* checksumPaced(checksum, dump.subarray(0, end + 2));
   dump.writeBigUInt64LE(checksum.value, end + 2);
   return dump;
 }
 
-function* addInPieces(checksum: Crc64, bytes: Uint8Array): Generator<undefined, void, undefined> {
+function* checksumPaced(checksum: Crc64, bytes: Uint8Array): Generator<undefined, void, undefined> {
   for (let at = 0; at < bytes.length; at += CHECKED_BYTES_PER_PIECE) {
     if (at > 0) yield;
     checksum.add(bytes.subarray(at, at + CHECKED_BYTES_PER_PIECE));
@@ -82,7 +82,7 @@ export function* dumpOfParts(parts: readonly Uint8Array[]): Generator<undefined,
   const head = Buffer.concat([Uint8Array.of(TYPE.string), lengthBytes(bytes)]);
   const checksum = new Crc64();
   for (const part of [head, ...parts, footer.subarray(0, 2)]) {
-    yield* addInPieces(checksum, part);
+    yield* checksumPaced(checksum, part);
     if (part.length >= CHECKED_BYTES_PER_PIECE) yield;
   }
   footer.writeBigUInt64LE(checksum.value, 2);
@@ -94,14 +94,14 @@ export function* dumpOfParts(parts: readonly Uint8Array[]): Generator<undefined,
  * @throws DumpError if the payload is invalid.
  */
 export function decodeDump(dump: Buffer, maxBytes?: number): DumpedValue {
-  return finished(decodeInPieces(dump, maxBytes));
+  return finished(decodeDumpPaced(dump, maxBytes));
 }
 
 /**
  * Decodes a dump incrementally.
  * @throws DumpError if the payload is invalid.
  */
-export function* decodeInPieces(
+export function* decodeDumpPaced(
   dump: Buffer,
   maxBytes: number = LIMITS.maxValueBytes,
   indexesGroups = false,
@@ -110,14 +110,14 @@ export function* decodeInPieces(
   const body = new DumpReader(bytes, maxBytes);
   if (type === TYPE.string) {
     const value = yield* body.stringPaced();
-    body.mustEnd();
+    body.expectEnd();
     return { of: undefined, value };
   }
   const fields: Field[] = [];
   const changes: string[] = [];
   const onChange = (change: string): void => void changes.push(change);
   for (const field of decodeFields(type, body, { indexesGroups, scratch: IN_MEMORY, onChange }))
-    if (field === undefined || fields.push(field) % ITEMS_PER_PIECE === 0) yield;
+    if (field === undefined || fields.push(field) % ITEMS_PER_SLICE === 0) yield;
   return { of: collectionOfType(type), fields, ...(changes.length > 0 && { changes }) };
 }
 
@@ -129,7 +129,7 @@ export function* openDump(dump: Buffer): Paced<{ readonly type: number; readonly
   const end = dump.length - FOOTER_BYTES;
   if (end < 2) throw badChecksum();
   const checksum = new Crc64();
-  yield* addInPieces(checksum, dump.subarray(0, end + 2));
+  yield* checksumPaced(checksum, dump.subarray(0, end + 2));
   if (dump.readBigUInt64LE(end + 2) !== checksum.value) throw badChecksum();
   const type = dump.readUInt8(0);
   return {

@@ -10,7 +10,7 @@
  *   IDMP     := duration size count (producer(string) count (name(string) ID)*)* added duplicates
  */
 import { EMPTY_BYTES, fromLatin1, toLatin1 } from '../../base/bytes.js';
-import { forEachPaced, ITEMS_PER_PIECE, type Paced } from '../../base/paced.js';
+import { forEachPaced, ITEMS_PER_SLICE, type Paced } from '../../base/paced.js';
 import { FieldQueue, type PacedFields } from '../../core/types/fields.js';
 import { type Entry, Stream } from '../../core/types/stream.js';
 import { type Consumer, consumerKey, consumerNumberIn } from '../../core/types/stream-consumers.js';
@@ -18,7 +18,7 @@ import { type Group, indexKey } from '../../core/types/stream-group.js';
 import { idIn, idOf, MAX_HALF, msOf } from '../../core/types/stream-id.js';
 import { ExternalSort } from '../scratch/external-sort.js';
 import type { ScratchSpace } from '../scratch/scratch.js';
-import { badFormat, DumpReader, inList, lengthBytes } from './dump-strings.js';
+import { badFormat, DumpReader, decodePackedList, lengthBytes } from './dump-strings.js';
 import { itemsOfListpack } from './packed-lists.js';
 
 export interface DecodeOptions {
@@ -45,7 +45,7 @@ const TIME_BYTES = 8;
 /** The marks that follow the ID in the two halves of a pending entry, in their order. */
 const [DELIVERY, OWNER] = ['d', 'o'];
 const DELETED = 1n;
-const HAS_FIELDS_OF_NODE = 2n;
+const SAME_FIELDS = 2n;
 
 /**
  * Decodes a stream into the store's fields.
@@ -60,10 +60,10 @@ export function* readStream(
   const stream = new Stream(fields, { indexesGroups, random: Math.random });
   const nodeCount = body.length();
   for (let nodes = nodeCount; nodes > 0; nodes--) {
-    for (const entry of entriesIn(body.string(), inList(body.string(), itemsOfListpack))) {
+    for (const entry of decodeEntries(body.string(), decodePackedList(body.string(), itemsOfListpack))) {
       if (entry.id <= stream.lastId) throw badFormat();
       stream.add(entry);
-      if (stream.length % ITEMS_PER_PIECE === 0) yield;
+      if (stream.length % ITEMS_PER_SLICE === 0) yield;
       if (fields.hasReady) yield* fields.takeReady();
     }
   }
@@ -74,7 +74,7 @@ export function* readStream(
   if (type !== STREAM_TYPES.first) {
     readName(body); // The entries imply this.
     stream.deletedId = readName(body);
-    stream.added = whole(body.longLength());
+    stream.added = toSafeInteger(body.longLength());
   }
   for (let groups = body.length(); groups > 0; groups--) {
     const name = body.string();
@@ -85,7 +85,7 @@ export function* readStream(
   }
   if (type >= STREAM_TYPES.withProducers && (yield* skipProducers(body)) > 0)
     onChange('the idempotency records of XADD IDMP are dropped');
-  body.mustEnd();
+  body.expectEnd();
   stream.save();
   yield* fields.takeAll();
 }
@@ -100,16 +100,16 @@ function* skipProducers(body: DumpReader): Paced<number> {
     for (let left = body.length(); left > 0; left--) {
       body.string();
       readName(body);
-      if (++records % ITEMS_PER_PIECE === 0) yield;
+      if (++records % ITEMS_PER_SLICE === 0) yield;
     }
-    if (producers % ITEMS_PER_PIECE === 0) yield;
+    if (producers % ITEMS_PER_SLICE === 0) yield;
   }
   body.length(); // added
   body.length(); // duplicates
   return records;
 }
 
-function* entriesIn(name: Uint8Array, items: readonly Uint8Array[]): Generator<Entry> {
+function* decodeEntries(name: Uint8Array, items: readonly Uint8Array[]): Generator<Entry> {
   let at = 0;
   const take = (count: number): readonly Uint8Array[] => {
     if (at + count > items.length) throw badFormat();
@@ -123,12 +123,14 @@ function* entriesIn(name: Uint8Array, items: readonly Uint8Array[]): Generator<E
   if (name.length !== ID_BYTES) throw badFormat();
   const base = idIn(name);
   take(2);
-  const fields = take(whole(integer()));
+  const fields = take(toSafeInteger(integer()));
   for (take(1); at < items.length; take(1)) {
     const flags = integer();
     const id = idOf((msOf(base) + integer()) & MAX_HALF, (base + integer()) & MAX_HALF);
     const content =
-      (flags & HAS_FIELDS_OF_NODE) === 0n ? take(2 * whole(integer())) : fields.flatMap((field) => [field, ...take(1)]);
+      (flags & SAME_FIELDS) === 0n
+        ? take(2 * toSafeInteger(integer()))
+        : fields.flatMap((field) => [field, ...take(1)]);
     if ((flags & DELETED) === 0n) yield { id, content };
   }
 }
@@ -145,7 +147,7 @@ function* readGroup(
   if (type === STREAM_TYPES.first) group.entriesRead = stream.entriesUpTo(group.lastId);
   else {
     const read = body.longLength();
-    group.entriesRead = read === MAX_HALF ? undefined : whole(read);
+    group.entriesRead = read === MAX_HALF ? undefined : toSafeInteger(read);
   }
   const [halves, index] = [new ExternalSort(scratch), new ExternalSort(scratch)];
   function* readOwnIds(consumer: Consumer, count: number): Paced<void> {
@@ -159,7 +161,8 @@ function* readGroup(
   try {
     for (let left = body.length(); left > 0; left--) {
       const [id, time] = [toLatin1(body.take(ID_BYTES)), toLatin1(body.take(TIME_BYTES))];
-      if (halves.add(id + DELIVERY + time + toLatin1(lengthBytes(whole(body.longLength()))))) yield* halves.pause();
+      if (halves.add(id + DELIVERY + time + toLatin1(lengthBytes(toSafeInteger(body.longLength())))))
+        yield* halves.pause();
     }
     for (let consumers = body.length(); consumers > 0; consumers--) {
       // The name is kept, and must not pin the input around it.
@@ -212,10 +215,10 @@ const readName = (body: DumpReader): bigint => idOf(body.longLength(), body.long
 /** Reads a time in ms, where 0 means never. */
 function readTime(body: DumpReader): number {
   const ms = body.take(TIME_BYTES).readBigInt64LE();
-  return ms < 0n ? 0 : whole(ms);
+  return ms < 0n ? 0 : toSafeInteger(ms);
 }
 
-function whole(value: bigint): number {
+function toSafeInteger(value: bigint): number {
   if (value < 0n || value >= Number.MAX_SAFE_INTEGER) throw badFormat();
   return Number(value);
 }

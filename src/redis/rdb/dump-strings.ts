@@ -7,7 +7,7 @@
 import { finished, type Paced } from '../../base/paced.js';
 import type { Scratch } from '../scratch/scratch.js';
 import { parseDouble } from '../resp/doubles.js';
-import { BrokenList, type itemsOfListpack } from './packed-lists.js';
+import { MalformedList, type itemsOfListpack } from './packed-lists.js';
 import { RdbWriter } from './rdb-writer.js';
 
 /** Reports an invalid dump. The message is sent to the client. */
@@ -16,7 +16,7 @@ export class DumpError extends Error {}
 export const badFormat = (): DumpError => new DumpError('ERR Bad data format');
 
 /** The size of a piece: a few milliseconds of work. */
-const UNPACKED_BYTES_PER_PIECE = 256 * 1024;
+const DECOMPRESSED_CHUNK_BYTES = 256 * 1024;
 
 /** The longest LZF back-reference has 3 bytes and stands for 264. */
 const MAX_EXPANSION = 88;
@@ -35,17 +35,17 @@ export const INFINITE_SCORES: ReadonlyMap<number, number> = new Map([
   [255, -Infinity],
 ]);
 
-export function scoreIn(text: Uint8Array): number {
+export function parseScore(text: Uint8Array): number {
   const score = parseDouble(Buffer.from(text).toString('latin1'));
   if (score === undefined) throw badFormat();
   return score;
 }
 
-export function inList(list: Uint8Array, itemsOf: typeof itemsOfListpack): readonly Uint8Array[] {
+export function decodePackedList(list: Uint8Array, itemsOf: typeof itemsOfListpack): readonly Uint8Array[] {
   try {
     return itemsOf(Buffer.from(list.buffer, list.byteOffset, list.length));
   } catch (error) {
-    throw error instanceof BrokenList ? badFormat() : error;
+    throw error instanceof MalformedList ? badFormat() : error;
   }
 }
 
@@ -57,7 +57,7 @@ export class DumpReader {
   private readonly file: Scratch | undefined;
   private readonly maxBytes: number;
   private at = 0;
-  private unpackedBytes = 0;
+  private decompressedBytes = 0;
 
   constructor(input: Buffer | Scratch, maxBytes: number) {
     this.maxBytes = maxBytes;
@@ -87,15 +87,15 @@ export class DumpReader {
   *stringPaced(): Paced<Uint8Array> {
     if (this.peek() !== COMPRESSED) return this.string();
     const { length, parts } = this.stringInParts();
-    let whole: Uint8Array | undefined;
+    let result: Uint8Array | undefined;
     let at = 0;
     for (const part of parts) {
       if (at > 0) yield;
-      if (part.length === length) whole = part;
-      else (whole ??= new Uint8Array(length)).set(part, at);
+      if (part.length === length) result = part;
+      else (result ??= new Uint8Array(length)).set(part, at);
       at += part.length;
     }
-    return whole ?? new Uint8Array(0);
+    return result ?? new Uint8Array(0);
   }
 
   /** Begins to read a string. Its parts must be consumed before anything else is read, and stay valid. */
@@ -110,17 +110,17 @@ export class DumpReader {
       return { length, parts: this.takeInParts(length) };
     }
     this.at++;
-    const packedBytes = this.length();
+    const compressedBytes = this.length();
     const length = this.length();
-    this.unpackedBytes += length;
-    if (this.unpackedBytes > this.maxBytes) throw new DumpError(`ERR a value has at most ${this.maxBytes} bytes`);
-    if (packedBytes > this.remaining || length > MAX_EXPANSION * packedBytes) throw badFormat();
-    return { length, parts: this.unpack(packedBytes, length) };
+    this.decompressedBytes += length;
+    if (this.decompressedBytes > this.maxBytes) throw new DumpError(`ERR a value has at most ${this.maxBytes} bytes`);
+    if (compressedBytes > this.remaining || length > MAX_EXPANSION * compressedBytes) throw badFormat();
+    return { length, parts: this.decompress(compressedBytes, length) };
   }
 
-  scoreInText(): number {
+  textScore(): number {
     const [sign = 0] = this.take(1);
-    return INFINITE_SCORES.get(sign) ?? scoreIn(this.take(sign));
+    return INFINITE_SCORES.get(sign) ?? parseScore(this.take(sign));
   }
 
   double(): number {
@@ -133,7 +133,7 @@ export class DumpReader {
     return this.remaining === 0;
   }
 
-  mustEnd(): void {
+  expectEnd(): void {
     if (!this.isAtEnd) throw badFormat();
   }
 
@@ -161,23 +161,23 @@ export class DumpReader {
   }
 
   private *takeInParts(length: number): Generator<Uint8Array, void> {
-    const step = this.file === undefined ? length : UNPACKED_BYTES_PER_PIECE;
+    const step = this.file === undefined ? length : DECOMPRESSED_CHUNK_BYTES;
     for (let left = length; left > 0; left -= step) yield this.take(Math.min(left, step));
   }
 
   /** Decompresses LZF. Each part is written behind a copy of the history that it may refer to. */
-  private *unpack(packedBytes: number, length: number): Generator<Uint8Array, void> {
+  private *decompress(compressedBytes: number, length: number): Generator<Uint8Array, void> {
     let history: Uint8Array = new Uint8Array(0);
-    for (let [packedLeft, left] = [packedBytes, length]; packedLeft > 0 || left > 0;) {
-      const wanted = Math.min(packedLeft, UNPACKED_BYTES_PER_PIECE + MAX_STEP_INPUT);
+    for (let [compressedLeft, left] = [compressedBytes, length]; compressedLeft > 0 || left > 0;) {
+      const wanted = Math.min(compressedLeft, DECOMPRESSED_CHUNK_BYTES + MAX_STEP_INPUT);
       this.readAhead(wanted);
       const input = this.bytes.subarray(this.at, this.at + wanted);
-      const output = new Uint8Array(history.length + Math.min(left, UNPACKED_BYTES_PER_PIECE + MAX_STEP_OUTPUT));
+      const output = new Uint8Array(history.length + Math.min(left, DECOMPRESSED_CHUNK_BYTES + MAX_STEP_OUTPUT));
       output.set(history);
-      const [read, end] = unpackPiece(input, output, history.length);
+      const [read, end] = decompressChunk(input, output, history.length);
       if (read === 0) throw badFormat();
       this.at += read;
-      packedLeft -= read;
+      compressedLeft -= read;
       left -= end - history.length;
       yield output.subarray(history.length, end);
       history = output.subarray(Math.max(0, end - HISTORY_BYTES), end);
@@ -218,10 +218,10 @@ export function readLength(bytes: Buffer, at: number): { readonly length: number
  * Decompresses LZF until a piece has been read or written, and returns the offsets reached. A control byte n below 32
  * is followed by n + 1 literal bytes, and any other begins a back-reference.
  */
-function unpackPiece(input: Uint8Array, output: Uint8Array, start: number): readonly [from: number, to: number] {
-  const inputEnd = Math.min(input.length, UNPACKED_BYTES_PER_PIECE);
+function decompressChunk(input: Uint8Array, output: Uint8Array, start: number): readonly [from: number, to: number] {
+  const inputEnd = Math.min(input.length, DECOMPRESSED_CHUNK_BYTES);
   let [from, to] = [0, start];
-  while (from < inputEnd && to - start < UNPACKED_BYTES_PER_PIECE) {
+  while (from < inputEnd && to - start < DECOMPRESSED_CHUNK_BYTES) {
     const control = input[from++] ?? 0;
     if (control < 32) {
       const count = control + 1;

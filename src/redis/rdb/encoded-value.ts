@@ -13,7 +13,7 @@ export interface EncodedValueDeps extends Omit<DecodeOptions, 'onChange'> {
   readonly type: number;
   readonly body: Buffer | Scratch;
   /** An upper bound of the strings in `body`, after decompression. It may ignore those of a few bytes. */
-  readonly longestStringBytes: number;
+  readonly maxStringBytes: number;
   /** The field TTLs that precede a hash in a backup (write-rdb.ts), in the order of its fields. */
   readonly fieldExpiry?: Scratch | undefined;
   /** Converts an error of the decoder into one that names the file's key. */
@@ -40,8 +40,8 @@ export class EncodedValue {
     return this.deps.body.length;
   }
 
-  get longestStringBytes(): number {
-    return this.deps.longestStringBytes;
+  get maxStringBytes(): number {
+    return this.deps.maxStringBytes;
   }
 
   /** Whether the value can still be decoded after its reader has moved on. */

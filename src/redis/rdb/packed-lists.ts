@@ -6,7 +6,7 @@
 import { ByteWriter } from '../../base/byte-writer.js';
 
 /** Reports a malformed packed list. */
-export class BrokenList extends Error {}
+export class MalformedList extends Error {}
 
 /** An item and the offset of the next one. */
 interface Item {
@@ -44,7 +44,7 @@ export function itemsOfZiplist(bytes: Buffer): readonly Uint8Array[] {
  */
 export function itemsOfIntset(bytes: Buffer): readonly Uint8Array[] {
   const [width, count] = bytes.length < 8 ? [0, 0] : [bytes.readUInt32LE(0), bytes.readUInt32LE(4)];
-  if (![2, 4, 8].includes(width) || bytes.length !== 8 + width * count) throw new BrokenList();
+  if (![2, 4, 8].includes(width) || bytes.length !== 8 + width * count) throw new MalformedList();
   return Array.from({ length: count }, (_, i) => {
     const at = 8 + width * i;
     return integer(width === 8 ? bytes.readBigInt64LE(at) : bytes.readIntLE(at, width), at).value;
@@ -62,7 +62,7 @@ export function itemsOfZipmap(bytes: Buffer): readonly Uint8Array[] {
   let at = 1;
   while (bytes[at] !== END) {
     const width = bytes[at] === 254 ? 5 : 1;
-    if (at + width >= bytes.length) throw new BrokenList();
+    if (at + width >= bytes.length) throw new MalformedList();
     const length = width === 1 ? bytes.readUInt8(at) : bytes.readUInt32LE(at + 1);
     at += width;
     const padding = items.length % 2 === 1 ? bytes.readUInt8(at++) : 0;
@@ -70,7 +70,7 @@ export function itemsOfZipmap(bytes: Buffer): readonly Uint8Array[] {
     items.push(value);
     at = next + padding;
   }
-  if (at + 1 !== bytes.length) throw new BrokenList();
+  if (at + 1 !== bytes.length) throw new MalformedList();
   return items;
 }
 
@@ -91,7 +91,7 @@ function itemsFrom(
   } catch (error) {
     if (!(error instanceof RangeError)) throw error;
   }
-  throw new BrokenList();
+  throw new MalformedList();
 }
 
 function listpackItem(bytes: Buffer, at: number): Item {
@@ -164,7 +164,7 @@ function readListpack(bytes: Buffer, at: number, first: number): Item {
     case 0xf4:
       return integer(bytes.readBigInt64LE(at + 1), at + 9);
     default:
-      throw new BrokenList();
+      throw new MalformedList();
   }
 }
 
@@ -189,12 +189,12 @@ function ziplistItem(bytes: Buffer, start: number): Item {
     default:
       // The values 0 to 12 are part of the encoding byte.
       if (first > 0xf0 && first < 0xfe) return integer((first & 0x0f) - 1, at + 1);
-      throw new BrokenList();
+      throw new MalformedList();
   }
 }
 
 function text(bytes: Buffer, at: number, length: number): Item {
-  if (at + length > bytes.length) throw new BrokenList();
+  if (at + length > bytes.length) throw new MalformedList();
   return { value: bytes.subarray(at, at + length), next: at + length };
 }
 

@@ -9,7 +9,7 @@ import { Crc64 } from './crc64.js';
 import { badFormat, DumpError, DumpReader, INTEGER_BYTES, lengthWidth, readLength } from './dump-strings.js';
 
 /** A parser that yields whenever it needs another chunk. */
-export type Reading<Result = void> = Generator<undefined, Result, undefined>;
+export type Parse<Result = void> = Generator<undefined, Result, undefined>;
 
 const COMPRESSED = 0xc3;
 
@@ -19,7 +19,7 @@ export class RdbInput {
   /** The file offset of the current entry. Earlier bytes may be dropped. */
   entryOffset = 0;
   /** The decompressed length of the longest string in the current or last value, if it is not short. */
-  longestStringBytes = 0;
+  maxStringBytes = 0;
   /** Bytes are only appended, so views of them stay valid. */
   private buffer: Buffer = Buffer.alloc(0);
   /** The file offsets of the buffer's first byte and of the end of its content. */
@@ -44,9 +44,9 @@ export class RdbInput {
       this.spill(valueOffset);
     if (this.end - this.base + chunk.length > this.buffer.length) {
       this.dropBefore(Math.max(this.base, this.entryOffset));
-      const kept = this.end - this.base;
-      const grown = Buffer.allocUnsafe(Math.min(2 * kept, LIMITS.maxRdbEntryBytes) + chunk.length);
-      this.buffer.copy(grown, 0, 0, kept);
+      const bufferedBytes = this.end - this.base;
+      const grown = Buffer.allocUnsafe(Math.min(2 * bufferedBytes, LIMITS.maxRdbEntryBytes) + chunk.length);
+      this.buffer.copy(grown, 0, 0, bufferedBytes);
       this.buffer = grown;
     }
     this.end += chunk.copy(this.buffer, this.end - this.base);
@@ -69,9 +69,9 @@ export class RdbInput {
   }
 
   /** Returns the bytes that `skip` passes. A temporary file stays open until the next value, or until `close`. */
-  *value(skip: (input: RdbInput) => Reading<unknown>): Reading<Buffer | Scratch> {
+  *value(skip: (input: RdbInput) => Parse<unknown>): Parse<Buffer | Scratch> {
     this.close();
-    this.longestStringBytes = 0;
+    this.maxStringBytes = 0;
     this.valueOffset = this.offset;
     yield* skip(this);
     const value = this.file === undefined ? this.since(this.valueOffset) : this.spill(this.valueOffset);
@@ -84,7 +84,7 @@ export class RdbInput {
     this.file = undefined;
   }
 
-  *skip(bytes: number): Reading {
+  *skip(bytes: number): Parse {
     const target = this.offset + bytes;
     if (this.valueOffset === undefined && target - this.entryOffset > LIMITS.maxRdbEntryBytes)
       throw new DumpError(`an entry has more than ${LIMITS.maxRdbEntryBytes} bytes`);
@@ -95,18 +95,18 @@ export class RdbInput {
     this.offset = target;
   }
 
-  *take(bytes: number): Reading<Buffer> {
+  *take(bytes: number): Parse<Buffer> {
     while (this.offset + bytes > this.end) yield;
     this.offset += bytes;
     return this.since(this.offset - bytes);
   }
 
-  *byte(): Reading<number> {
+  *byte(): Parse<number> {
     while (this.offset === this.end) yield;
     return this.buffer.readUInt8(this.offset++ - this.base);
   }
 
-  *length(): Reading<number> {
+  *length(): Parse<number> {
     while (this.offset === this.end) yield;
     const width = lengthWidth(this.peek());
     if (width === Infinity) throw badFormat();
@@ -115,11 +115,11 @@ export class RdbInput {
     return readLength(this.buffer, this.offset - width - this.base).length;
   }
 
-  *skipLengths(count: number): Reading {
+  *skipLengths(count: number): Parse {
     for (let left = count; left > 0; left--) yield* this.length();
   }
 
-  *skipStrings(count: number): Reading {
+  *skipStrings(count: number): Parse {
     for (let left = count; left > 0; left--) {
       while (this.offset === this.end) yield;
       const first = this.peek();
@@ -129,14 +129,14 @@ export class RdbInput {
         if (first === COMPRESSED) this.offset++;
         const storedBytes = yield* this.length();
         const length = first === COMPRESSED ? yield* this.length() : storedBytes;
-        this.longestStringBytes = Math.max(this.longestStringBytes, length);
+        this.maxStringBytes = Math.max(this.maxStringBytes, length);
         yield* this.skip(storedBytes);
       }
     }
   }
 
   /** Reads a string, and returns a copy of it. */
-  *string(): Reading<Buffer> {
+  *string(): Parse<Buffer> {
     const { offset } = this;
     yield* this.skipStrings(1);
     return Buffer.from(new DumpReader(this.since(offset), LIMITS.maxRdbEntryBytes).string());

@@ -1,6 +1,6 @@
 /** Writes the primitives of the RDB format (dump-strings.ts), and measures the work between two pauses. */
 import { ByteWriter } from '../../base/byte-writer.js';
-import { ITEMS_PER_PIECE } from '../../base/paced.js';
+import { ITEMS_PER_SLICE } from '../../base/paced.js';
 
 const BYTES_PER_PIECE = 256 * 1024;
 
@@ -34,7 +34,7 @@ export class RdbWriter extends ByteWriter {
 
   /** Counts items of this total size as processed, and returns whether paced work should yield now. */
   isPauseDue(bytes: number, items = 1): boolean {
-    this.work += bytes / BYTES_PER_PIECE + items / ITEMS_PER_PIECE;
+    this.work += bytes / BYTES_PER_PIECE + items / ITEMS_PER_SLICE;
     if (this.work < 1) return false;
     this.work = 0;
     return true;

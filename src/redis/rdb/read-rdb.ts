@@ -7,17 +7,17 @@
  *
  * A file of any version is read as long as its types and opcodes are known. An unknown one has no length, so it is fatal.
  */
-import { presentLine, toLatin1 } from '../../base/bytes.js';
+import { formatLine, toLatin1 } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
-import { Pace } from '../exec/pacing.js';
+import { TimeSlicer } from '../exec/pacing.js';
 import { Scratch, type ScratchSpace } from '../scratch/scratch.js';
 import { typeOfRedis } from './dump-expiring-hashes.js';
 import { LIBRARY_OPCODE } from './dump-functions.js';
 import { DumpError } from './dump-strings.js';
 import { EncodedValue } from './encoded-value.js';
-import { RdbInput, type Reading } from './rdb-input.js';
+import { RdbInput, type Parse } from './rdb-input.js';
 import { FIELD_EXPIRY_AUX, OBSOLETE_ENCODINGS, OPCODE, TYPE } from './rdb-types.js';
-import { moduleNameIn, REDIS_VALUES, skipModuleItems, VALKEY_VALUES } from './skip-values.js';
+import { moduleNameOf, REDIS_VALUES, skipModuleItems, VALKEY_VALUES } from './skip-values.js';
 
 export const RDB_MAGIC = /^(?:REDIS(\d{4})|VALKEY(\d{3}))/;
 const MAGIC_BYTES = 9;
@@ -79,7 +79,7 @@ export class RdbReader {
    * @throws DcacheError DATA_CORRUPT or CHECKSUM_MISMATCH
    */
   async *read(chunks: AsyncIterator<Buffer>): AsyncGenerator<RdbEntry, void, undefined> {
-    const pace = new Pace();
+    const pace = new TimeSlicer();
     try {
       for (const entry of this.parse()) {
         if (entry !== undefined) {
@@ -93,7 +93,7 @@ export class RdbReader {
         this.input.push(chunk.value);
       }
     } catch (error) {
-      throw explained(error, this.input.entryOffset, this.name);
+      throw withContext(error, this.input.entryOffset, this.name);
     } finally {
       this.input.close();
       this.prefix.fieldExpiry?.close();
@@ -133,7 +133,7 @@ export class RdbReader {
       throw new DcacheError('CHECKSUM_MISMATCH', 'the RDB file is damaged: it does not match its checksum');
   }
 
-  private *readEntry(opcode: number): Reading<RdbEntry | undefined> {
+  private *readEntry(opcode: number): Parse<RdbEntry | undefined> {
     const { input } = this;
     switch (opcode) {
       case OPCODE.selectDatabase:
@@ -180,7 +180,7 @@ export class RdbReader {
     else this.aux.set(name, value);
   }
 
-  private *readModuleAux(): Reading<RdbEntry | undefined> {
+  private *readModuleAux(): Parse<RdbEntry | undefined> {
     const { input } = this;
     let items = 0;
     const data = yield* input.value(function* () {
@@ -188,18 +188,18 @@ export class RdbReader {
       items = yield* skipModuleItems(input);
     });
     if (items === 0) return undefined;
-    const name = Buffer.from(moduleNameIn(data));
+    const name = Buffer.from(moduleNameOf(data));
     return { type: 'metadata', name, description: 'the global data of this module is dropped' };
   }
 
-  private *readSlotImport(): Reading<RdbEntry> {
+  private *readSlotImport(): Parse<RdbEntry> {
     const { input } = this;
     const name = yield* input.string();
     yield* input.skipLengths(2 * (yield* input.length()));
     return { type: 'metadata', name, description: 'this slot import was unfinished, so its keys may be outdated' };
   }
 
-  private *skipKeyMetadata(): Reading {
+  private *skipKeyMetadata(): Parse {
     for (let classes = yield* this.input.length(); classes > 0; classes--) {
       yield* this.input.skip(4);
       yield* skipModuleItems(this.input);
@@ -207,7 +207,7 @@ export class RdbReader {
     }
   }
 
-  private *readKey(type: number): Reading<RdbKey | undefined> {
+  private *readKey(type: number): Parse<RdbKey | undefined> {
     const { input, database } = this;
     const obsolete = OBSOLETE_ENCODINGS.get(type);
     if (obsolete !== undefined) throw this.corrupt(`cannot be loaded, because it has ${obsolete}`);
@@ -230,15 +230,15 @@ export class RdbReader {
   }
 
   private valueOf(type: number, body: Buffer | Scratch, fieldExpiry: Scratch | undefined): RdbKey['value'] {
-    if (type === TYPE.module) return moduleNameIn(body);
+    if (type === TYPE.module) return moduleNameOf(body);
     if (type === TYPE.array) return 'array';
     const { indexesGroups, scratch, name } = this;
-    const { entryOffset, longestStringBytes } = this.input;
-    const explain = (error: unknown): unknown => explained(error, entryOffset, name);
+    const { entryOffset, maxStringBytes } = this.input;
+    const explain = (error: unknown): unknown => withContext(error, entryOffset, name);
     return new EncodedValue({
       type: this.isValkey ? type : typeOfRedis(type),
       body,
-      longestStringBytes,
+      maxStringBytes,
       fieldExpiry,
       indexesGroups,
       scratch,
@@ -248,11 +248,11 @@ export class RdbReader {
 }
 
 function corrupt(problem: string, offset: number, name: Buffer | undefined): DcacheError {
-  const key = name === undefined ? '' : `, in the key ${presentLine(name.subarray(0, 100))}`;
+  const key = name === undefined ? '' : `, in the key ${formatLine(name.subarray(0, 100))}`;
   return new DcacheError('DATA_CORRUPT', `the RDB file ${problem} at byte ${offset}${key}`);
 }
 
-function explained(error: unknown, offset: number, name: Buffer | undefined): unknown {
+function withContext(error: unknown, offset: number, name: Buffer | undefined): unknown {
   return error instanceof DumpError
     ? corrupt(`is damaged (${error.message.replace(/^ERR /, '')})`, offset, name)
     : error;

@@ -9,10 +9,10 @@ import type { Scratch } from '../scratch/scratch.js';
 import { CANDIDATE_HASH_TYPES, EXPIRING_HASH_TYPES } from './dump-expiring-hashes.js';
 import { STREAM_TYPES } from './dump-streams.js';
 import { badFormat, DumpReader, INFINITE_SCORES } from './dump-strings.js';
-import type { RdbInput, Reading } from './rdb-input.js';
+import type { RdbInput, Parse } from './rdb-input.js';
 import { TYPE } from './rdb-types.js';
 
-type Skip = (input: RdbInput) => Reading<unknown>;
+type Skip = (input: RdbInput) => Parse<unknown>;
 
 const string: Skip = (input) => input.skipStrings(1);
 const strings = (each: number): Skip =>
@@ -37,7 +37,7 @@ const repeated = (...parts: readonly Skip[]): Skip =>
     for (let left = yield* input.length(); left > 0; left--) for (const part of parts) yield* part(input);
   };
 /** Skips a tag, and the item that it selects. */
-const tagged = (items: readonly Skip[]): ((input: RdbInput) => Reading<number>) =>
+const tagged = (items: readonly Skip[]): ((input: RdbInput) => Parse<number>) =>
   function* (input) {
     const tag = yield* input.length();
     const item = items[tag];
@@ -52,7 +52,7 @@ const rawId = bytes(16);
 const moduleItem = tagged([nothing, lengths(1), lengths(1), bytes(4), bytes(8), string]);
 const arrayElement = sequence(lengths(1), tagged([string, bytes(8), bytes(8), string]));
 
-function* scoreInText(input: RdbInput): Reading {
+function* textScore(input: RdbInput): Parse {
   const length = yield* input.byte();
   if (!INFINITE_SCORES.has(length)) yield* input.skip(length);
 }
@@ -68,21 +68,21 @@ function stream(type: number): Skip {
   return sequence(strings(2), lengths(3), from(withCounts, lengths(5)), groups, producers);
 }
 
-function* array(input: RdbInput): Reading {
+function* array(input: RdbInput): Parse {
   const count = yield* input.length();
   if ((yield* input.length()) !== 0) yield* input.length();
   for (let left = count; left > 0; left--) yield* arrayElement(input);
 }
 
 /** Returns the number of items. */
-export function* skipModuleItems(input: RdbInput): Reading<number> {
+export function* skipModuleItems(input: RdbInput): Parse<number> {
   let count = 0;
   while ((yield* moduleItem(input)) !== 0) count++;
   return count;
 }
 
 /** Returns the name of a module's type. Its ID has nine characters of base64url and a version of ten bits. */
-export function moduleNameIn(value: Buffer | Scratch): string {
+export function moduleNameOf(value: Buffer | Scratch): string {
   const id = Buffer.alloc(8);
   id.writeBigUInt64BE(new DumpReader(value, 0).longLength());
   return id.toString('base64url').slice(0, 9);
@@ -92,7 +92,7 @@ const COMMON: readonly (readonly [number, Skip])[] = [
   [TYPE.string, string],
   [TYPE.list, strings(1)],
   [TYPE.set, strings(1)],
-  [TYPE.zset, repeated(string, scoreInText)],
+  [TYPE.zset, repeated(string, textScore)],
   [TYPE.hash, strings(2)],
   [TYPE['zset with doubles'], repeated(string, bytes(8))],
   [TYPE.module, sequence(lengths(1), skipModuleItems)],

@@ -8,10 +8,10 @@
  *   field-expiry := aux "dcache-field-expiry" string of (name(string) time(8 bytes))*
  */
 import { fromLatin1 } from '../../base/bytes.js';
-import { LeftOut } from '../../base/left-out.js';
+import { OmissionReport } from '../../base/left-out.js';
 import type { Paced } from '../../base/paced.js';
-import { keyIn, shownName } from '../../core/store/databases.js';
-import { Pace } from '../exec/pacing.js';
+import { keyIn, displayName } from '../../core/store/databases.js';
+import { TimeSlicer } from '../exec/pacing.js';
 import { Crc64 } from './crc64.js';
 import { LIBRARY_OPCODE } from './dump-functions.js';
 import type { BackLengths } from './packed-lists.js';
@@ -41,8 +41,8 @@ export interface Capture {
   readonly keyCount: number;
   /** The sources of the function libraries, in Latin-1. */
   readonly libraries: readonly string[];
-  /** @param leftOut Receives the keys that are skipped. */
-  keys(leftOut?: LeftOut): AsyncIterable<CapturedKey>;
+  /** @param omissions Receives the keys that are skipped. */
+  keys(omissions?: OmissionReport): AsyncIterable<CapturedKey>;
   close(): Promise<void>;
 }
 
@@ -50,7 +50,7 @@ export interface RdbSource extends Capture {
   /** The time of the last cut, in ms since 1970. */
   readonly atMs: number;
   /** Works like `keys`, without a promise for each key. Undefined marks a pause. */
-  batches(leftOut: LeftOut): AsyncIterable<Iterable<CapturedKey | undefined>>;
+  batches(omissions: OmissionReport): AsyncIterable<Iterable<CapturedKey | undefined>>;
 }
 
 const MAGIC: Readonly<Record<RdbFormat, string>> = {
@@ -66,7 +66,7 @@ const CHUNK_BYTES = 128 * 1024;
 export async function* writeRdb(
   capture: RdbSource,
   format: RdbFormat,
-  leftOut = new LeftOut(),
+  omissions = new OmissionReport(),
   onKey: () => unknown = () => undefined,
 ): AsyncGenerator<Uint8Array> {
   const out = new RdbWriter().raw(fromLatin1(MAGIC[format]));
@@ -74,9 +74,9 @@ export async function* writeRdb(
   writeAux(out, 'dcache-moment', fromLatin1(capture.moment));
   for (const code of capture.libraries) out.uint8(LIBRARY_OPCODE).string(fromLatin1(code));
   const checksum = new Crc64();
-  const pace = new Pace();
-  for await (const batch of capture.batches(leftOut)) {
-    for (const _ of writeKeys(out, batch, format, leftOut, onKey)) {
+  const pace = new TimeSlicer();
+  for await (const batch of capture.batches(omissions)) {
+    for (const _ of writeKeys(out, batch, format, omissions, onKey)) {
       if (out.length >= CHUNK_BYTES) {
         checksum.add(out.written());
         yield out.written();
@@ -93,7 +93,7 @@ function* writeKeys(
   out: RdbWriter,
   keys: Iterable<CapturedKey | undefined>,
   format: RdbFormat,
-  leftOut: LeftOut,
+  omissions: OmissionReport,
   onKey: () => unknown,
 ): Paced<void> {
   let selected: number | undefined;
@@ -109,9 +109,9 @@ function* writeKeys(
     const isSmall = value instanceof Uint8Array;
     if (!isSmall && format === 'redis7') {
       if (value.of === 'hash' && value.count === undefined && (yield* writeFieldExpiry(out, value)))
-        leftOut.addTolerated('field-expiry', shown(key), 'only dcache restores its field TTLs (see --rdb-format)');
+        omissions.addTolerated('field-expiry', shown(key), 'only dcache restores its field TTLs (see --rdb-format)');
       if (value.of === 'stream' && value.byName !== undefined && (yield* needsActiveTimes(value.byName)))
-        leftOut.add(
+        omissions.add(
           'metadata',
           shown(key),
           "its consumers' `inactive` time is saved as their `idle` time (see --rdb-format)",
@@ -120,14 +120,18 @@ function* writeKeys(
     if (expiresAtMs !== null) out.uint8(OPCODE.expiryMs).time(expiresAtMs);
     yield* writeValue(out, value, encoding, name);
     if (unportableItems > 0 && encoding.hasShortBackLengths !== true)
-      leftOut.addTolerated('type', shown(key), 'it is saved, but crashes Redis 8.8 and Valkey 9.1 (see --rdb-format)');
+      omissions.addTolerated(
+        'type',
+        shown(key),
+        'it is saved, but crashes Redis 8.8 and Valkey 9.1 (see --rdb-format)',
+      );
     unportableItems = 0;
     onKey();
     if (out.isPauseDue(name.length + (isSmall ? value.length : 0))) yield;
   }
 }
 
-const shown = ({ database, name }: CapturedKey): Uint8Array => shownName(keyIn(database, name));
+const shown = ({ database, name }: CapturedKey): Uint8Array => displayName(keyIn(database, name));
 
 /** Returns whether any field has a TTL. */
 function* writeFieldExpiry(out: RdbWriter, hash: CollectionSource): Paced<boolean> {

@@ -64,7 +64,7 @@ export function* writeValue(out: RdbWriter, value: ValueSource, encoding: Encodi
     if (value.of === 'list') yield* writeList(out.begin(TYPE.list, name), fields);
     else yield* writeStream(out, fields, encoding, name);
   } else {
-    const { count, earliestMs } = yield* survey(out, value);
+    const { count, earliestMs } = yield* scanFields(out, value);
     const type = earliestMs < Infinity ? encoding.expiringHash : TYPE[value.of];
     out.begin(type, name);
     if (type === EXPIRING_HASH_TYPES.redisTable) out.time(earliestMs);
@@ -78,7 +78,7 @@ export function* writeValue(out: RdbWriter, value: ValueSource, encoding: Encodi
   }
 }
 
-function* survey(out: RdbWriter, source: CollectionSource): Paced<{ count: number; earliestMs: number }> {
+function* scanFields(out: RdbWriter, source: CollectionSource): Paced<{ count: number; earliestMs: number }> {
   const { count: known } = source;
   const found = { count: known ?? 0, earliestMs: Infinity };
   if (known !== undefined) return found;

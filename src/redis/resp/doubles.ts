@@ -13,12 +13,12 @@ export function parseDouble(text: string): number | undefined {
   if (sign !== undefined) return (sign === '-' ? -1 : 1) * (digits === undefined ? Infinity : Number(digits));
   if (!DECIMAL.test(text)) return undefined;
   const value = Number(text);
-  const isTooSmall = value === 0 && /^[^e]*[1-9]/i.test(text);
-  return Number.isFinite(value) && !isTooSmall ? value : undefined;
+  const underflows = value === 0 && /^[^e]*[1-9]/i.test(text);
+  return Number.isFinite(value) && !underflows ? value : undefined;
 }
 
 /** Integers below this are written in plain notation. */
-const LARGEST_PLAIN = 2 ** 52;
+const MAX_PLAIN = 2 ** 52;
 /** The most zeros that are written before switching to an exponent. */
 const MAX_ZEROS = 7;
 
@@ -28,7 +28,7 @@ const MAX_ZEROS = 7;
  */
 export function doubleText(value: number): string {
   if (!Number.isFinite(value)) return value < 0 ? '-inf' : 'inf';
-  if (Number.isInteger(value) && Math.abs(value) < LARGEST_PLAIN) return String(value);
+  if (Number.isInteger(value) && Math.abs(value) < MAX_PLAIN) return String(value);
   const [mantissa = '', exponent] = Math.abs(value).toExponential().split('e');
   const digits = mantissa.replace('.', '');
   const power = Number(exponent);
@@ -37,9 +37,9 @@ export function doubleText(value: number): string {
   const zeros = power - digits.length + 1;
   if (zeros >= 0 && power < digits.length + MAX_ZEROS) return sign + digits + '0'.repeat(zeros);
   if (zeros < 0 && (zeros > -MAX_ZEROS || Math.abs(power) < 4)) {
-    const whole = power < 0 ? '0' : digits.slice(0, power + 1);
+    const integerPart = power < 0 ? '0' : digits.slice(0, power + 1);
     const fraction = power < 0 ? '0'.repeat(-power - 1) + digits : digits.slice(power + 1);
-    return `${sign}${whole}.${fraction}`;
+    return `${sign}${integerPart}.${fraction}`;
   }
   return `${sign}${mantissa}e${power < 0 ? '-' : '+'}${Math.abs(power)}`;
 }

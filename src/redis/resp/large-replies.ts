@@ -2,7 +2,7 @@
  * Encodes lists of very many strings directly in wire format, one piece per event-loop iteration. A small object for
  * each of a million strings would take ten times as long and block other clients.
  */
-import { finished, forEachPaced, ITEMS_PER_PIECE, type Paced } from '../../base/paced.js';
+import { finished, forEachPaced, ITEMS_PER_SLICE, type Paced } from '../../base/paced.js';
 import { FieldCursor } from '../../core/store/collections/fields.js';
 import type { PinnedValue } from '../../core/store/requests.js';
 import {
@@ -23,8 +23,8 @@ const AGGREGATES = { names: 'array', members: 'set', values: 'array', both: 'map
 
 /** The size above which processing takes more than about a millisecond. */
 const LARGE_BYTES = 256 * 1024;
-const FIRST_BLOCK_BYTES = 4 * 1024;
-const LARGEST_BLOCK_BYTES = 1024 * 1024;
+const INITIAL_BLOCK_BYTES = 4 * 1024;
+const MAX_BLOCK_BYTES = 1024 * 1024;
 /** The size of a piece: a few milliseconds of work, even before the code is JIT-compiled. */
 const STRINGS_PER_PIECE = 10_000;
 const COPIED_BYTES_PER_PIECE = 4 * 1024 * 1024;
@@ -43,7 +43,7 @@ export class StringList {
     const max = string.length + MAX_FRAMING_BYTES;
     if (this.at + max > this.block.length) {
       this.parts.push(this.block.subarray(0, this.at));
-      const next = Math.min(Math.max(FIRST_BLOCK_BYTES, 4 * this.block.length), LARGEST_BLOCK_BYTES);
+      const next = Math.min(Math.max(INITIAL_BLOCK_BYTES, 4 * this.block.length), MAX_BLOCK_BYTES);
       this.block = Buffer.allocUnsafeSlow(Math.max(next, max));
       this.at = 0;
     }
@@ -60,24 +60,24 @@ export class StringList {
  * @param fields The fields of a hash, in the encoding of fields.ts.
  * @param toReply Builds the same reply without pausing.
  */
-export function repliedFields(
+export function fieldsReply(
   fields: Uint8Array | PinnedValue,
   part: FieldPart,
   toReply: (fields: Uint8Array) => Reply,
 ): Reply {
-  const isInOne = fields instanceof Uint8Array;
-  if (isInOne && fields.length < LARGE_BYTES) return toReply(fields);
+  const isContiguous = fields instanceof Uint8Array;
+  if (isContiguous && fields.length < LARGE_BYTES) return toReply(fields);
   return {
     type: 'large',
     listing: {
       of: AGGREGATES[part],
       *strings(): Paced<Iterable<Uint8Array, void, undefined>> {
-        return stringsIn(isInOne ? fields : yield* joined(fields), part);
+        return decodeStrings(isContiguous ? fields : yield* joined(fields), part);
       },
     },
-    whole: () => toReply(isInOne ? fields : finished(joined(fields))),
+    whole: () => toReply(isContiguous ? fields : finished(joined(fields))),
     inPieces: function* () {
-      return yield* partOf(isInOne ? fields : yield* joined(fields), part);
+      return yield* partOf(isContiguous ? fields : yield* joined(fields), part);
     },
   };
 }
@@ -102,7 +102,7 @@ export function* joined(value: PinnedValue): Paced<Uint8Array> {
   return whole;
 }
 
-function* stringsIn(fields: Uint8Array, part: FieldPart): Generator<Uint8Array, void, undefined> {
+function* decodeStrings(fields: Uint8Array, part: FieldPart): Generator<Uint8Array, void, undefined> {
   for (const cursor = new FieldCursor(fields); cursor.next();) {
     if (part !== 'values') yield cursor.name;
     if (part === 'values' || part === 'both') yield cursor.value;
@@ -134,24 +134,24 @@ function* partOf(fields: Uint8Array, part: FieldPart): Pieces {
 }
 
 export function isLongList(reply: Reply): boolean {
-  return isList(reply) && reply.length > ITEMS_PER_PIECE;
+  return isList(reply) && reply.length > ITEMS_PER_SLICE;
 }
 
 /** Encodes a list of very many items in wire format. Any other reply is returned unchanged. */
-export function* writtenInPieces(reply: Reply, protocol: Protocol): Paced<Reply> {
+export function* encodeReplyPaced(reply: Reply, protocol: Protocol): Paced<Reply> {
   const isOther = typeof reply !== 'object' || reply === null || reply instanceof Uint8Array;
   if (isOther) return reply;
-  if (isList(reply)) return isLongList(reply) ? yield* itemsBehind(`*${reply.length}`, reply, protocol) : reply;
-  if (reply.type === 'set' && reply.items.length > ITEMS_PER_PIECE) {
-    return yield* itemsBehind(`${protocol === 3 ? '~' : '*'}${reply.items.length}`, reply.items, protocol);
+  if (isList(reply)) return isLongList(reply) ? yield* encodeItemsPaced(`*${reply.length}`, reply, protocol) : reply;
+  if (reply.type === 'set' && reply.items.length > ITEMS_PER_SLICE) {
+    return yield* encodeItemsPaced(`${protocol === 3 ? '~' : '*'}${reply.items.length}`, reply.items, protocol);
   }
-  if (reply.type !== 'pairs' || reply.entries.length <= ITEMS_PER_PIECE) return reply;
+  if (reply.type !== 'pairs' || reply.entries.length <= ITEMS_PER_SLICE) return reply;
   const { entries } = reply;
-  return yield* itemsBehind(`*${(protocol === 3 ? 1 : 2) * entries.length}`, entries, protocol, protocol === 2);
+  return yield* encodeItemsPaced(`*${(protocol === 3 ? 1 : 2) * entries.length}`, entries, protocol, protocol === 2);
 }
 
 /** @param isFlat Whether each nested list is replaced by its items. */
-function* itemsBehind(head: string, items: readonly Reply[], protocol: Protocol, isFlat = false): Paced<Reply> {
+function* encodeItemsPaced(head: string, items: readonly Reply[], protocol: Protocol, isFlat = false): Paced<Reply> {
   const output = new ReplyBuffer();
   output.text(`${head}\r\n`);
   yield* forEachPaced(items, (item) =>

@@ -1,14 +1,14 @@
 /** Encodes replies of any size into one array, with a pause after every few milliseconds of work. */
 import { ByteWriter } from '../../base/byte-writer.js';
-import { ITEMS_PER_PIECE, type Paced } from '../../base/paced.js';
+import { ITEMS_PER_SLICE, type Paced } from '../../base/paced.js';
 import { joined } from './large-replies.js';
-import { isLarge, isList, type Protocol, type Reply, writtenReply } from './replies.js';
+import { isLarge, isList, type Protocol, type Reply, toEncodedReply } from './replies.js';
 
 /** Shorter strings are collected in blocks of about this size, and longer ones are copied only by `join`. */
 const BLOCK_BYTES = 64 * 1024;
 /** Copying this many bytes counts as one item. */
 const ITEM_BYTES = 256;
-const TEXT_PIECE_BYTES = ITEMS_PER_PIECE * ITEM_BYTES;
+const TEXT_PIECE_BYTES = ITEMS_PER_SLICE * ITEM_BYTES;
 
 export class PacedOutput {
   private readonly checkSize: (bytes: number) => void;
@@ -46,14 +46,14 @@ export class PacedOutput {
     this.checkSize(this.length + text.length);
     for (let at = 0; at < text.length; at += TEXT_PIECE_BYTES) {
       this.text(text.slice(at, at + TEXT_PIECE_BYTES));
-      if (text.length > ITEMS_PER_PIECE) yield;
+      if (text.length > ITEMS_PER_SLICE) yield;
     }
   }
 
   /** Writes a reply, preceded by its length as a varint. */
   *lengthAndReply(reply: Reply, protocol: Protocol): Paced<void> {
     if (isSimple(reply)) {
-      const bytes = writtenReply(reply, protocol);
+      const bytes = toEncodedReply(reply, protocol);
       this.varint(bytes.length);
       this.bytes(bytes);
     } else {
@@ -76,7 +76,7 @@ export class PacedOutput {
 
   /** Returns whether the caller must pause now. */
   takePause(): boolean {
-    if (this.items < ITEMS_PER_PIECE) return false;
+    if (this.items < ITEMS_PER_SLICE) return false;
     this.items = 0;
     return true;
   }
@@ -100,7 +100,7 @@ export class PacedOutput {
       this.bytes(reply);
       return this.text('\r\n');
     }
-    if (typeof reply !== 'object' || reply === null) return this.bytes(writtenReply(reply, protocol));
+    if (typeof reply !== 'object' || reply === null) return this.bytes(toEncodedReply(reply, protocol));
     switch (reply.type) {
       case 'set':
         return yield* this.list(`${protocol === 3 ? '~' : '*'}${reply.items.length}\r\n`, reply.items, protocol);
@@ -114,21 +114,21 @@ export class PacedOutput {
         return;
       }
       case 'bulks':
-        this.bytes(writtenReply({ ...reply, parts: [] }, protocol));
+        this.bytes(toEncodedReply({ ...reply, parts: [] }, protocol));
         return reply.parts.forEach((part) => this.bytes(part));
       case 'packed':
         return yield* this.composite(reply.strings.toViews(), protocol);
       case 'written':
         return this.bytes(reply.bytes);
       default:
-        return this.bytes(writtenReply(reply, protocol));
+        return this.bytes(toEncodedReply(reply, protocol));
     }
   }
 
   private *list(header: string, items: readonly Reply[], protocol: Protocol): Paced<void> {
     if (header !== '') this.text(header);
     for (const item of items) {
-      if (isSimple(item)) this.bytes(writtenReply(item, protocol));
+      if (isSimple(item)) this.bytes(toEncodedReply(item, protocol));
       else yield* this.composite(item, protocol);
       if (this.takePause()) yield;
     }

@@ -83,17 +83,17 @@ export function isError(reply: Reply): boolean {
 }
 
 /** Returns the upper-case word with which an error begins. */
-export function errorWord(reply: Reply): string {
+export function errorPrefix(reply: Reply): string {
   if (typeof reply !== 'object' || reply === null || !('type' in reply)) return '';
-  const text = reply.type === 'error' ? reply.text : reply.type === 'written' ? beginningOf(reply.bytes) : '';
+  const text = reply.type === 'error' ? reply.text : reply.type === 'written' ? errorTextStart(reply.bytes) : '';
   return /^[A-Z][\w-]*/.exec(text)?.[0] ?? 'ERR';
 }
 
-const LONGEST_WORD = 64;
+const MAX_PREFIX_BYTES = 64;
 
 /** Returns the start of an encoded error, after its type byte. */
-function beginningOf(bytes: Uint8Array): string {
-  return Buffer.from(bytes.subarray(1, 1 + LONGEST_WORD)).toString('latin1');
+function errorTextStart(bytes: Uint8Array): string {
+  return Buffer.from(bytes.subarray(1, 1 + MAX_PREFIX_BYTES)).toString('latin1');
 }
 
 export function isLarge(reply: Reply): reply is Extract<Reply, { readonly type: 'large' }> {
@@ -260,18 +260,18 @@ class BlockSink implements ReplySink {
   }
 
   private moveTo(blockBytes: number): void {
-    const begun = this.block.subarray(this.from, this.at);
+    const partial = this.block.subarray(this.from, this.at);
     this.block = new Uint8Array(blockBytes);
     this.words = new DataView(this.block.buffer);
-    this.block.set(begun);
-    [this.from, this.at] = [0, begun.length];
+    this.block.set(partial);
+    [this.from, this.at] = [0, partial.length];
   }
 }
 
 const SINK = new BlockSink();
 
 /** Returns the encoded reply. It copies pinned values, and does not release them. */
-export function writtenReply(reply: Reply, protocol: Protocol): Uint8Array {
+export function toEncodedReply(reply: Reply, protocol: Protocol): Uint8Array {
   // A large reply is built first, because that may encode other replies.
   const whole = isLarge(reply) ? reply.whole() : reply;
   SINK.begin();
@@ -279,7 +279,7 @@ export function writtenReply(reply: Reply, protocol: Protocol): Uint8Array {
   return SINK.take();
 }
 
-export function isWritten(reply: Reply): reply is Extract<Reply, { readonly type: 'written' }> {
+export function isEncoded(reply: Reply): reply is Extract<Reply, { readonly type: 'written' }> {
   return typeof reply === 'object' && reply !== null && 'type' in reply && reply.type === 'written';
 }
 

@@ -28,7 +28,7 @@ const BULK = 0x24; // $
 /** Redis's limits for an inline command, a length field, and a bulk string that is read at all. */
 const MAX_LINE_BYTES = 64 * 1024;
 const MAX_LENGTH_DIGITS = 32;
-const MAX_ANNOUNCED_BYTES = 512 * 1024 * 1024;
+const MAX_BULK_BYTES = 512 * 1024 * 1024;
 /**
  * This much of a large argument must arrive before memory is reserved for the rest. The reservation is not resident
  * until it is written to.
@@ -61,7 +61,7 @@ export class RequestParser {
    * The argument buffer into which pieces are copied as they arrive. Copying a large argument all at the end would be
    * slow.
    */
-  private whole: Buffer | undefined;
+  private assembled: Buffer | undefined;
 
   private readonly isLog: boolean;
 
@@ -91,16 +91,16 @@ export class RequestParser {
   /** The bytes held for an incomplete request. */
   get heldBytes(): number {
     const unread = this.chunk.length - this.at;
-    return this.isExcessive ? unread : unread + this.pieceBytes + this.bytes + this.args.length * ARGUMENT_BYTES;
+    return this.isOversized ? unread : unread + this.pieceBytes + this.bytes + this.args.length * ARGUMENT_BYTES;
   }
 
   /** The bytes of the current argument that have not arrived, and will be held. */
   get missingBytes(): number {
-    return this.isExcessive ? 0 : Math.max(0, this.length - this.pieceBytes);
+    return this.isOversized ? 0 : Math.max(0, this.length - this.pieceBytes);
   }
 
   /** The number of arguments held for an incomplete request. */
-  get heldWords(): number {
+  get bufferedArgs(): number {
     return this.args.length;
   }
 
@@ -119,7 +119,7 @@ export class RequestParser {
         if (name !== undefined) return { name: nameOf(name).text, args: words, excessBytes: 0 };
         continue;
       }
-      const count = this.readLength('multibulk', this.isLog ? MAX_ANNOUNCED_BYTES : LIMITS.maxRedisArguments);
+      const count = this.readLength('multibulk', this.isLog ? MAX_BULK_BYTES : LIMITS.maxRedisArguments);
       if (count === undefined) return undefined;
       if (count <= 0) continue;
       this.missing = count;
@@ -132,13 +132,13 @@ export class RequestParser {
       this.missing--;
     }
     const { args, name } = this;
-    const excessBytes = this.isExcessive ? this.bytes : 0;
+    const excessBytes = this.isOversized ? this.bytes : 0;
     this.args = [];
     this.bytes = 0;
     return { name, args, excessBytes };
   }
 
-  private get isExcessive(): boolean {
+  private get isOversized(): boolean {
     return this.bytes + Math.max(0, this.length) > LIMITS.maxRedisRequestBytes && !this.isLog;
   }
 
@@ -149,24 +149,24 @@ export class RequestParser {
       if (this.chunk[this.at] !== BULK) {
         throw new ProtocolError(`expected '$', got '${String.fromCharCode(this.chunk[this.at] ?? 0)}'`);
       }
-      const length = this.readLength('bulk', MAX_ANNOUNCED_BYTES);
+      const length = this.readLength('bulk', MAX_BULK_BYTES);
       if (length === undefined) return false;
       if (length < 0) throw new ProtocolError('invalid bulk length');
       this.length = length;
-      if (this.isExcessive) this.args = this.args.slice(0, 1).map((name) => Buffer.from(name.subarray(0, NAME_BYTES)));
+      if (this.isOversized) this.args = this.args.slice(0, 1).map((name) => Buffer.from(name.subarray(0, NAME_BYTES)));
     }
     const { length, chunk, at } = this;
     const end = at + length - this.pieceBytes;
-    if (end + 2 > chunk.length) return this.keepPiece(end);
+    if (end + 2 > chunk.length) return this.bufferPartial(end);
     if (chunk[end] !== CR || chunk[end + 1] !== LF) throw new ProtocolError('a bulk string is not ended by CRLF');
-    if (!this.isExcessive)
+    if (!this.isOversized)
       this.args.push(this.args.length === 0 ? this.readName(at, end) : this.join(chunk.subarray(at, end)));
     this.bytes += length;
     this.length = -1;
     if (this.pieceBytes > 0) {
       this.pieces = [];
       this.pieceBytes = 0;
-      this.whole = undefined;
+      this.assembled = undefined;
     }
     this.at = end + 2;
     return true;
@@ -184,32 +184,32 @@ export class RequestParser {
    * Sets the received part of an argument aside, so that it is not copied again on every read. The line terminator is
    * left for the next call.
    */
-  private keepPiece(end: number): false {
+  private bufferPartial(end: number): false {
     const { chunk, at } = this;
     const piece = chunk.subarray(at, Math.min(end, chunk.length));
     if (piece.length === 0) return false;
     this.at += piece.length;
-    if (!this.isExcessive) this.keep(piece);
+    if (!this.isOversized) this.keep(piece);
     this.pieceBytes += piece.length;
     return false;
   }
 
   private keep(piece: Buffer): void {
-    if (this.whole !== undefined) {
-      piece.copy(this.whole, this.pieceBytes);
+    if (this.assembled !== undefined) {
+      piece.copy(this.assembled, this.pieceBytes);
       return;
     }
     this.pieces.push(piece);
     if (this.pieceBytes < PREALLOCATION_BYTES) return;
-    this.whole = Buffer.alloc(this.length);
+    this.assembled = Buffer.alloc(this.length);
     let at = 0;
-    for (const kept of this.pieces.splice(0)) at += kept.copy(this.whole, at);
+    for (const kept of this.pieces.splice(0)) at += kept.copy(this.assembled, at);
   }
 
   private join(last: Buffer): Buffer {
-    if (this.whole !== undefined) {
-      last.copy(this.whole, this.pieceBytes);
-      return this.whole;
+    if (this.assembled !== undefined) {
+      last.copy(this.assembled, this.pieceBytes);
+      return this.assembled;
     }
     return this.pieces.length === 0 ? last : Buffer.concat([...this.pieces, last], this.length);
   }
@@ -247,7 +247,7 @@ export class RequestParser {
       if (line.length === 0 || line[0] === ANNOTATION) return [];
       throw new ProtocolError("expected '*'");
     }
-    const words = splitWords(line);
+    const words = splitInlineArgs(line);
     if (words === undefined) throw new ProtocolError('unbalanced quotes in request');
     if (HTTP_WORDS.has(words[0]?.toString('latin1').toLowerCase() ?? '')) {
       throw new ProtocolError('this is HTTP, not the Redis protocol');
@@ -265,7 +265,7 @@ interface CommandName {
 
 const MAX_NAMES = 8;
 /** A length greater than that of any command name. */
-const LONGEST_BYTES = 32;
+const MAX_NAME_BYTES = 32;
 
 /**
  * Caches the command names that a connection has sent recently. Matching their bytes costs less than decoding them each
@@ -279,7 +279,7 @@ class RecentNames {
   read(chunk: Buffer, from: number, end: number): CommandName {
     for (const name of this.names) if (isAt(chunk, from, end, name.bytes)) return name;
     const sent = chunk.subarray(from, end);
-    if (sent.length > LONGEST_BYTES) return nameOf(sent);
+    if (sent.length > MAX_NAME_BYTES) return nameOf(sent);
     const name = nameOf(Buffer.from(sent));
     this.names[this.oldest] = name;
     this.oldest = (this.oldest + 1) % MAX_NAMES;
@@ -314,7 +314,7 @@ const ESCAPES = new Map([
 ]);
 
 /** Splits an inline command. Returns undefined if a quotation is unterminated or not followed by a space. */
-export function splitWords(line: Buffer): Buffer[] | undefined {
+export function splitInlineArgs(line: Buffer): Buffer[] | undefined {
   const words: Buffer[] = [];
   let at = 0;
   for (;;) {
@@ -328,7 +328,7 @@ export function splitWords(line: Buffer): Buffer[] | undefined {
         at++;
         continue;
       }
-      const end = readQuotation(line, at, word);
+      const end = readQuoted(line, at, word);
       if (end === undefined || (end < line.length && !isSpace(line[end]))) return undefined;
       at = end;
     }
@@ -337,7 +337,7 @@ export function splitWords(line: Buffer): Buffer[] | undefined {
 }
 
 /** Appends the quoted text that starts at `from` to `word`, and returns the offset after the closing quote. */
-function readQuotation(line: Buffer, from: number, word: number[]): number | undefined {
+function readQuoted(line: Buffer, from: number, word: number[]): number | undefined {
   const quote = line[from];
   for (let at = from + 1; at < line.length; at++) {
     const byte = line[at] ?? 0;

@@ -4,11 +4,11 @@
  *
  *   run := block*      block := size(4 bytes) (length(4 bytes) item)*
  */
-import { ITEMS_PER_PIECE, type Paced, sortPaced } from '../../base/paced.js';
+import { ITEMS_PER_SLICE, type Paced, sortPaced } from '../../base/paced.js';
 import { Scratch, type ScratchSpace } from './scratch.js';
 
 /** The merge holds one block of each run, which is this fraction of the data. */
-const BLOCK_SHARE = 1 / 512;
+const BLOCK_FRACTION = 1 / 512;
 const MIN_BLOCK_BYTES = 1024;
 /** The memory of a string, of the parts that it was joined from and of its array slots, apart from the characters. */
 const ITEM_OVERHEAD_BYTES = 160;
@@ -36,7 +36,7 @@ export class ExternalSort {
   /** Returns whether the caller must now run `pause`. */
   add(item: string): boolean {
     this.heldBytes += item.length + ITEM_OVERHEAD_BYTES;
-    return this.items.push(item) % ITEMS_PER_PIECE === 0 || this.heldBytes > this.space.memoryBytes;
+    return this.items.push(item) % ITEMS_PER_SLICE === 0 || this.heldBytes > this.space.memoryBytes;
   }
 
   /** Pauses, and writes a run if memory is full. */
@@ -46,7 +46,7 @@ export class ExternalSort {
     const file = (this.file ??= new Scratch({ ...this.space, memoryBytes: 0 }));
     const items = yield* this.takeSorted();
     const from = file.length;
-    const blockBytes = Math.max(MIN_BLOCK_BYTES, BLOCK_SHARE * this.space.memoryBytes);
+    const blockBytes = Math.max(MIN_BLOCK_BYTES, BLOCK_FRACTION * this.space.memoryBytes);
     for (let at = 0; at < items.length; yield) at = writeBlock(file, items, at, blockBytes);
     this.runs.push([from, file.length]);
   }

@@ -15,14 +15,14 @@ import type { TransactionOverlay } from '../../core/store/overlay/transaction-ov
 import { CommandError } from '../exec/definition/command.js';
 import { type KeyList, type ScriptScope, textOf } from './program.js';
 
-export type WantedList = Omit<KeyList, 'names'>;
+export type KeyListRequest = Omit<KeyList, 'names'>;
 
 /** The maximum number of patterns per run, since every key in the database is matched against all of them. */
-const MAX_WANTED = 256;
+const MAX_PATTERNS = 256;
 /** The prefix of a request for key lists. To a node that does not know it, it is an ordinary error. */
-const WANTED = '-ERR the script has to come with lists of keys:';
+const REQUEST_PREFIX = '-ERR the script has to come with lists of keys:';
 
-const titleOf = ({ database, pattern }: WantedList): string => `${database}:${toHex(pattern)}`;
+const listIdOf = ({ database, pattern }: KeyListRequest): string => `${database}:${toHex(pattern)}`;
 
 /** The key lists of one run of a script. */
 export class KeyLists {
@@ -34,22 +34,22 @@ export class KeyLists {
   constructor(scope: ScriptScope, draft: TransactionOverlay) {
     this.scope = scope;
     this.draft = draft;
-    this.lists = new Map(scope.lists?.map((list) => [titleOf(list), list]));
+    this.lists = new Map(scope.lists?.map((list) => [listIdOf(list), list]));
   }
 
   /** The result that replaces the script's reply, or undefined if the script got every list that it requested. */
   get encodedReply(): Uint8Array | undefined {
-    return this.wanted.size === 0 ? undefined : fromLatin1(`${WANTED} ${[...this.wanted].join(' ')}\r\n`);
+    return this.wanted.size === 0 ? undefined : fromLatin1(`${REQUEST_PREFIX} ${[...this.wanted].join(' ')}\r\n`);
   }
 
   /**
    * Returns the listed keys, corrected by what the overlay knows.
    * @param onWork Called with the number of names examined.
    */
-  *find(asked: WantedList, onWork: (names: number) => void): Paced<readonly Uint8Array[]> {
-    const list = this.lists.get(titleOf(asked));
+  *find(request: KeyListRequest, onWork: (names: number) => void): Paced<readonly Uint8Array[]> {
+    const list = this.lists.get(listIdOf(request));
     if (list === undefined) {
-      if (this.wanted.size < MAX_WANTED) this.wanted.add(titleOf(asked));
+      if (this.wanted.size < MAX_PATTERNS) this.wanted.add(listIdOf(request));
       return [];
     }
     onWork(list.names.length + this.draft.keyCount);
@@ -67,25 +67,28 @@ export class KeyLists {
 }
 
 /** Returns the lists that a script requested, or undefined if `encodedReply` is its real reply. */
-export function wantedLists(encodedReply: Uint8Array): readonly WantedList[] | undefined {
-  if (encodedReply[0] !== WANTED.charCodeAt(0) || textOf(encodedReply.subarray(0, WANTED.length)) !== WANTED)
+export function requestedLists(encodedReply: Uint8Array): readonly KeyListRequest[] | undefined {
+  if (
+    encodedReply[0] !== REQUEST_PREFIX.charCodeAt(0) ||
+    textOf(encodedReply.subarray(0, REQUEST_PREFIX.length)) !== REQUEST_PREFIX
+  )
     return undefined;
-  const titles = textOf(encodedReply.subarray(WANTED.length)).matchAll(/ (\d|1[0-5]):([\da-f]*)/g);
-  return Array.from(titles, ([, database, hex = '']) => ({
+  const listIds = textOf(encodedReply.subarray(REQUEST_PREFIX.length)).matchAll(/ (\d|1[0-5]):([\da-f]*)/g);
+  return Array.from(listIds, ([, database, hex = '']) => ({
     database: Number(database),
     pattern: Buffer.from(hex, 'hex'),
-  })).slice(0, MAX_WANTED);
+  })).slice(0, MAX_PATTERNS);
 }
 
 /**
  * Returns the existing lists plus the wanted ones, with one pass through each database.
- * @param namesIn Yields the key names that the client may see.
+ * @param scanNames Yields the key names that the client may see.
  * @throws CommandError if the lists are too large.
  */
-export async function makeLists(
+export async function buildLists(
   before: readonly KeyList[],
-  wanted: readonly WantedList[],
-  namesIn: (database: number, prefix: Uint8Array) => AsyncIterable<Uint8Array>,
+  wanted: readonly KeyListRequest[],
+  scanNames: (database: number, prefix: Uint8Array) => AsyncIterable<Uint8Array>,
   { stagedBatches }: Features,
 ): Promise<readonly KeyList[]> {
   const lists = wanted.map((list) => ({ ...list, names: new Array<Uint8Array>() }));
@@ -94,8 +97,8 @@ export async function makeLists(
   let bytes = before.reduce((all, { names }) => names.reduce((sum, { length }) => sum + length, all), count);
   for (const database of new Set(lists.map((list) => list.database))) {
     const own = lists.filter((list) => list.database === database);
-    const prefix = own.map(({ pattern }) => literalPrefix(pattern)).reduce(commonBeginning);
-    for await (const name of namesIn(database, prefix)) {
+    const prefix = own.map(({ pattern }) => literalPrefix(pattern)).reduce(commonPrefix);
+    for await (const name of scanNames(database, prefix)) {
       for (const { pattern, names } of own) {
         if (!matchesGlob(pattern, name)) continue;
         names.push(name);
@@ -113,7 +116,7 @@ export async function makeLists(
   return [...before, ...lists];
 }
 
-function commonBeginning(a: Uint8Array, b: Uint8Array): Uint8Array {
+function commonPrefix(a: Uint8Array, b: Uint8Array): Uint8Array {
   const end = a.findIndex((byte, i) => b[i] !== byte);
   return end < 0 ? a : a.subarray(0, end);
 }

@@ -5,16 +5,16 @@
 import { LIMITS } from '../../base/limits.js';
 import type { ReadKey, RemoteKeys } from '../../core/store/overlay/overlay-key.js';
 import type { Script } from '../../core/store/requests.js';
-import { type BuiltKeys, KeyNeeded, type ScriptAnswer, type ScriptEngine } from '../../core/store/scripts.js';
+import { type BuiltKeys, KeyNeeded, type ScriptReply, type ScriptEngine } from '../../core/store/scripts.js';
 import { inSharedSlices } from '../exec/pacing.js';
-import { isTooMuch } from './program.js';
+import { isTooLargeResult } from './program.js';
 
 /** The script's answer, or the first key that it has used. */
-export type KeylessOutcome = ScriptAnswer | Uint8Array;
+export type KeylessOutcome = ScriptReply | Uint8Array;
 
 const READ_NOTHING: ReadKey = () => ({ type: 'get', value: null, version: 0 });
 
-const NONE_HERE: BuiltKeys = (key) => {
+const NONE_LOCAL: BuiltKeys = (key) => {
   throw new KeyNeeded(key);
 };
 
@@ -29,10 +29,10 @@ const NO_KEYS: RemoteKeys = {
 /** Runs the script in one step. Returns undefined if it needs `runKeylessSliced`. */
 export function tryRunKeyless(engine: ScriptEngine, script: Script, maySlice: boolean): KeylessOutcome | undefined {
   if (maySlice && script.program.length > LIMITS.maxTransactionBytes) return undefined;
-  engine.begin(READ_NOTHING, Date.now(), NONE_HERE);
+  engine.begin(READ_NOTHING, Date.now(), NONE_LOCAL);
   try {
     const answer = engine.run(script, []);
-    return maySlice && isTooMuch(answer.encodedReply) ? undefined : answer;
+    return maySlice && isTooLargeResult(answer.encodedReply) ? undefined : answer;
   } catch (error) {
     return keyOf(error);
   }
@@ -40,9 +40,9 @@ export function tryRunKeyless(engine: ScriptEngine, script: Script, maySlice: bo
 
 export function runKeylessSliced(engine: ScriptEngine, script: Script): Promise<KeylessOutcome> {
   const program = engine.openStaged(script, []);
-  return inSharedSlices(program.run(READ_NOTHING, Date.now(), NO_KEYS, NONE_HERE))
+  return inSharedSlices(program.run(READ_NOTHING, Date.now(), NO_KEYS, NONE_LOCAL))
     .catch(keyOf)
-    .finally(() => program.end());
+    .finally(() => program.finishCommand());
 }
 
 function keyOf(error: unknown): Uint8Array {

@@ -8,11 +8,11 @@ export async function killScripts({ node, authContext }: RedisClient, kind: Scri
   // In an older cluster, scripts are stopped too early to be killed.
   if (node.service.features.stagedBatches) {
     // The scripts may be those of any user.
-    authContext.may('write');
+    authContext.requireRole('write');
     if ((authContext.user?.prefixes.length ?? 0) > 0)
       throw new CommandError('NOPERM a user that is restricted to key prefixes may not kill scripts');
-    const isKilledHere = node.scripts.engine.kill(kind);
-    if ((await node.scripts.killElsewhere(kind)) || isKilledHere) return OK;
+    const isKilledLocally = node.scripts.engine.kill(kind);
+    if ((await node.scripts.killRemote(kind)) || isKilledLocally) return OK;
   }
   throw new CommandError('NOTBUSY No scripts in execution right now.');
 }

@@ -1,15 +1,15 @@
 /** Encodes the result of a script in both protocol versions, by Redis's rules. */
 import { LIMITS } from '../../base/limits.js';
 import { integerOf } from '../lua/format.js';
-import { general } from '../lua/number-text.js';
+import { formatGeneral } from '../lua/number-text.js';
 import { LuaTable, type Value } from '../lua/values.js';
 import type { Protocol } from '../resp/replies.js';
 
 /** Signals that a script's result exceeds the size limit. */
-export class AnswerTooLong extends Error {}
+export class ReplyTooLarge extends Error {}
 
 /** The nesting limit, which stops a table that contains itself. */
-const MAX_LEVELS = 100;
+const MAX_DEPTH = 100;
 /** The minimum encoded size of a value. */
 const MIN_BYTES = 4;
 const DOUBLE_DIGITS = 17;
@@ -17,15 +17,15 @@ const PIECE_BYTES = 16 * 1024;
 
 /**
  * Encodes a script's return value for the client.
- * @param own The protocol version that the script has chosen. From 3 on, true and false are distinct types.
+ * @param scriptProtocol The protocol version that the script has chosen. From 3 on, true and false are distinct types.
  * @param maxBytes The limit on the size of its strings, plus a few bytes per value.
  * @throws AnswerTooLong if the result exceeds the limit.
  */
-export function luaReply(value: Value, client: Protocol, own: Protocol, maxBytes: number): Uint8Array {
-  const encoder = new LuaReplyEncoder(value, client, own, Math.min(maxBytes, LIMITS.maxValueBytes));
+export function luaReply(value: Value, client: Protocol, scriptProtocol: Protocol, maxBytes: number): Uint8Array {
+  const encoder = new LuaReplyEncoder(value, client, scriptProtocol, Math.min(maxBytes, LIMITS.maxValueBytes));
   let text = '';
   while (!encoder.isDone) text += encoder.next();
-  if (text.length > LIMITS.maxValueBytes) throw new AnswerTooLong();
+  if (text.length > LIMITS.maxValueBytes) throw new ReplyTooLarge();
   return Buffer.from(text, 'latin1');
 }
 
@@ -39,15 +39,15 @@ interface Aggregate {
 /** Works like `luaReply`, a piece at a time. */
 export class LuaReplyEncoder {
   private readonly client: Protocol;
-  private readonly own: Protocol;
+  private readonly scriptProtocol: Protocol;
   private readonly open: Aggregate[];
   private bytesLeft: number;
   /** A long string is a piece of its own, because a concatenation would be copied in one step. */
   private pending: string[] = [];
 
-  constructor(value: Value, client: Protocol, own: Protocol, maxBytes: number) {
+  constructor(value: Value, client: Protocol, scriptProtocol: Protocol, maxBytes: number) {
     this.client = client;
-    this.own = own;
+    this.scriptProtocol = scriptProtocol;
     this.open = [{ header: '', items: [value], at: 0 }];
     this.bytesLeft = maxBytes;
   }
@@ -68,12 +68,13 @@ export class LuaReplyEncoder {
       const item = top.items[top.at++];
       // Tables that share subtables can be exponentially larger when they are encoded.
       this.bytesLeft -= typeof item === 'string' ? item.length + MIN_BYTES : MIN_BYTES;
-      if (this.bytesLeft < 0) throw new AnswerTooLong();
+      if (this.bytesLeft < 0) throw new ReplyTooLarge();
       if (typeof item === 'string' && item.length >= PIECE_BYTES) {
         this.pending = ['\r\n', item];
         return `${text}$${item.length}\r\n`;
       }
-      const encoded = typeof item === 'string' ? bulk(item) : encode(item, this.client, this.own, open.length - 1);
+      const encoded =
+        typeof item === 'string' ? bulk(item) : encode(item, this.client, this.scriptProtocol, open.length - 1);
       text += typeof encoded === 'string' ? encoded : encoded.header;
       if (typeof encoded !== 'string') open.push(encoded);
     }
@@ -81,22 +82,27 @@ export class LuaReplyEncoder {
   }
 }
 
-function encode(value: Exclude<Value, string>, client: Protocol, own: Protocol, level: number): string | Aggregate {
+function encode(
+  value: Exclude<Value, string>,
+  client: Protocol,
+  scriptProtocol: Protocol,
+  level: number,
+): string | Aggregate {
   const none = client === 3 ? '_\r\n' : '$-1\r\n';
   if (typeof value === 'number') return `:${integerOf(value)}\r\n`;
   if (typeof value === 'boolean') {
-    if (own === 2) return value ? ':1\r\n' : none;
+    if (scriptProtocol === 2) return value ? ':1\r\n' : none;
     return client === 3 ? `#${value ? 't' : 'f'}\r\n` : `:${value ? 1 : 0}\r\n`;
   }
   if (!(value instanceof LuaTable)) return none;
-  if (level > MAX_LEVELS) return '-ERR reached lua stack limit\r\n';
+  if (level > MAX_DEPTH) return '-ERR reached lua stack limit\r\n';
   const error = value.get('err');
   if (typeof error === 'string') return errorText(error);
   const status = value.get('ok');
   if (typeof status === 'string') return `+${oneLine(status)}\r\n`;
   const double = value.get('double');
   if (typeof double === 'number') {
-    const text = general(double, DOUBLE_DIGITS);
+    const text = formatGeneral(double, DOUBLE_DIGITS);
     return client === 3 ? `,${text}\r\n` : bulk(text);
   }
   const map = value.get('map');

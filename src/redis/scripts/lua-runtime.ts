@@ -3,7 +3,7 @@ import { randomInt } from 'node:crypto';
 import { CommandError } from '../exec/definition/command.js';
 import { library } from '../lua/arguments.js';
 import { Interpreter } from '../lua/interpreter.js';
-import type { Bounds } from '../lua/machine.js';
+import type { ScriptLimits } from '../lua/machine.js';
 import { CompileError } from '../lua/syntax.js';
 import { LuaError, LuaTable, type Values } from '../lua/values.js';
 import { type Compiled, CompiledScripts, digestOf } from './compiled-scripts.js';
@@ -47,7 +47,7 @@ export class LuaRuntime {
    * @param bounds Limits the top level of a library.
    * @throws CompileError, CommandError, LuaError or Stopped
    */
-  enter(source: string, keys: string[], args: string[], bounds: Bounds): EntryPoint {
+  enter(source: string, keys: string[], args: string[], bounds: ScriptLimits): EntryPoint {
     const { interpreter } = this;
     const { run, flags } = this.compiled.get(source);
     const isFunction = source.startsWith(LIBRARY_SHEBANG);
@@ -67,7 +67,7 @@ export class LuaRuntime {
   /** Encodes the error of a script. Rethrows any other error, which stops the program. */
   errorReply(error: unknown, source: string): Uint8Array {
     return Buffer.from(
-      errorText(error instanceof LuaError ? this.describe(error, source) : faultText(error)),
+      errorText(error instanceof LuaError ? this.describe(error, source) : compileErrorText(error)),
       'latin1',
     );
   }
@@ -80,7 +80,7 @@ export class LuaRuntime {
 }
 
 /** Returns the message for an invalid script, and rethrows any other error. */
-export function faultText(error: unknown): string {
+export function compileErrorText(error: unknown): string {
   if (error instanceof CompileError) return `ERR Error compiling script (new function): ${error.message}`;
   if (error instanceof CommandError) return error.message;
   throw error;

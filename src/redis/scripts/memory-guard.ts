@@ -7,7 +7,7 @@ const MIB = 1024 ** 2;
 const GROWTH_STEP_BYTES = 48 * MIB;
 const MAX_GROWTH_BYTES = 2048 * MIB;
 /** The rest of the heap, and this much free memory, must suffice for the allocations between two checks. */
-const MAX_HEAP_SHARE = 0.7;
+const MAX_HEAP_RATIO = 0.7;
 const MIN_FREE_BYTES = 192 * MIB;
 
 export interface MemoryProbe {
@@ -26,24 +26,24 @@ export class MemoryGuard {
   private readonly probe: MemoryProbe;
   /** The lowest usage since the task began, and since it was last examined. */
   private baseBytes = Infinity;
-  private examinedBytes = Infinity;
+  private checkedBytes = Infinity;
 
   constructor(probe: MemoryProbe) {
     this.probe = probe;
   }
 
-  /** @param wantedBytes The size of an allocation that is about to be made. */
-  isExhausted(wantedBytes = 0): boolean {
+  /** @param requestedBytes The size of an allocation that is about to be made. */
+  isExhausted(requestedBytes = 0): boolean {
     const { used_heap_size: heapBytes, heap_size_limit: heapLimit, external_memory: externalBytes } = this.probe.heap();
     const bytes = heapBytes + externalBytes;
     this.baseBytes = Math.min(this.baseBytes, bytes);
-    this.examinedBytes = Math.min(this.examinedBytes, bytes);
-    if (bytes + wantedBytes < this.examinedBytes + GROWTH_STEP_BYTES) return false;
-    this.examinedBytes = bytes;
+    this.checkedBytes = Math.min(this.checkedBytes, bytes);
+    if (bytes + requestedBytes < this.checkedBytes + GROWTH_STEP_BYTES) return false;
+    this.checkedBytes = bytes;
     return (
-      heapBytes + wantedBytes > MAX_HEAP_SHARE * heapLimit ||
-      bytes + wantedBytes > this.baseBytes + MAX_GROWTH_BYTES ||
-      this.probe.freeBytes() < MIN_FREE_BYTES + wantedBytes
+      heapBytes + requestedBytes > MAX_HEAP_RATIO * heapLimit ||
+      bytes + requestedBytes > this.baseBytes + MAX_GROWTH_BYTES ||
+      this.probe.freeBytes() < MIN_FREE_BYTES + requestedBytes
     );
   }
 }

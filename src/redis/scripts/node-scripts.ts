@@ -10,7 +10,10 @@ import { ScriptRunner } from './script-runner.js';
 import { ScriptTexts } from './script-texts.js';
 
 /** The commands of clients, and those that only nodes send to each other. */
-const EXECUTED = new Map([...COMMANDS, ...[NO_TOUCH, SWAP_KEYS].map((command) => [command.name, command] as const)]);
+const ALL_COMMANDS = new Map([
+  ...COMMANDS,
+  ...[NO_TOUCH, SWAP_KEYS].map((command) => [command.name, command] as const),
+]);
 
 export class NodeScripts {
   readonly texts = new ScriptTexts();
@@ -20,12 +23,12 @@ export class NodeScripts {
    * Fetches a script's source from the other nodes.
    * @param digest The SHA-1 in lower case.
    */
-  findElsewhere: (digest: string) => Promise<Uint8Array | undefined> = () => Promise.resolve(undefined);
+  findRemote: (digest: string) => Promise<Uint8Array | undefined> = () => Promise.resolve(undefined);
   /** Stops the scripts that run on the other nodes, and resolves with whether there were any. */
-  killElsewhere: (kind: ScriptKind) => Promise<boolean> = () => Promise.resolve(false);
+  killRemote: (kind: ScriptKind) => Promise<boolean> = () => Promise.resolve(false);
 
   constructor(log: ScriptLog, watch?: KeyWatch) {
-    this.engine = new ScriptRunner(EXECUTED, log);
+    this.engine = new ScriptRunner(ALL_COMMANDS, log);
     this.engine.watch = watch;
   }
 }

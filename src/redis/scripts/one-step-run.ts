@@ -6,32 +6,32 @@ import { MalformedBytes } from '../../base/byte-reader.js';
 import { EMPTY_BYTES } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
-import { ITEMS_PER_PIECE } from '../../base/paced.js';
+import { ITEMS_PER_SLICE } from '../../base/paced.js';
 import type { KeyRequest, Script } from '../../core/store/requests.js';
-import type { ScriptAnswer } from '../../core/store/scripts.js';
+import type { ScriptReply } from '../../core/store/scripts.js';
 import { type ListRun, runCommands } from '../exec/command-list.js';
 import { DeclaredKeys } from '../exec/declared-keys.js';
 import { DeliveryQuota, DeliveryTooLarge } from '../exec/delivery-quota.js';
 import { Executor, type Meter } from '../exec/executor.js';
-import { LoneBatch } from '../exec/lone-command.js';
-import { type Bounds, Stopped } from '../lua/machine.js';
+import { SingleKeyBatch } from '../exec/lone-command.js';
+import { type ScriptLimits, ScriptAborted } from '../lua/machine.js';
 import type { Reply } from '../resp/replies.js';
-import { AnswerTooLong, luaReply } from './lua-replies.js';
+import { ReplyTooLarge, luaReply } from './lua-replies.js';
 import type { EntryPoint, LuaRuntime } from './lua-runtime.js';
 import { type CommandList, decodeProgram, type Program, splitDeliveryLimit, textOf } from './program.js';
 import { type BatchedProgram, decodeBatch, encodeBatchResults } from './program-batch.js';
-import { type EngineDeps, keyText, type ProgramRun, stopped, TOO_MUCH, withUnstorable } from './program-run.js';
+import { type EngineDeps, keyText, type ProgramRun, abortedResult, TOO_LARGE, withUnstorable } from './program-run.js';
 import { type PublishedMessage, withMessages } from './published.js';
-import { type ScriptHost, stepsOfWork } from './redis-library.js';
+import { type ScriptHost, workSteps } from './redis-library.js';
 
 /** A command list is charged for a field as for this many bytes, so that it handles about 30,000. */
 const FIELD_BYTES = 576;
 /** The share of the step limit after which a script gives up, so that little work is lost. */
-const STEP_SHARE = 0.5;
+const STEP_LIMIT_RATIO = 0.5;
 /** These limit the effects, which are applied in one event-loop iteration too. */
 const MAX_WRITTEN_KEYS = 2_048;
 const MAX_WRITTEN_FIELDS = 4_096;
-const MAX_COMMAND_WORDS = 16_384;
+const MAX_COMMAND_ARGS = 16_384;
 
 /** Signals that a program is too large for one step. A script cannot catch this. */
 class NeedsStaging extends Error {}
@@ -44,41 +44,41 @@ export class OneStepRun {
   protected readonly engine: EngineDeps;
   protected readonly run: ProgramRun;
   protected readonly lua: LuaRuntime;
-  protected readonly bounds: Bounds;
+  protected readonly bounds: ScriptLimits;
   /** The remaining budget of the request: steps for scripts, and bytes for command lists. */
   protected stepsLeft: number;
   protected bytesLeft: number = LIMITS.maxScriptMemoryBytes;
 
-  constructor(engine: EngineDeps, run: ProgramRun, lua: LuaRuntime, bounds: Bounds) {
+  constructor(engine: EngineDeps, run: ProgramRun, lua: LuaRuntime, bounds: ScriptLimits) {
     this.engine = engine;
     this.run = run;
     this.lua = lua;
     this.bounds = bounds;
-    this.stepsLeft = STEP_SHARE * bounds.steps;
+    this.stepsLeft = STEP_LIMIT_RATIO * bounds.steps;
   }
 
   /** @throws KeyNeeded */
-  answer(script: Script, requests: readonly KeyRequest[]): ScriptAnswer {
+  answer(script: Script, requests: readonly KeyRequest[]): ScriptReply {
     try {
-      return this.run.end(
+      return this.run.finishCommand(
         this.runRequest(
           script,
           requests.map(({ key }) => key),
         ),
       );
     } catch (error) {
-      return this.run.end(this.stoppedBy(error));
+      return this.run.finishCommand(this.abortResult(error));
     }
   }
 
-  protected stoppedBy(error: unknown): ScriptAnswer {
-    const isTooMuch =
+  protected abortResult(error: unknown): ScriptReply {
+    const isTooLarge =
       error instanceof NeedsStaging ||
-      error instanceof Stopped ||
-      error instanceof AnswerTooLong ||
+      error instanceof ScriptAborted ||
+      error instanceof ReplyTooLarge ||
       error instanceof DeliveryTooLarge ||
       (error instanceof DcacheError && error.code === 'VALUE_TOO_LARGE');
-    return isTooMuch ? TOO_MUCH : this.run.failure(error);
+    return isTooLarge ? TOO_LARGE : this.run.failure(error);
   }
 
   /** Sets the program's delivery limit, and returns the program without it. */
@@ -88,8 +88,8 @@ export class OneStepRun {
     return program;
   }
 
-  private runRequest(script: Script, keys: readonly Uint8Array[]): ScriptAnswer {
-    if (script instanceof LoneBatch) {
+  private runRequest(script: Script, keys: readonly Uint8Array[]): ScriptReply {
+    if (script instanceof SingleKeyBatch) {
       return this.runAll(script.commands, ({ list, readsOnly }, i) => {
         this.run.overlay.nextScript();
         return runCommands(this.listRun(list, readsOnly, [keys[script.indexes[i]!] ?? EMPTY_BYTES]), list);
@@ -103,29 +103,30 @@ export class OneStepRun {
   }
 
   /** @param source The source of a script that arrived without its text. */
-  private runOne({ program, readsOnly }: Script, keys: readonly Uint8Array[], source?: string): ScriptAnswer {
+  private runOne({ program, readsOnly }: Script, keys: readonly Uint8Array[], source?: string): ScriptReply {
     this.run.overlay.nextScript();
     const decoded = decodeProgram(program);
     if ('commands' in decoded) return runCommands(this.listRun(decoded, readsOnly, keys), decoded);
     return { encodedReply: this.runScript(decoded, source ?? textOf(decoded.text), readsOnly, keys), isStopped: false };
   }
 
-  private runBatched(each: BatchedProgram, allRead: boolean, keys: readonly Uint8Array[]): ScriptAnswer {
+  private runBatched(each: BatchedProgram, allRead: boolean, keys: readonly Uint8Array[]): ScriptReply {
     const { program, readsOnly, digest, indexes } = each;
     const source = this.lua.compiled.sourceOf(digest);
-    if (source === undefined && digest !== '') return stopped('the script is not cached on this node');
+    if (source === undefined && digest !== '') return abortedResult('the script is not cached on this node');
     const own = indexes.map((index) => keys[index]).filter((key) => key !== undefined);
     return this.runOne({ program, readsOnly: readsOnly || allRead }, own, source);
   }
 
   /** Runs a batch of programs, which share the budget of a single one. */
-  private runAll<Each>(batch: readonly Each[], run: (each: Each, index: number) => ScriptAnswer): ScriptAnswer {
+  private runAll<Each>(batch: readonly Each[], run: (each: Each, index: number) => ScriptReply): ScriptReply {
     const all: Uint8Array[] = [];
     let bytes = 0;
     for (const each of batch) {
-      const answer = this.run.unlessWanting(run(each, all.length));
+      const answer = this.run.unlessListsMissing(run(each, all.length));
       bytes += answer.encodedReply.length;
-      if (answer.isStopped || bytes > LIMITS.maxTransactionBytes) return stopped('the scripts must be sent one by one');
+      if (answer.isStopped || bytes > LIMITS.maxTransactionBytes)
+        return abortedResult('the scripts must be sent one by one');
       all.push(answer.encodedReply);
     }
     return { encodedReply: encodeBatchResults(all), isStopped: false };
@@ -209,7 +210,7 @@ export class OneStepRun {
   }
 
   protected listMeter({ commands }: CommandList): Meter {
-    for (const { length } of commands) if (length > MAX_COMMAND_WORDS) needsStaging();
+    for (const { length } of commands) if (length > MAX_COMMAND_ARGS) needsStaging();
     return this.meterOf((bytes, fields) => {
       if ((this.bytesLeft -= bytes + fields * FIELD_BYTES) < 0) needsStaging();
     });
@@ -217,7 +218,7 @@ export class OneStepRun {
 
   protected scriptMeter(_program: Program): Meter {
     const { machine } = this.lua.interpreter;
-    return this.meterOf((bytes, fields) => machine.step(stepsOfWork(bytes, fields)));
+    return this.meterOf((bytes, fields) => machine.step(workSteps(bytes, fields)));
   }
 
   private meterOf(onBytes: Meter['onBytes']): Meter {
@@ -228,7 +229,7 @@ export class OneStepRun {
       onBytes,
       admitsWholeRead: needsStaging,
       onLargeElements: needsStaging,
-      onPause: () => onBytes(0, ITEMS_PER_PIECE),
+      onPause: () => onBytes(0, ITEMS_PER_SLICE),
       onCommandEnd() {
         if (usage.writtenKeys > MAX_WRITTEN_KEYS || usage.writtenFields > MAX_WRITTEN_FIELDS) needsStaging();
       },

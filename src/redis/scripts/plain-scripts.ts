@@ -10,10 +10,10 @@ import { textOf } from './program.js';
  * Matches every occurrence of `redis` or `server`, along with the command and the following character if its first argument is a
  * declared key.
  */
-const USE =
+const REDIS_USAGE =
   /\b(?:redis|server)\b(?:\s*\.\s*(?:p?call\s*\(\s*(['"])(\w+)\1\s*,\s*KEYS\s*\[\s*\d+\s*\]\s*([,)])|(?:status|error)_reply\b|sha1hex\b|log\b|LOG_))?/g;
 /** Matches the ways in which a script can reach `redis` without naming it. */
-const DETOURS = /\b(?:_G|load\w*|[gs]etfenv)\b/;
+const INDIRECT_ACCESS = /\b(?:_G|load\w*|[gs]etfenv)\b/;
 
 export class PlainScripts {
   private readonly table: ReadonlyMap<string, Command>;
@@ -35,8 +35,8 @@ export class PlainScripts {
   }
 
   private isPlain(text: string): boolean {
-    if (DETOURS.test(text)) return false;
-    for (const [use, , name, end] of text.matchAll(USE)) {
+    if (INDIRECT_ACCESS.test(text)) return false;
+    for (const [use, , name, end] of text.matchAll(REDIS_USAGE)) {
       if (use === 'redis' || use === 'server') return false;
       if (name === undefined) continue;
       const command = this.table.get(name.toLowerCase());
@@ -46,7 +46,7 @@ export class PlainScripts {
       if (first !== 1 || (last !== 1 && end !== ')')) return false;
     }
     // Any other mention of KEYS may assign to the table or shadow it.
-    return !/\bKEYS\b/.test(text.replaceAll(USE, ''));
+    return !/\bKEYS\b/.test(text.replaceAll(REDIS_USAGE, ''));
   }
 }
 

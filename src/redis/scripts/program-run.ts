@@ -9,7 +9,7 @@ import type { Paced } from '../../base/paced.js';
 import { nameOf } from '../../core/store/databases.js';
 import type { TransactionOverlay } from '../../core/store/overlay/transaction-overlay.js';
 import type { KeyEvent } from '../../core/store/requests.js';
-import { type BuiltKeys, KeyNeeded, type ScriptAnswer } from '../../core/store/scripts.js';
+import { type BuiltKeys, KeyNeeded, type ScriptReply } from '../../core/store/scripts.js';
 import type { KeyWatch } from '../../core/store/watch/key-watch.js';
 import { KeyReserved, mustWait } from '../../core/store/watch/reservations.js';
 import type { DeclaredKeys } from '../exec/declared-keys.js';
@@ -19,7 +19,7 @@ import type { ExecutorDeps, Meter } from '../exec/executor.js';
 import { KeyLists } from './key-lists.js';
 import { errorText } from './lua-replies.js';
 import { MemoryClaim } from './memory-claim.js';
-import { encodeLimitUnused, type Program, textOf, TOO_MUCH_AT_ONCE } from './program.js';
+import { encodeLimitUnused, type Program, textOf, TOO_LARGE_FOR_STEP } from './program.js';
 import type { PublishedMessage } from './published.js';
 import type { ScriptLog } from './redis-library.js';
 import { onlyPushes, withWokenKeys } from './woken-keys.js';
@@ -43,7 +43,7 @@ export interface Access {
   readonly readsOnly: boolean;
 }
 
-export const TOO_MUCH: ScriptAnswer = { encodedReply: TOO_MUCH_AT_ONCE, isStopped: true };
+export const TOO_LARGE: ScriptReply = { encodedReply: TOO_LARGE_FOR_STEP, isStopped: true };
 
 const ALL_LOCAL: BuiltKeys = () => true;
 
@@ -65,12 +65,12 @@ export class ProgramRun {
   private woken: Set<Uint8Array> | undefined;
   private readonly waitedMs: number;
   /** The number of the last program of earlier requests on the overlay. */
-  private readonly lastEarlier: number;
+  private readonly lastPriorProgram: number;
 
   /** @param waitedMs See `ScriptEngine.run`. */
   constructor(engine: EngineDeps, overlay: TransactionOverlay, isHere = ALL_LOCAL, waitedMs = Infinity) {
     this.waitedMs = waitedMs;
-    this.lastEarlier = overlay.script;
+    this.lastPriorProgram = overlay.script;
     this.engine = engine;
     this.features = engine.features;
     this.overlay = overlay;
@@ -93,16 +93,16 @@ export class ProgramRun {
 
   /**
    * Aborts the program if the command has used elements that belong to blocked clients (I56).
-   * @param isAlone Whether the command is the whole program, and so may be that of a blocked client.
+   * @param isSingle Whether the command is the whole program, and so may be that of a blocked client.
    * @throws KeyReserved
    */
-  private checkReservation(command: Command, key: Uint8Array, isAlone: boolean): void {
+  private checkReservation(command: Command, key: Uint8Array, isSingle: boolean): void {
     const { remote, wokenBy, script } = this.overlay;
     const pusher = wokenBy?.get(textOf(key)) ?? script;
     const reservedMs = pusher < script ? Infinity : (remote ?? this.engine.watch)?.reservedMs?.(key);
     if (!mustWait(reservedMs, this.waitedMs) || onlyPushes(command)) return;
-    if (isAlone && command.flags.includes('blocking')) return;
-    throw pusher < script && pusher > this.lastEarlier ? new BatchMustSplit() : new KeyReserved(key);
+    if (isSingle && command.flags.includes('blocking')) return;
+    throw pusher < script && pusher > this.lastPriorProgram ? new BatchMustSplit() : new KeyReserved(key);
   }
 
   /** @param count The number of commands in the list. */
@@ -167,18 +167,18 @@ export class ProgramRun {
   }
 
   /** Discards the result of a script that used key lists which were not available. */
-  unlessWanting(answer: ScriptAnswer): ScriptAnswer {
+  unlessListsMissing(answer: ScriptReply): ScriptReply {
     const encodedReply = this.lists?.encodedReply;
     this.lists = undefined;
     return encodedReply === undefined ? answer : { encodedReply, isStopped: true };
   }
 
   /** Completes the answer to the request. */
-  end(answer: ScriptAnswer): ScriptAnswer {
+  finishCommand(answer: ScriptReply): ScriptReply {
     const { limit, isReached, largest } = this.quota;
     // A delivery limit that cut nothing short cannot have helped, so the sender learns which one might.
     const isLimitUnused = limit !== Infinity && !isReached;
-    const { encodedReply: result, isStopped } = this.unlessWanting(
+    const { encodedReply: result, isStopped } = this.unlessListsMissing(
       isLimitUnused ? { encodedReply: encodeLimitUnused(largest), isStopped: true } : answer,
     );
     const { events, woken } = this;
@@ -191,20 +191,20 @@ export class ProgramRun {
    * Returns the answer for an error other than an exceeded limit.
    * @throws KeyNeeded
    */
-  failure(error: unknown): ScriptAnswer {
+  failure(error: unknown): ScriptReply {
     if (error instanceof KeyNeeded) throw error;
-    if (error instanceof BatchMustSplit) return stopped('the programs must be sent one by one');
-    if (error instanceof MalformedBytes) return stopped(`the script cannot be read: ${error.message}`);
-    if (error instanceof CommandError) return stopped(error.message);
-    if (error instanceof RangeError) return stopped('the script takes too much memory and was stopped');
+    if (error instanceof BatchMustSplit) return abortedResult('the programs must be sent one by one');
+    if (error instanceof MalformedBytes) return abortedResult(`the script cannot be read: ${error.message}`);
+    if (error instanceof CommandError) return abortedResult(error.message);
+    if (error instanceof RangeError) return abortedResult('the script takes too much memory and was stopped');
     // A defect does not end the process, because the same script would end the next node as well.
     if (this.overlay.remote?.isGuessing() !== true) this.engine.log.error(errorFields(error), 'a script failed');
-    return stopped('the script hit an internal error of the server');
+    return abortedResult('the script hit an internal error of the server');
   }
 }
 
-export function stopped(why: string): ScriptAnswer {
-  return { encodedReply: Buffer.from(errorText(`ERR ${why}; nothing was changed`), 'latin1'), isStopped: true };
+export function abortedResult(reason: string): ScriptReply {
+  return { encodedReply: Buffer.from(errorText(`ERR ${reason}; nothing was changed`), 'latin1'), isStopped: true };
 }
 
 /** Returns the name of a stored key as a script sees it. */

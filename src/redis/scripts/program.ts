@@ -5,7 +5,7 @@
 import { ByteReader } from '../../base/byte-reader.js';
 import { ByteWriter } from '../../base/byte-writer.js';
 import { bytesEqual, ByteSlab, EMPTY_BYTES, fromLatin1, toLatin1 } from '../../base/bytes.js';
-import { forEachPaced, ITEMS_PER_PIECE, mapPaced, type Paced } from '../../base/paced.js';
+import { forEachPaced, ITEMS_PER_SLICE, mapPaced, type Paced } from '../../base/paced.js';
 import { type PendingBytes, pendingLists, writeRawPaced } from '../../base/paced-bytes.js';
 import type { Script, SeenKey } from '../../core/store/requests.js';
 import type { Protocol } from '../resp/replies.js';
@@ -58,11 +58,11 @@ export function encodeProgram(program: Program): Uint8Array {
   return encoded(program, program.mayPublish === true ? PUBLISHES_TAG : 0);
 }
 
-function encoded({ text, args, protocol, scope }: Omit<Program, 'mayPublish'>, sign: number): Uint8Array {
+function encoded({ text, args, protocol, scope }: Omit<Program, 'mayPublish'>, tag: number): Uint8Array {
   const writer = scratch;
   writer.clear();
   const extras = (scope?.lists ? KEY_LISTS_TAG : 0) + (scope?.unstorable ? UNSTORABLE_TAG : 0);
-  writer.uint8(sign + protocol + (scope === undefined ? 0 : SCOPE_TAG + extras));
+  writer.uint8(tag + protocol + (scope === undefined ? 0 : SCOPE_TAG + extras));
   if (scope !== undefined) {
     const { database, isCluster, declared, prefixes } = scope;
     writer
@@ -137,7 +137,7 @@ export function encodeCommands({ watched, yields = [], commands, protocol }: Com
   const writer = scratch;
   writer.clear();
   writer.varint(watched.length);
-  for (const seen of watched) writeSeen(writer, seen);
+  for (const seen of watched) writeKeyState(writer, seen);
   writer.varint(commands.length);
   for (const words of commands) {
     writer.varint(words.length);
@@ -149,7 +149,7 @@ export function encodeCommands({ watched, yields = [], commands, protocol }: Com
   return encoded({ text: LIST_TEXT, args: [takeScratch(), ...yields], protocol }, LIST_TAG);
 }
 
-function writeSeen(writer: ByteWriter, { key, version, expiresAtMs }: SeenKey): void {
+function writeKeyState(writer: ByteWriter, { key, version, expiresAtMs }: SeenKey): void {
   writer
     .lengthAndBytes(key)
     .varint(version)
@@ -159,7 +159,7 @@ function writeSeen(writer: ByteWriter, { key, version, expiresAtMs }: SeenKey): 
 /** Works like `encodeCommands` for a list of any size, and copies each argument only once. */
 export function* pendingCommands({ watched, yields = [], commands, protocol }: CommandList): Paced<PendingBytes> {
   const before = new ByteWriter().varint(watched.length);
-  yield* forEachPaced(watched, (seen) => writeSeen(before, seen));
+  yield* forEachPaced(watched, (seen) => writeKeyState(before, seen));
   before.varint(commands.length);
   const words = yield* pendingLists(commands);
   const after = new ByteWriter();
@@ -187,7 +187,7 @@ export function listedScript({ program, readsOnly }: Script, keys: readonly Uint
 }
 
 /** Reverses `listedScript`. Returns undefined for a plain command. */
-export function listedScriptIn(
+export function decodeListedScript(
   words: readonly Uint8Array[],
 ): { readonly script: Script; readonly keys: readonly Uint8Array[] } | undefined {
   const [name, flag, program] = words;
@@ -205,12 +205,12 @@ export function isCommandList(program: Uint8Array): boolean {
  * @throws MalformedBytes
  */
 export function decodeProgram(bytes: Uint8Array): Program | CommandList<Buffer> {
-  const program = envelopeIn(bytes, stringsIn);
-  if (!hasListSign(bytes)) return program;
+  const program = decodeEnvelope(bytes, decodeStrings);
+  if (!hasListTag(bytes)) return program;
   const { args, protocol } = program;
   const list = new ByteReader(args[0] ?? EMPTY_BYTES);
-  const seen = listIn(list, seenIn);
-  const commands = listIn(list, () => listIn(list, wordIn));
+  const seen = readList(list, readKeyState);
+  const commands = readList(list, () => readList(list, readArg));
   const watched = list.remaining === 0 ? seen : seen.map((each) => withStamp(each, list.lengthAndBytes()));
   list.end();
   return { watched, commands, protocol, yields: args.length > 1 ? args.slice(1) : undefined };
@@ -223,22 +223,22 @@ export interface EncodedList extends Omit<CommandList, 'commands'> {
   open(): ByteReader;
 }
 
-const SKIPPED_PER_PAUSE = 16 * ITEMS_PER_PIECE;
+const SKIPPED_PER_PAUSE = 16 * ITEMS_PER_SLICE;
 
 /** Works like `decodeProgram`, for a program of any size. */
 export function* decodeProgramPaced(bytes: Uint8Array): Paced<Program | EncodedList> {
   const deferred: Paced<unknown>[] = [];
-  const program = envelopeIn(bytes, (reader) => {
+  const program = decodeEnvelope(bytes, (reader) => {
     const strings: Uint8Array[] = [];
-    deferred.push(listInPaced(reader.fork(), bytesIn, strings));
+    deferred.push(readListPaced(reader.fork(), readBytes, strings));
     skipStrings(reader);
     return strings;
   });
   for (const work of deferred) yield* work;
-  if (!hasListSign(bytes)) return program;
+  if (!hasListTag(bytes)) return program;
   const { args, protocol } = program;
   const list = new ByteReader(args[0] ?? EMPTY_BYTES);
-  const seen = yield* listInPaced(list, seenIn);
+  const seen = yield* readListPaced(list, readKeyState);
   const count = list.varint();
   const commands = list.fork();
   for (let left = count, skipped = 0; left > 0; left--) {
@@ -253,31 +253,31 @@ export function* decodeProgramPaced(bytes: Uint8Array): Paced<Program | EncodedL
 }
 
 export function readCommand(reader: ByteReader): Paced<Buffer[]> {
-  return listInPaced(reader, wordIn);
+  return readListPaced(reader, readArg);
 }
 
 type ReadStrings = (reader: ByteReader) => readonly Uint8Array[];
 
-const stringsIn: ReadStrings = (reader) => listIn(reader, bytesIn);
+const decodeStrings: ReadStrings = (reader) => readList(reader, readBytes);
 
 function skipStrings(reader: ByteReader): void {
   for (let left = reader.varint(); left > 0; left--) reader.skip(reader.varint());
 }
 
-function hasListSign(bytes: Uint8Array): boolean {
+function hasListTag(bytes: Uint8Array): boolean {
   return ((bytes[0] ?? 0) & LIST_TAG) !== 0;
 }
 
 /** Decodes a script, or the script that wraps a command list. */
-function envelopeIn(bytes: Uint8Array, readStrings: ReadStrings): Program {
+function decodeEnvelope(bytes: Uint8Array, readStrings: ReadStrings): Program {
   const reader = new ByteReader(bytes);
-  const sign = reader.uint8();
-  const protocol = sign % UNSTORABLE_TAG === 3 ? 3 : 2;
-  const scope = (sign & SCOPE_TAG) === 0 ? undefined : scopeIn(reader, sign, readStrings);
+  const tag = reader.uint8();
+  const protocol = tag % UNSTORABLE_TAG === 3 ? 3 : 2;
+  const scope = (tag & SCOPE_TAG) === 0 ? undefined : readScope(reader, tag, readStrings);
   const text = reader.lengthAndBytes();
   const args = readStrings(reader);
   reader.end();
-  const mayPublish = (sign & PUBLISHES_TAG) !== 0;
+  const mayPublish = (tag & PUBLISHES_TAG) !== 0;
   return scope === undefined ? { text, args, protocol, mayPublish } : { text, args, protocol, mayPublish, scope };
 }
 
@@ -285,54 +285,58 @@ function withStamp(seen: SeenKey, stamp: Uint8Array): WatchedKey {
   return stamp.length === 0 ? seen : { ...seen, stamp };
 }
 
-function scopeIn(reader: ByteReader, sign: number, readStrings: ReadStrings): ScriptScope {
+function readScope(reader: ByteReader, tag: number, readStrings: ReadStrings): ScriptScope {
   const database = reader.uint8();
   const isCluster = database === CLUSTER;
   return {
     database: isCluster ? 0 : database,
     isCluster,
     declared: reader.varint(),
-    prefixes: listIn(reader, bytesIn),
-    lists: (sign & KEY_LISTS_TAG) === 0 ? undefined : listIn(reader, () => keyListIn(reader, readStrings)),
-    unstorable: (sign & UNSTORABLE_TAG) === 0 ? undefined : listIn(reader, unstorableKeyIn),
+    prefixes: readList(reader, readBytes),
+    lists: (tag & KEY_LISTS_TAG) === 0 ? undefined : readList(reader, () => readKeyList(reader, readStrings)),
+    unstorable: (tag & UNSTORABLE_TAG) === 0 ? undefined : readList(reader, readUnstorableKey),
   };
 }
 
-function unstorableKeyIn(reader: ByteReader): UnstorableKey {
+function readUnstorableKey(reader: ByteReader): UnstorableKey {
   return { index: reader.varint(), name: reader.lengthAndBytes() };
 }
 
-function keyListIn(reader: ByteReader, readStrings: ReadStrings): KeyList {
+function readKeyList(reader: ByteReader, readStrings: ReadStrings): KeyList {
   return { database: reader.uint8(), pattern: reader.lengthAndBytes(), names: readStrings(reader) };
 }
 
-function listIn<Item>(reader: ByteReader, read: (reader: ByteReader) => Item): Item[] {
+function readList<Item>(reader: ByteReader, read: (reader: ByteReader) => Item): Item[] {
   const items: Item[] = [];
   for (let left = reader.varint(); left > 0; left--) items.push(read(reader));
   return items;
 }
 
-function* listInPaced<Item>(reader: ByteReader, read: (reader: ByteReader) => Item, items: Item[] = []): Paced<Item[]> {
-  for (let left = reader.varint(); left > 0; left--) if (items.push(read(reader)) % ITEMS_PER_PIECE === 0) yield;
+function* readListPaced<Item>(
+  reader: ByteReader,
+  read: (reader: ByteReader) => Item,
+  items: Item[] = [],
+): Paced<Item[]> {
+  for (let left = reader.varint(); left > 0; left--) if (items.push(read(reader)) % ITEMS_PER_SLICE === 0) yield;
   return items;
 }
 
-function bytesIn(reader: ByteReader): Uint8Array {
+function readBytes(reader: ByteReader): Uint8Array {
   return reader.lengthAndBytes();
 }
 
-function wordIn(reader: ByteReader): Buffer {
+function readArg(reader: ByteReader): Buffer {
   const bytes = reader.lengthAndBytes();
   return Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
 }
 
-function seenIn(reader: ByteReader): SeenKey {
-  const [key, version, end] = [reader.lengthAndBytes(), reader.varint(), reader.varint()];
-  return { key, version, expiresAtMs: end === 0 ? null : end - 1 };
+function readKeyState(reader: ByteReader): SeenKey {
+  const [key, version, expiry] = [reader.lengthAndBytes(), reader.varint(), reader.varint()];
+  return { key, version, expiresAtMs: expiry === 0 ? null : expiry - 1 };
 }
 
 /** The result of a script that may succeed if it is time-sliced (store/scripts.ts). */
-export const TOO_MUCH_AT_ONCE = fromLatin1(
+export const TOO_LARGE_FOR_STEP = fromLatin1(
   '-ERR the script takes too much time and was stopped, over many keys or elements; nothing is done\r\n',
 );
 
@@ -343,18 +347,18 @@ const OUTCOME = { tooLarge: 0, done: 1, changed: 2, limitUnused: 4, needsSlicing
 export const NEEDS_SLICING = Uint8Array.of(OUTCOME.needsSlicing);
 
 /** Returns the size of the longest argument of a script or command list. */
-export function longestArgumentIn(program: Uint8Array): number {
+export function maxArgumentBytes(program: Uint8Array): number {
   const decoded = decodeProgram(program);
   const words = 'commands' in decoded ? decoded.commands.flat() : decoded.args;
   return words.reduce((longest: number, { length }) => Math.max(longest, length), 0);
 }
 
 /** Returns whether a script or a command list was stopped for its size, so that another way to run it may succeed. */
-export function isTooMuch(encodedReply: Uint8Array): boolean {
+export function isTooLargeResult(encodedReply: Uint8Array): boolean {
   // The result of a script that has published begins with the same byte (published.ts), but is longer.
   if (encodedReply.length === 1)
     return encodedReply[0] === OUTCOME.tooLarge || encodedReply[0] === OUTCOME.needsSlicing;
-  return bytesEqual(encodedReply, TOO_MUCH_AT_ONCE);
+  return bytesEqual(encodedReply, TOO_LARGE_FOR_STEP);
 }
 
 /**
@@ -386,7 +390,7 @@ export function encodeLimitUnused(largestDelivery: number): Uint8Array {
 }
 
 /** Reverses `encodeLimitUnused`. Returns undefined for any other result. */
-export function largestDeliveryIn(encodedReply: Uint8Array): number | undefined {
+export function decodeLimitUnused(encodedReply: Uint8Array): number | undefined {
   return encodedReply[0] === OUTCOME.limitUnused ? new ByteReader(encodedReply.subarray(1)).varint() : undefined;
 }
 
@@ -410,17 +414,17 @@ export type CommandReplies = readonly Uint8Array[] | 'changed' | 'tooLarge' | { 
 
 export function decodeReplies(encodedReply: Uint8Array): CommandReplies {
   const outcome = encodedReply[0];
-  if (isTooMuch(encodedReply)) return 'tooLarge';
+  if (isTooLargeResult(encodedReply)) return 'tooLarge';
   if (outcome === OUTCOME.changed) return 'changed';
   if (outcome !== OUTCOME.done) return { refused: encodedReply };
-  return listIn(new ByteReader(encodedReply.subarray(1)), bytesIn);
+  return readList(new ByteReader(encodedReply.subarray(1)), readBytes);
 }
 
 export function* decodeRepliesPaced(encodedReply: Uint8Array): Paced<CommandReplies> {
   if (encodedReply[0] !== OUTCOME.done) return decodeReplies(encodedReply);
   const reader = new ByteReader(encodedReply.subarray(1));
   const replies: Uint8Array[] = [];
-  for (let left = reader.varint(); left > 0; left--) if (replies.push(bytesIn(reader)) % ITEMS_PER_PIECE === 0) yield;
+  for (let left = reader.varint(); left > 0; left--) if (replies.push(readBytes(reader)) % ITEMS_PER_SLICE === 0) yield;
   return replies;
 }
 

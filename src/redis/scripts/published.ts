@@ -48,7 +48,7 @@ export function* writeMessages(output: PacedOutput, messages: readonly Published
  * Splits off the messages, and returns views of `encodedReply`.
  * @throws MalformedBytes
  */
-export function messagesIn(encodedReply: Uint8Array): {
+export function splitMessages(encodedReply: Uint8Array): {
   readonly reply: Uint8Array;
   readonly messages: readonly PublishedMessage[];
 } {

@@ -2,10 +2,10 @@
 import { createHash } from 'node:crypto';
 import { LIMITS } from '../../base/limits.js';
 import type { Logger } from '../../base/log.js';
-import { ITEMS_PER_PIECE, type Paced } from '../../base/paced.js';
+import { ITEMS_PER_SLICE, type Paced } from '../../base/paced.js';
 import { REDIS_VERSION } from '../commands/server/connection-commands.js';
 import { type Arguments, type Builtin, pausable } from '../lua/arguments.js';
-import { general, stepsToWrite } from '../lua/number-text.js';
+import { formatGeneral, formattingSteps } from '../lua/number-text.js';
 import { PIECE_LENGTH } from '../lua/text-builder.js';
 import { LuaTable, LuaError, NOTHING, type Value, type Values } from '../lua/values.js';
 import { isError, type Protocol, type Reply } from '../resp/replies.js';
@@ -38,34 +38,34 @@ export const REDIS_CONSTANTS = {
 const DIGITS = 17;
 /** The cost in steps of a command and of each of its arguments. */
 const COMMAND_STEPS = 40;
-const WORD_STEPS = 20;
+const ARG_STEPS = 20;
 /** The cost in steps of each string in a list reply. */
 const ITEM_STEPS = 5;
 const BYTES_PER_STEP = 4;
 
 /** Returns the cost in steps of the bytes and fields that a command processes. */
-export function stepsOfWork(bytes: number, fields: number): number {
+export function workSteps(bytes: number, fields: number): number {
   return bytes / 128 + fields * 16;
 }
 
 /** Up to this length a loop is faster than a native call. */
-const SHORT_WORD = 48;
+const SHORT_ARG_BYTES = 48;
 
 function bytesOf(text: string): Buffer {
-  if (text.length > SHORT_WORD) return Buffer.from(text, 'latin1');
+  if (text.length > SHORT_ARG_BYTES) return Buffer.from(text, 'latin1');
   const bytes = Buffer.allocUnsafe(text.length);
   for (let i = 0; i < text.length; i++) bytes[i] = text.charCodeAt(i);
   return bytes;
 }
 
-function wordOf(value: Value): Buffer | undefined {
+function toArgument(value: Value): Buffer | undefined {
   if (typeof value === 'string') return bytesOf(value);
   if (typeof value !== 'number') return undefined;
   const isPlain = Number.isSafeInteger(value) && !Object.is(value, -0);
-  return bytesOf(isPlain ? String(value) : general(value, DIGITS));
+  return bytesOf(isPlain ? String(value) : formatGeneral(value, DIGITS));
 }
 
-function raised(args: Arguments, err: string): LuaError {
+function toLuaError(args: Arguments, err: string): LuaError {
   return new LuaError(LuaTable.of({ err }), args.machine.line);
 }
 
@@ -84,11 +84,11 @@ export function redisLibrary(host: () => ScriptHost): Readonly<Record<string, Bu
     }
     // The arguments are charged before they are copied, because they may repeat one long string.
     const isLarge = machine.isPausable && bytes > LIMITS.maxTransactionBytes;
-    machine.step(COMMAND_STEPS + values.length * WORD_STEPS + (isLarge ? 0 : chargedBytes / BYTES_PER_STEP));
+    machine.step(COMMAND_STEPS + values.length * ARG_STEPS + (isLarge ? 0 : chargedBytes / BYTES_PER_STEP));
     if (isLarge) machine.make(bytes);
     for (const value of values) {
-      if (typeof value === 'number') machine.step(stepsToWrite(value));
-      const word = wordOf(value);
+      if (typeof value === 'number') machine.step(formattingSteps(value));
+      const word = toArgument(value);
       if (word !== undefined) words.push(word);
     }
     if (values.length === 0) return refusal('Please specify at least one argument for this redis lib call');
@@ -98,7 +98,7 @@ export function redisLibrary(host: () => ScriptHost): Readonly<Record<string, Bu
   const deliver = ({ machine, mayPause }: Arguments, value: Value, raises: boolean): Values => {
     if (typeof value === 'string') machine.make(value.length);
     if (value instanceof LuaTable)
-      machine.step(Math.min(value.length, mayPause ? ITEMS_PER_PIECE : Infinity) * ITEM_STEPS);
+      machine.step(Math.min(value.length, mayPause ? ITEMS_PER_SLICE : Infinity) * ITEM_STEPS);
     if (raises) throw new LuaError(value, machine.line);
     return [value];
   };
@@ -112,7 +112,7 @@ export function redisLibrary(host: () => ScriptHost): Readonly<Record<string, Bu
   const call = (raises: boolean): Builtin => {
     return (args) => {
       const words = wordsOf(args);
-      if (args.mayPause && !('type' in words)) return args.machine.inPieces(callPaced(args, words, raises));
+      if (args.mayPause && !('type' in words)) return args.machine.runPausable(callPaced(args, words, raises));
       const reply = 'type' in words ? words : host().command(words);
       return deliver(args, luaValue(reply, host().protocol), raises && isError(reply));
     };
@@ -133,7 +133,7 @@ export function redisLibrary(host: () => ScriptHost): Readonly<Record<string, Bu
     error_reply: answer('err'),
     status_reply: answer('ok'),
     sha1hex: pausable(function* (args) {
-      if (args.count !== 1) throw raised(args, 'ERR wrong number of arguments');
+      if (args.count !== 1) throw toLuaError(args, 'ERR wrong number of arguments');
       const [text, hash] = [args.text(0), createHash('sha1')];
       args.machine.step(COMMAND_STEPS);
       for (let at = 0; at < text.length; at += PIECE_LENGTH) {
@@ -145,11 +145,11 @@ export function redisLibrary(host: () => ScriptHost): Readonly<Record<string, Bu
       return [hash.digest('hex')];
     }),
     log(args) {
-      if (args.count < 2) throw raised(args, 'ERR redis.log() requires two arguments or more.');
+      if (args.count < 2) throw toLuaError(args, 'ERR redis.log() requires two arguments or more.');
       const level = args.values[0];
-      if (typeof level !== 'number') throw raised(args, 'ERR First argument must be a number (log level).');
+      if (typeof level !== 'number') throw toLuaError(args, 'ERR First argument must be a number (log level).');
       if (level < LOG_LEVELS.LOG_DEBUG || level > LOG_LEVELS.LOG_WARNING)
-        throw raised(args, 'ERR Invalid debug level.');
+        throw toLuaError(args, 'ERR Invalid debug level.');
       const message = args.values
         .slice(1)
         .map((_, i) => args.text(i + 1))
@@ -161,19 +161,19 @@ export function redisLibrary(host: () => ScriptHost): Readonly<Record<string, Bu
       return NOTHING;
     },
     setresp(args) {
-      if (args.count !== 1) throw raised(args, 'ERR redis.setresp() requires one argument.');
+      if (args.count !== 1) throw toLuaError(args, 'ERR redis.setresp() requires one argument.');
       const version = args.integer(0);
-      if (version !== 2 && version !== 3) throw raised(args, 'ERR RESP version must be 2 or 3.');
+      if (version !== 2 && version !== 3) throw toLuaError(args, 'ERR RESP version must be 2 or 3.');
       host().protocol = version;
       return NOTHING;
     },
     /** Effects are always replicated. */
     replicate_commands: () => [true],
     set_repl(args) {
-      if (args.count !== 1) throw raised(args, 'ERR redis.set_repl() requires two arguments.');
+      if (args.count !== 1) throw toLuaError(args, 'ERR redis.set_repl() requires two arguments.');
       const flags = args.integer(0);
       if ((flags & ~REPLICATION.REPL_ALL) !== 0) {
-        throw raised(args, 'ERR Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL or REPL_NONE.');
+        throw toLuaError(args, 'ERR Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL or REPL_NONE.');
       }
       return NOTHING;
     },

@@ -12,9 +12,9 @@ import { type ReadKey, TransactionOverlay } from '../../core/store/overlay/trans
 import type { KeyRequest, Script, SeenKey } from '../../core/store/requests.js';
 import type {
   BuiltKeys,
-  LoneResult,
+  SingleCommandResult,
   LongScript,
-  ScriptAnswer,
+  ScriptReply,
   ScriptedTransaction,
   ScriptEngine,
   ScriptKind,
@@ -23,10 +23,10 @@ import type {
 import type { KeyWatch } from '../../core/store/watch/key-watch.js';
 import { BranchCache } from '../exec/branch-cache.js';
 import type { Command } from '../exec/definition/command.js';
-import { executeLone } from '../exec/lone-command.js';
-import type { Bounds } from '../lua/machine.js';
+import { executeSingle } from '../exec/lone-command.js';
+import type { ScriptLimits } from '../lua/machine.js';
 import { checkSourceSize, MAX_COMPILED_BYTES, maxSourceBytes } from './compiled-scripts.js';
-import { faultText, LuaRuntime } from './lua-runtime.js';
+import { compileErrorText, LuaRuntime } from './lua-runtime.js';
 import { OneStepRun } from './one-step-run.js';
 import { textOf } from './program.js';
 import { type EngineDeps, ProgramRun } from './program-run.js';
@@ -43,11 +43,11 @@ export class ScriptRunner implements ScriptEngine, EngineDeps {
   stagedLimits: StagedLimits = STAGED_LIMITS;
   readonly table: ReadonlyMap<string, Command>;
   readonly log: ScriptLog;
-  private readonly bounds: Bounds;
+  private readonly bounds: ScriptLimits;
   /** One-step runs share these. */
   private readonly lua = new LuaRuntime(false);
   private readonly overlay = new TransactionOverlay(() => this.isExpiryPaused());
-  private isHere: BuiltKeys | undefined;
+  private isLocal: BuiltKeys | undefined;
   private readonly branchCache = new BranchCache();
   private readonly staged = new Set<StagedRunner>();
 
@@ -55,7 +55,7 @@ export class ScriptRunner implements ScriptEngine, EngineDeps {
   constructor(
     table: ReadonlyMap<string, Command>,
     log: ScriptLog,
-    bounds: Bounds = { steps: LIMITS.maxScriptSteps, bytes: LIMITS.maxScriptMemoryBytes },
+    bounds: ScriptLimits = { steps: LIMITS.maxScriptSteps, bytes: LIMITS.maxScriptMemoryBytes },
   ) {
     this.table = table;
     this.log = log;
@@ -66,20 +66,20 @@ export class ScriptRunner implements ScriptEngine, EngineDeps {
     return featuresOf(this.clusterVersion());
   }
 
-  begin(read: ReadKey, nowMs: number, isHere?: BuiltKeys, knowsCollections = false, remote?: RemoteKeys): void {
+  begin(read: ReadKey, nowMs: number, isLocal?: BuiltKeys, supportsCollections = false, remote?: RemoteKeys): void {
     if (remote !== undefined) this.lua.seed(remote.random);
-    this.isHere = isHere;
-    this.overlay.begin(read, nowMs, knowsCollections, remote);
+    this.isLocal = isLocal;
+    this.overlay.begin(read, nowMs, supportsCollections, remote);
   }
 
-  run(script: Script, keys: readonly KeyRequest[], waitedMs?: number): ScriptAnswer {
+  run(script: Script, keys: readonly KeyRequest[], waitedMs?: number): ScriptReply {
     const Run = this.features.stagedBatches ? OneStepRun : UnstagedRun;
-    const run = new ProgramRun(this, this.overlay, this.isHere, waitedMs);
+    const run = new ProgramRun(this, this.overlay, this.isLocal, waitedMs);
     return new Run(this, run, this.lua, this.bounds).answer(script, keys);
   }
 
-  runLone({ script, key }: ScriptedTransaction, read: ReadKey, nowMs: number): LoneResult | undefined {
-    return executeLone(script, key, read, {
+  runSingle({ script, key }: ScriptedTransaction, read: ReadKey, nowMs: number): SingleCommandResult | undefined {
+    return executeSingle(script, key, read, {
       table: this.table,
       nowMs,
       features: this.features,
@@ -95,7 +95,7 @@ export class ScriptRunner implements ScriptEngine, EngineDeps {
     return {
       run: runner.run.bind(runner),
       resultIfKilled: () => runner.resultIfKilled(),
-      end: () => void this.staged.delete(runner),
+      finishCommand: () => void this.staged.delete(runner),
     };
   }
 
@@ -107,26 +107,26 @@ export class ScriptRunner implements ScriptEngine, EngineDeps {
     request: ScriptedTransaction,
     read: ReadKey,
     nowMs: number,
-    isHere?: BuiltKeys,
+    isLocal?: BuiltKeys,
     remote?: RemoteKeys,
   ): LongScript {
     const [lua, overlay] = [new LuaRuntime(true), new TransactionOverlay(this.isExpiryPaused)];
     if (remote !== undefined) lua.seed(remote.random);
     overlay.begin(read, nowMs, true, remote);
-    return new UnstagedRun(this, new ProgramRun(this, overlay, isHere), lua, this.bounds).beginLong(request);
+    return new UnstagedRun(this, new ProgramRun(this, overlay, isLocal), lua, this.bounds).beginLong(request);
   }
 
   *precompile(source: string): Paced<void> {
     if (source.length <= MAX_COMPILED_BYTES) yield* this.lua.compiled.load(source);
   }
 
-  *faultOf(text: Uint8Array): Paced<string | undefined> {
+  *compileErrorOf(text: Uint8Array): Paced<string | undefined> {
     try {
       checkSourceSize(text, maxSourceBytes(this.features));
       yield* (text.length <= MAX_COMPILED_BYTES ? this.lua : new LuaRuntime(false)).compiled.load(textOf(text));
       return undefined;
     } catch (error) {
-      return faultText(error);
+      return compileErrorText(error);
     }
   }
 

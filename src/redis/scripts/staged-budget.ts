@@ -3,7 +3,7 @@ import { LIMITS } from '../../base/limits.js';
 import type { TransactionOverlay } from '../../core/store/overlay/transaction-overlay.js';
 import type { Meter } from '../exec/executor.js';
 import { MemoryGuard, type MemoryProbe, PROCESS_MEMORY } from './memory-guard.js';
-import { stepsOfWork } from './redis-library.js';
+import { workSteps } from './redis-library.js';
 
 export interface StagedLimits {
   /** Limits each of the reads, the writes and the reply. */
@@ -66,7 +66,7 @@ export class StagedBudget implements Meter {
   }
 
   onBytes(bytes: number, fields: number): void {
-    this.steps += REQUEST_STEPS + stepsOfWork(bytes, fields);
+    this.steps += REQUEST_STEPS + workSteps(bytes, fields);
     this.checkUsage();
   }
 
@@ -93,8 +93,8 @@ export class StagedBudget implements Meter {
     this.checkMemory(0);
   }
 
-  checkMemory(wantedBytes: number): void {
-    if (this.memory.isExhausted(wantedBytes))
+  checkMemory(requestedBytes: number): void {
+    if (this.memory.isExhausted(requestedBytes))
       throw new SizeExceeded('the request takes too much memory and was stopped');
   }
 

@@ -8,12 +8,12 @@ import { forEachPaced, mapPaced, type Paced } from '../../base/paced.js';
 import type { RemoteKeys } from '../../core/store/overlay/overlay-key.js';
 import { type ReadKey, TransactionOverlay } from '../../core/store/overlay/transaction-overlay.js';
 import type { Script } from '../../core/store/requests.js';
-import type { BuiltKeys, ScriptAnswer, ScriptKind, StagedResult } from '../../core/store/scripts.js';
+import type { BuiltKeys, ScriptReply, ScriptKind, StagedResult } from '../../core/store/scripts.js';
 import { isReservedForWaiters, isUnchanged } from '../exec/command-list.js';
 import { DeclaredKeys } from '../exec/declared-keys.js';
 import { DeliveryQuota } from '../exec/delivery-quota.js';
 import { StagedExecutor } from '../exec/staged-executor.js';
-import { type Bounds, Stopped } from '../lua/machine.js';
+import { type ScriptLimits, ScriptAborted } from '../lua/machine.js';
 import { PacedOutput } from '../resp/paced-output.js';
 import type { Reply } from '../resp/replies.js';
 import { checkSourceSize } from './compiled-scripts.js';
@@ -24,23 +24,31 @@ import {
   decodeProgramPaced,
   type EncodedList,
   encodeReplies,
-  listedScriptIn,
+  decodeListedScript,
   type Program,
   readCommand,
   repliesHeader,
   splitDeliveryLimit,
   textOf,
 } from './program.js';
-import { type Access, type EngineDeps, keyText, ProgramRun, stopped, TOO_MUCH, withUnstorable } from './program-run.js';
+import {
+  type Access,
+  type EngineDeps,
+  keyText,
+  ProgramRun,
+  abortedResult,
+  TOO_LARGE,
+  withUnstorable,
+} from './program-run.js';
 import { type PublishedMessage, writeMessages } from './published.js';
 import type { ScriptHost } from './redis-library.js';
 import { LIBRARY_SHEBANG } from './shebang.js';
 import { LimitExceeded, SizeExceeded, StagedBudget, type StagedLimits, STEPS_PER_SLICE } from './staged-budget.js';
 
 /** Limits what a script does where it cannot pause, as in a metamethod. */
-const SLICE_BOUNDS: Bounds = { steps: LIMITS.maxScriptSteps, bytes: LIMITS.maxAtomicBytes };
+const SLICE_LIMITS: ScriptLimits = { steps: LIMITS.maxScriptSteps, bytes: LIMITS.maxAtomicBytes };
 
-const KILLED: ScriptAnswer = {
+const KILLED: ScriptReply = {
   encodedReply: Buffer.from(errorText('ERR Script killed by user with SCRIPT KILL...')),
   isStopped: true,
 };
@@ -93,7 +101,7 @@ export class StagedRunner {
   *run(read: ReadKey, nowMs: number, remote: RemoteKeys, isHere?: BuiltKeys): Paced<StagedResult> {
     const overlay = new TransactionOverlay(this.engine.isExpiryPaused);
     overlay.begin(read, nowMs, true, remote);
-    overlay.keepLittle();
+    overlay.minimizeState();
     const run = new ProgramRun(this.engine, overlay, isHere, this.waitedMs);
     const budget = new StagedBudget(this.limits, overlay);
     const slices = this.resultOf({ run, budget, remote });
@@ -110,7 +118,7 @@ export class StagedRunner {
       }
       return withoutEffects(KILLED);
     } catch (error) {
-      return withoutEffects(stoppedBy(run, error));
+      return withoutEffects(abortResult(run, error));
     }
   }
 
@@ -123,7 +131,7 @@ export class StagedRunner {
     const encodedReply = yield* 'text' in decoded
       ? this.runScript(attempt, decoded, access)
       : this.runList(attempt, decoded, access);
-    const answer = run.end({ encodedReply, isStopped: false });
+    const answer = run.finishCommand({ encodedReply, isStopped: false });
     if (answer.isStopped) return withoutEffects(answer);
     const { overlay } = run;
     return { ...answer, writes: yield* overlay.changesPaced(), growth: { [Symbol.iterator]: () => overlay.growth() } };
@@ -140,7 +148,7 @@ export class StagedRunner {
     const reader = list.open();
     for (let left = list.count; left > 0; left--) {
       const words = yield* readCommand(reader);
-      const listed = listedScriptIn(words);
+      const listed = decodeListedScript(words);
       const reply = yield* listed === undefined
         ? executor.executePaced(words)
         : this.runListedScript(attempt, listed.script, listed.keys);
@@ -177,12 +185,12 @@ export class StagedRunner {
       if (source.length > LIMITS.maxOneStepScriptBytes) yield* this.engine.precompile(source);
       const declared = new DeclaredKeys(access.declared.all.slice(0, program.scope?.declared));
       const names = withUnstorable(yield* mapPaced(declared.all, keyText), program);
-      const entry = lua.enter(source, names, yield* textsOf(program.args), SLICE_BOUNDS);
+      const entry = lua.enter(source, names, yield* textsOf(program.args), SLICE_LIMITS);
       const executor = new StagedExecutor(
         run.scriptDeps(program, entry.flags, { ...access, declared }, budget, published),
       );
       const host = (lua.host = this.hostFor(executor, budget, lua));
-      const slices = lua.interpreter.runTimeSliced(entry.run, SLICE_BOUNDS, STEPS_PER_SLICE, entry.parameters);
+      const slices = lua.interpreter.runTimeSliced(entry.run, SLICE_LIMITS, STEPS_PER_SLICE, entry.parameters);
       let slice = slices.next();
       for (; slice.done !== true; slice = slices.next()) yield;
       budget.steps += entry.loadSteps;
@@ -195,7 +203,7 @@ export class StagedRunner {
       output.bytes(reply);
     }
     // A list may consist of many scripts that are too short to pause.
-    budget.steps += Math.max(0, SLICE_BOUNDS.steps - machine.stepsLeft);
+    budget.steps += Math.max(0, SLICE_LIMITS.steps - machine.stepsLeft);
     budget.onBytes(source.length, program.args.length);
     return yield* output.join();
   }
@@ -231,14 +239,14 @@ function* isOutdated(executor: StagedExecutor, { watched, yields = [] }: Encoded
   return hasChanged || isReservedForWaiters({ executor, watch: undefined }, yields);
 }
 
-function stoppedBy(run: ProgramRun, error: unknown): ScriptAnswer {
-  if (error instanceof SizeExceeded && run.quota.largest > 1) return run.end(TOO_MUCH);
-  if (error instanceof LimitExceeded) return stopped(error.message);
-  if (!(error instanceof Stopped)) return run.failure(error);
-  const where = error.why === 'time' ? ' in a metamethod or library call, where it cannot pause,' : '';
-  return stopped(`the script takes too much ${error.why}${where} and was stopped`);
+function abortResult(run: ProgramRun, error: unknown): ScriptReply {
+  if (error instanceof SizeExceeded && run.quota.largest > 1) return run.finishCommand(TOO_LARGE);
+  if (error instanceof LimitExceeded) return abortedResult(error.message);
+  if (!(error instanceof ScriptAborted)) return run.failure(error);
+  const where = error.reason === 'time' ? ' in a metamethod or library call, where it cannot pause,' : '';
+  return abortedResult(`the script takes too much ${error.reason}${where} and was stopped`);
 }
 
-function withoutEffects({ encodedReply }: ScriptAnswer): StagedResult {
+function withoutEffects({ encodedReply }: ScriptReply): StagedResult {
   return { encodedReply, isStopped: true, writes: [], growth: [] };
 }

@@ -7,22 +7,22 @@
 import { EMPTY_BYTES } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
-import { ITEMS_PER_PIECE, type Paced } from '../../base/paced.js';
+import { ITEMS_PER_SLICE, type Paced } from '../../base/paced.js';
 import { atomicLimitOf, writesLargeElements } from '../../core/store/atomic-limit.js';
 import { transactionRefusal, withoutLastDeletes } from '../../core/store/operations/transaction.js';
 import { requestBytes } from '../../core/store/request-sizes.js';
 import type { Script } from '../../core/store/requests.js';
-import type { LongScript, ScriptAnswer, ScriptedTransaction } from '../../core/store/scripts.js';
+import type { LongScript, ScriptReply, ScriptedTransaction } from '../../core/store/scripts.js';
 import { ONE_PAGE_BYTES } from '../../core/types/counted-btree.js';
 import { answerOf, isOutdated, scriptReply, tooLarge } from '../exec/command-list.js';
 import { type Command, isTimeSliced, usesScatterGather } from '../exec/definition/command.js';
 import { DeliveryTooLarge } from '../exec/delivery-quota.js';
 import type { Executor, Meter } from '../exec/executor.js';
-import { Stopped } from '../lua/machine.js';
-import { writtenInPieces } from '../resp/large-replies.js';
-import { isLarge, type Reply, replyBytes, writtenReply } from '../resp/replies.js';
+import { ScriptAborted } from '../lua/machine.js';
+import { encodeReplyPaced } from '../resp/large-replies.js';
+import { isLarge, type Reply, replyBytes, toEncodedReply } from '../resp/replies.js';
 import { checkSourceSize } from './compiled-scripts.js';
-import { AnswerTooLong, luaReply } from './lua-replies.js';
+import { ReplyTooLarge, luaReply } from './lua-replies.js';
 import { OneStepRun } from './one-step-run.js';
 import {
   type CommandList,
@@ -33,18 +33,18 @@ import {
   type Program,
   textOf,
 } from './program.js';
-import { stopped, TOO_MUCH } from './program-run.js';
+import { abortedResult, TOO_LARGE } from './program-run.js';
 import { type PublishedMessage, withMessages } from './published.js';
-import { type ScriptHost, stepsOfWork } from './redis-library.js';
+import { type ScriptHost, workSteps } from './redis-library.js';
 
 /** The overhead charged for a field in a transaction, in addition to its bytes. */
 const FIELD_BYTES = 96;
 /** The factor by which a command list that has another way to run gives up sooner. */
-const EARLY = 6;
+const EARLY_ABORT_FACTOR = 6;
 /** The most bytes that one command of a script processes without time slicing: about 30,000 short elements. */
 const MAX_COMMAND_BYTES = 256 * 1024;
 /** A script that is stopped after touching this many keys or elements may be retried in time slices. */
-const MANY_ITEMS = 200;
+const LONG_SCRIPT_ITEMS = 200;
 /** The budget per item of a long script: several times what BullMQ needs to remove a job. */
 const ITEM_STEPS = 5_000;
 const ITEM_BYTES = 2_048;
@@ -64,7 +64,7 @@ export class UnstagedRun extends OneStepRun {
   private isLong = false;
   private effects: Effects = { unchanged: [], requests: [] };
   /** The largest number of items in a reply to a command of the running script. */
-  private longestReply = 0;
+  private maxReplyItems = 0;
   /** The total size of the large strings and elements that a long script has carried or read. */
   private largeBytes = 0;
   /** The name of the script's running command, and the bytes that it has processed. */
@@ -76,50 +76,51 @@ export class UnstagedRun extends OneStepRun {
     const { watch } = this.engine;
     const { overlay } = this.run;
     this.isLong = true;
-    overlay.keepLittle();
+    overlay.minimizeState();
     const slices = this.runLong(
       script,
       requests.map(({ key }) => key),
     );
     const long = {
-      isOvertaken: false,
+      isInvalidated: false,
       hasSeen: (key: Uint8Array) => overlay.hasSeen(key),
       effects: () => this.effects,
-      end: () => unwatch?.(),
-      step: () => (watch === undefined ? stopped('this node cannot run time-sliced scripts') : slices.next().value),
+      finishCommand: () => unwatch?.(),
+      step: () =>
+        watch === undefined ? abortedResult('this node cannot run time-sliced scripts') : slices.next().value,
     };
     const onChanged = (key: Uint8Array | undefined): undefined =>
-      void (long.isOvertaken ||= key === undefined || overlay.hasSeen(key));
+      void (long.isInvalidated ||= key === undefined || overlay.hasSeen(key));
     const unwatch = watch?.watchAll({ consumers: 0, onChanged });
     return long;
   }
 
-  private *runLong(script: Script, keys: readonly Uint8Array[]): Paced<ScriptAnswer> {
-    const answer = this.run.end(yield* this.sliceProgram(script, keys));
+  private *runLong(script: Script, keys: readonly Uint8Array[]): Paced<ScriptReply> {
+    const answer = this.run.finishCommand(yield* this.sliceProgram(script, keys));
     if (answer.isStopped) return answer;
     const { overlay, quota } = this.run;
     const changes = yield* overlay.changesPaced();
-    this.effects = { requests: changes, unchanged: writesLargeElements(changes) ? overlay.seen : overlay.dependedOn };
+    this.effects = { requests: changes, unchanged: writesLargeElements(changes) ? overlay.seen : overlay.readSet };
     const isPlainList = isCommandList(script.program.subarray(1)) && quota.largest === 0;
     // The store would refuse the writes only after it has logged or planned them, which takes one long iteration.
     // Only the store knows the cost of a patch.
     const writes = isPlainList ? withoutLastDeletes(changes).filter(({ type }) => type !== 'overwrite') : [];
     if (transactionRefusal(writes, () => undefined, this.engine.features.largeElements) !== undefined)
       return tooLarge();
-    if (fitsAnEntry(this.effects)) return { ...answer, events: answer.events ?? [] };
+    if (fitsLogEntry(this.effects)) return { ...answer, events: answer.events ?? [] };
     return quota.largest > 1 || this.engine.features.stagedBatches
-      ? TOO_MUCH
-      : stopped('the script changes too many keys or bytes');
+      ? TOO_LARGE
+      : abortedResult('the script changes too many keys or bytes');
   }
 
-  private *sliceProgram({ program, readsOnly }: Script, keys: readonly Uint8Array[]): Paced<ScriptAnswer> {
+  private *sliceProgram({ program, readsOnly }: Script, keys: readonly Uint8Array[]): Paced<ScriptReply> {
     if (program.length > LIMITS.maxTransactionBytes) this.largeBytes = program.length;
     try {
       const decoded = decodeProgram(this.takeDeliveryLimit(program.subarray(1)));
       if ('commands' in decoded) return yield* this.sliceCommands(decoded, readsOnly, keys);
       return { encodedReply: yield* this.sliceScript(decoded, readsOnly, keys), isStopped: false };
     } catch (error) {
-      return error instanceof DcacheError && error.code === 'VALUE_TOO_LARGE' ? tooLarge() : this.stoppedBy(error);
+      return error instanceof DcacheError && error.code === 'VALUE_TOO_LARGE' ? tooLarge() : this.abortResult(error);
     }
   }
 
@@ -127,7 +128,7 @@ export class UnstagedRun extends OneStepRun {
     list: CommandList<Buffer>,
     readsOnly: boolean,
     keys: readonly Uint8Array[],
-  ): Paced<ScriptAnswer> {
+  ): Paced<ScriptReply> {
     this.bytesLeft = LIMITS.maxValueBytes + DELIVERY_COPIES * this.largeBytes;
     const run = this.listRun(list, readsOnly, keys);
     if (isOutdated(run, list)) return { encodedReply: encodeReplies('changed'), isStopped: false };
@@ -137,7 +138,7 @@ export class UnstagedRun extends OneStepRun {
       const reply = scriptReply(run, words) ?? (yield* run.executor.executePaced(words));
       bytes += replyBytes(reply);
       if (bytes > LIMITS.maxDeliveredBytes + run.executor.quota.bytes + this.largeBytes) return tooLarge();
-      replies.push(writtenReply(yield* writtenInPieces(reply, list.protocol), list.protocol));
+      replies.push(toEncodedReply(yield* encodeReplyPaced(reply, list.protocol), list.protocol));
       if (replies.length % COMMANDS_PER_SLICE === 0 || bytes - bytesAtPause > LIMITS.maxTransactionBytes) {
         bytesAtPause = bytes;
         yield;
@@ -160,8 +161,8 @@ export class UnstagedRun extends OneStepRun {
       for (; slice.done !== true; slice = slices.next()) {
         [steps, bytes] = [steps - slice.value.steps, bytes - slice.value.bytes];
         const inputBytes = quota.bytes + this.largeBytes;
-        if (steps + this.items * ITEM_STEPS + inputBytes < 0) throw new Stopped('time');
-        if (bytes + this.items * ITEM_BYTES + DELIVERY_COPIES * inputBytes < 0) throw new Stopped('memory');
+        if (steps + this.items * ITEM_STEPS + inputBytes < 0) throw new ScriptAborted('time');
+        if (bytes + this.items * ITEM_BYTES + DELIVERY_COPIES * inputBytes < 0) throw new ScriptAborted('memory');
         yield;
       }
       const maxBytes = this.maxReplyBytes + DELIVERY_COPIES * quota.bytes + quota.largest * FIELD_BYTES;
@@ -171,21 +172,23 @@ export class UnstagedRun extends OneStepRun {
     }
   }
 
-  protected override stoppedBy(error: unknown): ScriptAnswer {
+  protected override abortResult(error: unknown): ScriptReply {
     if (error instanceof NeedsSlicing) return { encodedReply: NEEDS_SLICING, isStopped: true };
-    if (this.engine.features.stagedBatches) return super.stoppedBy(error);
-    const isOversized = error instanceof AnswerTooLong || error instanceof Stopped;
-    if (error instanceof DeliveryTooLarge || (isOversized && this.run.quota.largest > 0)) return TOO_MUCH;
-    if (error instanceof AnswerTooLong)
-      return stopped(`the reply of the script exceeds ${LIMITS.maxTransactionBytes} bytes`);
-    if (!(error instanceof Stopped)) return this.run.failure(error);
-    return this.items >= MANY_ITEMS ? TOO_MUCH : stopped(`the script takes too much ${error.why} and was stopped`);
+    if (this.engine.features.stagedBatches) return super.abortResult(error);
+    const isOversized = error instanceof ReplyTooLarge || error instanceof ScriptAborted;
+    if (error instanceof DeliveryTooLarge || (isOversized && this.run.quota.largest > 0)) return TOO_LARGE;
+    if (error instanceof ReplyTooLarge)
+      return abortedResult(`the reply of the script exceeds ${LIMITS.maxTransactionBytes} bytes`);
+    if (!(error instanceof ScriptAborted)) return this.run.failure(error);
+    return this.items >= LONG_SCRIPT_ITEMS
+      ? TOO_LARGE
+      : abortedResult(`the script takes too much ${error.reason} and was stopped`);
   }
 
   /** The number of stored items that the script traverses, as far as known. */
   private get items(): number {
     const { overlay, quota } = this.run;
-    return Math.min(Math.max(overlay.foundKeys, this.longestReply, quota.largest), LIMITS.maxLongScriptKeys);
+    return Math.min(Math.max(overlay.foundKeys, this.maxReplyItems, quota.largest), LIMITS.maxLongScriptKeys);
   }
 
   protected override get maxLuaBytes(): number {
@@ -202,22 +205,22 @@ export class UnstagedRun extends OneStepRun {
   }
 
   protected override hostFor(executor: Executor): ScriptHost {
-    const whole = (answer: Reply): Reply => {
+    const materialize = (answer: Reply): Reply => {
       const reply = isLarge(answer) ? answer.whole() : answer;
-      this.longestReply = Math.max(this.longestReply, lengthOf(reply));
+      this.maxReplyItems = Math.max(this.maxReplyItems, lengthOf(reply));
       return reply;
     };
-    this.longestReply = 0;
+    this.maxReplyItems = 0;
     return {
       protocol: 2,
       log: this.engine.log,
       command: (words) => {
         this.commandName = words[0] ?? EMPTY_BYTES;
         this.commandBytes = 0;
-        return whole(executor.execute(words));
+        return materialize(executor.execute(words));
       },
       *commandTimeSliced(words) {
-        return whole(yield* executor.executePaced(words));
+        return materialize(yield* executor.executePaced(words));
       },
     };
   }
@@ -225,7 +228,7 @@ export class UnstagedRun extends OneStepRun {
   protected override listMeter({ commands, watched }: CommandList): Meter {
     const only =
       !this.isLong && commands.length === 1 && watched.length === 0 ? this.commandOf(commands[0]?.[0]) : undefined;
-    const weight = usesScatterGather(only) || isTimeSliced(only) ? EARLY : 1;
+    const weight = usesScatterGather(only) || isTimeSliced(only) ? EARLY_ABORT_FACTOR : 1;
     const onBytes = (bytes: number, fields: number): void => {
       this.bytesLeft -= weight * (bytes + fields * FIELD_BYTES);
       if (this.bytesLeft < 0) throw new DcacheError('VALUE_TOO_LARGE', 'the commands process too much data at a time');
@@ -235,7 +238,7 @@ export class UnstagedRun extends OneStepRun {
       onBytes,
       admitsWholeRead: () => false,
       onLargeElements: this.onLargeElements,
-      onPause: weight > 1 ? (): void => onBytes(0, ITEMS_PER_PIECE) : undefined,
+      onPause: weight > 1 ? (): void => onBytes(0, ITEMS_PER_SLICE) : undefined,
     };
   }
 
@@ -244,7 +247,7 @@ export class UnstagedRun extends OneStepRun {
       // At a full store this route stands in for a staged run, so a script must not see its limits as errors.
       refusesLarge: this.engine.features.stagedBatches,
       onBytes: (bytes, fields) => {
-        this.lua.interpreter.machine.step(stepsOfWork(bytes, fields));
+        this.lua.interpreter.machine.step(workSteps(bytes, fields));
         // One large element cannot be divided.
         this.commandBytes += Math.min(bytes, fields * ONE_PAGE_BYTES);
         if (this.commandBytes <= MAX_COMMAND_BYTES || scope === undefined || this.isLong) return;
@@ -281,8 +284,8 @@ export class UnstagedRun extends OneStepRun {
   };
 
   private restartTimeSliced(): never {
-    this.longestReply = Math.max(this.longestReply, MANY_ITEMS);
-    throw new Stopped('time');
+    this.maxReplyItems = Math.max(this.maxReplyItems, LONG_SCRIPT_ITEMS);
+    throw new ScriptAborted('time');
   }
 }
 
@@ -292,7 +295,7 @@ function lengthOf(reply: Reply): number {
   return 'items' in reply ? reply.items.length : 'entries' in reply ? reply.entries.length : 0;
 }
 
-function fitsAnEntry({ unchanged, requests }: Effects): boolean {
+function fitsLogEntry({ unchanged, requests }: Effects): boolean {
   const bytes = requests.reduce(
     (sum, each) => sum + requestBytes(each),
     unchanged.reduce((sum, { key }) => sum + key.length, 0),

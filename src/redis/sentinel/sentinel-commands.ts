@@ -5,13 +5,13 @@ import { introspectionCommands, PROCESS_SECTIONS } from '../commands/server/serv
 import { arg, type Command, CommandError, NO_KEYS, word } from '../exec/definition/command.js';
 import { helpOf } from '../exec/definition/command-rows.js';
 import { OK, type Reply } from '../resp/replies.js';
-import { HUNG_UP, type RedisClient } from '../server/redis-client.js';
+import { DISCONNECTED, type RedisClient } from '../server/redis-client.js';
 import { hostAndPort, type Sentinel } from './sentinel.js';
 import { describeMaster, describePeer, sentinelInfo } from './sentinel-replies.js';
 
 /** How long a query waits for a master, for example during an election, before the client is sent to the next Sentinel. */
 const RESOLVE_TIMEOUT_MS = 1_000;
-const SHARED = 'hello auth ping quit reset client subscribe unsubscribe psubscribe punsubscribe'.split(' ');
+const SHARED_COMMANDS = 'hello auth ping quit reset client subscribe unsubscribe psubscribe punsubscribe'.split(' ');
 /** The Redis subcommands that configure Sentinel's monitoring or belong to its election. */
 const UNSUPPORTED =
   'config debug flushconfig info-cache is-master-down-by-addr monitor pending-scripts remove reset set simulate-failure'.split(
@@ -44,8 +44,8 @@ const ALIASES: ReadonlyMap<string, string> = new Map([
   ['is-primary-down-by-addr', 'is-master-down-by-addr'],
 ]);
 
-const WITH_NAME = [...QUERIES.keys(), 'ckquorum', 'failover'];
-const WITHOUT_NAME = ['masters', 'myid', 'help'];
+const NAMED_SUBCOMMANDS = [...QUERIES.keys(), 'ckquorum', 'failover'];
+const UNNAMED_SUBCOMMANDS = ['masters', 'myid', 'help'];
 
 const SENTINEL: Omit<Command, 'run'> = {
   name: 'sentinel',
@@ -60,7 +60,7 @@ const SENTINEL: Omit<Command, 'run'> = {
 };
 
 export function sentinelCommands(sentinel: Sentinel): ReadonlyMap<string, Command> {
-  const table = new Map([...COMMANDS].filter(([name]) => SHARED.includes(name)));
+  const table = new Map([...COMMANDS].filter(([name]) => SHARED_COMMANDS.includes(name)));
   const own: readonly Command[] = [
     // A subcommand may wait, and a pipelined query must see the result of a FAILOVER before it.
     { ...SENTINEL, isBarrier: true, run: (client, args) => runSubcommand(sentinel, client, args) },
@@ -91,11 +91,11 @@ async function runSubcommand(sentinel: Sentinel, client: RedisClient, args: read
   if (!(await sentinel.until(isResolved, RESOLVE_TIMEOUT_MS))) {
     if (subcommand === 'failover') throw noQuorum(sentinel);
     // Clients disagree about errors and empty replies, but all of them try the next Sentinel when the connection closes.
-    client.cutOff();
-    return HUNG_UP;
+    client.disconnect();
+    return DISCONNECTED;
   }
   // The users may have become known while the query waited.
-  client.authContext.may(subcommand === 'failover' ? 'admin' : 'read');
+  client.authContext.requireRole(subcommand === 'failover' ? 'admin' : 'read');
   const { masters } = sentinel.state;
   if (subcommand === 'masters') {
     return masters.flatMap((master, index) => (master === undefined ? [] : [describeMaster(sentinel, index, master)]));
@@ -114,7 +114,7 @@ function checkSubcommand(subcommand: string, args: readonly Buffer[]): void {
     const reason = 'the cluster monitors its own nodes, and --sentinel-name sets the master name';
     throw new CommandError(`ERR SENTINEL ${word(args, 0).toUpperCase()} is not supported: ${reason}`);
   }
-  const words = WITH_NAME.includes(subcommand) ? 2 : WITHOUT_NAME.includes(subcommand) ? 1 : undefined;
+  const words = NAMED_SUBCOMMANDS.includes(subcommand) ? 2 : UNNAMED_SUBCOMMANDS.includes(subcommand) ? 1 : undefined;
   if (words === undefined) {
     throw new CommandError(`ERR unknown subcommand '${arg(args, 0).toString().slice(0, 128)}'. Try SENTINEL HELP.`);
   }

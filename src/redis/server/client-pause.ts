@@ -3,17 +3,17 @@
  * is an entry of the registry, which holds when the pause of writes ends and when that of all commands does.
  */
 import type { NodeRegistry } from '../../service/node-registry.js';
-import type { CommandFacts } from '../exec/definition/command-facts.js';
+import type { CommandSpec } from '../exec/definition/command-facts.js';
 
 const ENTRY = 'client-pause';
 /** A pause outlives restarts, so an administrator must always be able to log in and end it. */
 const NEVER_PAUSED = new Set(['client', 'auth', 'hello', 'quit']);
 const MAY_WRITE = new Set(['eval', 'evalsha', 'fcall', 'publish', 'spublish', 'pfcount']);
 const WRITES_LIBRARIES = /^(?:load|delete|flush|restore)$/i;
-const LONGEST_TIMER_MS = 2 ** 31 - 1;
+const MAX_TIMER_MS = 2 ** 31 - 1;
 
 interface Call {
-  readonly command: CommandFacts;
+  readonly command: CommandSpec;
   readonly args: readonly Buffer[];
 }
 
@@ -39,13 +39,13 @@ export class ClientPause {
   /** A pause in effect is never shortened or weakened. */
   begin(mode: 'write' | 'all', durationMs: number): Promise<void> {
     return this.registry.update(() => {
-      const [writesMs = 0, allMs = 0] = this.endTimes;
+      const [writesMs = 0, allMs = 0] = this.deadlines;
       const endMs = Date.now() + durationMs;
       return [[ENTRY, `${Math.max(writesMs, endMs)} ${mode === 'all' ? Math.max(allMs, endMs) : allMs}`]];
     });
   }
 
-  end(): Promise<void> {
+  unpause(): Promise<void> {
     return this.registry.update(() => [[ENTRY, '']]);
   }
 
@@ -67,17 +67,17 @@ export class ClientPause {
     return resume;
   }
 
-  private get endTimes(): readonly number[] {
+  private get deadlines(): readonly number[] {
     return this.registry.entries.get(ENTRY)?.split(' ').map(Number) ?? [];
   }
 
   private refresh(): void {
-    const [writesMs = 0, allMs = 0] = this.endTimes;
+    const [writesMs = 0, allMs = 0] = this.deadlines;
     const nowMs = Date.now();
     this.mode = allMs > nowMs ? 'all' : writesMs > nowMs ? 'write' : undefined;
     clearTimeout(this.timer);
     const leftMs = (this.mode === 'all' ? allMs : writesMs) - nowMs;
-    if (leftMs > 0) this.timer = setTimeout(() => this.refresh(), Math.min(leftMs, LONGEST_TIMER_MS)).unref();
+    if (leftMs > 0) this.timer = setTimeout(() => this.refresh(), Math.min(leftMs, MAX_TIMER_MS)).unref();
     for (const resume of [...this.waiters]) resume();
   }
 }

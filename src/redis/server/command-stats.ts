@@ -19,8 +19,8 @@ export class CommandStats {
   private readonly metrics: Metrics;
   /** The second of the last call on the performance.now() clock, and the calls in it and in the one before. */
   private second = 0;
-  private callsInSecond = 0;
-  private callsInPrevious = 0;
+  private currentCalls = 0;
+  private previousCalls = 0;
 
   constructor(metrics: Metrics) {
     this.metrics = metrics;
@@ -29,7 +29,7 @@ export class CommandStats {
   /** The number of calls in the last complete second. */
   get callsPerSecond(): number {
     this.advanceTo(performance.now());
-    return this.callsInPrevious;
+    return this.previousCalls;
   }
 
   /** Records an executed command, and returns its duration in ms. */
@@ -39,7 +39,7 @@ export class CommandStats {
     const ms = Math.max(0, nowMs - startedAtMs);
     const bucket = bucketOf(ms);
     this.advanceTo(nowMs);
-    this.callsInSecond++;
+    this.currentCalls++;
     this.calls++;
     row.calls++;
     row.ms += ms;
@@ -53,14 +53,14 @@ export class CommandStats {
   /**
    * Counts an error by its first word. The number of distinct words is bounded, because scripts can invent their own.
    */
-  onError(word: string): void {
-    const count = this.errors.get(word) ?? 0;
-    if (count > 0 || this.errors.size < MAX_ERRORS) this.errors.set(word, count + 1);
+  onError(prefix: string): void {
+    const count = this.errors.get(prefix) ?? 0;
+    if (count > 0 || this.errors.size < MAX_ERRORS) this.errors.set(prefix, count + 1);
   }
 
   /** Returns the errorstats lines, with Redis's names and format. */
   errorLines(): Readonly<Record<string, string>> {
-    const entries = [...this.errors].map(([word, count]) => [`errorstat_${word}`, `count=${count}`]);
+    const entries = [...this.errors].map(([prefix, count]) => [`errorstat_${prefix}`, `count=${count}`]);
     return Object.fromEntries(entries) as Record<string, string>;
   }
 
@@ -105,8 +105,8 @@ export class CommandStats {
   private advanceTo(nowMs: number): void {
     const second = Math.floor(nowMs / 1000);
     if (second === this.second) return;
-    this.callsInPrevious = second === this.second + 1 ? this.callsInSecond : 0;
-    this.callsInSecond = 0;
+    this.previousCalls = second === this.second + 1 ? this.currentCalls : 0;
+    this.currentCalls = 0;
     this.second = second;
   }
 

@@ -3,7 +3,7 @@ import type { AwaitedClient, Claim, WorkingMemory } from '../../actors/data/work
 import { LIMITS } from '../../base/limits.js';
 
 /** The bytes of input that a connection may hold without a claim. */
-export const FREE_BYTES = 64 * 1024;
+export const UNCLAIMED_BYTES = 64 * 1024;
 /** Arguments are copied once, into a program, a log entry or a message. */
 const INPUT_COPIES = 2;
 /** Limits what a client can claim by announcing a length without sending the bytes. */

@@ -17,11 +17,11 @@ export function closeIdleConnections(settings: LiveSettings, connections: Readon
       const [inputBytes, outputBytes] = client.buffered();
       const last = active.get(connection);
       const isWaiting =
-        connection.isWaiting || client.isBlocked || client.isListening || client.stats.monitors.has(client);
+        connection.isWaiting || client.isBlocked || client.isSubscribed || client.stats.monitors.has(client);
       if (isWaiting || outputBytes > 0 || inputBytes !== last?.inputBytes)
         active.set(connection, { atMs: nowMs, inputBytes });
       // The activity may have lasted until just before the following sweep.
-      else if (nowMs - Math.max(last.atMs, client.askedAtMs) > timeoutMs + SWEEP_MS) connection.cutOff();
+      else if (nowMs - Math.max(last.atMs, client.askedAtMs) > timeoutMs + SWEEP_MS) connection.disconnect();
     }
   }
 

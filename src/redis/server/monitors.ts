@@ -1,5 +1,5 @@
 /** Feeds the commands of a port to its MONITOR clients. One that does not read them is disconnected, like a subscriber. */
-import { ITEMS_PER_PIECE } from '../../base/paced.js';
+import { ITEMS_PER_SLICE } from '../../base/paced.js';
 import { DcacheError } from '../../base/errors.js';
 import type { AuthContext } from '../../service/access.js';
 
@@ -7,13 +7,13 @@ export const MAX_MONITORS = 16;
 /** The arguments of one command are cut off after this many bytes. */
 const LINE_BYTES = 4 * 1024;
 /** These commands may carry a password. */
-const SECRET: ReadonlySet<string> = new Set(['auth', 'hello', 'acl', 'config']);
+const SENSITIVE_COMMANDS: ReadonlySet<string> = new Set(['auth', 'hello', 'acl', 'config']);
 const ESCAPES: Readonly<Record<string, string>> = { '\\': '\\\\', '"': '\\"', '\n': '\\n', '\r': '\\r', '\t': '\\t' };
 
 export interface Monitor {
   readonly authContext: AuthContext;
   push(bytes: Uint8Array): void;
-  cutOff(): void;
+  disconnect(): void;
 }
 
 interface Sender {
@@ -27,18 +27,18 @@ export function feedMonitors(
   name: string,
   words: readonly Buffer[],
 ): void {
-  const shown = SECRET.has(name) ? `"${name}" "(redacted)"` : quoted(words);
+  const shown = SENSITIVE_COMMANDS.has(name) ? `"${name}" "(redacted)"` : quoted(words);
   const line = Buffer.from(`+${(Date.now() / 1000).toFixed(6)} [${database} ${address}] ${shown}\r\n`, 'latin1');
   for (const monitor of monitors) {
     if (mayMonitor(monitor.authContext)) monitor.push(line);
-    else monitor.cutOff();
+    else monitor.disconnect();
   }
 }
 
 /** A monitor sees all keys and values, and loses that right with its role. */
 export function mayMonitor(authContext: AuthContext): boolean {
   try {
-    authContext.may('admin');
+    authContext.requireRole('admin');
     return (authContext.user?.prefixes.length ?? 0) === 0;
   } catch (error) {
     if (error instanceof DcacheError) return false;
@@ -49,7 +49,7 @@ export function mayMonitor(authContext: AuthContext): boolean {
 function quoted(words: readonly Buffer[]): string {
   const parts: string[] = [];
   let left = LINE_BYTES;
-  for (const word of words.slice(0, ITEMS_PER_PIECE)) {
+  for (const word of words.slice(0, ITEMS_PER_SLICE)) {
     const text = word
       .toString('latin1', 0, left)
       .replace(/[^ -~]|["\\]/g, (char) => ESCAPES[char] ?? `\\x${char.charCodeAt(0).toString(16).padStart(2, '0')}`);

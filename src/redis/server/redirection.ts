@@ -1,7 +1,7 @@
 /** Redirects a Redis Cluster client whose request belongs to another node. */
 import { slotOf } from '../../core/cluster/slots.js';
 import type { Command } from '../exec/definition/command.js';
-import { keysAmong } from '../exec/definition/key-arguments.js';
+import { extractKeys } from '../exec/definition/key-arguments.js';
 import { ownerOf, type SlotOwners } from './slot-owners.js';
 
 /**
@@ -12,7 +12,7 @@ export function redirection(owners: SlotOwners, command: Command, args: readonly
   // Most requests are at the right node, which their first key shows.
   const first = command.keys[0] === 1 ? args[0] : undefined;
   if (first !== undefined && ownerOf(owners, slotOf(first)) === owners.self) return undefined;
-  const [key, ...others] = keysAmong(command, args);
+  const [key, ...others] = extractKeys(command, args);
   if (key === undefined) return undefined;
   const slot = slotOf(key);
   const owner = ownerOf(owners, slot);

@@ -4,7 +4,7 @@ import { setImmediate as nextIteration } from 'node:timers/promises';
 import type { RpcServer } from '../../actors/rpc-server.js';
 import { EMPTY_BYTES } from '../../base/bytes.js';
 import { type Logger, NULL_LOGGER } from '../../base/log.js';
-import { ITEMS_PER_PIECE } from '../../base/paced.js';
+import { ITEMS_PER_SLICE } from '../../base/paced.js';
 import { DEFAULT_USER } from '../../core/cluster/users/users.js';
 import { keyIn, nameOf } from '../../core/store/databases.js';
 import type { ScriptEngine, ScriptKind } from '../../core/store/scripts.js';
@@ -18,7 +18,7 @@ import type { Tracker } from '../../service/tracking/tracked-keys.js';
 import type { Wait } from '../../service/waiting/waits.js';
 import type { Backups } from '../backup/backups.js';
 import type { Tunings } from '../commands/server/tunings.js';
-import type { CommandFacts } from '../exec/definition/command-facts.js';
+import type { CommandSpec } from '../exec/definition/command-facts.js';
 import { OrderedRequests } from '../exec/ordering/ordered-requests.js';
 import type { Protocol, Reply } from '../resp/replies.js';
 import type { Libraries } from '../scripts/functions/library.js';
@@ -32,7 +32,7 @@ import { ownParts, type SlotOwners } from './slot-owners.js';
 import { type Broker, Subscriptions } from './subscriptions.js';
 
 /** Ends a blocked command without a reply. The connection is closed, so that the client retries elsewhere. */
-export const HUNG_UP: Reply = { type: 'no-array' };
+export const DISCONNECTED: Reply = { type: 'no-array' };
 
 /** The node as its Redis clients see it. */
 export interface RedisNode {
@@ -64,11 +64,11 @@ export interface RedisNode {
    * Whether the port accepts plaintext connections from other machines, in which case it serves no client until there
    * are users.
    */
-  readonly servesUsersOnly: boolean;
+  readonly requiresAuth: boolean;
   /** Whether a cluster failure closes the client's connection, as if Redis had died, instead of returning an error. */
-  readonly hangsUp: boolean;
+  readonly disconnectsOnFailure: boolean;
   /** For tests: whether every command on keys runs as a staged batch, whatever its size. */
-  readonly stagesEverything: boolean;
+  readonly alwaysStages: boolean;
   readonly scripts: {
     readonly texts: ScriptTexts;
     /** The scripts that use only their declared keys. */
@@ -78,9 +78,9 @@ export interface RedisNode {
      * Fetches a script's source from the other nodes.
      * @param digest The SHA-1 in lower case.
      */
-    readonly findElsewhere: (digest: string) => Promise<Uint8Array | undefined>;
+    readonly findRemote: (digest: string) => Promise<Uint8Array | undefined>;
     /** Stops the scripts that run on the other nodes, and resolves with whether there were any. */
-    readonly killElsewhere: (kind: ScriptKind) => Promise<boolean>;
+    readonly killRemote: (kind: ScriptKind) => Promise<boolean>;
   };
   readonly functions: Libraries;
   readonly backups: Backups;
@@ -96,7 +96,7 @@ export interface RedisNode {
 }
 
 export interface QueuedCommand {
-  readonly command: CommandFacts;
+  readonly command: CommandSpec;
   readonly args: readonly Buffer[];
 }
 
@@ -151,9 +151,9 @@ export class RedisClient {
   /** Set while CLIENT TRACKING is on (tracking/). */
   tracking: Tracker | undefined;
   /** The number of upcoming commands whose replies CLIENT REPLY has suppressed. */
-  silentCommands = 0;
+  suppressedReplies = 0;
   /** Closes the connection once its pending requests have been answered. */
-  hangUp: () => void = () => undefined;
+  closeWhenIdle: () => void = () => undefined;
   /** Set while a command is blocked on a key. */
   wait: Wait<Reply> | undefined;
   /** Set while a command waits for the end of CLIENT PAUSE. */
@@ -161,7 +161,7 @@ export class RedisClient {
   /** Notifies the connection that a command has blocked or unblocked. The connection sets this. */
   onWait: (waits: boolean) => void = () => undefined;
   /** Closes the connection immediately. The connection sets this. */
-  cutOff: () => void = () => undefined;
+  disconnect: () => void = () => undefined;
   /** Lets a barrier command write to the socket itself, unless other output may come. The connection sets this. */
   takeSocket: () => Socket | undefined = () => undefined;
   /** Executes a queued command on its own, and returns a failure as an error reply. The connection sets this. */
@@ -171,7 +171,7 @@ export class RedisClient {
   /** Whether EXEC is running, during which no command blocks. */
   isExecuting = false;
   /** Whether the client has announced that it will disconnect. */
-  isLeaving = false;
+  isQuitting = false;
 
   constructor(parts: {
     id: number;
@@ -190,7 +190,7 @@ export class RedisClient {
     this.stats = parts.stats;
     this.authContext = parts.authContext;
     this.requests = new OrderedRequests(parts.node.service, parts.authContext, (answer) => this.untilServed(answer));
-    const onStalled = (): void => this.cutOff();
+    const onStalled = (): void => this.disconnect();
     this.memory = new ConnectionMemory(parts.node.service.memory, { address: parts.address, onStalled });
   }
 
@@ -226,7 +226,7 @@ export class RedisClient {
   async *keys(database: number, prefix: Uint8Array = EMPTY_BYTES): AsyncGenerator<Uint8Array> {
     let from = 0;
     do {
-      const { entries, next } = await this.scanFrom(database, from, prefix, ITEMS_PER_PIECE);
+      const { entries, next } = await this.scanFrom(database, from, prefix, ITEMS_PER_SLICE);
       for (const { key } of entries) yield key;
       from = next;
       await nextIteration();
@@ -253,12 +253,12 @@ export class RedisClient {
   }
 
   /** Whether the client has any subscriptions. */
-  get isListening(): boolean {
+  get isSubscribed(): boolean {
     return this.subscriptions?.isEmpty === false;
   }
 
   /** Returns the number of subscriptions of this kind. */
-  listensTo(subject: Subject): number {
+  subscriptionCount(subject: Subject): number {
     return this.subscriptions?.count(subject) ?? 0;
   }
 
@@ -275,7 +275,7 @@ export class RedisClient {
     this.name = '';
     this.transaction = undefined;
     this.watched = [];
-    this.silentCommands = 0;
+    this.suppressedReplies = 0;
     this.isNoTouch = false;
     this.stats.monitors.delete(this);
     this.stopTracking();

@@ -11,8 +11,8 @@ import { copyInto } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { errorFields, type Logger } from '../../base/log.js';
-import { ITEMS_PER_PIECE } from '../../base/paced.js';
-import { describing } from '../../core/store/requests.js';
+import { ITEMS_PER_SLICE } from '../../base/paced.js';
+import { withDescribe } from '../../core/store/requests.js';
 import { readSocket, type SocketReader } from '../../net/link/socket-reads.js';
 import { declaresNoWrites } from '../commands/scripting/script-commands.js';
 import { enqueue } from '../commands/server/transaction-commands.js';
@@ -20,14 +20,14 @@ import { type Command, CommandError, mustBeBarrier } from '../exec/definition/co
 import { awaitCatchUp, awaitFeature, lacksFeature, mustAwaitCatchUp } from '../exec/definition/early-commands.js';
 import { authorize, findCommand } from '../exec/definition/find-command.js';
 import { inDatabase, inDatabasePaced } from '../exec/definition/key-arguments.js';
-import { Pace } from '../exec/pacing.js';
+import { TimeSlicer } from '../exec/pacing.js';
 import { runCommand, startCommand } from '../exec/run-command.js';
-import { tryReadUntouched } from '../exec/untouched-read.js';
+import { tryReadNoTouch } from '../exec/untouched-read.js';
 import { failureReply, isClusterFailure } from '../resp/error-replies.js';
-import { isLongList, writtenInPieces } from '../resp/large-replies.js';
+import { isLongList, encodeReplyPaced } from '../resp/large-replies.js';
 import {
   errorReply,
-  errorWord,
+  errorPrefix,
   isError,
   isLarge,
   type Pieces,
@@ -39,13 +39,13 @@ import {
 } from '../resp/replies.js';
 import { ProtocolError, RequestParser, type RedisRequest } from '../resp/request-parser.js';
 import { Tracking } from '../tracking/tracking.js';
-import { FREE_BYTES } from './connection-memory.js';
+import { UNCLAIMED_BYTES } from './connection-memory.js';
 import { feedMonitors } from './monitors.js';
-import { HUNG_UP, type RedisClient, type QueuedCommand } from './redis-client.js';
+import { DISCONNECTED, type RedisClient, type QueuedCommand } from './redis-client.js';
 import { type Batch, ReplySlot } from './reply-slot.js';
 
 /** The state that a node's connections share. */
-export interface SharedByConnections {
+export interface SharedConnectionState {
   readonly commands: ReadonlyMap<string, Command>;
   readonly output: ReplyBuffer;
   readonly logger: Logger;
@@ -62,58 +62,58 @@ export interface SharedByConnections {
   /** Calls the connection's `flushAndResume` at the end of this event-loop iteration. */
   flushLater(connection: RedisConnection): void;
   /** Works like `flushLater`, but after a few milliseconds. */
-  flushInTime(connection: RedisConnection): void;
+  scheduleFlush(connection: RedisConnection): void;
   onClosed(connection: RedisConnection): void;
 }
 
 /** The number of requests that a client may have in flight before the size of its replies is known. */
-const FIRST_REQUESTS = 128;
+const INITIAL_IN_FLIGHT = 128;
 /** This many bytes of replies are written without waiting for the rest of their batch. */
-const WORTH_A_WRITE_BYTES = 16 * 1024;
+const FLUSH_THRESHOLD_BYTES = 16 * 1024;
 /** Pipelined requests with fewer arguments than this in total start without checking the iteration's time budget. */
-const FEW_WORDS = 200;
+const SMALL_PIPELINE_ARGS = 200;
 /** The limits on push messages that a client has not read: a hard limit, and a soft limit that may last a minute. */
-const MAX_PUSHED_BYTES = 32 * 1024 * 1024;
-const MUCH_PUSHED_BYTES = 8 * 1024 * 1024;
-const SLOW_MS = 60_000;
+const PUSH_HARD_LIMIT_BYTES = 32 * 1024 * 1024;
+const PUSH_SOFT_LIMIT_BYTES = 8 * 1024 * 1024;
+const PUSH_SOFT_LIMIT_MS = 60_000;
 /** How long after its last reply a client that does not disconnect is cut off. */
 const LINGER_MS = 1_000;
 
 export class RedisConnection implements SocketReader {
   readonly client: RedisClient;
   private readonly socket: Socket;
-  private readonly shared: SharedByConnections;
+  private readonly shared: SharedConnectionState;
   private readonly parser = new RequestParser();
   /** The reply slots in request order. */
   private readonly slots: ReplySlot[] = [];
-  private unanswered = 0;
+  private inFlight = 0;
   /** The batch of the most recent read. */
-  private batch: Batch = { unanswered: 0 };
+  private batch: Batch = { pendingCount: 0 };
   /** Set while a command that nothing may overtake is in progress. */
   private isHeld = false;
   /** Set while a caller on the stack is starting requests. */
-  private isBeginning = false;
+  private isDispatching = false;
   /**
    * The recent reply size, or a guess before the first reply. It determines how many requests may start before the
    * client has read their replies.
    */
-  private usualReplyBytes = LIMITS.maxRedisBacklogBytes / FIRST_REQUESTS;
+  private typicalReplyBytes = LIMITS.maxRedisBacklogBytes / INITIAL_IN_FLIGHT;
   /** The total size of the replies that wait for an earlier one. */
   private readyBytes = 0;
   /** The push messages to send at the end of the event-loop iteration. */
   private pushed: Uint8Array[] = [];
   /** The total size of the push messages queued behind replies since the client last drained its socket. */
-  private pushedBehindBytes = 0;
+  private queuedPushBytes = 0;
   /** The last time that the client was seen keeping up with push messages. */
-  private keptUpAtMs = Infinity;
+  private belowLimitAtMs = Infinity;
   private isFlushDue = false;
-  private isFlushPlanned = false;
+  private isFlushScheduled = false;
   private inputEnded = false;
   /** Once set, nothing more is read. */
-  private isEnding = false;
+  private isClosing = false;
   private waitsForMemory = false;
 
-  constructor(client: RedisClient, socket: Socket, shared: SharedByConnections) {
+  constructor(client: RedisClient, socket: Socket, shared: SharedConnectionState) {
     this.client = client;
     this.socket = socket;
     this.shared = shared;
@@ -123,25 +123,25 @@ export class RedisConnection implements SocketReader {
       this.pushed.push(bytes);
       this.sendPushed();
     };
-    client.hangUp = () => this.shutDown();
+    client.closeWhenIdle = () => this.shutDown();
     client.onWait = (waits) => this.onWait(waits);
-    client.cutOff = () => this.cutOff();
+    client.disconnect = () => this.disconnect();
     client.buffered = () => [this.parser.heldBytes, socket.writableLength + this.readyBytes];
     client.takeSocket = () => {
       this.flush();
-      return this.slots.length > 1 || client.isListening || client.tracking !== undefined ? undefined : socket;
+      return this.slots.length > 1 || client.isSubscribed || client.tracking !== undefined ? undefined : socket;
     };
     client.run = ({ command, args }) =>
       Promise.resolve(this.run(command, args)).catch((error: unknown) => this.failure(command, error));
     socket.setNoDelay(true);
     readSocket(socket, this);
     socket.on('drain', () => {
-      this.countOutput();
+      this.accountOutput();
       this.advance();
     });
     socket.on('end', () => {
       this.inputEnded = true;
-      this.endWait();
+      this.cancelWait();
       this.advance();
     });
     socket.on('error', (error) => shared.logger.debug(errorFields(error), 'a Redis connection broke'));
@@ -153,9 +153,9 @@ export class RedisConnection implements SocketReader {
    * has sent has no effect.
    */
   shutDown(): void {
-    this.isEnding = true;
-    this.endWait();
-    this.maybeEnd();
+    this.isClosing = true;
+    this.cancelWait();
+    this.maybeClose();
   }
 
   /** Whether the client is waiting for this node. */
@@ -163,24 +163,24 @@ export class RedisConnection implements SocketReader {
     return this.slots.length > 0 || this.waitsForMemory;
   }
 
-  cutOff(): void {
+  disconnect(): void {
     this.socket.destroy();
   }
 
   /** Starts all requests that may start now. */
   advance(): void {
-    this.isBeginning = true;
-    const isHeldUp = !this.beginAll();
-    this.isBeginning = false;
-    if (isHeldUp) {
+    this.isDispatching = true;
+    const isThrottled = !this.dispatchAll();
+    this.isDispatching = false;
+    if (isThrottled) {
       this.client.memory.onInputPaused();
       // Reading the socket detects whether a blocked client has disconnected.
-      if (!this.client.isBlocked || this.parser.heldBytes > FREE_BYTES) this.socket.pause();
+      if (!this.client.isBlocked || this.parser.heldBytes > UNCLAIMED_BYTES) this.socket.pause();
       return;
     }
     this.flushSoon();
-    if (this.inputEnded) this.isEnding = true;
-    if (this.isEnding) this.maybeEnd();
+    if (this.inputEnded) this.isClosing = true;
+    if (this.isClosing) this.maybeClose();
     else if (!this.waitsForMemory && this.socket.isPaused()) this.socket.resume();
   }
 
@@ -194,8 +194,8 @@ export class RedisConnection implements SocketReader {
     blocked?.releaseInput();
     this.client.memory.releaseFinished();
     this.shared.onAnswered();
-    this.letPushedPass();
-    if (this.isEnding || this.inputEnded) this.endWait();
+    this.releaseQueuedPushes();
+    if (this.isClosing || this.inputEnded) this.cancelWait();
     else this.socket.resume();
   }
 
@@ -203,7 +203,7 @@ export class RedisConnection implements SocketReader {
    * Lets push messages overtake the blocked command. No request was started after it, so everything behind it is a push
    * message.
    */
-  private letPushedPass(): void {
+  private releaseQueuedPushes(): void {
     const { slots } = this;
     const at = slots.findLastIndex(({ reply }) => reply === undefined);
     slots.push(...slots.splice(at, 1));
@@ -211,39 +211,39 @@ export class RedisConnection implements SocketReader {
   }
 
   /** Cancels a blocked or paused command, so that nothing is changed for a client that is gone or must switch to another node. */
-  private endWait(): void {
-    this.client.wait?.stop(HUNG_UP);
+  private cancelWait(): void {
+    this.client.wait?.stop(DISCONNECTED);
     this.client.resumePaused?.();
   }
 
   /** Starts the parsed requests. Returns false if some may not start yet. */
-  private beginAll(): boolean {
-    for (let words = this.parser.heldWords; !this.isEnding && !this.socket.destroyed && !this.waitsForMemory;) {
-      const hasTime = words < FEW_WORDS || this.shared.hasTimeFor(this);
-      if (!hasTime || !this.mayBegin) {
+  private dispatchAll(): boolean {
+    for (let words = this.parser.bufferedArgs; !this.isClosing && !this.socket.destroyed && !this.waitsForMemory;) {
+      const hasTime = words < SMALL_PIPELINE_ARGS || this.shared.hasTimeFor(this);
+      if (!hasTime || !this.mayDispatch) {
         this.flushSoon();
-        if (!hasTime || !this.mayBegin) return false;
+        if (!hasTime || !this.mayDispatch) return false;
       }
       const request = this.nextRequest();
       if (request === undefined) break;
       words += request.args.length;
       const at = this.slots.length;
       this.begin(request);
-      if (this.client.silentCommands > 0) this.silence(this.slots[at]);
+      if (this.client.suppressedReplies > 0) this.suppressReply(this.slots[at]);
     }
     return true;
   }
 
   /** CLIENT REPLY does not suppress subscribe and unsubscribe confirmations. */
-  private silence(slot: ReplySlot | undefined): void {
-    this.client.silentCommands--;
-    if (slot !== undefined) slot.isSilent = slot.command?.name.endsWith('subscribe') !== true;
+  private suppressReply(slot: ReplySlot | undefined): void {
+    this.client.suppressedReplies--;
+    if (slot !== undefined) slot.isSuppressed = slot.command?.name.endsWith('subscribe') !== true;
   }
 
   /** Flushes at the end of an event-loop iteration, which may free capacity for further requests. */
   flushAndResume(): void {
     this.flush();
-    if (this.isEnding || this.inputEnded || this.socket.isPaused()) this.advance();
+    if (this.isClosing || this.inputEnded || this.socket.isPaused()) this.advance();
   }
 
   /** Sends the replies that are ready, up to the first that is not. */
@@ -257,16 +257,16 @@ export class RedisConnection implements SocketReader {
     const done = slots.splice(0, ready);
     for (const { reply } of done) this.readyBytes -= replyBytes(reply);
     if (socket.destroyed || !socket.writable) return done.forEach(({ reply }) => releaseRedisReply(reply ?? null));
-    if (socket.writableLength === 0) this.pushedBehindBytes = 0;
+    if (socket.writableLength === 0) this.queuedPushBytes = 0;
     const { output } = this.shared;
-    for (const { reply = null, protocol, isSilent } of done) {
-      if (isSilent) releaseRedisReply(reply);
+    for (const { reply = null, protocol, isSuppressed } of done) {
+      if (isSuppressed) releaseRedisReply(reply);
       else writeReply(output, reply, protocol);
     }
     const bytes = output.flushTo(socket);
-    this.countOutput();
+    this.accountOutput();
     this.client.stats.outputBytes += bytes;
-    this.usualReplyBytes = Math.max(bytes / ready, this.usualReplyBytes * 0.9);
+    this.typicalReplyBytes = Math.max(bytes / ready, this.typicalReplyBytes * 0.9);
     for (const { reply = null, onSent } of done) onSent?.(reply);
   }
 
@@ -281,9 +281,9 @@ export class RedisConnection implements SocketReader {
       return;
     }
     this.deliver({ type: 'written', bytes });
-    if (client.wait !== undefined) this.letPushedPass();
-    this.pushedBehindBytes += bytes.length;
-    if (this.pushedBehindBytes > MAX_PUSHED_BYTES) this.cutOff();
+    if (client.wait !== undefined) this.releaseQueuedPushes();
+    this.queuedPushBytes += bytes.length;
+    if (this.queuedPushBytes > PUSH_HARD_LIMIT_BYTES) this.disconnect();
     else this.resumeLater();
   }
 
@@ -296,18 +296,18 @@ export class RedisConnection implements SocketReader {
     const bytes = pushed.length === 1 ? first : Buffer.concat(pushed);
     this.client.stats.outputBytes += bytes.length;
     socket.write(bytes);
-    if (this.client.memory.output !== undefined) this.countOutput();
+    if (this.client.memory.output !== undefined) this.accountOutput();
     const nowMs = performance.now();
-    if (socket.writableLength < MUCH_PUSHED_BYTES) this.keptUpAtMs = nowMs;
-    const isSlow = nowMs - this.keptUpAtMs > SLOW_MS;
-    if (socket.writableLength > MAX_PUSHED_BYTES || isSlow) this.cutOff();
+    if (socket.writableLength < PUSH_SOFT_LIMIT_BYTES) this.belowLimitAtMs = nowMs;
+    const isSlow = nowMs - this.belowLimitAtMs > PUSH_SOFT_LIMIT_MS;
+    if (socket.writableLength > PUSH_HARD_LIMIT_BYTES || isSlow) this.disconnect();
   }
 
-  private get mayBegin(): boolean {
-    if (this.isHeld || this.unanswered >= LIMITS.maxRequestsPerRedisConnection) return false;
+  private get mayDispatch(): boolean {
+    if (this.isHeld || this.inFlight >= LIMITS.maxRequestsPerRedisConnection) return false;
     const backlog = this.socket.writableLength + this.readyBytes;
-    const isBusy = backlog > 0 || this.unanswered > 0;
-    if (isBusy && backlog + this.unanswered * this.usualReplyBytes >= LIMITS.maxRedisBacklogBytes) return false;
+    const isBusy = backlog > 0 || this.inFlight > 0;
+    if (isBusy && backlog + this.inFlight * this.typicalReplyBytes >= LIMITS.maxRedisBacklogBytes) return false;
     if (this.shared.inProgress < LIMITS.maxRedisRequestsInFlight) return true;
     this.shared.waitForSpace(this);
     return false;
@@ -321,10 +321,10 @@ export class RedisConnection implements SocketReader {
   }
 
   onBytes(bytes: Buffer): void {
-    if (this.isEnding) return;
+    if (this.isClosing) return;
     this.client.stats.inputBytes += bytes.length;
     this.parser.push(bytes);
-    this.batch = { unanswered: 0 };
+    this.batch = { pendingCount: 0 };
     this.advance();
   }
 
@@ -334,21 +334,21 @@ export class RedisConnection implements SocketReader {
       if (request !== undefined) return request;
       if (this.parser.heldBytes > LIMITS.maxClientMessageBytes && this.client.authContext.needsLogin)
         throw new ProtocolError('too big request before authentication');
-      this.countHeldBytes();
+      this.accountInput();
       return undefined;
     } catch (error) {
       if (!(error instanceof ProtocolError)) throw error;
       this.deliver(errorReply(`ERR Protocol error: ${error.message}`));
-      this.isEnding = true;
+      this.isClosing = true;
       return undefined;
     }
   }
 
   /** Claims memory for an incomplete request or transaction, and stops reading until it is granted. */
-  private countHeldBytes(): void {
+  private accountInput(): void {
     const { parser, client } = this;
     const bytes = parser.heldBytes + (client.transaction?.bytes ?? 0);
-    if (bytes <= FREE_BYTES) return client.memory.releaseInput();
+    if (bytes <= UNCLAIMED_BYTES) return client.memory.releaseInput();
     this.waitsForMemory = !client.memory.onInput(bytes, parser.missingBytes, () => {
       this.waitsForMemory = false;
       this.advance();
@@ -357,7 +357,7 @@ export class RedisConnection implements SocketReader {
   }
 
   /** Replies behind an unanswered request do not count, because that request may be waiting for memory. */
-  private countOutput(): void {
+  private accountOutput(): void {
     const { socket, slots, client } = this;
     const readyBytes = slots[0]?.reply === undefined ? 0 : this.readyBytes;
     client.memory.onOutput(socket.destroyed ? 0 : socket.writableLength + readyBytes);
@@ -366,7 +366,7 @@ export class RedisConnection implements SocketReader {
   private begin(request: RedisRequest): void {
     const { args } = request;
     const command = findCommand(this.shared.commands, this.client, request);
-    if (command === undefined) return void (this.isEnding = true);
+    if (command === undefined) return void (this.isClosing = true);
     if (command instanceof CommandError) return this.deliver(this.refuse(command));
     const slot = new ReplySlot(this, command, this.client.protocol, this.batch);
     this.slots.push(slot);
@@ -374,8 +374,8 @@ export class RedisConnection implements SocketReader {
     const mustWait = mustAwaitCatchUp(this.client, command) || this.isPaused(command, args);
     slot.isBarrier = mustWait || mustBeBarrier(command, args) || lacksFeature(this.client, command);
     if (slot.isBarrier) this.isHeld = true;
-    this.unanswered++;
-    slot.batch.unanswered++;
+    this.inFlight++;
+    slot.batch.pendingCount++;
     this.shared.inProgress++;
     const { database } = this.client.transaction ?? this.client;
     const { monitors } = this.client.stats;
@@ -383,7 +383,7 @@ export class RedisConnection implements SocketReader {
     slot.database = database;
     if (monitors.size > 0) feedMonitors(monitors, this.client, command.name, args);
     const reply =
-      mustWait || args.length > ITEMS_PER_PIECE
+      mustWait || args.length > ITEMS_PER_SLICE
         ? this.runLater(slot, command, args, database)
         : this.runOrQueue(slot, command, database === 0 ? args.slice(1) : inDatabase(database, command, args.slice(1)));
     if (reply === undefined) return;
@@ -393,7 +393,7 @@ export class RedisConnection implements SocketReader {
         (error: unknown) => this.onReply(slot, this.failure(command, error)),
       );
     } else this.onReply(slot, reply);
-    if (this.client.isLeaving) this.isEnding = true;
+    if (this.client.isQuitting) this.isClosing = true;
   }
 
   /**
@@ -402,29 +402,29 @@ export class RedisConnection implements SocketReader {
   onReply(slot: ReplySlot, reply: Reply): void {
     if (isLarge(reply)) return this.assemble(slot, reply.inPieces());
     if (Array.isArray(reply) && isLongList(reply)) {
-      return this.assemble(slot, writtenInPieces(reply, slot.isBarrier ? this.client.protocol : slot.protocol));
+      return this.assemble(slot, encodeReplyPaced(reply, slot.isBarrier ? this.client.protocol : slot.protocol));
     }
     slot.record(reply);
-    if (this.client.node.hangsUp && isClusterFailure(reply)) this.cutOff();
+    if (this.client.node.disconnectsOnFailure && isClusterFailure(reply)) this.disconnect();
     slot.reply = reply;
     this.readyBytes += replyBytes(reply);
     slot.releaseInput();
     if (this.client.memory.hasFinished) {
-      this.countOutput();
+      this.accountOutput();
       this.client.memory.releaseFinished();
     }
     if (slot.isBarrier) {
       this.isHeld = false;
       slot.protocol = this.client.protocol; // HELLO replies in the protocol that it has selected.
     }
-    this.unanswered--;
-    slot.batch.unanswered--;
+    this.inFlight--;
+    slot.batch.pendingCount--;
     this.shared.inProgress--;
     this.shared.onAnswered();
-    if (this.isBeginning) return;
+    if (this.isDispatching) return;
     this.flushSoon(slot.batch);
-    const mayResume = this.unanswered <= LIMITS.maxRequestsPerRedisConnection / 2 && this.socket.isPaused();
-    const isOver = this.unanswered === 0 && (this.isEnding || this.inputEnded);
+    const mayResume = this.inFlight <= LIMITS.maxRequestsPerRedisConnection / 2 && this.socket.isPaused();
+    const isOver = this.inFlight === 0 && (this.isClosing || this.inputEnded);
     if (mayResume || isOver) this.resumeLater();
   }
 
@@ -441,7 +441,7 @@ export class RedisConnection implements SocketReader {
   }
 
   private deliver(reply: Reply): void {
-    if (isError(reply)) this.client.stats.onError(errorWord(reply));
+    if (isError(reply)) this.client.stats.onError(errorPrefix(reply));
     const slot = new ReplySlot(this, undefined, this.client.protocol, this.batch);
     slot.reply = reply;
     this.readyBytes += replyBytes(reply);
@@ -471,9 +471,9 @@ export class RedisConnection implements SocketReader {
   ): Promise<Reply | undefined> {
     if (mustAwaitCatchUp(this.client, command)) await awaitCatchUp(this.client, command);
     while (this.isPaused(command, words)) {
-      if (this.isEnding || this.inputEnded) {
-        this.cutOff();
-        return HUNG_UP;
+      if (this.isClosing || this.inputEnded) {
+        this.disconnect();
+        return DISCONNECTED;
       }
       // Paused commands must leave capacity for the one that ends the pause.
       this.shared.inProgress--;
@@ -486,7 +486,11 @@ export class RedisConnection implements SocketReader {
       this.shared.inProgress++;
       authorize(this.client, command);
     }
-    return this.runOrQueue(slot, command, await new Pace().through(inDatabasePaced(database, command, words.slice(1))));
+    return this.runOrQueue(
+      slot,
+      command,
+      await new TimeSlicer().run(inDatabasePaced(database, command, words.slice(1))),
+    );
   }
 
   /** Returns undefined if the reply will be delivered to the slot. */
@@ -498,10 +502,13 @@ export class RedisConnection implements SocketReader {
     if (lacksFeature(this.client, command))
       return awaitFeature(this.client, command).then(() => this.run(command, args));
     try {
-      const untouched = this.client.isNoTouch ? tryReadUntouched(this.client, command, args) : undefined;
-      if (untouched !== undefined) return untouched;
-      const request = node.stagesEverything ? undefined : command.fastPath?.requestOf(args);
-      if (request !== undefined && requests.tryAskPlain(request.type === 'get' ? describing(request) : request, slot))
+      const noTouchReply = this.client.isNoTouch ? tryReadNoTouch(this.client, command, args) : undefined;
+      if (noTouchReply !== undefined) return noTouchReply;
+      const request = node.alwaysStages ? undefined : command.fastPath?.requestOf(args);
+      if (
+        request !== undefined &&
+        requests.trySendPlain(request.type === 'get' ? withDescribe(request) : request, slot)
+      )
         return undefined;
       return startCommand(this.client, command, args, slot);
     } catch (error) {
@@ -518,25 +525,26 @@ export class RedisConnection implements SocketReader {
   }
 
   failure(command: Command | undefined, error: unknown): Reply {
-    const isDefect = !(error instanceof CommandError || error instanceof DcacheError);
-    if (isDefect) this.shared.logger.error({ command: command?.name, ...errorFields(error) }, 'a request failed');
+    const isInternalError = !(error instanceof CommandError || error instanceof DcacheError);
+    if (isInternalError)
+      this.shared.logger.error({ command: command?.name, ...errorFields(error) }, 'a request failed');
     return failureReply(error, command?.flags.includes('write') === true);
   }
 
   /** @param batch The batch that has a new reply. */
   private flushSoon(batch = this.batch): void {
     if (this.slots[0]?.reply === undefined || this.isFlushDue) return;
-    if (this.unanswered === 0) this.flush();
-    else if (batch.unanswered === 0 || this.readyBytes >= WORTH_A_WRITE_BYTES) this.resumeLater();
-    else if (!this.isFlushPlanned) {
-      this.isFlushPlanned = true;
-      this.shared.flushInTime(this);
+    if (this.inFlight === 0) this.flush();
+    else if (batch.pendingCount === 0 || this.readyBytes >= FLUSH_THRESHOLD_BYTES) this.resumeLater();
+    else if (!this.isFlushScheduled) {
+      this.isFlushScheduled = true;
+      this.shared.scheduleFlush(this);
     }
   }
 
   /** Flushes replies that have waited long enough for the rest of their batch. */
-  flushPlanned(): void {
-    this.isFlushPlanned = false;
+  flushScheduled(): void {
+    this.isFlushScheduled = false;
     this.resumeLater();
   }
 
@@ -546,8 +554,8 @@ export class RedisConnection implements SocketReader {
     this.shared.flushLater(this);
   }
 
-  private maybeEnd(): void {
-    if (this.unanswered > 0 || this.socket.destroyed || this.socket.writableEnded) return;
+  private maybeClose(): void {
+    if (this.inFlight > 0 || this.socket.destroyed || this.socket.writableEnded) return;
     this.flush();
     this.socket.end();
     // Further input is discarded, because closing with unread input would reset the connection and lose the last reply.
@@ -556,11 +564,11 @@ export class RedisConnection implements SocketReader {
   }
 
   private onClosed(): void {
-    this.isEnding = true;
-    this.endWait();
+    this.isClosing = true;
+    this.cancelWait();
     this.client.memory.releaseInput();
-    this.countOutput();
-    if (this.client.isListening) this.client.listening.removeAll();
+    this.accountOutput();
+    if (this.client.isSubscribed) this.client.listening.removeAll();
     this.client.stopTracking();
     this.flush();
     this.shared.onClosed(this);

@@ -17,15 +17,15 @@ import { ReplyBuffer } from '../resp/replies.js';
 import { CommandStats } from './command-stats.js';
 import { closeIdleConnections } from './idle-timeout.js';
 import { RedisClient, type RedisNode } from './redis-client.js';
-import { RedisConnection, type SharedByConnections } from './redis-connection.js';
+import { RedisConnection, type SharedConnectionState } from './redis-connection.js';
 
 /** The longest time that a reply waits for the others of its batch. */
-const LONGEST_WAIT_MS = 10;
+const MAX_REPLY_DELAY_MS = 10;
 /**
  * The time per event-loop iteration for all long pipelines together. Node reads up to 2 MiB from each socket per
  * iteration.
  */
-const PIPELINES_MS = 8;
+const PIPELINE_BUDGET_MS = 8;
 
 const PROTOCOLS = { standalone: 'Redis', cluster: 'Redis Cluster', sentinel: 'Sentinel' } as const;
 
@@ -44,13 +44,13 @@ export class RedisServer {
   private readonly logger: Logger;
   private readonly connections = new Set<RedisConnection>();
   private readonly clients = new Set<RedisClient>();
-  private readonly shared: SharedByConnections;
+  private readonly shared: SharedConnectionState;
   private readonly waitingForSpace = new Set<RedisConnection>();
   private readonly waitingForTime = new Set<RedisConnection>();
   /** The deadline for pipelines in this event-loop iteration; undefined until there has been a long pipeline. */
-  private pipelinesUntilMs: number | undefined;
+  private pipelineDeadlineMs: number | undefined;
   private dueForFlush: RedisConnection[] = [];
-  private plannedForFlush: RedisConnection[] = [];
+  private scheduledForFlush: RedisConnection[] = [];
   private readonly stats: CommandStats;
   private stopIdleTimeout: (() => void) | undefined;
   private onEmpty: (() => void) | undefined;
@@ -69,7 +69,7 @@ export class RedisServer {
       waitForSpace: (connection) => void this.waitingForSpace.add(connection),
       onAnswered: () => this.onAnswered(),
       flushLater: (connection) => this.flushLater(connection),
-      flushInTime: (connection) => this.flushInTime(connection),
+      scheduleFlush: (connection) => this.scheduleFlush(connection),
       onClosed: (connection) => this.onClosed(connection),
     };
     const accept = guard.watch((socket, identity) => this.onConnection(socket, identity));
@@ -79,8 +79,8 @@ export class RedisServer {
 
   get connected(): readonly Connected[] {
     const protocol = PROTOCOLS[this.node.serverMode];
-    return [...this.clients].map(({ authContext: { from, user }, isListening }) => {
-      return { from, protocol, user: user?.name ?? '', listening: Number(isListening) };
+    return [...this.clients].map(({ authContext: { from, user }, isSubscribed }) => {
+      return { from, protocol, user: user?.name ?? '', listening: Number(isSubscribed) };
     });
   }
 
@@ -104,25 +104,25 @@ export class RedisServer {
     this.stopIdleTimeout?.();
     if (this.server.listening) this.server.close();
     for (const connection of this.connections) connection.shutDown();
-    if (this.connections.size > 0) await this.emptied(graceMs);
+    if (this.connections.size > 0) await this.untilDrained(graceMs);
     // The remaining connections have not been served yet.
     await this.sockets.end(0);
   }
 
   /** Closes the connections that are at least `minAgeMs` old, each after its running commands. Returns their number. */
   disconnectClients(minAgeMs: number): number {
-    const latestMs = performance.now() - minAgeMs;
-    const old = [...this.connections].filter(({ client }) => client.connectedAtMs <= latestMs);
+    const cutoffMs = performance.now() - minAgeMs;
+    const old = [...this.connections].filter(({ client }) => client.connectedAtMs <= cutoffMs);
     for (const connection of old) connection.shutDown();
     return old.length;
   }
 
-  private async emptied(graceMs: number): Promise<void> {
+  private async untilDrained(graceMs: number): Promise<void> {
     const empty = new Promise<void>((resolve) => {
       this.onEmpty = resolve;
     });
     const timer = setTimeout(() => {
-      for (const connection of [...this.connections]) connection.cutOff();
+      for (const connection of [...this.connections]) connection.disconnect();
     }, graceMs);
     await empty;
     clearTimeout(timer);
@@ -144,7 +144,7 @@ export class RedisServer {
       identity,
       from: socket.remoteAddress ?? '',
       port: socket.remotePort,
-      needsUser: node.servesUsersOnly,
+      needsUser: node.requiresAuth,
       logsCommands: true,
     });
     const client = new RedisClient({ id, node, address, localAddress, others, stats, authContext });
@@ -161,11 +161,11 @@ export class RedisServer {
   }
 
   private hasTimeFor(connection: RedisConnection): boolean {
-    if (this.pipelinesUntilMs === undefined) {
-      this.pipelinesUntilMs = performance.now() + PIPELINES_MS;
+    if (this.pipelineDeadlineMs === undefined) {
+      this.pipelineDeadlineMs = performance.now() + PIPELINE_BUDGET_MS;
       setImmediate(() => this.onNextIteration());
     }
-    if (performance.now() < this.pipelinesUntilMs) return true;
+    if (performance.now() < this.pipelineDeadlineMs) return true;
     this.waitingForTime.add(connection);
     return false;
   }
@@ -173,7 +173,7 @@ export class RedisServer {
   private onNextIteration(): void {
     const waiting = [...this.waitingForTime];
     this.waitingForTime.clear();
-    this.pipelinesUntilMs = undefined;
+    this.pipelineDeadlineMs = undefined;
     for (const connection of waiting) connection.advance();
   }
 
@@ -187,18 +187,18 @@ export class RedisServer {
     });
   }
 
-  private flushInTime(connection: RedisConnection): void {
-    if (this.plannedForFlush.push(connection) > 1) return;
+  private scheduleFlush(connection: RedisConnection): void {
+    if (this.scheduledForFlush.push(connection) > 1) return;
     setTimeout(() => {
-      const planned = this.plannedForFlush;
-      this.plannedForFlush = [];
-      for (const one of planned) one.flushPlanned();
-    }, LONGEST_WAIT_MS);
+      const planned = this.scheduledForFlush;
+      this.scheduledForFlush = [];
+      for (const one of planned) one.flushScheduled();
+    }, MAX_REPLY_DELAY_MS);
   }
 
   private flushLater(connection: RedisConnection): void {
     if (this.dueForFlush.push(connection) > 1) return;
-    eventLoopScheduler.whenGathered(() => {
+    eventLoopScheduler.whenBatched(() => {
       const due = this.dueForFlush;
       this.dueForFlush = [];
       for (const one of due) one.flushAndResume();

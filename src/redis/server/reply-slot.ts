@@ -4,20 +4,20 @@ import { assert } from '../../base/assert.js';
 import { EMPTY_BYTES } from '../../base/bytes.js';
 import { asDcacheError, DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
-import { ITEMS_PER_PIECE } from '../../base/paced.js';
+import { ITEMS_PER_SLICE } from '../../base/paced.js';
 import { keyIn } from '../../core/store/databases.js';
 import type { GetRequest } from '../../core/store/requests.js';
 import type { Command } from '../exec/definition/command.js';
-import { keysAmong } from '../exec/definition/key-arguments.js';
+import { extractKeys } from '../exec/definition/key-arguments.js';
 import { type Outcome, replyFrom } from '../exec/direct-command.js';
-import { LoneCommand } from '../exec/lone-command.js';
-import { InOrder } from '../exec/ordering/ordered-requests.js';
-import { finishRefused, loneReplyFrom, mustEscalate } from '../exec/run-command.js';
-import { errorWord, isError, type Protocol, type Reply } from '../resp/replies.js';
-import { FREE_BYTES } from './connection-memory.js';
+import { SingleCommand } from '../exec/lone-command.js';
+import { OrderedRequest } from '../exec/ordering/ordered-requests.js';
+import { finishRefused, singleReplyFrom, mustEscalate } from '../exec/run-command.js';
+import { errorPrefix, isError, type Protocol, type Reply } from '../resp/replies.js';
+import { UNCLAIMED_BYTES } from './connection-memory.js';
 import type { RedisClient } from './redis-client.js';
 
-interface PlaceOwner {
+interface ReplySlotOwner {
   readonly client: RedisClient;
   onReply(slot: ReplySlot, reply: Reply): void;
   /** Converts a failure to a reply. */
@@ -29,7 +29,7 @@ interface PlaceOwner {
  * because a socket write costs more than a request. A slow request does not hold up the others.
  */
 export interface Batch {
-  unanswered: number;
+  pendingCount: number;
 }
 
 const MAX_LOGGED_BYTES = 128;
@@ -38,7 +38,7 @@ const COLLECTION_COPIES = 2;
 const NO_ARGS: readonly Buffer[] = [];
 
 /** A started command and the slot for its reply. */
-export class ReplySlot extends InOrder {
+export class ReplySlot extends OrderedRequest {
   readonly command: Command | undefined;
   protocol: Protocol;
   /** When the command arrived, or stopped being blocked or paused. */
@@ -50,7 +50,7 @@ export class ReplySlot extends InOrder {
   /** The arguments of a direct command, while its single request is in flight and unless it took the fast path. */
   args: readonly Buffer[] = NO_ARGS;
   /** Whether the client wants no reply. */
-  isSilent = false;
+  isSuppressed = false;
   /** Called when the reply has been written. */
   onSent: ((reply: Reply) => void) | undefined;
   /** Whether no later command may overtake this one. */
@@ -58,7 +58,7 @@ export class ReplySlot extends InOrder {
   /** The claim for its arguments, if they are large. */
   input: Claim | undefined;
   readonly batch: Batch;
-  private readonly connection: PlaceOwner;
+  private readonly connection: ReplySlotOwner;
 
   constructor(connection: ReplySlot['connection'], command: Command | undefined, protocol: Protocol, batch: Batch) {
     super();
@@ -70,21 +70,21 @@ export class ReplySlot extends InOrder {
 
   /** The commands behind a program wait for its reply, so that they form a batch. */
   override onPlaced(): void {
-    if (this.lone === undefined) super.onPlaced();
+    if (this.single === undefined) super.onPlaced();
   }
 
   onAnswer(outcome: Outcome): void {
     const { command, args, request } = this;
-    if (request.type === 'get' && request.ifLarge === 'describe' && this.maybeReadAgain(request, outcome)) return;
-    let { lone } = this;
+    if (request.type === 'get' && request.ifLarge === 'describe' && this.maybeRetryRead(request, outcome)) return;
+    let { single } = this;
     this.args = NO_ARGS;
     let reply: Reply | undefined;
     try {
-      if (lone !== undefined) reply = loneReplyFrom(lone.command, outcome);
+      if (single !== undefined) reply = singleReplyFrom(single.command, outcome);
       else if (command !== undefined && args !== NO_ARGS) {
         // Later writes to the key may already follow one that has its position in the log.
-        if (!this.isPlaced && mustEscalate(this.connection.client, command, outcome))
-          lone = new LoneCommand(command, args, this.protocol);
+        if (!this.hasLogPosition && mustEscalate(this.connection.client, command, outcome))
+          single = new SingleCommand(command, args, this.protocol);
         else reply = replyFrom(command, args, [outcome]);
       } else if (outcome instanceof DcacheError) reply = this.connection.failure(command, outcome);
       else reply = command?.fastPath?.replyTo(outcome) ?? null;
@@ -93,28 +93,30 @@ export class ReplySlot extends InOrder {
     }
     if (reply !== undefined) {
       const served =
-        lone === undefined || outcome instanceof DcacheError ? undefined : this.connection.client.untilServed(outcome);
+        single === undefined || outcome instanceof DcacheError
+          ? undefined
+          : this.connection.client.untilServed(outcome);
       return served === undefined ? this.finish(reply) : void served.then(() => this.finish(reply));
     }
-    assert(lone !== undefined, 'only a program is sent again');
+    assert(single !== undefined, 'only a program is sent again');
     // The store may be in the middle of an operation.
     void Promise.resolve()
-      .then(() => finishRefused(this.connection.client, lone, outcome))
+      .then(() => finishRefused(this.connection.client, single, outcome))
       .catch((error: unknown) => this.connection.failure(command, error))
-      .then((whole) => this.finish(whole));
+      .then((complete) => this.finish(complete));
   }
 
   /** Adds the answered command to the statistics and, if it was slow, to the slow log. */
   record(reply: Reply): void {
     const { command, words } = this;
     const { stats, node, authContext, name } = this.connection.client;
-    const code = isError(reply) ? errorWord(reply) : undefined;
+    const code = isError(reply) ? errorPrefix(reply) : undefined;
     const ms = stats.onDone(command?.name ?? '', this.startedAtMs, code !== undefined);
     const { slowRequests } = node.service.activity;
     this.words = NO_ARGS;
     if (code !== undefined) stats.onError(code);
     if (ms < slowRequests.thresholdMs || command === undefined) return;
-    const [key] = keysAmong(command, words.slice(1, ITEMS_PER_PIECE));
+    const [key] = extractKeys(command, words.slice(1, ITEMS_PER_SLICE));
     slowRequests.add({
       atMs: Date.now(),
       ms,
@@ -138,17 +140,17 @@ export class ReplySlot extends InOrder {
    * Repeats a read once there is memory for its value, and keeps its position meanwhile. That applies to a value that was
    * only described, and to one for a full connection: a pipeline may have started many reads before their size was known.
    */
-  private maybeReadAgain(request: GetRequest, outcome: Outcome): boolean {
+  private maybeRetryRead(request: GetRequest, outcome: Outcome): boolean {
     if (outcome instanceof DcacheError) return false;
     const { client } = this.connection;
     let bytes = outcome.type === 'get' ? (outcome.value?.length ?? 0) : 0;
     if (outcome.type === 'inspect') bytes = outcome.valueBytes;
-    else if (bytes <= FREE_BYTES || client.buffered()[1] < LIMITS.maxRedisBacklogBytes) return false;
+    else if (bytes <= UNCLAIMED_BYTES || client.buffered()[1] < LIMITS.maxRedisBacklogBytes) return false;
     const claimed: GetRequest = { ...request, ifLarge: 'claimed' };
     this.request = claimed;
     void client.memory
-      .forReply(request.hash === undefined ? bytes : COLLECTION_COPIES * bytes, bytes > FREE_BYTES, () =>
-        client.requests.askImmediately(claimed),
+      .forReply(request.hash === undefined ? bytes : COLLECTION_COPIES * bytes, bytes > UNCLAIMED_BYTES, () =>
+        client.requests.sendImmediately(claimed),
       )
       .catch(asDcacheError)
       .then((answer) => this.onAnswer(answer));
@@ -160,8 +162,8 @@ export class ReplySlot extends InOrder {
     this.connection.onReply(this, reply);
   }
 
-  private get lone(): LoneCommand | undefined {
+  private get single(): SingleCommand | undefined {
     const { request } = this;
-    return request.type === 'transaction' && request.script instanceof LoneCommand ? request.script : undefined;
+    return request.type === 'transaction' && request.script instanceof SingleCommand ? request.script : undefined;
   }
 }

@@ -16,26 +16,26 @@ export interface SlotOwners {
    * The owners among which the slots are split evenly, in order: one per partition in ecc mode, and only the leader in
    * raft mode. If there is no primary, or clients could not reach it, the owner is `self`, which forwards requests.
    */
-  readonly byPart: readonly SlotOwner[];
+  readonly byPartition: readonly SlotOwner[];
   /** When two nodes disagree, the assignment with the larger epoch is newer. */
   readonly epoch: number;
 }
 
-export interface SlotRun {
+export interface SlotRange {
   readonly first: number;
   readonly last: number;
   readonly owner: SlotOwner;
 }
 
-export function ownerOf({ byPart, self }: SlotOwners, slot: number): SlotOwner {
-  return byPart[partitionOfSlot(slot, byPart.length, 1).group] ?? self;
+export function ownerOf({ byPartition, self }: SlotOwners, slot: number): SlotOwner {
+  return byPartition[partitionOfSlot(slot, byPartition.length, 1).group] ?? self;
 }
 
 /** Returns ranges that cover each slot once, in order. */
-export function slotRuns({ byPart }: SlotOwners): readonly SlotRun[] {
-  const runs: SlotRun[] = [];
-  byPart.forEach((owner, part) => {
-    const { first, last } = slotRange({ group: part, position: 0 }, byPart.length, 1);
+export function slotRanges({ byPartition }: SlotOwners): readonly SlotRange[] {
+  const runs: SlotRange[] = [];
+  byPartition.forEach((owner, part) => {
+    const { first, last } = slotRange({ group: part, position: 0 }, byPartition.length, 1);
     const before = runs.at(-1);
     if (before?.owner.id === owner.id) runs[runs.length - 1] = { ...before, last };
     else runs.push({ first, last, owner });
@@ -44,6 +44,6 @@ export function slotRuns({ byPart }: SlotOwners): readonly SlotRun[] {
 }
 
 /** Returns the indexes of the parts that the replying node owns. */
-export function ownParts({ byPart, self }: SlotOwners): readonly number[] {
-  return byPart.flatMap(({ id }, part) => (id === self.id ? [part] : []));
+export function ownParts({ byPartition, self }: SlotOwners): readonly number[] {
+  return byPartition.flatMap(({ id }, part) => (id === self.id ? [part] : []));
 }

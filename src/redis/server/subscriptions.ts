@@ -2,10 +2,10 @@
 import { toLatin1 } from '../../base/bytes.js';
 import type { Message, Subject, Subscriber } from '../../net/protocols/pubsub/channels.js';
 import type { AuthContext } from '../../service/access.js';
-import { type Protocol, type Reply, writtenReply } from '../resp/replies.js';
+import { type Protocol, type Reply, toEncodedReply } from '../resp/replies.js';
 
 /** Redis's message names for each kind of subscription. */
-const WORDS = {
+const MESSAGE_KINDS = {
   channel: { begun: 'subscribe', ended: 'unsubscribe', message: 'message' },
   pattern: { begun: 'psubscribe', ended: 'punsubscribe', message: 'pmessage' },
   shard: { begun: 'ssubscribe', ended: 'sunsubscribe', message: 'smessage' },
@@ -52,7 +52,7 @@ export class Subscriptions implements Subscriber {
   async add(subject: Subject, names: readonly Uint8Array[]): Promise<Reply> {
     const confirmations = names.map((name) => {
       this.names[subject].set(toLatin1(name), name);
-      return this.confirmationOf(subject, WORDS[subject].begun, name);
+      return this.confirmationOf(subject, MESSAGE_KINDS[subject].begun, name);
     });
     await this.deps.broker.subscribe(subject, names, this);
     return { type: 'several', replies: confirmations };
@@ -61,11 +61,11 @@ export class Subscriptions implements Subscriber {
   /** @param names The names to unsubscribe from, or none for all. */
   remove(subject: Subject, names: readonly Uint8Array[]): Reply {
     const known = this.names[subject];
-    const { ended } = WORDS[subject];
-    const gone = names.length > 0 ? names : [...known.values()];
-    if (gone.length === 0) return this.confirmationOf(subject, ended, null);
-    this.deps.broker.unsubscribe(subject, gone, this);
-    const replies = gone.map((name) => {
+    const { ended } = MESSAGE_KINDS[subject];
+    const removed = names.length > 0 ? names : [...known.values()];
+    if (removed.length === 0) return this.confirmationOf(subject, ended, null);
+    this.deps.broker.unsubscribe(subject, removed, this);
+    const replies = removed.map((name) => {
       known.delete(toLatin1(name));
       return this.confirmationOf(subject, ended, name);
     });
@@ -82,7 +82,7 @@ export class Subscriptions implements Subscriber {
     if (!broker.mayUse(authContext, message.channel)) return;
     const version = protocol();
     const name = pattern === undefined ? version : `${version} ${toLatin1(pattern)}`;
-    push(message.inForm(name, () => writtenReply(replyOf(message, pattern), version)));
+    push(message.encoded(name, () => toEncodedReply(replyOf(message, pattern), version)));
   }
 
   private confirmationOf(subject: Subject, word: string, name: Uint8Array | null): Reply {
@@ -92,6 +92,6 @@ export class Subscriptions implements Subscriber {
 }
 
 function replyOf({ isSharded, channel, data }: Message, pattern: Uint8Array | undefined): Reply {
-  if (pattern !== undefined) return { type: 'push', items: [WORDS.pattern.message, pattern, channel, data] };
-  return { type: 'push', items: [WORDS[isSharded ? 'shard' : 'channel'].message, channel, data] };
+  if (pattern !== undefined) return { type: 'push', items: [MESSAGE_KINDS.pattern.message, pattern, channel, data] };
+  return { type: 'push', items: [MESSAGE_KINDS[isSharded ? 'shard' : 'channel'].message, channel, data] };
 }

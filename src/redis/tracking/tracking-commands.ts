@@ -10,9 +10,9 @@ import type { RedisClient } from '../server/redis-client.js';
 import { Tracking, type TrackingOptions } from './tracking.js';
 
 /** @param args The arguments after ON. */
-export async function beginTracking(client: RedisClient, args: readonly Buffer[]): Promise<Reply> {
+export async function enableTracking(client: RedisClient, args: readonly Buffer[]): Promise<Reply> {
   const { service, pubSub } = client.node;
-  const options = together(trackingOf(client)?.options, optionsIn(client, args));
+  const options = mergeOptions(trackingOf(client)?.options, parseOptions(client, args));
   await service.untilFeature('keyTracking');
   if (!service.features.keyTracking) {
     throw new CommandError(
@@ -32,7 +32,7 @@ function trackingOf({ tracking }: RedisClient): Tracking | undefined {
   return tracking instanceof Tracking ? tracking : undefined;
 }
 
-function optionsIn({ others }: RedisClient, args: readonly Buffer[]): TrackingOptions {
+function parseOptions({ others }: RedisClient, args: readonly Buffer[]): TrackingOptions {
   const modes = new Set<TrackingOptions['mode']>();
   const prefixes: string[] = [];
   let redirect: RedisClient | undefined;
@@ -57,7 +57,7 @@ function optionsIn({ others }: RedisClient, args: readonly Buffer[]): TrackingOp
 }
 
 /** Merges tracking options: new prefixes are added to the existing ones, and everything else is replaced. */
-function together(before: TrackingOptions | undefined, options: TrackingOptions): TrackingOptions {
+function mergeOptions(before: TrackingOptions | undefined, options: TrackingOptions): TrackingOptions {
   const modes = new Set([before?.mode ?? options.mode, options.mode]);
   if (modes.size > 1 && (modes.has('bcast') || !modes.has('default'))) {
     throw new CommandError("ERR You can't switch between these modes before disabling tracking for this client");
@@ -84,7 +84,7 @@ export function caching(client: RedisClient, args: readonly Buffer[]): Reply {
       `ERR CLIENT CACHING ${answer.toUpperCase()} is only valid when tracking is enabled in ${mode.toUpperCase()} mode.`,
     );
   }
-  tracking.isException = true;
+  tracking.hasCachingOverride = true;
   return OK;
 }
 
@@ -106,12 +106,12 @@ export function trackingInfo(client: RedisClient): Reply {
   };
 }
 
-function flagsOf({ options: { mode, noLoop }, isException, isRedirectBroken }: Tracking): readonly string[] {
+function flagsOf({ options: { mode, noLoop }, hasCachingOverride, isRedirectBroken }: Tracking): readonly string[] {
   const exception = mode === 'optin' ? 'caching-yes' : 'caching-no';
   const flags = [
     'on',
     mode !== 'default' && mode,
-    isException && exception,
+    hasCachingOverride && exception,
     noLoop && 'noloop',
     isRedirectBroken && 'broken_redirect',
   ];

@@ -11,8 +11,8 @@ import { mayUseKey } from '../../core/cluster/users/users.js';
 import { nameOf } from '../../core/store/databases.js';
 import type { Tracker } from '../../service/tracking/tracked-keys.js';
 import type { Command } from '../exec/definition/command.js';
-import { keysAmong } from '../exec/definition/key-arguments.js';
-import { isError, type Reply, writtenReply } from '../resp/replies.js';
+import { extractKeys } from '../exec/definition/key-arguments.js';
+import { isError, type Reply, toEncodedReply } from '../resp/replies.js';
 import type { RedisClient } from '../server/redis-client.js';
 
 export interface TrackingOptions {
@@ -28,7 +28,7 @@ export interface TrackingOptions {
  * The commands whose reply has not been sent yet: a single one, or those of a transaction. Keys are in the store's
  * form, in Latin-1.
  */
-class Unsent {
+class PendingCommand {
   readonly named = new Set<string>();
   readonly read = new Set<string>();
   /**
@@ -45,20 +45,20 @@ class Unsent {
  * The commands that change their keys whenever they succeed. Nodes do not report who changed a key, but after one of
  * these a single change can be skipped: if it was another client's, this command's own change follows it.
  */
-const ALWAYS_CHANGE = new Set('set setex psetex mset getset incr decr incrby decrby incrbyfloat'.split(' '));
+const UNCONDITIONAL_WRITES = new Set('set setex psetex mset getset incr decr incrby decrby incrbyfloat'.split(' '));
 
 export class Tracking implements Tracker {
   options: TrackingOptions;
   /** Whether CLIENT CACHING has made the next command an exception. */
-  isException = false;
+  hasCachingOverride = false;
   isRedirectBroken = false;
   private readonly client: RedisClient;
   /** The commands whose replies have not been sent, in order. */
-  private readonly unsent: Unsent[] = [];
+  private readonly unsent: PendingCommand[] = [];
   /** The last answered command's own changes that have yet to be reported, as happens in raft mode. */
   private pendingOwnWrites = new Set<string>();
   /** The commands queued since MULTI. */
-  private queued: Unsent | undefined;
+  private queued: PendingCommand | undefined;
 
   constructor(client: RedisClient, options: TrackingOptions) {
     this.client = client;
@@ -76,8 +76,8 @@ export class Tracking implements Tracker {
   change(options: TrackingOptions): void {
     this.options = options;
     this.isRedirectBroken = false;
-    this.isException = false;
-    for (const own of this.owns) own.clear();
+    this.hasCachingOverride = false;
+    for (const own of this.ownWriteSets) own.clear();
   }
 
   /**
@@ -88,13 +88,13 @@ export class Tracking implements Tracker {
     const { name, flags } = command;
     if (name === 'client') return undefined;
     const isQueued = this.client.transaction !== undefined;
-    const unsent = (isQueued ? this.queued : undefined) ?? new Unsent();
+    const unsent = (isQueued ? this.queued : undefined) ?? new PendingCommand();
     // Nothing may wait for a reply that may never come.
     if (!flags.includes('blocking')) this.note(unsent, command, args);
     this.queued = unsent;
     if (name === 'multi' || (isQueued && name !== 'exec' && name !== 'discard')) return undefined;
     this.queued = undefined;
-    this.isException = false;
+    this.hasCachingOverride = false;
     if (unsent.named.size === 0 || name === 'discard') return undefined;
     this.unsent.push(unsent);
     this.track(unsent);
@@ -105,51 +105,51 @@ export class Tracking implements Tracker {
     };
   }
 
-  onInvalid(keys: readonly string[] | undefined): void {
+  onInvalidated(keys: readonly string[] | undefined): void {
     const last = this.unsent.at(-1);
     if (keys === undefined && last !== undefined) last.invalid = undefined;
-    if (keys === undefined) for (const own of this.owns) own.clear();
-    this.invalidate(keys?.filter((key) => !this.pendingOwnWrites.delete(key) && !this.holdsBack(key)));
+    if (keys === undefined) for (const own of this.ownWriteSets) own.clear();
+    this.invalidate(keys?.filter((key) => !this.pendingOwnWrites.delete(key) && !this.shouldDefer(key)));
   }
 
-  private get owns(): readonly Set<string>[] {
+  private get ownWriteSets(): readonly Set<string>[] {
     return [this.pendingOwnWrites, ...this.unsent.map(({ own }) => own)];
   }
 
-  private holdsBack(key: string): boolean {
+  private shouldDefer(key: string): boolean {
     const last = this.unsent.findLast(({ named }) => named.has(key));
     if (last?.own.delete(key) === true) last.skipped.push(key);
     else last?.invalid?.push(key);
     return last !== undefined;
   }
 
-  private note(unsent: Unsent, command: Command, args: readonly Buffer[]): void {
+  private note(unsent: PendingCommand, command: Command, args: readonly Buffer[]): void {
     const { mode, noLoop } = this.options;
     const { name, flags, group } = command;
-    const isTracked = mode !== 'bcast' && (mode === 'optin') === this.isException;
+    const isTracked = mode !== 'bcast' && (mode === 'optin') === this.hasCachingOverride;
     const reads = isTracked && (flags.includes('readonly') || group === 'scripting');
     const hasCondition =
       name === 'set' && args.slice(2).some((word) => /^(?:[nx]x|[ep]xat)$/i.test(word.toString('latin1')));
-    const isOwn = noLoop && ALWAYS_CHANGE.has(name) && !hasCondition && this.client.transaction === undefined;
-    for (const key of keysAmong(command, args)) {
+    const isOwn = noLoop && UNCONDITIONAL_WRITES.has(name) && !hasCondition && this.client.transaction === undefined;
+    for (const key of extractKeys(command, args)) {
       if (key.length > LIMITS.maxKeyBytes || !this.mayAccess(key)) continue;
       const text = toLatin1(key);
       unsent.named.add(text);
       // From now on its cache may hold a value that is newer than its own write.
-      if (noLoop) for (const own of this.owns) own.delete(text);
+      if (noLoop) for (const own of this.ownWriteSets) own.delete(text);
       if (reads) unsent.read.add(text);
       if (isOwn) unsent.own.add(text);
     }
   }
 
   /** Delays the command, in connection order, until the primaries of its keys are watching them. */
-  private track({ named, read }: Unsent): void {
+  private track({ named, read }: PendingCommand): void {
     const { requests, node } = this.client;
     const awaited = [...read].flatMap((key) => node.pubSub.tracked.track(this, key) ?? []);
     if (awaited.length === 0) return;
     const [key = ''] = named;
     const untilKnown = (): Promise<unknown> => Promise.all(awaited);
-    void (named.size === 1 ? requests.change(fromLatin1(key), 'read', untilKnown) : requests.alone(untilKnown));
+    void (named.size === 1 ? requests.change(fromLatin1(key), 'read', untilKnown) : requests.runAsBarrier(untilKnown));
   }
 
   private mayAccess(key: Uint8Array): boolean {
@@ -164,20 +164,20 @@ export class Tracking implements Tracker {
     const names = keys === undefined ? null : [...new Set(keys)].map(fromLatin1).filter(reportsFlushes).map(nameOf);
     if (names?.length === 0) return;
     const target = options.redirect ?? client;
-    if (target !== client && (target.isLeaving || !client.others.has(target))) {
+    if (target !== client && (target.isQuitting || !client.others.has(target))) {
       this.isRedirectBroken = true;
       if (client.protocol === 3) push(client, ['tracking-redir-broken', target.id]);
       return;
     }
-    for (const some of names === null ? [null] : inMessages(names, options.prefixes)) {
+    for (const some of names === null ? [null] : groupByPrefix(names, options.prefixes)) {
       if (target.protocol === 3) push(target, ['invalidate', some]);
-      else if (target !== client && target.isListening) push(target, ['message', '__redis__:invalidate', some]);
+      else if (target !== client && target.isSubscribed) push(target, ['message', '__redis__:invalidate', some]);
     }
   }
 }
 
 /** Groups invalidated keys into messages as Redis does: one per prefix in broadcast mode, and otherwise one per key. */
-function inMessages(names: readonly Uint8Array[], prefixes: readonly string[]): readonly (readonly Uint8Array[])[] {
+function groupByPrefix(names: readonly Uint8Array[], prefixes: readonly string[]): readonly (readonly Uint8Array[])[] {
   if (prefixes.length === 0) return names.map((name) => [name]);
   const texts = names.map(toLatin1);
   return prefixes
@@ -186,5 +186,5 @@ function inMessages(names: readonly Uint8Array[], prefixes: readonly string[]): 
 }
 
 function push(client: RedisClient, items: readonly Reply[]): void {
-  client.pushImmediately(writtenReply({ type: 'push', items }, client.protocol));
+  client.pushImmediately(toEncodedReply({ type: 'push', items }, client.protocol));
 }

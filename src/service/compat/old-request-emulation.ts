@@ -11,11 +11,12 @@ import { encodeAny } from '../../core/store/collections/hash-answers.js';
 import { lengthRefusal, overwritten } from '../../core/store/operations/append.js';
 import { partOf } from '../../core/store/operations/get.js';
 import { added } from '../../core/store/operations/increment.js';
-import { conditionHolds, mayEndAt } from '../../core/store/operations/write-options.js';
+import { conditionHolds, mayExpireAt } from '../../core/store/operations/write-options.js';
 import { ALWAYS, type Condition, type KvRequest, type Lifetime } from '../../core/store/requests.js';
 import type { Ask, KvAnswer } from '../ask.js';
 
-export const NOT_YET = 'transactions need release 0.2.0 on all nodes: dcache cluster status lists the older nodes';
+export const UPGRADE_REQUIRED =
+  'transactions need release 0.2.0 on all nodes: dcache cluster status lists the older nodes';
 
 type AnswerOf<Type extends KvAnswer['type']> = Extract<KvAnswer, { type: Type }>;
 type RequestOf<Type extends KvRequest['type']> = Extract<KvRequest, { type: Type }>;
@@ -23,13 +24,13 @@ type Rejected = Extract<ReturnType<typeof added>, { type: 'rejected' }>;
 
 /**
  * Emulates a request. Rejects with a DcacheError.
- * @param request A request for which `isOfVersion2` holds.
+ * @param request A request for which `requiresVersion2` holds.
  * @param ask Executes the old kinds of requests.
  */
 export async function emulateWithOldRequests(ask: Ask, request: KvRequest, nowMs: () => number): Promise<KvAnswer> {
   switch (request.type) {
     case 'get': {
-      const answer = await askFor(ask, { type: 'get', key: request.key });
+      const answer = await sendTyped(ask, { type: 'get', key: request.key });
       if (answer.value !== null && request.hash?.type === 'any') {
         return { ...answer, value: encodeAny(undefined, answer.value) };
       }
@@ -46,11 +47,11 @@ export async function emulateWithOldRequests(ask: Ask, request: KvRequest, nowMs
       return change(ask, request.key, (before) => {
         const value = added(before ?? undefined, request.delta);
         if (typeof value !== 'string') return value;
-        return { value: fromLatin1(value), answerWith: (version) => ({ type: 'add', value, version }) };
+        return { value: fromLatin1(value), toReply: (version) => ({ type: 'add', value, version }) };
       });
     case 'overwrite':
       if (request.value.length === 0) {
-        const { valueBytes, version } = await askFor(ask, { type: 'inspect', key: request.key });
+        const { valueBytes, version } = await sendTyped(ask, { type: 'inspect', key: request.key });
         return { type: 'overwrite', valueBytes, version };
       }
       return change(ask, request.key, (before) => {
@@ -58,17 +59,17 @@ export async function emulateWithOldRequests(ask: Ask, request: KvRequest, nowMs
         const refusal = lengthRefusal(offset + patch.length);
         if (refusal !== undefined) return refusal;
         const value = overwritten(before ?? EMPTY_BYTES, offset, patch);
-        return { value, answerWith: (version) => ({ type: 'overwrite', valueBytes: value.length, version }) };
+        return { value, toReply: (version) => ({ type: 'overwrite', valueBytes: value.length, version }) };
       });
     case 'transaction':
-      throw new DcacheError('INVALID_ARGUMENT', NOT_YET);
+      throw new DcacheError('INVALID_ARGUMENT', UPGRADE_REQUIRED);
     default:
       return ask(request);
   }
 }
 
 /** Executes a request whose reply has the same type. */
-async function askFor<Type extends KvRequest['type']>(ask: Ask, request: RequestOf<Type>): Promise<AnswerOf<Type>> {
+async function sendTyped<Type extends KvRequest['type']>(ask: Ask, request: RequestOf<Type>): Promise<AnswerOf<Type>> {
   const answer = await ask(request);
   if (answer.type !== request.type)
     throw new DcacheError('INTERNAL', `a ${request.type} was answered by ${answer.type}`);
@@ -79,11 +80,11 @@ async function askFor<Type extends KvRequest['type']>(ask: Ask, request: Request
  * Emulates a set with an absolute expiry time. A time in the past deletes the value that the set would have replaced.
  */
 function set(ask: Ask, request: RequestOf<'set'>, nowMs: () => number): Promise<KvAnswer> {
-  const lifetime = asOld(request.lifetime, nowMs());
-  if (lifetime !== 'over') return ask({ ...request, lifetime });
+  const lifetime = toLegacyLifetime(request.lifetime, nowMs());
+  if (lifetime !== 'expired') return ask({ ...request, lifetime });
   const { key, condition } = request;
-  return untilDone(async () => {
-    const { value, version } = await askFor(ask, { type: 'get', key });
+  return retryOnConflict(async () => {
+    const { value, version } = await sendTyped(ask, { type: 'get', key });
     const old = request.returnOld ? value : null;
     const before = value === null ? undefined : { version, expiresAtMs: Infinity };
     if (!conditionHolds(condition, before)) return { type: 'set', applied: false, version, old };
@@ -94,69 +95,76 @@ function set(ask: Ask, request: RequestOf<'set'>, nowMs: () => number): Promise<
 
 /** Deletes a value and returns it. */
 function take(ask: Ask, { key, condition }: RequestOf<'delete'>): Promise<KvAnswer> {
-  return untilDone(async () => {
-    const { value: old, version } = await askFor(ask, { type: 'get', key });
-    const mayGo = old !== null && conditionHolds(condition, { version, expiresAtMs: Infinity });
-    if (!mayGo) return { type: 'delete', deleted: false, old };
+  return retryOnConflict(async () => {
+    const { value: old, version } = await sendTyped(ask, { type: 'get', key });
+    const shouldDelete = old !== null && conditionHolds(condition, { version, expiresAtMs: Infinity });
+    if (!shouldDelete) return { type: 'delete', deleted: false, old };
     return (await deleteVersion(ask, key, version)) ? { type: 'delete', deleted: true, old } : undefined;
   });
 }
 
 function expire(ask: Ask, request: RequestOf<'expire'>, nowMs: () => number): Promise<KvAnswer> {
   const { key, conditions, returnValue } = request;
-  return untilDone(async () => {
-    const before = await askFor(ask, { type: 'inspect', key });
+  return retryOnConflict(async () => {
+    const before = await sendTyped(ask, { type: 'inspect', key });
     const { value, version } =
-      returnValue === true ? await askFor(ask, { type: 'get', key }) : { value: undefined, version: before.version };
+      returnValue === true ? await sendTyped(ask, { type: 'get', key }) : { value: undefined, version: before.version };
     const oldValue = value === undefined ? {} : { value };
     if (!before.found || version === 0) return { type: 'expire', changed: false, applied: false, ...oldValue };
     const now = nowMs();
-    const lifetime = asOld(request.lifetime, now);
-    const ends = lifetime === 'over' ? now : lifetime.type === 'ttl' ? now + lifetime.ttlMs : Infinity;
-    if (!mayEndAt(conditions, before.ttlMs === null ? Infinity : now + before.ttlMs, ends))
+    const lifetime = toLegacyLifetime(request.lifetime, now);
+    const expiresAtMs = lifetime === 'expired' ? now : lifetime.type === 'ttl' ? now + lifetime.ttlMs : Infinity;
+    if (!mayExpireAt(conditions, before.ttlMs === null ? Infinity : now + before.ttlMs, expiresAtMs))
       return { type: 'expire', changed: false, applied: false, ...oldValue };
-    if (lifetime === 'over') {
+    if (lifetime === 'expired') {
       const deleted = await deleteVersion(ask, key, version);
       return deleted ? { type: 'expire', changed: true, applied: true, ...oldValue } : undefined;
     }
-    const { changed } = await askFor(ask, { type: 'expire', key, lifetime });
+    const { changed } = await sendTyped(ask, { type: 'expire', key, lifetime });
     return { type: 'expire', changed, applied: true, ...oldValue };
   });
 }
 
 interface Change {
   readonly value: Uint8Array;
-  readonly answerWith: (version: number) => KvAnswer;
+  readonly toReply: (version: number) => KvAnswer;
 }
 
 /** Replaces the value with the result of `next`, keeping its TTL. */
 function change(ask: Ask, key: Uint8Array, next: (value: Uint8Array | null) => Change | Rejected): Promise<KvAnswer> {
-  return untilDone(async () => {
-    const before = await askFor(ask, { type: 'get', key });
+  return retryOnConflict(async () => {
+    const before = await sendTyped(ask, { type: 'get', key });
     const after = next(before.value);
     if ('code' in after) throw new DcacheError(after.code, after.message);
     const condition: Condition =
       before.value === null ? { type: 'absent' } : { type: 'version', version: before.version };
     const { value } = after;
     const lifetime = { type: 'keep' } as const;
-    const { applied, version } = await askFor(ask, { type: 'set', key, value, lifetime, condition, returnOld: false });
-    return applied ? after.answerWith(version) : undefined;
+    const { applied, version } = await sendTyped(ask, {
+      type: 'set',
+      key,
+      value,
+      lifetime,
+      condition,
+      returnOld: false,
+    });
+    return applied ? after.toReply(version) : undefined;
   });
 }
 
 async function deleteVersion(ask: Ask, key: Uint8Array, version: number): Promise<boolean> {
   const condition = version === 0 ? ALWAYS : ({ type: 'version', version } as const);
-  return (await askFor(ask, { type: 'delete', key, condition })).deleted;
+  return (await sendTyped(ask, { type: 'delete', key, condition })).deleted;
 }
 
-function asOld(lifetime: Lifetime, nowMs: number): Lifetime | 'over' {
+function toLegacyLifetime(lifetime: Lifetime, nowMs: number): Lifetime | 'expired' {
   if (lifetime.type !== 'until') return lifetime;
   const ttlMs = lifetime.atMs - nowMs;
-  return ttlMs <= 0 ? 'over' : { type: 'ttl', ttlMs: Math.min(ttlMs, LIMITS.maxTtlMs) };
+  return ttlMs <= 0 ? 'expired' : { type: 'ttl', ttlMs: Math.min(ttlMs, LIMITS.maxTtlMs) };
 }
 
 /** Retries until no concurrent write interferes. */
-async function untilDone(attempt: () => Promise<KvAnswer | undefined>): Promise<KvAnswer> {
+async function retryOnConflict(attempt: () => Promise<KvAnswer | undefined>): Promise<KvAnswer> {
   const deadlineMs = performance.now() + LIMITS.defaultRequestTimeoutMs;
   do {
     const answer = await attempt();

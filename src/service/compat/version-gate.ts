@@ -6,12 +6,12 @@ import { asDcacheError, DcacheError } from '../../base/errors.js';
 import { type Feature, FEATURE_VERSIONS, type Features } from '../../base/features.js';
 import { LIMITS } from '../../base/limits.js';
 import { releaseOf } from '../../core/cluster/cluster-version.js';
-import { isOfVersion2 } from '../../core/store/operations/commands.js';
+import { requiresVersion2 } from '../../core/store/operations/commands.js';
 import { isOversized, requestBytes } from '../../core/store/request-sizes.js';
 import {
   type Caller,
-  isAboutCollection,
-  isAboutHash,
+  isCollectionRequest,
+  isHashRequest,
   type KvRequest,
   setsFieldExpiry,
 } from '../../core/store/requests.js';
@@ -21,15 +21,15 @@ import type { Ask, KvAnswer } from '../ask.js';
 import { emulateWithOldRequests } from './old-request-emulation.js';
 
 /** How long to wait for the cluster version to rise. A new cluster reaches the newest version sooner than this. */
-const RISING_MS = 2_000;
+const UPGRADE_WAIT_MS = 2_000;
 const POLL_MS = 100;
 
-export const LARGE_ELEMENTS_NOT_YET = `elements above 1 MiB need release ${releaseOf(FEATURE_VERSIONS.largeElements)} on all nodes`;
+export const LARGE_ELEMENTS_UNSUPPORTED = `elements above 1 MiB need release ${releaseOf(FEATURE_VERSIONS.largeElements)} on all nodes`;
 
 export interface VersionGateDeps {
   readonly features: () => Features;
   /** Returns whether the request is invalid or not authorized, in which case the caller has been sent the error. */
-  readonly refuses: (authContext: AuthContext, request: KvRequest, caller: Caller<KvAnswer>) => boolean;
+  readonly rejectIfInvalid: (authContext: AuthContext, request: KvRequest, caller: Caller<KvAnswer>) => boolean;
 }
 
 export class VersionGate {
@@ -47,7 +47,7 @@ export class VersionGate {
     this.isOpen = features.longStrings;
     if (!features.longStrings && needsLongString(request)) return true;
     if (!features.largeElements && isOversized(request)) return true;
-    return missingFeature(request, features) !== undefined || (!features.extendedRequests && isOfVersion2(request));
+    return missingFeature(request, features) !== undefined || (!features.extendedRequests && requiresVersion2(request));
   }
 
   /**
@@ -72,7 +72,7 @@ export class VersionGate {
     if (missing === undefined && isOversized(request)) {
       const message = `the request has ${requestBytes(request)} bytes, at most ${LIMITS.maxTransactionBytes} are allowed`;
       return caller.onFailure(
-        new DcacheError('VALUE_TOO_LARGE', `${message}, and ${LARGE_ELEMENTS_NOT_YET}; nothing was changed`),
+        new DcacheError('VALUE_TOO_LARGE', `${message}, and ${LARGE_ELEMENTS_UNSUPPORTED}; nothing was changed`),
       );
     }
     if (missing === undefined) return this.emulate(authContext, request, caller, ask);
@@ -94,14 +94,14 @@ export class VersionGate {
     const startedAtMs = performance.now();
     const check = (): void => {
       const isEnabled = this.deps.features()[feature];
-      if (isEnabled || performance.now() - startedAtMs >= RISING_MS) then(isEnabled);
+      if (isEnabled || performance.now() - startedAtMs >= UPGRADE_WAIT_MS) then(isEnabled);
       else setTimeout(check, POLL_MS);
     };
     check();
   }
 
   private emulate(authContext: AuthContext, request: KvRequest, caller: Caller<KvAnswer>, ask: Ask): void {
-    if (this.deps.refuses(authContext, request, caller)) return;
+    if (this.deps.rejectIfInvalid(authContext, request, caller)) return;
     emulateWithOldRequests(ask, request, Date.now).then(
       (answer) => caller.onReply(answer),
       (error: unknown) => caller.onFailure(asDcacheError(error)),
@@ -124,8 +124,8 @@ export function missingCommandError(feature: Feature, name: string): DcacheError
 function missingFeature(request: KvRequest, features: Features): Feature | undefined {
   if (!features.valkey9Commands && setsFieldExpiry(request)) return 'valkey9Commands';
   if (!features.expiringCounts && request.type === 'count' && request.onlyExpiring) return 'expiringCounts';
-  if (!features.collections && isAboutCollection(request)) return 'collections';
-  if (!features.hashes && isAboutHash(request)) return 'hashes';
+  if (!features.collections && isCollectionRequest(request)) return 'collections';
+  if (!features.hashes && isHashRequest(request)) return 'hashes';
   return !features.scripts && isScripted(request) ? 'scripts' : undefined;
 }
 

@@ -6,7 +6,7 @@
 import type { InvalidatedKeys } from '../../core/store/watch/invalidations.js';
 
 /** The maximum duration of a promise, counted from when it was requested. */
-export const PROMISE_MS = 300;
+export const NEAR_LEASE_MS = 300;
 
 /** A key as the node tracks it. Keys that share a tag are held and invalidated together. */
 export interface HeldKey {
@@ -17,21 +17,21 @@ export interface HeldKey {
 export type ToNode =
   | { readonly type: 'read'; readonly key: Uint8Array }
   /**
-   * `forgotten` lists the keys that the cache has evicted. `hits` counts the hits since its last report to any node.
+   * `dropped` lists the keys that the cache has evicted. `hits` counts the hits since its last report to any node.
    */
-  | { readonly type: 'renew'; readonly hits: number; readonly forgotten: readonly HeldKey[] }
+  | { readonly type: 'renew'; readonly hits: number; readonly dropped: readonly HeldKey[] }
   /** Acknowledges the oldest unacknowledged invalidation. */
   | { readonly type: 'released' }
   /** The cache holds nothing any more and ignores anything still in flight. */
   | { readonly type: 'goodbye' };
 
-/** A promise that everything held from a partition stays valid for `forMs` unless it is invalidated. */
-export interface Term {
+/** A promise that everything held from a partition stays valid for `durationMs` unless it is invalidated. */
+export interface LeaseTerm {
   readonly partition: number;
-  readonly forMs: number;
+  readonly durationMs: number;
 }
 
-export interface Promised extends HeldKey, Term {
+export interface LeasedKey extends HeldKey, LeaseTerm {
   /** The value's remaining TTL, or 0 if it never expires. */
   readonly ttlMs: number;
 }
@@ -42,16 +42,16 @@ export interface Found {
   readonly version: number;
 }
 
-export type ReadAnswer =
+export type ReadResult =
   /** The result of a read. It is not cached without a promise. */
-  | ({ readonly type: 'found'; readonly promised: Promised | undefined } & Found)
+  | ({ readonly type: 'found'; readonly promised: LeasedKey | undefined } & Found)
   /** The read must be sent as an ordinary request. */
   | { readonly type: 'declined' };
 
 export type ToHolder =
-  | ReadAnswer
+  | ReadResult
   /** The key is changing, so the reply follows as `late`. The deferred reads of a link are numbered from 0. */
   | { readonly type: 'put-off' }
-  | { readonly type: 'late'; readonly number: number; readonly answer: ReadAnswer }
-  | { readonly type: 'renewed'; readonly terms: readonly Term[] }
+  | { readonly type: 'late'; readonly number: number; readonly answer: ReadResult }
+  | { readonly type: 'renewed'; readonly terms: readonly LeaseTerm[] }
   | { readonly type: 'recall'; readonly partition: number; readonly tag: InvalidatedKeys };

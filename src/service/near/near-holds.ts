@@ -16,8 +16,8 @@ import {
   type Invalidation,
   type InvalidatedKeys,
 } from '../../core/store/watch/invalidations.js';
-import type { KeptCopies } from '../../core/store/watch/key-event-buffer.js';
-import { PROMISE_MS } from './messages.js';
+import type { CachedCopies } from '../../core/store/watch/key-event-buffer.js';
+import { NEAR_LEASE_MS } from './messages.js';
 
 export interface Holder {
   /**
@@ -41,7 +41,7 @@ export interface NearHoldsDeps {
   readonly scheduler: Scheduler;
   readonly tagOf: (key: Uint8Array) => number;
   /** Returns how long no other node can become primary of the partition, or 0 while nothing may be promised. */
-  readonly sureForMs: () => number;
+  readonly leaseRemainingMs: () => number;
   /** Called when replies that waited for invalidations may be sent. */
   readonly onRecalled: () => void;
 }
@@ -57,9 +57,9 @@ interface Hold {
 }
 
 /** The number of held keys marked as read in each maintenance round. */
-const TOUCHES = 256;
+const TOUCHES_PER_ROUND = 256;
 
-export class NearHolds implements KeptCopies {
+export class NearHolds implements CachedCopies {
   readonly partition: number;
   readonly recalls: PendingInvalidations;
   private readonly deps: NearHoldsDeps;
@@ -84,7 +84,7 @@ export class NearHolds implements KeptCopies {
    * Registers the holder for a key whose committed value it receives in this step. Returns the duration of the promise,
    * as `renew` does.
    */
-  promise(holder: Holder, tag: number): number {
+  grantLease(holder: Holder, tag: number): number {
     const { rules } = this.deps;
     const others = this.byTag.get(tag);
     if (rules.pairsLeft <= 0 || (others?.length ?? 0) >= LIMITS.maxHoldersOfKey) return 0;
@@ -106,7 +106,7 @@ export class NearHolds implements KeptCopies {
   }
 
   /** Records that the holder no longer has a copy. */
-  forget(holder: Holder, tag: InvalidatedKeys): void {
+  release(holder: Holder, tag: InvalidatedKeys): void {
     const hold = this.holds.get(holder);
     if (hold === undefined) return;
     for (const each of tag === ALL_KEYS ? hold.tags : [tag]) this.drop(hold, each);
@@ -129,15 +129,16 @@ export class NearHolds implements KeptCopies {
     this.onChanged(undefined);
   }
 
-  recallsOf(keys: readonly { readonly key: Uint8Array }[]): readonly Invalidation[] {
+  invalidationsOf(keys: readonly { readonly key: Uint8Array }[]): readonly Invalidation[] {
     return this.recalls.isEmpty ? NO_INVALIDATIONS : this.recalls.of(keys.map(({ key }) => this.deps.tagOf(key)));
   }
 
   /** Returns the invalidations that the reply must wait for. Call it in the step in which the request executes. */
   recallsFor(request: KvRequest): readonly Invalidation[] {
     if (this.recalls.isEmpty) return NO_INVALIDATIONS;
-    if (request.type === 'transaction') return this.recallsOf([request, ...request.unchanged, ...request.requests]);
-    return 'key' in request ? this.recallsOf([request]) : this.recalls.all;
+    if (request.type === 'transaction')
+      return this.invalidationsOf([request, ...request.unchanged, ...request.requests]);
+    return 'key' in request ? this.invalidationsOf([request]) : this.recalls.all;
   }
 
   /**
@@ -151,7 +152,7 @@ export class NearHolds implements KeptCopies {
     }
     if (touch === undefined) return void (this.untouched = undefined);
     this.untouched ??= this.byTag.keys();
-    for (let i = 0; i < TOUCHES && this.untouched !== undefined; i++) {
+    for (let i = 0; i < TOUCHES_PER_ROUND && this.untouched !== undefined; i++) {
       const tag = this.untouched.next().value;
       if (tag === undefined) this.untouched = undefined;
       else if (this.byTag.get(tag)?.some(({ untilMs }) => untilMs > nowMs) === true) touch(tag);
@@ -159,14 +160,14 @@ export class NearHolds implements KeptCopies {
   }
 
   private extend(hold: Hold): number {
-    const { rules, scheduler, sureForMs } = this.deps;
-    const forMs = Math.min(PROMISE_MS, Math.floor(sureForMs() / rules.drift));
+    const { rules, scheduler, leaseRemainingMs } = this.deps;
+    const forMs = Math.min(NEAR_LEASE_MS, Math.floor(leaseRemainingMs() / rules.drift));
     hold.untilMs = Math.max(hold.untilMs, scheduler.nowMs() + forMs * rules.drift);
     return forMs;
   }
 
   private recallFrom({ holder, untilMs }: Hold, tag: InvalidatedKeys): void {
-    this.forget(holder, tag);
+    this.release(holder, tag);
     const recall = holder.recall(this.partition, tag, untilMs);
     if (recall !== undefined) this.recalls.add(tag, recall);
   }

@@ -10,9 +10,9 @@ import { ALL_KEYS, Invalidation, type InvalidatedKeys } from '../../core/store/w
 import {
   type Found,
   type HeldKey,
-  PROMISE_MS,
-  type Promised,
-  type ReadAnswer,
+  NEAR_LEASE_MS,
+  type LeasedKey,
+  type ReadResult,
   type ToHolder,
   type ToNode,
 } from './messages.js';
@@ -33,8 +33,8 @@ export interface NearSessionDeps {
  * How long a holder gets no promises after it has kept a writer waiting until its promise expired. The ban doubles if
  * this soon happens again.
  */
-const FIRST_BAN_MS = 10_000;
-const LONGEST_BAN_MS = 320_000;
+const INITIAL_BAN_MS = 10_000;
+const MAX_BAN_MS = 320_000;
 
 /** The maximum number of one holder's reads that wait for a change to their key. */
 const MAX_DEFERRED = 1_024;
@@ -56,12 +56,12 @@ export class NearSession implements Holder {
   private readonly sent = new Map<number, Sent>();
   private answered = 0;
   /** The number of reads deferred so far, and how many of them are still waiting. */
-  private readonly putOff = { count: 0, waiting: 0 };
+  private readonly deferred = { count: 0, waiting: 0 };
   /** Whether the holder can no longer receive messages. */
   private isGone = false;
   /** One timer for all waits, since nearly all of them finish long before it fires. */
   private timer: { readonly atMs: number; readonly cancel: () => void } | undefined;
-  private ban = { untilMs: -Infinity, forMs: 0 };
+  private ban = { untilMs: -Infinity, durationMs: 0 };
 
   constructor(deps: NearSessionDeps) {
     const { metrics } = deps;
@@ -79,12 +79,12 @@ export class NearSession implements Holder {
         return this.onRead(message.key);
       case 'renew':
         this.counters.hits.add(message.hits);
-        return this.onRenew(message.forgotten);
+        return this.onRenew(message.dropped);
       case 'released':
         return this.onReleased();
       case 'goodbye':
         this.isGone = true;
-        return this.forgetAll();
+        return this.releaseAll();
       default:
         assertNever(message, 'message of a near cache');
     }
@@ -95,7 +95,7 @@ export class NearSession implements Holder {
    */
   onClosed(): void {
     this.isGone = true;
-    this.deps.scheduler.after(2 * PROMISE_MS, () => this.forgetAll());
+    this.deps.scheduler.after(2 * NEAR_LEASE_MS, () => this.releaseAll());
   }
 
   recall(partition: number, tag: InvalidatedKeys, untilMs: number): Invalidation | undefined {
@@ -111,11 +111,11 @@ export class NearSession implements Holder {
   private scheduleCheck(atMs: number, nowMs: number): void {
     if (atMs >= (this.timer?.atMs ?? Infinity)) return;
     this.timer?.cancel();
-    this.timer = { atMs, cancel: this.deps.scheduler.after(Math.ceil(atMs - nowMs), () => this.endOverdue()) };
+    this.timer = { atMs, cancel: this.deps.scheduler.after(Math.ceil(atMs - nowMs), () => this.expireOverdue()) };
   }
 
   /** The timer may fire slightly early. */
-  private endOverdue(): void {
+  private expireOverdue(): void {
     const nowMs = this.deps.scheduler.nowMs();
     let nextMs = Infinity;
     this.timer = undefined;
@@ -134,47 +134,47 @@ export class NearSession implements Holder {
   }
 
   private onRead(key: Uint8Array): void {
-    const answer = this.answerTo(key);
-    this.deps.send(answer.type === 'declined' && this.maybePutOff(key) ? { type: 'put-off' } : answer);
+    const answer = this.readResultFor(key);
+    this.deps.send(answer.type === 'declined' && this.maybeDefer(key) ? { type: 'put-off' } : answer);
   }
 
   /**
    * Defers the read if the key is changing. A cache that has just dropped a hot key requests it again before the change
    * is committed.
    */
-  private maybePutOff(borrowed: Uint8Array): boolean {
-    const { putOff, deps } = this;
-    const [key, number] = [new Uint8Array(borrowed), putOff.count];
+  private maybeDefer(borrowed: Uint8Array): boolean {
+    const { deferred, deps } = this;
+    const [key, number] = [new Uint8Array(borrowed), deferred.count];
     const answer = (): void => {
-      putOff.waiting--;
-      if (!this.isGone) deps.send({ type: 'late', number, answer: this.answerTo(key) });
+      deferred.waiting--;
+      if (!this.isGone) deps.send({ type: 'late', number, answer: this.readResultFor(key) });
     };
-    if (putOff.waiting >= MAX_DEFERRED || !deps.whenSettled(key, answer)) return false;
-    putOff.count++;
-    putOff.waiting++;
+    if (deferred.waiting >= MAX_DEFERRED || !deps.whenSettled(key, answer)) return false;
+    deferred.count++;
+    deferred.waiting++;
     return true;
   }
 
-  private answerTo(key: Uint8Array): ReadAnswer {
+  private readResultFor(key: Uint8Array): ReadResult {
     const found = this.deps.read(key);
     if (found === undefined) return { type: 'declined' };
-    return { type: 'found', value: found.value, version: found.version, promised: this.promise(key) };
+    return { type: 'found', value: found.value, version: found.version, promised: this.grantLease(key) };
   }
 
-  private promise(key: Uint8Array): Promised | undefined {
+  private grantLease(key: Uint8Array): LeasedKey | undefined {
     const holdable = this.isTrusted ? this.deps.holdable(key) : undefined;
     if (holdable === undefined) return undefined;
     const { holds, tag, ttlMs } = holdable;
     const { partition } = holds;
-    const forMs = holds.promise(this, tag);
+    const durationMs = holds.grantLease(this, tag);
     this.partitions.set(partition, holds);
-    return forMs === 0 ? undefined : { partition, tag, forMs, ttlMs };
+    return durationMs === 0 ? undefined : { partition, tag, durationMs, ttlMs };
   }
 
   private onRenew(forgotten: readonly HeldKey[]): void {
-    for (const { partition, tag } of forgotten) this.partitions.get(partition)?.forget(this, tag);
+    for (const { partition, tag } of forgotten) this.partitions.get(partition)?.release(this, tag);
     const held = this.isTrusted ? [...this.partitions] : [];
-    const terms = held.map(([partition, holds]) => ({ partition, forMs: holds.renew(this) }));
+    const terms = held.map(([partition, holds]) => ({ partition, durationMs: holds.renew(this) }));
     this.deps.send({ type: 'renewed', terms });
   }
 
@@ -182,10 +182,10 @@ export class NearSession implements Holder {
     const oldest = this.sent.get(this.answered);
     if (oldest === undefined) return;
     const nowMs = this.deps.scheduler.nowMs();
-    if (oldest.recall !== undefined && nowMs - oldest.atMs > PROMISE_MS && nowMs > this.ban.untilMs) {
-      const isAgain = nowMs < this.ban.untilMs + LONGEST_BAN_MS;
-      const forMs = isAgain ? Math.min(LONGEST_BAN_MS, 2 * this.ban.forMs) : FIRST_BAN_MS;
-      this.ban = { untilMs: nowMs + forMs, forMs };
+    if (oldest.recall !== undefined && nowMs - oldest.atMs > NEAR_LEASE_MS && nowMs > this.ban.untilMs) {
+      const isRepeated = nowMs < this.ban.untilMs + MAX_BAN_MS;
+      const durationMs = isRepeated ? Math.min(MAX_BAN_MS, 2 * this.ban.durationMs) : INITIAL_BAN_MS;
+      this.ban = { untilMs: nowMs + durationMs, durationMs };
     }
     this.sent.delete(this.answered++);
     this.finish(oldest, nowMs);
@@ -197,11 +197,11 @@ export class NearSession implements Holder {
    */
   private get isTrusted(): boolean {
     const nowMs = this.deps.scheduler.nowMs();
-    return nowMs > this.ban.untilMs && nowMs - (this.sent.get(this.answered)?.atMs ?? nowMs) <= PROMISE_MS;
+    return nowMs > this.ban.untilMs && nowMs - (this.sent.get(this.answered)?.atMs ?? nowMs) <= NEAR_LEASE_MS;
   }
 
-  private forgetAll(): void {
-    for (const holds of this.partitions.values()) holds.forget(this, ALL_KEYS);
+  private releaseAll(): void {
+    for (const holds of this.partitions.values()) holds.release(this, ALL_KEYS);
     this.partitions.clear();
     for (const sent of this.sent.values()) this.finish(sent, this.deps.scheduler.nowMs());
     this.timer?.cancel();

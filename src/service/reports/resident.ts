@@ -2,7 +2,7 @@
  * Handles resident memory in reports. Nodes of earlier releases do not report it, and an unknown figure is never
  * counted as 0. Pure.
  */
-import { presentBytes } from '../../base/amounts.js';
+import { formatBytes } from '../../base/amounts.js';
 
 /** Returns null if there is no figure, or if any is unknown: a partial sum would look like a saving. */
 export function totalResidentBytes(parts: readonly { readonly residentBytes?: number | undefined }[]): number | null {
@@ -11,5 +11,5 @@ export function totalResidentBytes(parts: readonly { readonly residentBytes?: nu
 }
 
 export function presentResident(bytes: number | null | undefined): string {
-  return bytes === null || bytes === undefined ? 'unknown' : presentBytes(bytes);
+  return bytes === null || bytes === undefined ? 'unknown' : formatBytes(bytes);
 }

@@ -27,7 +27,7 @@ const MAX_WAIT_MS = 330;
 interface Batch {
   /** Undefined means all keys. */
   keys: Uint8Array[] | undefined;
-  readonly recall: Invalidation;
+  readonly invalidation: Invalidation;
 }
 
 export class Interest {
@@ -54,12 +54,12 @@ export class Interest {
     if (type === 'prefixes') {
       this.prefixes = names.map(copyBytes);
       this.unwatchAll?.();
-      this.unwatchAll = names.length === 0 ? undefined : this.watch.watchAll(this.ofPrefixes);
+      this.unwatchAll = names.length === 0 ? undefined : this.watch.watchAll(this.prefixWatcher);
       return;
     }
     for (const key of names) {
       this.forget(key);
-      if (type === 'track') this.keys.set(toLatin1(key), this.watch.watch(key, this.ofKeys));
+      if (type === 'track') this.keys.set(toLatin1(key), this.watch.watch(key, this.keyWatcher));
     }
   }
 
@@ -68,7 +68,7 @@ export class Interest {
     this.change({ type: 'prefixes', names: [] });
   }
 
-  private readonly ofKeys: KeyWatcher = {
+  private readonly keyWatcher: KeyWatcher = {
     consumers: 0,
     onChanged: (key, isAnnounced) => {
       if (isAnnounced === true) return undefined;
@@ -77,7 +77,7 @@ export class Interest {
     },
   };
 
-  private readonly ofPrefixes: KeyWatcher = {
+  private readonly prefixWatcher: KeyWatcher = {
     consumers: 0,
     onChanged: (key, isAnnounced) =>
       isAnnounced !== true && (key === undefined || this.hasPrefix(key)) ? this.notify(key) : undefined,
@@ -97,23 +97,23 @@ export class Interest {
   }
 
   private notify(key: Uint8Array | undefined): Invalidation | undefined {
-    const batch = this.batch ?? { keys: [], recall: new Invalidation() };
+    const batch = this.batch ?? { keys: [], invalidation: new Invalidation() };
     if (this.batch === undefined) this.scheduler.soon(() => void this.send(batch));
     this.batch = batch;
     if (key === undefined) batch.keys = undefined;
     else batch.keys?.push(copyBytes(key));
-    return this.overdue === 0 ? batch.recall : undefined;
+    return this.overdue === 0 ? batch.invalidation : undefined;
   }
 
-  private async send({ keys = [], recall }: Batch): Promise<void> {
+  private async send({ keys = [], invalidation }: Batch): Promise<void> {
     this.batch = undefined;
     const cancel = this.scheduler.after(MAX_WAIT_MS, () => {
       this.overdue++;
-      recall.end();
+      invalidation.end();
     });
     await this.invalidate(keys);
-    if (recall.isOver) this.overdue--;
+    if (invalidation.isOver) this.overdue--;
     cancel();
-    recall.end();
+    invalidation.end();
   }
 }

@@ -11,7 +11,7 @@ import { fromLatin1, toLatin1 } from '../../base/bytes.js';
 import { LIMITS } from '../../base/limits.js';
 import type { Scheduler } from '../../base/scheduling/scheduler.js';
 import { nameOf } from '../../core/store/databases.js';
-import { leaderOfKey, type Topology, type TopologyUpdates } from '../topology.js';
+import { primaryOfKey, type Topology, type TopologyUpdates } from '../topology.js';
 import type { InterestChange } from './interest.js';
 
 /** A client with a client-side cache. Keys are in their stored form, as Latin-1 strings. */
@@ -19,7 +19,7 @@ export interface Tracker {
   /** The name prefixes for which the client is notified, whether or not it has read the keys. */
   readonly prefixes: readonly string[];
   /** @param keys The invalidated keys, or undefined for all keys. */
-  onInvalid(keys: readonly string[] | undefined): void;
+  onInvalidated(keys: readonly string[] | undefined): void;
 }
 
 export interface TrackedKeysDeps {
@@ -47,19 +47,19 @@ export class TrackedKeys {
   /** The trackers, each with its keys. */
   private readonly trackers = new Map<Tracker, Set<string>>();
   /** The trackers that have prefixes. */
-  private readonly broad = new Set<Tracker>();
+  private readonly broadcasters = new Set<Tracker>();
   /** The tracked keys, oldest first. */
   private readonly keys = new Map<string, Tracked>();
   /** The nodes that have been sent the prefixes. */
   private announced: readonly string[] = [];
   private knownTopology: Topology | undefined;
-  private isRepeatDue = false;
+  private isResendDue = false;
 
   constructor(deps: TrackedKeysDeps) {
     this.deps = deps;
     deps.topology.listen(() => {
       this.knownTopology = undefined;
-      this.restartFromScratch();
+      this.reset();
     });
   }
 
@@ -67,7 +67,7 @@ export class TrackedKeys {
   async add(tracker: Tracker): Promise<void> {
     if (!this.trackers.has(tracker)) this.trackers.set(tracker, new Set());
     if (tracker.prefixes.length === 0) return;
-    this.broad.add(tracker);
+    this.broadcasters.add(tracker);
     await this.publishPrefixes();
   }
 
@@ -76,7 +76,7 @@ export class TrackedKeys {
     this.untrack(own.filter((key) => this.keys.get(key)?.trackers.size === 1));
     for (const key of own) this.keys.get(key)?.trackers.delete(tracker);
     this.trackers.delete(tracker);
-    if (this.broad.delete(tracker)) void this.publishPrefixes();
+    if (this.broadcasters.delete(tracker)) void this.publishPrefixes();
   }
 
   /** Tracks a key. Returns a promise that the read must await, if there is one. The promise never rejects. */
@@ -92,15 +92,15 @@ export class TrackedKeys {
     if (changed.length === 0) return this.dropAll();
     const keys = changed.map(toLatin1);
     this.invalidate(keys);
-    const names = this.broad.size === 0 ? [] : changed.map((key) => toLatin1(nameOf(key)));
-    for (const tracker of this.broad) {
-      for (const prefix of tracker.prefixes) tracker.onInvalid(keys.filter((_, i) => names[i]?.startsWith(prefix)));
+    const names = this.broadcasters.size === 0 ? [] : changed.map((key) => toLatin1(nameOf(key)));
+    for (const tracker of this.broadcasters) {
+      for (const prefix of tracker.prefixes) tracker.onInvalidated(keys.filter((_, i) => names[i]?.startsWith(prefix)));
     }
   }
 
   /** Handles a broken link, after which that node has forgotten this node's interests. */
   onLinkLost(address: string): void {
-    if (this.leaders.includes(address)) this.restartFromScratch();
+    if (this.leaders.includes(address)) this.reset();
   }
 
   private get topology(): Topology {
@@ -115,7 +115,7 @@ export class TrackedKeys {
   private begin(key: string): Tracked {
     if (this.keys.size >= LIMITS.maxTrackedKeys) this.dropOldest();
     const bytes = fromLatin1(key);
-    const address = leaderOfKey(this.topology, bytes);
+    const address = primaryOfKey(this.topology, bytes);
     const known = this.deps.announce(address, { type: 'track', names: [bytes] }).then((isKnown) => {
       tracked.known = undefined;
       if (!isKnown) this.invalidate([key]);
@@ -132,11 +132,11 @@ export class TrackedKeys {
   private dropOldest(): void {
     const oldest: string[] = [];
     for (const key of this.keys.keys()) if (oldest.push(key) >= LIMITS.maxTrackedKeys / 100) break;
-    for (const [tracker, keys] of this.untrack(oldest)) tracker.onInvalid(keys);
+    for (const [tracker, keys] of this.untrack(oldest)) tracker.onInvalidated(keys);
   }
 
   private invalidate(changed: readonly string[]): void {
-    for (const [tracker, keys] of this.take(changed)) tracker.onInvalid(keys);
+    for (const [tracker, keys] of this.take(changed)) tracker.onInvalidated(keys);
   }
 
   /** Works like `take`, for keys that their primaries still watch. */
@@ -149,49 +149,49 @@ export class TrackedKeys {
 
   /** Removes the keys from the table, and returns the removed keys of each tracker. */
   private take(keys: readonly string[]): ReadonlyMap<Tracker, string[]> {
-    const had = new Map<Tracker, string[]>();
+    const keysByTracker = new Map<Tracker, string[]>();
     for (const key of keys) {
       for (const tracker of this.keys.get(key)?.trackers ?? []) {
         this.trackers.get(tracker)?.delete(key);
-        addTo(had, tracker, key);
+        addTo(keysByTracker, tracker, key);
       }
       this.keys.delete(key);
     }
-    return had;
+    return keysByTracker;
   }
 
   private dropAll(): void {
     this.untrack([...this.keys.keys()]);
-    for (const tracker of this.trackers.keys()) tracker.onInvalid(undefined);
+    for (const tracker of this.trackers.keys()) tracker.onInvalidated(undefined);
   }
 
-  private restartFromScratch(): void {
+  private reset(): void {
     this.dropAll();
-    if (this.broad.size > 0) void this.repeatPrefixes();
+    if (this.broadcasters.size > 0) void this.resendPrefixes();
   }
 
   /**
    * Resends the prefixes and then invalidates everything, because keys read before all primaries had the prefixes again
    * may not have been watched.
    */
-  private async repeatPrefixes(): Promise<void> {
+  private async resendPrefixes(): Promise<void> {
     await this.publishPrefixes();
-    for (const tracker of this.broad) tracker.onInvalid(undefined);
+    for (const tracker of this.broadcasters) tracker.onInvalidated(undefined);
   }
 
   private async publishPrefixes(): Promise<void> {
     const { announce, scheduler } = this.deps;
     const { leaders } = this;
-    const names = [...new Set([...this.broad].flatMap(({ prefixes }) => prefixes))].map(fromLatin1);
+    const names = [...new Set([...this.broadcasters].flatMap(({ prefixes }) => prefixes))].map(fromLatin1);
     for (const address of this.announced)
       if (!leaders.includes(address)) void announce(address, { type: 'prefixes', names: [] });
     this.announced = leaders;
     const answers = await Promise.all(leaders.map((address) => announce(address, { type: 'prefixes', names })));
-    if (answers.every(Boolean) || this.broad.size === 0 || this.isRepeatDue) return;
-    this.isRepeatDue = true;
+    if (answers.every(Boolean) || this.broadcasters.size === 0 || this.isResendDue) return;
+    this.isResendDue = true;
     scheduler.after(PAUSE_MS, () => {
-      this.isRepeatDue = false;
-      void this.repeatPrefixes();
+      this.isResendDue = false;
+      void this.resendPrefixes();
     });
   }
 }

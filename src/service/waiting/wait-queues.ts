@@ -37,7 +37,7 @@ export interface Ticket {
 }
 
 /** With `present`, the client is woken for a key that has just been written. With `left`, it is not in the queue. */
-export type Turn = 'present' | 'unknown' | 'left';
+export type WakeReason = 'present' | 'unknown' | 'left';
 
 /**
  * The kind of a ticket that joins no queue. It is answered once the clients that pop from its key have been served. From
@@ -48,7 +48,7 @@ export const PUSHER = 'pusher';
 /** A node's wait queues as one node reaches them over one link. Calls arrive in order. */
 export interface WaitQueueOwner {
   /** Joins the queue, or reports that the last wake-up found nothing. Resolves when the client is woken or has left. */
-  untilTurn(ticket: Ticket): Promise<Turn>;
+  untilWoken(ticket: Ticket): Promise<WakeReason>;
   leave(id: number): void;
 }
 
@@ -58,7 +58,7 @@ export interface WaitQueueOwner {
  */
 const SLICE_MS = 1_000;
 /** The time within which all nodes learn of a failover. */
-const GATHERING_MS = 100;
+const FAILOVER_GRACE_MS = 100;
 
 /**
  * Further pushes to a key are answered at once. A queue serves one client at a time, so holding all producers would
@@ -68,27 +68,27 @@ const MAX_HELD_PUSHES = 4;
 
 interface HeldPush {
   /** The numbers of the first wake-up that sees the push, and of the one by which all its waiters have had one. */
-  readonly firstTurn: number;
-  readonly lastTurn: number;
+  readonly firstWake: number;
+  readonly lastWake: number;
   readonly release: () => void;
 }
 
 interface QueueEntry {
-  readonly line: Line;
+  readonly queue: WaitQueue;
   readonly sinceMs: number;
   /** When it joined, on this node's monotonic clock. */
   readonly joinedAtMs: number;
   readonly reserves: Ticket['reserves'];
   readonly from: { isLate: boolean };
   /** The callback that wakes the client. It is undefined from a wake-up until the client reports the result. */
-  call: ((turn: Turn) => void) | undefined;
+  wake: ((reason: WakeReason) => void) | undefined;
 }
 
 export class WaitQueues {
   private readonly watch: KeyWatch;
   private readonly scheduler: Scheduler;
   /** The queues that several clients may share, by kind and key. None is empty. */
-  private readonly shared = new Map<string, Line>();
+  private readonly shared = new Map<string, WaitQueue>();
 
   constructor(watch: KeyWatch, scheduler: Scheduler) {
     this.watch = watch;
@@ -99,64 +99,64 @@ export class WaitQueues {
   open(): WaitQueueOwner & { close(): void } {
     const entries = new Map<number, QueueEntry>();
     const from = { isLate: false };
-    const onHeard = (): void => {
+    const onActivity = (): void => {
       if (!from.isLate) return;
       from.isLate = false;
-      for (const { line } of entries.values()) line.wakeSoon();
+      for (const { queue } of entries.values()) queue.wakeSoon();
     };
     const leave = (id: number): void => {
       const entry = entries.get(id);
       entries.delete(id);
-      entry?.line.remove(entry);
-      onHeard();
+      entry?.queue.remove(entry);
+      onActivity();
     };
-    const join = (ticket: Ticket): Promise<Turn> =>
-      new Promise((call) => {
+    const join = (ticket: Ticket): Promise<WakeReason> =>
+      new Promise((wake) => {
         const known = entries.get(ticket.id);
         const { sinceMs, reserves } = ticket;
         const joinedAtMs = this.scheduler.nowMs();
-        const entry = known ?? { line: this.lineFor(ticket), sinceMs, joinedAtMs, reserves, from, call };
-        entry.call = call;
+        const entry = known ?? { queue: this.queueFor(ticket), sinceMs, joinedAtMs, reserves, from, wake };
+        entry.wake = wake;
         entries.set(ticket.id, entry);
-        if (known === undefined) entry.line.add(entry, ticket.isBack);
-        else entry.line.onFoundNothing(entry);
-        onHeard();
+        if (known === undefined) entry.queue.add(entry, ticket.isBack);
+        else entry.queue.onFoundNothing(entry);
+        onActivity();
       });
-    const untilTurn = (ticket: Ticket): Promise<Turn> =>
+    const untilWoken = (ticket: Ticket): Promise<WakeReason> =>
       ticket.kind === PUSHER ? this.untilServed(ticket.key) : join(ticket);
-    return { untilTurn, leave, close: () => [...entries.keys()].forEach(leave) };
+    return { untilWoken, leave, close: () => [...entries.keys()].forEach(leave) };
   }
 
-  private async untilServed(key: Uint8Array): Promise<Turn> {
-    for (const kind of ['list', 'zset']) await this.shared.get(lineName(kind, key))?.holdPush();
+  private async untilServed(key: Uint8Array): Promise<WakeReason> {
+    for (const kind of ['list', 'zset']) await this.shared.get(queueName(kind, key))?.holdPush();
     return 'left';
   }
 
-  private lineFor({ key, kind }: Ticket): Line {
-    const name = lineName(kind, key);
+  private queueFor({ key, kind }: Ticket): WaitQueue {
+    const name = queueName(kind, key);
     const known = this.shared.get(name);
     if (known !== undefined) return known;
     const ownKey = copyBytes(key);
     const onAdvanced = (): void => this.watch.onQueueAdvanced(ownKey);
-    const line = new Line(this.scheduler, kind !== '', onAdvanced, () => {
+    const queue = new WaitQueue(this.scheduler, kind !== '', onAdvanced, () => {
       unwatch();
       this.shared.delete(name);
     });
-    const unwatch = this.watch.watch(key, line);
-    if (kind !== '') this.shared.set(name, line);
-    return line;
+    const unwatch = this.watch.watch(key, queue);
+    if (kind !== '') this.shared.set(name, queue);
+    return queue;
   }
 }
 
-function lineName(kind: string, key: Uint8Array): string {
+function queueName(kind: string, key: Uint8Array): string {
   return `${kind.length} ${kind}${toLatin1(key)}`;
 }
 
-function canBeWoken({ call, from }: QueueEntry): boolean {
-  return call !== undefined && !from.isLate;
+function canBeWoken({ wake, from }: QueueEntry): boolean {
+  return wake !== undefined && !from.isLate;
 }
 
-class Line implements KeyWatcher {
+class WaitQueue implements KeyWatcher {
   private readonly scheduler: Scheduler;
   private readonly takes: boolean;
   private readonly onAdvanced: () => void;
@@ -211,7 +211,7 @@ class Line implements KeyWatcher {
 
   add(entry: QueueEntry, isBack: boolean): void {
     const { entries } = this;
-    if (isBack && this.takes && entries.length === 0) this.holdFor(undefined, GATHERING_MS);
+    if (isBack && this.takes && entries.length === 0) this.holdFor(undefined, FAILOVER_GRACE_MS);
     entries.splice(entries.findLastIndex(({ sinceMs }) => sinceMs <= entry.sinceMs) + 1, 0, entry);
     // A change since the client's own attempt has woken no waiter.
     this.wakeSoon();
@@ -223,26 +223,26 @@ class Line implements KeyWatcher {
     if (pushes.size === MAX_HELD_PUSHES) return undefined;
     // A cross-partition transaction may be answered before it changes the key, but has made its state unknown.
     this.wakeSoon();
-    return new Promise((release) => pushes.add({ firstTurn: turns + 1, lastTurn: turns + entries.length, release }));
+    return new Promise((release) => pushes.add({ firstWake: turns + 1, lastWake: turns + entries.length, release }));
   }
 
   onFoundNothing(entry: QueueEntry): void {
     if (this.hold?.entry === entry) {
-      this.endHold();
+      this.releaseHold();
       if (!this.isDue) this.state = 'absent';
-      this.releasePushes(({ firstTurn }) => firstTurn <= this.turns);
+      this.releasePushes(({ firstWake }) => firstWake <= this.turns);
     }
     this.advance();
   }
 
   remove(entry: QueueEntry): void {
     this.entries.splice(this.entries.indexOf(entry), 1);
-    entry.call?.('left');
+    entry.wake?.('left');
     if (this.entries.length === 0) {
-      this.endHold();
+      this.releaseHold();
       this.onEmpty();
       this.wakeSoon();
-    } else if (this.hold?.entry === entry) this.passOn();
+    } else if (this.hold?.entry === entry) this.wakeNext();
   }
 
   private advance(): void {
@@ -260,22 +260,22 @@ class Line implements KeyWatcher {
     this.turns++;
     this.isDue = false;
     this.holdFor(entry, SLICE_MS);
-    entry.call?.(this.state === 'present' ? 'present' : 'unknown');
-    entry.call = undefined;
+    entry.wake?.(this.state === 'present' ? 'present' : 'unknown');
+    entry.wake = undefined;
   }
 
   private holdFor(entry: QueueEntry | undefined, ms: number): void {
     const cancel = this.scheduler.after(ms, () => {
       if (entry !== undefined) entry.from.isLate = true;
-      this.passOn();
+      this.wakeNext();
     });
     this.hold = { entry, cancel };
   }
 
   /** Wakes the next waiter, since no waiter has reported that the key is empty. */
-  private passOn(): void {
-    this.endHold();
-    this.releasePushes(({ lastTurn }) => lastTurn <= this.turns);
+  private wakeNext(): void {
+    this.releaseHold();
+    this.releasePushes(({ lastWake }) => lastWake <= this.turns);
     this.wakeSoon();
   }
 
@@ -283,7 +283,7 @@ class Line implements KeyWatcher {
     for (const push of this.pushes) if (isServed(push) && this.pushes.delete(push)) push.release();
   }
 
-  private endHold(): void {
+  private releaseHold(): void {
     this.hold?.cancel();
     this.hold = undefined;
   }

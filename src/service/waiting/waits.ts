@@ -5,11 +5,11 @@
  */
 import { bytesEqual } from '../../base/bytes.js';
 import type { Scheduler } from '../../base/scheduling/scheduler.js';
-import { leaderOfKey, type Topology, type TopologyUpdates } from '../topology.js';
+import { primaryOfKey, type Topology, type TopologyUpdates } from '../topology.js';
 import { PUSHER, type Ticket, type WaitQueueOwner } from './wait-queues.js';
 
 /** The result of an attempt. `unsure` means that the key could not be queried and nothing was popped. */
-export type Finding<Result> = { readonly result: Result } | 'nothing' | 'unsure';
+export type AttemptOutcome<Result> = { readonly result: Result } | 'nothing' | 'unsure';
 
 export interface WaitRequest<Result> extends Pick<Ticket, 'kind' | 'sinceMs' | 'reserves'> {
   readonly keys: readonly Uint8Array[];
@@ -17,7 +17,7 @@ export interface WaitRequest<Result> extends Pick<Ticket, 'kind' | 'sinceMs' | '
    * Tries to pop from a key. It never rejects, and is not called again before it has resolved or after a result.
    * @param isPresent Whether the key's primary has just reported that it exists.
    */
-  readonly take: (key: Uint8Array, isPresent: boolean) => Promise<Finding<Result>>;
+  readonly take: (key: Uint8Array, isPresent: boolean) => Promise<AttemptOutcome<Result>>;
 }
 
 export interface WaitsDeps {
@@ -26,7 +26,7 @@ export interface WaitsDeps {
    * Returns the wait queues at that client address, or undefined while there is no link. The object is the same for as
    * long as the link is open.
    */
-  readonly keeperAt: (address: string) => WaitQueueOwner | undefined;
+  readonly queueLinkTo: (address: string) => WaitQueueOwner | undefined;
   readonly scheduler: Scheduler;
 }
 
@@ -36,7 +36,7 @@ const PAUSE_MS = 100;
  * After this many backoffs without a queue, the client tries to pop without a wake-up. Requests use other links, which
  * may be working.
  */
-const PAUSES_WITHOUT_LINE = 30;
+const POLLS_WITHOUT_QUEUE = 30;
 /** The longest that a push waits for the clients that it has woken. */
 const MAX_PUSH_DELAY_MS = 1_000;
 /** The same for the push of a woken BLMOVE. It keeps its wake-up meanwhile, so this ends a cycle of such clients. */
@@ -49,13 +49,13 @@ interface QueueEntry {
   readonly wait: Wait<unknown>;
   readonly ticket: Ticket;
   readonly address: string;
-  keeper: WaitQueueOwner | undefined;
+  owner: WaitQueueOwner | undefined;
   isOver: boolean;
 }
 
 export class Waits {
   private readonly deps: WaitsDeps;
-  private readonly stands = new Map<Wait<unknown>, readonly QueueEntry[]>();
+  private readonly entriesByWait = new Map<Wait<unknown>, readonly QueueEntry[]>();
   /** The cached topology, which is slow to build. Undefined after a change. */
   private topology: Topology | undefined;
   private lastId = 0;
@@ -66,12 +66,12 @@ export class Waits {
   }
 
   begin<Result>({ keys, kind, sinceMs, reserves, take }: WaitRequest<Result>): Wait<Result> {
-    const wait: Wait<Result> = new OneWait(take, () => {
-      this.stands.get(wait)?.forEach(leave);
-      this.stands.delete(wait);
+    const wait: Wait<Result> = new BlockedWait(take, () => {
+      this.entriesByWait.get(wait)?.forEach(leave);
+      this.entriesByWait.delete(wait);
     });
-    const stands = keys.map((key) => this.join(wait, { key, kind, sinceMs, reserves, isBack: false }));
-    this.stands.set(wait, stands);
+    const entriesByWait = keys.map((key) => this.join(wait, { key, kind, sinceMs, reserves, isBack: false }));
+    this.entriesByWait.set(wait, entriesByWait);
     return wait;
   }
 
@@ -80,13 +80,13 @@ export class Waits {
    * @param own The wait of the client that has pushed, if it is blocked itself.
    */
   async untilServed(keys: readonly Uint8Array[], own?: Wait<unknown>): Promise<void> {
-    const { keeperAt, scheduler } = this.deps;
-    const ownStands = (own && this.stands.get(own)) ?? [];
+    const { queueLinkTo, scheduler } = this.deps;
+    const ownEntries = (own && this.entriesByWait.get(own)) ?? [];
     const served = keys
-      .filter((key) => !ownStands.some(({ ticket }) => bytesEqual(ticket.key, key)))
+      .filter((key) => !ownEntries.some(({ ticket }) => bytesEqual(ticket.key, key)))
       .flatMap(
         (key) =>
-          keeperAt(this.leaderOf(key))?.untilTurn({
+          queueLinkTo(this.primaryOf(key))?.untilWoken({
             id: ++this.lastId,
             key,
             kind: PUSHER,
@@ -102,24 +102,24 @@ export class Waits {
 
   private onTopology(): void {
     this.topology = undefined;
-    for (const [wait, stands] of this.stands) {
-      const moved = stands.map((entry) => {
-        if (entry.address === this.leaderOf(entry.ticket.key)) return entry;
+    for (const [wait, entriesByWait] of this.entriesByWait) {
+      const moved = entriesByWait.map((entry) => {
+        if (entry.address === this.primaryOf(entry.ticket.key)) return entry;
         leave(entry);
         return this.join(wait, { ...entry.ticket, isBack: true });
       });
-      this.stands.set(wait, moved);
+      this.entriesByWait.set(wait, moved);
     }
   }
 
-  private leaderOf(key: Uint8Array): string {
+  private primaryOf(key: Uint8Array): string {
     this.topology ??= this.deps.topology.current;
-    return leaderOfKey(this.topology, key);
+    return primaryOfKey(this.topology, key);
   }
 
   private join(wait: Wait<unknown>, wanted: Omit<Ticket, 'id'>): QueueEntry {
     const ticket = { ...wanted, id: ++this.lastId };
-    const entry: QueueEntry = { wait, ticket, address: this.leaderOf(ticket.key), keeper: undefined, isOver: false };
+    const entry: QueueEntry = { wait, ticket, address: this.primaryOf(ticket.key), owner: undefined, isOver: false };
     void this.enqueue(entry);
     return entry;
   }
@@ -127,11 +127,11 @@ export class Waits {
   private async enqueue(entry: QueueEntry): Promise<void> {
     let { ticket } = entry;
     for (let pauses = 0; !entry.isOver;) {
-      entry.keeper = this.deps.keeperAt(entry.address);
-      const turn = (await entry.keeper?.untilTurn(ticket)) ?? 'left';
-      if (turn !== 'left' || ++pauses > PAUSES_WITHOUT_LINE) {
+      entry.owner = this.deps.queueLinkTo(entry.address);
+      const reason = (await entry.owner?.untilWoken(ticket)) ?? 'left';
+      if (reason !== 'left' || ++pauses > POLLS_WITHOUT_QUEUE) {
         pauses = 0;
-        await this.tryAfterWake(entry, turn === 'present');
+        await this.tryAfterWake(entry, reason === 'present');
       } else {
         ticket = { ...ticket, isBack: true };
         await this.pause(entry);
@@ -156,57 +156,57 @@ export class Waits {
 
 function leave(entry: QueueEntry): void {
   entry.isOver = true;
-  entry.keeper?.leave(entry.ticket.id);
+  entry.owner?.leave(entry.ticket.id);
 }
 
 export interface Wait<Result> {
   readonly outcome: Promise<Result>;
   /** Whether the wait has been stopped, so that nothing more should be popped. */
-  readonly isEnding: boolean;
+  readonly isStopping: boolean;
   /** Ends the wait with that result, unless a pop in progress produces another one. */
   stop(result: Result): void;
   /** Tries to pop from the key. Resolves with false if it is unknown whether the key has anything. */
   tryWith(key: Uint8Array, isPresent: boolean): Promise<boolean>;
 }
 
-class OneWait<Result> implements Wait<Result> {
+class BlockedWait<Result> implements Wait<Result> {
   readonly outcome: Promise<Result>;
   private readonly take: WaitRequest<Result>['take'];
-  private readonly onOver: () => void;
-  private taking: Promise<Finding<Result>> | undefined;
-  private ending: { readonly result: Result } | undefined;
+  private readonly onClose: () => void;
+  private pendingPop: Promise<AttemptOutcome<Result>> | undefined;
+  private stopOutcome: { readonly result: Result } | undefined;
   private isOver = false;
   private resolve: (result: Result) => void = () => undefined;
 
-  constructor(take: WaitRequest<Result>['take'], onOver: () => void) {
+  constructor(take: WaitRequest<Result>['take'], onClose: () => void) {
     this.take = take;
-    this.onOver = onOver;
+    this.onClose = onClose;
     this.outcome = new Promise((resolve) => {
       this.resolve = resolve;
     });
   }
 
-  get isEnding(): boolean {
-    return this.ending !== undefined;
+  get isStopping(): boolean {
+    return this.stopOutcome !== undefined;
   }
 
   /** Tries one key at a time, so that the client pops from only one. */
   async tryWith(key: Uint8Array, isPresent: boolean): Promise<boolean> {
-    while (this.taking !== undefined) await this.taking;
+    while (this.pendingPop !== undefined) await this.pendingPop;
     if (this.isOver) return true;
-    this.taking = this.take(key, isPresent);
-    const found = await this.taking;
-    this.taking = undefined;
-    const end = typeof found === 'object' ? found : this.ending;
-    if (end !== undefined) this.stop(end.result);
+    this.pendingPop = this.take(key, isPresent);
+    const found = await this.pendingPop;
+    this.pendingPop = undefined;
+    const outcome = typeof found === 'object' ? found : this.stopOutcome;
+    if (outcome !== undefined) this.stop(outcome.result);
     return found !== 'unsure';
   }
 
   stop(result: Result): void {
-    this.ending = { result };
-    if (this.taking !== undefined || this.isOver) return;
+    this.stopOutcome = { result };
+    if (this.pendingPop !== undefined || this.isOver) return;
     this.isOver = true;
-    this.onOver();
+    this.onClose();
     this.resolve(result);
   }
 }

@@ -1,5 +1,5 @@
 import { beforeEach, expect, test } from 'vitest';
-import { DictionaryMaker, type DictionaryMakerDeps } from '../../../src/actors/compression/dictionary-maker.js';
+import { DictionaryTrainer, type DictionaryTrainerDeps } from '../../../src/actors/compression/dictionary-maker.js';
 import { NULL_LOGGER } from '../../../src/base/log.js';
 import {
   applyDictionaryCommand,
@@ -13,7 +13,7 @@ import { VirtualScheduler } from '../../support/virtual-scheduler.js';
 
 const TIMINGS = {
   checkIntervalMs: 10,
-  againMs: 100,
+  retryMs: 100,
   renewMs: 1_000,
   changedMs: 20,
   minStoredBytes: 1_000,
@@ -26,23 +26,23 @@ let commands: DictionaryCommand[] = [];
 let jobs: TrialJob[] = [];
 /** The results of the next trials. */
 let trial: Omit<Trial, 'dictionary'>;
-let leads = true;
+let isLeader = true;
 const store = smallStore();
 
 beforeEach(() => {
-  [scheduler, dictionaries, commands, jobs, leads] = [new VirtualScheduler(), NO_DICTIONARIES, [], [], true];
+  [scheduler, dictionaries, commands, jobs, isLeader] = [new VirtualScheduler(), NO_DICTIONARIES, [], [], true];
   trial = { share: 0.4, presentShare: 1 };
   for (let i = 0; i < 60; i++) store.set(bytes(`k${i}`), bytes(`${i} `.repeat(30)), i + 1, 0);
 });
 
-function start(changed: Partial<DictionaryMakerDeps> = {}): DictionaryMaker {
+function start(changed: Partial<DictionaryTrainerDeps> = {}): DictionaryTrainer {
   let seed = 0;
-  const maker = new DictionaryMaker({
+  const maker = new DictionaryTrainer({
     isOn: true,
     timings: TIMINGS,
     scheduler,
     logger: NULL_LOGGER,
-    leads: () => leads,
+    isLeader: () => isLeader,
     dictionaries: () => dictionaries,
     stores: () => [store],
     random: () => (seed = (seed + 0.617) % 1),
@@ -84,7 +84,7 @@ test('a new dictionary is proposed later if it saves a tenth more', async () => 
 
 test('retraining follows soon after many writes, and backs off after trials without gain', async () => {
   trial = { share: 1, presentShare: 1 };
-  start({ timings: { ...TIMINGS, againMs: 10_000 } });
+  start({ timings: { ...TIMINGS, retryMs: 10_000 } });
   await scheduler.advance(100);
   expect(jobs).toHaveLength(1);
   let version = 100;
@@ -108,7 +108,7 @@ test('retraining also follows when the data has grown by a third, even within fe
   };
   trial = { share: 1, presentShare: 1 };
   fill(0, 800);
-  start({ timings: { ...TIMINGS, againMs: 10_000 }, stores: () => [growing] });
+  start({ timings: { ...TIMINGS, retryMs: 10_000 }, stores: () => [growing] });
   await scheduler.advance(100);
   fill(800, 1_070);
   await scheduler.advance(15);
@@ -116,9 +116,9 @@ test('retraining also follows when the data has grown by a third, even within fe
 });
 
 test('only the leader trains, and only if a dictionary saves memory', async () => {
-  leads = false;
+  isLeader = false;
   start();
-  start({ leads: () => true, stores: () => [smallStore()] });
+  start({ isLeader: () => true, stores: () => [smallStore()] });
   await scheduler.advance(500);
   expect(jobs).toHaveLength(0);
 });

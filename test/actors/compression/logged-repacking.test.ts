@@ -3,8 +3,8 @@
  * dictionaries can be dropped.
  */
 import { beforeEach, expect, test } from 'vitest';
-import { LoggedRepacking } from '../../../src/actors/compression/compression.js';
-import { PackedWrites } from '../../../src/actors/compression/packed-writes.js';
+import { LoggedRecompression } from '../../../src/actors/compression/compression.js';
+import { CompressedWrites } from '../../../src/actors/compression/packed-writes.js';
 import { NULL_METRICS } from '../../../src/base/metrics.js';
 import {
   applyDictionaryCommand,
@@ -12,30 +12,30 @@ import {
   type Dictionaries,
   type DictionaryCommand,
 } from '../../../src/core/cluster/dictionaries/dictionaries.js';
-import { ValuePacker } from '../../../src/core/compression/value-packer.js';
-import { ALWAYS, FOREVER } from '../../../src/core/store/requests.js';
+import { ValueCompressor } from '../../../src/core/compression/value-packer.js';
+import { ALWAYS, NO_EXPIRY } from '../../../src/core/store/requests.js';
 import { SegmentKvStore } from '../../../src/core/store/segment-kv-store.js';
-import { Repacking } from '../../../src/core/store/segments/repacking.js';
+import { Recompression } from '../../../src/core/store/segments/repacking.js';
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 const VALUE = bytes('{"cookie":{"originalMaxAge":86400000,"httpOnly":true,"path":"/","sameSite":"lax"}}');
 
-let packer: ValuePacker;
+let packer: ValueCompressor;
 let store: SegmentKvStore;
-let writes: PackedWrites;
-let repacking: LoggedRepacking;
+let writes: CompressedWrites;
+let repacking: LoggedRecompression;
 let dictionaries: Dictionaries;
 let proposed: DictionaryCommand[];
 
 beforeEach(() => {
-  packer = new ValuePacker();
+  packer = new ValueCompressor();
   store = new SegmentKvStore({ packer });
   const rules = { isOn: true, exceptPrefixes: [bytes('csrf:')] };
-  writes = new PackedWrites({ packer, rules, maxBytes: 1_000, metrics: NULL_METRICS });
+  writes = new CompressedWrites({ packer, rules, maxBytes: 1_000, metrics: NULL_METRICS });
   dictionaries = NO_DICTIONARIES;
   proposed = [];
-  repacking = new LoggedRepacking({
-    newRepacking: () => new Repacking(packer),
+  repacking = new LoggedRecompression({
+    newRecompression: () => new Recompression(packer),
     writes,
     store: () => store.segmentStore,
     dictionaries: () => dictionaries,
@@ -46,11 +46,11 @@ beforeEach(() => {
 function open(number: number): void {
   dictionaries = applyDictionaryCommand(dictionaries, { type: 'open-dictionary', number, bytes: VALUE });
   packer.take(dictionaries.list, dictionaries.open);
-  store.packsWith(number, new Set(dictionaries.list.map((known) => known.number)));
+  store.setDictionaries(number, new Set(dictionaries.list.map((known) => known.number)));
 }
 
 function put(key: string): void {
-  const set = { key: bytes(key), value: VALUE, lifetime: FOREVER, condition: ALWAYS, returnOld: false };
+  const set = { key: bytes(key), value: VALUE, lifetime: NO_EXPIRY, condition: ALWAYS, returnOld: false };
   store.apply(writes.of({ type: 'set', ...set }));
 }
 

@@ -1,35 +1,35 @@
 import { expect, test } from 'vitest';
-import { PackedWrites } from '../../../src/actors/compression/packed-writes.js';
+import { CompressedWrites } from '../../../src/actors/compression/packed-writes.js';
 import { NULL_METRICS } from '../../../src/base/metrics.js';
-import { ValuePacker } from '../../../src/core/compression/value-packer.js';
-import { ALWAYS, FOREVER, type KeyWrite } from '../../../src/core/store/requests.js';
+import { ValueCompressor } from '../../../src/core/compression/value-packer.js';
+import { ALWAYS, NO_EXPIRY, type KeyWrite } from '../../../src/core/store/requests.js';
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 const VALUE = bytes('{"cookie":{"originalMaxAge":86400000,"httpOnly":true,"path":"/","sameSite":"lax"}}');
 
-const packer = new ValuePacker();
+const packer = new ValueCompressor();
 packer.take([{ number: 1, bytes: VALUE }], 1);
 
-function writes(isOn = true): PackedWrites {
+function writes(isOn = true): CompressedWrites {
   const rules = { isOn, exceptPrefixes: [bytes('csrf:'), bytes('tokens:')] };
-  return new PackedWrites({ packer, rules, maxBytes: 1_000, metrics: NULL_METRICS });
+  return new CompressedWrites({ packer, rules, maxBytes: 1_000, metrics: NULL_METRICS });
 }
 
 const set = (key: string): Extract<KeyWrite, { type: 'set' }> => ({
   type: 'set',
   key: bytes(key),
   value: VALUE,
-  lifetime: FOREVER,
+  lifetime: NO_EXPIRY,
   condition: ALWAYS,
   returnOld: false,
 });
 
 test('sets are compressed, alone and in transactions', () => {
-  const packed = { ...set('a'), value: packer.pack(VALUE, 1_000), isPacked: true };
+  const packed = { ...set('a'), value: packer.compress(VALUE, 1_000), isPacked: true };
   expect(writes().of(set('a'))).toEqual(packed);
   const get = { type: 'get', key: bytes('a') } as const;
-  const together: KeyWrite = { type: 'transaction', key: bytes('a'), unchanged: [], requests: [get, set('a')] };
-  expect(writes().of(together)).toEqual({ ...together, requests: [get, packed] });
+  const transaction: KeyWrite = { type: 'transaction', key: bytes('a'), unchanged: [], requests: [get, set('a')] };
+  expect(writes().of(transaction)).toEqual({ ...transaction, requests: [get, packed] });
 });
 
 test('values of excluded keys are never compressed, nor any while compression is off', () => {

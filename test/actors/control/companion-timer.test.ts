@@ -1,17 +1,17 @@
 import { beforeEach, expect, test } from 'vitest';
-import { CompanionTimer } from '../../../src/actors/control/companion-timer.js';
+import { PiggybackTimer } from '../../../src/actors/control/companion-timer.js';
 import { VirtualScheduler } from '../../support/virtual-scheduler.js';
 
-const TIMES = { periodMs: 100, latestMs: 112.5 };
+const TIMES = { periodMs: 100, maxDelayMs: 112.5 };
 
 let scheduler: VirtualScheduler;
 let doneAtMs: number[];
-let timer: CompanionTimer;
+let timer: PiggybackTimer;
 
 beforeEach(() => {
   scheduler = new VirtualScheduler();
   doneAtMs = [];
-  timer = new CompanionTimer(scheduler, TIMES, () => doneAtMs.push(scheduler.nowMs()));
+  timer = new PiggybackTimer(scheduler, TIMES, () => doneAtMs.push(scheduler.nowMs()));
   timer.start();
 });
 

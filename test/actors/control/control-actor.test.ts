@@ -37,11 +37,11 @@ const SELF: NodeIdentity = {
   m: 0,
 };
 
-class DamageableLog extends MemoryRaftLog {
-  damage: DcacheError | undefined;
+class CorruptibleLog extends MemoryRaftLog {
+  corruption: DcacheError | undefined;
 
   override term(index: number): number | LogGap {
-    if (this.damage !== undefined) throw this.damage;
+    if (this.corruption !== undefined) throw this.corruption;
     return super.term(index);
   }
 }
@@ -49,7 +49,7 @@ class DamageableLog extends MemoryRaftLog {
 /** Creates Raft node 1 of three. The test sends the messages of the other two. */
 class Fixture {
   readonly scheduler = new VirtualScheduler();
-  readonly log = new DamageableLog();
+  readonly log = new CorruptibleLog();
   readonly files = new MemorySnapshotFiles();
   readonly sent: PeerMessage[] = [];
   readonly events: ControlEvent[] = [];
@@ -111,8 +111,8 @@ test('a read reply for an earlier incarnation does not answer a current read wit
   await node.receive(heartbeat);
   node.control.submit({ proposals: [], reads: [1], applied: 0 });
   await node.scheduler.settle();
-  const asked = node.sent.findLast((message) => message.type === 'read-index');
-  const context = asked?.type === 'read-index' ? asked.context : new Uint8Array();
+  const request = node.sent.findLast((message) => message.type === 'read-index');
+  const context = request?.type === 'read-index' ? request.context : new Uint8Array();
   const answer = { type: 'read-index-response', to: 1, from: 2, term: 1 } as const;
 
   const other = new Fixture(SELF.incarnation + 1);
@@ -126,8 +126,8 @@ test('a read reply for an earlier incarnation does not answer a current read wit
 });
 
 test("a log read that fails during a peer's message fails the node, and not the peer's stream", async () => {
-  const damage = new DcacheError('DATA_CORRUPT', 'the record of entry 0 is damaged');
-  node.log.damage = damage;
+  const corruption = new DcacheError('DATA_CORRUPT', 'the record of entry 0 is damaged');
+  node.log.corruption = corruption;
   await node.receive({ type: 'append', to: 1, from: 2, term: 1, prevIndex: 0, prevTerm: 0, entries: [], commit: 0 });
-  expect(node.failures).toEqual([damage]);
+  expect(node.failures).toEqual([corruption]);
 });

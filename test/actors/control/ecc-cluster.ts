@@ -94,9 +94,9 @@ export class EccNode {
     if (event.type === 'let-go') this.letGo.push(...event.groups);
     // That transport never has messages in flight.
     if (event.type === 'hand-over' && this.handsOver) {
-      const known = (asked: GroupEpoch): boolean =>
-        this.handedOver.some(({ group, epoch }) => group === asked.group && epoch === asked.epoch);
-      this.handedOver.push(...event.groups.filter((asked) => !known(asked)));
+      const known = (requested: GroupEpoch): boolean =>
+        this.handedOver.some(({ group, epoch }) => group === requested.group && epoch === requested.epoch);
+      this.handedOver.push(...event.groups.filter((requested) => !known(requested)));
       this.setReport({ letGo: event.groups });
     }
     if (event.type === 'map') this.cluster.scheduler.nextIteration(() => this.onMap(event.map, event.index));

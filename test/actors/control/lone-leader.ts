@@ -25,7 +25,7 @@ export const RAFT_CONFIG = {
   disableProposalForwarding: true,
 };
 
-export class LoneLeader {
+export class SingleNodeLeader {
   readonly scheduler = new VirtualScheduler();
   readonly members = new MemberTable();
   /** Control addresses by raft id. */
@@ -37,7 +37,7 @@ export class LoneLeader {
   softState: SoftState = { leader: 0, role: 'follower' };
   confState: ConfState = { ...EMPTY_CONF_STATE, voters: [1] };
   /** Whether what is committed counts as applied at once. */
-  appliesAtOnce = true;
+  appliesImmediately = true;
   readonly log: MemoryRaftLog;
   readonly raft: RaftStateMachine;
   readonly membership: Membership;
@@ -60,7 +60,7 @@ export class LoneLeader {
           onCommitted: (entries) => {
             this.committed.push(...entries);
             this.membership.onApplied();
-            if (this.appliesAtOnce) this.raft.onApplied(entries.at(-1)?.index ?? 0);
+            if (this.appliesImmediately) this.raft.onApplied(entries.at(-1)?.index ?? 0);
           },
           onMembership: (change, confState) => {
             this.confState = confState;
@@ -79,7 +79,7 @@ export class LoneLeader {
       confState: () => this.confState,
       replaceAfterMs,
       tickMs: 50,
-      hasTakenOver: () => true,
+      hasAppliedOwnTerm: () => true,
       connected: () => this.connected,
       whenDrained: (_, remove) => remove(),
       handOverLeadership: () => false,

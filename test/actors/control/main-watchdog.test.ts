@@ -9,13 +9,13 @@ test('a main thread hangs when its pulse has not changed for longer than the lim
     1000,
     (hangs) => reported.push(hangs),
   );
-  expect(watch.hangs(0)).toBe(false);
-  expect(watch.hangs(1000)).toBe(false);
-  expect(watch.hangs(1001)).toBe(true);
+  expect(watch.checkHung(0)).toBe(false);
+  expect(watch.checkHung(1000)).toBe(false);
+  expect(watch.checkHung(1001)).toBe(true);
   pulse = 2;
-  expect(watch.hangs(1500)).toBe(false);
-  expect(watch.hangs(2501)).toBe(true);
-  expect(watch.hangs(2502)).toBe(true);
+  expect(watch.checkHung(1500)).toBe(false);
+  expect(watch.checkHung(2501)).toBe(true);
+  expect(watch.checkHung(2502)).toBe(true);
   expect(reported).toEqual([true, false, true]);
 });
 
@@ -26,7 +26,7 @@ test('a stall of the control thread does not make the main thread count as hung'
     1000,
     () => undefined,
   );
-  watch.hangs(0);
+  watch.checkHung(0);
   pulse = 40;
-  expect(watch.hangs(60_000)).toBe(false);
+  expect(watch.checkHung(60_000)).toBe(false);
 });

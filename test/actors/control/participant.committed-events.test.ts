@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { committedEvent } from '../../../src/actors/control/participant.js';
-import { handedOver } from '../../../src/actors/runtime/hand-over.js';
+import { transferListOf } from '../../../src/actors/runtime/hand-over.js';
 import type { Entry } from '../../../src/core/raft/types.js';
 
 const entry = (index: number, data: Uint8Array): Entry => ({ type: 'normal', term: 1, index, data });
@@ -14,11 +14,11 @@ test('entries within a large message transfer only their own bytes to the other 
   ];
   const event = committedEvent(entries);
   expect(event).toEqual({ type: 'committed', entries });
-  expect(handedOver([event]).map(({ byteLength }) => byteLength)).toEqual([102]);
+  expect(transferListOf([event]).map(({ byteLength }) => byteLength)).toEqual([102]);
   expect(message.length).toBe(1_000_000);
 });
 
 test('small entries are copied', () => {
   const event = committedEvent([entry(1, Uint8Array.of(1, 2))]);
-  expect(handedOver([event])).toEqual([]);
+  expect(transferListOf([event])).toEqual([]);
 });

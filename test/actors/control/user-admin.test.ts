@@ -3,9 +3,9 @@ import { UserTable } from '../../../src/actors/control/cluster-state.js';
 import { UserAdmin } from '../../../src/actors/control/user-admin.js';
 import type { UserChange } from '../../../src/core/cluster/users/users.js';
 import { somePassword } from '../../core/cluster/some-users.js';
-import { LoneLeader } from './lone-leader.js';
+import { SingleNodeLeader } from './lone-leader.js';
 
-let node: LoneLeader;
+let node: SingleNodeLeader;
 let users: UserTable;
 let version: number;
 let userAdmin: UserAdmin;
@@ -34,7 +34,7 @@ const admin = (name: string): UserChange => ({
 const names = (): string[] => users.current.map(({ name }) => name);
 
 beforeEach(async () => {
-  node = new LoneLeader();
+  node = new SingleNodeLeader();
   await node.lead();
   users = new UserTable();
   version = 2;

@@ -14,7 +14,7 @@ interface Cluster {
   readonly k?: number;
 }
 
-function presence({ voters, learners = [], up, k }: Cluster): Partial<ClusterView> {
+function liveness({ voters, learners = [], up, k }: Cluster): Partial<ClusterView> {
   const names = [...voters, ...learners].toSorted((a, b) => a - b).map((raftId) => `n${raftId}`);
   const {
     size,
@@ -37,7 +37,7 @@ function presence({ voters, learners = [], up, k }: Cluster): Partial<ClusterVie
 }
 
 test('in raft mode a majority of the voters has to be up', () => {
-  expect(presence({ voters: [1, 2, 3], learners: [4], up: [2] })).toEqual({
+  expect(liveness({ voters: [1, 2, 3], learners: [4], up: [2] })).toEqual({
     size: 3,
     needed: 2,
     up: 2,
@@ -47,12 +47,12 @@ test('in raft mode a majority of the voters has to be up', () => {
 
 test('in ecc mode k nodes as well, whether they vote or not', () => {
   const five = { voters: [1, 2, 3], learners: [4, 5], k: 3 };
-  expect(presence({ ...five, up: [2, 4, 5] })).toEqual({ size: 3, needed: 2, up: 2, missing: ['n3'] });
-  expect(presence({ ...five, up: [2] })).toEqual({ size: 5, needed: 3, up: 2, missing: ['n3', 'n4', 'n5'] });
+  expect(liveness({ ...five, up: [2, 4, 5] })).toEqual({ size: 3, needed: 2, up: 2, missing: ['n3'] });
+  expect(liveness({ ...five, up: [2] })).toEqual({ size: 5, needed: 3, up: 2, missing: ['n3', 'n4', 'n5'] });
 });
 
 test('a node that lost its vote while it was down still counts as missing', () => {
-  expect(presence({ voters: [1, 2, 4, 5, 6], learners: [3], up: [2, 4, 5, 6], k: 3 })).toEqual({
+  expect(liveness({ voters: [1, 2, 4, 5, 6], learners: [3], up: [2, 4, 5, 6], k: 3 })).toEqual({
     size: 6,
     needed: 3,
     up: 5,

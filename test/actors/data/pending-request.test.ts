@@ -3,7 +3,7 @@ import { PendingRequests, type PendingRequest } from '../../../src/actors/data/p
 import { DcacheError } from '../../../src/base/errors.js';
 import { LIMITS } from '../../../src/base/limits.js';
 import type { KvReply, KvRequest } from '../../../src/core/store/requests.js';
-import { answerTo } from '../../../src/service/ask.js';
+import { awaitReply } from '../../../src/service/ask.js';
 import { VirtualScheduler } from '../../support/virtual-scheduler.js';
 
 const GET: KvRequest = { type: 'get', key: Uint8Array.of(1) };
@@ -26,7 +26,7 @@ beforeEach(() => {
 });
 
 const accept = (request: KvRequest = GET, timeoutMs = 1_000): Promise<KvReply> =>
-  answerTo((caller) => {
+  awaitReply((caller) => {
     const pending = requests.accept(request, timeoutMs, false, caller);
     if (pending !== undefined) routed.push(pending);
   });

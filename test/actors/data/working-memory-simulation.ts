@@ -53,7 +53,7 @@ export class WorkingMemorySimulation {
   }
 
   private async request(): Promise<void> {
-    const [asked, owner] = [this.pick(this.nodes), this.pick(this.nodes)];
+    const [entryNode, owner] = [this.pick(this.nodes), this.pick(this.nodes)];
     const client = this.pick(this.owners);
     const held: [SimulatedNode, Claim][] = [];
     const open = (node: SimulatedNode, stage: Stage): Claim => {
@@ -64,19 +64,19 @@ export class WorkingMemorySimulation {
     };
     await this.sleep(2_000);
     try {
-      const input = open(asked, 'input');
+      const input = open(entryNode, 'input');
       for (let reads = 1 + this.below(4); reads > 0; reads--) {
-        await this.grow(asked, input, input.bytes + this.size());
-        await this.awaitClient(asked, input, [input]);
+        await this.grow(entryNode, input, input.bytes + this.size());
+        await this.awaitClient(entryNode, input, [input]);
       }
-      asked.memory.awaitClient(input, undefined);
-      const reply = open(asked, 'reply');
-      await this.grow(asked, reply, this.size());
-      if (owner !== asked) await this.grow(owner, open(owner, 'program'), this.size());
+      entryNode.memory.awaitClient(input, undefined);
+      const reply = open(entryNode, 'reply');
+      await this.grow(entryNode, reply, this.size());
+      if (owner !== entryNode) await this.grow(owner, open(owner, 'program'), this.size());
       await this.execute(owner, open(owner, 'execution'));
-      if (owner !== asked) await this.grow(asked, open(asked, 'download'), this.size());
+      if (owner !== entryNode) await this.grow(entryNode, open(entryNode, 'download'), this.size());
       for (const [node, claim] of held) if (claim !== reply) node.memory.release(claim);
-      await this.awaitClient(asked, reply, [reply]);
+      await this.awaitClient(entryNode, reply, [reply]);
       this.counts.answered++;
     } catch (error) {
       if (!(error instanceof Stalled)) throw error;

@@ -11,7 +11,7 @@ import { applyMapCommand } from '../../../src/core/cluster/map/apply-map-command
 import type { GroupMember } from '../../../src/core/cluster/map/cluster-map.js';
 import { partitionOfSlot, slotOf } from '../../../src/core/cluster/slots.js';
 import { NO_LIMIT, type MemoryRules } from '../../../src/core/store/reclaim/memory-limiter.js';
-import { ALWAYS, FOREVER, type KvRequest, type Lifetime } from '../../../src/core/store/requests.js';
+import { ALWAYS, NO_EXPIRY, type KvRequest, type Lifetime } from '../../../src/core/store/requests.js';
 import { applyAll, incarnationOf } from '../../core/cluster/some-maps.js';
 import { VirtualNodes, type Outcome } from './virtual-nodes.js';
 import { ACTING, keysOf, keysOfFailedNode, loseN2, MAP, replicaOf, tableOf, WITHOUT_N2 } from './without-n2.js';
@@ -20,7 +20,7 @@ const MIB = 1024 * 1024;
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 const get = (key: string): KvRequest => ({ type: 'get', key: bytes(key) });
 const del = (key: string): KvRequest => ({ type: 'delete', key: bytes(key), condition: ALWAYS });
-const set = (key: string, size: number, lifetime: Lifetime = FOREVER): KvRequest => ({
+const set = (key: string, size: number, lifetime: Lifetime = NO_EXPIRY): KvRequest => ({
   type: 'set',
   key: bytes(key),
   value: new Uint8Array(size).fill(key.length),
@@ -67,7 +67,7 @@ async function rejoinN2(): Promise<void> {
     WITHOUT_N2,
     WITHOUT_N2.groups.map(({ id, epoch }) => ({ type: 'join', group: id, epoch, member, replaces: 0 }) as const),
   );
-  await cluster.revive(2, 20, joining);
+  await cluster.restartEmpty(2, 20, joining);
   await cluster.scheduler.advance(4_000);
   const reported = (): readonly (DataReport & { readonly by: GroupMember })[] =>
     [1, 3].flatMap((number) => {
@@ -122,7 +122,7 @@ describe('an expired value at an acting primary', () => {
 describe('a full cluster without one of its nodes', () => {
   test.each(['lru', 'ttl'] as const)('always accepts writes with %s, and returns their values', async (policy) => {
     await start({ maxBytes: 12 * MIB, policy });
-    const lifetime: Lifetime = policy === 'ttl' ? { type: 'ttl', ttlMs: 3_600_000 } : FOREVER;
+    const lifetime: Lifetime = policy === 'ttl' ? { type: 'ttl', ttlMs: 3_600_000 } : NO_EXPIRY;
     for (let round = 0; round < 40; round++) {
       const outcomes = await all(Array.from({ length: 60 }, (_, i) => set(`before ${round} ${i}`, 4_000, lifetime)));
       expect(outcomes.filter((outcome) => !isApplied(outcome)).map(String)).toEqual([]);
@@ -150,7 +150,7 @@ describe('a full cluster without one of its nodes', () => {
     async ({ policy, owner }) => {
       await start({ maxBytes: 24 * MIB, policy });
       await loseN2(cluster);
-      const lifetime: Lifetime = policy === 'ttl' ? { type: 'ttl', ttlMs: 3_600_000 } : FOREVER;
+      const lifetime: Lifetime = policy === 'ttl' ? { type: 'ttl', ttlMs: 3_600_000 } : NO_EXPIRY;
       // Each survivor fills up with one partition, of which n2 is a member.
       const isHot = (key: string): boolean => {
         const { group, position } = partitionOfSlot(slotOf(bytes(key)), 3, 2);
@@ -187,7 +187,7 @@ describe('a full cluster without one of its nodes', () => {
     const countKeys = (): number => cluster.node(1).side.storeStats.keys + cluster.node(3).side.storeStats.keys;
     const before = countKeys();
     rules = { maxBytes: 8 * MIB, policy: 'lru' };
-    await cluster.revive(2, 20, applyAll(WITHOUT_N2, joins));
+    await cluster.restartEmpty(2, 20, applyAll(WITHOUT_N2, joins));
     await cluster.scheduler.advance(4_000);
     expect(cluster.node(2).reports.some(({ refillPaused }) => refillPaused)).toBe(true);
     expect(countKeys()).toBe(before);
@@ -206,10 +206,10 @@ describe('a full cluster without one of its nodes', () => {
       if (!outcomes.some(isApplied)) break;
     }
     expect((await all(taken.slice(0, 40).map(get))).every(isHit)).toBe(true);
-    const gone = taken.filter((_, i) => i % 2 === 0);
-    expect(await all(gone.map(del), 60_000)).toEqual(gone.map(() => ({ type: 'delete', deleted: true })));
+    const deleted = taken.filter((_, i) => i % 2 === 0);
+    expect(await all(deleted.map(del), 60_000)).toEqual(deleted.map(() => ({ type: 'delete', deleted: true })));
     await cluster.scheduler.advance(5_000);
-    const again = Array.from({ length: Math.floor(gone.length / 2) }, () => keys.next().value);
+    const again = Array.from({ length: Math.floor(deleted.length / 2) }, () => keys.next().value);
     const outcomes = await all(
       again.map((key) => set(key, 4_000)),
       20_000,

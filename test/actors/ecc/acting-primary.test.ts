@@ -4,7 +4,7 @@
  */
 import { beforeEach, describe, expect, test } from 'vitest';
 import { bytesEqual } from '../../../src/base/bytes.js';
-import { ALWAYS, FOREVER, type KvRequest } from '../../../src/core/store/requests.js';
+import { ALWAYS, NO_EXPIRY, type KvRequest } from '../../../src/core/store/requests.js';
 import { VirtualNodes } from './virtual-nodes.js';
 import { ACTING, dropFolded, keysOf, loseN2, MAP, replicaOf, tableOf } from './without-n2.js';
 
@@ -25,7 +25,7 @@ async function overwrite(round: number, keys = KEYS): Promise<void> {
       type: 'set',
       key: bytes(key),
       value,
-      lifetime: FOREVER,
+      lifetime: NO_EXPIRY,
       condition: ALWAYS,
       returnOld: false,
     } as const;
@@ -76,9 +76,9 @@ describe('in the background', () => {
     expect(tableOf(cluster, ACTING).droppedCount).toBe(dropped);
     await cluster.scheduler.advance(10_000);
     expect(tableOf(cluster, ACTING).droppedCount).toBe(0);
-    const asked = cluster.sent.get('shard-request');
+    const shardRequests = cluster.sent.get('shard-request');
     await expectValues(() => 0);
-    expect(cluster.sent.get('shard-request')).toBe(asked);
+    expect(cluster.sent.get('shard-request')).toBe(shardRequests);
     expect(failures()).toEqual([]);
   });
 });

@@ -5,7 +5,7 @@
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { DcacheError } from '../../../src/base/errors.js';
 import type { ClusterMap } from '../../../src/core/cluster/map/cluster-map.js';
-import { ALWAYS, FOREVER, type KvRequest } from '../../../src/core/store/requests.js';
+import { ALWAYS, NO_EXPIRY, type KvRequest } from '../../../src/core/store/requests.js';
 import { applyAll, incarnationOf } from '../../core/cluster/some-maps.js';
 import { VirtualNodes, type Outcome } from './virtual-nodes.js';
 import { ACTING, dropFolded, keysOf, MAP, replicaOf, tableOf } from './without-n2.js';
@@ -15,7 +15,14 @@ const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 const get = (key: string): KvRequest => ({ type: 'get', key: bytes(key) });
 const valueOf = (key: string): Uint8Array => bytes(`${key} `.repeat(80));
 const set = (key: string): KvRequest => {
-  return { type: 'set', key: bytes(key), value: valueOf(key), lifetime: FOREVER, condition: ALWAYS, returnOld: false };
+  return {
+    type: 'set',
+    key: bytes(key),
+    value: valueOf(key),
+    lifetime: NO_EXPIRY,
+    condition: ALWAYS,
+    returnOld: false,
+  };
 };
 const isUndecodable = (outcome: Outcome): boolean =>
   outcome instanceof DcacheError && outcome.code === 'ECC_UNDECODABLE';
@@ -43,7 +50,7 @@ const damaged = (): unknown => cluster.node(ACTING).reports.at(-1)?.damaged;
  * Kills n2 under this map, and flips a bit.
  * @returns The segment that can no longer be decoded.
  */
-async function damageOne(map: ClusterMap): Promise<number> {
+async function corruptOne(map: ClusterMap): Promise<number> {
   await cluster.executeAll(KEYS.map(set), 1_000, () => undefined);
   cluster.kill(2);
   await cluster.updateMap(7, without(map));
@@ -57,7 +64,7 @@ async function damageOne(map: ClusterMap): Promise<number> {
 }
 
 test('it is reported as a loss, and its keys become writable misses only once that is declared', async () => {
-  const number = await damageOne(MAP);
+  const number = await corruptOne(MAP);
   const first = await readAll();
   const lost = KEYS.filter((_, i) => isUndecodable(first[i]));
   expect(lost.length).toBeGreaterThan(3);
@@ -87,7 +94,7 @@ test('an earlier declaration does not cover a new loss', async () => {
   const survivors = [1, 2, 3].map((number) => incarnationOf(number));
   const earlier = applyAll(MAP, [{ type: 'accept-loss', group: 1, epoch: 1, survivors, emptyMembers: [] }]);
   await cluster.updateMap(6, earlier);
-  const number = await damageOne(earlier);
+  const number = await corruptOne(earlier);
   await readAll();
   await cluster.scheduler.advance(10_000);
   expect(damaged()).toEqual([{ group: 1, epoch: 3 }]);

@@ -1,6 +1,6 @@
 /** Tests requests that span all partitions, using fake partitions. */
 import { describe, expect, test } from 'vitest';
-import { countAll, flushAll, scanAll, type Ask } from '../../../src/actors/ecc/ecc-router.js';
+import { countAll, flushAll, scanAll, type RouteRequest } from '../../../src/actors/ecc/ecc-router.js';
 import { DcacheError } from '../../../src/base/errors.js';
 import type { ScanRequest } from '../../../src/core/store/scan/scan-page.js';
 
@@ -8,12 +8,12 @@ const bytes = (...values: number[]): Uint8Array => Uint8Array.from(values);
 const REQUEST: ScanRequest = { type: 'scan', prefix: bytes(), cursor: bytes(), limit: 4, withValues: false };
 
 /** Partition p has `keys[p]` keys: [p, 1], [p, 2], ... Its cursor is the number of keys that were walked. */
-function partitionsOf(keys: readonly number[]): { ask: Ask; asked: number[] } {
-  const asked: number[] = [];
-  const ask: Ask = (request) => {
+function partitionsOf(keys: readonly number[]): { ask: RouteRequest; queried: number[] } {
+  const queried: number[] = [];
+  const ask: RouteRequest = (request) => {
     if (request.type !== 'scan' || request.partition === undefined) return Promise.reject(new Error('no such request'));
     const { partition, limit } = request;
-    asked.push(partition);
+    queried.push(partition);
     const from = request.cursor[0] ?? 0;
     const end = Math.min(keys[partition] ?? 0, from + limit);
     const entries = Array.from({ length: end - from }, (_, i) => {
@@ -21,7 +21,7 @@ function partitionsOf(keys: readonly number[]): { ask: Ask; asked: number[] } {
     });
     return Promise.resolve({ type: 'scan', entries, cursor: end === keys[partition] ? bytes() : bytes(end) });
   };
-  return { ask, asked };
+  return { ask, queried };
 }
 
 async function walk(keys: readonly number[], request: ScanRequest): Promise<number[][][]> {
@@ -64,9 +64,9 @@ describe('a scan', () => {
   });
 
   test('of nothing is one empty page', async () => {
-    const { ask, asked } = partitionsOf([0, 0, 0]);
+    const { ask, queried } = partitionsOf([0, 0, 0]);
     expect(await scanAll(3, REQUEST, ask)).toEqual({ type: 'scan', entries: [], cursor: bytes() });
-    expect(asked).toEqual([0, 1, 2]);
+    expect(queried).toEqual([0, 1, 2]);
   });
 
   test('refuses a cursor behind the last partition', async () => {
@@ -77,7 +77,7 @@ describe('a scan', () => {
 });
 
 test('count adds the partitions up', async () => {
-  const ask: Ask = (request) => {
+  const ask: RouteRequest = (request) => {
     const keys = 'partition' in request ? (request.partition ?? 0) + 1 : 0;
     return Promise.resolve({ type: 'count', keys });
   };
@@ -87,7 +87,7 @@ test('count adds the partitions up', async () => {
 const FLUSH = { type: 'flush', database: 3 } as const;
 
 describe('flush', () => {
-  const flushing = (failing: readonly number[]): Ask => {
+  const flushing = (failing: readonly number[]): RouteRequest => {
     return (request) => {
       const partition = 'partition' in request ? (request.partition ?? 0) : 0;
       const failure = new DcacheError('NO_LEADER', 'no primary');
@@ -109,15 +109,15 @@ describe('flush', () => {
 });
 
 test('a scan without matches returns its cursor before the request times out', async () => {
-  let asked = 0;
+  let queried = 0;
   const ask: Parameters<typeof scanAll>[2] = () =>
-    Promise.resolve({ type: 'scan', entries: [], cursor: Uint8Array.of(++asked) });
+    Promise.resolve({ type: 'scan', entries: [], cursor: Uint8Array.of(++queried) });
   const none = new Uint8Array(0);
   const page = await scanAll(
     3,
     { type: 'scan', prefix: none, cursor: none, limit: 10, withValues: false },
     ask,
-    () => asked === 5,
+    () => queried === 5,
   );
   expect(page).toEqual({ type: 'scan', entries: [], cursor: Uint8Array.of(0, 0, 5) });
 });

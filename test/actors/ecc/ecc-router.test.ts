@@ -10,7 +10,7 @@ import { EMPTY_MAP, type ClusterMap } from '../../../src/core/cluster/map/cluste
 import { partitionOfSlot, slotOf } from '../../../src/core/cluster/slots.js';
 import type { ClusterView } from '../../../src/core/cluster/view.js';
 import type { KvReply, KvRequest } from '../../../src/core/store/requests.js';
-import { ALWAYS, FOREVER } from '../../../src/core/store/requests.js';
+import { ALWAYS, NO_EXPIRY } from '../../../src/core/store/requests.js';
 import { applyAll, incarnationOf, newMap } from '../../core/cluster/some-maps.js';
 import { CLUSTER, member } from '../../core/cluster/some-members.js';
 import { VirtualScheduler } from '../../support/virtual-scheduler.js';
@@ -105,7 +105,7 @@ function keyIn(group: number, position: number, map: ClusterMap = MAP): Uint8Arr
 const get = (group: number, position: number): KvRequest => ({ type: 'get', key: keyIn(group, position) });
 const set = (group: number, position: number): KvRequest => {
   const key = keyIn(group, position);
-  return { type: 'set', key, value: key, lifetime: FOREVER, condition: ALWAYS, returnOld: false };
+  return { type: 'set', key, value: key, lifetime: NO_EXPIRY, condition: ALWAYS, returnOld: false };
 };
 const REPLY: KvReply = { type: 'get', value: null, version: 0 };
 
@@ -181,7 +181,7 @@ describe('while a partition changes its primary', () => {
     execute(set(1, 0));
     expect(served.size).toBe(0);
     hasServices = true;
-    router.onRoles();
+    router.onRolesChanged();
     expect([...served.keys()]).toEqual(['1.0']);
   });
 
@@ -189,7 +189,7 @@ describe('while a partition changes its primary', () => {
     execute(set(0, 0));
     const [pending] = served.get('0.0') ?? [];
     if (pending === undefined) throw new Error('not served');
-    router.giveBack(pending);
+    router.release(pending);
     expect(forwarded).toEqual([]);
     router.onMap(applyAll(MAP, [{ type: 'remove', group: 0, epoch: 1, member: incarnationOf(1) }]));
     expect(forwarded.map(({ address }) => address)).toEqual(['127.0.0.1:7103']);
@@ -255,7 +255,7 @@ describe('a request for all partitions', () => {
 });
 
 test('a draining node completes the requests in flight and accepts no more', async () => {
-  const under = execute(get(0, 0));
+  const inFlight = execute(get(0, 0));
   let drained = false;
   void router.drain().then(() => (drained = true));
   const late = execute(get(0, 0));
@@ -264,7 +264,7 @@ test('a draining node completes the requests in flight and accepts no more', asy
   expect(drained).toBe(false);
   served.get('0.0')?.[0]?.done(REPLY);
   await scheduler.settle();
-  expect([under.outcome, drained]).toEqual([REPLY, true]);
+  expect([inFlight.outcome, drained]).toEqual([REPLY, true]);
 });
 
 describe('while too few members of a group are up', () => {

@@ -1,7 +1,7 @@
 import { beforeEach, expect, test } from 'vitest';
 import { Leave } from '../../../src/actors/ecc/leave.js';
 import { EMPTY_MAP } from '../../../src/core/cluster/map/cluster-map.js';
-import { applyAll, incarnationOf, newMap, withFirstNodeBack } from '../../core/cluster/some-maps.js';
+import { applyAll, incarnationOf, newMap, withFirstNodeRejoining } from '../../core/cluster/some-maps.js';
 import { VirtualScheduler } from '../../support/virtual-scheduler.js';
 
 const MAP = newMap(2, 1);
@@ -26,18 +26,18 @@ test('ends when the node has left every group', async () => {
   expect(leave.isLeaving).toBe(false);
   await begin();
   for (let count = 0; count < 3; count++) {
-    leave.onKnown(applyAll(MAP, OUT.slice(0, count)), false);
+    leave.onMap(applyAll(MAP, OUT.slice(0, count)), false);
     await scheduler.settle();
     expect([leave.isLeaving, hasLeft]).toEqual([true, false]);
   }
-  leave.onKnown(applyAll(MAP, OUT), false);
+  leave.onMap(applyAll(MAP, OUT), false);
   await scheduler.settle();
   expect(hasLeft).toBe(true);
 });
 
 test.each([
-  ['there are no groups', () => leave.onKnown(EMPTY_MAP, false)],
-  ['no leader could remove the node', () => leave.onKnown(MAP, true)],
+  ['there are no groups', () => leave.onMap(EMPTY_MAP, false)],
+  ['no leader could remove the node', () => leave.onMap(MAP, true)],
   ['the others cannot do without it', () => leave.onRefused()],
 ])('ends when %s', async (_, notify) => {
   await begin();
@@ -47,20 +47,20 @@ test.each([
 });
 
 test('continues while another node resyncs from this one', async () => {
-  const learning = withFirstNodeBack(newMap(2, 1));
+  const learning = withFirstNodeRejoining(newMap(2, 1));
   leave = new Leave(incarnationOf(2), scheduler);
   await begin();
-  leave.onKnown(learning, false);
+  leave.onMap(learning, false);
   await scheduler.advance(60_000);
   expect(hasLeft).toBe(false);
-  leave.onKnown(newMap(2, 1), false);
+  leave.onMap(newMap(2, 1), false);
   await scheduler.advance(20_000);
   expect(hasLeft).toBe(true);
 });
 
 test('times out eventually', async () => {
   await begin();
-  leave.onKnown(MAP, false);
+  leave.onMap(MAP, false);
   await scheduler.advance(9_999);
   expect(hasLeft).toBe(false);
   await scheduler.advance(1);

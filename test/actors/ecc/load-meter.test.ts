@@ -21,7 +21,7 @@ describe('the load of shard positions', () => {
    * @param rates Requests per second by group.
    * @param busy The share of one core that the node uses.
    */
-  function pass(ms: number, busy: number, rates: Readonly<Record<number, number>>): void {
+  function advance(ms: number, busy: number, rates: Readonly<Record<number, number>>): void {
     for (const endMs = nowMs + ms; nowMs < endMs; nowMs += SECOND) {
       meter.check(nowMs, () => [...requests].map(([group, count]) => ({ group, bytes: group * 100, requests: count })));
       for (const [group, rate] of Object.entries(rates)) {
@@ -31,10 +31,10 @@ describe('the load of shard positions', () => {
     }
   }
 
-  const processorOf = (group: number): number => meter.loads.find((load) => load.group === group)?.processor ?? -1;
+  const cpuOf = (group: number): number => meter.loads.find((load) => load.group === group)?.processor ?? -1;
 
   test("is their memory, and the node's CPU time divided by their requests", () => {
-    pass(20 * SECOND, 0.5, { 1: 300, 2: 100, 3: 0 });
+    advance(20 * SECOND, 0.5, { 1: 300, 2: 100, 3: 0 });
     expect(meter.loads).toEqual([
       { group: 1, bytes: 100, processor: 375_000 },
       { group: 2, bytes: 200, processor: 125_000 },
@@ -43,18 +43,18 @@ describe('the load of shard positions', () => {
   });
 
   test('is averaged over minutes, so that a burst hardly counts', () => {
-    pass(20 * MINUTE, 0.5, { 1: 100, 2: 100 });
-    pass(30 * SECOND, 1, { 1: 1_000, 2: 0 });
-    expect(processorOf(1)).toBeLessThan(300_000);
-    pass(30 * MINUTE, 1, { 1: 1_000, 2: 0 });
-    expect(processorOf(1)).toBeGreaterThan(900_000);
+    advance(20 * MINUTE, 0.5, { 1: 100, 2: 100 });
+    advance(30 * SECOND, 1, { 1: 1_000, 2: 0 });
+    expect(cpuOf(1)).toBeLessThan(300_000);
+    advance(30 * MINUTE, 1, { 1: 1_000, 2: 0 });
+    expect(cpuOf(1)).toBeGreaterThan(900_000);
   });
 
   test('survives a reset of the request count, as after a failover', () => {
-    pass(20 * SECOND, 0.5, { 1: 300, 2: 300 });
+    advance(20 * SECOND, 0.5, { 1: 300, 2: 300 });
     requests.set(1, 0);
-    pass(20 * SECOND, 0.5, { 1: 300, 2: 300 });
-    expect(processorOf(1)).toBeGreaterThan(240_000);
-    expect(processorOf(1) + processorOf(2)).toBeCloseTo(500_000, -1);
+    advance(20 * SECOND, 0.5, { 1: 300, 2: 300 });
+    expect(cpuOf(1)).toBeGreaterThan(240_000);
+    expect(cpuOf(1) + cpuOf(2)).toBeCloseTo(500_000, -1);
   });
 });

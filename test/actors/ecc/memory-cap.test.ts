@@ -9,7 +9,7 @@ import { Prng } from '../../../src/base/prng.js';
 import { partitionOfSlot, slotOf } from '../../../src/core/cluster/slots.js';
 import { fieldsIn } from '../../../src/core/store/collections/fields.js';
 import type { EvictionPolicy } from '../../../src/core/store/reclaim/eviction-policy.js';
-import { ALWAYS, FOREVER, type KvRequest, type Lifetime } from '../../../src/core/store/requests.js';
+import { ALWAYS, NO_EXPIRY, type KvRequest, type Lifetime } from '../../../src/core/store/requests.js';
 import { applyAll, incarnationOf, newMap } from '../../core/cluster/some-maps.js';
 import { VirtualNodes, type Outcome } from './virtual-nodes.js';
 import { loseN2 } from './without-n2.js';
@@ -25,28 +25,28 @@ const set = (key: string, size: number): KvRequest => ({
   type: 'set',
   key: bytes(key),
   value: new Uint8Array(size).fill(7),
-  lifetime: FOREVER,
+  lifetime: NO_EXPIRY,
   condition: ALWAYS,
   returnOld: false,
 });
 
 /** A TTL, so that the `ttl` policy may evict the key. */
-const mortal = (policy: EvictionPolicy): { lifetime: Lifetime } => {
-  return { lifetime: policy === 'ttl' ? { type: 'ttl', ttlMs: 86_400_000 } : FOREVER };
+const withTtl = (policy: EvictionPolicy): { lifetime: Lifetime } => {
+  return { lifetime: policy === 'ttl' ? { type: 'ttl', ttlMs: 86_400_000 } : NO_EXPIRY };
 };
 
 let cluster: VirtualNodes;
-let caps: readonly number[];
+let limits: readonly number[];
 
 async function start(policy: EvictionPolicy, ...mib: readonly number[]): Promise<void> {
-  caps = mib.map((each) => each * MIB);
-  cluster = new VirtualNodes(3, (number) => ({ maxBytes: caps[number - 1] ?? 0, policy }));
+  limits = mib.map((each) => each * MIB);
+  cluster = new VirtualNodes(3, (number) => ({ maxBytes: limits[number - 1] ?? 0, policy }));
   await cluster.updateMap(5, MAP);
 }
 
 function expectWithinLimits(): void {
   for (const [i, { side }] of cluster.nodes.entries()) {
-    expect(side.storeStats.bytes, `bytes of n${i + 1}`).toBeLessThanOrEqual(caps[i] ?? 0);
+    expect(side.storeStats.bytes, `bytes of n${i + 1}`).toBeLessThanOrEqual(limits[i] ?? 0);
   }
 }
 
@@ -150,11 +150,11 @@ test('with lru, writes succeed although all keys are being read, and no node exc
 });
 
 /** Keys of one partition, or of all partitions of one group. */
-function keysOf(places: 'one partition' | 'one group', count: number): string[] {
+function keysOf(scope: 'one partition' | 'one group', count: number): string[] {
   const names: string[] = [];
   for (let i = 0; names.length < count; i++) {
     const { group, position } = partitionOfSlot(slotOf(bytes(`key ${i}`)), 3, 2);
-    if (group === 1 && (places === 'one group' || position === 0)) names.push(`key ${i}`);
+    if (group === 1 && (scope === 'one group' || position === 0)) names.push(`key ${i}`);
   }
   return names;
 }
@@ -172,11 +172,11 @@ test('large values of a node that is down are readable although no node has more
 
 test.each(['all partitions', 'one partition', 'one group'] as const)(
   'under the minimum limit, deleting all values of %s frees memory for others, whatever their sizes',
-  async (places) => {
+  async (scope) => {
     await start('noeviction', 8, 8, 8);
     const prng = new Prng(1);
     const others = Array.from({ length: 300 }, (_, i) => `other ${i}`);
-    const keys = places === 'all partitions' ? others : keysOf(places, 300);
+    const keys = scope === 'all partitions' ? others : keysOf(scope, 300);
     for (let round = 0; round < 100; round++) {
       const sizes = Array.from({ length: 60 }, () => (prng.chance(1, 50) ? 100_000 : prng.between(10, 10_000)));
       await all(sizes.map((size) => (prng.chance(1, 10) ? del(prng.pick(keys)) : set(prng.pick(keys), size))));
@@ -193,20 +193,20 @@ test.each([
   ['ttl', 'one group'],
 ] as const)(
   'with %s, writes always succeed although all are in %s, and cold keys are evicted',
-  async (policy, places) => {
+  async (policy, scope) => {
     await start(policy, 16, 16, 16);
-    const keys = keysOf(places, places === 'one group' ? 9_000 : 5_000);
+    const keys = keysOf(scope, scope === 'one group' ? 9_000 : 5_000);
     for (let first = 0; first < keys.length; first += 50) {
-      const requests = keys.slice(first, first + 50).map((key) => ({ ...set(key, 4_000), ...mortal(policy) }));
+      const requests = keys.slice(first, first + 50).map((key) => ({ ...set(key, 4_000), ...withTtl(policy) }));
       const outcomes = await all(requests);
       expect(outcomes.filter((outcome) => !isApplied(outcome)).map(String)).toEqual([]);
     }
     // Nothing is evicted needlessly: the primaries could hold more, but the parity holder is full.
     const found = await all(keys.map(get));
-    const there = found.filter(
+    const present = found.filter(
       (outcome) => outcome !== undefined && 'value' in outcome && outcome.value !== null,
     ).length;
-    expect(there * 4_000).toBeGreaterThan((places === 'one group' ? 12 : 6) * MIB);
+    expect(present * 4_000).toBeGreaterThan((scope === 'one group' ? 12 : 6) * MIB);
     const exists = (i: number): boolean =>
       !(found[i] instanceof DcacheError) && found[i]?.type === 'get' && found[i].value !== null;
     expect(exists(keys.length - 1)).toBe(true);
@@ -254,11 +254,11 @@ test('a node whose limit cannot hold its share reports that, stays within it, an
   );
   const without = applyAll(MAP, remove);
   await cluster.updateMap(6, without);
-  caps = [40, 12, 40].map((each) => each * MIB);
+  limits = [40, 12, 40].map((each) => each * MIB);
   const join = without.groups.map(({ id, epoch }) => {
     return { type: 'join', group: id, epoch, member: incarnationOf(2, 2), replaces: 0 } as const;
   });
-  await cluster.revive(2, 20, applyAll(without, join));
+  await cluster.restartEmpty(2, 20, applyAll(without, join));
   const paused: boolean[] = [];
   for (let step = 0; step < 400; step++) {
     await cluster.scheduler.advance(10);

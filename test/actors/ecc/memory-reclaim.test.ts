@@ -7,7 +7,7 @@ import { MemoryReclaim } from '../../../src/actors/ecc/memory-reclaim.js';
 import { DcacheError } from '../../../src/base/errors.js';
 import { Prng } from '../../../src/base/prng.js';
 import { NodeMemory } from '../../../src/core/replication/memory/node-memory.js';
-import { ALWAYS, FOREVER, type KvRequest } from '../../../src/core/store/requests.js';
+import { ALWAYS, NO_EXPIRY, type KvRequest } from '../../../src/core/store/requests.js';
 import { STANDARD_LAYOUT } from '../../../src/core/store/segments/layout.js';
 import { SlabPool } from '../../../src/core/store/segments/slab-pool.js';
 import { newMap } from '../../core/cluster/some-maps.js';
@@ -15,7 +15,7 @@ import { FakePartition } from './partition/fake-partition.js';
 import { type Outcome, VirtualNodes } from './virtual-nodes.js';
 
 const MIB = 1024 * 1024;
-const AT_ONCE = 96;
+const CONCURRENCY = 96;
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 const get = (key: string): KvRequest => ({ type: 'get', key: bytes(key) });
@@ -23,7 +23,7 @@ const set = (key: string, size: number): KvRequest => ({
   type: 'set',
   key: bytes(key),
   value: new Uint8Array(size).fill(7),
-  lifetime: FOREVER,
+  lifetime: NO_EXPIRY,
   condition: ALWAYS,
   returnOld: false,
 });
@@ -57,7 +57,7 @@ const isHit = (outcome: Outcome): boolean => valueBytes(outcome) > 0;
 const sum = (numbers: readonly number[]): number => numbers.reduce((a, b) => a + b, 0);
 
 /** The live bytes of each partition. */
-function ledBytes(): number[] {
+function primaryBytes(): number[] {
   const stores = cluster.nodes.flatMap(({ replicas }) => {
     return replicas.flatMap((replica) => [0, 1].map((position) => replica.primary(position)?.store));
   });
@@ -79,11 +79,11 @@ test('with lru, all partitions keep about as much, however long strings and hash
       : setFields(`hash ${prng.below(1_000)}`, [`${prng.below(50)}`], 600);
   };
   for (let round = 0; round < 400; round++) {
-    await all(Array.from({ length: AT_ONCE }, some));
+    await all(Array.from({ length: CONCURRENCY }, some));
   }
-  const led = ledBytes();
-  expect(led).toHaveLength(6);
-  expect(Math.max(...led)).toBeLessThan(2 * Math.min(...led));
+  const bytesByPartition = primaryBytes();
+  expect(bytesByPartition).toHaveLength(6);
+  expect(Math.max(...bytesByPartition)).toBeLessThan(2 * Math.min(...bytesByPartition));
 });
 
 test('with lru, a hot hash of any size stays beside unread strings', async () => {
@@ -92,15 +92,15 @@ test('with lru, a hot hash of any size stays beside unread strings', async () =>
   for (let first = 0; first < names.length; first += 100) {
     await cluster.execute(1, setFields('tag', names.slice(first, first + 100), 1), 10);
   }
-  const whole: KvRequest = { type: 'get', key: bytes('tag'), hash: { type: 'all' } };
-  const before = await cluster.execute(1, whole, 10);
+  const getAll: KvRequest = { type: 'get', key: bytes('tag'), hash: { type: 'all' } };
+  const before = await cluster.execute(1, getAll, 10);
   for (let round = 0; round < 300; round++) {
-    const strings = Array.from({ length: AT_ONCE }, (_, i) => set(`${round} ${i}`, 1_500));
+    const strings = Array.from({ length: CONCURRENCY }, (_, i) => set(`${round} ${i}`, 1_500));
     const outcomes = await all([getField('tag', 'member:1'), ...strings]);
-    expect(outcomes.filter(isSet)).toHaveLength(AT_ONCE);
+    expect(outcomes.filter(isSet)).toHaveLength(CONCURRENCY);
   }
   expect(valueBytes(before)).toBeGreaterThan(names.length);
-  const after = await cluster.execute(1, whole, 10);
+  const after = await cluster.execute(1, getAll, 10);
   expect(valueBytes(after)).toBe(valueBytes(before));
 });
 
@@ -112,12 +112,12 @@ test('with lru, large values evict about their size of small ones, and no key th
     await all(Array.from({ length: 100 }, (_, i) => set(`${round} ${i}`, 15_000)));
     if (round % 10 === 0) await all(read.map(get));
   }
-  const before = sum(ledBytes());
+  const before = sum(primaryBytes());
   for (let i = 0; i < 8; i++) {
     expect((await all([...read.map(get), set(`large ${i}`, 4 * MIB)])).filter(isSet)).toHaveLength(1);
   }
   // The data holder and the parity holder of the value.
-  expect(sum(ledBytes())).toBeGreaterThan(before - 32 * MIB);
+  expect(sum(primaryBytes())).toBeGreaterThan(before - 32 * MIB);
   expect((await all(read.map(get))).filter(isHit)).toHaveLength(read.length);
 });
 
@@ -150,7 +150,7 @@ test('with lru, a key in a near cache counts as read without any request', async
   await start(20);
   await all([set('held', 100), set('unread', 100)]);
   const [held] = cluster.nodes.flatMap(({ side }) => side.holdable(bytes('held')) ?? []);
-  expect(held?.holds.promise({ recall: () => undefined }, held.tag)).toBeGreaterThan(0);
+  expect(held?.holds.grantLease({ recall: () => undefined }, held.tag)).toBeGreaterThan(0);
   await cluster.scheduler.advance(600);
   const stores = cluster.nodes
     .flatMap(({ replicas }) => replicas)

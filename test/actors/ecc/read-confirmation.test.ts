@@ -9,26 +9,26 @@ import { VirtualScheduler } from '../../support/virtual-scheduler.js';
 const GROUP: Group = groupOf(newMap(3, 2));
 
 let scheduler: VirtualScheduler;
-let asked: { to: string; request: ShardRequest }[];
+let requests: { to: string; request: ShardRequest }[];
 let known: boolean[];
 let confirmation: ReadConfirmation;
 
 beforeEach(() => {
   scheduler = new VirtualScheduler();
-  asked = [];
+  requests = [];
   known = [];
   confirmation = new ReadConfirmation(GROUP, {
     self: incarnationOf(1),
     k: 3,
     scheduler,
     send: (to, message) => {
-      if (message.type === 'shard-request') asked.push({ to, request: message });
+      if (message.type === 'shard-request') requests.push({ to, request: message });
     },
   });
 });
 
 const read = (): void => confirmation.confirm((isConfirmed) => known.push(isConfirmed));
-function reply(from: number, epoch = 1, requestId = asked.at(-1)?.request.requestId ?? 0, incarnation = 1): void {
+function reply(from: number, epoch = 1, requestId = requests.at(-1)?.request.requestId ?? 0, incarnation = 1): void {
   const answer: ShardReply = { type: 'shard-reply', group: 0, requestId, epoch, data: [], parity: null };
   confirmation.onReply(incarnationOf(from, incarnation), answer);
 }
@@ -36,9 +36,9 @@ function reply(from: number, epoch = 1, requestId = asked.at(-1)?.request.reques
 test('the reads of an iteration share one request, and wait for all other members', async () => {
   read();
   read();
-  expect(asked).toEqual([]);
+  expect(requests).toEqual([]);
   await scheduler.advance(1);
-  expect(asked.map(({ to }) => to)).toEqual(['n4', 'n5']);
+  expect(requests.map(({ to }) => to)).toEqual(['n4', 'n5']);
   reply(4);
   reply(4);
   expect(known).toEqual([]);
@@ -59,7 +59,7 @@ test('a member with a later epoch refuses, and a reply from another incarnation 
 test('a reply to an earlier request does not confirm a later read', async () => {
   read();
   await scheduler.advance(1);
-  const earlier = asked[0]?.request.requestId ?? 0;
+  const earlier = requests[0]?.request.requestId ?? 0;
   read();
   await scheduler.advance(1);
   reply(4, 1, earlier);
@@ -70,7 +70,7 @@ test('a reply to an earlier request does not confirm a later read', async () => 
 test('an unanswered request is repeated, and fails with the next epoch', async () => {
   read();
   await scheduler.advance(120);
-  expect(asked.length).toBeGreaterThan(2);
+  expect(requests.length).toBeGreaterThan(2);
   confirmation.onMap({ ...GROUP, epoch: 2 });
   expect(known).toEqual([false]);
 });

@@ -97,7 +97,7 @@ describe('RemoteCleaning', () => {
     const memory = { cleanableParityBytes: 10 * MIB, parityBytes: 20 * MIB };
     const cleaning = new RemoteCleaning(memory);
     expect([0, 1_000, 2_000].map((nowMs) => cleaning.shouldAwait(MIB, nowMs))).toEqual([true, true, false]);
-    cleaning.onEase();
+    cleaning.onShortageEnded();
     expect(cleaning.shouldAwait(MIB, 3_000)).toBe(false);
     memory.cleanableParityBytes += 2 * MIB;
     expect(cleaning.shouldAwait(MIB, 4_000)).toBe(true);

@@ -3,13 +3,13 @@
  * in virtual time.
  */
 import { afterEach, expect, test } from 'vitest';
-import { ALWAYS, FOREVER, type KvRequest } from '../../../src/core/store/requests.js';
+import { ALWAYS, NO_EXPIRY, type KvRequest } from '../../../src/core/store/requests.js';
 import { newMap } from '../../core/cluster/some-maps.js';
 import { VirtualNodes } from './virtual-nodes.js';
 
 const KEYS = Array.from({ length: 1_000 }, (_, i) => new TextEncoder().encode(`key ${i}`));
 const set = (key: Uint8Array): KvRequest => {
-  return { type: 'set', key, value: new Uint8Array(2_000), lifetime: FOREVER, condition: ALWAYS, returnOld: false };
+  return { type: 'set', key, value: new Uint8Array(2_000), lifetime: NO_EXPIRY, condition: ALWAYS, returnOld: false };
 };
 const del = (key: Uint8Array): KvRequest => ({ type: 'delete', key, condition: ALWAYS });
 

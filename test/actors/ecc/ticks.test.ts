@@ -5,18 +5,18 @@ import { VirtualScheduler } from '../../support/virtual-scheduler.js';
 
 let scheduler: VirtualScheduler;
 let ticks: Ticks;
-let isAtRest: boolean;
+let isIdle: boolean;
 let counted: { ticks: number; maintenanceRounds: number };
 let onTick: () => void;
 
 beforeEach(() => {
   scheduler = new VirtualScheduler();
-  isAtRest = true;
+  isIdle = true;
   counted = { ticks: 0, maintenanceRounds: 0 };
   onTick = () => undefined;
   ticks = new Ticks({
     scheduler,
-    isAtRest: () => isAtRest,
+    isIdle: () => isIdle,
     onTick: () => {
       counted.ticks++;
       onTick();
@@ -27,46 +27,46 @@ beforeEach(() => {
 });
 
 /** Counts the ticks and maintenance runs within that many milliseconds. */
-async function within(ms: number): Promise<readonly [number, number]> {
+async function countDuring(ms: number): Promise<readonly [number, number]> {
   const { ticks: before, maintenanceRounds } = counted;
   await scheduler.advance(ms);
   return [counted.ticks - before, counted.maintenanceRounds - maintenanceRounds];
 }
 
 test('ticks and maintenance become rare 200 ms after the last work', async () => {
-  expect(await within(200)).toEqual([20, 4]);
-  expect(await within(1_000)).toEqual([2, 2]);
+  expect(await countDuring(200)).toEqual([20, 4]);
+  expect(await countDuring(1_000)).toEqual([2, 2]);
 });
 
 test('work makes them frequent immediately', async () => {
   await scheduler.advance(520);
   ticks.wake();
-  expect((await within(100))[0]).toBe(10);
+  expect((await countDuring(100))[0]).toBe(10);
 });
 
 test('requests that wait for nothing bring maintenance back, and no ticks in between', async () => {
   await scheduler.advance(500);
-  ticks.stir();
-  expect(await within(200)).toEqual([4, 4]);
-  expect(await within(800)).toEqual([2, 2]);
+  ticks.onTraffic();
+  expect(await countDuring(200)).toEqual([4, 4]);
+  expect(await countDuring(800)).toEqual([2, 2]);
 });
 
 test('work that a tick itself finds makes them frequent, not double', async () => {
   await scheduler.advance(500);
   onTick = () => ticks.wake();
   await scheduler.advance(500);
-  expect(await within(100)).toEqual([10, 2]);
+  expect(await countDuring(100)).toEqual([10, 2]);
 });
 
 test('they stay frequent while work is in progress', async () => {
-  isAtRest = false;
+  isIdle = false;
   await scheduler.advance(1_000);
-  expect(await within(100)).toEqual([10, 2]);
+  expect(await countDuring(100)).toEqual([10, 2]);
 });
 
 test('nothing ticks once it has stopped, not even when it is woken', async () => {
   await scheduler.advance(500);
   ticks.stop();
   ticks.wake();
-  expect(await within(1_000)).toEqual([0, 0]);
+  expect(await countDuring(1_000)).toEqual([0, 0]);
 });

@@ -41,7 +41,7 @@ export class VirtualNode {
   readonly files = new MemorySnapshotFiles();
   readonly written: unknown[] = [];
   /** The reasons for which the node has asked to set its files aside. */
-  readonly setAside: string[] = [];
+  readonly quarantined: string[] = [];
   lease: PublishedGrant = { leaseEndMs: Infinity, leaseMapIndex: 0, exceptGroups: [] };
   /** The number of lease checks: one per tick, and those for replies. */
   checks = 0;
@@ -64,8 +64,8 @@ export class VirtualNode {
     this.values = values;
     this.disk = new MemoryDisk(values, (task) => nodes.scheduler.after(nodes.flushMs, task));
     const restoredImages = new RestoredImages(this.self, {
-      onSpent: (group) => values.images.delete(group),
-      onIrreplaceable: (reason) => this.setAside.push(reason),
+      onObsolete: (group) => values.images.delete(group),
+      onIrreplaceable: (reason) => this.quarantined.push(reason),
     });
     const codecOf = (k: number, m: number): ErasureCodec => new ErasureCodec(erasureCode(k, m), loopKernel);
     const { images, journal } = values.read({ pool: restoredImages.pool, layout: STANDARD_LAYOUT, codecOf });
@@ -205,7 +205,7 @@ export class VirtualNodes {
   }
 
   /** Restarts a dead node without its data. */
-  async revive(number: number, index: number, map: ClusterMap): Promise<void> {
+  async restartEmpty(number: number, index: number, map: ClusterMap): Promise<void> {
     const node = new VirtualNode(this, number, this.rules(number), 2);
     this.nodes[number - 1] = node;
     node.side.start(this.linksOf(node));

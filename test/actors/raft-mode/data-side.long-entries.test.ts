@@ -11,7 +11,7 @@ import { NULL_LOGGER } from '../../../src/base/log.js';
 import type { ClusterView } from '../../../src/core/cluster/view.js';
 import type { Entry } from '../../../src/core/raft/types.js';
 import { NO_LIMIT } from '../../../src/core/store/reclaim/memory-limiter.js';
-import { ALWAYS, FOREVER, type KvReply, type KvRequest } from '../../../src/core/store/requests.js';
+import { ALWAYS, NO_EXPIRY, type KvReply, type KvRequest } from '../../../src/core/store/requests.js';
 import { asLongProgram } from '../../../src/core/store/scripts.js';
 import { SegmentKvStore } from '../../../src/core/store/segment-kv-store.js';
 import { KeyEventBuffer } from '../../../src/core/store/watch/key-event-buffer.js';
@@ -51,7 +51,7 @@ const set = (key: string): KvRequest => ({
   type: 'set',
   key: Buffer.from(key),
   value: Buffer.from('there'),
-  lifetime: FOREVER,
+  lifetime: NO_EXPIRY,
   condition: ALWAYS,
   returnOld: false,
 });
@@ -64,11 +64,11 @@ let submitted: ControlRequests[];
 let log: Entry[];
 let snapshotIndex: number | undefined;
 /** The steps of the entry, which the test runs. */
-let turns: (() => void)[];
+let iterations: (() => void)[];
 
 beforeEach(async () => {
   scheduler = new VirtualScheduler();
-  [submitted, log, turns, snapshotIndex] = [[], [], [], undefined];
+  [submitted, log, iterations, snapshotIndex] = [[], [], [], undefined];
   const watch = new KeyWatch();
   stateMachine = new StateMachine(new SegmentKvStore({ keyEvents: new KeyEventBuffer(watch) }));
   router = new Router({
@@ -85,7 +85,7 @@ beforeEach(async () => {
       onHandled();
     },
   });
-  router.nextIteration = (task) => void turns.push(task);
+  router.nextIteration = (task) => void iterations.push(task);
   side = new DataSide({
     router,
     stateMachine,
@@ -141,19 +141,19 @@ async function commit(): Promise<void> {
   side.onEvents(events);
 }
 
-const oneTurn = (): void => turns.shift()?.();
+const runIteration = (): void => iterations.shift()?.();
 
-function allTurns(): void {
-  while (turns.length > 0) oneTurn();
+function runAllIterations(): void {
+  while (iterations.length > 0) runIteration();
 }
 
 test('the deletes of a long script take several iterations, and it is answered after the last', async () => {
   const script = await drain();
   await commit();
-  oneTurn();
+  runIteration();
   expect(stateMachine.store.stats().keys).toBeGreaterThan(2);
   expect(script()).toBeUndefined();
-  allTurns();
+  runAllIterations();
   expect(replyOf(script())).toBe(':1\r\n');
   expect(stateMachine.store.stats().keys).toBe(2);
 });
@@ -164,10 +164,10 @@ test('other keys are read meanwhile, and no read sees a part of it', async () =>
   const [other, state, last] = ['other', 'state', LAST_JOB].map((key) => ask(get(key)));
   const count = ask({ type: 'count' });
   await commit();
-  oneTurn();
+  runIteration();
   expect([other, state].map((read) => valueIn(read?.()))).toEqual(['there', 'drained']);
   expect([last?.(), count()]).toEqual([undefined, undefined]);
-  allTurns();
+  runAllIterations();
   expect(valueIn(last?.())).toBeNull();
   expect(count()).toEqual({ type: 'count', keys: 2 });
 });
@@ -178,9 +178,9 @@ test('a read-only script waits for the whole entry, because it may read keys tha
   const text = `return redis.call('EXISTS', '${LAST_JOB}')`;
   const script = ask(scripted(text, { keys: ['other'], scope: {}, readsOnly: true }));
   await commit();
-  oneTurn();
+  runIteration();
   expect(script()).toBeUndefined();
-  allTurns();
+  runAllIterations();
   expect(replyOf(script())).toBe(':0\r\n');
 });
 
@@ -192,9 +192,9 @@ test('a read that needs only what came before it sees no part of it either', asy
   await drain();
   await commit();
   side.onEvents([{ type: 'read-ready', ticket, index }]);
-  oneTurn();
+  runIteration();
   expect(last()).toBeUndefined();
-  allTurns();
+  runAllIterations();
   expect(valueIn(last())).toBeNull();
 });
 
@@ -206,7 +206,7 @@ test('writes are proposed after it, so that reads need not wait for them', async
   await commit();
   await commit();
   expect(log).toHaveLength(before + 1);
-  allTurns();
+  runAllIterations();
   await commit();
   expect(write()).toMatchObject({ applied: true });
   expect(valueIn(stateMachine.store.read({ type: 'get', key: Buffer.from(LAST_JOB) }, 0))).toBe('there');
@@ -216,7 +216,7 @@ test('a snapshot is taken after it', async () => {
   await drain();
   await commit();
   side.onEvents([{ type: 'snapshot-due' }]);
-  allTurns();
+  runAllIterations();
   await waitFor('the snapshot is written', () => snapshotIndex !== undefined);
   expect(snapshotIndex).toBe(log.length);
 });
@@ -224,7 +224,7 @@ test('a snapshot is taken after it', async () => {
 test('a replica that applies it in one step has the same state', async () => {
   await drain();
   await commit();
-  allTurns();
+  runAllIterations();
   const replica = new StateMachine(new SegmentKvStore());
   for (const entry of log) replica.apply(entry);
   expect(replica.store.stateHash()).toBe(stateMachine.store.stateHash());

@@ -11,7 +11,7 @@ import { NULL_LOGGER } from '../../../src/base/log.js';
 import type { Entry } from '../../../src/core/raft/types.js';
 import { encodeWriteBatch } from '../../../src/core/store/log/write-batch.js';
 import { NO_LIMIT } from '../../../src/core/store/reclaim/memory-limiter.js';
-import { ALWAYS, FOREVER } from '../../../src/core/store/requests.js';
+import { ALWAYS, NO_EXPIRY } from '../../../src/core/store/requests.js';
 import { MapStore } from '../../oracle/map-store.js';
 import { headerAt } from '../../support/batch-header.js';
 import { MemorySnapshotFiles } from '../../support/memory-snapshot-files.js';
@@ -71,7 +71,7 @@ function setEntry(index: number, key: string, value: string): Entry {
     type: 'set',
     key: bytes(key),
     value: bytes(value),
-    lifetime: FOREVER,
+    lifetime: NO_EXPIRY,
     condition: ALWAYS,
     returnOld: false,
   } as const;

@@ -8,7 +8,7 @@ import type { ClusterId, NodeId, RaftId } from '../../../src/base/ids.js';
 import { NULL_LOGGER } from '../../../src/base/log.js';
 import type { ClusterView } from '../../../src/core/cluster/view.js';
 import { NO_LIMIT } from '../../../src/core/store/reclaim/memory-limiter.js';
-import { ALWAYS, FOREVER, type KvReply, type KvRequest } from '../../../src/core/store/requests.js';
+import { ALWAYS, NO_EXPIRY, type KvReply, type KvRequest } from '../../../src/core/store/requests.js';
 import { MapStore } from '../../oracle/map-store.js';
 import { VirtualScheduler } from '../../support/virtual-scheduler.js';
 import { firstEntryOf } from './first-entry.js';
@@ -18,7 +18,7 @@ const SET: KvRequest = {
   type: 'set',
   key: new Uint8Array([1]),
   value: new Uint8Array([2]),
-  lifetime: FOREVER,
+  lifetime: NO_EXPIRY,
   condition: ALWAYS,
   returnOld: false,
 };

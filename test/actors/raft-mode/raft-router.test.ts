@@ -1,7 +1,7 @@
 /** Tests the Raft mode router with a fake control side and a fake peer. */
 import { beforeEach, describe, expect, test } from 'vitest';
-import { LoggedRepacking } from '../../../src/actors/compression/compression.js';
-import { PackedWrites } from '../../../src/actors/compression/packed-writes.js';
+import { LoggedRecompression } from '../../../src/actors/compression/compression.js';
+import { CompressedWrites } from '../../../src/actors/compression/packed-writes.js';
 import type { ControlRequests } from '../../../src/actors/control/control-options.js';
 import { WorkingMemory } from '../../../src/actors/data/working-memory.js';
 import { Router } from '../../../src/actors/raft-mode/raft-router.js';
@@ -13,12 +13,12 @@ import { NULL_LOGGER } from '../../../src/base/log.js';
 import { NULL_METRICS } from '../../../src/base/metrics.js';
 import { NO_DICTIONARIES } from '../../../src/core/cluster/dictionaries/dictionaries.js';
 import type { ClusterView } from '../../../src/core/cluster/view.js';
-import { ValuePacker } from '../../../src/core/compression/value-packer.js';
+import { ValueCompressor } from '../../../src/core/compression/value-packer.js';
 import { decodeWriteBatch } from '../../../src/core/store/log/write-batch.js';
 import { NO_LIMIT, type MemoryRules } from '../../../src/core/store/reclaim/memory-limiter.js';
-import { ALWAYS, FOREVER, type KvReply, type KvRequest } from '../../../src/core/store/requests.js';
+import { ALWAYS, NO_EXPIRY, type KvReply, type KvRequest } from '../../../src/core/store/requests.js';
 import { SegmentKvStore } from '../../../src/core/store/segment-kv-store.js';
-import { Repacking } from '../../../src/core/store/segments/repacking.js';
+import { Recompression } from '../../../src/core/store/segments/repacking.js';
 import { CLUSTER, member } from '../../core/cluster/some-members.js';
 import { MapStore } from '../../oracle/map-store.js';
 import { headerAt } from '../../support/batch-header.js';
@@ -27,7 +27,13 @@ import { firstEntryOf } from './first-entry.js';
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 const set = (value: string, changed: object = {}): KvRequest => {
-  const request = { type: 'set', key: bytes('k'), value: bytes(value), lifetime: FOREVER, condition: ALWAYS } as const;
+  const request = {
+    type: 'set',
+    key: bytes('k'),
+    value: bytes(value),
+    lifetime: NO_EXPIRY,
+    condition: ALWAYS,
+  } as const;
   return { ...request, returnOld: false, ...changed };
 };
 const GET: KvRequest = { type: 'get', key: bytes('k') };
@@ -69,7 +75,7 @@ let wallMs: number;
 let applied: number;
 let memoryRules: MemoryRules;
 /** It has no dictionary unless a test adds one. */
-let packer: ValuePacker;
+let packer: ValueCompressor;
 
 beforeEach(() => {
   scheduler = new VirtualScheduler();
@@ -78,14 +84,14 @@ beforeEach(() => {
   wallMs = 1_000_000;
   applied = 0;
   memoryRules = NO_LIMIT;
-  packer = new ValuePacker();
+  packer = new ValueCompressor();
   const rules = { isOn: true, exceptPrefixes: [] };
-  const writes = new PackedWrites({ packer, rules, maxBytes: 1_000, metrics: NULL_METRICS });
-  const repacking = new LoggedRepacking({
+  const writes = new CompressedWrites({ packer, rules, maxBytes: 1_000, metrics: NULL_METRICS });
+  const repacking = new LoggedRecompression({
     writes,
     dictionaries: () => NO_DICTIONARIES,
     propose: () => undefined,
-    newRepacking: () => new Repacking(new ValuePacker()),
+    newRecompression: () => new Recompression(new ValueCompressor()),
     store: () => new SegmentKvStore().segmentStore,
   });
   router = new Router({

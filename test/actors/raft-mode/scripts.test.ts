@@ -55,12 +55,12 @@ let submitted: ControlRequests[];
 let forwarded: KvRequest[];
 let applied: number;
 /** The tickets of the unanswered read-index requests. */
-let questions: number[];
+let readTickets: number[];
 let clockAheadMs: number;
 
 beforeEach(() => {
   scheduler = new VirtualScheduler();
-  [submitted, forwarded, applied, questions, clockAheadMs] = [[], [], 0, [], 0];
+  [submitted, forwarded, applied, readTickets, clockAheadMs] = [[], [], 0, [], 0];
   const watch = new KeyWatch();
   store = new SegmentKvStore({ keyEvents: new KeyEventBuffer(watch) });
   router = new Router({
@@ -74,7 +74,7 @@ beforeEach(() => {
     logger: NULL_LOGGER,
     submit: (requests) => {
       submitted.push(requests);
-      questions.push(...requests.reads);
+      readTickets.push(...requests.reads);
     },
   });
   router.onEvent({ type: 'view', view: LEADING });
@@ -117,7 +117,7 @@ async function commit(proposals: Proposals, appliedTerm = 1): Promise<void> {
 /** Answers the read-index requests. */
 async function confirm(index = applied): Promise<void> {
   await scheduler.settle();
-  for (const ticket of questions.splice(0)) router.onEvent({ type: 'read-ready', ticket, index });
+  for (const ticket of readTickets.splice(0)) router.onEvent({ type: 'read-ready', ticket, index });
   await scheduler.settle();
 }
 
@@ -217,16 +217,16 @@ describe('scripts', () => {
 
   test('wait for one before them that has a key in common, and go together then', async () => {
     const first = execute(scripted(INCR, K));
-    const under = await iteration();
+    const inFlight = await iteration();
     const both = execute(
       scripted("return redis.call('INCR', KEYS[1]) + redis.call('INCR', KEYS[2])", { keys: ['k', 'l'] }),
     );
     const other = execute(scripted(INCR, { keys: ['l'] }));
     expect(await iteration()).toEqual([]);
-    await commit(under);
-    const together = await iteration();
-    expect(together).toHaveLength(1);
-    await commit(together);
+    await commit(inFlight);
+    const batched = await iteration();
+    expect(batched).toHaveLength(1);
+    await commit(batched);
     expect([first(), both(), other()]).toEqual([':1\r\n', ':3\r\n', ':2\r\n']);
   });
 
@@ -296,7 +296,7 @@ describe('a script that turns out to write nothing', () => {
     await iteration();
     await commit(inFlight);
     await confirm();
-    expect([script(), questions, await iteration()]).toEqual(['$1\r\n1\r\n', [], []]);
+    expect([script(), readTickets, await iteration()]).toEqual(['$1\r\n1\r\n', [], []]);
   });
 
   test('is logged if it writes when it runs again', async () => {
@@ -354,7 +354,7 @@ describe('a long script', () => {
   test('lets writes pass, restarts after one to its key, and delays scripts for that key', async () => {
     const long = execute(longIncrement());
     await iteration();
-    router.onEvent({ type: 'read-ready', ticket: questions.pop() ?? 0, index: applied });
+    router.onEvent({ type: 'read-ready', ticket: readTickets.pop() ?? 0, index: applied });
     const all = [long, ...[increment(), scripted(INCR, K)].map(execute)];
     await commit(await iteration());
     expect(all.map((each) => each())).toEqual([undefined, '1', undefined]);
@@ -391,7 +391,7 @@ describe('expiry', () => {
   }
 
   test('no field expires in the middle of a script', async () => {
-    store.setMemoryRules({ ...NO_LIMIT, knowsCollections: true, hasSmallRecords: true, hasLargeElements: true });
+    store.setMemoryRules({ ...NO_LIMIT, supportsCollections: true, hasSmallRecords: true, hasLargeElements: true });
     const fields = ['a', 'b'].map((name, i) => ({
       name: Buffer.from(name),
       value: Buffer.from(`${i + 1}`),

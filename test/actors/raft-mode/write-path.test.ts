@@ -273,7 +273,7 @@ test.each([
   path[method](pendingRequest(request, (result) => (outcome = result)));
   path.add(track().write);
   let store = new SegmentKvStore();
-  store.setMemoryRules({ ...NO_LIMIT, knowsCollections: true, hasSmallRecords: true, hasLargeElements: true });
+  store.setMemoryRules({ ...NO_LIMIT, supportsCollections: true, hasSmallRecords: true, hasLargeElements: true });
   const logged: string[] = [];
   for (let round = 0; round < 3; round++) {
     for (const { ticket, data } of path.takeProposals(() => headerAt(1_000))) {

@@ -3,7 +3,7 @@
  * virtual time.
  */
 import { beforeEach, describe, expect, test } from 'vitest';
-import { ALWAYS, FOREVER, type KvRequest } from '../../../src/core/store/requests.js';
+import { ALWAYS, NO_EXPIRY, type KvRequest } from '../../../src/core/store/requests.js';
 import { RecordView } from '../../../src/core/store/segments/record.js';
 import { applyAll, incarnationOf, newMap } from '../../core/cluster/some-maps.js';
 import { VirtualNodes, type Outcome } from '../ecc/virtual-nodes.js';
@@ -20,8 +20,8 @@ const valueOf = (key: string): string => `value of ${key} `.repeat(key === `key-
 const get = (key: string): KvRequest => ({ type: 'get', key: bytes(key) });
 const set = (key: string, value: string): KvRequest => {
   const lifetime = { type: 'ttl', ttlMs: 3_600_000 } as const;
-  const isMortal = key.endsWith('3');
-  const given = { key: bytes(key), value: bytes(value), lifetime: isMortal ? lifetime : FOREVER };
+  const hasTtl = key.endsWith('3');
+  const given = { key: bytes(key), value: bytes(value), lifetime: hasTtl ? lifetime : NO_EXPIRY };
   return { type: 'set', ...given, condition: ALWAYS, returnOld: false };
 };
 
@@ -58,13 +58,13 @@ function flip(number: number, part: Part): number {
       if (replica.primary(position) === undefined) continue;
       for (const segment of replica.state(position)?.store.table.all() ?? []) {
         if (segment.state !== 'sealed' || !segment.isRaw) continue;
-        const spots: number[] = [];
+        const offsets: number[] = [];
         for (let offset = 0; offset < segment.length; offset += record.sizeBytes) {
           record.read(segment.bytes, offset);
-          if (segment.isLive(offset)) spots.push(part(record, offset));
+          if (segment.isLive(offset)) offsets.push(part(record, offset));
         }
-        for (const at of spots) segment.bytes[at] = (segment.bytes[at] ?? 0) ^ 2;
-        flipped += spots.length;
+        for (const at of offsets) segment.bytes[at] = (segment.bytes[at] ?? 0) ^ 2;
+        flipped += offsets.length;
       }
     }
   }

@@ -34,7 +34,7 @@ const PARITY_HOLDER = incarnationOf(4);
 type Shards = Pick<ShardReply, 'data' | 'parity'>;
 
 let scheduler: VirtualScheduler;
-let asked: { readonly to: string; readonly request: ShardRequest }[];
+let requests: { readonly to: string; readonly request: ShardRequest }[];
 /** By data position. */
 let stores: readonly SegmentStore[];
 let parities: readonly ParityShards[];
@@ -43,16 +43,16 @@ let lost: Map<number, Uint8Array>;
 let reads: DegradedReads;
 let jobs: number;
 /** This many jobs fail, as they do when their codec thread dies. */
-let deaths: number;
+let failingJobs: number;
 let fetcher: ShardFetcher;
 let suspects: (readonly string[])[];
 let buffers: ShardBuffers;
 
 beforeEach(() => {
   scheduler = new VirtualScheduler();
-  asked = [];
+  requests = [];
   jobs = 0;
-  deaths = 0;
+  failingJobs = 0;
   suspects = [];
   buffers = new ShardBuffers();
   stores = [0, 1].map((position) => filled(position));
@@ -100,7 +100,7 @@ function newReads(cacheBytes?: number): DegradedReads {
     memory,
     scheduler,
     send: (to, message: DataMessage) => {
-      if (message.type === 'shard-request') asked.push({ to, request: message });
+      if (message.type === 'shard-request') requests.push({ to, request: message });
     },
   });
   fetcher.onMembers([DATA_HOLDER, PARITY_HOLDER], []);
@@ -112,12 +112,12 @@ function newReads(cacheBytes?: number): DegradedReads {
       run: async (job) => {
         jobs++;
         await Promise.resolve();
-        if (deaths-- > 0) throw new DcacheError('CODEC_WORKER_LOST', 'a codec thread crashed');
+        if (failingJobs-- > 0) throw new DcacheError('CODEC_WORKER_LOST', 'a codec thread crashed');
         return runRebuild(codec, job);
       },
     },
     logger: NULL_LOGGER,
-    onWrong: (_, givers) => suspects.push(givers),
+    onMismatch: (_, sources) => suspects.push(sources),
   });
   return new DegradedReads({
     self: incarnationOf(3).nodeId,
@@ -156,7 +156,7 @@ function shardsOf(node: number, stripe: number): Shards {
 
 /** Answers the pending requests to n2 or n4. `change` may corrupt the reply. */
 async function answer(node: 2 | 4, change: (shards: Shards) => Shards = (shards) => shards): Promise<void> {
-  for (const { to, request } of [...asked]) {
+  for (const { to, request } of [...requests]) {
     if (to !== `n${node}`) continue;
     const { group, requestId, stripe } = request;
     fetcher.onReply(incarnationOf(node), {
@@ -167,7 +167,7 @@ async function answer(node: 2 | 4, change: (shards: Shards) => Shards = (shards)
       ...change(shardsOf(node, stripe)),
     });
   }
-  asked = asked.filter(({ to }) => to !== `n${node}`);
+  requests = requests.filter(({ to }) => to !== `n${node}`);
   await scheduler.settle();
 }
 
@@ -193,23 +193,23 @@ describe('a rebuild', () => {
   test('asks as many members as it needs, data holders first, and takes the first sufficient set of answers', async () => {
     const tracked = rebuild(1);
     await scheduler.settle();
-    expect(asked.map(({ to }) => to)).toEqual(['n2']);
+    expect(requests.map(({ to }) => to)).toEqual(['n2']);
     await answer(2);
     expect(tracked.outcome).toBe('done');
     expect(bytesNow(1)).toEqual(lost.get(1));
     await scheduler.advance(100);
-    expect(asked).toEqual([]);
+    expect(requests).toEqual([]);
   });
 
   test('finishes although every reply takes longer than a first round', async () => {
     const tracked = rebuild(1);
     for (let round = 0; round < 5 && tracked.outcome === undefined; round++) {
       await scheduler.settle();
-      const inFlight = asked.splice(0);
+      const inFlight = requests.splice(0);
       await scheduler.advance(300);
-      const later = asked.splice(0, Infinity, ...inFlight);
+      const later = requests.splice(0, Infinity, ...inFlight);
       await answer(2);
-      asked.push(...later);
+      requests.push(...later);
     }
     expect(tracked.outcome).toBe('done');
   });
@@ -221,12 +221,12 @@ describe('a rebuild', () => {
     ] as const) {
       const tracked = rebuild(number);
       await scheduler.settle();
-      expect(asked.map(({ to }) => to)).toEqual(['n2']);
+      expect(requests.map(({ to }) => to)).toEqual(['n2']);
       await wait();
-      expect(asked.map(({ to }) => to)).toContain('n4');
+      expect(requests.map(({ to }) => to)).toContain('n4');
       await answer(4);
       expect(tracked.outcome).toBe('done');
-      asked = [];
+      requests = [];
     }
   });
 
@@ -241,7 +241,7 @@ describe('a rebuild', () => {
   test('is shared by those who need the same segment', async () => {
     const both = [rebuild(1), rebuild(1)];
     await scheduler.settle();
-    expect(asked).toHaveLength(1);
+    expect(requests).toHaveLength(1);
     await answer(2);
     expect(both.map(({ outcome }) => outcome)).toEqual(['done', 'done']);
     expect(jobs).toBe(1);
@@ -288,9 +288,9 @@ describe('a rebuild', () => {
     fetcher.onMembers([PARITY_HOLDER], [DATA_HOLDER]);
     const tracked = rebuild(1);
     await scheduler.settle();
-    expect(asked.map(({ to }) => to)).toEqual(['n4']);
+    expect(requests.map(({ to }) => to)).toEqual(['n4']);
     await answer(4, () => ({ data: [], parity: null }));
-    expect(asked.map(({ to }) => to)).toEqual(['n2']);
+    expect(requests.map(({ to }) => to)).toEqual(['n2']);
     await answer(2);
     expect(tracked.outcome).toBe('done');
     expect(bytesNow(1)).toEqual(lost.get(1));
@@ -299,7 +299,7 @@ describe('a rebuild', () => {
   test('asks again while the answers do not determine the segment, and gives up in the end', async () => {
     const tracked = rebuild(1);
     await scheduler.advance(250);
-    expect(asked).toHaveLength(4);
+    expect(requests).toHaveLength(4);
     await scheduler.advance(6_000);
     expect(tracked.outcome).toMatchObject({ code: 'ECC_UNDECODABLE', outcome: 'not-done' });
   });
@@ -317,7 +317,7 @@ describe('a rebuild', () => {
 
 describe('when codec threads die with their jobs', () => {
   test('a rebuild is recomputed from the same replies and further ones', async () => {
-    deaths = 3;
+    failingJobs = 3;
     const tracked = rebuild(1);
     await scheduler.settle();
     await answer(2);
@@ -329,8 +329,8 @@ describe('when codec threads die with their jobs', () => {
   });
 
   test('sufficient shards are not mistaken for a loss', async () => {
-    deaths = Infinity;
-    const verdict = reads.judge(0, 1, () => true);
+    failingJobs = Infinity;
+    const verdict = reads.checkRecoverable(0, 1, () => true);
     await scheduler.settle();
     await answer(2);
     await answer(4);
@@ -339,7 +339,7 @@ describe('when codec threads die with their jobs', () => {
   });
 
   test('insufficient shards are still reported as a loss', async () => {
-    const verdict = reads.judge(0, 1, () => false);
+    const verdict = reads.checkRecoverable(0, 1, () => false);
     await scheduler.settle();
     await answer(2, () => ({ data: [], parity: null }));
     await answer(4, () => ({ data: [], parity: null }));
@@ -351,9 +351,9 @@ test('few background rebuilds run at a time', async () => {
   let isDone = false;
   void reads.rebuild(0, [1, 2, 3, 4, 5, 6], 'background').then(() => (isDone = true));
   await scheduler.settle();
-  expect(new Set(asked.map(({ request }) => request.stripe)).size).toBe(4);
+  expect(new Set(requests.map(({ request }) => request.stripe)).size).toBe(4);
   await answer(2);
-  expect(new Set(asked.filter(({ to }) => to === 'n2').map(({ request }) => request.stripe)).size).toBe(2);
+  expect(new Set(requests.filter(({ to }) => to === 'n2').map(({ request }) => request.stripe)).size).toBe(2);
   await answer(2);
   expect(isDone).toBe(true);
 });
@@ -361,7 +361,7 @@ test('few background rebuilds run at a time', async () => {
 test('a request does not wait for what is rebuilt ahead of need, not even for the same segment', async () => {
   void reads.rebuild(0, [1, 2, 3, 4, 5], 'background');
   await scheduler.settle();
-  const stripes = (): number[] => [...new Set(asked.map(({ request }) => request.stripe))];
+  const stripes = (): number[] => [...new Set(requests.map(({ request }) => request.stripe))];
   expect(stripes()).toEqual([1, 2, 3, 4]);
   rebuild(6);
   await scheduler.settle();
@@ -382,7 +382,7 @@ test('rebuilds reuse their buffers, whatever their outcome', async () => {
   const { idleBytes } = buffers;
   // Each rebuild uses the shards of this node and two others, and computes two wrong results and the right one.
   expect(idleBytes).toBe(4 * 6 * 4096);
-  deaths = 1;
+  failingJobs = 1;
   const tracked = [rebuild(5), rebuild(6)];
   await scheduler.settle();
   expect(buffers.idleBytes).toBeLessThan(idleBytes);

@@ -5,7 +5,7 @@
 import { expect, test } from 'vitest';
 import type { ClusterMap } from '../../../src/core/cluster/map/cluster-map.js';
 import { partitionOfSlot, slotOf } from '../../../src/core/cluster/slots.js';
-import { ALWAYS, FOREVER, type KvRequest } from '../../../src/core/store/requests.js';
+import { ALWAYS, NO_EXPIRY, type KvRequest } from '../../../src/core/store/requests.js';
 import { applyAll, incarnationOf, newMap } from '../../core/cluster/some-maps.js';
 import { VirtualNodes } from '../ecc/virtual-nodes.js';
 
@@ -13,7 +13,14 @@ const MAP = newMap(3, 2);
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 const get = (key: string): KvRequest => ({ type: 'get', key: bytes(key) });
 const set = (key: string, value: string): KvRequest => {
-  return { type: 'set', key: bytes(key), value: bytes(value), lifetime: FOREVER, condition: ALWAYS, returnOld: false };
+  return {
+    type: 'set',
+    key: bytes(key),
+    value: bytes(value),
+    lifetime: NO_EXPIRY,
+    condition: ALWAYS,
+    returnOld: false,
+  };
 };
 const valueOf = (key: string): string => `${key} ${'v'.repeat(400)}`;
 
@@ -64,15 +71,15 @@ async function lose(cluster: VirtualNodes, dead: readonly number[], counts: read
   await cluster.scheduler.advance(500);
   for (const number of dead) cluster.kill(number);
   const after = lossOf(dead, survivors);
-  for (const number of dead) await cluster.revive(number, 6, after);
+  for (const number of dead) await cluster.restartEmpty(number, 6, after);
   await cluster.scheduler.advance(8_000);
   const left: Written[] = [];
-  for (const place of written) {
-    const reply = await cluster.execute(survivors[0] ?? 1, get(place.key), 20);
+  for (const location of written) {
+    const reply = await cluster.execute(survivors[0] ?? 1, get(location.key), 20);
     expect(reply).toMatchObject({ type: 'get' });
     if (reply === undefined || !('value' in reply) || reply.value === null) continue;
-    expect(Buffer.from(reply.value as Uint8Array).toString()).toBe(valueOf(place.key));
-    left.push(place);
+    expect(Buffer.from(reply.value as Uint8Array).toString()).toBe(valueOf(location.key));
+    left.push(location);
   }
   expect(await cluster.execute(survivors[0] ?? 1, { type: 'count' }, 50)).toEqual({ type: 'count', keys: left.length });
   for (const { key } of written) {
@@ -111,7 +118,7 @@ test('if another survivor dies during the sweep, only what remains decodable is 
   await cluster.scheduler.advance(500);
   for (const number of [1, 2, 3]) cluster.kill(number);
   const first = lossOf([1, 2, 3], [4, 5]);
-  for (const number of [1, 2, 3]) await cluster.revive(number, 6, first);
+  for (const number of [1, 2, 3]) await cluster.restartEmpty(number, 6, first);
   // Two of the three rounds are over.
   await cluster.scheduler.advance(1_500);
   cluster.kill(4);
@@ -119,7 +126,7 @@ test('if another survivor dies during the sweep, only what remains decodable is 
     { type: 'accept-loss', group: 0, epoch: 2, survivors: [incarnationOf(5)], emptyMembers: [] },
   ]);
   // n4 keeps its positions in the other groups, which are empty.
-  await cluster.revive(4, 7, second);
+  await cluster.restartEmpty(4, 7, second);
   await cluster.scheduler.advance(8_000);
   let left = 0;
   for (const key of keys) {

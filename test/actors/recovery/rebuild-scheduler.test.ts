@@ -7,21 +7,21 @@ const NODES = 5;
 let hasSpace: boolean;
 let turns: RebuildScheduler;
 /** The rebuilds that have started, in order. */
-let begun: string[];
-let ends: Map<string, (error?: Error) => void>;
+let started: string[];
+let finishers: Map<string, (error?: Error) => void>;
 
 beforeEach(() => {
   hasSpace = true;
   turns = new RebuildScheduler({ unitBytes: UNIT_BYTES, hasSpace: () => hasSpace }, NODES);
-  begun = [];
-  ends = new Map();
+  started = [];
+  finishers = new Map();
 });
 
 function run(name: string, priority: RebuildPriority): ReturnType<RebuildScheduler['run']> {
   return turns.run(() => {
-    begun.push(name);
+    started.push(name);
     return new Promise((resolve, reject) => {
-      ends.set(name, (error) => (error === undefined ? resolve() : reject(error)));
+      finishers.set(name, (error) => (error === undefined ? resolve() : reject(error)));
     });
   }, priority);
 }
@@ -30,8 +30,8 @@ async function settle(): Promise<void> {
   for (let i = 0; i < 10; i++) await Promise.resolve();
 }
 
-async function end(name: string): Promise<void> {
-  ends.get(name)?.();
+async function finish(name: string): Promise<void> {
+  finishers.get(name)?.();
   await settle();
 }
 
@@ -40,21 +40,21 @@ test('four background and sixteen urgent rebuilds run at a time, in order of arr
   for (let i = 0; i < 18; i++) run(`u${i}`, 'urgent');
   await settle();
   const urgent = Array.from({ length: 16 }, (_, i) => `u${i}`);
-  expect(begun).toEqual(['p0', 'p1', 'p2', 'p3', ...urgent]);
-  await end('p2');
-  expect(begun.at(-1)).toBe('p4');
-  await end('u0');
-  expect(begun.at(-1)).toBe('u16');
+  expect(started).toEqual(['p0', 'p1', 'p2', 'p3', ...urgent]);
+  await finish('p2');
+  expect(started.at(-1)).toBe('p4');
+  await finish('u0');
+  expect(started.at(-1)).toBe('u16');
 });
 
 test('no more run at a time than there is memory for, all of their buffers together', async () => {
-  const bytesOfOne = UNIT_BYTES * (NODES + 2);
-  turns = new RebuildScheduler({ unitBytes: UNIT_BYTES, hasSpace: (bytes) => bytes <= 3 * bytesOfOne }, NODES);
+  const bytesPerRebuild = UNIT_BYTES * (NODES + 2);
+  turns = new RebuildScheduler({ unitBytes: UNIT_BYTES, hasSpace: (bytes) => bytes <= 3 * bytesPerRebuild }, NODES);
   for (let i = 0; i < 6; i++) run(`u${i}`, 'urgent');
   await settle();
-  expect(begun).toEqual(['u0', 'u1', 'u2']);
-  await end('u1');
-  expect(begun.at(-1)).toBe('u3');
+  expect(started).toEqual(['u0', 'u1', 'u2']);
+  await finish('u1');
+  expect(started.at(-1)).toBe('u3');
 });
 
 test('while memory is short they run one by one, the urgent first', async () => {
@@ -63,10 +63,10 @@ test('while memory is short they run one by one, the urgent first', async () => 
   run('p1', 'background');
   run('u0', 'urgent');
   await settle();
-  expect(begun).toEqual(['p0']);
-  await end('p0');
-  await end('u0');
-  expect(begun).toEqual(['p0', 'u0', 'p1']);
+  expect(started).toEqual(['p0']);
+  await finish('p0');
+  await finish('u0');
+  expect(started).toEqual(['p0', 'u0', 'p1']);
 });
 
 test('a background rebuild becomes urgent when a request waits for it', async () => {
@@ -76,26 +76,26 @@ test('a background rebuild becomes urgent when a request waits for it', async ()
   await settle();
   prioritize();
   await settle();
-  expect(begun).toEqual(['p0', 'p1', 'p2', 'p3', 'p5']);
+  expect(started).toEqual(['p0', 'p1', 'p2', 'p3', 'p5']);
 });
 
 test('prioritizing a running rebuild changes nothing', async () => {
   const { prioritize, done } = run('p0', 'background');
   await settle();
   prioritize();
-  await end('p0');
+  await finish('p0');
   await done;
   for (let i = 1; i <= 5; i++) run(`p${i}`, 'background');
   await settle();
-  expect(begun).toEqual(['p0', 'p1', 'p2', 'p3', 'p4']);
+  expect(started).toEqual(['p0', 'p1', 'p2', 'p3', 'p4']);
 });
 
 test('a failed rebuild rejects, and frees its slot', async () => {
   const failing = run('p0', 'background');
   for (let i = 1; i <= 4; i++) run(`p${i}`, 'background');
   await settle();
-  ends.get('p0')?.(new Error('no rebuild'));
+  finishers.get('p0')?.(new Error('no rebuild'));
   await expect(failing.done).rejects.toThrow('no rebuild');
   await settle();
-  expect(begun.at(-1)).toBe('p4');
+  expect(started.at(-1)).toBe('p4');
 });

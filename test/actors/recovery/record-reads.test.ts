@@ -4,7 +4,7 @@ import { EMPTY_BYTES, fromLatin1, toLatin1 } from '../../../src/base/bytes.js';
 import { DcacheError } from '../../../src/base/errors.js';
 import type { MetricName } from '../../../src/base/metrics.js';
 import { NEWEST_CLUSTER_VERSION } from '../../../src/core/cluster/cluster-version.js';
-import { ALWAYS, FOREVER, type KvReply, type KvRequest } from '../../../src/core/store/requests.js';
+import { ALWAYS, NO_EXPIRY, type KvReply, type KvRequest } from '../../../src/core/store/requests.js';
 import { offsetOf, segmentOf } from '../../../src/core/store/segments/layout.js';
 import type { SegmentStore } from '../../../src/core/store/segments/segment-store.js';
 import { VirtualNodes } from '../ecc/virtual-nodes.js';
@@ -25,7 +25,7 @@ async function all(requests: readonly KvRequest[]): Promise<KvReply[]> {
 }
 
 async function write(keys: readonly string[], bytes: number): Promise<void> {
-  const options = { type: 'set', lifetime: FOREVER, condition: ALWAYS, returnOld: false } as const;
+  const options = { type: 'set', lifetime: NO_EXPIRY, condition: ALWAYS, returnOld: false } as const;
   await all(keys.map((key) => ({ ...options, key: fromLatin1(key), value: valueOf(key, bytes) })));
 }
 
@@ -73,8 +73,8 @@ const sharedKeys = async (): Promise<string[]> => [...(await scan(false, 'other 
 test('the reads of one iteration share a request, and those of one key a range', async () => {
   const keys = (await sharedKeys()).slice(0, 10);
   await loseN2(cluster);
-  const asked = [...keys, ...keys];
-  expect(await all(asked.map(get))).toMatchObject(asked.map((key) => ({ value: valueOf(key, 3_000) })));
+  const requested = [...keys, ...keys];
+  expect(await all(requested.map(get))).toMatchObject(requested.map((key) => ({ value: valueOf(key, 3_000) })));
   expect(cluster.sent.get('range-request')).toBe(1);
   expect(cluster.decodingBytes).toBeLessThan(1.1 * keys.length * 3_000);
 });

@@ -6,7 +6,7 @@ import fc from 'fast-check';
 import { beforeEach, describe, expect, test } from 'vitest';
 import { bytesEqual } from '../../../src/base/bytes.js';
 import { DcacheError } from '../../../src/base/errors.js';
-import { ALWAYS, FOREVER, type KvRequest } from '../../../src/core/store/requests.js';
+import { ALWAYS, NO_EXPIRY, type KvRequest } from '../../../src/core/store/requests.js';
 import type { ScrubProgress } from '../../../src/service/scrub-run.js';
 import { applyAll, incarnationOf, newMap } from '../../core/cluster/some-maps.js';
 import { VirtualNodes } from '../ecc/virtual-nodes.js';
@@ -24,7 +24,7 @@ const set = (i: number): KvRequest => {
     type: 'set',
     key: bytes(`key-${i}`),
     value: valueOf(i),
-    lifetime: FOREVER,
+    lifetime: NO_EXPIRY,
     condition: ALWAYS,
     returnOld: false,
   };
@@ -134,10 +134,10 @@ describe('a scrub', () => {
     const data = all.find(({ group, stripe, kind }) => {
       return kind === 'data' && group === parity?.group && stripe === parity.stripe;
     });
-    const areRight = [flip(data, 77), flip(parity, 99)];
+    const repairChecks = [flip(data, 77), flip(parity, 99)];
     await scrub(parity?.node ?? 0);
     await scrub(data?.node ?? 0);
-    expect(areRight.map((isRight) => isRight())).toEqual([true, true]);
+    expect(repairChecks.map((isRight) => isRight())).toEqual([true, true]);
     await expectValues();
   });
 
@@ -173,11 +173,11 @@ describe('a scrub', () => {
   });
 
   test('is refused without parity', async () => {
-    const alone = new VirtualNodes(2);
-    expect(() => alone.node(1).side.scrub()).toThrow(expect.objectContaining({ code: 'NO_LEADER' }));
-    await alone.updateMap(5, newMap(2, 0));
-    expect(() => alone.node(1).side.scrub()).toThrow(DcacheError);
-    expect(() => alone.node(1).side.scrub()).toThrow(/has no parity \(m = 0\).*--m 1 or more/);
+    const small = new VirtualNodes(2);
+    expect(() => small.node(1).side.scrub()).toThrow(expect.objectContaining({ code: 'NO_LEADER' }));
+    await small.updateMap(5, newMap(2, 0));
+    expect(() => small.node(1).side.scrub()).toThrow(DcacheError);
+    expect(() => small.node(1).side.scrub()).toThrow(/has no parity \(m = 0\).*--m 1 or more/);
   });
 });
 
@@ -189,10 +189,10 @@ test('a degraded read that meets a damaged shard has its holder repair it', asyn
   );
   await cluster.updateMap(6, without);
   const damaged = shards().filter(({ kind, node }) => kind === 'data' && node === 3);
-  const areRight = damaged.map((shard) => flip(shard, 1234));
+  const repairChecks = damaged.map((shard) => flip(shard, 1234));
   await expectValues();
   await cluster.scheduler.advance(1_000);
-  expect(areRight.some((isRight) => isRight())).toBe(true);
+  expect(repairChecks.some((isRight) => isRight())).toBe(true);
   expect(cluster.sent.get('shard-suspect')).toBeGreaterThan(0);
   expect(failures()).toEqual([]);
 });

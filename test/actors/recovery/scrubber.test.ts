@@ -19,7 +19,7 @@ async function scrub(checks: readonly (readonly (readonly Finding[])[])[]): Prom
   const group = {
     group: 0,
     isBusy: false,
-    owing: () => [],
+    incompleteStripes: () => [],
     stripes: () => checks.map((_, stripe) => stripe),
     check: (stripe: number) => {
       const of = checks[stripe] ?? [];
@@ -27,7 +27,7 @@ async function scrub(checks: readonly (readonly (readonly Finding[])[])[]): Prom
       seen[stripe] = (seen[stripe] ?? 0) + 1;
       return Promise.resolve({ findings, bytes: 100 });
     },
-    refold: () => Promise.resolve(0),
+    foldMissing: () => Promise.resolve(0),
   };
   const scrubber = new Scrubber({
     scheduler,

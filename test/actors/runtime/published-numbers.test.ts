@@ -76,7 +76,7 @@ test('a reader never sees half of a group while another thread publishes', async
   const worker = new Worker(new URL('./fixtures/numbers-thread.mjs', import.meta.url), {
     workerData: { memory, names: NAMES, stop },
   });
-  const ended = once(worker, 'exit');
+  const exited = once(worker, 'exit');
   let different = 0;
   let torn = 0;
   let backwards = 0;
@@ -91,6 +91,6 @@ test('a reader never sees half of a group while another thread publishes', async
     last = group;
   }
   Atomics.store(stop, 0, 1);
-  await ended;
+  await exited;
   expect({ different, torn, backwards }).toEqual({ different: 3_000, torn: 0, backwards: 0 });
 });

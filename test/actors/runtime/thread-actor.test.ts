@@ -121,8 +121,8 @@ describe('a message', () => {
   });
 
   test('counts with its bytes until it is answered', async () => {
-    const weigh = (_method: string, [value]: readonly unknown[]) => (value instanceof Uint8Array ? value.length : 0);
-    const { actor, ref } = await start({}, { maxBytes: 1_000, weigh });
+    const sizeOf = (_method: string, [value]: readonly unknown[]) => (value instanceof Uint8Array ? value.length : 0);
+    const { actor, ref } = await start({}, { maxBytes: 1_000, sizeOf });
     const echoed = ref.echo(new Uint8Array(500));
     const error = await rejection(ref.echo(new Uint8Array(500)));
     expect(error.code).toBe('OVERLOADED');

@@ -2,10 +2,10 @@ import { beforeEach, expect, test } from 'vitest';
 import { FlushPolicy } from '../../../src/base/scheduling/flush-policy.js';
 
 let later: (() => void)[];
-let gathering: FlushPolicy;
+let policy: FlushPolicy;
 beforeEach(() => {
   later = [];
-  gathering = new FlushPolicy((task) => later.push(task));
+  policy = new FlushPolicy((task) => later.push(task));
 });
 
 /**
@@ -15,10 +15,10 @@ beforeEach(() => {
 function iteration(reads: number): string {
   let seen = '';
   const take = (): void => {
-    gathering.add(() => (seen += 's'));
+    policy.add(() => (seen += 's'));
     seen += 'r';
   };
-  for (let i = 0; i < reads; i++) gathering.read(take, undefined);
+  for (let i = 0; i < reads; i++) policy.read(take, undefined);
   seen += '|';
   for (const task of later.splice(0)) task();
   return seen;
@@ -45,9 +45,9 @@ test('a task that keeps adding itself lets the iteration end, and continues in t
   let runs = 0;
   const again = (): void => {
     runs++;
-    gathering.add(again);
+    policy.add(again);
   };
-  gathering.read(() => gathering.add(again), undefined);
+  policy.read(() => policy.add(again), undefined);
   expect(runs).toBe(4);
   iteration(0);
   expect(runs).toBe(8);

@@ -16,8 +16,8 @@ test('all that is added is done, in order, in short slices with a rest after eac
   expect(done.map(({ piece }) => piece)).toEqual(Array.from({ length: 30 }, (_, i) => i));
   // Other work gets two thirds of the thread, and waits for a few milliseconds.
   expect(done.at(-1)?.atMs).toBeGreaterThanOrEqual(3 * 25);
-  const together = done.map(({ atMs }) => done.filter((other) => other.atMs >= atMs && other.atMs < atMs + 5).length);
-  expect(Math.max(...together)).toBeLessThanOrEqual(5);
+  const concurrent = done.map(({ atMs }) => done.filter((other) => other.atMs >= atMs && other.atMs < atMs + 5).length);
+  expect(Math.max(...concurrent)).toBeLessThanOrEqual(5);
 });
 
 test('what a piece adds comes in a later slice, and a rest that is not over is kept', async () => {

@@ -11,7 +11,7 @@ const HELD = { type: 'held' } as const;
 const OPEN = { type: 'open' } as const;
 const OTHER = { nodeId: 'n4', host: '127.0.1.4', advertisedHost: '127.0.2.4' };
 
-class End {
+class TestSocket {
   received = '';
   closed = false;
   readonly socket: Socket;
@@ -36,20 +36,20 @@ async function cut(node: string, other: string): Promise<void> {
 async function roundTripsOnOtherLink(): Promise<void> {
   const echo = createServer((socket) => socket.on('error', () => undefined).pipe(socket)).listen(port, OTHER.host);
   await once(echo, 'listening');
-  const end = new End(connect(port, OTHER.advertisedHost));
+  const peer = new TestSocket(connect(port, OTHER.advertisedHost));
   for (const text of ['first', 'second']) {
-    end.socket.write(text);
-    await end.has(text);
+    peer.socket.write(text);
+    await peer.has(text);
   }
-  end.socket.end();
+  peer.socket.end();
   await new Promise((resolve) => echo.close(resolve));
 }
 
 let server: Server;
 let port = 0;
 let proxies: LinkProxies;
-let one: End;
-let two: End;
+let one: TestSocket;
+let two: TestSocket;
 
 // The proxy finds a connection's owner in /proc, and only Linux has all of 127.0.0.0/8 on loopback.
 describe('a link', NEEDS_LINUX, () => {
@@ -57,12 +57,12 @@ describe('a link', NEEDS_LINUX, () => {
     const [clientPort = 0, controlPort = 0, dataPort = 0] = await freePorts(3);
     port = dataPort;
     const ports = { clientPort, controlPort, dataPort, redisPort: 0, redisClusterPort: 0 };
-    const place = { nodeId: 'n2', host: '127.0.1.2', advertisedHost: '127.0.2.2', ...ports };
+    const addresses = { nodeId: 'n2', host: '127.0.1.2', advertisedHost: '127.0.2.2', ...ports };
     proxies = new LinkProxies();
-    await proxies.open([place, { ...OTHER, ...ports }], () => new Map([['n1', process.pid]]));
-    server = createServer((socket) => (two = new End(socket))).listen(dataPort, '127.0.1.2');
+    await proxies.open([addresses, { ...OTHER, ...ports }], () => new Map([['n1', process.pid]]));
+    server = createServer((socket) => (two = new TestSocket(socket))).listen(dataPort, '127.0.1.2');
     const accepted = once(server, 'connection');
-    one = new End(connect(dataPort, '127.0.2.2'));
+    one = new TestSocket(connect(dataPort, '127.0.2.2'));
     await accepted;
     one.socket.write('hello');
     await two.has('hello');
@@ -134,7 +134,7 @@ describe('a link', NEEDS_LINUX, () => {
     expect(proxies.reset('n2', 'n1')).toBe(1);
     await until('both ends are closed', () => one.closed && two.closed);
     const accepted = once(server, 'connection');
-    one = new End(connect(port, '127.0.2.2'));
+    one = new TestSocket(connect(port, '127.0.2.2'));
     await accepted;
     one.socket.write('again');
     await two.has('again');

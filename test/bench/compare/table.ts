@@ -1,11 +1,11 @@
 /** Formats the results as a Markdown table that also reads well in a terminal, with remarks on them. */
 import { MIN_ROUNDS, median, ratioOf, spreadOf } from '../../../src/bench/measure/statistics.js';
-import { presentRatio } from '../../../src/bench/report/ratios.js';
+import { formatRatio } from '../../../src/bench/report/ratios.js';
 import type { LapResult } from '../redis/lap.js';
 import { describeLoad, type Row } from './rounds.js';
 
 /** Above this share of one core, the generator is the bottleneck. */
-const BUSY = 0.9;
+const SATURATED_CPU = 0.9;
 
 const perSecond = ({ answered, seconds }: LapResult): number => answered / seconds;
 
@@ -25,31 +25,33 @@ export function resultTable(rows: readonly Row[]): string {
   const body = rows.map((row) => {
     const { laps, target } = row;
     const { median: middle, least, most } = spreadOf(laps.map(perSecond));
-    const middleOf = (get: (lap: LapResult) => number): string => median(laps.map(get)).toFixed(2);
+    const medianOf = (get: (lap: LapResult) => number): string => median(laps.map(get)).toFixed(2);
     return [
       describeLoad(row.load),
       target.name,
-      `${whole(middle)} (${whole(least)} to ${whole(most)})`,
+      `${formatInteger(middle)} (${formatInteger(least)} to ${formatInteger(most)})`,
       ratioToLast(row, rows),
-      middleOf(({ p50Ms }) => p50Ms),
-      middleOf(({ p99Ms }) => p99Ms),
-      middleOf(({ systemCpuSeconds, answered }) => (systemCpuSeconds * 1e6) / answered),
-      middleOf(({ generatorCpuSeconds, answered }) => (generatorCpuSeconds * 1e6) / answered),
-      whole(laps.reduce((sum, { failed }) => sum + failed, 0)),
+      medianOf(({ p50Ms }) => p50Ms),
+      medianOf(({ p99Ms }) => p99Ms),
+      medianOf(({ systemCpuSeconds, answered }) => (systemCpuSeconds * 1e6) / answered),
+      medianOf(({ generatorCpuSeconds, answered }) => (generatorCpuSeconds * 1e6) / answered),
+      formatInteger(laps.reduce((sum, { failed }) => sum + failed, 0)),
     ];
   });
   return markdown(head, body);
 }
 
 /** Returns a line for each row with failed requests, and for each that the generator limited. */
-export function remarks(rows: readonly Row[]): string[] {
+export function warnings(rows: readonly Row[]): string[] {
   return rows.flatMap((row) => {
     const name = `${row.target.name}, ${describeLoad(row.load)}`;
     const failure = row.laps.findLast(({ failed }) => failed > 0)?.failure;
     const busy = median(row.laps.map(({ generatorCpuSeconds, seconds }) => generatorCpuSeconds / seconds));
     return [
       ...(failure === undefined ? [] : [`${name}: requests have failed, the last one with: ${failure}`]),
-      ...(busy < BUSY ? [] : [`${name}: the generator could not send more; the system may be faster than this`]),
+      ...(busy < SATURATED_CPU
+        ? []
+        : [`${name}: the generator could not send more; the system may be faster than this`]),
     ];
   });
 }
@@ -60,10 +62,10 @@ function ratioToLast(row: Row, rows: readonly Row[]): string {
   if (other === undefined || other === row) return '';
   if (row.laps.length < MIN_ROUNDS) return 'too few rounds';
   const ratio = ratioOf(row.laps.map(perSecond), other.laps.map(perSecond));
-  return ratio === undefined ? 'overlap' : presentRatio(ratio);
+  return ratio === undefined ? 'overlap' : formatRatio(ratio);
 }
 
-function whole(amount: number): string {
+function formatInteger(amount: number): string {
   return Math.round(amount).toLocaleString('en-US');
 }
 

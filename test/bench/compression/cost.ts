@@ -5,7 +5,7 @@
 import { LIMITS } from '../../../src/base/limits.js';
 import { median } from '../../../src/bench/measure/statistics.js';
 import { trainDictionary } from '../../../src/core/compression/dictionary-trainer.js';
-import { ValuePacker } from '../../../src/core/compression/value-packer.js';
+import { ValueCompressor } from '../../../src/core/compression/value-packer.js';
 
 export interface CostRow {
   readonly valueBytes: number;
@@ -21,11 +21,11 @@ const VALUES_PER_ROUND = 20_000;
  * it.
  */
 export function measureCost(values: readonly Uint8Array[], rounds: number): CostRow {
-  const packer = new ValuePacker();
+  const packer = new ValueCompressor();
   const [known, others] = [0, 1].map((half) => values.filter((_, i) => i % 2 === half));
   packer.take([{ number: 1, bytes: trainDictionary(known ?? [], LIMITS.maxDictionaryBytes) }], 1);
   const pairs = (others ?? []).flatMap((value) => {
-    const packed = packer.pack(value, LIMITS.maxPackedBytes);
+    const packed = packer.compress(value, LIMITS.maxPackedBytes);
     return packed === undefined ? [] : [{ value, packed }];
   });
   const microseconds = (work: (pair: (typeof pairs)[number]) => void): number => {
@@ -42,10 +42,10 @@ export function measureCost(values: readonly Uint8Array[], rounds: number): Cost
   };
   return {
     valueBytes: pairs.reduce((sum, { value }) => sum + value.length, 0) / pairs.length,
-    set: microseconds(({ value }) => packer.pack(value, LIMITS.maxPackedBytes)),
+    set: microseconds(({ value }) => packer.compress(value, LIMITS.maxPackedBytes)),
     // Reading an uncompressed value makes a copy too.
     get:
-      microseconds(({ packed }) => packer.unpack(packed, 0, packed.length)) -
+      microseconds(({ packed }) => packer.decompress(packed, 0, packed.length)) -
       microseconds(({ value }) => value.slice()),
   };
 }

@@ -10,10 +10,10 @@ export type Family = (typeof FAMILIES)[number];
 
 const SYLLABLES = 'ka ri to men sol var del ing hus per lo fin gra mo ste ba nu cel dor wix'.split(' ');
 const NAMES = 'Anna Lukas Marie Sofia Mateusz Chloé Noah Ahmed Ivan Ольга Priya João 李娜 Aisha Kofi Jürgen'.split(' ');
-const TONGUES = ['de-DE', 'en-US', 'fr-FR', 'es-ES', 'pl-PL', 'ja-JP'];
+const LOCALES = ['de-DE', 'en-US', 'fr-FR', 'es-ES', 'pl-PL', 'ja-JP'];
 
 /** Returns the next value at each call. */
-export class MadeValues {
+export class SyntheticValues {
   private readonly prng: Prng;
   private made = 0;
 
@@ -41,7 +41,7 @@ export class MadeValues {
       csrfSecret: this.token(24),
       ...(prng.chance(2, 3) ? { passport: { user: this.user() }, lastLogin: this.time() } : {}),
       ...(prng.chance(1, 2) ? { cart: { currency: 'EUR', items: this.list(4, () => this.item()), coupon: null } } : {}),
-      ...(prng.chance(1, 3) ? { returnTo: this.link() } : {}),
+      ...(prng.chance(1, 3) ? { unwindTo: this.link() } : {}),
       views: prng.below(90),
     };
   }
@@ -79,7 +79,7 @@ export class MadeValues {
   private user(): object {
     const name = `${this.prng.pick(NAMES)} ${this.words(1)}`;
     const email = `${this.token(9)}@example.org`;
-    return { id: this.token(24), email, displayName: name, roles: ['user'], locale: this.prng.pick(TONGUES) };
+    return { id: this.token(24), email, displayName: name, roles: ['user'], locale: this.prng.pick(LOCALES) };
   }
 
   private item(): object {

@@ -25,14 +25,14 @@ export interface MemoryRow {
   readonly redisResident: number;
 }
 
-interface Held {
+interface MemoryUsage {
   readonly bytes: number;
   readonly residentBytes: number;
 }
 
 interface System {
   readonly client: Redis;
-  held(): Promise<Held>;
+  held(): Promise<MemoryUsage>;
   stop(): Promise<void>;
 }
 
@@ -66,10 +66,10 @@ async function growthOf(
   system: System,
   next: () => string,
   plan: MemoryPlan,
-): Promise<Held & { readonly valueBytes: number }> {
+): Promise<MemoryUsage & { readonly valueBytes: number }> {
   const { client } = system;
   let [raw, keys] = [0, 0];
-  const fillTo = async (bytes: number): Promise<Held & { readonly raw: number }> => {
+  const fillTo = async (bytes: number): Promise<MemoryUsage & { readonly raw: number }> => {
     while (raw < bytes) {
       const pipeline = client.pipeline();
       for (let i = 0; i < BATCH; i++) {
@@ -97,7 +97,7 @@ async function growthOf(
 }
 
 /** Returns the memory in use once it has stopped falling. */
-async function settled(system: System): Promise<Held> {
+async function settled(system: System): Promise<MemoryUsage> {
   let held = await system.held();
   for (;;) {
     await new Promise((resolve) => setTimeout(resolve, POLL_MS));

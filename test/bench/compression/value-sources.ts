@@ -1,7 +1,7 @@
 /** The sample values of the benchmarks that measure compression: generated families, or the contents of a file. */
 import { readFileSync } from 'node:fs';
 import { basename } from 'node:path';
-import { FAMILIES, MadeValues } from './made-values.js';
+import { FAMILIES, SyntheticValues } from './made-values.js';
 
 export interface ValueSource {
   readonly name: string;
@@ -15,7 +15,7 @@ export function valueSources(file: string | undefined): readonly ValueSource[] {
     return FAMILIES.map((family) => ({
       name: family,
       begin: (seed) => {
-        const made = new MadeValues(seed);
+        const made = new SyntheticValues(seed);
         return () => made.next(family);
       },
     }));

@@ -18,8 +18,8 @@ export function valueOf({ valueBytes }: EntrySize, n: number): Buffer {
 
 /** Sets entries `from` to `to`, exclusive. */
 export async function fill(client: DcacheClient<Buffer>, size: EntrySize, from: number, to: number): Promise<void> {
-  const unwatched = { signal: new AbortController().signal, onProgress: () => undefined };
-  await inBatches(to - from, size.keyBytes + size.valueBytes, unwatched, (numbers) =>
+  const noProgress = { signal: new AbortController().signal, onProgress: () => undefined };
+  await inBatches(to - from, size.keyBytes + size.valueBytes, noProgress, (numbers) =>
     client.mset(numbers.map((n) => [keyOf(size, from + n), valueOf(size, from + n)] as const)),
   );
 }

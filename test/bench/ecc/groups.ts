@@ -1,5 +1,5 @@
 /** Measures the memory cost of several groups per node, which let a cluster grow, compared with one group per node. */
-import { heldBy, type Held } from './memory.js';
+import { measureUsage, type MemoryUsage } from './memory.js';
 import type { EntrySize } from './entries.js';
 import { eccShape, type Code } from './shapes.js';
 
@@ -14,7 +14,7 @@ export interface GroupsPlan {
   readonly limitsMib: readonly number[];
 }
 
-export interface GroupsRow extends Held {
+export interface GroupsRow extends MemoryUsage {
   readonly limitMib: number;
   readonly entries: number;
 }
@@ -23,7 +23,7 @@ export async function measureGroups(plan: GroupsPlan, print: (line: string) => v
   const { code, size, entries, limitsMib } = plan;
   const rows: GroupsRow[] = [];
   for (const limitMib of limitsMib) {
-    const held = await heldBy(eccShape(code), size, [entries], print, { 'max-memory': `${limitMib}mb` });
+    const held = await measureUsage(eccShape(code), size, [entries], print, { 'max-memory': `${limitMib}mb` });
     rows.push(...held.map((row) => ({ ...row, limitMib, entries })));
   }
   return rows;

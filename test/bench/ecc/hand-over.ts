@@ -45,7 +45,7 @@ const KEYS = 20_000;
 const LANES = 8;
 /** The observation time before the event, and after a node has exited. */
 const QUIET_MS = 1_500;
-const RETURN_DEADLINE_MS = 120_000;
+const REJOIN_DEADLINE_MS = 120_000;
 
 export async function measureHandOvers(plan: HandOverPlan, print: (line: string) => void): Promise<HandOverRow[]> {
   const rows: HandOverRow[] = [];
@@ -95,15 +95,15 @@ async function restartAll(
     );
   });
   const check = (): { stallMs: number; failures: string[] } => ({
-    stallMs: Math.max(...lanes.map((lane) => lane.takeLongestMs())),
+    stallMs: Math.max(...lanes.map((lane) => lane.takeMaxWaitMs())),
     failures: lanes.flatMap(({ failures }) => failures.splice(0)),
   });
   const startedAtMs = performance.now();
   const all: Sample[] = [];
   const measured = async (phase: Phase, work: () => Promise<void>): Promise<void> => {
-    const beganAtMs = performance.now();
+    const startedAtMs = performance.now();
     await work();
-    const tookMs = performance.now() - beganAtMs;
+    const tookMs = performance.now() - startedAtMs;
     if (phase !== 'nothing') await pause(QUIET_MS);
     const sample = { ...check(), tookMs };
     all.push(sample);
@@ -111,11 +111,11 @@ async function restartAll(
   };
   await measured('nothing', () => pause(QUIET_MS));
   for (const nodeId of cluster.founders) {
-    const leads = (await cluster.leader()) === nodeId;
-    await measured(leads ? 'leaving, Raft leader' : 'leaving', async () => {
+    const isLeader = (await cluster.leader()) === nodeId;
+    await measured(isLeader ? 'leaving, Raft leader' : 'leaving', async () => {
       const node = cluster.node(nodeId);
       node.signal('SIGTERM');
-      const { exitCode } = await node.ended;
+      const { exitCode } = await node.exited;
       if (exitCode !== 0) throw new Error(`${nodeId} ended with ${exitCode}:\n${node.tail}`);
     });
     await measured('coming back', async () => {
@@ -132,11 +132,11 @@ async function restartAll(
 }
 
 function untilFullyRedundant(cluster: ProcessCluster): Promise<boolean | undefined> {
-  const [asked = ''] = cluster.founders;
+  const [queried = ''] = cluster.founders;
   return cluster.until(
     'all nodes have all that they should',
-    async () => isFullyRedundant(await cluster.status(asked)),
-    RETURN_DEADLINE_MS,
+    async () => isFullyRedundant(await cluster.status(queried)),
+    REJOIN_DEADLINE_MS,
   );
 }
 

@@ -31,7 +31,7 @@ export interface MemoryRow extends Code, EntrySize {
   readonly raftResidentBytes: number;
 }
 
-export interface Held {
+export interface MemoryUsage {
   /** The number of groups, or 0 in raft mode. */
   readonly groups: number;
   readonly bytes: number;
@@ -49,8 +49,8 @@ export async function measureMemory(plan: MemoryPlan, print: (line: string) => v
   const rows: MemoryRow[] = [];
   for (const code of plan.codes) {
     for (const size of plan.sizes) {
-      const ecc = await heldBy(eccShape(code), size, plan.counts, print);
-      const raft = await heldBy(raftShape(code), size, plan.counts, print);
+      const ecc = await measureUsage(eccShape(code), size, plan.counts, print);
+      const raft = await measureUsage(raftShape(code), size, plan.counts, print);
       for (const [i, entries] of plan.counts.entries()) {
         const [inEcc, inRaft] = [ecc[i], raft[i]];
         if (inEcc !== undefined && inRaft !== undefined) rows.push(rowOf(code, size, entries, inEcc, inRaft));
@@ -60,7 +60,7 @@ export async function measureMemory(plan: MemoryPlan, print: (line: string) => v
   return rows;
 }
 
-function rowOf(code: Code, size: EntrySize, entries: number, ecc: Held, raft: Held): MemoryRow {
+function rowOf(code: Code, size: EntrySize, entries: number, ecc: MemoryUsage, raft: MemoryUsage): MemoryRow {
   const floor = ((code.k + code.m) / code.k) * (size.keyBytes + size.valueBytes);
   const parts = Object.entries(ecc.bytesFor).map(([what, bytes]) => [what, bytes / entries] as const);
   return {
@@ -79,18 +79,18 @@ function rowOf(code: Code, size: EntrySize, entries: number, ecc: Held, raft: He
 }
 
 /** Measures a cluster at each of `counts` while it is filled. */
-export async function heldBy(
+export async function measureUsage(
   shape: ClusterShape,
   size: EntrySize,
   counts: readonly number[],
   print: (line: string) => void,
   flags: NodeFlags = {},
-): Promise<Held[]> {
+): Promise<MemoryUsage[]> {
   const cluster = await ProcessCluster.start(shape, flags);
   // Every key has one writer, so that a write may be sent again.
   const options = { codec: bufferCodec, timeoutMs: 60_000, retryUnknownWrites: true };
   const client = new DcacheClient({ endpoints: cluster.endpoints, ...options });
-  const held: Held[] = [];
+  const held: MemoryUsage[] = [];
   try {
     let from = 0;
     for (const count of counts) {
@@ -109,7 +109,7 @@ export async function heldBy(
 }
 
 /** Returns the memory in use once it is stable. */
-async function settled(cluster: ProcessCluster, client: DcacheClient<Buffer>, entries: number): Promise<Held> {
+async function settled(cluster: ProcessCluster, client: DcacheClient<Buffer>, entries: number): Promise<MemoryUsage> {
   let last = -1;
   let same = 0;
   const deadline = performance.now() + SETTLE_DEADLINE_MS;

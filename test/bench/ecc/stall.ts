@@ -25,9 +25,9 @@ export interface StallRow {
   readonly victim: Victim;
   /** The longest time without a reply to a set and to a get, in ms: the median and the maximum over the rounds. */
   readonly setMs: number;
-  readonly longestSetMs: number;
+  readonly maxSetMs: number;
   readonly getMs: number;
-  readonly longestGetMs: number;
+  readonly maxGetMs: number;
   /** The same figures for the seconds before the kill, which show the machine's own noise. */
   readonly quietMs: number;
 }
@@ -65,7 +65,7 @@ export async function measureStalls({ code, rounds }: StallPlan, print: (line: s
     await client.close();
     await cluster.stop();
   }
-  return [...samples].map(([victim, ofVictim]) => rowOf(victim, ofVictim));
+  return [...samples].map(([victim, victimSamples]) => rowOf(victim, victimSamples));
 }
 
 function rowOf(victim: Victim, samples: readonly Sample[]): StallRow {
@@ -74,9 +74,9 @@ function rowOf(victim: Victim, samples: readonly Sample[]): StallRow {
   return {
     victim,
     setMs: median(setsMs),
-    longestSetMs: Math.max(...setsMs),
+    maxSetMs: Math.max(...setsMs),
     getMs: median(getsMs),
-    longestGetMs: Math.max(...getsMs),
+    maxGetMs: Math.max(...getsMs),
     quietMs: median(samples.map(({ quietMs }) => quietMs)),
   };
 }
@@ -93,10 +93,10 @@ async function killUnderLoad(cluster: ProcessCluster, client: DcacheClient<Buffe
     return new Lane(ask);
   });
   await pause(BEFORE_MS);
-  const quietMs = Math.max(sets.takeLongestMs(), gets.takeLongestMs());
+  const quietMs = Math.max(sets.takeMaxWaitMs(), gets.takeMaxWaitMs());
   await cluster.node(nodeId).kill();
   await pause(AFTER_MS);
-  const sample = { setMs: sets.takeLongestMs(), getMs: gets.takeLongestMs(), quietMs };
+  const sample = { setMs: sets.takeMaxWaitMs(), getMs: gets.takeMaxWaitMs(), quietMs };
   await Promise.all([sets, gets, ...busy].map((lane) => lane.stop()));
   await cluster.start(nodeId);
   await cluster.until(

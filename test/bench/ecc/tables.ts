@@ -1,6 +1,6 @@
 /** Formats the results as tables, next to the design targets. */
 import { plainTable } from '../../../src/cli/tables/tables.js';
-import { presentBytes } from '../../../src/base/amounts.js';
+import { formatBytes } from '../../../src/base/amounts.js';
 import type { GroupsRow } from './groups.js';
 import type { MemoryRow } from './memory.js';
 import type { HandOverRow } from './hand-over.js';
@@ -9,7 +9,7 @@ import type { StallRow } from './stall.js';
 const MIB = 1024 * 1024;
 
 /** The target ratio to raft mode on as many nodes, at every size. */
-const MAX_OF_RAFT = 0.6;
+const MAX_RAFT_RATIO = 0.6;
 
 /** The largest ratio to the lower bound that the design allows for a value size. Smaller values have no target. */
 function maxRatioToBound(valueBytes: number): number | undefined {
@@ -28,15 +28,15 @@ export function memoryTable(rows: readonly MemoryRow[]): string {
       row.floor.toFixed(1),
       row.ecc.toFixed(1),
       row.raft.toFixed(1),
-      judged(row.eccToFloor, maxRatioToBound(row.valueBytes)),
-      judged(row.eccToRaft, MAX_OF_RAFT),
+      formatRatio(row.eccToFloor, maxRatioToBound(row.valueBytes)),
+      formatRatio(row.eccToRaft, MAX_RAFT_RATIO),
       `${(row.eccResidentBytes / MIB).toFixed(0)} / ${(row.raftResidentBytes / MIB).toFixed(0)}`,
     ]),
   );
   return `Bytes held by the whole cluster, an entry\n\n${table}`;
 }
 
-export function partsTable(rows: readonly MemoryRow[]): string {
+export function breakdownTable(rows: readonly MemoryRow[]): string {
   const parts = Object.keys(rows[0]?.eccBytesFor ?? {});
   const table = plainTable(
     ['code', 'key + value', 'entries', ...parts],
@@ -51,7 +51,7 @@ export function partsTable(rows: readonly MemoryRow[]): string {
 }
 
 /** The target ratio to a cluster with one group per node. */
-const MAX_FOR_GROUPS = 1.05;
+const MAX_GROUPS_RATIO = 1.05;
 
 export function groupsTable(rows: readonly GroupsRow[]): string {
   const [few] = rows;
@@ -60,10 +60,10 @@ export function groupsTable(rows: readonly GroupsRow[]): string {
     rows.map(({ groups, entries, bytes, residentBytes }) => [
       groups,
       entries,
-      presentBytes(bytes),
-      presentBytes(residentBytes),
-      judged(bytes / (few?.bytes ?? bytes), MAX_FOR_GROUPS),
-      judged(residentBytes / (few?.residentBytes ?? residentBytes), MAX_FOR_GROUPS),
+      formatBytes(bytes),
+      formatBytes(residentBytes),
+      formatRatio(bytes / (few?.bytes ?? bytes), MAX_GROUPS_RATIO),
+      formatRatio(residentBytes / (few?.residentBytes ?? residentBytes), MAX_GROUPS_RATIO),
     ]),
   );
   return `Memory of the whole cluster by its number of groups\n\n${table}`;
@@ -73,12 +73,12 @@ export function stallTable(rows: readonly StallRow[]): string {
   const head = ['killed', 'set, ms', 'longest', 'get, ms', 'longest', 'before, ms', 'target, ms'];
   const table = plainTable(
     head,
-    rows.map(({ victim, setMs, longestSetMs, getMs, longestGetMs, quietMs }) => [
+    rows.map(({ victim, setMs, maxSetMs, getMs, maxGetMs, quietMs }) => [
       victim,
       setMs.toFixed(0),
-      longestSetMs.toFixed(0),
+      maxSetMs.toFixed(0),
       getMs.toFixed(0),
-      longestGetMs.toFixed(0),
+      maxGetMs.toFixed(0),
       quietMs.toFixed(0),
       victim === 'primary that leads Raft' ? 'below 3000' : victim === 'primary' ? 'below 1500' : '-',
     ]),
@@ -105,7 +105,7 @@ export function handOverTable(rows: readonly HandOverRow[]): string {
 }
 
 /** "1.08" or "1.72 (above 1.60)" */
-function judged(ratio: number, maximum: number | undefined): string {
+function formatRatio(ratio: number, maximum: number | undefined): string {
   return maximum === undefined || ratio <= maximum
     ? ratio.toFixed(2)
     : `${ratio.toFixed(2)} (above ${maximum.toFixed(2)})`;

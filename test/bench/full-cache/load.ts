@@ -2,7 +2,7 @@
 import { Redis } from 'ioredis';
 import { Prng } from '../../../src/base/prng.js';
 
-const AT_ONCE = 8;
+const PIPELINE_DEPTH = 8;
 const MAX_STRING_BYTES = 1_500;
 const LARGE_BYTES = [50_000, 200_000, 1_000_000] as const;
 /** The number of hashes as a share of all keys, and their maximum number of fields. */
@@ -33,7 +33,7 @@ export class FullCacheLoad {
       client.on('error', (error: Error) => this.note(error));
       return client;
     });
-    this.lanes = this.clients.map((client, i) => this.goOn(client, new Prng(i + 1)));
+    this.lanes = this.clients.map((client, i) => this.runLoop(client, new Prng(i + 1)));
   }
 
   /** Requests that were answered since the last call. */
@@ -49,10 +49,10 @@ export class FullCacheLoad {
     for (const client of this.clients) client.disconnect();
   }
 
-  private async goOn(client: Redis, prng: Prng): Promise<void> {
+  private async runLoop(client: Redis, prng: Prng): Promise<void> {
     while (!this.isOver) {
       const pipeline = client.pipeline();
-      for (let i = 0; i < AT_ONCE; i++) this.add(pipeline, prng);
+      for (let i = 0; i < PIPELINE_DEPTH; i++) this.add(pipeline, prng);
       const replies = await pipeline.exec().catch((error: unknown) => {
         this.note(error as Error);
         return null;

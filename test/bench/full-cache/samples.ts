@@ -5,7 +5,7 @@ export interface NodeSample {
   /** The live bytes of the partitions that it leads, or of the whole store in raft mode. */
   readonly ledBytes: number;
   /** Its anonymous memory above the limit. */
-  readonly besideBytes: number;
+  readonly overheadBytes: number;
   /** The JavaScript heap of the main thread, and its external buffers. */
   readonly heapBytes: number;
   readonly externalBytes: number;
@@ -21,7 +21,7 @@ export async function sampleNode(http: string, pid: number, capBytes: number): P
   };
   return {
     ledBytes: metric('dcache_store_bytes{for="live"}'),
-    besideBytes: residentBytesOf([pid]) - capBytes,
+    overheadBytes: residentBytesOf([pid]) - capBytes,
     heapBytes: metric('nodejs_heap_size_used_bytes'),
     externalBytes: metric('nodejs_external_memory_bytes'),
   };

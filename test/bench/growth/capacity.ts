@@ -19,7 +19,7 @@ export interface CapacityPlan {
   readonly added: number;
 }
 
-export interface Taken {
+export interface Capacity {
   readonly nodes: number;
   readonly groups: number;
   /** Bytes of keys and values that were acknowledged before the first write was refused. */
@@ -32,18 +32,18 @@ export interface Taken {
 export async function measureCapacity(
   { shape, limitMib, added }: CapacityPlan,
   print: (line: string) => void,
-): Promise<readonly [Taken, Taken]> {
+): Promise<readonly [Capacity, Capacity]> {
   const cluster = await ProcessCluster.start(shape, { 'max-memory': `${limitMib}mb`, eviction: 'noeviction' });
   // Every key has one writer, so that a write may be sent again.
   const options = { codec: bufferCodec, timeoutMs: 60_000, retryUnknownWrites: true };
   const client = new DcacheClient({ endpoints: cluster.endpoints, ...options });
-  const entries: Entries = { next: 0, taken: 0 };
-  const fill = async (): Promise<Taken> => {
+  const entries: Entries = { next: 0, ackedBytes: 0 };
+  const fill = async (): Promise<Capacity> => {
     const startedAtMs = performance.now();
     await setUntilRefused(client, entries);
     const seconds = (performance.now() - startedAtMs) / 1000;
     const report = await cluster.untilServing();
-    const bytes = entries.taken * (SIZE.keyBytes + SIZE.valueBytes);
+    const bytes = entries.ackedBytes * (SIZE.keyBytes + SIZE.valueBytes);
     return { nodes: report.nodes.length, groups: report.map?.groups.length ?? 0, bytes, seconds, report };
   };
   try {
@@ -54,7 +54,7 @@ export async function measureCapacity(
     print(`${moves} positions have moved in ${movingSeconds.toFixed(0)} s; filling continues`);
     const after = await fill();
     const count = await client.count();
-    if (count !== entries.taken) throw new Error(`${count} of ${entries.taken} entries are stored`);
+    if (count !== entries.ackedBytes) throw new Error(`${count} of ${entries.ackedBytes} entries are stored`);
     return [before, after];
   } finally {
     await client.close();
@@ -66,7 +66,7 @@ interface Entries {
   /** The number of the next key. */
   next: number;
   /** The acknowledged bytes. */
-  taken: number;
+  ackedBytes: number;
 }
 
 /** Resolves when a write has been refused and those in flight have finished. */
@@ -78,7 +78,7 @@ async function setUntilRefused(client: DcacheClient<Buffer>, entries: Entries): 
       const n = entries.next++;
       try {
         await client.set(plainKeyOf(SIZE, n), values.of(n));
-        entries.taken++;
+        entries.ackedBytes++;
       } catch (error) {
         if (asDcacheError(error).code !== 'STORE_FULL') throw error;
         isFull = true;

@@ -8,9 +8,9 @@ import type { ProcessCluster } from '../../support/process-cluster.js';
 
 /** One node is polled for the map, which costs it a millisecond. */
 const CHECK_INTERVAL_MS = 250;
-const ASK_TIMEOUT_MS = 5_000;
+const REQUEST_TIMEOUT_MS = 5_000;
 /** Rebalancing counts as finished when nothing has moved for this long. */
-const REST_MS = 5_000;
+const STABLE_MS = 5_000;
 const DEADLINE_MS = 900_000;
 
 export interface Growth {
@@ -24,32 +24,32 @@ export interface Growth {
 
 /** @param onStarted Called when the new nodes listen. */
 export async function growBy(cluster: ProcessCluster, count: number, onStarted: () => void): Promise<Growth> {
-  const asked = cluster.planOf('n1').client;
+  const queried = cluster.planOf('n1').client;
   const planned = cluster.plans.size;
   const added = Array.from({ length: count }, (_, i) => `n${planned + i + 1}`);
-  const before = await fetchMap(asked, ASK_TIMEOUT_MS);
-  for (const id of added) await addNode(asked, id, ASK_TIMEOUT_MS);
+  const before = await fetchMap(queried, REQUEST_TIMEOUT_MS);
+  for (const id of added) await addNode(queried, id, REQUEST_TIMEOUT_MS);
   await cluster.plan(...added);
   await Promise.all(added.map((id) => cluster.start(id)));
   onStarted();
-  return untilAtRest(cluster, added, before);
+  return untilStable(cluster, added, before);
 }
 
-async function untilAtRest(cluster: ProcessCluster, added: readonly string[], before: MapReport): Promise<Growth> {
+async function untilStable(cluster: ProcessCluster, added: readonly string[], before: MapReport): Promise<Growth> {
   const startedAtMs = performance.now();
   let [last, moves, movedAtMs, changedAtMs] = [before, 0, startedAtMs, startedAtMs];
   return cluster.until(
     `${added.join(', ')} have their positions`,
     async () => {
       await sleep(CHECK_INTERVAL_MS);
-      const map = await fetchMap(cluster.planOf('n1').client, ASK_TIMEOUT_MS);
+      const map = await fetchMap(cluster.planOf('n1').client, REQUEST_TIMEOUT_MS);
       const nowMs = performance.now();
       const moved = movedBetween(last, map);
       if (moved > 0) movedAtMs = nowMs;
       if (moved > 0 || epochsOf(map) !== epochsOf(last)) changedAtMs = nowMs;
       moves += moved;
       last = map;
-      if (nowMs - changedAtMs < REST_MS || !added.every((id) => shardCountsOf(map, id).total > 0)) return undefined;
+      if (nowMs - changedAtMs < STABLE_MS || !added.every((id) => shardCountsOf(map, id).total > 0)) return undefined;
       const report = await cluster.status('n1');
       // A large position takes longer than that to copy, and the map does not change meanwhile.
       if (report === undefined || !isFullyRedundant(report) || isCopying(report)) return undefined;
@@ -71,7 +71,7 @@ function movedBetween(before: MapReport, after: MapReport): number {
   const holders = ({ groups }: MapReport): string[] =>
     groups.flatMap(({ positions }) => positions.map(({ holder }) => holder));
   const now = holders(after);
-  return holders(before).filter((holder, place) => holder !== now[place]).length;
+  return holders(before).filter((holder, index) => holder !== now[index]).length;
 }
 
 const epochsOf = ({ groups }: MapReport): string => groups.map(({ epoch }) => epoch).join();

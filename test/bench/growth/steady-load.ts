@@ -13,7 +13,7 @@ import type { Workload } from '../../../src/bench/workload/workloads.js';
 
 const SEED = 1;
 
-export interface PhaseFigures {
+export interface PhaseStats {
   readonly phase: string;
   readonly seconds: number;
   readonly requests: number;
@@ -29,8 +29,8 @@ export interface PhaseFigures {
 /** Writes all keys of the workload. */
 export async function fillWith({ client }: DcacheConnection, { keys, valueBytes }: Workload): Promise<void> {
   const values = new Values(valueBytes);
-  const unwatched = { signal: new AbortController().signal, onProgress: () => undefined };
-  await inBatches(keys, KEY_BYTES + valueBytes, unwatched, (numbers) =>
+  const noProgress = { signal: new AbortController().signal, onProgress: () => undefined };
+  await inBatches(keys, KEY_BYTES + valueBytes, noProgress, (numbers) =>
     client.mset(numbers.map((n) => [keyOf(n), values.of(n)] as const)),
   );
 }
@@ -39,7 +39,7 @@ class Phase {
   readonly name: string;
   readonly latencies = new Latencies();
   readonly failed = new Map<string, number>();
-  readonly beganAtMs = performance.now();
+  readonly startedAtMs = performance.now();
   missing = 0;
   endedAtMs = NaN;
 
@@ -47,11 +47,11 @@ class Phase {
     this.name = name;
   }
 
-  figures(): PhaseFigures {
+  figures(): PhaseStats {
     const { latencies, failed, missing, name } = this;
     return {
       phase: name,
-      seconds: (this.endedAtMs - this.beganAtMs) / 1000,
+      seconds: (this.endedAtMs - this.startedAtMs) / 1000,
       requests: latencies.count,
       failed: Object.fromEntries(failed),
       missing,
@@ -68,7 +68,7 @@ export class SteadyLoad {
   private readonly values: Values;
   private readonly connection: DcacheConnection;
   private readonly phases: Phase[] = [];
-  private readonly over = new AbortController();
+  private readonly controller = new AbortController();
   private running: Promise<void> = Promise.resolve();
 
   /** Requires that all keys of the workload have been written. */
@@ -81,19 +81,19 @@ export class SteadyLoad {
 
   /** Measures the requests per second of that many closed-loop clients. Rejects if a request fails. */
   async capacity(clients: number, ms: number): Promise<number> {
-    const beganAtMs = performance.now();
+    const startedAtMs = performance.now();
     let answered = 0;
-    await closedLoop(clients, { endsAtMs: beganAtMs + ms }, async () => {
+    await closedLoop(clients, { endsAtMs: startedAtMs + ms }, async () => {
       await this.sendNext();
       answered++;
     });
-    return (answered * 1000) / (performance.now() - beganAtMs);
+    return (answered * 1000) / (performance.now() - startedAtMs);
   }
 
   /** Sends requests until `stop`. */
   start(perSecond: number, phase: string): void {
     this.enter(phase);
-    const span = { endsAtMs: Infinity, signal: this.over.signal };
+    const span = { endsAtMs: Infinity, signal: this.controller.signal };
     this.running = openLoop(perSecond, performance.now(), span, this.sendOne);
   }
 
@@ -101,21 +101,21 @@ export class SteadyLoad {
   enter(phase: string): void {
     const next = new Phase(phase);
     const last = this.phases.at(-1);
-    if (last !== undefined) last.endedAtMs = next.beganAtMs;
+    if (last !== undefined) last.endedAtMs = next.startedAtMs;
     this.phases.push(next);
   }
 
   /** Resolves when the last request has finished. */
-  async stop(): Promise<readonly PhaseFigures[]> {
+  async stop(): Promise<readonly PhaseStats[]> {
     const last = this.phases.at(-1);
     if (last !== undefined) last.endedAtMs = performance.now();
-    this.over.abort();
+    this.controller.abort();
     await this.running;
     return this.phases.map((phase) => phase.figures());
   }
 
   private readonly sendOne: SendOne = async (dueMs) => {
-    const phase = this.phases.findLast(({ beganAtMs }) => beganAtMs <= dueMs) ?? this.phases[0];
+    const phase = this.phases.findLast(({ startedAtMs }) => startedAtMs <= dueMs) ?? this.phases[0];
     if (phase === undefined) return;
     try {
       phase.missing += await this.sendNext();

@@ -1,13 +1,13 @@
 /** Formats the results of the growth benchmark as tables. */
-import { presentBytes } from '../../../src/base/amounts.js';
+import { formatBytes } from '../../../src/base/amounts.js';
 import { plainTable } from '../../../src/cli/tables/tables.js';
 import type { ClusterReport } from '../../../src/service/reports/cluster-report.js';
-import type { Taken } from './capacity.js';
+import type { Capacity } from './capacity.js';
 import { shardCountsOf } from './grow.js';
-import type { PhaseFigures } from './steady-load.js';
+import type { PhaseStats } from './steady-load.js';
 
-export function phasesTable(phases: readonly PhaseFigures[]): string {
-  const reported = (failed: PhaseFigures['failed']): string =>
+export function phasesTable(phases: readonly PhaseStats[]): string {
+  const reported = (failed: PhaseStats['failed']): string =>
     Object.entries(failed)
       .map(([code, count]) => `${count} ${code}`)
       .join(', ') || '0';
@@ -28,8 +28,8 @@ export function phasesTable(phases: readonly PhaseFigures[]): string {
 
 /** Also shows how far the fullest node is above the mean, by each measure. */
 export function nodesTable({ nodes, map }: ClusterReport): string {
-  const inOrder = nodes.toSorted((a, b) => a.nodeId.localeCompare(b.nodeId, 'en', { numeric: true }));
-  const rows = inOrder.map(({ nodeId, keys, bytes }) => {
+  const sorted = nodes.toSorted((a, b) => a.nodeId.localeCompare(b.nodeId, 'en', { numeric: true }));
+  const rows = sorted.map(({ nodeId, keys, bytes }) => {
     const { data, total } = map === undefined ? { data: 0, total: 0 } : shardCountsOf(map, nodeId);
     return { nodeId, data, total, keys, bytes };
   });
@@ -46,21 +46,21 @@ export function nodesTable({ nodes, map }: ClusterReport): string {
   return plainTable(
     ['', 'places', 'with data', 'keys', 'bytes'],
     [
-      ...rows.map(({ nodeId, data, total, keys, bytes }) => [nodeId, total, data, keys, presentBytes(bytes)]),
+      ...rows.map(({ nodeId, data, total, keys, bytes }) => [nodeId, total, data, keys, formatBytes(bytes)]),
       ['fullest above the mean', ...fullest],
     ],
   );
 }
 
-export function capacityTable(taken: readonly [Taken, Taken]): string {
+export function capacityTable(capacities: readonly [Capacity, Capacity]): string {
   const table = plainTable(
     ['nodes', 'groups', 'taken', 's', 'held by the fullest', 'by the emptiest'],
-    taken.map(({ nodes, groups, bytes, seconds, report }) => {
+    capacities.map(({ nodes, groups, bytes, seconds, report }) => {
       const held = report.nodes.map((node) => node.bytes);
       const [maximum, minimum] = [Math.max(...held), Math.min(...held)];
-      return [nodes, groups, presentBytes(bytes), seconds.toFixed(0), presentBytes(maximum), presentBytes(minimum)];
+      return [nodes, groups, formatBytes(bytes), seconds.toFixed(0), formatBytes(maximum), formatBytes(minimum)];
     }),
   );
-  const [before, after] = taken;
+  const [before, after] = capacities;
   return `${table}\n\n${(after.bytes / before.bytes).toFixed(2)} times as much\n`;
 }

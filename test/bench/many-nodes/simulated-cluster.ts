@@ -62,7 +62,7 @@ export class SimulatedCluster {
     this.observer = new NodeObserver({
       timings: TIMINGS,
       code,
-      leadsSinceMs: 0,
+      leaderSinceMs: 0,
       term: 1,
       timeoutFactor: 1,
       lossPolicy: 'wait',
@@ -86,7 +86,7 @@ export class SimulatedCluster {
   }
 
   /** The largest and the smallest number of positions per node. */
-  get places(): readonly [number, number] {
+  get positionRange(): readonly [number, number] {
     const held = new Map(this.nodes.map(({ nodeId }) => [nodeId, 0]));
     for (const { holders } of this.map.groups) {
       for (const nodeId of holders) held.set(nodeId, (held.get(nodeId) ?? 0) + 1);
@@ -107,10 +107,10 @@ export class SimulatedCluster {
   }
 
   /** Returns the time until the condition holds, in ms, or undefined on a timeout. */
-  runUntil(isSo: () => boolean, maxMs: number): { readonly tookMs: number | undefined; readonly work: Work } {
+  runUntil(condition: () => boolean, maxMs: number): { readonly tookMs: number | undefined; readonly work: Work } {
     const sinceMs = this.nowMs;
     let [busyMs, heartbeats, commands] = [0, 0, 0];
-    while (!isSo() && this.nowMs - sinceMs < maxMs) {
+    while (!condition() && this.nowMs - sinceMs < maxMs) {
       const work = this.run(100);
       busyMs += work.busyMs / 10;
       heartbeats += work.heartbeats / 10;
@@ -119,12 +119,12 @@ export class SimulatedCluster {
     const tookMs = this.nowMs - sinceMs;
     const perSecond = (sum: number): number => (sum * 1_000) / Math.max(1, tookMs);
     const work = { busyMs: perSecond(busyMs), heartbeats: perSecond(heartbeats), commands: perSecond(commands) };
-    return { tookMs: isSo() ? tookMs : undefined, work };
+    return { tookMs: condition() ? tookMs : undefined, work };
   }
 
   /** Kills these nodes. `start` restarts them empty. */
-  kill(isOne: (number: number) => boolean): void {
-    for (const node of this.nodes.filter((_, i) => isOne(i))) node.isUp = false;
+  kill(matches: (number: number) => boolean): void {
+    for (const node of this.nodes.filter((_, i) => matches(i))) node.isUp = false;
   }
 
   start(): void {
@@ -150,12 +150,12 @@ export class SimulatedCluster {
     const due = this.proposed.filter(({ dueMs }) => dueMs <= this.nowMs);
     this.proposed = this.proposed.filter(({ dueMs }) => dueMs > this.nowMs);
     for (const { command } of due) this.apply(command);
-    const turns = TIMINGS.heartbeatMs / STEP_MS;
-    const turn = (this.nowMs / STEP_MS) % turns;
-    const senders = this.nodes.filter(({ isUp }, i) => isUp && i % turns === turn);
+    const phases = TIMINGS.heartbeatMs / STEP_MS;
+    const phase = (this.nowMs / STEP_MS) % phases;
+    const senders = this.nodes.filter(({ isUp }, i) => isUp && i % phases === phase);
     // The leader runs one timer per heartbeat, and plans once for all commands that were applied together.
     if (due.length > 0) this.timed(() => this.observer.onMap(this.map, this.nowMs, this.index));
-    if (due.length > 0 || turn === 0) this.plan();
+    if (due.length > 0 || phase === 0) this.plan();
     for (const node of senders) {
       this.heartbeat(node);
       if (this.hasUpdate && this.observer.planPauseMs(this.nowMs) === 0) this.plan();
@@ -179,9 +179,9 @@ export class SimulatedCluster {
       return this.observer.onHeartbeat(heartbeat, context);
     });
     this.hasUpdate ||= isSignificant;
-    const asked = [...(reply?.letGo ?? []), ...(reply?.handOver ?? [])];
+    const requested = [...(reply?.letGo ?? []), ...(reply?.handOver ?? [])];
     const isCurrent = ({ group, epoch }: GroupEpoch): boolean => this.map.groups[group]?.epoch === epoch;
-    node.letGo = [...letGo, ...asked.filter(({ group }) => letGo.every((other) => other.group !== group))].filter(
+    node.letGo = [...letGo, ...requested.filter(({ group }) => letGo.every((other) => other.group !== group))].filter(
       isCurrent,
     );
   }

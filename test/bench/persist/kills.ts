@@ -14,7 +14,7 @@ import { eccShape, RS_3_2 } from '../ecc/shapes.js';
 
 const SIZE = { keyBytes: 16, valueBytes: 1024 };
 const WRITERS = 32;
-const UNWATCHED = { signal: new AbortController().signal, onProgress: () => undefined };
+const NO_PROGRESS = { signal: new AbortController().signal, onProgress: () => undefined };
 
 /** Each entry is overwritten once, in order, with the value of the next one. */
 class Trial {
@@ -54,7 +54,7 @@ class Trial {
     await sleep(2_500 + 1_000 * Math.random());
     killedAtMs = performance.now();
     for (const id of cluster.founders) cluster.node(id).signal('SIGKILL');
-    await Promise.all([writers, ...cluster.founders.map((id) => cluster.node(id).ended)]);
+    await Promise.all([writers, ...cluster.founders.map((id) => cluster.node(id).exited)]);
     const startedAtMs = performance.now();
     await Promise.all(cluster.founders.map((id) => cluster.start(id)));
     await cluster.untilServing();
@@ -68,22 +68,22 @@ class Trial {
 
   /** Counts the entries that have neither of their permitted values. */
   async countWrong(): Promise<number> {
-    const isRight = (n: number, value: Buffer): boolean =>
+    const isValid = (n: number, value: Buffer): boolean =>
       value.equals(valueOf(SIZE, n)) || (n < this.written && value.equals(this.laterValueOf(n)));
     const numbers = Array.from({ length: this.entries }, (_, n) => n);
-    return (await this.differing(numbers, isRight)).length;
+    return (await this.differing(numbers, isValid)).length;
   }
 
   private laterValueOf(n: number): Buffer {
     return valueOf(SIZE, n + 1);
   }
 
-  private async differing(all: readonly number[], isRight: (n: number, value: Buffer) => boolean): Promise<number[]> {
+  private async differing(all: readonly number[], isValid: (n: number, value: Buffer) => boolean): Promise<number[]> {
     const found: number[] = [];
-    await inBatches(all.length, SIZE.keyBytes + SIZE.valueBytes, UNWATCHED, async (places) => {
-      const numbers = places.map((place) => all[place] ?? 0);
+    await inBatches(all.length, SIZE.keyBytes + SIZE.valueBytes, NO_PROGRESS, async (indexes) => {
+      const numbers = indexes.map((index) => all[index] ?? 0);
       const values = await this.client.mget(numbers.map((n) => keyOf(SIZE, n)));
-      found.push(...numbers.filter((n, i) => !isRight(n, values[i] ?? Buffer.alloc(0))));
+      found.push(...numbers.filter((n, i) => !isValid(n, values[i] ?? Buffer.alloc(0))));
     });
     return found;
   }
@@ -97,7 +97,7 @@ class Trial {
   }
 }
 
-export async function killTogether(times: number, mebibytes: number): Promise<string> {
+export async function killAll(times: number, mebibytes: number): Promise<string> {
   const entries = Math.floor((mebibytes * 2 ** 20) / SIZE.valueBytes);
   const cluster = await ProcessCluster.start(eccShape(RS_3_2));
   const client = new DcacheClient({ endpoints: cluster.endpoints, codec: bufferCodec, timeoutMs: 20_000 });

@@ -10,18 +10,18 @@ import type { ProcessCluster } from '../../support/process-cluster.js';
 import { keyOf, valueOf, type EntrySize } from '../ecc/entries.js';
 import { delaysSince, loopDelays, quantileOf, type LoopDelays } from '../shared/loop-delays.js';
 
-export type Absence = 'killed' | 'paused 5 s';
+export type Outage = 'killed' | 'paused 5 s';
 
 /**
  * Defines how a node leaves, and how many lanes send sets meanwhile. Without any, the rates show the maximum speed of a
  * resync.
  */
-export interface Scene {
-  readonly absence: Absence;
+export interface Scenario {
+  readonly outage: Outage;
   readonly lanes: number;
 }
 
-export interface ReturnRow extends Scene {
+export interface RejoinRow extends Scenario {
   /** The time from the restart, or the end of the pause, until the cluster is fully redundant. */
   readonly seconds: number;
   /** The bytes of segments that the node was sent, and that it had kept. */
@@ -32,7 +32,7 @@ export interface ReturnRow extends Scene {
    * end.
    */
   readonly sendingSeconds: number;
-  readonly refillSeconds: number;
+  readonly resyncSeconds: number;
   /**
    * The MB/s of segments, from the first stream to the last promotion in that role, or undefined if there was too
    * little data.
@@ -47,14 +47,14 @@ export interface ReturnRow extends Scene {
    */
   readonly cpuMsPerMib: number | undefined;
   /**
-   * The rate of sets during `seconds` and during `refillSeconds`, as a share of the rate before the node left. It is
+   * The rate of sets during `seconds` and during `resyncSeconds`, as a share of the rate before the node left. It is
    * undefined without sets.
    */
-  readonly setsKept: number | undefined;
-  readonly setsKeptRefilling: number | undefined;
+  readonly throughputRatio: number | undefined;
+  readonly resyncThroughputRatio: number | undefined;
   /** The p99 event-loop delay of all nodes: before the node leaves, and from the first stream to the end. */
   readonly loopDelayMs: number;
-  readonly loopDelayRefillingMs: number;
+  readonly resyncLoopDelayMs: number;
 }
 
 const POLL_MS = 100;
@@ -65,20 +65,20 @@ const WARM_UP_MS = 15_000;
 const DEADLINE_MS = 600_000;
 const MIB = 1024 * 1024;
 
-export async function measureReturn(
+export async function measureRejoin(
   cluster: ProcessCluster,
   client: DcacheClient<Buffer>,
   size: EntrySize,
   entries: number,
   nodeId: string,
-  { absence, lanes }: Scene,
-): Promise<ReturnRow> {
+  { outage, lanes }: Scenario,
+): Promise<RejoinRow> {
   const others = cluster.founders.filter((id) => id !== nodeId);
   const sets = new Load(client, size, entries, lanes);
   try {
     if (lanes > 0) await pause(WARM_UP_MS);
     const before = await ratesBefore(cluster, sets, others[0] ?? '');
-    if (absence === 'killed') {
+    if (outage === 'killed') {
       await cluster.node(nodeId).kill();
       await cluster.until('the others have taken over', async () =>
         isOutOfAll(await cluster.status(others[0] ?? ''), nodeId),
@@ -89,43 +89,43 @@ export async function measureReturn(
     }
     const counted = await transferBytes(cluster, others);
     const startedAtMs = performance.now();
-    if (absence === 'killed') await cluster.start(nodeId);
+    if (outage === 'killed') await cluster.start(nodeId);
     else cluster.node(nodeId).signal('SIGCONT');
-    const begun = momentOf(cluster, sets);
+    const start = takeSample(cluster, sets);
     const watched = await watch(cluster, others[0] ?? '', nodeId, sets);
-    const { firstStream = begun } = watched;
-    const end = momentOf(cluster, sets);
+    const { firstStream = start } = watched;
+    const end = takeSample(cluster, sets);
     const delays = delaysSince(watched.delaysBefore, await loopDelays(cluster, cluster.founders));
-    const keptSince = (since: Moment): number | undefined =>
+    const throughputSince = (since: Sample): number | undefined =>
       lanes === 0 ? undefined : ((end.answered - since.answered) * 1000) / (end.atMs - since.atMs) / before.sets;
     const after = await transferBytes(cluster, others);
     const sentBytes = after.bytes - counted.bytes;
-    const refillMs = end.atMs - firstStream.atMs;
-    const refillCpuMs = (end.cpuSeconds - firstStream.cpuSeconds) * 1000 - before.cpu * refillMs;
-    const sendingMs = Math.max(watched.allTakenAtMs, firstStream.atMs) - firstStream.atMs;
+    const resyncMs = end.atMs - firstStream.atMs;
+    const resyncCpuMs = (end.cpuSeconds - firstStream.cpuSeconds) * 1000 - before.cpu * resyncMs;
+    const sendingMs = Math.max(watched.allReceivedAtMs, firstStream.atMs) - firstStream.atMs;
     return {
-      absence,
+      outage,
       lanes,
       seconds: (end.atMs - startedAtMs) / 1000,
       sentBytes,
       keptBytes: after.kept - counted.kept,
       sendingSeconds: sendingMs / 1000,
-      refillSeconds: refillMs / 1000,
+      resyncSeconds: resyncMs / 1000,
       sendingRate: sendingMs >= 5 * POLL_MS ? sentBytes / 1000 / sendingMs : undefined,
-      cpuMsPerMib: lanes > 0 ? undefined : (refillCpuMs * MIB) / sentBytes,
+      cpuMsPerMib: lanes > 0 ? undefined : (resyncCpuMs * MIB) / sentBytes,
       dataRate: watched.dataRate,
       parityRate: watched.parityRate,
-      setsKept: keptSince(begun),
-      setsKeptRefilling: keptSince(firstStream),
+      throughputRatio: throughputSince(start),
+      resyncThroughputRatio: throughputSince(firstStream),
       loopDelayMs: quantileOf(before.delays, 0.99),
-      loopDelayRefillingMs: quantileOf(delays, 0.99),
+      resyncLoopDelayMs: quantileOf(delays, 0.99),
     };
   } finally {
     await sets.stop();
   }
 }
 
-interface Moment {
+interface Sample {
   readonly atMs: number;
   /** The number of sets so far. */
   readonly answered: number;
@@ -133,14 +133,14 @@ interface Moment {
   readonly cpuSeconds: number;
 }
 
-function momentOf(cluster: ProcessCluster, { answered }: Load): Moment {
+function takeSample(cluster: ProcessCluster, { answered }: Load): Sample {
   return { atMs: performance.now(), answered, cpuSeconds: cpuSecondsOf(cluster.pids) };
 }
 
-interface Watched extends Pick<ReturnRow, 'dataRate' | 'parityRate'> {
+interface Observed extends Pick<RejoinRow, 'dataRate' | 'parityRate'> {
   /** It is undefined if no stream was seen. */
-  readonly firstStream: Moment | undefined;
-  readonly allTakenAtMs: number;
+  readonly firstStream: Sample | undefined;
+  readonly allReceivedAtMs: number;
   /** The nodes' counters when the first stream was seen. */
   readonly delaysBefore: LoopDelays;
 }
@@ -152,15 +152,15 @@ interface Watched extends Pick<ReturnRow, 'dataRate' | 'parityRate'> {
 async function ratesBefore(
   cluster: ProcessCluster,
   sets: Load,
-  asked: string,
+  queried: string,
 ): Promise<{ readonly sets: number; readonly cpu: number; readonly delays: LoopDelays }> {
   const delays = await loopDelays(cluster, cluster.founders);
-  const since = momentOf(cluster, sets);
+  const since = takeSample(cluster, sets);
   while (performance.now() - since.atMs < BEFORE_MS) {
-    await cluster.status(asked);
+    await cluster.status(queried);
     await pause(POLL_MS);
   }
-  const { atMs, answered, cpuSeconds } = momentOf(cluster, sets);
+  const { atMs, answered, cpuSeconds } = takeSample(cluster, sets);
   const seconds = (atMs - since.atMs) / 1000;
   return {
     sets: (answered - since.answered) / seconds,
@@ -170,23 +170,23 @@ async function ratesBefore(
 }
 
 /** Follows the streams until the cluster is fully redundant. */
-async function watch(cluster: ProcessCluster, asked: string, nodeId: string, sets: Load): Promise<Watched> {
-  let firstStream: Moment | undefined;
+async function watch(cluster: ProcessCluster, queried: string, nodeId: string, sets: Load): Promise<Observed> {
+  let firstStream: Sample | undefined;
   let delaysBefore = await loopDelays(cluster, cluster.founders);
-  let allTakenAtMs = -Infinity;
+  let allReceivedAtMs = -Infinity;
   /** For each group: the bytes that its streams had to send, when the first was seen, and when the node was in sync. */
   const groups = new Map<number, { bytes: Map<number, number>; sinceMs: number; untilMs: number; isData: boolean }>();
   await cluster.until(
     `${nodeId} is back`,
     async () => {
-      const report = await cluster.status(asked);
+      const report = await cluster.status(queried);
       const nowMs = performance.now();
-      const hadBegun = firstStream !== undefined;
+      const hadStarted = firstStream !== undefined;
       for (const { ecc } of report?.nodes ?? []) {
         for (const { group, position, nodeId: learner, totalBytes, doneBytes, keptBytes } of ecc?.transfers ?? []) {
           if (learner !== nodeId) continue;
-          firstStream ??= momentOf(cluster, sets);
-          if (doneBytes < totalBytes) allTakenAtMs = nowMs + POLL_MS;
+          firstStream ??= takeSample(cluster, sets);
+          if (doneBytes < totalBytes) allReceivedAtMs = nowMs + POLL_MS;
           const holders = report?.map?.groups[group]?.positions ?? [];
           const isData = holders.find(({ holder }) => holder === nodeId)?.role === 'data';
           const known = groups.get(group) ?? { bytes: new Map(), sinceMs: nowMs, untilMs: nowMs, isData };
@@ -195,19 +195,20 @@ async function watch(cluster: ProcessCluster, asked: string, nodeId: string, set
           groups.set(group, known);
         }
       }
-      if (!hadBegun && firstStream !== undefined) delaysBefore = await loopDelays(cluster, cluster.founders);
+      if (!hadStarted && firstStream !== undefined) delaysBefore = await loopDelays(cluster, cluster.founders);
       await pause(POLL_MS);
       return isFullyRedundant(report);
     },
     DEADLINE_MS,
   );
   const rate = (isData: boolean): number | undefined => {
-    const sort = [...groups.values()].filter((group) => group.isData === isData);
-    const bytes = sort.flatMap((group) => [...group.bytes.values()]).reduce((sum, each) => sum + each, 0);
-    const ms = Math.max(...sort.map(({ untilMs }) => untilMs)) - Math.min(...sort.map(({ sinceMs }) => sinceMs));
+    const matching = [...groups.values()].filter((group) => group.isData === isData);
+    const bytes = matching.flatMap((group) => [...group.bytes.values()]).reduce((sum, each) => sum + each, 0);
+    const ms =
+      Math.max(...matching.map(({ untilMs }) => untilMs)) - Math.min(...matching.map(({ sinceMs }) => sinceMs));
     return ms >= 5 * POLL_MS && bytes > 0 ? bytes / 1000 / ms : undefined;
   };
-  return { firstStream, allTakenAtMs, delaysBefore, dataRate: rate(true), parityRate: rate(false) };
+  return { firstStream, allReceivedAtMs, delaysBefore, dataRate: rate(true), parityRate: rate(false) };
 }
 
 function isInSync(report: ClusterReport | undefined, group: number, nodeId: string): boolean {

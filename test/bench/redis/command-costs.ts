@@ -61,11 +61,11 @@ export async function costsInCluster(rounds: number, depth: number): Promise<Rec
     for (const client of clients) client.disconnect();
     await cluster.stop();
   }
-  const ofSet = median(samples.get('SET') ?? []);
+  const setCost = median(samples.get('SET') ?? []);
   return Object.fromEntries(
     [...samples].map(([name, micros]) => [
       name,
-      { µs: Math.round(median(micros)), 'times a SET': Number((median(micros) / ofSet).toFixed(1)) },
+      { µs: Math.round(median(micros)), 'times a SET': Number((median(micros) / setCost).toFixed(1)) },
     ]),
   );
 }

@@ -53,34 +53,34 @@ export class Generator {
 
   /** Runs one lap at a time. Rejects with the lap's error, or with the signal's reason. */
   async run(lap: Lap, signal: AbortSignal): Promise<LapResult> {
-    const over = new AbortController();
-    const until = { signal: AbortSignal.any([signal, over.signal]) };
+    const controller = new AbortController();
+    const until = { signal: AbortSignal.any([signal, controller.signal]) };
     const answered = once(this.child, 'message', until);
-    const ended = once(this.child, 'exit', until).then(() => {
+    const exited = once(this.child, 'exit', until).then(() => {
       throw new Error('the generator has ended');
     });
     this.child.send(lap);
     try {
-      const [answer] = (await Promise.race([answered, ended])) as [Answer];
+      const [answer] = (await Promise.race([answered, exited])) as [Answer];
       if (answer.type === 'failure') throw new Error(answer.message);
       return answer.result;
     } catch (error) {
       signal.throwIfAborted();
       throw error;
     } finally {
-      over.abort(); // removes the listeners
+      controller.abort(); // removes the listeners
     }
   }
 
   stop(): Promise<void> {
-    return endChild(this.child);
+    return stopChild(this.child);
   }
 }
 
 /** Idempotent. */
-async function endChild(child: ChildProcess): Promise<void> {
+async function stopChild(child: ChildProcess): Promise<void> {
   if (child.exitCode !== null || child.signalCode !== null) return;
-  const ended = once(child, 'exit');
+  const exited = once(child, 'exit');
   child.kill('SIGKILL');
-  await ended;
+  await exited;
 }

@@ -55,19 +55,19 @@ export class Lane {
   private readonly batch: RequestBatch;
   private readonly scanner = new ReplyScanner((type, value) => this.onReply(type, value));
   /** One for the request, and one for its WAIT if it has one. */
-  private readonly repliesEach: number;
+  private readonly repliesPerRequest: number;
   /** The start time of the batch in flight. */
   private missingReplies = 0;
   private sentAtMs = 0;
   /** The error of the request whose replies are arriving, or empty if there is none so far. */
   private fault = '';
-  private onOver: () => void = () => undefined;
+  private onFinished: () => void = () => undefined;
 
   constructor(options: LaneOptions) {
     const { endpoint, shape, depth, buffer } = options;
     this.options = options;
     this.batch = new RequestBatch(shape, depth);
-    this.repliesEach = shape.operation === 'set' && shape.replicas > 0 ? 2 : 1;
+    this.repliesPerRequest = shape.operation === 'set' && shape.replicas > 0 ? 2 : 1;
     const onread = { buffer, callback: (length: number): boolean => this.onBytes(length) };
     const place = { ...endpoint, noDelay: true, onread };
     const socket = endpoint.ca === undefined ? connect(place) : connectTls(place);
@@ -82,9 +82,9 @@ export class Lane {
 
   /** Resolves when the supply of keys ends and all requests are answered. Rejects when the connection breaks. */
   run(): Promise<void> {
-    const over = new Promise<void>((resolve) => (this.onOver = resolve));
+    const finished = new Promise<void>((resolve) => (this.onFinished = resolve));
     this.send();
-    return Promise.race([this.broken, over]);
+    return Promise.race([this.broken, finished]);
   }
 
   close(): void {
@@ -94,7 +94,7 @@ export class Lane {
   private send(): void {
     const { depth, keys } = this.options;
     for (let i = 0; i < depth; i++) this.batch.setKey(i, keys.next());
-    this.missingReplies = depth * this.repliesEach;
+    this.missingReplies = depth * this.repliesPerRequest;
     this.sentAtMs = performance.now();
     // The buffer changes only after all replies have arrived, so the server has read it.
     this.socket.write(this.batch.bytes);
@@ -111,17 +111,17 @@ export class Lane {
     if (this.missingReplies > 0) return true;
     const nowMs = performance.now();
     this.options.tally.latencies.record(nowMs - this.sentAtMs);
-    if (this.options.keys.isOver(nowMs)) this.onOver();
+    if (this.options.keys.isOver(nowMs)) this.onFinished();
     else this.send();
     return true;
   }
 
   private onReply(type: number, value: number): void {
     if (this.missingReplies === 0) throw new Error('an unsolicited reply');
-    const isOfWait = this.repliesEach === 2 && this.missingReplies % 2 === 1;
-    if (!this.isRight(type, value, isOfWait)) this.fault = this.describe(type, value, isOfWait);
+    const isWaitReply = this.repliesPerRequest === 2 && this.missingReplies % 2 === 1;
+    if (!this.isRight(type, value, isWaitReply)) this.fault = this.describe(type, value, isWaitReply);
     this.missingReplies--;
-    if (this.missingReplies % this.repliesEach !== 0) return;
+    if (this.missingReplies % this.repliesPerRequest !== 0) return;
     const { tally } = this.options;
     if (this.fault === '') tally.answered++;
     else {
@@ -131,15 +131,15 @@ export class Lane {
     }
   }
 
-  private isRight(type: number, value: number, isOfWait: boolean): boolean {
+  private isRight(type: number, value: number, isWaitReply: boolean): boolean {
     const { operation, valueBytes, replicas } = this.options.shape;
-    if (isOfWait) return type === INTEGER && value >= replicas;
+    if (isWaitReply) return type === INTEGER && value >= replicas;
     return operation === 'set' ? type === SIMPLE : type === BULK && value === valueBytes;
   }
 
-  private describe(type: number, value: number, isOfWait: boolean): string {
+  private describe(type: number, value: number, isWaitReply: boolean): string {
     if (type === ERROR) return this.scanner.errorText;
-    if (isOfWait && type === INTEGER) return `${value} replicas have the value`;
+    if (isWaitReply && type === INTEGER) return `${value} replicas have the value`;
     if (type === BULK) return value === NIL ? 'the key is not there' : `a value of ${value} bytes`;
     return `a reply that begins with "${String.fromCharCode(type)}"`;
   }

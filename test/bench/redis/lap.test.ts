@@ -63,8 +63,8 @@ describe('a lap', () => {
       answered: 6,
       failed: 0,
     });
-    const alone = { answered: 2, failed: 4, failure: '0 replicas have the value' };
-    expect(await outcomeOf('+OK\r\n:1\r\n-ERR no\r\n:1\r\n+OK\r\n:0\r\n', waiting)).toEqual(alone);
+    const unreplicated = { answered: 2, failed: 4, failure: '0 replicas have the value' };
+    expect(await outcomeOf('+OK\r\n:1\r\n-ERR no\r\n:1\r\n+OK\r\n:0\r\n', waiting)).toEqual(unreplicated);
   });
 
   it('fails when a connection is closed, and when there are more replies than requests', async () => {

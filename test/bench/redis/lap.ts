@@ -28,7 +28,7 @@ export interface LapResult extends Omit<Tally, 'latencies'> {
 }
 
 /** Longer than a WAIT may take. */
-const SILENCE_MS = 15_000;
+const IDLE_TIMEOUT_MS = 15_000;
 const READ_BYTES = 256 * 1024;
 
 /** Rejects when a connection fails or closes, on a protocol error, or when no reply arrives for 15 s. */
@@ -36,7 +36,7 @@ export async function runLap({ endpoints, pids, shape, connections, depth, keys,
   const tally: Tally = { answered: 0, failed: 0, failure: '', latencies: new Latencies() };
   const sourceOf = (own: readonly number[] | undefined): KeySource => {
     const count = own?.length ?? keys;
-    const source = random === undefined ? eachOnce(count) : randomly(count, random.seed, random.ms);
+    const source = random === undefined ? sequentialKeys(count) : randomKeys(count, random.seed, random.ms);
     return own === undefined ? source : { ...source, next: () => own[source.next()] ?? 0 };
   };
   const common = sourceOf(undefined);
@@ -51,7 +51,7 @@ export async function runLap({ endpoints, pids, shape, connections, depth, keys,
     const systemBefore = cpuSecondsOf(pids);
     const generatorBefore = process.cpuUsage();
     const startedAtMs = performance.now();
-    await unlessSilent(tally, Promise.all(lanes.map((lane) => lane.run())));
+    await withIdleTimeout(tally, Promise.all(lanes.map((lane) => lane.run())));
     const seconds = (performance.now() - startedAtMs) / 1000;
     const { user, system } = process.cpuUsage(generatorBefore);
     const { latencies, ...counts } = tally;
@@ -68,13 +68,13 @@ export async function runLap({ endpoints, pids, shape, connections, depth, keys,
   }
 }
 
-function eachOnce(keys: number): KeySource {
+function sequentialKeys(keys: number): KeySource {
   let drawn = 0;
   return { next: () => drawn++ % keys, isOver: () => drawn >= keys };
 }
 
 /** The time counts from the first key on. */
-function randomly(keys: number, seed: number, ms: number): KeySource {
+function randomKeys(keys: number, seed: number, ms: number): KeySource {
   const prng = new Prng(seed);
   let endsAtMs: number | undefined;
   return {
@@ -86,17 +86,17 @@ function randomly(keys: number, seed: number, ms: number): KeySource {
   };
 }
 
-async function unlessSilent(tally: Tally, work: Promise<unknown>): Promise<void> {
+async function withIdleTimeout(tally: Tally, work: Promise<unknown>): Promise<void> {
   let before = 0;
-  let onSilence: (error: Error) => void = () => undefined;
-  const silence = new Promise<never>((_, reject) => (onSilence = reject));
+  let onTimeout: (error: Error) => void = () => undefined;
+  const timeout = new Promise<never>((_, reject) => (onTimeout = reject));
   const watch = setInterval(() => {
     const replied = tally.answered + tally.failed;
-    if (replied === before) onSilence(new Error(`no reply for ${SILENCE_MS / 1000} s`));
+    if (replied === before) onTimeout(new Error(`no reply for ${IDLE_TIMEOUT_MS / 1000} s`));
     before = replied;
-  }, SILENCE_MS);
+  }, IDLE_TIMEOUT_MS);
   try {
-    await Promise.race([silence, work]);
+    await Promise.race([timeout, work]);
   } finally {
     clearInterval(watch);
   }

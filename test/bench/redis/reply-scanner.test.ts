@@ -21,7 +21,7 @@ const REPLIES = Buffer.from(
     ':-20\r\n' +
     '$3\r\nabc\r\n',
 );
-const MEANING: readonly Seen[] = [
+const EXPECTED: readonly Seen[] = [
   [SIMPLE, 0],
   [INTEGER, 1],
   [BULK, NIL],
@@ -34,18 +34,18 @@ const MEANING: readonly Seen[] = [
 
 describe('the reply scanner', () => {
   it('distinguishes errors, nil, numbers and values, whatever the values contain', () => {
-    expect(scanned(REPLIES)).toEqual({ seen: MEANING, errorText: 'READONLY not here' });
+    expect(scanned(REPLIES)).toEqual({ seen: EXPECTED, errorText: 'READONLY not here' });
   });
 
   it('sees the same wherever the bytes are cut', () => {
     for (let first = 0; first <= REPLIES.length; first++) {
       for (let second = first; second <= REPLIES.length; second++) {
         const chunks = [REPLIES.subarray(0, first), REPLIES.subarray(first, second), REPLIES.subarray(second)];
-        expect(scanned(...chunks)).toEqual({ seen: MEANING, errorText: 'READONLY not here' });
+        expect(scanned(...chunks)).toEqual({ seen: EXPECTED, errorText: 'READONLY not here' });
       }
     }
     const single = Array.from(REPLIES, (byte) => Uint8Array.of(byte));
-    expect(scanned(...single).seen).toEqual(MEANING);
+    expect(scanned(...single).seen).toEqual(EXPECTED);
   });
 
   it('counts a reply once its last byte is there, not before', () => {

@@ -22,14 +22,14 @@ const MAX_ERROR_TEXT = 200;
 /** @param value The value of an integer, the length of a bulk string (or NIL), or otherwise 0. */
 export type OnReply = (type: number, value: number) => void;
 
-type Place = 'type' | 'line' | 'end of line' | 'body' | 'behind body' | 'end of body';
+type ParserState = 'type' | 'line' | 'end of line' | 'body' | 'behind body' | 'end of body';
 
 export class ReplyScanner {
   /** The start of the last error reply. */
   errorText = '';
   private readonly onReply: OnReply;
   /** The parser state. */
-  private place: Place = 'type';
+  private state: ParserState = 'type';
   private type = SIMPLE;
   private number = 0;
   private isNegative = false;
@@ -48,27 +48,27 @@ export class ReplyScanner {
   scan(bytes: Uint8Array, length: number): void {
     let at = 0;
     while (at < length) {
-      if (this.place === 'body') {
+      if (this.state === 'body') {
         const skipped = Math.min(this.missing, length - at);
         at += skipped;
         this.missing -= skipped;
-        if (this.missing === 0) this.place = 'behind body';
+        if (this.missing === 0) this.state = 'behind body';
       } else this.step(bytes[at++] ?? 0);
     }
   }
 
   private step(byte: number): void {
-    switch (this.place) {
+    switch (this.state) {
       case 'type':
         if (byte !== SIMPLE && byte !== ERROR && byte !== INTEGER && byte !== BULK) throw unexpected(byte, 'a reply');
         this.type = byte;
         this.number = 0;
         this.isNegative = false;
         if (byte === ERROR) this.errorText = '';
-        this.place = 'line';
+        this.state = 'line';
         return;
       case 'line':
-        if (byte === CR) this.place = 'end of line';
+        if (byte === CR) this.state = 'end of line';
         else this.readLine(byte);
         return;
       case 'end of line':
@@ -77,11 +77,11 @@ export class ReplyScanner {
         return;
       case 'behind body':
         if (byte !== CR) throw unexpected(byte, 'to a value');
-        this.place = 'end of body';
+        this.state = 'end of body';
         return;
       case 'end of body':
         if (byte !== LF) throw unexpected(byte, 'to a value');
-        this.place = 'type';
+        this.state = 'type';
         this.onReply(BULK, this.number);
         return;
       case 'body': // skipped by `scan`
@@ -101,14 +101,14 @@ export class ReplyScanner {
     if (this.isNegative) this.number = -this.number;
     if (this.type === BULK && this.number >= 0) {
       this.missing = this.number;
-      this.place = this.missing === 0 ? 'behind body' : 'body';
+      this.state = this.missing === 0 ? 'behind body' : 'body';
       return;
     }
-    this.place = 'type';
+    this.state = 'type';
     this.onReply(this.type, this.number);
   }
 }
 
-function unexpected(byte: number, place: string): Error {
-  return new Error(`not the Redis protocol: byte ${byte} where ${place} should be`);
+function unexpected(byte: number, state: string): Error {
+  return new Error(`not the Redis protocol: byte ${byte} where ${state} should be`);
 }

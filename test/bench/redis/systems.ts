@@ -22,7 +22,7 @@ export interface System {
   /** The number of replicas that a set waits for with WAIT, or 0 if the reply itself implies replication. */
   readonly replicas: number;
   /** Returns the last output of its processes, for the error message of a broken connection. */
-  lastWords(): string;
+  lastOutput(): string;
   /** Idempotent. */
   stop(): Promise<void>;
 }
@@ -58,10 +58,10 @@ export async function startDcache(
   const ports = await freePorts(shape.nodes);
   try {
     await cluster.plan(...cluster.founders);
-    const safe: NodeFlags = tls === undefined ? {} : { 'tls-cert': tls.cert, 'tls-key': tls.key, 'tls-ca': tls.ca };
+    const tlsFlags: NodeFlags = tls === undefined ? {} : { 'tls-cert': tls.cert, 'tls-key': tls.key, 'tls-ca': tls.ca };
     if (tls !== undefined) cluster.credentials = { tls: { ca: readFileSync(tls.ca) } };
     const start = (id: string, i: number) =>
-      cluster.start(id, { 'redis-listen': `127.0.0.1:${ports[i]}`, ...safe, ...more });
+      cluster.start(id, { 'redis-listen': `127.0.0.1:${ports[i]}`, ...tlsFlags, ...more });
     await Promise.all(cluster.founders.map(start));
     await cluster.untilServing();
   } catch (error) {
@@ -74,7 +74,7 @@ export async function startDcache(
     pids: cluster.pids,
     cluster,
     replicas: 0,
-    lastWords: () => cluster.founders.map((id) => `\n${cluster.node(id).tail}`).join(''),
+    lastOutput: () => cluster.founders.map((id) => `\n${cluster.node(id).tail}`).join(''),
     stop: () => cluster.stop().then(() => void process.off('exit', removeFolder)),
   };
 }
@@ -112,7 +112,7 @@ export async function startRedis(
   const release = versionOf(program)?.replace(/ server v=(\S+).*/, ' $1') ?? program;
   const name = replicas === 0 ? release : `${release} with WAIT ${replicas}`;
   const endpoints = ports.slice(0, 1).map((port) => endpointAt(port, tls));
-  return { name, endpoints, pids, replicas, lastWords: () => '', stop };
+  return { name, endpoints, pids, replicas, lastOutput: () => '', stop };
 }
 
 function endpointAt(port: number, tls: TlsFiles | undefined): Endpoint {

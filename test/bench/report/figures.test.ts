@@ -4,7 +4,7 @@ import { cpuPerOperation } from '../../../src/bench/report/page/cpu-figure.js';
 import { renderFigure } from '../../../src/bench/report/page/figure.js';
 import { markup } from '../../../src/bench/report/page/markup.js';
 import { renderPage } from '../../../src/bench/report/page/page.js';
-import { spellsOf } from '../../../src/bench/report/page/recovery-figure.js';
+import { outagesOf } from '../../../src/bench/report/page/recovery-figure.js';
 import { throughputFigure } from '../../../src/bench/report/page/throughput-figure.js';
 import { sampleCompare, sampleRun } from './sample-reports.js';
 
@@ -21,7 +21,7 @@ describe('figures of a run', () => {
   });
 
   it('derive from the events how long each node was unhealthy', () => {
-    expect(spellsOf(sampleRun()).map(({ type, nodeId, fromMs, toMs }) => [type, nodeId, fromMs, toMs])).toEqual([
+    expect(outagesOf(sampleRun()).map(({ type, nodeId, fromMs, toMs }) => [type, nodeId, fromMs, toMs])).toEqual([
       ['down', 'n2', 1000, 2000],
       ['refilling', 'n2', 2000, 3500],
       ['cut', 'n1', 3000, null],
@@ -52,9 +52,9 @@ describe('the page', () => {
 
   it('has data for each plot', () => {
     const [, data = '{}'] = /id="charts">(.*?)<\/script>/s.exec(page) ?? [];
-    const places = [...page.matchAll(/data-chart="([^"]*)"/g)].map(([, id]) => id);
-    expect(Object.keys(JSON.parse(data) as object)).toEqual(places);
-    expect(places).toHaveLength(11);
+    const chartIds = [...page.matchAll(/data-chart="([^"]*)"/g)].map(([, id]) => id);
+    expect(Object.keys(JSON.parse(data) as object)).toEqual(chartIds);
+    expect(chartIds).toHaveLength(11);
   });
 
   it('shows figures, ratios, overlaps, and that clients and servers shared the machine', () => {

@@ -23,18 +23,18 @@ export function residentTable(rows: readonly Measurement[]): string {
   ];
   const cells = rows.map((row) => {
     const { valkey, peakBytes } = row;
-    const beside = COPIES.flatMap((copies) =>
+    const valkeyColumns = COPIES.flatMap((copies) =>
       valkey === undefined
         ? ['-', '-']
         : [mib(copies * valkey.residentBytes), (residentOf(row) / (copies * valkey.residentBytes)).toFixed(2)],
     );
     const peakRatio = valkey === undefined ? '-' : (peakBytes / (3 * valkey.peakBytes)).toFixed(2);
-    return [row.name, mib(residentOf(row)), mib(peakBytes), ...beside, peakRatio];
+    return [row.name, mib(residentOf(row)), mib(peakBytes), ...valkeyColumns, peakRatio];
   });
   return plainTable(head, cells);
 }
 
-export function partsTable(rows: readonly Measurement[]): string {
+export function breakdownTable(rows: readonly Measurement[]): string {
   const parts = partsOf(rows);
   const cells = rows.map((row) => {
     const outside = sum(row.nodes, ({ outsideBytes }) => outsideBytes);

@@ -7,9 +7,9 @@ import { FakeNode, mapAnswers } from '../../support/fake-node.js';
 afterEach(() => void vi.unstubAllEnvs());
 
 test('a loopback channel bypasses the HTTP proxy', async () => {
-  let asked = 0;
+  let requests = 0;
   const proxy = createServer((socket) => {
-    asked++;
+    requests++;
     socket.destroy();
   });
   await new Promise<void>((resolve) => proxy.listen(0, '127.0.0.1', resolve));
@@ -18,7 +18,7 @@ test('a loopback channel bypasses the HTTP proxy', async () => {
   const node = await FakeNode.start(mapAnswers());
   const channel = openEtcdChannel(node.address);
   await waitUntilReady(channel, node.address, 20_000);
-  expect(asked).toBe(0);
+  expect(requests).toBe(0);
   channel.close();
   await node.kill();
   proxy.close();

@@ -8,29 +8,29 @@ export class Lane {
   /** Requests that failed, as code and outcome. */
   readonly failures: string[] = [];
   private readonly ask: (n: number) => Promise<unknown>;
-  private readonly ended: Promise<void>;
+  private readonly finished: Promise<void>;
   private stopped = false;
   private answeredAtMs = performance.now();
-  private longestMs = 0;
+  private maxWaitMs = 0;
 
   /** @param ask makes the n-th request */
   constructor(ask: (n: number) => Promise<unknown>) {
     this.ask = ask;
-    this.ended = this.run();
+    this.finished = this.run();
   }
 
   /** Returns the longest wait for a reply since the last call, including that of the request in flight. */
-  takeLongestMs(): number {
+  takeMaxWaitMs(): number {
     const nowMs = performance.now();
-    const longestMs = Math.max(this.longestMs, nowMs - this.answeredAtMs);
-    this.longestMs = 0;
+    const maxWaitMs = Math.max(this.maxWaitMs, nowMs - this.answeredAtMs);
+    this.maxWaitMs = 0;
     this.answeredAtMs = nowMs;
-    return longestMs;
+    return maxWaitMs;
   }
 
   stop(): Promise<void> {
     this.stopped = true;
-    return this.ended;
+    return this.finished;
   }
 
   private async run(): Promise<void> {
@@ -38,7 +38,7 @@ export class Lane {
       try {
         await this.ask(n);
         const nowMs = performance.now();
-        this.longestMs = Math.max(this.longestMs, nowMs - this.answeredAtMs);
+        this.maxWaitMs = Math.max(this.maxWaitMs, nowMs - this.answeredAtMs);
         this.answeredAtMs = nowMs;
       } catch (error) {
         const { code, outcome } = asDcacheError(error);

@@ -31,24 +31,24 @@ export function sampleCount(delays: LoopDelays): number {
 }
 
 /** Returns the upper bound of the bucket that contains the quantile, in ms. */
-export function boundOf(delays: LoopDelays, part: number): number {
-  const wanted = sampleCount(delays) * part;
+export function boundOf(delays: LoopDelays, quantile: number): number {
+  const wanted = sampleCount(delays) * quantile;
   return (
     1000 * ([...delays.keys()].sort((a, b) => a - b).find((bound) => (delays.get(bound) ?? 0) >= wanted) ?? Infinity)
   );
 }
 
 /** Interpolates the quantile within its bucket, in ms, like Prometheus' histogram_quantile. */
-export function quantileOf(delays: LoopDelays, part: number): number {
-  const wanted = sampleCount(delays) * part;
+export function quantileOf(delays: LoopDelays, quantile: number): number {
+  const wanted = sampleCount(delays) * quantile;
   let [lower, below] = [0, 0];
   for (const bound of [...delays.keys()].sort((a, b) => a - b)) {
-    const through = delays.get(bound) ?? 0;
-    if (through >= wanted) {
-      if (bound === Infinity || through === below) return 1000 * lower;
-      return 1000 * (lower + ((bound - lower) * (wanted - below)) / (through - below));
+    const cumulative = delays.get(bound) ?? 0;
+    if (cumulative >= wanted) {
+      if (bound === Infinity || cumulative === below) return 1000 * lower;
+      return 1000 * (lower + ((bound - lower) * (wanted - below)) / (cumulative - below));
     }
-    [lower, below] = [bound, through];
+    [lower, below] = [bound, cumulative];
   }
   return 1000 * lower;
 }

@@ -6,13 +6,13 @@ import { createServer as createTlsServer } from 'node:tls';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { checkCertificate, checkOwnCertificate, fetchCertificate } from '../../../src/cli/doctor/certificate-checks.js';
 import type { Finding } from '../../../src/cli/doctor/finding.js';
-import { TestAuthority, type Wanted } from '../../support/certificates.js';
+import { TestCa, type CertificateOptions } from '../../support/certificates.js';
 
-let authority: TestAuthority;
+let authority: TestCa;
 const servers: Server[] = [];
 
 beforeAll(async () => {
-  authority = await TestAuthority.make();
+  authority = await TestCa.make();
 });
 afterEach(() => {
   for (const server of servers.splice(0)) server.close();
@@ -26,7 +26,7 @@ async function listening(server: Server): Promise<string> {
 }
 
 /** Checks a node that presents this certificate, as a client that trusts that authority. */
-async function found(wanted: Wanted, trusted = authority): Promise<Finding> {
+async function found(wanted: CertificateOptions, trusted = authority): Promise<Finding> {
   const { cert, key } = await authority.sign('n1', { hosts: ['127.0.0.1'], isNode: true, ...wanted });
   const address = await listening(createTlsServer({ cert, key }));
   const shown = await fetchCertificate(address, { ca: trusted.caText }, 10_000);
@@ -50,7 +50,7 @@ describe('the certificate of a node', () => {
   });
 
   test('of another CA is not trusted', async () => {
-    const other = await TestAuthority.make();
+    const other = await TestCa.make();
     expect(await found({}, other)).toMatchObject({
       state: 'problem',
       message: expect.stringMatching(/not trusted/) as string,

@@ -5,8 +5,8 @@ import { UnsafeAddress } from '../../../src/base/errors.js';
 import { describe, expect, test } from 'vitest';
 import { DcacheError } from '../../../src/base/errors.js';
 import { checkCluster, type ClusterProbe } from '../../../src/cli/doctor/cluster-checks.js';
-import { presentFindings } from '../../../src/cli/doctor/finding.js';
-import { checkAddons, checkDataFolder, checkNode } from '../../../src/cli/doctor/machine-checks.js';
+import { formatFindings } from '../../../src/cli/doctor/finding.js';
+import { checkAddons, checkDataDir, checkNode } from '../../../src/cli/doctor/machine-checks.js';
 import { checkSettings } from '../../../src/cli/doctor/setting-checks.js';
 import type { ClusterReport, NodeReport } from '../../../src/service/reports/cluster-report.js';
 
@@ -96,8 +96,8 @@ describe('a cluster', () => {
   });
 
   test('need not use all addresses of the default layout', async () => {
-    const places = [...endpoints, 'n4:7101', 'n5:7101'];
-    const findings = await checkCluster(places, probe([node('n1'), node('n2'), node('n3')]), false);
+    const addresses = [...endpoints, 'n4:7101', 'n5:7101'];
+    const findings = await checkCluster(addresses, probe([node('n1'), node('n2'), node('n3')]), false);
     expect(findings.map(({ state }) => state)).toEqual(Array.from({ length: 7 }, () => 'ok'));
   });
 
@@ -172,15 +172,15 @@ describe('this machine', () => {
 
   test('gets no directory created by the check', async () => {
     const folder = mkdtempSync(join(tmpdir(), 'dcache-doctor-'));
-    expect(await checkDataFolder(join(folder, 'a/b'))).toMatchObject({ check: 'data directory', fix: undefined });
+    expect(await checkDataDir(join(folder, 'a/b'))).toMatchObject({ check: 'data directory', fix: undefined });
     expect(existsSync(join(folder, 'a'))).toBe(false);
     rmSync(folder, { recursive: true });
   });
 
   test('with a data directory on a network disk has a problem', async () => {
-    const nfs = (): ReturnType<NonNullable<Parameters<typeof checkDataFolder>[1]>> =>
+    const nfs = (): ReturnType<NonNullable<Parameters<typeof checkDataDir>[1]>> =>
       Promise.resolve({ type: 0x6969, bavail: 2 ** 40, bsize: 4_096 });
-    expect(await checkDataFolder(tmpdir(), nfs)).toMatchObject({
+    expect(await checkDataDir(tmpdir(), nfs)).toMatchObject({
       state: 'problem',
       message: expect.stringContaining('on NFS') as string,
     });
@@ -190,13 +190,13 @@ describe('this machine', () => {
     const folder = mkdtempSync(join(tmpdir(), 'dcache-doctor-'));
     const file = join(folder, 'file');
     writeFileSync(file, '');
-    expect(await checkDataFolder(file)).toMatchObject({ state: 'problem' });
+    expect(await checkDataDir(file)).toMatchObject({ state: 'problem' });
     rmSync(folder, { recursive: true });
   });
 });
 
 test('findings are shown with their fixes and counted', () => {
-  const text = presentFindings([
+  const text = formatFindings([
     { check: 'Node', state: 'ok', message: '22.4.1', fix: undefined },
     { check: 'lmdb', state: 'problem', message: 'broken', fix: 'npm rebuild lmdb' },
   ]);
@@ -204,10 +204,11 @@ test('findings are shown with their fixes and counted', () => {
 });
 
 test('nodes that want TLS are not taken for nodes that are down', async () => {
-  const wantsTls = (address: string): Promise<never> => Promise.reject(new UnsafeAddress(address, 'it requires TLS'));
+  const requiresTls = (address: string): Promise<never> =>
+    Promise.reject(new UnsafeAddress(address, 'it requires TLS'));
   const probe = {
-    nodeReport: wantsTls,
-    clusterReport: wantsTls,
+    nodeReport: requiresTls,
+    clusterReport: requiresTls,
     certificate: () => Promise.resolve(undefined),
     wallClock: () => Promise.resolve(Date.now()),
   };

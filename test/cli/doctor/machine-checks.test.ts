@@ -5,9 +5,9 @@ const MIB = 1024 ** 2;
 
 test('doctor shows the derived memory limit, and warns of limits that are too tight', () => {
   expect(checkLimits({ memoryBytes: Infinity, openFiles: 65_536 })).toEqual([]);
-  const [roomy] = checkLimits({ memoryBytes: 1_024 * MIB, openFiles: Infinity });
-  expect(roomy?.state).toBe('ok');
-  expect(roomy?.message).toContain('holds up to 622');
+  const [ample] = checkLimits({ memoryBytes: 1_024 * MIB, openFiles: Infinity });
+  expect(ample?.state).toBe('ok');
+  expect(ample?.message).toContain('holds up to 622');
   const tight = checkLimits({ memoryBytes: 200 * MIB, openFiles: 1_024 });
   expect(tight.map(({ state }) => state)).toEqual(['warning', 'warning']);
   expect(tight[1]?.message).toContain('544 client connections');

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { adviceFor } from '../../../src/cli/hints/command-suggestions.js';
-import { asOclifTakesIt } from '../../../src/cli/flags/typed-arguments.js';
+import { normalizeArgv } from '../../../src/cli/flags/typed-arguments.js';
 
 const KV = 'append clear del dump exists expire get incr load mget mset persist scan set ttl'.split(' ');
 const CLUSTER = 'add map recover remove restart scrub start status'.split(' ');
@@ -88,5 +88,5 @@ test.each([
   ['--version', '--version'],
   ['', ''],
 ])('`%s` is taken as `%s`', (typed, taken) => {
-  expect(asOclifTakesIt(typed.split(' ').filter(Boolean), ['kv'])).toEqual(taken.split(' ').filter(Boolean));
+  expect(normalizeArgv(typed.split(' ').filter(Boolean), ['kv'])).toEqual(taken.split(' ').filter(Boolean));
 });

@@ -5,13 +5,13 @@ import { defaultNode } from '../../../src/core/cluster/default-layout.js';
 
 interface Variant {
   readonly nodes?: number;
-  readonly mayFail?: number;
+  readonly toleratedFailures?: number;
   readonly basePort?: number;
   readonly environment?: NodeJS.ProcessEnv;
   readonly changed?: (number: number) => Partial<StartedNode>;
 }
 
-function textOf({ nodes = 5, mayFail = 2, basePort = 7100, environment = {}, changed }: Variant): string {
+function textOf({ nodes = 5, toleratedFailures = 2, basePort = 7100, environment = {}, changed }: Variant): string {
   const started = Array.from({ length: nodes }, (_, i): StartedNode => {
     const { nodeId, redisListen, httpListen, sentinelListen } = defaultNode(i + 1, basePort);
     return {
@@ -25,7 +25,7 @@ function textOf({ nodes = 5, mayFail = 2, basePort = 7100, environment = {}, cha
       ...changed?.(i + 1),
     };
   });
-  return nextSteps({ mode: 'raft', basePort, mayFail, nodes: started }, 'dcache', environment);
+  return nextSteps({ mode: 'raft', basePort, toleratedFailures, nodes: started }, 'dcache', environment);
 }
 
 /** Returns the first block of commands, without its comments. */
@@ -45,8 +45,8 @@ test('kills the node that took the write, and reads at the master that a survivi
 });
 
 test('kills no more nodes than the cluster tolerates', () => {
-  expect(commandsOf({ nodes: 3, mayFail: 1 })).toContain('kill -9 101; sleep 2');
-  expect(commandsOf({ nodes: 1, mayFail: 0 })).toEqual([
+  expect(commandsOf({ nodes: 3, toleratedFailures: 1 })).toContain('kill -9 101; sleep 2');
+  expect(commandsOf({ nodes: 1, toleratedFailures: 0 })).toEqual([
     'redis-cli -p 7501 set fruit cherry',
     'redis-cli -p 7501 get fruit',
   ]);

@@ -120,9 +120,9 @@ describe('a node can be restarted', () => {
   });
 
   test('never without redundancy', () => {
-    const lone = { ...report(undefined), needed: 3 };
-    expect(absenceProblem(lone, 'n2')?.isFinal).toBe(true);
-    expect(absenceProblem(lone, 'n2')?.reason).toContain('no further node may fail');
+    const noSpare = { ...report(undefined), needed: 3 };
+    expect(absenceProblem(noSpare, 'n2')?.isFinal).toBe(true);
+    expect(absenceProblem(noSpare, 'n2')?.reason).toContain('no further node may fail');
   });
 });
 
@@ -139,11 +139,11 @@ test('a node that misses one report does not end a rolling restart', async () =>
 });
 
 test('progress is the groups in which the new incarnation is in sync, or the log that it has applied', () => {
-  const back = report(LEFT);
-  expect(rejoinProgress(back, node(3), 0)).toEqual({ done: 3, total: 4 });
+  const rejoined = report(LEFT);
+  expect(rejoinProgress(rejoined, node(3), 0)).toEqual({ done: 3, total: 4 });
   expect(
     rejoinProgress(
-      back,
+      rejoined,
       node(3, {
         ecc: {
           ...node(3).ecc,

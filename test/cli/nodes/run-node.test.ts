@@ -61,13 +61,13 @@ test.each<[string, ClusterView, EccReport | undefined]>([
 
 test('a node that its peers reject reports why, and does not ask for more nodes', () => {
   const output: string[] = [];
-  const narrator = new StatusAnnouncer((line) => output.push(line));
-  const alone = view({ role: 'follower', up: 1, leader: 0, missing: ['n2', 'n3', 'n4', 'n5'] });
-  narrator.begin(undefined);
-  narrator.obstacle('n1 was removed from the cluster');
-  narrator.view(alone, undefined);
+  const announcer = new StatusAnnouncer((line) => output.push(line));
+  const isolated = view({ role: 'follower', up: 1, leader: 0, missing: ['n2', 'n3', 'n4', 'n5'] });
+  announcer.begin(undefined);
+  announcer.obstacle('n1 was removed from the cluster');
+  announcer.view(isolated, undefined);
   expect(output).toEqual(['n1 was removed from the cluster']);
-  narrator.obstacle(undefined);
-  narrator.view(alone, undefined);
+  announcer.obstacle(undefined);
+  announcer.view(isolated, undefined);
   expect(output.at(-1)).toMatch(/^1 of 5 nodes up, 3 needed/);
 });

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { describeLoss, whatElse, describeNeededNodes } from '../../../src/cli/recover/accept-loss.js';
+import { describeLoss, alternatives, describeNeededNodes } from '../../../src/cli/recover/accept-loss.js';
 import { reportMap } from '../../../src/core/cluster/map/map-report.js';
 import { newMap } from '../../core/cluster/some-maps.js';
 import { clusterOf, DOWN } from '../some-reports.js';
@@ -43,9 +43,9 @@ test('explains for each required node whether to start, replace or readmit it', 
 });
 
 test('explains how to bring back the missing nodes while nothing is permanently lost', () => {
-  expect(whatElse(clusterOf(newMap(2, 1)))).toEqual([]);
-  const away = clusterOf(newMap(2, 1), { 3: DOWN });
-  expect(whatElse(away).join('\n')).toMatch(
+  expect(alternatives(clusterOf(newMap(2, 1)))).toEqual([]);
+  const withNodeDown = clusterOf(newMap(2, 1), { 3: DOWN });
+  expect(alternatives(withNodeDown).join('\n')).toMatch(
     /What you can do:\n {2}- start n3 .*\n {2}- or replace it with another machine/,
   );
 });

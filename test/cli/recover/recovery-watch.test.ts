@@ -7,7 +7,7 @@ import { clusterOf, DOWN, eccOf, transferTo } from '../some-reports.js';
 
 const MAP = newMap(2, 1);
 const OUT = applyAll(MAP, [{ type: 'remove', group: 0, epoch: 1, member: incarnationOf(3) }]);
-const LEARNS = applyAll(OUT, [{ type: 'join', group: 0, epoch: 2, member: incarnationOf(3), replaces: 0 }]);
+const WITH_LEARNER = applyAll(OUT, [{ type: 'join', group: 0, epoch: 2, member: incarnationOf(3), replaces: 0 }]);
 const START = 'dcache node start --id n3 --mode ecc --nodes 3 --k 2 --m 1';
 
 const names = (events: readonly RecoveryEvent[]): string[] =>
@@ -29,8 +29,8 @@ describe('watching a recovery', () => {
     expect(watch.observe(clusterOf(OUT, { 3: DOWN }), 250)).toEqual([]);
     expect([watch.verdict, watch.isOver(250)]).toEqual(['not-whole', false]);
     expect(names(watch.observe(clusterOf(OUT), 500))).toEqual(['n3 waiting']);
-    const fed = clusterOf(LEARNS, { 1: { ecc: eccOf(1, { transfers: [transferTo(3)] }) } });
-    const [progress] = watch.observe(fed, 750);
+    const transferring = clusterOf(WITH_LEARNER, { 1: { ecc: eccOf(1, { transfers: [transferTo(3)] }) } });
+    const [progress] = watch.observe(transferring, 750);
     expect(progress && describeEvent(progress)).toBe(
       'n3: 75%, resyncing, 1.0 KiB of 4.0 KiB, 512 B/s, 6 s left, 2 of 3 groups in sync',
     );

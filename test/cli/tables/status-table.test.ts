@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { presentBytes } from '../../../src/base/amounts.js';
+import { formatBytes } from '../../../src/base/amounts.js';
 import { statusTable } from '../../../src/cli/tables/status-table.js';
 import type { ClusterReport, NodeReport } from '../../../src/service/reports/cluster-report.js';
 import { summary } from '../../../src/service/reports/status/sentences.js';
@@ -136,7 +136,7 @@ test.each([
   [1536 * 1024, '1.5 MiB'],
   [2 ** 50, '1024.0 TiB'],
 ])('%d bytes are shown as %s', (bytes, shown) => {
-  expect(presentBytes(bytes)).toBe(shown);
+  expect(formatBytes(bytes)).toBe(shown);
 });
 
 test.each([
@@ -169,9 +169,9 @@ test('the savings of compression are shown if there are any', () => {
 
 test('a node that cannot take part says why, unless the summary does', () => {
   const reason = 'this node cannot participate: the certificate of n2 has expired';
-  const alone = { notServing: '1 of 3 nodes up, 2 needed' };
+  const noQuorum = { notServing: '1 of 3 nodes up, 2 needed' };
   expect(statusTable(report(node('n1', { notServing: reason }), down('n2'), down('n3')))).toContain(
     `\nn1 is not serving: ${reason}\n`,
   );
-  expect(statusTable(report(node('n1', alone), down('n2'), down('n3')))).not.toContain('is not serving');
+  expect(statusTable(report(node('n1', noQuorum), down('n2'), down('n3')))).not.toContain('is not serving');
 });

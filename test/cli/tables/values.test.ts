@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { parseDuration, splitEndpoints } from '../../../src/cli/base-command.js';
 import { readValue } from '../../../src/cli/flags/read-value.js';
-import { presentLine, presentValue, typedKey } from '../../../src/base/bytes.js';
+import { formatLine, formatValue, parseKeyArgument } from '../../../src/base/bytes.js';
 import { readableTtl } from '../../../src/cli/tables/values.js';
 
 test.each([
@@ -12,15 +12,15 @@ test.each([
   ['cherry', { value: 'cherry' }],
   ['süß', { value: 'süß' }],
 ])('text "%s" is shown as it is', (text, shown) => {
-  expect(presentValue(Buffer.from(text))).toEqual(shown);
+  expect(formatValue(Buffer.from(text))).toEqual(shown);
 });
 
 test('binary values are shown in base64', () => {
-  expect(presentValue(Uint8Array.of(0xff, 0xfe))).toEqual({ valueBase64: '//4=' });
+  expect(formatValue(Uint8Array.of(0xff, 0xfe))).toEqual({ valueBase64: '//4=' });
 });
 
 test('a byte order mark is part of the value', () => {
-  expect(presentValue(Uint8Array.of(0xef, 0xbb, 0xbf, 0x61))).toEqual({ value: '\ufeffa' });
+  expect(formatValue(Uint8Array.of(0xef, 0xbb, 0xbf, 0x61))).toEqual({ value: '\ufeffa' });
 });
 
 test.each([
@@ -33,8 +33,8 @@ test.each([
   ['base64:fruit', 'base64:fruit'],
   ['base64:ZnJ1aXQ=', 'base64:ZnJ1aXQ='],
 ])('the key %j is shown as %s, and can be typed so', (key, shown) => {
-  expect(presentLine(Buffer.from(key))).toBe(shown);
-  expect(Buffer.from(typedKey(shown))).toEqual(Buffer.from(key));
+  expect(formatLine(Buffer.from(key))).toBe(shown);
+  expect(Buffer.from(parseKeyArgument(shown))).toEqual(Buffer.from(key));
 });
 
 test('a value is the argument, or the bytes of a file, not both', async () => {

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { passwordOfFile } from '../../../src/cli/users/new-password.js';
+import { readPasswordFile } from '../../../src/cli/users/new-password.js';
 
 let folder: string;
 beforeAll(() => {
@@ -13,7 +13,7 @@ afterAll(() => rmSync(folder, { recursive: true }));
 const read = (content: string | Uint8Array): Promise<string> => {
   const file = join(folder, 'password');
   writeFileSync(file, content);
-  return passwordOfFile(file);
+  return readPasswordFile(file);
 };
 
 test.each(['cherry', 'cherry\n', 'cherry\r\n', '\uFEFFcherry\n'])(
@@ -40,7 +40,7 @@ test.each<[string, string | Uint8Array, string]>([
 });
 
 test('a file that is not there is refused by name', async () => {
-  await expect(passwordOfFile(join(folder, 'nowhere'))).rejects.toThrow(
+  await expect(readPasswordFile(join(folder, 'nowhere'))).rejects.toThrow(
     /--new-password-file cannot be read: .*nowhere/,
   );
 });

@@ -1,12 +1,12 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { Copies, type CopyFacts, type Lease } from '../../../src/client/near/copies.js';
+import { Copies, type CopyInit, type Lease } from '../../../src/client/near/copies.js';
 
 const COPY_BYTES = 240 + 2 * 4;
 
-const newLease = (): Lease => ({ untilMs: 1, byTag: new Map(), forgotten: new Set(), forgetting: new Set() });
+const newLease = (): Lease => ({ untilMs: 1, byTag: new Map(), unreportedDrops: new Set(), reportingDrops: new Set() });
 const nameOf = (tag: number): string => String(tag).padStart(4, '0');
-const factsOf = (lease: Lease, tag: number, version = 1): CopyFacts => ({
+const metadataOf = (lease: Lease, tag: number, version = 1): CopyInit => ({
   name: nameOf(tag),
   text: '',
   isAscii: true,
@@ -23,7 +23,7 @@ test('a lookup returns the latest copy of exactly the held keys, within the size
       const [copies, lease, versions] = [new Copies(capacity * COPY_BYTES), newLease(), new Map<number, number>()];
       for (const [version, [what, tag]] of steps.entries()) {
         if (what === 'add') {
-          copies.add(factsOf(lease, tag, version));
+          copies.add(metadataOf(lease, tag, version));
           versions.set(tag, version);
         } else if (what === 'remove') copies.remove(lease.byTag.get(tag));
         const isHeld = what === 'add' || (what === 'find' && lease.byTag.has(tag));
@@ -40,8 +40,8 @@ test('a lookup returns the latest copy of exactly the held keys, within the size
 test('copies that are read survive eviction, and the node is notified of the evicted ones', () => {
   const [copies, lease] = [new Copies(10 * COPY_BYTES), newLease()];
   for (let tag = 0; tag < 100; tag++) {
-    copies.add(factsOf(lease, tag));
+    copies.add(metadataOf(lease, tag));
     expect(copies.find(nameOf(0), 0)).toBeDefined();
   }
-  expect([lease.forgotten.size, lease.forgotten.has(0)]).toEqual([90, false]);
+  expect([lease.unreportedDrops.size, lease.unreportedDrops.has(0)]).toEqual([90, false]);
 });

@@ -9,7 +9,7 @@ import { NULL_METRICS } from '../../../src/base/metrics.js';
 import { Copies } from '../../../src/client/near/copies.js';
 import { Holding } from '../../../src/client/near/holding.js';
 import { areComplete } from '../../../src/core/store/watch/invalidations.js';
-import { messagesIn, type NearCodec, TO_HOLDER, TO_NODE } from '../../../src/net/protocols/near/near-codec.js';
+import { decodeMessages, type NearCodec, TO_HOLDER, TO_NODE } from '../../../src/net/protocols/near/near-codec.js';
 import type { ToHolder, ToNode } from '../../../src/service/near/messages.js';
 import { NearHolds, type NearRules } from '../../../src/service/near/near-holds.js';
 import { NearSession } from '../../../src/service/near/near-session.js';
@@ -23,7 +23,7 @@ let holds: NearHolds;
 let session: NearSession;
 let copies: Copies;
 let holding: Holding;
-let asked: ToNode[];
+let toNode: ToNode[];
 let reported: ToHolder[];
 let leaseMs: number;
 let ttlMs: number;
@@ -35,12 +35,12 @@ const tagOf = (key: Uint8Array): number => -(key[0] ?? 0);
 function overTheWire<Message>(codec: NearCodec<Message>, message: Message): readonly Message[] {
   const writer = new ByteWriter();
   codec.write(writer, message);
-  return messagesIn(codec, writer.uint8(0).align(8).finish());
+  return decodeMessages(codec, writer.uint8(0).align(8).finish());
 }
 
 beforeEach(() => {
   scheduler = new VirtualScheduler();
-  [asked, reported, leaseMs, ttlMs] = [[], [], 1_000, 0];
+  [toNode, reported, leaseMs, ttlMs] = [[], [], 1_000, 0];
   changing = new Map();
   rules = { drift: 1.1, pairsLeft: 10 };
   holds = new NearHolds({
@@ -48,7 +48,7 @@ beforeEach(() => {
     rules,
     scheduler,
     tagOf,
-    sureForMs: () => leaseMs,
+    leaseRemainingMs: () => leaseMs,
     onRecalled: () => undefined,
   });
   session = new NearSession({
@@ -62,19 +62,19 @@ beforeEach(() => {
   copies = new Copies(TWO_COPIES_BYTES);
   holding = new Holding(
     copies,
-    (message) => asked.push(...overTheWire(TO_NODE, message)),
+    (message) => toNode.push(...overTheWire(TO_NODE, message)),
     () => scheduler.nowMs(),
   );
 });
 
-const nodeReceives = (): void => asked.splice(0).forEach((message) => session.onMessage(message));
+const nodeReceives = (): void => toNode.splice(0).forEach((message) => session.onMessage(message));
 const ask = (name: string): void => holding.read(name, Buffer.from(name), () => undefined);
-const isNear = (name: string): boolean => copies.find(name, scheduler.nowMs()) !== undefined;
+const isCached = (name: string): boolean => copies.find(name, scheduler.nowMs()) !== undefined;
 const change = (name: string): void => holds.onChanged(Buffer.from(name));
 const mayAnswer = (...names: string[]): boolean =>
-  areComplete(holds.recallsOf(names.map((name) => ({ key: Buffer.from(name) }))));
+  areComplete(holds.invalidationsOf(names.map((name) => ({ key: Buffer.from(name) }))));
 
-function talk(): void {
+function exchangeMessages(): void {
   nodeReceives();
   for (const message of reported.splice(0)) holding.onMessage(message);
   nodeReceives();
@@ -82,23 +82,23 @@ function talk(): void {
 
 function read(...names: string[]): void {
   names.forEach(ask);
-  talk();
+  exchangeMessages();
 }
 
 test('a change waits for the holder of its key, and no other does', () => {
   read('a', 'b');
   change('a');
   change('c');
-  expect([isNear('a'), mayAnswer('a'), mayAnswer('b'), mayAnswer('c')]).toEqual([true, false, true, true]);
-  talk();
-  expect([isNear('a'), mayAnswer('a'), isNear('b')]).toEqual([false, true, true]);
+  expect([isCached('a'), mayAnswer('a'), mayAnswer('b'), mayAnswer('c')]).toEqual([true, false, true, true]);
+  exchangeMessages();
+  expect([isCached('a'), mayAnswer('a'), isCached('b')]).toEqual([false, true, true]);
 });
 
 test('keys that were in one transaction with an invalidated one wait with it, transitively', () => {
   read('a');
   change('a');
   expect([mayAnswer('a', 'b'), mayAnswer('b', 'c'), mayAnswer('c')]).toEqual([false, false, false]);
-  talk();
+  exchangeMessages();
   expect(mayAnswer('c')).toBe(true);
 });
 
@@ -106,30 +106,30 @@ test('a silent holder is awaited once, allowing for drift, and then gets no prom
   read('a', 'b');
   change('a');
   await scheduler.advance(329);
-  expect([isNear('a'), mayAnswer('a')]).toEqual([false, false]);
+  expect([isCached('a'), mayAnswer('a')]).toEqual([false, false]);
   await scheduler.advance(2);
   change('b');
   expect([mayAnswer('a'), mayAnswer('b')]).toEqual([true, true]);
-  talk();
+  exchangeMessages();
   read('a');
-  expect(isNear('a')).toBe(false);
+  expect(isCached('a')).toBe(false);
   await scheduler.advance(10_001);
   read('a');
-  expect(isNear('a')).toBe(true);
+  expect(isCached('a')).toBe(true);
 });
 
 test('a promise counts from the request, and ends before the lease and with the value', async () => {
   leaseMs = 111;
   ask('a');
   await scheduler.advance(99);
-  talk();
-  expect(isNear('a')).toBe(true);
+  exchangeMessages();
+  expect(isCached('a')).toBe(true);
   await scheduler.advance(1);
-  expect(isNear('a')).toBe(false);
+  expect(isCached('a')).toBe(false);
   ttlMs = 5;
   read('b');
   await scheduler.advance(5);
-  expect([isNear('a'), isNear('b')]).toEqual([true, false]);
+  expect([isCached('a'), isCached('b')]).toEqual([true, false]);
 });
 
 test('after a long idle period a renewal revalidates the unchanged copies', async () => {
@@ -138,8 +138,8 @@ test('after a long idle period a renewal revalidates the unchanged copies', asyn
   change('a');
   expect(mayAnswer('a')).toBe(true);
   holding.renew(0);
-  talk();
-  expect([isNear('a'), isNear('b')]).toEqual([false, true]);
+  exchangeMessages();
+  expect([isCached('a'), isCached('b')]).toEqual([false, true]);
 });
 
 test('a broken link releases no promise early, but a goodbye does', () => {
@@ -154,12 +154,12 @@ test('a broken link releases no promise early, but a goodbye does', () => {
 
 test('unread copies are evicted, and not cached again until the node has forgotten them', () => {
   read('a', 'b');
-  isNear('a');
+  isCached('a');
   read('c');
   ask('b');
   holding.renew(0);
-  talk();
-  expect(['a', 'b', 'c'].map(isNear)).toEqual([true, false, true]);
+  exchangeMessages();
+  expect(['a', 'b', 'c'].map(isCached)).toEqual([true, false, true]);
   expect(rules.pairsLeft).toBe(8);
 });
 
@@ -168,11 +168,11 @@ test('held keys count as read, and a full table promises nothing and revokes the
   read('a', 'b');
   const touched: number[] = [];
   holds.maintenance((tag) => touched.push(tag));
-  expect([isNear('a'), isNear('b')]).toEqual([true, false]);
+  expect([isCached('a'), isCached('b')]).toEqual([true, false]);
   await scheduler.advance(1_000);
   holds.maintenance((tag) => touched.push(tag));
   read('b');
-  expect([isNear('a'), isNear('b'), touched]).toEqual([false, true, [tagOf(Buffer.from('a'))]]);
+  expect([isCached('a'), isCached('b'), touched]).toEqual([false, true, [tagOf(Buffer.from('a'))]]);
 });
 
 describe('a read of a key that is changing', () => {
@@ -182,7 +182,7 @@ describe('a read of a key that is changing', () => {
     const waiting = changing.get(name) ?? [];
     changing.delete(name);
     for (const then of waiting) then();
-    talk();
+    exchangeMessages();
   }
 
   beforeEach(() => {
@@ -191,28 +191,28 @@ describe('a read of a key that is changing', () => {
       changing.set(name, []);
       holding.read(name, Buffer.from(name), (found) => answers.push(found?.value?.[0]));
     }
-    talk();
+    exchangeMessages();
   });
 
   test('is answered and cached after the change, and delays no other read', () => {
     read('c');
-    expect([answers, isNear('c')]).toEqual([[], true]);
+    expect([answers, isCached('c')]).toEqual([[], true]);
     settle('b');
-    expect([answers, isNear('a'), isNear('b')]).toEqual([[98], false, true]);
+    expect([answers, isCached('a'), isCached('b')]).toEqual([[98], false, true]);
     change('b');
     expect(mayAnswer('b')).toBe(false);
   });
 
   test('times out, and its promise counts from its request', async () => {
     await scheduler.advance(301);
-    holding.giveUp(scheduler.nowMs() - 200);
+    holding.failPending(scheduler.nowMs() - 200);
     settle('a');
-    expect([answers, isNear('a')]).toEqual([[undefined, undefined], false]);
+    expect([answers, isCached('a')]).toEqual([[undefined, undefined], false]);
   });
 
   test('is promised nothing when its holder has left', () => {
     holding.close();
-    talk();
+    exchangeMessages();
     settle('a');
     expect(holds.isEmpty).toBe(true);
   });

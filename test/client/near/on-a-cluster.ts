@@ -63,9 +63,9 @@ export function testNearCache(cluster: () => ProcessCluster, mode: Mode): void {
     await near(reader, () => reader.get('busy'));
     const read = async (): Promise<void> => {
       while (answered < 200) {
-        const least = answered;
+        const minimum = answered;
         const value = await reader.get('busy');
-        if (!(Number(value) >= least)) expect.unreachable(`${String(value)} was read after ${least}`);
+        if (!(Number(value) >= minimum)) expect.unreachable(`${String(value)} was read after ${minimum}`);
         value?.fill(0);
       }
     };
@@ -79,10 +79,10 @@ export function testNearCache(cluster: () => ProcessCluster, mode: Mode): void {
   test('a loop of reads yields to the event loop', async () => {
     const client = connect({ nearCache: '1mb' });
     await near(client, () => client.get('hot'));
-    const turn = { hasCome: false };
-    setImmediate(() => (turn.hasCome = true));
+    const iteration = { hasRun: false };
+    setImmediate(() => (iteration.hasRun = true));
     let reads = 0;
-    for (; !turn.hasCome; reads++) await client.get('hot');
+    for (; !iteration.hasRun; reads++) await client.get('hot');
     // This is more than any machine serves in a millisecond, and less than it serves within one lease.
     expect(reads).toBeLessThan(100_000);
   });

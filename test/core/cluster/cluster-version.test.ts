@@ -3,7 +3,7 @@ import {
   CLUSTER_VERSIONS,
   NEWEST_CLUSTER_VERSION,
   planClusterVersion,
-  versionOutlookOf,
+  upgradeStateOf,
 } from '../../../src/core/cluster/cluster-version.js';
 import { member, membersOf } from './some-members.js';
 
@@ -27,13 +27,13 @@ test('a cluster rises when the last of its members has been seen with a newer re
 });
 
 test('a version is settled only if it is the newest, or a member was seen that cannot go higher', () => {
-  const outlook = (...newest: (number | undefined)[]): string => versionOutlookOf(THREE, (id) => newest[id - 1]);
+  const outlook = (...newest: (number | undefined)[]): string => upgradeStateOf(THREE, (id) => newest[id - 1]);
   const latest = NEWEST_CLUSTER_VERSION;
   expect(outlook(latest, latest, latest)).toBe('rising');
   expect(outlook(latest, 2, latest)).toBe('rising');
   expect(outlook(latest, undefined, latest)).toBe('unclear');
   expect(outlook(latest, undefined, 1)).toBe('settled');
-  expect(versionOutlookOf({ ...THREE, version: latest }, () => undefined)).toBe('settled');
+  expect(upgradeStateOf({ ...THREE, version: latest }, () => undefined)).toBe('settled');
 });
 
 test('a founder that never ran does not hold back the version', () => {

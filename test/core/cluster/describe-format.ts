@@ -7,14 +7,14 @@ import { describe, expect, test } from 'vitest';
 import { MalformedBytes } from '../../../src/base/byte-reader.js';
 
 interface Format<T> {
-  readonly some: fc.Arbitrary<T>;
+  readonly arbitrary: fc.Arbitrary<T>;
   readonly encode: (value: T) => Uint8Array;
   readonly decode: (bytes: Uint8Array) => T;
 }
 
-export function describeFormat<T>(name: string, { some, encode, decode }: Format<T>): void {
+export function describeFormat<T>(name: string, { arbitrary, encode, decode }: Format<T>): void {
   /** Returns whether the bytes decode. Any error other than MalformedBytes fails the test. */
-  const isRead = (bytes: Uint8Array): boolean => {
+  const decodes = (bytes: Uint8Array): boolean => {
     try {
       decode(bytes);
       return true;
@@ -27,7 +27,7 @@ export function describeFormat<T>(name: string, { some, encode, decode }: Format
   describe(name, () => {
     test('is decoded as it was encoded', () => {
       fc.assert(
-        fc.property(some, (value) => {
+        fc.property(arbitrary, (value) => {
           expect(decode(encode(value))).toEqual(value);
         }),
       );
@@ -35,10 +35,10 @@ export function describeFormat<T>(name: string, { some, encode, decode }: Format
 
     test('is refused when it is truncated or has trailing bytes', () => {
       fc.assert(
-        fc.property(some, (value) => {
+        fc.property(arbitrary, (value) => {
           const bytes = encode(value);
-          for (let length = 0; length < bytes.length; length++) expect(isRead(bytes.subarray(0, length))).toBe(false);
-          expect(isRead(Uint8Array.of(...bytes, 0))).toBe(false);
+          for (let length = 0; length < bytes.length; length++) expect(decodes(bytes.subarray(0, length))).toBe(false);
+          expect(decodes(Uint8Array.of(...bytes, 0))).toBe(false);
         }),
         { numRuns: 20 },
       );
@@ -47,18 +47,18 @@ export function describeFormat<T>(name: string, { some, encode, decode }: Format
     test('of another format is refused', () => {
       fc.assert(
         fc.property(fc.uint8Array({ minLength: 1, maxLength: 40 }), (bytes) => {
-          expect(isRead(Uint8Array.of(0xee, ...bytes))).toBe(false);
+          expect(decodes(Uint8Array.of(0xee, ...bytes))).toBe(false);
         }),
       );
     });
 
     test('with changed bytes is read as something else or refused as malformed', () => {
       fc.assert(
-        fc.property(some, fc.nat(), fc.integer({ min: 1, max: 255 }), (value, place, flipped) => {
+        fc.property(arbitrary, fc.nat(), fc.integer({ min: 1, max: 255 }), (value, offset, flipped) => {
           const bytes = Uint8Array.from(encode(value));
-          const at = place % bytes.length;
+          const at = offset % bytes.length;
           bytes[at] = (bytes[at] ?? 0) ^ flipped;
-          isRead(bytes);
+          decodes(bytes);
         }),
         { numRuns: 500 },
       );

@@ -12,8 +12,8 @@ test.each<Code>([
   'RS($k, $m): at most one node serves, no primary is removed under its lease, and recoverable faults heal',
   (code) => {
     const tried = new Set<string>();
-    let livePrimariesOut = 0;
-    let handedBack = 0;
+    let livePrimariesRemoved = 0;
+    let failbacks = 0;
     let healed = 0;
     for (const seed of SEEDS) {
       const simulation = new LeaseSimulation(seed, code);
@@ -21,17 +21,17 @@ test.each<Code>([
       simulation.heal();
       simulation.run(5_000);
       for (const type of simulation.tally.commands.keys()) tried.add(type);
-      livePrimariesOut += simulation.tally.livePrimariesOut;
-      handedBack += simulation.tally.handedBack;
-      for (const group of simulation.bearable) {
+      livePrimariesRemoved += simulation.tally.livePrimariesRemoved;
+      failbacks += simulation.tally.failbacks;
+      for (const group of simulation.recoverableGroups) {
         expect(group.inSync, `seed ${seed}, group ${group.id}`).toHaveLength(code.k + code.m);
         expect(simulation.answers(group), `seed ${seed}, group ${group.id}`).toEqual(group.acting.map(() => 1));
         healed++;
       }
     }
     expect([...tried]).toEqual(expect.arrayContaining(['create-groups', 'remove', 'renew', 'join', 'promote']));
-    expect(livePrimariesOut).toBeGreaterThan(2);
-    expect(handedBack).toBeGreaterThan(2);
+    expect(livePrimariesRemoved).toBeGreaterThan(2);
+    expect(failbacks).toBeGreaterThan(2);
     expect(healed).toBeGreaterThan((SEEDS.length * (code.k + code.m)) / 2);
   },
 );

@@ -54,7 +54,7 @@ class Process {
   nextHeartbeatMs = 0;
   pausedUntilMs = 0;
   /** Until this time its main thread runs but releases no group. */
-  stubbornUntilMs = 0;
+  noReleaseUntilMs = 0;
   /** Whether it has announced that it is stopping. */
   leaving = false;
   answeredIn = 0;
@@ -82,9 +82,9 @@ class Process {
    * Checks I4(a): a grant counts only once the map is applied up to its index, and never for a group that it excludes.
    */
   holdsLeaseFor(group: number, nowMs: number): boolean {
-    const nowHereMs = this.localMs(nowMs);
+    const localNowMs = this.localMs(nowMs);
     this.usable = [...this.usable, ...this.pending.filter(({ mapIndex }) => mapIndex <= this.appliedIndex)].filter(
-      ({ leaseEndMs }) => leaseEndMs > nowHereMs,
+      ({ leaseEndMs }) => leaseEndMs > localNowMs,
     );
     this.pending = this.pending.filter(({ mapIndex }) => mapIndex > this.appliedIndex).slice(-20);
     return this.usable.some(({ exceptGroups }) => !exceptGroups.includes(group));
@@ -94,10 +94,10 @@ class Process {
 export interface Tally {
   readonly commands: Map<MapCommand['type'], number>;
   /** The number of removals of a primary whose incarnation was still running. */
-  primariesOut: number;
-  livePrimariesOut: number;
+  primariesRemoved: number;
+  livePrimariesRemoved: number;
   /** The number of promotions of a data holder that had an acting primary. */
-  handedBack: number;
+  failbacks: number;
 }
 
 function inProgress({ proposals }: Leader): ReadonlySet<number> {
@@ -105,7 +105,7 @@ function inProgress({ proposals }: Leader): ReadonlySet<number> {
 }
 
 export class LeaseSimulation {
-  readonly tally: Tally = { commands: new Map(), primariesOut: 0, livePrimariesOut: 0, handedBack: 0 };
+  readonly tally: Tally = { commands: new Map(), primariesRemoved: 0, livePrimariesRemoved: 0, failbacks: 0 };
   private readonly prng: Prng;
   private readonly code: Code;
   private readonly processes: Process[];
@@ -136,12 +136,12 @@ export class LeaseSimulation {
     this.badLinks.clear();
     for (const process of this.processes) {
       process.leaving = false;
-      process.stubbornUntilMs = 0;
+      process.noReleaseUntilMs = 0;
     }
   }
 
   /** Returns the groups with k running in-sync incarnations. The others have lost more than the code tolerates. */
-  get bearable(): readonly Group[] {
+  get recoverableGroups(): readonly Group[] {
     return this.map.groups.filter((group) => this.running(group).length >= this.code.k);
   }
 
@@ -187,7 +187,7 @@ export class LeaseSimulation {
       this.processes[number] = this.start(incarnationOf(number + 1, (process.member.incarnation % 100) + 1));
     }
     if (prng.chance(1, 300)) process.leaving = !process.leaving;
-    if (prng.chance(1, 300)) process.stubbornUntilMs = this.nowMs + prng.between(1_000, 4_000);
+    if (prng.chance(1, 300)) process.noReleaseUntilMs = this.nowMs + prng.between(1_000, 4_000);
     if (prng.chance(1, 600)) this.elect();
     if (prng.chance(1, 300)) this.badLinks.add(linkOf(process.member, prng.pick(this.processes).member));
     if (prng.chance(1, 150)) this.badLinks.clear();
@@ -218,7 +218,7 @@ export class LeaseSimulation {
       lossPolicy: 'wait',
       groupsPerNode: 1,
       replaceAfterMs: 0,
-      leadsSinceMs: this.nowMs,
+      leaderSinceMs: this.nowMs,
       timeoutFactor: 1,
       term: ++this.terms,
       members: () => [],
@@ -260,13 +260,13 @@ export class LeaseSimulation {
     const group = before.groups[command.group];
     assert(group !== undefined, 'the group exists');
     if (primaryRoles(group, before.k, command.member) === 0) return;
-    this.tally.primariesOut++;
+    this.tally.primariesRemoved++;
     const process = this.processes.find(({ member }) => sameMember(member, command.member));
     if (process === undefined) return;
-    this.tally.livePrimariesOut++;
-    const hasLetGo = process.letGo.get(group.id) === group.epoch;
+    this.tally.livePrimariesRemoved++;
+    const hasReleased = process.letGo.get(group.id) === group.epoch;
     assert(
-      hasLetGo || !process.holdsLeaseFor(group.id, this.nowMs),
+      hasReleased || !process.holdsLeaseFor(group.id, this.nowMs),
       'a primary that is removed has stepped down or holds no lease',
     );
   }
@@ -278,9 +278,10 @@ export class LeaseSimulation {
     if (group === undefined || position >= before.k) return;
     const acting = this.processes.find(({ member }) => member.nodeId === primaryOf(group, position)?.nodeId);
     if (acting === undefined || !sameMember(acting.member, primaryOf(group, position) ?? acting.member)) return;
-    const hasLetGo = acting.letGo.get(group.id) === group.epoch || acting.map.groups[group.id]?.epoch !== group.epoch;
-    assert(hasLetGo, 'an acting primary has stepped down when the holder comes in sync');
-    this.tally.handedBack++;
+    const hasReleased =
+      acting.letGo.get(group.id) === group.epoch || acting.map.groups[group.id]?.epoch !== group.epoch;
+    assert(hasReleased, 'an acting primary has stepped down when the holder comes in sync');
+    this.tally.failbacks++;
   }
 
   private catchUp(process: Process): void {
@@ -316,7 +317,7 @@ export class LeaseSimulation {
       if (process.pausedUntilMs > this.nowMs) return;
       process.take(reply);
       for (const { group, epoch } of [...reply.letGo, ...reply.handOver]) {
-        const isCurrent = process.map.groups[group]?.epoch === epoch && process.stubbornUntilMs <= this.nowMs;
+        const isCurrent = process.map.groups[group]?.epoch === epoch && process.noReleaseUntilMs <= this.nowMs;
         if (isCurrent && (this.healed || this.prng.chance(1, 3))) process.letGo.set(group, epoch);
       }
     });
@@ -324,8 +325,8 @@ export class LeaseSimulation {
 
   private report(process: Process): DataReport {
     const { map, member, appliedIndex, leaving } = process;
-    const learns = map.groups.flatMap((group) => group.joining.map((learner) => ({ group, learner })));
-    const declarations = learns.flatMap(({ group, learner }) =>
+    const learners = map.groups.flatMap((group) => group.joining.map((learner) => ({ group, learner })));
+    const declarations = learners.flatMap(({ group, learner }) =>
       positionsToDeclare(group, map.k, learner)
         .filter((position) => primaryOf(group, position)?.nodeId === member.nodeId)
         .map((position): Declaration => {
@@ -333,7 +334,7 @@ export class LeaseSimulation {
           return { group: group.id, position, epoch: group.epoch, learner: { nodeId, incarnation }, joinIndex };
         }),
     );
-    const brokenJoins = learns
+    const brokenJoins = learners
       .filter(({ learner }) => sameMember(learner, member) && !this.healed && this.prng.chance(1, 20))
       .map(({ group, learner }) => ({ group: group.id, joinIndex: learner.joinIndex }));
     const unacknowledged = this.processes
@@ -378,8 +379,8 @@ export class LeaseSimulation {
 
   private check(): void {
     for (const group of this.map.groups) {
-      const isOneAtMost = this.answers(group).every((count) => count <= 1);
-      assert(isOneAtMost, 'at most one node answers reads for a partition');
+      const isAtMostOne = this.answers(group).every((count) => count <= 1);
+      assert(isAtMostOne, 'at most one node answers reads for a partition');
     }
   }
 

@@ -128,15 +128,15 @@ function loss(group: Group, k: number, { place, incarnation }: Step): MapCommand
   return { type: 'accept-loss', group: id, epoch, survivors, emptyMembers };
 }
 
-function expectSound(group: Group, k: number): void {
+function expectValid(group: Group, k: number): void {
   const { holders, inSync, joining, acting, lossGeneration } = group;
   if (lossGeneration === 0) expect(inSync.length).toBeGreaterThanOrEqual(k);
   const named = [...inSync, ...joining].map(({ nodeId }) => nodeId);
   expect(new Set(named).size).toBe(named.length);
   for (const list of [inSync, joining]) {
-    const places = list.map(({ nodeId }) => shardPositionOf(group, nodeId));
-    expect(places).toEqual(places.toSorted((a, b) => a - b));
-    expect(places).not.toContain(-1);
+    const positions = list.map(({ nodeId }) => shardPositionOf(group, nodeId));
+    expect(positions).toEqual(positions.toSorted((a, b) => a - b));
+    expect(positions).not.toContain(-1);
   }
   if (joining.some(({ takes }) => takes !== undefined)) {
     expect([inSync.length, joining.length]).toEqual([holders.length, 1]);
@@ -166,7 +166,7 @@ function expectRolesAgree(group: Group, k: number, position: number): void {
   expect(roles.filter(({ role }) => role === 'learner')).toHaveLength(learnersOf(group, k, position).length);
 }
 
-function expectOnlyForwards(before: Group, after: Group): void {
+function expectMonotonic(before: Group, after: Group): void {
   const configuration = ({ inSync, acting, lossGeneration }: Group) => ({ inSync, acting, lossGeneration });
   expect([0, 1]).toContain(after.epoch - before.epoch);
   if (after.epoch === before.epoch) expect(configuration(after)).toEqual(configuration(before));
@@ -190,8 +190,8 @@ test('whatever the order of commands, groups stay sound and go forwards only', (
         if (command === undefined) continue;
         const next = applyMapCommand(map, command, 10 + i);
         for (const group of next.groups) {
-          expectSound(group, k);
-          expectOnlyForwards(groupOf(map, group.id), group);
+          expectValid(group, k);
+          expectMonotonic(groupOf(map, group.id), group);
         }
         if (next !== map) maps.push(next);
       }

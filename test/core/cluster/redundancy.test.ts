@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { reportMap } from '../../../src/core/cluster/map/map-report.js';
 import {
   committedIn,
-  isBack,
+  hasRejoined,
   isFullyRedundant,
   removedHolders,
   type ReportedCluster,
@@ -55,22 +55,22 @@ describe('a cluster is fully redundant', () => {
   });
 
   test('not while a partition has an acting primary', () => {
-    const whole = cluster(MAP);
-    const groups = whole.map?.groups.map((group) => ({
+    const healthy = cluster(MAP);
+    const groups = healthy.map?.groups.map((group) => ({
       ...group,
       positions: group.positions.map((position) =>
         position.holder === 'n2' && position.role === 'data' ? { ...position, primary: 'n3' } : position,
       ),
     }));
-    const led = { ...whole, map: whole.map && { ...whole.map, groups: groups ?? [] } };
-    expect(led.nodes.every((each) => isBack(led, each))).toBe(true);
-    expect(isFullyRedundant(led)).toBe(false);
+    const withPrimaries = { ...healthy, map: healthy.map && { ...healthy.map, groups: groups ?? [] } };
+    expect(withPrimaries.nodes.every((each) => hasRejoined(withPrimaries, each))).toBe(true);
+    expect(isFullyRedundant(withPrimaries)).toBe(false);
   });
 });
 
 test('a learner is back when as many vote as may', () => {
   const learner = node(8, { role: 'learner', clusterSize: 7 });
-  expect(isBack(cluster(undefined), learner, 9)).toBe(true);
+  expect(hasRejoined(cluster(undefined), learner, 9)).toBe(true);
 });
 
 test('a removed node that still has positions is named', () => {

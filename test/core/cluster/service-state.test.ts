@@ -15,15 +15,15 @@ function mapWith(change: (group: Group) => Partial<Group> = () => ({})): Cluster
 }
 
 const without =
-  (...gone: NodeId[]) =>
+  (...down: NodeId[]) =>
   (group: Group): Partial<Group> => {
-    const inSync = group.inSync.filter(({ nodeId }) => !gone.includes(nodeId));
+    const inSync = group.inSync.filter(({ nodeId }) => !down.includes(nodeId));
     const acting = inSync.find(({ nodeId }) => group.holders.indexOf(nodeId) >= 3)?.nodeId ?? null;
-    const lacks = (position: number): boolean => gone.includes(group.holders[position] as NodeId);
+    const lacks = (position: number): boolean => down.includes(group.holders[position] as NodeId);
     return { inSync, acting: [0, 1, 2].map((position) => (lacks(position) ? acting : null)), epoch: 2 };
   };
 
-interface Scene {
+interface Scenario {
   readonly map?: ClusterMap;
   readonly down?: readonly string[];
   /** Returns nodes in their second incarnation. */
@@ -32,16 +32,16 @@ interface Scene {
   readonly lostGroups?: readonly number[];
 }
 
-function sentence({ map = mapWith(), down = [], restarted = [], hasLeader = true, lostGroups = [] }: Scene): string {
+function sentence({ map = mapWith(), down = [], restarted = [], hasLeader = true, lostGroups = [] }: Scenario): string {
   const up = NODES.filter((nodeId) => !down.includes(nodeId));
   const isUp = (nodeId: string, incarnation: number): boolean =>
     !down.includes(nodeId) && incarnation % 100 === (restarted.includes(nodeId) ? 2 : 1);
-  const attendance = { nodes: 5, up: up.length, votersUp: up.length, votersNeeded: 3, isUp, lostGroups };
-  return describeService(serviceState(reportMap(map, 7), 5, hasLeader, attendance));
+  const liveness = { nodes: 5, up: up.length, votersUp: up.length, votersNeeded: 3, isUp, lostGroups };
+  return describeService(serviceState(reportMap(map, 7), 5, hasLeader, liveness));
 }
 
 describe('a cluster of RS(3,2) on five nodes', () => {
-  test('that has lost too much says which groups wait for a decision', () => {
+  test('that has lost more than m shards reports which groups wait for a decision', () => {
     expect(sentence({ restarted: ['n1', 'n2', 'n3'], lostGroups: [0, 4] })).toMatch(
       /^partly serving; data of groups 0, 4 is lost: .* `dcache cluster recover --accept-data-loss`$/,
     );
@@ -77,8 +77,8 @@ describe('a cluster of RS(3,2) on five nodes', () => {
   test('reports which node resyncs, and its progress', () => {
     const map = mapWith((group) => {
       const joining = [{ ...incarnationOf(3, 2), joinIndex: 9 }];
-      const back = group.inSync.map((member) => (member.nodeId === n3 ? incarnationOf(3, 2) : member));
-      return group.id < 2 ? { ...without(n3)(group), joining } : { inSync: back };
+      const rejoined = group.inSync.map((member) => (member.nodeId === n3 ? incarnationOf(3, 2) : member));
+      return group.id < 2 ? { ...without(n3)(group), joining } : { inSync: rejoined };
     });
     expect(sentence({ map, restarted: [n3] })).toBe(
       'serving; recovering n3 (joining 2 of 5 groups); 1 more node may fail',
@@ -110,6 +110,6 @@ test.each([
   [3, 'initializing the cluster (3 of 5 nodes present; waiting a few seconds for the others)'],
   [5, 'initializing the cluster (5 of 5 nodes present)'],
 ])('a cluster of RS(2,1) with %i of its five nodes up reports which it waits for', (up, reported) => {
-  const attendance = { nodes: 5, up, votersUp: up, votersNeeded: 3, isUp: () => true, lostGroups: [] };
-  expect(describeService(serviceState(reportMap(EMPTY_MAP, 7), 3, true, attendance))).toBe(reported);
+  const liveness = { nodes: 5, up, votersUp: up, votersNeeded: 3, isUp: () => true, lostGroups: [] };
+  expect(describeService(serviceState(reportMap(EMPTY_MAP, 7), 3, true, liveness))).toBe(reported);
 });

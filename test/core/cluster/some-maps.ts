@@ -190,7 +190,7 @@ export const someMap: fc.Arbitrary<ClusterMap> = fc
         .map(({ former, ...group }) => ({
           ...group,
           ...(former.length > 0 && { former }),
-          acting: group.acting.map((place) => (place === null ? null : (group.holders[place] ?? null))),
+          acting: group.acting.map((position) => (position === null ? null : (group.holders[position] ?? null))),
         })),
     ),
   })
@@ -263,20 +263,20 @@ export function declared(
 /**
  * Returns the map after the first node has left all groups and rejoined each as a learner, in its second incarnation.
  */
-export function withFirstNodeBack(map: ClusterMap): ClusterMap {
+export function withFirstNodeRejoining(map: ClusterMap): ClusterMap {
   const out = map.groups.map(({ id }) => ({ type: 'remove', group: id, epoch: 1, member: incarnationOf(1) }) as const);
-  const back = map.groups.map(({ id }) => {
+  const joins = map.groups.map(({ id }) => {
     return { type: 'join', group: id, epoch: 2, member: incarnationOf(1, 2), replaces: 0 } as const;
   });
-  return applyAll(map, [...out, ...back]);
+  return applyAll(map, [...out, ...joins]);
 }
 
 /** Returns a report that these positions of the returning node are complete. */
 export function firstNodeIsComplete(
   map: ClusterMap,
-  ...places: readonly (readonly [group: number, position: number])[]
+  ...positions: readonly (readonly [group: number, position: number])[]
 ) {
-  const declarations = places.map(([group, position]) =>
+  const declarations = positions.map(([group, position]) =>
     declared(map, group, position, incarnationOf(1, 2), groupOf(map, group).joining[0]?.joinIndex ?? 0),
   );
   return { declarations };

@@ -28,15 +28,15 @@ interface NodeChange {
   /** The incarnation that sends heartbeats, from 1, or 0 if the node has never sent one. */
   readonly incarnation?: number;
   readonly heardMsAgo?: number;
-  readonly cameMsAgo?: number;
+  readonly joinedMsAgo?: number;
   readonly report?: Partial<DataReport & Pick<Heartbeat, 'zone'>>;
   /** Whether the leader counts an unexpired lease of its first incarnation. */
   readonly leased?: boolean;
 }
 
 /** The first change that is due. */
-export function planMapChange(...asked: Parameters<typeof planMapChanges>): MapCommand | undefined {
-  return planMapChanges(...asked)[0];
+export function planMapChange(...args: Parameters<typeof planMapChanges>): MapCommand | undefined {
+  return planMapChanges(...args)[0];
 }
 
 /** Takes the deviations by node number. All epochs are old, and the leader has led for a long time. */
@@ -49,36 +49,42 @@ export function observe(
   const observed = new Map<NodeId, NodeObservation>();
   const leases: Observations['leases'][number][] = [];
   for (let number = 1; number <= count; number++) {
-    const { incarnation = 1, heardMsAgo = 50, cameMsAgo = 60_000, report = {}, leased = true } = changes[number] ?? {};
+    const {
+      incarnation = 1,
+      heardMsAgo = 50,
+      joinedMsAgo = 60_000,
+      report = {},
+      leased = true,
+    } = changes[number] ?? {};
     const member = incarnationOf(number, Math.max(1, incarnation));
     if (leased)
       leases.push({
         member: incarnationOf(number),
         endMs: NOW + withDrift(TIMINGS, TIMINGS.leaseMs) - 50,
-        earlierEndsMs: new Map(),
+        earlierExpiriesMs: new Map(),
       });
     if (incarnation === 0) continue;
     observed.set(member.nodeId, {
       incarnation: member.incarnation,
       heartbeat: heartbeatOf(member, { mostPlaces: 10, ...report }),
-      sinceMs: NOW - cameMsAgo,
+      sinceMs: NOW - joinedMsAgo,
       lastHeardMs: NOW - heardMsAgo,
       silenceLimitMs: TIMINGS.heartbeatTimeoutMs,
     });
   }
   return {
     nowMs: NOW,
-    leadsSinceMs: NOW - 60_000,
+    leaderSinceMs: NOW - 60_000,
     awakeSinceMs: -Infinity,
-    emptying: new Set(),
-    movesBarredUntilMs: new Map(),
+    draining: new Set(),
+    movesBlockedUntilMs: new Map(),
     firstSilenceLimitMs: TIMINGS.heartbeatTimeoutMs,
     nodes: observed,
     epochsSinceMs: map.groups.map(() => NOW - 60_000),
     mapIndex: 0,
     leases,
     overdue: [],
-    asked: undefined,
+    handOverRequest: undefined,
     timings: TIMINGS,
     code: { k: 3, m: 2 },
     members: [],

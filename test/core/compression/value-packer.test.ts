@@ -3,26 +3,26 @@ import { gzipSync } from 'node:zlib';
 import fc from 'fast-check';
 import { beforeEach, describe, expect, test } from 'vitest';
 import { InvariantViolation } from '../../../src/base/assert.js';
-import { dictionaryOf, packedLength, ValuePacker } from '../../../src/core/compression/value-packer.js';
+import { dictionaryOf, compressedLength, ValueCompressor } from '../../../src/core/compression/value-packer.js';
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 const COMMON = '{"cookie":{"originalMaxAge":86400000,"httpOnly":true,"path":"/","sameSite":"lax"},"user":"';
 const VALUE = bytes(`${COMMON}ann"}`);
 
 describe('a value', () => {
-  let packer = new ValuePacker();
+  let packer = new ValueCompressor();
   beforeEach(() => {
-    packer = new ValuePacker();
+    packer = new ValueCompressor();
     packer.take([{ number: 7, bytes: bytes(COMMON) }], 7);
   });
 
-  const unpacked = (packed: Uint8Array): Uint8Array => packer.unpack(packed, 0, packed.length);
+  const unpacked = (packed: Uint8Array): Uint8Array => packer.decompress(packed, 0, packed.length);
 
   test('that resembles the dictionary is compressed, and records the dictionary and its length', () => {
-    const packed = packer.pack(VALUE, 1_000);
+    const packed = packer.compress(VALUE, 1_000);
     expect(packed?.length).toBeLessThan(20);
     expect(dictionaryOf(packed!, 0)).toBe(7);
-    expect(packedLength(packed!, 0)).toBe(VALUE.length);
+    expect(compressedLength(packed!, 0)).toBe(VALUE.length);
     expect(unpacked(packed!)).toEqual(VALUE);
   });
 
@@ -30,7 +30,7 @@ describe('a value', () => {
     fc.assert(
       fc.property(fc.array(fc.constantFrom(COMMON, 'x', '0123456789'), { minLength: 1, maxLength: 200 }), (parts) => {
         const value = bytes(parts.join(''));
-        const packed = packer.pack(value, Infinity);
+        const packed = packer.compress(value, Infinity);
         if (packed !== undefined) expect(unpacked(packed)).toEqual(value);
       }),
     );
@@ -42,21 +42,21 @@ describe('a value', () => {
     ['is compressed already', gzipSync(bytes(COMMON.repeat(50)))],
     ['is longer than others should wait for', bytes(COMMON.repeat(1_000))],
   ])('that %s stays as it is', (_, value) => {
-    expect(packer.pack(value, Infinity)).toBeUndefined();
+    expect(packer.compress(value, Infinity)).toBeUndefined();
   });
 
   test('stays as it is where it would not fit a record, and without a dictionary', () => {
-    expect(packer.pack(VALUE, 10)).toBeUndefined();
+    expect(packer.compress(VALUE, 10)).toBeUndefined();
     packer.take([], 0);
-    expect(packer.pack(VALUE, 1_000)).toBeUndefined();
+    expect(packer.compress(VALUE, 1_000)).toBeUndefined();
   });
 
   test('is read with its own dictionary when there is another, until that is forgotten', () => {
-    const packed = packer.pack(VALUE, 1_000)!;
+    const packed = packer.compress(VALUE, 1_000)!;
     packer.take([{ number: 8, bytes: bytes(`${COMMON}another`) }], 8);
     expect(packer.hasClosed).toBe(true);
     expect(unpacked(packed)).toEqual(VALUE);
-    packer.keepOnly(new Set([8]));
+    packer.retainOnly(new Set([8]));
     expect(packer.hasClosed).toBe(false);
     expect(() => unpacked(packed)).toThrow(InvariantViolation);
   });

@@ -137,9 +137,9 @@ describe('the format', () => {
         const { data, parity } = encoded(codec, seed, sizeBytes);
         for (let start = 0; start < sizeBytes; start += band) {
           const inBand = (shard: Uint8Array) => shard.subarray(start, start + band);
-          const alone = emptyShards(m, Math.min(band, sizeBytes - start));
-          codec.encode(data.map(inBand), alone);
-          parity.forEach((shard, j) => expect(Buffer.compare(inBand(shard), at(alone, j))).toBe(0));
+          const bandParity = emptyShards(m, Math.min(band, sizeBytes - start));
+          codec.encode(data.map(inBand), bandParity);
+          parity.forEach((shard, j) => expect(Buffer.compare(inBand(shard), at(bandParity, j))).toBe(0));
         }
       }),
       { numRuns: 10 },
@@ -214,8 +214,8 @@ describe('the boundary refuses with INVALID_ARGUMENT', () => {
       codec.determines({ known: 0, parities: indexes.map((index) => ({ index, contributions })), wanted });
     expect(determines([0], 0b1000)).toThrowError(refused);
     expect(determines([0, 0], 0b111)).toThrowError(refused);
-    const nothing = [{ type: 'parity' as const, index: 0, contributions: 0 }];
-    expect(() => codec.determines({ known: 7, parities: [], wanted: nothing })).toThrowError(refused);
+    const noContributions = [{ type: 'parity' as const, index: 0, contributions: 0 }];
+    expect(() => codec.determines({ known: 7, parities: [], wanted: noContributions })).toThrowError(refused);
   });
 
   it('a target that overlaps a source or another target', () => {

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { GaloisField } from '../../../src/core/erasure/galois-field.js';
 
 /** Multiplication as polynomials, bit by bit, with the reduction by hand. */
-function multiplyPlainly(width: number, polynomial: number, a: number, b: number): number {
+function referenceMultiply(width: number, polynomial: number, a: number, b: number): number {
   let product = 0;
   for (let bit = 0; bit < width; bit++) if (b & (1 << bit)) product ^= a << bit;
   for (let bit = 2 * width - 2; bit >= width; bit--) {
@@ -22,7 +22,7 @@ describe.each([
   const pairs = elements.flatMap((a) => elements.map((b) => [a, b] as const));
 
   it('multiplies as polynomials do', () => {
-    const wrong = pairs.filter(([a, b]) => field.multiply(a, b) !== multiplyPlainly(width, polynomial, a, b));
+    const wrong = pairs.filter(([a, b]) => field.multiply(a, b) !== referenceMultiply(width, polynomial, a, b));
     expect(wrong).toEqual([]);
   });
 

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { erasureCode } from '../../../src/core/erasure/erasure-code.js';
 import { ScheduleCache } from '../../../src/core/erasure/erasure-codec.js';
 import { compileSchedules, type OutputMode, type Schedule } from '../../../src/core/erasure/schedule.js';
-import { addUp, type XorProgram } from '../../../src/core/erasure/xor-program.js';
+import { xorSum, type XorProgram } from '../../../src/core/erasure/xor-program.js';
 import { at } from './shards.js';
 
 /** Runs a schedule symbolically: every packet holds the set of the names that were XORed into it. */
@@ -48,7 +48,7 @@ const wholeShardPrograms = fc
   })
   .chain(({ width, inputShards, outputShards }) => {
     const outputs = outputShards * width;
-    const sum = fc.uniqueArray(fc.nat(inputShards * width - 1), { minLength: 1 }).map(addUp);
+    const sum = fc.uniqueArray(fc.nat(inputShards * width - 1), { minLength: 1 }).map(xorSum);
     return fc.record({
       width: fc.constant(width),
       program: fc.record({

@@ -18,7 +18,7 @@ import { at, emptyShards, randomShards } from './shards.js';
  * bits, as a BigInt row with the bit's value in the lowest position. A data bit is determined when its unit vector is a
  * row.
  */
-function solvePlainly(code: ErasureCode, pattern: RebuildPattern, data: Uint8Array[], parity: Uint8Array[]) {
+function referenceSolve(code: ErasureCode, pattern: RebuildPattern, data: Uint8Array[], parity: Uint8Array[]) {
   const w = code.packetsPerShard;
   const columns = code.k * w;
   const bitOf = (shard: Uint8Array, packet: number) => BigInt(at([...shard], packet) & 1);
@@ -67,7 +67,7 @@ function widen(shard: Uint8Array, width: number): Uint8Array {
   return Uint8Array.from({ length: 8 }, (_, i) => at([...shard], Math.floor(i / packetBytes)));
 }
 
-const situations = fc
+const scenarios = fc
   .record({ k: fc.integer({ min: 1, max: 8 }), m: fc.integer({ min: 1, max: 4 }), seed: fc.nat() })
   .chain(({ k, m, seed }) =>
     fc.record({
@@ -91,7 +91,7 @@ function foldAll(codec: ErasureCodec, data: Uint8Array[], contributions: readonl
 describe('the solver', () => {
   it('restores exactly what a plain solver determines, each parity shard with its own contributions', () => {
     fc.assert(
-      fc.property(situations, ({ k, m, seed, known, contributions, indexes }) => {
+      fc.property(scenarios, ({ k, m, seed, known, contributions, indexes }) => {
         const codec = new ErasureCodec(erasureCode(k, m), loopKernel);
         const w = codec.code.packetsPerShard;
         const bits = shardsOfBits(seed, k, w);
@@ -99,7 +99,7 @@ describe('the solver', () => {
         const parity = foldAll(codec, data, contributions);
         const parities: ParityContents[] = indexes.map((index) => ({ index, contributions: at(contributions, index) }));
         const bitParity = parity.map((shard) => Uint8Array.from({ length: w }, (_, p) => at([...shard], (p * 8) / w)));
-        const plain = solvePlainly(codec.code, { known, parities, wanted: [] }, bits, bitParity);
+        const plain = referenceSolve(codec.code, { known, parities, wanted: [] }, bits, bitParity);
         for (let position = 0; position < k; position++) {
           const wanted = [{ type: 'data' as const, position }];
           const expected = plain(position);
@@ -126,7 +126,7 @@ describe('the solver', () => {
 
   it('rebuilds a parity shard with any contributions, out of data and other parity shards', () => {
     fc.assert(
-      fc.property(situations, fc.nat(), ({ k, m, seed, contributions }, pick) => {
+      fc.property(scenarios, fc.nat(), ({ k, m, seed, contributions }, pick) => {
         const codec = new ErasureCodec(erasureCode(k, m), loopKernel);
         const data = randomShards(seed, k, 8);
         const lost = pick % m;

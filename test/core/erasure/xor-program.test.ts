@@ -1,11 +1,11 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { addUp, inlineSingleUses, shareCommonPairs, type XorProgram } from '../../../src/core/erasure/xor-program.js';
+import { xorSum, inlineSingleUses, shareCommonPairs, type XorProgram } from '../../../src/core/erasure/xor-program.js';
 
 /** The outputs as sums of inputs, by expanding every name. */
 function expandOutputs({ inputs, outputs, sums }: XorProgram): number[][] {
   const expand = (signal: number): number[] =>
-    signal < inputs ? [signal] : addUp((sums[signal - inputs] ?? []).flatMap(expand));
+    signal < inputs ? [signal] : xorSum((sums[signal - inputs] ?? []).flatMap(expand));
   return Array.from({ length: outputs }, (_, output) => expand(inputs + output));
 }
 

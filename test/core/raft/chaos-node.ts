@@ -94,7 +94,7 @@ export class ChaosNode {
     if (this.crashes(crashChance)) return this.crash();
     switch (this.prng.below(3)) {
       case 0:
-        if (this.raw.hasReady()) this.handOut(this.raw.ready());
+        if (this.raw.hasReady()) this.dispatch(this.raw.ready());
         return;
       case 1: {
         const work = this.appendWork.shift();
@@ -113,7 +113,7 @@ export class ChaosNode {
     }
   }
 
-  private handOut(ready: Ready): void {
+  private dispatch(ready: Ready): void {
     for (const message of ready.messages) this.hooks.send(message);
     for (const read of ready.readStates) this.hooks.read(this, read);
     if (ready.storageAppend) this.appendWork.push(ready.storageAppend);

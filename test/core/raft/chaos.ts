@@ -12,7 +12,7 @@ import { EMPTY_CONF_STATE, type Entry } from '../../../src/core/raft/types.js';
 import { ChaosNode } from './chaos-node.js';
 
 const NODES = [1, 2, 3, 4, 5];
-const FIRST_VOTERS = [1, 2, 3];
+const INITIAL_VOTERS = [1, 2, 3];
 
 export interface ChaosOutcome {
   /** Commands that were applied, in order. */
@@ -39,7 +39,7 @@ export class Chaos {
 
   constructor(seed: number, config: Partial<RaftConfig>) {
     this.prng = new Prng(seed);
-    const confState = { ...EMPTY_CONF_STATE, voters: FIRST_VOTERS };
+    const confState = { ...EMPTY_CONF_STATE, voters: INITIAL_VOTERS };
     const hooks = {
       send: (message: PeerMessage) => void this.wire.push(message),
       applied: (node: ChaosNode, entry: Entry) => this.onApplied(node, entry),
@@ -61,7 +61,7 @@ export class Chaos {
 
   run(steps: number): ChaosOutcome {
     for (let i = 0; i < steps; i++) {
-      this.disturb();
+      this.injectFault();
       this.checkLeaders();
     }
     this.heal();
@@ -70,7 +70,7 @@ export class Chaos {
     return { committed, leaders: this.leaderOfTerm.size, readsAnswered: this.readsAnswered, reconfigurations };
   }
 
-  private disturb(): void {
+  private injectFault(): void {
     const node = this.prng.pick(this.all);
     const action = this.prng.below(1000);
     if (action < 350) node.work(60);

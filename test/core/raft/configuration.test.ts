@@ -82,8 +82,8 @@ describe('any series of changes', () => {
     fc.assert(
       fc.property(series, series, (before, changes) => {
         const start = before.reduce((conf, each) => changed(conf, 'auto', each), base);
-        const scatterGather = changes.reduce((conf, each) => changed(conf, 'auto', each), start);
-        expect(changed(changed(start, 'joint-explicit', ...changes), 'auto')).toEqual(scatterGather);
+        const oneByOne = changes.reduce((conf, each) => changed(conf, 'auto', each), start);
+        expect(changed(changed(start, 'joint-explicit', ...changes), 'auto')).toEqual(oneByOne);
       }),
     );
   });

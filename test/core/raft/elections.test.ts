@@ -126,8 +126,8 @@ describe('votes', () => {
 
   it('neither a learner nor a node outside the group campaigns', () => {
     const learner = new TestNode(3, { voters: [1, 2], learners: [3] });
-    const outsider = new TestNode(4, { voters: VOTERS });
-    for (const node of [learner, outsider]) {
+    const nonMember = new TestNode(4, { voters: VOTERS });
+    for (const node of [learner, nonMember]) {
       node.tick(10 * ELECTION_TICKS);
       expect(node.raw.campaign()).toBe('not-promotable');
       expect(node.settle()).toEqual([]);

@@ -67,9 +67,9 @@ describe('the limit on committed bytes per Ready', () => {
     { limit: 100 * size, batches: [5] },
   ])('$limit bytes hand out $batches entries', ({ limit, batches }) => {
     const node = withCommitted(limit);
-    const handedOut: number[] = [];
-    while (node.raw.hasReady()) handedOut.push(node.handleReady().committedEntries.length);
-    expect(handedOut.filter((count) => count > 0)).toEqual(batches);
+    const delivered: number[] = [];
+    while (node.raw.hasReady()) delivered.push(node.handleReady().committedEntries.length);
+    expect(delivered.filter((count) => count > 0)).toEqual(batches);
     expect(node.appliedText).toEqual(['a', 'b', 'c', 'd', 'e']);
   });
 });

@@ -136,9 +136,9 @@ describe('a joint configuration', () => {
   it('is left by the next leader if the first one dies in it', () => {
     const network = Network.of(5);
     network.campaign(1);
-    const leavesIt = (message: PeerMessage): boolean =>
+    const leavesJoint = (message: PeerMessage): boolean =>
       message.type === 'append' && message.entries.some(({ type, data }) => type !== 'normal' && data.length === 0);
-    network.drop(leavesIt);
+    network.drop(leavesJoint);
     network.node(1).proposeChanges({ type: 'remove', id: 5 }, { type: 'add-learner', id: 6 });
     network.settle();
     network.tick(1, 1);
@@ -186,8 +186,8 @@ describe('a new member', () => {
     const network = Network.of(3);
     network.campaign(1);
     network.propose(1, 'a');
-    const forgetful = new TestNode(3, { voters: VOTERS });
-    const refusal = forgetful.step({ type: 'heartbeat', from: 1, term: 1, commit: 2, readCounter: 0 });
+    const wiped = new TestNode(3, { voters: VOTERS });
+    const refusal = wiped.step({ type: 'heartbeat', from: 1, term: 1, commit: 2, readCounter: 0 });
     expect(refusal).toBe('beyond-log');
     // The initial members of this group are in no entry, so a new member learns them from a snapshot.
     network.node(1).compact();

@@ -66,9 +66,9 @@ describe('a log in memory', () => {
 
   it('keeps what it lent out unchanged', () => {
     const memory = storage();
-    const lent = memory.entries(4, 7, ALL);
+    const borrowed = memory.entries(4, 7, ALL);
     memory.append([entry(5, 9)]);
     memory.compact(4);
-    expect(typeof lent === 'string' ? lent : lent.map(({ term }) => term)).toEqual([4, 5, 6]);
+    expect(typeof borrowed === 'string' ? borrowed : borrowed.map(({ term }) => term)).toEqual([4, 5, 6]);
   });
 });

@@ -20,8 +20,8 @@ describe('a message', () => {
     entries: [],
     commit: 0,
   } as const;
-  const alone: ConfState = { ...EMPTY_CONF_STATE, voters: [1] };
-  const snapshot = (index: number, term: number, conf = alone): PeerMessage => ({
+  const singleVoter: ConfState = { ...EMPTY_CONF_STATE, voters: [1] };
+  const snapshot = (index: number, term: number, conf = singleVoter): PeerMessage => ({
     type: 'snapshot',
     to: 1,
     from: 2,
@@ -49,7 +49,7 @@ describe('a message', () => {
     ['with an empty snapshot', 'malformed', snapshot(0, 1)],
     ['with a snapshot from the future', 'malformed', snapshot(1, 3)],
     ['with an empty group', 'malformed', snapshot(1, 1, EMPTY_CONF_STATE)],
-    ['with a group that breaks the rules', 'malformed', snapshot(1, 1, { ...alone, learners: [1] })],
+    ['with a group that breaks the rules', 'malformed', snapshot(1, 1, { ...singleVoter, learners: [1] })],
     ['that proposes nothing', 'malformed', { type: 'propose', to: 1, from: 2, term: 0, proposals: [] }],
     [
       'that forwards a proposal in a term',

@@ -12,7 +12,7 @@ const lookup =
     list[id] ?? fallback;
 
 /** The largest candidate that more than half of the voters have reached. */
-function plainMajorityIndex(voters: readonly number[], acknowledged: (id: number) => number): number {
+function referenceMajorityIndex(voters: readonly number[], acknowledged: (id: number) => number): number {
   if (voters.length === 0) return Infinity;
   const reached = (index: number): boolean =>
     voters.filter((id) => acknowledged(id) >= index).length * 2 > voters.length;
@@ -20,7 +20,7 @@ function plainMajorityIndex(voters: readonly number[], acknowledged: (id: number
 }
 
 /** An election is won or lost only if the missing votes cannot change the result. */
-function plainMajorityVote(voters: readonly number[], vote: (id: number) => boolean | undefined): string {
+function referenceMajorityVote(voters: readonly number[], vote: (id: number) => boolean | undefined): string {
   if (voters.length === 0) return 'won';
   const worst = voters.filter((id) => vote(id) === true).length * 2 > voters.length;
   const best = voters.filter((id) => vote(id) !== false).length * 2 > voters.length;
@@ -33,7 +33,7 @@ describe('a majority', () => {
     fc.assert(
       fc.property(ids, indexes, (voters, list) => {
         const index = lookup(list, 0);
-        expect(majorityIndex(voters, index)).toBe(plainMajorityIndex(voters, index));
+        expect(majorityIndex(voters, index)).toBe(referenceMajorityIndex(voters, index));
       }),
     );
   });
@@ -42,7 +42,7 @@ describe('a majority', () => {
     fc.assert(
       fc.property(ids, votes, (voters, list) => {
         const vote = lookup(list, undefined);
-        expect(majorityVote(voters, vote)).toBe(plainMajorityVote(voters, vote));
+        expect(majorityVote(voters, vote)).toBe(referenceMajorityVote(voters, vote));
       }),
     );
   });
@@ -53,7 +53,7 @@ describe('a joint quorum', () => {
     fc.assert(
       fc.property(ids, ids, indexes, (voters, votersOutgoing, list) => {
         const index = lookup(list, 0);
-        const expected = Math.min(plainMajorityIndex(voters, index), plainMajorityIndex(votersOutgoing, index));
+        const expected = Math.min(referenceMajorityIndex(voters, index), referenceMajorityIndex(votersOutgoing, index));
         expect(quorumIndex({ voters, votersOutgoing }, index)).toBe(expected);
         expect(quorumIndex({ voters: votersOutgoing, votersOutgoing: voters }, index)).toBe(expected);
       }),
@@ -64,7 +64,7 @@ describe('a joint quorum', () => {
     fc.assert(
       fc.property(ids, ids, votes, (voters, votersOutgoing, list) => {
         const vote = lookup(list, undefined);
-        const halves = [plainMajorityVote(voters, vote), plainMajorityVote(votersOutgoing, vote)];
+        const halves = [referenceMajorityVote(voters, vote), referenceMajorityVote(votersOutgoing, vote)];
         const expected = halves.includes('lost') ? 'lost' : halves.includes('pending') ? 'pending' : 'won';
         expect(quorumVote({ voters, votersOutgoing }, vote)).toBe(expected);
       }),

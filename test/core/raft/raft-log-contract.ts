@@ -227,16 +227,16 @@ export function describeRaftLog(name: string, newDisk: () => LogDisk): void {
     test('identity is set once, and the cluster may be filled in later', async () => {
       log.setIdentity(identity);
       await durably((it) => expect(it.identity()).toEqual(identity));
-      const met: LogIdentity = { ...identity, clusterId: 'a'.repeat(32) as ClusterId };
-      log.setIdentity(met);
+      const joined: LogIdentity = { ...identity, clusterId: 'a'.repeat(32) as ClusterId };
+      log.setIdentity(joined);
       const changes: LogIdentity[] = [
-        { ...met, raftId: 2 as RaftId },
-        { ...met, nodeId: 'n2' as NodeId },
-        { ...met, mode: 'ecc' },
+        { ...joined, raftId: 2 as RaftId },
+        { ...joined, nodeId: 'n2' as NodeId },
+        { ...joined, mode: 'ecc' },
         identity,
       ];
       for (const changed of changes) expect(() => log.setIdentity(changed)).toThrow(/never changes/);
-      await durably((it) => expect(it.identity()).toEqual(met));
+      await durably((it) => expect(it.identity()).toEqual(joined));
     });
 
     test('an empty log takes the first membership, until it has an identity', async () => {

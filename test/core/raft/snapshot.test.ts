@@ -30,7 +30,7 @@ function leaderWithSnapshotInFlight(): TestNode {
 }
 
 const follower = (leader: TestNode) => leader.raw.status().peers.find(({ id }) => id === 2);
-const heartbeatAnswer = { type: 'heartbeat-response', from: 2, term: 2, readCounter: 0 } as const;
+const heartbeatResponse = { type: 'heartbeat-response', from: 2, term: 2, readCounter: 0 } as const;
 
 describe('a follower', () => {
   it('takes log and membership from the snapshot and acknowledges it with the write', () => {
@@ -114,7 +114,7 @@ describe('a leader', () => {
     expect(follower(leader)).toMatchObject({ state: 'snapshot', pendingSnapshot: 4, next: 5, paused: true });
     leader.propose('more');
     expect(ofType(leader.settle(), 'append').map(({ to }) => to)).toEqual([3]);
-    expect(ofType(leader.receive(heartbeatAnswer), 'append')).toEqual([]);
+    expect(ofType(leader.receive(heartbeatResponse), 'append')).toEqual([]);
   });
 
   it('continues when the follower acknowledges it', () => {
@@ -135,14 +135,14 @@ describe('a leader', () => {
     const leader = leaderWithSnapshotInFlight();
     leader.raw.reportSnapshot(2, true);
     expect(follower(leader)).toMatchObject({ state: 'probe', next: 5, paused: true, pendingSnapshot: 0 });
-    expect(ofType(leader.receive(heartbeatAnswer), 'append')).toMatchObject([{ prevIndex: 4 }]);
+    expect(ofType(leader.receive(heartbeatResponse), 'append')).toMatchObject([{ prevIndex: 4 }]);
   });
 
   it('after a failed transfer, retries from what it knows', () => {
     const leader = leaderWithSnapshotInFlight();
     leader.raw.reportSnapshot(2, false);
     expect(follower(leader)).toMatchObject({ state: 'probe', next: 1, paused: true });
-    expect(ofType(leader.receive(heartbeatAnswer), 'snapshot')).toHaveLength(1);
+    expect(ofType(leader.receive(heartbeatResponse), 'snapshot')).toHaveLength(1);
   });
 
   it('ignores a report for a follower that needs no snapshot', () => {
@@ -170,7 +170,7 @@ describe('a leader', () => {
     const rejection = { type: 'append-response', from: 2, term: 2, index: 3, rejected: true } as const;
     expect(leader.receive({ ...rejection, hintIndex: 0, hintTerm: 0 })).toEqual([]);
     leader.storage.snapshot = () => made;
-    expect(ofType(leader.receive(heartbeatAnswer), 'snapshot')).toHaveLength(1);
+    expect(ofType(leader.receive(heartbeatResponse), 'snapshot')).toHaveLength(1);
   });
 });
 

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
-import { recoveryProgress, type FeederReport } from '../../../src/core/recovery/recovery-progress.js';
+import { recoveryProgress, type SenderReport } from '../../../src/core/recovery/recovery-progress.js';
 
-type Transfer = NonNullable<FeederReport['ecc']>['transfers'][number];
+type Transfer = NonNullable<SenderReport['ecc']>['transfers'][number];
 
 const transfer = (changed: Partial<Transfer> = {}): Transfer => ({
   group: 0,
@@ -14,7 +14,7 @@ const transfer = (changed: Partial<Transfer> = {}): Transfer => ({
   bytesPerSecond: 200,
   ...changed,
 });
-const node = (nodeId: string, incarnation: number, transfers: readonly Transfer[] = []): FeederReport => ({
+const node = (nodeId: string, incarnation: number, transfers: readonly Transfer[] = []): SenderReport => ({
   nodeId,
   ecc: { incarnation, transfers },
 });

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { recoveryState, type EntryGoal, type RecoveringNode } from '../../../src/core/recovery/recovery-state.js';
+import { recoveryState, type CatchUpTarget, type RecoveringNode } from '../../../src/core/recovery/recovery-state.js';
 import { clusterOf, DOWN, eccOf, transferTo } from '../../cli/some-reports.js';
 import { applyAll, incarnationOf, newMap } from '../cluster/some-maps.js';
 
@@ -7,12 +7,12 @@ const MAP = newMap(2, 1);
 const out = (group: number) => ({ type: 'remove', group, epoch: 1, member: incarnationOf(3) }) as const;
 const joins = (group: number) => ({ type: 'join', group, epoch: 2, member: incarnationOf(3), replaces: 0 }) as const;
 /** n3 has left groups 0 and 1, and is a learner in group 0. */
-const REFILLING = applyAll(MAP, [out(0), out(1), joins(0)]);
-const NO_GOALS: ReadonlyMap<string, EntryGoal> = new Map();
+const RESYNCING = applyAll(MAP, [out(0), out(1), joins(0)]);
+const NO_GOALS: ReadonlyMap<string, CatchUpTarget> = new Map();
 
 function n3(
   cluster: Parameters<typeof recoveryState>[0],
-  goals: ReadonlyMap<string, EntryGoal> = NO_GOALS,
+  goals: ReadonlyMap<string, CatchUpTarget> = NO_GOALS,
 ): RecoveringNode | undefined {
   return recoveryState(cluster, goals).find(({ nodeId }) => nodeId === 'n3');
 }
@@ -44,8 +44,8 @@ describe('in ecc mode a node', () => {
   });
 
   test('that is sent segments counts the groups it is in sync in, and the part of the others that it has', () => {
-    const fed = clusterOf(REFILLING, { 1: { ecc: eccOf(1, { transfers: [transferTo(3)] }) } });
-    expect(n3(fed)).toMatchObject({
+    const transferring = clusterOf(RESYNCING, { 1: { ecc: eccOf(1, { transfers: [transferTo(3)] }) } });
+    expect(n3(transferring)).toMatchObject({
       stage: 'refilling',
       done: 1,
       total: 3,

@@ -25,15 +25,15 @@ describe('a primary that has folded and dropped its segments', () => {
         fc.property(steps, steps, (before, after) => {
           const options = { hash, maxEntryBytes: 20_000 };
           const first = new DecidingPrimary(recordedStore(options));
-          const [member, witness, whole] = [emptyPartition(hash), emptyPartition(hash), emptyPartition(hash)];
+          const [member, witness, complete] = [emptyPartition(hash), emptyPartition(hash), emptyPartition(hash)];
           for (const step of before) {
-            for (const entry of first.play(step)) for (const each of [member, witness, whole]) apply(each, entry);
+            for (const entry of first.play(step)) for (const each of [member, witness, complete]) apply(each, entry);
           }
           for (const { number } of member.sealedListings()) member.dropBytes(number);
           const { timeMs: clockMs, ...counters } = first.lastHeader;
           const state = { clockMs, ...counters };
           const acting = new DecidingPrimary(recordedStore({ ...options, partition: member, state }));
-          const other = new DecidingPrimary(recordedStore({ ...options, partition: whole, state }));
+          const other = new DecidingPrimary(recordedStore({ ...options, partition: complete, state }));
           acting.follow(first);
           other.follow(first);
           for (const step of after) {
@@ -72,7 +72,7 @@ it.each(['lru', 'ttl'] as const)('evicts resident segments by policy %s, and its
           dropped++;
         }
         // Dropped segments use no memory, so the memory limit alone does not bound what is fetched again.
-        expect(primary.store.cap.chargedBytes).toBeLessThan(200_000);
+        expect(primary.store.limiter.chargedBytes).toBeLessThan(200_000);
       }
       expect(hashOfPartition(witness)).toBe(hashOfPartition(partition));
     }),
@@ -82,7 +82,7 @@ it.each(['lru', 'ttl'] as const)('evicts resident segments by policy %s, and its
 });
 
 /** Shared memory with nothing left, as on a full node. */
-const SHORT: Omit<SharedMemory, 'policy'> = {
+const EXHAUSTED: Omit<SharedMemory, 'policy'> = {
   isTight: true,
   isAmple: false,
   mayClean: true,
@@ -105,7 +105,7 @@ it.each(['noeviction', 'lru', 'ttl'] as const)(
       (list, reclaims) => {
         const primary = new DecidingPrimary(recordedStore());
         const { store } = primary;
-        store.cap.share({ ...SHORT, policy });
+        store.limiter.share({ ...EXHAUSTED, policy });
         const witness = emptyPartition();
         const changed = (): void => {
           for (const entry of primary.takeEntries()) apply(witness, entry);
@@ -119,11 +119,11 @@ it.each(['noeviction', 'lru', 'ttl'] as const)(
             if (store.partition.table.get(number).isRaw) store.partition.dropBytes(number);
           }
           for (let reclaim = reclaims[i % reclaims.length] ?? 0; reclaim > 0; reclaim--) {
-            const wanted = store.reclaimElsewhere(store.clockMs, reclaim === 1);
+            const wanted = store.segmentToReclaim(store.clockMs, reclaim === 1);
             if (wanted === undefined) break;
             done[wanted.for]++;
             giveBack(store, wanted.number, witness);
-            store.relieveIn(wanted, store.clockMs);
+            store.reclaimIn(wanted, store.clockMs);
             changed();
           }
         }

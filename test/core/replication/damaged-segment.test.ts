@@ -8,7 +8,7 @@ const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 test('expiry does not walk a segment with a corrupt length, even that of a dead record', () => {
   const { store } = recordedStore();
   const { partition } = store;
-  partition.checksBytes = true;
+  partition.verifiesBytes = true;
   store.set(bytes('dead'), bytes('v'.repeat(40)), 1, 1_000);
   store.set(bytes('mortal'), bytes('v'.repeat(40)), 2, 1_000, 5_000);
   expect(store.lookUp(bytes('mortal'), 1_000)).toBe('hit');
@@ -21,19 +21,19 @@ test('expiry does not walk a segment with a corrupt length, even that of a dead 
   expect(segment.isRaw).toBe(false);
   expect(store.values.expiringBytes).toBeGreaterThan(0);
   // A request that needs it triggers a rebuild.
-  expect(store.expirer.wantedElsewhere(6_000, () => true)).toBe(segment.number);
+  expect(store.expirer.segmentToFetch(6_000, () => true)).toBe(segment.number);
 });
 
 test('cleaning moves no record in which a bit has flipped since it started on the segment', () => {
   const { store } = recordedStore();
   const { partition, cleaner } = store;
-  partition.checksBytes = true;
+  partition.verifiesBytes = true;
   const keys = Array.from({ length: 600 }, (_, i) => bytes(`key ${i}`));
   for (const [i, key] of keys.entries()) store.set(key, bytes('v'.repeat(40)), 1 + i, 1_000);
-  store.leavesCleaning = true;
+  store.defersCleaning = true;
   for (const [i, key] of keys.entries()) if (i % 3 > 0) store.delete(key, 1_000);
   const left = keys.filter((_, i) => i % 3 === 0);
-  cleaner.relieve(200, 0);
+  cleaner.reclaim(200, 0);
   const [number = 0, , offset = 0] = cleaner.position;
   const victim = partition.table.get(number);
   expect(offset).toBeGreaterThan(0);
@@ -46,7 +46,7 @@ test('cleaning moves no record in which a bit has flipped since it started on th
     const at = partition.found.keyEnd + 1;
     victim.bytes[at] = (victim.bytes[at] ?? 0) ^ 1;
   }
-  while (partition.table.maybe(number)?.isRaw === true && cleaner.relieve(200, 0));
+  while (partition.table.maybe(number)?.isRaw === true && cleaner.reclaim(200, 0));
   expect(partition.table.get(number).isRaw).toBe(false);
   for (const key of left) {
     if (store.lookUp(key, 1_000) === 'hit') expect(store.entry.copyOfValue()).toEqual(bytes('v'.repeat(40)));

@@ -4,7 +4,7 @@ import { decodeHeader, EMPTY_HEADER, type EntryHeader } from '../../../src/core/
 import { KvDecisions } from '../../../src/core/store/kv-decisions.js';
 import {
   ALWAYS,
-  FOREVER,
+  NO_EXPIRY,
   type Condition,
   type KeyWrite,
   type Lifetime,
@@ -42,7 +42,7 @@ const key = fc.nat({ max: KEY_COUNT - 1 });
 // The sizes range from zero to several segments, and are mostly small.
 const length = fc.constantFrom(0, 1, 20, 100, 100, 300, 500, 600, 3_000, 9_000, 30_000);
 const lifetime: fc.Arbitrary<Lifetime> = fc.oneof(
-  { weight: 3, arbitrary: fc.constant(FOREVER) },
+  { weight: 3, arbitrary: fc.constant(NO_EXPIRY) },
   fc.constant<Lifetime>({ type: 'keep' }),
   fc.integer({ min: 1, max: 300 }).map((ttlMs): Lifetime => ({ type: 'ttl', ttlMs })),
 );
@@ -81,18 +81,18 @@ export function keyOf(number: number): Uint8Array {
 
 /** The request that a step stands for. One value in ten is an integer. */
 export function requestOf(write: Extract<Step, { type: 'write' }>): KeyWrite {
-  const { spec: asked, seed } = write;
+  const { spec: requested, seed } = write;
   const name = keyOf(write.key);
   const value = seed % 10 === 0 ? bytes(String(seed)) : patterned(write.length, seed);
-  switch (asked.type) {
+  switch (requested.type) {
     case 'set':
-      return { ...asked, key: name, value };
+      return { ...requested, key: name, value };
     case 'append':
       return { type: 'append', key: name, value };
     case 'increment':
       return { type: 'increment', key: name, delta: 1n };
     default:
-      return { ...asked, key: name };
+      return { ...requested, key: name };
   }
 }
 

@@ -12,7 +12,7 @@ import { PartitionLog } from '../../../src/core/replication/partition-log.js';
 import type { PartitionState } from '../../../src/core/replication/partition-state.js';
 import { Primary } from '../../../src/core/replication/primary.js';
 import { RecordedStore } from '../../../src/core/replication/recorded-store.js';
-import { KeptSums } from '../../../src/core/replication/resync/kept-sums.js';
+import { MemorySumsCache } from '../../../src/core/replication/resync/kept-sums.js';
 import { TransferPace } from '../../../src/core/replication/resync/transfer-pace.js';
 import { SipKeyHash } from '../../../src/core/store/index/key-hash.js';
 import { STANDARD_LAYOUT } from '../../../src/core/store/segments/layout.js';
@@ -31,7 +31,7 @@ const EPOCH = 3;
  * Throws if the primary of epoch 3 counts an acknowledgement that its replica sent in epoch 1, when the same node was
  * primary.
  */
-export function playHeldUpAck(): void {
+export function runDelayedAck(): void {
   const memory = unlimitedMemory();
   const store = new PartitionStore(memory.pool, STANDARD_LAYOUT, new SipKeyHash({ low: 1, high: 2 }));
   const state: PartitionState = {
@@ -46,10 +46,10 @@ export function playHeldUpAck(): void {
       name: { group: 0, position: 0 },
       state,
       folds: undefined,
-      leads: () => false,
+      isPrimaryOf: () => false,
       newStore: () => new RecordedStore(state),
       memory,
-      sums: new KeptSums(() => ({ heldBytes: 0, promisedBytes: 0 })),
+      sums: new MemorySumsCache(() => ({ heldBytes: 0, reservedBytes: 0 })),
       pace: new TransferPace(),
       port: recordingPort([]),
     },

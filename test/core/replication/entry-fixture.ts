@@ -46,16 +46,16 @@ const NONE: ReadonlySet<number> = new Set();
 
 /** Applies an entry to a store whose segments are all resident. */
 export function apply(store: PartitionStore, entry: Uint8Array, hooks: Partial<ApplyHooks> = {}): EntryHeader {
-  const nothing = (): void => undefined;
+  const noop = (): void => undefined;
   const applier = new EntryApplier(store, {
     awaited: NONE,
-    onSealed: nothing,
+    onSealed: noop,
     onSealedDamaged: (number) => {
       throw new Error(`segment ${number} is another one here`);
     },
-    onReleased: nothing,
-    onAwaitedReleased: nothing,
-    onLost: nothing,
+    onReleased: noop,
+    onAwaitedReleased: noop,
+    onLost: noop,
     ...hooks,
   });
   return applier.apply(entry);

@@ -3,35 +3,35 @@
  * other members.
  */
 import { expect, it } from 'vitest';
-import { GroupWorld } from './group-world.js';
+import { GroupSimulation } from './group-world.js';
 
 const SEED = 7;
 const WRITES = 30;
 const ROUNDS = 5;
 const REPLICA = 4;
 
-const owedIn = ({ nodes }: GroupWorld): number =>
+const missingIn = ({ nodes }: GroupSimulation): number =>
   nodes.reduce((sum, { replica }) => sum + (replica?.parity?.owed().length ?? 0), 0);
 
 it('a replica folds none of it: its shard misses the segment until it has the bytes that the primary sealed', () => {
-  const world = new GroupWorld(SEED, 3, 2);
+  const world = new GroupSimulation(SEED, 3, 2);
   world.settle();
   let maxMissing = 0;
   const write = (): void =>
     world.writeSome(WRITES, () => {
-      maxMissing = Math.max(maxMissing, owedIn(world));
+      maxMissing = Math.max(maxMissing, missingIn(world));
       return false;
     });
   write();
   for (let round = 0; round < ROUNDS; round++) {
     const flipped = [0, 1, 2].flatMap((position) => world.faults.flipBits(REPLICA, position, 'open'));
     expect(flipped.length).toBeGreaterThan(0);
-    for (let spells = 0; flipped.some(({ state }) => state === 'open'); spells++) {
-      if (spells > 20) throw new Error('a segment stays open');
+    for (let rounds = 0; flipped.some(({ state }) => state === 'open'); rounds++) {
+      if (rounds > 20) throw new Error('a segment stays open');
       write();
     }
     world.settle();
-    expect(owedIn(world)).toBe(0);
+    expect(missingIn(world)).toBe(0);
     world.check();
   }
   expect(maxMissing).toBeGreaterThan(0);

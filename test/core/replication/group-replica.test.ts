@@ -8,7 +8,7 @@ import { SipKeyHash, seedOfCluster } from '../../../src/core/store/index/key-has
 import { runs } from '../../support/effort.js';
 import { unlimitedMemory } from '../../support/unlimited-memory.js';
 import { applyAll, groupOf, incarnationOf, newMap } from '../cluster/some-maps.js';
-import { playGroup } from './group-play.js';
+import { simulateGroup } from './group-play.js';
 import { type Effect, recordingPort } from './recording-port.js';
 
 const CODES: readonly (readonly [number, number])[] = [
@@ -26,7 +26,7 @@ describe('a group under random interleavings', () => {
       const totals: Record<string, number> = {};
       for (let seed = 1; seed <= SEEDS; seed++) {
         try {
-          const world = playGroup(seed, k, m);
+          const world = simulateGroup(seed, k, m);
           for (const [name, count] of Object.entries(world.counts)) totals[name] = (totals[name] ?? 0) + count;
         } catch (error) {
           throw new Error(`seed ${seed}`, { cause: error });

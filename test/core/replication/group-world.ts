@@ -13,14 +13,14 @@ import { erasureCode } from '../../../src/core/erasure/erasure-code.js';
 import { ErasureCodec } from '../../../src/core/erasure/erasure-codec.js';
 import { loopKernel } from '../../../src/core/erasure/xor-kernel.js';
 import type { Primary } from '../../../src/core/replication/primary.js';
-import { GroupAtRest } from './group-world/at-rest.js';
+import { QuiescenceChecker } from './group-world/at-rest.js';
 import { CommittedEntries } from './group-world/committed-entries.js';
 import { FaultInjector } from './group-world/fault-injector.js';
 import { GroupLinks } from './group-world/group-links.js';
 import { GroupNodes, type GroupNode } from './group-world/group-nodes.js';
 import { MapLeader } from './group-world/map-leader.js';
-import { PromisedValues } from './group-world/promised-values.js';
-import { RepeatedMessages } from './group-world/repeated-messages.js';
+import { AcknowledgedValues } from './group-world/promised-values.js';
+import { MessageDuplicator } from './group-world/repeated-messages.js';
 import { SegmentCounts } from './group-world/segment-counts.js';
 import { SegmentRebuilds } from './group-world/segment-rebuilds.js';
 
@@ -28,19 +28,19 @@ const STEPS_PER_WRITE = 12;
 const KEYS = 20;
 const VALUE_BYTES = [8, 60, 300, 900, 9000];
 
-export class GroupWorld {
+export class GroupSimulation {
   readonly k: number;
   readonly faults: FaultInjector;
   private readonly prng: Prng;
   private readonly members: GroupNodes;
   private readonly links: GroupLinks;
   private readonly leader: MapLeader;
-  private readonly repeated: RepeatedMessages;
+  private readonly repeated: MessageDuplicator;
   private readonly rebuilds: SegmentRebuilds;
   private readonly entries: CommittedEntries;
-  private readonly promised = new PromisedValues();
+  private readonly acknowledged = new AcknowledgedValues();
   private readonly segments = new SegmentCounts();
-  private readonly rest: GroupAtRest;
+  private readonly rest: QuiescenceChecker;
   private nowMs = 1_000_000;
   private steps = 0;
   private writes = 0;
@@ -68,11 +68,18 @@ export class GroupWorld {
     this.members = nodes;
     this.links = links;
     this.leader = leader;
-    this.repeated = new RepeatedMessages(nodes, prng);
+    this.repeated = new MessageDuplicator(nodes, prng);
     this.rebuilds = new SegmentRebuilds(nodes, codec, prng, k);
     this.entries = new CommittedEntries(nodes, k);
     this.faults = new FaultInjector({ k, prng, nodes, links, leader });
-    this.rest = new GroupAtRest({ k, codec, nodes, links, rebuilds: this.rebuilds, promised: this.promised });
+    this.rest = new QuiescenceChecker({
+      k,
+      codec,
+      nodes,
+      links,
+      rebuilds: this.rebuilds,
+      acknowledged: this.acknowledged,
+    });
   }
 
   /** The nodes by position, with the data holders first. */
@@ -90,7 +97,7 @@ export class GroupWorld {
     return {
       writes: this.writes,
       flushes: this.flushes,
-      committed: this.promised.acknowledged,
+      committed: this.acknowledged.acknowledged,
       resets: this.links.resets,
       rebuilds: this.rebuilds.rebuilt,
       ...this.leader.counts,
@@ -112,7 +119,7 @@ export class GroupWorld {
     const what = this.prng.below(1010);
     if (what < 480) this.links.deliverOne();
     else if (what < 636) this.write(this.prng.below(this.k));
-    else if (what < 640) this.endAllKeys(this.prng.below(this.k));
+    else if (what < 640) this.removeAllKeys(this.prng.below(this.k));
     else if (what < 760) this.advanceMap(this.prng.pick(this.nodes));
     else if (what < 900) this.flush(this.prng.pick(this.nodes));
     else if (what < 960) this.leader.plan(this.nowMs);
@@ -121,9 +128,9 @@ export class GroupWorld {
     else if (what < 976) this.links.resetSome();
     else if (what < 978) this.faults.crashSome();
     else if (what < 984) this.faults.restartSome();
-    else if (what < 987) this.faults.takeSomeOut();
+    else if (what < 987) this.faults.removeSome();
     else if (what < 990) this.links.stallSome();
-    else if (what < 1000) this.deliverAgain();
+    else if (what < 1000) this.redeliver();
     else if (what < 1006) this.faults.resetSomeShard();
     else this.rebuilds.refoldSome();
   }
@@ -131,10 +138,10 @@ export class GroupWorld {
   /** Runs without faults until the group is idle. */
   settle(rounds = 4000): void {
     this.members.isMemoryUnreliable = false;
-    this.links.endStalls();
+    this.links.clearStalls();
     for (let round = 0; round < rounds; round++) {
       this.nowMs += 5;
-      this.goOn();
+      this.healAll();
       this.rebuilds.refoldSome();
       let budget = 200;
       while (budget-- > 0 && this.links.deliverOne());
@@ -164,14 +171,14 @@ export class GroupWorld {
 
   /**
    * Writes while the map stays unchanged.
-   * @param onTurn Called before each step with the number of steps so far. Returning true stops the writes.
+   * @param onStep Called before each step with the number of steps so far. Returning true stops the writes.
    */
-  writeSome(count: number, onTurn: (turns: number) => boolean = () => false): void {
-    let turns = 0;
+  writeSome(count: number, onStep: (steps: number) => boolean = () => false): void {
+    let steps = 0;
     for (let i = 0; i < count; i++) {
       this.write(i % this.k);
-      for (let turn = 0; turn < STEPS_PER_WRITE; turn++) {
-        if (onTurn(turns++)) return;
+      for (let step = 0; step < STEPS_PER_WRITE; step++) {
+        if (onStep(steps++)) return;
         this.turn();
       }
     }
@@ -185,12 +192,12 @@ export class GroupWorld {
   /** Lets every node do its pending work, and delivers one message if there is one. */
   private turn(): boolean {
     this.nowMs += 1;
-    this.goOn();
+    this.healAll();
     return this.links.deliverOne();
   }
 
   /** Starts and connects all nodes, and lets each apply a new map and send its messages. */
-  private goOn(): void {
+  private healAll(): void {
     for (const node of this.nodes) {
       if (node.self === undefined) this.members.start(node);
       this.advanceMap(node);
@@ -217,18 +224,18 @@ export class GroupWorld {
     );
     this.writes++;
     if (index === 0) return;
-    this.promised.onWritten({ position, index, key, value, by: primary });
+    this.acknowledged.onWritten({ position, index, key, value, by: primary });
     this.execute(node);
   }
 
-  private endAllKeys(position: number): void {
+  private removeAllKeys(position: number): void {
     const node = this.members.serving(position);
     const primary = node?.replica?.primary(position);
     if (node === undefined || primary?.serving !== true || primary.isFull) return;
-    const { index } = primary.endAllKeys();
+    const { index } = primary.removeAllKeys();
     this.flushes++;
-    for (const [key] of [...this.promised.of(position)]) {
-      this.promised.onWritten({ position, index, key, value: undefined, by: primary });
+    for (const [key] of [...this.acknowledged.of(position)]) {
+      this.acknowledged.onWritten({ position, index, key, value: undefined, by: primary });
     }
     this.execute(node);
   }
@@ -248,13 +255,13 @@ export class GroupWorld {
     if (node.replica === undefined) {
       node.effects = [];
       node.replica = this.members.newReplica(node.self, group, node.effects);
-      this.links.introduce(node);
+      this.links.announceLinks(node);
     } else node.replica.onMap(group);
     this.execute(node);
   }
 
-  private deliverAgain(): void {
-    const receiver = this.repeated.deliverAgain(this.nowMs);
+  private redeliver(): void {
+    const receiver = this.repeated.redeliver(this.nowMs);
     if (receiver !== undefined) this.execute(receiver);
   }
 
@@ -283,7 +290,7 @@ export class GroupWorld {
 
   private onCommitted(position: number, index: number, node: GroupNode): void {
     this.entries.onCommitted(position, index, node, this.leader.maps[node.mapIndex]?.groups[0]);
-    this.promised.onCommitted(position, index, node.replica?.primary(position));
+    this.acknowledged.onCommitted(position, index, node.replica?.primary(position));
   }
 }
 

@@ -79,10 +79,10 @@ class ParityGroup {
 
 /** Every set of at most m positions that have a sealed segment in the stripe. */
 function lossesOf(group: ParityGroup, number: number): number[][] {
-  const there = group.primaries.flatMap((_, position) => (group.shard(position, number) === null ? [] : [position]));
-  const one = there.map((position) => [position]);
+  const present = group.primaries.flatMap((_, position) => (group.shard(position, number) === null ? [] : [position]));
+  const one = present.map((position) => [position]);
   if (group.codec.code.m < 2) return one;
-  return [...one, ...there.flatMap((a) => there.filter((b) => b > a).map((b) => [a, b]))];
+  return [...one, ...present.flatMap((a) => present.filter((b) => b > a).map((b) => [a, b]))];
 }
 
 describe.each([
@@ -114,8 +114,8 @@ describe.each([
         for (const number of new Set([...stripes].map((listing) => listing.number))) {
           for (const lost of lossesOf(group, number)) {
             group.rebuild(number, lost).forEach((bytes, i) => {
-              const there = group.shard(lost[i] ?? 0, number);
-              if (there === null || !bytesEqual(bytes, there)) expect(bytes).toEqual(there);
+              const present = group.shard(lost[i] ?? 0, number);
+              if (present === null || !bytesEqual(bytes, present)) expect(bytes).toEqual(present);
               rebuilt++;
             });
           }

@@ -33,7 +33,7 @@ interface Entry {
   state: 'recorded' | 'owed';
 }
 
-class PlainShards {
+class ModelShards {
   readonly entries = new Map<string, Entry>();
 
   at(position: number, number: number): Entry | undefined {
@@ -95,11 +95,11 @@ it('encodes exactly the recorded contributions, and marks the rest as missing', 
     fc.property(fc.array(step, { minLength: 30, maxLength: 90 }), (steps) => {
       const pool = new SlabPool();
       const shards = new ParityShards(codec, PARITY_INDEX, SMALL_LAYOUT, pool);
-      const plain = new PlainShards();
+      const plain = new ModelShards();
       for (const { kind, position, number, version } of steps) {
         const entry = plain.at(position, number);
         const { bytes, checksum } = segmentOf(position, number, entry?.version ?? version);
-        const isOwed = entry?.state === 'owed';
+        const isMissing = entry?.state === 'owed';
         if (kind === 'reset') {
           shards.reset(number);
           plain.reset(number);
@@ -112,8 +112,8 @@ it('encodes exactly the recorded contributions, and marks the rest as missing', 
           shards.unfold(position, number, bytes, checksum);
           plain.set(position, number, undefined);
         } else if (kind === 'refold') {
-          expect(shards.refold(position, number, bytes, checksum)).toBe(isOwed);
-          if (isOwed) {
+          expect(shards.refold(position, number, bytes, checksum)).toBe(isMissing);
+          if (isMissing) {
             plain.set(position, number, { version: entry.version, state: 'recorded' });
             refolds++;
           }

@@ -32,9 +32,9 @@ describe('parity shards', () => {
     const parity = [new Uint8Array(4096), new Uint8Array(4096)];
     codec.encode(padded, parity);
     parts.forEach(({ bytes, checksum }, position) => {
-      const elsewhere = new Uint8Array(bytes.length + 3);
-      elsewhere.set(bytes, 3);
-      shards.fold(position, 2, elsewhere.subarray(3), checksum);
+      const unaligned = new Uint8Array(bytes.length + 3);
+      unaligned.set(bytes, 3);
+      shards.fold(position, 2, unaligned.subarray(3), checksum);
     });
     expect(shards.shard(2)).toEqual(parity[1]);
     expect(shards.contributions(2)).toEqual(parts.map(({ checksum }, position) => ({ position, checksum })));
@@ -43,16 +43,16 @@ describe('parity shards', () => {
   it('release their memory with the last contribution, and restart with zeros', () => {
     const [one, two] = [segment(4096, 1), segment(8, 2)];
     shards.fold(0, 3, one.bytes, one.checksum);
-    const alone = shards.shard(3)?.slice();
+    const single = shards.shard(3)?.slice();
     shards.fold(2, 3, two.bytes, two.checksum);
     shards.unfold(2, 3, two.bytes, two.checksum);
-    expect(shards.shard(3)).toEqual(alone);
+    expect(shards.shard(3)).toEqual(single);
     expect([shards.heldBytes, pool.blockBytes]).toEqual([4096, 4096]);
     shards.unfold(0, 3, one.bytes, one.checksum);
     expect(shards.shard(3)).toBeUndefined();
     expect([shards.heldBytes, pool.blockBytes, shards.count]).toEqual([0, 0, 0]);
     shards.fold(0, 3, one.bytes, one.checksum);
-    expect(shards.shard(3)).toEqual(alone);
+    expect(shards.shard(3)).toEqual(single);
   });
 
   it('report whose segments keep the highest shard allocated', () => {
@@ -100,8 +100,8 @@ describe('parity shards', () => {
     const [one, two] = [segment(400, 1), segment(4096, 2)];
     shards.fold(0, 3, one.bytes, one.checksum);
     shards.fold(2, 3, two.bytes, two.checksum);
-    const whole = shards.shard(3)?.slice();
-    if (whole !== undefined) shards.shard(3)?.fill(1, 7, 8);
+    const complete = shards.shard(3)?.slice();
+    if (complete !== undefined) shards.shard(3)?.fill(1, 7, 8);
     shards.reset(3);
     expect([shards.shard(3), shards.contributions(3), shards.listings(0), pool.blockBytes]).toEqual([
       undefined,
@@ -119,7 +119,7 @@ describe('parity shards', () => {
     expect(shards.owed()).toEqual([owed]);
     expect(shards.contributions(3)).toEqual([{ position: 0, checksum: one.checksum }]);
     expect(shards.refold(2, 3, two.bytes, two.checksum)).toBe(true);
-    expect(shards.shard(3)).toEqual(whole);
+    expect(shards.shard(3)).toEqual(complete);
     expect(shards.owed()).toEqual([]);
   });
 

@@ -10,13 +10,13 @@ import { PartitionLog } from '../../../src/core/replication/partition-log.js';
 import type { PartitionState } from '../../../src/core/replication/partition-state.js';
 import { Primary } from '../../../src/core/replication/primary.js';
 import { RecordedStore } from '../../../src/core/replication/recorded-store.js';
-import { KeptSums } from '../../../src/core/replication/resync/kept-sums.js';
+import { MemorySumsCache } from '../../../src/core/replication/resync/kept-sums.js';
 import { TransferPace } from '../../../src/core/replication/resync/transfer-pace.js';
 import { SipKeyHash } from '../../../src/core/store/index/key-hash.js';
 import { STANDARD_LAYOUT } from '../../../src/core/store/segments/layout.js';
 import { PartitionStore } from '../../../src/core/store/segments/partition-store.js';
 import { SlabPool } from '../../../src/core/store/segments/slab-pool.js';
-import { playHeldUpAck } from './delayed-ack.js';
+import { runDelayedAck } from './delayed-ack.js';
 import { type Effect, recordingPort } from './recording-port.js';
 
 const member = (name: string, generation = 1): GroupMember => ({
@@ -47,10 +47,10 @@ beforeEach(() => {
       name: { group: 0, position: 0 },
       state,
       folds: undefined,
-      leads: () => false,
+      isPrimaryOf: () => false,
       newStore: () => new RecordedStore(state),
       memory: unlimitedMemory(),
-      sums: new KeptSums(() => ({ heldBytes: 0, promisedBytes: 0 })),
+      sums: new MemorySumsCache(() => ({ heldBytes: 0, reservedBytes: 0 })),
       pace: new TransferPace(),
       port: recordingPort(effects),
     },
@@ -127,11 +127,11 @@ describe('a change', () => {
   test('keeps the primary active until all members have acknowledged its commit', () => {
     const index = set();
     for (const member of [b, c]) reply(member, index);
-    expect(primary.isAtRest).toBe(false);
+    expect(primary.isIdle).toBe(false);
     primary.flush(NOW + 10);
-    expect(primary.isAtRest).toBe(false);
+    expect(primary.isIdle).toBe(false);
     for (const member of [b, c]) reply(member, index);
-    expect(primary.isAtRest).toBe(true);
+    expect(primary.isIdle).toBe(true);
     const before = effects.length;
     primary.flush(NOW + 60_000);
     expect(effects).toHaveLength(before);
@@ -179,7 +179,7 @@ describe('a change', () => {
 });
 
 test('an acknowledgement that was delayed for two epochs does not count for entries that have been replaced (I5)', () => {
-  expect(playHeldUpAck).not.toThrow();
+  expect(runDelayedAck).not.toThrow();
 });
 
 test('a primary that has stepped down serves again only in a newer epoch', () => {

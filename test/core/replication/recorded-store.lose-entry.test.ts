@@ -13,7 +13,7 @@ import { apply, emptyPartition } from './entry-fixture.js';
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 
 /** Creates a primary with that many keys in non-resident sealed segments, and a member in the same state. */
-function scene(keys = 400): {
+function scenario(keys = 400): {
   segments: SegmentStore;
   recorder: EntryRecorder;
   primary: PartitionStore;
@@ -53,7 +53,7 @@ function describe(store: PartitionStore): unknown {
 }
 
 test('its keys are removed everywhere, and its number is free at the primary once all members have applied it', () => {
-  const { segments, recorder, primary, member } = scene();
+  const { segments, recorder, primary, member } = scenario();
   const [first, second] = primary.sealedListings().map(({ number }) => number);
   if (first === undefined || second === undefined) throw new Error('two segments are sealed');
   const held = [...primary.recordsIn(new Set([first, second]))].length;
@@ -74,18 +74,18 @@ test('its keys are removed everywhere, and its number is free at the primary onc
 });
 
 test('a member that awaits it in a stream stops waiting', () => {
-  const { segments, recorder, primary } = scene();
+  const { segments, recorder, primary } = scenario();
   const [first = 0] = primary.sealedListings().map(({ number }) => number);
   segments.lose([first]);
-  const gone: number[] = [];
+  const lost: number[] = [];
   for (const entry of recorder.takeEntry()) {
-    apply(emptyPartition(), entry, { awaited: new Set([first]), onLost: (number) => gone.push(number) });
+    apply(emptyPartition(), entry, { awaited: new Set([first]), onLost: (number) => lost.push(number) });
   }
-  expect(gone).toEqual([first]);
+  expect(lost).toEqual([first]);
 });
 
 test('a rollback restores the previous state', () => {
-  const { segments, recorder, primary } = scene();
+  const { segments, recorder, primary } = scenario();
   const before = describe(primary);
   segments.lose(
     primary
@@ -99,7 +99,7 @@ test('a rollback restores the previous state', () => {
 });
 
 test('a large value that has lost a fragment is a miss, and can be written again and deleted', () => {
-  const { segments, primary } = scene();
+  const { segments, primary } = scenario();
   const key = bytes('large');
   const { largestBytes } = primary.table.layout;
   segments.set(key, new Uint8Array(6 * largestBytes), 500, 1_000);
@@ -117,7 +117,7 @@ test('a large value that has lost a fragment is a miss, and can be written again
 });
 
 test('the key count is never negative, although each lost fragment counts as one', () => {
-  const { segments, recorder, primary } = scene(0);
+  const { segments, recorder, primary } = scenario(0);
   const key = bytes('large');
   segments.set(key, new Uint8Array(6 * primary.table.layout.largestBytes), 1, 1_000);
   expect(segments.values.keyCount).toBe(1);

@@ -14,7 +14,7 @@ export function recordingPort(effects: Effect[]): GroupPort {
     onCommitted: (position, index) => effects.push({ type: 'committed', position, index }),
     onSegmentNeeded: (position, number) => effects.push({ type: 'segment-needed', position, number }),
     onMisdirected: () => effects.push({ type: 'misdirected' }),
-    onLacksCommitted: () => effects.push({ type: 'lacks-committed' }),
+    onCommittedMissing: () => effects.push({ type: 'lacks-committed' }),
     onRolesChanged: () => effects.push({ type: 'roles-changed' }),
   };
 }

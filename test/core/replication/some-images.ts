@@ -16,8 +16,8 @@ export function someImage(): GroupImage {
   for (let i = 0; i < 150; i += 30) store.delete(Uint8Array.of(1, i), 1);
   const { partition } = store;
   partition.dropBytes(1);
-  const kept = new SegmentCandidates();
-  kept.keep(partition);
+  const retained = new SegmentCandidates();
+  retained.keep(partition);
   const block = partition.pool.allocate(SMALL_LAYOUT.sizeBytes(1));
   block.bytes.fill(7);
   const entries = [{ index: 201, epoch: 4, bytes: Uint8Array.of(1, 2, 3) }];
@@ -35,7 +35,7 @@ export function someImage(): GroupImage {
       shards: [{ number: 1, block, contributions: [{ position: 0, checksum: -5 }] }],
       owed: [{ position: 1, number: 2, checksum: 9 }],
     },
-    kept,
+    retained,
   };
 }
 

@@ -5,23 +5,23 @@
  */
 import { describe, expect, it } from 'vitest';
 import { visitEntry } from '../../../src/core/replication/codecs/entry-codec.js';
-import { GroupWorld } from './group-world.js';
+import { GroupSimulation } from './group-world.js';
 
 const [K, M] = [3, 2];
 const SEED = 3;
-const BEFORE = 60;
+const INITIAL_WRITES = 60;
 const WRITES = 24;
 /** The stride does not divide the number of steps that a write takes. */
 const STRIDE = 5;
 const POSITION = 0;
 
-interface Scene {
+interface Scenario {
   readonly what: string;
   /** The victims by position, with the data holders first. */
   readonly victims: readonly number[];
 }
 
-const SCENES: readonly Scene[] = [
+const SCENARIOS: readonly Scenario[] = [
   { what: 'its primary', victims: [0] },
   { what: 'a backup', victims: [3] },
   { what: 'its primary and a backup at once', victims: [0, 4] },
@@ -30,11 +30,11 @@ const SCENES: readonly Scene[] = [
 const COMMANDS = ['put', 'move', 'seal', 'release'] as const;
 const HALF_APPLIED = 'a release is taken out of one parity shard of two';
 
-const havingOf = (having: number, replicas: number): string =>
-  `${having} of ${replicas} backups have an entry that is not committed`;
+const describeReplication = (replicatedTo: number, replicas: number): string =>
+  `${replicatedTo} of ${replicas} backups have an entry that is not committed`;
 
 /** The state of the partition at the moment of the crash. */
-function situations({ nodes }: GroupWorld): string[] {
+function crashStates({ nodes }: GroupSimulation): string[] {
   const [first] = nodes;
   const primary = first?.replica?.primary(POSITION);
   const state = first?.replica?.state(POSITION);
@@ -43,7 +43,7 @@ function situations({ nodes }: GroupWorld): string[] {
   const { commitIndex, lastIndex } = primary;
   const found: string[] = [];
   if (commitIndex < lastIndex) {
-    found.push(havingOf(replicas.filter(({ log }) => log.lastIndex >= lastIndex).length, replicas.length));
+    found.push(describeReplication(replicas.filter(({ log }) => log.lastIndex >= lastIndex).length, replicas.length));
   }
   for (let index = commitIndex + 1; index <= state.log.lastIndex; index++) {
     const visitor = COMMANDS.map((command) => [command, () => found.push(command)] as const);
@@ -57,14 +57,14 @@ function situations({ nodes }: GroupWorld): string[] {
 }
 
 /** Returns undefined if the writes finished before step `at`. */
-function play({ victims }: Scene, at: number): readonly string[] | undefined {
-  const world = new GroupWorld(SEED, K, M);
+function play({ victims }: Scenario, at: number): readonly string[] | undefined {
+  const world = new GroupSimulation(SEED, K, M);
   world.settle();
-  world.writeSome(BEFORE);
-  let met: readonly string[] | undefined;
+  world.writeSome(INITIAL_WRITES);
+  let observed: readonly string[] | undefined;
   world.writeSome(WRITES, (turns) => {
     if (turns !== at) return false;
-    met = situations(world);
+    observed = crashStates(world);
     for (const shardPosition of victims) world.faults.crash(shardPosition);
     expect(world.nodes.filter(({ self }) => self === undefined)).toHaveLength(victims.length);
     return true;
@@ -73,24 +73,24 @@ function play({ victims }: Scene, at: number): readonly string[] | undefined {
   world.writeSome(K);
   world.settle();
   world.check();
-  return met;
+  return observed;
 }
 
-describe.each(SCENES)('while a partition is written to, $what may die between any two messages', (scene) => {
+describe.each(SCENARIOS)('while a partition is written to, $what may die between any two messages', (scenario) => {
   it('and no acknowledged write is missing, and all members are identical', () => {
-    const met = new Set<string>();
+    const observed = new Set<string>();
     for (let at = 0; ; at += STRIDE) {
       let found: readonly string[] | undefined;
       try {
-        found = play(scene, at);
+        found = play(scenario, at);
       } catch (error) {
         throw new Error(`crash at step ${at}`, { cause: error });
       }
       if (found === undefined) break;
-      for (const each of found) met.add(each);
+      for (const each of found) observed.add(each);
     }
-    const waiting = Array.from({ length: M + 1 }, (_, having) => havingOf(having, M));
+    const waiting = Array.from({ length: M + 1 }, (_, replicatedTo) => describeReplication(replicatedTo, M));
     const all = [...waiting, ...COMMANDS, HALF_APPLIED];
-    expect([...met].sort()).toEqual(all.sort());
+    expect([...observed].sort()).toEqual(all.sort());
   });
 });

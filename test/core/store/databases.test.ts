@@ -2,13 +2,13 @@ import { describe, expect, test } from 'vitest';
 import { bytesEqual } from '../../../src/base/bytes.js';
 import { partitionNumber, slotOf } from '../../../src/core/cluster/slots.js';
 import {
-  recounted,
+  adjustCounts,
   databaseOf,
   DATABASES,
   keyIn,
   nameOf,
   NONE_MARKED,
-  shownName,
+  displayName,
 } from '../../../src/core/store/databases.js';
 import { bytes } from './store-fixture.js';
 
@@ -29,7 +29,7 @@ test('a key is identified by its name and database, and by its name alone in dat
 });
 
 test('a key is displayed with its database', () => {
-  const shown = [0, 9].map((database) => Buffer.from(shownName(keyIn(database, bytes('cart:7')))).toString());
+  const shown = [0, 9].map((database) => Buffer.from(displayName(keyIn(database, bytes('cart:7')))).toString());
   expect(shown).toEqual(['cart:7', 'cart:7 (database 9)']);
 });
 
@@ -55,8 +55,8 @@ describe('the slot of a key', () => {
 
 test('keys of other databases are counted, without memory for empty databases', () => {
   const [one, other] = [keyIn(1, bytes('a')), keyIn(15, bytes('a'))];
-  expect(recounted(NONE_MARKED, bytes('ÿ'), 1)).toBe(NONE_MARKED);
-  const counts = recounted(recounted(recounted(NONE_MARKED, one, 1), other, 1), other, 1);
+  expect(adjustCounts(NONE_MARKED, bytes('ÿ'), 1)).toBe(NONE_MARKED);
+  const counts = adjustCounts(adjustCounts(adjustCounts(NONE_MARKED, one, 1), other, 1), other, 1);
   expect(counts).toEqual([1, ...new Array<number>(13).fill(0), 2]);
-  expect([one, other, other].reduce((left, key) => recounted(left, key, -1), counts)).toBe(NONE_MARKED);
+  expect([one, other, other].reduce((left, key) => adjustCounts(left, key, -1), counts)).toBe(NONE_MARKED);
 });

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { NotedMisses } from '../../../src/core/store/noted-misses.js';
-import { ALWAYS, FOREVER, type WriteRequest } from '../../../src/core/store/requests.js';
+import { ALWAYS, NO_EXPIRY, type WriteRequest } from '../../../src/core/store/requests.js';
 
 const bytes = (text: string): Uint8Array => Buffer.from(text);
 const key = bytes('key');
@@ -12,7 +12,7 @@ function noteIn(misses: NotedMisses, of: Uint8Array = key): string {
 
 function setAfter(miss: string): WriteRequest {
   const condition = { type: 'absent', miss } as const;
-  return { type: 'set', key, value: key, lifetime: FOREVER, condition, returnOld: false };
+  return { type: 'set', key, value: key, lifetime: NO_EXPIRY, condition, returnOld: false };
 }
 
 /** Whether a set that depends on `miss` may store its value in a key that is missing. */
@@ -36,7 +36,7 @@ test('of concurrent clients that missed a key, one stores its value', () => {
 });
 
 describe('a recorded miss ends', () => {
-  const set = { type: 'set', key, value: key, lifetime: FOREVER, condition: ALWAYS, returnOld: false } as const;
+  const set = { type: 'set', key, value: key, lifetime: NO_EXPIRY, condition: ALWAYS, returnOld: false } as const;
   const remove = { type: 'delete', key, condition: ALWAYS } as const;
   const writes: WriteRequest[] = [
     set,

@@ -113,8 +113,8 @@ function fieldsOf(store: KvStore, key: Uint8Array): unknown {
   return sortedFields(reply.value);
 }
 
-function sortedFields(bytesOfAll: Uint8Array): unknown {
-  const fields = fieldsIn(bytesOfAll).map(({ name, value }) => [toHex(name), toHex(value)] as const);
+function sortedFields(encoded: Uint8Array): unknown {
+  const fields = fieldsIn(encoded).map(({ name, value }) => [toHex(name), toHex(value)] as const);
   return fields.sort(([a], [b]) => (a < b ? -1 : 1));
 }
 

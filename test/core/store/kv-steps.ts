@@ -8,7 +8,7 @@ import { POLICIES } from '../../../src/core/store/reclaim/eviction-policy.js';
 import type { MemoryRules } from '../../../src/core/store/reclaim/memory-limiter.js';
 import {
   ALWAYS,
-  FOREVER,
+  NO_EXPIRY,
   LIFETIME_CONDITIONS,
   type Condition,
   type HashChange,
@@ -84,11 +84,11 @@ const condition: fc.Arbitrary<Condition> = fc.oneof(
   fc.integer({ min: 1, max: 60 }).map((version): Condition => ({ type: 'version', version })),
 );
 const lifetime: fc.Arbitrary<Lifetime> = fc.oneof(
-  { weight: 3, arbitrary: fc.constant(FOREVER) },
+  { weight: 3, arbitrary: fc.constant(NO_EXPIRY) },
   fc.constant<Lifetime>({ type: 'keep' }),
   { weight: 2, arbitrary: fc.integer({ min: 1, max: 300 }).map((ttlMs): Lifetime => ({ type: 'ttl', ttlMs })) },
 );
-const end: fc.Arbitrary<Lifetime> = fc.oneof(
+const expiry: fc.Arbitrary<Lifetime> = fc.oneof(
   lifetime.filter(({ type }) => type !== 'keep'),
   fc.integer({ min: 0, max: 3_000 }).map((atMs): Lifetime => ({ type: 'until', atMs })),
 );
@@ -99,7 +99,7 @@ const keyWrite = fc.oneof(
       type: fc.constant('set' as const),
       key,
       value,
-      lifetime: fc.oneof({ weight: 4, arbitrary: lifetime }, end),
+      lifetime: fc.oneof({ weight: 4, arbitrary: lifetime }, expiry),
       condition,
       returnOld: fc.boolean(),
     }),
@@ -114,13 +114,13 @@ const keyWrite = fc.oneof(
       returnOld: fc.constant(true as const),
     }),
   },
-  { weight: 2, arbitrary: fc.record({ type: fc.constant('expire' as const), key, lifetime: end }) },
+  { weight: 2, arbitrary: fc.record({ type: fc.constant('expire' as const), key, lifetime: expiry }) },
   {
     weight: 2,
     arbitrary: fc.record({
       type: fc.constant('expire' as const),
       key,
-      lifetime: end,
+      lifetime: expiry,
       conditions: fc.subarray([...LIFETIME_CONDITIONS], { maxLength: 2 }),
       returnValue: fc.constant(true as const),
     }),
@@ -182,7 +182,7 @@ export const rules: fc.Arbitrary<MemoryRules> = fc.record({
   maxBytes: fc.constantFrom(20_000, 60_000, 90_000, 150_000, Infinity),
   policy: fc.constantFrom(...POLICIES),
 });
-export const cappedStep: fc.Arbitrary<Step> = fc.oneof(
+export const limitedStep: fc.Arbitrary<Step> = fc.oneof(
   { weight: 20, arbitrary: step },
   { weight: 6, arbitrary: key.map((name): Step => ({ type: 'read', key: name })) },
   { weight: 1, arbitrary: rules.map((next): Step => ({ type: 'rules', rules: next })) },

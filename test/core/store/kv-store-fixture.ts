@@ -1,7 +1,7 @@
 /** Provides Raft mode stores with small segments, and test helpers for them. */
 import { expect } from 'vitest';
 import { concatBytes } from '../../../src/base/bytes.js';
-import { ALWAYS, FOREVER, type Lifetime } from '../../../src/core/store/requests.js';
+import { ALWAYS, NO_EXPIRY, type Lifetime } from '../../../src/core/store/requests.js';
 import { SegmentKvStore } from '../../../src/core/store/segment-kv-store.js';
 import type { KvStore, StoreSnapshot } from '../../../src/core/store/store.js';
 import { bytes, SMALL_LAYOUT, SMALL_MAX_KEY_BYTES } from './store-fixture.js';
@@ -29,7 +29,7 @@ export function restoreInto(store: KvStore, snapshot: StoreSnapshot, pieceBytes:
 
 /** Applies a write that must succeed. */
 export function set(store: KvStore, name: string, content: Uint8Array, ttlMs?: number): void {
-  const lifetime: Lifetime = ttlMs === undefined ? FOREVER : { type: 'ttl', ttlMs };
+  const lifetime: Lifetime = ttlMs === undefined ? NO_EXPIRY : { type: 'ttl', ttlMs };
   const reply = store.apply({
     type: 'set',
     key: bytes(name),

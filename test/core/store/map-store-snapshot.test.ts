@@ -2,12 +2,12 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { MalformedBytes } from '../../../src/base/byte-reader.js';
 import { concatBytes } from '../../../src/base/bytes.js';
-import { ALWAYS, FOREVER } from '../../../src/core/store/requests.js';
+import { ALWAYS, NO_EXPIRY } from '../../../src/core/store/requests.js';
 import { MapStore } from '../../oracle/map-store.js';
 import { someWrite } from '../../support/request-arbitraries.js';
 
 const set = (key: Uint8Array, value: Uint8Array) =>
-  ({ type: 'set', key, value, lifetime: FOREVER, condition: ALWAYS, returnOld: false }) as const;
+  ({ type: 'set', key, value, lifetime: NO_EXPIRY, condition: ALWAYS, returnOld: false }) as const;
 
 const someStore = fc.array(someWrite, { maxLength: 30 }).map((writes) => {
   const store = new MapStore();
@@ -22,10 +22,10 @@ test('a restored store equals the captured one, however the bytes are chunked', 
   fc.assert(
     fc.property(someStore, fc.array(fc.nat(), { maxLength: 8 }), (store, cuts) => {
       const bytes = bytesOf(store);
-      const places = [0, ...cuts.map((cut) => cut % (bytes.length + 1)).sort((a, b) => a - b), bytes.length];
+      const offsets = [0, ...cuts.map((cut) => cut % (bytes.length + 1)).sort((a, b) => a - b), bytes.length];
       const restored = new MapStore();
       const restore = restored.startRestore();
-      places.slice(1).forEach((place, i) => restore.write(bytes.subarray(places[i], place)));
+      offsets.slice(1).forEach((offset, i) => restore.write(bytes.subarray(offsets[i], offset)));
       restore.finish();
       expect(restored.stateHash()).toBe(store.stateHash());
       expect(restored.stats()).toEqual(store.stats());

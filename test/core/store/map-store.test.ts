@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { beforeEach, describe, expect, test } from 'vitest';
 import { LIMITS } from '../../../src/base/limits.js';
-import { ALWAYS, FOREVER, type ReadReply, type WriteReply } from '../../../src/core/store/requests.js';
+import { ALWAYS, NO_EXPIRY, type ReadReply, type WriteReply } from '../../../src/core/store/requests.js';
 import { MapStore } from '../../oracle/map-store.js';
 import { someWrite } from '../../support/request-arbitraries.js';
 
@@ -13,7 +13,7 @@ beforeEach(() => {
 });
 
 const set = (key: string, value: string, changed: object = {}): WriteReply => {
-  const request = { lifetime: FOREVER, condition: ALWAYS, returnOld: false, ...changed };
+  const request = { lifetime: NO_EXPIRY, condition: ALWAYS, returnOld: false, ...changed };
   return store.apply({ type: 'set', key: bytes(key), value: bytes(value), ...request });
 };
 const get = (key: string): string | undefined => {
@@ -31,7 +31,7 @@ describe('set', () => {
 
   test('copies its bytes, so the request may be overwritten afterwards', () => {
     const value = Buffer.from('mine');
-    store.apply({ type: 'set', key: bytes('a'), value, lifetime: FOREVER, condition: ALWAYS, returnOld: false });
+    store.apply({ type: 'set', key: bytes('a'), value, lifetime: NO_EXPIRY, condition: ALWAYS, returnOld: false });
     value.fill(0);
     expect(get('a')).toBe('mine');
   });
@@ -50,14 +50,17 @@ describe('set', () => {
     ['present', 0, false, true],
     ['version', 1, false, true],
     ['version', 2, false, false],
-  ])('with condition %s %d applies to a missing key: %s, to one of version 1: %s', (type, version, missing, there) => {
-    const condition = type === 'version' ? { type, version } : { type };
-    set('there', 'old');
-    expect(set('there', 'new', { condition })).toMatchObject({ applied: there, version: there ? 2 : 1 });
-    expect(get('there')).toBe(there ? 'new' : 'old');
-    expect(set('missing', 'new', { condition })).toMatchObject({ applied: missing });
-    expect(get('missing')).toBe(missing ? 'new' : undefined);
-  });
+  ])(
+    'with condition %s %d applies to a missing key: %s, to one of version 1: %s',
+    (type, version, missing, present) => {
+      const condition = type === 'version' ? { type, version } : { type };
+      set('there', 'old');
+      expect(set('there', 'new', { condition })).toMatchObject({ applied: present, version: present ? 2 : 1 });
+      expect(get('there')).toBe(present ? 'new' : 'old');
+      expect(set('missing', 'new', { condition })).toMatchObject({ applied: missing });
+      expect(get('missing')).toBe(missing ? 'new' : undefined);
+    },
+  );
 });
 
 describe('delete', () => {
@@ -113,8 +116,8 @@ describe('expiry', () => {
     const expire = { type: 'expire', key: bytes('b'), lifetime: { type: 'ttl', ttlMs: 900 } } as const;
     expect(store.apply(expire)).toEqual({ type: 'expire', changed: true, applied: true });
     expect(store.maintenanceDueMs).toBe(900);
-    expect(store.apply({ ...expire, lifetime: FOREVER })).toEqual({ type: 'expire', changed: true, applied: true });
-    expect(store.apply({ ...expire, lifetime: FOREVER })).toEqual({ type: 'expire', changed: false, applied: true });
+    expect(store.apply({ ...expire, lifetime: NO_EXPIRY })).toEqual({ type: 'expire', changed: true, applied: true });
+    expect(store.apply({ ...expire, lifetime: NO_EXPIRY })).toEqual({ type: 'expire', changed: false, applied: true });
     expect(store.maintenanceDueMs).toBe(Infinity);
     expect(store.apply({ ...expire, key: bytes('missing') })).toEqual({
       type: 'expire',
@@ -242,7 +245,7 @@ test('two stores with the same input are equal, their counts are exact, and anot
     fc.property(fc.array(step, { maxLength: 40 }), (steps) => {
       const [one, other] = [new MapStore(), new MapStore()];
       for (const { write, afterMs } of steps) {
-        for (const fed of [one, other]) fed.advanceTime(fed.timeMs + afterMs);
+        for (const replica of [one, other]) replica.advanceTime(replica.timeMs + afterMs);
         expect(one.apply(write)).toEqual(other.apply(write));
       }
       expect(one.stateHash()).toBe(other.stateHash());
@@ -255,7 +258,7 @@ test('two stores with the same input are equal, their counts are exact, and anot
         type: 'set',
         key: bytes('a'),
         value: bytes('!'),
-        lifetime: FOREVER,
+        lifetime: NO_EXPIRY,
         condition: ALWAYS,
         returnOld: false,
       });

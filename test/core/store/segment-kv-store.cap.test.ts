@@ -11,10 +11,10 @@ import { founded, restoreInto } from './kv-store-fixture.js';
 import { bytes, patterned } from './store-fixture.js';
 
 describe('the memory limit', () => {
-  const CAP = 400_000;
-  const capped = (policy: EvictionPolicy): SegmentKvStore => {
+  const LIMIT_BYTES = 400_000;
+  const limited = (policy: EvictionPolicy): SegmentKvStore => {
     const store = founded();
-    store.setMemoryRules({ maxBytes: CAP, policy });
+    store.setMemoryRules({ maxBytes: LIMIT_BYTES, policy });
     return store;
   };
   const put = (store: KvStore, name: string, content: Uint8Array): string => {
@@ -35,7 +35,7 @@ describe('the memory limit', () => {
   };
 
   test('with noeviction, a write that does not fit is refused with STORE_FULL, and other requests succeed', () => {
-    const store = capped('noeviction');
+    const store = limited('noeviction');
     let count = 0;
     while (put(store, `key ${count}`, patterned(1_000, count)) === 'set') count++;
     expect(put(store, 'one more', patterned(1_000, 1))).toBe('STORE_FULL');
@@ -52,16 +52,16 @@ describe('the memory limit', () => {
   });
 
   test.each(['lru', 'ttl'] as const)('with %s, a write that does not fit evicts others', (policy) => {
-    const store = capped(policy);
+    const store = limited(policy);
     for (let i = 0; i < 1_000; i++) expect(put(store, `key ${i}`, patterned(1_000, i))).toBe('set');
     expect(has(store, 'key 999')).toBe(true);
     expect(store.stats().keys).toBeGreaterThan(100);
-    expect(store.stats().keys).toBeLessThan(CAP / 1_000);
+    expect(store.stats().keys).toBeLessThan(LIMIT_BYTES / 1_000);
   });
 
   test('with lru, what the leader reads stays on all replicas once its marks are in the log', () => {
-    const leader = capped('lru');
-    const follower = capped('lru');
+    const leader = limited('lru');
+    const follower = limited('lru');
     for (let i = 0; i < 2_000; i++) {
       leader.read({ type: 'get', key: bytes(`key ${i % 20}`) }, 0);
       const marks = leader.takeReadMarks();
@@ -80,7 +80,7 @@ describe('the memory limit', () => {
 
   test('a replica that begins with a snapshot keeps the same large values', () => {
     const store = founded();
-    store.setMemoryRules({ maxBytes: CAP, policy: 'lru', keepsLarge: true });
+    store.setMemoryRules({ maxBytes: LIMIT_BYTES, policy: 'lru', keepsLarge: true });
     const restored = founded();
     const change = (i: number): void => {
       const fields = [{ name: bytes(`field ${i % 300}`), value: patterned(100, i) }];
@@ -98,7 +98,7 @@ describe('the memory limit', () => {
   });
 
   test('read marks are few: none for what is marked already, each key once, and none without lru', () => {
-    const store = capped('lru');
+    const store = limited('lru');
     for (let i = 0; i < 100; i++) put(store, `key ${i}`, bytes('v'));
     for (let i = 0; i < 1_000; i++) store.read({ type: 'get', key: bytes(`key ${i % 100}`) }, 0);
     const marks = store.takeReadMarks();
@@ -106,7 +106,7 @@ describe('the memory limit', () => {
     store.applyReadMarks(marks);
     store.read({ type: 'get', key: bytes('key 1') }, 0);
     expect(store.takeReadMarks()).toEqual([]);
-    store.setMemoryRules({ maxBytes: CAP, policy: 'ttl' });
+    store.setMemoryRules({ maxBytes: LIMIT_BYTES, policy: 'ttl' });
     put(store, 'key 1', bytes('w'));
     store.read({ type: 'get', key: bytes('key 1') }, 0);
     expect(store.takeReadMarks()).toEqual([]);
@@ -115,7 +115,7 @@ describe('the memory limit', () => {
   test('lowered below the used memory, it is reached by maintenance alone, in steps', () => {
     const store = founded();
     for (let i = 0; i < 2_000; i++) put(store, `key ${i}`, patterned(1_000, i));
-    store.setMemoryRules({ maxBytes: CAP, policy: 'lru' });
+    store.setMemoryRules({ maxBytes: LIMIT_BYTES, policy: 'lru' });
     let steps = 0;
     while (store.maintenanceDueMs <= store.timeMs && steps < 1_000) {
       store.advanceTime(store.timeMs);
@@ -123,7 +123,7 @@ describe('the memory limit', () => {
     }
     expect(steps).toBeGreaterThan(3);
     expect(steps).toBeLessThan(50);
-    expect(store.stats().keys).toBeLessThan(CAP / 1_000);
+    expect(store.stats().keys).toBeLessThan(LIMIT_BYTES / 1_000);
     expect(store.stats().keys).toBeGreaterThan(100);
   });
 });

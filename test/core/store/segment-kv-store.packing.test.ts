@@ -3,7 +3,7 @@
  * position.
  */
 import { beforeEach, expect, test } from 'vitest';
-import { dictionaryOf, ValuePacker } from '../../../src/core/compression/value-packer.js';
+import { dictionaryOf, ValueCompressor } from '../../../src/core/compression/value-packer.js';
 import type { KeyWrite } from '../../../src/core/store/requests.js';
 import { SegmentKvStore } from '../../../src/core/store/segment-kv-store.js';
 import { RECORD_PACKED, RECORD_VALUE } from '../../../src/core/store/segments/record.js';
@@ -14,18 +14,18 @@ const KEY = bytes('k');
 const VALUE = bytes(`${COMMON}7"}`);
 const DICTIONARIES = [1, 2].map((number) => ({ number, bytes: bytes(`${number}${COMMON}`) }));
 
-let packer = new ValuePacker();
+let packer = new ValueCompressor();
 let store = new SegmentKvStore();
 
 beforeEach(() => {
-  packer = new ValuePacker();
+  packer = new ValueCompressor();
   store = new SegmentKvStore({ packer });
 });
 
 function packedSet(dictionary: number): Extract<KeyWrite, { type: 'set' }> {
-  const leader = new ValuePacker();
+  const leader = new ValueCompressor();
   leader.take(DICTIONARIES, dictionary);
-  const value = leader.pack(VALUE, 500)!;
+  const value = leader.compress(VALUE, 500)!;
   expect(dictionaryOf(value, 0)).toBe(dictionary);
   const plain = { lifetime: { type: 'forever' }, condition: { type: 'always' }, returnOld: false } as const;
   return { type: 'set', key: KEY, value, isPacked: true, ...plain };
@@ -49,7 +49,7 @@ function kindOfStored(): number {
 
 test.each(FORMS)('%s that is compressed with the open dictionary is stored compressed', (_name, formOf) => {
   packer.take(DICTIONARIES, 2);
-  store.packsWith(2, new Set([1, 2]));
+  store.setDictionaries(2, new Set([1, 2]));
   store.apply(formOf(packedSet(2)));
   expect(kindOfStored()).toBe(RECORD_PACKED);
 });
@@ -58,9 +58,9 @@ test.each(FORMS)(
   '%s that is compressed with a closed dictionary is stored uncompressed, since that may be dropped',
   (_name, formOf) => {
     packer.take(DICTIONARIES, 2);
-    store.packsWith(2, new Set([1, 2]));
+    store.setDictionaries(2, new Set([1, 2]));
     store.apply(formOf(packedSet(1)));
-    packer.keepOnly(new Set([2]));
+    packer.retainOnly(new Set([2]));
     expect(kindOfStored()).toBe(RECORD_VALUE);
   },
 );
@@ -69,10 +69,10 @@ test.each(FORMS)(
   '%s that is compressed with a dropped dictionary is refused, whether or not this node still has it',
   (_name, formOf) => {
     packer.take(DICTIONARIES, 2);
-    store.packsWith(2, new Set([2]));
+    store.setDictionaries(2, new Set([2]));
     const before = store.stateHash();
     expect(store.apply(formOf(packedSet(1)))).toMatchObject({ type: 'rejected', code: 'OVERLOADED' });
-    packer.keepOnly(new Set([2]));
+    packer.retainOnly(new Set([2]));
     expect(store.apply(formOf(packedSet(1)))).toMatchObject({ type: 'rejected', code: 'OVERLOADED' });
     expect(store.stateHash()).toBe(before);
   },

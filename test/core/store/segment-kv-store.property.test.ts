@@ -7,9 +7,9 @@ import { test } from 'vitest';
 import { MapStore } from '../../oracle/map-store.js';
 import { runs } from '../../support/effort.js';
 import { Replicas } from './kv-replicas.js';
-import { cappedStep, rules, step, type Step } from './kv-steps.js';
+import { limitedStep, rules, step, type Step } from './kv-steps.js';
 
-function playAll(steps: readonly Step[], replicas: Replicas): void {
+function runAll(steps: readonly Step[], replicas: Replicas): void {
   for (const next of steps) replicas.play(next);
   replicas.compare();
 }
@@ -17,7 +17,7 @@ function playAll(steps: readonly Step[], replicas: Replicas): void {
 test('for random requests, it replies like the Map store, and replicas and restored stores are equal', () => {
   fc.assert(
     fc.property(fc.array(step, { minLength: 1, maxLength: 200, size: 'max' }), (steps) =>
-      playAll(steps, new Replicas(new MapStore())),
+      runAll(steps, new Replicas(new MapStore())),
     ),
     { numRuns: runs(200) },
   );
@@ -25,8 +25,8 @@ test('for random requests, it replies like the Map store, and replicas and resto
 
 test('under changing memory limits, replicas and restored stores refuse and evict identically', () => {
   fc.assert(
-    fc.property(rules, fc.array(cappedStep, { minLength: 1, maxLength: 200, size: 'max' }), (first, steps) =>
-      playAll([{ type: 'rules', rules: first }, ...steps], new Replicas()),
+    fc.property(rules, fc.array(limitedStep, { minLength: 1, maxLength: 200, size: 'max' }), (first, steps) =>
+      runAll([{ type: 'rules', rules: first }, ...steps], new Replicas()),
     ),
     { numRuns: runs(200) },
   );

@@ -59,7 +59,7 @@ describe('cleaning of a small store', () => {
     const { liveBytes, writtenBytes } = store.segmentStore.partition.table;
     return liveBytes / writtenBytes;
   }
-  const VERSION_8 = { ...NO_LIMIT, knowsCollections: true, hasSmallRecords: true } as const;
+  const VERSION_8 = { ...NO_LIMIT, supportsCollections: true, hasSmallRecords: true } as const;
   const VERSION_9 = { ...VERSION_8, hasLargeElements: true } as const;
 
   test('tolerates as many dead bytes as live ones', () => {
@@ -172,9 +172,9 @@ describe('memory', () => {
       restore.write(damaged);
       restore.finish();
     }).toThrow('checksum');
-    const cutShort = other.startRestore();
-    cutShort.write(whole.subarray(0, whole.length - 1));
-    expect(() => cutShort.finish()).toThrow('too early');
+    const truncated = other.startRestore();
+    truncated.write(whole.subarray(0, whole.length - 1));
+    expect(() => truncated.finish()).toThrow('too early');
     expect(other.read({ type: 'get', key: bytes('a') }, 0)).toMatchObject({ value: bytes('mine') });
     expect(other.stats().keys).toBe(before.keys);
     expect(inUse(other)).toBeLessThan(4 * before.bytes + 2 ** 21);

@@ -58,7 +58,7 @@ export class Mirror implements LocationCommands {
     this.copy = new PartitionStore(new SlabPool(), primary.table.layout, primary.hash);
   }
 
-  together(_bytes: number, work: () => void): void {
+  atomically(_bytes: number, work: () => void): void {
     work();
   }
 

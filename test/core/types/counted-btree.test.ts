@@ -69,17 +69,17 @@ test('sorted elements are found by value', () => {
     fc.property(fc.array(fc.tuple(fc.boolean(), fc.string({ maxLength: 6 })), { maxLength: 200 }), (steps) => {
       const fields = new PlainFields();
       let plain: Buffer[] = [];
-      for (const [isGoing, word] of steps) {
+      for (const [isRemoval, word] of steps) {
         const element = Buffer.from(word);
-        const place = plain.filter((other) => Buffer.compare(other, element) < 0).length;
+        const rank = plain.filter((other) => Buffer.compare(other, element) < 0).length;
         run(fields, options, (ordered) => {
-          expect(ordered.rankOf(element)).toBe(place);
-          const exists = plain[place]?.equals(element) === true;
-          if (exists && isGoing) ordered.delete(element);
-          if (!exists && !isGoing) ordered.insert(place, element);
+          expect(ordered.rankOf(element)).toBe(rank);
+          const exists = plain[rank]?.equals(element) === true;
+          if (exists && isRemoval) ordered.delete(element);
+          if (!exists && !isRemoval) ordered.insert(rank, element);
         });
-        plain = plain.filter((other) => !other.equals(element) || !isGoing);
-        if (!isGoing && !plain.some((other) => other.equals(element)))
+        plain = plain.filter((other) => !other.equals(element) || !isRemoval);
+        if (!isRemoval && !plain.some((other) => other.equals(element)))
           plain = [...plain, element].sort((a, b) => Buffer.compare(a, b));
         expect(run(fields, options, all)).toEqual(plain.map(text));
       }
@@ -122,15 +122,15 @@ test('sorted elements are found in a deep tree that loses ranges anywhere, inclu
   const plain: string[] = [];
   for (let step = 0; step < 6_000; step++) {
     const key = `${1_000 + prng.below(9_000)}`;
-    const place = plain.filter((other) => other < key).length;
+    const rank = plain.filter((other) => other < key).length;
     run(fields, options, (ordered) => {
-      expect(ordered.rankOf(Buffer.from(key))).toBe(place);
+      expect(ordered.rankOf(Buffer.from(key))).toBe(rank);
       if (prng.chance(1, 12)) {
-        const [from, count] = [prng.pick([0, place, place]), prng.below(20)];
+        const [from, count] = [prng.pick([0, rank, rank]), prng.below(20)];
         expect(finished(ordered.discard(from, from + count))).toBe(plain.splice(from, count).length);
-      } else if (plain[place]?.startsWith(key) !== true) {
-        ordered.insert(place, Buffer.from(`${key} more`));
-        plain.splice(place, 0, `${key} more`);
+      } else if (plain[rank]?.startsWith(key) !== true) {
+        ordered.insert(rank, Buffer.from(`${key} more`));
+        plain.splice(rank, 0, `${key} more`);
       }
     });
   }

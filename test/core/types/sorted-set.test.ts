@@ -51,8 +51,8 @@ test('after random operations, members have their scores and are in score order'
         members.map(({ member, score }) => [Buffer.from(member).toString(), score === 0 ? 0 : score]);
       for (const step of steps) {
         if (step.type === 'cut') {
-          const gone = run((set) => finished(set.remove(step.from, step.from + step.count)));
-          expect(encodedReply(gone)).toEqual(encodedReply(plain.splice(step.from, step.count)));
+          const removed = run((set) => finished(set.remove(step.from, step.from + step.count)));
+          expect(encodedReply(removed)).toEqual(encodedReply(plain.splice(step.from, step.count)));
           continue;
         }
         const member = Buffer.from(step.member);
@@ -69,7 +69,7 @@ test('after random operations, members have their scores and are in score order'
       run((set) => {
         expect(set.count).toBe(plain.length);
         expect(encodedReply(finished(set.slice(0, set.count)))).toEqual(encodedReply(plain));
-        for (const [place, scored] of plain.entries()) expect(set.rankOf(scored)).toBe(place);
+        for (const [rank, scored] of plain.entries()) expect(set.rankOf(scored)).toBe(rank);
         expect(set.rankOfScore(limit, false)).toBe(plain.filter(({ score }) => score < limit).length);
         expect(set.rankOfScore(limit, true)).toBe(plain.filter(({ score }) => score <= limit).length);
         finished(set.remove(0, set.count));
@@ -142,7 +142,7 @@ test.each([0, 150])(
       const scored = { member: fromLatin1(prefix + prng.below(200)), score: prng.below(2) };
       runOn(fields, (set) => {
         if (model.length > 0 && prng.chance(step % 450 < 250 ? 1 : 9, 10))
-          for (const gone of model.splice(prng.below(model.length), 2)) set.removeOne(gone);
+          for (const removed of model.splice(prng.below(model.length), 2)) set.removeOne(removed);
         else if (set.scoreOf(scored.member) === undefined) {
           set.put(scored, undefined);
           model.splice(model.findLastIndex((other) => inOrder(other, scored) < 0) + 1, 0, scored);

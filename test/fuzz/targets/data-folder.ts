@@ -17,17 +17,17 @@ const TERM = 2;
 const ENTRIES = entriesOf(1, 13, TERM, 100);
 const BATCH = 3;
 
-interface DeadFolder {
+interface CrashedDataDir {
   readonly root: string;
   readonly journal: Uint8Array;
 }
 
-let dead: DeadFolder | undefined;
+let dead: CrashedDataDir | undefined;
 
 const journalOf = (folder: string): string => join(folder, 'log', 'journal');
 
 /** Writes a log and copies its folder while it is open, as a process that is killed leaves it. */
-async function writeDeadFolder(): Promise<DeadFolder> {
+async function writeCrashedDataDir(): Promise<CrashedDataDir> {
   const root = mkdtempSync(join(tmpdir(), 'dcache-fuzz-'));
   process.once('exit', () => rmSync(root, { recursive: true, force: true }));
   const running = join(root, 'running');
@@ -42,7 +42,7 @@ async function writeDeadFolder(): Promise<DeadFolder> {
   return { root, journal: readFileSync(journalOf(folder)) };
 }
 
-async function openWith({ root }: DeadFolder, journal: Uint8Array): Promise<void> {
+async function openWith({ root }: CrashedDataDir, journal: Uint8Array): Promise<void> {
   const folder = mkdtempSync(join(root, 'copy-'));
   try {
     cpSync(join(root, 'dead'), folder, { recursive: true });
@@ -59,14 +59,14 @@ async function openWith({ root }: DeadFolder, journal: Uint8Array): Promise<void
   }
 }
 
-export const FOLDER_TARGETS: readonly Target[] = [
+export const DATA_DIR_TARGETS: readonly Target[] = [
   {
     name: 'journal of a data folder',
     group: 'folder',
     prepare: async () => {
-      dead ??= await writeDeadFolder();
+      dead ??= await writeCrashedDataDir();
     },
-    get specimens() {
+    get corpus() {
       assert(dead !== undefined, 'prepared first');
       return fc.constant(dead.journal);
     },

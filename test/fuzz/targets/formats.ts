@@ -12,7 +12,7 @@ export interface Format<T> {
   readonly encode: (value: T) => Uint8Array;
   /** Returning undefined also counts as a rejection. */
   readonly decode: (bytes: Uint8Array) => T | undefined;
-  readonly reseal?: (input: Uint8Array) => void;
+  readonly fixChecksums?: (input: Uint8Array) => void;
   /** The default is MalformedBytes. */
   readonly refusal?: (error: unknown) => boolean;
 }
@@ -29,12 +29,12 @@ export const isError =
 
 /** Creates a target whose decoded values must round-trip. */
 export function formatTarget<T>(format: Format<T>): Target {
-  const { name, group, some, encode, decode, reseal, refusal = isMalformed } = format;
+  const { name, group, some, encode, decode, fixChecksums, refusal = isMalformed } = format;
   return {
     name,
     group,
-    specimens: some.map(encode),
-    ...(reseal === undefined ? {} : { reseal }),
+    corpus: some.map(encode),
+    ...(fixChecksums === undefined ? {} : { fixChecksums }),
     read: (input) => {
       const value = accepted(decode(input));
       assert.deepEqual(decode(encode(value)), value);
@@ -46,7 +46,7 @@ export function formatTarget<T>(format: Format<T>): Target {
 export interface TextParser<T> {
   readonly name: string;
   readonly group: Group;
-  readonly specimens: fc.Arbitrary<string>;
+  readonly corpus: fc.Arbitrary<string>;
   readonly words?: readonly string[];
   /** Returning undefined also counts as a rejection. */
   readonly parse: (text: string) => T | undefined | Promise<T | undefined>;
@@ -56,13 +56,13 @@ export interface TextParser<T> {
 }
 
 export function textTarget<T>(parser: TextParser<T>): Target {
-  const { name, group, specimens, words, parse, check, refusal } = parser;
+  const { name, group, corpus, words, parse, check, refusal } = parser;
   const decoder = new TextDecoder();
   const encoder = new TextEncoder();
   return {
     name,
     group,
-    specimens: specimens.map((text) => encoder.encode(text)),
+    corpus: corpus.map((text) => encoder.encode(text)),
     ...(words === undefined ? {} : { words }),
     read: async (input) => {
       const value = accepted(await parse(decoder.decode(input)));

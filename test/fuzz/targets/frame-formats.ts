@@ -8,7 +8,7 @@ import { ByteWriter } from '../../../src/base/byte-writer.js';
 import { concatBytes } from '../../../src/base/bytes.js';
 import { crc32c } from '../../../src/base/crc32c.js';
 import type { PeerMessage } from '../../../src/core/raft/messages.js';
-import { controlFrameIn, ControlFrames } from '../../../src/net/grpc/peer/control-link.js';
+import { decodeControlFrame, ControlFrames } from '../../../src/net/grpc/peer/control-link.js';
 import { FRAME_HEADER_BYTES, LinkFault, PAYLOAD_UNIT_BYTES, emptyFrame } from '../../../src/net/link/frame.js';
 import { FrameReader } from '../../../src/net/link/frame-reader.js';
 import {
@@ -19,23 +19,23 @@ import {
   readRefusal,
   refusalFrame,
 } from '../../../src/net/link/handshake.js';
-import { framesOf, MAX_PAYLOAD_BYTES, messagesIn } from '../../../src/net/protocols/data/message-frames.js';
+import { framesOf, MAX_PAYLOAD_BYTES, decodeMessages } from '../../../src/net/protocols/data/message-frames.js';
 import {
-  answersIn,
+  decodeAnswers,
   FrameWriter,
   requestsIn,
-  type AskedRequest,
-  type GivenAnswer,
+  type FramedRequest,
+  type FramedAnswer,
 } from '../../../src/net/protocols/forwarding/kv-frames.js';
 import {
-  messagesIn as nearMessagesIn,
+  decodeMessages as nearMessagesIn,
   type NearCodec,
   TO_HOLDER,
   TO_NODE,
 } from '../../../src/net/protocols/near/near-codec.js';
 import {
   type Answer,
-  answersIn as channelAnswersIn,
+  decodeAnswers as channelAnswersIn,
   Batch,
   type PubSubRequest,
   decodeRequests,
@@ -69,7 +69,7 @@ const someHandshake = fc
 const someRequests = fc.array(someAskedRequest, { minLength: 1, maxLength: 4 }).map(requestFrame);
 const someAnswers = fc
   .array(someAnswer, { minLength: 1, maxLength: 4 })
-  .map((answers) => answerFrame(answers.map((answer, place) => ({ id: place + 1, answer }))));
+  .map((answers) => answerFrame(answers.map((answer, index) => ({ id: index + 1, answer }))));
 const someRefusal = fc.string({ maxLength: 60 }).map((message) => refusalFrame({ reason: 'cluster', message }));
 
 const someName = fc.uint8Array({ maxLength: 20 });
@@ -81,20 +81,20 @@ const somePubSubRequest: fc.Arbitrary<PubSubRequest> = fc.oneof(
   fc.record({ type: fc.constant('hear' as const), address: fc.string() }),
 );
 
-function questionFrame(questions: readonly PubSubRequest[]): Uint8Array {
+function pubSubRequestFrame(requests: readonly PubSubRequest[]): Uint8Array {
   const batch = new Batch('requests');
-  questions.forEach((question, i) => batch.addRequest(i + 1, question));
+  requests.forEach((question, i) => batch.addRequest(i + 1, question));
   return batch.take();
 }
 
-function channelAnswerFrame(answers: readonly Answer[]): Uint8Array {
+function pubSubReplyFrame(answers: readonly Answer[]): Uint8Array {
   const batch = new Batch('answers');
   answers.forEach((answer, i) => batch.addAnswer(i + 1, answer));
   return batch.take();
 }
 
 /** Summarizes the header and payload of every complete frame. */
-function resealLink(input: Uint8Array): void {
+function fixLinkChecksums(input: Uint8Array): void {
   const view = new DataView(input.buffer, input.byteOffset, input.length);
   for (let at = 0; at + FRAME_HEADER_BYTES <= input.length;) {
     const length = view.getUint32(at + 4, true);
@@ -125,12 +125,12 @@ function readLink(input: Uint8Array): void {
 }
 
 function readMessages(payload: Uint8Array): void {
-  const messages = messagesIn(payload);
-  const again = [...framesOf(messages)].flatMap((frame) => messagesIn(payloadOf(frame)));
+  const messages = decodeMessages(payload);
+  const again = [...framesOf(messages)].flatMap((frame) => decodeMessages(payloadOf(frame)));
   assert.deepEqual(again, messages);
 }
 
-function requestFrame(requests: readonly AskedRequest[]): Uint8Array {
+function requestFrame(requests: readonly FramedRequest[]): Uint8Array {
   const frames = new FrameWriter('requests');
   for (const request of requests) frames.addRequest(request);
   return frames.take();
@@ -141,20 +141,20 @@ function readRequests(payload: Uint8Array): void {
   assert.deepEqual(requestsIn(payloadOf(requestFrame(requests))), requests);
 }
 
-function answerFrame(answers: readonly GivenAnswer[]): Uint8Array {
+function answerFrame(answers: readonly FramedAnswer[]): Uint8Array {
   const frames = new FrameWriter('answers');
   for (const { id, answer } of answers) frames.addAnswer(id, answer);
   return frames.take();
 }
 
 function readAnswers(payload: Uint8Array): void {
-  const answers = answersIn(payload);
-  const again = answersIn(payloadOf(answerFrame(answers)));
+  const answers = decodeAnswers(payload);
+  const again = decodeAnswers(payloadOf(answerFrame(answers)));
   // Errors never compare equal, because each has its own stack.
   assert.deepEqual(again.map(plain), answers.map(plain));
 }
 
-function plain({ id, answer }: GivenAnswer): unknown {
+function plain({ id, answer }: FramedAnswer): unknown {
   return answer.type === 'failed' ? { id, code: answer.error.code, message: answer.error.message } : { id, answer };
 }
 
@@ -170,13 +170,13 @@ const someJournal = fc.array(fc.integer({ min: 1, max: 4 }), { minLength: 1, max
   ),
 );
 
-const HEAD_BYTES = 32;
+const HEADER_BYTES = 32;
 
 /** Repairs the checksum of the first header and its directory. */
-function resealJournal(input: Uint8Array): void {
-  if (input.length < HEAD_BYTES) return;
+function fixJournalChecksum(input: Uint8Array): void {
+  if (input.length < HEADER_BYTES) return;
   const view = new DataView(input.buffer, input.byteOffset, input.length);
-  const end = HEAD_BYTES + 8 * view.getUint32(24);
+  const end = HEADER_BYTES + 8 * view.getUint32(24);
   if (end <= input.length) view.setUint32(0, crc32c(input.subarray(4, end)));
 }
 
@@ -184,7 +184,7 @@ export const FRAME_TARGETS: readonly Target[] = [
   {
     name: 'data link',
     group: 'frames',
-    specimens: fc
+    corpus: fc
       .array(
         fc.oneof(someFrame, someRequests, someAnswers, someHandshake, someRefusal, fc.constant(emptyFrame('ping'))),
         {
@@ -193,21 +193,21 @@ export const FRAME_TARGETS: readonly Target[] = [
         },
       )
       .map((frames) => concatBytes(frames)),
-    reseal: resealLink,
+    fixChecksums: fixLinkChecksums,
     read: readLink,
     isRefusal: isFault,
   },
   {
     name: 'data messages',
     group: 'frames',
-    specimens: someFrame.map(payloadOf),
+    corpus: someFrame.map(payloadOf),
     read: readMessages,
     isRefusal: isFault,
   },
   {
     name: 'control link',
     group: 'frames',
-    specimens: fc
+    corpus: fc
       .tuple(fc.oneof(...Object.values<fc.Arbitrary<PeerMessage>>(PEER_MESSAGES)), someHeartbeat)
       .map(([message, heartbeat]) => {
         const frames = new ControlFrames('messages');
@@ -218,41 +218,41 @@ export const FRAME_TARGETS: readonly Target[] = [
         frames.addControl({ type: 'node-report', report: reportOf(1), inherited: directoryOf('n1 n2 n3') });
         return payloadOf(frames.take());
       }),
-    read: (payload) => void controlFrameIn(payload),
+    read: (payload) => void decodeControlFrame(payload),
     isRefusal: (error) => error instanceof MalformedBytes,
   },
   {
     name: 'forwarded requests',
     group: 'frames',
-    specimens: someRequests.map(payloadOf),
+    corpus: someRequests.map(payloadOf),
     read: readRequests,
     isRefusal: isFault,
   },
   {
     name: 'forwarded answers',
     group: 'frames',
-    specimens: someAnswers.map(payloadOf),
+    corpus: someAnswers.map(payloadOf),
     read: readAnswers,
     isRefusal: isFault,
   },
   {
     name: 'greeting',
     group: 'frames',
-    specimens: someHandshake.map(payloadOf),
+    corpus: someHandshake.map(payloadOf),
     read: (payload) => void readHandshake(payload),
     isRefusal: isFault,
   },
   {
     name: 'refusal',
     group: 'frames',
-    specimens: someRefusal.map(payloadOf),
+    corpus: someRefusal.map(payloadOf),
     read: (payload) => void readRefusal(payload),
     isRefusal: isFault,
   },
   {
     name: 'greeting of a guest',
     group: 'frames',
-    specimens: fc
+    corpus: fc
       .record({ clusterId: fc.string(), authorization: fc.string(), address: fc.string() })
       .map((greeting) => payloadOf(clientHandshakeFrame('pubsub', greeting))),
     read: (payload) => void readClientHandshake(payload),
@@ -261,14 +261,14 @@ export const FRAME_TARGETS: readonly Target[] = [
   {
     name: 'questions about channels',
     group: 'frames',
-    specimens: fc
+    corpus: fc
       .array(somePubSubRequest, { minLength: 1, maxLength: 4 })
-      .map((asked) => payloadOf(questionFrame(asked))),
+      .map((requests) => payloadOf(pubSubRequestFrame(requests))),
     read: (payload) => {
-      const questions = decodeRequests(payload).map(([, question]) => question);
+      const requests = decodeRequests(payload).map(([, question]) => question);
       assert.deepEqual(
-        decodeRequests(payloadOf(questionFrame(questions))).map(([, question]) => question),
-        questions,
+        decodeRequests(payloadOf(pubSubRequestFrame(requests))).map(([, question]) => question),
+        requests,
       );
     },
     isRefusal: isFault,
@@ -276,13 +276,13 @@ export const FRAME_TARGETS: readonly Target[] = [
   {
     name: 'answers about channels',
     group: 'frames',
-    specimens: fc
+    corpus: fc
       .record({ numbers: fc.array(fc.nat(), { maxLength: 5 }), names: fc.array(someName, { maxLength: 5 }) })
-      .map((answer) => payloadOf(channelAnswerFrame([answer]))),
+      .map((answer) => payloadOf(pubSubReplyFrame([answer]))),
     read: (payload) => {
       const answers = channelAnswersIn(payload).map(([, answer]) => answer);
       assert.deepEqual(
-        channelAnswersIn(payloadOf(channelAnswerFrame(answers))).map(([, answer]) => answer),
+        channelAnswersIn(payloadOf(pubSubReplyFrame(answers))).map(([, answer]) => answer),
         answers,
       );
     },
@@ -290,24 +290,29 @@ export const FRAME_TARGETS: readonly Target[] = [
   },
   nearTarget('what a near cache says', TO_NODE, [
     { type: 'read', key: Uint8Array.of(1, 2) },
-    { type: 'renew', hits: 300, forgotten: [{ partition: 3, tag: -7 }] },
+    { type: 'renew', hits: 300, dropped: [{ partition: 3, tag: -7 }] },
     { type: 'released' },
     { type: 'goodbye' },
   ]),
   nearTarget('what a near cache is told', TO_HOLDER, [
-    { type: 'found', value: Uint8Array.of(1), version: 9, promised: { partition: 3, tag: -7, forMs: 300, ttlMs: 5 } },
+    {
+      type: 'found',
+      value: Uint8Array.of(1),
+      version: 9,
+      promised: { partition: 3, tag: -7, durationMs: 300, ttlMs: 5 },
+    },
     { type: 'found', value: null, version: 0, promised: undefined },
     { type: 'put-off' },
     { type: 'late', number: 2, answer: { type: 'found', value: null, version: 0, promised: undefined } },
-    { type: 'renewed', terms: [{ partition: 3, forMs: 300 }] },
+    { type: 'renewed', terms: [{ partition: 3, durationMs: 300 }] },
     { type: 'recall', partition: 3, tag: 7 },
     { type: 'recall', partition: 3, tag: 'all' },
   ]),
   {
     name: 'journal frame',
     group: 'frames',
-    specimens: someJournal,
-    reseal: resealJournal,
+    corpus: someJournal,
+    fixChecksums: fixJournalChecksum,
     read: (input) => {
       const journal = Buffer.from(input);
       let at = 0;
@@ -332,7 +337,7 @@ function nearTarget<Message>(name: string, codec: NearCodec<Message>, some: read
   return {
     name,
     group: 'frames',
-    specimens: fc.array(fc.constantFrom(...some), { maxLength: 5 }).map(written),
+    corpus: fc.array(fc.constantFrom(...some), { maxLength: 5 }).map(written),
     read: (payload) => {
       const messages = nearMessagesIn(codec, Uint8Array.from(payload));
       assert.deepEqual(nearMessagesIn(codec, written(messages)), messages);

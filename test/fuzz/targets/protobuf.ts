@@ -45,22 +45,22 @@ function withLength(bytes: Uint8Array): Uint8Array {
 }
 
 /**
- * Creates a target for the decoder that grpc-js uses for a message. `understand` processes the decoded message further.
+ * Creates a target for the decoder that grpc-js uses for a message. `validate` processes the decoded message further.
  */
 function messageTarget<T>(
   name: string,
   codec: Codec<T>,
-  specimens: fc.Arbitrary<Uint8Array>,
-  understand: (message: T) => void = () => undefined,
+  corpus: fc.Arbitrary<Uint8Array>,
+  validate: (message: T) => void = () => undefined,
 ): Target {
   return {
     name,
     group: 'protobuf',
-    specimens,
+    corpus,
     read: (bytes) => {
       const message = decodeRequest(codec, bytes);
       assert.deepEqual(codec.decode(codec.encode(message).finish()), message);
-      understand(message);
+      validate(message);
     },
     // A reply that names an error is that error.
     isRefusal: (error) => error instanceof DcacheError && error.code !== 'INTERNAL',
@@ -88,7 +88,7 @@ const emptyResponse: SessionResponse = {
   linkVersion: 1,
 };
 
-function understandRequest({ request }: KvRequest): void {
+function validateRequest({ request }: KvRequest): void {
   const read = readRequest(request);
   assert.deepEqual(readRequest(writeRequest(read)), read);
 }
@@ -98,7 +98,7 @@ const SESSIONS: readonly Target[] = [
     'request',
     KvRequest,
     wireRequest.map((message) => KvRequest.encode(message).finish()),
-    understandRequest,
+    validateRequest,
   ),
   messageTarget(
     'reply',
@@ -112,7 +112,7 @@ const SESSIONS: readonly Target[] = [
     fc
       .array(wireRequest, { maxLength: 3 })
       .map((requests) => SessionRequest.encode({ ...emptyRequest, requests }).finish()),
-    ({ requests }) => requests.forEach(understandRequest),
+    ({ requests }) => requests.forEach(validateRequest),
   ),
   messageTarget(
     'session response',

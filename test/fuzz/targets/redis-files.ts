@@ -14,8 +14,8 @@ const isRefusal = (error: unknown): boolean => error instanceof DcacheError && e
 const inAnyChunks =
   (read: (input: Uint8Array, chunkBytes: number) => Promise<unknown>): Target['read'] =>
   async (input) => {
-    const whole = await read(input, input.length + 1);
-    assert.deepEqual(await read(input, 1 + (input.length % 61)).catch(String), whole);
+    const unchunked = await read(input, input.length + 1);
+    assert.deepEqual(await read(input, 1 + (input.length % 61)).catch(String), unchunked);
   };
 
 async function commandsOf(input: Uint8Array, chunkBytes: number): Promise<ReplayCommand[]> {
@@ -33,17 +33,17 @@ export const REDIS_FILE_TARGETS: readonly Target[] = [
   {
     name: 'rdb files',
     group: 'redis',
-    specimens: fc
+    corpus: fc
       .tuple(fc.shuffledSubarray(Object.values(ENTRIES)), fc.constantFrom('REDIS0010', 'REDIS0014', 'VALKEY080'))
       .map(([entries, magic]) => rdbOf(entries, magic)),
-    reseal: (input) => void input.fill(0, Math.max(0, input.length - 8)),
+    fixChecksums: (input) => void input.fill(0, Math.max(0, input.length - 8)),
     read: inAnyChunks(entriesOf),
     isRefusal,
   },
   {
     name: 'aof commands',
     group: 'redis',
-    specimens: fc
+    corpus: fc
       .array(fc.oneof(someCommand, fc.constant(Buffer.from('#TS:1700000000\r\n'))))
       .map((parts) => Buffer.concat(parts)),
     words: ['*', '$', '#', '\r\n', '-1', '99999999'],
@@ -53,7 +53,7 @@ export const REDIS_FILE_TARGETS: readonly Target[] = [
   {
     name: 'aof manifests',
     group: 'redis',
-    specimens: fc
+    corpus: fc
       .subarray([
         'file a.rdb seq 1 type b',
         '# note',

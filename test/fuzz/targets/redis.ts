@@ -13,7 +13,7 @@ import { literalPrefix, matchesGlob } from '../../../src/base/glob.js';
 import { formatDecimal, parseDecimal } from '../../../src/core/store/number-values.js';
 import { HyperLogLog, isHyperLogLog } from '../../../src/core/types/hyperloglog.js';
 import type { Protocol } from '../../../src/redis/resp/replies.js';
-import { ProtocolError, RequestParser, splitWords } from '../../../src/redis/resp/request-parser.js';
+import { ProtocolError, RequestParser, splitInlineArgs } from '../../../src/redis/resp/request-parser.js';
 import {
   type CommandList,
   decodeProgram,
@@ -71,15 +71,15 @@ function parse(input: Uint8Array, pieceBytes: number): Outcome {
  * Parses the input both whole and in chunks whose length derives from the input. The results and errors must be equal.
  */
 function readRequests(input: Uint8Array): void {
-  const whole = parse(input, Math.max(1, input.length));
-  assert.deepEqual(parse(input, 1 + ((input[5] ?? 0) % 64)), whole);
-  if (whole.error !== undefined) throw new ProtocolError(whole.error);
+  const unchunked = parse(input, Math.max(1, input.length));
+  assert.deepEqual(parse(input, 1 + ((input[5] ?? 0) % 64)), unchunked);
+  if (unchunked.error !== undefined) throw new ProtocolError(unchunked.error);
 }
 
 const latin1 = (text: string): Buffer => Buffer.from(text, 'latin1');
 class NoScript extends Error {}
 /** Stops a mutated script that would never finish. */
-const SCRIPT_BOUNDS = { steps: 100_000, bytes: 4 * 1024 * 1024 };
+const SCRIPT_LIMITS = { steps: 100_000, bytes: 4 * 1024 * 1024 };
 
 const someBytes = fc.uint8Array({ maxLength: 12 });
 const someProtocol = fc.constantFrom<Protocol>(2, 3);
@@ -89,7 +89,7 @@ export const REDIS_TARGETS: readonly Target[] = [
   {
     name: 'redis requests',
     group: 'redis',
-    specimens: fc.array(someRequest, { minLength: 1, maxLength: 4 }).map((requests) => concatBytes(requests)),
+    corpus: fc.array(someRequest, { minLength: 1, maxLength: 4 }).map((requests) => concatBytes(requests)),
     words: ['*', '$', '\r\n', '*1\r\n', '$0\r\n\r\n', '"', '-1', '99999999'],
     read: readRequests,
     isRefusal: (error) => error instanceof ProtocolError,
@@ -97,7 +97,7 @@ export const REDIS_TARGETS: readonly Target[] = [
   {
     name: 'redis dumps of expiring hashes',
     group: 'redis',
-    specimens: fc
+    corpus: fc
       .array(fc.record({ name: someBytes, value: someBytes, expiresAtMs: fc.integer({ min: 1 }) }), { minLength: 1 })
       .map((fields) => Uint8Array.from(encodeCollectionDump('hash', encodeFields(fields)).subarray(0, -10))),
     read(input) {
@@ -110,7 +110,7 @@ export const REDIS_TARGETS: readonly Target[] = [
   {
     name: 'redis hyperloglogs',
     group: 'redis',
-    specimens: fc.tuple(fc.array(someBytes), fc.boolean()).map(([elements, isDense]) => {
+    corpus: fc.tuple(fc.array(someBytes), fc.boolean()).map(([elements, isDense]) => {
       const sketch = new HyperLogLog();
       for (const element of elements) sketch.add(element);
       if (isDense) sketch.makeDense();
@@ -132,7 +132,7 @@ export const REDIS_TARGETS: readonly Target[] = [
     group: 'redis',
     some: someWords,
     encode: quoted,
-    decode: (bytes) => splitWords(Buffer.from(bytes)),
+    decode: (bytes) => splitInlineArgs(Buffer.from(bytes)),
   }),
   formatTarget({
     name: 'redis programs',
@@ -155,7 +155,7 @@ export const REDIS_TARGETS: readonly Target[] = [
   {
     name: 'redis scripts',
     group: 'redis',
-    specimens: fc.constantFrom(...SOME_SCRIPTS).map(latin1),
+    corpus: fc.constantFrom(...SOME_SCRIPTS).map(latin1),
     words: [
       '(',
       ')',
@@ -175,7 +175,7 @@ export const REDIS_TARGETS: readonly Target[] = [
     ],
     // Every request gets exactly one reply.
     read: (input) => {
-      const reported = new EmptyCache(SCRIPT_BOUNDS).run(Buffer.from(input).toString('latin1'), { keys: ['a', 'b'] });
+      const reported = new EmptyCache(SCRIPT_LIMITS).run(Buffer.from(input).toString('latin1'), { keys: ['a', 'b'] });
       assert.match(reported, /^[-+:$*,_#%~(=][^]*\r\n$/);
       if (reported.startsWith('-')) assert.equal(reported.indexOf('\r\n'), reported.length - 2);
       assert(!reported.includes('hit an internal error of the server'), reported);
@@ -186,7 +186,7 @@ export const REDIS_TARGETS: readonly Target[] = [
   textTarget({
     name: 'redis patterns',
     group: 'redis',
-    specimens: fc
+    corpus: fc
       .tuple(fc.string({ unit: globLetters }), fc.string({ unit: fc.constantFrom('a', 'b') }))
       .map((pair) => pair.join('\n')),
     words: ['\n', '*a', '[a-', '\\'],
@@ -202,7 +202,7 @@ export const REDIS_TARGETS: readonly Target[] = [
   textTarget({
     name: 'redis decimals',
     group: 'redis',
-    specimens: fc.oneof(fc.double({ noNaN: true, noDefaultInfinity: true }), fc.integer()).map(String),
+    corpus: fc.oneof(fc.double({ noNaN: true, noDefaultInfinity: true }), fc.integer()).map(String),
     words: ['.', 'e', 'E-', '-', '+', '0'],
     parse: parseDecimal,
     check: (units) => assert.equal(parseDecimal(formatDecimal(units)), units),

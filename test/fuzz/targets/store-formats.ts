@@ -67,7 +67,7 @@ const someBatch = fc.record({
 });
 
 /** Records copies of all visitor calls, in order. */
-function tellings(bytes: Uint8Array): unknown[] {
+function visitorCalls(bytes: Uint8Array): unknown[] {
   const reported: unknown[] = [];
   const copy = (value: unknown): unknown => {
     if (value instanceof RecordRefs)
@@ -156,7 +156,7 @@ function* framesIn(file: Uint8Array): Generator<Uint8Array> {
 }
 
 /** Repairs the checksum of a frame, if it has one. */
-function resealFrame(frame: Uint8Array): void {
+function fixFrameChecksum(frame: Uint8Array): void {
   const end = (frame.length & -4) - 4;
   if (end < 4) return;
   new DataView(frame.buffer, frame.byteOffset).setInt32(end, hashBytes(frame.slice(0, end), end, 1), true);
@@ -176,7 +176,7 @@ function recordTarget<T>(
     some: value,
     encode,
     decode: (bytes) => decode(Buffer.from(bytes)),
-    reseal: (bytes) => {
+    fixChecksums: (bytes) => {
       if (bytes.length < 4) return;
       new DataView(bytes.buffer, bytes.byteOffset).setUint32(0, crc32c(bytes.subarray(4), crc32c(key)));
     },
@@ -198,14 +198,14 @@ export const STORE_TARGETS: readonly Target[] = [
   {
     name: 'partition entry',
     group: 'store',
-    specimens: someEntry,
-    read: (bytes) => assert.deepEqual(tellings(rewritten(bytes)), tellings(bytes)),
+    corpus: someEntry,
+    read: (bytes) => assert.deepEqual(visitorCalls(rewritten(bytes)), visitorCalls(bytes)),
     isRefusal: isMalformed,
   },
   {
     name: 'snapshot',
     group: 'store',
-    specimens: fc.constant(SNAPSHOT),
+    corpus: fc.constant(SNAPSHOT),
     read: (file) => {
       const loader = new SnapshotLoader(smallStore({ maxBytes: 1_000_000 }));
       for (const frame of framesIn(file)) loader.accept(frame);
@@ -219,19 +219,19 @@ export const STORE_TARGETS: readonly Target[] = [
     some: fc.constantFrom(...FRAMES).map((frame) => decodeFrame(frame, HASH)),
     encode: (frame) => (frame.type === 'header' ? encodeHeader(frame.header, HASH) : encodeSegment(frame.image)),
     decode: (frame) => decodeFrame(frame, HASH),
-    reseal: resealFrame,
+    fixChecksums: fixFrameChecksum,
     refusal: isError('DATA_CORRUPT', 'WRONG_CLUSTER'),
   }),
   {
     // A learner receives open segments without a checksum.
     name: 'records of a segment',
     group: 'store',
-    specimens: fc.constant(IMAGE.bytes),
+    corpus: fc.constant(IMAGE.bytes),
     read: (bytes) => {
-      const whole = bytes.slice(0, Math.min(bytes.length & -4, SMALL_LAYOUT.sizeBytes(1)));
+      const aligned = bytes.slice(0, Math.min(bytes.length & -4, SMALL_LAYOUT.sizeBytes(1)));
       // The enclosing message checks that there are no more bits than the segment has spans.
-      const live = IMAGE.live.slice(0, Math.ceil(whole.length / (SPAN_BYTES * 32)) * 4);
-      const image = { ...IMAGE, bytes: whole, live, touched: live };
+      const live = IMAGE.live.slice(0, Math.ceil(aligned.length / (SPAN_BYTES * 32)) * 4);
+      const image = { ...IMAGE, bytes: aligned, live, touched: live };
       if (!smallStore().partition.restoreSegment(image)) throw new MalformedBytes('the segment is not taken');
     },
     isRefusal: isMalformed,
@@ -239,21 +239,21 @@ export const STORE_TARGETS: readonly Target[] = [
   {
     name: 'file of values',
     group: 'store',
-    specimens: fc.constant(fileOf(someImage())),
+    corpus: fc.constant(fileOf(someImage())),
     read: (file) => void imageIn(file, { pool: new SlabPool(), layout: SMALL_LAYOUT }),
     isRefusal: isMalformed,
   },
   {
     name: 'records of a journal',
     group: 'store',
-    specimens: fc.constant(someRecords()),
+    corpus: fc.constant(someRecords()),
     read: (payload) => void Array.from(recordsIn(payload)),
     isRefusal: isMalformed,
   },
   {
     name: 'file of a journal',
     group: 'store',
-    specimens: fc.constant(finishFrame(new ByteWriter().skip(FRAME_HEAD_BYTES).raw(someRecords()), 1, 0)),
+    corpus: fc.constant(finishFrame(new ByteWriter().skip(FRAME_HEAD_BYTES).raw(someRecords()), 1, 0)),
     read: (file) => {
       if (journalFramesIn(1, Uint8Array.from(file)).intactBytes < file.length) throw TORN;
     },

@@ -37,7 +37,7 @@ const CONFIGS = [
 const YAML_WORDS = ['&a ', '*a', '<<: ', '!!binary ', '---\n', '- ', ': ', '\n', '"', "'", '{', '[', '|\n', '~', '__proto__: ', '.inf', '0x7f', '? ']; // prettier-ignore
 
 const isWhole = (value: number): void => assert.ok(Number.isSafeInteger(value) && value >= 0, `${value} is a whole number`); // prettier-ignore
-const among = (texts: readonly string[]): fc.Arbitrary<string> => fc.constantFrom(...texts);
+const oneOf = (texts: readonly string[]): fc.Arbitrary<string> => fc.constantFrom(...texts);
 
 async function recordsIn(text: string, format: RecordFormat): Promise<readonly KvRecord[]> {
   const found: KvRecord[] = [];
@@ -53,7 +53,7 @@ export const CONFIG_TARGETS: readonly Target[] = [
   textTarget({
     name: 'configuration file',
     group: 'config',
-    specimens: among(CONFIGS),
+    corpus: oneOf(CONFIGS),
     words: YAML_WORDS,
     parse: (text) => parseConfig('node.yaml', text),
     check: (options) => {
@@ -85,13 +85,13 @@ function planFrom(text: string): FaultStep[] {
 }
 
 export const CLI_TARGETS: readonly Target[] = [
-  textTarget({ name: 'duration', group: 'cli', specimens: among(DURATIONS), words: ['ms', 's', 'e9', '.', '-', ' ', '9999999999999999'], parse: durationMs, check: isWhole }), // prettier-ignore
-  textTarget({ name: 'duration flag', group: 'cli', specimens: among(DURATIONS), words: ['d', '9'], parse: (text) => parseDuration('ttl', text), check: isWhole, refusal: invalid }), // prettier-ignore
-  textTarget({ name: 'size', group: 'cli', specimens: among(SIZES), words: ['gb', '.', '9999999999999999', 'e'], parse: parseBytes, check: isWhole }), // prettier-ignore
+  textTarget({ name: 'duration', group: 'cli', corpus: oneOf(DURATIONS), words: ['ms', 's', 'e9', '.', '-', ' ', '9999999999999999'], parse: durationMs, check: isWhole }), // prettier-ignore
+  textTarget({ name: 'duration flag', group: 'cli', corpus: oneOf(DURATIONS), words: ['d', '9'], parse: (text) => parseDuration('ttl', text), check: isWhole, refusal: invalid }), // prettier-ignore
+  textTarget({ name: 'size', group: 'cli', corpus: oneOf(SIZES), words: ['gb', '.', '9999999999999999', 'e'], parse: parseBytes, check: isWhole }), // prettier-ignore
   textTarget({
     name: 'address',
     group: 'cli',
-    specimens: among(ADDRESSES),
+    corpus: oneOf(ADDRESSES),
     words: [':', '[', ']', '65536', '::'],
     parse: parseAddress,
     check: ({ host, port }) => {
@@ -102,7 +102,7 @@ export const CLI_TARGETS: readonly Target[] = [
   textTarget({
     name: 'endpoints',
     group: 'cli',
-    specimens: fc.array(among(ADDRESSES), { minLength: 1, maxLength: 3 }).map((list) => list.join(',')),
+    corpus: fc.array(oneOf(ADDRESSES), { minLength: 1, maxLength: 3 }).map((list) => list.join(',')),
     words: [',', ' ', ':'],
     parse: (text) => {
       const endpoints = splitEndpoints(text);
@@ -112,21 +112,21 @@ export const CLI_TARGETS: readonly Target[] = [
     check: (endpoints) => assert.ok(endpoints.every((endpoint) => parseAddress(endpoint) !== undefined)),
     refusal: isError('CONFIG_INVALID'),
   }),
-  textTarget({ name: 'integer', group: 'cli', specimens: fc.bigInt().map(String), parse: (text) => parseInteger('N', text), refusal: invalid }), // prettier-ignore
+  textTarget({ name: 'integer', group: 'cli', corpus: fc.bigInt().map(String), parse: (text) => parseInteger('N', text), refusal: invalid }), // prettier-ignore
   textTarget({
     name: 'entry',
     group: 'cli',
-    specimens: among(['fruit=cherry', 'a==', 'k=']),
+    corpus: oneOf(['fruit=cherry', 'a==', 'k=']),
     parse: parseEntry,
     check: ([key]) => assert.notEqual(key, ''),
     refusal: invalid,
   }),
-  textTarget({ name: 'workload', group: 'cli', specimens: among(WORKLOADS.map(({ name }) => name)), words: ['__proto__', 'constructor'], parse: workloadNamed, check: ({ keys }) => isWhole(keys), refusal: invalid }), // prettier-ignore
-  textTarget({ name: 'systems', group: 'cli', specimens: among(['raft,redis', 'ecc, raft']), words: [',', '__proto__'], parse: parseSystems, refusal: invalid }), // prettier-ignore
+  textTarget({ name: 'workload', group: 'cli', corpus: oneOf(WORKLOADS.map(({ name }) => name)), words: ['__proto__', 'constructor'], parse: workloadNamed, check: ({ keys }) => isWhole(keys), refusal: invalid }), // prettier-ignore
+  textTarget({ name: 'systems', group: 'cli', corpus: oneOf(['raft,redis', 'ecc, raft']), words: [',', '__proto__'], parse: parseSystems, refusal: invalid }), // prettier-ignore
   textTarget({
     name: 'schedule of faults',
     group: 'cli',
-    specimens: among(['kill n1@1s', 'pause n2@500ms+1s n2@5s+1s', 'cut n1-n2@1s+2s', 'restart n1@1s']),
+    corpus: oneOf(['kill n1@1s', 'pause n2@500ms+1s n2@5s+1s', 'cut n1-n2@1s+2s', 'restart n1@1s']),
     words: ['@', '+', '-', 'n1', '9999999999999999999s', ' '],
     parse: planFrom,
     check: checkSteps,
@@ -135,7 +135,7 @@ export const CLI_TARGETS: readonly Target[] = [
   textTarget({
     name: 'records as JSON lines',
     group: 'cli',
-    specimens: among(['{"key": "a", "value": "b"}\n{"keyBase64": "AP8=", "value": "x", "ttlMs": 5}\n', '\n{"key":"é","value":""}']), // prettier-ignore
+    corpus: oneOf(['{"key": "a", "value": "b"}\n{"keyBase64": "AP8=", "value": "x", "ttlMs": 5}\n', '\n{"key":"é","value":""}']), // prettier-ignore
     words: ['null', '[]', '1e400', '"__proto__":', '\\u0000', '{', '\n', '"valueBase64":"%"'],
     parse: (text) => recordsIn(text, 'jsonl'),
     check: checkRecords,
@@ -144,7 +144,7 @@ export const CLI_TARGETS: readonly Target[] = [
   textTarget({
     name: 'records as CSV',
     group: 'cli',
-    specimens: among(['key,value\na,b\n"c ""d""","e\nf"\n', 'ttlMs,key,value\r\n5,a,b\r\n,c,d']),
+    corpus: oneOf(['key,value\na,b\n"c ""d""","e\nf"\n', 'ttlMs,key,value\r\n5,a,b\r\n,c,d']),
     words: ['"', '""', ',', '\n', '\r', 'key', '1e400'],
     parse: (text) => recordsIn(text, 'csv'),
     check: checkRecords,
@@ -153,7 +153,7 @@ export const CLI_TARGETS: readonly Target[] = [
   textTarget({
     name: 'records in drawn tables',
     group: 'cli',
-    specimens: among(['| key | value |\n| --- | :-: |\n| a | b |\n', ' key | value\n-----+-------\n a   | b\n(1 row)\n', 'key , field, value\na , b, c\na,d,"e"\n']), // prettier-ignore
+    corpus: oneOf(['| key | value |\n| --- | :-: |\n| a | b |\n', ' key | value\n-----+-------\n a   | b\n(1 row)\n', 'key , field, value\na , b, c\na,d,"e"\n']), // prettier-ignore
     words: ['|', '---', '+', '\n', '\\N', 'NULL', ' ', '"', 'key', 'field'],
     parse: (text) => recordsIn(text, 'csv'),
     check: checkRecords,
@@ -162,7 +162,7 @@ export const CLI_TARGETS: readonly Target[] = [
   textTarget({
     name: 'records as YAML',
     group: 'cli',
-    specimens: among(['fruit: cherry\nport: 8080\n', '- key: a\n  value: "b"\n- {key: c, value: d, ttl: 1h}\n']),
+    corpus: oneOf(['fruit: cherry\nport: 8080\n', '- key: a\n  value: "b"\n- {key: c, value: d, ttl: 1h}\n']),
     words: YAML_WORDS,
     parse: (text) => recordsIn(text, 'yaml'),
     check: checkRecords,
@@ -172,7 +172,7 @@ export const CLI_TARGETS: readonly Target[] = [
     textTarget({
       name: `records in .${format}`,
       group: 'cli',
-      specimens: among(['# x\nA=b\nexport C="d e" # y\n', 'a.b = c\\\n  d\nu\\:v: \\u00e9\n']),
+      corpus: oneOf(['# x\nA=b\nexport C="d e" # y\n', 'a.b = c\\\n  d\nu\\:v: \\u00e9\n']),
       words: ['\\', '=', ':', '"', "'", '#', '\n', '\\u00', ' ', '!'],
       parse: (text) => recordsIn(text, format),
       check: checkRecords,
@@ -182,7 +182,7 @@ export const CLI_TARGETS: readonly Target[] = [
   textTarget({
     name: 'records of memcached-tool',
     group: 'cli',
-    specimens: among([
+    corpus: oneOf([
       'add a 0 0 1\r\nb\r\nadd c 5 60 3\r\nd\ne\r\n',
       'Dumping memcache contents\nadd a 0 4102444800 0\r\n\r\n',
     ]),
@@ -194,7 +194,7 @@ export const CLI_TARGETS: readonly Target[] = [
   textTarget({
     name: 'report',
     group: 'cli',
-    specimens: among([sampleRun(), sampleCompare()].map((report) => JSON.stringify(report))),
+    corpus: oneOf([sampleRun(), sampleCompare()].map((report) => JSON.stringify(report))),
     words: ['null', '[]', '{}', '-1', '1e999', '"'],
     parse: (text) => readReport('report.json', text),
     refusal: invalid,

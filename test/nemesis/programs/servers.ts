@@ -10,7 +10,7 @@ import { freePorts } from '../../../src/bench/cluster/free-ports.js';
 import { NodeProcess } from '../../../src/bench/cluster/node-process.js';
 import { resolveShape } from '../../../src/bench/cluster/shape.js';
 import { SpawnedCluster } from '../../../src/bench/cluster/spawned-cluster.js';
-import { makeTemporaryFolder, removeTemporaryFolder } from '../../../src/bench/cluster/temporary-folder.js';
+import { makeTempDir, removeTempDir } from '../../../src/bench/cluster/temporary-folder.js';
 import { RedisSocket } from '../../support/redis-socket.js';
 import { until } from '../../support/until.js';
 
@@ -26,8 +26,8 @@ export interface Servers {
   stop(): Promise<void>;
 }
 
-export async function startDcache(logFolder: string, flags: readonly string[]): Promise<Servers> {
-  const cluster = await SpawnedCluster.start(resolveShape({ mode: 'raft' }), { logFolder, flags, logLevel: 'info' });
+export async function startDcache(logDir: string, flags: readonly string[]): Promise<Servers> {
+  const cluster = await SpawnedCluster.start(resolveShape({ mode: 'raft' }), { logDir, flags, logLevel: 'info' });
   const ports = cluster.redisEndpoints.map((address) => Number(address.split(':')[1]));
   let connections = 0;
   return {
@@ -48,13 +48,13 @@ export interface SentinelServers extends Servers {
 }
 
 /** Processes are named by their ports. The three Sentinels are never killed. */
-export async function startSentinel(logFolder: string): Promise<SentinelServers> {
-  const folder = makeTemporaryFolder('sentinel');
+export async function startSentinel(logDir: string): Promise<SentinelServers> {
+  const folder = makeTempDir('sentinel');
   const [primary = '', replica = '', ...sentinels] = (await freePorts(5)).map(String);
   const processes = new Map<string, NodeProcess>();
   const start = (port: string): void => {
     const command = ['redis-server', join(folder, port, 'conf'), ...(sentinels.includes(port) ? ['--sentinel'] : [])];
-    processes.set(port, new NodeProcess(port, command, join(logFolder, `redis-${port}.log`)));
+    processes.set(port, new NodeProcess(port, command, join(logDir, `redis-${port}.log`)));
   };
   const found = async (port: string, lines: readonly string[], isReady: string): Promise<void> => {
     const own = join(folder, port);
@@ -90,7 +90,7 @@ export async function startSentinel(logFolder: string): Promise<SentinelServers>
     },
     stop: async () => {
       await Promise.all([...processes.values()].map((one) => one.kill()));
-      removeTemporaryFolder(folder);
+      removeTempDir(folder);
     },
   };
 }
@@ -101,14 +101,14 @@ async function ask(port: string, ...words: string[]): Promise<string> {
 }
 
 /** Starts a load balancer. A connection goes to the first server that accepts it, and closes with that server. */
-export async function balance(servers: Servers, port: number): Promise<Server> {
-  const pass = async (client: Socket, triesLeft: number): Promise<void> => {
+export async function startBalancer(servers: Servers, port: number): Promise<Server> {
+  const forward = async (client: Socket, triesLeft: number): Promise<void> => {
     const server = connect({ host: '127.0.0.1', port: await servers.nextPort(), noDelay: true });
     try {
       await once(server, 'connect');
     } catch (error) {
       if (triesLeft === 0) throw error;
-      return pass(client, triesLeft - 1);
+      return forward(client, triesLeft - 1);
     }
     server.on('error', () => client.destroy());
     client.on('close', () => server.destroy());
@@ -116,7 +116,7 @@ export async function balance(servers: Servers, port: number): Promise<Server> {
   };
   const balancer = createServer({ noDelay: true }, (client) => {
     client.on('error', () => client.destroy());
-    pass(client, servers.names.length).catch(() => client.destroy());
+    forward(client, servers.names.length).catch(() => client.destroy());
   });
   await once(balancer.listen(port, '127.0.0.1'), 'listening');
   return balancer;

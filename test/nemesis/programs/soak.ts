@@ -13,8 +13,8 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { freePorts } from '../../../src/bench/cluster/free-ports.js';
 import { NodeProcess } from '../../../src/bench/cluster/node-process.js';
 import { EXIT_CODES, type SoakArguments } from '../arguments.js';
-import { Finding, verdictOf } from '../verdict.js';
-import { balance, type Servers, startDcache, startSentinel } from './servers.js';
+import { VerdictError, verdictOf } from '../verdict.js';
+import { startBalancer, type Servers, startDcache, startSentinel } from './servers.js';
 import { type Tally, tally, verdictOn } from './tally.js';
 
 const HERE = join('test', 'nemesis', 'programs');
@@ -33,7 +33,7 @@ const WORKERS = 2;
 const KILL_EVERY_MS = 20_000;
 const DOWN_MS = 4_000;
 /** The number of the kill that hits all servers. */
-const KILL_OF_ALL = 3;
+const KILL_ALL_ROUND = 3;
 /** This share of the jobs is added after the last kill, to show which workers still work. */
 const LAST_JOBS = 0.12;
 /** The timeout without any job being added or processed. RQ waits a minute for a job that a worker may have taken. */
@@ -75,8 +75,8 @@ export async function soak(
 }
 
 function describe({ acknowledged, lost, left, repeated, stoppedWorkers }: Tally): string {
-  const ofJobs = `${lost} lost, ${left} left in the queue, ${repeated} worked once more`;
-  return `${acknowledged} jobs acknowledged, ${ofJobs}; ${stoppedWorkers} of ${WORKERS} workers have stopped`;
+  const jobSummary = `${lost} lost, ${left} left in the queue, ${repeated} worked once more`;
+  return `${acknowledged} jobs acknowledged, ${jobSummary}; ${stoppedWorkers} of ${WORKERS} workers have stopped`;
 }
 
 interface SoakDeps {
@@ -98,31 +98,31 @@ class Soak {
 
   async play(maxWaitMs: number): Promise<Tally> {
     const { servers, port, jobs } = this.deps;
-    const balancer = await balance(servers, port);
+    const balancer = await startBalancer(servers, port);
     try {
       const workers = Array.from({ length: WORKERS }, (_, i) => this.start('work', `worker-${i + 1}`));
-      const adder = this.start('add');
+      const producer = this.start('add');
       let [firstAfterKills, killAtMs] = [0, performance.now() + KILL_EVERY_MS];
       const check = (left: readonly number[]): Tally => {
-        const [acknowledged = [], ...worked] = [adder, ...workers].map((one) => this.notesOf(one));
-        return tally({ acknowledged, worked, left, firstAfterKills });
+        const [acknowledged = [], ...processed] = [producer, ...workers].map((one) => this.jobLogOf(one));
+        return tally({ acknowledged, processed, left, firstAfterKills });
       };
       for (let [before, movedAtMs] = ['', performance.now()]; performance.now() - movedAtMs < maxWaitMs;) {
         await pause(CHECK_INTERVAL_MS);
-        const { acknowledged, lost: notWorked } = check([]);
-        if (!adder.running && notWorked === 0) break;
-        if (before !== `${acknowledged} ${notWorked}`)
-          [before, movedAtMs] = [`${acknowledged} ${notWorked}`, performance.now()];
-        if (performance.now() < killAtMs || !adder.running || acknowledged > jobs * (1 - LAST_JOBS)) continue;
+        const { acknowledged, lost: unprocessed } = check([]);
+        if (!producer.running && unprocessed === 0) break;
+        if (before !== `${acknowledged} ${unprocessed}`)
+          [before, movedAtMs] = [`${acknowledged} ${unprocessed}`, performance.now()];
+        if (performance.now() < killAtMs || !producer.running || acknowledged > jobs * (1 - LAST_JOBS)) continue;
         killAtMs += KILL_EVERY_MS;
         await this.kill();
-        firstAfterKills = this.notesOf(adder).at(-1) ?? 0;
+        firstAfterKills = this.jobLogOf(producer).at(-1) ?? 0;
       }
-      if (adder.exitCode !== 0) throw new Finding('stuck', `not all jobs were added:\n${adder.tail()}`);
+      if (producer.exitCode !== 0) throw new VerdictError('stuck', `not all jobs were added:\n${producer.tail()}`);
       const lister = this.start('left');
-      await lister.ended;
-      if (lister.exitCode !== 0) throw new Finding('stuck', `the queue cannot be read:\n${lister.tail()}`);
-      return check(this.notesOf(lister));
+      await lister.exited;
+      if (lister.exitCode !== 0) throw new VerdictError('stuck', `the queue cannot be read:\n${lister.tail()}`);
+      return check(this.jobLogOf(lister));
     } finally {
       await Promise.all(this.processes.map((one) => one.kill()));
       balancer.close();
@@ -132,8 +132,8 @@ class Soak {
   private async kill(): Promise<void> {
     const { servers } = this.deps;
     const dead = servers.names.map((name) => servers.processOf(name)).find(({ running }) => !running);
-    if (dead !== undefined) throw new Finding('defect', `${dead.name} ${await dead.ended}:\n${dead.tail()}`);
-    const victims = ++this.kills === KILL_OF_ALL ? servers.names : [await servers.leader()];
+    if (dead !== undefined) throw new VerdictError('defect', `${dead.name} ${await dead.exited}:\n${dead.tail()}`);
+    const victims = ++this.kills === KILL_ALL_ROUND ? servers.names : [await servers.leader()];
     await Promise.all(victims.map((name) => servers.processOf(name).kill()));
     await pause(DOWN_MS);
     for (const name of victims) servers.start(name);
@@ -149,7 +149,7 @@ class Soak {
     return started;
   }
 
-  private notesOf({ name }: NodeProcess): number[] {
+  private jobLogOf({ name }: NodeProcess): number[] {
     return readFileSync(join(this.deps.folder, `${name}.jobs`), 'utf8')
       .split('\n')
       .slice(0, -1)

@@ -2,10 +2,10 @@
 import type { Verdict } from '../verdict.js';
 
 /** Jobs by their numbers. */
-export interface Notes {
+export interface JobLog {
   readonly acknowledged: readonly number[];
   /** The processed jobs, by worker. */
-  readonly worked: readonly (readonly number[])[];
+  readonly processed: readonly (readonly number[])[];
   /** Those that the servers still have at the end. */
   readonly left: readonly number[];
   /** The first job that was added after all servers had recovered from the last kill. */
@@ -24,16 +24,16 @@ export interface Tally {
   readonly stoppedWorkers: number;
 }
 
-export function tally({ acknowledged, worked, left, firstAfterKills }: Notes): Tally {
-  const [done, there] = [new Set(worked.flat()), new Set(left)];
+export function tally({ acknowledged, processed, left, firstAfterKills }: JobLog): Tally {
+  const [done, queued] = [new Set(processed.flat()), new Set(left)];
   const missing = acknowledged.filter((number) => !done.has(number));
-  const lost = missing.filter((number) => !there.has(number)).length;
+  const lost = missing.filter((number) => !queued.has(number)).length;
   return {
     acknowledged: acknowledged.length,
     lost,
     left: missing.length - lost,
-    repeated: worked.flat().length - done.size,
-    stoppedWorkers: worked.filter((own) => own.every((number) => number < firstAfterKills)).length,
+    repeated: processed.flat().length - done.size,
+    stoppedWorkers: processed.filter((own) => own.every((number) => number < firstAfterKills)).length,
   };
 }
 

@@ -13,10 +13,10 @@ async function keeps(side: 'clients' | 'nodes', silentMs: number): Promise<boole
   const port = await bindGrpcServer(server, '127.0.0.1:0', '--listen');
   const pipes: Socket[] = [];
   const proxy = createServer((socket) => {
-    const onward = connect(port, '127.0.0.1');
-    pipes.push(socket, onward);
-    socket.pipe(onward);
-    onward.pipe(socket);
+    const upstream = connect(port, '127.0.0.1');
+    pipes.push(socket, upstream);
+    socket.pipe(upstream);
+    upstream.pipe(socket);
   }).listen(0, '127.0.0.1');
   await once(proxy, 'listening');
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });

@@ -7,12 +7,12 @@ import { DcacheError } from '../../../src/base/errors.js';
 import { LIMITS } from '../../../src/base/limits.js';
 import { eventLoopScheduler } from '../../../src/base/scheduling/scheduler.js';
 import { requestBytes } from '../../../src/core/store/request-sizes.js';
-import { ALWAYS, FOREVER, type KvReply, type KvRequest } from '../../../src/core/store/requests.js';
+import { ALWAYS, NO_EXPIRY, type KvReply, type KvRequest } from '../../../src/core/store/requests.js';
 import { isScripted, type ScriptedTransaction } from '../../../src/core/store/scripts.js';
 import { STAGED_TAG } from '../../../src/core/store/staged/staged-program.js';
 import { SessionClient } from '../../../src/net/grpc/session/session-client.js';
 import { SessionUploads, type CompleteUpload } from '../../../src/net/grpc/session/session-uploads.js';
-import { encodedReplyIn, requestFor } from '../../../src/redis/exec/program-request.js';
+import { encodedReplyOf, requestFor } from '../../../src/redis/exec/program-request.js';
 import { openCursor } from '../../../src/service/sealed-cursor.js';
 import { FakeNode, mapAnswers } from '../../support/fake-node.js';
 import { VirtualScheduler } from '../../support/virtual-scheduler.js';
@@ -33,7 +33,7 @@ const set = (name: string, value: Uint8Array): KvRequest & { type: 'set' } => ({
   type: 'set',
   key: key(name),
   value,
-  lifetime: FOREVER,
+  lifetime: NO_EXPIRY,
   condition: ALWAYS,
   returnOld: false,
 });
@@ -122,7 +122,7 @@ describe('a staged batch', () => {
       return { type: 'transaction', replies: [], encodedReply: received.script.program };
     };
     const reply = await client.execute(request, LIMITS.stagedTimeoutMs, true);
-    expect(reply.type === 'transaction' && Buffer.compare(encodedReplyIn(reply), request.script.program)).toBe(0);
+    expect(reply.type === 'transaction' && Buffer.compare(encodedReplyOf(reply), request.script.program)).toBe(0);
   });
 
   test('is refused unless a node forwards it', async () => {
@@ -134,11 +134,11 @@ describe('a staged batch', () => {
 describe('a request that is aborted half-way', () => {
   test('up: is definitely not done, and its memory is free for others', async () => {
     const limit = LIMITS.workingMemoryBytes / 2 + 1;
-    const given = new AbortController();
-    const first = ask(set('first', Buffer.alloc(limit, 1)), given.signal);
+    const controller = new AbortController();
+    const first = ask(set('first', Buffer.alloc(limit, 1)), controller.signal);
     const second = ask(set('second', Buffer.alloc(limit, 2)));
     await ask({ type: 'count' });
-    given.abort();
+    controller.abort();
     await expect(first).rejects.toMatchObject({ code: 'CANCELLED', outcome: 'not-done' });
     await second;
     expect(node.received.filter(({ type }) => type === 'set')).toHaveLength(1);
@@ -152,10 +152,10 @@ describe('a request that is aborted half-way', () => {
       release: () => released++,
     };
     node.answer = () => ({ type: 'pinned', value, version: 1 });
-    const given = new AbortController();
-    const get = ask({ type: 'get', key: key('k') }, given.signal);
+    const controller = new AbortController();
+    const get = ask({ type: 'get', key: key('k') }, controller.signal);
     await waitFor('the node has answered', () => node.received.length === 1);
-    given.abort();
+    controller.abort();
     await expect(get).rejects.toBeInstanceOf(DcacheError);
     await waitFor('the value is released', () => released > 0);
     expect(await ask({ type: 'get', key: key('k') })).toMatchObject({ type: 'get', version: 1 });
@@ -207,7 +207,7 @@ test('a node that forwards takes large replies as far as its budget goes', async
 describe('the working memory of a node', () => {
   const refusals: DcacheError[] = [];
   const granted: number[] = [];
-  const whole: CompleteUpload[] = [];
+  const completed: CompleteUpload[] = [];
   const queued = { bytes: 0 };
   let scheduler: VirtualScheduler;
   let memory: WorkingMemory;
@@ -219,13 +219,13 @@ describe('the working memory of a node', () => {
       check: () => undefined,
       mayReturn: () => true,
       onGrant: (id) => granted.push(id),
-      onComplete: (upload) => whole.push(upload),
+      onComplete: (upload) => completed.push(upload),
       onRefused: (_, error) => refusals.push(error),
     });
   const empty = set('k', new Uint8Array());
 
   beforeEach(() => {
-    [refusals, granted, whole].forEach((list) => list.splice(0));
+    [refusals, granted, completed].forEach((list) => list.splice(0));
     scheduler = new VirtualScheduler();
     memory = new WorkingMemory({ scheduler });
   });
@@ -271,23 +271,23 @@ describe('the working memory of a node', () => {
     uploads.announce(1, empty, 5, TIMEOUT_MS, false);
     uploads.onPiece(1, key('he'));
     uploads.onPiece(1, key('llo'));
-    expect(whole.map(({ request }) => request)).toEqual([set('k', new Uint8Array(key('hello')))]);
+    expect(completed.map(({ request }) => request)).toEqual([set('k', new Uint8Array(key('hello')))]);
     expect(memory.usedBytes).toBe(5);
-    whole[0]?.release();
+    completed[0]?.release();
     expect(memory.usedBytes).toBe(0);
   });
 
   test('admits unsplit values as far as there is memory for their copies, and queues the others', async () => {
     const uploads = newUploads();
     const value = new Uint8Array(MIB);
-    for (let id = 0; id < 7; id++) uploads.addWhole(id, set('k', value), TIMEOUT_MS, false);
-    const handedOn = (): number[] => whole.map(({ id }) => id);
-    expect([handedOn(), queued.bytes]).toEqual([[0, 1, 2, 3, 4], 2 * value.length]);
-    whole[0]?.release();
+    for (let id = 0; id < 7; id++) uploads.addInline(id, set('k', value), TIMEOUT_MS, false);
+    const completedIds = (): number[] => completed.map(({ id }) => id);
+    expect([completedIds(), queued.bytes]).toEqual([[0, 1, 2, 3, 4], 2 * value.length]);
+    completed[0]?.release();
     await scheduler.advance(0);
-    expect(handedOn()).toEqual([0, 1, 2, 3, 4, 5]);
+    expect(completedIds()).toEqual([0, 1, 2, 3, 4, 5]);
     uploads.dropAll();
-    for (const { release } of whole) release();
-    expect([handedOn().length, queued.bytes, memory.usedBytes]).toEqual([6, 0, 0]);
+    for (const { release } of completed) release();
+    expect([completedIds().length, queued.bytes, memory.usedBytes]).toEqual([6, 0, 0]);
   });
 });

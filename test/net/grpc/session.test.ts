@@ -5,8 +5,8 @@
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { DcacheError } from '../../../src/base/errors.js';
 import { NULL_LOGGER } from '../../../src/base/log.js';
-import { ALWAYS, FOREVER, type KvReply, type KvRequest } from '../../../src/core/store/requests.js';
-import { SilentAddress } from '../../../src/net/grpc/channel.js';
+import { ALWAYS, NO_EXPIRY, type KvReply, type KvRequest } from '../../../src/core/store/requests.js';
+import { UnresponsiveAddress } from '../../../src/net/grpc/channel.js';
 import { ClientServer } from '../../../src/net/grpc/client-server.js';
 import { SessionClient } from '../../../src/net/grpc/session/session-client.js';
 import { SessionForwarder } from '../../../src/net/grpc/session/session-forwarder.js';
@@ -18,11 +18,11 @@ import { beforeTimeout, LONG_TIMEOUT_MS, waitFor } from '../../support/wait-for.
 
 const key = Uint8Array.of(1);
 const GET = { type: 'get', key } as const;
-const SET = { type: 'set', key, value: key, lifetime: FOREVER, condition: ALWAYS, returnOld: false } as const;
+const SET = { type: 'set', key, value: key, lifetime: NO_EXPIRY, condition: ALWAYS, returnOld: false } as const;
 const MISS: KvReply = { type: 'get', value: null, version: 0 };
 const DONE: KvReply = { type: 'set', applied: true, version: 1, old: null };
 
-interface Asked {
+interface ReceivedRequest {
   readonly request: KvRequest;
   readonly timeoutMs: number;
   readonly forwarded: boolean;
@@ -32,12 +32,12 @@ interface Asked {
 
 /** Keeps requests until the test answers them. */
 class ScriptedCache extends FakeCache {
-  readonly asked: Asked[] = [];
+  readonly received: ReceivedRequest[] = [];
 
   constructor() {
     super(
       (request, timeoutMs, forwarded) =>
-        new Promise((resolve, reject) => this.asked.push({ request, timeoutMs, forwarded, resolve, reject })),
+        new Promise((resolve, reject) => this.received.push({ request, timeoutMs, forwarded, resolve, reject })),
       raftTopology(['a:1', 'b:1'], 'a:1'),
     );
   }
@@ -66,7 +66,7 @@ const ask = (request: KvRequest, timeoutMs = MAX_WAIT_MS): Promise<KvReply> =>
   client.execute(request, timeoutMs, false);
 const failureOf = (reply: Promise<unknown>): Promise<unknown> => reply.catch((error: unknown) => error);
 const arrive = (count: number): Promise<void> =>
-  waitFor(`${count} requests have arrived`, () => cache.asked.length >= count);
+  waitFor(`${count} requests have arrived`, () => cache.received.length >= count);
 
 test('a forwarder reports a port that a request could not connect to, until it is open again', async () => {
   const address = `127.0.0.1:${port}`;
@@ -85,13 +85,13 @@ describe('a session', () => {
   test('carries requests there and replies back, in whatever order they are ready', async () => {
     const replies = [ask(GET), client.execute(SET, 170_000, true)];
     await arrive(2);
-    expect(cache.asked.map(({ request, timeoutMs, forwarded }) => [request.type, timeoutMs, forwarded])).toEqual([
+    expect(cache.received.map(({ request, timeoutMs, forwarded }) => [request.type, timeoutMs, forwarded])).toEqual([
       ['get', MAX_WAIT_MS, false],
       ['set', 170_000, true],
     ]);
-    cache.asked[1]?.resolve(DONE);
+    cache.received[1]?.resolve(DONE);
     expect(await replies[1]).toEqual(DONE);
-    cache.asked[0]?.resolve(MISS);
+    cache.received[0]?.resolve(MISS);
     expect(await replies[0]).toEqual(MISS);
     expect(client.pending).toBe(0);
   });
@@ -112,7 +112,7 @@ describe('a session', () => {
   test('takes thousands of requests in one iteration', async () => {
     const replies = Array.from({ length: 3_000 }, () => ask(GET));
     await arrive(3_000);
-    for (const { resolve } of cache.asked) resolve(MISS);
+    for (const { resolve } of cache.received) resolve(MISS);
     expect(await Promise.all(replies)).toHaveLength(3_000);
   });
 
@@ -120,7 +120,7 @@ describe('a session', () => {
     const value = new Uint8Array(600_000).fill(7);
     const replies = Array.from({ length: 6 }, () => ask({ ...SET, value }));
     await arrive(6);
-    for (const { request, resolve } of cache.asked) {
+    for (const { request, resolve } of cache.received) {
       expect(request.type === 'set' && request.value.length).toBe(value.length);
       resolve({ type: 'set', applied: true, version: 1, old: value });
     }
@@ -132,17 +132,17 @@ describe('a session', () => {
   test('rejects an invalid request without passing it on, and continues', async () => {
     const failure = await failureOf(ask({ type: 'get', key: new Uint8Array(0) }));
     expect(failure).toMatchObject({ code: 'KEY_TOO_LARGE', outcome: 'not-done' });
-    expect(cache.asked).toEqual([]);
+    expect(cache.received).toEqual([]);
     const reply = ask(GET);
     await arrive(1);
-    cache.asked[0]?.resolve(MISS);
+    cache.received[0]?.resolve(MISS);
     expect(await reply).toEqual(MISS);
   });
 
   test('brings errors with their code and message', async () => {
     const reply = failureOf(ask(SET));
     await arrive(1);
-    cache.asked[0]?.reject(new DcacheError('NOT_ENOUGH_NODES', '1 of 3 nodes up'));
+    cache.received[0]?.reject(new DcacheError('NOT_ENOUGH_NODES', '1 of 3 nodes up'));
     expect(await reply).toMatchObject({ code: 'NOT_ENOUGH_NODES', message: '1 of 3 nodes up' });
   });
 
@@ -174,7 +174,7 @@ describe('when a session breaks', () => {
     // Only the first request on the old connection may notice that it is closed.
     const reply = failureOf(ask(GET)).then((answer) => (answer instanceof DcacheError ? ask(GET) : answer));
     await arrive(2);
-    cache.asked[1]?.resolve(MISS);
+    cache.received[1]?.resolve(MISS);
     expect(await reply).toEqual(MISS);
   });
 
@@ -183,7 +183,7 @@ describe('when a session breaks', () => {
     const failure = await beforeTimeout('the write fails', failureOf(ask(SET, LONG_TIMEOUT_MS)));
     expect(failure).toMatchObject({ code: 'UNREACHABLE', outcome: 'not-done' });
     // The connect timeout has the same code as a refused connection.
-    expect(failure).not.toBeInstanceOf(SilentAddress);
+    expect(failure).not.toBeInstanceOf(UnresponsiveAddress);
   });
 
   test('by its own closing, a write in flight has an unknown outcome', async () => {
@@ -217,10 +217,10 @@ describe('a request that is abandoned', () => {
     await arrive(1);
     abort.abort();
     expect(await failure).toMatchObject({ code: 'OUTCOME_UNKNOWN' });
-    cache.asked[0]?.resolve(DONE);
+    cache.received[0]?.resolve(DONE);
     const reply = ask(GET);
     await arrive(2);
-    cache.asked[1]?.resolve(MISS);
+    cache.received[1]?.resolve(MISS);
     expect(await reply).toEqual(MISS);
   });
 });
@@ -230,7 +230,7 @@ describe('a node that stops', () => {
     const reply = ask(SET);
     await arrive(1);
     const closed = server.close(30_000);
-    cache.asked[0]?.resolve(DONE);
+    cache.received[0]?.resolve(DONE);
     expect(await reply).toEqual(DONE);
     await closed;
   });
@@ -238,18 +238,18 @@ describe('a node that stops', () => {
   test('reports that requests still in transit are definitely not applied', async () => {
     const first = ask(GET);
     await arrive(1);
-    cache.asked[0]?.resolve(MISS);
+    cache.received[0]?.resolve(MISS);
     await first;
     const failure = failureOf(ask(SET));
     await server.close(30_000);
     expect(await failure).toMatchObject({ code: 'SHUTTING_DOWN', outcome: 'not-done' });
-    expect(cache.asked).toHaveLength(1);
+    expect(cache.received).toHaveLength(1);
   });
 
   test('does not wait for idle clients', async () => {
     const first = ask(GET);
     await arrive(1);
-    cache.asked[0]?.resolve(MISS);
+    cache.received[0]?.resolve(MISS);
     await first;
     await beforeTimeout('the server has closed', server.close(LONG_TIMEOUT_MS));
   });

@@ -1,7 +1,7 @@
 import { Metadata, status, type ServiceError } from '@grpc/grpc-js';
 import { expect, test } from 'vitest';
 import { DcacheError, ERROR_CODES, ERRORS } from '../../../src/base/errors.js';
-import { fromGrpcError, lostChange, toGrpcStatus } from '../../../src/net/grpc/status.js';
+import { fromGrpcError, unknownOutcomeError, toGrpcStatus } from '../../../src/net/grpc/status.js';
 
 /** Builds the error that grpc-js reports for a received status. */
 function arrived({ code, details, metadata }: Pick<ServiceError, 'code' | 'details' | 'metadata'>): ServiceError {
@@ -43,10 +43,10 @@ test.each([
 });
 
 test('a change whose connection broke has an unknown outcome, unless the server has not read it or reports otherwise', () => {
-  expect(lostChange(foreign(status.UNAVAILABLE, 'Connection dropped'), 'n2').code).toBe('OUTCOME_UNKNOWN');
-  expect(lostChange(foreign(status.UNAVAILABLE, 'Stream refused by server'), 'n2').code).toBe('UNREACHABLE');
+  expect(unknownOutcomeError(foreign(status.UNAVAILABLE, 'Connection dropped'), 'n2').code).toBe('OUTCOME_UNKNOWN');
+  expect(unknownOutcomeError(foreign(status.UNAVAILABLE, 'Stream refused by server'), 'n2').code).toBe('UNREACHABLE');
   const sent = toGrpcStatus(new DcacheError('NO_LEADER', 'an election is in progress'));
-  expect(lostChange(arrived(sent), 'n2').code).toBe('NO_LEADER');
+  expect(unknownOutcomeError(arrived(sent), 'n2').code).toBe('NO_LEADER');
 });
 
 test('a code of a later version falls back to what its status means', () => {

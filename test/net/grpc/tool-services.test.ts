@@ -27,14 +27,14 @@ afterEach(async () => {
   await node.kill();
 });
 
-const asked = (service: string): Buffer => Buffer.from(HealthCheckRequest.encode({ service }).finish());
+const healthRequest = (service: string): Buffer => Buffer.from(HealthCheckRequest.encode({ service }).finish());
 const same = (bytes: Buffer): Buffer => bytes;
 
 describe('a health check', () => {
   const check = (service: string): Promise<number> =>
     new Promise((resolve, reject) => {
       const path = '/grpc.health.v1.Health/Check';
-      client.makeUnaryRequest(path, same, same, asked(service), new Metadata(), (error, reply) => {
+      client.makeUnaryRequest(path, same, same, healthRequest(service), new Metadata(), (error, reply) => {
         if (reply === undefined || error !== null) reject(error ?? new Error('no reply'));
         else resolve(HealthCheckResponse.decode(reply).status);
       });
@@ -42,12 +42,12 @@ describe('a health check', () => {
 
   test.each(['', 'dcache.v1.Kv'])('of "%s" says whether the node serves', async (service) => {
     expect(await check(service)).toBe(SERVING);
-    node.obstacle = '1 of 3 nodes up, 2 needed';
+    node.notServingReason = '1 of 3 nodes up, 2 needed';
     expect(await check(service)).toBe(NOT_SERVING);
   });
 
   test('of the Cluster service says that it answers, whether the cache serves or not', async () => {
-    node.obstacle = '1 of 3 nodes up, 2 needed';
+    node.notServingReason = '1 of 3 nodes up, 2 needed';
     expect(await check('dcache.v1.Cluster')).toBe(SERVING);
   });
 
@@ -59,13 +59,13 @@ describe('a health check', () => {
     ['', [SERVING, NOT_SERVING]],
     ['mail.v1.Smtp', [SERVICE_UNKNOWN]],
   ])('watched for "%s" reports %j', async (service, expected) => {
-    const call = client.makeServerStreamRequest('/grpc.health.v1.Health/Watch', same, same, asked(service));
+    const call = client.makeServerStreamRequest('/grpc.health.v1.Health/Watch', same, same, healthRequest(service));
     call.on('error', () => undefined); // it is cancelled below
     const reported: number[] = [];
     await new Promise<void>((resolve) => {
       call.on('data', (bytes: Buffer) => {
         reported.push(HealthCheckResponse.decode(bytes).status);
-        node.obstacle = 'no leader elected yet';
+        node.notServingReason = 'no leader elected yet';
         if (reported.length === expected.length) resolve();
       });
     });

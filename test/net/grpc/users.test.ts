@@ -11,15 +11,15 @@ import { FakeCache, NO_ADMIN } from '../../support/fake-cache.js';
 const PREFIX = Uint8Array.of(0, 255);
 const APP = user('app', { role: 'write', prefixes: [PREFIX] });
 
-const asked: unknown[] = [];
+const calls: unknown[] = [];
 let server: ClientServer;
 let address: string;
 
 beforeAll(async () => {
   const admin = {
     ...NO_ADMIN,
-    setUser: (setting: UserSetting) => Promise.resolve(void asked.push(setting)),
-    removeUser: (name: string) => Promise.resolve(void asked.push(name)),
+    setUser: (setting: UserSetting) => Promise.resolve(void calls.push(setting)),
+    removeUser: (name: string) => Promise.resolve(void calls.push(name)),
     listUsers: () => Promise.resolve([reportUser(APP)]),
   };
   const { service } = new FakeCache(() => Promise.reject(new Error('not asked')));
@@ -36,12 +36,12 @@ test.each<UserSetting>([
   { name: 'default', password: { type: 'none' } },
 ])('%j is asked for as it is', async (setting) => {
   await setUser(address, setting, 5_000);
-  expect(asked.pop()).toStrictEqual(setting);
+  expect(calls.pop()).toStrictEqual(setting);
 });
 
 test('a user is removed by name, and listed without its password hashes', async () => {
   await removeUser(address, 'app', 5_000);
-  expect(asked.pop()).toBe('app');
+  expect(calls.pop()).toBe('app');
   expect(await listUsers(address, 5_000)).toEqual([
     { name: 'app', role: 'write', prefixes: [PREFIX], passwords: 1, needsNoPassword: false },
   ]);

@@ -10,7 +10,7 @@ import {
   type HttpServerOptions,
 } from '../../../src/net/http/http-server.js';
 import { Access } from '../../../src/service/access.js';
-import type { ShownKey } from '../../../src/service/key-lookup.js';
+import type { KeyPreview } from '../../../src/service/key-lookup.js';
 import type { Overview } from '../../../src/service/reports/status/overview.js';
 import { recordingLogger } from '../../support/recording-logger.js';
 
@@ -90,10 +90,10 @@ test('/ is a page that loads and may do nothing but ask for what it shows', asyn
 });
 
 test('/overview.json returns what is newer than the given time, and refuses an invalid time', async () => {
-  const asked: number[] = [];
+  const requested: number[] = [];
   const server = await start({
     overview: (sinceMs) => {
-      asked.push(sinceMs);
+      requested.push(sinceMs);
       return Promise.resolve({ summary: 'serving' } as Overview);
     },
   });
@@ -101,7 +101,7 @@ test('/overview.json returns what is newer than the given time, and refuses an i
   expect((await get(server, '/overview.json')).status).toBe(200);
   for (const since of ['soon', '-1', '1e99'])
     expect((await get(server, `/overview.json?since=${since}`)).status).toBe(400);
-  expect(asked).toEqual([5_000, 0]);
+  expect(requested).toEqual([5_000, 0]);
 });
 
 test('a query string does not matter', async () => {
@@ -128,7 +128,7 @@ test('other methods are 405', async () => {
 
 describe('keys', () => {
   const keys = {
-    find: (_: unknown, key: string) => Promise.resolve({ key } as ShownKey),
+    find: (_: unknown, key: string) => Promise.resolve({ key } as KeyPreview),
     list: (_: unknown, prefix: string) => Promise.resolve({ keys: [], next: prefix.length }),
   };
   const access = new Access();
@@ -137,12 +137,12 @@ describe('keys', () => {
     return new Promise((resolve, reject) => {
       const options = { host: '127.0.0.1', port: server.port, path, method: 'POST' };
       const all = { 'content-type': 'application/json', connection: 'close', ...headers };
-      const asked = request({ ...options, headers: all }, (response) => {
+      const requested = request({ ...options, headers: all }, (response) => {
         if (response.statusCode !== 200) return resolve(response.statusCode ?? 0);
         response.setEncoding('utf8').once('data', (body: string) => resolve(body.trim()));
       });
-      asked.on('error', reject);
-      asked.end(query);
+      requested.on('error', reject);
+      requested.end(query);
     });
   }
 
@@ -227,12 +227,12 @@ test('refuses headers beyond 8 KiB', async () => {
 describe('close', () => {
   test('lets a request in flight complete', async () => {
     let finish = (): void => undefined;
-    const asked = new Promise<void>((resolveAsked) => {
+    const requested = new Promise<void>((resolveRequested) => {
       void start({
         metrics: () =>
           new Promise((resolve) => {
             finish = () => resolve({ contentType: 'text/plain', body: 'late' });
-            resolveAsked();
+            resolveRequested();
           }),
       });
     });
@@ -240,7 +240,7 @@ describe('close', () => {
     const [server] = servers.splice(0);
     if (server === undefined) throw new Error('the server has not started');
     const response = get(server, '/metrics');
-    await asked;
+    await requested;
     const closed = server.close();
     finish();
     expect(await (await response).text()).toBe('late');
@@ -251,11 +251,11 @@ describe('close', () => {
   test('does not wait for a client that never finishes its request', async () => {
     const [server] = [await start()];
     const socket = connect(server.port, '127.0.0.1');
-    const ended = new Promise((resolve) => socket.on('close', resolve));
+    const closed = new Promise((resolve) => socket.on('close', resolve));
     await new Promise<void>((resolve) => socket.write('GET /livez HTTP/1.1\r\nhost: x\r\n', () => resolve()));
     servers.splice(0);
     await server.close();
-    await ended;
+    await closed;
   });
 });
 

@@ -5,7 +5,7 @@ import { VirtualScheduler } from '../../support/virtual-scheduler.js';
 test('a peer that keeps failing is dialed at a bounded rate, however often it shows itself', async () => {
   const time = new VirtualScheduler();
   let dials = 0;
-  const reconnector = new Reconnector({ firstPauseMs: 50, longestPauseMs: 1_000 }, time, () => {
+  const reconnector = new Reconnector({ initialDelayMs: 50, maxDelayMs: 1_000 }, time, () => {
     dials++;
     reconnector.schedule();
   });

@@ -5,7 +5,7 @@ import { concatBytes } from '../../../src/base/bytes.js';
 import { LIMITS } from '../../../src/base/limits.js';
 import { FRAME_HEADER_BYTES, LinkFault, sealFrame } from '../../../src/net/link/frame.js';
 import { FrameReader } from '../../../src/net/link/frame-reader.js';
-import { framesOf, messagesIn } from '../../../src/net/protocols/data/message-frames.js';
+import { framesOf, decodeMessages } from '../../../src/net/protocols/data/message-frames.js';
 import { ANY_DATA_MESSAGE } from '../../support/data-message-arbitraries.js';
 import { append } from '../protocols/data/link-peer.js';
 
@@ -19,18 +19,18 @@ function frameOf(units: number, fill: number): Uint8Array {
 }
 
 /** Splits the bytes at these offsets into chunks with their own memory. */
-function cut(bytes: Uint8Array, places: readonly number[]): Uint8Array[] {
-  const ends = [...new Set(places.map((place) => place % (bytes.length + 1))), bytes.length].sort((a, b) => a - b);
+function cut(bytes: Uint8Array, offsets: readonly number[]): Uint8Array[] {
+  const ends = [...new Set(offsets.map((offset) => offset % (bytes.length + 1))), bytes.length].sort((a, b) => a - b);
   return ends.map((end, i) => bytes.slice(ends[i - 1] ?? 0, end));
 }
 
 test('frames come out as they went in, wherever they were cut, and lie at multiples of 8', () => {
   const units = fc.array(fc.nat(MAX_PAYLOAD / 8), { minLength: 1, maxLength: 6 });
   fc.assert(
-    fc.property(units, fc.array(fc.nat(), { maxLength: 12 }), (sizes, places) => {
+    fc.property(units, fc.array(fc.nat(), { maxLength: 12 }), (sizes, offsets) => {
       const frames = sizes.map((size, i) => frameOf(size, i));
       const reader = new FrameReader(MAX_PAYLOAD);
-      const read = cut(concatBytes(frames), places).flatMap((piece) => reader.take(piece));
+      const read = cut(concatBytes(frames), offsets).flatMap((piece) => reader.take(piece));
       expect(read.map(({ payload }) => new Uint8Array(payload))).toEqual(
         frames.map((frame) => frame.slice(FRAME_HEADER_BYTES)),
       );
@@ -42,9 +42,9 @@ test('frames come out as they went in, wherever they were cut, and lie at multip
 test('released memory is reused for frames of its size, and never while it is in use', () => {
   const LARGE_UNITS = 80 * 128;
   const sizes = fc.array(fc.integer({ min: 60 * 128, max: LARGE_UNITS }), { minLength: 2, maxLength: 5 });
-  const places = fc.array(fc.nat(), { maxLength: 12 });
+  const offsets = fc.array(fc.nat(), { maxLength: 12 });
   fc.assert(
-    fc.property(sizes, places, fc.infiniteStream(fc.boolean()), (units, cuts, gifts) => {
+    fc.property(sizes, offsets, fc.infiniteStream(fc.boolean()), (units, cuts, donated) => {
       const frames = units.map((size, i) => frameOf(size, i + 1));
       const reader = new FrameReader(LARGE_UNITS * 8);
       const kept: { readonly payload: Uint8Array; readonly expected: Uint8Array }[] = [];
@@ -55,7 +55,7 @@ test('released memory is reused for frames of its size, and never while it is in
           expect(Buffer.compare(payload, expected)).toBe(0);
           return { payload, expected };
         });
-        if (gifts.next().value === true) reader.reuse();
+        if (donated.next().value === true) reader.reuse();
         else kept.push(...arrived);
       }
       expect(read).toBe(frames.length);
@@ -83,7 +83,7 @@ test("data that is read into the reader's buffers comes out unchanged, with larg
       sizes,
       fc.infiniteStream(fc.integer({ min: 1, max: 70_000 })),
       fc.infiniteStream(fc.boolean()),
-      (units, reads, gifts) => {
+      (units, reads, donated) => {
         const frames = units.map((size, i) => frameOf(size, i + 1));
         const sent = concatBytes(frames);
         const reader = new FrameReader(sent.length);
@@ -100,7 +100,7 @@ test("data that is read into the reader's buffers comes out unchanged, with larg
             expect(Buffer.compare(payload, expected)).toBe(0);
             return { payload, expected };
           });
-          if (gifts.next().value === true) reader.reuse();
+          if (donated.next().value === true) reader.reuse();
           else kept.push(...arrived);
         }
         expect(read).toBe(frames.length);
@@ -123,12 +123,12 @@ test('small payloads that are no longer in use take no new memory', () => {
 
 test('any flipped bit is detected as soon as its part has arrived', () => {
   fc.assert(
-    fc.property(fc.nat(10), fc.nat(), fc.array(fc.nat(), { maxLength: 4 }), (units, draw, places) => {
+    fc.property(fc.nat(10), fc.nat(), fc.array(fc.nat(), { maxLength: 4 }), (units, draw, offsets) => {
       const frame = frameOf(units, 9);
       const bit = draw % (frame.length * 8);
       frame[bit >>> 3] = (frame[bit >>> 3] ?? 0) ^ (1 << (bit & 7));
       const reader = new FrameReader(MAX_PAYLOAD);
-      expect(() => cut(frame, places).map((piece) => reader.take(piece))).toThrow(LinkFault);
+      expect(() => cut(frame, offsets).map((piece) => reader.take(piece))).toThrow(LinkFault);
     }),
   );
 });
@@ -160,7 +160,7 @@ test('messages of every kind travel in one frame', () => {
     fc.property(fc.array(ANY_DATA_MESSAGE, { minLength: 1, maxLength: 8 }), (messages) => {
       const frames = [...framesOf(messages)];
       expect(frames).toHaveLength(1);
-      expect(messagesIn((frames[0] ?? new Uint8Array(0)).subarray(FRAME_HEADER_BYTES))).toEqual(messages);
+      expect(decodeMessages((frames[0] ?? new Uint8Array(0)).subarray(FRAME_HEADER_BYTES))).toEqual(messages);
     }),
   );
 });
@@ -169,12 +169,12 @@ test('frames are cut at their bound, and hold one message at least', () => {
   const large = new Uint8Array(LIMITS.maxDataFrameBytes + 1);
   const half = new Uint8Array(LIMITS.maxDataFrameBytes / 2);
   const messages = [append(1), append(2, large), append(3), append(4, half), append(5, half), append(6)];
-  const counts = [...framesOf(messages)].map((frame) => messagesIn(frame.subarray(FRAME_HEADER_BYTES)).length);
+  const counts = [...framesOf(messages)].map((frame) => decodeMessages(frame.subarray(FRAME_HEADER_BYTES)).length);
   expect(counts).toEqual([1, 1, 2, 2]);
 });
 
 test('a frame with bytes after its messages is malformed', () => {
   const frame = new Uint8Array(FRAME_HEADER_BYTES + 16);
   frame[FRAME_HEADER_BYTES + 9] = 1;
-  expect(() => messagesIn(frame.subarray(FRAME_HEADER_BYTES))).toThrow(LinkFault);
+  expect(() => decodeMessages(frame.subarray(FRAME_HEADER_BYTES))).toThrow(LinkFault);
 });

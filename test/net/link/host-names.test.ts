@@ -6,16 +6,16 @@ const at = (address: string): readonly LookupAddress[] => [{ address, family: 4 
 
 /** A name server whose answers the test gives. */
 function nameServer(): {
-  readonly asked: string[];
+  readonly lookups: string[];
   readonly lookUp: (host: string) => Promise<readonly LookupAddress[]>;
   answer(addresses: readonly LookupAddress[] | Error): void;
 } {
-  const asked: string[] = [];
+  const lookups: string[] = [];
   let settle: (answer: readonly LookupAddress[] | Error) => void = () => undefined;
   return {
-    asked,
+    lookups,
     lookUp: (host) => {
-      asked.push(host);
+      lookups.push(host);
       return new Promise((resolve, reject) => {
         settle = (answer) => (answer instanceof Error ? reject(answer) : resolve(answer));
       });
@@ -30,7 +30,7 @@ test('concurrent lookups of a name share one query', async () => {
   const answers = [names.resolve('two'), names.resolve('two')];
   server.answer(at('10.0.0.2'));
   expect(await Promise.all(answers)).toEqual([at('10.0.0.2'), at('10.0.0.2')]);
-  expect(server.asked).toEqual(['two']);
+  expect(server.lookups).toEqual(['two']);
 });
 
 test('while there is no new answer, the last one is used', async () => {
@@ -41,7 +41,7 @@ test('while there is no new answer, the last one is used', async () => {
   await first;
   expect(await names.resolve('two')).toEqual(at('10.0.0.2'));
   expect(await names.resolve('two')).toEqual(at('10.0.0.2'));
-  expect(server.asked).toEqual(['two', 'two']);
+  expect(server.lookups).toEqual(['two', 'two']);
   const refused = names.resolve('two');
   server.answer(new Error('SERVFAIL'));
   expect(await refused).toEqual(at('10.0.0.2'));

@@ -5,7 +5,7 @@ import { NULL_LOGGER } from '../../../src/base/log.js';
 import { eventLoopScheduler } from '../../../src/base/scheduling/scheduler.js';
 import { ClientServer } from '../../../src/net/grpc/client-server.js';
 import { acceptControlLink, ControlSendQueue } from '../../../src/net/grpc/peer/control-link.js';
-import { nodeIntroduction } from '../../../src/net/link/handshake.js';
+import { nodeDialHandshake } from '../../../src/net/link/handshake.js';
 import { dialClientLink } from '../../../src/net/protocols/forwarding/client-link.js';
 import { RpcClient } from '../../../src/net/protocols/forwarding/rpc-client.js';
 import { NearLink } from '../../../src/net/protocols/near/near-link.js';
@@ -16,7 +16,7 @@ import { FakeCache, NO_ADMIN } from '../../support/fake-cache.js';
 import { newPubSub } from '../../support/fake-pubsub.js';
 import { raftTopology } from '../../support/topology.js';
 import { append, CLUSTER, FAST, LinkPeer, linkSelf, nodeId } from '../protocols/data/link-peer.js';
-import { AskedNode } from '../protocols/forwarding/asked-node.js';
+import { TargetNode } from '../protocols/forwarding/asked-node.js';
 
 /** Sends `bytes` in the main direction of a link, and calls `onRefused` if the link declines them. */
 export type Send = (bytes: Uint8Array, onRefused: () => void) => void;
@@ -71,7 +71,7 @@ const requestsOn =
 export const LINK_KINDS: Readonly<Record<string, () => Promise<Listening>>> = {
   data: async () => {
     const sender = await LinkPeer.open(linkSelf('n2'));
-    const receiver = await LinkPeer.open(linkSelf('n1'), { ...FAST, firstPauseMs: 600_000 });
+    const receiver = await LinkPeer.open(linkSelf('n1'), { ...FAST, initialDelayMs: 600_000 });
     const dial = (dataAddress: string): Send => {
       receiver.links.setPeers([]);
       receiver.links.setPeers([{ nodeId: N2, dataAddress }]);
@@ -80,9 +80,9 @@ export const LINK_KINDS: Readonly<Record<string, () => Promise<Listening>>> = {
     return { address: sender.address.dataAddress, dial };
   },
   forwarding: async () => ({
-    address: (await AskedNode.open()).dataAddress,
+    address: (await TargetNode.open()).dataAddress,
     dial: (dataAddress) => {
-      const introduction = nodeIntroduction('forwarding', linkSelf('n1'), { nodeId: N2, dataAddress });
+      const introduction = nodeDialHandshake('forwarding', linkSelf('n1'), { nodeId: N2, dataAddress });
       return requestsOn(new RpcClient({ ...RPC_DEPS, introduction, timings: FAST, scheduler: eventLoopScheduler }));
     },
   }),

@@ -3,10 +3,10 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { NULL_LOGGER } from '../../../src/base/log.js';
 import { PeerServer } from '../../../src/net/grpc/peer/peer-server.js';
 import { GrpcPeerTransport } from '../../../src/net/grpc/peer/peer-transport.js';
-import { flawOf } from '../../../src/net/security/certificate-flaws.js';
-import { protect, type Security } from '../../../src/net/security/node-security.js';
+import { certificateProblemOf } from '../../../src/net/security/certificate-flaws.js';
+import { createSecurity, type Security } from '../../../src/net/security/node-security.js';
 import { nodeIdentity } from '../../core/cluster/some-members.js';
-import { TestAuthority } from '../../support/certificates.js';
+import { TestCa } from '../../support/certificates.js';
 
 /** Creates a server-only certificate, as public authorities issue them. */
 const FOR_SERVERS_ONLY = `-----BEGIN CERTIFICATE-----
@@ -20,14 +20,14 @@ j9BU7Tkq
 -----END CERTIFICATE-----`;
 
 const PROTOCOL = { protocols: ['h2'], refusal: '' };
-let authority: TestAuthority;
+let authority: TestCa;
 beforeAll(async () => {
-  authority = await TestAuthority.make();
+  authority = await TestCa.make();
 });
 afterAll(() => authority.remove());
 
 test('a server-only certificate is not valid for a node, which is also a client of its peers', () => {
-  expect(flawOf(FOR_SERVERS_ONLY, Date.now())).toMatch(
+  expect(certificateProblemOf(FOR_SERVERS_ONLY, Date.now())).toMatch(
     /^has the wrong key usage: node certificates need both server and/,
   );
 });
@@ -35,7 +35,7 @@ test('a server-only certificate is not valid for a node, which is also a client 
 test('a certificate is valid from its first day to its last', async () => {
   const { cert } = await authority.sign('n1', { isNode: true, days: 1 });
   const now = Date.now();
-  expect([-100, 0, 2].map((days) => flawOf(cert, now + days * 86_400_000))).toEqual([
+  expect([-100, 0, 2].map((days) => certificateProblemOf(cert, now + days * 86_400_000))).toEqual([
     'is not valid yet; check the clocks',
     undefined,
     'has expired',
@@ -46,7 +46,7 @@ describe('between two nodes, one of which has an expired certificate', () => {
   const lines: string[] = [];
   const node = async (name: string, days: number): Promise<Security> => {
     const files = await authority.files(name, { days });
-    return protect(
+    return createSecurity(
       { takesPlain: false, clients: files, nodes: { by: 'certificate', files, hasOwnAuthority: false } },
       {
         logger: { ...NULL_LOGGER, warn: (_, line) => void lines.push(line) },

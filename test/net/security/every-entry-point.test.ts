@@ -70,9 +70,9 @@ describe('gRPC', () => {
 
   test.each(cluster)('Cluster.$name requires an administrator, or only reports status', async (method) => {
     access.setUsers([ROOT, anonymous('write')]);
-    const isHarmless = ['Status', 'NodeStatus', 'Activity', 'NodeActivity', 'Map'].includes(method.name);
+    const isReadOnly = ['Status', 'NodeStatus', 'Activity', 'NodeActivity', 'Map'].includes(method.name);
     const found = await call(ClusterDefinition.fullName, method);
-    if (isHarmless) expect([status.OK, status.INTERNAL, status.UNKNOWN]).toContain(found);
+    if (isReadOnly) expect([status.OK, status.INTERNAL, status.UNKNOWN]).toContain(found);
     else expect(found).toBe(status.PERMISSION_DENIED);
   });
 
@@ -88,17 +88,17 @@ describe('gRPC', () => {
   });
 
   test('an unknown password is refused', async () => {
-    const ofUser = new Client(address, credentials.createInsecure(), { 'grpc.enable_http_proxy': 0 });
+    const userClient = new Client(address, credentials.createInsecure(), { 'grpc.enable_http_proxy': 0 });
     const metadata = new Metadata();
     metadata.set('authorization', `Basic ${Buffer.from('root:guess').toString('base64')}`);
     const asIs = (bytes: Buffer): Buffer => bytes;
     const code = await new Promise((resolve) =>
-      ofUser.makeUnaryRequest('/dcache.v1.Cluster/Status', asIs, asIs, Buffer.alloc(0), metadata, (error) =>
+      userClient.makeUnaryRequest('/dcache.v1.Cluster/Status', asIs, asIs, Buffer.alloc(0), metadata, (error) =>
         resolve(error?.code),
       ),
     );
     expect(code).toBe(status.UNAUTHENTICATED);
-    ofUser.close();
+    userClient.close();
   });
 });
 

@@ -22,7 +22,7 @@ async function shop(password = PASSWORD): Promise<User> {
   return { name: 'shop', role: 'write', prefixes: [], passwords, needsNoPassword: false };
 }
 
-const SILENT_USER: User = { name: 'default', role: 'write', prefixes: [], passwords: [], needsNoPassword: true };
+const ANONYMOUS_USER: User = { name: 'default', role: 'write', prefixes: [], passwords: [], needsNoPassword: true };
 
 function newAccess(...known: (readonly User[])[]): Access {
   const logins = new PasswordLogins({
@@ -53,7 +53,7 @@ async function redisPort(access: Access): Promise<FakeRedisPort> {
 }
 
 /** Returns a client that authenticates at a node with these users. */
-async function programAt(access: Access): Promise<DcacheClient> {
+async function clientAt(access: Access): Promise<DcacheClient> {
   const { service } = new FakeCache(answer, undefined, access);
   const server = new ClientServer(service, NO_ADMIN, NULL_LOGGER);
   const endpoints = [`127.0.0.1:${await server.listen('127.0.0.1:0')}`];
@@ -75,7 +75,7 @@ describe('while a node does not know the users yet', () => {
       named.ask('AUTH', 'shop', PASSWORD),
       greeting.ask('HELLO', '2', 'AUTH', 'shop', PASSWORD),
     ]);
-    access.setUsers([SILENT_USER, await shop()]);
+    access.setUsers([ANONYMOUS_USER, await shop()]);
     const [set, auth, hello] = await replies;
     expect([set, auth]).toEqual(['+OK\r\n', '+OK\r\n']);
     expect(hello).toMatch(/^\*14\r\n/);
@@ -86,16 +86,16 @@ describe('while a node does not know the users yet', () => {
     ['there are no users', () => Promise.resolve([])],
   ])('so does a program that authenticates: %s', async (_, users) => {
     const access = newAccess();
-    const asked = (await programAt(access)).get('a');
+    const pending = (await clientAt(access)).get('a');
     access.setUsers(await users());
-    expect(await asked).toBe('x');
+    expect(await pending).toBe('x');
   });
 });
 
 describe('when users change', () => {
   test('a program that authenticated before there were users continues', async () => {
     const access = newAccess([]);
-    const program = await programAt(access);
+    const program = await clientAt(access);
     await program.set('a', '1');
     access.setUsers([await shop()]);
     await program.set('a', '2');
@@ -103,7 +103,7 @@ describe('when users change', () => {
 
   test('a program continues if its user is recreated with the same password, but not with another', async () => {
     const access = newAccess([await shop()]);
-    const program = await programAt(access);
+    const program = await clientAt(access);
     await program.set('a', '1');
     access.setUsers([await shop()]);
     await program.set('a', '2');
@@ -116,7 +116,7 @@ describe('when users change', () => {
     const port = await redisPort(access);
     const [old, young, terse] = await Promise.all([port.connect(), port.connect(), port.connect()]);
     expect(await old.ask('AUTH', 'default', 'any')).toBe('+OK\r\n');
-    access.setUsers([SILENT_USER, await shop()]);
+    access.setUsers([ANONYMOUS_USER, await shop()]);
     expect(await young.ask('AUTH', 'default', 'any')).toBe('+OK\r\n');
     expect(await terse.ask('AUTH', 'any')).toMatch(/^-ERR AUTH <password> called without any password configured/);
     for (const client of [old, young, terse]) expect(await client.ask('SET', 'a', '1')).toBe('+OK\r\n');

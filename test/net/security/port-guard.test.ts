@@ -11,28 +11,28 @@ import { clientDialer, type TlsOptions } from '../../../src/net/security/client-
 import { PLAIN, type Dialer } from '../../../src/net/security/dialer.js';
 import {
   type NodeSecurity,
-  protect,
-  type NodeProof,
+  createSecurity,
+  type NodeAuth,
   type PortProtocol,
   type Security,
   type SecurityOptions,
 } from '../../../src/net/security/node-security.js';
 import type { PortGuard } from '../../../src/net/security/port-guard.js';
 import type { Identity } from '../../../src/service/access.js';
-import { TestAuthority } from '../../support/certificates.js';
+import { TestCa } from '../../support/certificates.js';
 import { waitFor } from '../../support/wait-for.js';
 
 const PROTOCOL: PortProtocol = { protocols: [], refusal: 'this port requires TLS' };
 
-let authority: TestAuthority;
-let strangers: TestAuthority;
+let authority: TestCa;
+let untrustedCa: TestCa;
 const servers: Server[] = [];
 const sockets: Socket[] = [];
 const guarded: Security[] = [];
 const refused: string[] = [];
 
 beforeAll(async () => {
-  [authority, strangers] = await Promise.all([TestAuthority.make(), TestAuthority.make()]);
+  [authority, untrustedCa] = await Promise.all([TestCa.make(), TestCa.make()]);
 });
 afterEach(() => {
   for (const socket of sockets.splice(0)) socket.destroy();
@@ -42,7 +42,7 @@ afterEach(() => {
 });
 afterAll(() => {
   authority.remove();
-  strangers.remove();
+  untrustedCa.remove();
 });
 
 function secretFile(name: string, text: string): string {
@@ -52,7 +52,7 @@ function secretFile(name: string, text: string): string {
 }
 
 function security(options: SecurityOptions, clusterVersion = 2): Security {
-  const made = protect(options, {
+  const made = createSecurity(options, {
     logger: NULL_LOGGER,
     onRefused: (reason) => refused.push(reason),
     clusterVersion: () => clusterVersion,
@@ -92,7 +92,7 @@ async function withCertificates(name: string, takesPlain = false): Promise<Secur
 }
 
 describe('a port for nodes that share a secret', () => {
-  const proof = (name: string, text: string): NodeProof => ({ by: 'secret', file: secretFile(name, text) });
+  const proof = (name: string, text: string): NodeAuth => ({ by: 'secret', file: secretFile(name, text) });
   const options = (name: string, text: string, takesPlain = false): SecurityOptions => {
     return { takesPlain, clients: undefined, nodes: proof(name, text) };
   };
@@ -107,17 +107,17 @@ describe('a port for nodes that share a secret', () => {
   test('logs a repeatedly refused peer once, however many others are refused', async () => {
     const lines: unknown[] = [];
     const logger = { ...NULL_LOGGER, warn: (fields: unknown) => void lines.push(fields) };
-    const made = protect(options('s1', SECRET), { logger, onRefused: () => undefined, clusterVersion: () => 2 });
+    const made = createSecurity(options('s1', SECRET), { logger, onRefused: () => undefined, clusterVersion: () => 2 });
     guarded.push(made);
     const accept = made.guardNodes(PROTOCOL).watch(() => undefined);
-    const come = async (remoteAddress: string): Promise<void> => {
+    const connectFrom = async (remoteAddress: string): Promise<void> => {
       const socket = Object.assign(new PassThrough(), { remoteAddress });
       accept(socket as unknown as Socket);
       socket.write('plain text');
       await once(socket.resume(), 'end');
     };
-    for (let i = 0; i < 1_100; i++) await come(`10.0.${i >> 8}.${i & 255}`);
-    for (let i = 0; i < 5; i++) await come('10.1.0.0');
+    for (let i = 0; i < 1_100; i++) await connectFrom(`10.0.${i >> 8}.${i & 255}`);
+    for (let i = 0; i < 5; i++) await connectFrom('10.1.0.0');
     expect(lines).toHaveLength(1_101);
   });
 
@@ -176,7 +176,7 @@ describe('a port with certificates', () => {
   test('refuses certificates of another authority, and expired ones', async () => {
     await start('clients');
     const ca = authority.caText;
-    expect(await ask(client({ ca, ...(await strangers.sign('n1', { isNode: true })) }), port)).toMatch(
+    expect(await ask(client({ ca, ...(await untrustedCa.sign('n1', { isNode: true })) }), port)).toMatch(
       /^error|^closed/,
     );
     expect(await ask(client({ ca, ...(await authority.sign('n1', { isNode: true, days: -1 })) }), port)).toMatch(
@@ -187,7 +187,7 @@ describe('a port with certificates', () => {
 
   test('is refused by a client that trusts another authority or expects another name', async () => {
     await start('clients');
-    expect(await ask(client({ ca: strangers.caText }), port)).toMatch(/^error: .*certificate/);
+    expect(await ask(client({ ca: untrustedCa.caText }), port)).toMatch(/^error: .*certificate/);
     expect(await ask(client({ ca: authority.caText, serverName: 'cache.example.com' }), port)).toMatch(/altnames/);
     expect(await ask(client({ ca: authority.caText }), port, 'localhost')).toBe('no -');
   });
@@ -219,19 +219,19 @@ describe('a port with certificates', () => {
     expect(await ask(client({ ca: authority.caText }), port)).toBe('no -');
     const [, established] = sockets;
     await authority.files('n1', { hosts: ['renewed.example.com'] });
-    (nodes as NodeSecurity).readAgain();
+    (nodes as NodeSecurity).reload();
     const renewed = client({ ca: authority.caText, serverName: 'renewed.example.com' });
     expect(await ask(renewed, port)).toBe('no -');
     expect(established?.destroyed).toBe(false);
 
     // If only one file of the pair has changed, the last matching pair stays in use.
     writeFileSync(files.key, (await authority.sign('n1')).key);
-    (nodes as NodeSecurity).readAgain();
+    (nodes as NodeSecurity).reload();
     expect(await ask(renewed, port)).toBe('no -');
   });
 
   test('with their own authority, node certificates need no marker', async () => {
-    const files = await strangers.files('n1', { isNode: false, hosts: ['127.0.0.1'] });
+    const files = await untrustedCa.files('n1', { isNode: false, hosts: ['127.0.0.1'] });
     const own = security({
       takesPlain: false,
       clients: await authority.files('n1'),
@@ -241,7 +241,7 @@ describe('a port with certificates', () => {
     expect(await ask(client({ ca: authority.caText, ...(await authority.sign('n2', { isNode: true })) }), both)).toBe(
       'no n2',
     );
-    expect(await ask(client({ ca: authority.caText, ...(await strangers.sign('n2')) }), both)).toBe('proven n2');
+    expect(await ask(client({ ca: authority.caText, ...(await untrustedCa.sign('n2')) }), both)).toBe('proven n2');
   });
 });
 

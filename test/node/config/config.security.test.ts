@@ -15,8 +15,8 @@ test('nothing is protected by default', () => {
 test('certificates are for clients and nodes, unless nodes have their own, or a secret', () => {
   const both = { by: 'certificate', files: FILES, hasOwnAuthority: false };
   expect(securityOf({ ...OWN, tlsCa: 'ca.pem' })).toEqual({ takesPlain: false, clients: FILES, nodes: both });
-  const ofNodes = { nodeTlsCert: 'n1.pem', nodeTlsKey: 'n1-key.pem', nodeTlsCa: 'ca.pem' };
-  expect(securityOf(ofNodes)).toEqual({
+  const nodeTls = { nodeTlsCert: 'n1.pem', nodeTlsKey: 'n1-key.pem', nodeTlsCa: 'ca.pem' };
+  expect(securityOf(nodeTls)).toEqual({
     takesPlain: false,
     clients: undefined,
     nodes: { ...both, hasOwnAuthority: true },

@@ -3,8 +3,8 @@ import { DEFAULT_MODE } from '../../../src/core/cluster/default-layout.js';
 import { isExposed, resolveConfig } from '../../../src/node/config/config.js';
 import type { NodeOptions } from '../../../src/node/config/node-options.js';
 
-const resolve = (options: NodeOptions = {}, place = 1): ReturnType<typeof resolveConfig> =>
-  resolveConfig({ mode: 'raft', ...options }, place);
+const resolve = (options: NodeOptions = {}, ordinal = 1): ReturnType<typeof resolveConfig> =>
+  resolveConfig({ mode: 'raft', ...options }, ordinal);
 
 describe('without options', () => {
   test('a node takes all settings from the default layout', () => {
@@ -32,8 +32,8 @@ describe('without options', () => {
 test('another cluster on the same machine has ports, first members and a data folder of its own', () => {
   const config = resolveConfig({ basePort: 8_100, nodes: 3 }, 2);
   const { clientListen, controlListen, httpListen, ecc, dataFolder, founders } = config;
-  const ofRedis = [config.redis, config.redisCluster, config.redisSentinel].map((port) => port?.listen);
-  const listens = [clientListen, controlListen, ecc?.dataListen, httpListen, ...ofRedis];
+  const redisListeners = [config.redis, config.redisCluster, config.redisSentinel].map((port) => port?.listen);
+  const listens = [clientListen, controlListen, ecc?.dataListen, httpListen, ...redisListeners];
   expect(listens).toEqual([8102, 8202, 8302, 8402, 8502, 8602, 8702].map((port) => `127.0.0.1:${port}`));
   expect(founders[0]).toEqual({ nodeId: 'n1', controlAddress: '127.0.0.1:8201' });
   expect(dataFolder).toBe('.dcache/8100/ecc/n2');

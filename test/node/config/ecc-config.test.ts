@@ -2,7 +2,8 @@ import { describe, expect, test } from 'vitest';
 import { isExposed, resolveConfig, type NodeConfig } from '../../../src/node/config/config.js';
 import type { NodeOptions } from '../../../src/node/config/node-options.js';
 
-const resolve = (options: NodeOptions = {}, place = 1): NodeConfig => resolveConfig({ mode: 'ecc', ...options }, place);
+const resolve = (options: NodeOptions = {}, ordinal = 1): NodeConfig =>
+  resolveConfig({ mode: 'ecc', ...options }, ordinal);
 
 describe('without options', () => {
   test('there are five nodes with RS(3, 2), each with a data port', () => {

@@ -43,7 +43,7 @@ test('a node that serves requests with little CPU time keeps its compiled code',
 });
 
 test('an idle node collects garbage once, and again only after its heap has grown', () => {
-  memory.buffers.giveBack(memory.buffers.take(REGION_BYTES));
+  memory.buffers.release(memory.buffers.take(REGION_BYTES));
   expect(run(6, IDLE)).toEqual(['collect at 3', 'trim at 5']);
   expect(memory.buffers.idleBytes).toBe(0);
   expect(run(60, IDLE).filter((call) => call.startsWith('collect'))).toEqual([]);

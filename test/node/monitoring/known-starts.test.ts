@@ -3,16 +3,16 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import type { ClusterView } from '../../../src/core/cluster/view.js';
-import { KnownStarts } from '../../../src/node/monitoring/known-starts.js';
+import { StartCommands } from '../../../src/node/monitoring/known-starts.js';
 import { recordingLogger } from '../../support/recording-logger.js';
 
 let folder: string;
-let starts: KnownStarts;
+let starts: StartCommands;
 
 beforeEach(() => {
   vi.useFakeTimers();
   folder = mkdtempSync(join(tmpdir(), 'dcache-starts-'));
-  starts = new KnownStarts(folder, recordingLogger());
+  starts = new StartCommands(folder, recordingLogger());
 });
 afterEach(async () => {
   starts.stop();
@@ -25,34 +25,34 @@ const viewOf = (...missing: string[]): ClusterView =>
   ({ nodeId: 'n1', members: ['n1', 'n2', 'n3'].map((nodeId) => ({ nodeId })), missing }) as unknown as ClusterView;
 
 test('the last start command of a peer is known after this node restarts', async () => {
-  starts.hear({ nodeId: 'n3', startCommand: 'dcache node start --id n3 --data-dir /a' });
-  starts.hear({ nodeId: 'n3', startCommand: 'dcache node start --id n3 --data-dir /b' });
+  starts.record({ nodeId: 'n3', startCommand: 'dcache node start --id n3 --data-dir /a' });
+  starts.record({ nodeId: 'n3', startCommand: 'dcache node start --id n3 --data-dir /b' });
   await starts.saved;
-  const again = new KnownStarts(folder, recordingLogger());
+  const again = new StartCommands(folder, recordingLogger());
   expect(again.commandOf('n3')).toBe('dcache node start --id n3 --data-dir /b');
   expect(again.commandOf('n2')).toBe('');
 });
 
 test('a node of an earlier release reports none, and a corrupt file is ignored', () => {
-  starts.hear({ nodeId: 'n3', startCommand: '' });
+  starts.record({ nodeId: 'n3', startCommand: '' });
   expect(starts.commandOf('n3')).toBe('');
   writeFileSync(join(folder, 'start-commands.json'), '{"n3": "dca');
-  expect(new KnownStarts(folder, recordingLogger()).commandOf('n3')).toBe('');
+  expect(new StartCommands(folder, recordingLogger()).commandOf('n3')).toBe('');
 });
 
 test('each other node is asked until it answers, and again when it has been away', () => {
-  const asked: string[] = [];
+  const queried: string[] = [];
   starts.onView(viewOf('n3'));
-  starts.start(({ nodeId }) => Promise.resolve(void asked.push(nodeId)));
+  starts.start(({ nodeId }) => Promise.resolve(void queried.push(nodeId)));
   vi.advanceTimersByTime(4_000);
-  expect(asked).toEqual(['n2', 'n2']);
-  starts.hear({ nodeId: 'n2', startCommand: 'x' });
+  expect(queried).toEqual(['n2', 'n2']);
+  starts.record({ nodeId: 'n2', startCommand: 'x' });
   starts.onView(viewOf());
   vi.advanceTimersByTime(2_000);
-  expect(asked).toEqual(['n2', 'n2', 'n3']);
-  starts.hear({ nodeId: 'n3', startCommand: 'y' });
+  expect(queried).toEqual(['n2', 'n2', 'n3']);
+  starts.record({ nodeId: 'n3', startCommand: 'y' });
   starts.onView(viewOf('n2'));
   starts.onView(viewOf());
   vi.advanceTimersByTime(2_000);
-  expect(asked.slice(3)).toEqual(['n2']);
+  expect(queried.slice(3)).toEqual(['n2']);
 });

@@ -7,7 +7,8 @@ import { resolveConfig } from '../../../src/node/config/config.js';
 import type { NodeOptions } from '../../../src/node/config/node-options.js';
 import { startLine } from '../../../src/node/monitoring/start-line.js';
 
-const lineOf = (options: NodeOptions, place = 1): string => startLine(options, resolveConfig(options, place), 'dcache');
+const lineOf = (options: NodeOptions, ordinal = 1): string =>
+  startLine(options, resolveConfig(options, ordinal), 'dcache');
 
 test('a node of the default layout names its id, its code and its data directory', () => {
   expect(lineOf({ nodes: 3 }, 2)).toBe(

@@ -48,6 +48,6 @@ test.each<[string, NodeOptions, boolean]>([
     }),
     runId: '',
   };
-  const { servesUsersOnly } = describeNode(parts, config.redis?.listen ?? '', { serverMode: 'standalone' });
-  expect(servesUsersOnly).toBe(isForUsers);
+  const { requiresAuth } = describeNode(parts, config.redis?.listen ?? '', { serverMode: 'standalone' });
+  expect(requiresAuth).toBe(isForUsers);
 });

@@ -31,7 +31,7 @@ test('in ecc mode each partition belongs to its primary, which is computed once 
   const known = { currentView: VIEW, map: newMap(2, 1), appliedIndex: 7 };
   const owners = new SlotOwnersOfNode('n1', 'h1:7601', known);
   const { current } = owners;
-  expect(current.byPart.slice(0, 2).map(({ host }) => host)).toEqual(['h1', 'h2']);
+  expect(current.byPartition.slice(0, 2).map(({ host }) => host)).toEqual(['h1', 'h2']);
   expect(current.epoch).toBe(7);
   known.appliedIndex = 8;
   expect(owners.current).toBe(current);
@@ -40,11 +40,11 @@ test('in ecc mode each partition belongs to its primary, which is computed once 
 });
 
 test('in raft mode all slots belong to the leader, as of its term', () => {
-  const { byPart, epoch } = inRaftMode(VIEW).current;
-  expect([byPart.map(({ host }) => host), epoch]).toEqual([['h2'], 5]);
+  const { byPartition, epoch } = inRaftMode(VIEW).current;
+  expect([byPartition.map(({ host }) => host), epoch]).toEqual([['h2'], 5]);
 });
 
 test('before anything is known the node owns all itself', () => {
-  const { byPart, self } = inRaftMode(undefined).current;
-  expect(byPart).toEqual([self]);
+  const { byPartition, self } = inRaftMode(undefined).current;
+  expect(byPartition).toEqual([self]);
 });

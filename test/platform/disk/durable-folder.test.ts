@@ -22,13 +22,13 @@ vi.mock('node:fs', async (original) => {
 test('each folder that has a new entry, from the log up to what was there before', NEEDS_LINUX, async () => {
   // Test files of one worker share their modules, and another may have loaded these two with the real node:fs.
   vi.resetModules();
-  const { makeDurableFolder } = await import('../../../src/platform/disk/durable-folder.js');
+  const { makeDurableDir } = await import('../../../src/platform/disk/durable-folder.js');
   const { createLog } = await import('../../../src/platform/disk/lmdb/open-log.js');
   const top = mkdtempSync(join(tmpdir(), 'dcache-durable-'));
   const data = join(top, 'a/b');
-  makeDurableFolder(data);
+  makeDurableDir(data);
   expect(flushed.splice(0)).toEqual([join(top, 'a'), top]);
-  makeDurableFolder(data);
+  makeDurableDir(data);
   expect(flushed).toEqual([]);
   await createLog(join(data, 'log'), 1024 * 1024);
   const folders = flushed.filter((path) => !/\.\w+$/.test(path));

@@ -18,8 +18,8 @@ beforeEach(async () => {
 afterEach(() => rm(join(folder, '..'), { recursive: true, force: true }));
 
 const PIECES = [new Uint8Array(300_000).fill(1), new Uint8Array(5).fill(2), new Uint8Array(400_000).fill(3)];
-const WHOLE = concatBytes(PIECES);
-const NAME = snapshotName(7, 2, crc32c(WHOLE));
+const CONTENT = concatBytes(PIECES);
+const NAME = snapshotName(7, 2, crc32c(CONTENT));
 
 async function written(index = 7): Promise<SnapshotFile> {
   const writer = await files.create(index, 2);
@@ -35,8 +35,8 @@ async function readAll(file: SnapshotFile): Promise<Uint8Array> {
 
 test('a finished file reads as what was written, and is described by length and checksum', async () => {
   const file = await written();
-  expect(file).toEqual({ name: NAME, bytes: WHOLE.length, checksum: crc32c(WHOLE) });
-  expect(bytesEqual(await readAll(file), WHOLE)).toBe(true);
+  expect(file).toEqual({ name: NAME, bytes: CONTENT.length, checksum: crc32c(CONTENT) });
+  expect(bytesEqual(await readAll(file), CONTENT)).toBe(true);
 });
 
 test('an empty snapshot is a file, too', async () => {
@@ -47,7 +47,7 @@ test('an empty snapshot is a file, too', async () => {
 
 test('a file has its name only when it is finished', async () => {
   const writer = await files.create(7, 2);
-  await writer.write(WHOLE);
+  await writer.write(CONTENT);
   expect(await readdir(folder)).toEqual([expect.stringMatching(/\.unfinished$/)]);
   await writer.finish();
   expect(await readdir(folder)).toEqual([NAME]);
@@ -55,24 +55,24 @@ test('a file has its name only when it is finished', async () => {
 
 test('an aborted file leaves nothing behind', async () => {
   const writer = await files.create(7, 2);
-  await writer.write(WHOLE);
+  await writer.write(CONTENT);
   await writer.abort();
   expect(await readdir(folder)).toEqual([]);
 });
 
 test('aborting after the end keeps the finished file', async () => {
   const writer = await files.create(7, 2);
-  await writer.write(WHOLE);
+  await writer.write(CONTENT);
   const file = await writer.finish();
   await writer.abort();
-  expect(bytesEqual(await readAll(file), WHOLE)).toBe(true);
+  expect(bytesEqual(await readAll(file), CONTENT)).toBe(true);
 });
 
 test('what a crash left unfinished is removed at start, finished files stay', async () => {
   await written();
   const left = await files.create(9, 2);
-  await left.write(WHOLE);
-  await files.removeUnfinished();
+  await left.write(CONTENT);
+  await files.removeTempFiles();
   expect(await readdir(folder)).toEqual([NAME]);
   await left.abort();
 });
@@ -80,7 +80,7 @@ test('what a crash left unfinished is removed at start, finished files stay', as
 test('files of one index that are written at the same time do not mix', async () => {
   const left = await files.create(7, 2);
   await left.write(new Uint8Array(900_000).fill(9));
-  expect(bytesEqual(await readAll(await written()), WHOLE)).toBe(true);
+  expect(bytesEqual(await readAll(await written()), CONTENT)).toBe(true);
   await left.abort();
 });
 
@@ -89,7 +89,7 @@ test('older files are removed unless they are recorded, and later or unfinished 
   await written(3);
   const later = await written(8);
   const writer = await files.create(9, 2);
-  await writer.write(WHOLE);
+  await writer.write(CONTENT);
   await files.removeUpTo(7, [kept.name]);
   const left = (await readdir(folder)).filter((name) => !name.endsWith('.unfinished'));
   expect(left.sort()).toEqual([NAME, later.name]);
@@ -98,7 +98,7 @@ test('older files are removed unless they are recorded, and later or unfinished 
 
 test('removing from a folder that is not there yet is no error', async () => {
   await expect(files.removeUpTo(7, [])).resolves.toBeUndefined();
-  await expect(files.removeUnfinished()).resolves.toBeUndefined();
+  await expect(files.removeTempFiles()).resolves.toBeUndefined();
 });
 
 test('a flipped bit is found when the file is read', async () => {
@@ -124,8 +124,8 @@ test('a missing file is reported with its path', async () => {
 });
 
 test('an unreadable directory is reported, and a missing one has no snapshots', async () => {
-  await files.removeUnfinished();
+  await files.removeTempFiles();
   await writeFile(folder, 'a file in its place');
-  await expect(files.removeUnfinished()).rejects.toThrow('ENOTDIR');
+  await expect(files.removeTempFiles()).rejects.toThrow('ENOTDIR');
   await expect(files.removeUpTo(7, [])).rejects.toThrow('ENOTDIR');
 });

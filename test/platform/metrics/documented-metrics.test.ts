@@ -12,6 +12,8 @@ test('every documented metric is fed by some code', () => {
     .filter((path) => path.endsWith('.ts'))
     .map((path) => readFileSync(join(SOURCE, path), 'utf8'))
     .join('\n');
-  const unfed = METRIC_NAMES.filter((name) => !new RegExp(`\\.${METRICS[name].type}\\(\\s*'${name}'`).test(code));
-  expect(unfed).toEqual([]);
+  const neverRecorded = METRIC_NAMES.filter(
+    (name) => !new RegExp(`\\.${METRICS[name].type}\\(\\s*'${name}'`).test(code),
+  );
+  expect(neverRecorded).toEqual([]);
 });

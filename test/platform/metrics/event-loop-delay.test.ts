@@ -13,7 +13,7 @@ test('counts how late each timer fires, in seconds, until it is ended', () => {
   const observed: number[] = [];
   let measured = 0;
   let nowMs = 1_000;
-  const end = measureEventLoopDelay(
+  const stop = measureEventLoopDelay(
     { observe: (value) => observed.push(value) },
     { periodMs: 100, onMeasured: () => measured++, now: () => nowMs },
   );
@@ -24,7 +24,7 @@ test('counts how late each timer fires, in seconds, until it is ended', () => {
   // The next one is due half a period later, and on time.
   nowMs = 1_500;
   vi.advanceTimersByTime(50);
-  end();
+  stop();
   vi.advanceTimersByTime(1_000);
   expect(observed).toEqual([0, 0.25, 0]);
   expect(measured).toBe(3);

@@ -5,12 +5,7 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import type { LogFields, Logger } from '../../../src/base/log.js';
-import {
-  openLogger,
-  presentableFields,
-  wantsColours,
-  type LoggerOptions,
-} from '../../../src/platform/system/logger.js';
+import { openLogger, sanitizeFields, isColorEnabled, type LoggerOptions } from '../../../src/platform/system/logger.js';
 
 let folder: string;
 let file: string;
@@ -90,8 +85,8 @@ describe('what must not be logged', () => {
   });
 
   test('is omitted by its type, if a caller bypasses the compiler', () => {
-    const smuggled = JSON.parse('{"bytes":{"0":104,"1":105},"list":["hi"],"none":null}') as LogFields;
-    expect(presentableFields({ ...smuggled, ok: true })).toEqual({
+    const untyped = JSON.parse('{"bytes":{"0":104,"1":105},"list":["hi"],"none":null}') as LogFields;
+    expect(sanitizeFields({ ...untyped, ok: true })).toEqual({
       bytes: '[object]',
       list: '[object]',
       none: '[object]',
@@ -100,7 +95,7 @@ describe('what must not be logged', () => {
   });
 
   test('is truncated beyond a length', () => {
-    const { path } = presentableFields({ path: 'x'.repeat(100_000) });
+    const { path } = sanitizeFields({ path: 'x'.repeat(100_000) });
     expect(String(path)).toMatch(/^x{4096}\.\.\. \(100000 characters\)$/);
   });
 });
@@ -137,5 +132,5 @@ test.each([
   [{ NO_COLOR: '' }, true],
   [{ NO_COLOR: '1' }, false],
 ])('colours with %o in the environment: %s', (environment, wanted) => {
-  expect(wantsColours(environment)).toBe(wanted);
+  expect(isColorEnabled(environment)).toBe(wanted);
 });

@@ -7,7 +7,7 @@ import type { DcacheClient } from '../../../src/client/client.js';
 import { checkLinearizability } from '../../checker/check.js';
 import { kvModel, type KvInput, type KvResult } from '../../checker/kv-model.js';
 import { HistoryRecorder } from '../../checker/recorder.js';
-import { LibraryAsker, request, versionIn } from '../../support/recorded-requests.js';
+import { LibraryAdapter, request, versionIn } from '../../support/recorded-requests.js';
 import { until } from '../../support/until.js';
 import { rest } from './pace.js';
 
@@ -32,7 +32,7 @@ export class Contention {
   constructor(seed: number, first: DcacheClient, ...others: readonly DcacheClient[]) {
     this.seed = seed;
     this.lanes = Array.from({ length: LANES }, (_, i) =>
-      this.work(`c${i}`, new LibraryAsker(others[i % (others.length + 1)] ?? first), new Prng(seed + i)),
+      this.work(`c${i}`, new LibraryAdapter(others[i % (others.length + 1)] ?? first), new Prng(seed + i)),
     );
   }
 
@@ -54,7 +54,7 @@ export class Contention {
     return this.done;
   }
 
-  private async work(name: string, client: LibraryAsker, prng: Prng): Promise<void> {
+  private async work(name: string, client: LibraryAdapter, prng: Prng): Promise<void> {
     const { recorder } = this;
     while (!this.stopped) {
       const key = `contended ${this.seed} ${prng.below(KEYS)}`;

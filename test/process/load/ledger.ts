@@ -60,7 +60,7 @@ export class Ledger {
     const account = this.accountOf(key);
     const minimum = account.settled;
     return (value) => {
-      const problem = problemWith(key, value, minimum, account);
+      const problem = violationOf(key, value, minimum, account);
       if (problem === undefined) account.settled = Math.max(account.settled, numberIn(value));
       else this.violations.push(`${key}: ${problem}`);
     };
@@ -85,7 +85,7 @@ function numberIn(value: string | undefined): number {
 }
 
 /** Returns the violation, or undefined if the read is valid. */
-function problemWith(key: string, value: string | undefined, minimum: number, account: Account): string | undefined {
+function violationOf(key: string, value: string | undefined, minimum: number, account: Account): string | undefined {
   const number = numberIn(value);
   if (value !== undefined && value !== valueOf(key, number)) return `somebody else's bytes: ${value.slice(0, 60)}`;
   if (number < minimum) return `write ${minimum} was acknowledged or read before, and then ${number} was read`;

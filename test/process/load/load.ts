@@ -33,7 +33,7 @@ export class Load {
 
   /** Starts at once, and uses the clients round-robin. */
   constructor(first: LoadClient, ...others: readonly LoadClient[]) {
-    this.keys = Array.from({ length: WRITERS * KEYS_PER_WRITER }, (_, place) => `key ${place}`);
+    this.keys = Array.from({ length: WRITERS * KEYS_PER_WRITER }, (_, index) => `key ${index}`);
     const clientOf = (i: number): LoadClient => others[i % (others.length + 1)] ?? first;
     const writers = Array.from({ length: WRITERS }, (_, i) => this.write(i * KEYS_PER_WRITER, clientOf(i)));
     const readers = Array.from({ length: READERS }, (_, i) => this.read(i, clientOf(i)));
@@ -73,13 +73,13 @@ export class Load {
     assert.deepEqual(ledger.violations, []);
   }
 
-  private async write(firstPlace: number, client: LoadClient): Promise<void> {
+  private async write(firstIndex: number, client: LoadClient): Promise<void> {
     for (let i = 0; !this.stopped; i++) {
-      const place = firstPlace + (i % KEYS_PER_WRITER);
-      const key = this.keyAt(place);
+      const index = firstIndex + (i % KEYS_PER_WRITER);
+      const key = this.keyAt(index);
       const number = this.ledger.send(key);
       if (number === undefined) {
-        this.keys[place] = `key ${place}, after write ${i}`;
+        this.keys[index] = `key ${index}, after write ${i}`;
         continue;
       }
       const askedAtMs = performance.now();
@@ -110,8 +110,8 @@ export class Load {
     }
   }
 
-  private keyAt(place: number): string {
-    return this.keys[place] ?? assert.fail(`there is no slot ${place}`);
+  private keyAt(index: number): string {
+    return this.keys[index] ?? assert.fail(`there is no slot ${index}`);
   }
 
   private fail(error: unknown): 'not-done' | 'unknown' {

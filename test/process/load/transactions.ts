@@ -6,8 +6,8 @@ import { expect } from 'vitest';
 import { METRICS } from '../../../src/base/metrics.js';
 import { type Decoded, lastReply, scalarsOf } from '../../support/redis-replies.js';
 import { RedisSocket } from '../../support/redis-socket.js';
-import { primaryOf, untilRedundant } from '../ecc-scene.js';
-import type { Scene } from '../harness.js';
+import { primaryOf, untilRedundant } from '../ecc-scenario.js';
+import type { Scenario } from '../harness.js';
 import { rest } from './pace.js';
 
 const PAUSE_MS = 10;
@@ -19,7 +19,7 @@ const PROGRESS = 5;
 export class Transactions {
   /** The error replies to transactions that were not applied. */
   readonly refusals: string[] = [];
-  private readonly scene: Scene;
+  private readonly scenario: Scenario;
   private readonly keys: readonly string[];
   private readonly lanes: readonly Promise<void>[];
   private readonly violations: string[] = [];
@@ -29,19 +29,19 @@ export class Transactions {
   private unknown = 0;
   private isStopped = false;
 
-  private constructor(scene: Scene, keys: readonly string[]) {
-    this.scene = scene;
+  private constructor(scenario: Scenario, keys: readonly string[]) {
+    this.scenario = scenario;
     this.keys = keys;
-    this.lanes = scene.founders.map((id, lane) => this.run(id, lane));
+    this.lanes = scenario.founders.map((id, lane) => this.run(id, lane));
   }
 
   /** Starts one client for each founder. They run until `settle`, or until no node is left. */
-  static async start(scene: Scene): Promise<Transactions> {
-    const report = await untilRedundant(scene);
+  static async start(scenario: Scenario): Promise<Transactions> {
+    const report = await untilRedundant(scenario);
     const names = Array.from({ length: 1_000 }, (_, i) => `counter:${i}`);
-    const keys = scene.founders.flatMap((id) => names.find((key) => primaryOf(report, key) === id) ?? []);
-    expect(keys).toHaveLength(scene.founders.length);
-    return new Transactions(scene, keys);
+    const keys = scenario.founders.flatMap((id) => names.find((key) => primaryOf(report, key) === id) ?? []);
+    expect(keys).toHaveLength(scenario.founders.length);
+    return new Transactions(scenario, keys);
   }
 
   get acknowledged(): number {
@@ -50,7 +50,7 @@ export class Transactions {
 
   async untilAcknowledged(): Promise<void> {
     const goal = this.acknowledged + PROGRESS;
-    await this.scene.until('more transactions are acknowledged', () => {
+    await this.scenario.until('more transactions are acknowledged', () => {
       expect(this.violations).toEqual([]);
       return this.acknowledged >= goal;
     });
@@ -60,7 +60,7 @@ export class Transactions {
   async untilCoordinatedBy(...ids: string[]): Promise<void> {
     const untilMore = async (id: string): Promise<void> => {
       const goal = (await this.commitsOf(id)) + PROGRESS;
-      await this.scene.until(`${id} coordinates transactions`, async () => (await this.commitsOf(id)) >= goal);
+      await this.scenario.until(`${id} coordinates transactions`, async () => (await this.commitsOf(id)) >= goal);
     };
     await Promise.all([this.untilAcknowledged(), ...ids.map(untilMore)]);
   }
@@ -72,18 +72,18 @@ export class Transactions {
   async settle(): Promise<void> {
     this.isStopped = true;
     await Promise.all(this.lanes);
-    await this.scene.until('a last transaction commits', () => this.increment('n1', 0));
+    await this.scenario.until('a last transaction commits', () => this.increment('n1', 0));
     expect(this.violations).toEqual([]);
     expect(this.highest).toBeLessThanOrEqual(this.acknowledged + this.unknown);
   }
 
   private async commitsOf(id: string): Promise<number> {
-    const response = await fetch(`http://${this.scene.planOf(id).http}/metrics`);
+    const response = await fetch(`http://${this.scenario.planOf(id).http}/metrics`);
     return Number(COMMITS.exec(await response.text())?.[1] ?? 0);
   }
 
   private async run(id: string, lane: number): Promise<void> {
-    for (let i = lane; !this.isStopped && this.scene.pids.length > 0; i++) {
+    for (let i = lane; !this.isStopped && this.scenario.pids.length > 0; i++) {
       const askedAtMs = performance.now();
       await this.increment(id, i % this.keys.length);
       await rest(PAUSE_MS, askedAtMs);
@@ -98,7 +98,7 @@ export class Transactions {
     const keys = [...this.keys.slice(first), ...this.keys.slice(0, first)];
     const before = this.highest;
     const reply = await execute(
-      this.scene.planOf(id).redis,
+      this.scenario.planOf(id).redis,
       keys.map((key) => `INCR ${key}`),
     );
     if (reply === undefined) return false;

@@ -54,6 +54,6 @@ export function comparableReplies(pipeline: readonly Words[], replies: readonly 
     const reply = parse(replies[i] ?? '');
     if (words[0] === 'MULTI') transactionStart = i + 1;
     if (words[0] !== 'EXEC' || typeof reply === 'string') return describe(words, reply);
-    return reply.items.map((item, place) => `EXEC ${describe(pipeline[transactionStart + place] ?? [], item)}`);
+    return reply.items.map((item, index) => `EXEC ${describe(pipeline[transactionStart + index] ?? [], item)}`);
   });
 }

@@ -7,7 +7,7 @@ import { Redis } from 'ioredis';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { startRedisServers } from '../../../src/bench/rivals/redis.js';
 import { Child } from '../../support/child.js';
-import { commandHere } from '../../support/command-here.js';
+import { runInProcess } from '../../support/command-here.js';
 import { DCACHE, type ProcessCluster } from '../../support/process-cluster.js';
 import { RedisSocket } from '../../support/redis-socket.js';
 import { until } from '../../support/until.js';
@@ -15,7 +15,7 @@ import { needsServer, NEWER_SERVERS } from '../newer-servers.js';
 import { SHAPES, startRelaxed } from '../redis-cluster.js';
 import { send } from './compare-workload.js';
 import type { Family } from './templates.js';
-import { LONGEST_TTL_MS, Workload } from './workload.js';
+import { MAX_TTL_MS, Workload } from './workload.js';
 
 const [FIRST_SEED = 1, LAST_SEED = FIRST_SEED] = (process.env.DIFFERENTIAL_SEEDS ?? '1..3').split('..').map(Number);
 const PIPELINES = 40;
@@ -58,7 +58,7 @@ async function runWorkload({ address }: Source, seed: number, families: readonly
   // One command at a time lets more TTLs end between them. Valkey 9.1 also stops answering some of these pipelines.
   for (let i = 0; i < PIPELINES; i++) for (const words of workload.nextPipeline()) await send(socket, [words]);
   socket.close();
-  await untilPassed(LONGEST_TTL_MS);
+  await untilPassed(MAX_TTL_MS);
 }
 
 describe.each(SHAPES)('in %s', (_, shape) => {
@@ -75,7 +75,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
   });
 
   async function dcache(...args: string[]): Promise<string> {
-    const { exitCode, stdout, stderr } = await commandHere([...args, '--endpoints', cluster.endpoints.join(',')]);
+    const { exitCode, stdout, stderr } = await runInProcess([...args, '--endpoints', cluster.endpoints.join(',')]);
     expect(exitCode, stdout + stderr).toBe(0);
     return stdout;
   }
@@ -92,7 +92,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
 
   async function cutOver(child: Child): Promise<unknown> {
     child.signal('SIGINT');
-    expect((await child.ended).exitCode, child.output).toBe(0);
+    expect((await child.exited).exitCode, child.output).toBe(0);
     return JSON.parse(child.stdout);
   }
 

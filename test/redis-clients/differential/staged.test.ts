@@ -7,7 +7,7 @@ import { type RedisServers, startRedisServers } from '../../../src/bench/rivals/
 import { pipeline } from '../../support/redis-replies.js';
 import { RedisSocket } from '../../support/redis-socket.js';
 import { SHAPES } from '../redis-cluster.js';
-import { besideWriter, idleWrite, rewrite, type StagingCluster, startStaging } from '../staging-cluster.js';
+import { withConcurrentWriter, noOpWrite, rewrite, type StagingCluster, startStaging } from '../staging-cluster.js';
 import { compareWorkload } from './compare-workload.js';
 import { Workload } from './workload.js';
 
@@ -41,8 +41,8 @@ describe.each(SHAPES)('in %s', (_, shape) => {
     const writer = await RedisSocket.open(nodes.ordinary);
     try {
       await pipeline(writer, workload.setup);
-      const writes = workload.keys.map(rewrites ? rewrite : idleWrite);
-      await besideWriter(writer, writes, compareWorkload(address, redis, workload, pipelines));
+      const writes = workload.keys.map(rewrites ? rewrite : noOpWrite);
+      await withConcurrentWriter(writer, writes, compareWorkload(address, redis, workload, pipelines));
     } finally {
       writer.close();
     }

@@ -15,7 +15,7 @@ const VALUES = ['0', '7', '-3', '', 'text', '\xff\r\n\0'];
 /** Expiry times are absolute and far away, so that both servers report the same ones. */
 const YEAR_2100_MS = 4_102_444_800_000;
 /** Short TTLs end while a workload runs. */
-export const LONGEST_TTL_MS = 40;
+export const MAX_TTL_MS = 40;
 const CALL_SCRIPT = 'return redis.call(unpack(ARGV))';
 
 /** The command that decides the form of a reply: the one that a script calls, or the command itself. */
@@ -149,7 +149,7 @@ export class Workload {
       case 'time':
         return String(YEAR_2100_MS + random.below(1_000_000));
       case 'ttl':
-        return String(random.between(1, LONGEST_TTL_MS));
+        return String(random.between(1, MAX_TTL_MS));
       case 'newId':
         return `${++this.lastId}-1`;
       case 'id':

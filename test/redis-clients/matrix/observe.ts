@@ -5,7 +5,7 @@ import { RedisSocket } from '../../support/redis-socket.js';
 import { until } from '../../support/until.js';
 import { normalize, parse, type Parsed } from '../differential/comparable-replies.js';
 import type { Words } from '../differential/workload.js';
-import { besideWriter, idleWrite } from '../staging-cluster.js';
+import { withConcurrentWriter, noOpWrite } from '../staging-cluster.js';
 import type { Case, Row } from './cases.js';
 import { LIBRARY, SCRIPT } from './rows.js';
 
@@ -128,8 +128,8 @@ async function inspect(socket: RedisSocket, row: Row, keys: readonly string[]): 
   );
   const reads = keys.map((key, i): readonly Words[] => {
     const type = show(types[i] ?? '');
-    const ofGroups = type === '+stream' && row.text.includes('GROUP') ? GROUP_READS : [];
-    const lines = type === '+none' ? [] : ['PTTL K', ...(READS[type] ?? []), ...ofGroups];
+    const groupReads = type === '+stream' && row.text.includes('GROUP') ? GROUP_READS : [];
+    const lines = type === '+none' ? [] : ['PTTL K', ...(READS[type] ?? []), ...groupReads];
     return lines.map((line) => line.split(' ').map((word) => (word === 'K' ? key : word)));
   });
   const replies = await send(socket, reads.flat());
@@ -164,8 +164,8 @@ async function observeRow(
       socket,
       batch.flatMap(({ pipeline }) => pipeline),
     );
-    const writes = batch.map(({ prefix }) => idleWrite(`${prefix}K`));
-    const parsed = await (other === undefined ? sending : besideWriter(other, writes, sending));
+    const writes = batch.map(({ prefix }) => noOpWrite(`${prefix}K`));
+    const parsed = await (other === undefined ? sending : withConcurrentWriter(other, writes, sending));
     for (const each of batch) replies.set(each, showReplies(row, each, parsed.splice(0, each.pipeline.length)));
   }
 

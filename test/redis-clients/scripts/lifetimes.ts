@@ -1,6 +1,6 @@
 import type { Scripts } from './script.js';
 
-export const LIFETIMES: Scripts = {
+export const EXPIRY: Scripts = {
   'a time to live': [
     ['SET a 1', '+OK'],
     ['TTL a', ':-1'],

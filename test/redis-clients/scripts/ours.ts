@@ -1,7 +1,7 @@
 /** Reply scripts for the cases in which dcache deliberately differs from Redis 7.0. */
 import type { Scripts } from './script.js';
 
-export const OURS: Scripts = {
+export const DCACHE_SPECIFIC: Scripts = {
   'keys of a database from 8 on are together': [
     ['SELECT 8', '+OK'],
     ['MSETNX a 1 b 2 c 3', ':1'],

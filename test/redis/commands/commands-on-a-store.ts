@@ -1,11 +1,11 @@
 /** Executes commands as the primary of their keys does, on a store that the test owns. */
 import { COMMANDS } from '../../../src/redis/commands/command-table.js';
-import { keysAmong } from '../../../src/redis/exec/definition/key-arguments.js';
+import { extractKeys } from '../../../src/redis/exec/definition/key-arguments.js';
 import type { Protocol } from '../../../src/redis/resp/replies.js';
 import { decodeReplies, encodeCommands } from '../../../src/redis/scripts/program.js';
 import { EmptyCache } from '../scripts/empty-cache.js';
 
-export class CommandsOnAStore {
+export class CommandFixture {
   readonly cache = new EmptyCache();
 
   /** @returns The bytes of the reply, in Latin-1. */
@@ -15,7 +15,7 @@ export class CommandsOnAStore {
     const command = COMMANDS.get(name.toString());
     if (command === undefined) throw new Error(`there is no ${name.toString()}`);
     const key = Buffer.from('any');
-    const requests = [key, ...keysAmong(command, args)].map((each) => ({ type: 'get', key: each }) as const);
+    const requests = [key, ...extractKeys(command, args)].map((each) => ({ type: 'get', key: each }) as const);
     const program = encodeCommands({ watched: [], commands: [[name as Buffer, ...args]], protocol });
     engine.begin((read) => store.read(read, nowMs), nowMs, undefined, true);
     const { encodedReply } = engine.run({ program, readsOnly: false }, requests);

@@ -8,7 +8,7 @@ import { NEWEST_CLUSTER_VERSION } from '../../../src/core/cluster/cluster-versio
 import { slotOf } from '../../../src/core/cluster/slots.js';
 import { requestBytes } from '../../../src/core/store/request-sizes.js';
 import type { KvRequest } from '../../../src/core/store/requests.js';
-import { keyBeside } from '../../../src/redis/exec/temporary-key.js';
+import { tempKeyInSlot } from '../../../src/redis/exec/temporary-key.js';
 import { STAGED_LIMITS } from '../../../src/redis/scripts/staged-budget.js';
 import { UNSTAGED_VERSION } from '../../support/fake-cache.js';
 import { FakeRedisPort } from '../../support/fake-redis-port.js';
@@ -18,16 +18,16 @@ import { EmptyCache } from '../scripts/empty-cache.js';
 let cache: EmptyCache;
 let port: FakeRedisPort;
 let client: RedisSocket;
-let asked: KvRequest[];
+let requests: KvRequest[];
 /** Is called before each request, and may throw. */
-let meanwhile: () => void;
+let beforeRequest: () => void;
 
 beforeEach(async () => {
-  [cache, asked, meanwhile] = [new EmptyCache(), [], () => undefined];
+  [cache, requests, beforeRequest] = [new EmptyCache(), [], () => undefined];
   port = await FakeRedisPort.open(async (each) => {
     await Promise.resolve();
-    asked.push(each);
-    meanwhile();
+    requests.push(each);
+    beforeRequest();
     const reply = cache.answer(each);
     if (reply.type === 'rejected') throw new DcacheError(reply.code, reply.message);
     return reply;
@@ -56,7 +56,7 @@ async function fill(words: string): Promise<void> {
   await lines(
     ...Array.from({ length: 1_500 }, (_, i) => `${words.replace('#', `${i + 1}`)} ${`${i}`.padEnd(1_000, '.')}`),
   );
-  asked = [];
+  requests = [];
 }
 
 async function dumpOf(key: string): Promise<Buffer> {
@@ -77,7 +77,7 @@ describe.each([UNSTAGED_VERSION, NEWEST_CLUSTER_VERSION])('at cluster version %i
     test('is renamed by one request, and copied and restored with its time to live', async () => {
       await fill(adding);
       expect(await lines('RENAME {k}a {k}b')).toEqual(['+OK']);
-      expect(asked).toHaveLength(1);
+      expect(requests).toHaveLength(1);
       expect(await lines('EXPIRE {k}b 500', 'COPY {k}b c', 'COPY {k}b c', 'TTL c')).toEqual([':1', ':1', ':0', ':500']);
       expect(await client.ask('RESTORE', 'd', '0', await dumpOf('c'))).toBe('+OK\r\n');
       expect(await lines(`${length} d`, 'TTL d', 'DBSIZE')).toEqual([':1500', ':-1', ':3']);
@@ -89,8 +89,8 @@ test('a copy that is evicted while it grows replaces nothing', async () => {
   useVersion(UNSTAGED_VERSION);
   await fill('RPUSH a');
   await lines('SET b old');
-  meanwhile = () => {
-    if (asked.length === 7) cache.store.advanceTime((cache.nowMs += 100_000));
+  beforeRequest = () => {
+    if (requests.length === 7) cache.store.advanceTime((cache.nowMs += 100_000));
   };
   expect(await lines('COPY a b REPLACE', 'GET b', 'DBSIZE')).toEqual([expect.stringMatching(/^-OOM/), '$3 old', ':2']);
 });
@@ -99,14 +99,15 @@ test('a transaction does not delete a source that it could not merge', async () 
   useVersion(UNSTAGED_VERSION);
   await fill('SADD {k}all');
   await lines('SADD {k}batch new');
-  meanwhile = () => cache.run("redis.call('SADD', KEYS[1], ARGV[1])", { keys: ['{k}all'], args: [`${asked.length}`] });
+  beforeRequest = () =>
+    cache.run("redis.call('SADD', KEYS[1], ARGV[1])", { keys: ['{k}all'], args: [`${requests.length}`] });
   const replies = await lines('MULTI', 'SUNIONSTORE {k}all {k}all {k}batch', 'DEL {k}batch', 'SCARD {k}batch', 'EXEC');
   expect(replies.at(-1)).toMatch(/^\*3 -ERR .* keeps changing.* -ERR not executed.* :1$/);
 });
 
 test('the key under which it grows is in the slot of its own', () => {
   for (const key of ['a', 'a{b}', 'open{', '{}x'].map((name) => Buffer.from(name))) {
-    expect(slotOf(keyBeside(key))).toBe(slotOf(key));
+    expect(slotOf(tempKeyInSlot(key))).toBe(slotOf(key));
   }
 });
 
@@ -130,12 +131,12 @@ test.each([
   async (adding, removal, encodedReply, read, found) => {
     useVersion(UNSTAGED_VERSION);
     await fill(adding);
-    meanwhile = () => {
+    beforeRequest = () => {
       // The first request is the batch of both commands, and the second is the removal by itself.
-      if (asked.length <= 2) throw new DcacheError('VALUE_TOO_LARGE', 'too many buckets');
+      if (requests.length <= 2) throw new DcacheError('VALUE_TOO_LARGE', 'too many buckets');
     };
     expect(await lines(removal, read)).toEqual([encodedReply, expect.stringContaining(found)]);
-    expect(asked.length).toBeGreaterThan(7);
+    expect(requests.length).toBeGreaterThan(7);
   },
 );
 
@@ -176,7 +177,7 @@ test('a full store lets elements be popped, and loses none that is to be moved',
   cache.store.setMemoryRules({
     maxBytes: 1_000_000,
     policy: 'noeviction',
-    knowsCollections: true,
+    supportsCollections: true,
     hasSmallRecords: true,
   });
   await fill('RPUSH {k}a');
@@ -199,14 +200,14 @@ describe('pipelined commands', () => {
       ':1',
       ':1',
     ]);
-    expect(asked).toHaveLength(1);
+    expect(requests).toHaveLength(1);
   });
 
   test('include the text of a long script only if the owner lacks it', async () => {
     expect(await lines(`EVAL ${script} 1 k`, `EVAL ${script} 1 k`)).toEqual([':1', ':2']);
-    asked = [];
+    requests = [];
     expect(await lines(`EVAL ${script} 2 k k`, `EVAL ${script} 2 k k`)).toEqual([':3', ':4']);
-    expect(asked.map((each) => requestBytes(each) < 600)).toEqual([true]);
+    expect(requests.map((each) => requestBytes(each) < 600)).toEqual([true]);
   });
 
   test('run once each if one of them is stopped', async () => {
@@ -278,8 +279,8 @@ describe.each([0, 3])('commands for 5,000 keys of database %i', (database) => {
 
   test('above the limit of a transaction, say that some are written if a later one is refused', async () => {
     useVersion(UNSTAGED_VERSION);
-    meanwhile = () => {
-      if (asked.length > 2_048) throw new DcacheError('STORE_FULL', 'full');
+    beforeRequest = () => {
+      if (requests.length > 2_048) throw new DcacheError('STORE_FULL', 'full');
     };
     expect(await client.ask('MSET', ...pairs, ...pairs, ...pairs)).toContain(
       '12952 of 15000 keys may not have been written',

@@ -4,7 +4,7 @@ import { LIMITS } from '../../../src/base/limits.js';
 import { NEWEST_CLUSTER_VERSION } from '../../../src/core/cluster/cluster-version.js';
 import { UNSTAGED_VERSION } from '../../support/fake-cache.js';
 import { FakeRedisPort } from '../../support/fake-redis-port.js';
-import { leftoversIn } from '../../support/leftovers.js';
+import { findLeaks } from '../../support/leftovers.js';
 import { decodeReply } from '../../support/redis-replies.js';
 import type { RedisSocket } from '../../support/redis-socket.js';
 import { EmptyCache } from '../scripts/empty-cache.js';
@@ -46,7 +46,7 @@ async function run(...lines: readonly string[]): Promise<string> {
 }
 
 const CONTEXTS: Readonly<Record<string, (line: string) => Promise<string>>> = {
-  alone: (line) => run(line),
+  runAsBarrier: (line) => run(line),
   'after WATCH': (line) => run('WATCH k', 'MULTI', line, 'EXEC'),
   'in a script': (line) => run(`EVAL return(redis.call(unpack(ARGV))) 1 k ${line}`),
   'in a script after WATCH': (line) =>
@@ -69,8 +69,8 @@ describe.each([UNSTAGED_VERSION, NEWEST_CLUSTER_VERSION])('at cluster version %i
         expect(`${line} = ${await execute(line)}`).toBe(step);
       }
       expect(await run('EXISTS k')).toBe('0');
-      cache.store.segmentStore.values.remains.step(Infinity);
-      expect(leftoversIn(cache.store.segmentStore)).toBeUndefined();
+      cache.store.segmentStore.values.lazyFree.step(Infinity);
+      expect(findLeaks(cache.store.segmentStore)).toBeUndefined();
     });
   });
 });

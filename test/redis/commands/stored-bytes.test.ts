@@ -1,7 +1,7 @@
 /** Tests how many bytes collections take, and how many a command writes. */
 import { expect, test, vi } from 'vitest';
 import { NO_LIMIT } from '../../../src/core/store/reclaim/memory-limiter.js';
-import { CommandsOnAStore } from './commands-on-a-store.js';
+import { CommandFixture } from './commands-on-a-store.js';
 
 const element = (number: number): string => `${number}`.padStart(16, 'e');
 const score = (number: number): number => (number * 7_919) % 100_003;
@@ -13,7 +13,7 @@ test.each<[string, number, (number: number) => string, ((number: number) => stri
   ['ZADD', 1_100, (i) => `zadd key ${score(i)} ${element(i)}`],
   ['XADD', 600, (i) => `xadd key ${i + 1} f ${element(i)}`],
 ])('%s on 1,000 elements writes less than %i bytes of records', (_, maximum, fill, command = fill) => {
-  const redis = new CommandsOnAStore();
+  const redis = new CommandFixture();
   for (let i = 0; i < 1_000; i++) redis.line(fill(i));
   const { calls } = vi.spyOn(redis.cache.store.segmentStore.partition, 'append').mock;
   for (let i = 1_000; i < 1_200; i++) expect(redis.line(command(i))).not.toMatch(/^-/);
@@ -21,7 +21,7 @@ test.each<[string, number, (number: number) => string, ((number: number) => stri
 });
 
 test('a sorted set of ten members is one record that holds each once, also when it is restored', () => {
-  const redis = new CommandsOnAStore();
+  const redis = new CommandFixture();
   for (let i = 0; i < 10; i++) redis.line(`zadd one ${score(i)} ${element(i)}`);
   const dump = redis.run(['dump', 'one']).replace(/^\$\d+\r\n|\r\n$/g, '');
   expect(redis.run(['restore', 'two', '0', dump])).toBe('+OK\r\n');
@@ -31,17 +31,18 @@ test('a sorted set of ten members is one record that holds each once, also when 
 });
 
 test('a full store lets commands remove from collections of an earlier cluster version', () => {
-  const redis = new CommandsOnAStore();
+  const redis = new CommandFixture();
   const { store } = redis.cache;
-  const { cap, partition } = store.segmentStore;
-  [redis.cache.clusterVersion, cap.hasSmallRecords] = [7, false];
+  const { limiter, partition } = store.segmentStore;
+  [redis.cache.clusterVersion, limiter.hasSmallRecords] = [7, false];
   for (let i = 0; i < 2_000; i += 100) {
     const pairs = Array.from({ length: 100 }, (_, j) => `${i + j} ${element(i + j)}`).join(' ');
     for (const command of ['hset hash', 'zadd zset', 'rpush list']) redis.line(`${command} ${pairs}`);
   }
-  store.setMemoryRules({ ...NO_LIMIT, maxBytes: 1_500_000, knowsCollections: true, hasSmallRecords: true });
+  store.setMemoryRules({ ...NO_LIMIT, maxBytes: 1_500_000, supportsCollections: true, hasSmallRecords: true });
   redis.cache.clusterVersion = 8;
-  for (let i = 0; partition.table.liveBytes + 600 < cap.liveLimitBytes; i++) redis.line(`set ${i} ${'v'.repeat(500)}`);
+  for (let i = 0; partition.table.liveBytes + 600 < limiter.liveLimitBytes; i++)
+    redis.line(`set ${i} ${'v'.repeat(500)}`);
   const { liveBytes } = partition.table;
   for (let i = 0; i < 50; i++) {
     expect([`hdel hash ${i}`, `zrem zset ${element(i * 7)}`].map((line) => redis.line(line))).toEqual([':1', ':1']);

@@ -12,8 +12,8 @@ const KEY = /^[$!](\w+)$/;
 
 export function routesOf(text: string): readonly Route[] {
   const hasSeveralKeys = text.split('; ').some((command) => command.split(' ').filter((w) => KEY.test(w)).length > 1);
-  const alone: readonly Route[] = hasSeveralKeys ? ['within', 'across'] : ['within'];
-  return text.startsWith('watch') ? alone : [...alone, 'multi', 'staged'];
+  const standalone: readonly Route[] = hasSeveralKeys ? ['within', 'across'] : ['within'];
+  return text.startsWith('watch') ? standalone : [...standalone, 'multi', 'staged'];
 }
 
 export class CaseRunner {
@@ -33,13 +33,13 @@ export class CaseRunner {
     const number = text.includes('#') ? this.nextNumber(keys.find((key) => key.includes('$')) ?? '', size) : 0;
     const numbered = commands.map((words) => words.map((word) => withNumber(word, number)));
     const isTransaction = route === 'multi' || route === 'staged';
-    cluster.stagesEverything = route === 'staged';
+    cluster.alwaysStages = route === 'staged';
     try {
       return await cluster.count(
         isTransaction ? [['multi'], ['incr', `${TAGS[0]}home`], ...numbered, ['exec']] : numbered,
       );
     } finally {
-      cluster.stagesEverything = false;
+      cluster.alwaysStages = false;
       // MOVE takes a key to database 1.
       for (const key of keys.filter((each) => each.includes('!')))
         await cluster.run([

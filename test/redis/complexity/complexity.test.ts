@@ -14,7 +14,7 @@ const MAX_LINEAR_GROWTH = (4 * LARGE) / SMALL;
 const FLOOR: Work = { records: 25, loggedBytes: 5_000, sentBytes: 3_000 };
 const MEASURES = ['records', 'loggedBytes', 'sentBytes'] as const;
 /** The first patch of a fragment also divides it into pages. */
-const MAX_TRIES = 3;
+const MAX_ATTEMPTS = 3;
 
 let cluster: CountedCluster;
 let runner: CaseRunner;
@@ -29,7 +29,7 @@ afterAll(() => cluster.stop());
 async function excessOf(text: string, route: Route, factor: number): Promise<readonly string[]> {
   const small = await runner.count(text, route, SMALL);
   let excess: readonly string[] = [];
-  for (let tries = 0; tries === 0 || (tries < MAX_TRIES && excess.length > 0); tries++) {
+  for (let tries = 0; tries === 0 || (tries < MAX_ATTEMPTS && excess.length > 0); tries++) {
     const large = await runner.count(text, route, LARGE);
     excess = MEASURES.filter((name) => large[name] > factor * Math.max(small[name], FLOOR[name])).map(
       (name) => `${route}: ${name} grow from ${small[name]} to ${large[name]}`,
@@ -50,8 +50,8 @@ const namesIn = (cases: readonly string[]): readonly string[] => [
 
 test('every command has a case, or a reason to have none', () => {
   const tried = namesIn([...SUBLINEAR, ...LINEAR, ...LINEAR_ACROSS_PARTITIONS, ...LINEAR_UNLIKE_REDIS]);
-  const excused = Object.values(WITHOUT_CASE).flatMap((names) => names.split(/\s+/));
-  expect([...tried, ...excused].sort()).toEqual([...COMMANDS.keys()].sort());
+  const exempt = Object.values(WITHOUT_CASE).flatMap((names) => names.split(/\s+/));
+  expect([...tried, ...exempt].sort()).toEqual([...COMMANDS.keys()].sort());
 });
 
 test('the command reference lists exactly the exceptions', () => {

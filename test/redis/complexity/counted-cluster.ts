@@ -49,9 +49,9 @@ function replyBytes(reply: KvReply): number {
 class CountingNodes extends VirtualNodes {
   sentBytes = 0;
 
-  override forward(address: string, asked: KvRequest, timeoutMs: number, caller: Caller): void {
-    this.sentBytes += requestBytes(asked);
-    super.forward(address, asked, timeoutMs, {
+  override forward(address: string, request: KvRequest, timeoutMs: number, caller: Caller): void {
+    this.sentBytes += requestBytes(request);
+    super.forward(address, request, timeoutMs, {
       onReply: (reply) => {
         this.sentBytes += replyBytes(reply);
         caller.onReply(reply);
@@ -112,13 +112,13 @@ export class CountedCluster {
     });
     nodes.clusterVersion = NEWEST_CLUSTER_VERSION;
     await nodes.updateMap(5, newMap(2, 1));
-    const port = await FakeRedisPort.open((asked, timeoutMs) => execute(nodes.node(1).side, asked, timeoutMs));
+    const port = await FakeRedisPort.open((request, timeoutMs) => execute(nodes.node(1).side, request, timeoutMs));
     port.cache.setTopology(topologyOf('ecc', nodes.node(1).side));
     return new CountedCluster(nodes, port, await port.connect());
   }
 
-  set stagesEverything(stagesEverything: boolean) {
-    Object.assign(this.port.node, { stagesEverything });
+  set alwaysStages(alwaysStages: boolean) {
+    Object.assign(this.port.node, { alwaysStages });
   }
 
   /** Sends commands at once, and returns the last reply. It rejects if any reply contains an error. */

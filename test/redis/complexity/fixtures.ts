@@ -4,7 +4,7 @@ type Words = readonly (string | Uint8Array)[];
 type Fill = (key: string, n: number) => readonly Words[];
 
 /** The size of the values that do not grow. */
-const FEW = 20;
+const FIXED_SIZE = 20;
 const ELEMENTS_PER_COMMAND = 1_000;
 
 export const padded = (number: number): string => String(number).padStart(5, '0');
@@ -43,11 +43,11 @@ export const FIXTURES: Readonly<Record<string, Fill>> = {
     }),
   ],
   set,
-  fewset: (key) => set(key, FEW),
+  fewset: (key) => set(key, FIXED_SIZE),
   list: adding('rpush', (name) => [name]),
   fewlist: (key) => [['rpush', key, '3', '1', '2']],
   zset,
-  fewzset: (key) => zset(key, FEW),
+  fewzset: (key) => zset(key, FIXED_SIZE),
   lex: adding('zadd', (name) => ['0', name]),
   // The points are about 1 km apart, in rows of 200.
   geo: adding('geoadd', (name, number) => [`${(number % 200) / 100}`, `${Math.floor(number / 200) / 100}`, name]),

@@ -33,7 +33,7 @@ test('a producer that is refused at the memory limit is tried once more, without
   cache.store.setMemoryRules({
     maxBytes: 1_000_000,
     policy: 'noeviction',
-    knowsCollections: true,
+    supportsCollections: true,
     hasSmallRecords: true,
   });
   const push = ['EVAL', "return redis.call('RPUSH', KEYS[1], string.rep('.', 900000))", '1', 'k'];

@@ -5,16 +5,16 @@ import { isWrite, type KvRequest } from '../../../src/core/store/requests.js';
 import { COMMANDS } from '../../../src/redis/commands/command-table.js';
 import { scatterGather } from '../../../src/redis/fallback/scatter-gather.js';
 import { failureReply } from '../../../src/redis/resp/error-replies.js';
-import { writtenReply } from '../../../src/redis/resp/replies.js';
+import { toEncodedReply } from '../../../src/redis/resp/replies.js';
 import type { Ask } from '../../../src/service/ask.js';
 import { UNSTAGED_VERSION } from '../../support/fake-cache.js';
-import { CommandsOnAStore } from '../commands/commands-on-a-store.js';
+import { CommandFixture } from '../commands/commands-on-a-store.js';
 
-let store: CommandsOnAStore;
-let asked: KvRequest[];
+let store: CommandFixture;
+let requests: KvRequest[];
 
 beforeEach(() => {
-  [store, asked] = [new CommandsOnAStore(), []];
+  [store, requests] = [new CommandFixture(), []];
   store.cache.clusterVersion = UNSTAGED_VERSION;
   store.cache.store.advanceTime(store.cache.nowMs);
   for (const line of [
@@ -32,7 +32,7 @@ beforeEach(() => {
 });
 
 const ask: Ask = (request) => {
-  asked.push(request);
+  requests.push(request);
   const reply = store.cache.answer(request);
   return reply.type === 'rejected'
     ? Promise.reject(new DcacheError(reply.code, reply.message))
@@ -45,7 +45,7 @@ async function gathered(line: string, send = ask): Promise<string> {
   if (handler === undefined) throw new Error(`${name} has no handler`);
   const words = args.map((word) => Buffer.from(word));
   const reply = await scatterGather(send, handler, words, 2);
-  return Buffer.from(writtenReply(reply, 2)).toString().trimEnd().replaceAll('\r\n', ' ');
+  return Buffer.from(toEncodedReply(reply, 2)).toString().trimEnd().replaceAll('\r\n', ' ');
 }
 
 const valuesIn = (reply: string): string[] => reply.split(' ').filter((word) => !/^[*$]\d/.test(word));
@@ -60,7 +60,7 @@ test.each([
   ['sort ids get w*->age', '$-1 $-1 $-1'],
 ])('%s fetches the keys of its patterns', async (line, expected) => {
   expect(valuesIn(await gathered(line)).join(' ')).toBe(expected);
-  expect(asked.filter(isWrite)).toEqual([]);
+  expect(requests.filter(isWrite)).toEqual([]);
 });
 
 test.each(['zunion 2 y z withscores', 'zinter 2 y s withscores', 'zdiff 2 y missing', 'sintercard 2 s t'])(
@@ -77,23 +77,23 @@ test.each([
   ['sinterstore s s missing', ':0', 'exists s', ':0'],
 ])('%s replaces its destination with one write', async (line, reply, probe, expected) => {
   expect(await gathered(line)).toBe(reply);
-  expect(asked.filter(isWrite)).toHaveLength(1);
+  expect(requests.filter(isWrite)).toHaveLength(1);
   expect(valuesIn(store.line(probe)).join(' ')).toBe(expected);
 });
 
 test.each(['sunion s text', 'sunionstore t s ids', 'zunionstore y 2 z h1', 'sort text', 'srandmember ids -5'])(
   '%s fails for a key of the wrong type, and writes nothing',
   async (line) => {
-    const failure = await gathered(line).catch((error: unknown) => writtenReply(failureReply(error, false), 2));
+    const failure = await gathered(line).catch((error: unknown) => toEncodedReply(failureReply(error, false), 2));
     expect(Buffer.from(failure).toString()).toMatch(/^-WRONGTYPE /);
-    expect(asked.filter(isWrite)).toEqual([]);
+    expect(requests.filter(isWrite)).toEqual([]);
   },
 );
 
 /** Returns a sender before whose `nth` request another client runs a command. */
 function interruptedAt(nth: number, line: string): Ask {
   return (request) => {
-    if (asked.length === nth) store.line(line);
+    if (requests.length === nth) store.line(line);
     return ask(request);
   };
 }
@@ -116,9 +116,9 @@ test.each([
   for (let nth = 0; ; nth++) {
     store.line('del k');
     store.line(setup);
-    asked = [];
+    requests = [];
     await gathered(line, interruptedAt(nth, write));
-    if (asked.length <= nth) return expect(nth).toBeGreaterThan(1);
+    if (requests.length <= nth) return expect(nth).toBeGreaterThan(1);
     expect(store.line(probe), `before request ${nth}`).toBe(expected);
   }
 });
@@ -128,13 +128,13 @@ test('a stored result misses no member that moves between its sources', async ()
 });
 
 const withBusySource: Ask = (request) => {
-  store.line(`sadd s new${asked.length}`);
+  store.line(`sadd s new${requests.length}`);
   return ask(request);
 };
 
 test('a storing command is refused without a write if its destination is a source that keeps changing', async () => {
   await expect(gathered('sunionstore s s t', withBusySource)).rejects.toThrow(/^ERR .* nothing was changed/);
-  expect(asked.filter(isWrite)).toEqual([]);
+  expect(requests.filter(isWrite)).toEqual([]);
 });
 
 test('another source may keep changing', async () => {

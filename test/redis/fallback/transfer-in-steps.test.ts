@@ -3,7 +3,7 @@ import { DcacheError } from '../../../src/base/errors.js';
 import type { KvRequest } from '../../../src/core/store/requests.js';
 import { swapInSteps, transferInSteps } from '../../../src/redis/fallback/transfer-in-steps.js';
 import type { Ask, KvAnswer } from '../../../src/service/ask.js';
-import { TEMPORARY_MARK } from '../../../src/service/whole-collections.js';
+import { TEMP_KEY_MARKER } from '../../../src/service/whole-collections.js';
 import { EmptyCache } from '../scripts/empty-cache.js';
 
 const [FIRST, SECOND, SPARE] = [Buffer.from('first'), Buffer.from('second'), Buffer.from('spare')];
@@ -29,7 +29,7 @@ async function swap(failing: readonly number[]): Promise<readonly (string | null
   return [message, ...['first', 'second', 'spare'].map((key) => cache.get(key))];
 }
 
-const NAMES_THE_SPARE: unknown = expect.stringContaining(TEMPORARY_MARK);
+const MENTIONS_TEMP_KEY: unknown = expect.stringContaining(TEMP_KEY_MARKER);
 
 test.each([
   [[], ['', '2', '1', null]],
@@ -37,9 +37,9 @@ test.each([
   [[2], ['injected', '1', '2', null]],
   [
     [2, 3],
-    [NAMES_THE_SPARE, null, '2', '1'],
+    [MENTIONS_TEMP_KEY, null, '2', '1'],
   ],
-  [[3], [NAMES_THE_SPARE, '2', null, '1']],
+  [[3], [MENTIONS_TEMP_KEY, '2', null, '1']],
 ])('a swap whose writes %j fail is undone, or says where the value is', async (failing, outcome) => {
   expect(await swap(failing)).toEqual(outcome);
 });

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { Interpreter } from '../../../src/redis/lua/interpreter.js';
 
-const BOUNDS = { steps: 100_000, bytes: 1_000_000 };
+const SCRIPT_LIMITS = { steps: 100_000, bytes: 1_000_000 };
 const SUM = 'local function sum(n) local s = 0 for i = 1, n do s = s + i end return s, n end ';
 
 test.each([
@@ -25,11 +25,11 @@ test.each([
   const interpreter = new Interpreter(0, true);
   const script = interpreter.compile(SUM + text);
   const plain = new Interpreter();
-  const expected = plain.run(plain.compile(SUM + text), BOUNDS);
-  const turns = interpreter.runTimeSliced(script, BOUNDS, 0);
-  let [turn, pauses] = [turns.next(), 0];
-  for (; turn.done !== true; turn = turns.next()) pauses++;
-  expect(turn.value).toBe(expected);
+  const expected = plain.run(plain.compile(SUM + text), SCRIPT_LIMITS);
+  const slices = interpreter.runTimeSliced(script, SCRIPT_LIMITS, 0);
+  let [slice, pauses] = [slices.next(), 0];
+  for (; slice.done !== true; slice = slices.next()) pauses++;
+  expect(slice.value).toBe(expected);
   expect(pauses).toBeGreaterThan(1);
 });
 
@@ -49,7 +49,11 @@ test.each([
   ["for i = 1, 2e4 do t['k' .. i], t[-i] = i, i end return t.k1 + t.k20000 + t[-19999]", 40_000],
 ])('no slice is long: %s', (text, expected) => {
   const interpreter = new Interpreter(0, true);
-  const slices = interpreter.runTimeSliced(interpreter.compile(SUM + LIST + text), { ...BOUNDS, steps: 8_000 }, 500);
+  const slices = interpreter.runTimeSliced(
+    interpreter.compile(SUM + LIST + text),
+    { ...SCRIPT_LIMITS, steps: 8_000 },
+    500,
+  );
   let slice = slices.next();
   while (slice.done !== true) slice = slices.next();
   expect(slice.value).toBe(expected);

@@ -1,20 +1,20 @@
 import { expect, test } from 'vitest';
 import { crc64 } from '../../../src/redis/rdb/crc64.js';
 import { decodeDump, DumpError } from '../../../src/redis/rdb/dump-format.js';
-import { CommandsOnAStore } from '../commands/commands-on-a-store.js';
+import { CommandFixture } from '../commands/commands-on-a-store.js';
 
 /**
  * A dump from Redis 7.0.15 with four entries. `ann` has read three and acknowledged the first, and the second is
  * deleted.
  */
-const OF_REDIS = Buffer.from(
+const REDIS_DUMP = Buffer.from(
   'EwEQAAAAAAAAAAEAAAAAAAAABUBUVAAAAB0AAwEBAQEBgWECAAECAQABAAEBAQQBAwEBAd/7AoN0d28EBAEAAQIB3/wCAgGBYgKBeAKBYwKBeQIIAQIB9P9n5c+LAQAACd/7AgQBBAH/A4EAAAGLz+VoAAABBQIABAEBZwMBAwIAAAAAAAAAAgAAAAAAAAAAr5a0q6IBAAABAAAAAAAAAAMAAAAAAAAAAa+WtKuiAQAAAQEDYW5ur5a0q6IBAAACAAAAAAAAAAIAAAAAAAAAAAAAAAAAAAADAAAAAAAAAAEKADbUgrwSdSj+',
   'base64',
 );
 
 test('a Redis stream is restored with its groups, and round-trips through a dcache dump', () => {
-  const store = new CommandsOnAStore();
-  expect(store.run(['restore', 's', '0', OF_REDIS.toString('latin1')])).toBe('+OK\r\n');
+  const store = new CommandFixture();
+  expect(store.run(['restore', 's', '0', REDIS_DUMP.toString('latin1')])).toBe('+OK\r\n');
   const words = (line: string): string => store.line(line).replace(/[*$]\d+ /g, '');
   expect(words('xrange s - +')).toBe('1-5 a 1 3-1 b x c y 1700000000000-0 a 4');
   expect(words('xpending s g')).toBe(':2 2-0 3-1 ann 2');
@@ -24,7 +24,7 @@ test('a Redis stream is restored with its groups, and round-trips through a dcac
 });
 
 test('a dump has the oldest form that loses nothing', () => {
-  const store = new CommandsOnAStore();
+  const store = new CommandFixture();
   const copy = (): readonly [type: number | undefined, version: number] => {
     const reply = store.run(['dump', 's']);
     const dump = reply.slice(reply.indexOf('\n') + 1, -2);
@@ -44,9 +44,9 @@ test('a dump has the oldest form that loses nothing', () => {
 
 test('a dump with any corrupt byte and a valid checksum is decoded or refused, without a crash', () => {
   const outcomes = new Set<unknown>();
-  for (let at = 1; at < OF_REDIS.length - 10; at++) {
+  for (let at = 1; at < REDIS_DUMP.length - 10; at++) {
     for (const byte of [0, 0x81, 0xff]) {
-      const dump = Buffer.from(OF_REDIS).fill(byte, at, at + 1);
+      const dump = Buffer.from(REDIS_DUMP).fill(byte, at, at + 1);
       dump.writeBigUInt64LE(crc64(dump.subarray(0, -8)), dump.length - 8);
       try {
         outcomes.add(decodeDump(dump).of);
@@ -59,12 +59,12 @@ test('a dump with any corrupt byte and a valid checksum is decoded or refused, w
 });
 
 test.each([0, 2, 4, 63])('a stream with the wrong stored length %i has the entries that it contains', (length) => {
-  const dump = Buffer.from(OF_REDIS);
+  const dump = Buffer.from(REDIS_DUMP);
   // The length follows the end mark of the last listpack.
   dump[dump.indexOf(Buffer.of(0xff, 3, 0x81)) + 1] = length;
   dump.writeBigUInt64LE(crc64(dump.subarray(0, -8)), dump.length - 8);
-  const store = new CommandsOnAStore();
-  store.run(['restore', 'right', '0', OF_REDIS.toString('latin1')]);
+  const store = new CommandFixture();
+  store.run(['restore', 'right', '0', REDIS_DUMP.toString('latin1')]);
   expect(store.run(['restore', 'wrong', '0', dump.toString('latin1')])).toBe('+OK\r\n');
   expect(store.line('xinfo stream wrong full')).toBe(store.line('xinfo stream right full'));
 });

@@ -25,7 +25,7 @@ const collectGarbage = runInNewContext('gc') as () => void;
 const COUNT = 16_000;
 const SCRATCH = { directory: tmpdir(), memoryBytes: 128 * 1024 };
 /** Each value has more than twice this size when encoded. */
-const MAX_HELD_BYTES = 3 * 1024 * 1024;
+const MAX_RETAINED_BYTES = 3 * 1024 * 1024;
 
 const textOf = (i: number): Uint8Array => fromLatin1(`${(i * 7_919) % COUNT}`.padEnd(400, '.'));
 const many = <Item>(make: (i: number) => Item): Item[] => Array.from({ length: COUNT }, (_, i) => make(i));
@@ -79,9 +79,9 @@ const fileWith = (value: ValueSource): Uint8Array =>
   fileOf((out) => finished(writeValue(out, value, ENCODINGS.valkey9, fromLatin1('k'))));
 
 /** Records the most memory that is reachable beyond what was at its creation. */
-class HeldMemory {
+class RetainedMemory {
   peakBytes = 0;
-  private readonly baseBytes = HeldMemory.measure();
+  private readonly baseBytes = RetainedMemory.measure();
 
   private static measure(): number {
     // The second collection waits until the buffers that the first found dead are freed.
@@ -92,7 +92,7 @@ class HeldMemory {
   }
 
   sample(): void {
-    this.peakBytes = Math.max(this.peakBytes, HeldMemory.measure() - this.baseBytes);
+    this.peakBytes = Math.max(this.peakBytes, RetainedMemory.measure() - this.baseBytes);
   }
 
   /** Consumes the items, and takes samples at growing intervals. */
@@ -109,10 +109,10 @@ class HeldMemory {
 async function withValue(
   file: Uint8Array,
   indexesGroups: boolean,
-  use: (value: EncodedValue, held: HeldMemory) => void,
+  use: (value: EncodedValue, held: RetainedMemory) => void,
 ): Promise<void> {
   expect.hasAssertions();
-  const held = new HeldMemory();
+  const held = new RetainedMemory();
   for await (const entry of new RdbReader(indexesGroups, SCRATCH).read(inChunks(file, 50_000)[Symbol.asyncIterator]()))
     if (entry.type === 'key' && typeof entry.value !== 'string') use(entry.value, held);
 }
@@ -127,10 +127,10 @@ test.each([
 ] as const)('a large %s is decoded in bounded memory (indexed groups: %s)', async (of, indexesGroups) => {
   const encode = (fields: readonly Field[]): Uint8Array => fileWith({ of, fields: () => fields });
   const file = encode(FIELDS[of](indexesGroups));
-  expect(file.length).toBeGreaterThan(2 * MAX_HELD_BYTES);
+  expect(file.length).toBeGreaterThan(2 * MAX_RETAINED_BYTES);
   await withValue(file, indexesGroups, (value, held) => {
     held.sampleDuring(value.fields());
-    expect(held.peakBytes).toBeLessThan(MAX_HELD_BYTES);
+    expect(held.peakBytes).toBeLessThan(MAX_RETAINED_BYTES);
     const fields = [...value.fields()].filter((field) => field !== undefined);
     expect(new Set(fields.map(({ name }) => toLatin1(name))).size).toBe(fields.length);
     if (of !== 'zset') return expect(bytesEqual(encode(fields), file)).toBe(true);
@@ -144,13 +144,13 @@ test.each([
 test('the pending entries of a stream are encoded in bounded memory', () => {
   const byName = finished(MemoryFields.of(streamFields(true)));
   const out = new RdbWriter();
-  const held = new HeldMemory();
+  const held = new RetainedMemory();
   let pauses = 0;
   for (const _ of writeValue(out, { of: 'stream', byName, fields: () => [] }, ENCODINGS.valkey9)) {
     out.clear();
     if (++pauses % 10 === 0) held.sample();
   }
-  expect(held.peakBytes).toBeLessThan(MAX_HELD_BYTES);
+  expect(held.peakBytes).toBeLessThan(MAX_RETAINED_BYTES);
 });
 
 test('a member that is repeated far apart is refused', async () => {
@@ -168,18 +168,18 @@ test.each(['plain', 'compressed'])('a long %s string is decoded in bounded memor
   // Literals, and then back-references of the greatest distance and length.
   const period = Buffer.from(Array.from({ length: 8_192 }, (_, i) => (i * i) % 251));
   const references = 40_000;
-  const whole = Buffer.alloc(period.length + 264 * references, period);
+  const expanded = Buffer.alloc(period.length + 264 * references, period);
   const packed = new RdbWriter();
   for (let at = 0; at < period.length; at += 32) packed.uint8(31).raw(period.subarray(at, at + 32));
   for (let i = 0; i < references; i++) packed.uint8(0xff).uint8(0xff).uint8(0xff);
   const body = new RdbWriter();
-  if (form === 'plain') body.string(whole);
-  else body.uint8(0xc3).count(packed.length).count(whole.length).raw(packed.written());
+  if (form === 'plain') body.string(expanded);
+  else body.uint8(0xc3).count(packed.length).count(expanded.length).raw(packed.written());
   const file = fileOf((out) => out.begin(TYPE.string, fromLatin1('k')).raw(body.written()));
   await withValue(file, true, (value, held) => {
     held.sampleDuring(value.parts());
-    expect(held.peakBytes).toBeLessThan(MAX_HELD_BYTES);
-    expect([value.length, Buffer.concat([...value.parts()]).equals(whole)]).toEqual([whole.length, true]);
+    expect(held.peakBytes).toBeLessThan(MAX_RETAINED_BYTES);
+    expect([value.length, Buffer.concat([...value.parts()]).equals(expanded)]).toEqual([expanded.length, true]);
   });
-  expect(whole.equals(new DumpReader(Buffer.from(body.written()), Infinity).string())).toBe(true);
+  expect(expanded.equals(new DumpReader(Buffer.from(body.written()), Infinity).string())).toBe(true);
 });

@@ -28,7 +28,7 @@ test('every formatted number parses to the same number', () => {
 });
 
 test('exactly the doubles that C accepts are parsed', () => {
-  const taken = {
+  const accepted = {
     '+.5': 0.5,
     '5.': 5,
     '1E3': 1000,
@@ -38,7 +38,7 @@ test('exactly the doubles that C accepts are parsed', () => {
     '-INF': -Infinity,
     '0e-999': 0,
   };
-  for (const [text, value] of Object.entries(taken)) expect(parseDouble(text)).toBe(value);
+  for (const [text, value] of Object.entries(accepted)) expect(parseDouble(text)).toBe(value);
   for (const text of ['', '.', '-', 'e5', '1e', 'nan', ' 1', '1 ', '1,5', '1e999', '1e-999', '0x', '1_0']) {
     expect(parseDouble(text), text).toBeUndefined();
   }

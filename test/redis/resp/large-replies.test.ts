@@ -8,14 +8,14 @@ import { encodeAny } from '../../../src/core/store/collections/hash-answers.js';
 import { COMMANDS } from '../../../src/redis/commands/command-table.js';
 import { replyFrom } from '../../../src/redis/exec/direct-command.js';
 import { StringList } from '../../../src/redis/resp/large-replies.js';
-import { isLarge, type Protocol, type Reply, writtenReply } from '../../../src/redis/resp/replies.js';
+import { isLarge, type Protocol, type Reply, toEncodedReply } from '../../../src/redis/resp/replies.js';
 
 const FIELDS = encodeFields(
   Array.from({ length: 50_000 }, (_, i) => ({ name: Buffer.from(`f${i}`), value: Buffer.alloc(i % 30, 'v') })),
 );
 
 function sent(reply: Reply, protocol: Protocol): Buffer {
-  return Buffer.from(writtenReply(reply, protocol));
+  return Buffer.from(toEncodedReply(reply, protocol));
 }
 
 test.each([

@@ -43,20 +43,20 @@ describe('requests are parsed identically wherever the stream is split', () => {
     request('GET', ''),
     Buffer.from('QUIT\n'),
   ]);
-  const whole = [['SET', 'key', '\r\n$3\r\n\0'], ['PING', 'a b'], ['GET', ''], ['QUIT']];
+  const expected = [['SET', 'key', '\r\n$3\r\n\0'], ['PING', 'a b'], ['GET', ''], ['QUIT']];
 
   test('in one piece', () => {
-    expect(requestsIn(stream)).toEqual(whole);
+    expect(requestsIn(stream)).toEqual(expected);
   });
 
   test('in two, at every byte', () => {
     for (let at = 0; at <= stream.length; at++) {
-      expect(requestsIn(stream.subarray(0, at), stream.subarray(at))).toEqual(whole);
+      expect(requestsIn(stream.subarray(0, at), stream.subarray(at))).toEqual(expected);
     }
   });
 
   test('byte by byte', () => {
-    expect(requestsIn(...Array.from(stream, (byte) => Uint8Array.of(byte)))).toEqual(whole);
+    expect(requestsIn(...Array.from(stream, (byte) => Uint8Array.of(byte)))).toEqual(expected);
   });
 
   test('for a large argument too', () => {
@@ -75,8 +75,8 @@ describe('requests are parsed identically wherever the stream is split', () => {
     fc.assert(
       fc.property(someRequests, fc.array(fc.nat()), (requests, cuts) => {
         const bytes = Buffer.concat(requests.map((args) => request(...args)));
-        const places = [0, ...cuts.map((cut) => cut % (bytes.length + 1)).sort((a, b) => a - b), bytes.length];
-        const pieces = places.slice(1).map((end, i) => bytes.subarray(places[i], end));
+        const offsets = [0, ...cuts.map((cut) => cut % (bytes.length + 1)).sort((a, b) => a - b), bytes.length];
+        const pieces = offsets.slice(1).map((end, i) => bytes.subarray(offsets[i], end));
         expect(requestsIn(...pieces)).toEqual(
           requests.map((args) => args.map((arg) => Buffer.from(arg).toString('latin1'))),
         );

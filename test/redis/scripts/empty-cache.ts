@@ -19,7 +19,7 @@ import {
   isScripted,
   isStaged,
   type LongScript,
-  type ScriptAnswer,
+  type ScriptReply,
   type ScriptedTransaction,
 } from '../../../src/core/store/scripts.js';
 import { SegmentKvStore } from '../../../src/core/store/segment-kv-store.js';
@@ -27,7 +27,7 @@ import { splitStagedProgram } from '../../../src/core/store/staged/staged-progra
 import { KeyEventBuffer } from '../../../src/core/store/watch/key-event-buffer.js';
 import { KeyWatch } from '../../../src/core/store/watch/key-watch.js';
 import { COMMANDS } from '../../../src/redis/commands/command-table.js';
-import type { Bounds } from '../../../src/redis/lua/machine.js';
+import type { ScriptLimits } from '../../../src/redis/lua/machine.js';
 import type { Protocol } from '../../../src/redis/resp/replies.js';
 import { NodeScripts } from '../../../src/redis/scripts/node-scripts.js';
 import { encodeProgram, type ScriptScope } from '../../../src/redis/scripts/program.js';
@@ -88,11 +88,11 @@ export class EmptyCache {
   /** Whether keys that a script builds are in the partition of its declared keys. */
   isHere: (key: Uint8Array) => boolean = () => true;
 
-  constructor(bounds?: Bounds, watch = new KeyWatch()) {
+  constructor(bounds?: ScriptLimits, watch = new KeyWatch()) {
     this.store = new SegmentKvStore({ keyEvents: new KeyEventBuffer(watch) });
     this.store.setMemoryRules({
       ...NO_LIMIT,
-      knowsCollections: true,
+      supportsCollections: true,
       hasSmallRecords: true,
       hasLargeElements: true,
       patchesAppends: true,
@@ -106,18 +106,18 @@ export class EmptyCache {
 
   /** Runs a script, applies its effects, and returns its reply. */
   run(text: string, call: Call = {}): string {
-    const { encodedReply } = this.carryOut(scripted(text, call));
+    const { encodedReply } = this.executeScripted(scripted(text, call));
     return Buffer.from(encodedReply).toString('latin1');
   }
 
   /** Runs a script as the primary of its keys does. */
   answer(request: KvRequest): KvReply {
     if (isScripted(request))
-      return { type: 'transaction', replies: [], encodedReply: this.carryOut(request).encodedReply };
+      return { type: 'transaction', replies: [], encodedReply: this.executeScripted(request).encodedReply };
     return isWrite(request) ? this.store.apply(request) : this.store.read(request, this.nowMs);
   }
 
-  private onDraft(request: ScriptedTransaction): ScriptAnswer & ReturnType<LongScript['effects']> {
+  private runOnOverlay(request: ScriptedTransaction): ScriptReply & ReturnType<LongScript['effects']> {
     const { store, engine, nowMs } = this;
     const read: ReadKey = (part) => store.read(part, nowMs);
     if (!isLongScript(request)) {
@@ -127,16 +127,16 @@ export class EmptyCache {
     const long = engine.beginLong(request, read, nowMs);
     let answer = long.step();
     for (; answer === undefined; answer = long.step()) this.pauses++;
-    long.end();
+    long.finishCommand();
     return { ...answer, ...long.effects() };
   }
 
-  private carryOut(request: ScriptedTransaction): { readonly encodedReply: Uint8Array } {
+  private executeScripted(request: ScriptedTransaction): { readonly encodedReply: Uint8Array } {
     const { store, nowMs } = this;
     const { requests } = request;
     store.advanceTime(nowMs);
     if (isStaged(request)) return this.runStaged(request.script);
-    const { encodedReply, isStopped, unchanged, requests: changes } = this.onDraft(request);
+    const { encodedReply, isStopped, unchanged, requests: changes } = this.runOnOverlay(request);
     const effects = { unchanged, requests: changes };
     if (!isStopped && effects.unchanged.length > 0) {
       const key = requests[0]?.key ?? new Uint8Array();
@@ -148,14 +148,14 @@ export class EmptyCache {
   }
 
   /** Runs, stages and applies a batch as a Raft leader does, but at once and so without locks. */
-  private runStaged({ program: bytes, readsOnly }: Script): ScriptAnswer {
+  private runStaged({ program: bytes, readsOnly }: Script): ScriptReply {
     const { store, nowMs } = this;
     const { keys, program } = finished(splitStagedProgram(bytes));
     const staged = this.engine.openStaged({ program, readsOnly }, keys);
     const slices = staged.run((part) => store.read(part, nowMs), nowMs, LOCAL_KEYS, this.isHere);
     let slice = slices.next();
     for (; slice.done !== true; slice = slices.next()) this.pauses++;
-    staged.end();
+    staged.finishCommand();
     if (slice.value.writes.length > 0) applyBatch(store, slice.value, nowMs);
     return slice.value;
   }

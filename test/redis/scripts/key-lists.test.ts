@@ -3,7 +3,7 @@ import { Readable } from 'node:stream';
 import { expect, test } from 'vitest';
 import { featuresOf } from '../../../src/base/features.js';
 import { LIMITS } from '../../../src/base/limits.js';
-import { makeLists } from '../../../src/redis/scripts/key-lists.js';
+import { buildLists } from '../../../src/redis/scripts/key-lists.js';
 
 test.each([
   [9, LIMITS.maxScriptListBytes],
@@ -13,7 +13,7 @@ test.each([
   const pattern = Buffer.from('*');
   const listed = { database: 1, pattern, names: Array<Uint8Array>(maxBytes / LIMITS.maxKeyBytes - 1).fill(name) };
   const add = (names: readonly Uint8Array[]): Promise<unknown> =>
-    makeLists([listed], [{ database: 0, pattern }], () => Readable.from(names), featuresOf(version));
+    buildLists([listed], [{ database: 0, pattern }], () => Readable.from(names), featuresOf(version));
   await expect(add([name])).resolves.toHaveLength(2);
   await expect(add([name, name])).rejects.toThrow('use SCAN outside the script');
 });

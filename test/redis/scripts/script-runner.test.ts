@@ -1,8 +1,8 @@
 /** Tests scripts from the client's side: their replies and their lasting effects. */
 import { describe, expect, test } from 'vitest';
-import { ALWAYS, FOREVER, type SeenKey } from '../../../src/core/store/requests.js';
+import { ALWAYS, NO_EXPIRY, type SeenKey } from '../../../src/core/store/requests.js';
 import { COMMANDS } from '../../../src/redis/commands/command-table.js';
-import type { Bounds } from '../../../src/redis/lua/machine.js';
+import type { ScriptLimits } from '../../../src/redis/lua/machine.js';
 import { type CommandReplies, decodeReplies, encodeCommands } from '../../../src/redis/scripts/program.js';
 import { ScriptRunner } from '../../../src/redis/scripts/script-runner.js';
 import { recordingLogger } from '../../support/recording-logger.js';
@@ -13,7 +13,8 @@ const ONE = { keys: ['k'] };
 const latin1 = (bytes: Uint8Array): string => Buffer.from(bytes).toString('latin1');
 
 /** Below cluster version 10 the limits of one step are final. staged-run.test.ts covers the later ones. */
-const unstagedCache = (bounds?: Bounds): EmptyCache => Object.assign(new EmptyCache(bounds), { clusterVersion: 9 });
+const unstagedCache = (bounds?: ScriptLimits): EmptyCache =>
+  Object.assign(new EmptyCache(bounds), { clusterVersion: 9 });
 
 test('scripts get the replies of Redis, in both versions of the protocol', () => {
   const call = { keys: ['a', 'b'], args: ['x', '10', '\xff'] };
@@ -194,7 +195,7 @@ test('a value that would take long to copy is refused', () => {
     type: 'set',
     key: Buffer.from('k'),
     value,
-    lifetime: FOREVER,
+    lifetime: NO_EXPIRY,
     condition: ALWAYS,
     returnOld: false,
   } as const;

@@ -62,7 +62,7 @@ export class StagedCache extends EmptyCache {
       this.pauses++;
       this.onPause();
     }
-    program.end();
+    program.finishCommand();
     this.last = slice.value;
     this.applyWrites(slice.value.writes);
     return slice.value.encodedReply;

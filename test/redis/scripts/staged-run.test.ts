@@ -3,7 +3,7 @@ import { toLatin1 } from '../../../src/base/bytes.js';
 import { finished } from '../../../src/base/paced.js';
 import { rejected } from '../../../src/core/store/requests.js';
 import { KeyWatch } from '../../../src/core/store/watch/key-watch.js';
-import { isTooMuch, listedScript } from '../../../src/redis/scripts/program.js';
+import { isTooLargeResult, listedScript } from '../../../src/redis/scripts/program.js';
 import { scripted } from './empty-cache.js';
 import { RECORDED, SOME_SCRIPTS } from './some-scripts.js';
 import { StagedCache, type Words } from './staged-cache.js';
@@ -40,7 +40,7 @@ test.each([
     "redis.call('SET', 'large', ('x'):rep(2e6)) for i = 1, 3 do redis.call('HSET', 'hash', i, ('x'):rep(4e5)) end",
   );
   const guarded = `redis.call('INCR', 'runs') return select(2, pcall(function() ${text}\n end))`;
-  expect(isTooMuch(Buffer.from(cache.run(guarded, { scope: {} })))).toBe(true);
+  expect(isTooLargeResult(Buffer.from(cache.run(guarded, { scope: {} })))).toBe(true);
   expect(cache.script(guarded).split('\r\n')[0]).toBe(line);
   expect(cache.get('runs')).toBe('1');
 });
@@ -159,15 +159,15 @@ describe('a command with very many arguments', () => {
     const cache = new StagedCache();
     cache.list(['k'], [['SADD', 'k', 'x']]);
     const { read } = cache;
-    let asked = 0;
+    let calls = 0;
     cache.remote = { ...cache.remote, isGuessing: () => true };
     cache.read = (request) => {
       if (request.type === 'inspect') return read(request);
-      if (request.hash?.type === 'fields') asked += request.hash.names.length;
+      if (request.hash?.type === 'fields') calls += request.hash.names.length;
       return rejected('OVERLOADED', 'not fetched');
     };
     cache.list(['k'], [['SADD', 'k', ...MANY]]);
-    expect(asked).toBe(MANY.length);
+    expect(calls).toBe(MANY.length);
   });
 });
 

@@ -41,7 +41,7 @@ beforeEach(async () => {
     nodeId: 'n2',
     masterName: 'cache',
     downAfterMs: 700,
-    requestFailover: (asked) => onFailover(asked),
+    requestFailover: (request) => onFailover(request),
   });
   show(viewOf(directoryOf('n1 n2 n3')));
   port = await FakeRedisPort.openSentinel(sentinel);
@@ -144,8 +144,8 @@ test('publishes the move of a numbered name only if a client uses it', async () 
   expect(await eventsOf(() => show(viewOf(directoryOf('n1 n2 n3'))))).toEqual([
     '+switch-master cache-1 10.0.0.3 7503 10.0.0.2 7502',
   ]);
-  const usedElsewhere = { ...directoryOf('n1 n2 n2'), usedNames: [2] };
-  expect(await eventsOf(() => show(viewOf(usedElsewhere)))).toEqual([
+  const usedRemotely = { ...directoryOf('n1 n2 n2'), usedNames: [2] };
+  expect(await eventsOf(() => show(viewOf(usedRemotely)))).toEqual([
     '+switch-master cache-2 10.0.0.3 7503 10.0.0.2 7502',
   ]);
 });

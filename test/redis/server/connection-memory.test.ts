@@ -14,14 +14,14 @@ const described = (valueBytes: number): KvReply => {
   return { type: 'inspect', found: true, version: 1, valueBytes, ttlMs: null, expiresAtMs: null };
 };
 
-let asked: { readonly request: KvRequest; readonly answer: (reply: KvReply) => void }[];
+let received: { readonly request: KvRequest; readonly answer: (reply: KvReply) => void }[];
 let port: FakeRedisPort;
 let memory: WorkingMemory;
 let client: RedisSocket;
 
 beforeEach(async () => {
-  asked = [];
-  port = await FakeRedisPort.open((wanted) => new Promise((answer) => asked.push({ request: wanted, answer })));
+  received = [];
+  port = await FakeRedisPort.open((wanted) => new Promise((answer) => received.push({ request: wanted, answer })));
   memory = port.node.service.memory;
   client = await port.connect();
 });
@@ -31,8 +31,8 @@ afterEach(async () => {
 });
 
 async function answer(index: number, reply: KvReply): Promise<void> {
-  await waitFor(`request ${index} has arrived`, () => asked.length > index);
-  asked[index]?.answer(reply);
+  await waitFor(`request ${index} has arrived`, () => received.length > index);
+  received[index]?.answer(reply);
 }
 
 const untilWaiting = (count: number): Promise<void> =>
@@ -56,7 +56,7 @@ test('large arguments wait in the socket while small requests pass, and are clai
   expect(await other.reply()).toBe('+OK\r\n');
   expect(await other.ask('INFO', 'memory')).toContain('dcache_working_memory_waiting:1');
   free();
-  await waitFor('the value has arrived', () => asked.length === 2);
+  await waitFor('the value has arrived', () => received.length === 2);
   expect(memory.usedBytes).toBeGreaterThan(2 * MIB);
   await answer(1, DONE);
   expect([await client.reply(), memory.usedBytes]).toEqual(['+OK\r\n', 0]);
@@ -80,7 +80,7 @@ test('a reply behind a request that waits for memory holds none', async () => {
   expect(memory.usedBytes).toBe(memory.limitBytes);
   free();
   await answer(2, valueOf(1));
-  expect(asked[2]?.request).toMatchObject({ type: 'get', ifLarge: 'claimed' });
+  expect(received[2]?.request).toMatchObject({ type: 'get', ifLarge: 'claimed' });
   expect(await client.reply()).toBe('$1\r\nv\r\n');
   await client.reply();
   await untilFree();
@@ -94,7 +94,7 @@ test('a write waits for the earlier read of its key that waits for memory', asyn
   free();
   await answer(1, valueOf(1));
   await answer(2, DONE);
-  expect(asked.map((each) => each.request.type)).toEqual(['get', 'get', 'set']);
+  expect(received.map((each) => each.request.type)).toEqual(['get', 'get', 'set']);
 });
 
 test('a value for a connection whose backlog is full is read again when there is memory', async () => {
@@ -113,9 +113,9 @@ test('a staged request is not sent before there is memory for its reply', async 
   const free = fill('reply');
   client.send(request('MGET', ...Array.from({ length: 3_000 }, (_, i) => `k${i}`)));
   await untilWaiting(1);
-  expect(asked).toEqual([]);
+  expect(received).toEqual([]);
   free();
-  await waitFor('it is sent', () => asked.length === 1);
+  await waitFor('it is sent', () => received.length === 1);
 });
 
 test.each([

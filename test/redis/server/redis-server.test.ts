@@ -10,7 +10,7 @@ import { FakeRedisPort } from '../../support/fake-redis-port.js';
 import { type RedisSocket, request } from '../../support/redis-socket.js';
 import { waitFor } from '../../support/wait-for.js';
 
-interface Asked {
+interface ReceivedRequest {
   readonly request: KvRequest;
   readonly place: () => void;
   readonly answer: (reply: KvReply) => void;
@@ -18,20 +18,20 @@ interface Asked {
 }
 
 /** The last cluster version in which multi-key commands are not atomic. */
-const KEY_BY_KEY = 8;
+const NON_ATOMIC_VERSION = 8;
 const DONE: KeyReply = { type: 'set', applied: true, version: 1, old: null };
 const valueOf = (text: string): KeyReply => ({ type: 'get', value: Buffer.from(text), version: 1 });
 
-let asked: Asked[];
+let received: ReceivedRequest[];
 let port: FakeRedisPort;
 let client: RedisSocket;
 
 beforeEach(async () => {
-  asked = [];
+  received = [];
   port = await FakeRedisPort.open(
     (wanted, _, __, onPlaced) =>
       new Promise((answer, fail) => {
-        asked.push({ request: wanted, place: () => onPlaced?.(), answer, fail });
+        received.push({ request: wanted, place: () => onPlaced?.(), answer, fail });
       }),
   );
   client = await port.connect();
@@ -40,42 +40,42 @@ afterEach(() => port.close());
 
 const send = (...lines: string[]): void => client.send(Buffer.concat(lines.map((line) => request(...line.split(' ')))));
 const arrived = (count: number): Promise<void> =>
-  waitFor(`${count} requests have arrived`, () => asked.length >= count);
+  waitFor(`${count} requests have arrived`, () => received.length >= count);
 /** Returns the types and keys of the requests so far. */
-const askedFor = (): string[] =>
-  asked.map(({ request: one }) => ('key' in one ? `${one.type} ${Buffer.from(one.key).toString()}` : one.type));
+const requestedKeys = (): string[] =>
+  received.map(({ request: one }) => ('key' in one ? `${one.type} ${Buffer.from(one.key).toString()}` : one.type));
 
 describe('a pipeline', () => {
   test('is answered in request order, whatever the completion order', async () => {
     send('GET a', 'GET b', 'PING', 'GET c');
     await arrived(3);
-    asked[2]?.answer(valueOf('C'));
-    asked[1]?.answer(valueOf('B'));
-    asked[0]?.answer(valueOf('A'));
+    received[2]?.answer(valueOf('C'));
+    received[1]?.answer(valueOf('B'));
+    received[0]?.answer(valueOf('A'));
     const replies = [];
     for (let i = 0; i < 4; i++) replies.push(await client.reply());
     expect(replies).toEqual(['$1\r\nA\r\n', '$1\r\nB\r\n', '+PONG\r\n', '$1\r\nC\r\n']);
   });
 
   test('that takes long yields to other connections', async () => {
-    const began = performance.now();
-    const clock = vi.spyOn(performance, 'now').mockImplementation(() => began + asked.length);
-    const askedInTurns = new Set<number>();
+    const startedAtMs = performance.now();
+    const clock = vi.spyOn(performance, 'now').mockImplementation(() => startedAtMs + received.length);
+    const iterationsWithRequests = new Set<number>();
     const check = (): void => {
-      if (askedInTurns.add(asked.length) && asked.length < 120) setImmediate(check);
+      if (iterationsWithRequests.add(received.length) && received.length < 120) setImmediate(check);
     };
     client.send(Buffer.concat(Array.from({ length: 120 }, (_, i) => request('SET', `k${i}`, 'v'))));
     check();
     await arrived(120).finally(() => clock.mockRestore());
-    expect([...askedInTurns].some((count) => count > 0 && count < 120)).toBe(true);
+    expect([...iterationsWithRequests].some((count) => count > 0 && count < 120)).toBe(true);
   });
 
   test('flushes finished replies when a later request is slow', async () => {
     send('GET a', 'GET b');
     await arrived(2);
-    asked[0]?.answer(valueOf('A'));
+    received[0]?.answer(valueOf('A'));
     expect(await client.reply()).toBe('$1\r\nA\r\n');
-    asked[1]?.answer(valueOf('B'));
+    received[1]?.answer(valueOf('B'));
     expect(await client.reply()).toBe('$1\r\nB\r\n');
   });
 
@@ -87,7 +87,7 @@ describe('a pipeline', () => {
       send('WATCH a', 'PING', 'INFO commandstats');
       await arrived(1);
       laterMs = 3_600_000;
-      asked[0]?.answer({ type: 'inspect', found: false, version: 0, valueBytes: 0, ttlMs: null, expiresAtMs: null });
+      received[0]?.answer({ type: 'inspect', found: false, version: 0, valueBytes: 0, ttlMs: null, expiresAtMs: null });
       expect(await client.reply()).toBe('+OK\r\n');
       expect(await client.reply()).toBe('+PONG\r\n');
       const usecOf = (info: string, name: string): number =>
@@ -105,31 +105,31 @@ describe('a pipeline', () => {
     const dump = encodeDump(Buffer.alloc(9_000_000, 'v'));
     client.send(Buffer.concat([request('RESTORE', 'a', '0', dump), request('GET', 'a'), request('GET', 'b')]));
     await arrived(2);
-    expect(askedFor()).toEqual(['get b', 'set a']);
-    asked[1]?.answer(DONE);
+    expect(requestedKeys()).toEqual(['get b', 'set a']);
+    received[1]?.answer(DONE);
     await arrived(3);
-    expect(askedFor()).toEqual(['get b', 'set a', 'get a']);
+    expect(requestedKeys()).toEqual(['get b', 'set a', 'get a']);
   });
 
   test('continues after a write is ordered, and not before', async () => {
     send('SET a 1', 'GET a', 'GET b', 'SET a 2');
     await arrived(2);
-    expect(askedFor()).toEqual(['set a', 'get b']);
-    asked[0]?.place();
+    expect(requestedKeys()).toEqual(['set a', 'get b']);
+    received[0]?.place();
     await arrived(3);
-    expect(askedFor()).toEqual(['set a', 'get b', 'get a']);
-    asked[2]?.answer(valueOf('1'));
+    expect(requestedKeys()).toEqual(['set a', 'get b', 'get a']);
+    received[2]?.answer(valueOf('1'));
     await arrived(4);
-    expect(askedFor().at(-1)).toBe('set a');
+    expect(requestedKeys().at(-1)).toBe('set a');
   });
 
   test('pauses before EXEC until all earlier commands are answered', async () => {
     send('MULTI', 'SET a 1', 'GET a', 'EXEC', 'GET b');
     await arrived(1);
-    expect(askedFor()).toEqual(['transaction a']);
-    asked[0]?.answer({ type: 'transaction', replies: [DONE, valueOf('1')] });
+    expect(requestedKeys()).toEqual(['transaction a']);
+    received[0]?.answer({ type: 'transaction', replies: [DONE, valueOf('1')] });
     await arrived(2);
-    asked[1]?.answer(valueOf('B'));
+    received[1]?.answer(valueOf('B'));
     for (const reply of ['+OK', '+QUEUED', '+QUEUED', '*2\r\n+OK\r\n$1\r\n1', '$1\r\nB']) {
       expect(await client.reply()).toBe(`${reply}\r\n`);
     }
@@ -139,7 +139,7 @@ describe('a pipeline', () => {
 test('an oversized MGET is refused before all of its values have been read', async () => {
   const value = new Uint8Array(1024 * 1024);
   const large = await FakeRedisPort.open((one) => {
-    asked.push({ request: one, place: () => undefined, answer: () => undefined, fail: () => undefined });
+    received.push({ request: one, place: () => undefined, answer: () => undefined, fail: () => undefined });
     return Promise.resolve({ type: 'get', value, version: 1 });
   });
   try {
@@ -147,7 +147,7 @@ test('an oversized MGET is refused before all of its values have been read', asy
     const other = await large.connect();
     const reply = await other.ask('MGET', ...Array.from({ length: 12_000 }, () => 'a'));
     expect(reply).toBe('-ERR the values exceed 268435456 bytes; request fewer keys at a time\r\n');
-    expect(asked.length).toBeLessThan(5_000);
+    expect(received.length).toBeLessThan(5_000);
   } finally {
     await large.close();
   }
@@ -166,34 +166,34 @@ describe('the error reply to a failure', () => {
   ] as const)('%s: %s', async (line, code, answer) => {
     send(line, 'PING');
     await arrived(1);
-    asked[0]?.fail(new DcacheError(code, 'why'));
+    received[0]?.fail(new DcacheError(code, 'why'));
     expect(await client.reply()).toBe(`${answer}\r\n`);
     expect(await client.reply()).toBe('+PONG\r\n');
   });
 
   test.each(['MSET a 1 b 2', 'DEL a b'])('%s where one of the keys is written and the other is not', async (line) => {
-    port.cache.clusterVersion = KEY_BY_KEY;
+    port.cache.clusterVersion = NON_ATOMIC_VERSION;
     send(line);
     await arrived(2);
-    asked[0]?.fail(new DcacheError('STORE_FULL', 'why'));
-    asked[1]?.answer(line.startsWith('DEL') ? { type: 'delete', deleted: true } : DONE);
+    received[0]?.fail(new DcacheError('STORE_FULL', 'why'));
+    received[1]?.answer(line.startsWith('DEL') ? { type: 'delete', deleted: true } : DONE);
     expect(await client.reply()).toBe('-ERR outcome unknown: 1 of 2 keys may not have been written (why)\r\n');
   });
 
   test('MSET where no key is written', async () => {
-    port.cache.clusterVersion = KEY_BY_KEY;
+    port.cache.clusterVersion = NON_ATOMIC_VERSION;
     send('MSET a 1 b 2');
     await arrived(2);
-    for (const { fail } of asked) fail(new DcacheError('STORE_FULL', 'why'));
+    for (const { fail } of received) fail(new DcacheError('STORE_FULL', 'why'));
     expect(await client.reply()).toBe("-OOM command not allowed when used memory > 'maxmemory': why\r\n");
   });
 
   test('a transient failure without effect is retried before the client sees it', async () => {
     send('SET a 1');
     await arrived(1);
-    asked[0]?.fail(new DcacheError('NO_LEADER', 'an election is in progress'));
+    received[0]?.fail(new DcacheError('NO_LEADER', 'an election is in progress'));
     await arrived(2);
-    asked[1]?.answer(DONE);
+    received[1]?.answer(DONE);
     expect(await client.reply()).toBe('+OK\r\n');
   });
 });
@@ -203,8 +203,8 @@ describe('when the node stops', () => {
     send('SET a 1', 'SET b 1');
     await arrived(2);
     const closed = port.server.close(10_000);
-    asked[1]?.answer(DONE);
-    asked[0]?.answer(DONE);
+    received[1]?.answer(DONE);
+    received[0]?.answer(DONE);
     expect(await client.rest()).toBe('+OK\r\n+OK\r\n');
     client.close();
     await closed;
@@ -215,7 +215,7 @@ describe('when the node stops', () => {
     await arrived(1);
     await port.server.close(50);
     expect(await client.rest()).toBe('');
-    asked[0]?.answer(DONE);
+    received[0]?.answer(DONE);
   });
 });
 
@@ -228,7 +228,7 @@ describe('memory', () => {
       await (await port.connect()).ask('PING');
     }
     client.send(request('SET', 'a', 'x'.repeat(200_000)));
-    await waitFor('the value has arrived', () => asked.length === 1);
+    await waitFor('the value has arrived', () => received.length === 1);
     // The server did not have to free memory by disconnecting the stalled clients.
     await (await port.connect()).ask('PING');
     expect(announced.map(({ socket }) => socket.readyState)).toEqual(['open', 'open', 'open']);
@@ -240,7 +240,7 @@ describe('memory', () => {
     await arrived(1);
     await (await port.connect()).ask('PING');
     // Each may have a megabyte.
-    expect(asked.length).toBeLessThanOrEqual(128);
+    expect(received.length).toBeLessThanOrEqual(128);
   });
 
   test('is not filled with replies that wait for an earlier one', async () => {
@@ -259,13 +259,13 @@ describe('at the port for cluster clients', () => {
   type Owner = SlotOwners['self'];
 
   test('a request for a key of another node is redirected, except within a transaction', async () => {
-    const ofCluster = await FakeRedisPort.open(
+    const clusterPort = await FakeRedisPort.open(
       (wanted) =>
         Promise.resolve(wanted.type === 'transaction' ? { type: 'transaction', replies: [DONE, DONE] } : DONE),
       undefined,
-      { self, byPart: [other], epoch: 1 },
+      { self, byPartition: [other], epoch: 1 },
     );
-    const one = await ofCluster.connect();
+    const one = await clusterPort.connect();
     expect(await one.ask('SET', 'a', '1')).toBe('-MOVED 15495 10.0.0.1:7602\r\n');
     const transaction = [['MULTI'], ['SET', 'a', '1'], ['SET', 'a', '2'], ['EXEC']];
     const replies = [];
@@ -276,7 +276,7 @@ describe('at the port for cluster clients', () => {
     expect(await one.ask('SELECT', '1')).toBe('-ERR SELECT is not allowed in cluster mode\r\n');
     expect(await one.ask('CONFIG', 'GET', 'cluster-enabled')).toContain('yes');
     expect(await one.ask('CLUSTER', 'LINKS')).toBe('*0\r\n');
-    await ofCluster.close();
+    await clusterPort.close();
   });
 });
 

@@ -2,13 +2,13 @@ import { expect, test } from 'vitest';
 import { slotOf } from '../../../src/core/cluster/slots.js';
 import { COMMANDS } from '../../../src/redis/commands/command-table.js';
 import { arg, type Command } from '../../../src/redis/exec/definition/command.js';
-import { keysAmong } from '../../../src/redis/exec/definition/key-arguments.js';
+import { extractKeys } from '../../../src/redis/exec/definition/key-arguments.js';
 import { redirection } from '../../../src/redis/server/redirection.js';
-import { ownerOf, ownParts, slotRuns, type SlotOwners } from '../../../src/redis/server/slot-owners.js';
+import { ownerOf, ownParts, slotRanges, type SlotOwners } from '../../../src/redis/server/slot-owners.js';
 
 const [a, b, c] = ['a', 'b', 'c'].map((id, i) => ({ id, host: '10.0.0.1', port: 7601 + i })) as [Owner, Owner, Owner];
 type Owner = SlotOwners['self'];
-const OWNERS: SlotOwners = { self: a, byPart: [a, a, b, c, a, b], epoch: 7 };
+const OWNERS: SlotOwners = { self: a, byPartition: [a, a, b, c, a, b], epoch: 7 };
 
 const words = (text: string): Buffer[] => text.split(' ').map((word) => Buffer.from(word));
 function commandOf(name: string): Command {
@@ -17,11 +17,11 @@ function commandOf(name: string): Command {
 }
 const keysOf = (request: string): string[] => {
   const [name, ...args] = words(request);
-  return keysAmong(commandOf(String(name)), args).map(String);
+  return extractKeys(commandOf(String(name)), args).map(String);
 };
 
 test('every slot is listed once, in order, in ranges with one owner', () => {
-  const runs = slotRuns(OWNERS);
+  const runs = slotRanges(OWNERS);
   expect(runs.map(({ owner }) => owner.id).join('')).toBe('abcab');
   expect(runs[0]?.first).toBe(0);
   expect(runs.at(-1)?.last).toBe(16_383);

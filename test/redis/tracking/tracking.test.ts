@@ -11,13 +11,13 @@ let port: FakeRedisPort;
 let reader: RedisSocket;
 let writer: RedisSocket;
 /** Runs while the reply to a get is in flight. */
-let meanwhile: (() => Promise<unknown>) | undefined;
+let duringGet: (() => Promise<unknown>) | undefined;
 
 beforeEach(async () => {
-  [access, meanwhile] = [new Access(), undefined];
+  [access, duringGet] = [new Access(), undefined];
   port = await FakeRedisPort.open(async (request): Promise<KvReply> => {
     const reply = cache.answer(request);
-    if (request.type === 'get') await meanwhile?.();
+    if (request.type === 'get') await duringGet?.();
     return reply;
   }, access);
   const cache = new EmptyCache(undefined, port.watch);
@@ -49,9 +49,9 @@ test('a key that was read is invalidated once, and nothing is tracked for a clie
 
 test('an invalidation never overtakes the reply with its key, and waits for no other', async () => {
   await send(reader, 'CLIENT TRACKING ON', 'SET a old', 'GET b');
-  meanwhile = () => send(writer, 'MSET a new b new');
+  duringGet = () => send(writer, 'MSET a new b new');
   expect(await send(reader, 'GET a')).toBe('invalidate b old invalidate a');
-  meanwhile = () => send(writer, 'FLUSHALL');
+  duringGet = () => send(writer, 'FLUSHALL');
   expect(await send(reader, 'GET a')).toBe('invalidate _ new invalidate _');
 });
 

@@ -4,11 +4,11 @@
  */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { isOfVersion2 } from '../../../src/core/store/operations/commands.js';
+import { requiresVersion2 } from '../../../src/core/store/operations/commands.js';
 import {
   ALWAYS,
-  FOREVER,
-  isAboutHash,
+  NO_EXPIRY,
+  isHashRequest,
   isWrite,
   type KvReply,
   type KvRequest,
@@ -39,7 +39,7 @@ function decide(store: MapStore, request: KvRequest): KvReply {
  */
 function askOf(store: MapStore, pause: () => Promise<unknown> = () => Promise.resolve()): Ask {
   return async (request: KvRequest) => {
-    expect(isOfVersion2(request)).toBe(false);
+    expect(requiresVersion2(request)).toBe(false);
     await pause();
     const reply = decide(store, request);
     if (reply.type === 'rejected') throw new Error(reply.message);
@@ -48,7 +48,7 @@ function askOf(store: MapStore, pause: () => Promise<unknown> = () => Promise.re
 }
 
 function setTo(text: string): Extract<WriteRequest, { type: 'set' }> {
-  return { type: 'set', key: KEY, value: Buffer.from(text), lifetime: FOREVER, condition: ALWAYS, returnOld: false };
+  return { type: 'set', key: KEY, value: Buffer.from(text), lifetime: NO_EXPIRY, condition: ALWAYS, returnOld: false };
 }
 
 function textIn(store: MapStore): string {
@@ -57,7 +57,7 @@ function textIn(store: MapStore): string {
 }
 
 const run = (ask: Ask, request: KvRequest): Promise<KvAnswer> =>
-  isOfVersion2(request) ? emulateWithOldRequests(ask, request, () => NOW_MS) : ask(request);
+  requiresVersion2(request) ? emulateWithOldRequests(ask, request, () => NOW_MS) : ask(request);
 
 /** Versions may differ, because several writes replace one. */
 function oldValue(reply: KvReply): unknown {
@@ -65,7 +65,7 @@ function oldValue(reply: KvReply): unknown {
 }
 
 /** Hash requests are excluded, since such a cluster refuses them. */
-const someOldRequest = someKeyRequest.filter((request) => !isAboutHash(request));
+const someOldRequest = someKeyRequest.filter((request) => !isHashRequest(request));
 
 test('each is answered, and changes the store, as the new one', async () => {
   await fc.assert(
@@ -112,8 +112,10 @@ describe('with concurrent clients on one key', () => {
         const take = { type: 'delete', key: KEY, condition: ALWAYS, returnOld: true } as const;
         const taken = Array.from({ length: 5 }, () => run(ask, take));
         await scheduler.waitFor(Promise.all([...sets, ...taken]));
-        const gone = (await Promise.all([...sets, ...taken])).map((reply) => ('old' in reply ? text(reply.old) : ''));
-        expect([...gone, textIn(store)].filter((value) => value !== '').sort()).toEqual(['1', '2', '3']);
+        const oldValues = (await Promise.all([...sets, ...taken])).map((reply) =>
+          'old' in reply ? text(reply.old) : '',
+        );
+        expect([...oldValues, textIn(store)].filter((value) => value !== '').sort()).toEqual(['1', '2', '3']);
       }),
     );
   });

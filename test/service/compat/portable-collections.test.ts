@@ -6,10 +6,10 @@ import { ALWAYS, type KvRequest, type ScanEntry } from '../../../src/core/store/
 import { elementsIn } from '../../../src/core/types/elements.js';
 import { ROOT_NAME, TreeRoot } from '../../../src/core/types/tree-root.js';
 import { fromPortable, toPortable } from '../../../src/service/compat/portable-collections.js';
-import { CommandsOnAStore } from '../../redis/commands/commands-on-a-store.js';
+import { CommandFixture } from '../../redis/commands/commands-on-a-store.js';
 
 function scanned(...commands: readonly string[]): ScanEntry {
-  const redis = new CommandsOnAStore();
+  const redis = new CommandFixture();
   for (const command of commands) redis.line(command);
   const scan = { prefix: EMPTY_BYTES, cursor: EMPTY_BYTES, limit: 1, withValues: true, withHashes: true } as const;
   const reply = redis.cache.store.read({ type: 'scan', ...scan }, 0);

@@ -8,13 +8,13 @@ import { FakeCache } from '../../support/fake-cache.js';
 const key = Buffer.from('h');
 const HSET: KvRequest = { type: 'change-hash', key, change: { type: 'set', fields: [{ name: key, value: key }] } };
 
-let asked: KvRequest[] = [];
+let requests: KvRequest[] = [];
 let cache: FakeCache;
 beforeEach(() => {
   vi.useFakeTimers();
-  asked = [];
+  requests = [];
   cache = new FakeCache((request) => {
-    asked.push(request);
+    requests.push(request);
     return Promise.resolve({ type: 'change-hash', count: 1, value: null, version: 1 });
   });
   cache.clusterVersion = FEATURE_VERSIONS.hashes - 1;
@@ -31,7 +31,7 @@ test('a hash is refused, with what to do about it', async () => {
   });
   await vi.runAllTimersAsync();
   await reported;
-  expect(asked).toEqual([]);
+  expect(requests).toEqual([]);
 });
 
 test('a large element is refused at once until all nodes support it', async () => {
@@ -60,9 +60,9 @@ test('databases are available as soon as all nodes support them, and no request 
 test('a new cluster, which knows them in a moment, takes it then', async () => {
   const answer = cache.service.executeWithRetry(NODE_AUTH_CONTEXT, HSET);
   await vi.advanceTimersByTimeAsync(500);
-  expect(asked).toEqual([]);
+  expect(requests).toEqual([]);
   cache.clusterVersion = FEATURE_VERSIONS.hashes;
   await vi.runAllTimersAsync();
   expect(await answer).toMatchObject({ count: 1 });
-  expect(asked).toEqual([HSET]);
+  expect(requests).toEqual([HSET]);
 });

@@ -34,7 +34,7 @@ beforeEach(() => {
 });
 
 async function client(...prefixes: string[]): Promise<Tracker> {
-  const tracker: Tracker = { prefixes, onInvalid: (keys = ['all']) => announced.push(...keys) };
+  const tracker: Tracker = { prefixes, onInvalidated: (keys = ['all']) => announced.push(...keys) };
   await tracked.add(tracker);
   return tracker;
 }

@@ -3,7 +3,7 @@ import { beforeEach, expect, test } from 'vitest';
 import { KeyWatch } from '../../../src/core/store/watch/key-watch.js';
 import { TopologyUpdates } from '../../../src/service/topology.js';
 import { WaitQueues } from '../../../src/service/waiting/wait-queues.js';
-import { type Finding, type Wait, Waits } from '../../../src/service/waiting/waits.js';
+import { type AttemptOutcome, type Wait, Waits } from '../../../src/service/waiting/waits.js';
 import { raftTopology } from '../../support/topology.js';
 import { VirtualScheduler } from '../../support/virtual-scheduler.js';
 
@@ -24,7 +24,7 @@ class FakeNode {
   readonly waits = new Waits({
     topology: this.topology,
     scheduler,
-    keeperAt: (address) => {
+    queueLinkTo: (address) => {
       const link = this.links.get(address) ?? { a, b, c }[address]?.lines.open();
       if (link !== undefined) this.links.set(address, link);
       return link;
@@ -37,8 +37,8 @@ class FakeNode {
   }
 
   /** @param instead Runs instead of popping an available element. */
-  async wait(name: string, instead?: () => Promise<Finding<string>> | undefined): Promise<Wait<string>> {
-    const take = async (): Promise<Finding<string>> => {
+  async wait(name: string, instead?: () => Promise<AttemptOutcome<string>> | undefined): Promise<Wait<string>> {
+    const take = async (): Promise<AttemptOutcome<string>> => {
       checks++;
       if (elements === 0) return 'nothing';
       const other = await instead?.();
@@ -188,7 +188,7 @@ test.each([
   ['move', []],
 ] as const)('once a %s has emptied the key, the answered requests are %j', async (reserves, answered) => {
   const wakeUps: boolean[] = [];
-  const take = (_: Uint8Array, isPresent: boolean): Promise<Finding<string>> =>
+  const take = (_: Uint8Array, isPresent: boolean): Promise<AttemptOutcome<string>> =>
     wakeUps.push(isPresent) === 1 ? Promise.resolve('nothing') : new Promise(() => undefined);
   for (const node of [b, c]) {
     node.waits.begin({ keys: [KEY], kind: 'list', sinceMs: scheduler.nowMs(), reserves, take });

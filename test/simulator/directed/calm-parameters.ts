@@ -10,7 +10,7 @@ const KIB = 1024;
 /** A scenario can stall a data link for this long before a member is removed. */
 const LINK_TIMEOUT_MS = 20_000;
 
-export const CALM_RAFT: Parameters = {
+export const FAULT_FREE_RAFT: Parameters = {
   mode: 'raft',
   salt: 0,
   nodes: 3,
@@ -32,11 +32,11 @@ export const CALM_RAFT: Parameters = {
     maxDelayMs: 0.2,
     ordered: true,
     lossPerMille: 0,
-    doublePerMille: 0,
+    duplicatePerMille: 0,
     stragglePerMille: 0,
     straggleMs: 0,
     callLossPerMille: 0,
-    maxNoticeMs: 2,
+    maxDetectionMs: 2,
   },
   addresses: { movingPercent: 0, neighbour: 'none' },
   disk: { minWriteMs: 0.5, maxWriteMs: 0.5, maxFileStepMs: 0.2 },
@@ -81,19 +81,19 @@ export const ECC: EccParameters = {
   recoveryRate: Infinity,
   loss: undefined,
   replaceAfterMs: 0,
-  positionLoads: { times: 1, processors: 0 },
+  positionLoads: { times: 1, cpus: 0 },
   zones: 1,
   groupsPerNode: 1,
   clocksPause: false,
 };
 
-export function calmEcc(changes: Partial<EccParameters> = {}): Parameters {
-  return { ...CALM_RAFT, mode: 'ecc', nodes: 5, ecc: { ...ECC, ...changes } };
+export function faultFreeEcc(changes: Partial<EccParameters> = {}): Parameters {
+  return { ...FAULT_FREE_RAFT, mode: 'ecc', nodes: 5, ecc: { ...ECC, ...changes } };
 }
 
 export function withJournals(persist: 'always' | 'everysec', changes: Partial<JournalParameters> = {}): Parameters {
   const settings = [{ atMs: 0, persist }];
-  return calmEcc({
-    journals: { settings, beginAfterStop: false, secondMs: 100, maxFlushMs: 3, fileBytes: 40_000, ...changes },
+  return faultFreeEcc({
+    journals: { settings, enabledAfterStop: false, flushIntervalMs: 100, maxFlushMs: 3, fileBytes: 40_000, ...changes },
   });
 }

@@ -3,7 +3,7 @@ import { QUERY_AFTER_MS } from '../../../src/actors/ecc/transactions/resolver.js
 import { DcacheError } from '../../../src/base/errors.js';
 import { LIMITS } from '../../../src/base/limits.js';
 import { minMemoryLimitBytes } from '../../../src/core/replication/memory/memory-reserve.js';
-import { calmEcc, ECC, withJournals } from './calm-parameters.js';
+import { faultFreeEcc, ECC, withJournals } from './calm-parameters.js';
 import { A, B, C, type Director, type Hold, type Scenario, setOf } from './director.js';
 
 /** Within this time, a participant has asked home about an idle grant. */
@@ -153,7 +153,7 @@ export const COMMIT_SCENARIOS: Record<string, Scenario> = {
   },
 
   'memory fills up and the epoch changes before the apply': [
-    { ...calmEcc(), memoryRules: [{ maxBytes: MIN_MEMORY_BYTES, policy: 'noeviction' }] },
+    { ...faultFreeEcc(), memoryRules: [{ maxBytes: MIN_MEMORY_BYTES, policy: 'noeviction' }] },
     async (sim) => {
       const value = 'x'.repeat(12_000);
       const outcome = holdOutcome(sim);

@@ -9,7 +9,7 @@ import { fromLatin1, toLatin1 } from '../../../src/base/bytes.js';
 import { DcacheError } from '../../../src/base/errors.js';
 import { primaryOf } from '../../../src/core/cluster/map/cluster-map.js';
 import { partitionOfSlot, slotOf } from '../../../src/core/cluster/slots.js';
-import { ALWAYS, FOREVER, type KvReply, type KvRequest } from '../../../src/core/store/requests.js';
+import { ALWAYS, NO_EXPIRY, type KvReply, type KvRequest } from '../../../src/core/store/requests.js';
 import { isMessage, isScripted, type ScriptedTransaction } from '../../../src/core/store/scripts.js';
 import { commandsOf } from '../../checker/append-history.js';
 import { atLeader, pause } from '../administrator.js';
@@ -24,10 +24,10 @@ import type { Parameters } from '../scenario/parameters.js';
 import type { SimProcess } from '../sim-process.js';
 import { commandsRequest, repliesIn } from '../transaction-clients.js';
 import type { World } from '../world.js';
-import { CALM_RAFT, calmEcc, ECC } from './calm-parameters.js';
+import { FAULT_FREE_RAFT, faultFreeEcc, ECC } from './calm-parameters.js';
 
 const POLL_MS = 5;
-const BOUND_MS = 10_000;
+const TIMEOUT_MS = 10_000;
 /** Many round trips, but less than any timeout. */
 const SETTLE_MS = 30;
 
@@ -39,13 +39,13 @@ export function inBothModes(scenarios: Record<string, Steps>): Record<string, Sc
   return Object.fromEntries(
     Object.entries(scenarios).flatMap(([name, steps]): [string, Scenario][] => [
       [`${name} in ecc mode`, steps],
-      [`${name} in raft mode`, [CALM_RAFT, steps]],
+      [`${name} in raft mode`, [FAULT_FREE_RAFT, steps]],
     ]),
   );
 }
 
 export function runScenario(scenario: Scenario, seed: number, options: RunOptions = {}): Promise<RunReport> {
-  const [parameters, steps] = typeof scenario === 'function' ? [calmEcc(), scenario] : scenario;
+  const [parameters, steps] = typeof scenario === 'function' ? [faultFreeEcc(), scenario] : scenario;
   return runWith(seed, parameters, { ...options, direct: (world) => new Director(world).run(steps) });
 }
 
@@ -53,7 +53,7 @@ export function runScenario(scenario: Scenario, seed: number, options: RunOption
 export const [A, B, C] = [keyAt(0), keyAt(1), keyAt(2)];
 
 function partitionOf(key: string): ReturnType<typeof partitionOfSlot> {
-  return partitionOfSlot(slotOf(fromLatin1(key)), calmEcc().nodes, ECC.code.k);
+  return partitionOfSlot(slotOf(fromLatin1(key)), faultFreeEcc().nodes, ECC.code.k);
 }
 
 function keyAt(position: number): string {
@@ -69,7 +69,7 @@ export function incarnationByNode({ proc, host }: SimNode): SimProcess {
 }
 
 export function setOf(key: string, value: string): Extract<KvRequest, { readonly type: 'set' }> {
-  const options = { lifetime: FOREVER, condition: ALWAYS, returnOld: false };
+  const options = { lifetime: NO_EXPIRY, condition: ALWAYS, returnOld: false };
   return { type: 'set', key: fromLatin1(key), value: fromLatin1(value), ...options };
 }
 
@@ -125,13 +125,13 @@ export class Director {
   }
 
   async until(claim: string, holds: () => boolean | Promise<boolean>, pollMs = POLL_MS): Promise<void> {
-    const deadlineMs = this.world.time.nowMs + BOUND_MS;
+    const deadlineMs = this.world.time.nowMs + TIMEOUT_MS;
     for (; !(await holds()); await this.pass(pollMs))
-      if (this.world.time.nowMs > deadlineMs) this.world.invariants.fail(claim, `not within ${BOUND_MS} ms`);
+      if (this.world.time.nowMs > deadlineMs) this.world.invariants.fail(claim, `not within ${TIMEOUT_MS} ms`);
   }
 
   untilHealthy(): Promise<void> {
-    return this.until('the cluster converges', () => this.world.mode.disagreement() === undefined);
+    return this.until('the cluster converges', () => this.world.mode.divergence() === undefined);
   }
 
   expect(claim: string, actual: unknown, expected: unknown = true): void {

@@ -1,5 +1,5 @@
 /** Forces the situations in which a lease must end (docs/internals/replication.md, I4). */
-import { CALM_RAFT, calmEcc, ECC } from './calm-parameters.js';
+import { FAULT_FREE_RAFT, faultFreeEcc, ECC } from './calm-parameters.js';
 import { A, type Scenario } from './director.js';
 
 const { heartbeatMs, leaseMs, minElectionTimeoutMs } = ECC.timings;
@@ -20,17 +20,17 @@ export const LEASE_SCENARIOS: Record<string, Scenario> = {
 
   'the leader gets heartbeats but reaches no quorum': [
     // Raft itself is slow to notice, so that only the rule for leases applies.
-    { ...calmEcc(), timings: { ...CALM_RAFT.timings, electionTicks: 24 } },
+    { ...faultFreeEcc(), timings: { ...FAULT_FREE_RAFT.timings, electionTicks: 24 } },
     async (sim) => {
       const { leader, world } = sim;
-      for (const { host } of world.nodes) world.network.cutAlone(leader.host, host);
+      for (const { host } of world.nodes) world.network.cutControl(leader.host, host);
       await sim.pass(minElectionTimeoutMs + leaseMs + heartbeatMs);
       sim.expect('I4: no lease is granted without a quorum', sim.plane(leader).proc.leaseHeldFor(0), false);
     },
   ],
 
   'a primary with broken data links does not release its group': [
-    calmEcc({ timings: { ...ECC.timings, linkTimeoutMs: 600 } }),
+    faultFreeEcc({ timings: { ...ECC.timings, linkTimeoutMs: 600 } }),
     async (sim) => {
       const plane = sim.plane(sim.primary(A));
       const deliver = plane.onEvents.bind(plane);

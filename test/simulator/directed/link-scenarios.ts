@@ -5,7 +5,7 @@ import { partitionNumber, slotOf } from '../../../src/core/cluster/slots.js';
 import type { SimNode } from '../node.js';
 import type { EccParameters } from '../scenario/ecc-parameters.js';
 import type { Parameters } from '../scenario/parameters.js';
-import { calmEcc, ECC } from './calm-parameters.js';
+import { faultFreeEcc, ECC } from './calm-parameters.js';
 import { type Director, incarnationByNode, type Scenario, setOf } from './director.js';
 
 const LINK_TIMEOUT_MS = 700;
@@ -17,7 +17,7 @@ function cluster(nodes: number, code: EccParameters['code']): Parameters {
   const timings = { ...ECC.timings, linkTimeoutMs: LINK_TIMEOUT_MS };
   // As in a real node, Appends time out before the connection does.
   const dataLinks = { ...ECC.dataLinks, minBreakMs: 2 * LINK_TIMEOUT_MS, maxBreakMs: 2 * LINK_TIMEOUT_MS };
-  return { ...calmEcc({ code, timings, dataLinks }), nodes };
+  return { ...faultFreeEcc({ code, timings, dataLinks }), nodes };
 }
 
 /** Returns the number of keys that cannot be written at the node. */
@@ -60,9 +60,9 @@ async function oneBusyLink(sim: Director): Promise<void> {
   const [group] = sim.ecc.map.groups;
   const faulty = nodes.find(({ host }) => host === group?.holders[0]) ?? sim.leader;
   const { length: groups } = sim.ecc.map.groups;
-  const isLed = (key: string): boolean => partitionNumber(slotOf(fromLatin1(key)), groups * SMALL.k) === 0;
+  const isInPartition = (key: string): boolean => partitionNumber(slotOf(fromLatin1(key)), groups * SMALL.k) === 0;
   for (const { host } of nodes) sim.ecc.net.cut(faulty.host, host);
-  await sim.ask(faulty, setOf(KEYS.find(isLed) ?? '', 'value'));
+  await sim.ask(faulty, setOf(KEYS.find(isInPartition) ?? '', 'value'));
   for (const node of nodes.filter((each) => each !== faulty))
     await sim.until('I66: the others serve every key', async () => (await failedWrites(sim, node)) === 0);
   sim.ecc.net.heal();

@@ -10,7 +10,7 @@ import { packedWith } from '../packed-with.js';
 import { RaftSimPlane } from '../raft-mode.js';
 import { RequestSender } from '../requests.js';
 import { commandsRequest, repliesIn } from '../transaction-clients.js';
-import { CALM_RAFT } from './calm-parameters.js';
+import { FAULT_FREE_RAFT } from './calm-parameters.js';
 import { A, B, type Director, incarnationByNode, type Scenario, setOf } from './director.js';
 
 function restartEmpty(node: SimNode): void {
@@ -44,7 +44,7 @@ async function sendForeignWrite(sim: Director, { clientAddress }: SimNode): Prom
 
 export const RAFT_SCENARIOS: Record<string, Scenario> = {
   'each of two nodes with unequal speeds leads without the third': [
-    { ...CALM_RAFT, faults: { ...CALM_RAFT.faults, driftPercent: 30 } },
+    { ...FAULT_FREE_RAFT, faults: { ...FAULT_FREE_RAFT.faults, driftPercent: 30 } },
     async (sim) => {
       sim.follower.crash();
       for (let round = 0; round < 2; round++) {
@@ -58,10 +58,10 @@ export const RAFT_SCENARIOS: Record<string, Scenario> = {
     },
   ],
 
-  'three nodes commit a write': [CALM_RAFT, (sim) => sim.write(A)],
+  'three nodes commit a write': [FAULT_FREE_RAFT, (sim) => sim.write(A)],
 
   'a leader returns with a conflicting tail after two elections': [
-    CALM_RAFT,
+    FAULT_FREE_RAFT,
     async (sim) => {
       const leader = sim.leader;
       const replies = [];
@@ -87,7 +87,7 @@ export const RAFT_SCENARIOS: Record<string, Scenario> = {
   ],
 
   'a deposed leader is asked to read': [
-    CALM_RAFT,
+    FAULT_FREE_RAFT,
     async (sim) => {
       sim.isolate(sim.leader);
       const former = await sim.depose(A);
@@ -99,7 +99,7 @@ export const RAFT_SCENARIOS: Record<string, Scenario> = {
   ],
 
   'a snapshot overtakes the removal of older ones': [
-    { ...CALM_RAFT, snapshots: { minLogBytes: 300, keptEntries: 0 } },
+    { ...FAULT_FREE_RAFT, snapshots: { minLogBytes: 300, keptEntries: 0 } },
     async (sim) => {
       sim.leader.disk.folder.removalDelayMs = 100;
       for (let i = 0; i < 40; i++) await sim.ask(sim.leader, setOf(A, 'x'.repeat(300)));
@@ -107,10 +107,10 @@ export const RAFT_SCENARIOS: Record<string, Scenario> = {
     },
   ],
 
-  'a write for another cluster reaches the leader': [CALM_RAFT, (sim) => sendForeignWrite(sim, sim.leader)],
+  'a write for another cluster reaches the leader': [FAULT_FREE_RAFT, (sim) => sendForeignWrite(sim, sim.leader)],
 
   'a write for another cluster reaches a node without a cluster': [
-    CALM_RAFT,
+    FAULT_FREE_RAFT,
     (sim) => {
       const node = sim.follower;
       restartEmpty(node);
@@ -119,7 +119,7 @@ export const RAFT_SCENARIOS: Record<string, Scenario> = {
   ],
 
   'a peer finds a moved node before it hears from it': [
-    CALM_RAFT,
+    FAULT_FREE_RAFT,
     async (sim) => {
       const node = sim.follower;
       node.crash();
@@ -140,7 +140,7 @@ export const RAFT_SCENARIOS: Record<string, Scenario> = {
   ],
 
   'one of eight founders loses its disk': [
-    { ...CALM_RAFT, nodes: 8 },
+    { ...FAULT_FREE_RAFT, nodes: 8 },
     async (sim) => {
       restartEmpty(sim.follower);
       await sim.untilHealthy();
@@ -148,13 +148,13 @@ export const RAFT_SCENARIOS: Record<string, Scenario> = {
   ],
 
   'dictionaries change while writes are in flight': [
-    { ...CALM_RAFT, compresses: true, network: { ...CALM_RAFT.network, minDelayMs: 30, maxDelayMs: 30 } },
+    { ...FAULT_FREE_RAFT, compresses: true, network: { ...FAULT_FREE_RAFT.network, minDelayMs: 30, maxDelayMs: 30 } },
     async (sim) => {
       const { plane } = incarnationByNode(sim.leader);
       const store = plane instanceof RaftSimPlane && plane.stateMachine.store;
       assert(store instanceof SegmentKvStore, 'the leader has a segment store');
       for (let i = 0; i < 300; i++) {
-        const [open, before] = [store['packing']['open'], packedWith(store.segmentStore.partition)];
+        const [open, before] = [store['compression']['open'], packedWith(store.segmentStore.partition)];
         void sim.ask(sim.leader, setOf(`user${i}`, `{"id":${i},"name":"somebody","roles":["reader"]}`.repeat(3)));
         await sim.pass(5);
         for (const [number, count] of packedWith(store.segmentStore.partition))
@@ -167,12 +167,12 @@ export const RAFT_SCENARIOS: Record<string, Scenario> = {
   ],
 
   'the leader changes while clients are blocked': [
-    { ...CALM_RAFT, workload: { ...CALM_RAFT.workload, queueWorkers: 8 } },
+    { ...FAULT_FREE_RAFT, workload: { ...FAULT_FREE_RAFT.workload, queueWorkers: 8 } },
     async (sim) => void (await handOver(sim)),
   ],
 
   'a write commits after a time-sliced script has read its key': [
-    CALM_RAFT,
+    FAULT_FREE_RAFT,
     async (sim) => {
       // The log entry of a time-sliced program does not name the versions of the keys that it deletes, except the first.
       const request = commandsRequest(

@@ -47,10 +47,10 @@ async function expectValues(sim: Director): Promise<void> {
   await Promise.all(SEALED.map(read));
 }
 
-async function expectOnlyRanges(sim: Director, meanwhile?: () => Promise<unknown>): Promise<void> {
+async function expectOnlyRanges(sim: Director, during?: () => Promise<unknown>): Promise<void> {
   const { shards } = sim.ecc;
   const { replies, rangeReplies } = shards;
-  await Promise.all([expectValues(sim), meanwhile?.()]);
+  await Promise.all([expectValues(sim), during?.()]);
   sim.expect('records are decoded from ranges', shards.rangeReplies > rangeReplies);
   sim.expect('no segment is rebuilt for a record', shards.replies, replies);
 }

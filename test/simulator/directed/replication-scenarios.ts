@@ -6,11 +6,11 @@ import { Invalidation } from '../../../src/core/store/watch/invalidations.js';
 import type { SimNode } from '../node.js';
 import { Trace } from '../trace.js';
 import { World } from '../world.js';
-import { calmEcc, ECC, withJournals } from './calm-parameters.js';
+import { faultFreeEcc, ECC, withJournals } from './calm-parameters.js';
 import { A, B, C, type Director, FILLER, fillerKeys, incarnationByNode, type Scenario, setOf } from './director.js';
 
 /** Gives a copy of A to a near cache that answers no recall and has the slowest allowed clock. Returns when it expires. */
-function promiseCopy(sim: Director): number {
+function leaseCopy(sim: Director): number {
   const { time } = sim.world;
   const copy = sim.plane(sim.primary(A)).holdable(fromLatin1(A));
   assert(copy !== undefined, 'the primary can promise a copy');
@@ -19,7 +19,7 @@ function promiseCopy(sim: Director): number {
     time.at(untilMs, () => invalidation.end());
     return invalidation;
   };
-  return time.nowMs + copy.holds.promise({ recall }, copy.tag) * (1 + ECC.timings.driftPercent / 100);
+  return time.nowMs + copy.holds.grantLease({ recall }, copy.tag) * (1 + ECC.timings.driftPercent / 100);
 }
 
 async function cutPowerDuringFlush(sim: Director, node: SimNode): Promise<void> {
@@ -46,7 +46,7 @@ export const REPLICATION_SCENARIOS: Record<string, Scenario> = {
   },
 
   'a primary is paused together with its clock': [
-    calmEcc({ clocksPause: true }),
+    faultFreeEcc({ clocksPause: true }),
     async (sim) => {
       const { machine, dataThread } = incarnationByNode(sim.primary(A));
       machine.stop();
@@ -89,10 +89,10 @@ export const REPLICATION_SCENARIOS: Record<string, Scenario> = {
     const [node] = world.nodes;
     node?.crash();
     node?.move(world.machines.unused());
-    const deps = { name: 'its neighbour', trace: new Trace(undefined), logger: undefined, beside: world };
-    const neighbour = new World(0, calmEcc(), deps);
+    const deps = { name: 'its neighbour', trace: new Trace(undefined), logger: undefined, sibling: world };
+    const neighbour = new World(0, faultFreeEcc(), deps);
     for (const each of neighbour.nodes) each.start();
-    await sim.until('the neighbour serves', () => neighbour.mode.disagreement() === undefined);
+    await sim.until('the neighbour serves', () => neighbour.mode.divergence() === undefined);
     await sim.pass(1_500);
     for (const each of neighbour.nodes) each.crash();
   },
@@ -110,7 +110,7 @@ export const REPLICATION_SCENARIOS: Record<string, Scenario> = {
   },
 
   'a key is written while a silent near cache holds it': async (sim) => {
-    const expiresAtMs = promiseCopy(sim);
+    const expiresAtMs = leaseCopy(sim);
     await sim.write(A);
     sim.expect('I30: a write waits for the copy', sim.world.time.nowMs >= expiresAtMs);
   },
@@ -119,7 +119,7 @@ export const REPLICATION_SCENARIOS: Record<string, Scenario> = {
     // A new Raft leader moves no primary at first.
     await sim.pass(1_000);
     const former = sim.primary(A);
-    const expiresAtMs = promiseCopy(sim);
+    const expiresAtMs = leaseCopy(sim);
     void sim.plane(former).leave();
     await sim.until('another node takes over', () => sim.primary(A) !== former);
     sim.expect('I30: a handover waits for the copy', sim.world.time.nowMs >= expiresAtMs);
@@ -153,7 +153,7 @@ export const REPLICATION_SCENARIOS: Record<string, Scenario> = {
   ],
 
   'power fails before the first image of a new journal': [
-    withJournals('always', { beginAfterStop: true }),
+    withJournals('always', { enabledAfterStop: true }),
     async (sim) => {
       await sim.write(A);
       await sim.stopAll();

@@ -1,7 +1,7 @@
 /** Removes nodes for a pause, and crashes others before those have resynced (docs/internals/replication.md, I60 to I64). */
 import { reportLoss } from '../../../src/core/cluster/loss/loss-report.js';
 import { atLeader } from '../administrator.js';
-import { calmEcc } from './calm-parameters.js';
+import { faultFreeEcc } from './calm-parameters.js';
 import { A, B, C, type Director, FILLER, fillerKeys, type Scenario } from './director.js';
 import {
   BEYOND_M,
@@ -13,7 +13,7 @@ import {
   holder,
   journaled,
   P,
-  pauseOut,
+  pauseUntilRemoved,
   Q,
   restartEmpty,
   set,
@@ -41,7 +41,7 @@ function rollBackAfter(
   return async (sim) => {
     await fillAll(sim);
     await sim.exec(`set ${A}brief old px 2000`);
-    const resume = await pauseOut(sim, ...paused);
+    const resume = await pauseUntilRemoved(sim, ...paused);
     for (const key of [A, A, B, C]) await set(sim, key, 'new');
     const lostVersion = await set(sim, A, 'new');
     restartEmpty(sim, crashed);
@@ -65,7 +65,7 @@ function salvageAfter(paused: readonly number[], ...crashed: readonly number[]):
     BEYOND_M,
     async (sim) => {
       await fillAll(sim);
-      const resume = await pauseOut(sim, ...paused);
+      const resume = await pauseUntilRemoved(sim, ...paused);
       for (const key of [A, B, C]) await set(sim, key, 'new');
       for (const position of crashed) restartEmpty(sim, position);
       // Otherwise a node that lacks no segment may be in sync before the crash is noticed.
@@ -88,7 +88,7 @@ function preparedBy(how: 'exec' | 'stage'): Scenario {
       await fillAll(sim);
       const outcome = sim.hold(['commit', 'query']);
       sim.expect('the transaction is acknowledged', (await sim[how](`set ${B} new`, `set ${A} new`)) !== undefined);
-      const resume = await pauseOut(sim, P, Q);
+      const resume = await pauseUntilRemoved(sim, P, Q);
       await outcome.release();
       await sim.pass(2_000);
       await expectValues(sim, 'I64 b: a prepared transaction is finished', ['new', 'new', 'old']);
@@ -115,9 +115,9 @@ export const RETAINED_SCENARIOS: Record<string, Scenario> = {
     BEYOND_M,
     async (sim) => {
       await fillAll(sim);
-      const resumeData = await pauseOut(sim, 0);
+      const resumeData = await pauseUntilRemoved(sim, 0);
       await set(sim, A, 'new');
-      const resumeParity = await pauseOut(sim, P);
+      const resumeParity = await pauseUntilRemoved(sim, P);
       sim.stallReplication(B, [holder(sim, Q)]);
       void set(sim, B, 'new');
       await sim.pass();
@@ -135,7 +135,7 @@ export const RETAINED_SCENARIOS: Record<string, Scenario> = {
     BEYOND_M,
     async (sim) => {
       await fillAll(sim);
-      const resume = await pauseOut(sim, 0, P);
+      const resume = await pauseUntilRemoved(sim, 0, P);
       restartEmpty(sim, Q);
       resume();
       await decide(sim, 'accept');
@@ -151,7 +151,7 @@ export const RETAINED_SCENARIOS: Record<string, Scenario> = {
       await decide(sim, 'accept');
       await sim.untilHealthy();
       await fillAll(sim);
-      const resume = await pauseOut(sim, 0, 1);
+      const resume = await pauseUntilRemoved(sim, 0, 1);
       restartEmpty(sim, 2);
       await sim.pass(2_000);
       resume();
@@ -168,7 +168,7 @@ export const RETAINED_SCENARIOS: Record<string, Scenario> = {
     BEYOND_M,
     async (sim) => {
       await fillAll(sim);
-      const resume = await pauseOut(sim, P, Q);
+      const resume = await pauseUntilRemoved(sim, P, Q);
       await set(sim, A, 'new');
       sim.isolate(holder(sim, 0));
       resume();
@@ -183,10 +183,10 @@ export const RETAINED_SCENARIOS: Record<string, Scenario> = {
   ],
 
   'a primary crashes during the resync': [
-    calmEcc({ loss: 'person', recoveryRate: 4_000 }),
+    faultFreeEcc({ loss: 'person', recoveryRate: 4_000 }),
     async (sim) => {
       await fillAll(sim);
-      const resume = await pauseOut(sim, 0);
+      const resume = await pauseUntilRemoved(sim, 0);
       for (const key of [`${A}a`, `${A}b`]) await sim.fill(key);
       await set(sim, A, 'new');
       resume();
@@ -205,7 +205,7 @@ export const RETAINED_SCENARIOS: Record<string, Scenario> = {
     async (sim) => {
       await set(sim, `${A}large`, FILLER.repeat(60));
       await fillAll(sim);
-      const resume = await pauseOut(sim, P, Q);
+      const resume = await pauseUntilRemoved(sim, P, Q);
       await churn(sim, B);
       await sim.pass(500);
       restartEmpty(sim, 0);
@@ -230,7 +230,7 @@ export const RETAINED_SCENARIOS: Record<string, Scenario> = {
       await fillAll(sim);
       for (const key of [A, B]) sim.stallReplication(key);
       const inFlight = set(sim, A, 'new');
-      const [resume] = await Promise.all([pauseOut(sim, P, Q), churn(sim, B)]);
+      const [resume] = await Promise.all([pauseUntilRemoved(sim, P, Q), churn(sim, B)]);
       sim.expect('I64 a: a logged write is not acknowledged', await inFlight, 'OUTCOME_UNKNOWN');
       sim.expect('I64 a: a later write is refused', await set(sim, C, 'new'), 'NO_REPLICAS');
       for (const how of ['exec', 'stage'] as const) {

@@ -7,15 +7,15 @@ import { type Group, inSyncMember } from '../../../src/core/cluster/map/cluster-
 import { atLeader } from '../administrator.js';
 import type { SimNode } from '../node.js';
 import type { Parameters } from '../scenario/parameters.js';
-import { calmEcc, ECC, withJournals } from './calm-parameters.js';
+import { faultFreeEcc, ECC, withJournals } from './calm-parameters.js';
 import { A, B, C, type Director, FILLER, fillerKeys, incarnationByNode, setOf } from './director.js';
 
-export const BEYOND_M = calmEcc({ loss: 'person' });
+export const BEYOND_M = faultFreeEcc({ loss: 'person' });
 /** The parity positions of group 0. A, B and C are at positions 0, 1 and 2. */
 export const [P, Q] = [3, 4];
 
 export function journaled(persist: 'always' | 'everysec'): Parameters {
-  return calmEcc({ ...withJournals(persist).ecc, loss: 'person' });
+  return faultFreeEcc({ ...withJournals(persist).ecc, loss: 'person' });
 }
 
 export function groupOf(sim: Director): Group {
@@ -61,7 +61,7 @@ export async function expectValues(
 }
 
 /** Pauses the holders until they are removed, and returns the function that resumes them. */
-export async function pauseOut(sim: Director, ...positions: readonly number[]): Promise<() => void> {
+export async function pauseUntilRemoved(sim: Director, ...positions: readonly number[]): Promise<() => void> {
   const nodes = positions.map((position) => holder(sim, position));
   for (const proc of nodes.map(incarnationByNode))
     for (const thread of [proc.controlThread, proc.dataThread]) thread.pause();

@@ -28,7 +28,7 @@ function withCompression(parameters: Parameters): Parameters {
   return { ...parameters, compresses: true };
 }
 
-async function crashOut(sim: Director, position: number): Promise<void> {
+async function crashUntilRemoved(sim: Director, position: number): Promise<void> {
   const node = holder(sim, position);
   node.crash();
   await sim.until('the node is removed', () => sim.ecc.map.groups.every((group) => !inSyncMember(group, node.host)));
@@ -48,9 +48,9 @@ async function backUp(sim: Director, position: number): Promise<() => void> {
 /** Orphans the partition of A, of which only the disk of `source` has a copy. Returns the last version of A. */
 async function orphan(sim: Director, source: number, restore?: () => void): Promise<number> {
   const [other, last] = source === P ? [Q, 0] : [P, Q];
-  await crashOut(sim, other);
+  await crashUntilRemoved(sim, other);
   sim.ecc.folders.wipe(holder(sim, other).disk);
-  await crashOut(sim, source);
+  await crashUntilRemoved(sim, source);
   restore?.();
   for (const key of [A, B, C]) await set(sim, key, 'new');
   const lostVersion = Number(await set(sim, A, 'new'));

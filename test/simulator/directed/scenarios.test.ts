@@ -3,7 +3,7 @@ import { runScenario } from './director.js';
 import { SCENARIOS } from './scenarios.js';
 
 test.each([...SCENARIOS])('the invariants hold when %s', async (_name, scenario) => {
-  const { verdict, beyondPromise } = await runScenario(scenario, 1);
+  const { verdict, beyondTolerance } = await runScenario(scenario, 1);
   expect(verdict).toEqual({ type: 'passed' });
-  expect(beyondPromise).toBeUndefined();
+  expect(beyondTolerance).toBeUndefined();
 });

@@ -3,7 +3,7 @@ import { DcacheError } from '../../../src/base/errors.js';
 import type { RegistryEntry } from '../../../src/core/cluster/membership/registry.js';
 import { minMemoryLimitBytes } from '../../../src/core/replication/memory/memory-reserve.js';
 import { atLeader } from '../administrator.js';
-import { CALM_RAFT, calmEcc, ECC } from './calm-parameters.js';
+import { FAULT_FREE_RAFT, faultFreeEcc, ECC } from './calm-parameters.js';
 import { A, type Director, type Scenario, setOf } from './director.js';
 
 const MIN_BYTES = minMemoryLimitBytes({ ...ECC.code, layout: ECC.layout });
@@ -106,12 +106,12 @@ function resyncUnder(maxBytes: number | ''): (sim: Director) => Promise<void> {
 }
 
 export const SETTING_SCENARIOS: Record<string, Scenario> = {
-  'a limit below the data evicts in raft mode': [CALM_RAFT, lowerWithEviction(1024 ** 2, 1024 ** 2)],
+  'a limit below the data evicts in raft mode': [FAULT_FREE_RAFT, lowerWithEviction(1024 ** 2, 1024 ** 2)],
   // Only 10 keys would be left if the free pages between segments counted as used.
   'a limit below the data evicts in ecc mode': lowerWithEviction(MIN_BYTES, EXCESS_BYTES, 13),
   'a node resyncs under a limit below the data': resyncUnder(MIN_BYTES),
   'a node resyncs after a reset to a limit below the data': [
-    { ...calmEcc(), memoryRules: [{ maxBytes: MIN_BYTES, policy: 'noeviction' }] },
+    { ...faultFreeEcc(), memoryRules: [{ maxBytes: MIN_BYTES, policy: 'noeviction' }] },
     resyncUnder(''),
   ],
 

@@ -11,7 +11,7 @@ import type { SimNode } from '../node.js';
 import { RaftSimPlane } from '../raft-mode.js';
 import type { Parameters } from '../scenario/parameters.js';
 import { repliesIn } from '../transaction-clients.js';
-import { CALM_RAFT, calmEcc, ECC, withJournals } from './calm-parameters.js';
+import { FAULT_FREE_RAFT, faultFreeEcc, ECC, withJournals } from './calm-parameters.js';
 import { A, B, C, type Director, inBothModes, incarnationByNode, programOf, type Scenario, setOf } from './director.js';
 
 /** It is shorter than any round trip, so that no entry goes unnoticed. */
@@ -19,7 +19,7 @@ const TICK_MS = 0.1;
 /** Disk faults take long to simulate, so they occur only once in this many entries. */
 const DISK_STRIDE = 9;
 const MIN_MEMORY_BYTES = minMemoryLimitBytes({ ...ECC.code, layout: ECC.layout });
-const SNAPSHOTTING_RAFT: Parameters = { ...CALM_RAFT, snapshots: { minLogBytes: 500, keptEntries: 0 } };
+const SNAPSHOTTING_RAFT: Parameters = { ...FAULT_FREE_RAFT, snapshots: { minLogBytes: 500, keptEntries: 0 } };
 
 const times = <Item>(count: number, make: (i: number) => Item): Item[] =>
   Array.from({ length: count }, (_, i) => make(i));
@@ -180,11 +180,11 @@ export const STAGED_SCENARIOS: Record<string, Scenario> = {
       injectAtEveryEntry(sim, [A, B], B, () => failDisk(sim, sim.plane(sim.primary(B)).disk, 'isHung'), DISK_STRIDE),
   ],
   "the leader's disk hangs during a batch": [
-    CALM_RAFT,
+    FAULT_FREE_RAFT,
     (sim) => injectAtEveryEntry(sim, [A], A, () => failDisk(sim, sim.leader.disk, 'isHung'), DISK_STRIDE),
   ],
   'the leader crashes at every entry of a batch': [
-    CALM_RAFT,
+    FAULT_FREE_RAFT,
     (sim) => injectAtEveryEntry(sim, [A], A, () => sim.failOver(A)),
   ],
   'all nodes restart from snapshots at every entry of a batch': [
@@ -228,7 +228,7 @@ export const STAGED_SCENARIOS: Record<string, Scenario> = {
   },
 
   'memory fills up before a batch is applied': [
-    { ...calmEcc(), memoryRules: [{ maxBytes: MIN_MEMORY_BYTES, policy: 'noeviction' }] },
+    { ...faultFreeEcc(), memoryRules: [{ maxBytes: MIN_MEMORY_BYTES, policy: 'noeviction' }] },
     async (sim) => {
       const outcome = sim.hold(['commit', 'query']);
       await sim.stage(`set ${A} 1`, `set ${B} ${'x'.repeat(12_000)}`, ...padding(B, 20));
@@ -278,7 +278,7 @@ export const STAGED_SCENARIOS: Record<string, Scenario> = {
   },
 
   'a write is in flight when a batch first uses its key': [
-    CALM_RAFT,
+    FAULT_FREE_RAFT,
     async (sim) => {
       const scope = { database: 0, isCluster: false, declared: 1, prefixes: [] };
       const program = encodeProgram({

@@ -4,14 +4,14 @@ import { fromLatin1 } from '../../../src/base/bytes.js';
 import { locationOf } from '../ecc/sim-locations.js';
 import type { EccParameters } from '../scenario/ecc-parameters.js';
 import type { Parameters } from '../scenario/parameters.js';
-import { calmEcc } from './calm-parameters.js';
+import { faultFreeEcc } from './calm-parameters.js';
 import { type Director, type Scenario, setOf } from './director.js';
 
 const REPLACE_AFTER_MS = 2_000;
 const KEYS = Array.from({ length: 40 }, (_, i) => `machine:${i}`);
 
 function cluster(nodes: number, changes: Partial<EccParameters>): Parameters {
-  return { ...calmEcc({ code: { k: 2, m: 1 }, replaceAfterMs: REPLACE_AFTER_MS, ...changes }), nodes };
+  return { ...faultFreeEcc({ code: { k: 2, m: 1 }, replaceAfterMs: REPLACE_AFTER_MS, ...changes }), nodes };
 }
 
 function voters({ world }: Director): readonly string[] {

@@ -11,9 +11,9 @@ import type { DataNet } from './data-net.js';
 
 /** The interval of retransmissions and liveness checks. */
 const RETRY_MS = 15;
-const PULSE_MS = 100;
+const KEEPALIVE_MS = 100;
 /** A process that has not run for this long is considered dead. */
-const SILENCE_MS = 3_000;
+const IDLE_TIMEOUT_MS = 3_000;
 /** The timeout from connecting until the reply to the handshake. */
 const HANDSHAKE_MS = 2_000;
 
@@ -53,7 +53,7 @@ export class DataConnection {
   private due = 0;
   private blockedSinceMs: number | undefined;
   private silentSinceMs: number | undefined;
-  private readonly forget: (() => void)[] = [];
+  private readonly cleanups: (() => void)[] = [];
 
   constructor({ net, from, to, greeting, events }: ConnectionDeps) {
     this.net = net;
@@ -64,7 +64,7 @@ export class DataConnection {
     this.events = events;
     const { minBreakMs, maxBreakMs } = net.parameters;
     this.breakMs = net.prng.between(minBreakMs, maxBreakMs);
-    this.forget.push(from.thread.whenEnded(() => this.onSenderEnded()));
+    this.cleanups.push(from.thread.onExit(() => this.onSenderExited()));
     this.push(() => this.onArrived());
     net.time.after(HANDSHAKE_MS, () => {
       if (!this.established) this.break();
@@ -95,9 +95,9 @@ export class DataConnection {
     if (this.broken) return;
     this.broken = true;
     this.inFlight.length = 0;
-    for (const forget of this.forget) forget();
+    for (const cleanups of this.cleanups) cleanups();
     this.notifyReceiver();
-    this.net.time.after(this.net.noticeMs(), () => this.from.thread.post(() => this.events.onBroken()));
+    this.net.time.after(this.net.detectionMs(), () => this.from.thread.post(() => this.events.onBroken()));
   }
 
   /** Called by the process at one end. */
@@ -109,10 +109,10 @@ export class DataConnection {
     const to = this.net.listener(this.toAddress);
     if (to === undefined) return this.break();
     this.to = to;
-    this.forget.push(to.thread.whenEnded(() => this.break()));
+    this.cleanups.push(to.thread.onExit(() => this.break()));
     to.thread.post(() => {
       if (refuseHandshake(to.linkSelf, this.greeting) !== undefined) return this.break();
-      this.net.onAgreed(to, this.from);
+      this.net.onHandshakeDone(to, this.from);
       this.identified = true;
       to.onHandshake(this, this.from.self);
       this.answerHandshake(to);
@@ -133,7 +133,7 @@ export class DataConnection {
   }
 
   /** The kernel keeps sending the data of a killed process, but a failed machine does not. */
-  private onSenderEnded(): void {
+  private onSenderExited(): void {
     if (this.broken) return;
     if (this.net.prng.chance(1, 2)) this.break();
     else this.push(() => this.break());
@@ -142,9 +142,9 @@ export class DataConnection {
   private notifyReceiver(): void {
     const { to } = this;
     if (to === undefined || !to.thread.alive) return;
-    this.net.time.after(this.net.noticeMs(), () =>
+    this.net.time.after(this.net.detectionMs(), () =>
       to.thread.post(() => {
-        if (this.identified) to.onIncomingEnded(this, this.from.self);
+        if (this.identified) to.onIncomingClosed(this, this.from.self);
       }),
     );
   }
@@ -181,7 +181,7 @@ export class DataConnection {
   /** Checks at both ends whether packets get through, and whether the peer runs. */
   private pulse(): void {
     const { net, from, toHost } = this;
-    net.time.after(PULSE_MS, () => {
+    net.time.after(KEEPALIVE_MS, () => {
       if (this.broken) return;
       const { nowMs } = net.time;
       const passes = net.passes(from.host, toHost) && net.passes(toHost, from.host);
@@ -189,7 +189,7 @@ export class DataConnection {
       const runs = !from.thread.paused && this.to?.thread.paused !== true;
       this.silentSinceMs = runs ? undefined : (this.silentSinceMs ?? nowMs);
       const isCut = this.blockedSinceMs !== undefined && nowMs - this.blockedSinceMs >= this.breakMs;
-      const isSilent = this.silentSinceMs !== undefined && nowMs - this.silentSinceMs >= SILENCE_MS;
+      const isSilent = this.silentSinceMs !== undefined && nowMs - this.silentSinceMs >= IDLE_TIMEOUT_MS;
       if (isCut || isSilent) this.break();
       else this.pulse();
     });

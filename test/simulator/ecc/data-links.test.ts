@@ -148,7 +148,7 @@ describe('a simulated data link', () => {
   test("closes when the peer's process exits", async () => {
     const { a, b, failures, runFor } = twoNodes();
     await runFor(100);
-    b.thread.end();
+    b.thread.terminate();
     await runFor(1_000);
     expect(a.reported).toEqual(['connected n2/22', 'disconnected n2/22']);
     expect(a.links.connectedTo(B)).toBeUndefined();

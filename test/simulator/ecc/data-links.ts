@@ -55,7 +55,7 @@ interface Link {
   /** It is set while this end waits to reconnect. */
   stopWaiting: (() => void) | undefined;
   /** The last incarnation of the peer whose handshake shortened a backoff, and the time of that. */
-  hurried: { readonly member: GroupMember; readonly atMs: number } | undefined;
+  expedited: { readonly member: GroupMember; readonly atMs: number } | undefined;
   closed: boolean;
 }
 
@@ -103,7 +103,7 @@ export class SimDataLinks implements DataLinks {
         waiting: [],
         pauseMs: FIRST_PAUSE_MS,
         stopWaiting: undefined,
-        hurried: undefined,
+        expedited: undefined,
         closed: false,
       };
       this.links.set(nodeId, link);
@@ -164,11 +164,11 @@ export class SimDataLinks implements DataLinks {
     if (before !== undefined && !sameMember(before.from, from)) this.deps.handler.onIncoming(before.from);
     this.deps.handler.onIncoming(from);
     const link = this.links.get(from.nodeId);
-    if (link !== undefined) this.hurry(link, from);
+    if (link !== undefined) this.expediteReconnect(link, from);
   }
 
   /** Handles the close of a connection at the accepting end. */
-  onIncomingEnded(connection: DataConnection, from: GroupMember): void {
+  onIncomingClosed(connection: DataConnection, from: GroupMember): void {
     if (this.closed || this.incoming.get(from.nodeId)?.connection !== connection) return;
     this.incoming.delete(from.nodeId);
     this.deps.handler.onIncoming(from);
@@ -187,12 +187,13 @@ export class SimDataLinks implements DataLinks {
   }
 
   /** Works like InboundLink.hurry. */
-  private hurry(link: Link, peer: GroupMember): void {
+  private expediteReconnect(link: Link, peer: GroupMember): void {
     if (link.remote !== undefined) return;
     const nowMs = this.thread.nowMs();
-    const { hurried } = link;
-    if (hurried !== undefined && sameMember(hurried.member, peer) && nowMs - hurried.atMs < LONGEST_PAUSE_MS) return;
-    link.hurried = { member: peer, atMs: nowMs };
+    const { expedited } = link;
+    if (expedited !== undefined && sameMember(expedited.member, peer) && nowMs - expedited.atMs < LONGEST_PAUSE_MS)
+      return;
+    link.expedited = { member: peer, atMs: nowMs };
     link.pauseMs = FIRST_PAUSE_MS;
     if (link.stopWaiting === undefined) return;
     link.stopWaiting();

@@ -5,7 +5,7 @@
 import type { DataPeer } from '../../../src/actors/ecc/ports.js';
 import type { Prng } from '../../../src/base/prng.js';
 import type { GroupMember } from '../../../src/core/cluster/map/cluster-map.js';
-import { KEEPS_TO_ITSELF } from '../invariants.js';
+import { CLUSTER_ISOLATION } from '../invariants.js';
 import type { Network } from '../network.js';
 import type { DataLinkParameters } from '../scenario/ecc-parameters.js';
 import type { VirtualTime } from '../virtual-time.js';
@@ -84,14 +84,14 @@ export class DataNet {
   }
 
   /** Draws how long one end takes to notice a change of a connection. */
-  noticeMs(): number {
-    return this.deps.network.noticeMs();
+  detectionMs(): number {
+    return this.deps.network.detectionMs();
   }
 
   /** Records a completed handshake. */
-  onAgreed(to: SimDataLinks, from: SimDataLinks): void {
+  onHandshakeDone(to: SimDataLinks, from: SimDataLinks): void {
     if (to.cluster === from.cluster) return;
-    this.deps.fail(KEEPS_TO_ITSELF, `data links of ${from.host} to ${to.host} of ${to.cluster}`);
+    this.deps.fail(CLUSTER_ISOLATION, `data links of ${from.host} to ${to.host} of ${to.cluster}`);
   }
 
   /** Checks that a message arrives unchanged. */

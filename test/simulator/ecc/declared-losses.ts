@@ -28,8 +28,8 @@ export class DeclaredLosses {
   /** The keys that may disappear, for each group that is not yet fully redundant again. */
   private readonly open = new Map<number, OperationHandle<KvResult>[]>();
   private declared = 0;
-  private begunEmpty = 0;
-  private ended = 0;
+  private restartedEmpty = 0;
+  private recovered = 0;
 
   constructor(world: World, cluster: EccCluster, keys: readonly string[]) {
     this.world = world;
@@ -55,9 +55,9 @@ export class DeclaredLosses {
   }
 
   /** Returns whether all members are in sync and no segment is missing. */
-  onWhole({ id }: Group): void {
+  onRecovered({ id }: Group): void {
     for (const loss of this.open.get(id) ?? []) loss.done({ type: 'lose' }, this.world.time.nowMs);
-    if (this.open.delete(id)) this.ended++;
+    if (this.open.delete(id)) this.recovered++;
   }
 
   /** Acts as an operator who declares every loss from now on. It never rejects. */
@@ -77,8 +77,8 @@ export class DeclaredLosses {
   counts(): Readonly<Record<string, number>> {
     return {
       'losses declared': this.declared,
-      'partitions that began empty': this.begunEmpty,
-      'groups whole again after a loss': this.ended,
+      'partitions that began empty': this.restartedEmpty,
+      'groups whole again after a loss': this.recovered,
     };
   }
 
@@ -92,7 +92,7 @@ export class DeclaredLosses {
     if (after.lossGeneration !== before.lossGeneration + 1) {
       this.cluster.fail('a loss is reported', `${what}: generation ${after.lossGeneration}`);
     }
-    this.begunEmpty += after.logStarts.filter((start, position) => start !== before.logStarts[position]).length;
+    this.restartedEmpty += after.logStarts.filter((start, position) => start !== before.logStarts[position]).length;
     const isKept = (position: number): boolean =>
       before.inSync.some(
         (member) =>

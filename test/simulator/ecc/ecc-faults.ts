@@ -5,11 +5,11 @@
 import type { Prng } from '../../../src/base/prng.js';
 import {
   ALL_STOPPED,
-  DOOMING,
-  FAULT_BEYOND_PROMISE,
-  HARMLESS,
-  LOSING,
-  WIDE,
+  DELAYED_CRASH_FAULTS,
+  FAULT_BEYOND_TOLERANCE,
+  BENIGN_FAULTS,
+  MEMORY_LOSS_FAULTS,
+  PARTITION_FAULTS,
   ZONE_CRASHED,
   type FaultKind,
 } from '../fault-counts.js';
@@ -20,42 +20,45 @@ import type { EccProcess } from './ecc-process.js';
 import { zoneOfHost } from './sim-zones.js';
 
 /** The delay from a flip to the scrub that finds it, unless a rebuild does, and between two scrubs. */
-const LONGEST_UNNOTICED_MS = 2_000;
-const SCRUB_AGAIN_MS = 300;
-const FLIP_TRIES = 20;
-const FLIP_AGAIN_MS = 50;
-const STOP_AGAIN_MS = 50;
+const MAX_UNDETECTED_MS = 2_000;
+const SCRUB_RETRY_MS = 300;
+const FLIP_ATTEMPTS = 20;
+const FLIP_RETRY_MS = 50;
+const STOP_RETRY_MS = 50;
 /** The approximate time until new incarnations resume. */
-const STOPPED_AGAIN_WITHIN_MS = 1_500;
+const RESTOP_WINDOW_MS = 1_500;
 
 export function eccFaults(mode: EccMode): readonly Fault[] {
   const known = FAULTS.filter(({ fault }) => mode.faults.includes(fault)).map((faultKind) =>
-    withinPromise(mode, faultKind),
+    withinTolerance(mode, faultKind),
   );
   return [
     ...known,
     ...dataLinkFaults(mode),
     ...flippedBits(mode),
-    ...severalAtOnce(mode),
+    ...multiNodeFaults(mode),
     allStopped(mode),
     ...mode.powerCuts.faultKinds,
-    beyondPromise(mode),
+    beyondTolerance(mode),
   ];
 }
 
-function withinPromise({ oracle }: EccMode, faultKind: Fault): Fault {
+function withinTolerance({ oracle }: EccMode, faultKind: Fault): Fault {
   const { fault, counted } = faultKind;
-  if (HARMLESS.includes(fault)) return faultKind;
-  if (LOSING.includes(fault)) {
-    return { ...faultKind, inject: (context, victim) => oracle.mayLose([victim]) && faultKind.inject(context, victim) };
+  if (BENIGN_FAULTS.includes(fault)) return faultKind;
+  if (MEMORY_LOSS_FAULTS.includes(fault)) {
+    return {
+      ...faultKind,
+      inject: (context, victim) => oracle.mayLose([victim]) && faultKind.inject(context, victim),
+    };
   }
-  if (DOOMING.includes(fault)) {
+  if (DELAYED_CRASH_FAULTS.includes(fault)) {
     return {
       fault,
       counted,
       inject: (context, victim) => {
         if (!oracle.mayLose([victim]) || !faultKind.inject(context, victim)) return false;
-        oracle.doom(victim);
+        oracle.markCrashing(victim);
         return true;
       },
     };
@@ -64,7 +67,7 @@ function withinPromise({ oracle }: EccMode, faultKind: Fault): Fault {
     fault,
     counted,
     inject: (context, victim) =>
-      disturb(oracle, context, WIDE.includes(fault) ? context.world.nodes : [victim], (lasting) =>
+      injectStall(oracle, context, PARTITION_FAULTS.includes(fault) ? context.world.nodes : [victim], (lasting) =>
         faultKind.inject(lasting, victim),
       ),
   };
@@ -72,9 +75,9 @@ function withinPromise({ oracle }: EccMode, faultKind: Fault): Fault {
 
 function dataLinkFaults(mode: EccMode): readonly Fault[] {
   const { net, oracle } = mode;
-  const cutForAWhile = (context: FaultContext, directions: readonly (readonly [string, string])[]): boolean => {
+  const cutTemporarily = (context: FaultContext, directions: readonly (readonly [string, string])[]): boolean => {
     for (const [from, to] of directions) net.cut(from, to);
-    context.endLater(() => {
+    context.healLater(() => {
       for (const [from, to] of directions) net.restore(from, to);
     });
     return directions.length > 0;
@@ -86,15 +89,15 @@ function dataLinkFaults(mode: EccMode): readonly Fault[] {
       inject: (context, victim) => {
         const { network, nodes } = context.world;
         const others = nodes.filter((node) => node !== victim);
-        return disturb(oracle, context, [victim], (lasting) => {
+        return injectStall(oracle, context, [victim], (lasting) => {
           for (const { host } of others) {
-            network.cutAlone(victim.host, host);
-            network.cutAlone(host, victim.host);
+            network.cutControl(victim.host, host);
+            network.cutControl(host, victim.host);
           }
-          lasting.endLater(() => {
+          lasting.healLater(() => {
             for (const { host } of others) {
-              network.restoreAlone(victim.host, host);
-              network.restoreAlone(host, victim.host);
+              network.restoreControl(victim.host, host);
+              network.restoreControl(host, victim.host);
             }
           });
           return others.length > 0;
@@ -112,7 +115,7 @@ function dataLinkFaults(mode: EccMode): readonly Fault[] {
           [other.host, victim.host],
         ] as const;
         const directions = context.prng.chance(1, 2) ? both : [context.prng.pick(both)];
-        return disturb(oracle, context, [victim, other], (lasting) => cutForAWhile(lasting, directions));
+        return injectStall(oracle, context, [victim, other], (lasting) => cutTemporarily(lasting, directions));
       },
     },
     {
@@ -121,14 +124,14 @@ function dataLinkFaults(mode: EccMode): readonly Fault[] {
       inject: (context, victim) => {
         const others = context.world.nodes.filter((node) => node !== victim);
         const directions = others.flatMap(({ host }) => [[victim.host, host] as const, [host, victim.host] as const]);
-        return disturb(oracle, context, [victim], (lasting) => cutForAWhile(lasting, directions));
+        return injectStall(oracle, context, [victim], (lasting) => cutTemporarily(lasting, directions));
       },
     },
     {
       fault: 'data link reset',
       counted: 'here',
       inject: (context, victim) =>
-        disturb(oracle, context, context.world.nodes, () => {
+        injectStall(oracle, context, context.world.nodes, () => {
           return mode.plane(victim.host)?.links.resetOne(context.prng) !== undefined;
         }),
     },
@@ -140,11 +143,11 @@ function flippedBits(mode: EccMode): readonly Fault[] {
   return [
     flippedBit(mode, 'bit flipped in a parity shard', (proc, prng) => {
       const flip = flips.flipSome(proc, prng);
-      return flip && (() => flips.isLeft(flip));
+      return flip && (() => flips.isUnrepaired(flip));
     }),
     flippedBit(mode, 'bit flipped in a segment', (proc, prng) => {
       const flip = segmentFlips.flipSome(proc, prng);
-      return flip && (() => segmentFlips.isLeft(flip));
+      return flip && (() => segmentFlips.isUnrepaired(flip));
     }),
   ];
 }
@@ -166,33 +169,33 @@ function flippedBit(
     counted: 'when it happens',
     inject: ({ world, prng }, chosen) => {
       // After such a loss, every remaining shard counts.
-      if (world.parameters.schedule.some(({ fault }) => fault === FAULT_BEYOND_PROMISE)) return false;
+      if (world.parameters.schedule.some(({ fault }) => fault === FAULT_BEYOND_TOLERANCE)) return false;
       // Checkers identify a flipped bit by its memory address, and images would copy it elsewhere.
       if (world.parameters.ecc?.journals !== undefined) return false;
       const flip = (triesLeft: number): void => {
         for (const victim of [chosen, ...world.nodes]) {
           const proc = mode.plane(victim.host)?.proc;
-          const isLeft = proc && oracle.mayLose([victim]) ? flipSome(proc, prng) : undefined;
-          if (isLeft === undefined) continue;
+          const isUnrepaired = proc && oracle.mayLose([victim]) ? flipSome(proc, prng) : undefined;
+          if (isUnrepaired === undefined) continue;
           world.faults.add(fault);
-          const isRight = oracle.damage(victim);
+          const isRight = oracle.markCorrupt(victim);
           const scrub = (): void => {
-            if (!isLeft()) return isRight();
+            if (!isUnrepaired()) return isRight();
             mode.plane(victim.host)?.scrub();
-            world.time.after(SCRUB_AGAIN_MS, scrub);
+            world.time.after(SCRUB_RETRY_MS, scrub);
           };
-          world.time.after(prng.between(1, LONGEST_UNNOTICED_MS), scrub);
+          world.time.after(prng.between(1, MAX_UNDETECTED_MS), scrub);
           return;
         }
-        if (triesLeft > 0) world.time.after(FLIP_AGAIN_MS, () => flip(triesLeft - 1));
+        if (triesLeft > 0) world.time.after(FLIP_RETRY_MS, () => flip(triesLeft - 1));
       };
-      flip(FLIP_TRIES);
+      flip(FLIP_ATTEMPTS);
       return true;
     },
   };
 }
 
-function severalAtOnce({ oracle }: EccMode): readonly Fault[] {
+function multiNodeFaults({ oracle }: EccMode): readonly Fault[] {
   return [
     {
       fault: 'several nodes crashed',
@@ -201,8 +204,8 @@ function severalAtOnce({ oracle }: EccMode): readonly Fault[] {
         if (victim.proc === undefined) return false;
         const victims = [victim];
         for (const node of context.world.nodes) {
-          const isOne = node !== victim && node.proc !== undefined && context.prng.chance(2, 3);
-          if (isOne && oracle.mayLose([...victims, node])) victims.push(node);
+          const isVictim = node !== victim && node.proc !== undefined && context.prng.chance(2, 3);
+          if (isVictim && oracle.mayLose([...victims, node])) victims.push(node);
         }
         if (victims.length < 2 || !oracle.mayLose(victims)) return false;
         for (const node of victims) {
@@ -234,7 +237,7 @@ function severalAtOnce({ oracle }: EccMode): readonly Fault[] {
         const others = context.world.nodes.filter((node) => node !== victim && context.prng.chance(1, 2));
         const victims = [victim, ...others].filter(({ proc }) => proc !== undefined);
         if (victims.length < 2) return false;
-        return disturb(oracle, context, victims, (lasting) => {
+        return injectStall(oracle, context, victims, (lasting) => {
           for (const node of victims) pause(lasting, node, 'both');
           return true;
         });
@@ -255,14 +258,14 @@ function allStopped(mode: EccMode): Fault {
       void world.time.after(prng.between(0, withinMs), () => {
         if (!mode.isHealed) task();
       });
-    if (!oracle.isComplete) return soon(STOP_AGAIN_MS, () => inject(context));
+    if (!oracle.isComplete) return soon(STOP_RETRY_MS, () => inject(context));
     world.faults.add(ALL_STOPPED);
     const living = world.nodes.filter(({ proc }) => proc !== undefined);
     const how = prng.pick(['stop', 'leave', 'leave'] as const);
     const [stopWithinMs, startWithinMs] = [prng.pick([0, 50, 800, 800]), prng.pick([0, 300, 1_500])];
     const start = (node: SimNode): void => {
       node.start();
-      if (prng.chance(1, 3)) soon(STOPPED_AGAIN_WITHIN_MS, () => node.stop(() => start(node)));
+      if (prng.chance(1, 3)) soon(RESTOP_WINDOW_MS, () => node.stop(() => start(node)));
     };
     let left = living.length;
     const onStopped = (node: SimNode): void => {
@@ -276,7 +279,7 @@ function allStopped(mode: EccMode): Fault {
     // Without writes, the images of the nodes that hand over first stay valid (I35).
     world.areClientsIdle = how === 'leave' && prng.chance(2, 3);
     for (const node of living) {
-      oracle.doom(node);
+      oracle.markCrashing(node);
       soon(stopWithinMs, () => node[how](() => onStopped(node)));
     }
   };
@@ -291,7 +294,7 @@ function allStopped(mode: EccMode): Fault {
 }
 
 /** Crashes more than m processes at once, up to all of them. */
-function beyondPromise(mode: EccMode): Fault {
+function beyondTolerance(mode: EccMode): Fault {
   return {
     fault: 'more lost than is promised',
     counted: 'here',
@@ -306,34 +309,34 @@ function beyondPromise(mode: EccMode): Fault {
         node.crash();
         context.startLater(node);
       }
-      mode.onLossStruck();
+      mode.onLossInjected();
       return victims.length > 0;
     },
   };
 }
 
 /** Injects a fault that stalls `victims`, if the fault tolerance allows it. It ends when all its effects have ended. */
-function disturb(
+function injectStall(
   oracle: EccMode['oracle'],
   context: FaultContext,
   victims: readonly SimNode[],
   inject: (lasting: FaultContext) => boolean,
 ): boolean {
-  if (!oracle.mayDisturb(victims)) return false;
-  const over = oracle.disturb(victims);
+  if (!oracle.mayStall(victims)) return false;
+  const clearStall = oracle.markStalled(victims);
   let lasting = 0;
-  const struck = inject({
+  const isInjected = inject({
     world: context.world,
     prng: context.prng,
     startLater: (node) => context.startLater(node),
-    endLater: (end) => {
+    healLater: (heal) => {
       lasting++;
-      context.endLater(() => {
-        end();
-        if (--lasting === 0) over();
+      context.healLater(() => {
+        heal();
+        if (--lasting === 0) clearStall();
       });
     },
   });
-  if (lasting === 0) over();
-  return struck;
+  if (lasting === 0) clearStall();
+  return isInjected;
 }

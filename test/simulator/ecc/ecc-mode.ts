@@ -14,11 +14,11 @@ import { erasureCode } from '../../../src/core/erasure/erasure-code.js';
 import { ErasureCodec } from '../../../src/core/erasure/erasure-codec.js';
 import type { PeerMessage } from '../../../src/core/raft/messages.js';
 import { chooseKernel } from '../../../src/platform/threads/codec-pool/xor-kernels.js';
-import { leftoversIn } from '../../support/leftovers.js';
+import { findLeaks } from '../../support/leftovers.js';
 import { DictionaryCounts } from '../dictionary-counts.js';
 import { ECC_FAULTS } from '../fault-counts.js';
 import type { Fault } from '../fault-kinds.js';
-import { followingProblem } from '../raft-mode.js';
+import { followerProblem } from '../raft-mode.js';
 import type { EccParameters } from '../scenario/ecc-parameters.js';
 import type { PlaneDeps, PlaneSetup, SimMode } from '../sim-mode.js';
 import type { World } from '../world.js';
@@ -28,7 +28,7 @@ import { incarnationByNode, type EccCluster } from './ecc-cluster.js';
 import { eccFaults } from './ecc-faults.js';
 import { EccSimPlane } from './ecc-plane.js';
 import type { EccProcess } from './ecc-process.js';
-import { EntryCensus } from './entry-census.js';
+import { EntryCounts } from './entry-census.js';
 import { Evictions } from './evictions.js';
 import { Flips } from './flips.js';
 import { AbsenceChecker } from './invariants/absence-checker.js';
@@ -51,16 +51,16 @@ import { PowerCuts } from './power-cuts.js';
 import { SegmentFlips } from './segment-flips.js';
 import { locationOf, spareRoleOf } from './sim-locations.js';
 import { unevenZones } from './sim-zones.js';
-import { ValueFolders } from './value-folders.js';
+import { ValueDirs } from './value-folders.js';
 
 /** A rebuild of everything costs too much to be done after every event. */
 const REBUILD_EVERY_MS = 150;
 
 /** The length of the third consecutive backoff. */
-const LONG_REFILL_PAUSE_MS = 5_000;
+const LONG_RESYNC_PAUSE_MS = 5_000;
 
 /** All sets of k of up to four nodes. */
-const FEW_SETS = 4;
+const MAX_SUBSETS = 4;
 
 const COUNTED_COMMANDS = [
   'remove',
@@ -95,14 +95,14 @@ export class EccMode implements SimMode, EccCluster {
   /** The running incarnation's state, by host. */
   private readonly planes = new Map<string, EccSimPlane>();
   private running: readonly EccProcess[] = [];
-  readonly folders: ValueFolders;
+  readonly folders: ValueDirs;
   private readonly maps: MapChecker;
   private readonly leases: LeaseChecker;
   private readonly absences: AbsenceChecker;
-  private readonly census = new EntryCensus(this);
+  private readonly entryCounts = new EntryCounts(this);
   private readonly logs: LogChecker;
   private readonly evictions: Evictions;
-  private readonly caps: LimitChecker;
+  private readonly limits: LimitChecker;
   private readonly releases = new ReleaseChecker(this);
   private readonly memory = new MemoryChecker(this);
   private readonly states = new StateChecker(this);
@@ -112,7 +112,7 @@ export class EccMode implements SimMode, EccCluster {
   private readonly decodability: DecodabilityChecker;
   private readonly losses: DeclaredLosses;
   private readonly commands = new Map<string, number>();
-  private letGos = 0;
+  private leaseReleases = 0;
   private handOvers = 0;
   private readonly dictionaryCounts = new DictionaryCounts();
   readonly dictionaries = new DictionaryChecker(this);
@@ -136,7 +136,7 @@ export class EccMode implements SimMode, EccCluster {
       hostAt: (address) => world.hostAt(address),
       fail: (invariant, details) => this.fail(invariant, details),
     });
-    this.folders = new ValueFolders(world, ecc, this.codec, this.prng.fork());
+    this.folders = new ValueDirs(world, ecc, this.codec, this.prng.fork());
     this.leases = new LeaseChecker(this, !ecc.clocksPause);
     const isRemoved = (host: string): boolean => world.nodes.some((node) => node.host === host && node.hasBeenRemoved);
     const fail = (invariant: string, details: string): void => this.fail(invariant, details);
@@ -152,10 +152,10 @@ export class EccMode implements SimMode, EccCluster {
       fail,
     });
     this.oracle = new LossOracle(world, this);
-    this.caps = new LimitChecker(this, world.faults);
+    this.limits = new LimitChecker(this, world.faults);
     this.evictions = new Evictions(world, this.keysToRead);
     this.logs = new LogChecker(this, ({ group, name }, entry, index) => {
-      this.census.onCommitted(group, entry);
+      this.entryCounts.onCommitted(group, entry);
       this.evictions.onCommitted(name, entry, index);
       this.sealed.onCommitted(name, entry);
     });
@@ -167,8 +167,8 @@ export class EccMode implements SimMode, EccCluster {
       oracle: this.oracle,
       plane: (host) => this.planes.get(host),
       onUndone: (name, index) => {
-        this.states.undoBehind(name, index);
-        this.evictions.undoBehind(name, index);
+        this.states.undoAfter(name, index);
+        this.evictions.undoAfter(name, index);
       },
     });
     this.faultKinds = eccFaults(this);
@@ -188,8 +188,8 @@ export class EccMode implements SimMode, EccCluster {
         this.losses.onMapChange(change);
         this.powerCuts.onMapChange(change);
         for (const name of rolledBackBy(change)) {
-          this.logs.forget(name);
-          this.states.undoBehind(name, -1);
+          this.logs.reset(name);
+          this.states.undoAfter(name, -1);
         }
         if (
           change.after.groups.some(
@@ -204,7 +204,7 @@ export class EccMode implements SimMode, EccCluster {
     });
     this.shards = new ShardChecker({
       inEpoch: (group, epoch) => this.maps.inEpoch(group, epoch),
-      mayBeDamaged: () => world.faults.of('bit flipped in a segment') > 0,
+      mayBeCorrupt: () => world.faults.of('bit flipped in a segment') > 0,
       fail: (invariant, details) => this.fail(invariant, details),
     });
     const { layout } = ecc;
@@ -277,7 +277,7 @@ export class EccMode implements SimMode, EccCluster {
       this.absences.onCommitted(event.entries);
     } else if (event.type === 'view') {
       if (event.view.role === 'leader') this.absences.onLeader(host, event.view.term);
-    } else if (event.type === 'let-go') this.letGos++;
+    } else if (event.type === 'let-go') this.leaseReleases++;
     else if (event.type === 'hand-over') this.handOvers++;
     else if (event.type === 'dictionaries') {
       this.dictionaryCounts.onDictionaries(event.dictionaries);
@@ -294,7 +294,7 @@ export class EccMode implements SimMode, EccCluster {
   }
 
   /** Whether the fault tolerance has been exceeded. */
-  onLossStruck(): void {
+  onLossInjected(): void {
     if (this.ecc.loss === 'person') void this.losses.acceptAll();
   }
 
@@ -317,12 +317,12 @@ export class EccMode implements SimMode, EccCluster {
     this.oracle.onEnded(host);
   }
 
-  get ended(): string | undefined {
-    return this.oracle.beyondPromise ?? this.tooSmall;
+  get earlyEndReason(): string | undefined {
+    return this.oracle.beyondTolerance ?? this.tooSmall;
   }
 
-  judged(events: ReturnType<World['history']['events']>): ReturnType<World['history']['events']> {
-    return this.powerCuts.judged(events);
+  adjustHistory(events: ReturnType<World['history']['events']>): ReturnType<World['history']['events']> {
+    return this.powerCuts.adjustHistory(events);
   }
 
   get keysToRead(): readonly string[] {
@@ -332,8 +332,8 @@ export class EccMode implements SimMode, EccCluster {
 
   check(): void {
     for (const proc of this.running) {
-      if (!proc.takeTurns()) continue;
-      this.caps.check(proc);
+      if (!proc.takeHasRun()) continue;
+      this.limits.check(proc);
       this.sealed.check(proc);
       this.logs.check(proc);
       this.powerCuts.check(proc);
@@ -341,7 +341,7 @@ export class EccMode implements SimMode, EccCluster {
       this.states.check(proc);
       this.parity.check(proc);
       this.segmentFlips.check(proc);
-      this.caps.readSums(proc);
+      this.limits.readSums(proc);
     }
     this.leases.check();
     if (this.nowMs < this.rebuildAtMs) return;
@@ -352,19 +352,19 @@ export class EccMode implements SimMode, EccCluster {
     }
     // All sets are checked if there are few, and otherwise a random one.
     for (const group of this.map.groups) this.checkRedundancy(group);
-    this.decodability.check((sets) => (sets.length <= FEW_SETS ? sets : [this.prng.pick(sets)]));
+    this.decodability.check((sets) => (sets.length <= MAX_SUBSETS ? sets : [this.prng.pick(sets)]));
   }
 
-  disagreement(): string | undefined {
+  divergence(): string | undefined {
     const { world, map } = this;
     const leader = world.leader();
     if (leader === undefined) return 'nobody leads';
     for (const [host, { refillPauseMs }] of this.planes) {
-      if (refillPauseMs > LONG_REFILL_PAUSE_MS) this.tooSmall = `the cap of ${host} cannot hold its part`;
+      if (refillPauseMs > LONG_RESYNC_PAUSE_MS) this.tooSmall = `the cap of ${host} cannot hold its part`;
     }
     for (const node of world.nodes) {
       if (node.beingReplaced) return `${node.host} is being replaced`;
-      const problem = followingProblem(node, leader, spareRoleOf(node.proc?.view, world.parameters));
+      const problem = followerProblem(node, leader, spareRoleOf(node.proc?.view, world.parameters));
       if (problem !== undefined) return `${node.host} ${problem}`;
       const notServing = this.planes.get(node.host)?.notServing;
       if (notServing !== undefined) return `${node.host} does not serve: ${notServing}`;
@@ -393,7 +393,7 @@ export class EccMode implements SimMode, EccCluster {
       for (const { replica, position } of proc.states()) {
         const primary = replica.primary(position);
         if (primary?.serving !== true || primary.store.partition.table.droppedCount > 0) continue;
-        const left = leftoversIn(primary.store);
+        const left = findLeaks(primary.store);
         if (left !== undefined) return `I26: ${left}`;
       }
     }
@@ -415,7 +415,7 @@ export class EccMode implements SimMode, EccCluster {
       ...Object.fromEntries(COUNTED_COMMANDS.map((type) => [`  of them: ${type}`, this.commands.get(type) ?? 0])),
       'positions moved to another node': this.maps.moves,
       'votes taken from who was away': this.absences.demotions,
-      'primaries asked to let go': this.letGos,
+      'primaries asked to let go': this.leaseReleases,
       'hand-overs planned': this.handOvers,
       ...this.dictionaryCounts.counts(),
       'entries of partitions committed': this.logs.entries,
@@ -429,7 +429,7 @@ export class EccMode implements SimMode, EccCluster {
       'answers to degraded reads': this.shards.replies,
       'replies to range reads': this.shards.rangeReplies,
       'segments rebuilt for requests': this.rebuilds,
-      ...this.census.counts(),
+      ...this.entryCounts.counts(),
       ...this.losses.counts(),
       'partitions with entries undone': this.powerCuts.entriesUndone,
       'segments rebuilt from sets of survivors': this.decodability.rebuilds,
@@ -445,9 +445,9 @@ export class EccMode implements SimMode, EccCluster {
   /** Memory limits may prevent an even distribution. */
   private unevenZonesOf(group: Group): string | undefined {
     const { nodes, parameters } = this.world;
-    const isCapped = parameters.memoryRules.some(({ maxBytes }) => maxBytes < Infinity);
+    const hasLimit = parameters.memoryRules.some(({ maxBytes }) => maxBytes < Infinity);
     const hosts = nodes.map(({ host }) => host);
-    return isCapped ? undefined : unevenZones(group, hosts, this.ecc.zones);
+    return hasLimit ? undefined : unevenZones(group, hosts, this.ecc.zones);
   }
 
   private problemOf(group: Group): string | undefined {
@@ -464,11 +464,13 @@ export class EccMode implements SimMode, EccCluster {
       if (holder?.replicas.get(group.id)?.primary(position)?.serving !== true)
         return `position ${position} is not served`;
     }
-    return this.decodability.unrest(group) ?? (this.losses.isOver(group) ? undefined : this.decodability.gap(group));
+    return (
+      this.decodability.pendingWork(group) ?? (this.losses.isOver(group) ? undefined : this.decodability.gap(group))
+    );
   }
 
   /** The number of segments that are missing after a loss. */
   private checkRedundancy(group: Group): void {
-    if (!this.losses.isOver(group) && this.problemOf(group) === undefined) this.losses.onWhole(group);
+    if (!this.losses.isOver(group) && this.problemOf(group) === undefined) this.losses.onRecovered(group);
   }
 }

@@ -43,7 +43,7 @@ import type { LogChecker } from './invariants/log-checker.js';
 import type { ShardChecker } from './invariants/shard-checker.js';
 import { checkTrimming, diskRulesOf } from './power-cuts.js';
 import { zoneOfHost } from './sim-zones.js';
-import type { ValueFolders } from './value-folders.js';
+import type { ValueDirs } from './value-folders.js';
 
 /** A simulated thread pool with delays. */
 class SimRebuildPool implements RebuildPool {
@@ -64,7 +64,7 @@ class SimRebuildPool implements RebuildPool {
   /** The memory is accessed either at once or at the end, so the caller must not touch it in between. */
   run(job: RebuildJob): Promise<number> {
     this.onJob();
-    const atOnce = this.prng.chance(1, 2);
+    const isImmediate = this.prng.chance(1, 2);
     return new Promise((resolve, reject) => {
       let settle = (): void => undefined;
       const work = (): void => {
@@ -75,9 +75,9 @@ class SimRebuildPool implements RebuildPool {
           settle = () => reject(asDcacheError(error));
         }
       };
-      if (atOnce) work();
+      if (isImmediate) work();
       this.thread.after((this.maxMs * this.prng.between(1, 100)) / 100, () => {
-        if (!atOnce) work();
+        if (!isImmediate) work();
         settle();
       });
     });
@@ -91,7 +91,7 @@ export interface EccPlaneDeps {
   readonly codec: ErasureCodec;
   readonly logs: LogChecker;
   readonly shards: ShardChecker;
-  readonly folders: ValueFolders;
+  readonly folders: ValueDirs;
   readonly newestMap: () => ClusterMap;
   /** Returns the setting as seen by a node that learns of changes with this delay. */
   readonly persistAt: (lateMs: number, startedAtMs: number) => Persist;
@@ -147,7 +147,7 @@ export class EccSimPlane implements SimPlane {
       wallMs: () => clock.nowMs(),
       forwarder: new RequestSender(world, { host, thread }, prng.fork(), pinTo(deps.clusterId)),
       readGrant: leaseReader(memory),
-      cpuTimeMs: () => thread.nowMs() * ecc.positionLoads.processors,
+      cpuTimeMs: () => thread.nowMs() * ecc.positionLoads.cpus,
       compression: world.parameters.compresses ? simCompression(thread, prng.fork()) : undefined,
       scripts: scriptsOf(deps.watch),
       watch: deps.watch,
@@ -224,7 +224,7 @@ export class EccSimPlane implements SimPlane {
           resumes: restoredImages.incarnations,
         },
       },
-      controlParts: { publishLease: leasePublisher(memory) },
+      controlDeps: { publishLease: leasePublisher(memory) },
     };
   }
 

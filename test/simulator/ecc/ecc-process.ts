@@ -37,7 +37,7 @@ export class EccProcess {
   private iterationsSeen = 0;
   private readonly newestMap: () => ClusterMap;
   /** The last result of `states` by group and position, cached because checkers call it after every iteration. */
-  private readonly seen: (PartitionSeen | undefined)[] = [];
+  private readonly seen: (PartitionView | undefined)[] = [];
 
   constructor({ host, self, thread, restoredImages, newestMap, readGrant }: EccProcessDeps) {
     this.newestMap = newestMap;
@@ -59,7 +59,7 @@ export class EccProcess {
   }
 
   /** Returns whether the main thread has done anything since the last call. */
-  takeTurns(): boolean {
+  takeHasRun(): boolean {
     const { iterations } = this.thread;
     const hasRun = iterations !== this.iterationsSeen;
     this.iterationsSeen = iterations;
@@ -80,8 +80,8 @@ export class EccProcess {
   }
 
   /** Returns all its partition states, in any role. */
-  states(): readonly PartitionSeen[] {
-    const found: PartitionSeen[] = [];
+  states(): readonly PartitionView[] {
+    const found: PartitionView[] = [];
     const newest = this.newestMap().groups;
     for (const [group, replica] of this.replicas) {
       // It survived, and has not yet learned that the others have rolled back to their disks.
@@ -107,12 +107,12 @@ export class EccProcess {
   }
 
   /** The partitions that it serves as primary, whatever its lease. */
-  served(): readonly PartitionSeen[] {
+  served(): readonly PartitionView[] {
     return this.states().filter(({ replica, position }) => replica.primary(position)?.serving === true);
   }
 }
 
-export interface PartitionSeen {
+export interface PartitionView {
   readonly name: string;
   readonly group: number;
   readonly position: number;

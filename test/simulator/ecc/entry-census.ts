@@ -5,7 +5,7 @@
 import { visitEntry } from '../../../src/core/replication/codecs/entry-codec.js';
 import type { EccCluster } from './ecc-cluster.js';
 
-export class EntryCensus {
+export class EntryCounts {
   private readonly cluster: EccCluster;
   private readonly known = {
     'entries committed while a node learned': 0,
@@ -33,24 +33,24 @@ export class EntryCensus {
   onCommitted(groupId: number, entry: Uint8Array): void {
     const { known } = this;
     const group = this.cluster.map.groups[groupId];
-    const isOut = group !== undefined && group.inSync.length < group.holders.length;
-    if (isOut) known['entries committed while a member was out']++;
+    const isDegraded = group !== undefined && group.inSync.length < group.holders.length;
+    if (isDegraded) known['entries committed while a member was out']++;
     if (group !== undefined && group.joining.length > 0) known['entries committed while a node learned']++;
     const { largeValues } = visitEntry(entry, {
       move: () => {
         known['records moved by cleaning']++;
-        if (isOut) known['records moved while a member was out']++;
+        if (isDegraded) known['records moved while a member was out']++;
       },
       remove: (records, reason) => {
         if (reason === 'evict') known['values evicted']++;
-        if (reason === 'evict' && isOut) known['values evicted while a member was out']++;
+        if (reason === 'evict' && isDegraded) known['values evicted while a member was out']++;
         if (reason !== 'expire') return;
         known['records removed as expired'] += records.count;
-        if (isOut) known['records removed as expired while a member was out'] += records.count;
+        if (isDegraded) known['records removed as expired while a member was out'] += records.count;
       },
       release: () => {
         known['segments released']++;
-        if (isOut) known['segments released while a member was out']++;
+        if (isDegraded) known['segments released while a member was out']++;
       },
     });
     if (largeValues > 0) known['entries of partitions with large values']++;

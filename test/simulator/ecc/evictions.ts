@@ -18,19 +18,19 @@ import {
   type RecordRefs,
   RecordView,
 } from '../../../src/core/store/segments/record.js';
-import { PROMISE_MS } from '../../../src/service/near/messages.js';
+import { NEAR_LEASE_MS } from '../../../src/service/near/messages.js';
 import { HASH_KEYS, historyKeysOf } from '../hashes.js';
 import { LARGE_KEYS } from '../large-collections.js';
 import type { World } from '../world.js';
 
 /** A record at the location that a committed command gave it. */
-interface Placed {
+interface StoredRecord {
   readonly key: string;
   /** The number of records of its value, including itself, if it is the head record, or 0 for a fragment. */
   readonly records: number;
   /** The index of the entry, and the previous record at that location, which returns if the entry is undone. */
   readonly index: number;
-  readonly before: Placed | undefined;
+  readonly before: StoredRecord | undefined;
 }
 
 export class Evictions {
@@ -38,7 +38,7 @@ export class Evictions {
   /** The keys in the history. */
   private readonly keys: ReadonlySet<string>;
   /** By partition. */
-  private readonly placed = new Map<string, Map<Location, Placed>>();
+  private readonly placed = new Map<string, Map<Location, StoredRecord>>();
   private readonly view = new RecordView();
 
   constructor(world: World, keys: readonly string[]) {
@@ -48,13 +48,13 @@ export class Evictions {
 
   /** The next entry of partition `name` is committed. */
   onCommitted(name: string, entry: Uint8Array, index: number): void {
-    const placed = this.placed.get(name) ?? new Map<Location, Placed>();
+    const placed = this.placed.get(name) ?? new Map<Location, StoredRecord>();
     this.placed.set(name, placed);
-    const place = (to: Location, record: Uint8Array): void =>
+    const store = (to: Location, record: Uint8Array): void =>
       void placed.set(to, { ...this.read(record), index, before: placed.get(to) });
     visitEntry(entry, {
-      put: (to, _tag, _supersedes, record) => place(to, record),
-      move: (to, _from, _tag, record) => place(to, record),
+      put: (to, _tag, _supersedes, record) => store(to, record),
+      move: (to, _from, _tag, record) => store(to, record),
       remove: (records, reason) => {
         if (reason === 'evict') this.onEvicted(name, placed, records);
       },
@@ -62,17 +62,17 @@ export class Evictions {
   }
 
   /** Undoes the entries after `index`. */
-  undoBehind(name: string, index: number): void {
-    const placed = this.placed.get(name) ?? new Map<Location, Placed>();
+  undoAfter(name: string, index: number): void {
+    const placed = this.placed.get(name) ?? new Map<Location, StoredRecord>();
     for (const [location, newest] of placed) {
-      let left: Placed | undefined = newest;
+      let left: StoredRecord | undefined = newest;
       while (left !== undefined && left.index > index) left = left.before;
       if (left === undefined) placed.delete(location);
       else placed.set(location, left);
     }
   }
 
-  private read(record: Uint8Array): Pick<Placed, 'key' | 'records'> {
+  private read(record: Uint8Array): Pick<StoredRecord, 'key' | 'records'> {
     const { view } = this;
     view.read(record, 0);
     const key = Buffer.from(view.key()).toString('latin1');
@@ -80,13 +80,13 @@ export class Evictions {
     return { key, records: view.kind === RECORD_HEAD ? 1 + decodeHeadValue(view).count : 1 };
   }
 
-  private onEvicted(name: string, placed: ReadonlyMap<Location, Placed>, records: RecordRefs): void {
+  private onEvicted(name: string, placed: ReadonlyMap<Location, StoredRecord>, records: RecordRefs): void {
     const found = Array.from({ length: records.count }, (_, i) => placed.get(records.location(i)));
     const key = found[0]?.key;
     // Buckets keep the key that their collection had before it was renamed.
-    const isOfKey = (each: Placed | undefined): boolean =>
+    const matchesKey = (each: StoredRecord | undefined): boolean =>
       each !== undefined && (each.key === key || [each.key, key].every((one) => LARGE_KEYS.includes(one ?? '')));
-    if (key === undefined || !found.every(isOfKey)) {
+    if (key === undefined || !found.every(matchesKey)) {
       this.world.invariants.fail(
         'an eviction removes an existing value',
         `partition ${name}: ${JSON.stringify(found, ['key', 'records', 'index'])}`,
@@ -94,7 +94,7 @@ export class Evictions {
       return;
     }
     if (HASH_KEYS.includes(key)) {
-      if (found.some((each) => each !== undefined && each.records > 0)) this.onHashEnded(key);
+      if (found.some((each) => each !== undefined && each.records > 0)) this.onHashRemoved(key);
       return;
     }
     if (!this.keys.has(key)) return;
@@ -102,13 +102,13 @@ export class Evictions {
     const isWhole = found.some((each) => each?.records === records.count);
     const type = isWhole ? 'delete' : 'lose';
     const call = history.invoke('eviction', { key, input: { type } }, time.nowMs);
-    const end = (): void => call.done(type === 'delete' ? { type, deleted: true } : { type }, time.nowMs);
+    const finish = (): void => call.done(type === 'delete' ? { type, deleted: true } : { type }, time.nowMs);
     // No client can observe it before near caches have dropped the key (I30).
-    if (this.world.parameters.workload.nearReaders > 0) time.after(1.1 * PROMISE_MS, end);
-    else end();
+    if (this.world.parameters.workload.nearReaders > 0) time.after(1.1 * NEAR_LEASE_MS, finish);
+    else finish();
   }
 
-  private onHashEnded(hash: string): void {
+  private onHashRemoved(hash: string): void {
     const { history, time } = this.world;
     for (const key of historyKeysOf(hash)) {
       history.invoke('eviction', { key, input: { type: 'delete' } }, time.nowMs).done({ type: 'delete' }, time.nowMs);

@@ -50,7 +50,7 @@ export class Flips {
     return flip;
   }
 
-  isLeft(flip: Flip): boolean {
+  isUnrepaired(flip: Flip): boolean {
     return this.flips.has(flip);
   }
 
@@ -71,7 +71,7 @@ export class Flips {
   }
 
   /** Forgets the flips in shards that no longer exist. */
-  forgetGone(parity: ParityShards): void {
+  pruneRemoved(parity: ParityShards): void {
     for (const flip of this.flips) {
       if (flip.parity === parity && parity.shard(flip.number) === undefined) this.flips.delete(flip);
     }

@@ -10,18 +10,18 @@ import { departedSurvivorsOf, incarnationByNode, survivorsOf, type EccCluster } 
 import { mapCommandOf } from './invariants/map-checker.js';
 
 /** A disturbance of heartbeats and links may have effects for this long after it ends. */
-const AFTERMATH_MS = 2_500;
+const SETTLE_MS = 2_500;
 
 export class LossOracle {
   private readonly world: World;
   private readonly cluster: EccCluster;
   /** The number of active disturbances of each host, and when the effects of the last one end. */
-  private readonly disturbances = new Map<string, number>();
+  private readonly stalls = new Map<string, number>();
   /** Hosts whose process will end at its next write. */
-  private readonly doomed = new Set<string>();
+  private readonly crashing = new Set<string>();
   /** The number of corrupt shards on each host. Its part of a stripe may be useless. */
   private readonly damaged = new Map<string, number>();
-  private tooMuch: string | undefined;
+  private exceededReason: string | undefined;
   /** Whether this run deliberately exceeds the fault tolerance (declared-losses.ts). */
   private readonly isPlanned: boolean;
 
@@ -32,8 +32,8 @@ export class LossOracle {
   }
 
   /** Describes when and how the fault tolerance was exceeded. The run proves nothing from then on. */
-  get beyondPromise(): string | undefined {
-    return this.tooMuch;
+  get beyondTolerance(): string | undefined {
+    return this.exceededReason;
   }
 
   /** Whether all these may lose their memory now. */
@@ -42,7 +42,7 @@ export class LossOracle {
     if (groups.length === 0) return false; // their membership is still changing
     return groups.every((group) => {
       const lost = new Set(victims.filter((node) => this.isMember(group, node.host)).map(({ host }) => host));
-      return lost.size === 0 || this.outOfSync(group, lost) <= this.spare(group);
+      return lost.size === 0 || this.outOfSync(group, lost) <= this.unmarkCrashing(group);
     });
   }
 
@@ -60,12 +60,12 @@ export class LossOracle {
         ({ nodeId }) => nodeId !== host && !this.isDamaged(nodeId),
       );
       const counts = this.isMember(group, host) || departed.some(({ nodeId }) => nodeId === host);
-      return counts && group.inSync.length - others.length > this.spare(group);
+      return counts && group.inSync.length - others.length > this.unmarkCrashing(group);
     });
   }
 
-  isDoomed(host: string): boolean {
-    return this.doomed.has(host);
+  willCrash(host: string): boolean {
+    return this.crashing.has(host);
   }
 
   isDamaged(host: string): boolean {
@@ -73,36 +73,36 @@ export class LossOracle {
   }
 
   /** Returns whether all these hosts may be stalled now, and so be considered dead. */
-  mayDisturb(victims: readonly SimNode[]): boolean {
+  mayStall(victims: readonly SimNode[]): boolean {
     return this.cluster.map.groups.every((group) => {
       if (this.deadIn(group).size === 0) return true;
-      return this.outOfSync(group, new Set(victims.map(({ host }) => host))) <= this.spare(group);
+      return this.outOfSync(group, new Set(victims.map(({ host }) => host))) <= this.unmarkCrashing(group);
     });
   }
 
   /** Marks the hosts as stalled, and returns the function that ends that. */
-  disturb(victims: readonly SimNode[]): () => void {
+  markStalled(victims: readonly SimNode[]): () => void {
     const add = (by: number): void => {
-      for (const { host } of victims) this.disturbances.set(host, (this.disturbances.get(host) ?? 0) + by);
+      for (const { host } of victims) this.stalls.set(host, (this.stalls.get(host) ?? 0) + by);
     };
     add(1);
-    return () => void this.world.time.after(AFTERMATH_MS, () => add(-1));
+    return () => void this.world.time.after(SETTLE_MS, () => add(-1));
   }
 
-  /** Marks a host whose process will exit soon. Call `spare` afterwards, whether or not it did. */
-  doom({ host }: SimNode): void {
-    this.doomed.add(host);
+  /** Marks a host whose process will exit soon. Call `unmarkCrashing` afterwards, whether or not it did. */
+  markCrashing({ host }: SimNode): void {
+    this.crashing.add(host);
   }
 
   /** Marks one of its shards as corrupt, and returns the function to call when that is repaired or dropped. */
-  damage({ host }: SimNode): () => void {
+  markCorrupt({ host }: SimNode): () => void {
     const add = (by: number): void => void this.damaged.set(host, (this.damaged.get(host) ?? 0) + by);
     add(1);
     return () => add(-1);
   }
 
   onEnded(host: string): void {
-    this.doomed.delete(host);
+    this.crashing.delete(host);
     this.check();
   }
 
@@ -111,12 +111,12 @@ export class LossOracle {
     if (this.isPlanned) return;
     for (const group of this.cluster.map.groups) {
       const living = survivorsOf(this.cluster, group).length + departedSurvivorsOf(this.cluster, group).length;
-      if (living < this.cluster.map.k) this.tooMuch ??= `${living} members of group ${group.id} are left`;
+      if (living < this.cluster.map.k) this.exceededReason ??= `${living} members of group ${group.id} are left`;
     }
   }
 
   /** Returns how many more members may be out of sync, allowing for removals in progress. */
-  private spare(group: Group): number {
+  private unmarkCrashing(group: Group): number {
     const leaving = new Set<string>();
     for (const { disk } of this.world.nodes) {
       for (const entry of disk.entriesAbove(this.cluster.mapIndex)) {
@@ -132,7 +132,7 @@ export class LossOracle {
   private outOfSync(group: Group, more: ReadonlySet<string>): number {
     const dead = this.deadIn(group);
     return group.inSync.filter(({ nodeId }) => {
-      return more.has(nodeId) || dead.has(nodeId) || (this.disturbances.get(nodeId) ?? 0) > 0;
+      return more.has(nodeId) || dead.has(nodeId) || (this.stalls.get(nodeId) ?? 0) > 0;
     }).length;
   }
 
@@ -140,7 +140,7 @@ export class LossOracle {
     const dead = group.inSync.filter((member) => {
       return (
         this.isDamaged(member.nodeId) ||
-        this.doomed.has(member.nodeId) ||
+        this.crashing.has(member.nodeId) ||
         incarnationByNode(this.cluster, member) === undefined
       );
     });

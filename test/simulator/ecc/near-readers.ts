@@ -9,9 +9,9 @@ import type { Prng } from '../../../src/base/prng.js';
 import { Copies, type Copy, type Lease } from '../../../src/client/near/copies.js';
 import { Holding } from '../../../src/client/near/holding.js';
 import type { GetReply } from '../../../src/core/store/requests.js';
-import { PROMISE_MS } from '../../../src/service/near/messages.js';
+import { NEAR_LEASE_MS } from '../../../src/service/near/messages.js';
 import { NearSession } from '../../../src/service/near/near-session.js';
-import { leaderOfKey } from '../../../src/service/topology.js';
+import { primaryOfKey } from '../../../src/service/topology.js';
 import type { SimPlane } from '../sim-mode.js';
 import type { SimProcess } from '../sim-process.js';
 import type { World } from '../world.js';
@@ -28,7 +28,7 @@ export class NearReader {
   private readonly copies: Copies;
   private readonly clockRate: number;
   private readonly links = new Map<SimProcess, { readonly holding: Holding; readonly cut: () => void }>();
-  private readonly promisedBy = new WeakMap<Lease, SimProcess>();
+  private readonly grantedBy = new WeakMap<Lease, SimProcess>();
   private renewedAtMs = 0;
   /** The link hangs in that direction until then, while the client keeps reading. */
   private readonly hangsUntilMs = { there: 0, back: 0 };
@@ -62,13 +62,13 @@ export class NearReader {
     const names = Array.from({ length: Math.min(keys, MAX_KEYS) }, (_, i) => keyNames[i] ?? `k${i}`);
     const missing = names.filter((name) => !this.readNear(name));
     if (missing.length > 0) this.fetch(prng.pick(missing));
-    if (this.nowMs() - this.renewedAtMs > PROMISE_MS / 3) {
+    if (this.nowMs() - this.renewedAtMs > NEAR_LEASE_MS / 3) {
       this.renewedAtMs = this.nowMs();
       for (const { holding } of links.values()) holding.renew(0);
     }
     if (prng.chance(1, 80))
       this.hangsUntilMs[prng.pick(['there', 'back', 'back'] as const)] =
-        world.time.nowMs + prng.between(1, 2 * PROMISE_MS);
+        world.time.nowMs + prng.between(1, 2 * NEAR_LEASE_MS);
     if (links.size > 0 && prng.chance(1, 100)) prng.pick([...links.values()]).cut();
   }
 
@@ -77,7 +77,7 @@ export class NearReader {
     const copy = this.copies.find(key, this.nowMs());
     if (copy === undefined) return false;
     const { text: value, version } = copy;
-    this.holdAgainstNodes(copy);
+    this.checkAgainstNodes(copy);
     trace.record(time.nowMs, this.host, 'reads near', key, version);
     const call = history.invoke(this.host, { key, input: { type: 'get' } }, time.nowMs);
     call.done({ type: 'get', value, version }, time.nowMs);
@@ -89,11 +89,11 @@ export class NearReader {
    * The history reveals a stale copy only if some client has just read from a node, so this reads from all nodes, in
    * zero time.
    */
-  private holdAgainstNodes({ name, version, lease }: Copy): void {
+  private checkAgainstNodes({ name, version, lease }: Copy): void {
     for (const { proc } of this.world.nodes) {
       if (proc?.alive !== true || proc.dataThread.paused) continue;
       const found = tryFastGet(proc.plane, fromLatin1(name));
-      if (found === undefined || (found.version === version && proc === this.promisedBy.get(lease))) continue;
+      if (found === undefined || (found.version === version && proc === this.grantedBy.get(lease))) continue;
       const details = `${this.host} holds ${name} at version ${version}, ${proc.host} answers ${found.version}`;
       this.world.invariants.fail('I30: only who has promised a copy answers for its key, and the same', details);
     }
@@ -103,13 +103,13 @@ export class NearReader {
     const { nodes, history, time } = this.world;
     const bytes = fromLatin1(key);
     const topology = this.prng.pick(nodes).proc?.topology.current;
-    const address = topology && leaderOfKey(topology, bytes);
+    const address = topology && primaryOfKey(topology, bytes);
     const proc = nodes.find(({ clientAddress }) => clientAddress === address)?.proc;
     if (proc?.alive !== true) return;
     const call = history.invoke(this.host, { key, input: { type: 'get' } }, time.nowMs);
     (this.links.get(proc)?.holding ?? this.linkTo(proc)).read(key, bytes, (found) => {
       const lease = this.copies.find(key, -Infinity)?.lease;
-      if (lease !== undefined && !this.promisedBy.has(lease)) this.promisedBy.set(lease, proc);
+      if (lease !== undefined && !this.grantedBy.has(lease)) this.grantedBy.set(lease, proc);
       if (found === undefined) call.notDone(time.nowMs);
       else call.done({ type: 'get', value: found.value && toLatin1(found.value), version: found.version }, time.nowMs);
     });
@@ -120,7 +120,7 @@ export class NearReader {
     const { time } = world;
     const { plane, dataThread: thread } = proc;
     let isCut = false;
-    const newWay = (direction: 'there' | 'back'): ((task: () => void) => void) => {
+    const newDirection = (direction: 'there' | 'back'): ((task: () => void) => void) => {
       let lastMs = 0;
       return (task) => {
         lastMs = Math.max(lastMs, this.hangsUntilMs[direction], time.nowMs + prng.between(1, MAX_DELAY_MS));
@@ -129,10 +129,10 @@ export class NearReader {
         });
       };
     };
-    const [there, back] = [newWay('there'), newWay('back')];
+    const [outbound, inbound] = [newDirection('there'), newDirection('back')];
     const holding = new Holding(
       this.copies,
-      (message) => there(() => thread.post(() => session.onMessage(message))),
+      (message) => outbound(() => thread.post(() => session.onMessage(message))),
       this.nowMs,
     );
     const session: NearSession = new NearSession({
@@ -142,7 +142,7 @@ export class NearReader {
       send: (message) => {
         if (message.type === 'late') world.reach.count('near reads put off');
         if (message.type === 'recall') world.reach.count('copies recalled');
-        back(() => holding.onMessage(message));
+        inbound(() => holding.onMessage(message));
       },
       scheduler: thread,
       metrics: NULL_METRICS,
@@ -151,12 +151,12 @@ export class NearReader {
       if (isCut) return;
       isCut = true;
       thread.after(prng.between(1, MAX_THINK_MS), () => session.onClosed());
-      time.after(prng.between(1, 2 * PROMISE_MS), () => {
+      time.after(prng.between(1, 2 * NEAR_LEASE_MS), () => {
         holding.close();
         this.links.delete(proc);
       });
     };
-    thread.whenEnded(cut);
+    thread.onExit(cut);
     this.links.set(proc, { holding, cut });
     return holding;
   }

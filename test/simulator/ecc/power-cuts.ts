@@ -34,18 +34,18 @@ import type { EccProcess } from './ecc-process.js';
 import type { LogChecker } from './invariants/log-checker.js';
 import type { MapChange } from './invariants/map-checker.js';
 import type { LossOracle } from './loss-oracle.js';
-import type { ValueFolders } from './value-folders.js';
+import type { ValueDirs } from './value-folders.js';
 
-const TRY_AGAIN_MS = 23;
+const RETRY_MS = 23;
 /** An idle node checks its flush this much later. */
 const IDLE_CHECK_MS = 500;
 /** The approximate time until new incarnations resume. */
-const CUT_AGAIN_WITHIN_MS = 1_500;
+const RECUT_WINDOW_MS = 1_500;
 
 export function diskRulesOf({ journals, timings }: EccParameters): DiskRules {
-  const { secondMs = 1_000, fileBytes = 20_000 } = journals ?? {};
+  const { flushIntervalMs = 1_000, fileBytes = 20_000 } = journals ?? {};
   return {
-    secondMs,
+    flushIntervalMs,
     fileBytes,
     frameBytes: 30_000,
     maxUnflushedBytes: 60_000,
@@ -59,7 +59,7 @@ export function diskRulesOf({ journals, timings }: EccParameters): DiskRules {
 export interface PowerCutsDeps {
   readonly world: World;
   readonly cluster: EccCluster;
-  readonly folders: ValueFolders;
+  readonly folders: ValueDirs;
   readonly logs: LogChecker;
   readonly oracle: LossOracle;
   plane(host: string): EccSimPlane | undefined;
@@ -70,7 +70,7 @@ export interface PowerCutsDeps {
 export class PowerCuts {
   private readonly deps: PowerCutsDeps;
   /** The incarnations whose journals are used although they are incomplete. */
-  private readonly cutOff: GroupMember[] = [];
+  private readonly poweredOff: GroupMember[] = [];
   /**
    * For each partition, the largest version that a primary could have assigned, and the number of rollbacks by then.
    */
@@ -86,7 +86,7 @@ export class PowerCuts {
   /** Returns the setting as seen by a node that learns of changes with this delay. */
   persistAt(lateMs: number, startedAtMs: number): Persist {
     const { parameters, time } = this.deps.world;
-    if (parameters.ecc?.journals?.beginAfterStop === true && startedAtMs < this.switchedOnAtMs) return 'stop';
+    if (parameters.ecc?.journals?.enabledAfterStop === true && startedAtMs < this.switchedOnAtMs) return 'stop';
     return (
       parameters.ecc?.journals?.settings.findLast(({ atMs }) => atMs <= Math.max(0, time.nowMs - lateMs))?.persist ??
       'stop'
@@ -112,9 +112,9 @@ export class PowerCuts {
   /** All nodes have been stopped. If they come back with journals, the power is cut at some step of that transition. */
   onAllStopped(context: FaultContext, startWithinMs: number): void {
     const { world, prng } = context;
-    if (world.parameters.ecc?.journals?.beginAfterStop !== true) return;
+    if (world.parameters.ecc?.journals?.enabledAfterStop !== true) return;
     this.switchJournalsOn();
-    world.time.after(startWithinMs + prng.between(1, CUT_AGAIN_WITHIN_MS), () => {
+    world.time.after(startWithinMs + prng.between(1, RECUT_WINDOW_MS), () => {
       const isSwitched = world.nodes.every(({ host }) => this.deps.plane(host)?.persist !== 'stop');
       if (isSwitched && world.time.nowMs < world.parameters.safetyMs && !this.hasDiskFaults) this.cut(context);
     });
@@ -129,15 +129,15 @@ export class PowerCuts {
     this.deps.world.faults.add(POWER_CUT);
     for (const { host } of victims) {
       const self = this.deps.plane(host)?.proc.self;
-      if (self !== undefined) this.cutOff.push(self);
+      if (self !== undefined) this.poweredOff.push(self);
     }
     for (const node of victims) node.crash();
   }
 
   /** Whether the group can go back to the member's journal. */
   counts(group: Group, member: GroupMember): boolean {
-    const isCutOff = this.cutOff.some((other) => sameMember(other, member));
-    return isCutOff && this.deps.folders.imageOf(group, member) !== undefined;
+    const isPoweredOff = this.poweredOff.some((other) => sameMember(other, member));
+    return isPoweredOff && this.deps.folders.imageOf(group, member) !== undefined;
   }
 
   get entriesUndone(): number {
@@ -194,7 +194,7 @@ export class PowerCuts {
   }
 
   /** Returns the history with unknown outcomes for the operations that may have been undone. */
-  judged(events: readonly HistoryEvent<KvInput, KvResult>[]): readonly HistoryEvent<KvInput, KvResult>[] {
+  adjustHistory(events: readonly HistoryEvent<KvInput, KvResult>[]): readonly HistoryEvent<KvInput, KvResult>[] {
     const { groups, k } = this.deps.cluster.map;
     const openFromMs = new Map<number, number>();
     return events.map((event) => {
@@ -212,7 +212,7 @@ export class PowerCuts {
 
   private checkAdoption({ proc, persist, shutdownImages }: EccSimPlane): void {
     const { cluster, folders, world } = this.deps;
-    const isJournaled = world.parameters.ecc?.journals?.beginAfterStop === true && persist !== 'stop';
+    const isJournaled = world.parameters.ecc?.journals?.enabledAfterStop === true && persist !== 'stop';
     if (!isJournaled || this.hasDiskFaults) return;
     for (const group of cluster.map.groups) {
       const isMember = group.inSync.some((member) => sameMember(member, proc.self));
@@ -246,7 +246,7 @@ export class PowerCuts {
         return image === undefined ? 0 : logs.lastCommittedIn(name, image);
       });
       const index = Math.min(...kept);
-      const fromMs = logs.undoBehind(name, index);
+      const fromMs = logs.undoAfter(name, index);
       this.deps.onUndone(name, index);
       if (fromMs !== undefined) this.undone.push({ name, fromMs, untilMs: cluster.nowMs });
     }
@@ -260,9 +260,9 @@ export class PowerCuts {
     const { world, prng } = context;
     world.time.after(afterMs, () => {
       if (world.time.nowMs >= world.parameters.safetyMs) return;
-      if (!this.mayCut) return this.cutSoon(context, TRY_AGAIN_MS, cutsLeft);
+      if (!this.mayCut) return this.cutSoon(context, RETRY_MS, cutsLeft);
       this.cut(context);
-      if (cutsLeft > 1 && prng.chance(1, 2)) this.cutSoon(context, prng.between(1, CUT_AGAIN_WITHIN_MS), cutsLeft - 1);
+      if (cutsLeft > 1 && prng.chance(1, 2)) this.cutSoon(context, prng.between(1, RECUT_WINDOW_MS), cutsLeft - 1);
     });
   }
 
@@ -275,7 +275,7 @@ export class PowerCuts {
         return this.counts(group, member) || folders.imageOf(group, member)?.journal?.partial.length === 0;
       const { checkpoints } = plane;
       const isSteady =
-        plane.persist === persist && !plane.disk.isFull && !plane.disk.isHung && !oracle.isDoomed(member.nodeId);
+        plane.persist === persist && !plane.disk.isFull && !plane.disk.isHung && !oracle.willCrash(member.nodeId);
       return isSteady && checkpoints.unsavedGroups === 0 && checkpoints.of(group.id).firstFile !== undefined;
     };
     const { groups } = cluster.map;
@@ -288,15 +288,16 @@ export class PowerCuts {
   private cut({ world, prng }: FaultContext): void {
     const { cluster, folders, oracle } = this.deps;
     const { groups, k } = cluster.map;
-    const living = world.nodes.filter(({ proc }) => proc !== undefined);
-    const isWhole = oracle.isComplete && groups.every(({ inSync, holders }) => inSync.length === holders.length);
+    const live = world.nodes.filter(({ proc }) => proc !== undefined);
+    const isFullyRedundant =
+      oracle.isComplete && groups.every(({ inSync, holders }) => inSync.length === holders.length);
     // One node may keep its power, or lose its data, since k others remain for each group.
-    const odd = isWhole && cluster.map.m > 0 && k > 1 && prng.chance(1, 2) ? prng.pick(living) : undefined;
-    const survives = odd !== undefined && prng.chance(1, 2);
-    const victims = living.filter((node) => !survives || node !== odd);
+    const outlier = isFullyRedundant && cluster.map.m > 0 && k > 1 && prng.chance(1, 2) ? prng.pick(live) : undefined;
+    const survives = outlier !== undefined && prng.chance(1, 2);
+    const victims = live.filter((node) => !survives || node !== outlier);
     if (victims.length === 0) return;
     this.cutPowerOf(victims);
-    if (odd !== undefined && !survives) folders.wipe(odd.disk);
+    if (outlier !== undefined && !survives) folders.wipe(outlier.disk);
     const withinMs = prng.pick([0, 300, 1_500]);
     for (const node of victims) world.time.after(prng.between(0, withinMs), () => node.start());
   }
@@ -306,12 +307,12 @@ export class PowerCuts {
     const { oracle, world } = this.deps;
     if (world.time.nowMs >= world.parameters.safetyMs) return;
     const plane = victim.proc && this.deps.plane(victim.host);
-    if (plane === undefined || !oracle.isComplete || !oracle.mayDisturb([victim])) {
-      world.time.after(TRY_AGAIN_MS, () => this.failDiskSoon(context, victim, fault));
+    if (plane === undefined || !oracle.isComplete || !oracle.mayStall([victim])) {
+      world.time.after(RETRY_MS, () => this.failDiskSoon(context, victim, fault));
       return;
     }
     world.faults.add(fault);
-    const over = oracle.disturb([victim]);
+    const clearStall = oracle.markStalled([victim]);
     const { disk } = plane;
     disk[fault === DISK_FULL ? 'isFull' : 'isHung'] = true;
     const { disk: logDisk } = victim;
@@ -319,7 +320,7 @@ export class PowerCuts {
     if (fault === DISK_HUNG) this.expectToLeave(plane, 0);
     world.time.after(context.prng.between(1, fault === DISK_FULL ? 1_500 : 4_000), () => {
       disk.isFull = disk.isHung = logDisk.isHung = false;
-      over();
+      clearStall();
     });
   }
 
@@ -336,7 +337,7 @@ export class PowerCuts {
       cluster.fail('I38: a node whose flush hangs asks to leave', `${proc.host} after ${waitedMs} ms`);
     }
     const isAwaited = plane.persist === 'always' && checkpoints['journal']?.outstanding !== undefined;
-    proc.thread.after(TRY_AGAIN_MS, () => this.expectToLeave(plane, isAwaited ? waitedMs + TRY_AGAIN_MS : 0));
+    proc.thread.after(RETRY_MS, () => this.expectToLeave(plane, isAwaited ? waitedMs + RETRY_MS : 0));
   }
 }
 

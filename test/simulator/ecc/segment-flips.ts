@@ -65,7 +65,7 @@ export class SegmentFlips {
     return flip;
   }
 
-  isLeft(flip: SegmentFlip): boolean {
+  isUnrepaired(flip: SegmentFlip): boolean {
     return this.flips.has(flip);
   }
 
@@ -82,11 +82,11 @@ export class SegmentFlips {
     for (const flip of this.flips) {
       if (flip.proc !== proc) continue;
       const segment = proc.state(flip.group, flip.position)?.store.table.maybe(flip.number);
-      const isTheSame = segment !== undefined && segment.state !== 'open' && segment.checksum === flip.checksum;
-      const isLeft = isTheSame && (segment.isRaw ? segment.bytes[flip.at] === flip.wrong : !flip.isCache);
-      if (isLeft) continue;
+      const isSame = segment !== undefined && segment.state !== 'open' && segment.checksum === flip.checksum;
+      const isUnrepaired = isSame && (segment.isRaw ? segment.bytes[flip.at] === flip.wrong : !flip.isCache);
+      if (isUnrepaired) continue;
       this.flips.delete(flip);
-      if (isTheSame) this.repairedCount++;
+      if (isSame) this.repairedCount++;
     }
   }
 

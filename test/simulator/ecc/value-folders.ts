@@ -20,7 +20,7 @@ import type { EccParameters } from '../scenario/ecc-parameters.js';
 import type { SimThread } from '../thread.js';
 import type { World } from '../world.js';
 
-interface Folder {
+interface ValueDir {
   files: ValueFiles;
   /** The files that the last process left, by group. */
   left: ReadonlyMap<number, ReadImage>;
@@ -29,18 +29,18 @@ interface Folder {
   memoryRules?: MemoryRules;
 }
 
-export interface OpenFolder {
+export interface OpenValueDir {
   readonly restoredImages: RestoredImages;
   readonly journal: ReadJournal | undefined;
   readonly disk: MemoryDisk;
 }
 
-export class ValueFolders {
+export class ValueDirs {
   private readonly world: World;
   private readonly ecc: EccParameters;
   private readonly codec: ErasureCodec;
   private readonly prng: Prng;
-  private readonly folders = new WeakMap<SimDisk, Folder>();
+  private readonly folders = new WeakMap<SimDisk, ValueDir>();
 
   constructor(world: World, ecc: EccParameters, codec: ErasureCodec, prng: Prng) {
     this.world = world;
@@ -73,18 +73,18 @@ export class ValueFolders {
     return folder.memoryRules ?? drawn;
   }
 
-  open(machine: SimDisk, self: GroupMember, thread: SimThread): OpenFolder {
+  open(machine: SimDisk, self: GroupMember, thread: SimThread): OpenValueDir {
     const { files } = this.of(machine);
     const prng = this.prng.fork();
     const maxMs = this.ecc.journals?.maxFlushMs ?? 0;
     const disk = new MemoryDisk(files, (task) => thread.after((maxMs * prng.between(1, 100)) / 100, task));
     const restoredImages = new RestoredImages(self, {
-      onSpent: (group) => {
+      onObsolete: (group) => {
         if (this.prng.chance(1, 2)) files.images.delete(group);
       },
       onIrreplaceable: () => undefined,
     });
-    const { images, journal } = files.read(this.partsWith(restoredImages.pool));
+    const { images, journal } = files.read(this.replayDeps(restoredImages.pool));
     for (const image of images) restoredImages.add(image);
     return { restoredImages, journal, disk };
   }
@@ -98,7 +98,7 @@ export class ValueFolders {
     const folder = this.of(machine);
     disk.isFull = disk.isHung = false;
     const { others: images, closed } = from.finish(all);
-    disk.hurry();
+    disk.completeAll();
     closed.catch((error: unknown) => world.onDefect('a disk', error));
     const isKilled = !isNeeded && images.length > 0 && prng.chance(1, 5);
     if (isKilled) world.faults.add('killed while it writes its values');
@@ -135,17 +135,17 @@ export class ValueFolders {
     this.check(folder);
   }
 
-  private check(folder: Folder): void {
-    const { images, damagedFiles } = folder.files.read(this.partsWith(new SlabPool()));
+  private check(folder: ValueDir): void {
+    const { images, damagedFiles } = folder.files.read(this.replayDeps(new SlabPool()));
     if (damagedFiles.length > 0) this.world.invariants.fail('I31: a power cut damages no journal', damagedFiles.join());
     folder.left = new Map(images.map((image) => [image.group, image]));
   }
 
-  private partsWith(pool: SlabPool): ReplayDeps {
+  private replayDeps(pool: SlabPool): ReplayDeps {
     return { pool, layout: this.ecc.layout, codecOf: () => this.codec };
   }
 
-  private of(disk: SimDisk): Folder {
+  private of(disk: SimDisk): ValueDir {
     const folder = this.folders.get(disk) ?? { files: new ValueFiles(), left: new Map(), backups: [] };
     this.folders.set(disk, folder);
     return folder;

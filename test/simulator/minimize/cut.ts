@@ -5,7 +5,7 @@
 import { defaultCode } from '../../../src/core/cluster/code-layout.js';
 import type { Parameters } from '../scenario/parameters.js';
 
-export interface Cut {
+export interface Reduction {
   /** Varies the world's random numbers. An omission shifts all later numbers, so several salts are tried. */
   readonly salt: number;
   /** The safety phase ends here. */
@@ -21,13 +21,13 @@ export interface Cut {
   readonly quietNetwork?: boolean;
 }
 
-export const NOTHING: Cut = { salt: 0 };
+export const NOTHING: Reduction = { salt: 0 };
 
-export function cutDown(parameters: Parameters, cut: Cut): Parameters {
+export function applyReduction(parameters: Parameters, cut: Reduction): Parameters {
   const { workload, network, ecc } = parameters;
   const nodes = cut.nodes ?? parameters.nodes;
   const safetyMs = cut.endMs ?? parameters.safetyMs;
-  const kept = cut.schedule?.flatMap((place) => parameters.schedule[place] ?? []) ?? parameters.schedule;
+  const kept = cut.schedule?.flatMap((index) => parameters.schedule[index] ?? []) ?? parameters.schedule;
   return {
     ...parameters,
     salt: cut.salt,
@@ -44,20 +44,20 @@ export function cutDown(parameters: Parameters, cut: Cut): Parameters {
     },
     network:
       cut.quietNetwork === true
-        ? { ...network, lossPerMille: 0, doublePerMille: 0, stragglePerMille: 0, callLossPerMille: 0 }
+        ? { ...network, lossPerMille: 0, duplicatePerMille: 0, stragglePerMille: 0, callLossPerMille: 0 }
         : network,
     ecc: ecc === undefined || nodes === parameters.nodes ? ecc : { ...ecc, code: defaultCode(nodes) },
   };
 }
 
 /** @throws Error If the text is not a cut in JSON. */
-export function parseCut(text: string): Cut {
+export function parseReduction(text: string): Reduction {
   const value: unknown = JSON.parse(text);
-  if (!isCut(value)) throw new TypeError('it is not what --minimize has printed');
+  if (!isReduction(value)) throw new TypeError('it is not what --minimize has printed');
   return value;
 }
 
-function isCut(value: unknown): value is Cut {
+function isReduction(value: unknown): value is Reduction {
   if (typeof value !== 'object' || value === null) return false;
   const fields = new Map<string, unknown>(Object.entries(value));
   const isCount = (field: unknown): boolean => typeof field === 'number' && field >= 0;

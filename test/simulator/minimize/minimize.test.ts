@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { run, runWith, type RunOptions } from '../run.js';
 import type { World } from '../world.js';
-import { cutDown, parseCut } from './cut.js';
+import { applyReduction, parseReduction } from './cut.js';
 import { minimize } from './minimize.js';
 
 /** Simulates a bug that shows when a process crashes while a clock has jumped. */
@@ -17,7 +17,7 @@ test('steps that do not contribute to a failure are removed, and the rest fails 
   expect(failed.verdict).toMatchObject({ invariant: 'a planted one' });
 
   const { parameters } = failed;
-  const { cut, report } = await minimize(failed, {
+  const { reduction, report } = await minimize(failed, {
     parameters,
     run: (shorter) => runWith(seed, shorter, OPTIONS),
     onProgress: () => undefined,
@@ -27,7 +27,7 @@ test('steps that do not contribute to a failure are removed, and the rest fails 
   const faults = report.parameters.schedule.map(({ fault }) => fault);
   expect(faults.sort()).toEqual(['clock jumped', 'node crashed']);
   expect(report.parameters).toMatchObject({ nodes: 1, workload: { clients: 1, maxOperations: 1, keys: 1 } });
-  const again = await runWith(seed, cutDown(parameters, parseCut(JSON.stringify(cut))), OPTIONS);
+  const again = await runWith(seed, applyReduction(parameters, parseReduction(JSON.stringify(reduction))), OPTIONS);
   expect(again.traceHash).toBe(report.traceHash);
   expect(again.verdict).toEqual(report.verdict);
 });
@@ -35,6 +35,6 @@ test('steps that do not contribute to a failure are removed, and the rest fails 
 test.each(['{}', '{"salt":"a"}', '{"salt":0,"seeds":1}', '{"salt":0,"schedule":["a"]}', '[]', '1'])(
   'a cut that no search has produced is refused: %s',
   (text) => {
-    expect(() => parseCut(text)).toThrow(TypeError);
+    expect(() => parseReduction(text)).toThrow(TypeError);
   },
 );

@@ -6,7 +6,7 @@
 import type { Parameters } from '../scenario/parameters.js';
 import type { Verdict } from '../cluster.js';
 import type { RunReport } from '../run.js';
-import { cutDown, NOTHING, type Cut } from './cut.js';
+import { applyReduction, NOTHING, type Reduction } from './cut.js';
 
 const SALTS = 3;
 
@@ -21,7 +21,7 @@ export interface MinimizeDeps {
 }
 
 export interface Minimized {
-  readonly cut: Cut;
+  readonly reduction: Reduction;
   readonly report: RunReport;
   readonly runs: number;
 }
@@ -49,7 +49,7 @@ export async function minimize(failed: RunReport, deps: MinimizeDeps): Promise<M
 class Search {
   private readonly deps: MinimizeDeps;
   private readonly wanted: string;
-  private cut = NOTHING;
+  private reduction = NOTHING;
   private report: RunReport;
   private runs = 0;
 
@@ -60,38 +60,38 @@ class Search {
   }
 
   get found(): Minimized {
-    return { cut: this.cut, report: this.report, runs: this.runs };
+    return { reduction: this.reduction, report: this.report, runs: this.runs };
   }
 
   /** Repeats until a whole round makes no progress. */
   async shorten(): Promise<void> {
-    for (let before: Cut | undefined; before !== this.cut && !this.isOver;) {
-      before = this.cut;
+    for (let before: Reduction | undefined; before !== this.reduction && !this.isExhausted;) {
+      before = this.reduction;
       await this.endEarlier();
       await this.dropFaults();
       await this.lower('nodes', this.present.nodes);
       await this.lower('clients', this.present.workload.clients);
       await this.lower('operations', Math.min(this.present.workload.maxOperations, this.report.operations));
       await this.lower('keys', this.present.workload.keys);
-      if (this.cut.quietNetwork !== true) await this.attempt({ quietNetwork: true });
+      if (this.reduction.quietNetwork !== true) await this.attempt({ quietNetwork: true });
     }
   }
 
   private get present(): Parameters {
-    return cutDown(this.deps.parameters, this.cut);
+    return applyReduction(this.deps.parameters, this.reduction);
   }
 
-  private get isOver(): boolean {
+  private get isExhausted(): boolean {
     return this.runs >= this.deps.maxRuns;
   }
 
-  private async attempt(change: Partial<Cut>): Promise<boolean> {
-    for (let salt = 0; salt < SALTS && !this.isOver; salt++) {
-      const cut = { ...this.cut, ...change, salt };
+  private async attempt(change: Partial<Reduction>): Promise<boolean> {
+    for (let salt = 0; salt < SALTS && !this.isExhausted; salt++) {
+      const reduction = { ...this.reduction, ...change, salt };
       this.runs++;
-      const report = await this.deps.run(cutDown(this.deps.parameters, cut));
+      const report = await this.deps.run(applyReduction(this.deps.parameters, reduction));
       if (nameOf(report.verdict) !== this.wanted) continue;
-      this.cut = cut;
+      this.reduction = reduction;
       this.report = report;
       this.deps.onProgress(this.present, this.runs);
       return true;
@@ -101,9 +101,9 @@ class Search {
 
   private async endEarlier(): Promise<void> {
     const { verdict } = this.report;
-    const brokenAtMs = verdict.type === 'passed' ? Infinity : Math.ceil(verdict.atMs);
-    if (brokenAtMs < this.present.safetyMs) await this.attempt({ endMs: brokenAtMs });
-    for (let part = 2; part <= 8 && !this.isOver; part *= 2) {
+    const failedAtMs = verdict.type === 'passed' ? Infinity : Math.ceil(verdict.atMs);
+    if (failedAtMs < this.present.safetyMs) await this.attempt({ endMs: failedAtMs });
+    for (let part = 2; part <= 8 && !this.isExhausted; part *= 2) {
       const { safetyMs } = this.present;
       await this.attempt({ endMs: Math.floor(safetyMs - safetyMs / part) });
     }
@@ -111,11 +111,11 @@ class Search {
 
   /** Leaves out ever smaller parts of the schedule. */
   private async dropFaults(): Promise<void> {
-    let kept = this.cut.schedule ?? this.deps.parameters.schedule.map((_, place) => place);
+    let kept = this.reduction.schedule ?? this.deps.parameters.schedule.map((_, index) => index);
     const { safetyMs } = this.present;
-    const due = kept.filter((place) => (this.deps.parameters.schedule[place]?.atMs ?? Infinity) <= safetyMs);
+    const due = kept.filter((index) => (this.deps.parameters.schedule[index]?.atMs ?? Infinity) <= safetyMs);
     if (due.length < kept.length && (await this.attempt({ schedule: due }))) kept = due;
-    for (let parts = 1; kept.length > 0 && !this.isOver;) {
+    for (let parts = 1; kept.length > 0 && !this.isExhausted;) {
       const size = Math.ceil(kept.length / parts);
       let dropped = false;
       for (let from = 0; from < kept.length && !dropped; from += size) {
@@ -134,9 +134,9 @@ class Search {
    */
   private async lower(what: 'nodes' | 'clients' | 'operations' | 'keys', present: number): Promise<void> {
     let limit = present;
-    for (let count = 1; count < limit && !this.isOver; count *= 2) {
+    for (let count = 1; count < limit && !this.isExhausted; count *= 2) {
       if (await this.attempt({ [what]: count })) limit = count;
     }
-    while (limit > 1 && !this.isOver && (await this.attempt({ [what]: limit - 1 }))) limit--;
+    while (limit > 1 && !this.isExhausted && (await this.attempt({ [what]: limit - 1 }))) limit--;
   }
 }

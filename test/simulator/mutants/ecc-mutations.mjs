@@ -43,7 +43,7 @@ export const ECC_MUTATIONS = [
     breaks: 'I5: an acknowledgement names what its Append was matched up to, not the end of the log',
     file: 'src/core/replication/receiver.ts',
     find: 'this.acknowledge(from, matched);',
-    put: 'this.acknowledge(from, log.vouchedIndex);',
+    put: 'this.acknowledge(from, log.ackableIndex);',
   },
   {
     name: 'received-entry-not-copied',
@@ -56,15 +56,15 @@ export const ECC_MUTATIONS = [
     name: 'answers-of-a-turn-share-an-index',
     breaks: 'I33: each part of an answer has the index of its own partition',
     file: 'src/core/replication/codecs/batch-codec.ts',
-    find: 'else writeAnswer(writer, message);',
-    put: `else writeAnswer(writer, { ...message, index: messages[at + partsLeft].index });`,
+    find: 'else writeAppendReply(writer, message);',
+    put: `else writeAppendReply(writer, { ...message, index: messages[at + partsLeft].index });`,
   },
   {
     name: 'answers-of-a-turn-share-an-epoch',
     breaks: 'I33: each part of an answer has the epoch of its own partition',
     file: 'src/core/replication/codecs/batch-codec.ts',
-    find: 'else writeAnswer(writer, message);',
-    put: `else writeAnswer(writer, { ...message, epoch: messages[at + partsLeft].epoch });`,
+    find: 'else writeAppendReply(writer, message);',
+    put: `else writeAppendReply(writer, { ...message, epoch: messages[at + partsLeft].epoch });`,
   },
   {
     name: 'flush-unknown-to-the-next-primary',
@@ -118,7 +118,7 @@ export const ECC_MUTATIONS = [
     name: 'fields-lost-when-buckets-are-split',
     breaks: 'a field that was set stays, whatever the number of buckets',
     file: 'src/core/store/collections/hash-draft.ts',
-    find: 'this.put(first + count, goes.subarray(0, removedBytes));',
+    find: 'this.put(first + count, movedFields.subarray(0, removedBytes));',
     put: 'this.put(first + count, EMPTY_BYTES);',
   },
   {
@@ -170,7 +170,7 @@ export const ECC_MUTATIONS = [
     breaks: 'I13: where clocks may pause, a read is answered only when no other member knows a later epoch',
     file: 'src/actors/ecc/partition/partition-service.ts',
     find: '} else if (needsLease && !isConfirmed && this.deps.confirmation !== undefined) {',
-    put: '} else if (isConfirmed && pending.restsOn < 0 && this.deps.confirmation !== undefined) {',
+    put: '} else if (isConfirmed && pending.dependsOnIndex < 0 && this.deps.confirmation !== undefined) {',
   },
   {
     name: 'grant-without-map-index',
@@ -184,8 +184,8 @@ export const ECC_MUTATIONS = [
     scenario: 'the leader gets heartbeats but reaches no quorum',
     breaks: 'I4(b): a leader grants only while a quorum follows it',
     file: 'src/core/cluster/leases/lease-ledger.ts',
-    find: 'if (contactIsOld || exceptGroups === undefined)',
-    put: 'void contactIsOld;\n    if (exceptGroups === undefined)',
+    find: 'if (isContactStale || exceptGroups === undefined)',
+    put: 'void isContactStale;\n    if (exceptGroups === undefined)',
   },
   {
     name: 'left-out-groups-granted',
@@ -200,8 +200,8 @@ export const ECC_MUTATIONS = [
     scenario: 'a primary with broken data links does not release its group',
     breaks: 'I4(c): a primary is removed only when its lease has expired, or it has stepped down',
     file: 'src/core/cluster/map/observations.ts',
-    find: 'return !isQuiet(observed) && (hasLeaseExpired(observed, group, member) || hasLetGo(observed, group, member));',
-    put: 'return !isQuiet(observed);',
+    find: '!isInGracePeriod(observed) && (hasLeaseExpired(observed, group, member) || hasReleased(observed, group, member))',
+    put: '!isInGracePeriod(observed)',
   },
   {
     // A new leader asks a primary to step down and waits for a lease, or for longer without a heartbeat, before it
@@ -218,8 +218,8 @@ export const ECC_MUTATIONS = [
     name: 'let-go-without-the-epoch',
     breaks: 'I4(c): letting go names the epoch',
     file: 'src/core/replication/group-replica.ts',
-    find: 'letGo: this.letGoEpoch === epoch ? [{ group, epoch }] : [],',
-    put: 'letGo: this.letGoEpoch > 0 ? [{ group, epoch }] : [],',
+    find: 'letGo: this.releasedEpoch === epoch ? [{ group, epoch }] : [],',
+    put: 'letGo: this.releasedEpoch > 0 ? [{ group, epoch }] : [],',
   },
   {
     name: 'restarted-learner-promoted',
@@ -273,7 +273,7 @@ export const ECC_MUTATIONS = [
     name: 'answers-after-letting-go',
     breaks: 'I4(c): a primary that has stepped down answers nothing until a newer epoch',
     file: 'src/core/replication/primary.ts',
-    find: 'return this.newest !== undefined && this.letGoEpoch < this.epoch;',
+    find: 'return this.newest !== undefined && this.releasedEpoch < this.epoch;',
     put: 'return this.newest !== undefined;',
   },
   {
@@ -304,7 +304,7 @@ export const ECC_MUTATIONS = [
     breaks: 'an acting primary that becomes a replica takes its uncommitted entries back',
     world: 'group',
     file: 'src/core/replication/primary.ts',
-    find: 'this.newest?.takeBack();',
+    find: 'this.newest?.rollBack();',
     put: '',
   },
   {
@@ -340,7 +340,7 @@ export const ECC_MUTATIONS = [
     scenario: 'a record with a flipped bit is read',
     breaks: 'a read whose record is not as it was sealed is answered from the other nodes',
     file: 'src/core/store/segments/partition-store.ts',
-    find: 'if (segment.isAsNoted(offset, sizeBytes ?? this.scratch.sizeBytes)) return true;',
+    find: 'if (segment.matchesSums(offset, sizeBytes ?? this.scratch.sizeBytes)) return true;',
     put: 'if (segment.length > 0) return true;',
   },
   {
@@ -370,8 +370,8 @@ export const ECC_MUTATIONS = [
     name: 'fold-of-another-position',
     breaks: 'I8: a segment is folded as of its own position',
     file: 'src/core/replication/parity-shards.ts',
-    find: 'this.mix(position, segment, block);',
-    put: 'this.mix(checksum % 5 === 0 ? 0 : position, segment, block);',
+    find: 'this.xorInto(position, segment, block);',
+    put: 'this.xorInto(checksum % 5 === 0 ? 0 : position, segment, block);',
   },
   {
     name: 'expiry-without-a-command',
@@ -502,8 +502,8 @@ export const ECC_MUTATIONS = [
     rare: true,
     breaks: 'I21: a primary is through when what has replaced the old values is committed',
     file: 'src/actors/ecc/partition/partition-maintenance.ts',
-    find: 'this.deps.primary.durableIndex >= this.lookedThroughIndex ?',
-    put: 'this.lookedThroughIndex >= 0 ?',
+    find: 'this.deps.primary.durableIndex >= this.scannedIndex ?',
+    put: 'this.scannedIndex >= 0 ?',
   },
   {
     name: 'image-without-its-last-entries',
@@ -537,7 +537,7 @@ export const ECC_MUTATIONS = [
     name: 'wait-forgotten-at-the-old-primary',
     breaks: 'I24: a wait moves to the node that leads its key now',
     file: 'src/service/waiting/waits.ts',
-    find: 'if (entry.address === this.leaderOf(entry.ticket.key)) return entry;',
+    find: 'if (entry.address === this.primaryOf(entry.ticket.key)) return entry;',
     put: "if (entry.address !== '') return entry;",
   },
   {
@@ -552,7 +552,7 @@ export const ECC_MUTATIONS = [
     name: 'remains-never-cleared',
     breaks: 'I26: the next primary clears what is left of a collection',
     file: 'src/core/store/reclaim/expirer.ts',
-    find: 'this.remains.note(this.store.tagOf(view), view);',
+    find: 'this.lazyFree.note(this.store.tagOf(view), view);',
     put: '',
   },
   {

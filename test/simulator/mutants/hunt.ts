@@ -9,8 +9,8 @@
 import { isMode } from '../../../src/base/ids.js';
 import { WorkingMemorySimulation } from '../../actors/data/working-memory-simulation.js';
 import { LeaseSimulation } from '../../core/cluster/lease-simulation.js';
-import { playHeldUpAck } from '../../core/replication/delayed-ack.js';
-import { playGroup } from '../../core/replication/group-play.js';
+import { runDelayedAck } from '../../core/replication/delayed-ack.js';
+import { simulateGroup } from '../../core/replication/group-play.js';
 import { runScenario } from '../directed/director.js';
 import { SCENARIOS } from '../directed/scenarios.js';
 import { type RunReport, runWith } from '../run.js';
@@ -18,7 +18,7 @@ import { Draw } from '../scenario/draw.js';
 import { drawParameters } from '../scenario/parameters.js';
 import { drawRaftParameters } from '../scenario/raft-parameters.js';
 
-export interface HuntOutcome {
+export interface MutantOutcome {
   readonly caught: boolean;
   /** The number of runs until the bug was detected, or of all runs. */
   readonly seeds: number;
@@ -39,12 +39,12 @@ const CODES = [
 const LEASES_MS = 20_000;
 
 /** Returns how the run of a seed failed, or undefined if it passed. */
-async function noticed(mode: string, seed: number): Promise<string | undefined> {
+async function failureOf(mode: string, seed: number): Promise<string | undefined> {
   const [k, m] = CODES[seed % CODES.length] ?? CODES[0];
   if (mode === 'group') {
     return thrown(() => {
-      playHeldUpAck();
-      playGroup(seed, k, m);
+      runDelayedAck();
+      simulateGroup(seed, k, m);
     });
   }
   if (mode === 'leases') return thrown(() => new LeaseSimulation(seed, { k, m }).run(LEASES_MS));
@@ -89,9 +89,9 @@ function runNear(seed: number): Promise<RunReport> {
 }
 
 /** Returns the truncated error of `play`. */
-function thrown(play: () => void): string | undefined {
+function thrown(run: () => void): string | undefined {
   try {
-    play();
+    run();
     return undefined;
   } catch (error) {
     return firstLineOf(error);
@@ -102,11 +102,11 @@ function firstLineOf(error: unknown): string {
   return String(error).replace(/\n.*/s, '').slice(0, 120);
 }
 
-async function hunt(modes: readonly string[], seeds: readonly number[]): Promise<HuntOutcome> {
+async function detectMutant(modes: readonly string[], seeds: readonly number[]): Promise<MutantOutcome> {
   const runs = modes.flatMap((mode) => seeds.map((seed) => ({ mode, seed })));
   for (const [i, { mode, seed }] of runs.entries()) {
     // A checker throws if it cannot decode what a node has stored.
-    const how = await noticed(mode, seed).catch(firstLineOf);
+    const how = await failureOf(mode, seed).catch(firstLineOf);
     if (how !== undefined) return { caught: true, seeds: i + 1, seed, how };
   }
   return { caught: false, seeds: runs.length, seed: undefined, how: '' };
@@ -115,4 +115,4 @@ async function hunt(modes: readonly string[], seeds: readonly number[]): Promise
 // Only the first line of an error is reported, and simulated nodes create many.
 Error.stackTraceLimit = 0;
 const [seeds = '1', ...modes] = process.argv.slice(2);
-console.log(JSON.stringify(await hunt(modes, seeds.split(',').map(Number))));
+console.log(JSON.stringify(await detectMutant(modes, seeds.split(',').map(Number))));

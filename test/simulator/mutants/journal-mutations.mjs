@@ -10,7 +10,7 @@ export const JOURNAL_MUTATIONS = [
     scenario: 'power fails while a replica flushes',
     breaks: 'I31: a replica acknowledges only what is flushed',
     file: 'src/core/replication/receiver.ts',
-    find: 'if (log.vouchedIndex >= matched) this.acknowledge(from, matched);',
+    find: 'if (log.ackableIndex >= matched) this.acknowledge(from, matched);',
     put: 'this.acknowledge(from, matched);',
   },
   {
@@ -18,7 +18,7 @@ export const JOURNAL_MUTATIONS = [
     scenario: 'power fails while a primary flushes',
     breaks: 'I31: a primary commits what is flushed',
     file: 'src/core/replication/primary.ts',
-    find: 'Math.min(log.vouchedIndex, hasLearners',
+    find: 'Math.min(log.ackableIndex, hasLearners',
     put: 'Math.min(log.lastIndex, hasLearners',
   },
   {
@@ -32,7 +32,7 @@ export const JOURNAL_MUTATIONS = [
     name: 'journal-whole-without-its-mark',
     breaks: 'I31: with everysec, a journal is complete only after a clean stop',
     file: 'src/actors/ecc/disk/journal.ts',
-    find: 'isWhole: marksWhole }',
+    find: 'isWhole: marksComplete }',
     put: 'isWhole: true }',
   },
   {

@@ -10,15 +10,15 @@ export const NEAR_MUTATIONS = [
     world: 'near',
     breaks: 'I30 b: a promise counts from when it was asked for',
     file: 'src/client/near/holding.ts',
-    find: 'lease.untilMs, atMs + forMs)',
-    put: 'lease.untilMs, this.nowMs() + forMs)',
+    find: 'lease.untilMs, atMs + durationMs)',
+    put: 'lease.untilMs, this.nowMs() + durationMs)',
   },
   {
     name: 'promise-beyond-the-lease',
     world: 'near',
     breaks: 'I30 b: a promise ends before the lease of its group',
     file: 'src/actors/ecc/local-group.ts',
-    find: 'lease.leftMsFor(id)',
+    find: 'lease.remainingMsFor(id)',
     put: '1_000',
   },
   {
@@ -34,7 +34,7 @@ export const NEAR_MUTATIONS = [
     world: 'near',
     breaks: 'I30 c: a holder whose link breaks is waited for',
     file: 'src/service/near/near-session.ts',
-    find: 'after(2 * PROMISE_MS,',
+    find: 'after(2 * NEAR_LEASE_MS,',
     put: 'after(0,',
   },
   {
@@ -50,7 +50,7 @@ export const NEAR_MUTATIONS = [
     world: 'near',
     breaks: 'I30 c: no read shows a change before its recall has finished',
     file: 'src/actors/ecc/partition/partition-service.ts',
-    find: 'if (this.deps.holds?.recalls.concern(tag) === true) return undefined;',
+    find: 'if (this.deps.holds?.recalls.affects(tag) === true) return undefined;',
     put: '',
   },
   {

@@ -41,7 +41,7 @@ export const RANGE_MUTATIONS = [
     breaks: 'I58 a: a parity holder keeps the line sums of what it folds',
     scenario: 'records are decoded with one and two holders down',
     file: 'src/core/replication/parity-shards.ts',
-    find: 'if (segment.lineSums === undefined) store.table.noteBytes(segment);',
+    find: 'if (segment.lineSums === undefined) store.table.computeLineSums(segment);',
     put: '',
   },
   {

@@ -55,7 +55,7 @@ export const RETAINED_MUTATIONS = [
     breaks: 'I62: only an operator rolls back',
     scenario: 'the operator declines a rollback',
     file: 'src/core/cluster/loss/loss-plan.ts',
-    find: 'asked?.rollBackTo',
+    find: 'accepted?.rollBackTo',
     put: 'rollBackSources(group, map.k, observed).map(({ ready }) => ready?.learner.joinIndex ?? 0)',
   },
   {

@@ -7,7 +7,7 @@ export const SETTING_MUTATIONS = [
     breaks: 'I48 d: lowering the limit voids the grants',
     scenario: 'the grants of a high limit exceed a lower one',
     file: 'src/core/replication/memory/node-memory.ts',
-    find: 'if (isLowered) this.lowerings++;',
+    find: 'if (isLowered) this.limitReductions++;',
     put: '',
   },
   {
@@ -15,7 +15,7 @@ export const SETTING_MUTATIONS = [
     breaks: 'I48 d: a resync may exceed the target',
     scenario: 'a node resyncs under a limit below the data',
     file: 'src/core/replication/receiver.ts',
-    find: 'memory.maybeStretch(bytes);',
+    find: 'memory.maybeExtendLimit(bytes);',
     put: '',
   },
   {

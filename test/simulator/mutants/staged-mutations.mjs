@@ -103,7 +103,7 @@ export const STAGED_MUTATIONS = [
     breaks: 'I50: every replica holds back reads of locked keys',
     scenario: 'clients read while a batch is applied in raft mode',
     file: 'src/actors/raft-mode/raft-router.ts',
-    find: 'read.settled || this.lockedReads.holdsUp(read)',
+    find: 'read.settled || this.lockedReads.delays(read)',
     put: 'read.settled',
   },
   {
@@ -119,7 +119,7 @@ export const STAGED_MUTATIONS = [
     breaks: 'I51: a batch commits only if its reads still hold',
     scenario: 'a write is in flight when a batch first uses its key',
     file: 'src/actors/raft-mode/staged-path.ts',
-    find: 'if (running.holder.isOvertaken) throw new Conflict();',
+    find: 'if (running.holder.isInvalidated) throw new Conflict();',
     put: '',
   },
   {

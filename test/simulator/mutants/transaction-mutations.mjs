@@ -101,7 +101,7 @@ export const TRANSACTION_MUTATIONS = [
     breaks: 'I43: a vote waits for the commit of its intent',
     scenario: 'an uncommitted intent is lost',
     file: 'src/actors/ecc/transactions/participant.ts',
-    find: 'holds?.recallsOf(granted);',
+    find: 'holds?.invalidationsOf(granted);',
     put: "return reply(pending, beginResponse('yes'));",
   },
   {
@@ -293,7 +293,7 @@ export const TRANSACTION_MUTATIONS = [
     breaks: 'I41: a flush waits for intents',
     scenario: 'a flush meets an intent',
     file: 'src/actors/ecc/partition/partition-flush.ts',
-    find: 'this.locks.holdsUp(pending, pending.request)',
+    find: 'this.locks.delays(pending, pending.request)',
     put: 'false',
   },
   {

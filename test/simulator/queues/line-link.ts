@@ -3,56 +3,56 @@
  * or a message is sent across a network partition.
  */
 import type { Prng } from '../../../src/base/prng.js';
-import type { Ticket, Turn, WaitQueueOwner, WaitQueues } from '../../../src/service/waiting/wait-queues.js';
-import type { Party } from '../call.js';
+import type { Ticket, WakeReason, WaitQueueOwner, WaitQueues } from '../../../src/service/waiting/wait-queues.js';
+import type { CallEndpoint } from '../call.js';
 import { Hop } from '../hop.js';
 import type { Network } from '../network.js';
 import type { VirtualTime } from '../virtual-time.js';
 
 export const MAX_DELAY_MS = 10;
-const MAX_NOTICE_MS = 500;
+const MAX_DETECTION_MS = 500;
 
-export interface LineLinkDeps {
+export interface QueueLinkDeps {
   readonly time: VirtualTime;
   readonly network: Network;
-  readonly from: Party;
-  readonly to: Party & { readonly lines: WaitQueues };
+  readonly from: CallEndpoint;
+  readonly to: CallEndpoint & { readonly lines: WaitQueues };
   readonly prng: Prng;
 }
 
-export class LineLink implements WaitQueueOwner {
+export class QueueLink implements WaitQueueOwner {
   /** Called when the connecting end notices that the link is broken. */
   isOver = false;
   private isBroken = false;
-  private readonly deps: LineLinkDeps;
-  private readonly keeper: ReturnType<WaitQueues['open']>;
-  private readonly there: Hop;
-  private readonly back: Hop;
-  private readonly asked = new Set<(turn: Turn) => void>();
+  private readonly deps: QueueLinkDeps;
+  private readonly owner: ReturnType<WaitQueues['open']>;
+  private readonly outbound: Hop;
+  private readonly inbound: Hop;
+  private readonly pending = new Set<(reason: WakeReason) => void>();
 
-  constructor(deps: LineLinkDeps) {
+  constructor(deps: QueueLinkDeps) {
     const { time, from, to, prng } = deps;
     this.deps = deps;
-    this.keeper = to.lines.open();
-    this.there = new Hop({ time, prng, maxDelayMs: MAX_DELAY_MS, from: from.thread, to: to.thread });
-    this.back = new Hop({ time, prng, maxDelayMs: MAX_DELAY_MS, from: to.thread, to: from.thread });
-    for (const { thread } of [from, to]) thread.whenEnded(() => this.break());
+    this.owner = to.lines.open();
+    this.outbound = new Hop({ time, prng, maxDelayMs: MAX_DELAY_MS, from: from.thread, to: to.thread });
+    this.inbound = new Hop({ time, prng, maxDelayMs: MAX_DELAY_MS, from: to.thread, to: from.thread });
+    for (const { thread } of [from, to]) thread.onExit(() => this.break());
   }
 
-  untilTurn(ticket: Ticket): Promise<Turn> {
+  untilWoken(ticket: Ticket): Promise<WakeReason> {
     return new Promise((resolve) => {
-      this.asked.add(resolve);
-      const answer = (turn: Turn): void =>
-        this.send(this.back, () => {
-          this.asked.delete(resolve);
-          resolve(turn);
+      this.pending.add(resolve);
+      const answer = (reason: WakeReason): void =>
+        this.send(this.inbound, () => {
+          this.pending.delete(resolve);
+          resolve(reason);
         });
-      this.send(this.there, () => void this.keeper.untilTurn(ticket).then(answer));
+      this.send(this.outbound, () => void this.owner.untilWoken(ticket).then(answer));
     });
   }
 
   leave(id: number): void {
-    this.send(this.there, () => this.keeper.leave(id));
+    this.send(this.outbound, () => this.owner.leave(id));
   }
 
   private send(hop: Hop, task: () => void): void {
@@ -68,10 +68,10 @@ export class LineLink implements WaitQueueOwner {
     if (this.isBroken) return;
     this.isBroken = true;
     const { from, to, prng } = this.deps;
-    to.thread.after(prng.between(1, MAX_NOTICE_MS), () => this.keeper.close());
-    from.thread.after(prng.between(1, MAX_NOTICE_MS), () => {
+    to.thread.after(prng.between(1, MAX_DETECTION_MS), () => this.owner.close());
+    from.thread.after(prng.between(1, MAX_DETECTION_MS), () => {
       this.isOver = true;
-      for (const resolve of this.asked) resolve('left');
+      for (const resolve of this.pending) resolve('left');
     });
   }
 }

@@ -11,14 +11,14 @@ import { fromLatin1, toLatin1 } from '../../../src/base/bytes.js';
 import { DcacheError } from '../../../src/base/errors.js';
 import type { Prng } from '../../../src/base/prng.js';
 import { ALWAYS } from '../../../src/core/store/requests.js';
-import { leaderOfKey } from '../../../src/service/topology.js';
-import type { Finding } from '../../../src/service/waiting/waits.js';
+import { primaryOfKey } from '../../../src/service/topology.js';
+import type { AttemptOutcome } from '../../../src/service/waiting/waits.js';
 import { checkLinearizability } from '../../checker/check.js';
 import { HistoryRecorder } from '../../checker/recorder.js';
 import { pause } from '../administrator.js';
 import type { SimProcess } from '../sim-process.js';
 import type { World } from '../world.js';
-import { LineLink, MAX_DELAY_MS } from './line-link.js';
+import { QueueLink, MAX_DELAY_MS } from './line-link.js';
 import { type QueueInput, queueModel, type QueueResult } from './queue-model.js';
 import { QUEUE, QueueNode } from './queue-node.js';
 
@@ -35,7 +35,7 @@ interface Waiting {
    * When the client last found nothing. It is Infinity while the client handles a wake-up, which a hanging request may
    * prolong for seconds.
    */
-  readonly turnOverMs: number;
+  readonly wakeFinishedMs: number;
 }
 
 export class QueueClients {
@@ -49,7 +49,7 @@ export class QueueClients {
   private readonly waiting = new Set<Waiting>();
   private readonly expired = new Set<string>();
   /** The number of clients that have not finished. */
-  private atWork = 0;
+  private activeCount = 0;
   private numbers = 0;
   private isStopped = false;
 
@@ -61,8 +61,8 @@ export class QueueClients {
   /** There are none if keys may be evicted, or with the Map store, which reports no changes. */
   private get workers(): number {
     const { workload, memoryRules, ecc, store } = this.world.parameters;
-    const keepsAll = memoryRules.every(({ maxBytes }) => maxBytes === Infinity) && ecc?.loss === undefined;
-    return keepsAll && (ecc !== undefined || store !== 'map') ? workload.queueWorkers : 0;
+    const isLossless = memoryRules.every(({ maxBytes }) => maxBytes === Infinity) && ecc?.loss === undefined;
+    return isLossless && (ecc !== undefined || store !== 'map') ? workload.queueWorkers : 0;
   }
 
   start(): void {
@@ -74,12 +74,12 @@ export class QueueClients {
   onProcess(proc: SimProcess): void {
     if (this.workers === 0) return;
     const { time, network } = this.world;
-    const links = new Map<string, LineLink>();
-    const linkTo = (address: string): LineLink | undefined => {
+    const links = new Map<string, QueueLink>();
+    const linkTo = (address: string): QueueLink | undefined => {
       if (links.get(address)?.isOver === false) return links.get(address);
       const to = this.nodeAt(address);
       if (to === undefined || !network.connects(proc.host, to.host)) return undefined;
-      return links.set(address, new LineLink({ time, network, from, to, prng: this.prng })).get(address);
+      return links.set(address, new QueueLink({ time, network, from, to, prng: this.prng })).get(address);
     };
     const from = new QueueNode(proc, linkTo);
     this.nodes.set(proc, from);
@@ -91,11 +91,11 @@ export class QueueClients {
     const { world, waiting } = this;
     this.isStopped = true;
     if (this.workers === 0) return;
-    await this.until('clients of the queue wait for an answer', () => this.atWork === waiting.size);
-    await this.until('the cluster is not fully redundant', () => world.mode.disagreement() === undefined);
+    await this.until('clients of the queue wait for an answer', () => this.activeCount === waiting.size);
+    await this.until('the cluster is not fully redundant', () => world.mode.divergence() === undefined);
     while (waiting.size > 0) {
-      await this.until('I24: a blocked client is not queued at the primary of its key', () => this.areAllInLine());
-      await this.untilTaken();
+      await this.until('I24: a blocked client is not queued at the primary of its key', () => this.areAllQueued());
+      await this.untilPopped();
       await this.serveOne();
     }
     await this.until('the queue does not get empty', async (node) => {
@@ -113,53 +113,53 @@ export class QueueClients {
     const { world, waiting } = this;
     const [first] = waiting;
     if (first === undefined) return;
-    const [count, beganMs] = [waiting.size, world.time.nowMs];
+    const [count, startedAtMs] = [waiting.size, world.time.nowMs];
     // Clients that started waiting at the same time may be served in any order.
     const oldest = [...waiting].filter(({ sinceMs }) => sinceMs === first.sinceMs);
     // A client that is slow to handle its wake-up is skipped, with all clients of its node, until the wait queue hears
     // from it.
     let isQuiescent =
-      this.areAllInLine() && [...waiting].every(({ turnOverMs }) => turnOverMs + MAX_DELAY_MS < beganMs);
-    const forget = [...waiting].map(({ node }) => node.proc.topology.listen(() => (isQuiescent = false)));
+      this.areAllQueued() && [...waiting].every(({ wakeFinishedMs }) => wakeFinishedMs + MAX_DELAY_MS < startedAtMs);
+    const unsubscribes = [...waiting].map(({ node }) => node.proc.topology.listen(() => (isQuiescent = false)));
     await this.push('the last', first.node);
-    await this.untilTaken();
-    for (const each of forget) each();
+    await this.untilPopped();
+    for (const each of unsubscribes) each();
     // A client that takes a second is skipped.
-    if (!isQuiescent || waiting.size === count || world.time.nowMs - beganMs > 900) return;
-    const isPassedOver = oldest.every((one) => waiting.has(one));
-    if (isPassedOver) world.invariants.fail('I24: who has waited longest is served', `not ${first.client}`);
+    if (!isQuiescent || waiting.size === count || world.time.nowMs - startedAtMs > 900) return;
+    const isStarved = oldest.every((one) => waiting.has(one));
+    if (isStarved) world.invariants.fail('I24: who has waited longest is served', `not ${first.client}`);
     else if (count > oldest.length) world.reach.count('waits served in their order');
   }
 
-  private untilTaken(): Promise<void> {
+  private untilPopped(): Promise<void> {
     return this.until('I24: an element is available while a client waits', async (node) => {
       return this.waiting.size === 0 || (await node.hasElements()) === false;
     });
   }
 
-  private areAllInLine(): boolean {
+  private areAllQueued(): boolean {
     return [...this.waiting].every(({ node }) => {
-      const leader = this.nodeAt(leaderOfKey(node.proc.topology.current, QUEUE));
+      const leader = this.nodeAt(primaryOfKey(node.proc.topology.current, QUEUE));
       return leader?.proc.watch.consumersOf(QUEUE) === this.waiting.size;
     });
   }
 
   private async until(problem: string, holds: (node: QueueNode) => boolean | Promise<boolean>): Promise<void> {
     this.problem = problem;
-    for (let isSo = false; !isSo; await pause(this.world, CHECK_INTERVAL_MS)) {
+    for (let isMet = false; !isMet; await pause(this.world, CHECK_INTERVAL_MS)) {
       const node = this.someNode();
-      isSo = node !== undefined && (await holds(node));
+      isMet = node !== undefined && (await holds(node));
     }
   }
 
   private async repeat(work: (node: QueueNode) => Promise<void>): Promise<void> {
-    this.atWork++;
+    this.activeCount++;
     while (!this.isStopped) {
       const node = this.someNode();
       if (node !== undefined) await work(node);
       await pause(this.world, this.prng.between(1, MAX_THINK_MS));
     }
-    this.atWork--;
+    this.activeCount--;
   }
 
   /** No element is pushed while the list has one, because that would wake a forgotten client. */
@@ -172,21 +172,21 @@ export class QueueClients {
   }
 
   private async consume(client: string, node: QueueNode): Promise<void> {
-    const take = async (isPresent: boolean): Promise<Finding<boolean>> => {
+    const take = async (isPresent: boolean): Promise<AttemptOutcome<boolean>> => {
       const hasElements = isPresent || (await node.hasElements());
       if (hasElements !== true) return hasElements === false ? 'nothing' : 'unsure';
       const popped = await this.perform(client, node, { type: 'pop' });
       if (popped instanceof DcacheError) return popped.outcome === 'unknown' ? { result: false } : 'unsure';
       return popped === null ? 'nothing' : { result: true };
     };
-    const waiting = { client, node, sinceMs: 0, turnOverMs: 0 };
-    const tryAfterWake = async (_key: Uint8Array, isPresent: boolean): Promise<Finding<boolean>> => {
-      waiting.turnOverMs = Infinity;
+    const waiting = { client, node, sinceMs: 0, wakeFinishedMs: 0 };
+    const tryAfterWake = async (_key: Uint8Array, isPresent: boolean): Promise<AttemptOutcome<boolean>> => {
+      waiting.wakeFinishedMs = Infinity;
       const found = await take(isPresent);
-      if (found !== 'unsure') waiting.turnOverMs = this.world.time.nowMs;
+      if (found !== 'unsure') waiting.wakeFinishedMs = this.world.time.nowMs;
       return found;
     };
-    const leader = (): string => leaderOfKey(node.proc.topology.current, QUEUE);
+    const leader = (): string => primaryOfKey(node.proc.topology.current, QUEUE);
     const before = leader();
     const isServed = await node.run(() => {
       waiting.sinceMs = this.world.time.nowMs;

@@ -7,7 +7,7 @@ import { fromLatin1, toLatin1 } from '../../../src/base/bytes.js';
 import { DcacheError } from '../../../src/base/errors.js';
 import type { KvReply, KvRequest } from '../../../src/core/store/requests.js';
 import { probeOf } from '../../../src/core/store/watch/reservations.js';
-import { encodedReplyIn } from '../../../src/redis/exec/program-request.js';
+import { encodedReplyOf } from '../../../src/redis/exec/program-request.js';
 import { decodeReplies, encodeCommands } from '../../../src/redis/scripts/program.js';
 import { type WaitQueueOwner, WaitQueues } from '../../../src/service/waiting/wait-queues.js';
 import { Waits } from '../../../src/service/waiting/waits.js';
@@ -24,8 +24,8 @@ const padded = (element: string): Uint8Array => fromLatin1(/[05]$/.test(element)
 export function runOn<Result>(thread: SimThread, work: () => Promise<Result>): Promise<Result | undefined> {
   return new Promise((resolve, reject) => {
     if (!thread.alive) return resolve(undefined);
-    const forget = thread.whenEnded(() => resolve(undefined));
-    thread.post(() => void work().finally(forget).then(resolve, reject));
+    const removeExitListener = thread.onExit(() => resolve(undefined));
+    thread.post(() => void work().finally(removeExitListener).then(resolve, reject));
   });
 }
 
@@ -48,12 +48,12 @@ export class QueueNode {
   readonly lines: WaitQueues;
   readonly waits: Waits;
 
-  constructor(proc: SimProcess, keeperAt: (address: string) => WaitQueueOwner | undefined) {
+  constructor(proc: SimProcess, queueLinkTo: (address: string) => WaitQueueOwner | undefined) {
     this.proc = proc;
     this.host = proc.host;
     this.thread = proc.dataThread;
     this.lines = new WaitQueues(proc.watch, this.thread);
-    this.waits = new Waits({ topology: proc.topology, scheduler: this.thread, keeperAt });
+    this.waits = new Waits({ topology: proc.topology, scheduler: this.thread, queueLinkTo });
   }
 
   /** Resolves with the result of `work` on the main thread, or undefined if the process exits first. */
@@ -79,7 +79,7 @@ export class QueueNode {
     const reply = await this.ask({ type: 'transaction', key: QUEUE, unchanged: [], requests, script });
     if (reply instanceof DcacheError) return reply;
     assert(reply.type === 'transaction' && reply.encodedReply !== undefined, 'commands are answered with replies');
-    const replies = decodeReplies(encodedReplyIn(reply));
+    const replies = decodeReplies(encodedReplyOf(reply));
     assert(typeof replies === 'object' && !('refused' in replies), 'a push or a pop is carried out');
     const lines = replies.map(toLatin1).join('').split('\r\n');
     const [first = '', element = ''] = [lines[0], lines.at(-2)];

@@ -16,14 +16,14 @@ import {
   POWER_CUT,
   hasFocus,
   scheduledKindsOf,
-  TROUBLES,
+  FAULT_FOCUSES,
   ZONE_CRASHED,
   type FaultFocus,
 } from '../fault-counts.js';
 import { drawAddresses } from './address-parameters.js';
 import type { Draw } from './draw.js';
 import { drawFaults, drawKinds, drawSchedule, type FaultParameters, type ScheduledFault } from './fault-parameters.js';
-import { drawNetworkOfLeases } from './network-parameters.js';
+import { drawLeaseNetwork } from './network-parameters.js';
 import { drawDisk, drawFlow, drawHopMs, drawSnapshots } from './node-parameters.js';
 import type { Parameters } from './parameters.js';
 import { drawWorkload, type WorkloadParameters } from './workload-parameters.js';
@@ -43,8 +43,8 @@ export interface JournalParameters {
   /** Ascending, from 0; the last is `always` or `everysec`. */
   readonly settings: readonly { readonly atMs: number; readonly persist: Persist }[];
   /** Nodes run with `stop` until all of them are stopped, and are then started with the only setting above. */
-  readonly beginAfterStop: boolean;
-  readonly secondMs: number;
+  readonly enabledAfterStop: boolean;
+  readonly flushIntervalMs: number;
   readonly maxFlushMs: number;
   readonly fileBytes: number;
 }
@@ -70,7 +70,7 @@ export interface EccParameters {
   /** How long a node is down before its positions are reassigned, or 0 for never. */
   readonly replaceAfterMs: number;
   /** What nodes report about their positions: a multiple of their real memory, and this number of busy cores. */
-  readonly positionLoads: { readonly times: number; readonly processors: number };
+  readonly positionLoads: { readonly times: number; readonly cpus: number };
   /** The number of zones, to which nodes are assigned round-robin. */
   readonly zones: number;
   /** The last nodes, which are not founders. They join as the founders' workers, or as announced nodes. */
@@ -93,28 +93,28 @@ export function drawEccParameters(draw: Draw): Parameters {
   const nodes = founding + draw.one('founders beyond a group', 0, 0, 0, 1, 1, 2, 4);
   const tickMs = draw.one('tick', 30, 50);
   const electionTicks = draw.one('election ticks', 8, 10);
-  const calmMs = draw.one('calm', 0, 1_000, 1_500);
+  const faultFreeMs = draw.one('calm', 0, 1_000, 1_500);
   const stopsAll = draw.percent('all nodes are stopped', 36);
   const loss = draw.percent('more lost than is promised', 15)
     ? draw.one<'person' | 'policy'>('who declares a loss', 'person', 'person', 'policy')
     : undefined;
   const journals =
-    loss === undefined && draw.percent('journals', 45) ? drawJournals(draw, calmMs, stopsAll) : undefined;
+    loss === undefined && draw.percent('journals', 45) ? drawJournals(draw, faultFreeMs, stopsAll) : undefined;
   const afterMs = stopsAll || journals !== undefined ? AFTER_STOP_MS : 0;
-  const safetyMs = calmMs + draw.one('safety phase', 1_500, 3_000, 5_000) + afterMs;
+  const safetyMs = faultFreeMs + draw.one('safety phase', 1_500, 3_000, 5_000) + afterMs;
   const eviction = drawEviction(draw, code);
   // Checkers inspect each group after each flush.
   const mayHaveMany = eviction === undefined && (journals === undefined || nodes <= 4);
   const groupsPerNode = mayHaveMany ? draw.one('groups a node', 1, 1, 1, 4) : 1;
   // Members should be down while values are evicted.
-  const trouble = eviction === undefined ? draw.one<FaultFocus>('trouble', ...TROUBLES, 'losses') : 'both';
-  const faults = drawEccFaults(draw, trouble);
+  const focus = eviction === undefined ? draw.one<FaultFocus>('trouble', ...FAULT_FOCUSES, 'losses') : 'both';
+  const faults = drawEccFaults(draw, focus);
   const layout = eviction?.layout ?? drawLayout(draw);
   const hasZones = nodes > code.k + code.m && draw.percent('zones', 50);
   const workload =
     eviction === undefined
       ? drawEccWorkload(draw, code, nodes * groupsPerNode)
-      : drawTooMuch(draw, eviction, code, nodes * groupsPerNode);
+      : drawOversizedWorkload(draw, eviction, code, nodes * groupsPerNode);
   return {
     mode: 'ecc',
     salt: 0,
@@ -128,17 +128,17 @@ export function drawEccParameters(draw: Draw): Parameters {
     flow: drawFlow(draw),
     snapshots: drawSnapshots(draw),
     safetyMs,
-    network: drawNetworkOfLeases(draw),
+    network: drawLeaseNetwork(draw),
     addresses: drawAddresses(draw),
     disk: drawDisk(draw),
-    workload: journals?.settings.at(-1)?.persist === 'everysec' ? { ...workload, ...IN_THE_HISTORY } : workload,
+    workload: journals?.settings.at(-1)?.persist === 'everysec' ? { ...workload, ...HISTORY_ONLY } : workload,
     faults,
     schedule: [
-      ...drawSchedule(draw, faults, nodes, { fromMs: calmMs, untilMs: safetyMs }),
-      ...(loss === undefined ? [] : [drawLoss(draw, calmMs, safetyMs)]),
-      ...(stopsAll ? [drawStop(draw, calmMs, safetyMs)] : []),
-      ...(journals === undefined ? [] : drawPowerCut(draw, nodes, calmMs, safetyMs)),
-      ...(hasZones ? drawZoneLosses(draw, nodes, calmMs, safetyMs) : []),
+      ...drawSchedule(draw, faults, nodes, { fromMs: faultFreeMs, untilMs: safetyMs }),
+      ...(loss === undefined ? [] : [drawLoss(draw, faultFreeMs, safetyMs)]),
+      ...(stopsAll ? [drawStop(draw, faultFreeMs, safetyMs)] : []),
+      ...(journals === undefined ? [] : drawPowerCut(draw, nodes, faultFreeMs, safetyMs)),
+      ...(hasZones ? drawZoneLosses(draw, nodes, faultFreeMs, safetyMs) : []),
     ],
     maxHopMs: drawHopMs(draw),
     memoryRules: eviction?.memoryRules ?? drawMemoryRules(draw, code, layout),
@@ -165,9 +165,9 @@ export function drawEccParameters(draw: Draw): Parameters {
       zones: hasZones ? draw.one('how many zones', 2, 3, 3, 4) : 1,
       positionLoads: draw.one(
         'what places cost',
-        { times: 1, processors: 0 },
-        { times: 10_000, processors: 1 },
-        { times: 10_000, processors: 0 },
+        { times: 1, cpus: 0 },
+        { times: 10_000, cpus: 1 },
+        { times: 10_000, cpus: 0 },
       ),
       clocksPause: draw.percent('clocks stand still', 25),
     },
@@ -198,46 +198,46 @@ function drawEviction(draw: Draw, { k, m }: Code): Eviction | undefined {
 }
 
 /** The loss comes late enough for data to exist, and mostly early enough for the run to cover its consequences. */
-function drawLoss(draw: Draw, calmMs: number, safetyMs: number): ScheduledFault {
-  const atMs = draw.between('time of the loss', calmMs + 500, Math.max(calmMs + 500, safetyMs - 200));
+function drawLoss(draw: Draw, faultFreeMs: number, safetyMs: number): ScheduledFault {
+  const atMs = draw.between('time of the loss', faultFreeMs + 500, Math.max(faultFreeMs + 500, safetyMs - 200));
   return { atMs, fault: 'more lost than is promised', victim: 0, seed: draw.stream('loss').uint32() };
 }
 
 /** The time for the nodes to return and serve clients. */
 const AFTER_STOP_MS = 2_500;
 
-function drawStop(draw: Draw, calmMs: number, safetyMs: number): ScheduledFault {
-  const atMs = draw.between('time of the stop', calmMs + 1_000, safetyMs - AFTER_STOP_MS);
+function drawStop(draw: Draw, faultFreeMs: number, safetyMs: number): ScheduledFault {
+  const atMs = draw.between('time of the stop', faultFreeMs + 1_000, safetyMs - AFTER_STOP_MS);
   return { atMs, fault: ALL_STOPPED, victim: 0, seed: draw.stream('stop').uint32() };
 }
 
 /** If writes may be undone, only the history can allow for that, and it has only these kinds of requests. */
-const IN_THE_HISTORY: Partial<WorkloadParameters> = {
+const HISTORY_ONLY: Partial<WorkloadParameters> = {
   expiringPercent: 0,
-  twinsPercent: 0,
-  makersPercent: 0,
+  keyPairsPercent: 0,
+  getOrSetPercent: 0,
   hashesPercent: 0,
   databasesPercent: 0,
   queueWorkers: 0,
 };
 
-function drawJournals(draw: Draw, calmMs: number, stopsAll: boolean): JournalParameters {
+function drawJournals(draw: Draw, faultFreeMs: number, stopsAll: boolean): JournalParameters {
   const prng = draw.stream('settings of persistence');
-  const beginAfterStop = stopsAll && draw.percent('journals begin after the stop', 75);
-  const before = Array.from({ length: beginAfterStop ? 0 : prng.pick([0, 0, 1, 3]) }, () =>
+  const enabledAfterStop = stopsAll && draw.percent('journals begin after the stop', 75);
+  const before = Array.from({ length: enabledAfterStop ? 0 : prng.pick([0, 0, 1, 3]) }, () =>
     prng.pick(PERSISTS.slice(1)),
   );
   const all = [...before, draw.one<Persist>('persist', 'always', 'everysec')];
   return {
-    settings: all.map((persist, i) => ({ atMs: i === 0 ? 0 : calmMs + 500 + 300 * i, persist })),
-    beginAfterStop,
-    secondMs: draw.one('second of a journal', 20, 100, 300),
+    settings: all.map((persist, i) => ({ atMs: i === 0 ? 0 : faultFreeMs + 500 + 300 * i, persist })),
+    enabledAfterStop,
+    flushIntervalMs: draw.one('second of a journal', 20, 100, 300),
     maxFlushMs: draw.one('flush of a journal', 0.5, 3, 15),
     fileBytes: draw.one('file of a journal', 4_000, 40_000, 400_000),
   };
 }
 
-function drawPowerCut(draw: Draw, nodes: number, calmMs: number, safetyMs: number): readonly ScheduledFault[] {
+function drawPowerCut(draw: Draw, nodes: number, faultFreeMs: number, safetyMs: number): readonly ScheduledFault[] {
   const prng = draw.stream('power cut');
   const faults: readonly FaultKind[] = [
     POWER_CUT,
@@ -245,16 +245,16 @@ function drawPowerCut(draw: Draw, nodes: number, calmMs: number, safetyMs: numbe
   ];
   return faults.map((fault) => {
     // A disk fails early, because after a power cut it takes long until its groups can do without it.
-    const atMs = fault !== POWER_CUT ? prng.between(500, 1_000) : prng.between(calmMs + 800, safetyMs - 1_000);
+    const atMs = fault !== POWER_CUT ? prng.between(500, 1_000) : prng.between(faultFreeMs + 800, safetyMs - 1_000);
     return { atMs, fault, victim: prng.below(nodes), seed: prng.uint32() };
   });
 }
 
 /** There are several, since a zone crashes only if that is tolerated at the time. */
-function drawZoneLosses(draw: Draw, nodes: number, calmMs: number, safetyMs: number): readonly ScheduledFault[] {
+function drawZoneLosses(draw: Draw, nodes: number, faultFreeMs: number, safetyMs: number): readonly ScheduledFault[] {
   const prng = draw.stream('zones that crash');
   return Array.from({ length: 4 }, () => {
-    const atMs = prng.between(calmMs + 300, Math.max(calmMs + 300, safetyMs));
+    const atMs = prng.between(faultFreeMs + 300, Math.max(faultFreeMs + 300, safetyMs));
     return { atMs, fault: ZONE_CRASHED, victim: prng.below(nodes), seed: prng.uint32() };
   });
 }
@@ -271,7 +271,7 @@ function drawEccWorkload(draw: Draw, code: Code, groups: number): WorkloadParame
     clients: draw.between('clients', 4, 12),
     keys,
     keyNames: drawKeyNames(draw, code, groups, keys),
-    filledFirst: isStored,
+    preloads: isStored,
     maxThinkMs: draw.one('think time', 1, 3, 10),
     readPercent: isStored ? draw.one('reads', 50, 80, 90) : draw.one('reads', 20, 50, 80),
     maxValueBytes: isStored
@@ -282,19 +282,19 @@ function drawEccWorkload(draw: Draw, code: Code, groups: number): WorkloadParame
 }
 
 /** Draws more data than fits, which is written and read throughout the run. */
-function drawTooMuch(draw: Draw, { memoryRules }: Eviction, code: Code, groups: number): WorkloadParameters {
+function drawOversizedWorkload(draw: Draw, { memoryRules }: Eviction, code: Code, groups: number): WorkloadParameters {
   const keys = draw.one('keys of too much', 200, 300);
   return {
     ...drawWorkload(draw),
     clients: draw.between('clients', 6, 12),
     keys,
     keyNames: drawKeyNames(draw, code, groups, keys),
-    filledFirst: true,
+    preloads: true,
     maxThinkMs: draw.one('think time', 1, 3),
     readPercent: draw.one('reads', 20, 50),
     maxValueBytes: draw.one('value size of too much', 4_000, 8_000),
     largeOneIn: 1,
-    mortal: memoryRules.some(({ policy }) => policy === 'ttl'),
+    hasTtl: memoryRules.some(({ policy }) => policy === 'ttl'),
   };
 }
 
@@ -325,9 +325,9 @@ function drawCode(draw: Draw, nodes: number): Code {
  * Nodes may seldom lose their memory while others are stalled, so a run focuses on one of these or on both. Losses
  * follow one another as fast as nodes can return, whereas stalls leave time for work in between.
  */
-function drawEccFaults(draw: Draw, trouble: FaultFocus): FaultParameters {
-  const loses = trouble === 'losses';
-  const kinds = scheduledKindsOf('ecc').filter((fault) => hasFocus(fault, trouble));
+function drawEccFaults(draw: Draw, focus: FaultFocus): FaultParameters {
+  const loses = focus === 'losses';
+  const kinds = scheduledKindsOf('ecc').filter((fault) => hasFocus(fault, focus));
   return {
     ...drawFaults(draw, kinds),
     minIntervalMs: loses ? 20 : draw.one('shortest interval', 50, 400),

@@ -53,11 +53,11 @@ export function drawFaults(draw: Draw, kinds: readonly FaultKind[]): FaultParame
 
 /** Includes each of `kinds` in that percentage of the runs. At least one is included, and at least one is omitted. */
 export function drawKinds(draw: Draw, kinds: readonly FaultKind[], percent: number): WeightedFault[] {
-  const lot = (fault: FaultKind): number => draw.stream(`mishap: ${fault}`).below(10_000);
-  const byLot = [...kinds].sort((a, b) => lot(a) - lot(b));
-  const wanted = byLot.filter((fault) => lot(fault) < percent * 100).length;
-  const count = Math.max(1, Math.min(wanted, byLot.length - 1));
-  return byLot.slice(0, count).map((fault) => ({ fault, weight: draw.one(`share: ${fault}`, 1, 2, 4) }));
+  const randomRank = (fault: FaultKind): number => draw.stream(`mishap: ${fault}`).below(10_000);
+  const shuffled = [...kinds].sort((a, b) => randomRank(a) - randomRank(b));
+  const wanted = shuffled.filter((fault) => randomRank(fault) < percent * 100).length;
+  const count = Math.max(1, Math.min(wanted, shuffled.length - 1));
+  return shuffled.slice(0, count).map((fault) => ({ fault, weight: draw.one(`share: ${fault}`, 1, 2, 4) }));
 }
 
 /** Draws the schedule of a run with that many nodes, within a time span. */
@@ -79,7 +79,7 @@ export function drawSchedule(
 }
 
 function pickWeighted(prng: Prng, kinds: readonly WeightedFault[]): FaultKind {
-  let lot = prng.below(kinds.reduce((sum, { weight }) => sum + weight, 0));
-  const found = kinds.find(({ weight }) => (lot -= weight) < 0);
+  let randomRank = prng.below(kinds.reduce((sum, { weight }) => sum + weight, 0));
+  const found = kinds.find(({ weight }) => (randomRank -= weight) < 0);
   return (found ?? prng.pick(kinds)).fault;
 }

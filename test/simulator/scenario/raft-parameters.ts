@@ -10,9 +10,9 @@ import type { Parameters, StoreKind } from './parameters.js';
 import { drawWorkload, type WorkloadParameters } from './workload-parameters.js';
 
 /** A limit that is reached, so that writes are refused. */
-const TIGHT: MemoryRules = { maxBytes: 300_000, policy: 'noeviction' };
+const LOW_LIMIT: MemoryRules = { maxBytes: 300_000, policy: 'noeviction' };
 /** A limit that is never reached, but makes read marks go through the log. */
-const SPACIOUS: MemoryRules = { maxBytes: 2 ** 26, policy: 'lru' };
+const HIGH_LIMIT: MemoryRules = { maxBytes: 2 ** 26, policy: 'lru' };
 
 const SIZES = [1, 2, 3, 3, 3, 3, 3, 4, 5, 5, 5, 7] as const;
 
@@ -41,20 +41,20 @@ const UNLOGGED_SCRIPTS: Partial<WorkloadParameters> = {
   readPercent: 80,
   scriptsPercent: 70,
   expiringPercent: 25,
-  makersPercent: 20,
-  twinsPercent: 0,
+  getOrSetPercent: 20,
+  keyPairsPercent: 0,
   hashesPercent: 0,
   databasesPercent: 0,
 };
 
-/** @param isAboutScripts Whether the run sends scripts that write nothing to leaders with stale state. */
+/** @param focusesOnScripts Whether the run sends scripts that write nothing to leaders with stale state. */
 export function drawRaftParameters(
   draw: Draw,
-  isAboutScripts = draw.percent('scripts under stale leaders', 15),
+  focusesOnScripts = draw.percent('scripts under stale leaders', 15),
 ): Parameters {
   const nodes = draw.percent('many nodes', 4) ? draw.one('how many', 8, 9) : draw.one('nodes', ...SIZES);
   const safetyMs = draw.one('safety phase', 3_000, 5_000, 8_000);
-  const faults = { ...drawFaults(draw, scheduledKindsOf('raft')), ...(isAboutScripts && STALE_LEADERS) };
+  const faults = { ...drawFaults(draw, scheduledKindsOf('raft')), ...(focusesOnScripts && STALE_LEADERS) };
   const store = draw.one<StoreKind>('store', 'segments', 'segments', 'segments', 'map');
   return {
     mode: 'raft',
@@ -75,13 +75,13 @@ export function drawRaftParameters(
     workload: {
       ...drawWorkload(draw),
       scriptsPercent: draw.one('scripts', 0, 0, 40, 80),
-      ...(isAboutScripts && UNLOGGED_SCRIPTS),
+      ...(focusesOnScripts && UNLOGGED_SCRIPTS),
     },
     faults,
     schedule: drawSchedule(draw, faults, nodes, { fromMs: 0, untilMs: safetyMs }),
     maxHopMs: drawHopMs(draw),
     ecc: undefined,
-    memoryRules: draw.one('memory rules', [NO_LIMIT], [NO_LIMIT], [SPACIOUS], [NO_LIMIT, TIGHT, SPACIOUS]),
+    memoryRules: draw.one('memory rules', [NO_LIMIT], [NO_LIMIT], [HIGH_LIMIT], [NO_LIMIT, LOW_LIMIT, HIGH_LIMIT]),
     store,
     // The Map store cannot read them.
     compresses: store === 'segments' && draw.percent('compression', 40),

@@ -18,14 +18,14 @@ export interface WorkloadParameters {
   /** Names of the keys by number; k0, k1, ... where there is none. */
   readonly keyNames: readonly string[];
   /** Whether clients first write every key once, so that there is data to lose and to recover. */
-  readonly filledFirst: boolean;
+  readonly preloads: boolean;
   /** Longest pause of a client between two operations. */
   readonly maxThinkMs: number;
   readonly maxValueBytes: number;
   /** One value in this many has a size of up to the maximum. The others have a few bytes. */
   readonly largeOneIn: number;
   /** Whether values have a TTL of days, which never expires in a run but lets the `ttl` policy evict any of them. */
-  readonly mortal: boolean;
+  readonly hasTtl: boolean;
   readonly timeoutMs: number;
   /** How often a client retries on another node a request that was definitely not applied. */
   readonly maxRetries: number;
@@ -36,9 +36,9 @@ export interface WorkloadParameters {
   /** Requests about keys with a time to live, which are not part of the history. */
   readonly expiringPercent: number;
   /** Transactions about pairs of keys (twins.ts), which are not part of the history either. */
-  readonly twinsPercent: number;
+  readonly keyPairsPercent: number;
   /** Requests that compute a value after a miss (makers.ts), which are not part of the history either. */
-  readonly makersPercent: number;
+  readonly getOrSetPercent: number;
   /** Requests about hashes (hashes.ts). */
   readonly hashesPercent: number;
   /** Requests that use several databases (databases.ts). */
@@ -60,19 +60,19 @@ export function drawWorkload(draw: Draw): WorkloadParameters {
     clients: draw.between('clients', 2, 8),
     keys: draw.between('keys', 1, 6),
     keyNames: [],
-    filledFirst: false,
+    preloads: false,
     maxThinkMs: draw.one('think time', 5, 20, 60),
     maxValueBytes: draw.one('value size', 0, 20, 200, 4_000, 40_000),
     largeOneIn: 4,
-    mortal: false,
+    hasTtl: false,
     timeoutMs: draw.one('timeout', 300, 1_000, 3_000),
     maxRetries: draw.between('retries', 0, 3),
     readPercent: draw.one('reads', 20, 50, 80),
     writes: drawWrites(draw),
     conditionPercent: draw.one('conditions', 0, 40, 80),
     expiringPercent: draw.one('times to live', 0, 8, 25),
-    twinsPercent: draw.one('twins', 0, 5, 20),
-    makersPercent: draw.one('makers', 0, 5, 20),
+    keyPairsPercent: draw.one('twins', 0, 5, 20),
+    getOrSetPercent: draw.one('makers', 0, 5, 20),
     hashesPercent: draw.one('hashes', 0, 10, 30),
     databasesPercent: draw.one('databases', 0, 5, 20),
     scriptsPercent: 0,

@@ -15,7 +15,7 @@ export interface DataLossesDeps {
   readonly scheduler: Scheduler;
   readonly map: () => ClusterMap;
   /** Called when a request may have changed the plan. */
-  readonly onAsked: () => void;
+  readonly onRequest: () => void;
 }
 
 export class DataLosses {
@@ -53,7 +53,7 @@ export class DataLosses {
     }
     const isOver = ({ group, epoch }: AcceptedLoss): boolean => (this.group(group)?.epoch ?? 0) > epoch;
     this.deps.monitor.acceptLosses(losses);
-    this.deps.onAsked();
+    this.deps.onRequest();
     await this.waiters.until(() => losses.every(isOver));
   }
 
@@ -65,7 +65,7 @@ export class DataLosses {
     const message = this.deps.map().groups.filter(({ loss }) => loss !== 'none');
     const acknowledged = message.map(({ id: group, lossGeneration }) => ({ group, lossGeneration }));
     this.deps.monitor.acknowledgeLosses(acknowledged);
-    this.deps.onAsked();
+    this.deps.onRequest();
     await this.waiters.until(() =>
       acknowledged.every(({ group, lossGeneration }) => {
         const now = this.group(group);

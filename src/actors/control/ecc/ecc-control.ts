@@ -64,11 +64,11 @@ export class EccControl {
       logger,
       mainLiveness,
       isLogOverdue: deps.isLogOverdue,
-      latestMs: this.latestMs,
+      maxDelayMs: this.maxDelayMs,
       leader: () => this.softState.leader,
       send: (leader, heartbeat) => this.sendHeartbeat(leader, heartbeat),
       publishLease: (grant) => deps.publishLease(grant),
-      onLetGo: (groups) => deps.emit({ type: 'let-go', groups }),
+      onReleased: (groups) => deps.emit({ type: 'let-go', groups }),
       onHandOver: (groups) => deps.emit({ type: 'hand-over', groups }),
       onLeaveRefused: () => deps.emit({ type: 'leave-refused' }),
       onUnavailableGroups: (troubles) => deps.emit({ type: 'troubles', troubles }),
@@ -85,7 +85,7 @@ export class EccControl {
     this.monitor?.stop();
   }
 
-  endHeartbeats(): void {
+  stopHeartbeats(): void {
     this.sender.stop();
   }
 
@@ -188,7 +188,7 @@ export class EccControl {
       term,
       raft,
       scheduler,
-      latestMs: this.latestMs,
+      maxDelayMs: this.maxDelayMs,
       logger,
       map: () => state.map.current,
       dictionaries: () => state.dictionaries.current,
@@ -206,7 +206,7 @@ export class EccControl {
   }
 
   /** The delay after which a message that normally piggybacks on Raft heartbeats is sent on its own. */
-  private get latestMs(): number {
+  private get maxDelayMs(): number {
     const { ecc, raftHeartbeatMs } = this.deps;
     const { heartbeatMs } = ecc.timings;
     return raftHeartbeatMs <= heartbeatMs ? Infinity : 1.125 * heartbeatMs;
@@ -238,7 +238,7 @@ interface LeaseRenewalsDeps {
 }
 
 /** The number of heartbeats that a node may miss and still have its replies deferred. */
-const REGULAR = 2;
+const MAX_MISSED_HEARTBEATS = 2;
 
 /**
  * Defers heartbeat replies that only renew a lease until the next Raft message to the same node, so that the node wakes
@@ -263,7 +263,7 @@ export class LeaseRenewals {
     const before = this.reported.get(raftId);
     const text = JSON.stringify({ ...reply, sequence: 0 });
     this.reported.set(raftId, { text, atMs: nowMs });
-    const isRegular = before !== undefined && nowMs - before.atMs <= REGULAR * heartbeatMs;
+    const isRegular = before !== undefined && nowMs - before.atMs <= MAX_MISSED_HEARTBEATS * heartbeatMs;
     const mayWait = reply.leaseMs > 0 && isRegular && before.text === text && raftHeartbeatMs <= heartbeatMs;
     if (mayWait) this.waiting.set(raftId, reply);
     else {

@@ -19,7 +19,7 @@ import {
 } from '../../../core/cluster/leases/heartbeat.js';
 import { LeaseHolder, type LeaseGrant } from '../../../core/cluster/leases/lease-holder.js';
 import type { GroupMember } from '../../../core/cluster/map/cluster-map.js';
-import { CompanionTimer } from '../companion-timer.js';
+import { PiggybackTimer } from '../companion-timer.js';
 import { MainWatchdog } from '../main-watchdog.js';
 
 export interface HeartbeatSenderDeps {
@@ -29,7 +29,7 @@ export interface HeartbeatSenderDeps {
   readonly resumes?: DataReport['resumes'] | undefined;
   readonly timings: EccTimings;
   /** The interval between heartbeats if nothing else wakes this thread. */
-  readonly latestMs: number;
+  readonly maxDelayMs: number;
   readonly scheduler: Scheduler;
   readonly logger: Logger;
   /** See ControlDeps. */
@@ -41,11 +41,11 @@ export interface HeartbeatSenderDeps {
   /** Sends a heartbeat, which may be lost. */
   send(leader: number, heartbeat: Heartbeat): void;
   publishLease(grant: LeaseGrant): void;
-  onLetGo(groups: readonly GroupEpoch[]): void;
+  onReleased(groups: readonly GroupEpoch[]): void;
   onHandOver(groups: readonly GroupEpoch[]): void;
   onLeaveRefused(): void;
   /** Called when the leader's list of groups with too few running members has changed. */
-  onUnavailableGroups(troubles: readonly UnavailableGroup[]): void;
+  onUnavailableGroups(groups: readonly UnavailableGroup[]): void;
   /** Called when the leader's list of the primaries that this node cannot reach has changed. */
   onUnreachable(primaries: HeartbeatReply['unreachable']): void;
 }
@@ -65,17 +65,19 @@ export class HeartbeatSender {
   private reportedUnreachable = '';
   private reachesAllSinceMs: number | undefined;
   private answeredIn = 0;
-  private readonly timer: CompanionTimer;
+  private readonly timer: PiggybackTimer;
 
   constructor(deps: HeartbeatSenderDeps) {
     this.deps = deps;
     this.report = { ...EMPTY_REPORT, resumes: deps.resumes ?? [] };
     this.waitsForJournal = this.report.resumes.some(({ isJournaled }) => isJournaled);
     this.leases = new LeaseHolder(deps.self.incarnation);
-    const { mainLiveness, timings, latestMs, logger, scheduler } = deps;
-    this.timer = new CompanionTimer(scheduler, { periodMs: timings.heartbeatMs, latestMs }, () => this.beat());
-    this.mainWatchdog = new MainWatchdog(mainLiveness, timings.leaseMs, (hangs) => {
-      if (hangs)
+    const { mainLiveness, timings, maxDelayMs, logger, scheduler } = deps;
+    this.timer = new PiggybackTimer(scheduler, { periodMs: timings.heartbeatMs, maxDelayMs }, () =>
+      this.sendHeartbeat(),
+    );
+    this.mainWatchdog = new MainWatchdog(mainLiveness, timings.leaseMs, (isHung) => {
+      if (isHung)
         logger.error(
           { leaseMs: timings.leaseMs },
           'the main thread hangs: heartbeats are suspended, so the lease will expire',
@@ -105,29 +107,29 @@ export class HeartbeatSender {
     // A stopping node hands over one group at a time, and each map change lets it begin the next.
     const isNextHandover = report.leaving && report.mapIndex > this.report.mapIndex;
     this.report = report;
-    if (isNew || isNextHandover) this.beat();
+    if (isNew || isNextHandover) this.sendHeartbeat();
   }
 
   /** Sends a heartbeat immediately to a new leader, which knows nothing about this node. */
   onLeader(): void {
-    this.beat();
+    this.sendHeartbeat();
   }
 
   onReply(reply: HeartbeatReply): void {
     const grant = this.leases.onReply(reply);
     if (grant !== undefined) this.deps.publishLease(grant);
-    if (reply.letGo.length > 0) this.deps.onLetGo(reply.letGo);
+    if (reply.letGo.length > 0) this.deps.onReleased(reply.letGo);
     if (reply.handOver.length > 0) this.deps.onHandOver(reply.handOver);
     if (reply.leaveRefused) this.deps.onLeaveRefused();
     if (reply.incarnation === this.deps.self.incarnation && reply.term > this.answeredIn) {
       this.answeredIn = reply.term;
       // The leader grants a lease only after another heartbeat has confirmed this incarnation.
-      if (reply.leaseMs === 0) this.beat();
+      if (reply.leaseMs === 0) this.sendHeartbeat();
     }
     this.onUnreachable(reply.unreachable);
-    const troubles = JSON.stringify(reply.troubles);
-    if (troubles === this.reportedUnavailableGroups) return;
-    this.reportedUnavailableGroups = troubles;
+    const groups = JSON.stringify(reply.troubles);
+    if (groups === this.reportedUnavailableGroups) return;
+    this.reportedUnavailableGroups = groups;
     this.deps.onUnavailableGroups(reply.troubles);
   }
 
@@ -141,12 +143,12 @@ export class HeartbeatSender {
     this.reportedUnreachable = text;
   }
 
-  private beat(): void {
+  private sendHeartbeat(): void {
     const { scheduler, self, zone } = this.deps;
     const leader = this.deps.leader();
     const nowMs = scheduler.nowMs();
     if (this.isStopped || this.waitsForJournal) return;
-    if (this.mainWatchdog.hangs(nowMs) || this.deps.isLogOverdue() || leader === 0) return;
+    if (this.mainWatchdog.checkHung(nowMs) || this.deps.isLogOverdue() || leader === 0) return;
     const sequence = this.leases.begin(nowMs);
     this.deps.send(leader, { ...this.report, ...self, zone, sequence, answeredIn: this.answeredIn });
   }

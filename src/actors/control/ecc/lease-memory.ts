@@ -97,7 +97,7 @@ export class LeaseReader {
   /** The latest expiry among the grants that have become usable. It never decreases, because grants are not revoked. */
   private endMs = 0;
   /** The earlier expiry of each group that the latest grant excludes, by group. */
-  private earlierEndsMs: ReadonlyMap<number, number> = new Map();
+  private earlierExpiriesMs: ReadonlyMap<number, number> = new Map();
 
   constructor(deps: LeaseReaderDeps) {
     this.deps = deps;
@@ -109,12 +109,12 @@ export class LeaseReader {
    */
   isHeldFor(group: number): boolean {
     this.check();
-    return this.endOf(group) > this.deps.nowMs();
+    return this.expiryOf(group) > this.deps.nowMs();
   }
 
-  leftMsFor(group: number): number {
+  remainingMsFor(group: number): number {
     this.check();
-    return Math.max(0, this.endOf(group) - this.deps.nowMs());
+    return Math.max(0, this.expiryOf(group) - this.deps.nowMs());
   }
 
   /** The remaining lease time for groups that the grant does not exclude, or 0 without a lease. */
@@ -136,11 +136,11 @@ export class LeaseReader {
   check(): void {
     const { leaseEndMs, leaseMapIndex, exceptGroups } = this.deps.readGrant();
     if (leaseMapIndex > this.mapIndex || leaseEndMs <= this.endMs) return;
-    this.earlierEndsMs = new Map(exceptGroups.map((group) => [group, this.endOf(group)]));
+    this.earlierExpiriesMs = new Map(exceptGroups.map((group) => [group, this.expiryOf(group)]));
     this.endMs = leaseEndMs;
   }
 
-  private endOf(group: number): number {
-    return this.earlierEndsMs.get(group) ?? this.endMs;
+  private expiryOf(group: number): number {
+    return this.earlierExpiriesMs.get(group) ?? this.endMs;
   }
 }

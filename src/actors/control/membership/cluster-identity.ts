@@ -96,12 +96,12 @@ export class ClusterIdentity {
       const command = memberCommandIn(entry);
       const clusterId = command?.type === 'found' ? command.clusterId : undefined;
       if (clusterId !== undefined) this.tentative ??= { clusterId, index: entry.index };
-      else if (this.tentative !== undefined) this.belongTo(this.tentative.clusterId);
+      else if (this.tentative !== undefined) this.commitClusterId(this.tentative.clusterId);
     }
   }
 
   /** Records the cluster id once the founding entry is committed. */
-  belongTo(clusterId: ClusterId): void {
+  commitClusterId(clusterId: ClusterId): void {
     const identity = this.log.identity();
     if (identity === undefined || identity.clusterId === clusterId) return;
     this.log.setIdentity({ ...identity, clusterId });

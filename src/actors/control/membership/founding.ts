@@ -61,7 +61,7 @@ export class Founding {
   private async round(): Promise<void> {
     let outcome: Enrollment | string | undefined;
     try {
-      outcome = await this.decideAndAsk(await this.askAll());
+      outcome = await this.tryEnroll(await this.queryPeers());
     } catch (error) {
       if (!(error instanceof DcacheError)) throw error;
       outcome = error.message;
@@ -80,7 +80,7 @@ export class Founding {
     });
   }
 
-  private async askAll(): Promise<readonly PeerAnswer[]> {
+  private async queryPeers(): Promise<readonly PeerAnswer[]> {
     const self = this.deps.nodeIdentity();
     const others = this.deps.founders.filter(({ nodeId }) => nodeId !== self.nodeId);
     const unsafe: string[] = [];
@@ -105,7 +105,7 @@ export class Founding {
   }
 
   /** Returns the enrollment or the obstacle, or undefined if there is neither. */
-  private async decideAndAsk(answers: readonly PeerAnswer[]): Promise<Enrollment | string | undefined> {
+  private async tryEnroll(answers: readonly PeerAnswer[]): Promise<Enrollment | string | undefined> {
     if (this.stopped) return undefined;
     const self = this.deps.nodeIdentity();
     this.present = [self.nodeId, ...answers.map(({ nodeIdentity }) => nodeIdentity.nodeId)];
@@ -131,14 +131,14 @@ export class Founding {
 
   /** Follows redirects to the leader, asking each address at most once. */
   private async join(via: readonly string[]): Promise<Enrollment | string> {
-    const toAsk = [...via];
-    const asked = new Set<string>();
-    for (let address = toAsk.shift(); address !== undefined && !this.stopped; address = toAsk.shift()) {
-      if (asked.has(address)) continue;
-      asked.add(address);
+    const candidates = [...via];
+    const visited = new Set<string>();
+    for (let address = candidates.shift(); address !== undefined && !this.stopped; address = candidates.shift()) {
+      if (visited.has(address)) continue;
+      visited.add(address);
       const answer = await this.deps.transport.join(address, this.deps.replaces, JOIN_TIMEOUT_MS);
       if (answer.type === 'ask-leader') {
-        if (answer.controlAddress !== undefined) toAsk.unshift(answer.controlAddress);
+        if (answer.controlAddress !== undefined) candidates.unshift(answer.controlAddress);
         continue;
       }
       if (!isClusterId(answer.clusterId)) return `${address} answered with a malformed cluster id`;

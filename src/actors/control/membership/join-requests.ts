@@ -24,7 +24,7 @@ import type { Membership } from './membership.js';
 const HELLO_TIMEOUT_MS = 1_000;
 
 /** The state of this node's current leadership. */
-export interface Leading {
+export interface LeaderState {
   readonly term: number;
   readonly membership: Pick<Membership, 'admit'>;
 }
@@ -32,10 +32,10 @@ export interface Leading {
 export interface JoinRequestsDeps {
   readonly transport: Pick<PeerTransport, 'hello'>;
   /** Throws NO_LEADER unless this node is leader and has applied an entry of its term. */
-  readonly leading: () => Leading;
+  readonly leading: () => LeaderState;
 }
 
-interface InHand {
+interface PendingJoin {
   readonly incarnation: NodeIdentity['incarnation'];
   readonly replaces: boolean;
   readonly answer: Promise<JoinAnswer>;
@@ -43,7 +43,7 @@ interface InHand {
 
 export class JoinRequests {
   private readonly deps: JoinRequestsDeps;
-  private readonly inHand = new Map<NodeId, InHand>();
+  private readonly pending = new Map<NodeId, PendingJoin>();
 
   constructor(deps: JoinRequestsDeps) {
     this.deps = deps;
@@ -57,42 +57,42 @@ export class JoinRequests {
    * - NO_LEADER if leadership changes meanwhile.
    * @param replaces See PeerHandler.onJoinRequest.
    */
-  async ask(asking: NodeIdentity, replaces: boolean): Promise<JoinAnswer> {
-    const { nodeId, incarnation } = asking;
-    const before = this.inHand.get(nodeId);
+  async ask(joiner: NodeIdentity, replaces: boolean): Promise<JoinAnswer> {
+    const { nodeId, incarnation } = joiner;
+    const before = this.pending.get(nodeId);
     if (before?.incarnation === incarnation && before.replaces === replaces) return before.answer;
-    if (before !== undefined || this.inHand.size >= LIMITS.maxNodes) {
+    if (before !== undefined || this.pending.size >= LIMITS.maxNodes) {
       const owner = before === undefined ? 'requests of other nodes' : `another request of a node named ${nodeId}`;
       throw new DcacheError('OVERLOADED', `the leader is processing ${owner} to join; try again in a moment`);
     }
-    const answer = this.deal(asking, replaces);
-    this.inHand.set(nodeId, { incarnation, replaces, answer });
+    const answer = this.handleJoin(joiner, replaces);
+    this.pending.set(nodeId, { incarnation, replaces, answer });
     try {
       return await answer;
     } finally {
-      this.inHand.delete(nodeId);
+      this.pending.delete(nodeId);
     }
   }
 
-  private async deal(asking: NodeIdentity, replaces: boolean): Promise<JoinAnswer> {
+  private async handleJoin(joiner: NodeIdentity, replaces: boolean): Promise<JoinAnswer> {
     const { term } = this.deps.leading();
-    await this.confirm(asking);
+    await this.confirm(joiner);
     const leading = this.deps.leading();
-    if (leading.term === term) return leading.membership.admit(asking, replaces);
+    if (leading.term === term) return leading.membership.admit(joiner, replaces);
     throw new DcacheError('NO_LEADER', 'the leader has changed; try again');
   }
 
-  private async confirm(asking: NodeIdentity): Promise<void> {
-    const { nodeId, controlAddress } = asking;
-    const there = await this.identityAt(asking);
-    if (there.nodeId !== nodeId) {
+  private async confirm(joiner: NodeIdentity): Promise<void> {
+    const { nodeId, controlAddress } = joiner;
+    const remoteIdentity = await this.identityAt(joiner);
+    if (remoteIdentity.nodeId !== nodeId) {
       throw new DcacheError(
         'NODE_ID_IN_USE',
-        `${nodeId} advertises the control address ${controlAddress}, which belongs to ${there.nodeId}: give each ` +
+        `${nodeId} advertises the control address ${controlAddress}, which belongs to ${remoteIdentity.nodeId}: give each ` +
           'node its own address',
       );
     }
-    if (there.incarnation === asking.incarnation && there.raftId === 0) return;
+    if (remoteIdentity.incarnation === joiner.incarnation && remoteIdentity.raftId === 0) return;
     throw new DcacheError(
       'NODE_ID_IN_USE',
       `this join request is stale: ${nodeId} at ${controlAddress} has since restarted or been admitted`,

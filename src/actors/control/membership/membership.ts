@@ -9,8 +9,8 @@ import { LIMITS } from '../../../base/limits.js';
 import type { Scheduler } from '../../../base/scheduling/scheduler.js';
 import {
   planClusterVersion,
-  type VersionOutlook,
-  versionOutlookOf,
+  type VersionUpgradeState,
+  upgradeStateOf,
   type VersionPlan,
 } from '../../../core/cluster/cluster-version.js';
 import {
@@ -61,7 +61,7 @@ export interface MembershipDeps {
   readonly replaceAfterMs: number;
   readonly tickMs: number;
   /** Returns whether this node has applied everything that earlier leaders committed. */
-  readonly hasTakenOver: () => boolean;
+  readonly hasAppliedOwnTerm: () => boolean;
   readonly connected: () => ReadonlyMap<number, string>;
   /** Transfers leadership. Returns false if there is no candidate. */
   readonly handOverLeadership: () => boolean;
@@ -81,7 +81,7 @@ export class Membership {
    */
   private readonly silentTicks = new Map<number, number>();
   /** The cluster version that this leader has proposed to raise the cluster to. */
-  private askedVersion = 0;
+  private proposedVersion = 0;
   /** The number of node admissions in progress. */
   private admissions = 0;
 
@@ -100,9 +100,9 @@ export class Membership {
   onPeerIdentity(nodeIdentity: NodeIdentity): void {
     if (nodeIdentity.raftId === 0) return;
     const before = this.peerIdentities.get(nodeIdentity.raftId);
-    const isElsewhere = before !== undefined && before.controlAddress !== nodeIdentity.controlAddress;
+    const hasMoved = before !== undefined && before.controlAddress !== nodeIdentity.controlAddress;
     const isUp = (): boolean => this.deps.connected().get(nodeIdentity.raftId) === before?.controlAddress;
-    if (isElsewhere && before.incarnation !== nodeIdentity.incarnation && isUp()) {
+    if (hasMoved && before.incarnation !== nodeIdentity.incarnation && isUp()) {
       throw new DcacheError(
         'NODE_ID_IN_USE',
         `${nodeIdentity.nodeId} is running at ${before.controlAddress}: stop it there before starting it at ` +
@@ -117,7 +117,7 @@ export class Membership {
   }
 
   onTick(): void {
-    this.countSilence();
+    this.countSilentTicks();
     if (++this.ticks % TICKS_BETWEEN_CHECKS !== 0) return;
     const members = this.deps.members.snapshot();
     const observed = this.observe();
@@ -130,7 +130,7 @@ export class Membership {
     this.maybeRaiseVersion();
   }
 
-  private countSilence(): void {
+  private countSilentTicks(): void {
     const { raft, replaceAfterMs } = this.deps;
     if (replaceAfterMs === 0) return;
     const { id: self, peers } = raft.status();
@@ -146,8 +146,8 @@ export class Membership {
     return planClusterVersion(this.deps.members.snapshot(), (raftId) => this.peerIdentities.get(raftId)?.newestVersion);
   }
 
-  get versionOutlook(): VersionOutlook {
-    return versionOutlookOf(this.deps.members.snapshot(), (raftId) => this.peerIdentities.get(raftId)?.newestVersion);
+  get versionUpgradeState(): VersionUpgradeState {
+    return upgradeStateOf(this.deps.members.snapshot(), (raftId) => this.peerIdentities.get(raftId)?.newestVersion);
   }
 
   get workerLocations(): WorkerLocations {
@@ -174,8 +174,8 @@ export class Membership {
     // An entry after an uncommitted founding would make others adopt that cluster id (cluster-identity.ts).
     if (this.deps.members.clusterId === undefined) return;
     const { version } = this.versionPlan;
-    if (version <= this.deps.members.version || this.admissions > 0 || !this.deps.hasTakenOver()) return;
-    if (this.proposeCommand({ type: 'raise-version', version })) this.askedVersion = version;
+    if (version <= this.deps.members.version || this.admissions > 0 || !this.deps.hasAppliedOwnTerm()) return;
+    if (this.proposeCommand({ type: 'raise-version', version })) this.proposedVersion = version;
   }
 
   /** Called after entries have been applied. */
@@ -184,7 +184,7 @@ export class Membership {
   }
 
   onLeadershipLost(): void {
-    this.askedVersion = 0;
+    this.proposedVersion = 0;
     this.silentTicks.clear();
     this.waiters.onLeadershipLost();
   }
@@ -199,7 +199,7 @@ export class Membership {
    * @param replaces See PeerHandler.onJoinRequest.
    */
   async admit(nodeIdentity: NodeIdentity, replaces: boolean): Promise<JoinAnswer> {
-    if (nodeIdentity.newestVersion < this.askedVersion) {
+    if (nodeIdentity.newestVersion < this.proposedVersion) {
       throw new DcacheError('OVERLOADED', 'the cluster version is being raised; try again');
     }
     this.admissions++;
@@ -215,32 +215,32 @@ export class Membership {
     const { nodeId, controlAddress, clientAddress, httpAddress, dataAddress, incarnation } = nodeIdentity;
     const { clusterId } = members;
     if (clusterId === undefined) throw new DcacheError('NO_LEADER', 'the cluster is bootstrapping; try again');
-    const namesakes = members.list.filter((member) => member.nodeId === nodeId);
-    const own = namesakes.find(({ admittedIncarnation }) => admittedIncarnation === incarnation);
+    const sameNameMembers = members.list.filter((member) => member.nodeId === nodeId);
+    const own = sameNameMembers.find(({ admittedIncarnation }) => admittedIncarnation === incarnation);
     if (own !== undefined) return { type: 'admitted', raftId: own.raftId, clusterId, founders: members.founders };
-    if (isAdditionalWorker(nodeId, nodeIdentity)) this.checkWorker(nodeIdentity, namesakes);
-    else if (namesakes.length === 0 && !members.expected.includes(nodeId)) {
+    if (isAdditionalWorker(nodeId, nodeIdentity)) this.checkWorker(nodeIdentity, sameNameMembers);
+    else if (sameNameMembers.length === 0 && !members.expected.includes(nodeId)) {
       throw new DcacheError(
         'NOT_A_MEMBER',
         `the cluster does not expect a node named ${nodeId}; run \`dcache cluster add ${nodeId}\` first`,
       );
     }
-    const alive = namesakes.find((member) => this.deps.connected().has(member.raftId));
-    if (alive !== undefined || namesakes.some((member) => member.raftId === this.deps.raft.status().id)) {
+    const alive = sameNameMembers.find((member) => this.deps.connected().has(member.raftId));
+    if (alive !== undefined || sameNameMembers.some((member) => member.raftId === this.deps.raft.status().id)) {
       throw new DcacheError(
         'NODE_ID_IN_USE',
         `a node named ${nodeId} is up; stop it first, or start this one with another --id`,
       );
     }
     this.checkWorkerCount(nodeIdentity);
-    const before = namesakes.at(-1);
+    const before = sameNameMembers.at(-1);
     // A founder that has never announced a client address never ran, and has no data to lose.
-    const hasBeenHere = before !== undefined && before.clientAddress !== '';
-    if (hasBeenHere && before.controlAddress !== controlAddress && !replaces) {
-      throw isElsewhere(before, controlAddress);
+    const hasJoinedBefore = before !== undefined && before.clientAddress !== '';
+    if (hasJoinedBefore && before.controlAddress !== controlAddress && !replaces) {
+      throw hasMoved(before, controlAddress);
     }
     // The limit may be exceeded by one while a node that lost its disk is replaced.
-    if (namesakes.length === 0 && members.list.length >= LIMITS.maxNodes) throw tooManyNodes();
+    if (sameNameMembers.length === 0 && members.list.length >= LIMITS.maxNodes) throw tooManyNodes();
     const raftId = members.nextRaftId as RaftId;
     const addresses = { controlAddress, clientAddress, httpAddress, dataAddress };
     const machine = isAdditionalWorker(nodeId, nodeIdentity) && { workerOf: nodeIdentity.machine };
@@ -251,10 +251,10 @@ export class Membership {
   }
 
   /** An additional worker needs no announcement: it is admitted on behalf of its machine (I49 b). */
-  private checkWorker({ nodeId, machine }: NodeIdentity, namesakes: readonly Member[]): void {
+  private checkWorker({ nodeId, machine }: NodeIdentity, sameNameMembers: readonly Member[]): void {
     if (this.deps.members.byNodeId(machine) === undefined)
       throw new DcacheError('NOT_A_MEMBER', `${nodeId} joins once ${machine} is a member`);
-    if (namesakes.some(({ raftId }) => this.deps.confState().voters.includes(raftId))) {
+    if (sameNameMembers.some(({ raftId }) => this.deps.confState().voters.includes(raftId))) {
       const message = `the cluster has a node named ${nodeId} that is not a worker: give ${machine} another --id`;
       throw new DcacheError('NODE_ID_IN_USE', message);
     }
@@ -446,7 +446,7 @@ function notProposed(): DcacheError {
  * Builds the error for a known node name that joins from another address. Without this refusal, two machines with the
  * same name, one only temporarily down, would keep replacing each other.
  */
-function isElsewhere({ nodeId, controlAddress }: Member, from: string): DcacheError {
+function hasMoved({ nodeId, controlAddress }: Member, from: string): DcacheError {
   return new DcacheError(
     'NODE_ID_IN_USE',
     `${nodeId} is registered at ${controlAddress}, but this node connects from ${from} with an empty data ` +

@@ -14,7 +14,7 @@ import type { NodeId } from '../../../base/ids.js';
 import type { Scheduler } from '../../../base/scheduling/scheduler.js';
 import type { ClusterMap } from '../../../core/cluster/map/cluster-map.js';
 import type { NodeObserver } from '../../../core/cluster/map/node-observer.js';
-import { planEmptying } from '../../../core/cluster/placement/move-plan.js';
+import { planDrain } from '../../../core/cluster/placement/move-plan.js';
 import { isLeaveRefused } from '../../../core/cluster/placement/planned-hand-over.js';
 
 /** The drain timeout. It exceeds a new leader's quiet period plus a handover of each group. */
@@ -23,9 +23,9 @@ const MAX_WAIT_MS = 10_000;
  * If no shard position moves for this long, the node leaves its groups without moving them, because another node is
  * down or resyncing for longer.
  */
-const STANDSTILL_MS = 3_000;
+const STALL_TIMEOUT_MS = 3_000;
 
-interface Emptying {
+interface Evacuation {
   readonly positions: number;
   /** The time since which no shard position has moved. */
   readonly sinceMs: number;
@@ -36,7 +36,7 @@ export interface NodeDrainsDeps {
   readonly scheduler: Scheduler;
   readonly map: () => ClusterMap;
   /** Called when a request may have changed the plan. */
-  readonly onAsked: () => void;
+  readonly onRequest: () => void;
 }
 
 interface Waiting {
@@ -44,7 +44,7 @@ interface Waiting {
   /** The node whose removal was requested: this one, or the first worker of its machine. */
   readonly requested: NodeId;
   /** Set while the node's shard positions are first being moved to other nodes. */
-  emptying: Emptying | undefined;
+  evacuation: Evacuation | undefined;
   untilMs: number;
   readonly resolve: () => void;
   readonly reject: (error: DcacheError) => void;
@@ -92,10 +92,10 @@ export class NodeDrains {
 
   private async remove(nodeId: NodeId, leaving: readonly NodeId[], remove: () => Promise<void>): Promise<void> {
     const { monitor } = this.deps;
-    for (const id of leaving) monitor.beginEmptying(id);
+    for (const id of leaving) monitor.beginDrain(id);
     try {
       this.requireCapacity(nodeId, leaving);
-      await Promise.all(leaving.map((id) => this.untilOut(id, nodeId)));
+      await Promise.all(leaving.map((id) => this.untilDrained(id, nodeId)));
       await remove();
     } finally {
       // If one worker is refused, the others stay too.
@@ -108,25 +108,25 @@ export class NodeDrains {
   private requireCapacity(nodeId: NodeId, leaving: readonly NodeId[]): void {
     const { monitor, scheduler, map } = this.deps;
     const observed = monitor.observations(scheduler.nowMs());
-    const plans = leaving.flatMap((id) => planEmptying(map(), observed, id) ?? []);
+    const plans = leaving.flatMap((id) => planDrain(map(), observed, id) ?? []);
     const positions = plans.reduce((sum, plan) => sum + plan.positions, 0);
     const capacity = plans[0]?.capacity ?? 0;
     if (capacity >= positions) return;
-    const why =
+    const reason =
       `${nodeId} holds ${positions} shard positions, and under their --max-memory the other nodes have capacity ` +
       `for ${capacity} more`;
     const remedies =
       `add a node, raise the memory limits or delete keys first; or stop ${nodeId} before removing it, and the ` +
       'cluster tolerates one failure fewer';
-    throw new DcacheError('STORE_FULL', `${why}: ${remedies}`);
+    throw new DcacheError('STORE_FULL', `${reason}: ${remedies}`);
   }
 
-  private untilOut(nodeId: NodeId, requested: NodeId): Promise<void> {
+  private untilDrained(nodeId: NodeId, requested: NodeId): Promise<void> {
     return new Promise((resolve, reject) => {
-      const emptying = { positions: 0, sinceMs: this.deps.scheduler.nowMs() };
-      this.waiting = [...this.waiting, { nodeId, requested, emptying, untilMs: Infinity, resolve, reject }];
+      const evacuation = { positions: 0, sinceMs: this.deps.scheduler.nowMs() };
+      this.waiting = [...this.waiting, { nodeId, requested, evacuation, untilMs: Infinity, resolve, reject }];
       this.check();
-      this.deps.onAsked();
+      this.deps.onRequest();
     });
   }
 
@@ -134,21 +134,21 @@ export class NodeDrains {
    * Returns whether the node's shard positions are still moving to other nodes. Once they stop, the node gives up the
    * remaining ones.
    */
-  private isEmptying(waiting: Waiting): boolean {
+  private isEvacuating(waiting: Waiting): boolean {
     const { monitor, scheduler, map } = this.deps;
-    const { nodeId, emptying } = waiting;
-    if (emptying === undefined) return false;
+    const { nodeId, evacuation } = waiting;
+    if (evacuation === undefined) return false;
     const nowMs = scheduler.nowMs();
     const { groups } = map();
     const held = groups.filter(({ holders }) => holders.includes(nodeId));
     const isMoving = groups.some(({ joining }) => joining.some(({ takes }) => takes !== undefined));
-    const hasMoved = isMoving || held.length !== emptying.positions;
-    if (hasMoved) waiting.emptying = { positions: held.length, sinceMs: nowMs };
+    const hasMoved = isMoving || held.length !== evacuation.positions;
+    if (hasMoved) waiting.evacuation = { positions: held.length, sinceMs: nowMs };
     // A move between other nodes also counts, because this node's positions move next.
     if (isMoving && monitor.mayBeUp(nodeId, nowMs)) return true;
-    const stands = !hasMoved && nowMs - emptying.sinceMs >= STANDSTILL_MS;
-    if (!stands && planEmptying(map(), monitor.observations(nowMs), nodeId) !== undefined) return true;
-    waiting.emptying = undefined;
+    const stands = !hasMoved && nowMs - evacuation.sinceMs >= STALL_TIMEOUT_MS;
+    if (!stands && planDrain(map(), monitor.observations(nowMs), nodeId) !== undefined) return true;
+    waiting.evacuation = undefined;
     waiting.untilMs = nowMs + MAX_WAIT_MS;
     monitor.beginRemoval(nodeId);
     return false;
@@ -156,7 +156,7 @@ export class NodeDrains {
 
   /** @returns whether the drain has finished. */
   private settle(waiting: Waiting): boolean {
-    if (this.isEmptying(waiting)) return false;
+    if (this.isEvacuating(waiting)) return false;
     const { nodeId, requested, untilMs, resolve, reject } = waiting;
     const { monitor, scheduler, map } = this.deps;
     const nowMs = scheduler.nowMs();

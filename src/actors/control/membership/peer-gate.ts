@@ -47,9 +47,9 @@ export class PeerGate {
       this.founding.clear();
       return;
     }
-    const isStranger = other.clusterId !== '' && !this.knownPeers.includes(other);
-    if (isStranger && self.raftId === 0) return; // A stranger may query a node that is not a member either.
-    if (isStranger) {
+    const isForeignNode = other.clusterId !== '' && !this.knownPeers.includes(other);
+    if (isForeignNode && self.raftId === 0) return; // A stranger may query a node that is not a member either.
+    if (isForeignNode) {
       throw new DcacheError(
         'UNREACHABLE',
         `${self.nodeId} is bootstrapping a cluster, and ${other.nodeId} of cluster ${other.clusterId} is not one ` +
@@ -74,10 +74,10 @@ export class PeerGate {
  * joined after this node's applied index. Such a member may be the leader, and this node must reply to it in order to
  * catch up. The address that a member reports takes precedence over the one in the log, which may be stale.
  */
-export class PeerBook {
+export class PeerDirectory {
   private readonly founders: readonly PeerAddress[];
   private readonly members: MemberTable;
-  private readonly introduced = new Map<number, PeerAddress>();
+  private readonly announced = new Map<number, PeerAddress>();
 
   constructor(founders: readonly Founder[], members: MemberTable) {
     this.members = members;
@@ -89,11 +89,11 @@ export class PeerBook {
     if (raftId === 0 || clusterId === '') return false;
     const listed = this.members.byRaftId(raftId);
     if (listed !== undefined && listed.nodeId !== nodeId) return false;
-    const known = this.introduced.get(raftId) ?? listed;
+    const known = this.announced.get(raftId) ?? listed;
     if (known?.controlAddress === controlAddress) return false;
     // Handshake identities are unauthenticated, so their number is bounded.
-    if (!this.introduced.has(raftId) && this.introduced.size >= LIMITS.maxNodes) return false;
-    this.introduced.set(raftId, { raftId, nodeId, controlAddress });
+    if (!this.announced.has(raftId) && this.announced.size >= LIMITS.maxNodes) return false;
+    this.announced.set(raftId, { raftId, nodeId, controlAddress });
     return true;
   }
 
@@ -104,12 +104,12 @@ export class PeerBook {
   }
 
   peersOf(ownRaftId: number): PeerAddress[] {
-    for (const [raftId, introduced] of this.introduced) {
-      const isListed = this.members.byRaftId(raftId)?.controlAddress === introduced.controlAddress;
-      if (isListed || this.members.wasRemoved(raftId)) this.introduced.delete(raftId);
+    for (const [raftId, announced] of this.announced) {
+      const isListed = this.members.byRaftId(raftId)?.controlAddress === announced.controlAddress;
+      if (isListed || this.members.wasRemoved(raftId)) this.announced.delete(raftId);
     }
     const known = this.members.list.length > 0 ? this.members.list : this.founders;
-    const peers = new Map([...known, ...this.introduced.values()].map((peer) => [peer.raftId, peer]));
+    const peers = new Map([...known, ...this.announced.values()].map((peer) => [peer.raftId, peer]));
     peers.delete(ownRaftId);
     return [...peers.values()];
   }

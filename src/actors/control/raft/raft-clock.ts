@@ -9,7 +9,7 @@
 import type { Scheduler } from '../../../base/scheduling/scheduler.js';
 
 /** The longest time between wake-ups, which bounds how stale the visible cluster state can be. */
-const LONGEST_MS = 200;
+const MAX_SLEEP_MS = 200;
 /** Timers may fire this much too early by the `nowMs` clock. */
 const EARLY_MS = 1;
 
@@ -47,7 +47,7 @@ export class RaftClock {
 
   /** Delivers the elapsed ticks before a message is handled. A tick that is due is left to the timer. */
   onMessages(): void {
-    if (!this.stopped) this.pass(false);
+    if (!this.stopped) this.advance(false);
   }
 
   /** Reschedules the timer after a role change, since work may now be due earlier. */
@@ -57,33 +57,33 @@ export class RaftClock {
     this.plan();
   }
 
-  private get together(): number {
-    const max = Math.max(1, Math.floor(LONGEST_MS / this.deps.tickMs));
+  private get coalescedTicks(): number {
+    const max = Math.max(1, Math.floor(MAX_SLEEP_MS / this.deps.tickMs));
     return Math.min(max, this.deps.ticksUntilDue());
   }
 
   private get nextMs(): number {
-    return this.lastMs + this.together * this.deps.tickMs;
+    return this.lastMs + this.coalescedTicks * this.deps.tickMs;
   }
 
   private plan(): void {
     const { scheduler } = this.deps;
     this.dueMs = this.nextMs;
     this.cancel = scheduler.after(Math.max(EARLY_MS, this.dueMs - scheduler.nowMs()), () => {
-      this.pass(true);
+      this.advance(true);
       if (!this.stopped) this.plan();
     });
   }
 
-  private pass(mayAct: boolean): void {
+  private advance(mayAct: boolean): void {
     const { scheduler, tickMs, isLeader } = this.deps;
     const nowMs = scheduler.nowMs();
     const passed = Math.floor((nowMs - this.lastMs + EARLY_MS) / tickMs);
     if (passed < 1) return;
-    const { together } = this;
-    const isLate = passed > together;
-    const acts = mayAct && (!isLate || isLeader() || together === 1);
-    const ticks = Math.min(passed, acts ? together : together - 1);
+    const { coalescedTicks } = this;
+    const isLate = passed > coalescedTicks;
+    const acts = mayAct && (!isLate || isLeader() || coalescedTicks === 1);
+    const ticks = Math.min(passed, acts ? coalescedTicks : coalescedTicks - 1);
     if (ticks === 0) return;
     this.lastMs = isLate ? nowMs : this.lastMs + ticks * tickMs;
     this.deps.onTicks(ticks, mayAct);

@@ -13,7 +13,7 @@ import { encodeReadContext } from './read-context.js';
  * the refusals.
  * @param raft Undefined until the node is enrolled.
  */
-export function askRaft(
+export function submitToRaft(
   { proposals, reads }: ControlRequests,
   raft: RaftStateMachine | undefined,
   incarnation: number,

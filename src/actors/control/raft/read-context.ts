@@ -35,8 +35,8 @@ export function encodeContactContext(incarnation: number, term: number, sequence
  */
 export function sequenceOfContactContext(context: Uint8Array, incarnation: number, term: number): number | undefined {
   if (context.length !== 3 * Float64Array.BYTES_PER_ELEMENT) return undefined;
-  const [asker, askedIn, sequence] = new Float64Array(copyBytes(context).buffer);
-  return asker === incarnation && askedIn === term ? sequence : undefined;
+  const [requester, requestTerm, sequence] = new Float64Array(copyBytes(context).buffer);
+  return requester === incarnation && requestTerm === term ? sequence : undefined;
 }
 
 /**

@@ -13,7 +13,7 @@ import { payloadBytes } from '../../../core/raft/entry-size.js';
 import type { AppendMessage, PeerMessage } from '../../../core/raft/messages.js';
 import { type Quorum, quorumVote } from '../../../core/raft/quorum.js';
 
-export const SPELL_MS = 10;
+export const HOLD_INTERVAL_MS = 10;
 /** Held entries of this size are worth a message of their own. */
 const MAX_HELD_BYTES = 64 * 1024;
 
@@ -42,7 +42,7 @@ export class SpareFollowers {
    * fast.
    */
   private before = { ...this.sent };
-  private readonly quick = new Set<number>();
+  private readonly fastFollowers = new Set<number>();
 
   constructor(deps: SpareFollowersDeps) {
     this.deps = deps;
@@ -66,16 +66,16 @@ export class SpareFollowers {
   }
 
   /** Called after the core has processed this message from a peer. */
-  onHeard(message: PeerMessage): void {
+  onReceived(message: PeerMessage): void {
     if (this.cancelTimer !== undefined || !this.isFresh(message)) return;
-    const { quick, deps } = this;
+    const { fastFollowers, deps } = this;
     const quorum = deps.quorum();
-    quick.add(message.to).add(message.from);
-    if (quorumVote(quorum, (id) => quick.has(id)) !== 'won') return;
+    fastFollowers.add(message.to).add(message.from);
+    if (quorumVote(quorum, (id) => fastFollowers.has(id)) !== 'won') return;
     for (const id of quorum.voters) {
-      if (!quick.has(id)) this.held.set(id, { append: undefined, heartbeat: undefined, bytes: 0 });
+      if (!fastFollowers.has(id)) this.held.set(id, { append: undefined, heartbeat: undefined, bytes: 0 });
     }
-    this.cancelTimer = deps.scheduler.after(SPELL_MS, () => this.endSpell());
+    this.cancelTimer = deps.scheduler.after(HOLD_INTERVAL_MS, () => this.endHoldInterval());
   }
 
   stop(): void {
@@ -99,11 +99,11 @@ export class SpareFollowers {
     return message.type === 'heartbeat-response' && message.readCounter > this.before.readCounter;
   }
 
-  private endSpell(): void {
+  private endHoldInterval(): void {
     const messages = [...this.held.values()].flatMap(messagesOf);
     this.cancelTimer = undefined;
     this.held.clear();
-    this.quick.clear();
+    this.fastFollowers.clear();
     this.before = { ...this.sent };
     if (messages.length > 0) this.deps.send(messages);
   }

@@ -43,7 +43,7 @@ export interface WrittenSnapshot {
   readonly file: SnapshotFile;
 }
 
-export class SnapshotKeeper {
+export class SnapshotStore {
   private readonly log: RaftLog;
   private readonly files: SnapshotFiles;
   private readonly policy: SnapshotPolicy;
@@ -52,7 +52,7 @@ export class SnapshotKeeper {
   private history: Configuration[] = [];
   private bytesSinceSnapshot = 0;
   private lastSnapshotBytes = 0;
-  private asked = false;
+  private isRequested = false;
   /** Files that the data side has been told to restore and may not have read yet. */
   private restoring: readonly { readonly name: string; readonly index: number }[] = [];
 
@@ -98,20 +98,20 @@ export class SnapshotKeeper {
   onCommitted(entries: readonly Entry[]): boolean {
     for (const entry of entries) this.bytesSinceSnapshot += entryBytes(entry);
     const limit = Math.max(this.policy.minLogBytes, 2 * this.lastSnapshotBytes);
-    if (this.asked || this.bytesSinceSnapshot < limit) return false;
-    this.asked = true;
+    if (this.isRequested || this.bytesSinceSnapshot < limit) return false;
+    this.isRequested = true;
     return true;
   }
 
   /** Handles a failed snapshot write. The next snapshot is due when the log has grown again. */
   onNotWritten(): void {
-    this.asked = false;
+    this.isRequested = false;
     this.bytesSinceSnapshot = 0;
   }
 
   /** Records the snapshot in the log. It is dropped if a received snapshot has superseded it. */
   onWritten({ index, term, file }: WrittenSnapshot): void {
-    this.asked = false;
+    this.isRequested = false;
     this.bytesSinceSnapshot = 0;
     const current = this.log.snapshot();
     if (current !== 'unavailable' && current.metadata.index >= index) {

@@ -14,24 +14,24 @@ import type { Logger } from '../../../base/log.js';
 import type { Scheduler } from '../../../base/scheduling/scheduler.js';
 import { type Group, type GroupMember, shardPositionOf } from '../../../core/cluster/map/cluster-map.js';
 import type { Persist } from '../../../core/cluster/membership/members.js';
-import { cutImage, isLacking } from '../../../core/replication/codecs/image-codec.js';
+import { cutImage, isIncomplete } from '../../../core/replication/codecs/image-codec.js';
 import type { GroupImage, ImageHead, LiveHoldings } from '../../../core/replication/group-image.js';
 import type { ImageHistory } from '../../../core/replication/image-history.js';
 import type { ReadJournal } from '../../../core/replication/journal-replay.js';
 import { FlushWatchdog } from '../../runtime/flush-watchdog.js';
 import type { Replica } from '../replica.js';
-import { type Flushing, Journal } from './journal.js';
-import { KeptGroup, type NextImage } from './kept-group.js';
+import { type FlushMode, Journal } from './journal.js';
+import { PersistedGroup, type NextImage } from './kept-group.js';
 import type { DiskRules, ValueDisk } from './value-disk.js';
 
 /**
  * The polling intervals while an image waits for primaries to quiesce (RESTING_MS) or for other nodes' disks
  * (WAITING_MS).
  */
-const RESTING_MS = 1;
-const WAITING_MS = 50;
+const QUIESCE_POLL_MS = 1;
+const WAIT_POLL_MS = 50;
 /** Primaries that have not quiesced within this time resume, and are not paused again for the same duration. */
-const LONGEST_REST_MS = 500;
+const MAX_QUIESCE_MS = 500;
 /** A flush that no acknowledgement waits for may take this many times as long before it is overdue. */
 const UNAWAITED_TIMEOUT_FACTOR = 5;
 /** Writes wait for a handover until a flush has taken this many times its limit, and are refused from then on. */
@@ -73,13 +73,13 @@ export class Checkpoints {
   /** The reason why the disk lacks data that it should have, or undefined while it works. */
   failure: string | undefined;
   private readonly deps: CheckpointsDeps;
-  private readonly groups = new Map<number, KeptGroup>();
+  private readonly groups = new Map<number, PersistedGroup>();
   private readonly watchdog = new FlushWatchdog();
   private journal: Journal | undefined;
   private state: 'new' | 'open' | 'ending' | 'stopped' = 'new';
   private isContinued = false;
   /** Whether the process is stopping while its journal files are being removed. */
-  private wasEnding = false;
+  private wasStopping = false;
   private nextFile = 1;
   private cuts = 0;
   private isWriting = false;
@@ -109,7 +109,7 @@ export class Checkpoints {
   }
 
   /** Whether this incarnation may replace an earlier one, which requires that the journal, if any, records it. */
-  get isNamed(): boolean {
+  get isRecorded(): boolean {
     return !this.isContinued || this.journal?.flushed !== 0;
   }
 
@@ -130,7 +130,7 @@ export class Checkpoints {
 
   /** Whether writes cannot be acknowledged. */
   get isStuck(): boolean {
-    return this.failure !== undefined && this.journal?.isWaitedFor === true && (this.journal.hasFailed || this.isHung);
+    return this.failure !== undefined && this.journal?.hasWaiters === true && (this.journal.hasFailed || this.isHung);
   }
 
   /** The error for writes while the disk is stuck. */
@@ -151,17 +151,17 @@ export class Checkpoints {
   get unsavedGroups(): number {
     const persist = this.deps.persist();
     if (persist === 'off' || persist === 'stop') return 0;
-    const isAsSet = this.journal?.promised === persist && this.state !== 'ending';
+    const matchesSetting = this.journal?.recordedMode === persist && this.state !== 'ending';
     const { adopting } = this;
-    const isUnsaved = ({ id, firstFile, begunAt }: KeptGroup): boolean =>
+    const isUnsaved = ({ id, firstFile, startedAt }: PersistedGroup): boolean =>
       this.deps.replica(id)?.isInSync === true &&
-      (!isAsSet || firstFile === undefined || begunAt > (this.journal?.flushed ?? 0) || adopting.includes(id));
+      (!matchesSetting || firstFile === undefined || startedAt > (this.journal?.flushed ?? 0) || adopting.includes(id));
     return [...this.groups.values()].filter(isUnsaved).length;
   }
 
   /** The groups whose shutdown image the journal has not adopted durably yet (I36). */
   get adopting(): readonly number[] {
-    const isAdopting = (group: KeptGroup): boolean =>
+    const isAdopting = (group: PersistedGroup): boolean =>
       group.isAdopting((position) => this.deps.replica(group.id)?.state(position)?.log.durableIndex ?? 0);
     return [...this.groups.values()].filter(isAdopting).map(({ id }) => id);
   }
@@ -183,10 +183,10 @@ export class Checkpoints {
   }
 
   /** Returns the disk state for that group's replica, creating it if necessary. */
-  of(id: number): KeptGroup {
+  of(id: number): PersistedGroup {
     let group = this.groups.get(id);
     if (group === undefined) {
-      group = new KeptGroup(id, { journal: () => this.journal, headOf: (of) => this.headOf(of) });
+      group = new PersistedGroup(id, { journal: () => this.journal, headOf: (of) => this.headOf(of) });
       this.groups.set(id, group);
     }
     return group;
@@ -194,13 +194,13 @@ export class Checkpoints {
 
   /** Discards the group's disk state once this node has no shard position in it. */
   close(id: number): void {
-    this.groups.get(id)?.onLaidDown();
+    this.groups.get(id)?.onRoleReleased();
     this.groups.delete(id);
     this.removeImage(id);
   }
 
   /** Applies the persistence setting. Call it before groups assume their roles. */
-  takeSetting(): void {
+  applySetting(): void {
     const { deps, journal } = this;
     if (this.state === 'ending' || this.state === 'stopped' || deps.scheduler.nowMs() < this.retryAtMs) return;
     const persist = deps.persist();
@@ -209,43 +209,43 @@ export class Checkpoints {
       if (flushing === undefined) return;
       this.journal = this.newJournal(flushing, this.nextFile);
       if (this.state === 'open') this.journal.open();
-    } else if (flushing === 'always') journal.flushAs(flushing);
+    } else if (flushing === 'always') journal.setFlushMode(flushing);
     else if (this.state === 'open' && deps.isUpToDate()) {
-      if (flushing === undefined || journal.hasFailed) this.endJournal(journal);
-      else journal.flushAs(flushing);
+      if (flushing === undefined || journal.hasFailed) this.closeJournal(journal);
+      else journal.setFlushMode(flushing);
     }
   }
 
   /** Advances checkpointing. Call it periodically and after every map change. */
   step(): void {
-    this.takeSetting();
+    this.applySetting();
     const { journal, deps } = this;
     if (journal !== undefined) this.watchFlushes(journal);
     if (journal === undefined || this.state !== 'open') return;
     const groups = [...this.groups.values()];
     for (const group of groups) {
       if (group.firstFile !== undefined && group.logs.length === 0 && deps.isDecided(group.id)) {
-        group.onLaidDown();
+        group.onRoleReleased();
         this.removeImage(group.id);
       }
-      if (group.next?.state === 'written') this.maybeName(journal, group, group.next);
+      if (group.next?.state === 'written') this.maybeCommitImage(journal, group, group.next);
       if (deps.recordsHistory() && deps.replica(group.id)?.isInSync === true)
         group.recordHistory(deps.historyOf(group.id));
     }
     const enrollment = deps.isUpToDate() ? deps.enrollment() : undefined;
-    if (enrollment !== undefined) journal.forgetEarlierIncarnations(enrollment.mapIndex);
+    if (enrollment !== undefined) journal.dropEarlierIncarnations(enrollment.mapIndex);
     if (!this.isWriting && deps.scheduler.nowMs() >= this.retryAtMs) this.cutNext(journal, groups);
     journal.trim(Math.min(...groups.map(({ firstFile, next }) => firstFile ?? next?.file ?? Infinity)));
     this.cancelCheck?.();
-    const isResting = groups.some(wantsRest);
-    if (!isResting && groups.every(({ next }) => next?.state !== 'written')) return;
-    this.cancelCheck = deps.scheduler.after(isResting ? RESTING_MS : WAITING_MS, () => this.step());
+    const isQuiescing = groups.some(needsQuiesce);
+    if (!isQuiescing && groups.every(({ next }) => next?.state !== 'written')) return;
+    this.cancelCheck = deps.scheduler.after(isQuiescing ? QUIESCE_POLL_MS : WAIT_POLL_MS, () => this.step());
   }
 
   /** Stops starting and finalizing images. */
   stop(): void {
     if (this.state !== 'open') this.journal?.stop();
-    this.wasEnding ||= this.state === 'ending';
+    this.wasStopping ||= this.state === 'ending';
     this.state = 'stopped';
     this.cancelCheck?.();
   }
@@ -256,24 +256,24 @@ export class Checkpoints {
    */
   finish(images: readonly GroupImage[]): { readonly others: readonly GroupImage[]; readonly closed: Promise<void> } {
     for (const group of this.groups.values()) group.dropNext();
-    if (this.wasEnding) return { others: images, closed: this.journal?.end() ?? Promise.resolve() };
+    if (this.wasStopping) return { others: images, closed: this.journal?.end() ?? Promise.resolve() };
     const others = images.filter(({ group }) => this.groups.get(group)?.firstFile === undefined);
     return { others, closed: this.journal?.close() ?? Promise.resolve() };
   }
 
   /** Removes the journal, so that no process resumes from this disk. Never rejects. */
-  async disown(): Promise<void> {
+  async discardJournal(): Promise<void> {
     this.stop();
     await this.journal?.end().catch((error: unknown) => this.onFailure(error));
   }
 
-  private newJournal(flushing: Flushing, firstFile: number, before?: ReadJournal): Journal {
+  private newJournal(flushing: FlushMode, firstFile: number, before?: ReadJournal): Journal {
     const { self, m, disk, rules, scheduler } = this.deps;
     const onFlushed = (groups: ReadonlySet<number>): void => {
       this.watchdog.onCompleted();
       const isSignificant = this.isContinued || (this.failure !== undefined && scheduler.nowMs() >= this.retryAtMs);
       if (this.watchdog.state === 'probation') this.deps.onReportDue();
-      else if (isSignificant) this.onWorking();
+      else if (isSignificant) this.onDiskHealthy();
       for (const group of groups) this.deps.onProgress(group);
     };
     const onFailure = (error: unknown): void => {
@@ -288,14 +288,14 @@ export class Checkpoints {
 
   private watchFlushes(journal: Journal): void {
     const { rules, scheduler } = this.deps;
-    const limitMs = rules.overdueMs * (journal.isWaitedFor ? 1 : UNAWAITED_TIMEOUT_FACTOR);
+    const limitMs = rules.overdueMs * (journal.hasWaiters ? 1 : UNAWAITED_TIMEOUT_FACTOR);
     if (this.watchdog.check(journal.outstanding, limitMs, scheduler.nowMs())) {
       this.onFailure(`a flush has not completed within ${Math.round(limitMs)} ms`);
     }
     if (this.watchdog.state === 'probation') journal.probe();
   }
 
-  private endJournal(journal: Journal): void {
+  private closeJournal(journal: Journal): void {
     const { scheduler, rules } = this.deps;
     this.state = 'ending';
     for (const group of this.groups.values()) group.dropNext();
@@ -307,9 +307,9 @@ export class Checkpoints {
       this.isContinued = false;
       this.nextFile = journal.file + 1;
       if (this.deps.persist() === 'everysec') this.retryAtMs = scheduler.nowMs() + rules.retryMs;
-      else this.onWorking();
+      else this.onDiskHealthy();
       for (const group of this.groups.values()) {
-        group.onJournalGone();
+        group.onJournalRemoved();
         this.removeImage(group.id);
         this.deps.onProgress(group.id);
       }
@@ -317,33 +317,34 @@ export class Checkpoints {
     journal.end().then(onEnded, (error: unknown) => {
       this.onFailure(error);
       // The remaining files would be mistaken for everything that this incarnation has acknowledged.
-      if (!journal.isWaitedFor) return onEnded();
-      if (this.state === 'ending') this.cancelCheck = scheduler.after(rules.secondMs, () => this.endJournal(journal));
+      if (!journal.hasWaiters) return onEnded();
+      if (this.state === 'ending')
+        this.cancelCheck = scheduler.after(rules.flushIntervalMs, () => this.closeJournal(journal));
     });
   }
 
-  private cutNext(journal: Journal, groups: readonly KeptGroup[]): void {
+  private cutNext(journal: Journal, groups: readonly PersistedGroup[]): void {
     const { deps } = this;
     const nowMs = deps.scheduler.nowMs();
     const maxBytes = Math.max(deps.rules.minJournalBytes, deps.heldBytes());
-    const rank = (group: KeptGroup): number => (wantsRest(group) ? -1 : (group.firstFile ?? 0));
+    const rank = (group: PersistedGroup): number => (needsQuiesce(group) ? -1 : (group.firstFile ?? 0));
     for (const group of groups.toSorted((a, b) => rank(a) - rank(b))) {
       const { firstFile, head } = group;
-      if (group.next !== undefined || head === undefined || nowMs < group.sparedUntilMs) continue;
+      if (group.next !== undefined || head === undefined || nowMs < group.exemptUntilMs) continue;
       const isDue = firstFile === undefined || journal.bytesFrom(firstFile) > maxBytes;
-      const holdings = isDue || group.isLacking ? deps.replica(group.id)?.liveHoldings() : undefined;
-      const isOfUse = holdings !== undefined && (isDue || holdings === 'changing' || !isLacking(head, holdings));
-      if (isOfUse && holdings === 'changing' && nowMs - (group.restsSinceMs ??= nowMs) < LONGEST_REST_MS) return;
-      if (wantsRest(group)) {
-        group.restsSinceMs = undefined;
-        group.sparedUntilMs = nowMs + (isDue ? LONGEST_REST_MS : deps.rules.retryMs);
+      const holdings = isDue || group.isIncomplete ? deps.replica(group.id)?.liveHoldings() : undefined;
+      const isUseful = holdings !== undefined && (isDue || holdings === 'changing' || !isIncomplete(head, holdings));
+      if (isUseful && holdings === 'changing' && nowMs - (group.quiescingSinceMs ??= nowMs) < MAX_QUIESCE_MS) return;
+      if (needsQuiesce(group)) {
+        group.quiescingSinceMs = undefined;
+        group.exemptUntilMs = nowMs + (isDue ? MAX_QUIESCE_MS : deps.rules.retryMs);
         deps.onProgress(group.id);
       }
-      if (isOfUse && holdings !== 'changing') return this.cut(journal, group, head, holdings);
+      if (isUseful && holdings !== 'changing') return this.cut(journal, group, head, holdings);
     }
   }
 
-  private cut(journal: Journal, group: KeptGroup, head: ImageHead, holdings: LiveHoldings): void {
+  private cut(journal: Journal, group: PersistedGroup, head: ImageHead, holdings: LiveHoldings): void {
     const { deps } = this;
     const { id } = group;
     const name = { incarnation: deps.self.incarnation, serial: ++this.cuts };
@@ -364,7 +365,7 @@ export class Checkpoints {
     void deps.disk
       .writeImage(
         id,
-        whileHolds(cut.pieces, () => group.next === next),
+        takeWhile(cut.pieces, () => group.next === next),
       )
       .then(onWritten, (error: unknown) => this.onImageFailed(group, next, error))
       .then(() => {
@@ -374,7 +375,7 @@ export class Checkpoints {
       });
   }
 
-  private maybeName(journal: Journal, group: KeptGroup, next: NextImage): void {
+  private maybeCommitImage(journal: Journal, group: PersistedGroup, next: NextImage): void {
     const { deps } = this;
     // A primary sends its durable index only to members that have reported a journal.
     if (next.indexes.some(({ log, index }) => log.durableIndex < index)) return deps.onProgress(group.id);
@@ -383,8 +384,8 @@ export class Checkpoints {
     deps.disk.nameImage(group.id).then(
       () => {
         if (group.next !== next) return;
-        group.onNamed(next);
-        if (this.failure !== undefined && !journal.hasFailed && !this.mustLeave) this.onWorking();
+        group.onImageCommitted(next);
+        if (this.failure !== undefined && !journal.hasFailed && !this.mustLeave) this.onDiskHealthy();
         deps.onProgress(group.id);
         this.step();
       },
@@ -392,13 +393,13 @@ export class Checkpoints {
     );
   }
 
-  private onImageFailed(group: KeptGroup, next: NextImage, error: unknown): void {
+  private onImageFailed(group: PersistedGroup, next: NextImage, error: unknown): void {
     const { journal, deps } = this;
     if (group.next !== next) return;
     group.dropNext();
     this.onFailure(error);
     // A learner would otherwise wait for its image indefinitely.
-    if (journal !== undefined && this.state === 'open' && !journal.isWaitedFor) this.endJournal(journal);
+    if (journal !== undefined && this.state === 'open' && !journal.hasWaiters) this.closeJournal(journal);
     else this.retryAtMs = deps.scheduler.nowMs() + deps.rules.retryMs;
   }
 
@@ -413,7 +414,7 @@ export class Checkpoints {
     this.deps.onReportDue();
   }
 
-  private onWorking(): void {
+  private onDiskHealthy(): void {
     if (this.failure !== undefined) this.deps.logger.info({}, 'the disk no longer blocks writes');
     this.failure = undefined;
     this.isContinued = false;
@@ -435,13 +436,13 @@ export class Checkpoints {
   }
 }
 
-function* whileHolds(pieces: Iterable<Uint8Array>, holds: () => boolean): Generator<Uint8Array, void> {
+function* takeWhile(pieces: Iterable<Uint8Array>, holds: () => boolean): Generator<Uint8Array, void> {
   for (const piece of pieces) {
     yield piece;
     if (!holds()) return;
   }
 }
 
-function wantsRest(group: KeptGroup): boolean {
-  return group.restsSinceMs !== undefined;
+function needsQuiesce(group: PersistedGroup): boolean {
+  return group.quiescingSinceMs !== undefined;
 }

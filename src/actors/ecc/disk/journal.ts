@@ -24,7 +24,7 @@ import type { LogJournal, PartitionLog } from '../../../core/replication/partiti
 import type { OutstandingWrite } from '../../runtime/flush-watchdog.js';
 import type { DiskRules, ValueDisk } from './value-disk.js';
 
-export type Flushing = 'always' | 'everysec';
+export type FlushMode = 'always' | 'everysec';
 
 /**
  * A flush with entries from this many partitions indicates concurrent clients, rather than one that waits for each
@@ -39,7 +39,7 @@ const PAUSE_MS = 1;
  * The factor by which the fastest flush time grows with each flush, so that a disk that has slowed down is not mistaken
  * for a busy machine.
  */
-const QUICKEST_AGES_BY = 1.01;
+const MIN_LATENCY_DECAY = 1.01;
 
 export interface JournalDeps {
   readonly incarnation: Incarnation;
@@ -64,8 +64,8 @@ interface Flush extends OutstandingWrite {
   /** The value of `recorded` when the flush began. */
   readonly recorded: number;
   /** Whether the flush marks this incarnation as whole (I31); undefined if it does not change the mark. */
-  readonly marksWhole: boolean | undefined;
-  readonly beganAtMs: number;
+  readonly marksComplete: boolean | undefined;
+  readonly startedAtMs: number;
 }
 
 export class Journal {
@@ -75,15 +75,15 @@ export class Journal {
   /** Whether the last flush failed. */
   hasFailed = false;
   /** The flush mode as recorded on disk. */
-  promised: Flushing | undefined;
+  recordedMode: FlushMode | undefined;
   private readonly deps: JournalDeps;
-  private flushing: Flushing;
+  private flushing: FlushMode;
   /** Whether the disk marks this incarnation as whole (I31), or is about to. */
-  private mayMarkWhole: boolean;
+  private mayMarkComplete: boolean;
   private earlierIncarnations: readonly JournalIncarnation[];
   /** Maps before this index may name incarnations that have been forgotten. */
   private mapIndex: number;
-  private owesIncarnations = true;
+  private mustWriteIncarnations = true;
   /** The file lengths by file number, in ascending order. The next frame goes to the last file. */
   private readonly files: Map<number, number>;
   private newestFile: number;
@@ -96,7 +96,7 @@ export class Journal {
   /** Set during the pause between two flushes. */
   private isPaused = false;
   /** The duration of the fastest recent flush, which estimates the latency of the disk itself. */
-  private quickestMs = Infinity;
+  private minLatencyMs = Infinity;
   private state: 'new' | 'open' | 'over' = 'new';
   private isTrimming = false;
   /** Set while `end` removes a file. */
@@ -106,10 +106,10 @@ export class Journal {
    * @param before The journal left by earlier incarnations. Without it, `firstFile` must exceed all existing file
    *   numbers.
    */
-  constructor(deps: JournalDeps, flushing: Flushing, firstFile: number, before?: ReadJournal) {
+  constructor(deps: JournalDeps, flushing: FlushMode, firstFile: number, before?: ReadJournal) {
     this.deps = deps;
     this.flushing = flushing;
-    this.mayMarkWhole = flushing === 'always';
+    this.mayMarkComplete = flushing === 'always';
     this.earlierIncarnations = before?.incarnations ?? [];
     this.mapIndex = before?.mapIndex ?? 0;
     this.files = new Map(before?.files);
@@ -122,8 +122,8 @@ export class Journal {
   }
 
   /** Whether acknowledgements wait for flushes. This also holds when the disk cannot keep up with the writes. */
-  get isWaitedFor(): boolean {
-    return this.mayMarkWhole || this.writer.length > this.deps.rules.maxUnflushedBytes;
+  get hasWaiters(): boolean {
+    return this.mayMarkComplete || this.writer.length > this.deps.rules.maxUnflushedBytes;
   }
 
   /** The number of the file that will hold the next record. */
@@ -150,16 +150,16 @@ export class Journal {
     this.flush();
   }
 
-  flushAs(flushing: Flushing): void {
+  setFlushMode(flushing: FlushMode): void {
     if (flushing === this.flushing) return;
     this.flushing = flushing;
-    this.mayMarkWhole ||= flushing === 'always';
-    this.owesIncarnations = true;
+    this.mayMarkComplete ||= flushing === 'always';
+    this.mustWriteIncarnations = true;
     this.flushSoon();
   }
 
   /** Forgets the earlier incarnations, which the map at that index no longer lists. */
-  forgetEarlierIncarnations(mapIndex: number): void {
+  dropEarlierIncarnations(mapIndex: number): void {
     if (this.earlierIncarnations.length > 0) this.mapIndex = mapIndex;
     this.earlierIncarnations = [];
   }
@@ -167,13 +167,13 @@ export class Journal {
   /** Makes the next process wait for the map at that index before it decides on what the journal covers. */
   ignoreMapsBefore(mapIndex: number): void {
     this.mapIndex = Math.max(this.mapIndex, mapIndex);
-    this.owesIncarnations = true;
+    this.mustWriteIncarnations = true;
   }
 
   /** Flushes soon even if nothing is written, in order to learn how long the disk takes. */
   probe(): void {
     if (this.inProgress !== undefined) return;
-    this.owesIncarnations = true;
+    this.mustWriteIncarnations = true;
     this.flushSoon();
   }
 
@@ -238,7 +238,7 @@ export class Journal {
     this.stop();
     if (state !== 'open') return;
     this.flushing = 'always';
-    this.owesIncarnations = true;
+    this.mustWriteIncarnations = true;
     const last = [...(inProgress !== undefined && this.hasFailed ? [inProgress] : []), this.nextFlush()];
     await Promise.all(last.map(({ file, offset, frame }) => this.deps.disk.writeJournal(file, offset, frame)));
   }
@@ -260,14 +260,14 @@ export class Journal {
     this.newestFile = file;
     this.files.set(file, 0);
     this.write({ type: 'head', m: this.deps.m, previousBytes });
-    this.owesIncarnations = true;
+    this.mustWriteIncarnations = true;
   }
 
   private planFlush(): void {
     const { rules, scheduler } = this.deps;
-    if (this.mayMarkWhole || this.writer.length >= rules.frameBytes) return this.flushSoon();
+    if (this.mayMarkComplete || this.writer.length >= rules.frameBytes) return this.flushSoon();
     if (this.cancelTimer !== undefined || this.state === 'over') return;
-    this.cancelTimer = scheduler.after(rules.secondMs, () => {
+    this.cancelTimer = scheduler.after(rules.flushIntervalMs, () => {
       this.cancelTimer = undefined;
       this.flushSoon();
     });
@@ -285,7 +285,7 @@ export class Journal {
    */
   private flushBehindGroups(): void {
     const { scheduler } = this.deps;
-    scheduler.whenGathered(() => scheduler.whenGathered(this.flushIfDue));
+    scheduler.whenBatched(() => scheduler.whenBatched(this.flushIfDue));
   }
 
   private readonly flushIfDue = (): void => {
@@ -298,7 +298,7 @@ export class Journal {
     this.cancelTimer?.();
     this.cancelTimer = undefined;
     this.inProgress = this.nextFlush();
-    this.tryToFlush(this.inProgress);
+    this.tryFlush(this.inProgress);
   }
 
   private nextFlush(): Flush {
@@ -309,16 +309,25 @@ export class Journal {
       const index = log.beginFlush();
       if (index > 0) writeRecord(writer, { type: 'durable', group: log.group, position: log.position, index });
     }
-    const marksWhole = this.owesIncarnations ? this.flushing === 'always' : undefined;
-    if (marksWhole !== undefined) {
-      const incarnations = [...this.earlierIncarnations, { incarnation: deps.incarnation, isWhole: marksWhole }];
+    const marksComplete = this.mustWriteIncarnations ? this.flushing === 'always' : undefined;
+    if (marksComplete !== undefined) {
+      const incarnations = [...this.earlierIncarnations, { incarnation: deps.incarnation, isWhole: marksComplete }];
       writeRecord(writer, { type: 'incarnations', mapIndex: this.mapIndex, incarnations });
-      this.owesIncarnations = false;
+      this.mustWriteIncarnations = false;
     }
     const offset = this.files.get(file) ?? 0;
     const frame = finishFrame(writer, file, offset);
-    const beganAtMs = deps.scheduler.nowMs();
-    const flush = { file, offset, frame, bytes: frame.length, logs, recorded: this.recorded, marksWhole, beganAtMs };
+    const startedAtMs = deps.scheduler.nowMs();
+    const flush = {
+      file,
+      offset,
+      frame,
+      bytes: frame.length,
+      logs,
+      recorded: this.recorded,
+      marksComplete,
+      startedAtMs,
+    };
     this.writer = new ByteWriter(Math.min(frame.length + FRAME_HEAD_BYTES, deps.rules.frameBytes));
     this.writer.skip(FRAME_HEAD_BYTES);
     this.files.set(file, offset + frame.length);
@@ -326,7 +335,7 @@ export class Journal {
     return flush;
   }
 
-  private tryToFlush(flush: Flush): void {
+  private tryFlush(flush: Flush): void {
     const { disk, scheduler, rules } = this.deps;
     disk.writeJournal(flush.file, flush.offset, flush.frame).then(
       () => this.onFlushed(flush),
@@ -334,27 +343,28 @@ export class Journal {
         if (this.state === 'over') return;
         this.hasFailed = true;
         this.cancelTimer?.();
-        this.cancelTimer = scheduler.after(rules.secondMs, () => {
+        this.cancelTimer = scheduler.after(rules.flushIntervalMs, () => {
           this.cancelTimer = undefined;
-          this.tryToFlush(flush);
+          this.tryFlush(flush);
         });
         this.deps.onFailure(error);
       },
     );
   }
 
-  private onFlushed({ logs, recorded, marksWhole, beganAtMs }: Flush): void {
+  private onFlushed({ logs, recorded, marksComplete, startedAtMs }: Flush): void {
     if (this.state === 'over') return;
     this.inProgress = undefined;
     this.hasFailed = false;
     this.flushed = recorded;
-    if (marksWhole !== undefined) this.promised = marksWhole ? 'always' : 'everysec';
-    if (marksWhole === false && this.flushing === 'everysec' && !this.owesIncarnations) this.mayMarkWhole = false;
+    if (marksComplete !== undefined) this.recordedMode = marksComplete ? 'always' : 'everysec';
+    if (marksComplete === false && this.flushing === 'everysec' && !this.mustWriteIncarnations)
+      this.mayMarkComplete = false;
     for (const log of logs) log.endFlush();
-    const groups = new Set((this.isWaitedFor ? logs : [...logs, ...this.touched]).map(({ group }) => group));
-    const tookMs = this.deps.scheduler.nowMs() - beganAtMs;
-    this.quickestMs = Math.min(tookMs, this.quickestMs * QUICKEST_AGES_BY);
-    if (this.mayMarkWhole && logs.length >= MANY_LOGS && tookMs > this.quickestMs + LATE_MS) this.pause();
+    const groups = new Set((this.hasWaiters ? logs : [...logs, ...this.touched]).map(({ group }) => group));
+    const tookMs = this.deps.scheduler.nowMs() - startedAtMs;
+    this.minLatencyMs = Math.min(tookMs, this.minLatencyMs * MIN_LATENCY_DECAY);
+    if (this.mayMarkComplete && logs.length >= MANY_LOGS && tookMs > this.minLatencyMs + LATE_MS) this.pause();
     if (this.isDue) this.flushBehindGroups();
     else if (this.touched.size > 0) this.planFlush();
     this.deps.onFlushed(groups);
@@ -387,8 +397,8 @@ class JournaledLog implements LogJournal {
     this.flushedIndex = this.flushingIndex = log.lastIndex;
   }
 
-  get isWaitedFor(): boolean {
-    return this.journal.isWaitedFor;
+  get hasWaiters(): boolean {
+    return this.journal.hasWaiters;
   }
 
   get reportsFlushes(): boolean {

@@ -3,7 +3,7 @@ import type { Group } from '../../../core/cluster/map/cluster-map.js';
 import type { ImageCut } from '../../../core/replication/codecs/image-codec.js';
 import { type GroupImage, type ImageHead, nameOf } from '../../../core/replication/group-image.js';
 import type { GroupJournal } from '../../../core/replication/group-journal.js';
-import { type ImageHistory, NO_HISTORY, whyOutdated } from '../../../core/replication/image-history.js';
+import { type ImageHistory, NO_HISTORY, staleReason } from '../../../core/replication/image-history.js';
 import type { PartitionLog } from '../../../core/replication/partition-log.js';
 import type { Journal } from './journal.js';
 
@@ -17,20 +17,20 @@ export interface NextImage {
   state: 'writing' | 'written' | 'naming';
 }
 
-interface KeptGroupDeps {
+interface PersistedGroupDeps {
   journal(): Journal | undefined;
   headOf(group: Group): ImageHead | undefined;
 }
 
 /** The disk state of one group. */
-export class KeptGroup implements GroupJournal {
+export class PersistedGroup implements GroupJournal {
   readonly id: number;
   /** The first journal file that covers the group, or undefined if the journal does not cover it. */
   firstFile: number | undefined;
   /**
    * The record that the journal must have flushed, if the group started in the journal empty or from a shutdown image.
    */
-  begunAt = 0;
+  startedAt = 0;
   /** The logs whose entries are journaled. */
   logs: PartitionLog[] = [];
   next: NextImage | undefined;
@@ -40,16 +40,16 @@ export class KeptGroup implements GroupJournal {
    * Whether another image must be taken as soon as the replica has all its blocks, for example because the current
    * image lacks some.
    */
-  isLacking = false;
-  restsSinceMs: number | undefined;
-  sparedUntilMs = -Infinity;
-  private readonly deps: KeptGroupDeps;
+  isIncomplete = false;
+  quiescingSinceMs: number | undefined;
+  exemptUntilMs = -Infinity;
+  private readonly deps: PersistedGroupDeps;
   /** The applied index of each partition in an adopted shutdown image, by position, until all of them are durable. */
   private adopted: Map<number, number> | undefined;
   /** The latest `history` record since the journal began to cover the group. */
   private history = NO_HISTORY;
 
-  constructor(id: number, deps: KeptGroupDeps) {
+  constructor(id: number, deps: PersistedGroupDeps) {
     this.id = id;
     this.deps = deps;
   }
@@ -69,7 +69,7 @@ export class KeptGroup implements GroupJournal {
   adopt(journal: Journal, image: GroupImage, mapIndex: number): void {
     journal.ignoreMapsBefore(mapIndex);
     this.firstFile = journal.file;
-    this.begunAt = journal.mark({ type: 'cut', group: this.id, name: nameOf(image) });
+    this.startedAt = journal.mark({ type: 'cut', group: this.id, name: nameOf(image) });
     this.adopted = new Map(image.partitions.map(({ position, appliedIndex }) => [position, appliedIndex]));
   }
 
@@ -79,7 +79,7 @@ export class KeptGroup implements GroupJournal {
    */
   isAdopting(durableIndexOf: (position: number) => number): boolean {
     if (this.adopted === undefined) return false;
-    const isFlushed = this.begunAt <= (this.deps.journal()?.flushed ?? 0);
+    const isFlushed = this.startedAt <= (this.deps.journal()?.flushed ?? 0);
     if (!isFlushed || [...this.adopted].some(([position, index]) => durableIndexOf(position) < index)) return true;
     this.adopted = undefined;
     return false;
@@ -96,7 +96,7 @@ export class KeptGroup implements GroupJournal {
     if (journal === undefined || head === undefined || (isInherited && this.firstFile === undefined)) return;
     if (!isInherited && this.logs.length === 0) {
       this.firstFile = journal.file;
-      this.begunAt = journal.mark({ type: 'begin', head });
+      this.startedAt = journal.mark({ type: 'begin', head });
     }
     this.attach(position, log);
   }
@@ -108,35 +108,35 @@ export class KeptGroup implements GroupJournal {
 
   /** Keeps the journaled state eligible for a rollback (I60). Call it only while this node is in sync. */
   recordHistory(history: ImageHistory): void {
-    if (this.logs.length === 0 || whyOutdated(this.history, history) === undefined) return;
+    if (this.logs.length === 0 || staleReason(this.history, history) === undefined) return;
     this.history = history;
     this.deps.journal()?.mark({ type: 'history', group: this.id, history });
   }
 
-  onLaidDown(): void {
+  onRoleReleased(): void {
     if (this.firstFile !== undefined || this.logs.length > 0)
       this.deps.journal()?.mark({ type: 'revoke', group: this.id });
-    this.onJournalGone();
+    this.onJournalRemoved();
   }
 
-  onJournalGone(): void {
+  onJournalRemoved(): void {
     for (const log of this.logs) log.journal = undefined;
     this.logs = [];
     this.firstFile = undefined;
-    this.begunAt = 0;
+    this.startedAt = 0;
     this.history = NO_HISTORY;
     this.adopted = undefined;
     this.dropNext();
   }
 
-  onNamed({ file, cut }: NextImage): void {
+  onImageCommitted({ file, cut }: NextImage): void {
     this.firstFile = file;
-    this.isLacking = cut.isLacking;
+    this.isIncomplete = cut.isIncomplete;
     this.next = undefined;
   }
 
   dropNext(): void {
     this.next?.cut.end();
-    this.next = this.restsSinceMs = undefined;
+    this.next = this.quiescingSinceMs = undefined;
   }
 }

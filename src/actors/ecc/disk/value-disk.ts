@@ -28,8 +28,8 @@ export interface ValueDisk {
 /** Disk timings and sizes. The simulator uses smaller ones. */
 export interface DiskRules {
   /** The longest that a record waits to be flushed with `everysec`. */
-  readonly secondMs: number;
-  /** This many buffered bytes are flushed without waiting for `secondMs`. */
+  readonly flushIntervalMs: number;
+  /** This many buffered bytes are flushed without waiting for `flushIntervalMs`. */
   readonly frameBytes: number;
   /** With more unflushed bytes than this, acknowledgements wait as with `always`. */
   readonly maxUnflushedBytes: number;
@@ -48,7 +48,7 @@ export interface DiskRules {
 const MIB = 1024 * 1024;
 
 export const DISK_RULES: DiskRules = {
-  secondMs: 1_000,
+  flushIntervalMs: 1_000,
   frameBytes: MIB,
   maxUnflushedBytes: 32 * MIB,
   fileBytes: 16 * MIB,

@@ -32,7 +32,7 @@ const MAX_WAIT_MS = 3_000;
 const FREED_BYTES_PER_MS = 2 * 1024;
 /** The largest fraction of its timeout that a write waits, so that the sender still learns the reason. */
 const MAX_WAIT_SHARE = 0.7;
-const EVER_MS = Number.MIN_SAFE_INTEGER;
+const DISTANT_PAST_MS = Number.MIN_SAFE_INTEGER;
 
 export interface AdmissionDeps {
   readonly primary: PrimaryPartition;
@@ -47,7 +47,7 @@ export interface AdmissionDeps {
 export class Admission {
   private readonly deps: AdmissionDeps;
   /** The last time that a write had to wait while no member was full. */
-  private hopefulAtMs = EVER_MS;
+  private lastNotFullAtMs = DISTANT_PAST_MS;
   /** The net growth that consumers have caused since other writes were last allowed to grow. A new primary starts from 0. */
   private reserveUsedBytes = 0;
 
@@ -58,7 +58,7 @@ export class Admission {
   /**
    * Returns `now` if the write may execute, an error if it is refused, or its cost if it must wait.
    * @param sinceMs When the write began to wait. It must be answered within `timeoutMs`.
-   * @param askedAtMs When the members were first asked for its memory. It may have waited for other things before.
+   * @param firstWaitAtMs When the members were first asked for its memory. It may have waited for other things before.
    * @param extraBytes What is logged with the write. One that only frees memory takes that from the reserve.
    */
   admit(
@@ -67,7 +67,7 @@ export class Admission {
     sinceMs: number,
     timeoutMs: number,
     nowMs: number,
-    askedAtMs = sinceMs,
+    firstWaitAtMs = sinceMs,
     extraBytes = 0,
     knownCost?: WriteCost,
   ): 'now' | WriteCost | DcacheError {
@@ -81,13 +81,13 @@ export class Admission {
     const own = this.afterReserve(request, knownCost ?? costOfWrite(primary.store, request, wallMs));
     const cost = own.bytes === 0 || extraBytes === 0 ? own : { ...own, bytes: own.bytes + extraBytes };
     const { bytes } = cost;
-    if (this.hasSpaceFor(cost, nowMs - askedAtMs)) return 'now';
+    if (this.hasSpaceFor(cost, nowMs - firstWaitAtMs)) return 'now';
     if (bytes > this.deps.largestWriteBytes()) {
       return this.refuse(bytes, 'which is more than the limit allows for one value', 'split it over several keys');
     }
     memory.ask(bytes, nowMs);
     this.deps.onWaiting();
-    if (this.isFull(cost, sinceMs, askedAtMs, nowMs)) return this.refuse(bytes, 'and no memory can be reclaimed');
+    if (this.isFull(cost, sinceMs, firstWaitAtMs, nowMs)) return this.refuse(bytes, 'and no memory can be reclaimed');
     if (this.hasWaitedTooLong(bytes, sinceMs, timeoutMs, nowMs))
       return this.refuse(bytes, 'and not enough memory was reclaimed in time');
     return cost;
@@ -98,12 +98,12 @@ export class Admission {
    * if it lies in a remote segment, its records would be decoded repeatedly, in the very memory that the write waits
    * for.
    */
-  waitsOn(cost: WriteCost, sinceMs: number, timeoutMs: number, nowMs: number, askedAtMs = sinceMs): boolean {
-    if (this.hasSpaceFor(cost, nowMs - askedAtMs)) return false;
+  keepsWaiting(cost: WriteCost, sinceMs: number, timeoutMs: number, nowMs: number, firstWaitAtMs = sinceMs): boolean {
+    if (this.hasSpaceFor(cost, nowMs - firstWaitAtMs)) return false;
     this.deps.primary.memory.ask(cost.bytes, nowMs);
     this.deps.onWaiting();
     return (
-      !this.isFull(cost, sinceMs, askedAtMs, nowMs) && !this.hasWaitedTooLong(cost.bytes, sinceMs, timeoutMs, nowMs)
+      !this.isFull(cost, sinceMs, firstWaitAtMs, nowMs) && !this.hasWaitedTooLong(cost.bytes, sinceMs, timeoutMs, nowMs)
     );
   }
 
@@ -124,38 +124,38 @@ export class Admission {
   private hasSpaceFor({ bytes, grows }: WriteCost, waitedMs: number): boolean {
     const { memory, store } = this.deps.primary;
     const { allowanceBytes, pressure } = memory;
-    const mayUseSlack = pressure === 'relieving' && waitedMs >= EVICTION_LAG_MS && store.cap.policy === 'lru';
+    const mayUseSlack = pressure === 'relieving' && waitedMs >= EVICTION_LAG_MS && store.limiter.policy === 'lru';
     return bytes === 0 || (bytes <= allowanceBytes && (!grows || pressure === 'none' || mayUseSlack));
   }
 
-  private isFull({ grows }: WriteCost, sinceMs: number, askedAtMs: number, nowMs: number): boolean {
+  private isFull({ grows }: WriteCost, sinceMs: number, firstWaitAtMs: number, nowMs: number): boolean {
     const { memory } = this.deps.primary;
     if (memory.pressure !== 'full') {
-      this.hopefulAtMs = nowMs;
+      this.lastNotFullAtMs = nowMs;
       return false;
     }
     // A write that does not grow lacks only a larger grant, which a full member still gives when it is asked. Reports
     // from before the write, however fresh, say nothing about that.
-    const isSettled = nowMs - (grows ? Math.min(this.hopefulAtMs, sinceMs) : askedAtMs) >= SETTLING_MS;
+    const isSettled = nowMs - (grows ? Math.min(this.lastNotFullAtMs, sinceMs) : firstWaitAtMs) >= SETTLING_MS;
     return isSettled && memory.isKnownSince(nowMs - REPORT_AGE_MS);
   }
 
   private hasWaitedTooLong(bytes: number, sinceMs: number, timeoutMs: number, nowMs: number): boolean {
     const maxWaitMs = Math.min(MAX_WAIT_MS + bytes / FREED_BYTES_PER_MS, timeoutMs * MAX_WAIT_SHARE);
-    return nowMs - sinceMs >= maxWaitMs && this.deps.primary.memory.isKnownSince(EVER_MS);
+    return nowMs - sinceMs >= maxWaitMs && this.deps.primary.memory.isKnownSince(DISTANT_PAST_MS);
   }
 
-  private refuse(bytes: number, why: string, other = this.remedy): DcacheError {
+  private refuse(bytes: number, reason: string, other = this.remedy): DcacheError {
     this.deps.onRefused();
     return new DcacheError(
       'STORE_FULL',
       `a node that would hold the value has no free memory under its --max-memory for the ${bytes} bytes that ` +
-        `it may need, ${why}: raise the limit (dcache cluster config maxmemory SIZE), or ${other}`,
+        `it may need, ${reason}: raise the limit (dcache cluster config maxmemory SIZE), or ${other}`,
     );
   }
 
   private get remedy(): string {
-    const { policy } = this.deps.primary.store.cap;
+    const { policy } = this.deps.primary.store.limiter;
     return policy === 'noeviction' ? 'delete keys, or choose an eviction policy' : 'delete keys';
   }
 }

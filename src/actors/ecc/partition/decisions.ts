@@ -51,10 +51,10 @@ export class Decisions {
   recordsNeeded(request: KvRequest, isChecked = false): readonly number[] {
     const { store } = this.primary;
     if (!isChecked) return recordsNeeded(store, request, this.timeMs);
-    const { checksBytes } = store.partition;
-    store.partition.checksBytes = false;
+    const { verifiesBytes } = store.partition;
+    store.partition.verifiesBytes = false;
     const needed = recordsNeeded(store, request, this.timeMs);
-    store.partition.checksBytes = checksBytes;
+    store.partition.verifiesBytes = verifiesBytes;
     return needed;
   }
 
@@ -73,7 +73,7 @@ export class Decisions {
     if (plan === undefined || 'type' in result || !store.hashes.canAppend(prepared.draft, plan))
       return this.write(request);
     if (before === undefined && store.partition.index.first(tag) !== 0) return this.write(request);
-    this.misses.forget(key);
+    this.misses.invalidate(key);
     const version = this.primary.nextVersion(tag);
     writeEdit(store, prepared, plan, version);
     return { type: 'change-hash', count: result.count, value: result.value, version };
@@ -89,8 +89,8 @@ export class Decisions {
   }
 
   /** Returns whether the request refers to lost data, which, like expired data, must be removed before the reply. */
-  isAboutLost(request: KeyRequest): boolean {
-    return this.decisions.isAboutLost(request);
+  refersToLostData(request: KeyRequest): boolean {
+    return this.decisions.refersToLostData(request);
   }
 
   /**
@@ -103,7 +103,7 @@ export class Decisions {
   }
 
   /** Forgets the noted misses, because all keys are about to be removed. */
-  forgetMisses(): void {
+  clearMisses(): void {
     this.misses.settle({ type: 'flush' });
   }
 }

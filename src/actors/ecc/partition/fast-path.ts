@@ -8,7 +8,12 @@ import { StoredHash } from '../../../core/store/collections/stored-hash.js';
 import type { RequestOfType } from '../../../core/store/keyspace.js';
 import type { ReadKey } from '../../../core/store/overlay/overlay-key.js';
 import type { KeyReply, KvReply, ReadReply } from '../../../core/store/requests.js';
-import { type FastRequest, KeyNeeded, type LoneResult, type ScriptedTransaction } from '../../../core/store/scripts.js';
+import {
+  type FastRequest,
+  KeyNeeded,
+  type SingleCommandResult,
+  type ScriptedTransaction,
+} from '../../../core/store/scripts.js';
 import type { PartitionServiceDeps } from './partition-deps.js';
 
 /** A larger reply takes the slow path, which accounts for its memory. */
@@ -30,7 +35,7 @@ export class FastPath {
   tryRead(request: FastRequest): KvReply | undefined {
     const { primary, holds, clock } = this.deps;
     const tag = primary.store.partition.keyTag(request.key);
-    if (holds?.recalls.concern(tag) === true || primary.uncommittedIndexOf(tag) > primary.commitIndex) return undefined;
+    if (holds?.recalls.affects(tag) === true || primary.uncommittedIndexOf(tag) > primary.commitIndex) return undefined;
     this.nowMs = clock.timeMs();
     if (request.type === 'transaction') {
       const result = request.script.readsOnly ? this.tryCommand(request, this.nowMs) : undefined;
@@ -60,11 +65,11 @@ export class FastPath {
    * Runs a lone command on the newest state, and returns its write without executing it. Returns undefined if it needs
    * the slow path.
    */
-  tryCommand(request: ScriptedTransaction, nowMs: number): LoneResult | undefined {
+  tryCommand(request: ScriptedTransaction, nowMs: number): SingleCommandResult | undefined {
     const { scripts, primary } = this.deps;
     this.nowMs = nowMs;
     try {
-      return scripts?.runLone(request, this.read, nowMs - primary.store.clockOffsetMs);
+      return scripts?.runSingle(request, this.read, nowMs - primary.store.clockOffsetMs);
     } catch (error) {
       if (error instanceof KeyNeeded) return undefined;
       throw error;

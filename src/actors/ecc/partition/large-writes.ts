@@ -90,7 +90,7 @@ export class LargeWrites {
   }
 
   /** Returns whether a write must wait for a partial update that has restarted. */
-  holdsUp(pending: PendingRequest, write: KeyWrite): boolean {
+  delays(pending: PendingRequest, write: KeyWrite): boolean {
     if (this.contended.size === 0) return false;
     const parts = write.type === 'transaction' ? write.requests : [write];
     for (const [update, key] of this.contended) {
@@ -135,7 +135,7 @@ export class LargeWrites {
    * Converts the reply of the set into the reply of the partial update. Returns undefined if the value was changed
    * concurrently and the update must restart.
    */
-  answerTo(
+  replyFor(
     pending: PendingRequest,
     request: KeyWrite,
     { value }: SetRequest,
@@ -149,7 +149,7 @@ export class LargeWrites {
   }
 
   /** Returns the request's fragments if all of them have been written. */
-  wholeRunOf(pending: PendingRequest, { value }: SetRequest): FragmentRun | undefined {
+  completeRunOf(pending: PendingRequest, { value }: SetRequest): FragmentRun | undefined {
     const run = this.runs.get(pending);
     return run?.valueBytes === value.length ? run : undefined;
   }

@@ -10,7 +10,7 @@ import type { Slices } from '../../../base/scheduling/slices.js';
 import type { PartitionClock } from '../../../core/store/log/log-clock.js';
 import type { KeyWrite, KvReply } from '../../../core/store/requests.js';
 import type { ScriptEngine } from '../../../core/store/scripts.js';
-import type { Repacking } from '../../../core/store/segments/repacking.js';
+import type { Recompression } from '../../../core/store/segments/repacking.js';
 import type { KeyEventBuffer } from '../../../core/store/watch/key-event-buffer.js';
 import type { KeyWatch } from '../../../core/store/watch/key-watch.js';
 import type { NearHolds } from '../../../service/near/near-holds.js';
@@ -30,8 +30,8 @@ export interface PartitionServiceDeps {
   readonly transactions: TransactionDeps;
   /** Compresses a write's values before they are stored. */
   pack(write: KeyWrite): KeyWrite;
-  packValue(key: Uint8Array, value: Uint8Array): Uint8Array | undefined;
-  readonly repacking: Repacking;
+  compressValue(key: Uint8Array, value: Uint8Array): Uint8Array | undefined;
+  readonly repacking: Recompression;
   readonly scripts?: ScriptEngine | undefined;
   readonly watch?: KeyWatch | undefined;
   readonly holds?: NearHolds | undefined;
@@ -69,7 +69,7 @@ export interface PartitionServiceDeps {
   /** Called when the log has new entries to send. */
   onChanged(): void;
   /** Returns a request that was not executed here to the router. */
-  giveBack(pending: PendingRequest): void;
+  release(pending: PendingRequest): void;
 }
 
 /** The interface of a partition's service for the modules that execute its requests. */
@@ -95,17 +95,17 @@ export interface Serving {
   wait(pending: PendingRequest, resume: () => void): void;
   readonly records: RequestRecords;
   /** Gives up a request that this primary can no longer answer. */
-  giveUp(pending: PendingRequest): void;
+  returnToRouter(pending: PendingRequest): void;
   onProgress(): void;
 }
 
 /** Lets the partition's store write the formats that all members support by now. */
 export function adoptFormats(deps: PartitionServiceDeps): void {
-  const { cap } = deps.primary.store;
-  if (cap.patchesAppends) return;
+  const { limiter } = deps.primary.store;
+  if (limiter.patchesAppends) return;
   const { collections, smallRecords, largeElements, patchedAppends } = deps.features();
-  cap.knowsCollections ||= collections;
-  cap.hasSmallRecords ||= smallRecords;
-  cap.hasLargeElements ||= largeElements;
-  cap.patchesAppends = patchedAppends;
+  limiter.supportsCollections ||= collections;
+  limiter.hasSmallRecords ||= smallRecords;
+  limiter.hasLargeElements ||= largeElements;
+  limiter.patchesAppends = patchedAppends;
 }

@@ -23,7 +23,7 @@ export class PartitionFlush {
   private readonly service: Serving;
   private readonly locks: PartitionLocks;
   /** The flushes in progress that have already removed keys. */
-  private begun: PendingRequest[] = [];
+  private started: PendingRequest[] = [];
 
   constructor(deps: PartitionServiceDeps, service: Serving, locks: PartitionLocks) {
     this.locks = locks;
@@ -32,23 +32,23 @@ export class PartitionFlush {
   }
 
   get isInProgress(): boolean {
-    this.begun = this.begun.filter(({ settled }) => !settled);
-    return this.begun.length > 0;
+    this.started = this.started.filter(({ settled }) => !settled);
+    return this.started.length > 0;
   }
 
   flush(pending: PendingRequest): void {
     const { primary, decisions } = this.deps;
     if (pending.settled) return;
-    if (this.service.hasEnded) return this.service.giveUp(pending);
+    if (this.service.hasEnded) return this.service.returnToRouter(pending);
     if (!primary.serving || primary.isFull || this.service.isDraining)
       return this.service.wait(pending, () => this.flush(pending));
     const lack = this.deps.replicaRefusal?.();
     if (lack !== undefined) return pending.failed(lack);
-    if (this.locks.holdsUp(pending, pending.request)) return;
-    if (!this.deps.deletesKeysAtomically() || othersStay(primary, pending))
+    if (this.locks.delays(pending, pending.request)) return;
+    if (!this.deps.deletesKeysAtomically() || isPartialFlush(primary, pending))
       return this.flushFrom(pending, FIRST_TAG, 0, 0);
-    decisions.forgetMisses();
-    const { removed, index } = primary.endAllKeys();
+    decisions.clearMisses();
+    const { removed, index } = primary.removeAllKeys();
     this.service.keyEvents.onAllChanged();
     this.deps.onChanged();
     pending.mayHaveApplied = true;
@@ -62,13 +62,13 @@ export class PartitionFlush {
   private flushFrom(pending: PendingRequest, fromTag: number, removed: number, index: number): void {
     const { primary, decisions, clock, slices } = this.deps;
     if (pending.settled) return;
-    if (this.service.hasEnded) return this.service.giveUp(pending);
+    if (this.service.hasEnded) return this.service.returnToRouter(pending);
     const nextStep = (tag: number, total: number, last: number) => (): void =>
       this.flushFrom(pending, tag, total, last);
-    const isHeldUp = primary.isFull || this.service.isPaused || (this.service.isDraining && !pending.mayHaveApplied);
-    if (!primary.serving || isHeldUp) return this.service.wait(pending, nextStep(fromTag, removed, index));
+    const isBlocked = primary.isFull || this.service.isPaused || (this.service.isDraining && !pending.mayHaveApplied);
+    if (!primary.serving || isBlocked) return this.service.wait(pending, nextStep(fromTag, removed, index));
     const { store } = primary;
-    decisions.forgetMisses();
+    decisions.clearMisses();
     const { result, index: last } = this.service.change(() => {
       const step = removeKeys(store, fromTag, FLUSH_KEYS, databaseIn(pending));
       store.tick(clock.timeMs(), FLUSH_CLEANING_BYTES);
@@ -76,7 +76,7 @@ export class PartitionFlush {
     });
     if (last > 0 && !pending.mayHaveApplied) {
       pending.mayHaveApplied = true;
-      this.begun.push(pending);
+      this.started.push(pending);
     }
     const total = removed + result.removed;
     const lastIndex = Math.max(index, last);
@@ -102,7 +102,7 @@ function databaseIn({ request }: PendingRequest): number {
 }
 
 /** Returns whether a flush leaves some keys in place. */
-function othersStay({ store }: PrimaryPartition, pending: PendingRequest): boolean {
+function isPartialFlush({ store }: PrimaryPartition, pending: PendingRequest): boolean {
   const database = databaseIn(pending);
   return database !== ALL_DATABASES && (database > 0 || store.values.marked.length > 0);
 }

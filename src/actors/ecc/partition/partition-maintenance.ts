@@ -8,11 +8,11 @@ import type { Scheduler } from '../../../base/scheduling/scheduler.js';
 import type { PartitionClock } from '../../../core/store/log/log-clock.js';
 import {
   COMPACTED_GAP_SHARE,
-  type ReliefTerms,
+  type ReclaimOptions,
   toleratedDeadShare,
-  type WantedSegment,
+  type NeededSegment,
 } from '../../../core/store/reclaim/reclaim.js';
-import { repacked, type Repacking, storeRepacked } from '../../../core/store/segments/repacking.js';
+import { recompressed, type Recompression, storeRecompressed } from '../../../core/store/segments/repacking.js';
 import type { SegmentRebuilder } from '../ports.js';
 import type { PrimaryPartition } from '../replica.js';
 import { StripeCompaction } from './stripe-compaction.js';
@@ -22,19 +22,19 @@ import { StripeCompaction } from './stripe-compaction.js';
  */
 const STEP_BYTES = 64 * 1024;
 /** The budget of one recompression step. */
-const REPACKING_BYTES = 512 * 1024;
+const RECOMPRESSION_BYTES = 512 * 1024;
 /** How long cleaning waits for a reply from the members that it has asked for memory. */
-const ASKED_MS = 50;
+const REPLY_TIMEOUT_MS = 50;
 /** The interval at which members that are short of memory are polled while nothing is written. */
 const IDLE_REPORT_AGE_MS = 100;
 /** The pause after a search for something to clean has found nothing, since it visits every segment. */
 const SEARCH_PAUSE_MS = 50;
-const FOR_MEMBERS: ReliefTerms = { isLastResort: true, isForMembers: true };
+const FOR_MEMBERS: ReclaimOptions = { isLastResort: true, isForMembers: true };
 
 export interface PartitionMaintenanceDeps extends Omit<RemoteMaintenanceDeps, 'mayChange'> {
-  readonly repacking: Repacking;
+  readonly repacking: Recompression;
   /** Returns the compressed value for `key`, or undefined if it is to be stored unchanged. */
-  packValue(key: Uint8Array, value: Uint8Array): Uint8Array | undefined;
+  compressValue(key: Uint8Array, value: Uint8Array): Uint8Array | undefined;
   /** Reports that cleaning has rewritten `movedBytes` and that `evictions` values were evicted to free memory. */
   onMemoryFreed(movedBytes: number, evictions: number): void;
   /** Returns whether this node has ceased to be the primary. */
@@ -49,26 +49,26 @@ export interface PartitionMaintenanceDeps extends Omit<RemoteMaintenanceDeps, 'm
 
 export class PartitionMaintenance {
   private readonly deps: PartitionMaintenanceDeps;
-  private readonly elsewhere: RemoteMaintenance;
-  private readonly rest: ShrinkAtRest;
+  private readonly remote: RemoteMaintenance;
+  private readonly rest: IdleShrinker;
   private readonly compaction: StripeCompaction;
   /**
    * The last log index when the repacking pass finished. If a failover happens before it commits, the new primary may
    * find older values.
    */
-  private lookedThroughIndex = 0;
+  private scannedIndex = 0;
   /** The number of bytes moved to free memory that have already been reported. */
   private reportedMoved = 0;
   private reportedEvicted = 0;
   /** The last time that data was evicted for members that are full. Earlier reports do not reflect that eviction. */
-  private helpedAtMs = Number.MIN_SAFE_INTEGER;
+  private peerEvictionAtMs = Number.MIN_SAFE_INTEGER;
   private nextSearchMs = -Infinity;
 
   constructor(deps: PartitionMaintenanceDeps) {
     this.deps = deps;
-    this.rest = new ShrinkAtRest(deps.primary, deps.scheduler);
+    this.rest = new IdleShrinker(deps.primary, deps.scheduler);
     this.compaction = new StripeCompaction(deps);
-    this.elsewhere = new RemoteMaintenance({ ...deps, mayChange: () => this.mayChange });
+    this.remote = new RemoteMaintenance({ ...deps, mayChange: () => this.mayChange });
   }
 
   /** Whether background work may change the partition now. */
@@ -82,23 +82,23 @@ export class PartitionMaintenance {
    * means unknown.
    */
   get packedFrom(): number {
-    return this.deps.primary.durableIndex >= this.lookedThroughIndex ? this.deps.repacking.clearedBelow : 0;
+    return this.deps.primary.durableIndex >= this.scannedIndex ? this.deps.repacking.clearedBelow : 0;
   }
 
   /** Does one step of maintenance, and returns whether more urgent work remains. Call it often. */
   step(): boolean {
     if (!this.mayChange) return false;
     this.reportFreedMemory();
-    this.elsewhere.step();
-    this.repack();
+    this.remote.step();
+    this.recompress();
     if (this.rest.poll()) this.rest.onShrunk(this.deps.change(() => this.rest.shrink()).index);
     const { store } = this.deps.primary;
     this.compaction.step();
-    if (store.owesCleaning) this.deps.change(() => store.catchUp(STEP_BYTES));
+    if (store.hasCleaningDebt) this.deps.change(() => store.catchUp(STEP_BYTES));
     const nowMs = this.deps.clock.timeMs();
     if (this.deps.clock.maybeLogTime(nowMs)) this.deps.onChanged();
-    if (!store.expirer.isDueAt(store.clockAt(nowMs)) && !store.hasToEvict) return store.owesCleaning;
-    return this.deps.change(() => store.tick(nowMs, STEP_BYTES)).index > 0 || store.owesCleaning;
+    if (!store.expirer.isDueAt(store.clockAt(nowMs)) && !store.mustEvict) return store.hasCleaningDebt;
+    return this.deps.change(() => store.tick(nowMs, STEP_BYTES)).index > 0 || store.hasCleaningDebt;
   }
 
   private reportFreedMemory(): void {
@@ -111,35 +111,35 @@ export class PartitionMaintenance {
   }
 
   /** Recompresses values only when memory is plentiful, because doing so uses memory before it saves any. */
-  private repack(): void {
+  private recompress(): void {
     const { primary, repacking } = this.deps;
     const { memory, store } = primary;
-    if (!repacking.isDue || memory.pressure !== 'none' || memory.allowanceBytes < REPACKING_BYTES) return;
-    this.deps.change(() => repacking.step(store, (key) => this.repackValue(key)));
-    if (!repacking.isDue) this.lookedThroughIndex = primary.lastIndex;
+    if (!repacking.isDue || memory.pressure !== 'none' || memory.allowanceBytes < RECOMPRESSION_BYTES) return;
+    this.deps.change(() => repacking.step(store, (key) => this.recompressValue(key)));
+    if (!repacking.isDue) this.scannedIndex = primary.lastIndex;
   }
 
-  private repackValue(key: Uint8Array): void {
+  private recompressValue(key: Uint8Array): void {
     const { store } = this.deps.primary;
-    const value = repacked(store, key, (plain) => this.deps.packValue(key, plain));
-    if (value !== undefined) storeRepacked(store, key, value);
+    const value = recompressed(store, key, (plain) => this.deps.compressValue(key, plain));
+    if (value !== undefined) storeRecompressed(store, key, value);
   }
 
   /** Frees memory with about `budgetBytes` of work. Returns false if nothing can be gained in this partition. */
-  relieve(budgetBytes: number, terms: ReliefTerms = {}): boolean {
+  relieve(budgetBytes: number, terms: ReclaimOptions = {}): boolean {
     const { primary, clock } = this.deps;
     if (this.deps.hasEnded() || !primary.serving) return false;
     // The reclaimable memory is not known yet.
     if (primary.memory.isReleasing || primary.isFull || this.deps.isDraining()) return true;
-    if (this.deps.change(() => primary.store.relieve(clock.timeMs(), budgetBytes, terms)).result) return true;
+    if (this.deps.change(() => primary.store.reclaimStep(clock.timeMs(), budgetBytes, terms)).result) return true;
     if (terms.onlyCleans === true) return false;
-    if (this.elsewhere.relieve(terms.isLastResort === true)) return true;
+    if (this.remote.relieve(terms.isLastResort === true)) return true;
     const { memory } = primary;
     if (memory.deniedBytes === 0) return false;
     const nowMs = this.deps.scheduler.nowMs();
     memory.ask(memory.deniedBytes, nowMs);
     this.deps.onChanged();
-    return memory.allowanceBytes < memory.deniedBytes && !memory.isKnownSince(nowMs - ASKED_MS);
+    return memory.allowanceBytes < memory.deniedBytes && !memory.isKnownSince(nowMs - REPLY_TIMEOUT_MS);
   }
 
   /**
@@ -153,8 +153,8 @@ export class PartitionMaintenance {
     const nowMs = scheduler.nowMs();
     if (nowMs < this.nextSearchMs) return false;
     if (memory.isReleasing) return true;
-    const { cleaner, cap } = primary.store;
-    const deadShare = toleratedDeadShare(cap.policy);
+    const { cleaner, limiter } = primary.store;
+    const deadShare = toleratedDeadShare(limiter.policy);
     if (this.deps.change(() => cleaner.shrink(budgetBytes, deadShare, COMPACTED_GAP_SHARE)).result) return true;
     this.nextSearchMs = nowMs + SEARCH_PAUSE_MS;
     return false;
@@ -169,23 +169,23 @@ export class PartitionMaintenance {
     const { memory } = primary;
     if (!this.mayChange || memory.isReleasing) return;
     const nowMs = scheduler.nowMs();
-    const isKnown = memory.areNeedsKnownSince(this.helpedAtMs);
-    if (memory.isAskedToReclaim && isKnown) {
-      const { result } = this.deps.change(() => primary.store.relieve(clock.timeMs(), budgetBytes, FOR_MEMBERS));
+    const isKnown = memory.areNeedsKnownSince(this.peerEvictionAtMs);
+    if (memory.isReclaimRequested && isKnown) {
+      const { result } = this.deps.change(() => primary.store.reclaimStep(clock.timeMs(), budgetBytes, FOR_MEMBERS));
       // With `lru`, an acting primary may have to wait until the other primaries leave the stripes that it shares.
-      const { cap, partition } = primary.store;
-      const mayEvictLater = cap.policy === 'lru' && partition.table.droppedCount > 0;
-      memory.onHelped(result || this.elsewhere.relieve(true) || mayEvictLater);
-      if (memory.isReleasing) this.helpedAtMs = nowMs;
+      const { limiter, partition } = primary.store;
+      const mayEvictLater = limiter.policy === 'lru' && partition.table.droppedCount > 0;
+      memory.onHelped(result || this.remote.relieve(true) || mayEvictLater);
+      if (memory.isReleasing) this.peerEvictionAtMs = nowMs;
     }
     // An idle partition would otherwise never learn of a member's shortage.
-    const isOld = !memory.areNeedsKnownSince(nowMs - IDLE_REPORT_AGE_MS);
-    if ((memory.isAskedToReclaim || isOld) && memory.ask(memory.deniedBytes, nowMs)) this.deps.onChanged();
+    const isStale = !memory.areNeedsKnownSince(nowMs - IDLE_REPORT_AGE_MS);
+    if ((memory.isReclaimRequested || isStale) && memory.ask(memory.deniedBytes, nowMs)) this.deps.onChanged();
   }
 }
 
 /** The time since the last change from another source after which the partition counts as idle. */
-const REST_MS = 500;
+const IDLE_MS = 500;
 /** A partition's allowance of dead bytes is at most what it writes in about this time. */
 const RECENT_MS = 3_000;
 /** The bytes moved per step, which takes about a millisecond. */
@@ -197,13 +197,13 @@ const BUDGET_BYTES = 256 * 1024;
  * every member reserves memory. It handles one segment at a time, because a release occupies space in every member's
  * log.
  */
-class ShrinkAtRest {
+class IdleShrinker {
   private readonly primary: PrimaryPartition;
   private readonly scheduler: Scheduler;
   private lastIndex = -1;
   private polledAtMs = Infinity;
   /** The time since which the partition has been idle, or Infinity if there is nothing to gain until it changes. */
-  private restsSinceMs = Infinity;
+  private idleSinceMs = Infinity;
 
   constructor(primary: PrimaryPartition, scheduler: Scheduler) {
     this.primary = primary;
@@ -218,11 +218,11 @@ class ShrinkAtRest {
     this.polledAtMs = nowMs;
     if (lastIndex !== this.lastIndex) {
       this.lastIndex = lastIndex;
-      this.restsSinceMs = nowMs;
+      this.idleSinceMs = nowMs;
       // Cleaning costs little where little is written, so such a partition stays dense.
       store.cleaner.toleratedDeadBytes = Math.min(store.recentBytes, memory.claimDeadBytes(nowMs));
     }
-    return nowMs - this.restsSinceMs >= REST_MS && !memory.isReleasing;
+    return nowMs - this.idleSinceMs >= IDLE_MS && !memory.isReleasing;
   }
 
   /** Changes the partition if there is memory to gain. */
@@ -233,7 +233,7 @@ class ShrinkAtRest {
 
   /** @param index The index of the change, or 0 if there was nothing to gain. */
   onShrunk(index: number): void {
-    if (index === 0) this.restsSinceMs = Infinity;
+    if (index === 0) this.idleSinceMs = Infinity;
     else this.lastIndex = this.primary.lastIndex;
   }
 }
@@ -246,7 +246,7 @@ const EXPIRY_BYTES_PER_MS = 256;
  * A segment that could not be rebuilt, or that yielded nothing, is retried after this delay or once other work has
  * succeeded.
  */
-const AGAIN_MS = 1_000;
+const RETRY_MS = 1_000;
 
 interface RemoteMaintenanceDeps {
   readonly position: number;
@@ -275,8 +275,8 @@ class RemoteMaintenance {
   /** The time of the next expiry pass, on the scheduler's clock. */
   private nextExpiryMs = 0;
   /** The recent unsuccessful attempts, keyed by `nameOf`. */
-  private readonly fruitless = new Set<string>();
-  private fruitlessUntilMs = 0;
+  private readonly failedAttempts = new Set<string>();
+  private backoffUntilMs = 0;
 
   constructor(deps: RemoteMaintenanceDeps) {
     this.deps = deps;
@@ -292,37 +292,37 @@ class RemoteMaintenance {
   relieve(isLastResort: boolean): boolean {
     if (this.isFetching) return true;
     const { primary, scheduler, clock } = this.deps;
-    if (scheduler.nowMs() >= this.fruitlessUntilMs) this.fruitless.clear();
+    if (scheduler.nowMs() >= this.backoffUntilMs) this.failedAttempts.clear();
     const { store } = primary;
-    let wanted = store.reclaimElsewhere(clock.timeMs(), isLastResort);
+    let wanted = store.segmentToReclaim(clock.timeMs(), isLastResort);
     // Records that cannot be moved for lack of memory may be evictable.
-    if (this.isFruitless(wanted)) wanted = store.reclaimElsewhere(clock.timeMs(), isLastResort, false);
-    if (wanted === undefined || this.isFruitless(wanted)) return false;
+    if (this.hasRecentlyFailed(wanted)) wanted = store.segmentToReclaim(clock.timeMs(), isLastResort, false);
+    if (wanted === undefined || this.hasRecentlyFailed(wanted)) return false;
     const { number } = wanted;
     const name = nameOf(wanted);
     this.fetch(
       number,
-      () => store.relieveIn(wanted, clock.timeMs()),
+      () => store.reclaimIn(wanted, clock.timeMs()),
       () => undefined,
       name,
     );
     return true;
   }
 
-  private isFruitless(wanted: WantedSegment | undefined): boolean {
-    return wanted !== undefined && this.fruitless.has(nameOf(wanted));
+  private hasRecentlyFailed(wanted: NeededSegment | undefined): boolean {
+    return wanted !== undefined && this.failedAttempts.has(nameOf(wanted));
   }
 
-  private onFruitless(name: string | undefined): void {
+  private onAttemptFailed(name: string | undefined): void {
     if (name === undefined) return;
-    this.fruitless.add(name);
-    this.fruitlessUntilMs = this.deps.scheduler.nowMs() + AGAIN_MS;
+    this.failedAttempts.add(name);
+    this.backoffUntilMs = this.deps.scheduler.nowMs() + RETRY_MS;
   }
 
   private clean(): boolean {
     const { primary, scheduler } = this.deps;
     const { cleaner } = primary.store;
-    const number = cleaner.wantedElsewhere;
+    const number = cleaner.segmentToFetch;
     if (number === 0) return false;
     this.fetch(
       number,
@@ -337,7 +337,7 @@ class RemoteMaintenance {
     const nowMs = scheduler.nowMs();
     if (nowMs < this.nextExpiryMs) return;
     const { expirer, partition } = primary.store;
-    const number = expirer.wantedElsewhere(primary.store.clockAt(clock.timeMs()), () => true);
+    const number = expirer.segmentToFetch(primary.store.clockAt(clock.timeMs()), () => true);
     if (number === 0) return;
     this.nextExpiryMs = nowMs + partition.table.get(number).sizeBytes / EXPIRY_BYTES_PER_MS;
     this.fetch(number, () => this.tick());
@@ -354,13 +354,13 @@ class RemoteMaintenance {
       () => {
         this.isFetching = false;
         if (!this.deps.mayChange()) return;
-        if (this.deps.change(work).index > 0) this.fruitless.clear();
-        else this.onFruitless(name);
+        if (this.deps.change(work).index > 0) this.failedAttempts.clear();
+        else this.onAttemptFailed(name);
         resume();
       },
       (error: unknown) => {
         this.isFetching = false;
-        this.onFruitless(name);
+        this.onAttemptFailed(name);
         logger.warn(
           { position, number, ...errorFields(error) },
           'skipped maintenance of a segment that is no longer local',
@@ -370,6 +370,6 @@ class RemoteMaintenance {
   }
 }
 
-function nameOf(wanted: WantedSegment): string {
+function nameOf(wanted: NeededSegment): string {
   return `${wanted.for} ${wanted.number}`;
 }

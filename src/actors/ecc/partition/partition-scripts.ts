@@ -15,7 +15,7 @@ import {
   KeyNeeded,
   type LongScript,
   noScripts,
-  type ScriptAnswer,
+  type ScriptReply,
   type ScriptedTransaction,
 } from '../../../core/store/scripts.js';
 import { KeyReserved } from '../../../core/store/watch/reservations.js';
@@ -32,10 +32,10 @@ interface SharedSteps {
   readonly locks: PartitionLocks;
   readonly reservations: ReservationWaits;
   attempt(pending: PendingRequest): void;
-  waitToAttempt(pending: PendingRequest): void;
+  parkForRetry(pending: PendingRequest): void;
   admits(pending: PendingRequest, write: KeyWrite, nowMs: number): boolean;
   onConsumerWrite(growthBytes: number): void;
-  noteWrite(request: KeyWrite, reply: KvReply, nowMs: number): void;
+  recordWrite(request: KeyWrite, reply: KvReply, nowMs: number): void;
   newestOf(request: KeyedRequest): number;
 }
 
@@ -49,7 +49,7 @@ type ScriptedWrite = Extract<KeyWrite, { readonly type: 'transaction' }>;
 const RESTART_BYTES = 8 * 1024;
 
 /** A program with more keys is unlikely to need only those of this partition, as `BRPOP` often does. */
-const FEW_KEYS = 8;
+const MAX_LOCAL_KEYS = 8;
 
 const SMALL_EDIT_BYTES = 64 * 1024;
 
@@ -70,20 +70,20 @@ export class PartitionScripts {
     this.long = new LongScripts(deps.scheduler, () => service.onProgress());
   }
 
-  get runsLong(): boolean {
+  get hasLongScript(): boolean {
     return this.long.isInProgress;
   }
 
-  isUsedByLong(key: Uint8Array): boolean {
+  isUsedByLongScript(key: Uint8Array): boolean {
     return this.long.hasSeen(key);
   }
 
   /** Passes a program to the coordinator, unless it should first be tried within this partition. */
   tryCoordinate(pending: PendingRequest, request: ScriptedTransaction): boolean {
     const { key, requests, script } = request;
-    const isLikely = script.readsOnly || requests.length > FEW_KEYS || this.coordinator.hasQueueFor(key);
-    const isTriedHere = requests.length === 1 || !isLikely || requests.every((part) => this.isOwn(part.key));
-    if (isTriedHere && !isStaged(request)) return false;
+    const isLikelyRemote = script.readsOnly || requests.length > MAX_LOCAL_KEYS || this.coordinator.hasQueueFor(key);
+    const triesLocally = requests.length === 1 || !isLikelyRemote || requests.every((part) => this.isOwn(part.key));
+    if (triesLocally && !isStaged(request)) return false;
     this.coordinator.submit(pending, request);
     return true;
   }
@@ -115,16 +115,16 @@ export class PartitionScripts {
     const { store } = this.deps.primary;
     const misses = before.filter(({ key }) => bytesEqual(key, part.key)).length;
     const exists = misses > 0 && store.lookUp(part.key, store.clockMs) === 'hit';
-    const readsMuch = exists && misses ** 2 * RESTART_BYTES >= store.entry.valueBytes;
-    this.keysNeeded.set(pending, [...before, part, ...(readsMuch ? [asWhole(part.key)] : [])]);
+    const isLargeRead = exists && misses ** 2 * RESTART_BYTES >= store.entry.valueBytes;
+    this.keysNeeded.set(pending, [...before, part, ...(isLargeRead ? [asFullRead(part.key)] : [])]);
     this.steps.attempt(pending);
   }
 
   run(pending: PendingRequest, request: ScriptedTransaction, nowMs: number): void {
     const { decisions, scripts } = this.deps;
     if (scripts === undefined) return pending.failed(noScripts());
-    if (this.long.holdsUp(request)) return this.steps.waitToAttempt(pending);
-    const lost = (this.keysNeeded.get(pending) ?? []).filter((part) => decisions.isAboutLost(part));
+    if (this.long.delays(request)) return this.steps.parkForRetry(pending);
+    const lost = (this.keysNeeded.get(pending) ?? []).filter((part) => decisions.refersToLostData(part));
     if (lost.length > 0) this.service.change(() => lost.forEach((part) => decisions.removeIfExpired(part, nowMs)));
     const slot = slotOf(request.key);
     const isHere: BuiltKeys = (key, isCluster) =>
@@ -132,13 +132,14 @@ export class PartitionScripts {
     const read: ReadKey = (part) => {
       if (!this.isOwn(part.key) || this.steps.locks.blocks(part.key, request.script.readsOnly))
         throw new KeyNeeded(part.key);
-      if (decisions.recordsNeeded(part).length > 0 || decisions.isAboutLost(part)) throw new KeyNeeded(part.key, part);
+      if (decisions.recordsNeeded(part).length > 0 || decisions.refersToLostData(part))
+        throw new KeyNeeded(part.key, part);
       return decisions.read(part, nowMs);
     };
     const isLong = isLongScript(request);
     const { clockOffsetMs } = this.deps.primary.store;
     const wallMs = nowMs - clockOffsetMs;
-    let answer: (ScriptAnswer & Partial<ReturnType<LongScript['effects']>>) | undefined;
+    let answer: (ScriptReply & Partial<ReturnType<LongScript['effects']>>) | undefined;
     try {
       if (isLong)
         answer = this.long.take(pending, request, clockOffsetMs, () =>
@@ -155,7 +156,7 @@ export class PartitionScripts {
         ? this.fetchPart(pending, error.part)
         : this.coordinator.submit(pending, request, error.key);
     }
-    if (answer === undefined) return this.steps.waitToAttempt(pending);
+    if (answer === undefined) return this.steps.parkForRetry(pending);
     const { encodedReply, events = [], isStopped, mayUseReserve } = answer;
     const done: KvReply = { type: 'transaction', replies: [], encodedReply };
     if (isStopped) return pending.done(done);
@@ -163,7 +164,7 @@ export class PartitionScripts {
     const refusal = isLong ? tooManyChanges(requests.length) : undefined;
     if (refusal !== undefined) return pending.failed(refusal);
     // A time-sliced script omits its deletes of missing keys.
-    if (isLong) decisions.forgetMisses();
+    if (isLong) decisions.clearMisses();
     const missing = requests.find((part) => decisions.recordsNeeded(part).length > 0);
     if (missing !== undefined) return this.fetchPart(pending, missing);
     const effects = { type: 'transaction', key: request.key, unchanged, requests, events } as const;
@@ -194,8 +195,8 @@ export class PartitionScripts {
     }
     if (index > 0) pending.mayHaveApplied = true;
     // A time-sliced script does not list all the keys that it has read.
-    if (isLongScript(pending.request)) this.deps.holds?.recalls.spreadToAll();
-    this.steps.noteWrite(write, result, nowMs);
+    if (isLongScript(pending.request)) this.deps.holds?.recalls.extendToAllKeys();
+    this.steps.recordWrite(write, result, nowMs);
     const answer = result.type === 'transaction' ? done : result;
     const dependsOn =
       index > 0 ? index : isLongScript(pending.request) ? primary.lastIndex : this.steps.newestOf(write);
@@ -214,6 +215,6 @@ function onlyEditOf({ unchanged, requests }: ScriptedWrite): (KeyRequest & KeyWr
   return only.change.type === 'edit' && requestBytes(only) <= SMALL_EDIT_BYTES ? only : undefined;
 }
 
-function asWhole(key: Uint8Array): KeyRequest {
+function asFullRead(key: Uint8Array): KeyRequest {
   return { type: 'get', key, hash: { type: 'any' } };
 }

@@ -47,7 +47,7 @@ export class SlowPath {
   private readonly checks: CollectionChecks;
   private readonly oldValues: OldValues;
   /** When each write first had to wait for memory. */
-  private readonly askedForMemory = new WeakMap<PendingRequest, number>();
+  private readonly memoryWaitSinceMs = new WeakMap<PendingRequest, number>();
 
   constructor(deps: PartitionServiceDeps, service: Serving) {
     const { position, primary, repacking, decisions, rebuilder, scheduler, logger, clock, largestWriteBytes } = deps;
@@ -86,7 +86,7 @@ export class SlowPath {
       scheduler,
       logger,
       clock,
-      packValue: (key, value) => deps.packValue(key, value),
+      compressValue: (key, value) => deps.compressValue(key, value),
       onMemoryFreed: (movedBytes, evictions) => deps.onMemoryFreed(movedBytes, evictions),
       hasEnded: () => service.hasEnded,
       isDraining: () => service.isDraining,
@@ -107,8 +107,8 @@ export class SlowPath {
   }
 
   /** Releases the resources of settled requests, and finishes the transactions that they or a failure have left. */
-  forgetSettled(): void {
-    this.locks.forgetSettled();
+  dropSettled(): void {
+    this.locks.dropSettled();
     if (!this.maintenance.mayChange) return;
     this.uploads.dropSettled();
     this.resolver.step();
@@ -124,9 +124,10 @@ export class SlowPath {
   attempt(pending: PendingRequest): void {
     const { primary, decisions, clock } = this.deps;
     if (pending.settled) return;
-    if (this.service.hasEnded) return this.deps.giveBack(pending);
-    const { request: asked } = pending;
-    if (isScripted(asked) && asked.script.readsOnly && primary.serving && this.tryTransaction(pending, asked)) return;
+    if (this.service.hasEnded) return this.deps.release(pending);
+    const { request: original } = pending;
+    if (isScripted(original) && original.script.readsOnly && primary.serving && this.tryTransaction(pending, original))
+      return;
     const request = this.scripts.withKeysNeeded(pending);
     // What has expired is removed before a scan.
     const mayChange = isWrite(request) || request.type === 'scan';
@@ -134,12 +135,12 @@ export class SlowPath {
     const needsDisk = isWrite(request) || !primary.serving;
     const refusal = needsDisk && !this.service.isDraining ? this.deps.diskProblem?.() : undefined;
     if (refusal !== undefined) return pending.failed(refusal);
-    const isHeldUp =
+    const isBlocked =
       isWrite(request) && (primary.isFull || this.deps.shortage() !== undefined || this.deps.isDiskStuck?.() === true);
-    if (!primary.serving || isHeldUp || (mayChange && this.service.isDraining)) return this.waitToAttempt(pending);
-    if (isScripted(asked) && this.tryTransaction(pending, asked)) return;
-    if (this.locks.holdsUp(pending, request)) return;
-    if (this.reservations.holdsUp(pending)) return;
+    if (!primary.serving || isBlocked || (mayChange && this.service.isDraining)) return this.parkForRetry(pending);
+    if (isScripted(original) && this.tryTransaction(pending, original)) return;
+    if (this.locks.delays(pending, request)) return;
+    if (this.reservations.delays(pending)) return;
     switch (request.type) {
       case 'scan':
         return this.scan(pending, request);
@@ -168,12 +169,12 @@ export class SlowPath {
   }
 
   isUsedByLongScript(key: Uint8Array): boolean {
-    return this.scripts.isUsedByLong(key);
+    return this.scripts.isUsedByLongScript(key);
   }
 
   private decide(pending: PendingRequest, request: KeyedRequest): void {
     const { primary, decisions, clock } = this.deps;
-    if (isWrite(request) && this.uploads.holdsUp(pending, request)) return this.waitToAttempt(pending);
+    if (isWrite(request) && this.uploads.delays(pending, request)) return this.parkForRetry(pending);
     adoptFormats(this.deps);
     const check = this.checks.of(pending, request);
     if (check === 'in progress') return;
@@ -182,11 +183,11 @@ export class SlowPath {
     const nowMs = clock.timeMs();
     if (isScripted(pending.request)) return this.scripts.run(pending, pending.request, nowMs);
     if (isWrite(request)) {
-      const whole = this.uploads.asSet(pending, request, nowMs);
-      const large = whole ?? (this.uploads.isLarge(request) ? request : undefined);
+      const fullSet = this.uploads.asSet(pending, request, nowMs);
+      const large = fullSet ?? (this.uploads.isLarge(request) ? request : undefined);
       const write = large === undefined ? request : this.uploads.restOf(pending, large);
       if (!this.admits(pending, write, nowMs)) return;
-      const run = large && this.uploads.wholeRunOf(pending, large);
+      const run = large && this.uploads.completeRunOf(pending, large);
       if (large !== undefined && run === undefined) return this.uploads.resume(pending, large);
       const old = this.oldValues.of(pending, request, nowMs);
       if (old === 'in progress') return;
@@ -197,9 +198,9 @@ export class SlowPath {
         return this.uploads.finish(pending, large, run);
       }, request.type === 'transaction');
       store.entry.prepared = undefined;
-      const answer = whole === undefined ? result : this.uploads.answerTo(pending, request, whole, result);
+      const answer = fullSet === undefined ? result : this.uploads.replyFor(pending, request, fullSet, result);
       if (answer === undefined) return this.deps.scheduler.nextIteration(() => this.attempt(pending));
-      this.noteWrite(request, answer, nowMs);
+      this.recordWrite(request, answer, nowMs);
       if (index > 0) pending.mayHaveApplied = true;
       this.service.respond(pending, answer, Math.max(index, this.newestOf(request)), index > 0);
       if (index > 0) pending.onPlaced();
@@ -207,8 +208,8 @@ export class SlowPath {
     }
     // I2: the miss is answered once the removal is committed.
     const isExpired = store.values.expiringBytes > 0 && store.lookUp(request.key, nowMs) === 'expired';
-    const isGone = isExpired || (check !== 'whole' && decisions.isAboutLost(request));
-    if (isGone && this.service.isDraining) return this.waitToAttempt(pending);
+    const isGone = isExpired || (check !== 'whole' && decisions.refersToLostData(request));
+    if (isGone && this.service.isDraining) return this.parkForRetry(pending);
     const index = isGone ? this.service.change(() => decisions.removeIfExpired(request, nowMs)).index : 0;
     const reply = decisions.read(request, nowMs);
     this.service.respond(pending, reply, Math.max(index, this.newestOf(request)), index > 0);
@@ -252,11 +253,11 @@ export class SlowPath {
       return false;
     }
     const monotonicMs = this.deps.scheduler.nowMs();
-    const askedAtMs = this.askedForMemory.get(pending) ?? monotonicMs;
+    const askedAtMs = this.memoryWaitSinceMs.get(pending) ?? monotonicMs;
     const verdict = this.admission.admit(
       write,
       nowMs,
-      sinceOf(pending),
+      acceptedAtMsOf(pending),
       pending.timeoutMs,
       monotonicMs,
       askedAtMs,
@@ -265,7 +266,7 @@ export class SlowPath {
     );
     if (verdict instanceof DcacheError) pending.failed(verdict);
     else if (verdict !== 'now') {
-      this.askedForMemory.set(pending, askedAtMs);
+      this.memoryWaitSinceMs.set(pending, askedAtMs);
       // Its decoded records may occupy the very memory that it waits for.
       this.service.records.release(pending);
       this.waitForSpace(pending, verdict);
@@ -274,7 +275,7 @@ export class SlowPath {
   }
 
   isMemoryExpected(bytes: number, sinceMs: number): boolean {
-    return this.admission.waitsOn(
+    return this.admission.keepsWaiting(
       { bytes, grows: false },
       sinceMs,
       LIMITS.defaultRequestTimeoutMs,
@@ -284,7 +285,7 @@ export class SlowPath {
 
   /** Whether a time-sliced script is in progress, for which the commands on its keys must wait. */
   get runsLongScript(): boolean {
-    return this.scripts.runsLong;
+    return this.scripts.hasLongScript;
   }
 
   onConsumerWrite(growthBytes: number): void {
@@ -294,23 +295,23 @@ export class SlowPath {
   /** Holds a write of the given cost until memory is available. */
   private waitForSpace(pending: PendingRequest, cost: WriteCost): void {
     this.service.wait(pending, () => {
-      const waitsOn = this.admission.waitsOn(
+      const keepsWaiting = this.admission.keepsWaiting(
         cost,
-        sinceOf(pending),
+        acceptedAtMsOf(pending),
         pending.timeoutMs,
         this.deps.scheduler.nowMs(),
-        this.askedForMemory.get(pending),
+        this.memoryWaitSinceMs.get(pending),
       );
-      if (waitsOn && this.deps.primary.serving && !this.service.hasEnded) this.waitForSpace(pending, cost);
+      if (keepsWaiting && this.deps.primary.serving && !this.service.hasEnded) this.waitForSpace(pending, cost);
       else this.attempt(pending);
     });
   }
 
-  waitToAttempt(pending: PendingRequest): void {
+  parkForRetry(pending: PendingRequest): void {
     this.service.wait(pending, () => this.attempt(pending));
   }
 
-  noteWrite(request: KeyWrite, reply: KvReply, nowMs: number): void {
+  recordWrite(request: KeyWrite, reply: KvReply, nowMs: number): void {
     // From here on its keys share their invalidations, including those that a script has computed (I30 d).
     if (request.type === 'transaction') this.deps.holds?.recallsFor(request);
     if (!this.service.keyEvents.watch.wantsEvents) return;
@@ -323,6 +324,6 @@ export class SlowPath {
 }
 
 /** Returns the time at which the request was accepted. */
-function sinceOf({ deadlineMs, timeoutMs }: PendingRequest): number {
+function acceptedAtMsOf({ deadlineMs, timeoutMs }: PendingRequest): number {
   return deadlineMs - timeoutMs;
 }

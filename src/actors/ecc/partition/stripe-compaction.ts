@@ -50,8 +50,8 @@ export class StripeCompaction {
 
   /** Near the memory limit, eviction keeps gaps open on purpose and compacts by itself when necessary. */
   private gapsForWrites(openedBefore: number): number {
-    const { cap, partition } = this.deps.primary.store;
-    return cap.isAmple ? GAPS_WHILE_BUSY + partition.table.opened - openedBefore : Infinity;
+    const { limiter, partition } = this.deps.primary.store;
+    return limiter.isAmple ? GAPS_WHILE_BUSY + partition.table.opened - openedBefore : Infinity;
   }
 
   private now(): IntervalStart {

@@ -16,7 +16,7 @@ import { requestBytes } from '../../../core/store/request-sizes.js';
 import type { KeyEvent, KeyRequest } from '../../../core/store/requests.js';
 import {
   isLongScript,
-  type ScriptAnswer,
+  type ScriptReply,
   type ScriptedTransaction,
   type ScriptEngine,
 } from '../../../core/store/scripts.js';
@@ -69,7 +69,7 @@ export interface Part {
 }
 
 interface Run {
-  readonly answers: readonly ScriptAnswer[];
+  readonly answers: readonly ScriptReply[];
   readonly writes: readonly KeyRequest[];
   readonly usedKeys: readonly Uint8Array[];
 }
@@ -91,7 +91,7 @@ export class Attempt<Deps extends AttemptDeps = AttemptDeps> {
   }
 
   /** Returns the answers of the programs. If one was stopped, it is the last, and the attempt must not commit. */
-  async execute(requests: readonly ScriptedTransaction[]): Promise<readonly ScriptAnswer[]> {
+  async execute(requests: readonly ScriptedTransaction[]): Promise<readonly ScriptReply[]> {
     const { keys, deps } = this;
     deps.metrics.counter('transactionSteps', { step: 'attempt' }).add();
     keys.want(deps.homeKey);
@@ -105,7 +105,7 @@ export class Attempt<Deps extends AttemptDeps = AttemptDeps> {
     let runs = 0;
     do {
       if (deps.mayEscalate && ++runs > MAX_UNSTAGED_RUNS + requests.length) throw tooLarge('read');
-      keys.areGuessesRight = true;
+      keys.areGuessesValid = true;
       deps.metrics.counter('transactionSteps', { step: 'run' }).add(requests.length);
       run = long === undefined ? this.run(requests, nowMs) : await this.runLong(long, nowMs);
       if (keys.hasMisses) await this.fetchMisses(requests.length);
@@ -170,7 +170,7 @@ export class Attempt<Deps extends AttemptDeps = AttemptDeps> {
 
   /** Returns whether the last run stands. Before another, other requests are served, even if all partitions are local. */
   private async isValid(): Promise<boolean> {
-    if (this.keys.areGuessesRight) return true;
+    if (this.keys.areGuessesValid) return true;
     await this.pause();
     return false;
   }
@@ -182,14 +182,14 @@ export class Attempt<Deps extends AttemptDeps = AttemptDeps> {
 
   private run(requests: readonly ScriptedTransaction[], nowMs: number): Run {
     const { engine } = this.deps;
-    const answers: ScriptAnswer[] = [];
+    const answers: ScriptReply[] = [];
     engine.begin(this.keys.read, nowMs, undefined, true, this.remoteKeys());
     for (const { script, requests: declared } of requests) {
       const answer = engine.run(script, declared, this.deps.waitedMs);
       answers.push(answer);
       if (answer.isStopped) return { answers, writes: [], usedKeys: [] };
     }
-    if (!this.keys.areGuessesRight) return { answers, writes: [], usedKeys: [] };
+    if (!this.keys.areGuessesValid) return { answers, writes: [], usedKeys: [] };
     return { answers, writes: engine.changes(), usedKeys: engine.seen.map(({ key }) => key) };
   }
 
@@ -200,7 +200,7 @@ export class Attempt<Deps extends AttemptDeps = AttemptDeps> {
       for (; answer === undefined; answer = script.step()) await this.pause();
       return { answers: [answer], writes: answer.isStopped ? [] : script.effects().requests, usedKeys: [] };
     } finally {
-      script.end();
+      script.finishCommand();
     }
   }
 
@@ -221,7 +221,7 @@ export class Attempt<Deps extends AttemptDeps = AttemptDeps> {
     const { home, keys } = this;
     if (keys.size > (this.deps.mayEscalate ? MAX_UNSTAGED_KEYS : LIMITS.maxCrossPartitionKeys)) throw tooLarge('read');
     this.deps.metrics.counter('transactionSteps', { step: 'round' }).add();
-    const readsOf = this.byPart(keys.takeReads(programs));
+    const readsOf = this.byPartition(keys.takeReads(programs));
     if (home.token === NO_TOKEN && this.deps.mode !== 'mark') {
       await this.lock(home, readsOf.get(home) ?? []);
       readsOf.delete(home);
@@ -230,7 +230,7 @@ export class Attempt<Deps extends AttemptDeps = AttemptDeps> {
     if (this.fetchedBytes > LIMITS.maxCrossPartitionBytes) throw tooLarge('read');
   }
 
-  protected byPart<Read extends KeyRequest>(reads: readonly Read[]): Map<Part, Read[]> {
+  protected byPartition<Read extends KeyRequest>(reads: readonly Read[]): Map<Part, Read[]> {
     const readsOf = new Map<Part, Read[]>();
     for (const read of reads) {
       const part = this.partOf(read.key);

@@ -8,7 +8,7 @@ import { ByteReader } from '../../../base/byte-reader.js';
 import { ByteWriter } from '../../../base/byte-writer.js';
 import { toLatin1 } from '../../../base/bytes.js';
 import { LargeMap } from '../../../base/large-map.js';
-import { ITEMS_PER_PIECE, type Paced } from '../../../base/paced.js';
+import { ITEMS_PER_SLICE, type Paced } from '../../../base/paced.js';
 import { BATCH_NOTE_TAG, type Note, type Notes } from '../../../core/replication/notes.js';
 import { ALL_DATABASES, databaseOf } from '../../../core/store/databases.js';
 import { NO_EFFECTS, readKeys, writeKeys } from '../../../core/store/log/effects.js';
@@ -56,7 +56,7 @@ export class BatchGrant {
     for (const bytes of this.staged.pieces.values()) {
       for (const key of decodePiece(bytes).keys) {
         this.add(key);
-        if (++count % (4 * ITEMS_PER_PIECE) === 0) yield;
+        if (++count % (4 * ITEMS_PER_SLICE) === 0) yield;
       }
     }
     this.isRestoring = false;

@@ -12,7 +12,7 @@ import { areComplete, NO_INVALIDATIONS } from '../../../core/store/watch/invalid
 import {
   type KeySnapshot,
   snapshotOf,
-  type SnapshotTerms,
+  type SnapshotOptions,
   trySnapshotOfString,
   writeSnapshot,
 } from '../../data/key-snapshots.js';
@@ -20,7 +20,7 @@ import type { PendingRequest } from '../../data/pending-request.js';
 import { BatchGrant } from './batch-grant.js';
 import type { Grant } from './lock-table.js';
 import { beginResponse, type MessageOf } from './messages.js';
-import { type ParticipantDeps, refuse, reply, respondAfter, UNASKED_BYTES } from './participation.js';
+import { type ParticipantDeps, refuse, reply, respondAfter, PREFETCH_BYTES } from './participation.js';
 import { onBatchProgress } from './resolver.js';
 
 const PART_BYTES = LIMITS.valuePieceBytes;
@@ -54,7 +54,7 @@ export class BatchReads {
     if (partition.decisions.recordsNeeded(read).length > 0 || this.isOver(read, nowMs)) return undefined;
     const snapshot = this.lock(grant, key, { nowMs, maxBytes: 0, horizonMs });
     // Only the response to a message can wait for near caches (I41).
-    return areComplete(partition.holds?.recallsOf([read]) ?? NO_INVALIDATIONS) ? (snapshot ?? null) : undefined;
+    return areComplete(partition.holds?.invalidationsOf([read]) ?? NO_INVALIDATIONS) ? (snapshot ?? null) : undefined;
   }
 
   /** See `KeySource`. */
@@ -62,7 +62,7 @@ export class BatchReads {
     const { decisions } = this.deps.partition;
     const batch = this.deps.locks.table.grants.get(id)?.batch;
     if (batch === undefined || !this.mayRead) return undefined;
-    if (decisions.recordsNeeded(read).length > 0 || decisions.isAboutLost(read)) return undefined;
+    if (decisions.recordsNeeded(read).length > 0 || decisions.refersToLostData(read)) return undefined;
     return decisions.read(read, batch.readTimeMs);
   }
 
@@ -81,15 +81,15 @@ export class BatchReads {
     const isDivisible = namesOfRead(first) > 1 && decisions.recordsNeeded(first).length > MAX_DECODED_RECORDS;
     const leading = reads.slice(0, MAX_DECODED_RECORDS).filter((read) => read === first || read.type === 'inspect');
     if (!isDivisible && !steps.hasRecords(pending, { ...request, requests: leading })) return;
-    if (locks.holdsUpLock(pending, message, reads)) return;
-    if (service.isDraining) return steps.waitToAttempt(pending);
+    if (locks.delaysLock(pending, message, reads)) return;
+    if (service.isDraining) return steps.parkForRetry(pending);
     const grant = held ?? locks.table.open(message, new BatchGrant(nowMs));
     const { batch } = grant;
     if (batch === undefined) return refuse(pending);
     onBatchProgress(grant, partition.scheduler.nowMs());
     const response = beginResponse('yes', { epoch: transactions.epoch, serial: grant.serial });
     response.varint(nowMs - primary.store.clockOffsetMs);
-    const terms = { nowMs, maxBytes: UNASKED_BYTES[grant.mode], horizonMs: message.horizonMs ?? 0 };
+    const terms = { nowMs, maxBytes: PREFETCH_BYTES[grant.mode], horizonMs: message.horizonMs ?? 0 };
     let items = 0;
     if (isDivisible) response.varint(0);
     for (const read of isDivisible ? [] : reads) {
@@ -116,7 +116,7 @@ export class BatchReads {
     respondAfter(service, pending, response, 0, true);
   }
 
-  onRest(pending: PendingRequest, { largeReply }: BatchGrant, offset: number): void {
+  onReadRemainder(pending: PendingRequest, { largeReply }: BatchGrant, offset: number): void {
     if (largeReply === undefined || offset >= largeReply.length) return refuse(pending);
     reply(pending, beginResponse('yes').lengthAndBytes(largeReply.subarray(offset, offset + PART_BYTES)));
   }
@@ -129,11 +129,12 @@ export class BatchReads {
     const { primary, decisions } = this.deps.partition;
     const { store } = primary;
     return (
-      (store.values.expiringBytes > 0 && store.lookUp(read.key, nowMs) === 'expired') || decisions.isAboutLost(read)
+      (store.values.expiringBytes > 0 && store.lookUp(read.key, nowMs) === 'expired') ||
+      decisions.refersToLostData(read)
     );
   }
 
-  private lock(grant: Grant, key: Uint8Array, terms: Omit<SnapshotTerms, 'consumers'>): KeySnapshot | undefined {
+  private lock(grant: Grant, key: Uint8Array, terms: Omit<SnapshotOptions, 'consumers'>): KeySnapshot | undefined {
     const { primary, decisions, holds, watch } = this.deps.partition;
     grant.batch?.add(key);
     if (grant.mode === 'write') holds?.onChanged(key);

@@ -35,7 +35,7 @@ const POLL_MS = 1;
 const RETRY_MS = 100;
 
 /** What only this primary knows about a batch that it applies. */
-interface Applying {
+interface ApplyState {
   readonly grant: Grant;
   readonly batch: BatchGrant;
   readonly intent: Intent;
@@ -105,7 +105,7 @@ export class BatchWrites {
     if (planned.isLast && planned.mayUseReserve) steps.onConsumerWrite(planned.growthBytes);
     // The client is answered before the steps are applied, so tracking clients must drop their copies now.
     if (service.keyEvents.isWanted) for (const each of keys) service.keyEvents.onChanged(each);
-    holds?.recallsOf([key, ...keys].map((each) => ({ key: each })));
+    holds?.invalidationsOf([key, ...keys].map((each) => ({ key: each })));
     respondAfter(service, pending, beginResponse('yes'), index, true);
   }
 
@@ -114,26 +114,26 @@ export class BatchWrites {
     const { batch, intent } = grant;
     if (intent === undefined || batch?.staged.isResolved !== true || batch.isApplying) return;
     batch.isApplying = true;
-    this.later({ grant, batch, intent, indexes: [], maxWrites: Infinity, growthBytes: 0 });
+    this.scheduleApply({ grant, batch, intent, indexes: [], maxWrites: Infinity, growthBytes: 0 });
   }
 
-  private later(applying: Applying, delayMs = 0): void {
+  private scheduleApply(applying: ApplyState, delayMs = 0): void {
     const { scheduler, slices } = this.deps.partition;
     // A node is the primary of many partitions, whose steps would otherwise add up in one iteration.
     if (delayMs === 0) slices.addUrgent(() => this.applyNext(applying));
-    else scheduler.after(delayMs, () => this.later(applying));
+    else scheduler.after(delayMs, () => this.scheduleApply(applying));
   }
 
   /** Logs the next entry of a batch, or waits for what that needs. */
-  private applyNext(applying: Applying): void {
+  private applyNext(applying: ApplyState): void {
     const { partition, service } = this.deps;
     const { primary, decisions, clock } = partition;
     const { batch, indexes } = applying;
     if (service.hasEnded) return releaseRecords(applying);
     if (!primary.serving || service.isDraining || partition.diskProblem?.() !== undefined)
-      return this.later(applying, RETRY_MS);
+      return this.scheduleApply(applying, RETRY_MS);
     if (primary.isFull || (indexes.at(-MAX_UNCOMMITTED_STEPS) ?? 0) > primary.commitIndex)
-      return this.later(applying, POLL_MS);
+      return this.scheduleApply(applying, POLL_MS);
     const step = (applying.step ??= batch.staged.nextStep());
     const nowMs = clock.timeMs();
     const part = step.value[applying.upload?.parts ?? 0];
@@ -156,7 +156,7 @@ export class BatchWrites {
 
   /** Executes `count` writes of the step, and records the position in the same entry. */
   private apply(
-    applying: Applying,
+    applying: ApplyState,
     step: BatchStep,
     writes: readonly KeyRequest[],
     count: number,
@@ -184,8 +184,8 @@ export class BatchWrites {
     if (staged.state === 'committed') partition.transactions.metrics.counter('stagedEntries', { phase: 'apply' }).add();
     service.keyEvents.onCommitted(primary.commitIndex);
     applying.maxWrites = applying.step === undefined ? Infinity : 2 * count;
-    if (primary.store.owesCleaning) service.change(() => primary.store.catchUp(CLEANING_BYTES));
-    if (staged.pieces.size > 0) return this.later(applying);
+    if (primary.store.hasCleaningDebt) service.change(() => primary.store.catchUp(CLEANING_BYTES));
+    if (staged.pieces.size > 0) return this.scheduleApply(applying);
     // Growth was charged to the consumers' reserve during staging. What a batch such as a large XACK frees returns to it.
     if (applying.growthBytes < 0) this.deps.steps.onConsumerWrite(applying.growthBytes);
     locks.table.release(grant);
@@ -193,7 +193,7 @@ export class BatchWrites {
   }
 
   /** Writes the next part of a large string, which stays invisible until its step is applied. */
-  private upload(applying: Applying, step: BatchStep, part: RequestOf<'set'>, nowMs: number): void {
+  private upload(applying: ApplyState, step: BatchStep, part: RequestOf<'set'>, nowMs: number): void {
     const { partition, service } = this.deps;
     const { store } = partition.primary;
 
@@ -209,10 +209,10 @@ export class BatchWrites {
       applying.upload = undefined;
       applying.step = { ...step, value: [], writes: [{ type: 'delete', key: part.key, condition: ALWAYS }] };
     }
-    this.later(applying);
+    this.scheduleApply(applying);
   }
 
-  private onLogged(applying: Applying, index: number): void {
+  private onLogged(applying: ApplyState, index: number): void {
     if (applying.indexes.push(index) > MAX_UNCOMMITTED_STEPS) applying.indexes.shift();
     releaseRecords(applying);
     applying.waitsForMemorySinceMs = undefined;
@@ -225,14 +225,14 @@ export class BatchWrites {
   }
 
   /** A step waits while cleaning may help. After that it takes the memory that its pieces have reserved. */
-  private waitsForMemory(applying: Applying, bytes: number): boolean {
+  private waitsForMemory(applying: ApplyState, bytes: number): boolean {
     const sinceMs = (applying.waitsForMemorySinceMs ??= this.deps.partition.scheduler.nowMs());
     const waits = this.deps.steps.isMemoryExpected(bytes, sinceMs);
-    if (waits) this.later(applying, POLL_MS);
+    if (waits) this.scheduleApply(applying, POLL_MS);
     return waits;
   }
 
-  private decode(applying: Applying, needed: readonly number[]): void {
+  private decode(applying: ApplyState, needed: readonly number[]): void {
     const { rebuilder, position, logger, scheduler } = this.deps.partition;
     (applying.hold ??= rebuilder.hold(position)).fetch(needed, 'record').then(
       () => scheduler.soon(() => this.applyNext(applying)),
@@ -240,7 +240,7 @@ export class BatchWrites {
         logger.debug(errorFields(error), 'a staged batch waits for records');
         releaseRecords(applying);
         applying.maxWrites = 1;
-        this.later(applying, RETRY_MS);
+        this.scheduleApply(applying, RETRY_MS);
       },
     );
   }
@@ -266,7 +266,7 @@ export class BatchWrites {
   }
 }
 
-function releaseRecords(applying: Applying): void {
+function releaseRecords(applying: ApplyState): void {
   applying.hold?.release();
   applying.hold = undefined;
 }

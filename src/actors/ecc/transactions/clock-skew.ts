@@ -3,7 +3,12 @@
  * (I43 e). `skewMs` is how far the owner's clock is ahead of the coordinator's.
  */
 import { encodeFields, type Field, fieldsIn } from '../../../core/store/collections/fields.js';
-import { encodeNamedFields, namedFieldsIn, pageIn, pageOf } from '../../../core/store/collections/hash-answers.js';
+import {
+  encodeNamedFields,
+  decodeNamedFields,
+  decodePage,
+  pageOf,
+} from '../../../core/store/collections/hash-answers.js';
 import type { GetRequest, KeyRequest } from '../../../core/store/requests.js';
 import type { StoredKey } from '../../../core/store/staged/plan-batch.js';
 import type { KeySnapshot } from '../../data/key-snapshots.js';
@@ -39,9 +44,9 @@ export function snapshotForCoordinator(snapshot: KeySnapshot, skewMs: number): K
 export function replyForCoordinator({ hash }: GetRequest, reply: Uint8Array, skewMs: number): Uint8Array {
   if (skewMs === 0) return reply;
   if (hash?.type === 'fields')
-    return encodeNamedFields(namedFieldsIn(reply, hash.names).map((field) => field && shift(field, -skewMs)));
+    return encodeNamedFields(decodeNamedFields(reply, hash.names).map((field) => field && shift(field, -skewMs)));
   if (hash?.type === 'page') {
-    const { next, fields } = pageIn(reply);
+    const { next, fields } = decodePage(reply);
     return pageOf(next, encodeFields(fields.map((field) => shift(field, -skewMs))));
   }
   return hash?.type === 'all' || hash?.type === 'some' ? shiftAll(reply, -skewMs) : reply;

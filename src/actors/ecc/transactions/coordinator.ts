@@ -44,7 +44,7 @@ const TRANSIENT: readonly ErrorCode[] = [
 ];
 
 /** `separate` means that the programs must run one by one, because one of them may have caused a refusal. */
-type Next = 'done' | 'conflict' | 'unavailable' | 'locked' | 'reserved' | 'separate';
+type AttemptOutcome = 'done' | 'conflict' | 'unavailable' | 'locked' | 'reserved' | 'separate';
 
 /** The programs of one kind, which do not wait for those of the other. */
 interface Lane {
@@ -63,7 +63,7 @@ export class Coordinator {
   private readonly running = new Set<string>();
   private lastSerial = 0;
   /** The number of programs that wait before they ask for a locked key again. */
-  private lockedOut = 0;
+  private lockWaiters = 0;
 
   constructor(deps: PartitionServiceDeps, service: Serving, resolver: Resolver, local: BatchReads) {
     this.local = local;
@@ -156,9 +156,9 @@ export class Coordinator {
   private async waitForLocks(programs: readonly QueuedProgram[]): Promise<void> {
     const { scheduler } = this.deps;
     onLockWait(programs, scheduler.nowMs());
-    const delayMs = Math.min(BACKOFF_MS + 4 * this.lockedOut++, MAX_LOCKED_BACKOFF_MS);
+    const delayMs = Math.min(BACKOFF_MS + 4 * this.lockWaiters++, MAX_LOCKED_BACKOFF_MS);
     await new Promise<void>((resolve) => scheduler.after(delayMs, resolve));
-    this.lockedOut--;
+    this.lockWaiters--;
   }
 
   /** The programs hold no locks meanwhile, because those clients may need them (I56). */
@@ -175,11 +175,11 @@ export class Coordinator {
     timeouts: number,
     horizonMs: number,
     claim: ExecutionClaim | undefined,
-  ): Promise<Next> {
+  ): Promise<AttemptOutcome> {
     const { scripts: engine, scheduler, logger, transactions } = this.deps;
     const { partition, epoch, routes, gate, metrics } = transactions;
     const [first] = batch;
-    if (this.service.hasEnded) for (const { pending } of batch) this.service.giveUp(pending);
+    if (this.service.hasEnded) for (const { pending } of batch) this.service.returnToRouter(pending);
     if (first === undefined || this.service.hasEnded) return 'done';
     if (engine === undefined) return failAll(batch, noScripts());
     const { ageMs, request, mode } = home;
@@ -261,7 +261,7 @@ export class Coordinator {
   }
 }
 
-function failAll(batch: readonly QueuedProgram[], error: DcacheError): Next {
+function failAll(batch: readonly QueuedProgram[], error: DcacheError): AttemptOutcome {
   for (const { pending } of batch) pending.failed(error);
   return 'done';
 }

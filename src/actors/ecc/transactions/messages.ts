@@ -70,17 +70,17 @@ export interface Response {
 }
 
 const SLAB = new ByteSlab();
-const USUAL_BYTES = 192;
+const INITIAL_BYTES = 192;
 
 /** Returns whether the request is a message that may be sent again although it may have been executed. */
-export function isRepeatable(request: KvRequest): boolean {
+export function isIdempotent(request: KvRequest): boolean {
   return isMessage(request) && isScripted(request) && TYPES[request.script.program[1] ?? 0] !== 'decide';
 }
 
 /** @param reads The inspects and gets of a lock message. The first is for `key`. */
 export function requestWith(message: Message, key: Uint8Array, reads?: readonly KeyRequest[]): ScriptedTransaction {
   const { type, id, token } = message;
-  const writer = new ByteWriter(SLAB.take(USUAL_BYTES)).uint8(MESSAGE_TAG).uint8(TYPES.indexOf(type));
+  const writer = new ByteWriter(SLAB.take(INITIAL_BYTES)).uint8(MESSAGE_TAG).uint8(TYPES.indexOf(type));
   writer.lengthAndBytes(fromLatin1(id)).varint(token.epoch).varint(token.serial);
   if (type === 'lock') writer.uint8(MODES.indexOf(message.mode)).varint(message.ageMs).lengthAndBytes(message.homeKey);
   if (type === 'lock' && message.horizonMs !== undefined) writer.varint(message.horizonMs);
@@ -121,7 +121,7 @@ export function decodeMessage(program: Uint8Array): Message {
 
 /** Returns the writer, to which a grant appends its body. */
 export function beginResponse(verdict: Verdict, { epoch, serial }: Token = NO_TOKEN): ByteWriter {
-  return new ByteWriter(SLAB.take(USUAL_BYTES)).uint8(VERDICTS.indexOf(verdict)).varint(epoch).varint(serial);
+  return new ByteWriter(SLAB.take(INITIAL_BYTES)).uint8(VERDICTS.indexOf(verdict)).varint(epoch).varint(serial);
 }
 
 /** @throws MalformedBytes */

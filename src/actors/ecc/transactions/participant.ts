@@ -20,11 +20,11 @@ import type { BatchReads } from './batch-reads.js';
 import { BatchWrites } from './batch-writes.js';
 import type { Grant, GrantedKey } from './lock-table.js';
 import { beginResponse, decodeMessage, type Message, type MessageOf } from './messages.js';
-import { asWrite, type ParticipantDeps, refuse, reply, respondAfter, UNASKED_BYTES } from './participation.js';
+import { asWrite, type ParticipantDeps, refuse, reply, respondAfter, PREFETCH_BYTES } from './participation.js';
 import { effectsOfCommit, encodeRecord, type Intent, planIntent } from './records.js';
 import { onBatchProgress, QUERY_AFTER_MS } from './resolver.js';
 
-const MAX_UNASKED_BYTES = 256 * 1024;
+const MAX_PREFETCH_BYTES = 256 * 1024;
 const MAX_GRANT_BYTES = LIMITS.maxForwardedBytes - 64 * 1024;
 
 export class Participant {
@@ -71,7 +71,7 @@ export class Participant {
     if (type === 'admit') return this.batchWrites.onAdmit(pending);
     if (type === 'rest' || type === 'stage') {
       if (grant.batch === undefined) return refuse(pending);
-      if (type === 'rest') return this.batchReads.onRest(pending, grant.batch, message.offset);
+      if (type === 'rest') return this.batchReads.onReadRemainder(pending, grant.batch, message.offset);
       return this.batchWrites.onStage(pending, request.key, grant, grant.batch, message.piece, nowMs);
     }
     const effects = type === 'validate' ? NO_EFFECTS : message.effects;
@@ -80,7 +80,7 @@ export class Participant {
     const keys = grant.mode === 'mark' ? [...grant.keys.values()] : keysNeededBy(effects, grant);
     const parts = keys.flatMap(({ key, version }): KeyRequest[] => (version === 0 ? [] : [{ type: 'inspect', key }]));
     if (!steps.hasRecords(pending, { ...request, requests: [...parts, ...effects.writes] })) return;
-    if (!keys.every((granted) => this.isAsGranted(grant, granted, nowMs))) return refuse(pending);
+    if (!keys.every((granted) => this.isUnchanged(grant, granted, nowMs))) return refuse(pending);
     if (type === 'validate') this.onValidate(pending, grant);
     else if (type === 'prepare') this.onPrepare(pending, request.key, grant, effects, nowMs);
     else this.onDecide(pending, request.key, grant, message, nowMs);
@@ -98,14 +98,15 @@ export class Participant {
     const { primary, decisions, holds, watch, scheduler, transactions } = partition;
     const { store } = primary;
     const reads = request.requests;
-    if (!steps.hasRecords(pending, request) || locks.holdsUpLock(pending, message, reads)) return;
+    if (!steps.hasRecords(pending, request) || locks.delaysLock(pending, message, reads)) return;
     // The owner's clock decides what has expired, and the removal is logged (I2).
-    const over = reads.filter(
+    const expired = reads.filter(
       (read) =>
-        (store.values.expiringBytes > 0 && store.lookUp(read.key, nowMs) === 'expired') || decisions.isAboutLost(read),
+        (store.values.expiringBytes > 0 && store.lookUp(read.key, nowMs) === 'expired') ||
+        decisions.refersToLostData(read),
     );
-    if (over.length > 0 && service.isDraining) return steps.waitToAttempt(pending);
-    if (over.length > 0) service.change(() => over.forEach((read) => decisions.removeIfExpired(read, nowMs)));
+    if (expired.length > 0 && service.isDraining) return steps.parkForRetry(pending);
+    if (expired.length > 0) service.change(() => expired.forEach((read) => decisions.removeIfExpired(read, nowMs)));
     const grant = held ?? locks.table.open(message);
     grant.queryAtMs = scheduler.nowMs() + QUERY_AFTER_MS;
     const response = beginResponse('yes', { epoch: transactions.epoch, serial: grant.serial });
@@ -113,7 +114,7 @@ export class Participant {
     for (const read of reads) {
       const { key } = read;
       const granted = held?.keys.get(toLatin1(key));
-      if (granted !== undefined && !this.isAsGranted(grant, granted, nowMs)) return refuse(pending);
+      if (granted !== undefined && !this.isUnchanged(grant, granted, nowMs)) return refuse(pending);
       if (read.type === 'get') {
         const reply = decisions.read(read, nowMs);
         if (reply.type === 'rejected') return pending.done(reply);
@@ -122,7 +123,7 @@ export class Participant {
         response.lengthAndBytes(reply.value);
         continue;
       }
-      const maxBytes = response.length < MAX_UNASKED_BYTES ? UNASKED_BYTES[grant.mode] : 0;
+      const maxBytes = response.length < MAX_PREFETCH_BYTES ? PREFETCH_BYTES[grant.mode] : 0;
       const consumers = watch?.consumersOf(key) ?? 0;
       const snapshot =
         trySnapshotOfString(store, key, maxBytes, consumers) ??
@@ -137,7 +138,7 @@ export class Participant {
   }
 
   /** A lock does not prevent expiry, eviction or loss, and a mark prevents nothing. */
-  private isAsGranted({ mode }: Grant, { key, version, expiresAtMs, changeIndex }: GrantedKey, nowMs: number): boolean {
+  private isUnchanged({ mode }: Grant, { key, version, expiresAtMs, changeIndex }: GrantedKey, nowMs: number): boolean {
     const { partition, locks } = this.deps;
     if (mode === 'mark' && locks.blocks(key, true)) return false;
     if (version === 0) return mode !== 'mark' || this.lastChangeOf(key) === changeIndex;
@@ -177,7 +178,7 @@ export class Participant {
     grant.intent = intent;
     // The client is answered before the effects are applied, so tracking clients must drop their copies now.
     if (service.keyEvents.isWanted) for (const written of effects.writes) service.keyEvents.onChanged(written.key);
-    holds?.recallsOf(granted);
+    holds?.invalidationsOf(granted);
     this.respond(pending, beginResponse('yes'), index, true);
   }
 
@@ -286,7 +287,7 @@ export class Participant {
       note();
     }, write.requests.length > 0);
     if (write.mayUseReserve === true) steps.onConsumerWrite(table.liveBytes - liveBytes);
-    steps.noteWrite(write, { type: 'transaction', replies: [] }, nowMs);
+    steps.recordWrite(write, { type: 'transaction', replies: [] }, nowMs);
     return index;
   }
 

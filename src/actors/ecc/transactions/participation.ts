@@ -10,7 +10,7 @@ import type { Resolver } from './resolver.js';
 import type { RequestSteps } from './transaction-deps.js';
 
 /** The largest string that a grant includes unasked. A transaction that writes often replaces it without reading it. */
-export const UNASKED_BYTES = { mark: 16 * 1024, read: 16 * 1024, write: 1024 } as const;
+export const PREFETCH_BYTES = { mark: 16 * 1024, read: 16 * 1024, write: 1024 } as const;
 
 export interface ParticipantDeps {
   readonly partition: PartitionServiceDeps;

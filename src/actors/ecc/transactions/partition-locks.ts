@@ -44,7 +44,7 @@ export class PartitionLocks {
    * Returns whether a request within this partition has been parked. It waits only for grants that preceded it or are
    * prepared, so it cannot starve.
    */
-  holdsUp(pending: PendingRequest, request: KvRequest): boolean {
+  delays(pending: PendingRequest, request: KvRequest): boolean {
     const { table } = this;
     if (request.type === 'flush' && !this.flushes.includes(pending)) this.flushes.push(pending);
     if (table.isEmpty) return false;
@@ -64,12 +64,12 @@ export class PartitionLocks {
     return isParked;
   }
 
-  /** Works like `holdsUp`, for a request for locks. */
-  holdsUpLock(pending: PendingRequest, message: MessageOf<'lock'>, reads: readonly KeyRequest[]): boolean {
+  /** Works like `delays`, for a request for locks. */
+  delaysLock(pending: PendingRequest, message: MessageOf<'lock'>, reads: readonly KeyRequest[]): boolean {
     const { table, steps } = this;
     const { id, mode, ageMs } = message;
     if (mode !== 'mark' && reads.some(({ key }) => this.isBusy(key))) {
-      steps.waitToAttempt(pending);
+      steps.parkForRetry(pending);
       return true;
     }
     if (table.isEmpty) return false;
@@ -97,7 +97,7 @@ export class PartitionLocks {
   }
 
   /** Call it periodically. */
-  forgetSettled(): void {
+  dropSettled(): void {
     if (this.flushes.length > 0) this.flushes = this.flushes.filter(({ settled }) => !settled);
     for (const grant of this.restored?.grants.values() ?? []) {
       if (grant.waiters.length === 0) continue;

@@ -14,7 +14,7 @@ import { slotOf } from '../../../core/cluster/slots.js';
 import { NO_EFFECTS } from '../../../core/store/log/effects.js';
 import { requestBytes } from '../../../core/store/request-sizes.js';
 import type { GetRequest, KeyRequest, ReadReply } from '../../../core/store/requests.js';
-import type { ScriptAnswer, ScriptedTransaction } from '../../../core/store/scripts.js';
+import type { ScriptReply, ScriptedTransaction } from '../../../core/store/scripts.js';
 import type { PlannedPiece } from '../../../core/store/staged/pieces.js';
 import { type BatchEffects, planBatch, type StepSizes } from '../../../core/store/staged/plan-batch.js';
 import { splitStagedProgram } from '../../../core/store/staged/staged-program.js';
@@ -44,7 +44,7 @@ export class StagedAttempt extends Attempt<StagedAttemptDeps> implements KeySour
   private readonly pieces = new Map<Part, Iterable<PlannedPiece>>();
   private readonly homeNumber = this.deps.routes.numberOf(this.deps.homeKey);
 
-  override async execute([request]: readonly ScriptedTransaction[]): Promise<readonly ScriptAnswer[]> {
+  override async execute([request]: readonly ScriptedTransaction[]): Promise<readonly ScriptReply[]> {
     assert(request !== undefined, 'an attempt has a program');
     const { homeKey, gate } = this.deps;
     // Contenders queue at the home partition, and its grant lets local keys be locked without messages.
@@ -107,7 +107,7 @@ export class StagedAttempt extends Attempt<StagedAttemptDeps> implements KeySour
   }
 
   async fetch(reads: readonly StagedRead[], receiver: ReadReceiver): Promise<void> {
-    await settleAll([...this.byPart(reads)].map(([part, own]) => this.fetchFrom(part, own, receiver)));
+    await settleAll([...this.byPartition(reads)].map(([part, own]) => this.fetchFrom(part, own, receiver)));
   }
 
   override async pause(): Promise<void> {

@@ -59,14 +59,14 @@ export interface TransactionDeps {
 /** The steps that messages share with other requests (partition/slow-path.ts). */
 export interface RequestSteps {
   attempt(pending: PendingRequest): void;
-  waitToAttempt(pending: PendingRequest): void;
+  parkForRetry(pending: PendingRequest): void;
   /** Each of the next two returns false if the request has been parked or refused. */
   hasRecords(pending: PendingRequest, request: KvRequest): boolean;
   admits(pending: PendingRequest, write: KeyWrite, nowMs: number, extraBytes: number, cost?: WriteCost): boolean;
   /** Returns whether a write that cannot be refused lacks this much memory, and should keep waiting for it. */
   isMemoryExpected(bytes: number, sinceMs: number): boolean;
   onConsumerWrite(growthBytes: number): void;
-  noteWrite(request: KeyWrite, reply: KvReply, nowMs: number): void;
+  recordWrite(request: KeyWrite, reply: KvReply, nowMs: number): void;
   isUsedByLongScript(key: Uint8Array): boolean;
 }
 

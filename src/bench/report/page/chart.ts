@@ -6,7 +6,7 @@ export type Chart = LineChart | RowChart;
 export interface LineChart {
   readonly type: 'lines';
   /** On the `percentiles` scale each additional nine has the same width, and 100 has its own position at the end. */
-  readonly x: { readonly unit: string; readonly scale: 'linear' | 'percentiles'; readonly most: number };
+  readonly x: { readonly unit: string; readonly scale: 'linear' | 'percentiles'; readonly max: number };
   readonly y: { readonly unit: string; readonly scale: 'linear' | 'log' };
   readonly lines: readonly {
     readonly label: string;
@@ -14,7 +14,7 @@ export interface LineChart {
     readonly points: readonly (readonly [x: number, y: number])[];
   }[];
   readonly shaded?: { readonly from: number; readonly to: number };
-  readonly moments?: readonly { readonly at: number; readonly label: string }[];
+  readonly markers?: readonly { readonly at: number; readonly label: string }[];
 }
 
 /** A chart with one row per name, and bars, ranges and marks along a numeric axis. */

@@ -20,7 +20,7 @@ export function cpuFigure(runs: readonly LabelledRun[]): Figure {
     id: 'cpu',
     title: 'CPU time per operation',
     summary:
-      `${figures.map(({ run, cpu }) => `${run.letter}: ${present(cpu.nodes)} µs in the nodes, ${present(cpu.driver)} µs in the client.`).join(' ')} ` +
+      `${figures.map(({ run, cpu }) => `${run.letter}: ${formatMicros(cpu.nodes)} µs in the nodes, ${formatMicros(cpu.driver)} µs in the client.`).join(' ')} ` +
       'Idle nodes also use CPU time, which weighs more at low request rates.',
     legend: [
       { label: 'all nodes together', style: { type: 'bar', series: NODES_SERIES } },
@@ -31,8 +31,8 @@ export function cpuFigure(runs: readonly LabelledRun[]): Figure {
       head: ['µs per operation', 'all nodes', 'client', 'ops/s'],
       rows: figures.map(({ run, cpu }) => [
         runName(run),
-        present(cpu.nodes),
-        present(cpu.driver),
+        formatMicros(cpu.nodes),
+        formatMicros(cpu.driver),
         amount(run.report.total.perSecond),
       ]),
     },
@@ -45,12 +45,12 @@ export function cpuPerOperation({
   driver,
   total,
 }: Pick<RunReport, 'nodes' | 'driver' | 'total'>): CpuPerOperation {
-  const each = nodes.map(({ samples }) => busyProcessors(samples)).filter((busy) => busy !== null);
+  const each = nodes.map(({ samples }) => meanBusyCores(samples)).filter((busy) => busy !== null);
   const of = (busy: number | null): number | null =>
     busy === null || total.perSecond === 0 ? null : (busy / total.perSecond) * 1e6;
   return {
     nodes: of(each.length === 0 ? null : each.reduce((sum, busy) => sum + busy, 0)),
-    driver: of(busyProcessors(driver.samples)),
+    driver: of(meanBusyCores(driver.samples)),
   };
 }
 
@@ -58,7 +58,7 @@ export function cpuPerOperation({
  * Returns the mean number of busy cores, or null if no sample has a value. A sample without a value, from a node that
  * is down, counts as zero.
  */
-function busyProcessors(samples: readonly { readonly atMs: number; readonly cpus: number | null }[]): number | null {
+function meanBusyCores(samples: readonly { readonly atMs: number; readonly cpus: number | null }[]): number | null {
   const measured = samples.filter(({ atMs }) => atMs >= 0);
   const [first] = measured;
   const lengthMs = (measured.at(-1)?.atMs ?? 0) - (first?.atMs ?? 0);
@@ -87,6 +87,6 @@ function chartOf(figures: readonly { readonly run: LabelledRun; readonly cpu: Cp
   };
 }
 
-function present(microseconds: number | null): string {
+function formatMicros(microseconds: number | null): string {
   return microseconds === null ? 'unknown' : amount(microseconds);
 }

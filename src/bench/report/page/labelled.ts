@@ -29,8 +29,8 @@ export function shortName({ letter, report: { target } }: LabelledRun): string {
 
 export function describeRun({ target, workload, load }: RunReport): string {
   const code = target.k === undefined || target.m === undefined ? '' : ` RS(${target.k},${target.m})`;
-  const how = load.type === 'closed' ? `${load.clients} clients` : `${load.perSecond} ops/s`;
-  return `${target.mode}${code}, ${target.nodes} nodes, ${workload.name}, ${how}`;
+  const loadText = load.type === 'closed' ? `${load.clients} clients` : `${load.perSecond} ops/s`;
+  return `${target.mode}${code}, ${target.nodes} nodes, ${workload.name}, ${loadText}`;
 }
 
 /** Formats a duration, for example "12.3 s". */

@@ -52,7 +52,7 @@ function chartOf(runs: readonly LabelledRun[]): LineChart {
     x: {
       unit: 'percentile of the requests',
       scale: 'percentiles',
-      most: Math.min(MAX_NINES, Math.max(1, Math.floor(Math.log10(count)))),
+      max: Math.min(MAX_NINES, Math.max(1, Math.floor(Math.log10(count)))),
     },
     y: { unit: 'ms', scale: 'log' },
     lines: runs.map((run) => {

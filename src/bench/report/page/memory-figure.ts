@@ -3,7 +3,7 @@
  * replication.
  */
 import { amount } from '../../../base/amounts.js';
-import type { MemoryFigures } from '../run-report.js';
+import type { MemoryStats } from '../run-report.js';
 import { stacked, type RowChart } from './chart.js';
 import type { Figure } from './figure.js';
 import { runName, shortName, type LabelledRun } from './labelled.js';
@@ -85,7 +85,7 @@ function chartOf(runs: readonly LabelledRun[]): RowChart {
   };
 }
 
-function bytesFor({ storeBytesFor }: MemoryFigures, name: MemoryClass): number {
+function bytesFor({ storeBytesFor }: MemoryStats, name: MemoryClass): number {
   if (name !== 'other') return storeBytesFor[name] ?? 0;
   return Object.entries(storeBytesFor).reduce(
     (sum, [what, bytes]) => (CLASSES.some((known) => known === what && known !== 'other') ? sum : sum + bytes),
@@ -93,7 +93,7 @@ function bytesFor({ storeBytesFor }: MemoryFigures, name: MemoryClass): number {
   );
 }
 
-function each({ entries }: MemoryFigures, bytes: number): number {
+function each({ entries }: MemoryStats, bytes: number): number {
   return entries === 0 ? 0 : bytes / entries;
 }
 
@@ -101,6 +101,6 @@ function each({ entries }: MemoryFigures, bytes: number): number {
  * Returns the bytes per entry of a class, at least 0. On a running cluster that holds other entries, a class may have
  * shrunk during the run, and then nothing is drawn.
  */
-function held(memory: MemoryFigures, name: MemoryClass): number {
+function held(memory: MemoryStats, name: MemoryClass): number {
   return Math.max(0, each(memory, bytesFor(memory, name)));
 }

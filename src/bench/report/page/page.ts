@@ -62,7 +62,7 @@ function runFigures(runs: readonly LabelledRun[]): readonly Figure[] {
  */
 function dataOf(figures: readonly Figure[]): string {
   const charts = Object.fromEntries(figures.map(({ id, chart }) => [id, chart]));
-  const escaped = (sign: string): string => `\\u${sign.charCodeAt(0).toString(16).padStart(4, '0')}`;
+  const escaped = (character: string): string => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`;
   return JSON.stringify(charts)
     .replace(/[\u202a-\u202e\u2066-\u2069]/g, '\ufffd')
     .replace(/[<>&\u2028\u2029]/g, escaped);
@@ -71,11 +71,11 @@ function dataOf(figures: readonly Figure[]): string {
 /** Renders the main caveat for the reader: whether clients and servers shared a machine. */
 function sharedNote(files: readonly ReportFile[]): Markup {
   const shared = files.filter(({ report }) => report.machine.sharedWithNodes).length;
-  const which = shared === files.length ? '' : ` in ${shared} of the ${files.length} reports`;
+  const qualifier = shared === files.length ? '' : ` in ${shared} of the ${files.length} reports`;
   const words =
     shared === 0
       ? 'Clients and servers ran on separate machines.'
-      : `Clients and servers shared one machine${which} and competed for CPU time. Compare the figures with each ` +
+      : `Clients and servers shared one machine${qualifier} and competed for CPU time. Compare the figures with each ` +
         'other, not with those of other machines.';
   return markup`<p class="note">${words}</p>`;
 }
@@ -85,7 +85,7 @@ function renderOrigins(files: readonly ReportFile[]): Markup {
     const { machine, workload } = report;
     const letter = String.fromCharCode('A'.charCodeAt(0) + i);
     const cells = [
-      whatOf(report),
+      describeReport(report),
       report.startedAt,
       `${machine.cpus} × ${machine.cpuModel}, ${(machine.memoryBytes / 2 ** 30).toFixed(1)} GiB, ${machine.platform}`,
       machine.loadAverage.toFixed(1),
@@ -117,11 +117,11 @@ function renderOrigins(files: readonly ReportFile[]): Markup {
   return markup`<section class="origins"><h2>Where the figures come from</h2>${renderTable({ head, rows }, 'Where the figures come from')}</section>`;
 }
 
-function whatOf(report: BenchReport): string {
-  return report.schema === COMPARE_SCHEMA ? `comparison of ${report.systems.length} systems` : whatRun(report);
+function describeReport(report: BenchReport): string {
+  return report.schema === COMPARE_SCHEMA ? `comparison of ${report.systems.length} systems` : summarizeRun(report);
 }
 
-function whatRun(report: RunReport): string {
+function summarizeRun(report: RunReport): string {
   const proxied = report.target.proxied ? ', through proxies for --cut, which add latency' : '';
   return `${describeRun(report)}, ${seconds(report.durationMs)} after ${seconds(report.warmUpMs)} of warm-up${proxied}`;
 }

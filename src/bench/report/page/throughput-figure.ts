@@ -11,11 +11,11 @@ const MAX_ROWS = 60;
 
 export function throughputFigure(run: LabelledRun): Figure {
   const { report } = run;
-  const fails = report.timeline.some(({ failed }) => failed > 0);
+  const hasFailures = report.timeline.some(({ failed }) => failed > 0);
   const stall =
     `The longest stall was ${amount(report.longestStallMs)} ms, starting at ` +
     `${seconds(report.longestStallAtMs)} (shaded).`;
-  const rows = summedUp(report);
+  const rows = aggregateRows(report);
   // Rows are matched by the displayed time, so an event at 5.96 s is looked up at 6.0 s.
   const rowOf = ({ atMs }: FaultRecord): Row | undefined =>
     rows.findLast((row) => row.atMs <= Math.round(atMs / 100) * 100);
@@ -30,9 +30,9 @@ export function throughputFigure(run: LabelledRun): Figure {
       `${stall}${faults.length === 0 ? ' No faults were injected.' : ` Faults: ${faults.join('; ')}.`}`,
     legend: [
       { label: 'completed ops/s', style: { type: 'line', series: 0 } },
-      ...(fails ? [{ label: 'failed ops/s', style: { type: 'line', series: FAILED_SERIES } } as const] : []),
+      ...(hasFailures ? [{ label: 'failed ops/s', style: { type: 'line', series: FAILED_SERIES } } as const] : []),
     ],
-    chart: chartOf(report, fails),
+    chart: chartOf(report, hasFailures),
     table: {
       head: ['from', 'completed ops/s', 'failed', 'p50 ms', 'p99 ms', 'max ms', 'faults'],
       rows: rows.map((window) => [
@@ -50,7 +50,7 @@ export function throughputFigure(run: LabelledRun): Figure {
   };
 }
 
-function chartOf(report: RunReport, fails: boolean): LineChart {
+function chartOf(report: RunReport, hasFailures: boolean): LineChart {
   const windows = report.timeline.map((window) => ({ ...window, lengthMs: lengthOf(report, window) }));
   /** Draws one step per window, because there is no data within a window. */
   const steps = (countOf: (window: TimelineWindow) => number): (readonly [number, number])[] =>
@@ -63,11 +63,14 @@ function chartOf(report: RunReport, fails: boolean): LineChart {
   const from = report.longestStallAtMs / 1000;
   return {
     type: 'lines',
-    x: { unit: 'seconds since the measurement began', scale: 'linear', most: report.durationMs / 1000 },
+    x: { unit: 'seconds since the measurement began', scale: 'linear', max: report.durationMs / 1000 },
     y: { unit: 'ops/s', scale: 'linear' },
-    lines: [{ label: 'answered', series: 0, points: steps(({ answered }) => answered) }, ...(fails ? [failed] : [])],
+    lines: [
+      { label: 'answered', series: 0, points: steps(({ answered }) => answered) },
+      ...(hasFailures ? [failed] : []),
+    ],
     shaded: { from, to: from + report.longestStallMs / 1000 },
-    moments: report.faults.map(({ atMs }, i) => ({ at: atMs / 1000, label: String(i + 1) })),
+    markers: report.faults.map(({ atMs }, i) => ({ at: atMs / 1000, label: String(i + 1) })),
   };
 }
 
@@ -82,7 +85,7 @@ interface Row {
   readonly p99Ms: number | undefined;
 }
 
-function summedUp(report: RunReport): Row[] {
+function aggregateRows(report: RunReport): Row[] {
   const perRow = Math.max(1, Math.ceil(report.timeline.length / MAX_ROWS));
   const rows: Row[] = [];
   for (let i = 0; i < report.timeline.length; i += perRow) {

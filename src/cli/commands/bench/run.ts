@@ -10,7 +10,7 @@ import { clientsFlag, loadOf, workloadFlags, workloadOf } from '../../flags/benc
 import { credentialsOf } from '../../flags/credentials.js';
 import { codeFlags } from '../../flags/node-flags.js';
 import { checkOutput, replaceFiles } from '../../output/output-file.js';
-import { progressMaker, type Progress } from '../../output/progress.js';
+import { progressFactory, type Progress } from '../../output/progress.js';
 import { runTables } from '../../tables/bench-tables.js';
 
 const DEFAULT_WINDOW_MS = 1_000;
@@ -175,7 +175,7 @@ export default class BenchRun extends BaseCommand {
         shape === undefined
           ? await runningTarget(endpoints, credentials)
           : await spawnTarget(shape, { proxied, signal });
-      const progress = new PhaseProgress(shown, await progressMaker(shown));
+      const progress = new PhaseProgress(shown, await progressFactory(shown));
       try {
         return await runBenchmark(
           target,
@@ -183,7 +183,7 @@ export default class BenchRun extends BaseCommand {
           {
             onProgress: (...at) => progress.update(...at),
             onFault: (step) => progress.print(`${(step.atMs / 1000).toFixed(1)} s: ${describeStep(step)}`),
-            onWhole: ({ nodeId, restartedAtMs, wholeAtMs }) =>
+            onRecovered: ({ nodeId, restartedAtMs, wholeAtMs }) =>
               progress.print(
                 `${((wholeAtMs ?? 0) / 1000).toFixed(1)} s: fully redundant again, ` +
                   `${(((wholeAtMs ?? 0) - restartedAtMs) / 1000).toFixed(1)} s after the restart of ${nodeId}`,
@@ -205,7 +205,7 @@ class PhaseProgress {
   private readonly start: (total: number) => Progress;
   private phase: string | undefined;
   private bar: Progress | undefined;
-  private readonly happened: string[] = [];
+  private readonly events: string[] = [];
 
   constructor(shown: boolean, start: (total: number) => Progress) {
     this.shown = shown;
@@ -219,12 +219,12 @@ class PhaseProgress {
       if (this.shown) process.stderr.write(phase === 'load' ? `loading ${total} keys\n` : `measuring\n`);
       this.bar = this.start(total);
     }
-    const last = this.happened.at(-1);
+    const last = this.events.at(-1);
     this.bar?.update(done, last === undefined ? note : `${note} | ${last}`);
   }
 
   print(line: string): void {
-    this.happened.push(line);
+    this.events.push(line);
     if (this.shown && !process.stderr.isTTY) process.stderr.write(`${line}\n`);
   }
 

@@ -1,7 +1,7 @@
 import { Args } from '@oclif/core';
 import { addNode } from '../../../net/grpc/cluster-client.js';
-import { aboutHost } from '../../../service/reports/status/start-command.js';
-import { askCluster } from '../../ask-cluster.js';
+import { hostPlaceholderNote } from '../../../service/reports/status/start-command.js';
+import { callCluster } from '../../ask-cluster.js';
 import { BaseCommand, connectionFlags } from '../../base-command.js';
 import { joinCommand } from '../../hints/start-command.js';
 import { fetchReport } from '../../report-source.js';
@@ -17,9 +17,9 @@ export default class ClusterAdd extends BaseCommand {
 
   async run(): Promise<object> {
     const { args, flags } = await this.parse(ClusterAdd);
-    await askCluster(flags, (address, timeoutMs, dialer) => addNode(address, args.node, timeoutMs, dialer));
+    await callCluster(flags, (address, timeoutMs, dialer) => addNode(address, args.node, timeoutMs, dialer));
     const command = joinCommand(args.node, await fetchReport(flags));
-    this.advise(`${args.node} may join; start it${aboutHost(command)}: ${command}`);
+    this.printNotice(`${args.node} may join; start it${hostPlaceholderNote(command)}: ${command}`);
     return { node: args.node, expected: true, command };
   }
 }

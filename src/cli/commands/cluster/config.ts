@@ -3,7 +3,7 @@ import { DcacheError } from '../../../base/errors.js';
 import { changeSettings } from '../../../net/grpc/cluster-client.js';
 import { LIVE_SETTINGS } from '../../../service/live-settings.js';
 import { summarizeSettings } from '../../../service/reports/status/settings.js';
-import { askCluster } from '../../ask-cluster.js';
+import { callCluster } from '../../ask-cluster.js';
 import { BaseCommand, connectionFlags } from '../../base-command.js';
 import { fetchCaughtUpReport } from '../../report-source.js';
 
@@ -37,7 +37,7 @@ export default class ClusterConfig extends BaseCommand {
       throw new DcacheError('INVALID_ARGUMENT', '--reset takes the name of a setting, and no value');
     if (name !== undefined && (flags.reset || value !== undefined)) {
       const changes = { [name]: value ?? '' };
-      await askCluster(flags, (address, timeoutMs, dialer) => changeSettings(address, changes, timeoutMs, dialer));
+      await callCluster(flags, (address, timeoutMs, dialer) => changeSettings(address, changes, timeoutMs, dialer));
     }
     const shown = summarizeSettings(await fetchCaughtUpReport(flags)).filter(
       (each) => each.name === (name ?? each.name),

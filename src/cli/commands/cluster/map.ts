@@ -13,7 +13,7 @@ export default class ClusterMap extends BaseCommand {
   async run(): Promise<object> {
     const { flags } = await this.parse(ClusterMap);
     const report = await fetchReport(flags);
-    this.advise(mapTable(report));
+    this.printNotice(mapTable(report));
     return { mode: report.mode, ...report.map };
   }
 }

@@ -5,7 +5,7 @@ import { PERSIST_CHOICE } from '../../../core/cluster/membership/members.js';
 import { setPersist } from '../../../net/grpc/cluster-client.js';
 import type { ClusterReport } from '../../../service/reports/cluster-report.js';
 import { diskProblems } from '../../../service/reports/status/sentences.js';
-import { askCluster } from '../../ask-cluster.js';
+import { callCluster } from '../../ask-cluster.js';
 import { BaseCommand, connectionFlags } from '../../base-command.js';
 import { fetchReport } from '../../report-source.js';
 
@@ -32,7 +32,7 @@ export default class ClusterPersist extends BaseCommand {
     const { args, flags } = await this.parse(ClusterPersist);
     const wanted = args.setting?.toLowerCase();
     if (wanted !== undefined) {
-      await askCluster(flags, (address, timeoutMs, dialer) => setPersist(address, wanted, timeoutMs, dialer));
+      await callCluster(flags, (address, timeoutMs, dialer) => setPersist(address, wanted, timeoutMs, dialer));
       if (wanted === 'everysec' || wanted === 'always') await this.untilSaved(wanted, () => fetchReport(flags));
       return this.print(wanted);
     }

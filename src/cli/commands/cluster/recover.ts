@@ -1,5 +1,5 @@
 import { Flags } from '@oclif/core';
-import { presentTime } from '../../../base/amounts.js';
+import { formatDuration } from '../../../base/amounts.js';
 import { EXIT_DATA, EXIT_OK, EXIT_UNAVAILABLE } from '../../../base/errors.js';
 import { removedHolders } from '../../../core/cluster/redundancy.js';
 import { acknowledgeLosses, addNode } from '../../../net/grpc/cluster-client.js';
@@ -8,10 +8,10 @@ import type { ClusterReport } from '../../../service/reports/cluster-report.js';
 import { describeExplanation } from '../../../service/reports/status/explanation.js';
 import { describeEvent, type RecoveryEvent } from '../../../service/reports/status/recovery-events.js';
 import { summary } from '../../../service/reports/status/sentences.js';
-import { askCluster } from '../../ask-cluster.js';
+import { callCluster } from '../../ask-cluster.js';
 import { BaseCommand, connectionFlags, parseDuration, type Connection } from '../../base-command.js';
 import { NegativeAnswer } from '../../failure.js';
-import { reaching } from '../../hints/connection-hints.js';
+import { withConnectionFlags } from '../../hints/connection-hints.js';
 import { joinCommand } from '../../hints/start-command.js';
 import { acceptDataLoss, type AcceptLossDeps, confirmWithOperator } from '../../recover/accept-loss.js';
 import { RecoveryScreen } from '../../recover/recovery-screen.js';
@@ -88,22 +88,22 @@ export default class ClusterRecover extends BaseCommand {
     if (flags['roll-back']) return this.acceptDataLoss(flags, { waitMs: parseDuration('wait', flags.wait) });
     const source = reportSource(flags);
     if (flags['acknowledge-loss']) return this.acknowledge(flags, source);
-    const asked = argv.map(String);
+    const requested = argv.map(String);
     const waitMs = flags.explain ? 0 : parseDuration('wait', flags.wait);
     const startedAtMs = performance.now();
-    if (!flags.explain) await this.readmit(flags, asked, await source.fetch());
-    const watch = await this.watch(source, asked, waitMs, flags.explain);
+    if (!flags.explain) await this.readmit(flags, requested, await source.fetch());
+    const watch = await this.watch(source, requested, waitMs, flags.explain);
     const { verdict, last } = watch;
     process.exitCode = EXIT_CODES[verdict];
     if (flags.explain) {
       const explained = watch.explain();
-      const explanation = { ...explained, toDo: explained.toDo.map((sentence) => reaching(sentence)) };
+      const explanation = { ...explained, toDo: explained.toDo.map((sentence) => withConnectionFlags(sentence)) };
       this.log(describeExplanation(explanation));
       return { event: 'explanation', verdict, ...explanation };
     }
     const sentence = last === undefined ? 'no node is reachable' : summary(last);
     const elapsedMs = Math.round(performance.now() - startedAtMs);
-    this.advise(`${sentence}\n${inWords(watch, elapsedMs)}`);
+    this.printNotice(`${sentence}\n${formatVerdict(watch, elapsedMs)}`);
     const missing = watch.missing.map(({ nodeId }) => nodeId);
     return { event: 'result', verdict, missing, summary: sentence, elapsedMs };
   }
@@ -120,7 +120,7 @@ export default class ClusterRecover extends BaseCommand {
     isSilent: boolean,
   ): Promise<RecoveryWatch> {
     const stopped = new AbortController();
-    const screen = await RecoveryScreen.open((line) => this.advise(line), !this.jsonEnabled() && waitMs > 0);
+    const screen = await RecoveryScreen.open((line) => this.printNotice(line), !this.jsonEnabled() && waitMs > 0);
     const stopHandling = handleInterrupt(() => stopped.abort());
     try {
       return await watchRecovery({
@@ -141,19 +141,19 @@ export default class ClusterRecover extends BaseCommand {
   }
 
   private async acknowledge(flags: Connection, source: ReportSource): Promise<object> {
-    await askCluster(flags, acknowledgeLosses);
+    await callCluster(flags, acknowledgeLosses);
     const report = await source.fetch();
-    this.advise(summary(report));
+    this.printNotice(summary(report));
     return report;
   }
 
   /** Readmits nodes that were permanently removed and whose shard positions no other node has taken. */
-  private async readmit(flags: Connection, asked: readonly string[], report: ClusterReport): Promise<void> {
-    for (const node of removedHolders(report).filter((nodeId) => asked.includes(nodeId))) {
-      await askCluster(flags, (address, timeoutMs, dialer) => addNode(address, node, timeoutMs, dialer));
+  private async readmit(flags: Connection, requested: readonly string[], report: ClusterReport): Promise<void> {
+    for (const node of removedHolders(report).filter((nodeId) => requested.includes(nodeId))) {
+      await callCluster(flags, (address, timeoutMs, dialer) => addNode(address, node, timeoutMs, dialer));
       const event: RecoveryEvent = { event: 're-admitted', node, command: joinCommand(node, report) };
       if (this.jsonEnabled()) this.logJson(event);
-      else this.advise(describeEvent(event));
+      else this.printNotice(describeEvent(event));
     }
   }
 
@@ -163,7 +163,7 @@ export default class ClusterRecover extends BaseCommand {
   ): Promise<object> {
     const result = await acceptDataLoss({
       flags,
-      print: (text) => this.advise(text),
+      print: (text) => this.printNotice(text),
       confirm: this.jsonEnabled() ? undefined : confirmWithOperator(),
       isConfirmed: flags.yes,
       rollBack,
@@ -173,7 +173,7 @@ export default class ClusterRecover extends BaseCommand {
   }
 }
 
-function inWords({ verdict, missing }: RecoveryWatch, elapsedMs: number): string {
+function formatVerdict({ verdict, missing }: RecoveryWatch, elapsedMs: number): string {
   const names = missing.map(({ nodeId }) => nodeId).join(', ');
   switch (verdict) {
     case 'whole':
@@ -182,7 +182,7 @@ function inWords({ verdict, missing }: RecoveryWatch, elapsedMs: number): string
       return 'data is lost: see `dcache cluster recover --explain`';
     case 'not-whole':
       return (
-        `${names === '' ? 'not fully redundant' : `still missing: ${names}`} (after ${presentTime(elapsedMs)}); ` +
+        `${names === '' ? 'not fully redundant' : `still missing: ${names}`} (after ${formatDuration(elapsedMs)}); ` +
         'see `dcache cluster recover --explain`'
       );
   }

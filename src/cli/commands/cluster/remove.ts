@@ -4,8 +4,13 @@ import { removeNode } from '../../../net/grpc/cluster-client.js';
 import type { ClusterReport } from '../../../service/reports/cluster-report.js';
 import { faultToleranceOf, serviceStateOf } from '../../../service/reports/status/cluster-state.js';
 import { additionalWorkers, machineOf } from '../../../service/reports/status/machines.js';
-import { successorsOf, partOf, positionsLeft, takersOf } from '../../../service/reports/status/node-positions.js';
-import { askCluster } from '../../ask-cluster.js';
+import {
+  successorsOf,
+  assignmentOf,
+  positionsLeft,
+  recipientsOf,
+} from '../../../service/reports/status/node-positions.js';
+import { callCluster } from '../../ask-cluster.js';
 import { BaseCommand, connectionFlags, type Connection } from '../../base-command.js';
 import { reportSource, type ReportSource } from '../../report-source.js';
 
@@ -36,21 +41,21 @@ export default class ClusterRemove extends BaseCommand {
     const before = await source.fetch();
     refuseRunningWorker(before, node);
     const leaving = withWorkers(before, node);
-    const led = sumOf(leaving, (id) => partOf(before, id).led);
-    const held = sumOf(leaving, (id) => partOf(before, id).held);
-    if (leaving.length > 1) this.advise(`${node} has ${leaving.length} workers: ${leaving.join(', ')}`);
+    const primaryCount = sumOf(leaving, (id) => assignmentOf(before, id).primaryCount);
+    const held = sumOf(leaving, (id) => assignmentOf(before, id).held);
+    if (leaving.length > 1) this.printNotice(`${node} has ${leaving.length} workers: ${leaving.join(', ')}`);
     if (held > 0)
-      this.advise(
-        `${node} is leaving ${held} groups and handing over the ${led} partitions for which it is primary ...`,
+      this.printNotice(
+        `${node} is leaving ${held} groups and handing over the ${primaryCount} partitions for which it is primary ...`,
       );
     await this.untilRemoved(flags, node, source, before);
-    this.advise(`${node} is no longer a member`);
+    this.printNotice(`${node} is no longer a member`);
     const after = await newestOf(source, before);
-    const takers = leaving.flatMap((id) => takersOf(before, after, id));
-    const positionsTakenBy = [...new Set([...takers, ...successorsOf(after, ...leaving).nodes])].sort();
-    if (before.map !== undefined) this.advise(whatIsNext(before, after, leaving));
+    const successors = leaving.flatMap((id) => recipientsOf(before, after, id));
+    const positionsTakenBy = [...new Set([...successors, ...successorsOf(after, ...leaving).nodes])].sort();
+    if (before.map !== undefined) this.printNotice(nextStepsHint(before, after, leaving));
     const spare = positionsTakenBy.length === 1 ? (positionsTakenBy[0] ?? null) : null;
-    return { node, removed: true, partitionsHandedOver: led, spare, placesTakenBy: positionsTakenBy };
+    return { node, removed: true, partitionsHandedOver: primaryCount, spare, placesTakenBy: positionsTakenBy };
   }
 
   /** Moving the node's data may outlast a request timeout. The removal then continues, and the request is repeated. */
@@ -63,7 +68,7 @@ export default class ClusterRemove extends BaseCommand {
     const leaving = withWorkers(before, node);
     for (let seen = before; ;) {
       try {
-        return await askCluster(flags, (address, timeoutMs, dialer) => removeNode(address, node, timeoutMs, dialer));
+        return await callCluster(flags, (address, timeoutMs, dialer) => removeNode(address, node, timeoutMs, dialer));
       } catch (error) {
         if (!(error instanceof DcacheError)) throw error;
         const now = await newestOf(source, seen);
@@ -71,7 +76,7 @@ export default class ClusterRemove extends BaseCommand {
         if (isMember(before, node) && !isMember(now, node)) return;
         if (error.code !== 'DEADLINE_EXCEEDED' || progressOf(now, leaving) === progressOf(seen, leaving)) throw error;
         seen = now;
-        this.advise(`${node} still holds ${positionsLeft(now, ...leaving)} shard positions ...`);
+        this.printNotice(`${node} still holds ${positionsLeft(now, ...leaving)} shard positions ...`);
       }
     }
   }
@@ -116,7 +121,7 @@ function progressOf(report: ClusterReport, leaving: readonly string[]): string {
   return `${positionsLeft(report, ...leaving)} ${sent}`;
 }
 
-function whatIsNext(before: ClusterReport, after: ClusterReport, leaving: readonly string[]): string {
+function nextStepsHint(before: ClusterReport, after: ClusterReport, leaving: readonly string[]): string {
   if (positionsLeft(before, ...leaving) === 0) return 'it held no shard positions: no data has to move';
   if (positionsLeft(after, ...leaving) === 0) {
     const caveat = faultToleranceOf(after).zonesMayFail === 0 ? ', but no whole zone may fail' : '';

@@ -2,10 +2,10 @@ import { Flags } from '@oclif/core';
 import { assertNever } from '../../../base/assert.js';
 import { BaseCommand, connectionFlags, parseDuration } from '../../base-command.js';
 import { dialerOf } from '../../flags/credentials.js';
-import { progressMaker, SILENT, type Progress } from '../../output/progress.js';
+import { progressFactory, SILENT, type Progress } from '../../output/progress.js';
 import { reportSource } from '../../report-source.js';
 import { restartOne, restartOrder, type RestartEvent } from '../../nodes/rolling-restart.js';
-import { presentTime } from '../../../base/amounts.js';
+import { formatDuration } from '../../../base/amounts.js';
 
 /** The total of one node's progress bar. */
 const PERCENT = 100;
@@ -48,7 +48,7 @@ export default class ClusterRestart extends BaseCommand {
     const startedAtMs = performance.now();
     const restarted = restartOrder(await source.fetch(), argv.map(String));
     this.showsBar = process.stderr.isTTY && !this.jsonEnabled();
-    this.startBar = await progressMaker(this.showsBar);
+    this.startBar = await progressFactory(this.showsBar);
     try {
       for (const nodeId of restarted) {
         await restartOne(nodeId, {
@@ -62,7 +62,7 @@ export default class ClusterRestart extends BaseCommand {
       this.bar?.stop();
     }
     const elapsedMs = Math.round(performance.now() - startedAtMs);
-    this.log(`restarted ${restarted.join(', ')} in ${presentTime(elapsedMs)}`);
+    this.log(`restarted ${restarted.join(', ')} in ${formatDuration(elapsedMs)}`);
     return { event: 'done', restarted, elapsedMs };
   }
 

@@ -1,5 +1,5 @@
 import { asDcacheError, EXIT_DATA, EXIT_UNAVAILABLE } from '../../../base/errors.js';
-import { isBack } from '../../../core/cluster/redundancy.js';
+import { hasRejoined } from '../../../core/cluster/redundancy.js';
 import { scrubNode } from '../../../net/grpc/scrub-client.js';
 import type { NodeReport } from '../../../service/reports/cluster-report.js';
 import type { ScrubProgress } from '../../../service/scrub-run.js';
@@ -10,7 +10,7 @@ import { fetchReport } from '../../report-source.js';
 import { scrubTable, totalOf, verdictOf, type ScrubbedNode } from '../../tables/scrub-table.js';
 
 /** The total of the progress bar. */
-const WHOLE = 1_000;
+const PROGRESS_TOTAL = 1_000;
 
 export default class ClusterScrub extends BaseCommand {
   static override summary = 'Verify all data on the nodes, and repair corruption';
@@ -28,21 +28,23 @@ export default class ClusterScrub extends BaseCommand {
     const dialer = dialerOf(flags);
     const report = await fetchReport(flags);
     const { nodes } = report;
-    const bar = await startProgress(WHOLE, !this.jsonEnabled());
-    const under = new Map<string, ScrubProgress>();
+    const bar = await startProgress(PROGRESS_TOTAL, !this.jsonEnabled());
+    const progressByNode = new Map<string, ScrubProgress>();
     const show = (nodeId: string, progress: ScrubProgress): void => {
       this.print({ event: 'progress', node: nodeId, ...progress });
-      under.set(nodeId, progress);
-      const { stripes, stripesDone, shards } = totalOf([...under.values()]);
-      bar.update(stripes === 0 ? 0 : (WHOLE * stripesDone) / stripes, `${shards} shards`);
+      progressByNode.set(nodeId, progress);
+      const { stripes, stripesDone, shards } = totalOf([...progressByNode.values()]);
+      bar.update(stripes === 0 ? 0 : (PROGRESS_TOTAL * stripesDone) / stripes, `${shards} shards`);
     };
     const scrubOne = async (node: NodeReport): Promise<ScrubbedNode> => {
       const { nodeId, up, clientAddress } = node;
       if (!up) return { nodeId, problem: 'it is down' };
       try {
-        const progress = await scrubNode(clientAddress, (soFar) => show(nodeId, soFar), dialer);
+        const progress = await scrubNode(clientAddress, (partial) => show(nodeId, partial), dialer);
         this.print({ event: 'done', node: nodeId, ...progress });
-        return isBack(report, node) ? { nodeId, progress } : { nodeId, progress, problem: 'it is not in sync yet' };
+        return hasRejoined(report, node)
+          ? { nodeId, progress }
+          : { nodeId, progress, problem: 'it is not in sync yet' };
       } catch (error) {
         const failure = asDcacheError(error);
         // This applies to the whole cluster, which has nothing to scrub.

@@ -1,6 +1,6 @@
 import { Flags } from '@oclif/core';
 import { EXIT_DATA } from '../../../base/errors.js';
-import { defaultClusterFolder } from '../../../core/cluster/default-layout.js';
+import { defaultClusterDir } from '../../../core/cluster/default-layout.js';
 import { basePortOf } from '../../../node/config/config.js';
 import { resolveDataDir } from '../../../node/config/data-dir.js';
 import { standardWriter } from '../../../platform/system/line-writer.js';
@@ -40,14 +40,14 @@ export default class ClusterStart extends BaseCommand {
   async run(): Promise<void> {
     const { flags, metadata } = await this.parse(ClusterStart);
     const basePort = basePortOf({ basePort: flags['base-port'] });
-    const isUsual = metadata.flags['data-dir']?.setFromDefault === true;
+    const isDefaultDir = metadata.flags['data-dir']?.setFromDefault === true;
     const unwritten = await runLocalCluster({
       mode: flags.mode,
       nodes: flags.nodes,
       k: flags.k,
       m: flags.m,
       basePort,
-      dataDir: isUsual ? defaultClusterFolder(basePort) : resolveDataDir(flags['data-dir']),
+      dataDir: isDefaultDir ? defaultClusterDir(basePort) : resolveDataDir(flags['data-dir']),
       logLevel: flags['log-level'],
       nodeArguments: sharedNodeArguments(flags),
       secretFile: 'cluster-secret-file' in flags ? String(flags['cluster-secret-file']) : undefined,

@@ -5,7 +5,7 @@ import type { ClusterReport } from '../../../service/reports/cluster-report.js';
 import { faultToleranceOf, reportsLoss } from '../../../service/reports/status/cluster-state.js';
 import { healthOf } from '../../../service/reports/status/health.js';
 import { BaseCommand, connectionFlags } from '../../base-command.js';
-import { reaching } from '../../hints/connection-hints.js';
+import { withConnectionFlags } from '../../hints/connection-hints.js';
 import { isStdoutClosed, terminalWidth } from '../../output/output.js';
 import { reportSource, type ReportSource } from '../../report-source.js';
 import { statusTable } from '../../tables/status-table.js';
@@ -37,25 +37,25 @@ export default class ClusterStatus extends BaseCommand {
   async run(): Promise<object | undefined> {
     const { flags } = await this.parse(ClusterStatus);
     const source = reportSource(flags);
-    const inWords = (report: ClusterReport): string =>
-      reaching(statusTable(report, flags.wide ? Infinity : terminalWidth()));
-    if (flags.watch) return this.watch(source, inWords);
+    const formatReport = (report: ClusterReport): string =>
+      withConnectionFlags(statusTable(report, flags.wide ? Infinity : terminalWidth()));
+    if (flags.watch) return this.watch(source, formatReport);
     const report = await source.fetch();
-    this.log(inWords(report));
+    this.log(formatReport(report));
     if (reportsLoss(report)) process.exitCode = EXIT_DATA;
     else if (flags.check) process.exitCode = CHECK_CODES[healthOf(report)];
     return toJson(report);
   }
 
   /** Runs until Ctrl-C or until stdout is closed. An unreachable cluster is displayed and is not an error. */
-  private async watch(source: ReportSource, inWords: (report: ClusterReport) => string): Promise<undefined> {
+  private async watch(source: ReportSource, formatReport: (report: ClusterReport) => string): Promise<undefined> {
     handleInterrupt(() => process.exit(0));
     while (!isStdoutClosed()) {
       const shown = await source.fetch().then(
-        (report) => (this.jsonEnabled() ? JSON.stringify(toJson(report)) : inWords(report)),
+        (report) => (this.jsonEnabled() ? JSON.stringify(toJson(report)) : formatReport(report)),
         (error: unknown) => {
           const { code, message } = asDcacheError(error);
-          return this.jsonEnabled() ? JSON.stringify({ error: { code, message } }) : reaching(message);
+          return this.jsonEnabled() ? JSON.stringify({ error: { code, message } }) : withConnectionFlags(message);
         },
       );
       const clear = process.stdout.isTTY && !this.jsonEnabled() ? CLEAR : '';

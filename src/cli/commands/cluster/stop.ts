@@ -1,6 +1,6 @@
 import { DcacheError } from '../../../base/errors.js';
 import { stopCluster } from '../../../net/grpc/cluster-client.js';
-import { askCluster } from '../../ask-cluster.js';
+import { callCluster } from '../../ask-cluster.js';
 import { BaseCommand, connectionFlags } from '../../base-command.js';
 import { fetchReport } from '../../report-source.js';
 
@@ -16,7 +16,7 @@ export default class ClusterStop extends BaseCommand {
   async run(): Promise<object> {
     const { flags } = await this.parse(ClusterStop);
     const { nodes } = await fetchReport(flags);
-    const unreached = await askCluster(flags, (address, timeoutMs, dialer) =>
+    const unreached = await callCluster(flags, (address, timeoutMs, dialer) =>
       stopCluster(address, '', timeoutMs, dialer),
     );
     const stopping = nodes.map(({ nodeId }) => nodeId).filter((nodeId) => !unreached.includes(nodeId));

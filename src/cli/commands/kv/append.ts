@@ -1,5 +1,5 @@
 import { Args } from '@oclif/core';
-import { typedKey } from '../../../base/bytes.js';
+import { parseKeyArgument } from '../../../base/bytes.js';
 import { BaseCommand, connectionFlags, withClient } from '../../base-command.js';
 import { fileFlag, keyArg } from '../../flags/kv-flags.js';
 import { pipedNote, readValue } from '../../flags/read-value.js';
@@ -24,7 +24,7 @@ export default class KvAppend extends BaseCommand {
     const value = await readValue(args.value, flags.file);
     const note = pipedNote(value, args.value, flags.file);
     if (note !== undefined) this.logToStderr(note);
-    const valueBytes = await withClient(flags, (client) => client.append(typedKey(args.key), value));
+    const valueBytes = await withClient(flags, (client) => client.append(parseKeyArgument(args.key), value));
     this.log(String(valueBytes));
     return { key: args.key, valueBytes };
   }

@@ -1,5 +1,5 @@
 import { Flags } from '@oclif/core';
-import { typedKey } from '../../../base/bytes.js';
+import { parseKeyArgument } from '../../../base/bytes.js';
 import { asDcacheError, DcacheError } from '../../../base/errors.js';
 import type { DcacheClient } from '../../../client/client.js';
 import { BaseCommand, connectionFlags, withClient } from '../../base-command.js';
@@ -31,7 +31,7 @@ export default class KvClear extends BaseCommand {
         'the prefix is empty, perhaps from an unset variable; omit it to delete all keys',
       );
     }
-    const prefix = args.prefix && typedKey(args.prefix);
+    const prefix = args.prefix && parseKeyArgument(args.prefix);
     const ask = flags.yes ? undefined : confirmWithOperator();
     if (!flags.yes && (ask === undefined || this.jsonEnabled())) {
       throw new DcacheError('INVALID_ARGUMENT', 'there is no terminal to confirm on: pass --yes to delete the keys');

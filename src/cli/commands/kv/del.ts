@@ -1,5 +1,5 @@
 import { Flags } from '@oclif/core';
-import { typedKey } from '../../../base/bytes.js';
+import { parseKeyArgument } from '../../../base/bytes.js';
 import { DcacheError } from '../../../base/errors.js';
 import { BaseCommand, connectionFlags, withClient } from '../../base-command.js';
 import { NegativeAnswer } from '../../failure.js';
@@ -34,7 +34,7 @@ export default class KvDel extends BaseCommand {
       }
       return this.deleteAll(keys, flags);
     }
-    const deleted = await withClient(flags, (client) => client.delete(typedKey(args.key), { ifVersion }));
+    const deleted = await withClient(flags, (client) => client.delete(parseKeyArgument(args.key), { ifVersion }));
     if (!deleted) {
       const also = ifVersion === undefined ? '' : `, or its version is not ${ifVersion}`;
       throw new NegativeAnswer(`no such key: ${args.key}${also}`);
@@ -44,7 +44,7 @@ export default class KvDel extends BaseCommand {
   }
 
   private async deleteAll(keys: readonly string[], flags: Parameters<typeof withClient>[0]): Promise<object> {
-    const results = await withClient(flags, (client) => client.mdel(keys.map(typedKey)));
+    const results = await withClient(flags, (client) => client.mdel(keys.map(parseKeyArgument)));
     const count = results.filter((deleted) => deleted).length;
     if (count === 0) throw new NegativeAnswer(`no such keys: ${keys.join(', ')}`);
     this.log(`${count} of ${keys.length} keys deleted`);

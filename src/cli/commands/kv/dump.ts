@@ -1,5 +1,5 @@
 import { Flags } from '@oclif/core';
-import { typedKey } from '../../../base/bytes.js';
+import { parseKeyArgument } from '../../../base/bytes.js';
 import { DcacheError } from '../../../base/errors.js';
 import { countDatabases, scanDatabases } from '../../../client/databases.js';
 import type { ItemOrHash } from '../../../client/hashes.js';
@@ -50,7 +50,7 @@ export default class KvDump extends BaseCommand {
         const total = isCounted ? (await countDatabases(client)).reduce((sum, count) => sum + count, 0) : undefined;
         const progress = await startProgress(total, !this.jsonEnabled());
         try {
-          const prefix = Buffer.from(args.prefix === undefined ? '' : typedKey(args.prefix));
+          const prefix = Buffer.from(args.prefix === undefined ? '' : parseKeyArgument(args.prefix));
           return await dump(scanDatabases(client, prefix), file, (count) => progress.update(count, `${count} keys`));
         } finally {
           progress.stop();

@@ -1,4 +1,4 @@
-import { typedKey } from '../../../base/bytes.js';
+import { parseKeyArgument } from '../../../base/bytes.js';
 import { BaseCommand, connectionFlags, withClient } from '../../base-command.js';
 import { NegativeAnswer } from '../../failure.js';
 import { keyArg } from '../../flags/kv-flags.js';
@@ -12,7 +12,7 @@ export default class KvExists extends BaseCommand {
 
   async run(): Promise<object> {
     const { args, flags } = await this.parse(KvExists);
-    const exists = await withClient(flags, (client) => client.exists(typedKey(args.key)));
+    const exists = await withClient(flags, (client) => client.exists(parseKeyArgument(args.key)));
     if (!exists) throw new NegativeAnswer(`no such key: ${args.key}`);
     this.log('yes');
     return { key: args.key, exists };

@@ -1,5 +1,5 @@
 import { Args, Flags } from '@oclif/core';
-import { typedKey } from '../../../base/bytes.js';
+import { parseKeyArgument } from '../../../base/bytes.js';
 import { LIFETIME_CONDITIONS } from '../../../core/store/requests.js';
 import { BaseCommand, connectionFlags, parseTime, withClient } from '../../base-command.js';
 import { NegativeAnswer } from '../../failure.js';
@@ -34,8 +34,8 @@ export default class KvExpire extends BaseCommand {
     const { args, flags } = await this.parse(KvExpire);
     const ttlMs = parseTime('the TTL', args.time);
     const onlyIf = flags['only-if'];
-    const there = await withClient(flags, (client) => client.expire(typedKey(args.key), ttlMs, { onlyIf }));
-    if (!there) {
+    const exists = await withClient(flags, (client) => client.expire(parseKeyArgument(args.key), ttlMs, { onlyIf }));
+    if (!exists) {
       const other = onlyIf === undefined ? '' : ', or its TTL does not meet --only-if';
       throw new NegativeAnswer(`no such key: ${args.key}${other}`);
     }

@@ -1,5 +1,5 @@
 import { Flags } from '@oclif/core';
-import { presentValue, typedKey } from '../../../base/bytes.js';
+import { formatValue, parseKeyArgument } from '../../../base/bytes.js';
 import { BaseCommand, connectionFlags, withClient } from '../../base-command.js';
 import { NegativeAnswer } from '../../failure.js';
 import { keyArg } from '../../flags/kv-flags.js';
@@ -39,8 +39,8 @@ export default class KvGet extends BaseCommand {
     if (flags.delete) return this.take(args.key, flags);
     const [found, state] = await withClient(flags, (client) =>
       Promise.all([
-        client.getWithVersion(typedKey(args.key)),
-        flags.meta ? client.inspect(typedKey(args.key)) : undefined,
+        client.getWithVersion(parseKeyArgument(args.key)),
+        flags.meta ? client.inspect(parseKeyArgument(args.key)) : undefined,
       ]),
     );
     if (found === undefined) throw new NegativeAnswer(`no such key: ${args.key}`);
@@ -51,7 +51,7 @@ export default class KvGet extends BaseCommand {
       this.logToStderr(`version ${version}, ${value.length} bytes, ${ttlText}`);
     }
     const meta = state && { valueBytes: value.length, ttlMs: state.ttlMs };
-    return { key: args.key, ...presentValue(value), version, ...meta };
+    return { key: args.key, ...formatValue(value), version, ...meta };
   }
 
   private async take(
@@ -60,10 +60,10 @@ export default class KvGet extends BaseCommand {
   ): Promise<object> {
     // The value would be lost if the file turned out to be unwritable after the deletion.
     if (flags.output !== undefined) checkOutput(flags.output);
-    const value = await withClient(flags, (client) => client.getAndDelete(typedKey(key)));
+    const value = await withClient(flags, (client) => client.getAndDelete(parseKeyArgument(key)));
     if (value === undefined) throw new NegativeAnswer(`no such key: ${key}`);
     this.show(key, value, flags.output);
-    return { key, ...presentValue(value) };
+    return { key, ...formatValue(value) };
   }
 
   private show(key: string, value: Buffer, output: string | undefined): void {

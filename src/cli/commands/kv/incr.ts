@@ -1,5 +1,5 @@
 import { Args } from '@oclif/core';
-import { typedKey } from '../../../base/bytes.js';
+import { parseKeyArgument } from '../../../base/bytes.js';
 import { DcacheError } from '../../../base/errors.js';
 import { BaseCommand, connectionFlags, withClient } from '../../base-command.js';
 import { keyArg, parseInteger } from '../../flags/kv-flags.js';
@@ -7,15 +7,15 @@ import { keyArg, parseInteger } from '../../flags/kv-flags.js';
 const MAX_SHOWN_BYTES = 40;
 
 /** Builds an error that shows the non-numeric value, since a trailing newline after a number is otherwise invisible. */
-function notNumber(error: unknown, value: Buffer | undefined, isWhole: boolean): DcacheError | undefined {
+function notNumber(error: unknown, value: Buffer | undefined, isInteger: boolean): DcacheError | undefined {
   const isRefused = error instanceof DcacheError && error.code === 'INVALID_ARGUMENT';
-  if (!isRefused || value === undefined || (isWhole ? /^-?\d+$/ : /^-?\d+(?:\.\d+)?$/).test(value.toString('latin1')))
+  if (!isRefused || value === undefined || (isInteger ? /^-?\d+$/ : /^-?\d+(?:\.\d+)?$/).test(value.toString('latin1')))
     return undefined;
   const text = JSON.stringify(value.toString('utf8', 0, MAX_SHOWN_BYTES));
   const shown = value.length > MAX_SHOWN_BYTES ? `begins with ${text}` : `is ${text}`;
   return new DcacheError(
     error.code,
-    `the value ${shown}, not ${isWhole ? 'an integer' : 'a number'}; nothing was changed`,
+    `the value ${shown}, not ${isInteger ? 'an integer' : 'a number'}; nothing was changed`,
     { cause: error },
   );
 }
@@ -40,15 +40,15 @@ export default class KvIncr extends BaseCommand {
 
   async run(): Promise<object> {
     const { args, flags } = await this.parse(KvIncr);
-    const isWhole = !/[.e]/i.test(args.by);
-    const by = isWhole ? parseInteger('BY', args.by) : args.by;
+    const isInteger = !/[.e]/i.test(args.by);
+    const by = isInteger ? parseInteger('BY', args.by) : args.by;
     const value = await withClient<bigint | string>(flags, async (client) => {
-      const key = typedKey(args.key);
+      const key = parseKeyArgument(args.key);
       try {
         return await (typeof by === 'bigint' ? client.increment(key, by) : client.add(key, by));
       } catch (error) {
         // The value is read only to explain the error.
-        throw notNumber(error, await client.get(key).catch(() => undefined), isWhole) ?? error;
+        throw notNumber(error, await client.get(key).catch(() => undefined), isInteger) ?? error;
       }
     });
     this.log(value.toString());

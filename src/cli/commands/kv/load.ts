@@ -2,7 +2,7 @@ import { loadLibraries } from '../../transfer/restore/load-rdb.js';
 import { Args, Flags } from '@oclif/core';
 import { DcacheError } from '../../../base/errors.js';
 import { type Features, featuresOf } from '../../../base/features.js';
-import { counted, LeftOut } from '../../../base/left-out.js';
+import { counted, OmissionReport } from '../../../base/left-out.js';
 import { databaseOf } from '../../../core/store/databases.js';
 import { encodingNamed } from '../../../node/config/text-encoding.js';
 import { BaseCommand, connectionFlags, parseDuration, withClient, type Connection } from '../../base-command.js';
@@ -90,17 +90,17 @@ export default class KvLoad extends BaseCommand {
       add(await withClient(flags, (client) => setRecords(client, supported(batches, flags), ttlMs, progress)));
     };
     const reportEvictions = flags.strict ? await watchEvictions(flags) : undefined;
-    const finish = async (leftOut: LeftOut, isOfRedis: boolean): Promise<object> => {
-      await reportEvictions?.(leftOut);
+    const finish = async (omissions: OmissionReport, isRedisSource: boolean): Promise<object> => {
+      await reportEvictions?.(omissions);
       const result = this.report(sum, (performance.now() - startedAtMs) / 1000, notes);
-      for (const line of leftOut.lines()) this.log(line);
-      leftOut.check(flags.allow, !flags.strict, result);
-      return isOfRedis || flags.strict ? { ...result, ...leftOut.toJSON() } : result;
+      for (const line of omissions.lines()) this.log(line);
+      omissions.check(flags.allow, !flags.strict, result);
+      return isRedisSource || flags.strict ? { ...result, ...omissions.toJSON() } : result;
     };
     const url = sources.find(isUrl);
     if (url === undefined) {
       const encoding = flags.encoding === undefined ? undefined : checkEncoding(flags.encoding);
-      const leftOut = new LeftOut();
+      const leftOut = new OmissionReport();
       const onNote: OnNote = (note, omission, isTolerated = false) => {
         notes.push(note);
         if (omission !== undefined) leftOut.mark(omission, isTolerated);
@@ -114,19 +114,19 @@ export default class KvLoad extends BaseCommand {
         showsProgress,
         scratch: scratchOf(flags),
       } as const;
-      let isOfRedis = false;
+      let isRedisSource = false;
       for await (const input of inputsOf(sources)) {
-        isOfRedis ||= input.isOfRedis;
-        if (input.isOfRedis) add(await restoreFiles(input, options));
+        isRedisSource ||= input.isRedisSource;
+        if (input.isRedisSource) add(await restoreFiles(input, options));
         else await load(batchesOf(input.files, { format: flags.format, encoding }, onNote), sizeOf(input.files));
       }
-      return finish(leftOut, isOfRedis);
+      return finish(leftOut, isRedisSource);
     }
     if (sources.length > 1)
       throw new DcacheError('INVALID_ARGUMENT', 'a running Redis must be the only source; remove the other arguments');
 
     const address = parseRedisAddress(url, process.env.REDISCLI_AUTH);
-    const source = await openOther(address, flags);
+    const source = await openRedisSource(address, flags);
     try {
       await load(source.batches(scratchOf(flags)), source.count());
       await loadLibraries([...(await source.primaries.libraries()).values()], {
@@ -169,7 +169,7 @@ async function* inputsOf(paths: readonly string[]): AsyncGenerator<Input> {
 function joinTextFiles(inputs: readonly Input[]): readonly Input[] {
   const joined: Input[] = [];
   for (const input of inputs) {
-    const previous = !input.isOfRedis && joined.at(-1)?.isOfRedis === false ? joined.pop() : undefined;
+    const previous = !input.isRedisSource && joined.at(-1)?.isRedisSource === false ? joined.pop() : undefined;
     joined.push({ ...input, files: [...(previous?.files ?? []), ...input.files] });
   }
   return joined;
@@ -178,16 +178,16 @@ function joinTextFiles(inputs: readonly Input[]): readonly Input[] {
 /** Reads the files in sequence and yields their records in batches. */
 async function* batchesOf(
   files: readonly InputFile[],
-  how: { readonly format: RecordFormat | undefined; readonly encoding: string | undefined },
+  options: { readonly format: RecordFormat | undefined; readonly encoding: string | undefined },
   onNote: OnNote,
 ): AsyncGenerator<RecordBatch, void, undefined> {
   let before = 0;
   for (const file of files) {
     const { name, size = 0 } = file;
-    const source = { name, format: how.format ?? formatByName(name), stream: file.open() };
+    const source = { name, format: options.format ?? formatByName(name), stream: file.open() };
     const inFile: OnNote = (note, ...omission) =>
       onNote(files.length === 1 || note.startsWith(name) ? note : `${name}: ${note}`, ...omission);
-    for await (const { records, position } of readBatches({ ...source, encoding: how.encoding, onNote: inFile })) {
+    for await (const { records, position } of readBatches({ ...source, encoding: options.encoding, onNote: inFile })) {
       yield { records, position: before + position };
     }
     before += size;
@@ -205,12 +205,12 @@ async function* supported(batches: AsyncIterable<RecordBatch>, flags: Connection
     if (hasDatabases || records.some(({ endsAtMs }) => endsAtMs !== undefined))
       features ??= featuresOf((await fetchCaughtUpReport(flags)).clusterVersion);
     if (hasDatabases && features?.databases === false)
-      throw new DcacheError('INVALID_ARGUMENT', `there are keys in databases other than 0: ${NOT_YET}`);
+      throw new DcacheError('INVALID_ARGUMENT', `there are keys in databases other than 0: ${UNSUPPORTED_MESSAGE}`);
     yield { records: features?.extendedRequests === false ? records.map(withRelativeExpiry) : records, position };
   }
 }
 
-const NOT_YET =
+const UNSUPPORTED_MESSAGE =
   'these need release 0.3.0 on all nodes. `dcache cluster status` lists the older nodes; to load only ' +
   'database 0 of a Redis, append /0 to its address';
 
@@ -218,7 +218,7 @@ const NOT_YET =
  * Opens the source Redis. Throws INVALID_ARGUMENT if it is the target cluster itself, since the copy would undo
  * concurrent writes.
  */
-async function openOther(address: RedisAddress, flags: Connection): Promise<RedisSource> {
+async function openRedisSource(address: RedisAddress, flags: Connection): Promise<RedisSource> {
   const source = await RedisSource.open(address, parseDuration('timeout', flags.timeout));
   try {
     const cluster = await source.dcacheCluster();

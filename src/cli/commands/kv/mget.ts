@@ -1,4 +1,4 @@
-import { presentLine, presentValue, typedKey } from '../../../base/bytes.js';
+import { formatLine, formatValue, parseKeyArgument } from '../../../base/bytes.js';
 import { BaseCommand, connectionFlags, withClient } from '../../base-command.js';
 import { keyArg } from '../../flags/kv-flags.js';
 
@@ -16,11 +16,11 @@ export default class KvMget extends BaseCommand {
   async run(): Promise<object> {
     const { argv, flags } = await this.parse(KvMget);
     const keys = argv.map(String);
-    const values = await withClient(flags, (client) => client.mget(keys.map(typedKey)));
+    const values = await withClient(flags, (client) => client.mget(keys.map(parseKeyArgument)));
     const entries = keys.map((key, i) => {
       const value = values[i];
-      this.log(`${key}\t${value === undefined ? '' : presentLine(value)}`);
-      return value === undefined ? { key, found: false } : { key, found: true, ...presentValue(value) };
+      this.log(`${key}\t${value === undefined ? '' : formatLine(value)}`);
+      return value === undefined ? { key, found: false } : { key, found: true, ...formatValue(value) };
     });
     const missing = entries.filter(({ found }) => !found).map(({ key }) => key);
     if (missing.length > 0 && !this.jsonEnabled())

@@ -1,4 +1,4 @@
-import { typedKey } from '../../../base/bytes.js';
+import { parseKeyArgument } from '../../../base/bytes.js';
 import { BaseCommand, connectionFlags, withClient } from '../../base-command.js';
 import { NegativeAnswer } from '../../failure.js';
 import { keyArg } from '../../flags/kv-flags.js';
@@ -12,7 +12,7 @@ export default class KvPersist extends BaseCommand {
 
   async run(): Promise<object> {
     const { args, flags } = await this.parse(KvPersist);
-    const key = typedKey(args.key);
+    const key = parseKeyArgument(args.key);
     const changed = await withClient(flags, async (client) => {
       if (await client.persist(key)) return true;
       throw new NegativeAnswer((await client.exists(key)) ? `${args.key} has no TTL` : `no such key: ${args.key}`);

@@ -1,12 +1,12 @@
 import { Flags } from '@oclif/core';
-import { presentKey, presentLine, presentValue, typedKey } from '../../../base/bytes.js';
+import { formatKey, formatLine, formatValue, parseKeyArgument } from '../../../base/bytes.js';
 import { scanWithHashes } from '../../../client/hashes.js';
 import type { Collection } from '../../../core/store/collection.js';
 import type { Field } from '../../../core/store/collections/fields.js';
 import { BaseCommand, connectionFlags, withClient } from '../../base-command.js';
 import { patternHint, prefixArg } from '../../flags/kv-flags.js';
 import { isStdoutClosed } from '../../output/output.js';
-import { presentCollection } from '../../transfer/records/collections.js';
+import { formatCollection } from '../../transfer/records/collections.js';
 
 export default class KvScan extends BaseCommand {
   static override summary = 'List keys, with --values also their values';
@@ -29,13 +29,13 @@ export default class KvScan extends BaseCommand {
   async run(): Promise<object> {
     const { args, flags } = await this.parse(KvScan);
     const { values, limit = Infinity } = flags;
-    const options = { prefix: args.prefix && typedKey(args.prefix), keyType: 'bytes' } as const;
+    const options = { prefix: args.prefix && parseKeyArgument(args.prefix), keyType: 'bytes' } as const;
     const shown: object[] = [];
     const show = (key: Buffer, value?: Buffer, fields?: readonly Field[], of?: Collection): boolean => {
-      const hash = fields && presentCollection(fields, of);
-      const line = hash === undefined ? value && presentLine(value) : JSON.stringify(Object.values(hash)[0]);
-      this.log(line === undefined ? presentLine(key) : `${presentLine(key)}\t${line}`);
-      if (this.jsonEnabled()) shown.push({ ...presentKey(key), ...(hash ?? (value && presentValue(value))) });
+      const hash = fields && formatCollection(fields, of);
+      const line = hash === undefined ? value && formatLine(value) : JSON.stringify(Object.values(hash)[0]);
+      this.log(line === undefined ? formatLine(key) : `${formatLine(key)}\t${line}`);
+      if (this.jsonEnabled()) shown.push({ ...formatKey(key), ...(hash ?? (value && formatValue(value))) });
       return ++count < limit && !isStdoutClosed();
     };
     let count = 0;

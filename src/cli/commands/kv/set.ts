@@ -1,5 +1,5 @@
 import { Args, Flags } from '@oclif/core';
-import { presentValue, typedKey } from '../../../base/bytes.js';
+import { formatValue, parseKeyArgument } from '../../../base/bytes.js';
 import { BaseCommand, connectionFlags, withClient } from '../../base-command.js';
 import { NegativeAnswer } from '../../failure.js';
 import { fileFlag, keyArg, ttlFlag, ttlOf } from '../../flags/kv-flags.js';
@@ -51,7 +51,7 @@ export default class KvSet extends BaseCommand {
     const note = pipedNote(value, args.value, flags.file);
     if (note !== undefined) this.logToStderr(note);
     const { applied, version, old } = await withClient(flags, (client) =>
-      client.set(typedKey(args.key), value, {
+      client.set(parseKeyArgument(args.key), value, {
         ttlMs: ttlOf(flags),
         keepTtl: flags['keep-ttl'],
         nx: flags.nx,
@@ -63,7 +63,7 @@ export default class KvSet extends BaseCommand {
     if (!applied) throw new NegativeAnswer(`nothing was set: ${refusal(args.key, version)}`);
     if (!flags['get-old']) this.log('OK');
     else if (old !== undefined && !this.jsonEnabled()) printValue(args.key, old);
-    const before = flags['get-old'] ? { old: old === undefined ? null : presentValue(old) } : undefined;
+    const before = flags['get-old'] ? { old: old === undefined ? null : formatValue(old) } : undefined;
     return { key: args.key, version, ...before };
   }
 }

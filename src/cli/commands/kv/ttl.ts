@@ -1,8 +1,8 @@
-import { typedKey } from '../../../base/bytes.js';
+import { parseKeyArgument } from '../../../base/bytes.js';
 import { BaseCommand, connectionFlags, withClient } from '../../base-command.js';
 import { NegativeAnswer } from '../../failure.js';
 import { keyArg } from '../../flags/kv-flags.js';
-import { presentTtl, readableTtl } from '../../tables/values.js';
+import { formatTtl, readableTtl } from '../../tables/values.js';
 
 export default class KvTtl extends BaseCommand {
   static override summary = 'Show the remaining TTL of a key';
@@ -14,9 +14,9 @@ export default class KvTtl extends BaseCommand {
 
   async run(): Promise<object> {
     const { args, flags } = await this.parse(KvTtl);
-    const ttlMs = await withClient(flags, (client) => client.ttl(typedKey(args.key)));
+    const ttlMs = await withClient(flags, (client) => client.ttl(parseKeyArgument(args.key)));
     if (ttlMs === undefined) throw new NegativeAnswer(`no such key: ${args.key}`);
-    this.log(process.stdout.isTTY ? readableTtl(ttlMs) : presentTtl(ttlMs));
+    this.log(process.stdout.isTTY ? readableTtl(ttlMs) : formatTtl(ttlMs));
     return { key: args.key, ttlMs };
   }
 }

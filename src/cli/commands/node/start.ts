@@ -3,7 +3,7 @@ import { standardWriter } from '../../../platform/system/line-writer.js';
 import { BaseCommand } from '../../base-command.js';
 import { asFailure, exitCodeOf, reportServerFailure } from '../../failure.js';
 import { nodeFlags, nodeOptions } from '../../flags/node-flags.js';
-import { reaching } from '../../hints/connection-hints.js';
+import { withConnectionFlags } from '../../hints/connection-hints.js';
 import { jsonReporter, type NodeReporter } from '../../nodes/node-reporter.js';
 import { runMachine } from '../../nodes/run-machine.js';
 import { runNode } from '../../nodes/run-node.js';
@@ -33,9 +33,9 @@ export default class NodeStart extends BaseCommand {
     this.reporter = await jsonReporter(options);
     // Standard output is reserved for the log.
     const print = (line: string): void => {
-      const whole = reaching(line);
-      if (this.reporter !== undefined) this.reporter.print(whole);
-      else if (!this.jsonEnabled()) standardWriter(2).write(`${whole}\n`);
+      const fullLine = withConnectionFlags(line);
+      if (this.reporter !== undefined) this.reporter.print(fullLine);
+      else if (!this.jsonEnabled()) standardWriter(2).write(`${fullLine}\n`);
     };
     const isSupervisor = (options.workers ?? 1) > 1 && options.worker === undefined;
     if (isSupervisor) process.exitCode = await runMachine(options, this.argv, print);
@@ -46,7 +46,7 @@ export default class NodeStart extends BaseCommand {
   protected override async catch(error: Error): Promise<never> {
     if (this.reporter === undefined || this.jsonEnabled()) return this.exit(reportServerFailure(error, this.argv));
     const failure = asFailure(error);
-    this.reporter.complain(failure);
+    this.reporter.reportFailure(failure);
     await this.reporter.close();
     return this.exit(exitCodeOf(failure));
   }

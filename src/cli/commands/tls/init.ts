@@ -15,15 +15,15 @@ import { type FileContent, replaceFiles } from '../../output/output-file.js';
 
 const DAY_MS = 86_400_000;
 /** Certificates are backdated by this much to allow for clock skew. */
-const EARLIER_MS = 3_600_000;
-const AUTHORITY = 'ca';
-const AUTHORITY_DAYS = 3_650;
+const BACKDATE_MS = 3_600_000;
+const CA_NAME = 'ca';
+const CA_DAYS = 3_650;
 /** The hosts by which a node is reached from its own machine. */
 const LOCAL_HOSTS = ['localhost', '127.0.0.1', '::1'];
 const HOST = /^(?:\*\.)?[A-Za-z0-9_](?:[A-Za-z0-9._-]*[A-Za-z0-9])?$/;
 
 /** A node or client that gets a certificate. */
-interface Holder {
+interface Subject {
   readonly name: string;
   readonly hosts: readonly string[];
   readonly isNode: boolean;
@@ -60,7 +60,7 @@ export default class TlsInit extends BaseCommand {
       env: 'DCACHE_TLS_DAYS',
       default: 365,
       min: 1,
-      max: AUTHORITY_DAYS,
+      max: CA_DAYS,
     }),
     renew: Flags.boolean({ description: 'reissue every certificate in the directory' }),
   };
@@ -68,27 +68,27 @@ export default class TlsInit extends BaseCommand {
   async run(): Promise<object> {
     const { argv, flags } = await this.parse(TlsInit);
     const { dir, renew } = flags;
-    const isNew = !existsSync(join(dir, `${AUTHORITY}.pem`));
+    const isNew = !existsSync(join(dir, `${CA_NAME}.pem`));
     const named = [...argv.map((text) => nodeOf(String(text))), ...(flags.client ?? []).map(clientOf)];
-    const usual = isNew && !named.some(({ isNode }) => isNode) ? localNodes() : [];
-    const wanted = [...usual, ...named, ...(isNew && flags.client === undefined ? [clientOf('admin')] : [])];
-    const twice = wanted.find((holder, i) => wanted.findIndex(({ name }) => name === holder.name) < i);
-    if (twice !== undefined) {
-      const byDefault = flags.client === undefined && !twice.isNode;
-      const why = byDefault
+    const defaults = isNew && !named.some(({ isNode }) => isNode) ? localNodes() : [];
+    const wanted = [...defaults, ...named, ...(isNew && flags.client === undefined ? [clientOf('admin')] : [])];
+    const duplicate = wanted.find((subject, i) => wanted.findIndex(({ name }) => name === subject.name) < i);
+    if (duplicate !== undefined) {
+      const byDefault = flags.client === undefined && !duplicate.isNode;
+      const reason = byDefault
         ? 'without --client, the client certificate gets that name'
         : 'each node and client needs a unique name';
-      throw new DcacheError('INVALID_ARGUMENT', `${twice.name} is named twice: ${why}`);
+      throw new DcacheError('INVALID_ARGUMENT', `${duplicate.name} is named twice: ${reason}`);
     }
-    const present = renew ? holdersIn(dir) : [];
-    const holders = [...present.filter(({ name }) => !wanted.some((other) => other.name === name)), ...wanted];
-    if (holders.length === 0) {
+    const present = renew ? subjectsIn(dir) : [];
+    const subjects = [...present.filter(({ name }) => !wanted.some((other) => other.name === name)), ...wanted];
+    if (subjects.length === 0) {
       throw new DcacheError(
         'INVALID_ARGUMENT',
         `${dir} already has its certificates: name a node or --client, or pass --renew`,
       );
     }
-    const taken = renew ? undefined : holders.find(({ name }) => existsSync(join(dir, `${name}.pem`)));
+    const taken = renew ? undefined : subjects.find(({ name }) => existsSync(join(dir, `${name}.pem`)));
     if (taken !== undefined) {
       throw new DcacheError(
         'INVALID_ARGUMENT',
@@ -99,28 +99,29 @@ export default class TlsInit extends BaseCommand {
     // The import is lazy, because few commands need it.
     const { newCertificateAuthority, signedBy } = await import('../../certificate-authority.js');
     mkdirSync(dir, { recursive: true });
-    const authority = isNew ? await newCertificateAuthority('dcache', validFor(AUTHORITY_DAYS)) : readAuthority(dir);
-    const files = isNew ? filesOf(dir, AUTHORITY, authority) : [];
-    for (const holder of holders) {
-      files.push(
-        ...filesOf(dir, holder.name, await signedBy(authority, { ...holder, validity: validFor(flags.days) })),
-      );
+    const ca = isNew ? await newCertificateAuthority('dcache', validFor(CA_DAYS)) : readCa(dir);
+    const files = isNew ? filesOf(dir, CA_NAME, ca) : [];
+    for (const subject of subjects) {
+      files.push(...filesOf(dir, subject.name, await signedBy(ca, { ...subject, validity: validFor(flags.days) })));
     }
     replaceFiles(...files);
-    this.log(describeFiles(dir, holders));
-    return { dir, authority: join(dir, `${AUTHORITY}.pem`), certificates: holders };
+    this.log(describeFiles(dir, subjects));
+    return { dir, authority: join(dir, `${CA_NAME}.pem`), certificates: subjects };
   }
 }
 
 /** Throws INVALID_ARGUMENT if a certificate with this name would overwrite the CA certificate or a key file. */
 function checkFile(name: string): void {
-  if (name !== AUTHORITY && !name.endsWith('-key')) return;
-  const why = `${name}.pem is reserved for ${name === AUTHORITY ? 'the CA' : 'a key'}`;
-  throw new DcacheError('INVALID_ARGUMENT', `"${name}" cannot have a certificate, since ${why}: choose another name`);
+  if (name !== CA_NAME && !name.endsWith('-key')) return;
+  const reason = `${name}.pem is reserved for ${name === CA_NAME ? 'the CA' : 'a key'}`;
+  throw new DcacheError(
+    'INVALID_ARGUMENT',
+    `"${name}" cannot have a certificate, since ${reason}: choose another name`,
+  );
 }
 
 /** Parses a node name with its hosts. Throws INVALID_ARGUMENT. */
-function nodeOf(text: string): Holder {
+function nodeOf(text: string): Subject {
   const [name = '', hosts = '', ...rest] = text.split('=');
   if (!isNodeId(name) || rest.length > 0) {
     throw new DcacheError(
@@ -138,7 +139,7 @@ function nodeOf(text: string): Holder {
 }
 
 /** Validates a client name. Throws INVALID_ARGUMENT. */
-function clientOf(name: string): Holder {
+function clientOf(name: string): Subject {
   if (!/^[A-Za-z0-9_][A-Za-z0-9._@-]*$/.test(name)) {
     throw new DcacheError('INVALID_ARGUMENT', `"${name}" is not a valid client name: use letters, digits and . _ @ -`);
   }
@@ -146,15 +147,15 @@ function clientOf(name: string): Holder {
   return { name, hosts: [], isNode: false };
 }
 
-function localNodes(): readonly Holder[] {
+function localNodes(): readonly Subject[] {
   return Array.from({ length: DEFAULT_ENDPOINT_COUNT }, (_, i) => nodeOf(defaultNode(i + 1).nodeId));
 }
 
-function holdersIn(dir: string): readonly Holder[] {
+function subjectsIn(dir: string): readonly Subject[] {
   if (!existsSync(dir)) return [];
   const names = readdirSync(dir).flatMap((file) => /^(.+)-key\.pem$/.exec(file)?.[1] ?? []);
   return names
-    .filter((name) => name !== AUTHORITY && existsSync(join(dir, `${name}.pem`)))
+    .filter((name) => name !== CA_NAME && existsSync(join(dir, `${name}.pem`)))
     .map((name) => {
       const { subject, subjectAltName = '' } = new X509Certificate(readFileSync(join(dir, `${name}.pem`)));
       const hosts = subjectAltName.split(', ').flatMap((part) => /^(?:DNS|IP Address):(.+)$/.exec(part)?.[1] ?? []);
@@ -163,15 +164,15 @@ function holdersIn(dir: string): readonly Holder[] {
 }
 
 /** Reads the CA. Throws INVALID_ARGUMENT if its key is missing, since it cannot sign without one. */
-function readAuthority(dir: string): CertificateAndKey {
-  const [cert, key] = [join(dir, `${AUTHORITY}.pem`), join(dir, `${AUTHORITY}-key.pem`)];
+function readCa(dir: string): CertificateAndKey {
+  const [cert, key] = [join(dir, `${CA_NAME}.pem`), join(dir, `${CA_NAME}-key.pem`)];
   if (!existsSync(key)) throw new DcacheError('INVALID_ARGUMENT', `the private key of the CA is missing: ${key}`);
   return { cert: readFileSync(cert, 'utf8'), key: readFileSync(key, 'utf8') };
 }
 
 function validFor(days: number): Validity {
   const nowMs = Date.now();
-  return { from: new Date(nowMs - EARLIER_MS), to: new Date(nowMs + days * DAY_MS) };
+  return { from: new Date(nowMs - BACKDATE_MS), to: new Date(nowMs + days * DAY_MS) };
 }
 
 /**
@@ -185,17 +186,17 @@ function filesOf(dir: string, name: string, { cert, key }: CertificateAndKey): F
   ];
 }
 
-function describeFiles(dir: string, holders: readonly Holder[]): string {
-  const [node] = holders.filter(({ isNode }) => isNode);
-  const [client] = holders.filter(({ isNode }) => !isNode);
+function describeFiles(dir: string, subjects: readonly Subject[]): string {
+  const [node] = subjects.filter(({ isNode }) => isNode);
+  const [client] = subjects.filter(({ isNode }) => !isNode);
   const file = (name: string): string => quoted(resolve(dir, `${name}.pem`));
   const program = programName();
   const flags = (name: string): string =>
-    `--tls-ca ${file(AUTHORITY)} --tls-cert ${file(name)} --tls-key ${file(`${name}-key`)}`;
+    `--tls-ca ${file(CA_NAME)} --tls-cert ${file(name)} --tls-key ${file(`${name}-key`)}`;
   return [
-    `${dir} has certificates for ${holders.map(({ name }) => name).join(', ')}.`,
+    `${dir} has certificates for ${subjects.map(({ name }) => name).join(', ')}.`,
     ...(node === undefined ? [] : [`A node:   ${program} node start --id ${node.name} ${flags(node.name)}`]),
     ...(client === undefined ? [] : [`A client: ${program} cluster status ${flags(client.name)}`]),
-    `Give each machine its own files and ${AUTHORITY}.pem. Keep ${AUTHORITY}-key.pem off these machines.`,
+    `Give each machine its own files and ${CA_NAME}.pem. Keep ${CA_NAME}-key.pem off these machines.`,
   ].join('\n');
 }

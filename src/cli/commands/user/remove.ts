@@ -1,6 +1,6 @@
 import { Args } from '@oclif/core';
 import { listUsers, removeUser } from '../../../net/grpc/cluster-client.js';
-import { askCluster } from '../../ask-cluster.js';
+import { callCluster } from '../../ask-cluster.js';
 import { BaseCommand, connectionFlags } from '../../base-command.js';
 import { anonymousAccessNote } from '../../users/user-tables.js';
 
@@ -16,14 +16,14 @@ export default class UserRemove extends BaseCommand {
   async run(): Promise<object> {
     const { args, flags } = await this.parse(UserRemove);
     const { name } = args;
-    const before = await askCluster(flags, listUsers);
-    await askCluster(flags, (address, timeoutMs, dialer) => removeUser(address, name, timeoutMs, dialer));
-    this.advise(`${name} is no longer a user`);
+    const before = await callCluster(flags, listUsers);
+    await callCluster(flags, (address, timeoutMs, dialer) => removeUser(address, name, timeoutMs, dialer));
+    this.printNotice(`${name} is no longer a user`);
     const note = anonymousAccessNote(
       before,
       before.filter((user) => user.name !== name),
     );
-    if (note !== undefined) this.advise(note);
+    if (note !== undefined) this.printNotice(note);
     return { user: name, removed: true };
   }
 }

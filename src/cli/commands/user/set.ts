@@ -1,14 +1,14 @@
 import { Args, Flags } from '@oclif/core';
-import { typedKey } from '../../../base/bytes.js';
+import { parseKeyArgument } from '../../../base/bytes.js';
 import { DcacheError } from '../../../base/errors.js';
 import { ROLES } from '../../../core/cluster/users/users.js';
 import { listUsers, setUser } from '../../../net/grpc/cluster-client.js';
 import type { UserReport, UserSetting } from '../../../service/cluster-admin.js';
-import { askCluster } from '../../ask-cluster.js';
+import { callCluster } from '../../ask-cluster.js';
 import { BaseCommand, connectionFlags } from '../../base-command.js';
-import { passwordOfFile, typedPassword } from '../../users/new-password.js';
+import { readPasswordFile, promptPassword } from '../../users/new-password.js';
 import { previewUserChange } from '../../users/preview-change.js';
-import { anonymousAccessNote, typedChannels, typedPrefixes, describePermissions } from '../../users/user-tables.js';
+import { anonymousAccessNote, formatChannels, formatPrefixes, describePermissions } from '../../users/user-tables.js';
 
 export default class UserSet extends BaseCommand {
   static override summary = 'Add a user, or change one';
@@ -68,30 +68,38 @@ export default class UserSet extends BaseCommand {
     if (flags['add-password'] && flags['no-password']) {
       throw new DcacheError('INVALID_ARGUMENT', '--add-password and --no-password are mutually exclusive');
     }
-    const prefixes = flags['all-keys'] ? [] : flags.prefix?.map((prefix) => Buffer.from(typedKey(prefix)));
-    const channels = flags['channels-as-keys'] ? [] : flags.channel?.map((pattern) => Buffer.from(typedKey(pattern)));
+    const prefixes = flags['all-keys'] ? [] : flags.prefix?.map((prefix) => Buffer.from(parseKeyArgument(prefix)));
+    const channels = flags['channels-as-keys']
+      ? []
+      : flags.channel?.map((pattern) => Buffer.from(parseKeyArgument(pattern)));
     const setting = { name, ...(role && { role }), ...(prefixes && { prefixes }), ...(channels && { channels }) };
 
-    const before = await askCluster(flags, listUsers);
+    const before = await callCluster(flags, listUsers);
     const isNew = !before.some((user) => user.name === name);
     const changesOther = (role ?? prefixes ?? channels) !== undefined;
-    const asks = flags['new-password-file'] !== undefined || flags['add-password'] || isNew || !changesOther;
-    const type = flags['no-password'] ? 'none' : asks ? (flags['add-password'] ? 'add' : 'replace') : undefined;
+    const needsPassword = flags['new-password-file'] !== undefined || flags['add-password'] || isNew || !changesOther;
+    const type = flags['no-password']
+      ? 'none'
+      : needsPassword
+        ? flags['add-password']
+          ? 'add'
+          : 'replace'
+        : undefined;
     const after = previewUserChange(before, setting, type);
     const note = anonymousAccessNote(before, after);
-    if (note !== undefined) this.advise(note);
+    if (note !== undefined) this.printNotice(note);
     const password = await this.password(type, name, flags['new-password-file']);
 
-    await askCluster(flags, (address, timeoutMs, dialer) =>
+    await callCluster(flags, (address, timeoutMs, dialer) =>
       setUser(address, { ...setting, ...password }, timeoutMs, dialer),
     );
-    if (flags.channel !== undefined) requireChannels(name, await askCluster(flags, listUsers));
+    if (flags.channel !== undefined) requireChannels(name, await callCluster(flags, listUsers));
     const user = after.find((one) => one.name === name);
-    if (user !== undefined) this.advise(describePermissions(user));
+    if (user !== undefined) this.printNotice(describePermissions(user));
     return {
       user: name,
       added: isNew,
-      ...(user && { role: user.role, prefixes: typedPrefixes(user), channels: typedChannels(user) }),
+      ...(user && { role: user.role, prefixes: formatPrefixes(user), channels: formatChannels(user) }),
     };
   }
 
@@ -102,7 +110,7 @@ export default class UserSet extends BaseCommand {
   ): Promise<Pick<UserSetting, 'password'>> {
     if (type === undefined) return {};
     if (type === 'none') return { password: { type } };
-    const text = file === undefined ? await typedPassword(name) : await passwordOfFile(file);
+    const text = file === undefined ? await promptPassword(name) : await readPasswordFile(file);
     return { password: { type, text } };
   }
 }

@@ -1,6 +1,6 @@
 /** Examines a Redis before a migration: what would not work in dcache, and how much memory its keys would take. */
-import { presentBytes } from '../../../base/amounts.js';
-import { presentLine } from '../../../base/bytes.js';
+import { formatBytes } from '../../../base/amounts.js';
+import { formatLine } from '../../../base/bytes.js';
 import { LIMITS } from '../../../base/limits.js';
 import { COLLECTIONS } from '../../../core/store/collection.js';
 import { fieldBytes } from '../../../core/store/collections/fields.js';
@@ -91,12 +91,12 @@ export class SourceCheck {
     for (const [name, { length }] of await redis.libraries())
       libraryBytes += LIBRARY_PREFIX.length + name.length + length;
     if (libraryBytes > LIMITS.maxRegistryBytes)
-      problems.add(`the function libraries together have more than ${presentBytes(LIMITS.maxRegistryBytes)}`);
+      problems.add(`the function libraries together have more than ${formatBytes(LIMITS.maxRegistryBytes)}`);
     for (const { connection, database } of await redis.keyspaces()) {
       if (database >= DATABASES && redis.topology.address.database === undefined)
         problems.add(`database ${database} has keys, and dcache has databases 0 to ${DATABASES - 1}`);
       await connection.select(database);
-      for await (const keys of scanKeys((redisCall) => connection.askOne(redisCall))) {
+      for await (const keys of scanKeys((redisCall) => connection.sendOne(redisCall))) {
         await this.measure(connection, keys);
         progress.update(this.keys, `${this.keys} keys`);
       }
@@ -113,7 +113,7 @@ export class SourceCheck {
     );
     const maxMemoryBytesPerNode = Math.ceil(estimatedBytes / nodes / USABLE_SHARE);
     if (maxMemoryBytesPerNode > limitBytes)
-      problems.add(`the memory limit of a node is only ${presentBytes(limitBytes)}`);
+      problems.add(`the memory limit of a node is only ${formatBytes(limitBytes)}`);
     const { keys, sourceBytes } = this;
     return {
       keys,
@@ -138,7 +138,7 @@ export class SourceCheck {
       if (count > 0 && !COMMANDS.has(name) && !ADMINISTRATIVE.has(name))
         calls.set(name, (calls.get(name) ?? 0) + count);
     }
-    const [modules, replica] = await connection.ask([
+    const [modules, replica] = await connection.sendAll([
       ['call', 'MODULE', 'LIST'],
       ['call', 'REPLCONF', 'capa', 'psync2'],
     ]);
@@ -154,8 +154,8 @@ export class SourceCheck {
   }
 
   private async measure(connection: RedisConnection, keys: readonly Buffer[]): Promise<void> {
-    const types = await connection.ask(keys.map((key) => ['type', key]));
-    const sizes = await connection.ask(
+    const types = await connection.sendAll(keys.map((key) => ['type', key]));
+    const sizes = await connection.sendAll(
       keys.map((key, i): RedisCall => (types[i] === 'string' ? ['strlen', key] : ['memory', 'USAGE', key])),
     );
     for (const [i, key] of keys.entries()) {
@@ -170,7 +170,7 @@ export class SourceCheck {
       if (typeof size !== 'number' || !isSupported(type)) continue;
       const problem = problemOf(key, type === 'string' ? size : 0);
       if (problem !== undefined && ++this.refusedKeys <= MAX_NAMED)
-        this.problems.add(`"${presentLine(key.subarray(0, 60))}": ${problem}`);
+        this.problems.add(`"${formatLine(key.subarray(0, 60))}": ${problem}`);
       this.bytes += key.length + KEY_OVERHEAD_BYTES + (type === 'string' ? size : 0);
       if (type !== 'string') await this.measureCollection(connection, key, type, size);
     }
@@ -187,7 +187,7 @@ export class SourceCheck {
     this.classes.set(name, sizes);
     sizes.redisBytes += redisBytes;
     if (sizes.samples === SAMPLES || redisBytes > MAX_SAMPLE_BYTES) return;
-    const [dump] = await connection.ask([['dumpBuffer', key]]);
+    const [dump] = await connection.sendAll([['dumpBuffer', key]]);
     if (!Buffer.isBuffer(dump)) return;
     try {
       const value = decodeDump(dump);
@@ -213,10 +213,10 @@ export function checkLines(result: CheckResult, shape: Shape): readonly string[]
   const types = Object.entries(result.types).map(([type, count]) => `${type} ${count}`);
   const layout = `${nodes} ${nodes === 1 ? 'node' : 'nodes'} ${code === undefined ? 'in raft mode' : `with RS(${code.k},${code.m})`}`;
   return [
-    `The source has ${result.keys} keys${types.length > 0 ? ` (${types.join(', ')})` : ''} and uses ${presentBytes(result.sourceBytes)}, without replicas.`,
+    `The source has ${result.keys} keys${types.length > 0 ? ` (${types.join(', ')})` : ''} and uses ${formatBytes(result.sourceBytes)}, without replicas.`,
     ...(shape === DEFAULT_SHAPE ? ['No dcache cluster is reachable, so the estimate is for the default one.'] : []),
-    `On ${layout} they take about ${presentBytes(result.estimatedBytes)} in all, before compression.`,
-    `Each node needs a memory limit of at least ${presentBytes(result.maxMemoryBytesPerNode)}, and 300 MiB beyond it.`,
+    `On ${layout} they take about ${formatBytes(result.estimatedBytes)} in all, before compression.`,
+    `Each node needs a memory limit of at least ${formatBytes(result.maxMemoryBytesPerNode)}, and 300 MiB beyond it.`,
     ...result.notes.map((note) => `note: ${note}`),
     ...result.problems.map((problem) => `problem: ${problem}`),
     ...(result.problems.length === 0 ? ['No problems were found.'] : []),

@@ -19,7 +19,7 @@ const DENIED = /^ERR unknown (?:sub)?command|^NOPERM .*(?:command|subcommand)/i;
 
 /** Returns why the source cannot be followed, or undefined if it allows all commands. */
 export async function followProblem(source: RedisConnection): Promise<string | undefined> {
-  const replies = await source.ask(COMMANDS.map((words) => ['callBuffer', ...words]));
+  const replies = await source.sendAll(COMMANDS.map((words) => ['callBuffer', ...words]));
   const denied = COMMANDS.filter((_, i) => replies[i] instanceof Error && DENIED.test(replies[i].message));
   if (denied.length === 0) return undefined;
   return `${source.name} denies ${denied.map(([name]) => name).join(', ')}, which --follow needs`;

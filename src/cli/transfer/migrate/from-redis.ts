@@ -1,7 +1,7 @@
 /** Copies a running Redis into the cluster: as its replica, with a new snapshot when necessary, or else by scanning it. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { asDcacheError, DcacheError } from '../../../base/errors.js';
-import type { LeftOut } from '../../../base/left-out.js';
+import type { OmissionReport } from '../../../base/left-out.js';
 import { Backoff } from '../../../net/link/backoff.js';
 import { exitBySignal, handleStopSignals } from '../../../platform/system/stop-signals.js';
 import { scratchIn } from '../../../redis/scratch/scratch.js';
@@ -38,7 +38,7 @@ export interface Imported {
   /** The number of writes that were applied after the snapshot, and of keys that had to be copied again. */
   readonly writes: number;
   readonly repaired: number;
-  readonly leftOut: LeftOut;
+  readonly leftOut: OmissionReport;
 }
 
 export async function copyFromRedis(source: RedisSource, options: ImportOptions): Promise<Imported> {
@@ -78,7 +78,7 @@ export async function copyFromRedis(source: RedisSource, options: ImportOptions)
     onForce: abandon,
   });
   try {
-    const backoff = new Backoff({ firstPauseMs: 500, longestPauseMs: 30_000 });
+    const backoff = new Backoff({ initialDelayMs: 500, maxDelayMs: 30_000 });
     for (let attempts = 1; ; attempts++) {
       try {
         await attempt.run();

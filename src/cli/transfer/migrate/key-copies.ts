@@ -1,6 +1,6 @@
 /** Copies single keys from a primary, each with the replication offset at which it had that value. */
 import { DcacheError } from '../../../base/errors.js';
-import type { LeftOut } from '../../../base/left-out.js';
+import type { OmissionReport } from '../../../base/left-out.js';
 import { LIMITS } from '../../../base/limits.js';
 import { COLLECTIONS } from '../../../core/store/collection.js';
 import type { RedisCall, RedisConnection } from '../redis-source/connection.js';
@@ -61,7 +61,7 @@ export async function fetchCopies(source: RedisConnection, keys: readonly Source
 
 async function fetchCopy(source: RedisConnection, { database, key }: SourceKey): Promise<KeyCopy> {
   const commands = [['MULTI'], ['ROLE'], ['TIME'], ['PTTL', key], ['TYPE', key], ['DUMP', key], ['EXEC']];
-  const replies = await source.ask(commands.map((words) => ['callBuffer', ...words]));
+  const replies = await source.sendAll(commands.map((words) => ['callBuffer', ...words]));
   const failure = replies.flat().find((reply) => reply instanceof Error);
   if (failure !== undefined) throw replyProblem(source.name, failure);
   const [role, [seconds, micros], ttlMs, type, dump] = replies.at(-1) as [
@@ -86,7 +86,7 @@ export async function installCopies(
   target: Target,
   database: number,
   copies: readonly KeyCopy[],
-  leftOut: LeftOut,
+  omissions: OmissionReport,
 ): Promise<void> {
   const redisCalls = copies.map(({ key, dump, expiresAtMs }): RedisCall =>
     dump === null ? ['del', key] : ['restore', key, expiresAtMs, dump, 'REPLACE', 'ABSTTL'],
@@ -98,8 +98,8 @@ export async function installCopies(
     const isCollection = COLLECTIONS.some((known) => known === type);
     if (isCollection && dump.length > LARGE_DUMP_BYTES)
       throw new ResyncNeeded('a write to a large collection has failed');
-    if (isCollection || type === 'string') leftOut.add('limit', key, reply.message);
-    else leftOut.add('type', key, `it has the type ${type}`);
+    if (isCollection || type === 'string') omissions.add('limit', key, reply.message);
+    else omissions.add('type', key, `it has the type ${type}`);
     await target.ask(database, [['del', key]]);
   }
 }

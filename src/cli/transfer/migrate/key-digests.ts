@@ -10,7 +10,7 @@ import type { ScratchSpace } from '../../../redis/scratch/scratch.js';
 import type { RedisCall } from '../redis-source/connection.js';
 import { fieldIn } from '../redis-source/topology.js';
 
-export type AskAll = (redisCalls: readonly RedisCall[]) => Promise<unknown[]>;
+export type SendPipeline = (redisCalls: readonly RedisCall[]) => Promise<unknown[]>;
 
 export interface KeyDigest {
   /** The reply to TYPE. */
@@ -34,7 +34,7 @@ const LARGE_KEYS = 32;
 
 /** Reads the keys side by side, with one pipeline for each step. */
 export async function digestsOf(
-  ask: AskAll,
+  ask: SendPipeline,
   keys: readonly Buffer[],
   scratch: ScratchSpace,
 ): Promise<readonly KeyDigest[]> {

@@ -25,7 +25,7 @@ const STREAM_OPTIONS: ReadonlyMap<string, number> = new Map([
 ]);
 
 /** Returns whether a logged command leaves the data that dcache keeps as it is. */
-export function changesNothing(args: readonly Buffer[]): boolean {
+export function isNoOp(args: readonly Buffer[]): boolean {
   const name = wordAt(args, 0);
   if (name !== 'xadd') return IGNORED.has(name);
   // Redis 8 logs the repeated entry of an idempotent producer, which it has not added, without giving it an ID.
@@ -33,7 +33,7 @@ export function changesNothing(args: readonly Buffer[]): boolean {
   return (options.has('idmp') || options.has('idmpauto')) && wordAt(args, end) === '*';
 }
 
-export function clientFormOf(args: readonly Buffer[]): readonly Buffer[] {
+export function toClientCommand(args: readonly Buffer[]): readonly Buffer[] {
   switch (wordAt(args, 0)) {
     case 'xadd':
     case 'xtrim':

@@ -4,11 +4,11 @@
  */
 import { DcacheError } from '../../../base/errors.js';
 import { featuresOf } from '../../../base/features.js';
-import type { LeftOut } from '../../../base/left-out.js';
+import type { OmissionReport } from '../../../base/left-out.js';
 import { changeSettings } from '../../../net/grpc/cluster-client.js';
 import { finishBeforeSignalExit } from '../../../platform/system/stop-signals.js';
 import { RESUME_EXPIRY } from '../../../service/reports/status/settings.js';
-import { askCluster } from '../../ask-cluster.js';
+import { callCluster } from '../../ask-cluster.js';
 import type { Connection } from '../../base-command.js';
 import { fetchReport } from '../../report-source.js';
 import { Retries } from '../../retries.js';
@@ -41,7 +41,7 @@ export class ExpiryResumed extends DcacheError {
 export interface ReplayExpiryDeps {
   readonly connection: Connection;
   readonly target: Target;
-  readonly leftOut: LeftOut;
+  readonly leftOut: OmissionReport;
   readonly onNote: (note: string) => void;
 }
 
@@ -116,7 +116,7 @@ class PausedExpiry implements ReplayExpiry {
   }
 
   private set(value: 'yes' | 'no'): Promise<unknown> {
-    return askCluster(this.connection, (address, timeoutMs, dialer) =>
+    return callCluster(this.connection, (address, timeoutMs, dialer) =>
       changeSettings(address, { [SETTING]: value }, timeoutMs, dialer),
     );
   }

@@ -3,16 +3,16 @@
  * is applied only when all of it has arrived, but not atomically, so that it may have any size.
  */
 import { DcacheError } from '../../../base/errors.js';
-import type { LeftOut } from '../../../base/left-out.js';
+import type { OmissionReport } from '../../../base/left-out.js';
 import { DATABASES } from '../../../core/store/databases.js';
 import { COMMANDS } from '../../../redis/commands/command-table.js';
 import { hasArity } from '../../../redis/exec/definition/command.js';
-import { keysAmong } from '../../../redis/exec/definition/key-arguments.js';
+import { extractKeys } from '../../../redis/exec/definition/key-arguments.js';
 import type { ReplayCommand } from '../../../redis/rdb/read-commands.js';
 import type { Connection } from '../../base-command.js';
 import type { RedisCall } from '../redis-source/connection.js';
 import { type MapExpiry, rewriteExpiry } from './compat/rewrite-expiry.js';
-import { changesNothing, clientFormOf, wordAt } from './log-forms.js';
+import { isNoOp, toClientCommand, wordAt } from './log-forms.js';
 import { isTransient, Target } from './target.js';
 
 /** A key, in the source's numbering of databases. */
@@ -33,7 +33,7 @@ export interface ReplayerDeps {
   readonly target: Target;
   /** See `ReplayExpiry`. */
   readonly shift?: MapExpiry | undefined;
-  readonly leftOut: LeftOut;
+  readonly leftOut: OmissionReport;
   /** The only database that is copied, into database 0. */
   readonly onlyDatabase: number | undefined;
   /** Is called in order with each write and its reply, which is an Error if it has failed or may have. */
@@ -56,12 +56,12 @@ export class Replayer {
   }
 
   /** Opens a connection with a replayer for commands that have no expiry times. */
-  static async open(connection: Connection, leftOut: LeftOut): Promise<Replayer> {
-    return Replayer.ofFile(await Target.open(connection), leftOut);
+  static async open(connection: Connection, omissions: OmissionReport): Promise<Replayer> {
+    return Replayer.forFile(await Target.open(connection), omissions);
   }
 
   /** Returns a replayer for a file, whose keys cannot be fetched again after a failure. */
-  static ofFile(target: Target, leftOut: LeftOut, shift?: MapExpiry): Replayer {
+  static forFile(target: Target, leftOut: OmissionReport, shift?: MapExpiry): Replayer {
     const onReply: ReplayerDeps['onReply'] = (write, reply) => {
       if (isTransient(reply)) {
         const problem = `the cluster failed during the replay (${reply.message})`;
@@ -85,7 +85,7 @@ export class Replayer {
       else if (name === 'exec') {
         for (const write of this.transaction ?? []) writes.push(write);
         this.transaction = undefined;
-      } else if (!changesNothing(args)) (this.transaction ?? writes).push({ database: this.database, name, args });
+      } else if (!isNoOp(args)) (this.transaction ?? writes).push({ database: this.database, name, args });
       if (this.transaction === undefined) this.offset = endOffset;
     }
     if (writes.length > 0) await this.deps.target.exclusively(() => this.write(writes));
@@ -138,7 +138,7 @@ export class Replayer {
     const redisCalls: RedisCall[] = [];
     const targets = writes.map(({ database, args }, i) => {
       if (database !== writes[i - 1]?.database) redisCalls.push(['select', this.targetOf(database) ?? 0]);
-      const form = clientFormOf(args);
+      const form = toClientCommand(args);
       return redisCalls.push(redisCallOf(shift === undefined ? form : rewriteExpiry(form, nowMs, shift))) - 1;
     });
     const replies = await target.send(redisCalls);
@@ -169,14 +169,14 @@ export function databasesOf({ name, args, database }: Write): readonly number[] 
 export function keysOf(write: Write): readonly SourceKey[] | undefined {
   const command = COMMANDS.get(write.name);
   if (command === undefined || !hasArity(command, write.args.length)) return undefined;
-  const keys = keysAmong(command, write.args.slice(1));
+  const keys = extractKeys(command, write.args.slice(1));
   const databases = databasesOf(write);
   if (write.name === 'copy') return keys.map((key, i) => ({ database: databases[i] ?? write.database, key }));
   return databases.flatMap((database) => keys.map((key) => ({ database, key })));
 }
 
-export function reportFailed(leftOut: LeftOut, write: Write, { message }: Error): void {
-  leftOut.add(
+export function reportFailed(omissions: OmissionReport, write: Write, { message }: Error): void {
+  omissions.add(
     write.name === 'function' ? 'function' : 'command',
     subjectOf(write),
     `${write.name.toUpperCase()}: ${message}`,

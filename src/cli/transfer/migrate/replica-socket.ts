@@ -3,11 +3,11 @@ import type { Socket } from 'node:net';
 import { DcacheError } from '../../../base/errors.js';
 import { PLAIN, TlsDialer } from '../../../net/security/dialer.js';
 import { nameOf, type RedisAddress } from '../redis-source/address.js';
-import { NEEDS_NO_PASSWORD } from '../redis-source/connection.js';
+import { NO_PASSWORD_ERROR } from '../redis-source/connection.js';
 import { connectionProblem, replyProblem } from '../redis-source/problems.js';
 
 /** This is Redis' own `repl-timeout`. A primary pings every ten seconds. */
-const SILENCE_MS = 60_000;
+const REPL_TIMEOUT_MS = 60_000;
 const MAX_LINE_BYTES = 64 * 1024;
 
 /** The server does not accept replicas, or not with this user. */
@@ -45,7 +45,7 @@ export class ReplicaSocket {
   async sync(known?: ReplicationPoint): Promise<ReplicationPoint & { readonly isFull: boolean }> {
     const { user, password } = this.address;
     const login = password === '' ? '' : await this.ask('AUTH', ...(user === '' ? [] : [user]), password);
-    if (login.startsWith('-') && !NEEDS_NO_PASSWORD.test(login))
+    if (login.startsWith('-') && !NO_PASSWORD_ERROR.test(login))
       throw replyProblem(this.name, new Error(login.slice(1)));
     const capabilities = await this.ask('REPLCONF', 'capa', 'eof', 'capa', 'psync2');
     if (capabilities.startsWith('-')) throw this.refusal(capabilities);
@@ -77,7 +77,7 @@ export class ReplicaSocket {
     this.unread = Buffer.of();
     if (unread.length > 0) return unread;
     // The socket's own timeout would be reset by each acknowledgement.
-    const timer = setTimeout(() => socket.destroy(new Error('silent for a minute')), SILENCE_MS);
+    const timer = setTimeout(() => socket.destroy(new Error('silent for a minute')), REPL_TIMEOUT_MS);
     try {
       const { value } = await this.chunks.next();
       if (value === undefined) throw new Error('end of stream');

@@ -2,7 +2,7 @@
 import { setMaxListeners } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { DcacheError } from '../../../base/errors.js';
-import { LeftOut } from '../../../base/left-out.js';
+import { OmissionReport } from '../../../base/left-out.js';
 import { scratchIn } from '../../../redis/scratch/scratch.js';
 import type { Connection } from '../../base-command.js';
 import { nameOf, type RedisAddress } from '../redis-source/address.js';
@@ -43,11 +43,11 @@ export interface ReplicationDeps {
 }
 
 export class Replication {
-  readonly leftOut = new LeftOut();
+  readonly leftOut = new OmissionReport();
   /** Whether dcache has been in sync with the source, so that a cut-over is possible. */
   wasInSync = false;
   private readonly deps: ReplicationDeps;
-  private readonly ending = new AbortController();
+  private readonly shutdown = new AbortController();
   /** The tasks in the background. The first that fails ends the attempt. */
   private readonly tasks: Promise<void>[] = [];
   private readonly loadedKeys: number[] = [];
@@ -59,7 +59,7 @@ export class Replication {
 
   constructor(deps: ReplicationDeps) {
     this.deps = deps;
-    setMaxListeners(0, this.ending.signal);
+    setMaxListeners(0, this.shutdown.signal);
   }
 
   get counts(): { readonly loaded: number; readonly writes: number; readonly repaired: number } {
@@ -84,7 +84,7 @@ export class Replication {
   }
 
   private async copyAndDetach(): Promise<void> {
-    const { signal } = this.ending;
+    const { signal } = this.shutdown;
     try {
       await this.copy();
       signal.throwIfAborted();
@@ -92,7 +92,7 @@ export class Replication {
       signal.throwIfAborted();
       throw error;
     } finally {
-      this.ending.abort();
+      this.shutdown.abort();
       await Promise.all(this.tasks);
       for (const follower of this.followers) follower.close();
     }
@@ -106,7 +106,7 @@ export class Replication {
     } = topology;
     const {
       leftOut,
-      ending: { signal },
+      shutdown: { signal },
     } = this;
     const target = (this.target = cutOver && (await Target.open(connection)));
     this.shards = await topology.shards();
@@ -187,11 +187,11 @@ export class Replication {
   }
 
   private async poll(phaseOf: () => Exclude<Status['phase'], 'loading'>): Promise<void> {
-    await sleep(POLL_MS, undefined, { signal: this.ending.signal });
+    await sleep(POLL_MS, undefined, { signal: this.shutdown.signal });
     await Promise.all(
-      this.followers.map((follower) => follower.poll().catch((error: unknown) => this.ending.abort(error))),
+      this.followers.map((follower) => follower.poll().catch((error: unknown) => this.shutdown.abort(error))),
     );
-    this.ending.signal.throwIfAborted();
+    this.shutdown.signal.throwIfAborted();
     const [phase, lagMs] = [phaseOf(), Math.round(performance.now() - this.appliedUpToMs)];
     this.wasInSync ||= phase === 'in sync';
     this.deps.onStatus({ phase, lagMs, lagBytes: this.sum(({ lagBytes }) => lagBytes), staleKeys: this.staleKeys });
@@ -200,7 +200,7 @@ export class Replication {
   /** A deposed primary may keep its connections, so a failover is not always noticed by the link. */
   private async watchTopology(): Promise<void> {
     for (;;) {
-      await sleep(TOPOLOGY_MS, undefined, { signal: this.ending.signal });
+      await sleep(TOPOLOGY_MS, undefined, { signal: this.shutdown.signal });
       try {
         for (const [i, { address }] of (await this.currentShards()).entries()) {
           const link = this.links[i];
@@ -216,7 +216,7 @@ export class Replication {
   /** The operator should learn before the cut-over that the copy must be repeated. */
   private async watchExpiry(expiry: ReplayExpiry): Promise<void> {
     for (;;) {
-      await sleep(TOPOLOGY_MS, undefined, { signal: this.ending.signal });
+      await sleep(TOPOLOGY_MS, undefined, { signal: this.shutdown.signal });
       await expiry.check();
     }
   }
@@ -228,7 +228,7 @@ export class Replication {
   }
 
   private start(task: Promise<void>): void {
-    this.tasks.push(task.catch((error: unknown) => this.ending.abort(error)));
+    this.tasks.push(task.catch((error: unknown) => this.shutdown.abort(error)));
   }
 
   private get appliedUpToMs(): number {

@@ -41,7 +41,7 @@ export class ShardFollower {
   /** The failed commands whose keys only the source can name. */
   private readonly unknown: { readonly write: Write; readonly error: Error }[] = [];
   /** The writes behind the first of those, which may have used their keys. */
-  private readonly sinceUnknown: Write[] = [];
+  private readonly writesAfterUnknown: Write[] = [];
   private copies: KeyCopy[] = [];
   /** Offsets are comparable only within one epoch of the link. */
   private epoch = 0;
@@ -78,7 +78,7 @@ export class ShardFollower {
       try {
         const source = await this.connected();
         const atMs = performance.now();
-        this.samples.push({ atMs, offset: offsetIn(await source.askOne(['role'])) });
+        this.samples.push({ atMs, offset: offsetIn(await source.sendOne(['role'])) });
         if (this.copies.length === 0 && atMs > this.failedAtMs + SETTLE_MS)
           this.copies = await fetchCopies(source, this.stale.oldest(KEYS_PER_REPAIR));
       } catch (error) {
@@ -135,13 +135,14 @@ export class ShardFollower {
   private async install(copies: readonly KeyCopy[]): Promise<void> {
     const { target, leftOut, shift } = this.deps;
     for (const database of new Set(copies.map((copy) => copy.database))) {
-      const into = this.replayer.targetOf(database);
+      const targetDatabase = this.replayer.targetOf(database);
       const some = copies
         .filter((copy) => copy.database === database)
         .map((copy) =>
           shift && copy.expiresAtMs > 0 ? { ...copy, expiresAtMs: shift(copy.expiresAtMs, false) } : copy,
         );
-      if (into !== undefined) await target.exclusively(() => installCopies(target, into, some, leftOut));
+      if (targetDatabase !== undefined)
+        await target.exclusively(() => installCopies(target, targetDatabase, some, leftOut));
     }
     for (const copy of copies) this.stale.delete(copy);
     this.counts.repaired += copies.length;
@@ -155,7 +156,7 @@ export class ShardFollower {
     this.counts.writes++;
     if (!DELETES.has(name)) this.counts.clientWrites++;
     this.stale.onApplied(write);
-    if (this.unknown.length > 0) this.sinceUnknown.push(write);
+    if (this.unknown.length > 0) this.writesAfterUnknown.push(write);
     if (reply instanceof Error) {
       if (isTransient(reply)) {
         this.failedAtMs = performance.now();
@@ -167,7 +168,7 @@ export class ShardFollower {
       else if (keys.length > 0) this.stale.add(keys);
       // Every shard sends the deletion of a library.
       else if (!hasSiblings || !reply.message.includes('Library not found')) reportFailed(leftOut, write, reply);
-    } else if (foundNothing(write, reply)) this.stale.add(keysOf(write) ?? []);
+    } else if (wasKeyMissing(write, reply)) this.stale.add(keysOf(write) ?? []);
   }
 
   private async resolveUnknown(): Promise<void> {
@@ -177,7 +178,7 @@ export class ShardFollower {
     try {
       replies = await (
         await this.connected()
-      ).ask(unknown.map(({ write }) => ['callBuffer', 'COMMAND', 'GETKEYS', write.args]));
+      ).sendAll(unknown.map(({ write }) => ['callBuffer', 'COMMAND', 'GETKEYS', write.args]));
     } catch (error) {
       throw isTransient(error)
         ? new ResyncNeeded('the keys of an unsupported command are unknown', { cause: error })
@@ -189,12 +190,12 @@ export class ShardFollower {
         this.stale.add(keys.map((key: Buffer): SourceKey => ({ database: write.database, key })));
       else reportFailed(this.deps.leftOut, write, error);
     }
-    for (const write of this.sinceUnknown.splice(0)) this.stale.onApplied(write);
+    for (const write of this.writesAfterUnknown.splice(0)) this.stale.onApplied(write);
   }
 }
 
 /** Returns whether a write that took effect at the source found its key or field missing, as after an eviction. */
-function foundNothing({ name }: Write, reply: unknown): boolean {
+function wasKeyMissing({ name }: Write, reply: unknown): boolean {
   if (name === 'set') return reply === null;
   return SETS_EXPIRY.test(name) && (Array.isArray(reply) ? reply.includes(-2) : reply === 0);
 }

@@ -22,7 +22,7 @@ export class ShutdownWatch {
   private readonly address: RedisAddress;
   private readonly timeoutMs: number;
   private connection: RedisConnection | undefined;
-  private isAsking = false;
+  private isQuerying = false;
   private isClosed = false;
 
   constructor(address: RedisAddress, timeoutMs: number) {
@@ -32,8 +32,8 @@ export class ShutdownWatch {
 
   /** Returns false if the source cannot be asked, or has not yet answered the previous call. */
   async isShuttingDown(): Promise<boolean> {
-    if (this.isAsking) return false;
-    this.isAsking = true;
+    if (this.isQuerying) return false;
+    this.isQuerying = true;
     try {
       this.connection ??= await RedisConnection.open(this.address, this.timeoutMs);
       return (await this.connection.info('server')).has('shutdown_in_milliseconds');
@@ -41,7 +41,7 @@ export class ShutdownWatch {
       this.disconnect();
       return false;
     } finally {
-      this.isAsking = false;
+      this.isQuerying = false;
       if (this.isClosed) this.disconnect();
     }
   }

@@ -1,5 +1,5 @@
 /** Shows the state of a migration on stderr: in one line on a terminal, and otherwise as a log. */
-import { presentBytes } from '../../../base/amounts.js';
+import { formatBytes } from '../../../base/amounts.js';
 import { progressLine } from '../../output/progress.js';
 import type { Status } from './replication.js';
 
@@ -45,5 +45,5 @@ export class StatusView {
 function textOf(status: Status): string {
   if (status.phase === 'loading') return `loading the snapshot: ${status.keys} keys`;
   const stale = status.staleKeys === 0 ? '' : `, ${status.staleKeys} keys to copy again`;
-  return `${status.phase}: lag ${status.lagMs} ms, ${presentBytes(status.lagBytes)}${stale}`;
+  return `${status.phase}: lag ${status.lagMs} ms, ${formatBytes(status.lagBytes)}${stale}`;
 }

@@ -47,7 +47,7 @@ export class Target {
     const connection = (this.connection ??= await retrying(() => this.connect()));
     let replies: unknown[];
     try {
-      replies = await connection.ask(redisCalls);
+      replies = await connection.sendAll(redisCalls);
     } catch (error) {
       if (!isTransient(error)) throw error;
       replies = redisCalls.map(() => error);
@@ -102,7 +102,7 @@ export class Target {
     return RedisConnection.open(
       { host, port, isTls: tls !== false, user, password, database: undefined },
       parseDuration('timeout', this.flags.timeout),
-      { tls: typeof tls === 'object' ? tlsOptions(tls)() : {}, silenceMs: MAX_WAIT_MS / 2 },
+      { tls: typeof tls === 'object' ? tlsOptions(tls)() : {}, idleTimeoutMs: MAX_WAIT_MS / 2 },
     );
   }
 }

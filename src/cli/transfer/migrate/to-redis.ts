@@ -1,9 +1,9 @@
 /** Writes a capture of the cluster to a Redis, a Valkey or a Redis Cluster. */
 import { randomBytes } from 'node:crypto';
 import { DcacheError } from '../../../base/errors.js';
-import type { LeftOut } from '../../../base/left-out.js';
+import type { OmissionReport } from '../../../base/left-out.js';
 import { finished } from '../../../base/paced.js';
-import { keyBeside } from '../../../redis/exec/temporary-key.js';
+import { tempKeyInSlot } from '../../../redis/exec/temporary-key.js';
 import { crc64 } from '../../../redis/rdb/crc64.js';
 import type { BackLengths } from '../../../redis/rdb/packed-lists.js';
 import type { Capture, CapturedKey, RdbFormat } from '../../../redis/rdb/write-rdb.js';
@@ -39,21 +39,22 @@ export async function clearRedis(redis: Primaries): Promise<void> {
   const redisCalls: RedisCall[] = [[isWhole ? 'flushall' : 'flushdb', 'ASYNC']];
   if (isWhole && (await redis.libraries()).size > 0) redisCalls.push(['call', 'FUNCTION', 'FLUSH']);
   for (const connection of redis.connections)
-    for (const reply of await connection.ask(redisCalls)) if (reply instanceof Error) throw refusal(connection, reply);
+    for (const reply of await connection.sendAll(redisCalls))
+      if (reply instanceof Error) throw refusal(connection, reply);
 }
 
 /** Returns the number of keys written. If the address names a database, database 0 is written to it, and no other. */
 export async function copyToRedis(
   capture: Capture,
   redis: Primaries,
-  leftOut: LeftOut,
+  omissions: OmissionReport,
   progress: Progress,
 ): Promise<number> {
   const only = redis.topology.address.database;
   const format = formatFor(await redis.connectionFor().info('server'));
   const batch: Restore[] = [];
   let [bytes, written] = [0, 0];
-  for await (const captured of capture.keys(leftOut)) {
+  for await (const captured of capture.keys(omissions)) {
     if (only !== undefined && captured.database !== 0) continue;
     const key = Buffer.from(captured.name);
     let unportableItems = 0;
@@ -61,44 +62,44 @@ export async function copyToRedis(
     if (unportableItems > 0) {
       const form = await probeBackLengths(redis.connectionFor(key), key);
       if (form === undefined) {
-        leftOut.add('type', key, 'its encoding depends on the server, which XADD and DUMP did not reveal');
+        omissions.add('type', key, 'its encoding depends on the server, which XADD and DUMP did not reveal');
         continue;
       }
       payload = payloadOf(captured, format, form);
     }
     if (payload === undefined) {
-      leftOut.add('limit', key, 'it exceeds the 512 MiB of RESTORE; load a file from `dcache backup` instead');
+      omissions.add('limit', key, 'it exceeds the 512 MiB of RESTORE; load a file from `dcache backup` instead');
       continue;
     }
-    if (format === 'redis7') reportLosses(captured, key, leftOut);
+    if (format === 'redis7') reportLosses(captured, key, omissions);
     const redisCall: RedisCall = ['restore', key, captured.expiresAtMs ?? 0, payload, 'REPLACE', 'ABSTTL'];
     bytes += payload.length;
     if (batch.push({ database: only ?? captured.database, key, redisCall }) < BATCH_KEYS && bytes < BATCH_BYTES)
       continue;
-    written += await send(redis, batch.splice(0), leftOut);
+    written += await send(redis, batch.splice(0), omissions);
     bytes = 0;
     progress.update(written, `${written} keys`);
   }
-  written += await send(redis, batch, leftOut);
+  written += await send(redis, batch, omissions);
   for (const code of capture.libraries) {
     const load: RedisCall = ['call', 'FUNCTION', 'LOAD', 'REPLACE', Buffer.from(code, 'latin1')];
-    const replies = await Promise.all(redis.connections.map((connection) => connection.ask([load])));
+    const replies = await Promise.all(redis.connections.map((connection) => connection.sendAll([load])));
     const failure = replies.flat().find((reply) => reply instanceof Error);
     if (failure !== undefined)
-      leftOut.add('function', Buffer.from(/name=(\S+)/.exec(code)?.[1] ?? ''), failure.message);
+      omissions.add('function', Buffer.from(/name=(\S+)/.exec(code)?.[1] ?? ''), failure.message);
   }
   await redis.checkSlots();
   return written;
 }
 
 /** Reports what the format of Redis 7.0 cannot hold. */
-function reportLosses(captured: CapturedKey, key: Buffer, leftOut: LeftOut): void {
+function reportLosses(captured: CapturedKey, key: Buffer, omissions: OmissionReport): void {
   const { value } = captured;
   const [expiring] = captured.expiringFields();
-  if (expiring !== undefined) leftOut.add('field-expiry', key, 'field TTLs need Redis 7.4 or Valkey 9');
+  if (expiring !== undefined) omissions.add('field-expiry', key, 'field TTLs need Redis 7.4 or Valkey 9');
   if (value instanceof Uint8Array) return;
   if (value.of === 'stream' && value.byName !== undefined && finished(needsActiveTimes(value.byName)))
-    leftOut.add('metadata', key, 'the `inactive` time of its consumers became their `idle` time');
+    omissions.add('metadata', key, 'the `inactive` time of its consumers became their `idle` time');
 }
 
 function formatFor(info: ReadonlyMap<string, string>): RdbFormat {
@@ -110,8 +111,8 @@ function formatFor(info: ReadonlyMap<string, string>): RdbFormat {
 /** Has the server encode a temporary stream in the slot of `key`. Its version would not reveal a backport. */
 async function probeBackLengths(connection: RedisConnection, key: Buffer): Promise<BackLengths | undefined> {
   // DUMP cannot compress random bytes.
-  const [probe, value] = [keyBeside(key), randomBytes(PROBE_BYTES)];
-  const [added, dump, deleted] = await connection.ask([
+  const [probe, value] = [tempKeyInSlot(key), randomBytes(PROBE_BYTES)];
+  const [added, dump, deleted] = await connection.sendAll([
     ['xadd', probe, '1-1', 'f', value],
     ['dumpBuffer', probe],
     ['del', probe],
@@ -136,20 +137,21 @@ function payloadOf(captured: CapturedKey, format: RdbFormat, form: BackLengths):
   return payload;
 }
 
-async function send(redis: Primaries, batch: readonly Restore[], leftOut: LeftOut): Promise<number> {
+async function send(redis: Primaries, batch: readonly Restore[], omissions: OmissionReport): Promise<number> {
   let written = 0;
   const sendTo = async (connection: RedisConnection): Promise<void> => {
     const own = batch.filter(({ key }) => redis.connectionFor(key) === connection);
     for (const database of new Set(own.map((each) => each.database))) {
       const restores = own.filter((each) => each.database === database);
       const unselected = await connection.trySelect(database);
-      const replies = unselected === undefined ? await connection.ask(restores.map(({ redisCall }) => redisCall)) : [];
+      const replies =
+        unselected === undefined ? await connection.sendAll(restores.map(({ redisCall }) => redisCall)) : [];
       for (const [i, { key }] of restores.entries()) {
         const reply = replies[i];
-        if (unselected !== undefined) leftOut.add('database', key, `database ${database}: ${unselected.message}`);
+        if (unselected !== undefined) omissions.add('database', key, `database ${database}: ${unselected.message}`);
         else if (!(reply instanceof Error)) written++;
         else if (reply.message.startsWith('ERR Bad data'))
-          leftOut.add('type', key, `${connection.name} cannot read its encoding`);
+          omissions.add('type', key, `${connection.name} cannot read its encoding`);
         else throw refusal(connection, reply);
       }
     }

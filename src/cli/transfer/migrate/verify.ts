@@ -1,5 +1,5 @@
 /** Compares all keys and function libraries of a Redis with those of the cluster, in both directions. */
-import { presentLine } from '../../../base/bytes.js';
+import { formatLine } from '../../../base/bytes.js';
 import { DcacheError } from '../../../base/errors.js';
 import { DATABASES } from '../../../core/store/databases.js';
 import type { ScratchSpace } from '../../../redis/scratch/scratch.js';
@@ -7,7 +7,7 @@ import type { Progress } from '../../output/progress.js';
 import type { RedisCall } from '../redis-source/connection.js';
 import { type Keyspace, librariesIn, LIST_LIBRARIES, type Primaries, scanKeys } from '../redis-source/primaries.js';
 import { replyProblem } from '../redis-source/problems.js';
-import { type AskAll, digestsOf, type KeyDigest } from './key-digests.js';
+import { type SendPipeline, digestsOf, type KeyDigest } from './key-digests.js';
 import type { Target } from './target.js';
 
 const MAX_NAMED = 20;
@@ -39,60 +39,64 @@ export class Verifier {
     const only = this.redis.topology.address.database;
     for (const keyspace of await this.redis.keyspaces())
       await this.compare(keyspace, only === undefined ? keyspace.database : 0);
-    for (let ours = 0; ours < (only === undefined ? DATABASES : 1); ours++) await this.findExtra(ours, only ?? ours);
-    const [theirs, ours] = [await this.redis.libraries(), librariesIn((await this.target.ask(0, [LIST_LIBRARIES]))[0])];
-    for (const name of new Set([...theirs.keys(), ...ours.keys()]))
-      if (String(theirs.get(name)) !== String(ours.get(name)))
+    for (let targetDatabase = 0; targetDatabase < (only === undefined ? DATABASES : 1); targetDatabase++)
+      await this.findExtra(targetDatabase, only ?? targetDatabase);
+    const [theirs, targetDatabase] = [
+      await this.redis.libraries(),
+      librariesIn((await this.target.ask(0, [LIST_LIBRARIES]))[0]),
+    ];
+    for (const name of new Set([...theirs.keys(), ...targetDatabase.keys()]))
+      if (String(theirs.get(name)) !== String(targetDatabase.get(name)))
         this.add({ name, problem: 'the function library differs' });
     for (const problem of this.redis.hidden.values()) this.add({ name: 'not compared', problem });
     await this.redis.checkSlots();
     return this.verdict;
   }
 
-  private async compare({ connection, database }: Keyspace, ours: number): Promise<void> {
-    const askRedis: AskAll = (redisCalls) => connection.ask(redisCalls);
-    const askOurs: AskAll = (redisCalls) => this.target.ask(ours, redisCalls);
+  private async compare({ connection, database }: Keyspace, targetDatabase: number): Promise<void> {
+    const queryRedis: SendPipeline = (redisCalls) => connection.sendAll(redisCalls);
+    const queryDcache: SendPipeline = (redisCalls) => this.target.ask(targetDatabase, redisCalls);
     const problemsOf = async (keys: readonly Buffer[]): Promise<(string | undefined)[]> => {
-      if (ours >= DATABASES) return keys.map(() => 'dcache has no such database');
+      if (targetDatabase >= DATABASES) return keys.map(() => 'dcache has no such database');
       const [expected, actual] = await Promise.all([
-        digestsOf(askRedis, keys, this.scratch),
-        digestsOf(askOurs, keys, this.scratch),
+        digestsOf(queryRedis, keys, this.scratch),
+        digestsOf(queryDcache, keys, this.scratch),
       ]);
       return keys.map((_, i) => problemOf(expected[i], actual[i]));
     };
     await connection.select(database);
-    for await (const keys of scanKeys((redisCall) => connection.askOne(redisCall))) {
+    for await (const keys of scanKeys((redisCall) => connection.sendOne(redisCall))) {
       const first = await problemsOf(keys);
       // A key may have expired between the two reads.
       const suspects = keys.filter((_, i) => first[i] !== undefined);
       const second = await problemsOf(suspects);
       for (const [i, key] of suspects.entries()) {
         const problem = second[i];
-        if (problem !== undefined) this.add({ database, name: presentLine(key), problem });
+        if (problem !== undefined) this.add({ database, name: formatLine(key), problem });
       }
       this.verdict.compared += keys.length;
       this.progress.update(this.verdict.compared, `${this.verdict.compared} keys, ${this.verdict.different} different`);
     }
   }
 
-  private async findExtra(ours: number, database: number): Promise<void> {
+  private async findExtra(targetDatabase: number, database: number): Promise<void> {
     const exists = (key: Buffer): RedisCall => ['exists', key];
-    const askOne = async (redisCall: RedisCall): Promise<unknown> => {
-      const [reply] = await this.target.ask(ours, [redisCall]);
+    const queryOne = async (redisCall: RedisCall): Promise<unknown> => {
+      const [reply] = await this.target.ask(targetDatabase, [redisCall]);
       if (reply instanceof Error) throw new DcacheError('INVALID_ARGUMENT', reply.message);
       return reply;
     };
-    for await (const page of scanKeys(askOne)) {
+    for await (const page of scanKeys(queryOne)) {
       for (const connection of this.redis.connections) {
         const keys = page.filter((key) => this.redis.connectionFor(key) === connection);
         if (keys.length === 0) continue;
         const found =
-          (await connection.trySelect(database)) === undefined ? await connection.ask(keys.map(exists)) : [];
+          (await connection.trySelect(database)) === undefined ? await connection.sendAll(keys.map(exists)) : [];
         for (const reply of found) if (reply instanceof Error) throw replyProblem(connection.name, reply);
         const missing = keys.filter((_, i) => found[i] !== 1);
-        const remaining = await this.target.ask(ours, missing.map(exists));
+        const remaining = await this.target.ask(targetDatabase, missing.map(exists));
         for (const key of missing.filter((_, i) => remaining[i] !== 0))
-          this.add({ database, name: presentLine(key), problem: 'the key is missing in Redis' });
+          this.add({ database, name: formatLine(key), problem: 'the key is missing in Redis' });
       }
     }
   }
@@ -102,13 +106,14 @@ export class Verifier {
   }
 }
 
-function problemOf(theirs: KeyDigest | undefined, ours: KeyDigest | undefined): string | undefined {
+function problemOf(theirs: KeyDigest | undefined, targetDatabase: KeyDigest | undefined): string | undefined {
   // The scan in the other direction reports a key that only dcache has.
   if (theirs === undefined || theirs.type === 'none') return undefined;
-  if (ours === undefined || ours.type === 'none') return 'the key is missing in dcache';
-  if (theirs.type !== ours.type) return `the key is a ${theirs.type} in Redis and a ${ours.type} in dcache`;
-  if (theirs.digest !== ours.digest) return 'the values differ';
-  const [a, b] = [theirs.expiry, ours.expiry];
+  if (targetDatabase === undefined || targetDatabase.type === 'none') return 'the key is missing in dcache';
+  if (theirs.type !== targetDatabase.type)
+    return `the key is a ${theirs.type} in Redis and a ${targetDatabase.type} in dcache`;
+  if (theirs.digest !== targetDatabase.digest) return 'the values differ';
+  const [a, b] = [theirs.expiry, targetDatabase.expiry];
   const isSame =
     a === undefined || b === undefined ? a === b : Math.max(a[0], b[0]) <= Math.min(a[1], b[1]) + EXPIRY_TOLERANCE_MS;
   return isSame ? undefined : 'the expiry times differ';

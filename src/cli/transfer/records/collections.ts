@@ -2,29 +2,26 @@
  * Converts sets, sorted sets and lists to and from the file format of `kv load` and `kv dump`. Elements are text, or
  * all base64 if any of them is not text.
  */
-import { presentValue } from '../../../base/bytes.js';
+import { formatValue } from '../../../base/bytes.js';
 import { finished } from '../../../base/paced.js';
 import type { Collection } from '../../../core/store/collection.js';
 import { encodeFields, type Field } from '../../../core/store/collections/fields.js';
 import { type Element, elementsIn, fieldsOfNew } from '../../../core/types/elements.js';
 import { doubleText, parseDouble } from '../../../redis/resp/doubles.js';
-import { inBase64, presentFields, RecordProblem } from './fields.js';
+import { toBase64Json, formatFields, RecordError } from './fields.js';
 
 export const KINDS_WITH_ELEMENTS = ['set', 'zset', 'list'] as const;
-type OfElements = (typeof KINDS_WITH_ELEMENTS)[number];
+type ElementCollection = (typeof KINDS_WITH_ELEMENTS)[number];
 
 /** Formats a collection as `{"set": ["a"]}`, `{"list": ["a"]}`, `{"zset": {"a": "1.5"}}` or `{"hash": {"a": "b"}}`. */
-export function presentCollection(
-  fields: readonly Field[],
-  of: Collection = 'hash',
-): Readonly<Record<string, unknown>> {
+export function formatCollection(fields: readonly Field[], of: Collection = 'hash'): Readonly<Record<string, unknown>> {
   const kind = KINDS_WITH_ELEMENTS.find((known) => known === of);
   // The stored form preserves the stream's groups, consumers and pending entries.
-  if (of === 'stream') return { streamBase64: inBase64(fields) };
-  if (kind === undefined) return presentFields(fields);
+  if (of === 'stream') return { streamBase64: toBase64Json(fields) };
+  if (kind === undefined) return formatFields(fields);
   const elements = finished(elementsIn(kind, encodeFields(fields)));
   const texts = elements.flatMap(({ bytes }) => {
-    const shown = presentValue(bytes);
+    const shown = formatValue(bytes);
     return 'value' in shown ? [shown.value] : [];
   });
   const areTexts = texts.length === elements.length;
@@ -42,28 +39,28 @@ export function presentCollection(
  */
 export function elementsOfJson(
   name: string,
-  of: OfElements,
+  of: ElementCollection,
   content: unknown,
   decode: (path: readonly string[], text: unknown) => Buffer,
 ): readonly Field[] {
   const elements = of === 'zset' ? scoredIn(name, content, decode) : listIn(name, content, decode);
-  if (elements.length === 0) throw new RecordProblem(`${name} has no elements`);
+  if (elements.length === 0) throw new RecordError(`${name} has no elements`);
   return finished(fieldsOfNew(of, elements));
 }
 
 function listIn(name: string, content: unknown, decode: Parameters<typeof elementsOfJson>[3]): readonly Element[] {
-  if (!Array.isArray(content)) throw new RecordProblem(`${name} is not a list, like ["a", "b"]`);
+  if (!Array.isArray(content)) throw new RecordError(`${name} is not a list, like ["a", "b"]`);
   return content.map((each: unknown, i) => ({ bytes: decode([name, String(i)], each) }));
 }
 
 function scoredIn(name: string, content: unknown, decode: Parameters<typeof elementsOfJson>[3]): readonly Element[] {
   if (typeof content !== 'object' || content === null || Array.isArray(content)) {
-    throw new RecordProblem(`${name} is not an object with scores, like {"ann": "120"}`);
+    throw new RecordError(`${name} is not an object with scores, like {"ann": "120"}`);
   }
   return Object.entries(content).map(([member, given]) => {
     const score = parseDouble(String(given));
     if (score === undefined)
-      throw new RecordProblem(`${name}.${member} is ${JSON.stringify(given)}; a score must be a number`);
+      throw new RecordError(`${name}.${member} is ${JSON.stringify(given)}; a score must be a number`);
     return { bytes: decode([name, 'a name'], member), score };
   });
 }

@@ -1,5 +1,5 @@
 /** Parses the rows of a CSV table. */
-import { RecordProblem } from './fields.js';
+import { RecordError } from './fields.js';
 
 export interface Row {
   /** The 1-based line on which the row begins. */
@@ -34,16 +34,16 @@ export class CsvReader {
   /** Yields the rows that end in `text`. Throws RecordProblem. */
   *read(text: string): Generator<Row, void, undefined> {
     for (const char of text) {
-      const isSecondHalf = char === '\n' && this.last === '\r';
-      const isEnd = char === '\n' || char === '\r';
+      const isLfOfCrlf = char === '\n' && this.last === '\r';
+      const isLineEnd = char === '\n' || char === '\r';
       this.last = char;
-      if (isEnd && !isSecondHalf) this.line++;
+      if (isLineEnd && !isLfOfCrlf) this.line++;
       if (this.state === 'quoted') {
         if (char === '"') this.state = 'closed';
         else this.field += char;
       } else if (char === this.delimiter) this.endField();
-      else if (isEnd) {
-        if (isSecondHalf) continue;
+      else if (isLineEnd) {
+        if (isLfOfCrlf) continue;
         const row = this.endRow();
         if (row !== undefined) yield row;
       } else if (char === '"' && this.state === 'start') this.state = 'quoted';
@@ -52,7 +52,7 @@ export class CsvReader {
         this.state = 'quoted';
       } else if (this.trims && this.state !== 'plain' && isBlank(char)) continue;
       else if (this.state === 'closed') {
-        throw new RecordProblem('unexpected text after the closing quote of a field', this.line);
+        throw new RecordError('unexpected text after the closing quote of a field', this.line);
       } else {
         this.field += char;
         this.state = 'plain';
@@ -62,7 +62,7 @@ export class CsvReader {
 
   /** Returns the final unterminated row, if there is one. Throws RecordProblem. */
   end(): Row | undefined {
-    if (this.state === 'quoted') throw new RecordProblem('a quote is opened here and never closed', this.rowLine);
+    if (this.state === 'quoted') throw new RecordError('a quote is opened here and never closed', this.rowLine);
     return this.endRow();
   }
 

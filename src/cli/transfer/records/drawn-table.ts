@@ -7,15 +7,15 @@ import { malformed } from './fields.js';
 import { linesOf } from './source-text.js';
 
 /** Returns whether a line is only a row separator or a table border. */
-export function isDrawnLine(text: string): boolean {
+export function isBorderLine(text: string): boolean {
   return /[-=─═]/.test(text) && /^[+|:=│┌┬┐├┼┤└┴┘╞╪╡╘╧╛─═\s-]+$/.test(text);
 }
 
 /** Matches a footer such as "(2 rows)" or "2 rows in set (0.00 sec)". */
-const COUNT = /^\(?\d+ rows?\b[^|│]*$/;
+const ROW_COUNT_FOOTER = /^\(?\d+ rows?\b[^|│]*$/;
 
 /** Splits a line into cells, dropping any outer bars. */
-export function drawnCells(line: string, isFramed: boolean): string[] {
+export function splitCells(line: string, isFramed: boolean): string[] {
   const text = line.trim();
   return (isFramed ? text.replace(/^[|│]|[|│]$/g, '') : line).split(/[|│]/).map((cell) => cell.trim());
 }
@@ -24,16 +24,16 @@ export function drawnCells(line: string, isFramed: boolean): string[] {
  * Yields the rows below the header line.
  * @param name The file name, for messages.
  */
-export async function* drawnRows(
+export async function* tableRows(
   name: string,
   pieces: AsyncIterable<string>,
   header: { readonly line: number; readonly isFramed: boolean; readonly keyColumn: number },
 ): AsyncGenerator<Row, void, undefined> {
   let last: Row | undefined;
   for await (const { line, text } of linesOf(pieces)) {
-    const isLine = isDrawnLine(text) && (line === header.line + 1 || !/^\s*[|│]/.test(text));
-    if (line <= header.line || text.trim() === '' || isLine || COUNT.test(text.trim())) continue;
-    const fields = drawnCells(text, header.isFramed);
+    const isBorder = isBorderLine(text) && (line === header.line + 1 || !/^\s*[|│]/.test(text));
+    if (line <= header.line || text.trim() === '' || isBorder || ROW_COUNT_FOOTER.test(text.trim())) continue;
+    const fields = splitCells(text, header.isFramed);
     // psql continues a multi-line value in a row with an empty key.
     if (last !== undefined && fields[header.keyColumn] === '' && fields.some((field) => field !== '')) {
       throw malformed(

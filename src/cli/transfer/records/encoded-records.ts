@@ -1,8 +1,8 @@
 /** Converts a value in Redis's encoding into the content of a record, or reports why the cluster cannot take it. */
 import type { Features } from '../../../base/features.js';
-import type { LeftOut } from '../../../base/left-out.js';
+import type { OmissionReport } from '../../../base/left-out.js';
 import { LIMITS } from '../../../base/limits.js';
-import { ITEMS_PER_PIECE, type Paced } from '../../../base/paced.js';
+import { ITEMS_PER_SLICE, type Paced } from '../../../base/paced.js';
 import { maxFieldBytes } from '../../../client/hashes.js';
 import { type Field, fieldBytes, hasExpiry } from '../../../core/store/collections/fields.js';
 import { STANDARD_LAYOUT } from '../../../core/store/segments/layout.js';
@@ -12,7 +12,7 @@ import type { EncodedValue } from '../../../redis/rdb/encoded-value.js';
 import type { KvRecord } from './record.js';
 
 /** A larger value is decoded only while it is written. Decoded fields take up to a hundred times their encoded size. */
-export const DECODED_AT_ONCE_BYTES = 64 * 1024;
+export const EAGER_DECODE_BYTES = 64 * 1024;
 /** No stored field holds more than this many of a value's strings, unless they are small. */
 const STRINGS_PER_FIELD = 8;
 const NO_VALUE = Buffer.alloc(0);
@@ -22,7 +22,7 @@ export interface ContentOptions {
   readonly key: Buffer;
   readonly name: Buffer;
   readonly features: Pick<Features, 'longStrings' | 'valkey9Commands'>;
-  readonly leftOut: LeftOut;
+  readonly leftOut: OmissionReport;
   readonly mapFieldExpiry?: ((atMs: number) => number) | undefined;
 }
 
@@ -38,19 +38,19 @@ export function* contentOf(value: EncodedValue, options: ContentOptions): Paced<
     const mayBeLong = features.longStrings && key.length <= longestPatchedKey(STANDARD_LAYOUT);
     const max = mayBeLong ? LIMITS.maxStringBytes : LIMITS.maxValueBytes;
     if (length > max) return refuse('the value', length, max);
-    if (length > DECODED_AT_ONCE_BYTES) return { value: NO_VALUE, large: { length, parts: () => value.parts() } };
+    if (length > EAGER_DECODE_BYTES) return { value: NO_VALUE, large: { length, parts: () => value.parts() } };
     return { value: Buffer.concat([...value.parts()]) };
   }
 
   const of = value.of === 'hash' ? undefined : { of: value.of };
   const max = maxFieldBytes(key);
   const refusesExpiry = value.of === 'hash' && !features.valkey9Commands;
-  const decoded: Field[] | undefined = value.encodedBytes <= DECODED_AT_ONCE_BYTES ? [] : undefined;
+  const decoded: Field[] | undefined = value.encodedBytes <= EAGER_DECODE_BYTES ? [] : undefined;
   // A large value takes this extra pass only if it may be refused, which must leave an existing key as it is.
-  if (decoded !== undefined || refusesExpiry || STRINGS_PER_FIELD * value.longestStringBytes > max) {
+  if (decoded !== undefined || refusesExpiry || STRINGS_PER_FIELD * value.maxStringBytes > max) {
     let count = 0;
     for (const field of fieldsOf(value, options)) {
-      if (++count % ITEMS_PER_PIECE === 0) yield;
+      if (++count % ITEMS_PER_SLICE === 0) yield;
       if (field === undefined) yield;
       else if (fieldBytes(field) > max) return refuse('an element', fieldBytes(field), max);
       else if (refusesExpiry && hasExpiry(field))

@@ -1,7 +1,7 @@
 /**
  * Defines the fields of the records that `kv load` reads and `kv dump` writes, and how problems with them are reported.
  */
-import { presentValue } from '../../../base/bytes.js';
+import { formatValue } from '../../../base/bytes.js';
 import { DcacheError } from '../../../base/errors.js';
 import type { Omission } from '../../../base/left-out.js';
 import type { Field } from '../../../core/store/collections/fields.js';
@@ -53,7 +53,7 @@ export function fieldOf(name: string): FieldName | undefined {
 }
 
 /** Returns whether the name might denote a TTL. Ignoring such a field would make the key persistent. */
-export function isAboutTime(name: string): boolean {
+export function looksLikeTtl(name: string): boolean {
   const letters = name.toLowerCase().replace(/[^\p{L}\p{N}]/gu, '');
   // English words with "ttl", such as bottle and settling, continue with e, i or y.
   return /ttl(?![eiy])|expir|lifetime|timetolive|maxage|timeout|valid(?:for|until|to)|^(?:p?exp?(?:at)?|px(?:at)?)$/.test(
@@ -64,7 +64,7 @@ export function isAboutTime(name: string): boolean {
 export const TIME_FIELDS = 'ttlMs (milliseconds), ttlSeconds, or ttl with a unit, like 30s or 12h';
 
 /** A problem with a record. A caller that knows the file and line converts it into a DcacheError. */
-export class RecordProblem extends Error {
+export class RecordError extends Error {
   override readonly name = 'RecordProblem';
   /** The 1-based line, or undefined if only the caller knows it. */
   readonly line: number | undefined;
@@ -79,7 +79,7 @@ export class RecordProblem extends Error {
  * A non-string value where a string is required. A caller that has the file's text quotes the value from there, because
  * JSON.parse has rounded its numbers.
  */
-export class NoText extends RecordProblem {
+export class NotTextError extends RecordError {
   /** The member names on the path to the value. */
   readonly path: readonly string[];
 
@@ -117,7 +117,7 @@ export function locate<T>(file: string, line: number, work: () => T): T {
   try {
     return work();
   } catch (error) {
-    throw error instanceof RecordProblem ? malformed(file, error.line ?? line, error.message) : error;
+    throw error instanceof RecordError ? malformed(file, error.line ?? line, error.message) : error;
   }
 }
 
@@ -127,16 +127,16 @@ type Json = Readonly<Record<string, unknown>>;
  * Formats a hash's fields for the files of `kv load` and `kv dump`: an object of strings, with all names and values in
  * base64 if any of them is not text.
  */
-export function presentFields(fields: readonly Field[]): { hash: Json } | { hashBase64: Json } {
+export function formatFields(fields: readonly Field[]): { hash: Json } | { hashBase64: Json } {
   const texts = fields.flatMap(({ name, value }) => {
-    const [shownName, shownValue] = [presentValue(name), presentValue(value)];
+    const [shownName, shownValue] = [formatValue(name), formatValue(value)];
     return 'value' in shownName && 'value' in shownValue ? [[shownName.value, shownValue.value] as const] : [];
   });
   if (texts.length === fields.length) return { hash: Object.fromEntries(texts) };
-  return { hashBase64: inBase64(fields) };
+  return { hashBase64: toBase64Json(fields) };
 }
 
-export function inBase64(fields: readonly Field[]): Json {
+export function toBase64Json(fields: readonly Field[]): Json {
   const base64 = (bytes: Uint8Array): string => Buffer.from(bytes).toString('base64');
   return Object.fromEntries(fields.map(({ name, value }) => [base64(name), base64(value)]));
 }
@@ -152,12 +152,12 @@ export function fieldsOfJson(
   decode: (path: readonly string[], text: unknown) => Buffer,
 ): readonly Field[] {
   if (typeof hash !== 'object' || hash === null || Array.isArray(hash)) {
-    throw new RecordProblem(`${name} is not an object, like {"field": "value"}`);
+    throw new RecordError(`${name} is not an object, like {"field": "value"}`);
   }
   const fields = Object.entries(hash).map(([field, value]) => ({
     name: decode([name, 'a name'], field),
     value: decode([name, field], value),
   }));
-  if (fields.length === 0) throw new RecordProblem(`${name} has no fields`);
+  if (fields.length === 0) throw new RecordError(`${name} has no fields`);
   return fields;
 }

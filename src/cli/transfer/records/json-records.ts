@@ -1,8 +1,8 @@
 /** Interprets the JSON objects of a file as dcache records, as records of other tools, or as plain key-value maps. */
-import { LeftOut } from '../../../base/left-out.js';
+import { OmissionReport } from '../../../base/left-out.js';
 import { quoted } from '../../../base/shell-words.js';
-import { locate, malformed, NoText, type OnNote } from './fields.js';
-import { quoting } from './json-source.js';
+import { locate, malformed, NotTextError, type OnNote } from './fields.js';
+import { withExcerpt } from './json-source.js';
 import { type KvRecord, recordOf, recordOfJson } from './record.js';
 import { TrailerCheck } from './trailer.js';
 
@@ -16,8 +16,8 @@ export interface JsonObject {
 }
 
 /** Notes that are reported after everything is loaded. */
-interface Seen {
-  readonly leftOut: LeftOut;
+interface ImportNotes {
+  readonly leftOut: OmissionReport;
   /** The fields that belong to no known record format. */
   readonly unknown: Set<string>;
   readonly notes: Set<string>;
@@ -33,8 +33,8 @@ export async function* recordsOf(
   objects: AsyncIterable<JsonObject>,
   onNote: OnNote,
 ): AsyncGenerator<KvRecord, void, undefined> {
-  const seen: Seen = {
-    leftOut: new LeftOut('only strings and hashes are loaded from such a file'),
+  const seen: ImportNotes = {
+    leftOut: new OmissionReport('only strings and hashes are loaded from such a file'),
     unknown: new Set(),
     notes: new Set(),
   };
@@ -46,9 +46,9 @@ export async function* recordsOf(
     if (isFirst && !isRecord(json)) only = object;
     else if (only !== undefined || !isRecord(json)) {
       const wrong = only ?? object;
-      throw malformed(name, wrong.line, withoutKey(name, wrong.json));
+      throw malformed(name, wrong.line, missingKeyMessage(name, wrong.json));
     } else {
-      const record = locate(name, line, () => quoting(text, () => recordOfObject(trailer.take(json), seen)));
+      const record = locate(name, line, () => withExcerpt(text, () => recordOfObject(trailer.take(json), seen)));
       if (record !== undefined) yield record;
     }
     isFirst = false;
@@ -70,12 +70,12 @@ function* membersOf(
   { line, text, json }: JsonObject,
   onNote: OnNote,
 ): Generator<KvRecord, void, undefined> {
-  const inside = Object.entries(json).find(([, value]) => isListOfObjects(value));
-  if (inside !== undefined || '_id' in json) throw malformed(name, line, withoutKey(name, json, inside?.[0]));
+  const nested = Object.entries(json).find(([, value]) => isListOfObjects(value));
+  if (nested !== undefined || '_id' in json) throw malformed(name, line, missingKeyMessage(name, json, nested?.[0]));
   for (const [key, value] of Object.entries(json)) {
     yield locate(name, line, () =>
-      quoting(text, () => {
-        if (typeof value !== 'string') throw new NoText([key], value);
+      withExcerpt(text, () => {
+        if (typeof value !== 'string') throw new NotTextError([key], value);
         return recordOf({ key, value });
       }),
     );
@@ -89,7 +89,7 @@ function isListOfObjects(value: unknown): value is readonly Json[] {
 }
 
 /** @param list A member that holds objects, which may be the records. */
-function withoutKey(name: string, json: Json, list?: string): string {
+function missingKeyMessage(name: string, json: Json, list?: string): string {
   const jq = (program: string): string =>
     `jq -c ${quoted(program)}${name === 'stdin' ? '' : ` ${quoted(name)}`} | dcache kv load -`;
   if (list !== undefined) {
@@ -120,7 +120,7 @@ const TYPES = new Set<unknown>(['string', 'hash', 'list', 'set', 'zset', 'stream
  * - RIOT: {"key":"fruit","type":"string","value":"cherry","ttl":-1,"memoryUsage":0}
  * - `consul kv export`: {"key":"fruit","flags":0,"value":"Y2hlcnJ5"}
  */
-function recordOfObject(json: Json, { leftOut, unknown, notes }: Seen): KvRecord | undefined {
+function recordOfObject(json: Json, { leftOut, unknown, notes }: ImportNotes): KvRecord | undefined {
   const { key, value, type, ttl, db } = json;
   if (TYPES.has(type) && key !== undefined && value !== undefined) {
     const record = { key, ...(db === undefined ? { ttl } : { db, ttlSeconds: ttl }) };
@@ -140,7 +140,7 @@ function recordOfObject(json: Json, { leftOut, unknown, notes }: Seen): KvRecord
  * Returns whether a document begins like the output of rdb-tools (`rdb --command json`): one object per database, whose
  * members are the keys.
  */
-export function isOfRdbTools(head: string): boolean {
+export function isRdbToolsOutput(head: string): boolean {
   return /^\s*\[\{\r?\n"/.test(head) && !/^\s*\[\{\r?\n"(?:key|value)"/i.test(head);
 }
 
@@ -148,9 +148,9 @@ export function isOfRdbTools(head: string): boolean {
  * Yields the strings of one database. Hashes are indistinguishable from sorted sets in this format. Throws
  * RecordProblem.
  */
-export function* recordsOfDatabase(json: Json, leftOut: LeftOut): Generator<KvRecord, void, undefined> {
+export function* recordsOfDatabase(json: Json, omissions: OmissionReport): Generator<KvRecord, void, undefined> {
   for (const [key, value] of Object.entries(json)) {
     if (typeof value === 'string') yield recordOf({ key, value });
-    else leftOut.addType(Array.isArray(value) ? 'list' : 'hash');
+    else omissions.addType(Array.isArray(value) ? 'list' : 'hash');
   }
 }

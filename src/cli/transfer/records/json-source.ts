@@ -2,7 +2,7 @@
  * Extracts the original source text of a JSON member, because JSON.parse turns 12345678901234567890 into
  * 12345678901234567000.
  */
-import { type FieldName, fieldOf, NoText, RecordProblem } from './fields.js';
+import { type FieldName, fieldOf, NotTextError, RecordError } from './fields.js';
 
 const MAX_SHOWN = 60;
 
@@ -10,16 +10,16 @@ const MAX_SHOWN = 60;
  * Runs `work` and extends any NoText error with how to quote the value.
  * @param text The source text of the object.
  */
-export function quoting<T>(text: string, work: () => T): T {
+export function withExcerpt<T>(text: string, work: () => T): T {
   try {
     return work();
   } catch (error) {
-    if (!(error instanceof NoText)) throw error;
+    if (!(error instanceof NotTextError)) throw error;
     const source = error.path.reduce(memberOf, text);
     if (source === 'null') throw error;
     const name = JSON.stringify(error.path.at(-1));
     const shown = source.length > MAX_SHOWN ? '' : `, like ${name}: ${JSON.stringify(source)}`;
-    throw new RecordProblem(`${error.message}; put it in quotes${shown}`);
+    throw new RecordError(`${error.message}; put it in quotes${shown}`);
   }
 }
 

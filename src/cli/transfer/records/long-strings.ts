@@ -1,10 +1,10 @@
 /** Imports a string that is too long for one request, as a sequence of patches that leave out its zeros. */
-import { bytesEqual, concatBytes, EMPTY_BYTES, presentLine } from '../../../base/bytes.js';
+import { bytesEqual, concatBytes, EMPTY_BYTES, formatLine } from '../../../base/bytes.js';
 import { asDcacheError, DcacheError } from '../../../base/errors.js';
 import { groupsOf } from '../../../base/groups.js';
-import { shownName } from '../../../core/store/databases.js';
+import { displayName } from '../../../core/store/databases.js';
 import type { RequestOfType } from '../../../core/store/keyspace.js';
-import { ALWAYS, FOREVER, type KeyRequest, type Lifetime, type SeenKey } from '../../../core/store/requests.js';
+import { ALWAYS, NO_EXPIRY, type KeyRequest, type Lifetime, type SeenKey } from '../../../core/store/requests.js';
 import type { Ask } from '../../../service/ask.js';
 import { markPartial, PartialKeyError, unmarkPartial } from './partial-keys.js';
 import type { LargeString } from './record.js';
@@ -33,7 +33,7 @@ export async function writeLongString(
     if (answer.type !== 'transaction' || answer.replies === null)
       throw new DcacheError(
         'STORE_FULL',
-        `${presentLine(shownName(key))} was evicted or changed while it was being written`,
+        `${formatLine(displayName(key))} was evicted or changed while it was being written`,
       );
     for (const reply of answer.replies) {
       if (reply.type === 'rejected') throw new DcacheError(reply.code, reply.message);
@@ -41,7 +41,10 @@ export async function writeLongString(
     }
   };
   const attempt = async (): Promise<void> => {
-    await write([{ type: 'set', key, value: EMPTY_BYTES, lifetime: FOREVER, condition: ALWAYS, returnOld: false }], []);
+    await write(
+      [{ type: 'set', key, value: EMPTY_BYTES, lifetime: NO_EXPIRY, condition: ALWAYS, returnOld: false }],
+      [],
+    );
     for (const patches of groupsOf(patchesOf(key, value), PATCHES_PER_REQUEST, Infinity, () => 0)) await write(patches);
     await write([{ type: 'expire', key, lifetime }]);
   };

@@ -1,7 +1,7 @@
 /** Names the keys that an import leaves half written, after a failure or when a signal ends the process. */
-import { presentLine, toLatin1 } from '../../../base/bytes.js';
+import { formatLine, toLatin1 } from '../../../base/bytes.js';
 import { asDcacheError, DcacheError } from '../../../base/errors.js';
-import { shownName } from '../../../core/store/databases.js';
+import { displayName } from '../../../core/store/databases.js';
 import { cleanUpOnExit } from '../../../platform/system/stop-signals.js';
 
 const ADVICE = 'delete it, or import it again';
@@ -12,7 +12,7 @@ export class PartialKeyError extends DcacheError {
 
   constructor(cause: unknown, key: Uint8Array, obstacle: string) {
     const { code, message } = asDcacheError(cause);
-    const warning = `${presentLine(shownName(key))} may be truncated, and was not deleted (${obstacle}): ${ADVICE}`;
+    const warning = `${formatLine(displayName(key))} may be truncated, and was not deleted (${obstacle}): ${ADVICE}`;
     super(code, `${message}; ${warning}`, { cause });
     this.warning = warning;
   }
@@ -24,7 +24,7 @@ const partial = new Map<string, () => void>();
 export function markPartial(key: Uint8Array): void {
   const name = toLatin1(key);
   if (partial.has(name)) return;
-  const warning = `warning: ${presentLine(shownName(key))} may be truncated: ${ADVICE}\n`;
+  const warning = `warning: ${formatLine(displayName(key))} may be truncated: ${ADVICE}\n`;
   partial.set(
     name,
     cleanUpOnExit(() => process.stderr.write(warning)),

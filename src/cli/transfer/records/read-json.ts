@@ -1,9 +1,9 @@
 /** Finds the objects in JSON text, whether one per line, in an array or spanning several lines. */
 import { type DcacheError, reasonOf } from '../../../base/errors.js';
-import { LeftOut } from '../../../base/left-out.js';
-import { locate, malformed, RecordProblem, type OnNote } from './fields.js';
+import { OmissionReport } from '../../../base/left-out.js';
+import { locate, malformed, RecordError, type OnNote } from './fields.js';
 import { refuseForeignText } from './foreign-files.js';
-import { isOfRdbTools, type Json, type JsonObject, recordsOf, recordsOfDatabase } from './json-records.js';
+import { isRdbToolsOutput, type Json, type JsonObject, recordsOf, recordsOfDatabase } from './json-records.js';
 import type { KvRecord } from './record.js';
 import { type Line, linesOf } from './source-text.js';
 
@@ -25,7 +25,7 @@ async function* objectsOfLines(name: string, pieces: AsyncIterable<string>): Asy
     const json = parseObject(text) ?? parseObject(text.replace(/,\s*$/, ''));
     if (json === undefined) {
       if (isFirst) refuseForeignText(name, text);
-      throw noObject(name, { line, text }, isFirst ? TABLE_HINT : '');
+      throw notObjectError(name, { line, text }, isFirst ? TABLE_HINT : '');
     }
     isFirst = false;
     yield { line, text, json };
@@ -36,7 +36,7 @@ const TABLE_HINT =
   '. If it is a table, its first row must name the columns key and value, separated by a comma, a tab or a bar';
 
 /** Creates the error for a line that is not an object, with the syntax error if the line begins like one. */
-function noObject(name: string, { line, text }: Line, hint = ''): DcacheError {
+function notObjectError(name: string, { line, text }: Line, hint = ''): DcacheError {
   if (!text.trimStart().startsWith('{')) {
     return malformed(name, line, `this is not a JSON object; a line should look like ${JSON_EXAMPLE}${hint}`);
   }
@@ -62,14 +62,14 @@ export async function* readDocument(
   onNote: OnNote,
 ): AsyncGenerator<KvRecord, void, undefined> {
   const objects = objectsOfDocument(name, pieces);
-  if (!isOfRdbTools(head)) {
+  if (!isRdbToolsOutput(head)) {
     yield* recordsOf(name, objects, onNote);
     return;
   }
-  const leftOut = new LeftOut('only strings are loaded from such a file');
-  for await (const { line, json } of objects) yield* locate(name, line, () => [...recordsOfDatabase(json, leftOut)]);
+  const omissions = new OmissionReport('only strings are loaded from such a file');
+  for await (const { line, json } of objects) yield* locate(name, line, () => [...recordsOfDatabase(json, omissions)]);
   onNote(`${name} comes from rdb-tools, which omits TTLs: its keys will not expire`, 'metadata', true);
-  for (const note of leftOut.lines()) onNote(note, 'type');
+  for (const note of omissions.lines()) onNote(note, 'type');
 }
 
 async function* objectsOfDocument(name: string, pieces: AsyncIterable<string>): AsyncGenerator<JsonObject> {
@@ -81,7 +81,7 @@ async function* objectsOfDocument(name: string, pieces: AsyncIterable<string>): 
       if (next.done === true) break;
       const { line, text } = next.value;
       const json = parseObject(text);
-      if (json === undefined) throw noObject(name, next.value);
+      if (json === undefined) throw notObjectError(name, next.value);
       yield { line, text, json };
     }
   }
@@ -107,11 +107,11 @@ class JsonObjects {
   /** The number of open brackets, excluding that of the top-level array. */
   private depth = 0;
   private inArray = false;
-  private inText = false;
+  private inString = false;
   private isEscaped = false;
   /** The text of the incomplete object, and the line on which it starts. */
-  private begun = '';
-  private begunLine = 1;
+  private partial = '';
+  private partialLine = 1;
 
   /** Yields the objects that end in `piece`, with their starting lines. Throws RecordProblem. */
   *read(piece: string): Generator<Line, void, undefined> {
@@ -123,41 +123,41 @@ class JsonObjects {
       if (this.depth === 0) {
         if (char === '{') {
           start = at;
-          this.begunLine = this.line;
+          this.partialLine = this.line;
           this.depth = 1;
         } else this.between(char);
-      } else if (this.inText) this.withinText(char);
-      else if (char === '"') this.inText = true;
+      } else if (this.inString) this.consumeStringChar(char);
+      else if (char === '"') this.inString = true;
       else if (char === '{' || char === '[') this.depth++;
       else if ((char === '}' || char === ']') && --this.depth === 0) {
-        yield { line: this.begunLine, text: this.begun + piece.slice(start, at + 1) };
-        this.begun = '';
+        yield { line: this.partialLine, text: this.partial + piece.slice(start, at + 1) };
+        this.partial = '';
       }
     }
-    if (this.depth > 0) this.begun += piece.slice(start);
+    if (this.depth > 0) this.partial += piece.slice(start);
   }
 
   /** Throws RecordProblem if the document is truncated. */
   end(): void {
     if (this.depth > 0)
-      throw new RecordProblem('the file is truncated: an object begins here and never ends', this.begunLine);
-    if (this.inArray) throw new RecordProblem('the file is truncated: the ] of its array is missing', this.line);
+      throw new RecordError('the file is truncated: an object begins here and never ends', this.partialLine);
+    if (this.inArray) throw new RecordError('the file is truncated: the ] of its array is missing', this.line);
   }
 
-  private withinText(char: string): void {
+  private consumeStringChar(char: string): void {
     if (this.isEscaped) this.isEscaped = false;
     else if (char === '\\') this.isEscaped = true;
-    else if (char === '"') this.inText = false;
+    else if (char === '"') this.inString = false;
   }
 
   private between(char: string): void {
     if (/[\s,]/.test(char)) return;
     if (char === '[' && this.inArray) {
       const program = `jq -c '.[] | {key: .[0], value: .[1]}'`;
-      throw new RecordProblem(`this is a list of lists. Convert them to objects with ${program}`, this.line);
+      throw new RecordError(`this is a list of lists. Convert them to objects with ${program}`, this.line);
     }
     if ((char === '[') === this.inArray || (char !== '[' && char !== ']')) {
-      throw new RecordProblem('this is not a JSON object', this.line);
+      throw new RecordError('this is not a JSON object', this.line);
     }
     this.inArray = char === '[';
   }

@@ -15,7 +15,7 @@ const TITLE = 'Dumping memcache contents';
 const MAX_LINE_BYTES = 512;
 
 /** In this protocol, larger expiry values are seconds since the Unix epoch. */
-const MAX_SECONDS_LEFT = 30 * 86_400;
+const MAX_RELATIVE_SECONDS = 30 * 86_400;
 
 /** @param head The first bytes of the file. */
 export function isMemcachedDump(head: Buffer): boolean {
@@ -34,12 +34,12 @@ export async function* readMemcached(
   onNote: OnNote,
 ): AsyncGenerator<KvRecord, void, undefined> {
   const bytes = new ByteReader(chunks);
-  let ended = 0;
+  let expired = 0;
   let number = 0;
   for (let line = await bytes.line(); line !== ''; line = await bytes.line()) {
     number++;
     if (line.startsWith(TITLE) || line.trim() === '') continue;
-    const [, key, endsAt, length] = COMMAND.exec(line) ?? [];
+    const [, key, expiresAt, length] = COMMAND.exec(line) ?? [];
     if (key === undefined)
       throw malformed(name, number, 'expected `add KEY FLAGS TIME BYTES`, as memcached-tool writes it');
     const value = await bytes.take(Number(length));
@@ -47,9 +47,9 @@ export async function* readMemcached(
     if (value === undefined || end.trim() !== '') {
       throw malformed(name, number, `the value of ${key} is truncated, or longer than ${length} bytes`);
     }
-    const seconds = Number(endsAt);
-    const leftMs = seconds > MAX_SECONDS_LEFT ? seconds * 1000 - nowMs : seconds * 1000;
-    if (seconds !== 0 && leftMs < 1) ended++;
+    const seconds = Number(expiresAt);
+    const leftMs = seconds > MAX_RELATIVE_SECONDS ? seconds * 1000 - nowMs : seconds * 1000;
+    if (seconds !== 0 && leftMs < 1) expired++;
     else {
       const record = {
         keyBase64: Buffer.from(key, 'latin1').toString('base64'),
@@ -60,7 +60,7 @@ export async function* readMemcached(
     for (const byte of value) if (byte === 10) number++;
     number++;
   }
-  if (ended > 0) onNote(`${ended} expired ${ended === 1 ? 'key' : 'keys'} skipped`);
+  if (expired > 0) onNote(`${expired} expired ${expired === 1 ? 'key' : 'keys'} skipped`);
 }
 
 class ByteReader {

@@ -126,17 +126,17 @@ async function readText(source: RecordSource): Promise<AsyncIterable<KvRecord> |
   if (format === 'env' || format === 'properties') return readSettings(name, format, text);
   const header = format === 'jsonl' ? undefined : locate(name, 1, () => findHeader(head));
   if (header !== undefined) return readTable(name, header, text, onNote);
-  if (format === 'csv') throw noHeader(name, head);
+  if (format === 'csv') throw missingHeaderError(name, head);
   return readLines(name, text, onNote);
 }
 
 async function withHeadText(pieces: AsyncGenerator<string, void, undefined>): Promise<[string, AsyncIterable<string>]> {
-  const begun: string[] = [];
+  const headChunks: string[] = [];
   let length = 0;
   let failure: Error | undefined;
   try {
     for (let next = await pieces.next(); next.done !== true; next = await pieces.next()) {
-      begun.push(next.value);
+      headChunks.push(next.value);
       length += next.value.length;
       if (length >= HEAD_CHARACTERS) break;
     }
@@ -145,11 +145,11 @@ async function withHeadText(pieces: AsyncGenerator<string, void, undefined>): Pr
     failure = error; // The records before the error are delivered first.
   }
   async function* all(): AsyncGenerator<string, void, undefined> {
-    yield* begun;
+    yield* headChunks;
     if (failure !== undefined) throw failure;
     yield* pieces;
   }
-  return [begun.join(''), all()];
+  return [headChunks.join(''), all()];
 }
 
 /** Returns whether the text is one array, has objects that span lines, or has several objects on one line. */
@@ -158,7 +158,7 @@ function isDocument(head: string): boolean {
   return line.startsWith('[') || /[{[,:]\s*$|\}\s*\{/.test(line);
 }
 
-function noHeader(name: string, head: string): DcacheError {
+function missingHeaderError(name: string, head: string): DcacheError {
   const [first = ''] = head.trimStart().split(/[\r\n]/, 1);
   refuseForeignText(name, first);
   const shown = first.length > 80 ? `${first.slice(0, 80)}...` : first;

@@ -1,5 +1,5 @@
 /** Reads records from settings files with one key and value per line: `.env` and Java's `.properties`. */
-import { locate, RecordProblem } from './fields.js';
+import { locate, RecordError } from './fields.js';
 import { type KvRecord, recordOf } from './record.js';
 import { linesOf } from './source-text.js';
 
@@ -11,43 +11,45 @@ export async function* readSettings(
   format: SettingsFormat,
   pieces: AsyncIterable<string>,
 ): AsyncGenerator<KvRecord, void, undefined> {
-  let begun = '';
-  let begunLine = 0;
+  let partial = '';
+  let partialLine = 0;
   for await (const { line, text } of linesOf(pieces)) {
-    if (begun === '') {
+    if (partial === '') {
       if (/^\s*(?:$|#)/.test(text) || (format === 'properties' && /^\s*!/.test(text))) continue;
-      begunLine = line;
+      partialLine = line;
     }
-    begun += begun === '' ? text : text.trimStart();
+    partial += partial === '' ? text : text.trimStart();
     // In a .properties file, an odd number of trailing backslashes continues the line.
     if (format === 'properties' && (/\\+$/.exec(text)?.[0].length ?? 0) % 2 === 1) {
-      begun = begun.slice(0, -1);
+      partial = partial.slice(0, -1);
       continue;
     }
-    const [key, value] = locate(name, begunLine, () => (format === 'env' ? variableOf(begun) : propertyOf(begun)));
-    yield locate(name, begunLine, () => recordOf({ key, value }));
-    begun = '';
+    const [key, value] = locate(name, partialLine, () =>
+      format === 'env' ? variableOf(partial) : propertyOf(partial),
+    );
+    yield locate(name, partialLine, () => recordOf({ key, value }));
+    partial = '';
   }
 }
 
 /** Parses a line of .env, accepting only syntax on which all .env parsers agree. Throws RecordProblem. */
 function variableOf(line: string): [string, string] {
   const [, key, typed = ''] = /^\s*(?:export\s+)?([^\s=#"'`]+)\s*=\s*(.*)$/.exec(line) ?? [];
-  if (key === undefined) throw new RecordProblem('expected a line like FRUIT=cherry');
-  const [, quote, inside = '', behind = ''] = /^(["'`])(.*?)\1(.*)$/.exec(typed) ?? [];
+  if (key === undefined) throw new RecordError('expected a line like FRUIT=cherry');
+  const [, quote, quoted = '', trailing = ''] = /^(["'`])(.*?)\1(.*)$/.exec(typed) ?? [];
   if (quote === undefined) {
-    if (/^["'`]/.test(typed)) throw unclear('a quote is opened in this line and not closed');
+    if (/^["'`]/.test(typed)) throw ambiguousError('a quote is opened in this line and not closed');
     const text = typed.replace(/\s+#.*$/, '').trimEnd();
-    if (text.includes('#')) throw new RecordProblem('# may begin a comment here; put the value in quotes');
+    if (text.includes('#')) throw new RecordError('# may begin a comment here; put the value in quotes');
     return [key, text];
   }
-  if (!/^\s*(?:#.*)?$/.test(behind)) throw unclear('unexpected text after the closing quote');
-  if (quote === '"' && inside.includes('\\')) throw unclear('\\ between double quotes is ambiguous');
-  return [key, inside];
+  if (!/^\s*(?:#.*)?$/.test(trailing)) throw ambiguousError('unexpected text after the closing quote');
+  if (quote === '"' && quoted.includes('\\')) throw ambiguousError('\\ between double quotes is ambiguous');
+  return [key, quoted];
 }
 
-function unclear(problem: string): RecordProblem {
-  return new RecordProblem(`${problem}; write the key as a JSON line, like {"key": "fruit", "value": "cherry"}`);
+function ambiguousError(problem: string): RecordError {
+  return new RecordError(`${problem}; write the key as a JSON line, like {"key": "fruit", "value": "cherry"}`);
 }
 
 const ESCAPES: Readonly<Record<string, string>> = { t: '\t', n: '\n', r: '\r', f: '\f' };
@@ -55,10 +57,10 @@ const ESCAPES: Readonly<Record<string, string>> = { t: '\t', n: '\n', r: '\r', f
 /** Parses a line as java.util.Properties does. */
 function propertyOf(line: string): [string, string] {
   const [, key = '', value = ''] = /^\s*((?:\\.|[^\\\s=:])*)\s*(?:[=:]\s*)?(.*)$/s.exec(line) ?? [];
-  return [withoutEscapes(key), withoutEscapes(value)];
+  return [unescape(key), unescape(value)];
 }
 
-function withoutEscapes(text: string): string {
+function unescape(text: string): string {
   return text.replace(/\\(?:u([0-9a-f]{4})|(.))/gis, (_, code: string | undefined, char = '') =>
     code === undefined ? (ESCAPES[char as string] ?? (char as string)) : String.fromCharCode(parseInt(code, 16)),
   );

@@ -2,8 +2,8 @@
 import type { Omission } from '../../../base/left-out.js';
 import type { Field } from '../../../core/store/collections/fields.js';
 import { CsvReader, type Row } from './csv-reader.js';
-import { drawnRows } from './drawn-table.js';
-import { locate, RecordProblem, type OnNote } from './fields.js';
+import { tableRows } from './drawn-table.js';
+import { locate, RecordError, type OnNote } from './fields.js';
 import { type Fields, type KvRecord, recordOf, withFields } from './record.js';
 import type { Header } from './table-header.js';
 
@@ -16,51 +16,51 @@ export async function* readTable(
 ): AsyncGenerator<KvRecord, void, undefined> {
   const ignored = header.names.filter((column, i) => header.columns[i] === undefined && column !== '');
   if (ignored.length > 0) onNote(`columns that are not loaded: ${ignored.join(', ')}`, 'metadata', true);
-  const doubts = new Doubts(header);
-  const hashes = header.columns.includes('field') ? new Hashes() : undefined;
+  const ambiguities = new Ambiguities(header);
+  const hashes = header.columns.includes('field') ? new HashAssembler() : undefined;
   for await (const row of rowsOf(name, header, pieces)) {
     const record = locate(name, row.line, () => {
       const cells = cellsOf(row, header);
-      if (!doubts.mayLoad(row, cells)) return undefined;
+      if (!ambiguities.mayLoad(row, cells)) return undefined;
       return hashes === undefined ? recordOf(cells) : hashes.add(cells);
     });
     if (record !== undefined) yield record;
   }
   const last = locate(name, header.line, () => hashes?.end());
   if (last !== undefined) yield last;
-  doubts.onNote(onNote);
+  ambiguities.onNote(onNote);
 }
 
 async function* rowsOf(name: string, header: Header, pieces: AsyncIterable<string>): AsyncGenerator<Row> {
-  if (header.isDrawn) {
+  if (header.isTextTable) {
     const { line, isFramed, columns } = header;
-    yield* drawnRows(name, pieces, { line, isFramed, keyColumn: columns.indexOf('key') });
+    yield* tableRows(name, pieces, { line, isFramed, keyColumn: columns.indexOf('key') });
     return;
   }
   const reader = new CsvReader(header.delimiter, header.isPadded);
-  const isOfTable = ({ line, fields }: Row): boolean =>
+  const isDataRow = ({ line, fields }: Row): boolean =>
     line > header.line && fields.some((field) => field.trim() !== '');
   for await (const text of pieces) {
     const rows = reader.read(text);
     for (;;) {
       const row = locate(name, 0, () => rows.next());
       if (row.done === true) break;
-      if (isOfTable(row.value)) yield row.value;
+      if (isDataRow(row.value)) yield row.value;
     }
   }
   const last = locate(name, 0, () => reader.end());
   // Old programs end a file with Ctrl-Z.
-  if (last !== undefined && isOfTable(last) && last.fields.join() !== '\x1a') yield last;
+  if (last !== undefined && isDataRow(last) && last.fields.join() !== '\x1a') yield last;
 }
 
 type Cells = Fields & { field?: string };
 
 /** Maps a row's fields to their columns. Throws RecordProblem. */
 function cellsOf({ fields }: Row, { columns, names }: Header): Cells {
-  const isSpare = (field: string, i: number): boolean => (names[i] ?? '') === '' && field.trim() !== '';
-  if (fields.length < columns.length || fields.some(isSpare)) {
+  const isExtra = (field: string, i: number): boolean => (names[i] ?? '') === '' && field.trim() !== '';
+  if (fields.length < columns.length || fields.some(isExtra)) {
     const advice = 'a value that contains a delimiter or a line break must be quoted';
-    throw new RecordProblem(`it has ${fields.length} fields, the first row has ${columns.length}; ${advice}`);
+    throw new RecordError(`it has ${fields.length} fields, the first row has ${columns.length}; ${advice}`);
   }
   const cells: Cells = {};
   for (const [i, column] of columns.entries()) if (column !== undefined) cells[column] = fields[i] ?? '';
@@ -79,27 +79,27 @@ function isNull(cell: unknown): boolean {
   return cell === '\\N' || cell === 'NULL';
 }
 
-interface Doubt {
+interface Ambiguity {
   readonly what: string;
   readonly advice?: string;
   readonly omission?: Omission;
 }
 
-const NO_VALUE: Doubt = { what: 'rows without a value (NULL in a database export) were skipped', omission: 'type' };
-const WORD_NULL: Doubt = { what: 'the value NULL was loaded as the literal text' };
-const BLANKS: Doubt = {
+const NO_VALUE: Ambiguity = { what: 'rows without a value (NULL in a database export) were skipped', omission: 'type' };
+const LITERAL_NULL: Ambiguity = { what: 'the value NULL was loaded as the literal text' };
+const BLANKS: Ambiguity = {
   what: 'whitespace around cells was kept',
   advice: '; it is trimmed only if the header row has some too',
 };
-const ESCAPES: Doubt = {
+const ESCAPES: Ambiguity = {
   what: '\\n, \\t and \\\\ in values were loaded literally',
   advice: '; if they stand for line breaks and tabs, export the table as CSV',
 };
 
 /** Counts values that may have been misinterpreted, and reports them after everything is loaded. */
-class Doubts {
+class Ambiguities {
   private readonly header: Header;
-  private readonly found = new Map<Doubt, { count: number; readonly line: number }>();
+  private readonly found = new Map<Ambiguity, { count: number; readonly line: number }>();
 
   constructor(header: Header) {
     this.header = header;
@@ -111,7 +111,7 @@ class Doubts {
       this.count(NO_VALUE, line);
       return false;
     }
-    if (value === 'NULL') this.count(WORD_NULL, line);
+    if (value === 'NULL') this.count(LITERAL_NULL, line);
     if (hasBlanks && [key, value].some((cell) => typeof cell === 'string' && cell !== cell.trim())) {
       this.count(BLANKS, line);
     }
@@ -130,18 +130,18 @@ class Doubts {
     }
   }
 
-  private count(doubt: Doubt, line: number): void {
-    const known = this.found.get(doubt);
-    if (known === undefined) this.found.set(doubt, { count: 1, line });
+  private count(ambiguity: Ambiguity, line: number): void {
+    const known = this.found.get(ambiguity);
+    if (known === undefined) this.found.set(ambiguity, { count: 1, line });
     else known.count++;
   }
 }
 
 /** Assembles hashes from tables with one row per field, in which the rows of a hash are consecutive. */
-class Hashes {
+class HashAssembler {
   private record: KvRecord | undefined;
   private fields: Field[] = [];
-  private readonly ended = new Set<string>();
+  private readonly completed = new Set<string>();
 
   /** Returns the hash that ends before this row, if any. Throws RecordProblem. */
   add({ field = '', ...cells }: Cells): KvRecord | undefined {
@@ -151,14 +151,14 @@ class Hashes {
       this.fields.push(added);
       return undefined;
     }
-    const ended = this.end();
-    if (ended !== undefined) this.ended.add(ended.key.toString('latin1'));
-    if (this.ended.has(row.key.toString('latin1'))) {
-      throw new RecordProblem('the fields of this key are not in consecutive rows; sort the table by key');
+    const completed = this.end();
+    if (completed !== undefined) this.completed.add(completed.key.toString('latin1'));
+    if (this.completed.has(row.key.toString('latin1'))) {
+      throw new RecordError('the fields of this key are not in consecutive rows; sort the table by key');
     }
     this.record = { ...row, value: Buffer.of() };
     this.fields = [added];
-    return ended;
+    return completed;
   }
 
   /** Returns the last hash. Throws RecordProblem. */

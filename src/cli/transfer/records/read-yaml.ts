@@ -3,7 +3,7 @@
  * value is read as literal text.
  */
 import { type Document, isMap, isScalar, isSeq, LineCounter, type Node, parseDocument, type YAMLMap } from 'yaml';
-import { locate, malformed, RecordProblem, type OnNote } from './fields.js';
+import { locate, malformed, RecordError, type OnNote } from './fields.js';
 import { type KvRecord, recordOf, recordOfJson } from './record.js';
 import { type Line, linesOf } from './source-text.js';
 
@@ -52,7 +52,7 @@ function parsed(text: string, lineCounter: LineCounter): Document.Parsed {
     return parseDocument(text, { lineCounter, logLevel: 'error', schema: 'failsafe', uniqueKeys: false });
   } catch (error) {
     // The parser has overflowed the stack.
-    if (error instanceof RangeError) throw new RecordProblem('lists and objects are nested too deeply');
+    if (error instanceof RangeError) throw new RecordError('lists and objects are nested too deeply');
     throw error;
   }
 }
@@ -77,16 +77,16 @@ async function* partsOf(name: string, pieces: AsyncIterable<string>): AsyncGener
 
 /** Converts a list item into a record. Throws RecordProblem. */
 function recordOfItem(item: unknown, unknown: Set<string>): KvRecord {
-  if (!isMap(item)) throw new RecordProblem('this is not a record, like {key: fruit, value: cherry}');
+  if (!isMap(item)) throw new RecordError('this is not a record, like {key: fruit, value: cherry}');
   return recordOfJson(Object.fromEntries(textsOf(item.items)), unknown);
 }
 
 /** Converts the pairs of a mapping into strings. Throws RecordProblem. */
 function textsOf(pairs: YAMLMap['items']): (readonly [string, string])[] {
   return pairs.map(({ key, value }) => {
-    if (!isScalar(key)) throw new RecordProblem('a key is not a string');
+    if (!isScalar(key)) throw new RecordError('a key is not a string');
     if (value !== null && !isScalar(value)) {
-      throw new RecordProblem(`the value of ${String(key.value)} is not a string; put it in quotes`);
+      throw new RecordError(`the value of ${String(key.value)} is not a string; put it in quotes`);
     }
     return [String(key.value), value === null ? '' : String(value.value)];
   });

@@ -8,8 +8,8 @@ import { LIMITS } from '../../../base/limits.js';
 import type { DcacheClient } from '../../../client/client.js';
 import { requestsOf } from '../../../client/hashes.js';
 import type { Field } from '../../../core/store/collections/fields.js';
-import { ALWAYS, FOREVER, type Lifetime } from '../../../core/store/requests.js';
-import { endOf } from '../../../redis/exec/definition/command.js';
+import { ALWAYS, NO_EXPIRY, type Lifetime } from '../../../core/store/requests.js';
+import { clampExpiry } from '../../../redis/exec/definition/command.js';
 import type { Ask } from '../../../service/ask.js';
 import { Retries } from '../../retries.js';
 import { writeLongString } from './long-strings.js';
@@ -64,8 +64,8 @@ export class RecordWriter {
   }
 
   private lifetimeOf({ endsAtMs, ttlMs = this.ttlMs }: KvRecord): Lifetime {
-    if (endsAtMs !== undefined) return { type: 'until', atMs: endOf(BigInt(Math.floor(endsAtMs))) };
-    return ttlMs === undefined ? FOREVER : { type: 'ttl', ttlMs };
+    if (endsAtMs !== undefined) return { type: 'until', atMs: clampExpiry(BigInt(Math.floor(endsAtMs))) };
+    return ttlMs === undefined ? NO_EXPIRY : { type: 'ttl', ttlMs };
   }
 
   private writeString(key: Buffer, content: Buffer | LargeString, lifetime: Lifetime): Promise<unknown> {
@@ -119,12 +119,12 @@ function* unexpired(fields: Iterable<Field | undefined>, nowMs: number): Generat
 
 /** Joins the parts without holding them all. */
 function joined(content: LargeString): Uint8Array {
-  let whole: Uint8Array | undefined;
+  let fullValue: Uint8Array | undefined;
   let at = 0;
   for (const part of content.parts()) {
-    if (part.length === content.length) whole = part;
-    else (whole ??= new Uint8Array(content.length)).set(part, at);
+    if (part.length === content.length) fullValue = part;
+    else (fullValue ??= new Uint8Array(content.length)).set(part, at);
     at += part.length;
   }
-  return whole ?? new Uint8Array(0);
+  return fullValue ?? new Uint8Array(0);
 }

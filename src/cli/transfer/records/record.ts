@@ -3,16 +3,24 @@
  * table.
  */
 import { durationMs } from '../../../base/amounts.js';
-import { presentKey, presentValue } from '../../../base/bytes.js';
+import { formatKey, formatValue } from '../../../base/bytes.js';
 import { LIMITS } from '../../../base/limits.js';
 import type { ItemOrHash } from '../../../client/hashes.js';
 import type { Collection } from '../../../core/store/collection.js';
 import { fieldBytes, type Field, hasExpiry } from '../../../core/store/collections/fields.js';
 import { databaseOf, DATABASES, keyIn, nameOf } from '../../../core/store/databases.js';
 import { MAX_48_BITS } from '../../../core/store/segments/record.js';
-import { elementsOfJson, KINDS_WITH_ELEMENTS, presentCollection } from './collections.js';
-import { type FieldName, fieldOf, fieldsOfJson, isAboutTime, NoText, RecordProblem, TIME_FIELDS } from './fields.js';
-import { checkStoredStream, presentStream, streamOfJson } from './stream-json.js';
+import { elementsOfJson, KINDS_WITH_ELEMENTS, formatCollection } from './collections.js';
+import {
+  type FieldName,
+  fieldOf,
+  fieldsOfJson,
+  looksLikeTtl,
+  NotTextError,
+  RecordError,
+  TIME_FIELDS,
+} from './fields.js';
+import { checkStoredStream, formatStream, streamOfJson } from './stream-json.js';
 
 export interface KvRecord {
   /** The key in the store's form, including its database marker. */
@@ -60,12 +68,12 @@ export type Fields = Partial<Record<FieldName, unknown>>;
  * @param marks Further fields (trailer.ts).
  */
 export function writeJsonLine({ key, value, fields, of, ttlMs }: ItemOrHash, nowMs: number, marks?: object): string {
-  const shown = fields === undefined ? presentValue(value) : presentCollection(fields, of);
+  const shown = fields === undefined ? formatValue(value) : formatCollection(fields, of);
   const database = databaseOf(key);
-  const name = { ...presentKey(nameOf(key)), ...(database === 0 ? undefined : { db: database }) };
+  const name = { ...formatKey(nameOf(key)), ...(database === 0 ? undefined : { db: database }) };
   const record = {
     ...name,
-    ...(of === 'stream' && fields && { streamJson: presentStream(fields) }),
+    ...(of === 'stream' && fields && { streamJson: formatStream(fields) }),
     ...shown,
     ...fieldExpiryOf(fields),
     ...(ttlMs === null ? undefined : { ttlMs, endsAtMs: nowMs + ttlMs, dumpedMs: ttlMs }),
@@ -91,7 +99,7 @@ function withFieldExpiry(fields: readonly Field[], times: unknown): readonly Fie
     return Number.isInteger(atMs) && atMs >= 1 && atMs <= MAX_48_BITS ? { ...field, expiresAtMs: atMs } : field;
   });
   if (typeof times === 'object' && expiring.filter(hasExpiry).length === byName.size) return expiring;
-  throw new RecordProblem('fieldExpiry must map fields of the hash, in base64, to Unix times in milliseconds');
+  throw new RecordError('fieldExpiry must map fields of the hash, in base64, to Unix times in milliseconds');
 }
 
 /**
@@ -104,11 +112,11 @@ export function recordOfJson(json: Readonly<Record<string, unknown>>, unknown: S
   for (const [name, value] of Object.entries(others)) {
     const field = fieldOf(name);
     if (field === undefined) {
-      if (isAboutTime(name)) throw new RecordProblem(`there is no field "${name}"; a TTL is ${TIME_FIELDS}`);
+      if (looksLikeTtl(name)) throw new RecordError(`there is no field "${name}"; a TTL is ${TIME_FIELDS}`);
       unknown.add(name);
       continue;
     }
-    if (field in fields) throw new RecordProblem(`it has ${field} twice`);
+    if (field in fields) throw new RecordError(`it has ${field} twice`);
     fields[field] = value;
   }
   const record = recordOf(fields);
@@ -150,7 +158,7 @@ function streamIn({
   streamBase64,
   ...others
 }: Readonly<Record<string, unknown>>): ReturnType<typeof collectionIn> {
-  if (stream !== undefined && streamJson !== undefined) throw new RecordProblem('it has stream and streamJson');
+  if (stream !== undefined && streamJson !== undefined) throw new RecordError('it has stream and streamJson');
   const stored = streamBase64 === undefined ? undefined : fieldsOfJson('streamBase64', streamBase64, base64Field);
   const indexesGroups = stored !== undefined && checkStoredStream(stored);
   const readable = stream ?? streamJson;
@@ -178,20 +186,20 @@ export function withFields(record: KvRecord, fields: readonly Field[]): KvRecord
 export function recordOf(fields: Fields): KvRecord {
   const key = bytesOf(fields, 'key');
   const value = bytesOf(fields, 'value');
-  if (key.length === 0) throw new RecordProblem('the key is empty');
+  if (key.length === 0) throw new RecordError('the key is empty');
   if (key.length > LIMITS.maxKeyBytes)
-    throw new RecordProblem(`the key has ${key.length} bytes; a key has at most ${LIMITS.maxKeyBytes}`);
+    throw new RecordError(`the key has ${key.length} bytes; a key has at most ${LIMITS.maxKeyBytes}`);
   checkValueBytes(value.length);
   const record = { key: Buffer.from(keyIn(databaseIn(fields), key)), value, ttlMs: lifetimeOf(fields) };
   // `dumpedMs` is a copy of the dumped TTL. Scripts for earlier releases edit or remove only `ttlMs`.
-  const isEdited = !isNoEnd(fields.dumpedMs) && numberOf(fields.dumpedMs) !== record.ttlMs;
-  return isEdited || isNoEnd(fields.endsAtMs) ? record : { ...record, endsAtMs: expiryTimeOf(fields.endsAtMs) };
+  const isEdited = !isNoExpiry(fields.dumpedMs) && numberOf(fields.dumpedMs) !== record.ttlMs;
+  return isEdited || isNoExpiry(fields.endsAtMs) ? record : { ...record, endsAtMs: expiryTimeOf(fields.endsAtMs) };
 }
 
 function expiryTimeOf(value: unknown): number {
   const ms = numberOf(value);
   if (Number.isSafeInteger(ms) && ms >= 1) return ms;
-  throw new RecordProblem(
+  throw new RecordError(
     `endsAtMs is ${JSON.stringify(value)}; it must be a Unix time in milliseconds, or -1 for no expiry`,
   );
 }
@@ -201,36 +209,36 @@ function databaseIn({ db }: Fields): number {
   if (db === undefined || db === null || db === '') return 0;
   const number = numberOf(db);
   if (Number.isInteger(number) && number >= 0 && number < DATABASES) return number;
-  throw new RecordProblem(`db is ${JSON.stringify(db)}; databases are 0 to ${DATABASES - 1}`);
+  throw new RecordError(`db is ${JSON.stringify(db)}; databases are 0 to ${DATABASES - 1}`);
 }
 
 function checkValueBytes(bytes: number): void {
   if (bytes <= LIMITS.maxValueBytes) return;
-  throw new RecordProblem(`the value has ${bytes} bytes; a value has at most ${LIMITS.maxValueBytes}`);
+  throw new RecordError(`the value has ${bytes} bytes; a value has at most ${LIMITS.maxValueBytes}`);
 }
 
 /** Returns the TTL in ms, or undefined if the key does not expire. */
 function lifetimeOf(fields: Fields): number | undefined {
-  const given = (['ttlMs', 'ttlSeconds', 'ttl'] as const).filter((name) => !isNoEnd(fields[name]));
+  const given = (['ttlMs', 'ttlSeconds', 'ttl'] as const).filter((name) => !isNoExpiry(fields[name]));
   const [name] = given;
   if (name === undefined) return undefined;
-  if (given.length > 1) throw new RecordProblem(`it has ${given.join(' and ')}`);
+  if (given.length > 1) throw new RecordError(`it has ${given.join(' and ')}`);
   const value = fields[name];
   const shown = JSON.stringify(value);
   if (name === 'ttl') {
     const ms = typeof value === 'string' ? durationMs(value) : undefined;
     if (ms !== undefined && ms >= 1) return ms;
     const problem = Number.isFinite(Number(value)) ? `${shown}, without a unit` : shown;
-    throw new RecordProblem(`ttl is ${problem}; a TTL is ${TIME_FIELDS}`);
+    throw new RecordError(`ttl is ${problem}; a TTL is ${TIME_FIELDS}`);
   }
   const ms = name === 'ttlMs' ? numberOf(value) : Math.round(numberOf(value) * 1e6) / 1e3;
   if (Number.isSafeInteger(ms) && ms >= 1) return ms;
   const min = name === 'ttlMs' ? 'an integer of at least 1' : 'a number of seconds, like 60 or 1.5';
-  throw new RecordProblem(`${name} is ${shown}; it must be ${min}, or -1 for no expiry`);
+  throw new RecordError(`${name} is ${shown}; it must be ${min}, or -1 for no expiry`);
 }
 
 /** Returns whether the value means no expiry. Redis's TTL and PTTL return -1 for a persistent key. */
-function isNoEnd(value: unknown): boolean {
+function isNoExpiry(value: unknown): boolean {
   return value === undefined || value === null || value === '' || value === -1 || value === '-1';
 }
 
@@ -246,27 +254,27 @@ function numberOf(value: unknown): number {
 function bytesOf(fields: Fields, name: 'key' | 'value'): Buffer {
   const text = fields[name];
   const base64 = fields[`${name}Base64`];
-  if (text !== undefined && base64 !== undefined) throw new RecordProblem(`it has ${name} and ${name}Base64`);
+  if (text !== undefined && base64 !== undefined) throw new RecordError(`it has ${name} and ${name}Base64`);
   if (text !== undefined) return textBytes([name], text);
-  if (base64 === undefined) throw new RecordProblem(`it has no ${name}`);
+  if (base64 === undefined) throw new RecordError(`it has no ${name}`);
   return base64Field([`${name}Base64`], base64);
 }
 
 function base64Field(path: readonly string[], base64: unknown): Buffer {
-  if (typeof base64 !== 'string') throw new NoText(path, base64);
+  if (typeof base64 !== 'string') throw new NotTextError(path, base64);
   return base64Bytes(path.toReversed().join(' in '), base64.replace(/\s/g, ''));
 }
 
 function textBytes(path: readonly string[], text: unknown): Buffer {
-  if (typeof text !== 'string') throw new NoText(path, text);
+  if (typeof text !== 'string') throw new NotTextError(path, text);
   if (!/\p{Surrogate}/u.test(text)) return Buffer.from(text);
   const name = path.toReversed().join(' in ');
-  throw new RecordProblem(`${name} contains a lone surrogate, which UTF-8 cannot encode; give it as ${name}Base64`);
+  throw new RecordError(`${name} contains a lone surrogate, which UTF-8 cannot encode; give it as ${name}Base64`);
 }
 
 function base64Bytes(name: string, text: string): Buffer {
-  if (!/^[A-Za-z0-9+/]*={0,2}$/.test(text)) throw new RecordProblem(`${name} is not valid base64`);
+  if (!/^[A-Za-z0-9+/]*={0,2}$/.test(text)) throw new RecordError(`${name} is not valid base64`);
   const bytes = Buffer.from(text, 'base64');
   if (bytes.toString('base64') === text) return bytes;
-  throw new RecordProblem(`${name} is truncated, or lacks its = padding`);
+  throw new RecordError(`${name} is truncated, or lacks its = padding`);
 }

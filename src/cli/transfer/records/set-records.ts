@@ -25,13 +25,13 @@ export async function setRecords(
   let expired = 0;
   const onInterrupt = (): void => {
     progress.stop();
-    process.stderr.write(`\nstopped: ${keysWere(done)} set\n`);
+    process.stderr.write(`\nstopped: ${describeKeyCount(done)} set\n`);
     exitBySignal('SIGINT');
   };
   const stopHandling = handleInterrupt(onInterrupt);
   const writer = new RecordWriter(client, ttlMs, keepsExpired);
   try {
-    await overlapping(batches, async ({ records, position }) => {
+    await writePipelined(batches, async ({ records, position }) => {
       await forEachKey(lastOfEachKey(records), async (record) => ((await writer.write(record)) ? done++ : expired++));
       progress.update(position, `${done} keys`, done);
     });
@@ -40,7 +40,7 @@ export async function setRecords(
     const failure = asDcacheError(error);
     const message = [failure.message, ...otherPartialKeys(failure)].join('; ');
     // The count is in parentheses, because many messages end with a command to copy.
-    throw new DcacheError(failure.code, `${message} (${keysWere(done)} set)`, { cause: error });
+    throw new DcacheError(failure.code, `${message} (${describeKeyCount(done)} set)`, { cause: error });
   } finally {
     stopHandling();
     progress.stop();
@@ -54,7 +54,7 @@ function otherPartialKeys(failure: DcacheError): readonly string[] {
 }
 
 /** Writes one batch at a time, and reads the next one meanwhile. */
-async function overlapping(
+async function writePipelined(
   batches: AsyncIterable<RecordBatch>,
   write: (batch: RecordBatch) => Promise<void>,
 ): Promise<void> {
@@ -71,7 +71,7 @@ async function overlapping(
   }
 }
 
-function keysWere(count: number): string {
+function describeKeyCount(count: number): string {
   return count === 1 ? '1 key was' : `${count} keys were`;
 }
 

@@ -1,6 +1,6 @@
 /** Decodes a record file in any encoding into chunks of text, and splits text into lines. */
 import { DcacheError } from '../../../base/errors.js';
-import { encodingOf, TextPieces, UnreadableText } from '../../../node/config/text-encoding.js';
+import { encodingOf, ChunkDecoder, UnreadableText } from '../../../node/config/text-encoding.js';
 import { refuseForeignBytes } from './foreign-files.js';
 
 /** This many bytes suffice to detect the encoding and binary formats. */
@@ -19,11 +19,11 @@ export async function* textOf(
   const [head, rest] = await withHead(stream, HEAD_BYTES);
   refuseForeignBytes(name, head);
   const own = encodingOf(head);
-  const known = own.markBytes > 0 ? own.name : (encoding ?? own.name);
-  const pieces = new TextPieces(known);
-  let toSkip = own.markBytes;
+  const known = own.bomBytes > 0 ? own.name : (encoding ?? own.name);
+  const pieces = new ChunkDecoder(known);
+  let toSkip = own.bomBytes;
   try {
-    for await (const bytes of known === 'utf-8' ? wholeLines(rest) : rest) {
+    for await (const bytes of known === 'utf-8' ? completeLines(rest) : rest) {
       yield pieces.take(bytes.subarray(toSkip));
       toSkip = 0;
     }
@@ -67,17 +67,17 @@ export async function withHead(
   return [head, all()];
 }
 
-async function* wholeLines(chunks: AsyncIterable<Buffer>): AsyncGenerator<Buffer, void, undefined> {
-  let begun: Buffer[] = [];
+async function* completeLines(chunks: AsyncIterable<Buffer>): AsyncGenerator<Buffer, void, undefined> {
+  let partial: Buffer[] = [];
   for await (const chunk of chunks) {
     const end = Math.max(chunk.lastIndexOf(10), chunk.lastIndexOf(13)) + 1;
     if (end > 0) {
-      yield Buffer.concat([...begun, chunk.subarray(0, end)]);
-      begun = [];
+      yield Buffer.concat([...partial, chunk.subarray(0, end)]);
+      partial = [];
     }
-    begun.push(chunk.subarray(end));
+    partial.push(chunk.subarray(end));
   }
-  yield Buffer.concat(begun);
+  yield Buffer.concat(partial);
 }
 
 export interface Line {
@@ -89,19 +89,19 @@ export interface Line {
 /** Splits text at \n, \r\n and \r only, since JSON strings may contain U+2028. */
 export async function* linesOf(pieces: AsyncIterable<string>): AsyncGenerator<Line, void, undefined> {
   let line = 0;
-  let begun: string[] = [];
+  let partial: string[] = [];
   // A CRLF may be split between two chunks.
-  let afterReturn = false;
+  let afterCr = false;
   for await (const piece of pieces) {
     if (piece === '') continue;
-    const lines = (afterReturn && piece.startsWith('\n') ? piece.slice(1) : piece).split(/\r\n|\r|\n/);
-    afterReturn = piece.endsWith('\r');
+    const lines = (afterCr && piece.startsWith('\n') ? piece.slice(1) : piece).split(/\r\n|\r|\n/);
+    afterCr = piece.endsWith('\r');
     const last = lines.pop() ?? '';
     for (const text of lines) {
-      yield { line: ++line, text: begun.join('') + text };
-      begun = [];
+      yield { line: ++line, text: partial.join('') + text };
+      partial = [];
     }
-    begun.push(last);
+    partial.push(last);
   }
-  yield { line: line + 1, text: begun.join('') };
+  yield { line: line + 1, text: partial.join('') };
 }

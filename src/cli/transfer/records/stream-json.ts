@@ -11,15 +11,15 @@ import { MemoryFields } from '../../../core/types/fields.js';
 import { stampIn, Stream } from '../../../core/types/stream.js';
 import type { Group } from '../../../core/types/stream-group.js';
 import { idOf, idText, MAX_HALF, MAX_ID } from '../../../core/types/stream-id.js';
-import { RecordProblem } from './fields.js';
+import { RecordError } from './fields.js';
 
 type Json = Readonly<Record<string, unknown>>;
-type Show = (bytes: Uint8Array) => string;
+type FormatBytes = (bytes: Uint8Array) => string;
 type Decode = (path: readonly string[], text: unknown) => Buffer;
 
 const EXAMPLE = '{"entries": [{"id": "1-0", "fields": ["item", "pears"]}]}';
 
-export function presentStream(fields: readonly Field[]): Json {
+export function formatStream(fields: readonly Field[]): Json {
   const stream = new Stream(finished(MemoryFields.of(fields)));
   let isText = true;
   const asText = streamJson(stream, (bytes) => {
@@ -29,7 +29,7 @@ export function presentStream(fields: readonly Field[]): Json {
   return isText ? asText : { base64: true, ...streamJson(stream, (bytes) => Buffer.from(bytes).toString('base64')) };
 }
 
-function streamJson(stream: Stream, show: Show): Json {
+function streamJson(stream: Stream, show: FormatBytes): Json {
   return {
     entries: finished(stream.range(0n, MAX_ID)).map(({ id, content }) => ({
       id: idText(id),
@@ -45,7 +45,7 @@ function streamJson(stream: Stream, show: Show): Json {
   };
 }
 
-function groupJson(group: Group, show: Show): Json {
+function groupJson(group: Group, show: FormatBytes): Json {
   return {
     lastId: idText(group.lastId),
     entriesRead: group.entriesRead ?? null,
@@ -70,7 +70,7 @@ export function checkStoredStream(stored: readonly Field[]): boolean {
   } catch (error) {
     if (!(error instanceof MalformedBytes)) throw error;
   }
-  throw new RecordProblem(`streamBase64 was not written by \`kv dump\`; write a stream as "stream": ${EXAMPLE}`);
+  throw new RecordError(`streamBase64 was not written by \`kv dump\`; write a stream as "stream": ${EXAMPLE}`);
 }
 
 /**
@@ -138,7 +138,7 @@ function fillGroup(group: Group, json: Json, bytesOf: (text: unknown) => Buffer)
   group.save();
 }
 
-const problem = (what: string): RecordProblem => new RecordProblem(`${what}; a stream looks like ${EXAMPLE}`);
+const problem = (what: string): RecordError => new RecordError(`${what}; a stream looks like ${EXAMPLE}`);
 
 const isObject = (value: unknown): value is Json =>
   typeof value === 'object' && value !== null && !Array.isArray(value);

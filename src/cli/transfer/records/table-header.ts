@@ -1,6 +1,6 @@
 /** Finds a table's header row, and from it the delimiter: comma, semicolon, tab or vertical bar. */
-import { drawnCells, isDrawnLine } from './drawn-table.js';
-import { type FieldName, fieldOf, isAboutTime, RecordProblem, TIME_FIELDS } from './fields.js';
+import { splitCells, isBorderLine } from './drawn-table.js';
+import { type FieldName, fieldOf, looksLikeTtl, RecordError, TIME_FIELDS } from './fields.js';
 
 export interface Header {
   /** The 1-based line number. */
@@ -9,7 +9,7 @@ export interface Header {
   /** Whether the column names are padded with blanks, in which case fields are trimmed too. */
   readonly isPadded: boolean;
   /** Whether the table is formatted for display. `isFramed` means that lines have bars at both ends. */
-  readonly isDrawn: boolean;
+  readonly isTextTable: boolean;
   readonly isFramed: boolean;
   /** The meaning of each column, or undefined for one that is not loaded. */
   readonly columns: readonly (Column | undefined)[];
@@ -27,7 +27,7 @@ const MAX_ROWS = 20;
  * Matches lines that may precede the header, besides table borders: empty rows, Excel's `sep=;` and PowerShell's `#TYPE
  * ...`.
  */
-const ABOVE = /^[\s,;|"]*$|^"?sep=.?"?[\s,;]*$|^#TYPE /i;
+const PREAMBLE_LINE = /^[\s,;|"]*$|^"?sep=.?"?[\s,;]*$|^#TYPE /i;
 
 /**
  * Throws RecordProblem for a header that would lose data.
@@ -41,8 +41,8 @@ export function findHeader(text: string): Header | undefined {
       const cells = line.split(delimiter);
       const isPadded = cells.some((cell) => cell !== cell.trim() && cell.trim() !== '');
       const isFramed = /^\s*[|│]/.test(line);
-      const isDrawn = (delimiter === '|' || delimiter === '│') && (isPadded || isFramed);
-      const names = (isDrawn ? drawnCells(line, isFramed) : cells).map((cell) =>
+      const isTextTable = (delimiter === '|' || delimiter === '│') && (isPadded || isFramed);
+      const names = (isTextTable ? splitCells(line, isFramed) : cells).map((cell) =>
         cell
           .trim()
           .replace(/^"(.*)"$/, '$1')
@@ -50,13 +50,15 @@ export function findHeader(text: string): Header | undefined {
       );
       const columns = columnsOf(names);
       if (!has(columns, 'key') || !has(columns, 'value')) continue;
-      const above = lines.slice(0, i).findIndex((other) => !ABOVE.test(other) && !(isDrawn && isDrawnLine(other)));
+      const above = lines
+        .slice(0, i)
+        .findIndex((other) => !PREAMBLE_LINE.test(other) && !(isTextTable && isBorderLine(other)));
       if (above !== -1) {
         const what = `the columns key and value are named in line ${i + 1}`;
-        throw new RecordProblem(`${what}; remove line ${above + 1}${i > above + 1 ? ` to ${i}` : ''} above it`);
+        throw new RecordError(`${what}; remove line ${above + 1}${i > above + 1 ? ` to ${i}` : ''} above it`);
       }
       checkNames(names, columns);
-      return { line: i + 1, delimiter, isPadded, isDrawn, isFramed, columns, names };
+      return { line: i + 1, delimiter, isPadded, isTextTable, isFramed, columns, names };
     }
   }
   return undefined;
@@ -78,8 +80,8 @@ function has(columns: readonly (Column | undefined)[], name: 'key' | 'value'): b
 }
 
 function checkNames(names: readonly string[], columns: readonly (Column | undefined)[]): void {
-  const twice = columns.find((name, i) => name !== undefined && columns.indexOf(name) !== i);
-  if (twice !== undefined) throw new RecordProblem(`there are two columns ${twice}`);
-  const time = names.find((name, i) => columns[i] === undefined && isAboutTime(name));
-  if (time !== undefined) throw new RecordProblem(`unknown column "${time}"; a TTL is ${TIME_FIELDS}`);
+  const duplicate = columns.find((name, i) => name !== undefined && columns.indexOf(name) !== i);
+  if (duplicate !== undefined) throw new RecordError(`there are two columns ${duplicate}`);
+  const time = names.find((name, i) => columns[i] === undefined && looksLikeTtl(name));
+  if (time !== undefined) throw new RecordError(`unknown column "${time}"; a TTL is ${TIME_FIELDS}`);
 }

@@ -1,11 +1,11 @@
 /** Imports a collection, in as many requests as it needs. */
-import { presentLine } from '../../../base/bytes.js';
+import { formatLine } from '../../../base/bytes.js';
 import { DcacheError } from '../../../base/errors.js';
 import type { Collection } from '../../../core/store/collection.js';
 import { type Field, hasExpiry } from '../../../core/store/collections/fields.js';
-import { shownName } from '../../../core/store/databases.js';
+import { displayName } from '../../../core/store/databases.js';
 import { ALWAYS, type KeyRequest, type Lifetime } from '../../../core/store/requests.js';
-import { Pace } from '../../../redis/exec/pacing.js';
+import { TimeSlicer } from '../../../redis/exec/pacing.js';
 import type { Ask } from '../../../service/ask.js';
 import { pacedChunksOf } from '../../../service/whole-collections.js';
 
@@ -40,7 +40,7 @@ export async function writeCollection(ask: Ask, write: CollectionWrite): Promise
     }
   };
 
-  const pace = new Pace();
+  const pace = new TimeSlicer();
   let waiting: readonly Field[] | undefined;
   let sending = Promise.resolve();
   try {
@@ -68,6 +68,6 @@ export async function writeCollection(ask: Ask, write: CollectionWrite): Promise
   if (state.type !== 'inspect' || !state.found || (state.fieldCount ?? 0) >= lasting) return true;
   throw new DcacheError(
     'STORE_FULL',
-    `${presentLine(shownName(key))} was evicted or changed while it was being written`,
+    `${formatLine(displayName(key))} was evicted or changed while it was being written`,
   );
 }

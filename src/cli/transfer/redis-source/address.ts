@@ -39,9 +39,9 @@ export function nameOf({ host, port }: Pick<RedisAddress, 'host' | 'port'>): str
 
 /**
  * Parses a Redis URL. Throws INVALID_ARGUMENT.
- * @param otherPassword The password to use if the URL has none.
+ * @param fallbackPassword The password to use if the URL has none.
  */
-export function parseRedisAddress(text: string, otherPassword = ''): RedisAddress {
+export function parseRedisAddress(text: string, fallbackPassword = ''): RedisAddress {
   const scheme = text.slice(0, text.indexOf(':') + 1).toLowerCase();
   const isTls = IS_TLS.get(scheme);
   if (isTls === undefined) {
@@ -58,7 +58,7 @@ export function parseRedisAddress(text: string, otherPassword = ''): RedisAddres
     );
   }
   const [user, password] = [decode(url.username), decode(url.password)];
-  if (user !== '' && password === '' && otherPassword === '') {
+  if (user !== '' && password === '' && fallbackPassword === '') {
     throw invalid('the address has a user and no password; a password alone is written redis://:password@host');
   }
   return {
@@ -66,7 +66,7 @@ export function parseRedisAddress(text: string, otherPassword = ''): RedisAddres
     port: url.port === '' ? DEFAULT_PORT : Number(url.port),
     isTls,
     user,
-    password: password === '' ? otherPassword : password,
+    password: password === '' ? fallbackPassword : password,
     database: database === '' ? undefined : Number(database),
   };
 }

@@ -11,11 +11,11 @@ export type RedisCall = readonly [method: string, ...args: (string | number | Bu
 interface OpenOptions {
   readonly tls?: ConnectionOptions;
   /** The least time for which the server may be silent while a reply is due. */
-  readonly silenceMs?: number;
+  readonly idleTimeoutMs?: number;
 }
 
 /** Matches the error of a server that requires no password, in which case a supplied password is harmless. */
-export const NEEDS_NO_PASSWORD = /no password is set|without any password configured/;
+export const NO_PASSWORD_ERROR = /no password is set|without any password configured/;
 
 export class RedisConnection {
   /** The server's host:port, for messages. */
@@ -43,7 +43,7 @@ export class RedisConnection {
       port,
       ...(isTls ? { tls: { ...(isIP(host) === 0 && { servername: host }), ...options.tls } } : {}),
       connectTimeout: timeoutMs,
-      socketTimeout: Math.max(timeoutMs, options.silenceMs ?? 0),
+      socketTimeout: Math.max(timeoutMs, options.idleTimeoutMs ?? 0),
       lazyConnect: true,
       // This module handles the login, because ioredis would print errors or continue with another database.
       enableReadyCheck: false,
@@ -67,7 +67,7 @@ export class RedisConnection {
   }
 
   /** Returns the replies in request order, with an Error for each error reply. Rejects if the connection closes. */
-  async ask(redisCalls: readonly RedisCall[]): Promise<unknown[]> {
+  async sendAll(redisCalls: readonly RedisCall[]): Promise<unknown[]> {
     if (redisCalls.length === 0) return [];
     const results = (await this.redis.pipeline(redisCalls.map((redisCall) => [...redisCall])).exec()) ?? [];
     return results.map(([error, reply]) => {
@@ -77,15 +77,15 @@ export class RedisConnection {
   }
 
   /** Sends one request. An error reply also rejects, with a readable explanation. */
-  async askOne(redisCall: RedisCall): Promise<unknown> {
-    const [reply] = await this.ask([redisCall]);
+  async sendOne(redisCall: RedisCall): Promise<unknown> {
+    const [reply] = await this.sendAll([redisCall]);
     if (reply instanceof Error) throw replyProblem(this.name, reply);
     return reply;
   }
 
   /** Selects a database unless it is selected, which needs no permission. Returns the server's refusal, if any. */
   async trySelect(database: number): Promise<Error | undefined> {
-    const [reply] = database === this.database ? [] : await this.ask([['select', database]]);
+    const [reply] = database === this.database ? [] : await this.sendAll([['select', database]]);
     if (reply instanceof Error) return reply;
     this.database = database;
     return undefined;
@@ -98,7 +98,7 @@ export class RedisConnection {
 
   /** Returns the fields of a section of INFO, or none if the server denies it. */
   async info(section: string): Promise<ReadonlyMap<string, string>> {
-    const [text] = await this.ask([['info', section]]);
+    const [text] = await this.sendAll([['info', section]]);
     const lines = typeof text === 'string' ? [...text.matchAll(/^([^#:\s]+):([^\r\n]*)/gm)] : [];
     return new Map(lines.map(([, name = '', value = '']) => [name, value]));
   }
@@ -108,8 +108,8 @@ export class RedisConnection {
   }
 
   private async logIn(credentials: readonly string[]): Promise<void> {
-    const [reply] = await this.ask([['auth', ...credentials]]);
-    if (reply instanceof Error && !NEEDS_NO_PASSWORD.test(reply.message)) {
+    const [reply] = await this.sendAll([['auth', ...credentials]]);
+    if (reply instanceof Error && !NO_PASSWORD_ERROR.test(reply.message)) {
       // The original error is dropped, because its fields contain the password.
       throw replyProblem(this.name, new Error(reply.message));
     }

@@ -61,7 +61,7 @@ export class Primaries {
     const found: Keyspace[] = [];
     for (const connection of this.connections) {
       await connection.select(database ?? 0);
-      const [size] = await connection.ask([['dbsize']]);
+      const [size] = await connection.sendAll([['dbsize']]);
       found.push({ connection, database: database ?? 0, keys: typeof size === 'number' ? size : undefined });
       if (database === undefined) found.push(...(await otherKeyspaces(connection, this.hidden)));
     }
@@ -70,7 +70,7 @@ export class Primaries {
 
   /** Returns the source code of the function libraries by name. A server that lacks FUNCTION has none. */
   async libraries(): Promise<ReadonlyMap<string, Buffer>> {
-    const replies = await Promise.all(this.connections.map((connection) => connection.ask([LIST_LIBRARIES])));
+    const replies = await Promise.all(this.connections.map((connection) => connection.sendAll([LIST_LIBRARIES])));
     for (const [reply] of replies)
       if (reply instanceof Error && !reply.message.startsWith('ERR'))
         this.hidden.set('function', `functions cannot be listed: ${reply.message}`);
@@ -99,17 +99,19 @@ export function librariesIn(reply: unknown): ReadonlyMap<string, Buffer> {
 }
 
 /** Yields the pages of a whole SCAN. */
-export async function* scanKeys(askOne: (redisCall: RedisCall) => Promise<unknown>): AsyncGenerator<readonly Buffer[]> {
+export async function* scanKeys(
+  sendOne: (redisCall: RedisCall) => Promise<unknown>,
+): AsyncGenerator<readonly Buffer[]> {
   let cursor = '0';
   do {
-    const [next, keys] = (await askOne(['scanBuffer', cursor, 'COUNT', PAGE_KEYS])) as [Buffer, Buffer[]];
+    const [next, keys] = (await sendOne(['scanBuffer', cursor, 'COUNT', PAGE_KEYS])) as [Buffer, Buffer[]];
     cursor = next.toString();
     yield keys;
   } while (cursor !== '0');
 }
 
 async function otherKeyspaces(connection: RedisConnection, hidden: Primaries['hidden']): Promise<readonly Keyspace[]> {
-  const [info] = await connection.ask([['info', 'keyspace']]);
+  const [info] = await connection.sendAll([['info', 'keyspace']]);
   if (typeof info === 'string') {
     const lines = [...info.matchAll(/^db([1-9]\d*):keys=(\d+)/gm)];
     return lines.map(([, database, keys]) => ({ connection, database: Number(database), keys: Number(keys) }));
@@ -121,7 +123,7 @@ async function otherKeyspaces(connection: RedisConnection, hidden: Primaries['hi
     if (refusal?.message.startsWith('NOPERM'))
       hidden.set('database', 'the user may not run INFO or SELECT, so only database 0 is visible');
     if (refusal !== undefined) break;
-    const [size] = await connection.ask([['dbsize']]);
+    const [size] = await connection.sendAll([['dbsize']]);
     if (size !== 0) found.push({ connection, database, keys: typeof size === 'number' ? size : undefined });
   }
   return found;

@@ -4,18 +4,18 @@
  * that disappear or change type between these steps are skipped, as SCAN itself may skip them.
  */
 import { groupsOf } from '../../../base/groups.js';
-import type { LeftOut } from '../../../base/left-out.js';
+import type { OmissionReport } from '../../../base/left-out.js';
 import { LIMITS } from '../../../base/limits.js';
 import { maxFieldBytes } from '../../../client/hashes.js';
 import { type Collection, COLLECTIONS } from '../../../core/store/collection.js';
 import { type Field, fieldBytes } from '../../../core/store/collections/fields.js';
-import { Pace } from '../../../redis/exec/pacing.js';
+import { TimeSlicer } from '../../../redis/exec/pacing.js';
 import { DumpError, openDump } from '../../../redis/rdb/dump-format.js';
 import { DumpReader } from '../../../redis/rdb/dump-strings.js';
 import { EncodedValue } from '../../../redis/rdb/encoded-value.js';
 import { RdbWriter } from '../../../redis/rdb/rdb-writer.js';
 import { Scratch, type ScratchSpace } from '../../../redis/scratch/scratch.js';
-import { type Content, contentOf, DECODED_AT_ONCE_BYTES } from '../records/encoded-records.js';
+import { type Content, contentOf, EAGER_DECODE_BYTES } from '../records/encoded-records.js';
 import type { RedisCall, RedisConnection } from './connection.js';
 import { memoryUsageOf } from './key-sizes.js';
 import { scanKeys } from './primaries.js';
@@ -28,7 +28,7 @@ const FIRST_BYTES = 4 * 1024;
 const GROUP_BYTES = 4 * 1024 * 1024;
 
 /** The special replies of PTTL. */
-const NO_END = -1;
+const NO_EXPIRY = -1;
 const NO_KEY = -2;
 
 export interface RedisString extends Content {
@@ -40,61 +40,64 @@ export interface RedisString extends Content {
 export interface StringGroup {
   readonly strings: readonly RedisString[];
   /** The number of this server's keys examined so far, of any type. */
-  readonly looked: number;
+  readonly scannedKeys: number;
 }
 
 /** Rejects with a DcacheError if the server refuses a command or the connection closes. */
 export async function* readStrings(
   connection: RedisConnection,
-  leftOut: LeftOut,
+  omissions: OmissionReport,
   scratch: ScratchSpace,
 ): AsyncGenerator<StringGroup, void, undefined> {
-  let looked = 0;
-  for await (const keys of scanKeys((redisCall) => connection.askOne(redisCall))) {
-    looked += keys.length;
-    const collections: OneCollection[] = [];
+  let scannedKeys = 0;
+  for await (const keys of scanKeys((redisCall) => connection.sendOne(redisCall))) {
+    scannedKeys += keys.length;
+    const collections: CollectionKey[] = [];
     const first = (key: Buffer): RedisCall => ['getrangeBuffer', key, 0, FIRST_BYTES - 1];
-    const begun = await readValues(connection, keys, leftOut, collections, first);
+    const partial = await readValues(connection, keys, omissions, collections, first);
     // An empty reply means an empty value or a key that has just expired.
     const isWhole = ({ value }: RedisString): boolean => value.length > 0 && value.length < FIRST_BYTES;
-    yield { strings: begun.filter(isWhole), looked };
-    const others = begun.filter((string) => !isWhole(string)).map(({ key }) => key);
-    for (const group of await stringGroupsOf(connection, others, leftOut)) {
-      yield { strings: await readValues(connection, group, leftOut, collections, (key) => ['getBuffer', key]), looked };
+    yield { strings: partial.filter(isWhole), scannedKeys };
+    const others = partial.filter((string) => !isWhole(string)).map(({ key }) => key);
+    for (const group of await stringGroupsOf(connection, others, omissions)) {
+      yield {
+        strings: await readValues(connection, group, omissions, collections, (key) => ['getBuffer', key]),
+        scannedKeys,
+      };
     }
     const sizes = await memoryUsageOf(
       connection,
       collections.map(({ key }) => key),
     );
     for (const group of groupsOf(collections.entries(), CONCURRENT_COLLECTIONS, GROUP_BYTES, ([i]) => sizes[i] ?? 0)) {
-      const reads = group.map(([, one]) => readCollection(connection, one, leftOut, scratch));
-      yield { strings: (await Promise.all(reads)).flat(), looked };
+      const reads = group.map(([, one]) => readCollection(connection, one, omissions, scratch));
+      yield { strings: (await Promise.all(reads)).flat(), scannedKeys };
     }
   }
 }
 
-interface OneCollection {
+interface CollectionKey {
   readonly key: Buffer;
   readonly of: Collection;
 }
 
 async function readCollection(
   connection: RedisConnection,
-  { key, of }: OneCollection,
-  leftOut: LeftOut,
+  { key, of }: CollectionKey,
+  omissions: OmissionReport,
   scratch: ScratchSpace,
 ): Promise<readonly RedisString[]> {
   const problem = problemOf(key, 0);
   if (problem !== undefined) {
-    leftOut.addRefused(key, problem);
+    omissions.addRefused(key, problem);
     return [];
   }
   const askedAtMs = performance.now();
-  const ttl = await connection.askOne(['pttl', key]);
+  const ttl = await connection.sendOne(['pttl', key]);
   const read = of === 'hash' ? readHash : readDump;
-  const content = ttl === NO_KEY ? undefined : await read(connection, key, leftOut, scratch);
+  const content = ttl === NO_KEY ? undefined : await read(connection, key, omissions, scratch);
   if (content === undefined) return [];
-  const endsAtMs = ttl === NO_END ? Infinity : askedAtMs + Number(ttl);
+  const endsAtMs = ttl === NO_EXPIRY ? Infinity : askedAtMs + Number(ttl);
   return [{ key, ...content, endsAtMs }];
 }
 
@@ -106,28 +109,28 @@ async function readCollection(
 async function readValues(
   connection: RedisConnection,
   keys: readonly Buffer[],
-  leftOut: LeftOut,
-  collections: OneCollection[],
+  omissions: OmissionReport,
+  collections: CollectionKey[],
   ask: (key: Buffer) => RedisCall,
 ): Promise<readonly RedisString[]> {
   const askedAtMs = performance.now();
   // The TTL is read first, so a key that is overwritten in between may expire early, but never becomes permanent.
-  const replies = await connection.ask(keys.flatMap((key): RedisCall[] => [['pttl', key], ask(key)]));
+  const replies = await connection.sendAll(keys.flatMap((key): RedisCall[] => [['pttl', key], ask(key)]));
   const strings: RedisString[] = [];
-  const ofOtherTypes: Buffer[] = [];
+  const otherTypeKeys: Buffer[] = [];
   for (const [i, key] of keys.entries()) {
     const [ttl, value] = [replies[2 * i], replies[2 * i + 1]];
     if (value instanceof Error && value.message.startsWith('WRONGTYPE')) {
-      ofOtherTypes.push(key);
+      otherTypeKeys.push(key);
       continue;
     }
     for (const reply of [ttl, value]) if (reply instanceof Error) throw replyProblem(connection.name, reply);
     if (!Buffer.isBuffer(value) || ttl === NO_KEY) continue;
     const problem = problemOf(key, value.length);
-    if (problem !== undefined) leftOut.addRefused(key, problem);
-    else strings.push({ key, value, endsAtMs: ttl === NO_END ? Infinity : askedAtMs + Number(ttl) });
+    if (problem !== undefined) omissions.addRefused(key, problem);
+    else strings.push({ key, value, endsAtMs: ttl === NO_EXPIRY ? Infinity : askedAtMs + Number(ttl) });
   }
-  await sortTypes(connection, ofOtherTypes, leftOut, collections);
+  await classifyTypes(connection, otherTypeKeys, omissions, collections);
   return strings;
 }
 
@@ -135,9 +138,9 @@ async function readValues(
 async function stringGroupsOf(
   connection: RedisConnection,
   keys: readonly Buffer[],
-  leftOut: LeftOut,
+  omissions: OmissionReport,
 ): Promise<readonly (readonly Buffer[])[]> {
-  const sizes = await connection.ask(keys.map((key) => ['strlen', key]));
+  const sizes = await connection.sendAll(keys.map((key) => ['strlen', key]));
   const groups: Buffer[][] = [];
   let groupBytes = Infinity;
   for (const [i, key] of keys.entries()) {
@@ -146,7 +149,7 @@ async function stringGroupsOf(
     const bytes = typeof size === 'number' ? size : 0;
     const problem = problemOf(key, bytes);
     if (problem !== undefined) {
-      leftOut.addRefused(key, problem);
+      omissions.addRefused(key, problem);
       continue;
     }
     if (groupBytes + bytes > GROUP_BYTES) {
@@ -159,20 +162,20 @@ async function stringGroupsOf(
   return groups;
 }
 
-async function sortTypes(
+async function classifyTypes(
   connection: RedisConnection,
   keys: readonly Buffer[],
-  leftOut: LeftOut,
-  collections: OneCollection[],
+  omissions: OmissionReport,
+  collections: CollectionKey[],
 ): Promise<void> {
-  const types = await connection.ask(keys.map((key) => ['type', key]));
+  const types = await connection.sendAll(keys.map((key) => ['type', key]));
   for (const [i, key] of keys.entries()) {
     const type = types[i];
     if (type instanceof Error) throw replyProblem(connection.name, type);
     const of = COLLECTIONS.find((known) => known === type);
     if (of !== undefined) collections.push({ key, of });
     // Otherwise the key has expired, or has become a string.
-    else if (type !== 'none' && type !== 'string') leftOut.addType(String(type));
+    else if (type !== 'none' && type !== 'string') omissions.addType(String(type));
   }
 }
 
@@ -192,19 +195,19 @@ export function problemOf(key: Buffer, valueBytes: number): string | undefined {
 async function readDump(
   connection: RedisConnection,
   key: Buffer,
-  leftOut: LeftOut,
+  leftOut: OmissionReport,
   scratch: ScratchSpace,
 ): Promise<Content | undefined> {
-  const dump = await connection.askOne(['dumpBuffer', key]);
+  const dump = await connection.sendOne(['dumpBuffer', key]);
   if (!Buffer.isBuffer(dump)) return undefined;
   try {
-    const pace = new Pace();
-    const encoded = await pace.through(openDump(dump));
+    const pace = new TimeSlicer();
+    const encoded = await pace.run(openDump(dump));
     const explain = (error: unknown): unknown => error;
     // Without a bound on its strings, the value is decoded once before anything is written.
     const value = new EncodedValue({
       ...encoded,
-      longestStringBytes: Infinity,
+      maxStringBytes: Infinity,
       indexesGroups: false,
       scratch,
       explain,
@@ -212,7 +215,7 @@ async function readDump(
     // The key may have changed its type.
     if (value.of === undefined || value.of === 'hash') return undefined;
     const features = { longStrings: false, valkey9Commands: false };
-    return await pace.through(contentOf(value, { key, name: key, features, leftOut }));
+    return await pace.run(contentOf(value, { key, name: key, features, leftOut }));
   } catch (error) {
     if (!(error instanceof DumpError)) throw error;
     leftOut.add('type', key, error.message);
@@ -232,7 +235,7 @@ const PAGE_FIELDS = 1_000;
 async function readHash(
   connection: RedisConnection,
   key: Buffer,
-  leftOut: LeftOut,
+  omissions: OmissionReport,
   scratch: ScratchSpace,
 ): Promise<Content | undefined> {
   // Each field is a name, a value and an expiry time. A repeated name is written twice, and the later value stays.
@@ -240,23 +243,23 @@ async function readHash(
   const max = maxFieldBytes(key);
   let cursor = '0';
   do {
-    const page = await connection.askOne(['hscanBuffer', key, cursor, 'COUNT', PAGE_FIELDS]);
+    const page = await connection.sendOne(['hscanBuffer', key, cursor, 'COUNT', PAGE_FIELDS]);
     const [next, items] = page as [Buffer, Buffer[]];
     cursor = next.toString();
     const times = await fieldExpiryOf(
       connection,
       key,
       items.filter((_, i) => i % 2 === 0),
-      leftOut,
+      omissions,
     );
     const out = new RdbWriter();
     for (let i = 0; i + 1 < items.length; i += 2) {
-      const expiresAtMs = times[i / 2] ?? NO_END;
+      const expiresAtMs = times[i / 2] ?? NO_EXPIRY;
       if (expiresAtMs === NO_KEY) continue;
       const [name = Buffer.of(), value = Buffer.of()] = items.slice(i, i + 2);
-      const field = { name, value, ...(expiresAtMs !== NO_END && { expiresAtMs }) };
+      const field = { name, value, ...(expiresAtMs !== NO_EXPIRY && { expiresAtMs }) };
       if (fieldBytes(field) > max) {
-        leftOut.addRefused(key, `a field has ${fieldBytes(field)} bytes, at most ${max} are allowed`);
+        omissions.addRefused(key, `a field has ${fieldBytes(field)} bytes, at most ${max} are allowed`);
         return void spool.close();
       }
       out.string(name).string(value).time(expiresAtMs);
@@ -267,10 +270,10 @@ async function readHash(
   function* fields(): Generator<Field, void> {
     for (const reader = new DumpReader(spool, 0); !reader.isAtEnd;) {
       const [name, value, expiresAtMs] = [reader.string(), reader.string(), Number(reader.take(8).readBigInt64LE())];
-      yield { name, value, ...(expiresAtMs !== NO_END && { expiresAtMs }) };
+      yield { name, value, ...(expiresAtMs !== NO_EXPIRY && { expiresAtMs }) };
     }
   }
-  if (spool.length <= DECODED_AT_ONCE_BYTES) return { value: Buffer.of(), fields: [...fields()] };
+  if (spool.length <= EAGER_DECODE_BYTES) return { value: Buffer.of(), fields: [...fields()] };
   return { value: Buffer.of(), large: { fields, close: () => spool.close() } };
 }
 
@@ -282,13 +285,13 @@ async function fieldExpiryOf(
   connection: RedisConnection,
   key: Buffer,
   names: readonly Buffer[],
-  leftOut: LeftOut,
+  omissions: OmissionReport,
 ): Promise<readonly number[]> {
   if (names.length === 0 || WITHOUT_FIELD_EXPIRY.has(connection)) return [];
-  const [times] = await connection.ask([['call', 'HPEXPIRETIME', key, 'FIELDS', names.length, names]]);
+  const [times] = await connection.sendAll([['call', 'HPEXPIRETIME', key, 'FIELDS', names.length, names]]);
   if (!(times instanceof Error)) return times as number[];
   if (times.message.startsWith('ERR')) WITHOUT_FIELD_EXPIRY.add(connection);
-  else if (times.message.startsWith('NOPERM')) leftOut.add('field-expiry', key, 'the user may not run HPEXPIRETIME');
+  else if (times.message.startsWith('NOPERM')) omissions.add('field-expiry', key, 'the user may not run HPEXPIRETIME');
   else throw replyProblem(connection.name, times);
   return [];
 }

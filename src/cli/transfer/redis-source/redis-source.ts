@@ -3,7 +3,7 @@
  * cluster.
  */
 import { DcacheError } from '../../../base/errors.js';
-import { LeftOut } from '../../../base/left-out.js';
+import { OmissionReport } from '../../../base/left-out.js';
 import { LIMITS } from '../../../base/limits.js';
 import { DATABASES, keyIn, markOf } from '../../../core/store/databases.js';
 import type { ScratchSpace } from '../../../redis/scratch/scratch.js';
@@ -14,7 +14,7 @@ import { readStrings, type RedisString } from './read-strings.js';
 import { type SentinelOptions, Topology } from './topology.js';
 
 export class RedisSource {
-  readonly leftOut = new LeftOut();
+  readonly leftOut = new OmissionReport();
   readonly primaries: Primaries;
   private readonly keyspaces: readonly Keyspace[];
 
@@ -50,9 +50,9 @@ export class RedisSource {
 
   /** Throws INVALID_ARGUMENT if there are keys in a database that dcache does not have. */
   checkDatabases(): void {
-    const beyond = this.keyspaces.find(({ database }) => database >= DATABASES);
-    if (beyond === undefined || this.primaries.topology.address.database !== undefined) return;
-    const problem = `${beyond.connection.name} has keys in database ${beyond.database}, and dcache has databases 0 to ${DATABASES - 1}`;
+    const unsupported = this.keyspaces.find(({ database }) => database >= DATABASES);
+    if (unsupported === undefined || this.primaries.topology.address.database !== undefined) return;
+    const problem = `${unsupported.connection.name} has keys in database ${unsupported.database}, and dcache has databases 0 to ${DATABASES - 1}`;
     throw new DcacheError(
       'INVALID_ARGUMENT',
       `${problem}: load one database at a time into database 0, by appending its number to the address`,
@@ -70,8 +70,8 @@ export class RedisSource {
     for (const { connection, database } of this.keyspaces) {
       const before = position;
       await connection.select(database);
-      for await (const { strings, looked } of readAhead(readStrings(connection, this.leftOut, scratch))) {
-        position = before + looked;
+      for await (const { strings, scannedKeys } of readAhead(readStrings(connection, this.leftOut, scratch))) {
+        position = before + scannedKeys;
         yield { records: this.inDatabase(isWhole ? database : 0, recordsOf(strings)), position };
       }
     }
@@ -93,8 +93,8 @@ export class RedisSource {
     for (const { key } of records) {
       if (key.length > max) this.leftOut.addRefused(key, `in database ${database} a key has at most ${max} bytes`);
     }
-    const taken = records.filter(({ key }) => key.length <= max);
-    return taken.map((record) => ({ ...record, key: Buffer.from(keyIn(database, record.key)) }));
+    const accepted = records.filter(({ key }) => key.length <= max);
+    return accepted.map((record) => ({ ...record, key: Buffer.from(keyIn(database, record.key)) }));
   }
 }
 

@@ -75,7 +75,7 @@ export class Topology {
   }
 
   private async shardsAt(connection: RedisConnection, seed: RedisAddress): Promise<readonly Shard[]> {
-    const rows = await askSlots(connection);
+    const rows = await fetchSlots(connection);
     if (rows.length === 0) return [{ address: await this.primaryAt(connection), slots: [] }];
     // A node that does not know its own name leaves it out.
     const addressOf = ([host, port]: SlotNode): RedisAddress => ({ ...this.address, host: host || seed.host, port });
@@ -92,7 +92,7 @@ export class Topology {
 
   private async primaryAt(connection: RedisConnection): Promise<RedisAddress> {
     const { masterName } = this.sentinel;
-    const [masters] = await connection.ask([['call', 'SENTINEL', 'MASTERS']]);
+    const [masters] = await connection.sendAll([['call', 'SENTINEL', 'MASTERS']]);
     if (!Array.isArray(masters)) {
       if (masterName === undefined) return this.address;
       throw new DcacheError('INVALID_ARGUMENT', `--master-name needs a Sentinel, and ${connection.name} is none`);
@@ -103,11 +103,11 @@ export class Topology {
       const monitored = `the Sentinel ${connection.name} monitors ${names.join(', ') || 'nothing'}`;
       throw new DcacheError('INVALID_ARGUMENT', `${monitored}; choose one with \`dcache migrate --master-name\``);
     }
-    const [host, port] = (await connection.askOne(['call', 'SENTINEL', 'GET-MASTER-ADDR-BY-NAME', name])) as [
+    const [host, port] = (await connection.sendOne(['call', 'SENTINEL', 'GET-MASTER-ADDR-BY-NAME', name])) as [
       string,
       string,
     ];
-    for (const other of (await connection.askOne(['call', 'SENTINEL', 'SENTINELS', name])) as unknown[])
+    for (const other of (await connection.sendOne(['call', 'SENTINEL', 'SENTINELS', name])) as unknown[])
       this.addSeed({ ...this.address, host: String(fieldIn(other, 'ip')), port: Number(fieldIn(other, 'port')) });
     return { ...this.address, host, port: Number(port) };
   }
@@ -126,8 +126,8 @@ export function slotLayoutOf(shards: readonly Shard[]): string {
 }
 
 /** Returns the slot ranges, or none if the server is not a cluster. */
-async function askSlots(connection: RedisConnection): Promise<readonly SlotRow[]> {
-  const [reply] = await connection.ask([['cluster', 'SLOTS']]);
+async function fetchSlots(connection: RedisConnection): Promise<readonly SlotRow[]> {
+  const [reply] = await connection.sendAll([['cluster', 'SLOTS']]);
   if (!(reply instanceof Error)) return reply as SlotRow[];
   const isForbidden = reply.message.startsWith('NOPERM');
   if (isForbidden ? !(await isCluster(connection)) : reply.message.startsWith('ERR')) return [];
@@ -136,6 +136,6 @@ async function askSlots(connection: RedisConnection): Promise<readonly SlotRow[]
 
 /** Detects cluster mode with HELLO, which every user may run. */
 async function isCluster(connection: RedisConnection): Promise<boolean> {
-  const [hello] = await connection.ask([['call', 'HELLO']]);
+  const [hello] = await connection.sendAll([['call', 'HELLO']]);
   return fieldIn(hello, 'mode') === 'cluster';
 }

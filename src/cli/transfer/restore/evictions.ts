@@ -1,11 +1,11 @@
 /** Finds the keys that the cluster evicts during an import, whose writes all succeed, from the counters of its nodes. */
 import { DcacheError } from '../../../base/errors.js';
-import type { LeftOut } from '../../../base/left-out.js';
+import type { OmissionReport } from '../../../base/left-out.js';
 import { fetchActivity } from '../../../net/grpc/cluster-client.js';
 import { pause } from '../../../platform/system/pause.js';
 import type { EvictionReport } from '../../../service/reports/activity/evicted-keys.js';
 import type { NodeReport } from '../../../service/reports/cluster-report.js';
-import { askCluster } from '../../ask-cluster.js';
+import { callCluster } from '../../ask-cluster.js';
 import type { Connection } from '../../base-command.js';
 import { reportSource } from '../../report-source.js';
 
@@ -13,12 +13,12 @@ import { reportSource } from '../../report-source.js';
 const SETTLING_MS = 250;
 
 /** Call it before the first write. Returns the function that reports the evictions since then. */
-export async function watchEvictions(connection: Connection): Promise<(leftOut: LeftOut) => Promise<void>> {
+export async function watchEvictions(connection: Connection): Promise<(omissions: OmissionReport) => Promise<void>> {
   const reports = reportSource(connection);
   const startedAtMs = performance.now();
   const { nodes: firstNodes } = await reports.fetch();
   const before = await evictionsAt(firstNodes, connection);
-  const report = async (leftOut: LeftOut): Promise<void> => {
+  const report = async (omissions: OmissionReport): Promise<void> => {
     const { nodes } = await reports.fetch();
     const elapsedMs = performance.now() - startedAtMs;
     if (nodes.some(mayEvict)) await pause(SETTLING_MS);
@@ -26,15 +26,15 @@ export async function watchEvictions(connection: Connection): Promise<(leftOut: 
       const hasRestarted = nodes.some((node) => node.nodeId === nodeId && node.up && node.uptimeMs < elapsedMs);
       const earlier = hasRestarted ? 0 : Math.min(count, before.get(nodeId)?.count ?? count);
       const names = named.filter(({ number }) => number > earlier).map(({ key }) => key);
-      leftOut.addMany('eviction', count - earlier, names, `${nodeId} evicted it at the memory limit`);
+      omissions.addMany('eviction', count - earlier, names, `${nodeId} evicted it at the memory limit`);
     }
   };
   // The import is complete by then, and its report must not be lost.
-  return (leftOut) =>
-    report(leftOut).catch((error: unknown) => {
+  return (omissions) =>
+    report(omissions).catch((error: unknown) => {
       if (!(error instanceof DcacheError)) throw error;
       const reason = `the nodes could not be asked for their evictions: ${error.message}`;
-      if (firstNodes.some(mayEvict)) leftOut.add('eviction', Buffer.from('unknown keys'), reason);
+      if (firstNodes.some(mayEvict)) omissions.add('eviction', Buffer.from('unknown keys'), reason);
     });
 }
 
@@ -48,7 +48,7 @@ async function evictionsAt(nodes: readonly NodeReport[], connection: Connection)
   if (running.some(({ settings }) => settings === undefined)) return new Map();
   // The given nodes may have failed during the import.
   const endpoints = [connection.endpoints, ...running.map(({ clientAddress }) => clientAddress)].join(',');
-  const activity = await askCluster({ ...connection, endpoints }, (address, timeoutMs, dialer) =>
+  const activity = await callCluster({ ...connection, endpoints }, (address, timeoutMs, dialer) =>
     fetchActivity(address, 1, timeoutMs, dialer),
   );
   return new Map(

@@ -1,13 +1,13 @@
 /** Loads an RDB file into a cluster, for `restore`, `kv load` and the snapshot of a migration. */
 import { DcacheError } from '../../../base/errors.js';
 import { type Features, featuresOf } from '../../../base/features.js';
-import { counted, type LeftOut } from '../../../base/left-out.js';
+import { counted, type OmissionReport } from '../../../base/left-out.js';
 import type { Paced } from '../../../base/paced.js';
 import { countDatabases } from '../../../client/databases.js';
 import { requestsOf } from '../../../client/hashes.js';
 import { fieldBytes } from '../../../core/store/collections/fields.js';
 import { ALL_DATABASES, DATABASES, keyIn } from '../../../core/store/databases.js';
-import { Pace } from '../../../redis/exec/pacing.js';
+import { TimeSlicer } from '../../../redis/exec/pacing.js';
 import { type RdbKey, RdbReader } from '../../../redis/rdb/read-rdb.js';
 import type { ScratchSpace } from '../../../redis/scratch/scratch.js';
 import { type Connection, withClient } from '../../base-command.js';
@@ -21,7 +21,7 @@ import { setRecords } from '../records/set-records.js';
 
 export interface LoadOptions {
   readonly connection: Connection;
-  readonly leftOut: LeftOut;
+  readonly leftOut: OmissionReport;
   readonly scratch: ScratchSpace;
   /** Loads only this database, into database 0. */
   readonly onlyDatabase?: number | undefined;
@@ -71,7 +71,7 @@ export async function loadRdb(input: AsyncIterator<Buffer>, options: LoadOptions
   const { connection, leftOut, ttlMs, onProgress } = options;
   const features = featuresOf((await fetchCaughtUpReport(connection)).clusterVersion);
   const reader = new RdbReader(features.consumerIndexes, options.scratch);
-  const pace = new Pace();
+  const pace = new TimeSlicer();
   const libraries: Buffer[] = [];
   async function* batches(): AsyncGenerator<RecordBatch> {
     let records: KvRecord[] = [];
@@ -80,7 +80,7 @@ export async function loadRdb(input: AsyncIterator<Buffer>, options: LoadOptions
       if (entry.type === 'library') libraries.push(entry.code);
       if (entry.type === 'metadata') leftOut.add('metadata', entry.name, entry.description);
       if (entry.type !== 'key') continue;
-      const record = await pace.through(recordOf(entry, features, options));
+      const record = await pace.run(recordOf(entry, features, options));
       if (record === undefined || typeof entry.value === 'string') continue;
       const { key, value, fields = [], large } = record;
       bytes += fields.reduce((sum, field) => sum + fieldBytes(field), key.length + value.length);

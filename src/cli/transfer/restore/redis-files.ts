@@ -33,7 +33,7 @@ export interface InputFile {
 /** One argument of a command. Only a multi-part AOF has several files. */
 export interface Input {
   readonly name: string;
-  readonly isOfRedis: boolean;
+  readonly isRedisSource: boolean;
   readonly files: readonly InputFile[];
 }
 
@@ -56,7 +56,7 @@ export async function openInput(path: string): Promise<Input> {
       throw new DcacheError('INVALID_ARGUMENT', `${file.name} is an AOF manifest; name its directory instead`);
     }
     if (AOF_PART.test(path)) await refuseSinglePart(path);
-    return { name: file.name, isOfRedis: RDB_MAGIC.test(file.head) || AOF_START.test(file.head), files: [file] };
+    return { name: file.name, isRedisSource: RDB_MAGIC.test(file.head) || AOF_START.test(file.head), files: [file] };
   } catch (error) {
     throw unreadable(path, error);
   }
@@ -133,7 +133,7 @@ async function openManifest(path: string): Promise<Input> {
   const files = await Promise.all(names.map((name) => openFile(join(dirname(path), name))));
   const damaged = files.find(({ name, head }) => name.endsWith('.rdb') && !RDB_MAGIC.test(head));
   if (damaged !== undefined) throw new DcacheError('DATA_CORRUPT', `${damaged.name} is empty or is not an RDB file`);
-  return { name: path, isOfRedis: true, files };
+  return { name: path, isRedisSource: true, files };
 }
 
 async function refuseSinglePart(path: string): Promise<void> {

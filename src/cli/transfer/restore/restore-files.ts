@@ -6,7 +6,7 @@
  * load repeatable, which is how it survives a failover, since a single command cannot be sent twice.
  */
 import { DcacheError } from '../../../base/errors.js';
-import { LeftOut, type Omission } from '../../../base/left-out.js';
+import { OmissionReport, type Omission } from '../../../base/left-out.js';
 import { LIMITS } from '../../../base/limits.js';
 import { forEachKey } from '../../../client/multi-key.js';
 import { DATABASES, keyIn } from '../../../core/store/databases.js';
@@ -24,13 +24,13 @@ import { countKeys, loadRdb, prepareTarget, type TargetMode } from './load-rdb.j
 import { type Input, isAof, sizeOf, visitFiles, type Visitor } from './redis-files.js';
 
 const MAX_REPLAYS = 3;
-const OF_WHOLE_DATABASES: ReadonlySet<string> = new Set(['flushall', 'flushdb', 'swapdb']);
+const DATABASE_COMMANDS: ReadonlySet<string> = new Set(['flushall', 'flushdb', 'swapdb']);
 const FRAMING: ReadonlySet<string> = new Set(['select', 'multi', 'exec']);
 
 export interface RestoreOptions {
   readonly connection: Connection;
   readonly mode: TargetMode;
-  readonly leftOut: LeftOut;
+  readonly leftOut: OmissionReport;
   readonly allowed: readonly Omission[];
   readonly showsProgress: boolean;
   readonly scratch: ScratchSpace;
@@ -54,25 +54,25 @@ export async function restoreFiles(input: Input, options: RestoreOptions): Promi
   if (hasCommands && options.ttlMs !== undefined)
     throw new DcacheError('INVALID_ARGUMENT', `${input.name} is an AOF, to which --ttl cannot be applied`);
   if (mode === 'empty') await prepareTarget(connection, mode);
-  const wholeDatabaseCommand = isSeekable ? await validate(input, options) : undefined;
+  const databaseCommand = isSeekable ? await validate(input, options) : undefined;
   const isMerged = hasCommands && mode === 'merge' && (await countKeys(connection)) > 0;
-  if (isMerged && (!isSeekable || wholeDatabaseCommand !== undefined)) {
-    const why = isSeekable ? `contains ${wholeDatabaseCommand}` : 'can be read only once';
+  if (isMerged && (!isSeekable || databaseCommand !== undefined)) {
+    const reason = isSeekable ? `contains ${databaseCommand}` : 'can be read only once';
     throw new DcacheError(
       'INVALID_ARGUMENT',
-      `${input.name} is an AOF that ${why}, so it cannot be merged with the cluster's keys; load it into an empty cluster, or use dcache restore --replace`,
+      `${input.name} is an AOF that ${reason}, so it cannot be merged with the cluster's keys; load it into an empty cluster, or use dcache restore --replace`,
     );
   }
   // Commands need the Redis port, so nothing is deleted unless it is reachable.
   if (hasCommands) (await Replayer.open(connection, leftOut)).close();
   if (mode === 'replace') await prepareTarget(connection, mode);
   for (let attempt = 1; ; attempt++) {
-    const ofAttempt = new LeftOut();
+    const attemptOmissions = new OmissionReport();
     try {
-      if (attempt > 1 && wholeDatabaseCommand !== undefined) await prepareTarget(connection, 'replace');
+      if (attempt > 1 && databaseCommand !== undefined) await prepareTarget(connection, 'replace');
       else if (attempt > 1 || isMerged) await deleteNamedKeys(input, options);
-      const restored = await (hasCommands ? replay : load)(input, { ...options, leftOut: ofAttempt });
-      leftOut.addAll(ofAttempt);
+      const restored = await (hasCommands ? replay : load)(input, { ...options, leftOut: attemptOmissions });
+      leftOut.addAll(attemptOmissions);
       return restored;
     } catch (error) {
       if (!hasCommands || !isSeekable || !isTransient(error) || attempt === MAX_REPLAYS) throw error;
@@ -102,7 +102,7 @@ async function validate(
         progress.update(position, 'validating');
       }),
       onCommands: (commands, position) => {
-        found ??= commands.map(({ args }) => wordAt(args, 0)).find((name) => OF_WHOLE_DATABASES.has(name));
+        found ??= commands.map(({ args }) => wordAt(args, 0)).find((name) => DATABASE_COMMANDS.has(name));
         progress.update(position, 'validating');
       },
       onTruncated: () => {
@@ -154,7 +154,7 @@ async function replay(input: Input, options: RestoreOptions): Promise<Restored> 
   let expiry: ReplayExpiry | undefined;
   try {
     expiry = await suspendExpiry({ connection, target, leftOut, onNote: (note) => process.stderr.write(`${note}\n`) });
-    const restored = await load(input, options, Replayer.ofFile(target, leftOut, expiry.shift), expiry);
+    const restored = await load(input, options, Replayer.forFile(target, leftOut, expiry.shift), expiry);
     await expiry.resume();
     return restored;
   } finally {

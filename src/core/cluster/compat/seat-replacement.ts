@@ -13,31 +13,36 @@ import type { Observations } from '../map/observations.js';
 import { isFree, mayTakeShards } from '../placement/shard-counts.js';
 
 /** Returns the first of the `free` holders that has a successor, with that successor. */
-export function replacementBySeats(
+export function replacementByLayout(
   map: ClusterMap,
   group: Group,
   observed: Observations,
   free: readonly NodeId[],
 ): { readonly holder: NodeId; readonly by: NodeId } | undefined {
   for (const holder of free) {
-    const by = successorOfSeat(map, group, group.holders.indexOf(holder), observed);
+    const by = successorByLayout(map, group, group.holders.indexOf(holder), observed);
     if (by !== undefined) return { holder, by };
   }
   return undefined;
 }
 
 /** Returns the node that gets a free position, or undefined while there is none. */
-function successorOfSeat(map: ClusterMap, group: Group, position: number, observed: Observations): NodeId | undefined {
-  return successorOf(map, group, position, observed) ?? newcomerFor(map, group, observed);
+function successorByLayout(
+  map: ClusterMap,
+  group: Group,
+  position: number,
+  observed: Observations,
+): NodeId | undefined {
+  return successorOf(map, group, position, observed) ?? spareNodeFor(map, group, observed);
 }
 
 /** Returns the node that has started to take over the seat of that position. */
 function successorOf(map: ClusterMap, group: Group, position: number, observed: Observations): NodeId | undefined {
-  const seat = seatOf(map, group, position);
+  const layoutIndex = layoutIndexOf(map, group, position);
   return sortedNodeIds(observed.members).find((nodeId) => {
-    const seats = seatsHeld(map, nodeId);
-    const holdsOnlyThat = seats.length > 0 && seats.every((held) => held === seat);
-    return holdsOnlyThat && mayTakeShards(observed, nodeId) && !group.holders.includes(nodeId);
+    const layoutIndexes = layoutIndexesOf(map, nodeId);
+    const holdsOnlyThisIndex = layoutIndexes.length > 0 && layoutIndexes.every((held) => held === layoutIndex);
+    return holdsOnlyThisIndex && mayTakeShards(observed, nodeId) && !group.holders.includes(nodeId);
   });
 }
 
@@ -46,7 +51,7 @@ function successorOf(map: ClusterMap, group: Group, position: number, observed: 
  * are gone, the spare could start on different seats in different groups. It therefore starts in the first group that
  * has a position for it, and gets the rest once that change is applied.
  */
-function newcomerFor(map: ClusterMap, group: Group, observed: Observations): NodeId | undefined {
+function spareNodeFor(map: ClusterMap, group: Group, observed: Observations): NodeId | undefined {
   const first = map.groups.find((other) =>
     other.holders.some(
       (holder, position) =>
@@ -55,18 +60,18 @@ function newcomerFor(map: ClusterMap, group: Group, observed: Observations): Nod
   );
   if (first !== group) return undefined;
   return sortedNodeIds(observed.members).find(
-    (nodeId) => seatsHeld(map, nodeId).length === 0 && mayTakeShards(observed, nodeId),
+    (nodeId) => layoutIndexesOf(map, nodeId).length === 0 && mayTakeShards(observed, nodeId),
   );
 }
 
-function seatsHeld(map: ClusterMap, nodeId: NodeId): readonly number[] {
+function layoutIndexesOf(map: ClusterMap, nodeId: NodeId): readonly number[] {
   return map.groups.flatMap((group) => {
     const position = group.holders.indexOf(nodeId);
-    return position < 0 ? [] : [seatOf(map, group, position)];
+    return position < 0 ? [] : [layoutIndexOf(map, group, position)];
   });
 }
 
 /** Returns the index of the node that held the position in the default layout. */
-function seatOf({ groups }: ClusterMap, { id }: Group, position: number): number {
+function layoutIndexOf({ groups }: ClusterMap, { id }: Group, position: number): number {
   return (id + position) % groups.length;
 }

@@ -97,7 +97,7 @@ export class Discovery {
   }
 
   onRaftMessage({ type, from }: PeerMessage): void {
-    if (type === 'heartbeat' || type === 'append') this.noteLeaderContact();
+    if (type === 'heartbeat' || type === 'append') this.recordLeaderContact();
     else if (type === 'heartbeat-response' || type === 'append-response') this.responseTicks.set(from, this.now);
   }
 
@@ -134,7 +134,7 @@ export class Discovery {
     }
     const leadership = this.leadershipIn(context);
     if (leadership === undefined) return this.maybeReport(report, context);
-    this.noteLeaderContact();
+    this.recordLeaderContact();
     leadership.reports.set(this.options.nodeId, report);
     return this.maybeAnnounce(leadership, context);
   }
@@ -163,7 +163,7 @@ export class Discovery {
     return this.now - this.refreshedTick > EXPIRY_TIMEOUTS * this.timeoutTicks;
   }
 
-  private noteLeaderContact(): void {
+  private recordLeaderContact(): void {
     if (!this.hasLeader) {
       this.contact.first = this.now;
       // The last report was probably lost, so the next one need not wait.

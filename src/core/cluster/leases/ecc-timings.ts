@@ -51,11 +51,11 @@ export function overdueFlushMs({ linkTimeoutMs }: EccTimings): number {
 
 /** Returns a CONFIG_INVALID error if the timings are inconsistent, otherwise undefined. */
 export function checkEccTimings(timings: EccTimings): DcacheError | undefined {
-  const reason = reasonAgainst(timings);
+  const reason = validationError(timings);
   return reason === undefined ? undefined : new DcacheError('CONFIG_INVALID', reason);
 }
 
-function reasonAgainst(timings: EccTimings): string | undefined {
+function validationError(timings: EccTimings): string | undefined {
   const { heartbeatMs, leaseMs, driftPercent, heartbeatTimeoutMs, linkTimeoutMs, minElectionTimeoutMs } = timings;
   for (const [name, value] of Object.entries(timings) as [string, number][]) {
     if (!Number.isSafeInteger(value) || value < 0) return `${name} (${value}) must be a non-negative integer`;

@@ -198,19 +198,19 @@ export interface HeartbeatReply {
 }
 
 /** Returns whether the report contains nothing that could require a map change. */
-export function asksForNothing(report: DataReport): boolean {
+export function hasNoRequests(report: DataReport): boolean {
   return requestsOf(report).every((request) => request === false || (request !== true && request.length === 0));
 }
 
 /** Returns whether `a` and `b` agree in every field that a map change may wait for. */
 export function sameRequests(a: DataReport, b: DataReport): boolean {
-  if (a === b || (asksForNothing(a) && asksForNothing(b))) return true;
+  if (a === b || (hasNoRequests(a) && hasNoRequests(b))) return true;
   return JSON.stringify(requestsOf(a)) === JSON.stringify(requestsOf(b));
 }
 
 function requestsOf(report: DataReport): readonly (boolean | readonly unknown[])[] {
   const { letGo, declarations, brokenJoins, leaving, halting, resumes, refillPaused, damaged } = report;
-  const ofFormerMembers = [report.keepsCopy, report.commitsWaiting, report.adopting];
+  const formerMemberFields = [report.keepsCopy, report.commitsWaiting, report.adopting];
   return [
     letGo,
     declarations,
@@ -221,6 +221,6 @@ function requestsOf(report: DataReport): readonly (boolean | readonly unknown[])
     refillPaused,
     damaged,
     report.retained,
-    ...ofFormerMembers,
+    ...formerMemberFields,
   ];
 }

@@ -17,7 +17,7 @@ export interface LeaseGrant {
 }
 
 /** The number of recent heartbeats whose replies can still count. They span far more than one lease. */
-const MAX_REMEMBERED = 64;
+const MAX_TRACKED_HEARTBEATS = 64;
 
 export class LeaseHolder {
   private readonly incarnation: Incarnation;
@@ -42,8 +42,8 @@ export class LeaseHolder {
   begin(nowMs: number): number {
     const sequence = ++this.lastSequence;
     this.sentMs.set(sequence, nowMs);
-    this.sentMs.delete(sequence - MAX_REMEMBERED);
-    assert(this.sentMs.size <= MAX_REMEMBERED, 'remembered heartbeats are bounded');
+    this.sentMs.delete(sequence - MAX_TRACKED_HEARTBEATS);
+    assert(this.sentMs.size <= MAX_TRACKED_HEARTBEATS, 'remembered heartbeats are bounded');
     return sequence;
   }
 

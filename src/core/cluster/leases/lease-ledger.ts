@@ -14,7 +14,7 @@ import { withDrift, type EccTimings } from './ecc-timings.js';
 import type { Heartbeat, HeartbeatReply } from './heartbeat.js';
 
 /** A request that `member` stop serving as a primary of `group` in `epoch`. */
-export interface LetGoRequest {
+export interface ReleaseRequest {
   readonly member: GroupMember;
   readonly group: number;
   readonly epoch: number;
@@ -28,12 +28,12 @@ export interface Lease {
    */
   readonly endMs: number;
   /** For each group that the latest grant excluded, the end of the last grant that covered it. */
-  readonly earlierEndsMs: ReadonlyMap<number, number>;
+  readonly earlierExpiriesMs: ReadonlyMap<number, number>;
 }
 
 /** Returns when the member's right to serve the group expires. */
-export function leaseEndMs({ endMs, earlierEndsMs }: Lease, group: number): number {
-  return earlierEndsMs.get(group) ?? endMs;
+export function leaseEndMs({ endMs, earlierExpiriesMs }: Lease, group: number): number {
+  return earlierExpiriesMs.get(group) ?? endMs;
 }
 
 /** What the leader knows when it answers a heartbeat. */
@@ -53,8 +53,8 @@ export interface GrantContext {
   readonly held: readonly Group[];
 }
 
-interface Asked {
-  readonly request: LetGoRequest;
+interface PendingRelease {
+  readonly request: ReleaseRequest;
   readonly sinceMs: number;
   /** Whether leases are withheld for the group. It stays set until the group has a new epoch. */
   readonly overdue: boolean;
@@ -67,7 +67,7 @@ export class LeaseLedger {
   private readonly timings: EccTimings;
   /** The active leases, and those that have expired since the last heartbeat. */
   private running: readonly Lease[] = [];
-  private asked: readonly Asked[] = [];
+  private pending: readonly PendingRelease[] = [];
 
   constructor(timings: EccTimings) {
     this.timings = timings;
@@ -79,59 +79,60 @@ export class LeaseLedger {
   }
 
   /** The requests that were not obeyed in time. These members get no lease for the group until it has a new epoch. */
-  get overdue(): readonly LetGoRequest[] {
-    return this.asked.filter(({ overdue }) => overdue).map(({ request }) => request);
+  get overdue(): readonly ReleaseRequest[] {
+    return this.pending.filter(({ overdue }) => overdue).map(({ request }) => request);
   }
 
   /**
    * Sets which members must relinquish which groups, according to the newest plan. Requests that are no longer made are
    * dropped unless they are overdue. Requests for an epoch other than the map's are settled.
    */
-  ask(requests: readonly LetGoRequest[], map: ClusterMap, nowMs: number): void {
-    const isOpen = ({ group, epoch }: LetGoRequest): boolean => map.groups[group]?.epoch === epoch;
-    const kept = this.asked.filter(
+  ask(requests: readonly ReleaseRequest[], map: ClusterMap, nowMs: number): void {
+    const isOpen = ({ group, epoch }: ReleaseRequest): boolean => map.groups[group]?.epoch === epoch;
+    const kept = this.pending.filter(
       ({ request, overdue }) => isOpen(request) && (overdue || requests.some((other) => sameRequest(request, other))),
     );
-    const isKept = (request: LetGoRequest): boolean => kept.some((known) => sameRequest(known.request, request));
+    const isKept = (request: ReleaseRequest): boolean => kept.some((known) => sameRequest(known.request, request));
     const added = requests
       .filter((request) => isOpen(request) && !isKept(request))
-      .map((request): Asked => ({ request, sinceMs: nowMs, overdue: false }));
-    this.asked = [...kept, ...added];
+      .map((request): PendingRelease => ({ request, sinceMs: nowMs, overdue: false }));
+    this.pending = [...kept, ...added];
   }
 
   /** Returns the reply to a heartbeat, and records any lease that it grants. */
   answer(heartbeat: Heartbeat, context: GrantContext): LeaseAnswer {
-    const mine = this.renewAsked(heartbeat, context.nowMs);
+    const senderRequests = this.refreshPending(heartbeat, context.nowMs);
     const { incarnation, sequence } = heartbeat;
-    const letGo = mine.map(({ request: { group, epoch } }) => ({ group, epoch }));
+    const letGo = senderRequests.map(({ request: { group, epoch } }) => ({ group, epoch }));
     const reply = { incarnation, sequence, mapIndex: context.lastLogIndex, letGo };
-    const overdue = mine.flatMap((asked) => (asked.overdue ? [asked.request.group] : []));
+    const overdue = senderRequests.flatMap((pending) => (pending.overdue ? [pending.request.group] : []));
     const exceptGroups = exceptionsFor(context, overdue);
-    const contactIsOld = context.nowMs - context.quorumContactMs >= this.timings.minElectionTimeoutMs;
-    if (contactIsOld || exceptGroups === undefined) return { ...reply, exceptGroups: [], leaseMs: 0 };
+    const isContactStale = context.nowMs - context.quorumContactMs >= this.timings.minElectionTimeoutMs;
+    if (isContactStale || exceptGroups === undefined) return { ...reply, exceptGroups: [], leaseMs: 0 };
     this.enter(heartbeat, context.nowMs, exceptGroups);
     return { ...reply, exceptGroups, leaseMs: this.timings.leaseMs };
   }
 
   /** Marks the requests that the sender has not obeyed in time as overdue, and returns all requests to that sender. */
-  private renewAsked(heartbeat: Heartbeat, nowMs: number): readonly Asked[] {
-    const hasLetGo = ({ group, epoch }: LetGoRequest): boolean =>
+  private refreshPending(heartbeat: Heartbeat, nowMs: number): readonly PendingRelease[] {
+    const hasReleased = ({ group, epoch }: ReleaseRequest): boolean =>
       heartbeat.letGo.some((given) => given.group === group && given.epoch === epoch);
-    this.asked = this.asked.map((asked) => {
-      if (asked.overdue || !sameMember(asked.request.member, heartbeat) || hasLetGo(asked.request)) return asked;
-      return { ...asked, overdue: nowMs - asked.sinceMs >= this.timings.leaseMs };
+    this.pending = this.pending.map((pending) => {
+      if (pending.overdue || !sameMember(pending.request.member, heartbeat) || hasReleased(pending.request))
+        return pending;
+      return { ...pending, overdue: nowMs - pending.sinceMs >= this.timings.leaseMs };
     });
-    return this.asked.filter(({ request }) => sameMember(request.member, heartbeat));
+    return this.pending.filter(({ request }) => sameMember(request.member, heartbeat));
   }
 
   private enter({ nodeId, incarnation }: Heartbeat, nowMs: number, exceptGroups: readonly number[]): void {
     const member = { nodeId, incarnation };
     const running = this.leases(nowMs);
     const before = running.find((lease) => sameMember(lease.member, member));
-    const earlierEndsMs = new Map(exceptGroups.map((group) => [group, before ? leaseEndMs(before, group) : 0]));
+    const earlierExpiriesMs = new Map(exceptGroups.map((group) => [group, before ? leaseEndMs(before, group) : 0]));
     // The clock does not go back, so the newest grant ends last.
     const endMs = nowMs + withDrift(this.timings, this.timings.leaseMs);
-    this.running = [...running.filter((lease) => lease !== before), { member, endMs, earlierEndsMs }];
+    this.running = [...running.filter((lease) => lease !== before), { member, endMs, earlierExpiriesMs }];
   }
 }
 
@@ -145,12 +146,12 @@ function exceptionsFor(
   overdue: readonly number[],
 ): readonly number[] | undefined {
   const alive = (holders: readonly NodeId[]): number => holders.filter((holder) => aliveNodes.has(holder)).length;
-  const isLeftOut = ({ id, holders }: Group): boolean => alive(holders) < map.k || overdue.includes(id);
-  if (held.every(isLeftOut)) return undefined;
-  const leftOut = held.filter(isLeftOut).map(({ id }) => id);
-  return [...new Set([...leftOut, ...overdue])].sort((a, b) => a - b);
+  const isExcluded = ({ id, holders }: Group): boolean => alive(holders) < map.k || overdue.includes(id);
+  if (held.every(isExcluded)) return undefined;
+  const omissions = held.filter(isExcluded).map(({ id }) => id);
+  return [...new Set([...omissions, ...overdue])].sort((a, b) => a - b);
 }
 
-function sameRequest(a: LetGoRequest, b: LetGoRequest): boolean {
+function sameRequest(a: ReleaseRequest, b: ReleaseRequest): boolean {
   return a.group === b.group && a.epoch === b.epoch && sameMember(a.member, b.member);
 }

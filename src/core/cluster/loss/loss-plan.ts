@@ -36,7 +36,7 @@ import { isSalvageable, planSalvage, type RollBackSource, rollBackSources } from
 import { successorOf, journalsToRollBackTo } from './saved-copies.js';
 
 /** What declaring a loss would do to one data position. */
-export type PositionFate =
+export type PositionOutcome =
   /** The position's holder is up, so nothing is lost. */
   | 'kept'
   /** A parity holder becomes primary. The newest writes and whatever the survivors can still decode are kept. */
@@ -50,7 +50,7 @@ export type PositionFate =
 export interface LossPreview extends UnavailableGroup {
   readonly survivors: readonly GroupMember[];
   /** The fate of each data position. */
-  readonly fates: readonly PositionFate[];
+  readonly fates: readonly PositionOutcome[];
   /**
    * The holders that are down and whose positions would restart empty. The loss cannot be declared until they are up.
    */
@@ -100,9 +100,9 @@ export function unavailabilityOf(group: Group, k: number, observed: Observations
 /** Returns whether too few members are up or may return, and enough of their journals have been read (I32). */
 export function isUndoDue(group: Group, k: number, observed: Observations): boolean {
   if (journalsToRollBackTo(observed, group, k).length === 0) return false;
-  const whole = group.inSync.filter((member) => mayReturn(observed, group, member));
+  const recoverable = group.inSync.filter((member) => mayReturn(observed, group, member));
   const returned = departedMembers(group).filter((member) => successorOf(observed, group, member) !== undefined);
-  return whole.length + returned.length < neededMembers(group, k);
+  return recoverable.length + returned.length < neededMembers(group, k);
 }
 
 /** Returns undefined unless the group is lost, which includes damaged. */
@@ -128,14 +128,14 @@ export function previewLosses(map: ClusterMap, observed: Observations): readonly
 
 function previewLoss(group: Group, k: number, unavailable: UnavailableGroup, observed: Observations): LossPreview {
   const survivors = group.inSync.filter((member) => !isGone(observed, member));
-  const stays = (nodeId: NodeId): boolean => survivors.some((member) => member.nodeId === nodeId);
-  const keepsIndexes = group.holders.slice(k).some(stays);
+  const survives = (nodeId: NodeId): boolean => survivors.some((member) => member.nodeId === nodeId);
+  const retainsIndexes = group.holders.slice(k).some(survives);
   const dataHolders = group.holders.slice(0, k);
   // The owner of the damaged shards is unknown here.
   const isDamaged = survivors.length === group.inSync.length;
   const fates = dataHolders.map((holder) => {
     if (isDamaged) return 'decoded';
-    return stays(holder) ? 'kept' : keepsIndexes ? 'decoded' : 'emptied';
+    return survives(holder) ? 'kept' : retainsIndexes ? 'decoded' : 'emptied';
   });
   const missing = dataHolders.filter((holder, position) => fates[position] === 'emptied' && !isAlive(observed, holder));
   return { ...unavailable, survivors, fates, missing, dataHolders, sources: rollBackSources(group, k, observed) };
@@ -148,8 +148,10 @@ function previewLoss(group: Group, k: number, unavailable: UnavailableGroup, obs
 export function withRollBack(loss: LossPreview, joinIndexes: readonly number[] = []): LossPreview | undefined {
   if (joinIndexes.length === 0) return { ...loss, sources: [] };
   const { sources, dataHolders } = loss;
-  const areNamed = sources.every(({ ready }) => ready !== undefined && joinIndexes.includes(ready.learner.joinIndex));
-  if (!areNamed || sources.length !== new Set(joinIndexes).size) return undefined;
+  const areSelected = sources.every(
+    ({ ready }) => ready !== undefined && joinIndexes.includes(ready.learner.joinIndex),
+  );
+  if (!areSelected || sources.length !== new Set(joinIndexes).size) return undefined;
   const restored = sources.flatMap(({ partitions }) => partitions.map(({ position }) => position));
   const fates = loss.fates.map((fate, position) => (restored.includes(position) ? 'rolled-back' : fate));
   return { ...loss, fates, missing: loss.missing.filter((nodeId) => fates[dataHolders.indexOf(nodeId)] === 'emptied') };
@@ -170,15 +172,15 @@ export function planAvoidLoss({ k }: ClusterMap, group: Group, observed: Observa
 export function planAcceptLoss(map: ClusterMap, group: Group, observed: Observations): MapCommand | undefined {
   const unavailable = lossOf(group, map.k, observed);
   if (unavailable === undefined) return undefined;
-  const asked = observed.acceptedLosses.find(({ group: id, epoch }) => id === group.id && epoch === group.epoch);
-  if (asked === undefined && !isResetDue(group, map.k, unavailable, observed)) return undefined;
-  const decided = withRollBack(previewLoss(group, map.k, unavailable, observed), asked?.rollBackTo);
+  const accepted = observed.acceptedLosses.find(({ group: id, epoch }) => id === group.id && epoch === group.epoch);
+  if (accepted === undefined && !isResetDue(group, map.k, unavailable, observed)) return undefined;
+  const decided = withRollBack(previewLoss(group, map.k, unavailable, observed), accepted?.rollBackTo);
   if (decided === undefined) return undefined;
   const { survivors, fates, missing, sources } = decided;
-  const isUnheard = survivors.some((member) => !incarnations(observed, member));
-  const leaves = group.inSync.filter((member) => !survivors.some((other) => sameMember(other, member)));
-  const leasesRun = leaves.some((member) => !hasLeaseExpired(observed, group, member));
-  if (isUnheard || leasesRun || missing.length > 0) return undefined;
+  const hasSilentSurvivor = survivors.some((member) => !incarnations(observed, member));
+  const leaving = group.inSync.filter((member) => !survivors.some((other) => sameMember(other, member)));
+  const hasActiveLeases = leaving.some((member) => !hasLeaseExpired(observed, group, member));
+  if (hasSilentSurvivor || hasActiveLeases || missing.length > 0) return undefined;
   const emptyMembers = group.holders.slice(0, map.k).flatMap((nodeId, position) => {
     const incarnation = observed.nodes.get(nodeId)?.incarnation;
     return fates[position] === 'emptied' && incarnation !== undefined ? [{ nodeId, incarnation }] : [];
@@ -193,16 +195,18 @@ export function planAcceptLoss(map: ClusterMap, group: Group, observed: Observat
 /** Returns the command that acknowledges the group's last loss, or undefined unless an operator has acknowledged it. */
 export function planAcknowledgement(group: Group, { acknowledgedLosses }: Observations): MapCommand | undefined {
   const { id, loss, lossGeneration } = group;
-  const isNoted = acknowledgedLosses.some((noted) => noted.group === id && noted.lossGeneration === lossGeneration);
-  return isNoted && loss !== 'none' ? { type: 'acknowledge-loss', group: id, lossGeneration } : undefined;
+  const isAcknowledged = acknowledgedLosses.some(
+    (acknowledged) => acknowledged.group === id && acknowledged.lossGeneration === lossGeneration,
+  );
+  return isAcknowledged && loss !== 'none' ? { type: 'acknowledge-loss', group: id, lossGeneration } : undefined;
 }
 
 function isResetDue(group: Group, k: number, { over, silent }: UnavailableGroup, observed: Observations): boolean {
   // Only an operator gives up a group that departed members could still complete with their images.
   const departed = departedThatMayReturn(group, observed).length;
   if (over.length > 0 && group.inSync.length - over.length + departed >= neededMembers(group, k)) return false;
-  const { nowMs, leadsSinceMs, nodes, timings, lossPolicy } = observed;
+  const { nowMs, leaderSinceMs, nodes, timings, lossPolicy } = observed;
   const maxWaitMs = RESET_WAIT_TIMEOUTS * timings.heartbeatTimeoutMs;
-  const isAwaited = silent.some((id) => nowMs - (nodes.get(id)?.lastHeardMs ?? leadsSinceMs) < maxWaitMs);
+  const isAwaited = silent.some((id) => nowMs - (nodes.get(id)?.lastHeardMs ?? leaderSinceMs) < maxWaitMs);
   return lossPolicy === 'reset' && !isAwaited;
 }

@@ -15,18 +15,18 @@ interface NodeIncarnation {
  * Returns the ids of the groups that lost data in the given way between two maps. It includes only groups in which
  * `self` is in sync, so a node that replays the log after a restart does not report losses from before its incarnation.
  */
-export function groupsThatLost(
-  how: Exclude<LossNotice, 'none'>,
+export function groupsWithLoss(
+  notice: Exclude<LossNotice, 'none'>,
   before: ClusterMap | undefined,
   after: ClusterMap,
   self: NodeIncarnation,
 ): number[] {
-  const begun = after.groups.filter((group) => {
+  const affected = after.groups.filter((group) => {
     const earlier = before?.groups[group.id]?.lossGeneration ?? 0;
     const isOwn = inSyncMember(group, self.nodeId)?.incarnation === self.incarnation;
-    return isOwn && group.lossGeneration > earlier && group.loss === how;
+    return isOwn && group.lossGeneration > earlier && group.loss === notice;
   });
-  return begun.map(({ id }) => id);
+  return affected.map(({ id }) => id);
 }
 
 export const LOSS_POLICIES = ['wait', 'reset'] as const;

@@ -18,7 +18,7 @@ import {
   shardPositionOf,
   primaryOf,
 } from '../map/cluster-map.js';
-import { canDoWithoutFormer, departedThatMayReturn, formerAfter } from '../map/former-members.js';
+import { hasEnoughInSync, departedThatMayReturn, formerAfter } from '../map/former-members.js';
 import { isUndoDue, unavailabilityOf } from './loss-plan.js';
 import type { MapCommand, Succession } from '../map/map-commands.js';
 import {
@@ -47,10 +47,10 @@ export function planResume(map: ClusterMap, group: Group, observed: Observations
     const canLeave = mayLeave(observed, group, map.k, stale);
     return canLeave ? { type: 'remove', group: group.id, epoch: group.epoch, member: stale } : undefined;
   }
-  const mayStillAnswer = displacedBy(successions, group, map.k).some(
+  const mayStillServe = displacedBy(successions, group, map.k).some(
     (acting) => !mayLeave(observed, group, map.k, acting),
   );
-  if (mayStillAnswer) return undefined;
+  if (mayStillServe) return undefined;
   const former = formerAfter(group, observed, successions);
   const changesList = former.length > 0 || group.former !== undefined;
   return { type: 'resume', group: group.id, epoch: group.epoch, successions, ...(changesList && { former }) };
@@ -70,8 +70,8 @@ export function planUndo({ k }: ClusterMap, group: Group, observed: Observations
     const successor = runningIncarnationOf(observed, member);
     return successor === undefined ? [] : [{ member, successor }];
   });
-  const mayStillAnswer = group.inSync.some((member) => !mayLeave(observed, group, k, member));
-  if (mayStillAnswer || mayMoreCome(successions, observed)) return undefined;
+  const mayStillServe = group.inSync.some((member) => !mayLeave(observed, group, k, member));
+  if (mayStillServe || mayMoreArrive(successions, observed)) return undefined;
   return { type: 'undo', group: group.id, epoch: group.epoch, successions };
 }
 
@@ -82,17 +82,21 @@ export function mayResumeFromDisks(group: Group, k: number, observed: Observatio
 }
 
 function dueSuccessions(map: ClusterMap, group: Group, observed: Observations): readonly Succession[] {
-  const isEnough = canDoWithoutFormer(group, map.k, observed);
+  const hasEnoughMembers = hasEnoughInSync(group, map.k, observed);
   // A departed node that the group does not need resyncs instead, so that no primary loses its partition in
   // mid-request.
-  const successions = successionsOf([...group.inSync, ...(isEnough ? [] : departedMembers(group))], group, observed);
+  const successions = successionsOf(
+    [...group.inSync, ...(hasEnoughMembers ? [] : departedMembers(group))],
+    group,
+    observed,
+  );
   if (successions.length === 0) return [];
-  const leasesRun = successions.some(({ member }) => !hasLeaseExpired(observed, group, member));
-  if (leasesRun) return [];
-  if (isEnough) return successions;
-  if (mayMoreCome(successions, observed)) return [];
-  const living = group.inSync.filter((member) => incarnations(observed, member)).length;
-  const areTooFew = living + successions.length < neededMembers(group, map.k);
+  const hasActiveLeases = successions.some(({ member }) => !hasLeaseExpired(observed, group, member));
+  if (hasActiveLeases) return [];
+  if (hasEnoughMembers) return successions;
+  if (mayMoreArrive(successions, observed)) return [];
+  const liveCount = group.inSync.filter((member) => incarnations(observed, member)).length;
+  const areTooFew = liveCount + successions.length < neededMembers(group, map.k);
   return areTooFew && !areSurvivors(map, group, observed) ? [] : successions;
 }
 
@@ -111,11 +115,11 @@ function displacedBy(successions: readonly Succession[], group: Group, k: number
   });
 }
 
-function mayMoreCome(successions: readonly Succession[], observed: Observations): boolean {
+function mayMoreArrive(successions: readonly Succession[], observed: Observations): boolean {
   const { members, nodes, nowMs, timings } = observed;
   if (members.every((nodeId) => isAlive(observed, nodeId))) return false;
-  const lastCameMs = Math.max(...successions.map(({ member }) => nodes.get(member.nodeId)?.sinceMs ?? 0));
-  return nowMs - lastCameMs < RESUME_WAIT_TIMEOUTS * timings.heartbeatTimeoutMs;
+  const lastArrivalMs = Math.max(...successions.map(({ member }) => nodes.get(member.nodeId)?.sinceMs ?? 0));
+  return nowMs - lastArrivalMs < RESUME_WAIT_TIMEOUTS * timings.heartbeatTimeoutMs;
 }
 
 /**

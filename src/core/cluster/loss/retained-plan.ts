@@ -27,8 +27,8 @@ interface Retainer {
 export function isSalvageable(group: Group, k: number, unavailable: UnavailableGroup, observed: Observations): boolean {
   if (!unavailable.isLost || unavailable.silent.length > 0) return false;
   const survivors = group.inSync.filter(({ nodeId }) => !unavailable.over.includes(nodeId));
-  const keepsIndexes = survivors.some(({ nodeId }) => shardPositionOf(group, nodeId) >= k);
-  return keepsIndexes && survivors.length + retainersOf(group, observed).length >= k;
+  const retainsIndexes = survivors.some(({ nodeId }) => shardPositionOf(group, nodeId) >= k);
+  return retainsIndexes && survivors.length + retainersOf(group, observed).length >= k;
 }
 
 /** Plans the command for a group for which `isSalvageable` holds. */

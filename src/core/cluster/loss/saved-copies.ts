@@ -58,8 +58,8 @@ export function journalsToRollBackTo(observed: Observations, group: Group, k: nu
   });
   const copies = journals.map(({ copy }) => copy);
   const current = journals.filter(({ copy }) => !isStale(copy, copies));
-  const ofData = journals.filter(({ member }) => shardPositionOf(group, member.nodeId) < k);
-  const chosen = [current, ofData].find(({ length }) => length >= neededMembers(group, k)) ?? [];
+  const dataJournals = journals.filter(({ member }) => shardPositionOf(group, member.nodeId) < k);
+  const chosen = [current, dataJournals].find(({ length }) => length >= neededMembers(group, k)) ?? [];
   return chosen.map(({ member }) => member);
 }
 

@@ -25,7 +25,7 @@ import {
   sameMember,
   UNDONE_VERSIONS,
 } from './cluster-map.js';
-import { type AttributedDeclaration, type MapCommand, SPARED } from './map-commands.js';
+import { type AttributedDeclaration, type MapCommand, SKIPPED_EPOCH } from './map-commands.js';
 
 /** The amount by which a version floor is raised at a time: 16 million writes to one partition. */
 export const FLOOR_STEP = 2 ** 24;
@@ -52,7 +52,7 @@ export function applyMapCommand(map: ClusterMap, command: MapCommand, raftIndex:
     case 'resume':
       return changeGroup(map, command, (group) => resume(group, command, map.k));
     case 'forget-former':
-      return changeGroup(map, command, (group) => forgetFormer(group, command));
+      return changeGroup(map, command, (group) => removeFormer(group, command));
     case 'undo':
       return changeGroup(map, command, (group) => undo(group, command, map.k));
     case 'join':
@@ -80,8 +80,8 @@ export function applyMapCommand(map: ClusterMap, command: MapCommand, raftIndex:
 
 function changeGroup(map: ClusterMap, { group: id }: { readonly group: number }, change: (group: Group) => Group) {
   const group = map.groups[id];
-  const isOfNoGroup = group === undefined;
-  if (isOfNoGroup) return map;
+  const isUnknownGroup = group === undefined;
+  if (isUnknownGroup) return map;
   const changed = change(group);
   return changed === group ? map : { ...map, groups: map.groups.with(id, changed) };
 }
@@ -91,14 +91,14 @@ function createGroups(map: ClusterMap, { k, m, groups, members }: CommandOf<'cre
   if (isCreated) return map;
   const isUnusable = groups.length === 0 || checkCode(k, m, k + m) !== undefined;
   if (isUnusable) return map;
-  const hasDuplicateNode = repeats(members.map(({ nodeId }) => nodeId));
+  const hasDuplicateNode = hasDuplicates(members.map(({ nodeId }) => nodeId));
   if (hasDuplicateNode) return map;
   const isIncomplete = !groups.every(
-    (holders) => holders.length === k + m && holders.every((id) => isNamed(members, id)),
+    (holders) => holders.length === k + m && holders.every((id) => includesNode(members, id)),
   );
   if (isIncomplete) return map;
-  const holdsTwice = groups.some(repeats);
-  if (holdsTwice) return map;
+  const hasDuplicateHolder = groups.some(hasDuplicates);
+  if (hasDuplicateHolder) return map;
   const created = groups.map((holders, id): Group => {
     const noLoss = { lossGeneration: 0, loss: 'none', logStarts: filled(k, 0), versionFloor: FLOOR_STEP } as const;
     const blank: Group = { id, holders, epoch: 0, inSync: [], joining: [], acting: [], ...noLoss };
@@ -107,17 +107,17 @@ function createGroups(map: ClusterMap, { k, m, groups, members }: CommandOf<'cre
   return { k, m, groups: created };
 }
 
-function isNamed(members: readonly GroupMember[], nodeId: NodeId): boolean {
+function includesNode(members: readonly GroupMember[], nodeId: NodeId): boolean {
   return members.some((member) => member.nodeId === nodeId);
 }
 
-function repeats(nodeIds: readonly NodeId[]): boolean {
+function hasDuplicates(nodeIds: readonly NodeId[]): boolean {
   return new Set(nodeIds).size < nodeIds.length;
 }
 
 function remove(group: Group, { epoch, member, keepsCopy }: CommandOf<'remove'>, k: number): Group {
-  const isOfAnotherEpoch = epoch !== group.epoch;
-  if (isOfAnotherEpoch) return group;
+  const isOtherEpoch = epoch !== group.epoch;
+  if (isOtherEpoch) return group;
   const isOut = !group.inSync.some((other) => sameMember(other, member));
   if (isOut) return group;
   const leavesTooFew = group.inSync.length - 1 < k;
@@ -127,12 +127,12 @@ function remove(group: Group, { epoch, member, keepsCopy }: CommandOf<'remove'>,
   return reconfigure(withFormer(group, former), k, { inSync });
 }
 
-function forgetFormer(group: Group, { epoch, members }: CommandOf<'forget-former'>): Group {
-  const isOfAnotherEpoch = epoch !== group.epoch;
-  if (isOfAnotherEpoch) return group;
+function removeFormer(group: Group, { epoch, members }: CommandOf<'forget-former'>): Group {
+  const isOtherEpoch = epoch !== group.epoch;
+  if (isOtherEpoch) return group;
   const namesUnknownMember = members.length === 0 || !members.every((member) => isFormer(group, member));
   if (namesUnknownMember) return group;
-  return withFormer(group, group.former?.filter(({ nodeId }) => !isNamed(members, nodeId)) ?? []);
+  return withFormer(group, group.former?.filter(({ nodeId }) => !includesNode(members, nodeId)) ?? []);
 }
 
 function withFormer({ former: _before, ...group }: Group, former: readonly GroupMember[]): Group {
@@ -144,14 +144,14 @@ function formerWithout({ former = [] }: Group, nodeId: NodeId): readonly GroupMe
 }
 
 function renew(group: Group, { epoch }: CommandOf<'renew'>, k: number): Group {
-  const isOfAnotherEpoch = epoch !== group.epoch;
-  return isOfAnotherEpoch ? group : reconfigure(group, k, {});
+  const isOtherEpoch = epoch !== group.epoch;
+  return isOtherEpoch ? group : reconfigure(group, k, {});
 }
 
 function resume(group: Group, command: CommandOf<'resume'>, k: number): Group {
   const { epoch, successions, former = group.former ?? [] } = command;
-  const isOfAnotherEpoch = epoch !== group.epoch;
-  if (isOfAnotherEpoch) return group;
+  const isOtherEpoch = epoch !== group.epoch;
+  if (isOtherEpoch) return group;
   const candidates = [...group.inSync, ...departedMembers(group)];
   const namesUnknownMember = !successions.every(({ member }) => candidates.some((other) => sameMember(other, member)));
   if (namesUnknownMember) return group;
@@ -160,34 +160,34 @@ function resume(group: Group, command: CommandOf<'resume'>, k: number): Group {
     (member) => isFormer(group, member) || succeeded.some((other) => sameMember(other, member)),
   );
   if (listsUnknownMember) return group;
-  const hasDuplicateNode = [succeeded, former].some((members) => repeats(members.map(({ nodeId }) => nodeId)));
+  const hasDuplicateNode = [succeeded, former].some((members) => hasDuplicates(members.map(({ nodeId }) => nodeId)));
   if (hasDuplicateNode) return group;
   const successors = successions.map(({ member, successor }) => ({ nodeId: member.nodeId, incarnation: successor }));
-  const inSync = [...group.inSync.filter(({ nodeId }) => !isNamed(successors, nodeId)), ...successors];
+  const inSync = [...group.inSync.filter(({ nodeId }) => !includesNode(successors, nodeId)), ...successors];
   return reconfigure(withFormer(group, former), k, { inSync });
 }
 
 function undo(group: Group, { epoch, successions }: CommandOf<'undo'>, k: number): Group {
-  const isOfAnotherEpoch = epoch !== group.epoch;
-  if (isOfAnotherEpoch) return group;
+  const isOtherEpoch = epoch !== group.epoch;
+  if (isOtherEpoch) return group;
   const namesUnknownMember = !successions.every(({ member }) =>
     group.inSync.some((other) => sameMember(other, member)),
   );
-  if (namesUnknownMember || repeats(successions.map(({ member }) => member.nodeId))) return group;
+  if (namesUnknownMember || hasDuplicates(successions.map(({ member }) => member.nodeId))) return group;
   const areTooFew = successions.length < neededMembers(group, k);
   if (areTooFew) return group;
   return reconfigure(withFormer(group, []), k, {
     inSync: successions.map(({ member, successor }) => ({ nodeId: member.nodeId, incarnation: successor })),
     joining: [],
     lossGeneration: group.lossGeneration + 1,
-    loss: graver(group.loss, 'undone'),
+    loss: moreSevere(group.loss, 'undone'),
     undone: (group.undone ?? 0) + 1,
   });
 }
 
 function join(group: Group, { epoch, member, replaces, orphans }: CommandOf<'join'>, raftIndex: number): Group {
-  const isOfAnotherEpoch = epoch !== group.epoch;
-  if (isOfAnotherEpoch) return group;
+  const isOtherEpoch = epoch !== group.epoch;
+  if (isOtherEpoch) return group;
   const isNoHolder = !group.holders.includes(member.nodeId);
   if (isNoHolder) return group;
   const isInSync = inSyncMember(group, member.nodeId) !== undefined;
@@ -205,8 +205,8 @@ function join(group: Group, { epoch, member, replaces, orphans }: CommandOf<'joi
  */
 function beginMove(group: Group, command: CommandOf<'begin-move'>, k: number, raftIndex: number): Group {
   const { epoch, member, position } = command;
-  const isOfAnotherEpoch = epoch !== group.epoch;
-  if (isOfAnotherEpoch) return group;
+  const isOtherEpoch = epoch !== group.epoch;
+  if (isOtherEpoch) return group;
   const isInvalidPosition = position >= group.holders.length;
   if (isInvalidPosition) return group;
   const hasPosition = shardPositionOf(group, member.nodeId) >= 0;
@@ -226,8 +226,8 @@ function stopJoining(group: Group, command: CommandOf<'stop-joining'>): Group {
 }
 
 function promote(group: Group, command: CommandOf<'promote'>, k: number): Group {
-  const isOfAnotherEpoch = command.epoch !== group.epoch;
-  if (isOfAnotherEpoch) return group;
+  const isOtherEpoch = command.epoch !== group.epoch;
+  if (isOtherEpoch) return group;
   const learner = learnerOf(group, command);
   const isAnotherAttempt = learner === undefined;
   if (isAnotherAttempt) return group;
@@ -290,32 +290,32 @@ export function declares(
 function raiseFloor(group: Group, { versionFloor }: CommandOf<'raise-floor'>): Group {
   const isNotHigher = versionFloor <= group.versionFloor;
   if (isNotHigher) return group;
-  const isBeyondVersions = versionFloor > MAX_VERSION_FLOOR;
-  if (isBeyondVersions) return group;
+  const exceedsMaxVersion = versionFloor > MAX_VERSION_FLOOR;
+  if (exceedsMaxVersion) return group;
   return { ...group, versionFloor };
 }
 
 function coldStart(map: ClusterMap, { epochs, members }: CommandOf<'cold-start'>): ClusterMap {
   const { k, groups } = map;
-  const emptied = groups.filter(({ id }) => epochs[id] !== SPARED);
-  const isOfOtherEpochs = epochs.length !== groups.length || emptied.some(({ id, epoch }) => epochs[id] !== epoch);
-  if (isOfOtherEpochs) return map;
-  const hasDuplicateNode = repeats(members.map(({ nodeId }) => nodeId));
+  const emptied = groups.filter(({ id }) => epochs[id] !== SKIPPED_EPOCH);
+  const hasEpochMismatch = epochs.length !== groups.length || emptied.some(({ id, epoch }) => epochs[id] !== epoch);
+  if (hasEpochMismatch) return map;
+  const hasDuplicateNode = hasDuplicates(members.map(({ nodeId }) => nodeId));
   if (hasDuplicateNode) return map;
   const memberMayReturn = !groups.every((group) => isSucceeded(group, members));
   if (memberMayReturn) return map;
-  const startsWithTooFew = emptied.some(({ holders }) => holders.filter((id) => isNamed(members, id)).length < k);
+  const startsWithTooFew = emptied.some(({ holders }) => holders.filter((id) => includesNode(members, id)).length < k);
   if (startsWithTooFew) return map;
   return {
     ...map,
     groups: groups.map((group) =>
-      epochs[group.id] === SPARED
+      epochs[group.id] === SKIPPED_EPOCH
         ? group
         : reconfigure(withFormer(group, []), k, {
             inSync: members,
             joining: [],
             lossGeneration: group.lossGeneration + 1,
-            loss: graver(group.loss, 'began-empty'),
+            loss: moreSevere(group.loss, 'began-empty'),
             logStarts: filled(k, group.versionFloor),
             versionFloor: Math.min(group.versionFloor + FLOOR_STEP, MAX_VERSION_FLOOR),
           }),
@@ -331,8 +331,8 @@ export function isSucceeded(group: Group, members: readonly GroupMember[]): bool
 }
 
 function salvage(group: Group, { epoch, survivors }: CommandOf<'salvage'>, k: number): Group {
-  const isOfAnotherEpoch = epoch !== group.epoch;
-  if (isOfAnotherEpoch) return group;
+  const isOtherEpoch = epoch !== group.epoch;
+  if (isOtherEpoch) return group;
   const inSync = group.inSync.filter((member) => survivors.some((other) => sameMember(other, member)));
   const namesUnknownMember = inSync.length !== survivors.length;
   if (namesUnknownMember) return group;
@@ -360,7 +360,7 @@ function restoredBy(
   const isAnotherAttempt = learners.length !== rollBack.joinIndexes.length;
   const mixesCopies = learners.length > 1 && hasParityHolder(group, k, learners);
   const isOrphan = (position: number): boolean =>
-    !membersOf(group, k, position).some(({ nodeId }) => isNamed(survivors, nodeId));
+    !membersOf(group, k, position).some(({ nodeId }) => includesNode(survivors, nodeId));
   const areReady = learners.every(
     (learner) => learner.orphans?.every(isOrphan) === true && isDeclared(group, k, learner, rollBack.declarations),
   );
@@ -370,9 +370,9 @@ function restoredBy(
 
 function acceptLoss(group: Group, command: CommandOf<'accept-loss'>, k: number): Group {
   const { epoch, survivors, emptyMembers } = command;
-  const isOfAnotherEpoch = epoch !== group.epoch;
-  if (isOfAnotherEpoch) return group;
-  const hasDuplicateNode = repeats([...survivors, ...emptyMembers].map(({ nodeId }) => nodeId));
+  const isOtherEpoch = epoch !== group.epoch;
+  if (isOtherEpoch) return group;
+  const hasDuplicateNode = hasDuplicates([...survivors, ...emptyMembers].map(({ nodeId }) => nodeId));
   if (hasDuplicateNode) return group;
   const namesUnknownMember = !survivors.every((member) => group.inSync.some((other) => sameMember(other, member)));
   if (namesUnknownMember) return group;
@@ -381,51 +381,51 @@ function acceptLoss(group: Group, command: CommandOf<'accept-loss'>, k: number):
   if (isNoLoss) return group;
   const restored = restoredBy(group, command, k);
   if (restored === undefined) return group;
-  const staying = [...survivors, ...restored];
-  const keepsIndexes = hasParityHolder(group, k, staying);
-  const begins = (nodeId: NodeId): boolean => !keepsIndexes && !isNamed(staying, nodeId);
+  const remaining = [...survivors, ...restored];
+  const retainsIndexes = hasParityHolder(group, k, remaining);
+  const restartsEmpty = (nodeId: NodeId): boolean => !retainsIndexes && !includesNode(remaining, nodeId);
   const dataHolders = group.holders.slice(0, k);
-  const beginsElsewhere =
-    emptyMembers.length !== dataHolders.filter(begins).length ||
-    !emptyMembers.every(({ nodeId }) => dataHolders.includes(nodeId) && begins(nodeId));
-  if (beginsElsewhere) return group;
+  const hasWrongEmptyMember =
+    emptyMembers.length !== dataHolders.filter(restartsEmpty).length ||
+    !emptyMembers.every(({ nodeId }) => dataHolders.includes(nodeId) && restartsEmpty(nodeId));
+  if (hasWrongEmptyMember) return group;
   const { versionFloor } = group;
   return reconfigure(withFormer(withoutSalvage(group), []), k, {
-    inSync: [...staying, ...emptyMembers],
+    inSync: [...remaining, ...emptyMembers],
     ...(restored.length > 0 && { undone: (group.undone ?? 0) + Math.ceil(versionFloor / UNDONE_VERSIONS) }),
     joining: [],
     lossGeneration: group.lossGeneration + 1,
     loss: 'declared',
     logStarts: group.logStarts.map((start, position) => {
       const holder = dataHolders[position];
-      return holder !== undefined && begins(holder) ? versionFloor : start;
+      return holder !== undefined && restartsEmpty(holder) ? versionFloor : start;
     }),
     versionFloor: emptyMembers.length === 0 ? versionFloor : Math.min(versionFloor + FLOOR_STEP, MAX_VERSION_FLOOR),
   });
 }
 
 function replaceHolder(group: Group, { epoch, holder, by }: CommandOf<'replace-holder'>, k: number): Group {
-  const isOfAnotherEpoch = epoch !== group.epoch;
-  if (isOfAnotherEpoch) return group;
+  const isOtherEpoch = epoch !== group.epoch;
+  if (isOtherEpoch) return group;
   const position = group.holders.indexOf(holder);
   const isNoHolder = position < 0;
   if (isNoHolder) return group;
   const isStillMember = [...group.inSync, ...group.joining].some(({ nodeId }) => nodeId === holder);
   if (isStillMember) return group;
-  const holdsAlready = group.holders.includes(by);
-  if (holdsAlready) return group;
+  const isAlreadyHolder = group.holders.includes(by);
+  if (isAlreadyHolder) return group;
   const replaced = withFormer({ ...group, holders: group.holders.with(position, by) }, formerWithout(group, holder));
   assertGroup(replaced, k);
   return replaced;
 }
 
 function acknowledgeLoss(group: Group, { lossGeneration }: CommandOf<'acknowledge-loss'>): Group {
-  const isOfAnotherLoss = lossGeneration !== group.lossGeneration;
-  if (isOfAnotherLoss || group.loss === 'none') return group;
+  const isOtherLoss = lossGeneration !== group.lossGeneration;
+  if (isOtherLoss || group.loss === 'none') return group;
   return { ...group, loss: 'none' };
 }
 
-function graver(a: LossNotice, b: LossNotice): LossNotice {
+function moreSevere(a: LossNotice, b: LossNotice): LossNotice {
   const ascending: readonly LossNotice[] = ['none', 'undone', 'began-empty', 'declared'];
   return ascending.indexOf(a) > ascending.indexOf(b) ? a : b;
 }
@@ -513,7 +513,7 @@ function assertGroup(group: Group, k: number): void {
   );
   const former = (group.former ?? []).map(({ nodeId }) => nodeId);
   assert(
-    !repeats(former) && former.every((nodeId) => holders.includes(nodeId) && !isNamed(joining, nodeId)),
+    !hasDuplicates(former) && former.every((nodeId) => holders.includes(nodeId) && !includesNode(joining, nodeId)),
     'each former member belongs to a different holder, which is not a learner',
   );
   assert(acting.length === k, 'every data position has an entry for its acting primary');

@@ -17,13 +17,13 @@ export function disconnectionsOf(
   nodes: ReadonlyMap<NodeId, NodeObservation>,
   nowMs: number,
 ): readonly Disconnection[] | undefined {
-  if (heartbeat.disconnected.length === 0 || !keepsLinks(heartbeat)) return undefined;
-  const isHeard = (node: NodeObservation): boolean => nowMs - node.lastHeardMs < node.silenceLimitMs;
+  if (heartbeat.disconnected.length === 0 || !expectsLinks(heartbeat)) return undefined;
+  const isAlive = (node: NodeObservation): boolean => nowMs - node.lastHeardMs < node.silenceLimitMs;
   const own = nodes.get(heartbeat.nodeId);
-  const earlier = own?.incarnation === heartbeat.incarnation && isHeard(own) ? (own.disconnections ?? []) : [];
+  const earlier = own?.incarnation === heartbeat.incarnation && isAlive(own) ? (own.disconnections ?? []) : [];
   const found = heartbeat.disconnected.flatMap((nodeId) => {
     const peer = nodes.get(nodeId);
-    if (peer === undefined || !isHeard(peer) || !keepsLinks(peer.heartbeat)) return [];
+    if (peer === undefined || !isAlive(peer) || !expectsLinks(peer.heartbeat)) return [];
     const fresh = { nodeId, incarnation: peer.incarnation, sinceMs: nowMs };
     return earlier.find((known) => sameMember(known, fresh)) ?? fresh;
   });
@@ -31,6 +31,6 @@ export function disconnectionsOf(
 }
 
 /** A node dials its peers once it has a map, and closes its links before it exits. */
-function keepsLinks({ mapIndex, halting }: Heartbeat): boolean {
+function expectsLinks({ mapIndex, halting }: Heartbeat): boolean {
   return mapIndex > 0 && !halting;
 }

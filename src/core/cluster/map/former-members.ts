@@ -50,10 +50,10 @@ export function formerAfter(
 }
 
 /** Forgets all former members if a commit waits. Otherwise it forgets only those whose successors no longer depend on the listing. */
-export function planForgetting(group: Group, k: number, observed: Observations): MapCommand | undefined {
+export function planFormerRemoval(group: Group, k: number, observed: Observations): MapCommand | undefined {
   const { id, epoch, former } = group;
-  if (former === undefined || !canDoWithoutFormer(group, k, observed)) return undefined;
-  const heartbeats = livingHeartbeats(group, observed);
+  if (former === undefined || !hasEnoughInSync(group, k, observed)) return undefined;
+  const heartbeats = liveHeartbeats(group, observed);
   const isAdopting = heartbeats.some(
     ({ resumes, adopting }) => adopting.includes(id) || resumes.some((member) => member.group === id),
   );
@@ -65,8 +65,8 @@ export function planForgetting(group: Group, k: number, observed: Observations):
 }
 
 /** Whether enough members in sync are running. Otherwise the image of a former member may be what saves the group. */
-export function canDoWithoutFormer(group: Group, k: number, observed: Observations): boolean {
-  return livingHeartbeats(group, observed).length >= neededMembers(group, k);
+export function hasEnoughInSync(group: Group, k: number, observed: Observations): boolean {
+  return liveHeartbeats(group, observed).length >= neededMembers(group, k);
 }
 
 /** Returns the departed members whose nodes have come back with their copies, or may still do so. */
@@ -80,7 +80,7 @@ export function mayReturn(observed: Observations, group: Group, member: GroupMem
   return !isOver && !isRemoved(observed, member.nodeId);
 }
 
-function livingHeartbeats({ inSync }: Group, observed: Observations): readonly Heartbeat[] {
+function liveHeartbeats({ inSync }: Group, observed: Observations): readonly Heartbeat[] {
   return inSync.flatMap((member) =>
     incarnations(observed, member) ? (observed.nodes.get(member.nodeId)?.heartbeat ?? []) : [],
   );

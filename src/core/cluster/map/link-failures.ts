@@ -47,9 +47,9 @@ const plans = new WeakMap<Observations, { readonly map: ClusterMap; readonly pla
 export function linkVictim(map: ClusterMap, group: Group, observed: Observations): LinkVictim | undefined {
   const { broken, victims, isolated } = linkPlan(map, observed);
   if (broken.length === 0) return undefined;
-  const isYoung =
+  const isNewEpoch =
     observed.nowMs - (observed.epochsSinceMs[group.id] ?? observed.nowMs) < observed.timings.linkTimeoutMs;
-  const ends = isYoung ? [] : linksOf(group, map.k).flatMap((link) => (includesLink(broken, link) ? link : []));
+  const ends = isNewEpoch ? [] : linksOf(group, map.k).flatMap((link) => (includesLink(broken, link) ? link : []));
   const learner = group.joining.find((joining) => ends.includes(joining.nodeId) && incarnations(observed, joining));
   if (learner !== undefined) return { type: 'learner', learner };
   const [member] = [...victims]
@@ -73,9 +73,9 @@ export function unreachablePrimaries(map: ClusterMap, observed: Observations): R
   const { broken, isolated } = linkPlan(map, observed);
   const primaries = new Set(isolated.size === 0 ? [] : map.groups.flatMap((group) => primariesOf(group, map.k)));
   const isUnreachable = (link: Link): boolean => includesLink(broken, link) && isDisconnected(observed, link, 0);
-  const ofNode = (nodeId: NodeId): NodeId[] =>
+  const unreachableFrom = (nodeId: NodeId): NodeId[] =>
     [...primaries].filter((peer) => peer !== nodeId && isUnreachable([nodeId, peer]));
-  return new Map([...isolated].map((nodeId) => [nodeId, ofNode(nodeId).sort()]));
+  return new Map([...isolated].map((nodeId) => [nodeId, unreachableFrom(nodeId).sort()]));
 }
 
 function linkPlan(map: ClusterMap, observed: Observations): LinkPlan {
@@ -90,36 +90,37 @@ function linkPlan(map: ClusterMap, observed: Observations): LinkPlan {
 function newLinkPlan(map: ClusterMap, observed: Observations): LinkPlan {
   const suspect = suspectLinks(observed);
   if (suspect.length === 0) return NO_PLAN;
-  const outShares = new Map([...new Set(suspect.flat())].map((nodeId) => [nodeId, outShare(map, nodeId)]));
-  const severed = suspect.filter((link) =>
-    isDisconnected(observed, link, link.some((end) => outShares.get(end) !== 0) ? 1 : RECONNECT_TIMEOUTS),
+  const outOfSyncRatios = new Map([...new Set(suspect.flat())].map((nodeId) => [nodeId, outOfSyncRatio(map, nodeId)]));
+  const disconnected = suspect.filter((link) =>
+    isDisconnected(observed, link, link.some((end) => outOfSyncRatios.get(end) !== 0) ? 1 : RECONNECT_TIMEOUTS),
   );
-  const broken = suspect.filter((link) => severed.includes(link) || isLate(observed, link, 1));
+  const broken = suspect.filter((link) => disconnected.includes(link) || isLate(observed, link, 1));
   const victims = new Set<NodeId>();
   const isOpen = (link: Link): boolean => !link.some((end) => victims.has(end));
   // The first difference decides. An end that is out stays the victim, so that the choice does not flip.
-  const blame = (nodeId: NodeId): readonly number[] => {
+  const faultScore = (nodeId: NodeId): readonly number[] => {
     const own = suspect.filter((link) => link.includes(nodeId));
     const peers = own.filter(isOpen).map(([a, b]) => (a === nodeId ? b : a));
-    const out = outShares.get(nodeId) ?? 0;
+    const out = outOfSyncRatios.get(nodeId) ?? 0;
     return [
-      Number(out === 1 && severed.some((link) => isOpen(link) && link.includes(nodeId))),
+      Number(out === 1 && disconnected.some((link) => isOpen(link) && link.includes(nodeId))),
       Number(observed.nodes.get(nodeId)?.heartbeat.leaving === true),
       peers.length,
       own.length,
       out,
-      peers.filter((peer) => waitsFor(observed, peer, nodeId, LATE_SHARE) || lacks(observed, peer, nodeId)).length,
+      peers.filter((peer) => waitsFor(observed, peer, nodeId, LATE_SHARE) || lacksConnection(observed, peer, nodeId))
+        .length,
     ];
   };
   for (let open = broken; open.length > 0; open = open.filter(isOpen)) {
-    const ends = [...new Set(open.flat())].map((nodeId) => ({ nodeId, blame: blame(nodeId) }));
+    const ends = [...new Set(open.flat())].map((nodeId) => ({ nodeId, faultScore: faultScore(nodeId) }));
     const worst = ends.reduce((a, b) => {
-      const difference = a.blame.map((value, i) => value - (b.blame[i] ?? 0)).find((each) => each !== 0);
+      const difference = a.faultScore.map((value, i) => value - (b.faultScore[i] ?? 0)).find((each) => each !== 0);
       return (difference === undefined ? a.nodeId > b.nodeId : difference > 0) ? a : b;
     });
     victims.add(worst.nodeId);
   }
-  return { broken, victims, isolated: new Set(severed.flat().filter((nodeId) => victims.has(nodeId))) };
+  return { broken, victims, isolated: new Set(disconnected.flat().filter((nodeId) => victims.has(nodeId))) };
 }
 
 /** Returns the links between live nodes that are late or have no connection, each once. Usually there are none. */
@@ -141,7 +142,7 @@ function includesLink(links: readonly Link[], [a, b]: Link): boolean {
 }
 
 /** Returns the share of the node's shard positions in which it is not in sync. A node without any costs nothing. */
-function outShare({ groups }: ClusterMap, nodeId: NodeId): number {
+function outOfSyncRatio({ groups }: ClusterMap, nodeId: NodeId): number {
   const held = groups.filter(({ holders }) => holders.includes(nodeId));
   return held.length === 0 ? 1 : held.filter((group) => inSyncMember(group, nodeId) === undefined).length / held.length;
 }
@@ -178,11 +179,11 @@ function waitsFor(observed: Observations, from: NodeId, to: NodeId, timeouts: nu
 function isDisconnected(observed: Observations, [a, b]: Link, timeouts: number): boolean {
   if (!isAlive(observed, a) || !isAlive(observed, b)) return false;
   const latestMs = observed.nowMs - timeouts * timeoutOf(observed, [a, b]);
-  return lacks(observed, a, b, latestMs) || lacks(observed, b, a, latestMs);
+  return lacksConnection(observed, a, b, latestMs) || lacksConnection(observed, b, a, latestMs);
 }
 
 /** Returns whether `from` has reported no connection to `to` since `latestMs` or earlier. */
-function lacks(observed: Observations, from: NodeId, to: NodeId, latestMs = Infinity): boolean {
+function lacksConnection(observed: Observations, from: NodeId, to: NodeId, latestMs = Infinity): boolean {
   const reported = observed.nodes.get(from)?.disconnections ?? [];
   return reported.some((peer) => peer.nodeId === to && incarnations(observed, peer) && peer.sinceMs <= latestMs);
 }

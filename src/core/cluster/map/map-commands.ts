@@ -36,7 +36,7 @@ export interface Succession {
  * In a cold start, this replaces the epoch of a group that does not restart empty because enough of it is on disk. It
  * is used from cluster version 5 on.
  */
-export const SPARED = 0;
+export const SKIPPED_EPOCH = 0;
 
 /** The attempts that a rollback promotes, and their declarations for the partitions that are not orphaned. */
 export interface RollBack {

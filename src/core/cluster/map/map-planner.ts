@@ -9,28 +9,28 @@
  * permanently lost holders, and admit returning nodes as learners.
  *
  * Complete learners are promoted a few at a time, when nothing else is in progress, nothing has changed for a moment
- * ({@link isQuiescent}) and no primary has just been asked to relinquish a group ({@link groupsToBeLetGo}). A change that
+ * ({@link isQuiescent}) and no primary has just been asked to relinquish a group ({@link groupsToRelease}). A change that
  * takes a partition from a live primary waits for its graceful handover (planned-hand-over.ts).
  *
  * I4(c): a primary is removed only once its lease has expired or it has relinquished the group; see {@link mayLeave}.
  */
 import type { Incarnation, NodeId } from '../../../base/ids.js';
 import { defaultGroups, sortedNodeIds } from '../default-layout.js';
-import type { LetGoRequest } from '../leases/lease-ledger.js';
+import type { ReleaseRequest } from '../leases/lease-ledger.js';
 import { isUndoDue, planAcceptLoss, planAcknowledgement, planAvoidLoss } from '../loss/loss-plan.js';
 import { mayResumeFromDisks, planResume, planUndo, primariesToDisplace } from '../loss/resume-plan.js';
 import { orphansFor } from '../loss/retained-plan.js';
 import { successorOf } from '../loss/saved-copies.js';
 import { lacksWorkers, machinesOf } from '../membership/machines.js';
-import { planMove, withMovesMade } from '../placement/move-plan.js';
+import { planMove, applyMoves } from '../placement/move-plan.js';
 import {
   maxConcurrentGroups,
-  groupsToBeLetGo,
+  groupsToRelease,
   isQuiescent,
   isHandedOver,
   isLeaving,
   leavingMembers,
-  restlessGroups,
+  unsettledGroups,
 } from '../placement/planned-hand-over.js';
 import { planReplacement } from '../placement/replacement-plan.js';
 import { inZoneOrder } from '../placement/zones.js';
@@ -45,12 +45,12 @@ import {
   type JoiningMember,
 } from './cluster-map.js';
 import { completeLearners, isBroken } from './complete-learners.js';
-import { canDoWithoutFormer, planDeparture, planForgetting } from './former-members.js';
+import { hasEnoughInSync, planDeparture, planFormerRemoval } from './former-members.js';
 import { hasBrokenLink, isIsolated, linkVictim } from './link-failures.js';
-import { type MapCommand, SPARED } from './map-commands.js';
+import { type MapCommand, SKIPPED_EPOCH } from './map-commands.js';
 import {
-  asksToLeave,
-  hasLetGo,
+  requestsLeave,
+  hasReleased,
   hasOutlived,
   isAlive,
   isGone,
@@ -92,12 +92,12 @@ const NONE: ReadonlySet<number> = new Set();
 export function planMapChanges(map: ClusterMap, observed: Observations, inProgress = NONE): readonly MapCommand[] {
   if (map.groups.length === 0) return listOf(planCreation(observed));
   const coldStart = planColdStart(map, observed);
-  if (coldStart !== undefined) return inProgress.size === 0 && !leasesRun(map, observed) ? [coldStart] : [];
+  if (coldStart !== undefined) return inProgress.size === 0 && !hasActiveLeases(map, observed) ? [coldStart] : [];
   const indexes = largestIndexes(observed);
   const floors = map.groups.filter((group) => isFloorDue(group, indexes));
-  const settled = [...new Set([...restlessGroups(map, observed), ...floors])].filter(({ id }) => !inProgress.has(id));
+  const settled = [...new Set([...unsettledGroups(map, observed), ...floors])].filter(({ id }) => !inProgress.has(id));
   const urgent = settled.flatMap((group) => listOf(planGroupChange(map, group, observed, indexes)));
-  const isBusy = inProgress.size > 0 || groupsToBeLetGo(map, observed).length > 0;
+  const isBusy = inProgress.size > 0 || groupsToRelease(map, observed).length > 0;
   if (urgent.length > 0 || isBusy || !isQuiescent(observed)) return urgent;
   const promotions = settled.flatMap((group) => listOf(planPromotion(map, group, observed)));
   return promotions.length > 0 ? promotions.slice(0, maxConcurrentGroups(map)) : planMoves(map, observed);
@@ -121,16 +121,16 @@ function planMoves(map: ClusterMap, observed: Observations): readonly MapCommand
 /**
  * Returns the live primaries that must leave a group. The leader asks them to relinquish it in its heartbeat replies.
  */
-export function planLetGo(
+export function planReleases(
   map: ClusterMap,
   observed: Observations,
-  restless = restlessGroups(map, observed),
-): readonly LetGoRequest[] {
-  return restless.flatMap((group) => {
+  unsettled = unsettledGroups(map, observed),
+): readonly ReleaseRequest[] {
+  return unsettled.flatMap((group) => {
     const leaving = isUndoDue(group, map.k, observed)
       ? group.inSync.filter((member) => incarnations(observed, member))
       : [
-          ...listOf(troubledMember(map, group, observed)),
+          ...listOf(linkFailureVictim(map, group, observed)),
           ...primariesToDisplace(map, group, observed).filter((member) => incarnations(observed, member)),
         ];
     return leaving
@@ -147,14 +147,14 @@ function planCreation(observed: Observations): MapCommand | undefined {
   const { k, m } = observed.code;
   const nodeIds = sortedNodeIds([...observed.nodes.keys()].filter((nodeId) => isAlive(observed, nodeId)));
   const machines = new Set(nodeIds.map(machinesOf(observed.workers)));
-  if (machines.size < k + m || mayMoreCome(observed)) return undefined;
+  if (machines.size < k + m || mayMoreArrive(observed)) return undefined;
   const perNode = groupsPerNode(observed, nodeIds, k + m);
   return {
     type: 'create-groups',
     k,
     m,
-    groups: withMovesMade(defaultGroups(inZoneOrder(nodeIds, observed), k, m, perNode), k, observed),
-    members: livingMembers(observed, nodeIds),
+    groups: applyMoves(defaultGroups(inZoneOrder(nodeIds, observed), k, m, perNode), k, observed),
+    members: liveMembers(observed, nodeIds),
   };
 }
 
@@ -171,33 +171,33 @@ function groupsPerNode({ nodes, groupsPerNode: max }: Observations, nodeIds: rea
  * Returns whether another founder or worker may still appear, or may still report its shard capacity, which nodes of release
  * 0.1.0 never do.
  */
-function mayMoreCome(observed: Observations): boolean {
-  const { nowMs, leadsSinceMs, awakeSinceMs, nodes, members, timings } = observed;
-  const hasCome = (nodeId: NodeId): boolean => {
+function mayMoreArrive(observed: Observations): boolean {
+  const { nowMs, leaderSinceMs, awakeSinceMs, nodes, members, timings } = observed;
+  const hasArrived = (nodeId: NodeId): boolean => {
     return isAlive(observed, nodeId) && (nodes.get(nodeId)?.heartbeat.mostPlaces ?? 0) > 0;
   };
-  if (members.every(hasCome) && !lacksWorkers(observed.workers)) return false;
+  if (members.every(hasArrived) && !lacksWorkers(observed.workers)) return false;
   // The number of groups is permanent, so the planner waits for nodes whose main thread has not reported yet.
   const isAboutToReport = [...nodes].some(
     ([nodeId, { heartbeat }]) => isAlive(observed, nodeId) && heartbeat.freeBytes === 0 && heartbeat.mostPlaces === 0,
   );
   if (isAboutToReport) return true;
-  const lastCameMs = Math.max(leadsSinceMs, awakeSinceMs, ...[...nodes.values()].map(({ sinceMs }) => sinceMs));
-  return nowMs - lastCameMs < FOUNDING_WAIT_TIMEOUTS * timings.heartbeatTimeoutMs;
+  const lastArrivalMs = Math.max(leaderSinceMs, awakeSinceMs, ...[...nodes.values()].map(({ sinceMs }) => sinceMs));
+  return nowMs - lastArrivalMs < FOUNDING_WAIT_TIMEOUTS * timings.heartbeatTimeoutMs;
 }
 
 function planColdStart({ groups, k }: ClusterMap, observed: Observations): MapCommand | undefined {
   // The first group usually has a member that has not restarted.
   if (groups[0]?.inSync.some((member) => !isSucceededBy(observed, member)) === true) return undefined;
   const holders = new Set(groups.flatMap((group) => group.holders));
-  const members = livingMembers(observed, sortedNodeIds([...holders]));
+  const members = liveMembers(observed, sortedNodeIds([...holders]));
   const memberMayReturn = !groups.every((group) => isSucceeded(group, members));
   if (memberMayReturn) return undefined;
-  const epochs = groups.map((group) => (mayResumeFromDisks(group, k, observed) ? SPARED : group.epoch));
-  return epochs.every((epoch) => epoch === SPARED) ? undefined : { type: 'cold-start', epochs, members };
+  const epochs = groups.map((group) => (mayResumeFromDisks(group, k, observed) ? SKIPPED_EPOCH : group.epoch));
+  return epochs.every((epoch) => epoch === SKIPPED_EPOCH) ? undefined : { type: 'cold-start', epochs, members };
 }
 
-function leasesRun({ groups }: ClusterMap, observed: Observations): boolean {
+function hasActiveLeases({ groups }: ClusterMap, observed: Observations): boolean {
   return groups.some((group) => group.inSync.some((member) => !hasLeaseExpired(observed, group, member)));
 }
 
@@ -213,8 +213,8 @@ function planGroupChange(
     planAvoidLoss(map, group, observed) ??
     planAcceptLoss(map, group, observed) ??
     planRemoval(map, group, observed) ??
-    planAnswer(map, group, observed) ??
-    planForgetting(group, map.k, observed) ??
+    planWaitingRemoval(map, group, observed) ??
+    planFormerRemoval(group, map.k, observed) ??
     planLinkRepair(map, group, observed) ??
     planLeave(map, group, observed) ??
     planStop(map, group, observed) ??
@@ -234,10 +234,10 @@ function planRemoval({ k }: ClusterMap, group: Group, observed: Observations): M
   // With fewer than k members alive nothing can be served. All stay, so that returning ones need no resync.
   const isSpare = (member: GroupMember): boolean =>
     remain.filter((other) => hasOutlived(observed, other, member)).length >= k;
-  const gone = group.inSync.filter(
+  const dead = group.inSync.filter(
     (other) => isGone(observed, other) && successorOf(observed, group, other) === undefined,
   );
-  const member = gone.find((other) => isSpare(other) && mayLeave(observed, group, k, other));
+  const member = dead.find((other) => isSpare(other) && mayLeave(observed, group, k, other));
   return member === undefined ? undefined : { type: 'remove', group: group.id, epoch: group.epoch, member };
 }
 
@@ -246,21 +246,21 @@ function planRemoval({ k }: ClusterMap, group: Group, observed: Observations): M
  * lease has expired. The epoch removes the member, or promotes the learner that it acted for, if that is why it was
  * asked. Otherwise it keeps the same members.
  */
-function planAnswer(map: ClusterMap, group: Group, observed: Observations): MapCommand | undefined {
+function planWaitingRemoval(map: ClusterMap, group: Group, observed: Observations): MapCommand | undefined {
   const waiting = group.inSync.find(
     (member) =>
-      hasLetGo(observed, group, member) ||
+      hasReleased(observed, group, member) ||
       (isOverdue(observed, group, member) && hasLeaseExpired(observed, group, member)),
   );
   if (waiting === undefined) return undefined;
   const { id, epoch } = group;
-  const troubled = troubledMember(map, group, observed);
-  const isTroubled = troubled !== undefined && sameMember(troubled, waiting);
-  const leaves = isTroubled || leavingMembers(map, group, observed).some((member) => sameMember(member, waiting));
+  const linkVictimMember = linkFailureVictim(map, group, observed);
+  const isLinkVictim = linkVictimMember !== undefined && sameMember(linkVictimMember, waiting);
+  const leaves = isLinkVictim || leavingMembers(map, group, observed).some((member) => sameMember(member, waiting));
   if (leaves && mayLeave(observed, group, map.k, waiting)) return planDeparture(group, observed, waiting);
   // A new epoch would void its release while another acting primary has yet to release for the same resume.
   const isDisplaced = primariesToDisplace(map, group, observed).some((member) => sameMember(member, waiting));
-  if (isTroubled || isDisplaced) return undefined;
+  if (isLinkVictim || isDisplaced) return undefined;
   return planPromotion(map, group, observed) ?? { type: 'renew', group: id, epoch };
 }
 
@@ -273,14 +273,14 @@ function isOverdue({ overdue }: Observations, group: Group, member: GroupMember)
 function planLinkRepair(map: ClusterMap, group: Group, observed: Observations): MapCommand | undefined {
   const victim = linkVictim(map, group, observed);
   if (victim?.type === 'learner') return stopJoining(group, victim.learner);
-  const member = troubledMember(map, group, observed);
+  const member = linkFailureVictim(map, group, observed);
   if (member === undefined || !mayLeave(observed, group, map.k, member)) return undefined;
   return { type: 'remove', group: group.id, epoch: group.epoch, member };
 }
 
 /**
  * Plans the immediate removal of a replica that is about to stop. A primary first relinquishes the group, which
- * {@link planAnswer} handles.
+ * {@link planWaitingRemoval} handles.
  */
 function planLeave(map: ClusterMap, group: Group, observed: Observations): MapCommand | undefined {
   const member = leavingMembers(map, group, observed).find((other) => primaryRoles(group, map.k, other) === 0);
@@ -288,12 +288,12 @@ function planLeave(map: ClusterMap, group: Group, observed: Observations): MapCo
 }
 
 /** Returns the member to remove because of broken links, provided that k members remain without it. */
-function troubledMember(map: ClusterMap, group: Group, observed: Observations): GroupMember | undefined {
+function linkFailureVictim(map: ClusterMap, group: Group, observed: Observations): GroupMember | undefined {
   const victim = linkVictim(map, group, observed);
   if (victim?.type !== 'member') return undefined;
   // A member that is leaving may have a disk that hangs, so the group must not come to depend on it.
   const remain = group.inSync.filter(
-    (other) => !sameMember(other, victim.member) && remains(observed, other) && !asksToLeave(observed, other),
+    (other) => !sameMember(other, victim.member) && remains(observed, other) && !requestsLeave(observed, other),
   );
   return remain.length >= map.k ? victim.member : undefined;
 }
@@ -314,18 +314,18 @@ function planPromotion({ k }: ClusterMap, group: Group, observed: Observations):
 
 function planStop(map: ClusterMap, group: Group, observed: Observations): MapCommand | undefined {
   // A learner that has restarted is replaced when its new incarnation joins.
-  const gone = group.joining.find(
+  const dead = group.joining.find(
     (learner) =>
-      isToStayOut(map, observed, learner) ||
+      mustStayOut(map, observed, learner) ||
       (learner.takes !== undefined && shouldEndMove(observed, group, learner)) ||
       (!isAlive(observed, learner.nodeId) && isSilent(observed, learner.nodeId)),
   );
-  return gone === undefined ? undefined : stopJoining(group, gone);
+  return dead === undefined ? undefined : stopJoining(group, dead);
 }
 
 /** Returns whether a move must be aborted because the newcomer has died or failed, or is itself being drained. */
 function shouldEndMove(observed: Observations, group: Group, learner: JoiningMember): boolean {
-  if (observed.emptying.has(learner.nodeId) || isSucceededBy(observed, learner)) return true;
+  if (observed.draining.has(learner.nodeId) || isSucceededBy(observed, learner)) return true;
   return isBroken(observed, group, learner);
 }
 
@@ -333,7 +333,7 @@ function shouldEndMove(observed: Observations, group: Group, learner: JoiningMem
  * Returns whether the member is about to stop, cannot reach a node that stays, or has too little memory for its part
  * and reports that it will retry later.
  */
-function isToStayOut(map: ClusterMap, observed: Observations, member: GroupMember): boolean {
+function mustStayOut(map: ClusterMap, observed: Observations, member: GroupMember): boolean {
   const node = observed.nodes.get(member.nodeId);
   const isPaused = node?.incarnation === member.incarnation && node.heartbeat.refillPaused;
   return isPaused || isLeaving(observed, member) || isIsolated(map, observed, member.nodeId);
@@ -376,10 +376,10 @@ function planJoin(map: ClusterMap, group: Group, observed: Observations): MapCom
   return firstOf(group.holders, (nodeId) => {
     const incarnation = observed.nodes.get(nodeId)?.incarnation;
     if (incarnation === undefined || !isAlive(observed, nodeId)) return undefined;
-    if (isToStayOut(map, observed, { nodeId, incarnation }) || isRemoved(observed, nodeId)) return undefined;
+    if (mustStayOut(map, observed, { nodeId, incarnation }) || isRemoved(observed, nodeId)) return undefined;
     if (inSyncMember(group, nodeId) !== undefined) return undefined;
-    if (!knowsMap(observed, nodeId)) return undefined;
-    if (formerMember(group, nodeId) !== undefined && !canDoWithoutFormer(group, k, observed)) return undefined;
+    if (!hasAppliedMap(observed, nodeId)) return undefined;
+    if (formerMember(group, nodeId) !== undefined && !hasEnoughInSync(group, k, observed)) return undefined;
     const earlier = group.joining.find((learner) => learner.nodeId === nodeId);
     const member = { nodeId, incarnation };
     const orphans = orphansFor(group, k, member, observed);
@@ -399,12 +399,12 @@ function planJoin(map: ClusterMap, group: Group, observed: Observations): MapCom
   });
 }
 
-function knowsMap({ nodes, mapIndex }: Observations, nodeId: NodeId): boolean {
+function hasAppliedMap({ nodes, mapIndex }: Observations, nodeId: NodeId): boolean {
   return (nodes.get(nodeId)?.heartbeat.mapIndex ?? 0) >= mapIndex;
 }
 
 /** Returns the current incarnations of those of the given nodes that send heartbeats. */
-function livingMembers(observed: Observations, nodeIds: readonly NodeId[]): readonly GroupMember[] {
+function liveMembers(observed: Observations, nodeIds: readonly NodeId[]): readonly GroupMember[] {
   return nodeIds.flatMap((nodeId) => {
     const incarnation: Incarnation | undefined = observed.nodes.get(nodeId)?.incarnation;
     return incarnation === undefined || !isAlive(observed, nodeId) ? [] : [{ nodeId, incarnation }];

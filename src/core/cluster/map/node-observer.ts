@@ -8,31 +8,31 @@ import type { Incarnation, NodeId } from '../../../base/ids.js';
 import type { Code } from '../code-layout.js';
 import type { EccTimings } from '../leases/ecc-timings.js';
 import { type UnavailableGroup, type Heartbeat, type HeartbeatReply, sameRequests } from '../leases/heartbeat.js';
-import { LeaseLedger, type LetGoRequest } from '../leases/lease-ledger.js';
+import { LeaseLedger, type ReleaseRequest } from '../leases/lease-ledger.js';
 import { type LossPreview, previewLosses, unavailableGroupsOf } from '../loss/loss-plan.js';
 import type { LossPolicy } from '../loss/losses.js';
 import type { WorkerLocations } from '../membership/machines.js';
 import { moveReason } from '../placement/move-plan.js';
 import {
   isStoppedWithOthers,
-  type NextReturn,
-  nextReturns,
+  type Failback,
+  nextFailbacks,
   planHandOver,
-  rememberRequest,
-  restlessGroups,
+  recordRequest,
+  unsettledGroups,
 } from '../placement/planned-hand-over.js';
 import { groupsByNode } from '../placement/shard-counts.js';
 import { type ClusterMap, EMPTY_MAP, type Group } from './cluster-map.js';
 import { disconnectionsOf } from './disconnections.js';
 import { unreachablePrimaries } from './link-failures.js';
 import type { MapCommand } from './map-commands.js';
-import { planLetGo, planMapChanges } from './map-planner.js';
+import { planReleases, planMapChanges } from './map-planner.js';
 import {
   type AcceptedLoss,
   type HandOverRequest,
   isAlive,
   isSilent,
-  type LossName,
+  type LossId,
   type NodeObservation,
   type Observations,
 } from './observations.js';
@@ -46,20 +46,20 @@ const MAX_EARLIER_INCARNATIONS = 16;
  * The share of the heartbeat interval for which replies reuse one outlook, unless something changes. In a small
  * cluster, heartbeats arrive no more often than that.
  */
-const OUTLOOK_SHARE = 0.2;
+const PLAN_CACHE_SHARE = 0.2;
 
 /** The planning budget in groups per millisecond, assuming that many of them need attention. */
 const GROUPS_PER_MS = 50;
 
 /** How long the leader remembers that a node was late. */
-const REMEMBERED_MS = 60_000;
+const LATENESS_WINDOW_MS = 60_000;
 
 export interface NodeObserverDeps {
   readonly timings: EccTimings;
   readonly code: Code;
   /** The number of groups per node for a new cluster. */
   readonly groupsPerNode: number;
-  readonly leadsSinceMs: number;
+  readonly leaderSinceMs: number;
   /** The leader's term. */
   readonly term: number;
   /**
@@ -87,10 +87,10 @@ export class NodeObserver {
   private readonly clusterVersion: () => number;
   private readonly moves = new MoveAttempts();
   private acceptedLosses: readonly AcceptedLoss[] = [];
-  private acknowledgedLosses: readonly LossName[] = [];
-  private readonly emptying = new Set<NodeId>();
+  private acknowledgedLosses: readonly LossId[] = [];
+  private readonly draining = new Set<NodeId>();
   private readonly removing = new Set<NodeId>();
-  private readonly leadsSinceMs: number;
+  private readonly leaderSinceMs: number;
   private readonly term: number;
   private readonly ledger: LeaseLedger;
   private readonly nodes = new Map<NodeId, NodeObservation>();
@@ -101,9 +101,9 @@ export class NodeObserver {
   private held: ReadonlyMap<NodeId, readonly Group[]> = new Map();
   private mapIndex = 0;
   private epochsSinceMs: readonly number[] = [];
-  private asked: HandOverRequest | undefined;
+  private handOverRequest: HandOverRequest | undefined;
   /** The cached outlook; undefined after a change. */
-  private outlook: Outlook | undefined;
+  private cachedPlan: CachedPlan | undefined;
   private plannedAtMs = -Infinity;
   private awakeSinceMs: number;
   private lastAwakeMs: number;
@@ -117,9 +117,9 @@ export class NodeObserver {
     this.members = deps.members;
     this.workers = deps.workers;
     this.clusterVersion = deps.clusterVersion;
-    this.leadsSinceMs = deps.leadsSinceMs;
-    this.awakeSinceMs = deps.leadsSinceMs;
-    this.lastAwakeMs = deps.leadsSinceMs;
+    this.leaderSinceMs = deps.leaderSinceMs;
+    this.awakeSinceMs = deps.leaderSinceMs;
+    this.lastAwakeMs = deps.leaderSinceMs;
     this.firstSilenceLimitMs = deps.timings.heartbeatTimeoutMs * deps.timeoutFactor;
     this.term = deps.term;
     this.ledger = new LeaseLedger(deps.timings);
@@ -140,7 +140,7 @@ export class NodeObserver {
     );
     this.moves.onMap(this.map, map, nowMs);
     this.map = map;
-    this.outlook = undefined;
+    this.cachedPlan = undefined;
   }
 
   /** Returns whether the heartbeat contains something new that a map change or a reply may be waiting for. */
@@ -178,16 +178,16 @@ export class NodeObserver {
       // reply.
       const { sequence } = heartbeat;
       const { lastLogIndex: mapIndex } = context;
-      const nothing = { leaseMs: 0, exceptGroups: [], letGo: [], troubles: [], handOver: [], leaveRefused: false };
-      return { ...nothing, unreachable: [], incarnation, sequence, term: this.term, mapIndex };
+      const emptyReply = { leaseMs: 0, exceptGroups: [], letGo: [], troubles: [], handOver: [], leaveRefused: false };
+      return { ...emptyReply, unreachable: [], incarnation, sequence, term: this.term, mapIndex };
     }
     const isNewIncarnation = known !== undefined && known.incarnation !== incarnation;
     if (isNewIncarnation)
       this.earlierIncarnations.set(nodeId, [known.incarnation, ...earlier].slice(0, MAX_EARLIER_INCARNATIONS));
-    const isFresh = this.outlook !== undefined && context.nowMs - this.outlook.atMs < this.groupsPause;
-    if (!isFresh && this.isSignificant(heartbeat, context.nowMs)) this.outlook = undefined;
-    const isOvertaken = known?.incarnation === incarnation && known.heartbeat.sequence > heartbeat.sequence;
-    if (!isOvertaken) {
+    const isFresh = this.cachedPlan !== undefined && context.nowMs - this.cachedPlan.atMs < this.groupsPause;
+    if (!isFresh && this.isSignificant(heartbeat, context.nowMs)) this.cachedPlan = undefined;
+    const isOutOfOrder = known?.incarnation === incarnation && known.heartbeat.sequence > heartbeat.sequence;
+    if (!isOutOfOrder) {
       const silenceLimitMs = this.silenceLimitOf(heartbeat, context.nowMs);
       const sinceMs = known === undefined || isNewIncarnation ? context.nowMs : known.sinceMs;
       const disconnections = disconnectionsOf(heartbeat, this.nodes, context.nowMs);
@@ -200,11 +200,11 @@ export class NodeObserver {
     const held = this.held.get(nodeId) ?? [];
     const answer = this.ledger.answer(heartbeat, { ...context, aliveNodes, map: this.map, held });
     const member = { nodeId, incarnation };
-    const asked = planHandOver(this.map, observed, member, returns);
-    const handOver = asked.filter(({ group }) => !context.inProgress.has(group));
+    const handOverRequest = planHandOver(this.map, observed, member, returns);
+    const handOver = handOverRequest.filter(({ group }) => !context.inProgress.has(group));
     if (handOver.length > 0) {
-      const together = returns.map(({ group: { id, epoch } }) => ({ group: id, epoch }));
-      this.asked = rememberRequest(this.map, observed, together.length > 0 ? together : handOver);
+      const returningGroups = returns.map(({ group: { id, epoch } }) => ({ group: id, epoch }));
+      this.handOverRequest = recordRequest(this.map, observed, returningGroups.length > 0 ? returningGroups : handOver);
     }
     return {
       ...answer,
@@ -216,12 +216,13 @@ export class NodeObserver {
     };
   }
 
-  private check(observed: Observations): Outlook {
-    const { outlook, timings } = this;
-    if (outlook !== undefined && observed.nowMs - outlook.atMs < timings.heartbeatMs * OUTLOOK_SHARE) return outlook;
-    const next = outlookOf(this.map, observed);
+  private check(observed: Observations): CachedPlan {
+    const { cachedPlan, timings } = this;
+    if (cachedPlan !== undefined && observed.nowMs - cachedPlan.atMs < timings.heartbeatMs * PLAN_CACHE_SHARE)
+      return cachedPlan;
+    const next = computePlan(this.map, observed);
     this.ledger.ask(next.letGo, this.map, observed.nowMs);
-    this.outlook = next;
+    this.cachedPlan = next;
     return next;
   }
 
@@ -240,11 +241,11 @@ export class NodeObserver {
   /** Returns the node's silence timeout from now on. Must be called before the heartbeat is recorded. */
   private silenceLimitOf({ nodeId, incarnation }: Heartbeat, nowMs: number): number {
     const known = this.nodes.get(nodeId);
-    const usualMs = this.timings.heartbeatTimeoutMs;
+    const baseTimeoutMs = this.timings.heartbeatTimeoutMs;
     const timeoutFactor =
-      this.timeoutFactor.get(nodeId) ?? new AdaptiveTimeout(usualMs, MAX_TIMEOUT_FACTOR, REMEMBERED_MS);
+      this.timeoutFactor.get(nodeId) ?? new AdaptiveTimeout(baseTimeoutMs, MAX_TIMEOUT_FACTOR, LATENESS_WINDOW_MS);
     this.timeoutFactor.set(nodeId, timeoutFactor);
-    if (known?.incarnation === incarnation) timeoutFactor.onHeardAfter(nowMs - known.lastHeardMs, nowMs);
+    if (known?.incarnation === incarnation) timeoutFactor.recordSilence(nowMs - known.lastHeardMs, nowMs);
     return timeoutFactor.limit(nowMs);
   }
 
@@ -277,8 +278,8 @@ export class NodeObserver {
    * Starts draining a node that is to be removed from the cluster: its shard positions move to other nodes, and none
    * move to it.
    */
-  beginEmptying(nodeId: NodeId): void {
-    this.emptying.add(nodeId);
+  beginDrain(nodeId: NodeId): void {
+    this.draining.add(nodeId);
   }
 
   /** Marks a node as about to be removed from the cluster: it leaves its groups and joins none. */
@@ -288,7 +289,7 @@ export class NodeObserver {
 
   /** Ends the removal of a node, whether it was removed or stays. */
   endRemoval(nodeId: NodeId): void {
-    this.emptying.delete(nodeId);
+    this.draining.delete(nodeId);
     this.removing.delete(nodeId);
   }
 
@@ -298,7 +299,7 @@ export class NodeObserver {
   }
 
   /** Records that an operator has acknowledged these losses. */
-  acknowledgeLosses(losses: readonly LossName[]): void {
+  acknowledgeLosses(losses: readonly LossId[]): void {
     this.acknowledgedLosses = losses;
   }
 
@@ -328,7 +329,7 @@ export class NodeObserver {
   observations(nowMs: number): Observations {
     return {
       nowMs,
-      leadsSinceMs: this.leadsSinceMs,
+      leaderSinceMs: this.leaderSinceMs,
       awakeSinceMs: this.awakeSinceMs,
       firstSilenceLimitMs: this.firstSilenceLimitMs,
       nodes: this.nodes,
@@ -336,7 +337,7 @@ export class NodeObserver {
       mapIndex: this.mapIndex,
       leases: this.ledger.leases(nowMs),
       overdue: this.ledger.overdue,
-      asked: this.asked,
+      handOverRequest: this.handOverRequest,
       timings: this.timings,
       code: this.code,
       groupsPerNode: this.groupsPerNode,
@@ -344,8 +345,8 @@ export class NodeObserver {
       workers: this.workers?.(),
       clusterVersion: this.clusterVersion(),
       replaceAfterMs: this.replaceAfterMs,
-      movesBarredUntilMs: this.moves.barredUntilMs,
-      emptying: this.emptying,
+      movesBlockedUntilMs: this.moves.blockedUntilMs,
+      draining: this.draining,
       removing: this.removing,
       lossPolicy: this.lossPolicy,
       acceptedLosses: this.acceptedLosses,
@@ -354,13 +355,13 @@ export class NodeObserver {
   }
 }
 
-interface Outlook {
+interface CachedPlan {
   /** The time at which the outlook was computed. */
   readonly atMs: number;
-  readonly letGo: readonly LetGoRequest[];
+  readonly letGo: readonly ReleaseRequest[];
   readonly aliveNodes: ReadonlySet<NodeId>;
   readonly troubles: readonly UnavailableGroup[];
-  readonly returns: readonly NextReturn[];
+  readonly returns: readonly Failback[];
   readonly unreachable: ReadonlyMap<NodeId, readonly NodeId[]>;
 }
 
@@ -368,14 +369,14 @@ interface Outlook {
  * Computes what the Raft leader's heartbeat replies have in common. It examines every group, so it runs once for all
  * nodes rather than for each heartbeat. It is pure.
  */
-function outlookOf(map: ClusterMap, observed: Observations): Outlook {
-  const restless = restlessGroups(map, observed);
+function computePlan(map: ClusterMap, observed: Observations): CachedPlan {
+  const unsettled = unsettledGroups(map, observed);
   return {
     atMs: observed.nowMs,
-    letGo: planLetGo(map, observed, restless),
+    letGo: planReleases(map, observed, unsettled),
     aliveNodes: new Set([...observed.nodes.keys()].filter((nodeId) => isAlive(observed, nodeId))),
-    troubles: unavailableGroupsOf(map, observed, restless),
-    returns: nextReturns(map, observed),
+    troubles: unavailableGroupsOf(map, observed, unsettled),
+    returns: nextFailbacks(map, observed),
     unreachable: unreachablePrimaries(map, observed),
   };
 }
@@ -393,7 +394,7 @@ export class MoveAttempts {
   private readonly untilMs = new Map<NodeId, number>();
 
   /** For each node, the time until which no shard position moves there. */
-  get barredUntilMs(): ReadonlyMap<NodeId, number> {
+  get blockedUntilMs(): ReadonlyMap<NodeId, number> {
     return this.untilMs;
   }
 

@@ -6,7 +6,7 @@ import type { Incarnation, NodeId } from '../../../base/ids.js';
 import type { Code } from '../code-layout.js';
 import { quietAfterElectionMs, type EccTimings } from '../leases/ecc-timings.js';
 import type { GroupEpoch, Heartbeat } from '../leases/heartbeat.js';
-import { leaseEndMs, type Lease, type LetGoRequest } from '../leases/lease-ledger.js';
+import { leaseEndMs, type Lease, type ReleaseRequest } from '../leases/lease-ledger.js';
 import type { LossPolicy } from '../loss/losses.js';
 import type { WorkerLocations } from '../membership/machines.js';
 import { primaryOf, sameMember, type Group, type GroupMember } from './cluster-map.js';
@@ -29,7 +29,7 @@ export interface Disconnection extends GroupMember {
 }
 
 /** Identifies the last loss of a group. */
-export interface LossName {
+export interface LossId {
   readonly group: number;
   readonly lossGeneration: number;
 }
@@ -49,7 +49,7 @@ export interface HandOverRequest {
 export interface Observations {
   readonly nowMs: number;
   /** When this node became the leader. Nodes that it has not heard from since count as heard at that time. */
-  readonly leadsSinceMs: number;
+  readonly leaderSinceMs: number;
   /**
    * When the leader's own last stall ended, counting only stalls long enough that heartbeats may still be queued for
    * it.
@@ -64,10 +64,10 @@ export interface Observations {
   /** The Raft index of the last map change, or 0 if this leader has seen none. */
   readonly mapIndex: number;
   readonly leases: readonly Lease[];
-  readonly overdue: readonly LetGoRequest[];
+  readonly overdue: readonly ReleaseRequest[];
   readonly timings: EccTimings;
   /** The latest handover request, or undefined before the first. */
-  readonly asked: HandOverRequest | undefined;
+  readonly handOverRequest: HandOverRequest | undefined;
   /** The code and the number per node of the groups to be created. */
   readonly code: Code;
   readonly groupsPerNode: number;
@@ -80,16 +80,16 @@ export interface Observations {
   /** How long a node may be silent before its shard positions are reassigned; 0 means forever. */
   readonly replaceAfterMs: number;
   /** For each node, the time until which no shard position moves there. */
-  readonly movesBarredUntilMs: ReadonlyMap<NodeId, number>;
+  readonly movesBlockedUntilMs: ReadonlyMap<NodeId, number>;
   /** The nodes that are being drained so that they can be removed from the cluster. */
-  readonly emptying: ReadonlySet<NodeId>;
+  readonly draining: ReadonlySet<NodeId>;
   /** The nodes that are about to be removed from the cluster. They leave their groups first. */
   readonly removing: ReadonlySet<NodeId>;
   /** The policy for lost groups, and the groups and epochs whose loss an operator has accepted. */
   readonly lossPolicy: LossPolicy;
   readonly acceptedLosses: readonly AcceptedLoss[];
   /** The losses that an operator has acknowledged. */
-  readonly acknowledgedLosses: readonly LossName[];
+  readonly acknowledgedLosses: readonly LossId[];
 }
 
 export function isAlive(observed: Observations, nodeId: NodeId): boolean {
@@ -106,14 +106,14 @@ export function isSilent(observed: Observations, nodeId: NodeId): boolean {
  * Returns whether the node has been silent for so long that its shard positions can be reassigned (I15). A new leader
  * restarts the count, and so does one that was stalled.
  */
-export function isGivenUp(observed: Observations, nodeId: NodeId): boolean {
+export function isPresumedDead(observed: Observations, nodeId: NodeId): boolean {
   const { replaceAfterMs, nowMs, awakeSinceMs } = observed;
   if (replaceAfterMs === 0 || !isSilent(observed, nodeId)) return false;
   return Math.min(silentMs(observed, nodeId), nowMs - awakeSinceMs) >= replaceAfterMs;
 }
 
-function silentMs({ nodes, nowMs, leadsSinceMs }: Observations, nodeId: NodeId): number {
-  return nowMs - (nodes.get(nodeId)?.lastHeardMs ?? leadsSinceMs);
+function silentMs({ nodes, nowMs, leaderSinceMs }: Observations, nodeId: NodeId): number {
+  return nowMs - (nodes.get(nodeId)?.lastHeardMs ?? leaderSinceMs);
 }
 
 /** Returns whether that incarnation sends heartbeats. */
@@ -136,7 +136,7 @@ export function isGone(observed: Observations, member: GroupMember): boolean {
  * Returns whether that incarnation has asked to be removed from its groups, because it is about to shut down or its
  * disk has failed.
  */
-export function asksToLeave({ nodes }: Observations, { nodeId, incarnation }: GroupMember): boolean {
+export function requestsLeave({ nodes }: Observations, { nodeId, incarnation }: GroupMember): boolean {
   const node = nodes.get(nodeId);
   return node?.incarnation === incarnation && node.heartbeat.leaving;
 }
@@ -150,15 +150,15 @@ export function remains(observed: Observations, member: GroupMember): boolean {
 }
 
 /**
- * Returns whether `member` was heard well after `gone` fell silent. When nodes die together, none is removed, so that
+ * Returns whether `member` was heard well after `dead` fell silent. When nodes die together, none is removed, so that
  * their journals still count.
  */
-export function hasOutlived(observed: Observations, member: GroupMember, gone: GroupMember): boolean {
+export function hasOutlived(observed: Observations, member: GroupMember, dead: GroupMember): boolean {
   // A new leader counts a node's silence from its own election, which proves nothing here.
   if (!observed.nodes.has(member.nodeId)) return false;
   const { heartbeatTimeoutMs } = observed.timings;
-  const goneMs = Math.max(silentMs(observed, gone.nodeId), heartbeatTimeoutMs);
-  return goneMs - silentMs(observed, member.nodeId) >= heartbeatTimeoutMs / 2;
+  const deadMs = Math.max(silentMs(observed, dead.nodeId), heartbeatTimeoutMs);
+  return deadMs - silentMs(observed, member.nodeId) >= heartbeatTimeoutMs / 2;
 }
 
 /**
@@ -180,15 +180,15 @@ export function primaryRoles(group: Group, k: number, member: GroupMember): numb
 }
 
 /** Returns whether the member's main thread has relinquished the group in its current epoch. */
-export function hasLetGo(observed: Observations, group: Group, member: GroupMember): boolean {
+export function hasReleased(observed: Observations, group: Group, member: GroupMember): boolean {
   const node = observed.nodes.get(member.nodeId);
   if (node?.incarnation !== member.incarnation) return false;
   return node.heartbeat.letGo.some(({ group: id, epoch }) => id === group.id && epoch === group.epoch);
 }
 
 /** Returns whether this node became the leader so recently that its predecessor's leases may still be valid (I4(d)). */
-export function isQuiet({ nowMs, leadsSinceMs, timings }: Observations): boolean {
-  return nowMs - leadsSinceMs < quietAfterElectionMs(timings);
+export function isInGracePeriod({ nowMs, leaderSinceMs, timings }: Observations): boolean {
+  return nowMs - leaderSinceMs < quietAfterElectionMs(timings);
 }
 
 /**
@@ -198,12 +198,15 @@ export function isQuiet({ nowMs, leadsSinceMs, timings }: Observations): boolean
 export function hasLeaseExpired(observed: Observations, { id }: Group, member: GroupMember): boolean {
   const { leases, nowMs } = observed;
   return (
-    !isQuiet(observed) && !leases.some((lease) => sameMember(lease.member, member) && leaseEndMs(lease, id) > nowMs)
+    !isInGracePeriod(observed) &&
+    !leases.some((lease) => sameMember(lease.member, member) && leaseEndMs(lease, id) > nowMs)
   );
 }
 
 /** Returns whether the member may leave the group now (I4(c) and (d)). A replica may leave immediately. */
 export function mayLeave(observed: Observations, group: Group, k: number, member: GroupMember): boolean {
   if (primaryRoles(group, k, member) === 0) return true;
-  return !isQuiet(observed) && (hasLeaseExpired(observed, group, member) || hasLetGo(observed, group, member));
+  return (
+    !isInGracePeriod(observed) && (hasLeaseExpired(observed, group, member) || hasReleased(observed, group, member))
+  );
 }

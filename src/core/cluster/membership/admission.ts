@@ -53,8 +53,8 @@ export function decideAdmission(
   }
   const members = others.filter(({ nodeIdentity }) => nodeIdentity.clusterId !== '');
   // A leader of an earlier release would give this worker a vote (I49 b).
-  const knowsWorkers = members.some(({ nodeIdentity }) => featuresOf(nodeIdentity.clusterVersion).workers);
-  if (isAdditionalWorker(self.nodeId, self) && members.length > 0 && !knowsWorkers) {
+  const supportsWorkers = members.some(({ nodeIdentity }) => featuresOf(nodeIdentity.clusterVersion).workers);
+  if (isAdditionalWorker(self.nodeId, self) && members.length > 0 && !supportsWorkers) {
     const message = `${self.nodeId} joins once every member runs release 0.4.0 or later`;
     return { type: 'refused', refusal: { code: 'CONFIG_INVALID', message } };
   }

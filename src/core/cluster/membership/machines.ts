@@ -41,18 +41,18 @@ export function lacksWorkers(locations: WorkerLocations | undefined): boolean {
 }
 
 /** A node as the member list or a report has it. */
-interface Listed {
+interface ListedNode {
   readonly nodeId: string;
   readonly workerOf?: string | undefined;
 }
 
 /** Returns the additional workers of a machine, whether they are up or down. */
-export function workersOf<Node extends Listed>(nodes: readonly Node[], machine: string): readonly Node[] {
+export function workersOf<Node extends ListedNode>(nodes: readonly Node[], machine: string): readonly Node[] {
   return nodes.filter(({ workerOf }) => workerOf === machine);
 }
 
 /** Returns the lowest `--workers` that starts all listed nodes of a machine. It is 1 for an ordinary node. */
-export function workerCountOf(nodes: readonly Listed[], machine: string): number {
+export function workerCountOf(nodes: readonly ListedNode[], machine: string): number {
   return Math.max(1, ...workersOf(nodes, machine).map(({ nodeId }) => Number(/-w(\d+)$/.exec(nodeId)?.[1] ?? 1)));
 }
 
@@ -60,7 +60,7 @@ export function workerCountOf(nodes: readonly Listed[], machine: string): number
  * Returns whether all members stop with this worker, so that none could take anything over. The workers of a machine
  * stop together, except that an additional one restarts alone.
  */
-export function stopsAllMembers(members: readonly Listed[], self: string, isRestart: boolean): boolean {
+export function stopsAllMembers(members: readonly ListedNode[], self: string, isRestart: boolean): boolean {
   const machine = members.find(({ nodeId }) => nodeId === self)?.workerOf ?? self;
   if (isRestart && machine !== self) return false;
   return (

@@ -107,12 +107,12 @@ export function planExchange(
   if (!followers.every((id) => progress.some(({ raftId, recentlyActive }) => raftId === id && recentlyActive)))
     return undefined;
   const votesAt = (raftId: number): number => votesInZoneOf(observed, voters, raftId);
-  const [crowded] = followers.sort((a, b) => votesAt(b) - votesAt(a));
-  if (crowded === undefined || votesAt(crowded) < votesAt(learner.raftId) + 2) return undefined;
+  const [crowdedVoter] = followers.sort((a, b) => votesAt(b) - votesAt(a));
+  if (crowdedVoter === undefined || votesAt(crowdedVoter) < votesAt(learner.raftId) + 2) return undefined;
   return {
     changes: [
       { type: 'add-voter', id: learner.raftId },
-      { type: 'add-learner', id: crowded },
+      { type: 'add-learner', id: crowdedVoter },
     ],
     added: [],
   };
@@ -160,9 +160,12 @@ function caughtUpLearners({ list }: Members, observed: MembershipObservation): r
  * never appeared.
  */
 export function planAdmission(members: Members, learners: readonly number[], member: Member): MembershipChange {
-  const neverCame = idsOf(members, member.nodeId).filter((id) => learners.includes(id));
+  const staleLearners = idsOf(members, member.nodeId).filter((id) => learners.includes(id));
   return {
-    changes: [{ type: 'add-learner', id: member.raftId }, ...neverCame.map((id) => ({ type: 'remove', id }) as const)],
+    changes: [
+      { type: 'add-learner', id: member.raftId },
+      ...staleLearners.map((id) => ({ type: 'remove', id }) as const),
+    ],
     added: [member],
   };
 }

@@ -14,7 +14,7 @@ import type { NodeId } from '../../../base/ids.js';
 import { sortedNodeIds } from '../default-layout.js';
 import { type ClusterMap, type Group, shardPositionOf } from '../map/cluster-map.js';
 import type { MapCommand } from '../map/map-commands.js';
-import { isAlive, isQuiet, type Observations } from '../map/observations.js';
+import { isAlive, isInGracePeriod, type Observations } from '../map/observations.js';
 import { machinesOf } from '../membership/machines.js';
 import { mayTakeShards, shardPositionsHeld, shardCapacity } from './shard-counts.js';
 import { countInZone, zoneNumbers, zonesOf } from './zones.js';
@@ -24,7 +24,7 @@ const ZONE_GAIN = 1e9;
 /** The same gain between two machines with workers. It outweighs any balance between zones. */
 const MACHINE_GAIN = 1e11;
 /** The gain of draining a node, which outweighs all other gains. */
-const EMPTIED_GAIN = 1e14;
+const DRAIN_GAIN = 1e14;
 /**
  * The minimum gain of a move per unit of weight. It corresponds to a difference of one position when all weigh the
  * same.
@@ -40,8 +40,8 @@ interface PositionLoad {
 }
 const NO_LOAD: PositionLoad = { positions: 0, data: 0, parity: 0 };
 
-const SORTS = ['data', 'parity'] as const;
-type Sort = (typeof SORTS)[number];
+const SHARD_KINDS = ['data', 'parity'] as const;
+type ShardKind = (typeof SHARD_KINDS)[number];
 
 /** A node that may receive a shard position. */
 interface Recipient {
@@ -54,16 +54,16 @@ interface ZoneRecipients {
   /** Undefined for the nodes that are not workers. */
   readonly machine: string | undefined;
   readonly zone: number;
-  readonly takers: readonly [Recipient, ...Recipient[]];
+  readonly recipients: readonly [Recipient, ...Recipient[]];
 }
 
 /** The receivers by zone, starting with the zone of the least loaded node. */
-type Recipients = Readonly<Record<Sort, readonly ZoneRecipients[]>>;
+type Recipients = Readonly<Record<ShardKind, readonly ZoneRecipients[]>>;
 
 /**
  * A node that holds shard positions: its zone, its slopes, and the gain of its giving up one position of any weight.
  */
-interface Donor extends Record<Sort, number> {
+interface Donor extends Record<ShardKind, number> {
   readonly zone: number;
   readonly machine: string;
   readonly emptied: number;
@@ -71,9 +71,9 @@ interface Donor extends Record<Sort, number> {
 const NO_DONOR: Donor = { zone: -1, machine: '', data: 0, parity: 0, emptied: 0 };
 
 /** The part of a group that this module reads. */
-type Placed = Pick<Group, 'id' | 'holders' | 'joining'>;
+type PlacedGroup = Pick<Group, 'id' | 'holders' | 'joining'>;
 
-interface Move<G extends Placed> {
+interface Move<G extends PlacedGroup> {
   readonly group: G;
   readonly position: number;
   readonly to: NodeId;
@@ -85,11 +85,11 @@ interface Move<G extends Placed> {
  * Plans the next move, or returns undefined if nothing should move now. Call it only while no group is about to change.
  */
 export function planMove(map: ClusterMap, observed: Observations): MapCommand | undefined {
-  if (!featuresOf(observed.clusterVersion).placementByCapacity || isQuiet(observed)) return undefined;
+  if (!featuresOf(observed.clusterVersion).placementByCapacity || isInGracePeriod(observed)) return undefined;
   const busy = busyNodes(map);
   const best = bestMove(map, observed, {
-    mayLose: (nodeId) => isAlive(observed, nodeId) && !busy.has(nodeId),
-    mayGet: (nodeId, positions) => !busy.has(nodeId) && mayTake(observed, nodeId, positions),
+    mayDonate: (nodeId) => isAlive(observed, nodeId) && !busy.has(nodeId),
+    mayReceive: (nodeId, positions) => !busy.has(nodeId) && mayReceiveShard(observed, nodeId, positions),
     weightOf: positionWeights(map, observed),
   });
   if (best === undefined) return undefined;
@@ -108,17 +108,17 @@ export function moveReason(
   const holders = map.groups[id]?.holders ?? [];
   const from = holders[position];
   if (from === undefined) return 'its holder is down';
-  if (observed.emptying.has(from)) return `${from} is to be removed`;
+  if (observed.draining.has(from)) return `${from} is to be removed`;
   const machineOf = machinesOf(observed.workers);
-  const together = countInZone(holders, machineOf(from), machineOf);
-  if (together > countInZone(holders, machineOf(to), machineOf) + 1)
-    return `${together} holders of the group are workers of ${machineOf(from)}`;
+  const colocated = countInZone(holders, machineOf(from), machineOf);
+  if (colocated > countInZone(holders, machineOf(to), machineOf) + 1)
+    return `${colocated} holders of the group are workers of ${machineOf(from)}`;
   const zoneOf = zonesOf(observed);
   const [zone, other] = [zoneOf(from), zoneOf(to)];
-  const [here, there] = [countInZone(holders, zone, zoneOf), countInZone(holders, other, zoneOf)];
-  if (zone !== other && here > there + 1)
-    return `${here} holders of the group are in zone ${zone}, ${there} in ${other}`;
-  const positionLoads = burdensOf(map.groups, map.k, positionWeights(map, observed));
+  const [inSourceZone, inTargetZone] = [countInZone(holders, zone, zoneOf), countInZone(holders, other, zoneOf)];
+  if (zone !== other && inSourceZone > inTargetZone + 1)
+    return `${inSourceZone} holders of the group are in zone ${zone}, ${inTargetZone} in ${other}`;
+  const positionLoads = loadsOf(map.groups, map.k, positionWeights(map, observed));
   const [more, less] = [from, to]
     .map((nodeId) => positionLoads.get(nodeId) ?? NO_LOAD)
     .map(({ data, parity }) => data + parity);
@@ -126,21 +126,21 @@ export function moveReason(
 }
 
 /** Returns the holders of groups that are yet to be created, after applying all moves that would follow immediately. */
-export function withMovesMade(
+export function applyMoves(
   groups: readonly (readonly NodeId[])[],
   k: number,
   observed: Observations,
 ): readonly (readonly NodeId[])[] {
   if (!featuresOf(observed.clusterVersion).placementByCapacity) return groups;
-  let placed: readonly Placed[] = groups.map((holders, id) => ({ id, holders, joining: [] }));
-  const who: Movers = {
-    mayLose: () => true,
-    mayGet: (nodeId, positions) => hasSpace(observed, nodeId, positions) && mayTakeShards(observed, nodeId),
-    weightOf: ALL_ALIKE,
+  let placed: readonly PlacedGroup[] = groups.map((holders, id) => ({ id, holders, joining: [] }));
+  const constraints: MoveConstraints = {
+    mayDonate: () => true,
+    mayReceive: (nodeId, positions) => hasSpace(observed, nodeId, positions) && mayTakeShards(observed, nodeId),
+    weightOf: UNIFORM_WEIGHT,
   };
   // One move per position is more than enough, and any others follow in a later plan.
   for (let left = groups.flat().length; left > 0; left--) {
-    const best = bestMove({ k, groups: placed }, observed, who);
+    const best = bestMove({ k, groups: placed }, observed, constraints);
     if (best === undefined) break;
     const { group, position, to } = best;
     placed = placed.with(group.id, { ...group, holders: group.holders.with(position, to) });
@@ -148,36 +148,36 @@ export function withMovesMade(
   return placed.map(({ holders }) => holders);
 }
 
-interface Movers {
-  readonly mayLose: (nodeId: NodeId) => boolean;
+interface MoveConstraints {
+  readonly mayDonate: (nodeId: NodeId) => boolean;
   /** @param positions The number of shard positions that the node already holds. */
-  readonly mayGet: (nodeId: NodeId, positions: number) => boolean;
+  readonly mayReceive: (nodeId: NodeId, positions: number) => boolean;
   readonly weightOf: WeightOf;
 }
 
-function bestMove<G extends Placed>(
+function bestMove<G extends PlacedGroup>(
   { k, groups }: { readonly k: number; readonly groups: readonly G[] },
   observed: Observations,
-  { mayLose, mayGet, weightOf }: Movers,
+  { mayDonate, mayReceive, weightOf }: MoveConstraints,
 ): Move<G> | undefined {
-  const positionLoads = burdensOf(groups, k, weightOf);
+  const positionLoads = loadsOf(groups, k, weightOf);
   const zoneOfNode = zoneNumbers(observed);
   const ready = sortedNodeIds(observed.members).filter((nodeId) =>
-    mayGet(nodeId, positionLoads.get(nodeId)?.positions ?? 0),
+    mayReceive(nodeId, positionLoads.get(nodeId)?.positions ?? 0),
   );
-  const takers = takersOf(observed, ready, positionLoads, zoneOfNode);
+  const recipients = recipientsOf(observed, ready, positionLoads, zoneOfNode);
   const donors = donorsOf(observed, positionLoads, zoneOfNode);
   let best: Move<G> | undefined;
   for (const group of groups) {
-    const move = bestOf(group, k, { takers, donors, weightOf });
+    const move = bestOf(group, k, { recipients, donors, weightOf });
     if (move === undefined || (best !== undefined && move.gain <= best.gain)) continue;
-    if (group.holders.every(mayLose)) best = move;
+    if (group.holders.every(mayDonate)) best = move;
   }
   return best;
 }
 
 /** The requirements for draining a node. */
-export interface Emptying {
+export interface DrainPlan {
   /** The number of shard positions that the node holds. */
   readonly positions: number;
   /** The number of further positions that the other nodes have capacity for. */
@@ -188,7 +188,7 @@ export interface Emptying {
  * Returns what draining the node requires. Returns undefined if its positions cannot move, because some group already
  * includes all other nodes, or some member runs release 0.1.0.
  */
-export function planEmptying(map: ClusterMap, observed: Observations, nodeId: NodeId): Emptying | undefined {
+export function planDrain(map: ClusterMap, observed: Observations, nodeId: NodeId): DrainPlan | undefined {
   if (!featuresOf(observed.clusterVersion).placementByCapacity || !isAlive(observed, nodeId)) return undefined;
   const groups = map.groups.filter(({ holders }) => holders.includes(nodeId));
   const others = observed.members.filter((other) => other !== nodeId && mayTakeShards(observed, other));
@@ -200,33 +200,34 @@ export function planEmptying(map: ClusterMap, observed: Observations, nodeId: No
   return { positions: groups.length, capacity: free.reduce((sum, count) => sum + count, 0) };
 }
 
-function bestOf<G extends Placed>(
+function bestOf<G extends PlacedGroup>(
   group: G,
   k: number,
   {
-    takers,
+    recipients,
     donors,
     weightOf,
-  }: { readonly takers: Recipients; readonly donors: ReadonlyMap<NodeId, Donor>; readonly weightOf: WeightOf },
+  }: { readonly recipients: Recipients; readonly donors: ReadonlyMap<NodeId, Donor>; readonly weightOf: WeightOf },
 ): Move<G> | undefined {
   const from = group.holders.map((nodeId) => donors.get(nodeId) ?? NO_DONOR);
   const others = from.map(({ zone }) => countIn(from, zone) - 1);
   const siblings = from.map(({ machine }) => countOn(from, machine) - 1);
   let best: Move<G> | undefined;
-  for (const sort of SORTS) {
-    const [first, end] = sort === 'data' ? [0, k] : [k, from.length];
-    for (const { zone, machine, takers: ofZone } of takers[sort]) {
+  for (const kind of SHARD_KINDS) {
+    const [first, end] = kind === 'data' ? [0, k] : [k, from.length];
+    for (const { zone, machine, recipients: inZoneMembers } of recipients[kind]) {
       const onMachine = countOn(from, machine);
       const holders = countIn(from, zone);
-      const recipient = holders === 0 ? ofZone[0] : ofZone.find(({ nodeId }) => shardPositionOf(group, nodeId) < 0);
+      const recipient =
+        holders === 0 ? inZoneMembers[0] : inZoneMembers.find(({ nodeId }) => shardPositionOf(group, nodeId) < 0);
       for (let position = first; position < end && recipient !== undefined; position++) {
         const donor = from[position] ?? NO_DONOR;
         // This is half the decrease in the sum of the squared numbers of holders per zone.
-        const evener = zone === donor.zone ? 0 : (others[position] ?? 0) - holders;
-        const apart = machine === donor.machine ? 0 : (siblings[position] ?? 0) - onMachine;
+        const zoneGain = zone === donor.zone ? 0 : (others[position] ?? 0) - holders;
+        const machineGain = machine === donor.machine ? 0 : (siblings[position] ?? 0) - onMachine;
         const weight = weightOf(group.id, position);
-        const ofNodes = weight * (donor[sort] - recipient.slope - 4 * weight);
-        const gain = apart * MACHINE_GAIN + evener * ZONE_GAIN + donor.emptied + ofNodes;
+        const loadGain = weight * (donor[kind] - recipient.slope - 4 * weight);
+        const gain = machineGain * MACHINE_GAIN + zoneGain * ZONE_GAIN + donor.emptied + loadGain;
         if (gain < MIN_GAIN * weight || gain <= (best?.gain ?? 0)) continue;
         best = { group, position, to: recipient.nodeId, gain };
       }
@@ -259,17 +260,17 @@ function busyNodes({ groups }: ClusterMap): ReadonlySet<NodeId> {
 }
 
 /** Returns whether a shard position may move to the node now. */
-function mayTake(observed: Observations, nodeId: NodeId, positions: number): boolean {
+function mayReceiveShard(observed: Observations, nodeId: NodeId, positions: number): boolean {
   const hasApplied = (observed.nodes.get(nodeId)?.heartbeat.mapIndex ?? 0) >= observed.mapIndex;
-  const isBarred = (observed.movesBarredUntilMs.get(nodeId) ?? 0) > observed.nowMs;
-  return hasApplied && !isBarred && hasSpace(observed, nodeId, positions) && mayTakeShards(observed, nodeId);
+  const isBlocked = (observed.movesBlockedUntilMs.get(nodeId) ?? 0) > observed.nowMs;
+  return hasApplied && !isBlocked && hasSpace(observed, nodeId, positions) && mayTakeShards(observed, nodeId);
 }
 
 function hasSpace(observed: Observations, nodeId: NodeId, positions: number): boolean {
   return shardCapacity(observed, nodeId) > positions;
 }
 
-function burdensOf(groups: readonly Placed[], k: number, weightOf: WeightOf): ReadonlyMap<NodeId, PositionLoad> {
+function loadsOf(groups: readonly PlacedGroup[], k: number, weightOf: WeightOf): ReadonlyMap<NodeId, PositionLoad> {
   const positionLoads = new Map<NodeId, { positions: number; data: number; parity: number }>();
   for (const { id, holders } of groups) {
     for (const [position, nodeId] of holders.entries()) {
@@ -282,38 +283,41 @@ function burdensOf(groups: readonly Placed[], k: number, weightOf: WeightOf): Re
   return positionLoads;
 }
 
-function takersOf(
+function recipientsOf(
   { workers }: Observations,
   nodeIds: readonly NodeId[],
   positionLoads: ReadonlyMap<NodeId, PositionLoad>,
   zoneOfNode: (nodeId: NodeId) => number,
 ): Recipients {
-  const bySlope = (sort: Sort): readonly ZoneRecipients[] => {
+  const bySlope = (kind: ShardKind): readonly ZoneRecipients[] => {
     const zones = new Map<number | string, [Recipient, ...Recipient[]]>();
-    const takers = nodeIds.map((nodeId) => ({ nodeId, slope: slopeOf(positionLoads.get(nodeId) ?? NO_LOAD, sort) }));
-    for (const recipient of takers.sort((a, b) => a.slope - b.slope)) {
+    const recipients = nodeIds.map((nodeId) => ({
+      nodeId,
+      slope: slopeOf(positionLoads.get(nodeId) ?? NO_LOAD, kind),
+    }));
+    for (const recipient of recipients.sort((a, b) => a.slope - b.slope)) {
       const domain = workers?.get(recipient.nodeId)?.machine ?? zoneOfNode(recipient.nodeId);
       const known = zones.get(domain);
       if (known === undefined) zones.set(domain, [recipient]);
       else known.push(recipient);
     }
-    return [...zones.values()].map((ofZone) => {
-      const [{ nodeId }] = ofZone;
-      return { zone: zoneOfNode(nodeId), machine: workers?.get(nodeId)?.machine, takers: ofZone };
+    return [...zones.values()].map((inZoneMembers) => {
+      const [{ nodeId }] = inZoneMembers;
+      return { zone: zoneOfNode(nodeId), machine: workers?.get(nodeId)?.machine, recipients: inZoneMembers };
     });
   };
   return { data: bySlope('data'), parity: bySlope('parity') };
 }
 
 function donorsOf(
-  { emptying, workers }: Observations,
+  { draining, workers }: Observations,
   positionLoads: ReadonlyMap<NodeId, PositionLoad>,
   zoneOfNode: (nodeId: NodeId) => number,
 ): ReadonlyMap<NodeId, Donor> {
   const machineOf = machinesOf(workers);
   const donors = new Map<NodeId, Donor>();
   for (const [nodeId, positionLoad] of positionLoads) {
-    const emptied = emptying.has(nodeId) ? EMPTIED_GAIN : 0;
+    const emptied = draining.has(nodeId) ? DRAIN_GAIN : 0;
     const [data, parity] = [slopeOf(positionLoad, 'data'), slopeOf(positionLoad, 'parity')];
     donors.set(nodeId, { zone: zoneOfNode(nodeId), machine: machineOf(nodeId), data, parity, emptied });
   }
@@ -325,14 +329,14 @@ function donorsOf(
  * load. A position of weight w therefore adds w × slope + 2 w² to the cost of the receiver, and subtracts w × slope - 2
  * w² from that of the giver.
  */
-function slopeOf(positionLoad: PositionLoad, sort: Sort): number {
-  return 2 * (positionLoad[sort] + positionLoad.data + positionLoad.parity);
+function slopeOf(positionLoad: PositionLoad, kind: ShardKind): number {
+  return 2 * (positionLoad[kind] + positionLoad.data + positionLoad.parity);
 }
 
 /** Returns the weight of a shard position, by group and position. */
 type WeightOf = (group: number, position: number) => number;
 
-const ALL_ALIKE: WeightOf = () => 1;
+const UNIFORM_WEIGHT: WeightOf = () => 1;
 
 /** The average memory per shard position from which differences in memory matter. */
 const MIN_POSITION_BYTES = 1024 * 1024;
@@ -366,19 +370,19 @@ export function positionWeights(
       positions++;
     }
   }
-  const usualBytes = bytes / positions;
-  const usualCpu = processor / (groups.length * k);
-  const isLarge = usualBytes >= MIN_POSITION_BYTES;
+  const meanBytes = bytes / positions;
+  const meanCpu = processor / (groups.length * k);
+  const isLarge = meanBytes >= MIN_POSITION_BYTES;
   const isBusy = processor / nodes.size >= MIN_NODE_CPU;
-  if (!isLarge && !isBusy) return ALL_ALIKE;
+  if (!isLarge && !isBusy) return UNIFORM_WEIGHT;
   const weights = groups.map(({ holders }) => holders.map(() => 1));
   for (const [nodeId, { heartbeat }] of nodes) {
     for (const load of heartbeat.loads) {
       const position = groups[load.group]?.holders.indexOf(nodeId) ?? -1;
       const ofGroup = weights[load.group];
       if (position < 0 || ofGroup === undefined) continue;
-      const byMemory = isLarge ? load.bytes / usualBytes : 1;
-      const byCpu = isBusy ? Math.min(load.processor / usualCpu, MAX_CPU_FACTOR) : 0;
+      const byMemory = isLarge ? load.bytes / meanBytes : 1;
+      const byCpu = isBusy ? Math.min(load.processor / meanCpu, MAX_CPU_FACTOR) : 0;
       ofGroup[position] = rounded(Math.max(byMemory, byCpu));
     }
   }

@@ -11,7 +11,7 @@
  * always leads to a new epoch (I4 c), with the planned change or, if the plan has been superseded, without it.
  */
 import type { Incarnation, NodeId } from '../../../base/ids.js';
-import { asksForNothing, type GroupEpoch } from '../leases/heartbeat.js';
+import { hasNoRequests, type GroupEpoch } from '../leases/heartbeat.js';
 import {
   type ClusterMap,
   type Group,
@@ -24,11 +24,11 @@ import {
 } from '../map/cluster-map.js';
 import { completeLearners } from '../map/complete-learners.js';
 import {
-  asksToLeave,
+  requestsLeave,
   type HandOverRequest,
-  hasLetGo,
+  hasReleased,
   isGone,
-  isQuiet,
+  isInGracePeriod,
   isSilent,
   isSucceededBy,
   incarnations,
@@ -42,7 +42,7 @@ import {
  * cluster.
  */
 export function isLeaving(observed: Observations, member: GroupMember): boolean {
-  return observed.removing.has(member.nodeId) || asksToLeave(observed, member);
+  return observed.removing.has(member.nodeId) || requestsLeave(observed, member);
 }
 
 /** Returns the members that are leaving, provided that k others remain that are not leaving. */
@@ -63,16 +63,16 @@ export function actingFor(group: Group, k: number, learner: JoiningMember): Grou
 
 /**
  * Returns the groups that `member` must hand over next, once it has drained its requests.
- * @param returns The result of {@link nextReturns}, which is the same for all members.
+ * @param returns The result of {@link nextFailbacks}, which is the same for all members.
  */
 export function planHandOver(
   map: ClusterMap,
   observed: Observations,
   member: GroupMember,
-  returns = nextReturns(map, observed),
+  returns = nextFailbacks(map, observed),
 ): readonly GroupEpoch[] {
-  const asked = returns.filter(({ acting }) => sameMember(acting, member)).map(({ group }) => group);
-  const found = asked.length > 0 ? asked : nextToLeave(map, observed, member);
+  const requested = returns.filter(({ acting }) => sameMember(acting, member)).map(({ group }) => group);
+  const found = requested.length > 0 ? requested : nextToLeave(map, observed, member);
   return found.map(({ id: group, epoch }) => ({ group, epoch }));
 }
 
@@ -101,32 +101,36 @@ export function maxConcurrentGroups({ groups, k, m }: ClusterMap): number {
  * within {@link STABLE_MS}, no learner is promoted elsewhere and no other primary is asked to hand over to a returning
  * holder.
  */
-export function groupsToBeLetGo(map: ClusterMap, observed: Observations): readonly Group[] {
-  return askedWithin(STABLE_MS, map, observed);
+export function groupsToRelease(map: ClusterMap, observed: Observations): readonly Group[] {
+  return requestedWithin(STABLE_MS, map, observed);
 }
 
 /**
  * Returns the request to remember after this one has been made. A request that is not obeyed yields to others for as
  * long as it has delayed them, although it is repeated with every heartbeat.
  */
-export function rememberRequest(
+export function recordRequest(
   map: ClusterMap,
   observed: Observations,
   groups: readonly GroupEpoch[],
 ): HandOverRequest | undefined {
-  const stands = askedWithin(2 * STABLE_MS, map, observed).length > 0;
-  return stands ? observed.asked : { groups, sinceMs: observed.nowMs };
+  const stands = requestedWithin(2 * STABLE_MS, map, observed).length > 0;
+  return stands ? observed.handOverRequest : { groups, sinceMs: observed.nowMs };
 }
 
-function askedWithin(ms: number, { groups }: ClusterMap, { asked, nowMs }: Observations): readonly Group[] {
-  if (asked === undefined || nowMs - asked.sinceMs >= ms) return [];
-  return asked.groups.flatMap(({ group, epoch }) => {
+function requestedWithin(
+  ms: number,
+  { groups }: ClusterMap,
+  { handOverRequest, nowMs }: Observations,
+): readonly Group[] {
+  if (handOverRequest === undefined || nowMs - handOverRequest.sinceMs >= ms) return [];
+  return handOverRequest.groups.flatMap(({ group, epoch }) => {
     const found = groups[group];
     return found?.epoch === epoch ? [found] : [];
   });
 }
 
-export interface NextReturn {
+export interface Failback {
   readonly group: Group;
   readonly acting: GroupMember;
 }
@@ -135,12 +139,12 @@ export interface NextReturn {
  * Returns the groups in which a learner could take over a partition now, each with its acting primary. It returns only
  * a few at a time for the whole cluster.
  */
-export function nextReturns(map: ClusterMap, observed: Observations): readonly NextReturn[] {
+export function nextFailbacks(map: ClusterMap, observed: Observations): readonly Failback[] {
   const { k } = map;
-  const begun = groupsToBeLetGo(map, observed);
-  if (begun.length === 0 && !isQuiescent(observed)) return [];
-  const returns: NextReturn[] = [];
-  for (const group of begun.length === 0 ? map.groups : begun) {
+  const started = groupsToRelease(map, observed);
+  if (started.length === 0 && !isQuiescent(observed)) return [];
+  const returns: Failback[] = [];
+  for (const group of started.length === 0 ? map.groups : started) {
     if (returns.length === maxConcurrentGroups(map)) break;
     const acting = completeLearners(group, k, observed)
       .map(({ learner }) => actingFor(group, k, learner))
@@ -152,7 +156,7 @@ export function nextReturns(map: ClusterMap, observed: Observations): readonly N
 
 function nextToLeave(map: ClusterMap, observed: Observations, member: GroupMember): readonly Group[] {
   // No primary may leave while the leader is new (I4 d), so releasing a partition would only make it unavailable.
-  if (isQuiet(observed) || !isLeaving(observed, member)) return [];
+  if (isInGracePeriod(observed) || !isLeaving(observed, member)) return [];
   const left = map.groups.filter((group) =>
     leavingMembers(map, group, observed).some((other) => sameMember(other, member)),
   );
@@ -169,9 +173,9 @@ export function isLeaveRefused(map: ClusterMap, observed: Observations, member: 
   if (!isLeaving(observed, member)) return false;
   return map.groups.some((group) => {
     const isIn = group.inSync.some((other) => sameMember(other, member));
-    const coming = group.joining.filter((learner) => incarnations(observed, learner) && !isLeaving(observed, learner));
+    const joining = group.joining.filter((learner) => incarnations(observed, learner) && !isLeaving(observed, learner));
     const returning = group.holders.filter((nodeId) => isReturning(group, observed, nodeId));
-    return isIn && staying(group, observed).length + coming.length + returning.length < map.k;
+    return isIn && staying(group, observed).length + joining.length + returning.length < map.k;
   });
 }
 
@@ -206,7 +210,7 @@ function staying(group: Group, observed: Observations): readonly GroupMember[] {
 /** Returns whether the learner needs no handover, or its acting primary has completed it. */
 export function isHandedOver(group: Group, k: number, observed: Observations, learner: JoiningMember): boolean {
   const acting = actingFor(group, k, learner);
-  return acting === undefined || hasLetGo(observed, group, acting);
+  return acting === undefined || hasReleased(observed, group, acting);
 }
 
 /**
@@ -214,33 +218,33 @@ export function isHandedOver(group: Group, k: number, observed: Observations, le
  * sync, there is no learner, and no holder reports or does anything unusual. Only cluster-wide changes can be due for
  * those. The function is pure.
  */
-export function restlessGroups({ groups }: ClusterMap, observed: Observations): readonly Group[] {
-  const resting = restingIncarnations(observed);
+export function unsettledGroups({ groups }: ClusterMap, observed: Observations): readonly Group[] {
+  const idle = idleIncarnations(observed);
   return groups.filter(({ holders, inSync, joining, loss, former }) => {
     const isWhole = inSync.length === holders.length && joining.length === 0 && loss === 'none';
     return (
-      !isWhole || former !== undefined || inSync.some(({ nodeId, incarnation }) => resting.get(nodeId) !== incarnation)
+      !isWhole || former !== undefined || inSync.some(({ nodeId, incarnation }) => idle.get(nodeId) !== incarnation)
     );
   });
 }
 
 /** Returns the incarnations that send heartbeats, request nothing, and have no request pending against them. */
-function restingIncarnations(observed: Observations): ReadonlyMap<NodeId, Incarnation> {
+function idleIncarnations(observed: Observations): ReadonlyMap<NodeId, Incarnation> {
   const { nodes, members, removing, overdue, acceptedLosses, timings } = observed;
-  const resting = new Map<NodeId, Incarnation>();
-  if (acceptedLosses.length > 0) return resting;
+  const idle = new Map<NodeId, Incarnation>();
+  if (acceptedLosses.length > 0) return idle;
   const known = new Set(members);
   for (const [nodeId, { incarnation, heartbeat }] of nodes) {
     const isBeingRemoved = removing.has(nodeId) || (known.size > 0 && !known.has(nodeId));
-    if (!isBeingRemoved && !isSilent(observed, nodeId) && asksForNothing(heartbeat)) resting.set(nodeId, incarnation);
+    if (!isBeingRemoved && !isSilent(observed, nodeId) && hasNoRequests(heartbeat)) idle.set(nodeId, incarnation);
   }
-  for (const { member } of overdue) resting.delete(member.nodeId);
+  for (const { member } of overdue) idle.delete(member.nodeId);
   for (const [nodeId, { heartbeat, disconnections = [] }] of nodes) {
     const late = heartbeat.unacknowledged.filter(({ ageMs }) => ageMs > timings.linkTimeoutMs);
     for (const { nodeId: peer } of [...late, ...disconnections]) {
-      resting.delete(nodeId);
-      resting.delete(peer);
+      idle.delete(nodeId);
+      idle.delete(peer);
     }
   }
-  return resting;
+  return idle;
 }

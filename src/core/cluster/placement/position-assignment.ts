@@ -27,18 +27,18 @@ export interface PositionAssignment<Id extends string> {
 
 /**
  * @param isFree Returns whether that holder's position in the group is to be reassigned.
- * @param takers The nodes that may receive positions, with the capacity of each, including the positions that it holds.
+ * @param recipients The nodes that may receive positions, with the capacity of each, including the positions that it holds.
  */
 export function assignPositions<Id extends string, Group extends GroupPositions<Id>>(
   groups: readonly Group[],
   isFree: (group: Group, holder: Id) => boolean,
-  takers: ReadonlyMap<Id, number>,
+  recipients: ReadonlyMap<Id, number>,
   zoneOf: (nodeId: Id) => string,
   machineOf: (nodeId: Id) => string = (nodeId) => nodeId,
 ): readonly PositionAssignment<Id>[] {
   const held = shardPositionsHeld(groups);
-  const nodeIds = sortedNodeIds([...takers.keys()]);
-  const allotted: PositionAssignment<Id>[] = [];
+  const nodeIds = sortedNodeIds([...recipients.keys()]);
+  const assignments: PositionAssignment<Id>[] = [];
   for (const group of groups) {
     const holder = group.holders.find((nodeId) => isFree(group, nodeId));
     if (holder === undefined) continue;
@@ -47,7 +47,7 @@ export function assignPositions<Id extends string, Group extends GroupPositions<
     let min = { onMachine: Infinity, inZone: Infinity, holds: Infinity };
     for (const nodeId of nodeIds) {
       const holds = held.get(nodeId) ?? 0;
-      if (group.holders.includes(nodeId) || holds >= (takers.get(nodeId) ?? 0)) continue;
+      if (group.holders.includes(nodeId) || holds >= (recipients.get(nodeId) ?? 0)) continue;
       const inZone = countInZone(staying, zoneOf(nodeId), zoneOf);
       const onMachine = countInZone(staying, machineOf(nodeId), machineOf);
       if ((onMachine - min.onMachine || inZone - min.inZone || holds - min.holds) >= 0) continue;
@@ -55,7 +55,7 @@ export function assignPositions<Id extends string, Group extends GroupPositions<
       min = { onMachine, inZone, holds };
     }
     if (by !== undefined) held.set(by, (held.get(by) ?? 0) + 1);
-    allotted.push({ group: group.id, holder, by });
+    assignments.push({ group: group.id, holder, by });
   }
-  return allotted;
+  return assignments;
 }

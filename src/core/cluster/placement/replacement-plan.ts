@@ -9,7 +9,7 @@
  */
 import { featuresOf } from '../../../base/features.js';
 import type { NodeId } from '../../../base/ids.js';
-import { replacementBySeats } from '../compat/seat-replacement.js';
+import { replacementByLayout } from '../compat/seat-replacement.js';
 import type { ClusterMap, Group } from '../map/cluster-map.js';
 import type { MapCommand } from '../map/map-commands.js';
 import type { Observations } from '../map/observations.js';
@@ -24,7 +24,7 @@ import { zonesOf } from './zones.js';
 export function planReplacement(map: ClusterMap, group: Group, observed: Observations): MapCommand | undefined {
   const free = group.holders.filter((holder) => isFree(group, holder, observed));
   if (free.length === 0) return undefined;
-  const found = featuresOf(observed.clusterVersion).placementByCapacity ? byCapacity : replacementBySeats;
+  const found = featuresOf(observed.clusterVersion).placementByCapacity ? byCapacity : replacementByLayout;
   const change = found(map, group, observed, free);
   return change && { type: 'replace-holder', group: group.id, epoch: group.epoch, ...change };
 }
@@ -35,18 +35,18 @@ interface Replacement {
 }
 
 function byCapacity(map: ClusterMap, group: Group, observed: Observations): Replacement | undefined {
-  const takers = new Map(
+  const recipients = new Map(
     observed.members
       .filter((nodeId) => mayTakeShards(observed, nodeId))
       .map((nodeId) => [nodeId, shardCapacity(observed, nodeId)]),
   );
-  const allotted = assignPositions(
+  const assignments = assignPositions(
     map.groups,
     (other, holder) => isFree(other, holder, observed),
-    takers,
+    recipients,
     zonesOf(observed),
     machinesOf(observed.workers),
   );
-  const found = allotted.find(({ group: id }) => id === group.id);
+  const found = assignments.find(({ group: id }) => id === group.id);
   return found?.by === undefined ? undefined : { holder: found.holder, by: found.by };
 }

@@ -1,7 +1,7 @@
 /** This module counts the shard positions that nodes hold in groups. It is pure. */
 import type { NodeId } from '../../../base/ids.js';
 import { type ClusterMap, type Group, shardPositionOf } from '../map/cluster-map.js';
-import { isAlive, isGivenUp, type Observations } from '../map/observations.js';
+import { isAlive, isPresumedDead, type Observations } from '../map/observations.js';
 import { isLeaving } from './planned-hand-over.js';
 
 /** The number of shard positions of one node, by kind. */
@@ -49,14 +49,14 @@ export function groupsByNode({ groups }: ClusterMap): ReadonlyMap<NodeId, readon
 export function isFree({ inSync, joining }: Group, holder: NodeId, observed: Observations): boolean {
   const { members } = observed;
   // A leader is always a member, so an empty list is one that is not known yet.
-  if (members.length === 0 || (members.includes(holder) && !isGivenUp(observed, holder))) return false;
+  if (members.length === 0 || (members.includes(holder) && !isPresumedDead(observed, holder))) return false;
   return ![...inSync, ...joining].some(({ nodeId }) => nodeId === holder);
 }
 
 /** Returns whether the node is up and is not leaving. */
 export function mayTakeShards(observed: Observations, nodeId: NodeId): boolean {
   const incarnation = observed.nodes.get(nodeId)?.incarnation;
-  if (incarnation === undefined || !isAlive(observed, nodeId) || observed.emptying.has(nodeId)) return false;
+  if (incarnation === undefined || !isAlive(observed, nodeId) || observed.draining.has(nodeId)) return false;
   return !isLeaving(observed, { nodeId, incarnation });
 }
 

@@ -35,7 +35,7 @@ function interleaved(nodeIds: readonly NodeId[], zoneOf: (nodeId: NodeId) => str
     zones.set(zone, [...(zones.get(zone) ?? []), nodeId]);
   }
   return [...zones.values()]
-    .flatMap((ofZone) => ofZone.map((nodeId, i) => ({ nodeId, at: (i + 0.5) / ofZone.length })))
+    .flatMap((inZoneMembers) => inZoneMembers.map((nodeId, i) => ({ nodeId, at: (i + 0.5) / inZoneMembers.length })))
     .sort((a, b) => a.at - b.at)
     .map(({ nodeId }) => nodeId);
 }
@@ -64,7 +64,7 @@ export function countInZone<Id extends string>(
 }
 
 /** The node reports from which a pure function derives how many entire zones may fail in a serving cluster. */
-interface ZoneAttendance {
+interface ZoneLiveness {
   /** Returns the zone of a node that is up and reports one. */
   readonly zoneOf: (nodeId: string) => string | undefined;
   /** The voters that are up, and how many of them are needed. */
@@ -75,18 +75,18 @@ interface ZoneAttendance {
 }
 
 /** Returns how many zones may fail, whichever they are, with all their nodes at the same time. */
-export function zonesMayFail({ groups, k }: MapReport, attendance: ZoneAttendance): number {
-  const { zoneOf, voters, votersNeeded, isUp } = attendance;
+export function zonesMayFail({ groups, k }: MapReport, liveness: ZoneLiveness): number {
+  const { zoneOf, voters, votersNeeded, isUp } = liveness;
   const inSync = ({ positions }: GroupReport): readonly string[] =>
     positions
       .filter(({ state, holder, incarnation }) => state === 'in-sync' && isUp(holder, incarnation))
       .map(({ holder }) => holder);
-  const bearable = groups.map((group) => zonesToSpare(inSync(group), k, zoneOf));
-  return Math.max(0, Math.min(zonesToSpare(voters, votersNeeded, zoneOf), ...bearable));
+  const tolerated = groups.map((group) => zoneTolerance(inSync(group), k, zoneOf));
+  return Math.max(0, Math.min(zoneTolerance(voters, votersNeeded, zoneOf), ...tolerated));
 }
 
 /** Returns how many zones can fail, largest first, while `needed` nodes remain. */
-function zonesToSpare(nodeIds: readonly string[], needed: number, zoneOf: ZoneAttendance['zoneOf']): number {
+function zoneTolerance(nodeIds: readonly string[], needed: number, zoneOf: ZoneLiveness['zoneOf']): number {
   const counts = new Map<string | undefined, number>();
   for (const nodeId of nodeIds) counts.set(zoneOf(nodeId), (counts.get(zoneOf(nodeId)) ?? 0) + 1);
   let left = nodeIds.length;

@@ -102,10 +102,10 @@ export function applyUserCommand(users: Users, command: UserCommand): Users {
 
 /** Returns whether these users could never be changed again. A command that would lead to this has no effect. */
 function leavesNoAdmin(users: Users): boolean {
-  return users.length > 0 && !users.some(isInCharge);
+  return users.length > 0 && !users.some(isUsableAdmin);
 }
 
-function isInCharge({ role, passwords, needsNoPassword }: User): boolean {
+function isUsableAdmin({ role, passwords, needsNoPassword }: User): boolean {
   return role === 'admin' && (passwords.length > 0 || needsNoPassword);
 }
 
@@ -132,7 +132,8 @@ export function planUserChange(users: Users, change: UserChange): UserCommand {
     prefixes: change.prefixes ?? before?.prefixes ?? [],
     ...(channels.length > 0 && { channels }),
     passwords: passwordsAfter(before?.passwords ?? [], password),
-    needsNoPassword: password === undefined ? (before?.needsNoPassword ?? false) : needsNone(name, password.type),
+    needsNoPassword:
+      password === undefined ? (before?.needsNoPassword ?? false) : needsNoPasswordAfter(name, password.type),
   };
   checkSize(user);
   return checked(users, { type: 'set-user', user });
@@ -155,7 +156,7 @@ function passwordsAfter(before: readonly PasswordHash[], password: UserChange['p
   return password.type === 'replace' ? [password.hash] : [...before, password.hash];
 }
 
-function needsNone(name: string, type: 'replace' | 'add' | 'none'): boolean {
+function needsNoPasswordAfter(name: string, type: 'replace' | 'add' | 'none'): boolean {
   return name === DEFAULT_USER && type === 'none';
 }
 

@@ -26,7 +26,7 @@ const ANSWERS = 28;
  * Marks the rare fields. For an Append these are joinIndex, askedBytes, prevEpoch and the epochs of its entries. For a
  * reply they are joinIndex, status and pressure.
  */
-const RARE = 1;
+const EXTENDED = 1;
 const WITH_DISK = 2;
 /** Marks a reply from a node with a memory limit, whose memory grant is finite. */
 const LIMITED = 4;
@@ -52,7 +52,7 @@ export function encodeMessageBatch(
     }
     partsLeft--;
     if (message.type === 'append') writeAppend(writer, message);
-    else writeAnswer(writer, message);
+    else writeAppendReply(writer, message);
   }
 }
 
@@ -71,7 +71,7 @@ export function decodeMessageBatch(reader: ByteReader): DataMessage[] {
     }
     reader.uint8();
     for (let left = readBelow(reader, count - messages.length + 1, 'number of parts'); left > 0; left--) {
-      messages.push(kind === APPENDS ? readAppend(reader) : readAnswer(reader));
+      messages.push(kind === APPENDS ? readAppend(reader) : readAppendReply(reader));
     }
   }
   return messages;
@@ -79,37 +79,37 @@ export function decodeMessageBatch(reader: ByteReader): DataMessage[] {
 
 function writeAppend(writer: ByteWriter, append: Append): void {
   const { epoch, prevIndex, entries, durableIndex } = append;
-  let isRare = append.joinIndex > 0 || append.askedBytes > 0 || append.prevEpoch !== epoch;
-  for (const entry of entries) isRare ||= entry.epoch !== epoch;
-  writer.uint8((isRare ? RARE : 0) | (durableIndex === undefined ? 0 : WITH_DISK));
+  let isExtended = append.joinIndex > 0 || append.askedBytes > 0 || append.prevEpoch !== epoch;
+  for (const entry of entries) isExtended ||= entry.epoch !== epoch;
+  writer.uint8((isExtended ? EXTENDED : 0) | (durableIndex === undefined ? 0 : WITH_DISK));
   writer.varint(append.group).varint(append.position).varint(epoch).varint(prevIndex).varint(append.commitIndex);
-  if (isRare) writer.varint(append.joinIndex).varint(append.askedBytes).varint(append.prevEpoch);
+  if (isExtended) writer.varint(append.joinIndex).varint(append.askedBytes).varint(append.prevEpoch);
   if (durableIndex !== undefined) writer.varint(durableIndex);
   writer.varint(entries.length);
   let index = prevIndex;
   for (const entry of entries) {
     assert(entry.index === ++index, 'entries of an Append follow one another');
-    if (isRare) writer.varint(entry.epoch);
+    if (isExtended) writer.varint(entry.epoch);
     writer.lengthAndBytes(entry.bytes);
   }
 }
 
 function readAppend(reader: ByteReader): Append {
-  const marks = readMarks(reader, RARE | WITH_DISK);
-  const isRare = (marks & RARE) !== 0;
+  const marks = readFlags(reader, EXTENDED | WITH_DISK);
+  const isExtended = (marks & EXTENDED) !== 0;
   const group = reader.varint();
   const position = readBelow(reader, LIMITS.maxDataPositions, 'data position');
   const epoch = reader.varint();
   const prevIndex = reader.varint();
   const commitIndex = reader.varint();
-  const joinIndex = isRare ? reader.varint() : 0;
-  const askedBytes = isRare ? reader.varint() : 0;
-  const prevEpoch = isRare ? reader.varint() : epoch;
+  const joinIndex = isExtended ? reader.varint() : 0;
+  const askedBytes = isExtended ? reader.varint() : 0;
+  const prevEpoch = isExtended ? reader.varint() : epoch;
   const durableIndex = (marks & WITH_DISK) === 0 ? undefined : reader.varint();
   const entries: LogEntry[] = [];
   for (let left = reader.varint(); left > 0; left--) {
     const index = readIndexAfter(prevIndex, entries.length);
-    entries.push({ index, epoch: isRare ? reader.varint() : epoch, bytes: reader.lengthAndBytes() });
+    entries.push({ index, epoch: isExtended ? reader.varint() : epoch, bytes: reader.lengthAndBytes() });
   }
   return {
     type: 'append',
@@ -126,33 +126,33 @@ function readAppend(reader: ByteReader): Append {
   };
 }
 
-function writeAnswer(writer: ByteWriter, answer: AppendReply): void {
+function writeAppendReply(writer: ByteWriter, answer: AppendReply): void {
   const { joinIndex, status, pressure, flushedIndex, freeBytes } = answer;
-  const isRare = joinIndex > 0 || status !== 'matched' || pressure !== 'none';
+  const isExtended = joinIndex > 0 || status !== 'matched' || pressure !== 'none';
   const isLimited = freeBytes !== Number.MAX_SAFE_INTEGER;
-  writer.uint8((isRare ? RARE : 0) | (flushedIndex === undefined ? 0 : WITH_DISK) | (isLimited ? LIMITED : 0));
+  writer.uint8((isExtended ? EXTENDED : 0) | (flushedIndex === undefined ? 0 : WITH_DISK) | (isLimited ? LIMITED : 0));
   writer
     .varint(answer.group)
     .varint(answer.position)
     .varint(answer.epoch)
     .varint(answer.index)
     .varint(answer.appliedIndex);
-  if (isRare) writer.varint(joinIndex).uint8(STATUSES.indexOf(status)).uint8(PRESSURES.indexOf(pressure));
+  if (isExtended) writer.varint(joinIndex).uint8(STATUSES.indexOf(status)).uint8(PRESSURES.indexOf(pressure));
   if (flushedIndex !== undefined) writer.varint(flushedIndex);
   if (isLimited) writer.varint(freeBytes);
 }
 
-function readAnswer(reader: ByteReader): AppendReply {
-  const marks = readMarks(reader, RARE | WITH_DISK | LIMITED);
-  const isRare = (marks & RARE) !== 0;
+function readAppendReply(reader: ByteReader): AppendReply {
+  const marks = readFlags(reader, EXTENDED | WITH_DISK | LIMITED);
+  const isExtended = (marks & EXTENDED) !== 0;
   const group = reader.varint();
   const position = readBelow(reader, LIMITS.maxDataPositions, 'data position');
   const epoch = reader.varint();
   const index = reader.varint();
   const appliedIndex = reader.varint();
-  const joinIndex = isRare ? reader.varint() : 0;
-  const status = isRare ? readStatus(reader) : 'matched';
-  const pressure = isRare ? readPressure(reader) : 'none';
+  const joinIndex = isExtended ? reader.varint() : 0;
+  const status = isExtended ? readStatus(reader) : 'matched';
+  const pressure = isExtended ? readPressure(reader) : 'none';
   const flushedIndex = (marks & WITH_DISK) === 0 ? undefined : reader.varint();
   const freeBytes = (marks & LIMITED) === 0 ? Number.MAX_SAFE_INTEGER : reader.varint();
   return {
@@ -170,7 +170,7 @@ function readAnswer(reader: ByteReader): AppendReply {
   };
 }
 
-function readMarks(reader: ByteReader, known: number): number {
+function readFlags(reader: ByteReader, known: number): number {
   const marks = reader.uint8();
   if ((marks & ~known) !== 0) throw new MalformedBytes('a message part has unknown flags');
   return marks;

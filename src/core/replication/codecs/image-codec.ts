@@ -25,7 +25,7 @@ import { hashBytes } from '../../store/segments/byte-hash.js';
 import { type SegmentLayout, segmentOf } from '../../store/segments/layout.js';
 import { PartitionStore } from '../../store/segments/partition-store.js';
 import type { Segment } from '../../store/segments/segment.js';
-import { factsOf } from '../../store/segments/segment-table.js';
+import { metadataOf } from '../../store/segments/segment-table.js';
 import { Loan, type SlabPool } from '../../store/segments/slab-pool.js';
 import {
   type CutName,
@@ -37,17 +37,17 @@ import {
 } from '../group-image.js';
 import { readHistory, writeHistory } from '../image-history.js';
 import { isBatchNote } from '../notes.js';
-import type { LooseShard, OwedSegment } from '../parity-shards.js';
-import { type KeptSegment, SegmentCandidates } from '../resync/reusable-segments.js';
+import type { DetachedShard, MissingSegment } from '../parity-shards.js';
+import { type RetainedSegment, SegmentCandidates } from '../resync/reusable-segments.js';
 import { openImages } from '../resync/transfer-stream.js';
 import { decodeHeader, encodeHeader } from './entry-codec.js';
 import {
   readBegin,
-  readFacts,
+  readMetadata,
   readLineSums,
   readList,
   writeBegin,
-  writeFacts,
+  writeMetadata,
   writeLineSums,
 } from './transfer-codec.js';
 
@@ -62,32 +62,32 @@ const WITH_BATCHES = 2;
 const FRAME_HEAD_BYTES = 8;
 
 /** Bytes that are accessed lazily, when they are about to be written. */
-type Later = Pick<Loan, 'bytes'>;
+type LazyBytes = Pick<Loan, 'bytes'>;
 
 interface Contents {
   /** The blocks of the raw segments, in the order of their frames. */
-  readonly blocks: Later[];
-  readonly kept: readonly KeptSegment[];
-  readonly shards: readonly (Omit<LooseShard, 'block'> & { readonly block: Later })[];
-  readonly owed: readonly OwedSegment[];
+  readonly blocks: LazyBytes[];
+  readonly kept: readonly RetainedSegment[];
+  readonly shards: readonly (Omit<DetachedShard, 'block'> & { readonly block: LazyBytes })[];
+  readonly owed: readonly MissingSegment[];
 }
 
 /** Yields the pieces of the file in order. Blocks are views of the image's memory. */
 export function* encodeImage(image: GroupImage): Generator<Uint8Array, void> {
-  const { group, partitions, parity, kept } = image;
+  const { group, partitions, parity, retained } = image;
   yield headFrame(image, partitions);
-  const blocks: Later[] = [];
+  const blocks: LazyBytes[] = [];
   const keep = ({ bytes, length }: Segment): boolean => blocks.push({ bytes: bytes.subarray(0, length) }) > 0;
   for (const partition of partitions) yield* encodePartition(group, partition, keep);
   yield* encodeBatches(partitions);
-  yield* encodeContents({ blocks, kept: kept.all(), ...parity });
+  yield* encodeContents({ blocks, kept: retained.all(), ...parity });
 }
 
 export interface ImageCut {
   /** The pieces of the file, in order. Each is borrowed for the event-loop iteration in which it is taken. */
   readonly pieces: Iterable<Uint8Array>;
   /** Whether the image lacks some segments or shards because they were not available locally. */
-  readonly isLacking: boolean;
+  readonly isIncomplete: boolean;
   /** Signals that no more pieces will be taken. */
   end(): void;
 }
@@ -119,11 +119,11 @@ export function cutImage(
     for (const loan of blocks) loan.end();
     for (const { block } of shards) block.end();
   };
-  return { pieces: pieces(), isLacking: isLacking(head, holdings), end };
+  return { pieces: pieces(), isIncomplete: isIncomplete(head, holdings), end };
 }
 
 /** Returns whether bytes that belong to the shard position are missing. */
-export function isLacking({ shardPosition, logStarts }: ImageHead, { partitions, parity }: LiveHoldings): boolean {
+export function isIncomplete({ shardPosition, logStarts }: ImageHead, { partitions, parity }: LiveHoldings): boolean {
   if (shardPosition >= logStarts.length) return parity.owed.length > 0;
   return partitions.some(({ store }) => store.table.droppedCount > 0);
 }
@@ -222,10 +222,10 @@ function* encodePartition(
     const { length } = segment;
     const isRaw = segment.isRaw && length > 0 && keep(segment);
     yield frame((writer) => {
-      writeFacts(writer, {
+      writeMetadata(writer, {
         type: 'transfer-facts',
         ...cut,
-        facts: factsOf(segment),
+        facts: metadataOf(segment),
         length,
         records: recordsOf(number),
       });
@@ -271,7 +271,7 @@ function frame(write: (writer: ByteWriter) => void): Uint8Array {
 
 /** A file that is read sequentially. */
 export interface ImageSource {
-  readonly leftBytes: number;
+  readonly remainingBytes: number;
   /** Fills `target` and advances by its length. Returns false if those bytes cannot be read. */
   readInto(target: Uint8Array): boolean;
 }
@@ -307,8 +307,8 @@ export function* decodeImage(source: ImageSource, memory: ImageMemory): Generato
 
 class ImageReader {
   readonly partitions: PartitionImage[] = [];
-  readonly parity: { readonly shards: LooseShard[]; readonly owed: OwedSegment[] } = { shards: [], owed: [] };
-  readonly kept = new SegmentCandidates();
+  readonly parity: { readonly shards: DetachedShard[]; readonly owed: MissingSegment[] } = { shards: [], owed: [] };
+  readonly retained = new SegmentCandidates();
   private readonly source: ImageSource;
   private readonly memory: ImageMemory;
   private readonly scratch: Uint8Array;
@@ -342,8 +342,8 @@ class ImageReader {
       readBlock();
       yield;
     }
-    const { partitions, parity, kept, damaged } = this;
-    return { ...head, history, partitions, parity, kept, damaged };
+    const { partitions, parity, retained, damaged } = this;
+    return { ...head, history, partitions, parity, retained, damaged };
   }
 
   private *readPartition(store: PartitionStore): Generator<void, void> {
@@ -387,7 +387,7 @@ class ImageReader {
 
   private readSealed(store: PartitionStore): void {
     const reader = this.frame();
-    const { facts, length, records } = readFacts(reader);
+    const { facts, length, records } = readMetadata(reader);
     const isRaw = reader.uint8() !== 0;
     // Before format 10 only zero padding follows, which its readers ignore.
     const lineSums = reader.remaining > 0 && reader.uint8() === 1 ? readLineSums(reader, length) : undefined;
@@ -409,7 +409,7 @@ class ImageReader {
       const [number, serial, length, checksum] = [reader.varint(), reader.varint(), reader.varint(), reader.int32()];
       this.blocks.push(() => {
         const bytes = this.scratch.subarray(0, length);
-        if (this.readBlock(bytes, checksum)) this.kept.add({ number, serial, checksum, bytes }, pool);
+        if (this.readBlock(bytes, checksum)) this.retained.add({ number, serial, checksum, bytes }, pool);
       });
     });
     readList(reader, () => {
@@ -437,7 +437,7 @@ class ImageReader {
     const head = new Int32Array(2);
     const isComplete = this.source.readInto(new Uint8Array(head.buffer));
     const [length = 0, hash] = head;
-    const fits = length > 0 && length <= this.source.leftBytes && length % FRAME_HEAD_BYTES === 0;
+    const fits = length > 0 && length <= this.source.remainingBytes && length % FRAME_HEAD_BYTES === 0;
     if (!isComplete || !fits) throw new MalformedBytes('its table of contents is cut off or damaged');
     const payload = new Uint8Array(length);
     if (!this.readBlock(payload, hash ?? 0)) throw new MalformedBytes('its table of contents is damaged');

@@ -19,15 +19,15 @@ import { RANGE_BYTES, readRangeReply, readRangeRequest, writeRangeReply, writeRa
 import {
   beginBytes,
   BLOCK_BYTES,
-  factsBytes,
+  metadataBytes,
   keptBytes,
   readBegin,
   readBelow,
   readBlock,
   readChecksum,
-  readFacts,
+  readMetadata,
   readIndexAfter,
-  readKept,
+  readRetained,
   readLineSums,
   readList,
   readPartition,
@@ -35,8 +35,8 @@ import {
   segmentBytes,
   writeBegin,
   writeBlock,
-  writeFacts,
-  writeKept,
+  writeMetadata,
+  writeRetained,
   writeLineSums,
   writePartition,
   writeSegment,
@@ -62,7 +62,7 @@ const KINDS = {
 /** A prefix that adds the durable or flushed index to the following message. */
 const WITH_DISK = 26;
 /** The kind of a TransferFacts that is followed by its line sums. */
-const FACTS_WITH_SUMS = 31;
+const METADATA_WITH_SUMS = 31;
 const TYPES = new Map(
   (Object.keys(KINDS) as readonly DataMessage['type'][]).map((type) => [KINDS[type] as number, type]),
 );
@@ -86,7 +86,7 @@ export function dataMessageBytes(message: DataMessage): number {
     case 'transfer-released':
       return FIXED_BYTES + BLOCK_BYTES + message.bytes.length;
     case 'transfer-facts':
-      return FIXED_BYTES + factsBytes(message);
+      return FIXED_BYTES + metadataBytes(message);
     case 'transfer-kept':
       return FIXED_BYTES + keptBytes(message);
     case 'shard-reply':
@@ -111,7 +111,7 @@ export function writeDataMessage(writer: ByteWriter, message: DataMessage): void
   const { type } = message;
   const onDisk = type === 'append' ? message.durableIndex : type === 'append-reply' ? message.flushedIndex : undefined;
   if (onDisk !== undefined) writer.uint8(WITH_DISK).varint(onDisk);
-  writer.uint8(type === 'transfer-facts' && message.lineSums !== undefined ? FACTS_WITH_SUMS : KINDS[type]);
+  writer.uint8(type === 'transfer-facts' && message.lineSums !== undefined ? METADATA_WITH_SUMS : KINDS[type]);
   switch (message.type) {
     case 'append':
       return writeAppend(writer, message);
@@ -128,9 +128,9 @@ export function writeDataMessage(writer: ByteWriter, message: DataMessage): void
       writePartition(writer, message).varint(message.number).float64(message.checksum);
       return writeBlock(writer, message.bytes);
     case 'transfer-kept':
-      return writeKept(writer, message);
+      return writeRetained(writer, message);
     case 'transfer-facts':
-      writeFacts(writer, message);
+      writeMetadata(writer, message);
       return writeLineSums(writer, message.lineSums);
     case 'transfer-taken':
       writePartition(writer, message).varint(message.joinIndex);
@@ -163,8 +163,8 @@ export function writeDataMessage(writer: ByteWriter, message: DataMessage): void
 export function readDataMessage(reader: ByteReader): DataMessage {
   const kind = reader.uint8();
   if (kind === WITH_DISK) return readWithDisk(reader);
-  if (kind === FACTS_WITH_SUMS) {
-    const facts = readFacts(reader);
+  if (kind === METADATA_WITH_SUMS) {
+    const facts = readMetadata(reader);
     return { ...facts, lineSums: readLineSums(reader, facts.length) };
   }
   const type = TYPES.get(kind);
@@ -188,9 +188,9 @@ export function readDataMessage(reader: ByteReader): DataMessage {
         bytes: readBlock(reader),
       };
     case 'transfer-kept':
-      return readKept(reader);
+      return readRetained(reader);
     case 'transfer-facts':
-      return readFacts(reader);
+      return readMetadata(reader);
     case 'transfer-taken': {
       const name = readPartition(reader);
       const joinIndex = reader.varint();
@@ -335,7 +335,7 @@ function readShardReply(reader: ByteReader): ShardReply {
   const requestId = reader.varint();
   const epoch = reader.varint();
   const data = readList(reader, () => readShard(reader), LIMITS.maxDataPositions);
-  refuseRepeated(data);
+  rejectDuplicates(data);
   const parity = readBelow(reader, 2, 'number of parity shards') === 1 ? readParity(reader) : null;
   return { type: 'shard-reply', group, requestId, epoch, data, parity };
 }
@@ -349,7 +349,7 @@ function writeParity(writer: ByteWriter, { index, contributions, bytes }: Parity
 function readParity(reader: ByteReader): Parity {
   const index = readBelow(reader, LIMITS.maxParityPositions, 'parity index');
   const contributions = readList(reader, () => readContribution(reader), LIMITS.maxDataPositions);
-  refuseRepeated(contributions);
+  rejectDuplicates(contributions);
   return { index, contributions, bytes: readBlock(reader) };
 }
 
@@ -363,7 +363,7 @@ function readContribution(reader: ByteReader): Contribution {
 }
 
 /** Throws MalformedBytes if a position occurs more than once. */
-function refuseRepeated(shards: readonly Contribution[]): void {
+function rejectDuplicates(shards: readonly Contribution[]): void {
   if (new Set(shards.map(({ position }) => position)).size < shards.length) {
     throw new MalformedBytes('a position is given twice');
   }

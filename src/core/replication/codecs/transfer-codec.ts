@@ -11,8 +11,14 @@ import { hashWords } from '../../store/segments/byte-hash.js';
 import type { HeadlessFragment } from '../../store/segments/fragments.js';
 import { MAX_SEGMENTS, SPAN_BYTES, STANDARD_LAYOUT } from '../../store/segments/layout.js';
 import { lineCount } from '../../store/segments/line-sums.js';
-import type { SegmentFacts, SegmentImage } from '../../store/segments/segment-table.js';
-import type { SegmentListing, TransferBegin, TransferFacts, TransferKept, TransferSegment } from '../messages.js';
+import type { SegmentMetadata, SegmentImage } from '../../store/segments/segment-table.js';
+import type {
+  SegmentListing,
+  TransferBegin,
+  TransferMetadata,
+  TransferRetained,
+  TransferSegment,
+} from '../messages.js';
 
 /** The alignment of bytes that are computed on, so that they can be hashed and folded in place. */
 const BLOCK_UNIT_BYTES = 8;
@@ -90,8 +96,8 @@ export function readBlock(reader: ByteReader): Uint8Array {
 }
 
 /** The size of an image's numeric fields and length prefixes. */
-const FACTS_BYTES = 64;
-const IMAGE_BYTES = FACTS_BYTES + BLOCK_BYTES;
+const METADATA_BYTES = 64;
+const IMAGE_BYTES = METADATA_BYTES + BLOCK_BYTES;
 const NUMBER_BYTES = 3;
 const LISTING_BYTES = 11;
 const FRAGMENT_BYTES = 24;
@@ -157,17 +163,17 @@ export function readSegment(reader: ByteReader): TransferSegment {
   return { type: 'transfer-segment', ...name, joinIndex, index, image };
 }
 
-export function keptBytes({ numbers }: TransferKept): number {
+export function keptBytes({ numbers }: TransferRetained): number {
   return 8 + numbers.length * NUMBER_BYTES;
 }
 
-export function writeKept(writer: ByteWriter, message: TransferKept): void {
+export function writeRetained(writer: ByteWriter, message: TransferRetained): void {
   writePartition(writer, message).varint(message.joinIndex);
   writer.uint8(message.form === 'raw' ? 0 : 1).varint(message.numbers.length);
   for (const number of message.numbers) writer.varint(number);
 }
 
-export function readKept(reader: ByteReader): TransferKept {
+export function readRetained(reader: ByteReader): TransferRetained {
   const name = readPartition(reader);
   const joinIndex = reader.varint();
   const form = readBelow(reader, 2, 'form of what is kept') === 0 ? 'raw' : 'folded';
@@ -175,9 +181,9 @@ export function readKept(reader: ByteReader): TransferKept {
   return { type: 'transfer-kept', ...name, joinIndex, form, numbers };
 }
 
-export function factsBytes({ facts, records, lineSums }: TransferFacts): number {
+export function metadataBytes({ facts, records, lineSums }: TransferMetadata): number {
   return (
-    FACTS_BYTES +
+    METADATA_BYTES +
     facts.live.length +
     facts.touched.length +
     BLOCK_BYTES +
@@ -186,19 +192,19 @@ export function factsBytes({ facts, records, lineSums }: TransferFacts): number 
   );
 }
 
-export function writeFacts(writer: ByteWriter, message: TransferFacts): void {
+export function writeMetadata(writer: ByteWriter, message: TransferMetadata): void {
   writePartition(writer, message).varint(message.joinIndex).varint(message.index);
-  writeSegmentFacts(writer, message.facts);
+  writeSegmentMetadata(writer, message.facts);
   const { buffer, byteOffset, byteLength } = message.records;
   writer.varint(message.length);
   writeBlock(writer, new Uint8Array(buffer, byteOffset, byteLength));
 }
 
-export function readFacts(reader: ByteReader): TransferFacts {
+export function readMetadata(reader: ByteReader): TransferMetadata {
   const name = readPartition(reader);
   const joinIndex = reader.varint();
   const index = reader.varint();
-  const facts = readSegmentFacts(reader);
+  const facts = readSegmentMetadata(reader);
   const length = readBelow(reader, MAX_BLOCK_BYTES + 1, 'bytes of a segment');
   if (facts.state !== 'sealed') throw new MalformedBytes('an open segment among those that are kept');
   checkSizes(facts, length);
@@ -228,11 +234,11 @@ function imageBytes({ bytes, live, touched }: SegmentImage): number {
 }
 
 function writeImage(writer: ByteWriter, image: SegmentImage): void {
-  writeSegmentFacts(writer, image);
+  writeSegmentMetadata(writer, image);
   writeBlock(writer, image.bytes);
 }
 
-function writeSegmentFacts(writer: ByteWriter, facts: SegmentFacts): void {
+function writeSegmentMetadata(writer: ByteWriter, facts: SegmentMetadata): void {
   writer.uint8(facts.state === 'sealed' ? 1 : 0);
   // NO_STRIPE is -1.
   writer
@@ -249,13 +255,13 @@ function writeSegmentFacts(writer: ByteWriter, facts: SegmentFacts): void {
  * validation.
  */
 function readImage(reader: ByteReader): SegmentImage {
-  const facts = readSegmentFacts(reader);
+  const facts = readSegmentMetadata(reader);
   const bytes = readBlock(reader);
   checkSizes(facts, bytes.length);
   return { ...facts, bytes };
 }
 
-function readSegmentFacts(reader: ByteReader): SegmentFacts {
+function readSegmentMetadata(reader: ByteReader): SegmentMetadata {
   const state = readBelow(reader, 2, 'state of a segment') === 1 ? 'sealed' : 'open';
   const number = readSegmentNumber(reader);
   const serial = reader.varint();
@@ -269,7 +275,7 @@ function readSegmentFacts(reader: ByteReader): SegmentFacts {
   return { number, serial, state, liveBytes, stripe, checksum, soonestExpiryMs, live, touched };
 }
 
-function checkSizes({ liveBytes, live, touched }: SegmentFacts, length: number): void {
+function checkSizes({ liveBytes, live, touched }: SegmentMetadata, length: number): void {
   if (liveBytes > length) throw new MalformedBytes(`${liveBytes} live bytes in a segment of ${length}`);
   if (Math.max(live.length, touched.length) > bitBytes(length)) {
     throw new MalformedBytes(`${Math.max(live.length, touched.length)} bytes of bits for a segment of ${length}`);

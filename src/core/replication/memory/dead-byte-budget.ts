@@ -12,19 +12,19 @@ export class DeadByteBudget {
   private period = 0;
   /** The number of partitions that were written to in this period and in the one before. */
   private busy = 0;
-  private busyBefore = 0;
-  private readonly countedIn = new WeakMap<object, number>();
+  private previousBusyCount = 0;
+  private readonly lastCountedPeriod = new WeakMap<object, number>();
 
   /** Counts a partition as busy, and returns its share. */
   claim(partition: object, nowMs: number, limitBytes: number): number {
     const period = Math.floor(nowMs / PERIOD_MS);
     if (period !== this.period) {
-      this.busyBefore = period === this.period + 1 ? this.busy : 0;
+      this.previousBusyCount = period === this.period + 1 ? this.busy : 0;
       this.busy = 0;
       this.period = period;
     }
-    if (this.countedIn.get(partition) !== period) this.busy++;
-    this.countedIn.set(partition, period);
-    return Math.min(BUDGET_BYTES, limitBytes * MAX_SHARE_OF_LIMIT) / Math.max(this.busy, this.busyBefore);
+    if (this.lastCountedPeriod.get(partition) !== period) this.busy++;
+    this.lastCountedPeriod.set(partition, period);
+    return Math.min(BUDGET_BYTES, limitBytes * MAX_SHARE_OF_LIMIT) / Math.max(this.busy, this.previousBusyCount);
   }
 }

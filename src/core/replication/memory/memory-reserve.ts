@@ -18,7 +18,7 @@ import { REGION_BYTES } from '../../store/segments/slab-pool.js';
 
 const UNITS_PER_PARTITION = 2.5;
 const UNITS_PER_PARITY = 2;
-const MOMENTARY_UNITS = 2;
+const TRANSIENT_UNITS = 2;
 const SPARE_REGIONS = 3;
 /** A memory limit below this multiple of its own reserve leaves almost nothing for values. */
 const MIN_RESERVES = 1.5;
@@ -36,7 +36,7 @@ const MAX_GRANT_BYTES = 4 * 1024 * 1024;
 const ENTRY_RESERVE_BYTES = 64 * 1024;
 
 /** The upper bound on a node's reported capacity in shard positions. */
-const MAX_PLACES = 1_000;
+const MAX_POSITIONS = 1_000;
 
 /** The shape of a node in an RS(k, m) cluster. */
 export interface NodeShape {
@@ -49,7 +49,7 @@ export interface NodeShape {
 
 type HeldShape = Omit<NodeShape, 'layout'>;
 
-function placesIn({ k, m, shardCounts }: HeldShape): ShardCounts {
+function shardCountsOf({ k, m, shardCounts }: HeldShape): ShardCounts {
   return shardCounts ?? { data: k, parity: m };
 }
 
@@ -58,7 +58,7 @@ function placesIn({ k, m, shardCounts }: HeldShape): ShardCounts {
  * it holds.
  */
 export function partitionsHeld(shape: HeldShape): number {
-  const { data, parity } = placesIn(shape);
+  const { data, parity } = shardCountsOf(shape);
   return data + shape.k * parity;
 }
 
@@ -67,28 +67,28 @@ export function partitionsHeld(shape: HeldShape): number {
  * parities. It does not depend on this node's number of shard positions, because a partition is only as large as the
  * other nodes of its group can hold.
  */
-export function unitBytes(capBytes: number, { k, m, layout }: Omit<NodeShape, 'shardCounts'>): number {
-  return layout.sizeAtBytes(capBytes / (k + m));
+export function unitBytes(limitBytes: number, { k, m, layout }: Omit<NodeShape, 'shardCounts'>): number {
+  return layout.sizeAtBytes(limitBytes / (k + m));
 }
 
-export function reserveBytes(capBytes: number, shape: NodeShape): number {
+export function reserveBytes(limitBytes: number, shape: NodeShape): number {
   const { k, m } = shape;
-  const { parity } = placesIn(shape);
-  const units = partitionsHeld(shape) * UNITS_PER_PARTITION + parity * UNITS_PER_PARITY + (k + m + 1) + MOMENTARY_UNITS;
-  return Math.ceil(units * unitBytes(capBytes, shape)) + SPARE_REGIONS * REGION_BYTES;
+  const { parity } = shardCountsOf(shape);
+  const units = partitionsHeld(shape) * UNITS_PER_PARTITION + parity * UNITS_PER_PARITY + (k + m + 1) + TRANSIENT_UNITS;
+  return Math.ceil(units * unitBytes(limitBytes, shape)) + SPARE_REGIONS * REGION_BYTES;
 }
 
 /** Returns the bytes above the reserve that growing writes leave free. */
-export function slackBytes(capBytes: number, shape: NodeShape): number {
-  const share = (capBytes - reserveBytes(capBytes, shape)) * SLACK_SHARE;
+export function slackBytes(limitBytes: number, shape: NodeShape): number {
+  const share = (limitBytes - reserveBytes(limitBytes, shape)) * SLACK_SHARE;
   // One partition may be larger than the others, and need a larger segment to move to.
   return Math.floor(Math.max(share, segmentCharge(shape.layout.largestBytes) + ENTRY_RESERVE_BYTES));
 }
 
 /** Returns the memory granted at a time to a remote primary while memory is plentiful (`MemoryGrant`). */
-export function usualGrantBytes(capBytes: number, shape: NodeShape): number {
-  const min = 1.25 * unitBytes(capBytes, shape) + ENTRY_RESERVE_BYTES;
-  return Math.min(MAX_GRANT_BYTES, Math.max(min, (capBytes * GRANT_SHARE) / Math.max(1, partitionsHeld(shape))));
+export function defaultGrantBytes(limitBytes: number, shape: NodeShape): number {
+  const min = 1.25 * unitBytes(limitBytes, shape) + ENTRY_RESERVE_BYTES;
+  return Math.min(MAX_GRANT_BYTES, Math.max(min, (limitBytes * GRANT_SHARE) / Math.max(1, partitionsHeld(shape))));
 }
 
 /**
@@ -100,13 +100,13 @@ export function minMemoryLimitBytes(shape: NodeShape): number {
   // A higher limit has larger units, up to the largest segment. Beyond that the reserve is constant.
   const settledBytes = partitionsHeld(shape) * shape.layout.largestBytes * 64;
   let min = Math.max(LIMIT_STEP_BYTES, Math.ceil(settledBytes / LIMIT_STEP_BYTES) * LIMIT_STEP_BYTES);
-  while (min > LIMIT_STEP_BYTES && isEnough(min - LIMIT_STEP_BYTES, shape)) min -= LIMIT_STEP_BYTES;
+  while (min > LIMIT_STEP_BYTES && isSufficient(min - LIMIT_STEP_BYTES, shape)) min -= LIMIT_STEP_BYTES;
   return min;
 }
 
 /** Returns the memory limit, or the minimum if it is too low for the node's shard positions. */
-export function sufficientLimitBytes(capBytes: number, shape: NodeShape): number {
-  return capBytes === Infinity || isEnough(capBytes, shape) ? capBytes : minMemoryLimitBytes(shape);
+export function sufficientLimitBytes(limitBytes: number, shape: NodeShape): number {
+  return limitBytes === Infinity || isSufficient(limitBytes, shape) ? limitBytes : minMemoryLimitBytes(shape);
 }
 
 /**
@@ -114,14 +114,14 @@ export function sufficientLimitBytes(capBytes: number, shape: NodeShape): number
  * in a new cluster, for which every valid limit suffices, plus as many more as fit. The extra ones are counted as
  * parity, which needs more memory. The data in them is not considered.
  */
-export function mostPlaces(capBytes: number, shape: NodeShape): number {
-  if (capBytes === Infinity) return MAX_PLACES;
+export function mostPlaces(limitBytes: number, shape: NodeShape): number {
+  if (limitBytes === Infinity) return MAX_POSITIONS;
   const { k, m } = shape;
-  const held = placesIn(shape);
+  const held = shardCountsOf(shape);
   let [data, parity] = [Math.max(held.data, k), Math.max(held.parity, m)];
-  const fits = (): boolean => isEnough(capBytes, { ...shape, shardCounts: { data, parity } });
+  const fits = (): boolean => isSufficient(limitBytes, { ...shape, shardCounts: { data, parity } });
   let max = Math.max(held.data + held.parity, k + m);
-  while (max < MAX_PLACES && fits()) {
+  while (max < MAX_POSITIONS && fits()) {
     max = data + parity;
     if (m === 0) data++;
     else parity++;
@@ -133,11 +133,13 @@ export function mostPlaces(capBytes: number, shape: NodeShape): number {
  * Returns whether the memory limit suffices. Grants are never revoked, every partition keeps a segment open, and a pool
  * region counts in full even if barely used. With less memory, a node could be filled by reservations and hold no data.
  */
-export function isEnough(capBytes: number, shape: NodeShape): boolean {
-  const reserve = reserveBytes(capBytes, shape);
+export function isSufficient(limitBytes: number, shape: NodeShape): boolean {
+  const reserve = reserveBytes(limitBytes, shape);
   const partitions = partitionsHeld(shape);
-  const promised =
-    (partitions - placesIn(shape).data) * usualGrantBytes(capBytes, shape) +
-    partitions * segmentCharge(unitBytes(capBytes, shape));
-  return capBytes >= Math.max(MIN_RESERVES * reserve, reserve + slackBytes(capBytes, shape) + promised + REGION_BYTES);
+  const reserved =
+    (partitions - shardCountsOf(shape).data) * defaultGrantBytes(limitBytes, shape) +
+    partitions * segmentCharge(unitBytes(limitBytes, shape));
+  return (
+    limitBytes >= Math.max(MIN_RESERVES * reserve, reserve + slackBytes(limitBytes, shape) + reserved + REGION_BYTES)
+  );
 }

@@ -24,11 +24,11 @@ import { LIMITS } from '../../../base/limits.js';
 import type { ShardCounts } from '../../cluster/placement/shard-counts.js';
 import { type MemoryRules } from '../../store/reclaim/memory-limiter.js';
 import type { SlabPool } from '../../store/segments/slab-pool.js';
-import type { KeptSums } from '../resync/kept-sums.js';
+import type { MemorySumsCache } from '../resync/kept-sums.js';
 import { type ResyncNeed, ResyncSpace } from '../resync/resync-space.js';
 import { DeadByteBudget } from './dead-byte-budget.js';
 import {
-  isEnough,
+  isSufficient,
   minMemoryLimitBytes,
   mostPlaces,
   partitionsHeld,
@@ -36,14 +36,14 @@ import {
   slackBytes,
   sufficientLimitBytes,
   unitBytes,
-  usualGrantBytes,
+  defaultGrantBytes,
   type NodeShape,
 } from './memory-reserve.js';
 
 /** A part of the data side that holds memory outside the pool and has promised more. */
 export interface MemoryUser {
   /** The memory that it holds outside the pool, and the memory that it has promised. */
-  readonly sums: Pick<KeptSums, 'kept' | 'now' | 'isTrue' | 'forget'>;
+  readonly sums: Pick<MemorySumsCache, 'cached' | 'now' | 'isAccurate' | 'invalidate'>;
   /** The bytes of pool blocks that only remote primaries can free. */
   readonly parityBytes: number;
   /** The part of those bytes that they can free without evicting. */
@@ -72,28 +72,28 @@ const DESCENT_UNITS = 4;
  * are in it, those that are rebuilt `ahead` of a learner's stream, and those that are then `awaited` by it. The gaps
  * keep one kind from displacing the next as soon as it is rebuilt.
  */
-const FREE_SLACK_SHARES = { new: 7 / 8, kept: 5 / 8, ahead: 3 / 8, awaited: 1 / 8 } as const;
+const FREE_SLACK_SHARES = { new: 7 / 8, cached: 5 / 8, ahead: 3 / 8, awaited: 1 / 8 } as const;
 
-interface Share {
+interface MemoryBudget {
   readonly reserveBytes: number;
   readonly unitBytes: number;
   readonly slackBytes: number;
-  readonly usualGrantBytes: number;
+  readonly defaultGrantBytes: number;
   readonly mostPlaces: number;
   /** The minimum memory limit for the node's shard positions if its own limit is too low for them, otherwise 0. */
-  readonly wantedLimitBytes: number;
+  readonly requiredLimitBytes: number;
 }
 
 /** @param targetBytes Decides what the node takes on: grants and shard positions. */
-function shareOf(maxBytes: number, shape: NodeShape, targetBytes = maxBytes): Share {
+function budgetOf(maxBytes: number, shape: NodeShape, targetBytes = maxBytes): MemoryBudget {
   const isLimited = maxBytes !== Infinity;
   return {
     reserveBytes: isLimited ? reserveBytes(maxBytes, shape) : 0,
     unitBytes: unitBytes(maxBytes, shape),
     slackBytes: isLimited ? slackBytes(maxBytes, shape) : 0,
-    usualGrantBytes: usualGrantBytes(targetBytes, shape),
+    defaultGrantBytes: defaultGrantBytes(targetBytes, shape),
     mostPlaces: mostPlaces(targetBytes, shape),
-    wantedLimitBytes: isLimited && !isEnough(maxBytes, shape) ? minMemoryLimitBytes(shape) : 0,
+    requiredLimitBytes: isLimited && !isSufficient(maxBytes, shape) ? minMemoryLimitBytes(shape) : 0,
   };
 }
 
@@ -101,16 +101,16 @@ export class NodeMemory {
   readonly pool: SlabPool;
   /** The buffer pool for log entries. */
   readonly entryBuffers: BufferPool;
-  /** The rules may change in place. A new limit takes effect with `followLimit`. */
+  /** The rules may change in place. A new limit takes effect with `applyLimit`. */
   readonly rules: MemoryRules;
   /** Read-only for other classes, like the next two. */
   isLimited: boolean;
   /** The limit in force, which exceeds the target during a descent. */
   limitBytes: number;
   /** How often the limit has been lowered. Each time voids all grants. */
-  lowerings = 0;
+  limitReductions = 0;
   private targetBytes: number;
-  /** `rules.ceilingBytes` at the last `followLimit`. Once there is one, the data that was loaded may exceed the target. */
+  /** `rules.ceilingBytes` at the last `applyLimit`. Once there is one, the data that was loaded may exceed the target. */
   private ceilingBytes: number | undefined;
   readonly deadBytes = new DeadByteBudget();
   readonly resync: ResyncSpace = new ResyncSpace({
@@ -120,15 +120,15 @@ export class NodeMemory {
   });
   private shape: NodeShape;
   /** Derived from the memory limit and the node's shard positions. */
-  private share: Share;
+  private share: MemoryBudget;
   private users: readonly MemoryUser[] = [];
   private buffers = 0;
   /** The pool memory of the segments that are only cached. */
   private cached = 0;
   /** The memory that was requested and could not be granted. Reclamation continues until that much is free. */
-  private wanted = 0;
-  private canGain = true;
-  private isUnheard = false;
+  private demandBytes = 0;
+  private canReclaim = true;
+  private isRequestUnanswered = false;
   /**
    * With `lru`, the last-use time of what this node is currently evicting, on the pool's clock. 0 means that it evicts
    * nothing by LRU.
@@ -142,7 +142,7 @@ export class NodeMemory {
     this.isLimited = rules.maxBytes !== Infinity;
     this.shape = shape;
     this.limitBytes = this.targetBytes = rules.maxBytes;
-    this.share = shareOf(rules.maxBytes, shape);
+    this.share = budgetOf(rules.maxBytes, shape);
   }
 
   /** Sets the shard positions that the node holds. */
@@ -158,12 +158,12 @@ export class NodeMemory {
    * for a higher limit.
    */
   get exceedsLimit(): boolean {
-    return this.isLimited && Math.max(this.heldBytes, this.share.wantedLimitBytes) > this.rules.maxBytes;
+    return this.isLimited && Math.max(this.heldBytes, this.share.requiredLimitBytes) > this.rules.maxBytes;
   }
 
   /** The memory limit that the existing data and shard positions need. */
   get neededLimitBytes(): number {
-    return Math.max(this.heldBytes + this.reserveBytes, this.share.wantedLimitBytes);
+    return Math.max(this.heldBytes + this.reserveBytes, this.share.requiredLimitBytes);
   }
 
   /** Called after `rules.maxBytes` has been raised. */
@@ -173,33 +173,33 @@ export class NodeMemory {
   }
 
   /** Adopts a changed `rules.maxBytes`. Returns how it changed; after a lowering, primaries must ask for new grants. */
-  followLimit(): 'lowered' | 'raised' | undefined {
-    const { maxBytes: givenBytes, ceilingBytes } = this.rules;
+  applyLimit(): 'lowered' | 'raised' | undefined {
+    const { maxBytes: configuredBytes, ceilingBytes } = this.rules;
     // Under a target that the reserve fills, the node would evict everything and admit no write.
-    const maxBytes = ceilingBytes === undefined ? givenBytes : sufficientLimitBytes(givenBytes, this.shape);
+    const maxBytes = ceilingBytes === undefined ? configuredBytes : sufficientLimitBytes(configuredBytes, this.shape);
     if (maxBytes === this.targetBytes && ceilingBytes === this.ceilingBytes) return undefined;
     const isLowered = maxBytes < this.targetBytes;
-    if (isLowered) this.lowerings++;
+    if (isLowered) this.limitReductions++;
     this.ceilingBytes = ceilingBytes;
     this.targetBytes = maxBytes;
     this.isLimited = maxBytes !== Infinity;
-    for (const { sums } of this.users) sums.forget();
+    for (const { sums } of this.users) sums.invalidate();
     // The new grants must not use up the slack, which overwrites and consumers need.
-    this.limitTo(partitionsHeld(this.shape) * usualGrantBytes(maxBytes, this.shape));
-    this.onEase();
+    this.limitTo(partitionsHeld(this.shape) * defaultGrantBytes(maxBytes, this.shape));
+    this.onShortageEnded();
     return isLowered ? 'lowered' : 'raised';
   }
 
   /** Continues a descent. Half of the memory that has been freed comes off the limit, and writes may use the rest. */
   descend(): void {
     if (!this.isDescending) return;
-    const surplus = this.spareBytes - Math.max(this.slackBytes, this.wanted);
+    const surplus = this.spareBytes - Math.max(this.slackBytes, this.demandBytes);
     if (!this.isShort) this.setLimit(this.targetBytes);
     else if (surplus > 0) this.setLimit(this.limitBytes - Math.floor(surplus / 2));
   }
 
   /** Raises the limit in force for a segment of a resync, as far as `rules.ceilingBytes` allows. */
-  maybeStretch(bytes: number): void {
+  maybeExtendLimit(bytes: number): void {
     const { ceilingBytes } = this.rules;
     if (ceilingBytes === undefined || this.hasSpace(bytes)) return;
     if (this.usedBytes + bytes + this.reserveBytes <= ceilingBytes) this.limitTo(bytes);
@@ -211,10 +211,10 @@ export class NodeMemory {
 
   /** A resync may use half of the slack, so that nothing is evicted for a node that was merely full when it left. */
   private resyncDeficitFor(bytes: number): number {
-    const stretchBytes = Math.max(0, (this.rules.ceilingBytes ?? 0) - this.limitBytes);
+    const extensionBytes = Math.max(0, (this.rules.ceilingBytes ?? 0) - this.limitBytes);
     // Transient memory is freed afterwards, but the last segment must fit beside it.
     const marginBytes = Math.max(this.slackBytes / 2 - this.transientBytes, this.unitBytes);
-    return Math.max(0, bytes + marginBytes - this.spareBytes - stretchBytes);
+    return Math.max(0, bytes + marginBytes - this.spareBytes - extensionBytes);
   }
 
   private get isDescending(): boolean {
@@ -233,7 +233,7 @@ export class NodeMemory {
 
   private setLimit(bytes: number): void {
     this.limitBytes = bytes;
-    this.share = shareOf(bytes, this.shape, this.targetBytes);
+    this.share = budgetOf(bytes, this.shape, this.targetBytes);
   }
 
   /** The memory that is never granted and never used by writes. 0 without a memory limit. */
@@ -272,8 +272,8 @@ export class NodeMemory {
   }
 
   /** Whether the cached sums are accurate, for invariant checks. It costs as much as recounting everything. */
-  get isCountedRight(): boolean {
-    return this.users.every((user) => user.sums.isTrue);
+  get areSumsAccurate(): boolean {
+    return this.users.every((user) => user.sums.isAccurate);
   }
 
   /** Records the allocation (positive) or release (negative) of a transfer or rebuild buffer. */
@@ -289,7 +289,7 @@ export class NodeMemory {
   /** Returns whether cached segments of this kind may take another `bytes`, or keep what they have. */
   hasCacheSpace(kind: keyof typeof FREE_SLACK_SHARES, bytes = 0): boolean {
     if (this.isDescending && kind !== 'awaited') return false;
-    return this.spareBytes - bytes >= Math.max(this.slackBytes * FREE_SLACK_SHARES[kind], this.wanted);
+    return this.spareBytes - bytes >= Math.max(this.slackBytes * FREE_SLACK_SHARES[kind], this.demandBytes);
   }
 
   /** The memory of all parity shards. */
@@ -308,7 +308,7 @@ export class NodeMemory {
 
   /** All held memory, excluding what the pool keeps idle for reuse. It is at most the memory limit. */
   get heldBytes(): number {
-    return this.pool.regionBytes + this.besideBytes;
+    return this.pool.regionBytes + this.nonPoolBytes;
   }
 
   /** The memory still available to writes across all partitions, clamped at 0. Infinity without a memory limit. */
@@ -337,9 +337,9 @@ export class NodeMemory {
   get pressure(): Pressure {
     if (this.isLimited === false || !this.isShort) return 'none';
     // Writes would otherwise stall for the whole descent.
-    if (this.isDescending && this.canGain && this.rules.policy !== 'noeviction' && this.hasSpareMemory(0))
+    if (this.isDescending && this.canReclaim && this.rules.policy !== 'noeviction' && this.hasSpareMemory(0))
       return 'none';
-    return this.canGain ? 'relieving' : 'full';
+    return this.canReclaim ? 'relieving' : 'full';
   }
 
   /**
@@ -351,15 +351,15 @@ export class NodeMemory {
    * With `lru`, it also reports `full` to primaries whose values are colder than those that it evicts itself. Otherwise
    * the parity of unread data would displace data that is read on this node.
    * @param coldestAt When the partition's coldest segment was last used.
-   * @param ofGroup The local parity memory of the partition's group.
+   * @param groupBytes The local parity memory of the partition's group.
    * @param isInHighest Whether the partition has data in the highest of those shards.
    */
-  pressureFor(ofGroup: number, isInHighest: boolean, coldestAt = Infinity): Pressure {
+  pressureFor(groupBytes: number, isInHighest: boolean, coldestAt = Infinity): Pressure {
     const { pressure } = this;
     if (pressure === 'relieving' && this.rules.policy === 'lru' && this.isMuchColder(coldestAt)) return 'full';
-    if (pressure !== 'full' || this.rules.policy === 'noeviction' || this.isUnheard) return pressure;
+    if (pressure !== 'full' || this.rules.policy === 'noeviction' || this.isRequestUnanswered) return pressure;
     const max = Math.max(...this.users.map(({ parityBytes }) => parityBytes));
-    return ofGroup >= max * RECLAIM_SHARE && isInHighest ? 'full' : 'relieving';
+    return groupBytes >= max * RECLAIM_SHARE && isInHighest ? 'full' : 'relieving';
   }
 
   private isMuchColder(usedAt: number): boolean {
@@ -373,44 +373,44 @@ export class NodeMemory {
   }
 
   /** Records that `bytes` were requested and are not available. */
-  want(bytes: number): void {
-    this.wanted = Math.max(this.wanted, Math.min(bytes, this.largestWriteBytes));
+  recordDemand(bytes: number): void {
+    this.demandBytes = Math.max(this.demandBytes, Math.min(bytes, this.largestWriteBytes));
   }
 
   /** The bytes that must be freed. */
   get missingBytes(): number {
-    const { spareBytes, slackBytes: slack, wanted } = this;
-    const lackingSlack = slack - spareBytes - (spareBytes < slack ? this.transientBytes : 0);
-    const missing = wanted > 0 ? Math.max(lackingSlack, wanted - spareBytes) : lackingSlack;
+    const { spareBytes, slackBytes: slack, demandBytes } = this;
+    const slackDeficit = slack - spareBytes - (spareBytes < slack ? this.transientBytes : 0);
+    const missing = demandBytes > 0 ? Math.max(slackDeficit, demandBytes - spareBytes) : slackDeficit;
     if (!this.isDescending) return Math.max(0, missing);
     const toTarget = missing + this.limitBytes - this.targetBytes;
     return Math.max(0, missing, Math.min(toTarget, DESCENT_UNITS * this.unitBytes));
   }
 
-  /** Returns whether there will be enough memory once `comingBytes` are freed. */
-  isEnough(comingBytes: number): boolean {
-    return comingBytes >= this.missingBytes;
+  /** Returns whether there will be enough memory once `releasingBytes` are freed. */
+  willSuffice(releasingBytes: number): boolean {
+    return releasingBytes >= this.missingBytes;
   }
 
   /** Resets the reclamation state when no memory needs to be freed. */
-  onEase(): void {
-    this.canGain = true;
-    this.isUnheard = false;
-    this.wanted = 0;
+  onShortageEnded(): void {
+    this.canReclaim = true;
+    this.isRequestUnanswered = false;
+    this.demandBytes = 0;
   }
 
   /**
    * Records that this node cannot free memory itself.
    * @param isHeard Whether the nodes that it asked for help are freeing memory.
    */
-  onCalled(isHeard: boolean): void {
-    this.isUnheard = !isHeard;
+  onReclaimRequested(isHeard: boolean): void {
+    this.isRequestUnanswered = !isHeard;
   }
 
   /** Records whether a reclamation step found anything to do. */
-  onReclaim(hasGained: boolean): void {
-    this.canGain = hasGained;
-    if (!hasGained) this.wanted = 0;
+  onReclaim(hasFreed: boolean): void {
+    this.canReclaim = hasFreed;
+    if (!hasFreed) this.demandBytes = 0;
   }
 
   /** Returns whether this many bytes fit without using the slack. */
@@ -428,25 +428,25 @@ export class NodeMemory {
 
   /**
    * Returns how much may be granted to a partition, given what is already promised to all. The caller then reports the
-   * grant in `promisedBytes`.
-   * @param askedBytes The memory that its primary needs in one piece, if that exceeds the usual grant.
+   * grant in `reservedBytes`.
+   * @param requestedBytes The memory that its primary needs in one piece, if that exceeds the usual grant.
    */
-  grantableBytes(askedBytes: number, promisedToIt: number): number {
+  grantableBytes(requestedBytes: number, grantedBytes: number): number {
     if (!this.isLimited) return Number.MAX_SAFE_INTEGER;
-    if (askedBytes > this.freeBytes + promisedToIt) this.want(askedBytes);
-    const target = Math.max(this.share.usualGrantBytes, askedBytes);
-    return Math.floor(Math.min(target, promisedToIt + this.freeBytes));
+    if (requestedBytes > this.freeBytes + grantedBytes) this.recordDemand(requestedBytes);
+    const target = Math.max(this.share.defaultGrantBytes, requestedBytes);
+    return Math.floor(Math.min(target, grantedBytes + this.freeBytes));
   }
 
   private get transientBytes(): number {
     let bytes = this.cached + this.buffers;
-    for (const { sums } of this.users) bytes += (sums.kept ?? sums.now).transientBytes ?? 0;
+    for (const { sums } of this.users) bytes += (sums.cached ?? sums.now).transientBytes ?? 0;
     return bytes;
   }
 
-  private get besideBytes(): number {
+  private get nonPoolBytes(): number {
     let bytes = this.buffers;
-    for (const { sums } of this.users) bytes += (sums.kept ?? sums.now).heldBytes;
+    for (const { sums } of this.users) bytes += (sums.cached ?? sums.now).heldBytes;
     return bytes;
   }
 
@@ -459,8 +459,8 @@ export class NodeMemory {
   private get usedBytes(): number {
     let bytes = this.pool.regionBytes + this.buffers;
     for (const { sums } of this.users) {
-      const { heldBytes, promisedBytes } = sums.kept ?? sums.now;
-      bytes += heldBytes + promisedBytes;
+      const { heldBytes, reservedBytes } = sums.cached ?? sums.now;
+      bytes += heldBytes + reservedBytes;
     }
     return bytes;
   }

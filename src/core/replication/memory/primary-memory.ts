@@ -22,13 +22,13 @@ import type { EntryRecorder } from '../recorded-store.js';
 import { type NodeMemory, type Pressure, PRESSURES } from './node-memory.js';
 
 /** The minimum interval between memory requests to a member. */
-const ASK_AGAIN_MS = 5;
+const RETRY_MS = 5;
 /** How much later than this node a member usually learns of new memory rules, at most. */
 const RULES_LAG_MS = 200;
 /** Cleaning starts no step while this fraction of a unit has not been applied on all members. */
 const PACE_SHARE = 0.5;
 /** An allowance of this many units counts as plentiful. */
-const PLENTY_UNITS = 4;
+const AMPLE_UNITS = 4;
 /** With more than this fraction of the memory limit in use, dead records are cleaned immediately. */
 const AMPLE_SHARE = 0.5;
 
@@ -41,20 +41,20 @@ export interface PrimaryMemoryDeps {
   /** Returns the other learners that lack memory (resync-space.ts). They cause evictions, but delay no write. */
   readonly pausedLearners: () => readonly PeerProgress[];
   /** Returns the index that every member, including this one, has applied. */
-  readonly appliedEverywhere: () => number;
+  readonly minAppliedIndex: () => number;
   /** Returns the recorder, which holds the changes that are not yet in a log entry. */
   readonly recorder: () => Pick<EntryRecorder, 'openBytes' | 'costBytes'> | undefined;
   /** Set on an acting primary, which has the parity of the segments instead of their bytes. */
   readonly folds: ParityFolds | undefined;
   /** Returns whether this node is also primary of that other position of the group. */
-  readonly leads: (position: number) => boolean;
+  readonly isPrimaryOf: (position: number) => boolean;
 }
 
 export class PrimaryMemory implements SharedMemory {
   private readonly deps: PrimaryMemoryDeps;
   private denied = 0;
   /** Whether the last attempt to free memory for full members was of any use. */
-  private canHelp = true;
+  private canReclaimForPeers = true;
   /** Reports from before this time may go by earlier memory rules, and are no reason to refuse a write. */
   private rulesKnownAtMs = -Infinity;
 
@@ -77,8 +77,8 @@ export class PrimaryMemory implements SharedMemory {
     const { memory, peers } = this.deps;
     let worst = PRESSURES.indexOf(memory.pressure);
     for (const { pressure } of peers()) {
-      const isHelped = pressure === 'full' && memory.rules.policy !== 'noeviction' && this.canHelp;
-      worst = Math.max(worst, PRESSURES.indexOf(isHelped ? 'relieving' : pressure));
+      const isPeerReclaiming = pressure === 'full' && memory.rules.policy !== 'noeviction' && this.canReclaimForPeers;
+      worst = Math.max(worst, PRESSURES.indexOf(isPeerReclaiming ? 'relieving' : pressure));
     }
     return PRESSURES[worst] ?? 'none';
   }
@@ -100,16 +100,16 @@ export class PrimaryMemory implements SharedMemory {
   }
 
   /** Whether a member cannot free memory itself, so that this primary must. */
-  get isAskedToReclaim(): boolean {
-    return this.mayHelp(({ pressure }) => pressure === 'full');
+  get isReclaimRequested(): boolean {
+    return this.mayReclaimFor(({ pressure }) => pressure === 'full');
   }
 
   /** Whether a member is short of memory, so that its next report may ask for help. */
-  get mayBeAskedToReclaim(): boolean {
-    return this.mayHelp(({ pressure }) => pressure !== 'none');
+  get mayGetReclaimRequest(): boolean {
+    return this.mayReclaimFor(({ pressure }) => pressure !== 'none');
   }
 
-  private mayHelp(hasNeed: (peer: PeerProgress) => boolean): boolean {
+  private mayReclaimFor(hasNeed: (peer: PeerProgress) => boolean): boolean {
     const { memory, peers, pausedLearners } = this.deps;
     if (memory.rules.policy === 'noeviction') return false;
     for (const peer of peers()) if (hasNeed(peer)) return true;
@@ -117,20 +117,20 @@ export class PrimaryMemory implements SharedMemory {
   }
 
   /** Records whether this partition was able to free memory for members that are full. */
-  onHelped(hasGained: boolean): void {
-    this.canHelp = hasGained;
+  onHelped(hasFreed: boolean): void {
+    this.canReclaimForPeers = hasFreed;
   }
 
   /** Whether the limit is or was set at run time, so that a member's latest grant replaces a larger one. */
   get mayGrantsShrink(): boolean {
-    const { lowerings, rules } = this.deps.memory;
-    return lowerings > 0 || rules.ceilingBytes !== undefined;
+    const { limitReductions, rules } = this.deps.memory;
+    return limitReductions > 0 || rules.ceilingBytes !== undefined;
   }
 
   onRulesChanged(isLowered: boolean, nowMs: number): void {
     this.rulesKnownAtMs = nowMs + RULES_LAG_MS;
-    this.canHelp = true;
-    if (isLowered) for (const peer of this.deps.peers()) peer.voidGrant();
+    this.canReclaimForPeers = true;
+    if (isLowered) for (const peer of this.deps.peers()) peer.revokeGrant();
   }
 
   /** Returns whether every member has been heard from since `sinceMs`. */
@@ -157,24 +157,24 @@ export class PrimaryMemory implements SharedMemory {
    */
   ask(bytes: number, nowMs: number): boolean {
     const { memory, peers, pausedLearners } = this.deps;
-    if (memory.freeBytes < bytes) memory.want(bytes);
-    let hasAsked = false;
+    if (memory.freeBytes < bytes) memory.recordDemand(bytes);
+    let hasRequested = false;
     for (const peer of [...peers(), ...pausedLearners()]) {
-      if (nowMs - peer.askedAtMs < ASK_AGAIN_MS) continue;
+      if (nowMs - peer.askedAtMs < RETRY_MS) continue;
       peer.askedAtMs = nowMs;
       peer.askedBytes = Math.max(peer.askedBytes, bytes);
-      peer.owesAppend = true;
-      hasAsked = true;
+      peer.needsAppend = true;
+      hasRequested = true;
     }
-    return hasAsked;
+    return hasRequested;
   }
 
   /** Whether work is in progress that will free memory, or that must at least finish before more is started. */
   get isReleasing(): boolean {
     const { releases, memory } = this.deps;
     // The bytes of each release stay in every member's log until it is applied.
-    if (memory.isLimited && this.hasPlenty) return releases.bytes >= (memory.unitBytes * PLENTY_UNITS) / 2;
-    return !releases.isEmpty || (!this.hasPlenty && this.unappliedBytes >= memory.unitBytes * PACE_SHARE);
+    if (memory.isLimited && this.hasAmpleAllowance) return releases.bytes >= (memory.unitBytes * AMPLE_UNITS) / 2;
+    return !releases.isEmpty || (!this.hasAmpleAllowance && this.unappliedBytes >= memory.unitBytes * PACE_SHARE);
   }
 
   /** The bytes of the segments that this node frees once all members have applied their release. */
@@ -211,18 +211,18 @@ export class PrimaryMemory implements SharedMemory {
 
   get isAmple(): boolean {
     const { memory } = this.deps;
-    return this.hasPlenty && (!memory.isLimited || memory.heldBytes <= memory.rules.maxBytes * AMPLE_SHARE);
+    return this.hasAmpleAllowance && (!memory.isLimited || memory.heldBytes <= memory.rules.maxBytes * AMPLE_SHARE);
   }
 
   get mayClean(): boolean {
-    return this.hasPlenty || this.unappliedBytes < this.deps.memory.unitBytes * PACE_SHARE;
+    return this.hasAmpleAllowance || this.unappliedBytes < this.deps.memory.unitBytes * PACE_SHARE;
   }
 
   mayOpenForMoves(sizeBytes: number): boolean {
     const { memory, releases } = this.deps;
     const charge = segmentCharge(sizeBytes);
     this.denied = 0;
-    if (this.allowanceBytes >= charge + PLENTY_UNITS * memory.unitBytes) return true;
+    if (this.allowanceBytes >= charge + AMPLE_UNITS * memory.unitBytes) return true;
     if (!releases.isEmpty) return false;
     if (sizeBytes <= memory.unitBytes || this.allowanceBytes >= charge) return true;
     this.denied = charge;
@@ -235,8 +235,8 @@ export class PrimaryMemory implements SharedMemory {
    * counts while a learner waits for evictions.
    */
   frees(number: number): boolean {
-    const { folds, leads, pausedLearners } = this.deps;
-    if (folds === undefined || folds.holdsOnly(number, leads)) return true;
+    const { folds, isPrimaryOf, pausedLearners } = this.deps;
+    if (folds === undefined || folds.holdsOnly(number, isPrimaryOf)) return true;
     return pausedLearners().some(({ pressure }) => pressure === 'full');
   }
 
@@ -244,14 +244,14 @@ export class PrimaryMemory implements SharedMemory {
     return this.deps.folds?.hasShard(number) === true;
   }
 
-  private get hasPlenty(): boolean {
+  private get hasAmpleAllowance(): boolean {
     const { memory } = this.deps;
-    return !memory.isLimited || this.allowanceBytes >= PLENTY_UNITS * memory.unitBytes;
+    return !memory.isLimited || this.allowanceBytes >= AMPLE_UNITS * memory.unitBytes;
   }
 
   private get unappliedBytes(): number {
-    const { state, appliedEverywhere, recorder } = this.deps;
-    return state.log.bytesBetween(appliedEverywhere(), state.log.lastIndex) + (recorder()?.openBytes ?? 0);
+    const { state, minAppliedIndex, recorder } = this.deps;
+    return state.log.bytesBetween(minAppliedIndex(), state.log.lastIndex) + (recorder()?.openBytes ?? 0);
   }
 }
 

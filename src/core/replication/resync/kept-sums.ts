@@ -9,15 +9,15 @@
 export interface MemorySums {
   readonly heldBytes: number;
   /** The memory promised for open segments to grow and for entries to arrive and be applied. */
-  readonly promisedBytes: number;
+  readonly reservedBytes: number;
   /** The part of both that is freed without reclamation: log entries, and what only a resync needs. */
   readonly transientBytes?: number;
 }
 
-export class KeptSums {
+export class MemorySumsCache {
   private readonly count: () => MemorySums;
   /** The cached sums. Read-only for other classes. */
-  kept: MemorySums | undefined;
+  cached: MemorySums | undefined;
   /** The nesting depth of the changes in progress. */
   private inProgress = 0;
 
@@ -26,24 +26,24 @@ export class KeptSums {
   }
 
   get now(): MemorySums {
-    if (this.kept !== undefined) return this.kept;
+    if (this.cached !== undefined) return this.cached;
     const sums = this.count();
-    if (this.inProgress === 0) this.kept = sums;
+    if (this.inProgress === 0) this.cached = sums;
     return sums;
   }
 
   /** Whether the cached sums are accurate, for invariant checks. */
-  get isTrue(): boolean {
-    const { kept } = this;
-    if (kept === undefined) return true;
-    const { heldBytes, promisedBytes } = this.count();
-    return kept.heldBytes === heldBytes && kept.promisedBytes === promisedBytes;
+  get isAccurate(): boolean {
+    const { cached } = this;
+    if (cached === undefined) return true;
+    const { heldBytes, reservedBytes } = this.count();
+    return cached.heldBytes === heldBytes && cached.reservedBytes === reservedBytes;
   }
 
   /** Invalidates the cache at the start of a change. */
   begin(): void {
     this.inProgress++;
-    this.kept = undefined;
+    this.cached = undefined;
   }
 
   end(): void {
@@ -54,7 +54,7 @@ export class KeptSums {
    * Invalidates the cache because a caller has a reference through which it may change the group in this event-loop
    * iteration.
    */
-  forget(): void {
-    this.kept = undefined;
+  invalidate(): void {
+    this.cached = undefined;
   }
 }

@@ -11,7 +11,7 @@ import type { NodeId } from '../../../base/ids.js';
 import { LIMITS } from '../../../base/limits.js';
 import { type GroupMember, type JoiningMember, type PartitionName, sameMember } from '../../cluster/map/cluster-map.js';
 import type { EntryHeader } from '../codecs/entry-codec.js';
-import type { GroupPort, TransferKept, TransferTaken } from '../messages.js';
+import type { GroupPort, TransferRetained, TransferAck } from '../messages.js';
 import type { PartitionState } from '../partition-state.js';
 import { PeerProgress } from '../peers.js';
 import type { TransferPace } from './transfer-pace.js';
@@ -94,7 +94,7 @@ export class Learners {
   /** Yields the learners that have paused their streams for lack of memory. */
   *paused(): IterableIterator<PeerProgress> {
     for (const { progress, stream, counted } of this.learners.values()) {
-      if (!counted && stream.hasBegun && progress.pressure !== 'none') yield progress;
+      if (!counted && stream.hasStarted && progress.pressure !== 'none') yield progress;
     }
   }
 
@@ -111,7 +111,7 @@ export class Learners {
   }
 
   get isAnyWaiting(): boolean {
-    return [...this.learners.values()].some(({ stream }) => !stream.hasBegun && !stream.isBroken);
+    return [...this.learners.values()].some(({ stream }) => !stream.hasStarted && !stream.isBroken);
   }
 
   progressOf(peer: GroupMember, joinIndex: number): PeerProgress | undefined {
@@ -133,16 +133,16 @@ export class Learners {
   onDisconnected(peer: GroupMember): void {
     const learner = this.learners.get(peer.nodeId);
     if (learner === undefined || !sameMember(learner.progress.member, peer)) return;
-    if (learner.stream.hasBegun) this.break(learner.progress);
+    if (learner.stream.hasStarted) this.break(learner.progress);
     else learner.progress.reopen();
   }
 
-  onKept(from: GroupMember, kept: TransferKept, nowMs: number): void {
-    this.find(from, kept.joinIndex)?.stream.onKept(kept, nowMs);
+  onRetained(from: GroupMember, retained: TransferRetained, nowMs: number): void {
+    this.find(from, retained.joinIndex)?.stream.onRetained(retained, nowMs);
   }
 
-  onAcknowledged(from: GroupMember, taken: TransferTaken, nowMs: number): void {
-    this.find(from, taken.joinIndex)?.stream.onAcknowledged(taken, nowMs);
+  onAcknowledged(from: GroupMember, ack: TransferAck, nowMs: number): void {
+    this.find(from, ack.joinIndex)?.stream.onAcknowledged(ack, nowMs);
   }
 
   /**
@@ -154,7 +154,7 @@ export class Learners {
     const { store, log } = this.state;
     for (const { progress, stream } of this.learners.values()) {
       if (stream.isBroken) continue;
-      if (!stream.hasBegun && progress.hasPromised && header !== undefined) {
+      if (!stream.hasStarted && progress.hasPromised && header !== undefined) {
         stream.begin(store, log, this.epoch, header());
         progress.beginAt(log.lastIndex);
       }
@@ -170,7 +170,7 @@ export class Learners {
   *progress(): IterableIterator<LearnerProgress> {
     for (const { progress, stream } of this.learners.values()) {
       const { nodeId, incarnation } = progress.member;
-      if (stream.hasBegun) yield { ...this.name, nodeId, incarnation, ...stream.progress };
+      if (stream.hasStarted) yield { ...this.name, nodeId, incarnation, ...stream.progress };
     }
   }
 
@@ -197,8 +197,8 @@ export class Learners {
       // Under load the learner would never catch up, so commits wait for it once its lag is small.
       const lagBytes = this.state.log.bytesBetween(progress.matched, commitIndex);
       if (lagBytes <= LIMITS.maxPartitionAppendBytes) learner.counted = true;
-      const hasAll = progress.matched >= commitIndex && progress.flushed >= this.state.log.durableIndex;
-      if (learner.counted && hasAll) learner.declaredEpoch = this.epoch;
+      const isCaughtUp = progress.matched >= commitIndex && progress.flushed >= this.state.log.durableIndex;
+      if (learner.counted && isCaughtUp) learner.declaredEpoch = this.epoch;
     }
   }
 
@@ -220,7 +220,7 @@ export class Learners {
   neededFrom(maxBytes: number): number {
     let needed = Infinity;
     for (const { progress, stream } of this.learners.values()) {
-      if (!stream.hasBegun) continue;
+      if (!stream.hasStarted) continue;
       if (this.state.log.bytesBetween(progress.held, this.state.log.lastIndex) > maxBytes) this.break(progress);
       else needed = Math.min(needed, progress.held + 1);
     }

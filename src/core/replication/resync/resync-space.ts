@@ -53,10 +53,10 @@ export class ResyncSpace {
   private plan: Plan | undefined;
   private lowest: { readonly deficitBytes: number; readonly sinceMs: number } | undefined;
   private isStalled = false;
-  private lacksSinceMs: number | undefined;
+  private deficitSinceMs: number | undefined;
   private isConfirmed = false;
   /** Set until the attempt ends, because the need seems to shrink as its streams run out of memory. */
-  private isHopeless = false;
+  private isInfeasible = false;
 
   constructor(deps: ResyncSpaceDeps) {
     this.deps = deps;
@@ -84,13 +84,13 @@ export class ResyncSpace {
   }
 
   /** Call it several times a second. */
-  review(nowMs: number): void {
+  reevaluate(nowMs: number): void {
     this.plan = undefined;
     const { deficitBytes } = this.current;
     if (deficitBytes === 0) this.lowest = undefined;
     else if (deficitBytes < (this.lowest?.deficitBytes ?? Infinity)) this.lowest = { deficitBytes, sinceMs: nowMs };
-    this.lacksSinceMs = deficitBytes === 0 ? undefined : (this.lacksSinceMs ?? nowMs);
-    this.isConfirmed = nowMs - (this.lacksSinceMs ?? nowMs) >= CONFIRM_MS;
+    this.deficitSinceMs = deficitBytes === 0 ? undefined : (this.deficitSinceMs ?? nowMs);
+    this.isConfirmed = nowMs - (this.deficitSinceMs ?? nowMs) >= CONFIRM_MS;
     this.isStalled = this.lowest !== undefined && nowMs - this.lowest.sinceMs >= MAX_WAIT_MS;
   }
 
@@ -101,14 +101,14 @@ export class ResyncSpace {
   private newPlan(): Plan {
     const needs = this.deps.needs().filter(({ awaitedBytes }) => awaitedBytes > 0);
     const { memory } = this.deps;
-    this.isHopeless &&= needs.length > 0;
+    this.isInfeasible &&= needs.length > 0;
     if (needs.length === 0 || needs.reduce((sum, need) => sum + need.finalBytes, 0) < memory.heldBytes / 2)
       return NO_EVICTION;
     const awaitedBytes = needs.reduce((sum, need) => sum + need.awaitedBytes, 0);
     let deficitBytes = this.deps.deficitFor(awaitedBytes);
     while (deficitBytes > 0 && this.tryRaiseLimit()) deficitBytes = this.deps.deficitFor(awaitedBytes);
-    this.isHopeless ||= deficitBytes > MAX_DEFICIT_LIMITS * memory.limitBytes;
-    if (this.isHopeless) return NO_EVICTION;
+    this.isInfeasible ||= deficitBytes > MAX_DEFICIT_LIMITS * memory.limitBytes;
+    if (this.isInfeasible) return NO_EVICTION;
     const minBytes = EVICTING_SHARE * Math.max(...needs.map(({ finalBytes }) => finalBytes));
     const largest = needs.filter(({ finalBytes }) => finalBytes >= minBytes);
     return { deficitBytes, evicting: new Set(largest.map(({ longest }) => longest)) };

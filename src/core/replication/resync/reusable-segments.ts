@@ -11,7 +11,7 @@ import { hashBytes } from '../../store/segments/byte-hash.js';
 import { PAGE_BYTES } from '../../store/segments/layout.js';
 import type { PartitionStore } from '../../store/segments/partition-store.js';
 import type { SlabPool } from '../../store/segments/slab-pool.js';
-import type { SegmentListing, TransferFacts, TransferReleased } from '../messages.js';
+import type { SegmentListing, TransferMetadata, TransferReleased } from '../messages.js';
 import type { ParityShards } from '../parity-shards.js';
 
 export interface ReusableSegments {
@@ -26,15 +26,15 @@ export interface ReusableSegments {
    * Gives up retained data. Before the decision, when waiting is too costly, it decides immediately and keeps nothing.
    * After the decision, when memory is short, it drops what it can without losing what has been installed.
    */
-  giveUp(): void;
+  discard(): void;
   /**
    * Installs a segment that was decided to be present. Returns false if it turns out not to match, in which case it is
    * not offered again.
    */
-  restore(store: PartitionStore, message: TransferFacts): boolean;
+  restore(store: PartitionStore, message: TransferMetadata): boolean;
 }
 
-interface Heard {
+interface ReceivedList {
   readonly listed: ReadonlyMap<number, number>;
   readonly decide: (numbers: readonly number[]) => void;
 }
@@ -51,7 +51,7 @@ export class ReusableShards {
   private readonly shards: ParityShards;
   private readonly k: number;
   /** The segment lists received in this attempt, by position. */
-  private readonly heard = new Map<number, Heard>();
+  private readonly receivedLists = new Map<number, ReceivedList>();
   private undecided = false;
 
   /** @param k The number of data positions in the group. */
@@ -62,7 +62,7 @@ export class ReusableShards {
 
   /** Starts a new resync attempt. */
   begin(): void {
-    this.heard.clear();
+    this.receivedLists.clear();
     this.undecided = this.shards.count > 0;
   }
 
@@ -70,14 +70,14 @@ export class ReusableShards {
     return {
       form: 'folded',
       onList: (listed, decide) => this.onList(position, listed, decide),
-      giveUp: () => this.giveUp(),
+      discard: () => this.discard(),
       restore: (store, message) => this.restore(position, store, message),
     };
   }
 
   /** Unfolds a segment that would otherwise cost its shard. It does nothing once the position's list has arrived. */
   onReleased({ position, number, checksum, bytes }: TransferReleased): void {
-    if (!this.undecided || this.heard.has(position) || !this.shards.has(position, number, checksum)) return;
+    if (!this.undecided || this.receivedLists.has(position) || !this.shards.has(position, number, checksum)) return;
     if (bytes.length % 4 === 0 && hashBytes(bytes, bytes.length, 0) === checksum)
       this.shards.unfold(position, number, bytes, checksum);
   }
@@ -88,39 +88,42 @@ export class ReusableShards {
     decide: (numbers: readonly number[]) => void,
   ): void {
     if (!this.undecided) return decide([]);
-    this.heard.set(position, { listed: new Map(listed.map(({ number, checksum }) => [number, checksum])), decide });
-    if (this.heard.size === this.k) this.decide();
+    this.receivedLists.set(position, {
+      listed: new Map(listed.map(({ number, checksum }) => [number, checksum])),
+      decide,
+    });
+    if (this.receivedLists.size === this.k) this.decide();
   }
 
   private decide(): void {
-    const { heard, shards } = this;
+    const { receivedLists, shards } = this;
     this.undecided = false;
-    shards.keepOnly((position, { number, checksum }) => heard.get(position)?.listed.get(number) === checksum);
-    for (const [position, { decide }] of heard) decide(shards.listings(position).map(({ number }) => number));
+    shards.retainOnly((position, { number, checksum }) => receivedLists.get(position)?.listed.get(number) === checksum);
+    for (const [position, { decide }] of receivedLists) decide(shards.listings(position).map(({ number }) => number));
   }
 
   /**
    * Does nothing once the decision has been made. By then the kept segments and those received since, of any position,
    * are mixed in the same shards, and each is needed for the rest of the transfer.
    */
-  private giveUp(): void {
+  private discard(): void {
     if (!this.undecided) return;
     this.undecided = false;
     this.shards.clear();
-    for (const { decide } of this.heard.values()) decide([]);
+    for (const { decide } of this.receivedLists.values()) decide([]);
   }
 
   private restore(
     position: number,
     store: PartitionStore,
-    { facts, length, records, lineSums }: TransferFacts,
+    { facts, length, records, lineSums }: TransferMetadata,
   ): boolean {
     if (!this.shards.has(position, facts.number, facts.checksum)) return false;
     return store.restoreFolded(facts, length, records, lineSums);
   }
 }
 
-export interface KeptSegment {
+export interface RetainedSegment {
   readonly number: number;
   readonly serial: number;
   readonly checksum: number;
@@ -128,7 +131,7 @@ export interface KeptSegment {
   readonly bytes: Uint8Array;
 }
 
-interface Candidate extends KeptSegment {
+interface Candidate extends RetainedSegment {
   readonly heldBytes: number;
   readonly unpin: () => void;
 }
@@ -166,7 +169,7 @@ export class SegmentCandidates implements ReusableSegments {
   }
 
   /** Retains a copy of a segment that was read from disk. */
-  add(segment: KeptSegment, pool: SlabPool): void {
+  add(segment: RetainedSegment, pool: SlabPool): void {
     let heldBytes = PAGE_BYTES;
     while (heldBytes < segment.bytes.length) heldBytes *= 2;
     const block = pool.allocate(heldBytes);
@@ -179,7 +182,7 @@ export class SegmentCandidates implements ReusableSegments {
   }
 
   /** Returns all retained segments. They are borrowed. */
-  all(): readonly KeptSegment[] {
+  all(): readonly RetainedSegment[] {
     return [...this.candidates.values()];
   }
 
@@ -197,20 +200,20 @@ export class SegmentCandidates implements ReusableSegments {
     decide([...this.candidates.keys()].sort((a, b) => a - b));
   }
 
-  giveUp(): void {
+  discard(): void {
     for (const number of [...this.candidates.keys()]) this.drop(number);
   }
 
   /**
-   * Like `giveUp`, but also forgets which segments were rejected, because future data belongs to another
+   * Like `discard`, but also forgets which segments were rejected, because future data belongs to another
    * lossGeneration.
    */
   clear(): void {
-    this.giveUp();
+    this.discard();
     this.refused.clear();
   }
 
-  restore(store: PartitionStore, { facts, length }: TransferFacts): boolean {
+  restore(store: PartitionStore, { facts, length }: TransferMetadata): boolean {
     const { number, serial, checksum } = facts;
     const candidate = this.candidates.get(number);
     if (candidate === undefined) return false;
@@ -224,7 +227,7 @@ export class SegmentCandidates implements ReusableSegments {
   }
 
   /** Gives a segment of a retained store its bytes back, if it lacks them. Returns whether it has them now. */
-  tryRefill(store: PartitionStore, { number, checksum }: SegmentListing): boolean {
+  tryRestoreBytes(store: PartitionStore, { number, checksum }: SegmentListing): boolean {
     const { isRaw, length } = store.table.get(number);
     if (isRaw) return true;
     const bytes = this.candidates.get(number)?.bytes;

@@ -55,7 +55,7 @@ export class TransferPace {
   private readonly allowed: TokenBucket;
   private readonly left = new TokenBucket(Infinity);
   /** The bytes cut in the event-loop iteration with this timestamp. */
-  private turn = { atMs: -Infinity, bytes: 0 };
+  private iteration = { atMs: -Infinity, bytes: 0 };
 
   constructor(options: TransferPaceOptions = { bytesPerSecond: Infinity, backlogBytes: () => 0 }) {
     this.options = options;
@@ -81,11 +81,11 @@ export class TransferPace {
       mayCut: (nowMs) =>
         this.mayCutInIteration(nowMs) &&
         (inProgress === 0 || window.hasSpace) &&
-        buckets.every((bucket) => bucket.hasAny(nowMs)) &&
+        buckets.every((bucket) => bucket.hasTokens(nowMs)) &&
         this.options.backlogBytes(to) < MAX_BACKLOG_BYTES,
       onCut: (bytes, linkBytes = bytes) => {
         inProgress += bytes;
-        this.turn.bytes += bytes;
+        this.iteration.bytes += bytes;
         window.onCut(bytes);
         for (const bucket of buckets) bucket.take(linkBytes);
       },
@@ -94,15 +94,15 @@ export class TransferPace {
         window.onAcknowledged(bytes, sentAtMs, nowMs);
       },
       end: () => {
-        window.onGivenUp(inProgress);
+        window.onAbandoned(inProgress);
         inProgress = 0;
       },
     };
   }
 
   private mayCutInIteration(nowMs: number): boolean {
-    if (nowMs !== this.turn.atMs) this.turn = { atMs: nowMs, bytes: 0 };
-    return this.turn.bytes < ITERATION_BYTES;
+    if (nowMs !== this.iteration.atMs) this.iteration = { atMs: nowMs, bytes: 0 };
+    return this.iteration.bytes < ITERATION_BYTES;
   }
 }
 
@@ -129,7 +129,7 @@ class TokenBucket {
   }
 
   /** Returns whether any token is available. A caller that takes more than there are leaves a debt. */
-  hasAny(nowMs: number): boolean {
+  hasTokens(nowMs: number): boolean {
     this.fill(nowMs);
     return this.tokens > 0;
   }
@@ -196,21 +196,21 @@ export class ForegroundRate {
     // The first client requests start the pacing at its minimum.
     if (isServing && this.rate === Infinity) this.rate = MIN_BYTES_PER_SECOND;
     if (nowMs - period.sinceMs < PERIOD_MS) return;
-    this.rate = period.isServing ? this.judged(period.lateMs / period.ticks) : Infinity;
+    this.rate = period.isServing ? this.adjustedRate(period.lateMs / period.ticks) : Infinity;
     this.period = { sinceMs: nowMs, ticks: 0, lateMs: 0, isServing: false };
   }
 
-  private judged(lateMs: number): number {
+  private adjustedRate(lateMs: number): number {
     if (lateMs >= LATE_MS) return Math.max(MIN_BYTES_PER_SECOND, this.rate / 2);
     return Math.min(MAX_BYTES_PER_SECOND, this.rate * GROWTH);
   }
 }
 
 /** The minimum window, which lets one segment of the largest size be in flight. */
-const SMALLEST_BYTES = 256 * 1024;
-const FIRST_BYTES = 512 * 1024;
+const MIN_WINDOW_BYTES = 256 * 1024;
+const INITIAL_WINDOW_BYTES = 512 * 1024;
 /** If a segment is installed within this time, the window may grow. */
-const SOON_MS = 150;
+const FAST_ACK_MS = 150;
 /**
  * The latency above which the window shrinks. It is a fifth of the time after which a link with an unacknowledged
  * Append counts as broken.
@@ -230,7 +230,7 @@ const MAX_CONCURRENT = 2;
  * because segments in flight together are all late for the same reason.
  */
 export class TransferWindow {
-  private windowBytes = FIRST_BYTES;
+  private windowBytes = INITIAL_WINDOW_BYTES;
   private inProgress = 0;
   /** The time of the last shrink. Segments sent before it do not shrink the window again. */
   private shrunkAtMs = -Infinity;
@@ -251,7 +251,7 @@ export class TransferWindow {
   onAcknowledged(bytes: number, sentAtMs: number, nowMs: number): void {
     this.inProgress -= bytes;
     const tookMs = nowMs - sentAtMs;
-    if (tookMs <= SOON_MS) this.resize(this.windowBytes + bytes);
+    if (tookMs <= FAST_ACK_MS) this.resize(this.windowBytes + bytes);
     else if (tookMs > SLOW_LINK_MS && sentAtMs >= this.shrunkAtMs) {
       this.shrunkAtMs = nowMs;
       this.resize(this.windowBytes / Math.min(MAX_CONCURRENT, tookMs / SLOW_LINK_MS));
@@ -259,11 +259,11 @@ export class TransferWindow {
   }
 
   /** Releases bytes that will never be installed because their stream has stopped. */
-  onGivenUp(bytes: number): void {
+  onAbandoned(bytes: number): void {
     this.inProgress -= bytes;
   }
 
   private resize(bytes: number): void {
-    this.windowBytes = Math.min(LIMITS.maxTransferBytes, Math.max(SMALLEST_BYTES, bytes));
+    this.windowBytes = Math.min(LIMITS.maxTransferBytes, Math.max(MIN_WINDOW_BYTES, bytes));
   }
 }

@@ -13,21 +13,21 @@ import { LIMITS } from '../../../base/limits.js';
 import type { GroupMember, PartitionName } from '../../cluster/map/cluster-map.js';
 import type { PartitionStore } from '../../store/segments/partition-store.js';
 import type { Segment } from '../../store/segments/segment.js';
-import { copyOfSegment, factsOf, imageOf, type SegmentImage } from '../../store/segments/segment-table.js';
+import { copyOfSegment, metadataOf, imageOf, type SegmentImage } from '../../store/segments/segment-table.js';
 import { encodeHeader, type EntryHeader } from '../codecs/entry-codec.js';
 import { digestOfListings } from '../codecs/transfer-codec.js';
 import type {
   TransferBegin,
-  TransferFacts,
-  TransferKept,
+  TransferMetadata,
+  TransferRetained,
   TransferSegment,
-  TransferTaken,
+  TransferAck,
   TransferVerify,
 } from '../messages.js';
 import type { PartitionLog } from '../partition-log.js';
 import type { StreamFlow } from './transfer-pace.js';
 
-export type TransferMessage = TransferBegin | TransferSegment | TransferFacts | TransferVerify;
+export type TransferMessage = TransferBegin | TransferSegment | TransferMetadata | TransferVerify;
 
 /**
  * The delay after which a silent learner is probed. Its replies use another connection and may be lost while this one
@@ -37,7 +37,7 @@ const PROBE_MS = 200;
 /** The number of segments without local bytes whose rebuild is requested at a time. */
 const REBUILDS_AHEAD = 8;
 
-interface Listed {
+interface ListedSegment {
   readonly number: number;
   readonly serial: number;
   readonly length: number;
@@ -63,9 +63,9 @@ export class TransferStream {
    * The segments that were sealed when the stream began and are not cut yet. A number may be reused meanwhile, but a
    * serial is not.
    */
-  private remaining: Listed[] = [];
+  private remaining: ListedSegment[] = [];
   /** The segments that the learner already has. Undefined until it has reported them; nothing is cut before then. */
-  private kept: { readonly form: TransferKept['form']; readonly numbers: ReadonlySet<number> } | undefined;
+  private retained: { readonly form: TransferRetained['form']; readonly numbers: ReadonlySet<number> } | undefined;
   /** The segments that are cut but not yet confirmed by the learner, by number. Their bytes stay pinned until then. */
   private readonly unacknowledged = new Map<number, Cut>();
   private readonly flow: StreamFlow;
@@ -94,13 +94,13 @@ export class TransferStream {
   }
 
   /** Whether the stream has begun. Entries are sent from the index of its start on. */
-  get hasBegun(): boolean {
+  get hasStarted(): boolean {
     return this.state !== 'opening' && this.state !== 'broken';
   }
 
   /** Whether the start of the stream has been sent, so that Appends may follow. */
-  get isBegunAtLearner(): boolean {
-    return this.hasBegun && this.held[0]?.type !== 'transfer-begin';
+  get isStartSent(): boolean {
+    return this.hasStarted && this.held[0]?.type !== 'transfer-begin';
   }
 
   /** The bytes of the unsent copies of open segments. Sealed segments are pinned in place instead. */
@@ -180,10 +180,10 @@ export class TransferStream {
     if (this.verification !== undefined && (!isSilent || this.held.length > 0)) return [];
     const missing = this.verification === undefined ? this.cutSegments(store, lastIndex, rebuildsAhead, nowMs) : [];
     if (this.held.length > 0) return missing;
-    const hasMoreToSend = this.kept !== undefined && this.remaining.length > 0;
+    const hasMoreToSend = this.retained !== undefined && this.remaining.length > 0;
     // The stream is idle while its next segment is being rebuilt or paced.
     if (hasMoreToSend && this.unacknowledged.size === 0 && this.verification === undefined) return missing;
-    const isAllAcknowledged = this.kept !== undefined && this.remaining.length + this.unacknowledged.size === 0;
+    const isAllAcknowledged = this.retained !== undefined && this.remaining.length + this.unacknowledged.size === 0;
     if (isAllAcknowledged) this.state = 'verifying';
     if (isAllAcknowledged || isSilent) this.ask(store, lastIndex, nowMs);
     return missing;
@@ -207,20 +207,20 @@ export class TransferStream {
    * Handles the learner's report of the segments that it retains. The learner repeats it until it has received a
    * segment.
    */
-  onKept({ form, numbers }: TransferKept, nowMs: number): void {
+  onRetained({ form, numbers }: TransferRetained, nowMs: number): void {
     this.activeAtMs = nowMs;
-    if (this.state !== 'sending' || this.kept !== undefined) return;
+    if (this.state !== 'sending' || this.retained !== undefined) return;
     const known = new Set(numbers);
-    this.kept = { form, numbers: known };
+    this.retained = { form, numbers: known };
     // The metadata of kept segments is small and frees memory at the learner, so it is sent first.
-    const isKept = ({ number }: Listed): boolean => known.has(number);
+    const isKept = ({ number }: ListedSegment): boolean => known.has(number);
     this.remaining = [...this.remaining.filter(isKept), ...this.remaining.filter((listed) => !isKept(listed))];
     // The query was only a keepalive.
     this.verification = undefined;
   }
 
   /** Handles the learner's acknowledgement of a segment, or its reply to the verification request. */
-  onAcknowledged({ number, index, digest }: TransferTaken, nowMs: number): void {
+  onAcknowledged({ number, index, digest }: TransferAck, nowMs: number): void {
     this.activeAtMs = nowMs;
     if (number > 0) return this.onInstalled(number, nowMs);
     if (this.verification?.index !== index) return;
@@ -239,24 +239,24 @@ export class TransferStream {
     rebuildsAhead: boolean,
     nowMs: number,
   ): readonly number[] {
-    const { kept } = this;
-    if (kept === undefined) return [];
+    const { retained } = this;
+    if (retained === undefined) return [];
     let at = 0;
     try {
       for (; at < this.remaining.length && this.unacknowledged.size < LIMITS.maxTransferSegments; at++) {
         const listed = this.remaining[at];
         const segment = listed && this.listedSegment(store, listed);
         if (listed === undefined) return [];
-        const keptAs = kept.numbers.has(listed.number) ? kept.form : undefined;
+        const retainedAs = retained.numbers.has(listed.number) ? retained.form : undefined;
         if (segment === undefined) this.doneBytes += listed.length;
-        else if (this.isPaused && keptAs === undefined) return [];
+        else if (this.isPaused && retainedAs === undefined) return [];
         else if (!this.flow.mayCut(nowMs)) break;
         // The metadata of a segment that is raw at the learner needs no bytes here. That of a folded one includes the
         // tags of its keys.
-        else if (!segment.isRaw && keptAs !== 'raw') return this.nextMissing(store, at);
+        else if (!segment.isRaw && retainedAs !== 'raw') return this.nextMissing(store, at);
         // A corrupt segment must not reach the learner, which would refuse it repeatedly.
-        else if (keptAs !== 'raw' && !store.isIntact(segment)) return this.nextMissing(store, at);
-        else this.cutOne(store, segment, lastIndex, keptAs);
+        else if (retainedAs !== 'raw' && !store.isIntact(segment)) return this.nextMissing(store, at);
+        else this.cutOne(store, segment, lastIndex, retainedAs);
       }
       return rebuildsAhead ? this.nextMissing(store, at) : [];
     } finally {
@@ -268,44 +268,45 @@ export class TransferStream {
    * Returns undefined if the segment was released since the stream began, even if its number was reused. The learner
    * finds that out from the log.
    */
-  private listedSegment(store: PartitionStore, { number, serial }: Listed): Segment | undefined {
+  private listedSegment(store: PartitionStore, { number, serial }: ListedSegment): Segment | undefined {
     const segment = store.table.maybe(number);
     return segment?.state === 'sealed' && segment.serial === serial ? segment : undefined;
   }
 
   private nextMissing(store: PartitionStore, from: number): readonly number[] {
     const next = this.remaining.slice(from, from + REBUILDS_AHEAD);
-    const isNeeded = ({ number }: Listed): boolean => this.kept?.form !== 'raw' || !this.kept.numbers.has(number);
+    const isNeeded = ({ number }: ListedSegment): boolean =>
+      this.retained?.form !== 'raw' || !this.retained.numbers.has(number);
     return next
       .filter((listed) => isNeeded(listed) && this.listedSegment(store, listed)?.isRaw === false)
       .map(({ number }) => number);
   }
 
-  /** @param keptAs The form in which the learner already has the segment's bytes. */
+  /** @param retainedAs The form in which the learner already has the segment's bytes. */
   private cutOne(
     store: PartitionStore,
     segment: Segment,
     index: number,
-    keptAs: TransferKept['form'] | undefined,
+    retainedAs: TransferRetained['form'] | undefined,
   ): void {
     const { joinIndex, name } = this;
     const { number, length } = segment;
     let linkBytes = segment.live.length;
     let unpin = (): void => undefined;
-    if (keptAs === undefined) {
+    if (retainedAs === undefined) {
       unpin = segment.pin();
       const image = imageOf(segment, segment.bytes.subarray(0, length));
       this.hold({ type: 'transfer-segment', ...name, joinIndex, index, image });
       linkBytes += length;
     } else {
-      const records = keptAs === 'folded' ? store.liveRecords(number) : new Int32Array(0);
-      if (keptAs === 'folded' && segment.lineSums === undefined) store.table.noteBytes(segment);
-      const lineSums = keptAs === 'folded' ? segment.lineSums : undefined;
-      const facts = factsOf(segment);
+      const records = retainedAs === 'folded' ? store.liveRecords(number) : new Int32Array(0);
+      if (retainedAs === 'folded' && segment.lineSums === undefined) store.table.computeLineSums(segment);
+      const lineSums = retainedAs === 'folded' ? segment.lineSums : undefined;
+      const facts = metadataOf(segment);
       this.hold({ type: 'transfer-facts', ...name, joinIndex, index, facts, length, records, lineSums });
       linkBytes += records.byteLength;
     }
-    this.unacknowledged.set(number, { sentAtMs: undefined, length, isKept: keptAs !== undefined, unpin });
+    this.unacknowledged.set(number, { sentAtMs: undefined, length, isKept: retainedAs !== undefined, unpin });
     this.flow.onCut(length, linkBytes);
   }
 

@@ -27,7 +27,7 @@ export const MAX_PIECES = 126;
  */
 export const LISTED_STEP = 2 ** 16;
 /** The number of the record whose value is the collection's current key. */
-export const SIGNPOST = -1;
+export const KEY_POINTER = -1;
 
 /** @param piece 1..MAX_PIECES, or 0 for the bucket's own record. */
 export function numberOf(bucket: number, piece = 0): number {
@@ -51,7 +51,7 @@ export function pieceCountIn({ bytes, keyEnd, valueEnd }: RecordView): number {
 /** Returns whether an intact record is a bucket with stubs, or a piece of a bucket, which cannot be parsed alone. */
 export function mayHoldStubs(view: RecordView): boolean {
   const number = view.number | 0;
-  if (number === SIGNPOST || (number >= 0 && number < 2 * OVERFLOW_NUMBERS && number >= LISTED_STEP)) return false;
+  if (number === KEY_POINTER || (number >= 0 && number < 2 * OVERFLOW_NUMBERS && number >= LISTED_STEP)) return false;
   if (((number >>> (number < 0 ? 24 : 23)) & 0x7f) > 0) return true;
   for (const cursor = new FieldCursor(view.value()); cursor.next();) if (cursor.isStub) return true;
   return false;
@@ -127,10 +127,10 @@ export class BucketRecords extends NumberedRecords {
     return this.head.overflowBytes > 0;
   }
 
-  /** Works like `ofBucket`, for an index below `count`, and adds the overflow records of the bucket's fields. */
-  ofIndex(index: number): readonly number[] {
+  /** Works like `recordsOfBucket`, for an index below `count`, and adds the overflow records of the bucket's fields. */
+  recordsOfIndex(index: number): readonly number[] {
     const bucket = bucketAt(this.head, index);
-    const numbers = this.ofBucket(bucket);
+    const numbers = this.recordsOfBucket(bucket);
     return this.hasOverflow ? numbers.concat(...this.stubsOf(bucket).map(numbersOf)) : numbers;
   }
 
@@ -145,10 +145,10 @@ export class BucketRecords extends NumberedRecords {
     const { found } = partition;
     if (bucket === ROOT_BUCKET && head.root !== undefined) return head.root;
     const own = this.find(numberOf(bucket));
-    if (own === 0 || (verifies && !partition.isSound(own, found.sizeBytes))) return undefined;
+    if (own === 0 || (verifies && !partition.isVerified(own, found.sizeBytes))) return undefined;
     const isListed = this.listed.size > 0 && this.listed.has(bucket);
     if (pieceCountIn(found) === 0 && !isListed) return found.value();
-    const pieces = this.valuesOf(this.ofBucket(bucket).slice(isListed ? 0 : 1), verifies);
+    const pieces = this.valuesOf(this.recordsOfBucket(bucket).slice(isListed ? 0 : 1), verifies);
     return pieces && concatBytes(pieces);
   }
 
@@ -158,7 +158,7 @@ export class BucketRecords extends NumberedRecords {
     const values: Uint8Array[] = [];
     for (const number of numbers) {
       const location = this.find(number);
-      if (location === 0 || (verifies && !partition.isSound(location))) return undefined;
+      if (location === 0 || (verifies && !partition.isVerified(location))) return undefined;
       values.push(partition.found.value());
     }
     return values;
@@ -167,7 +167,7 @@ export class BucketRecords extends NumberedRecords {
   /**
    * Returns the record numbers of a bucket, its own first. Its pieces are unknown while its own record is not local.
    */
-  ofBucket(bucket: number): readonly number[] {
+  recordsOfBucket(bucket: number): readonly number[] {
     if (!this.has(bucket)) return [];
     const listed = this.listed.get(bucket);
     if (listed !== undefined) return Array.from({ length: listed }, (_, i) => bucket + i * LISTED_STEP);
@@ -183,7 +183,7 @@ export class BucketRecords extends NumberedRecords {
   eachOf(bucket: number, visit: (location: Location, number: number, hasFields: boolean) => void): void {
     if (!this.has(bucket)) return;
     if (this.listed.has(bucket)) {
-      for (const number of this.ofBucket(bucket)) visit(this.find(number), number, true);
+      for (const number of this.recordsOfBucket(bucket)) visit(this.find(number), number, true);
       return;
     }
     const own = this.find(numberOf(bucket));
@@ -224,8 +224,8 @@ export class BucketRecords extends NumberedRecords {
   }
 
   override all(): readonly number[] {
-    const numbers = super.all().flatMap((index) => this.ofIndex(index));
-    return this.head.home === undefined ? numbers : [...numbers, SIGNPOST];
+    const numbers = super.all().flatMap((index) => this.recordsOfIndex(index));
+    return this.head.home === undefined ? numbers : [...numbers, KEY_POINTER];
   }
 }
 
@@ -240,14 +240,14 @@ export function recordsUnder(partition: RecordSource, view: RecordView): Numbere
  * Returns the location of the head that owns the numbered record in `view`, and describes it in `partition.found`.
  * Returns 0 if the head no longer exists or, if `partition.unsettled` is set, a record needed to find it is not local.
  */
-export function headOver(partition: PartitionStore, view: RecordView): Location {
+export function findHead(partition: PartitionStore, view: RecordView): Location {
   const { found } = partition;
   let key = view.key();
   if (view.kind === RECORD_BUCKET) {
-    const signpost = partition.findFragment(key, partition.keyTag(key), view.version, SIGNPOST);
-    if (signpost !== 0 && partition.isReadable(signpost)) key = found.value();
-    else if (signpost !== 0 || partition.unsettled !== 0) {
-      partition.unsettled ||= signpost;
+    const keyPointer = partition.findFragment(key, partition.keyTag(key), view.version, KEY_POINTER);
+    if (keyPointer !== 0 && partition.isReadable(keyPointer)) key = found.value();
+    else if (keyPointer !== 0 || partition.unsettled !== 0) {
+      partition.unsettled ||= keyPointer;
       return 0;
     }
   }

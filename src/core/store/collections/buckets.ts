@@ -44,7 +44,7 @@ export function scanPositionOf(tag: number): number {
   return ((bits >>> 16) | (bits << 16)) >>> 0;
 }
 
-export interface Stretch {
+export interface ScanRange {
   readonly bucket: number;
   readonly start: number;
   /** The scan position at which the next bucket starts, or SCAN_END. */
@@ -52,7 +52,7 @@ export interface Stretch {
 }
 
 /** Returns the bucket that contains the scan position `index`. */
-export function stretchAt(index: number, count: number): Stretch {
+export function scanRangeAt(index: number, count: number): ScanRange {
   const bucket = bucketOf(scanPositionOf(index | 0), count);
   const half = highestBit(count);
   const isSplit = bucket >= half || bucket < count - half;

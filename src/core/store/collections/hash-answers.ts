@@ -24,7 +24,7 @@ import {
   ROOT_BUCKET,
   ROOT_FIELD,
 } from './bucket-tables.js';
-import { scanPositionOf, SCAN_END, type Stretch, stretchAt } from './buckets.js';
+import { scanPositionOf, SCAN_END, type ScanRange, scanRangeAt } from './buckets.js';
 import { unexpired } from './field-expiry.js';
 import { type Field, FieldCursor, fieldsIn } from './fields.js';
 import { type BucketSource, BucketMissing } from './hash-draft.js';
@@ -36,7 +36,7 @@ export interface HashPage {
 }
 
 /** The maximum overhead of a reply beyond its values. */
-const ANSWER_BYTES = 16;
+const REPLY_OVERHEAD_BYTES = 16;
 const ROOT_CODE = ROOT_FIELD.charCodeAt(0);
 /** The allocator for replies, which are short-lived. */
 const SLAB = new ByteSlab();
@@ -97,8 +97,8 @@ export function namesIn(query: FieldQuery): readonly Uint8Array[] | undefined {
  * Encodes the fields of the bucket at a scan position. Of those with overflow records it includes only one.
  * @throws BucketMissing
  */
-export function encodeSome(hash: BucketSource, at: number): Uint8Array {
-  const fields = hash.read(stretchAt(at, hash.buckets).bucket) ?? EMPTY_BYTES;
+export function encodeSample(hash: BucketSource, at: number): Uint8Array {
+  const fields = hash.read(scanRangeAt(at, hash.buckets).bucket) ?? EMPTY_BYTES;
   const stubs = stubsIn(fields);
   const stub = stubs[at % stubs.length];
   const parts = stub === undefined ? [] : hash.piecesOf(stub)?.slice();
@@ -119,9 +119,9 @@ export function bucketsFor(hash: BucketSource, query: FieldQuery): Iterable<numb
       if (hash.valueBytes > LIMITS.maxValueBytes) return [];
       return Array.from({ length: bucketCount(hash) }, (_, index) => bucketAt(hash, index));
     case 'some':
-      return [stretchAt(query.at, hash.buckets).bucket];
+      return [scanRangeAt(query.at, hash.buckets).bucket];
     case 'page':
-      return query.from < SCAN_END ? stretchesAt(hash, query.from).map(({ bucket }) => bucket) : [];
+      return query.from < SCAN_END ? scanRangesAt(hash, query.from).map(({ bucket }) => bucket) : [];
   }
 }
 
@@ -134,7 +134,7 @@ export function encodeAny(of: Collection | undefined, value: Uint8Array): Uint8A
 }
 
 /** Decodes an `any` reply. The value is a view of the input. */
-export function anyIn(answer: Uint8Array): { readonly of: Collection | undefined; readonly value: Uint8Array } {
+export function decodeAny(answer: Uint8Array): { readonly of: Collection | undefined; readonly value: Uint8Array } {
   const [kind = 0] = answer;
   return { of: kind === 0 ? undefined : collectionOf(kind - 1), value: answer.subarray(1) };
 }
@@ -143,12 +143,15 @@ export function anyIn(answer: Uint8Array): { readonly of: Collection | undefined
  * Decodes the values as views, in the order of the requested names.
  * @param answer The reply, or null if the key does not exist.
  */
-export function valuesIn(answer: Uint8Array | null, names: number): readonly (Uint8Array | null)[] {
+export function decodeValues(answer: Uint8Array | null, names: number): readonly (Uint8Array | null)[] {
   return readValues(answer && new ByteReader(answer), names);
 }
 
-/** Works like `valuesIn`, and includes the expiry times. */
-export function namedFieldsIn(answer: Uint8Array | null, names: readonly Uint8Array[]): readonly (Field | undefined)[] {
+/** Works like `decodeValues`, and includes the expiry times. */
+export function decodeNamedFields(
+  answer: Uint8Array | null,
+  names: readonly Uint8Array[],
+): readonly (Field | undefined)[] {
   const reader = answer && new ByteReader(answer);
   const values = readValues(reader, names.length);
   return names.map((name, i) => {
@@ -169,12 +172,12 @@ function readValues(reader: ByteReader | null, names: number): readonly (Uint8Ar
 }
 
 /** Returns the bucket of each table that covers a scan position. */
-function stretchesAt({ buckets, pageBuckets }: BucketSource, position: number): readonly Stretch[] {
-  const ofFields = stretchAt(position, buckets);
-  if (pageBuckets === 0) return [ofFields];
-  const { bucket, start, end } = stretchAt(position, pageBuckets);
-  const both = [ofFields, { bucket: FIRST_PAGE_BUCKET + bucket, start, end }];
-  return Math.min(end, ofFields.end) < SCAN_END ? both : [...both, { bucket: ROOT_BUCKET, start: position, end }];
+function scanRangesAt({ buckets, pageBuckets }: BucketSource, position: number): readonly ScanRange[] {
+  const fieldRange = scanRangeAt(position, buckets);
+  if (pageBuckets === 0) return [fieldRange];
+  const { bucket, start, end } = scanRangeAt(position, pageBuckets);
+  const both = [fieldRange, { bucket: FIRST_PAGE_BUCKET + bucket, start, end }];
+  return Math.min(end, fieldRange.end) < SCAN_END ? both : [...both, { bucket: ROOT_BUCKET, start: position, end }];
 }
 
 /**
@@ -213,16 +216,16 @@ function scanStep(
   position: number,
   isSortedSet: boolean,
 ): { readonly parts: readonly Uint8Array[]; readonly count: number; readonly next: number } | undefined {
-  const stretches = stretchesAt(hash, position);
-  const contents = stretches.map(({ bucket }) => hash.readIntact(bucket));
+  const ranges = scanRangesAt(hash, position);
+  const contents = ranges.map(({ bucket }) => hash.readIntact(bucket));
   if (contents.includes(undefined)) return undefined;
   const positionOf = (bucket: number, cursor: FieldCursor): number => {
     if (bucket === ROOT_BUCKET || (isSortedSet && bucketCount(hash) === 1 && cursor.name[0] === ROOT_CODE))
       return SCAN_END - 1;
     return scanPositionOf(bucket < ROOT_BUCKET ? tagAt(cursor, hash) : (pageTagOf(cursor.name) ?? 0));
   };
-  let next = Math.min(...stretches.map(({ end }) => end));
-  for (const [i, { bucket }] of hash.overflowBytes === 0 ? [] : stretches.entries()) {
+  let next = Math.min(...ranges.map(({ end }) => end));
+  for (const [i, { bucket }] of hash.overflowBytes === 0 ? [] : ranges.entries()) {
     for (const cursor = new FieldCursor(contents[i] ?? EMPTY_BYTES); cursor.next();) {
       const isLarge = cursor.isStub && stubAt(cursor).sizeBytes > LIMITS.largeElementBytes;
       if (isLarge && positionOf(bucket, cursor) >= position) next = Math.min(next, positionOf(bucket, cursor) + 1);
@@ -230,7 +233,7 @@ function scanStep(
   }
   const parts: Uint8Array[] = [];
   let count = 0;
-  for (const [i, { bucket, start, end }] of stretches.entries()) {
+  for (const [i, { bucket, start, end }] of ranges.entries()) {
     const fields = contents[i] ?? EMPTY_BYTES;
     // The rest of a bucket belongs to other steps, or was returned when there were more buckets.
     const isPartial = start < position || end > next;
@@ -247,14 +250,14 @@ function scanStep(
 }
 
 export function pageOf(next: number, fields: Uint8Array): Uint8Array {
-  return new ByteWriter(fields.length + ANSWER_BYTES).varint(next).raw(fields).finish();
+  return new ByteWriter(fields.length + REPLY_OVERHEAD_BYTES).varint(next).raw(fields).finish();
 }
 
 /**
  * Decodes a page, whose fields are views of the input.
  * @param answer The reply, or null if the key does not exist.
  */
-export function pageIn(answer: Uint8Array | null): HashPage {
+export function decodePage(answer: Uint8Array | null): HashPage {
   if (answer === null) return { next: 0, fields: [] };
   const reader = new ByteReader(answer);
   const next = reader.varint();

@@ -11,12 +11,12 @@ import { type Field, hasExpiry } from './fields.js';
 const CHANGE = { set: 1, 'set-new': 2, remove: 3, increment: 4, add: 5, edit: 6, rename: 7, sweep: 8 } as const;
 /** The prefix of a change to a hash that is followed by the expiry time of each field, or 0. */
 const WITH_EXPIRY = 9;
-const QUESTION = { fields: 1, all: 2, page: 3, any: 4, some: 5 } as const;
+const QUERY_KIND = { fields: 1, all: 2, page: 3, any: 4, some: 5 } as const;
 
 /** The prefix byte for a collection other than a hash. The collection's number is added to it. */
 const OF_COLLECTION = 16;
 
-function encodeOf(writer: ByteWriter, { of }: { readonly of?: Collection }): void {
+function encodeCollectionKind(writer: ByteWriter, { of }: { readonly of?: Collection }): void {
   if (of !== undefined && of !== 'hash') writer.uint8(OF_COLLECTION + collectionNumber(of));
 }
 
@@ -24,7 +24,7 @@ function encodeOf(writer: ByteWriter, { of }: { readonly of?: Collection }): voi
  * Decodes the collection prefix. Returns undefined for a hash.
  * @throws MalformedBytes
  */
-function decodeOf(reader: ByteReader): Collection | undefined {
+function decodeCollectionKind(reader: ByteReader): Collection | undefined {
   const number = (reader.peek() ?? 0) - OF_COLLECTION;
   if (number < 0) return undefined;
   reader.uint8();
@@ -34,7 +34,7 @@ function decodeOf(reader: ByteReader): Collection | undefined {
 }
 
 export function encodeChange(writer: ByteWriter, change: HashChange): void {
-  encodeOf(writer, change);
+  encodeCollectionKind(writer, change);
   if (!('fields' in change) || !change.fields.some(hasExpiry)) return encodeChangeOfHash(writer, change);
   encodeChangeOfHash(writer.uint8(WITH_EXPIRY), change);
   for (const { expiresAtMs = 0 } of change.fields) writer.varint(expiresAtMs);
@@ -71,7 +71,7 @@ function encodeChangeOfHash(writer: ByteWriter, change: HashChange): void {
  */
 export function decodeChange(reader: ByteReader): HashChange {
   if (reader.peek() === WITH_EXPIRY) return decodeWithExpiry(reader);
-  const of = decodeOf(reader);
+  const of = decodeCollectionKind(reader);
   const change = decodeChangeOfHash(reader);
   return of === undefined ? change : { ...change, of };
 }
@@ -118,8 +118,8 @@ function decodeChangeOfHash(reader: ByteReader): HashChange {
 }
 
 export function encodeFieldQuery(writer: ByteWriter, query: FieldQuery): void {
-  encodeOf(writer, query);
-  writer.uint8(QUESTION[query.type]);
+  encodeCollectionKind(writer, query);
+  writer.uint8(QUERY_KIND[query.type]);
   if (query.type === 'fields') writeNames(writer, query.names);
   if (query.type === 'some') writer.varint(query.at);
   if (query.type === 'page') writer.varint(query.from).varint(query.limit);
@@ -130,7 +130,7 @@ export function encodeFieldQuery(writer: ByteWriter, query: FieldQuery): void {
  * @throws MalformedBytes
  */
 export function decodeFieldQuery(reader: ByteReader): FieldQuery {
-  const of = decodeOf(reader);
+  const of = decodeCollectionKind(reader);
   const query = readFieldQuery(reader);
   return of === undefined ? query : { ...query, of };
 }
@@ -138,15 +138,15 @@ export function decodeFieldQuery(reader: ByteReader): FieldQuery {
 function readFieldQuery(reader: ByteReader): FieldQuery {
   const kind = reader.uint8();
   switch (kind) {
-    case QUESTION.fields:
+    case QUERY_KIND.fields:
       return { type: 'fields', names: readNames(reader) };
-    case QUESTION.all:
+    case QUERY_KIND.all:
       return { type: 'all' };
-    case QUESTION.any:
+    case QUERY_KIND.any:
       return { type: 'any' };
-    case QUESTION.some:
+    case QUERY_KIND.some:
       return { type: 'some', at: reader.varint() };
-    case QUESTION.page: {
+    case QUERY_KIND.page: {
       const from = reader.varint();
       return { type: 'page', from, limit: reader.varint() };
     }

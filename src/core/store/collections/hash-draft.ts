@@ -28,11 +28,11 @@ import {
   pageTagOf,
   ROOT_BUCKET,
 } from './bucket-tables.js';
-import { bucketOf, bucketsToResize, parentOf, SCAN_END, stretchAt } from './buckets.js';
+import { bucketOf, bucketsToResize, parentOf, SCAN_END, scanRangeAt } from './buckets.js';
 import { expiryIn, scheduleWith, soonestExpiryIn, type SweepSchedule, unexpired } from './field-expiry.js';
 import { encodeExpiry, type Field, fieldBytes, FieldCursor, fieldsIn, replaced, valueIn } from './fields.js';
 import {
-  cutField,
+  splitField,
   encodeStub,
   findOverflow,
   type OverflowField,
@@ -166,7 +166,7 @@ export class HashDraft implements HashCounts, OverflowSource {
     if (sweep === undefined || sweep.dueMs > nowMs) return 0;
     let { position, soonestMs } = sweep;
     for (let bytes = 0; position < SCAN_END && bytes < SWEEP_STEP_BYTES;) {
-      const { bucket, end } = stretchAt(position, this.buckets);
+      const { bucket, end } = scanRangeAt(position, this.buckets);
       const isFirst = position === sweep.position;
       const fields = this.ifAvailable(bucket);
       const kept = fields && this.tryRemoveExpired(bucket, fields);
@@ -292,7 +292,7 @@ export class HashDraft implements HashCounts, OverflowSource {
 
   /** Returns the encoded stub. */
   private addOverflow(field: Field): Uint8Array {
-    const pieces = cutField(field, this.rules.overflowPieceBytes);
+    const pieces = splitField(field, this.rules.overflowPieceBytes);
     let first = this.nextOverflow;
     // Once the numbers have wrapped around, those of long-lived fields are skipped.
     for (let at = first; at < first + pieces.length; at++)
@@ -366,10 +366,10 @@ export class HashDraft implements HashCounts, OverflowSource {
   /** Returns the buckets that the next `steps` splits or merges would read, for each table that is due for one. */
   overdueBuckets(steps: number): readonly number[] {
     const { buckets, pageBuckets, rules } = this;
-    const ofPages = pageBuckets === 0 ? [] : bucketsToResize(pageBuckets, planPageTable(this, rules) * steps);
+    const pageTableBuckets = pageBuckets === 0 ? [] : bucketsToResize(pageBuckets, planPageTable(this, rules) * steps);
     return [
       ...bucketsToResize(buckets, planFieldTable(this, rules) * steps),
-      ...ofPages.map((bucket) => FIRST_PAGE_BUCKET + bucket),
+      ...pageTableBuckets.map((bucket) => FIRST_PAGE_BUCKET + bucket),
     ];
   }
 
@@ -414,22 +414,22 @@ export class HashDraft implements HashCounts, OverflowSource {
     const fields = this.ifAvailable(parent);
     if (fields === undefined) return false;
     const cursor = new FieldCursor(fields);
-    const stays = SLAB.take(fields.length);
-    const goes = SLAB.take(fields.length);
-    let [stayBytes, removedBytes] = [0, 0];
+    const keptFields = SLAB.take(fields.length);
+    const movedFields = SLAB.take(fields.length);
+    let [keptBytes, removedBytes] = [0, 0];
     while (cursor.next()) {
       const field = fields.subarray(cursor.start, cursor.end);
       const tag = first === 0 ? tagAt(cursor, this) : (pageTagOf(cursor.name) ?? 0);
       if (bucketOf(tag, count + 1) === count) {
-        goes.set(field, removedBytes);
+        movedFields.set(field, removedBytes);
         removedBytes += field.length;
       } else {
-        stays.set(field, stayBytes);
-        stayBytes += field.length;
+        keptFields.set(field, keptBytes);
+        keptBytes += field.length;
       }
     }
-    if (first === 0 || removedBytes > 0) this.put(parent, stays.subarray(0, stayBytes));
-    this.put(first + count, goes.subarray(0, removedBytes));
+    if (first === 0 || removedBytes > 0) this.put(parent, keptFields.subarray(0, keptBytes));
+    this.put(first + count, movedFields.subarray(0, removedBytes));
     return true;
   }
 

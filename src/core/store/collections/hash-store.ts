@@ -32,7 +32,7 @@ import {
   MAX_PIECES,
   numberOf,
   pieceCountIn,
-  SIGNPOST,
+  KEY_POINTER,
 } from './bucket-records.js';
 import {
   CONVERSION_BYTES,
@@ -51,7 +51,7 @@ import { StoredHash } from './stored-hash.js';
 export interface HashStoreDeps {
   readonly partition: PartitionStore;
   readonly commands: LocationCommands;
-  readonly cap: MemoryLimiter;
+  readonly limiter: MemoryLimiter;
   readonly placement: Placement;
   readonly allocator: SpaceAllocator;
   readonly values: Values;
@@ -107,7 +107,7 @@ export interface HashPlan extends HashCost {
 export class HashStore {
   private readonly deps: HashStoreDeps;
   private readonly refs = new RecordRefs();
-  private readonly ended = new RecordRefs();
+  private readonly superseded = new RecordRefs();
   private changesInRequest = 1;
 
   constructor(deps: HashStoreDeps) {
@@ -135,14 +135,14 @@ export class HashStore {
    * @param steps The result of `stepsFor`.
    */
   draft(key: Uint8Array, before: StoredHash | undefined, steps: number, of: Collection = 'hash'): HashDraft {
-    const { partition, cap } = this.deps;
+    const { partition, limiter } = this.deps;
     const source = before ?? new StoredHash(partition, key, undefined);
     const home = source.head?.home ?? key;
     const largeBytes = largeBytesFor(partition.table.layout, home);
     // A paged collection proves that the cluster version has risen, even to a primary that has not heard of it yet.
-    const mayOverflow = cap.hasLargeElements || source.overflowBytes > 0;
+    const mayOverflow = limiter.hasLargeElements || source.overflowBytes > 0;
     const pieceBytes = pieceBytesFor(partition.table.layout, home);
-    const isCurrent = mayOverflow || cap.hasSmallRecords || source.pageBuckets > 0;
+    const isCurrent = mayOverflow || limiter.hasSmallRecords || source.pageBuckets > 0;
     const rules = {
       nowMs: this.deps.wallMs(),
       earliestExpiryMs: this.deps.earliestExpiryMs(),
@@ -153,7 +153,7 @@ export class HashStore {
       overflowAboveBytes: mayOverflow ? Math.max(pieceBytes, largeBytes) : Infinity,
       overflowPieceBytes: Math.max(pieceBytes - home.length - RECORD_HEADER_BYTES, pieceBytes >> 1),
       conversionBytes: CONVERSION_BYTES / this.changesInRequest,
-      memory: cap,
+      memory: limiter,
     };
     return new HashDraft(source, rules, steps);
   }
@@ -163,7 +163,7 @@ export class HashStore {
    * or is paged or has overflow records implies them.
    */
   private hasAnySize(hash: StoredHash | undefined): boolean {
-    if (this.deps.cap.knowsCollections) return true;
+    if (this.deps.limiter.supportsCollections) return true;
     return hash !== undefined && (hash.valueBytes > LIMITS.maxValueBytes || hash.pageBuckets + hash.overflowBytes > 0);
   }
 
@@ -192,11 +192,11 @@ export class HashStore {
     const { head, records } = new StoredHash(partition, from, view);
     const root = head?.root?.slice();
     let value: Uint8Array = view.value().slice();
-    commands.together(bytes, () => {
+    commands.atomically(bytes, () => {
       values.removeFirst(partition.keyTag(from), location, view, 'delete');
       let storedBytes = 0;
       if (head !== undefined && records !== undefined) {
-        storedBytes = head.storedBytes + this.putPiece(records, SIGNPOST, key);
+        storedBytes = head.storedBytes + this.putPiece(records, KEY_POINTER, key);
         value = encodeHashHead({ ...head, root, storedBytes, home: records.home });
       }
       const size = recordBytes(kind, key.length, value.length, expiresAtMs > 0);
@@ -207,9 +207,9 @@ export class HashStore {
 
   /** Returns whether a draft may be written without `makeSpace`. */
   canAppend({ valueBytes }: HashDraft, { bytes }: HashPlan): boolean {
-    const { cap, placement } = this.deps;
-    const isAllowed = cap.knowsCollections || valueBytes <= LIMITS.maxValueBytes;
-    return isAllowed && !cap.isLimited && bytes <= placement.availableBytes('write');
+    const { limiter, placement } = this.deps;
+    const isAllowed = limiter.supportsCollections || valueBytes <= LIMITS.maxValueBytes;
+    return isAllowed && !limiter.isLimited && bytes <= placement.availableBytes('write');
   }
 
   /**
@@ -224,7 +224,7 @@ export class HashStore {
     }
     const { bytes, largestBytes } = plan;
     // A transaction is admitted as a whole, and none of its parts may be refused.
-    const isAdmitted = allocator.isPromised && this.deps.cap.hasLargeElements;
+    const isAdmitted = allocator.isReserved && this.deps.limiter.hasLargeElements;
     if (!isAdmitted && (bytes - plan.overflowBytes > LIMITS.maxHashChangeBytes || bytes > LIMITS.maxLargeChangeBytes)) {
       throw tooLarge('the change touches too much of the hash: change fewer fields at a time');
     }
@@ -245,7 +245,7 @@ export class HashStore {
     of: Collection,
   ): void {
     const { commands } = this.deps;
-    commands.together(plan.bytes, () => {
+    commands.atomically(plan.bytes, () => {
       const only = plan.isSmall ? plan.buckets[0]?.fields : undefined;
       const expires = draft.sweep !== undefined && (only === undefined || soonestExpiryIn(only) < Infinity);
       const number = expires ? EXPIRING_HASH : collectionNumber(of);
@@ -269,7 +269,7 @@ export class HashStore {
     const listsPieces = !this.hasAnySize(before);
     const listed = listsPieces || (old?.pieces.size ?? 0) > 0 ? new Map(old?.pieces) : undefined;
     let storedBytes = old?.storedBytes ?? 0;
-    this.ended.clear();
+    this.superseded.clear();
     if (draft.overflowBytes > 0 || records.hasOverflow) storedBytes += this.writeOverflow(records, draft);
     for (const planned of buckets) {
       storedBytes += this.putBucket(records, planned, listsPieces, listed?.has(planned.bucket) === true);
@@ -277,12 +277,12 @@ export class HashStore {
       else listed?.delete(planned.bucket);
     }
     for (let bucket = draft.buckets; bucket < (old?.buckets ?? 0); bucket++) {
-      storedBytes -= this.endBucket(records, bucket);
+      storedBytes -= this.removeBucket(records, bucket);
       listed?.delete(bucket);
     }
     for (let index = draft.pageBuckets; index < (old?.pageBuckets ?? 0); index++)
-      storedBytes -= this.endBucket(records, FIRST_PAGE_BUCKET + index);
-    if (root !== undefined || draft.pageBuckets === 0) storedBytes -= this.endBucket(records, ROOT_BUCKET);
+      storedBytes -= this.removeBucket(records, FIRST_PAGE_BUCKET + index);
+    if (root !== undefined || draft.pageBuckets === 0) storedBytes -= this.removeBucket(records, ROOT_BUCKET);
     const head: HashHead = {
       run,
       buckets: draft.buckets,
@@ -306,7 +306,7 @@ export class HashStore {
   /** Returns the growth in the size of the overflow records. */
   private writeOverflow(records: BucketRecords, { addedOverflow, removedOverflow = [] }: HashDraft): number {
     let growth = 0;
-    for (const number of removedOverflow.flatMap(numbersOf)) growth -= this.endPiece(records, number);
+    for (const number of removedOverflow.flatMap(numbersOf)) growth -= this.removePiece(records, number);
     for (const [first, pieces] of addedOverflow ?? [])
       for (const [i, piece] of pieces.entries()) growth += this.putPiece(records, overflowNumber(first + i), piece, 0);
     return growth;
@@ -322,11 +322,12 @@ export class HashStore {
     const own = records.find(numberOf(bucket));
     if (pieces === 1 && !wasListed && (own === 0 || pieceCountIn(this.deps.partition.found) === 0))
       return this.putPiece(records, numberOf(bucket), fields, own);
-    const had = records.ofBucket(bucket);
+    const previous = records.recordsOfBucket(bucket);
     const written = recordsOf(bucket, fields, pieces, listsPieces);
     let growth = 0;
     for (const [number, value] of written) growth += this.putPiece(records, number, value);
-    for (const number of had) if (!written.some(([kept]) => kept === number)) growth -= this.endPiece(records, number);
+    for (const number of previous)
+      if (!written.some(([kept]) => kept === number)) growth -= this.removePiece(records, number);
     return growth;
   }
 
@@ -347,18 +348,18 @@ export class HashStore {
     return size - oldBytes;
   }
 
-  private endBucket(records: BucketRecords, bucket: number): number {
+  private removeBucket(records: BucketRecords, bucket: number): number {
     let bytes = 0;
-    for (const number of records.ofBucket(bucket)) bytes += this.endPiece(records, number);
+    for (const number of records.recordsOfBucket(bucket)) bytes += this.removePiece(records, number);
     return bytes;
   }
 
   /** Marks the piece for removal together with the previous head. Returns its size. */
-  private endPiece(records: BucketRecords, number: number): number {
+  private removePiece(records: BucketRecords, number: number): number {
     const location = records.find(number);
     if (location === 0) return 0;
     const { sizeBytes } = this.deps.partition.found;
-    this.ended.add(records.tagOf(number), location, sizeBytes);
+    this.superseded.add(records.tagOf(number), location, sizeBytes);
     return sizeBytes;
   }
 
@@ -391,8 +392,8 @@ export class HashStore {
       if (kind === RECORD_HASH) values.collect(tag, old, partition.found, this.refs);
       else {
         this.refs.add(tag, old, partition.found.sizeBytes);
-        for (let i = 0; i < this.ended.count; i++) {
-          this.refs.add(this.ended.tag(i), this.ended.location(i), this.ended.sizeBytes(i));
+        for (let i = 0; i < this.superseded.count; i++) {
+          this.refs.add(this.superseded.tag(i), this.superseded.location(i), this.superseded.sizeBytes(i));
         }
       }
     }

@@ -4,7 +4,7 @@
  * last. No key leads to them, and their run is never reused.
  *
  * In ecc mode the progress is not logged. The record counts as expired, so the next primary finds it and starts over.
- * An acting primary has the segments fetched one by one (`wantedElsewhere`), and removes all of the run's records from
+ * An acting primary has the segments fetched one by one (`segmentToFetch`), and removes all of the run's records from
  * each.
  */
 import { decodeHeadValue } from '../segments/fragments.js';
@@ -14,7 +14,7 @@ import type { PartitionStore } from '../segments/partition-store.js';
 import type { Placement } from '../segments/placement.js';
 import { RECORD_BUCKET, RECORD_LAZY_FREE, recordBytes, RecordRefs, RecordView } from '../segments/record.js';
 import { HEADS } from '../segments/segment.js';
-import { BucketRecords, mayHoldStubs, pieceCountIn, SIGNPOST } from './bucket-records.js';
+import { BucketRecords, mayHoldStubs, pieceCountIn, KEY_POINTER } from './bucket-records.js';
 import { decodeHashHead } from './hash-head.js';
 
 /** The expiry time of a record that must not be found and only awaits removal. */
@@ -23,7 +23,7 @@ const LONG_EXPIRED_MS = 1;
 const RECORD_COST_BYTES = 256;
 const NO_REFS = new RecordRefs();
 
-interface Clearing {
+interface FreeJob {
   /** The tag of the lazy-free record, which stays valid when cleaning moves the record. */
   readonly tag: number;
   readonly run: number;
@@ -42,7 +42,7 @@ export class LazyFree {
   private readonly view = new RecordView();
   private readonly refs = new RecordRefs();
   /** The clearings by run, oldest first. */
-  private readonly clearings = new Map<number, Clearing>();
+  private readonly jobs = new Map<number, FreeJob>();
   /** The remaining budget of the current step. */
   private budget = 0;
 
@@ -54,31 +54,31 @@ export class LazyFree {
 
   /** The progress, which is part of the replicated state in raft mode. */
   get position(): readonly number[] {
-    return [...this.clearings.values()].flatMap(({ tag, run, bucket }) => [tag, run, bucket]);
+    return [...this.jobs.values()].flatMap(({ tag, run, bucket }) => [tag, run, bucket]);
   }
 
   restore(position: readonly number[]): void {
-    this.clearings.clear();
+    this.jobs.clear();
     for (let at = 0; at < position.length; at += 3) {
       const [tag = 0, run = 0, bucket = 0] = position.slice(at, at + 3);
-      this.clearings.set(run, { tag, run, bucket, awaited: 0 });
+      this.jobs.set(run, { tag, run, bucket, awaited: 0 });
     }
   }
 
   /** Whether `step` would make progress. */
   get isDue(): boolean {
-    for (const clearing of this.clearings.values()) if (!this.waits(clearing)) return true;
+    for (const job of this.jobs.values()) if (!this.waits(job)) return true;
     return false;
   }
 
   /** The number of a non-local segment that is needed to continue, or 0 if there is none. */
-  get wantedElsewhere(): number {
-    for (const clearing of this.clearings.values()) if (this.waits(clearing)) return clearing.awaited;
+  get segmentToFetch(): number {
+    for (const job of this.jobs.values()) if (this.waits(job)) return job.awaited;
     return 0;
   }
 
   /** Returns whether the lazy-free record for the head in `view` can be written within the memory limit. */
-  hasPlaceFor(view: RecordView): boolean {
+  hasSpaceFor(view: RecordView): boolean {
     const size = sizeFor(view);
     return this.placement.availableBytes('write') >= size || this.placement.canPlace('move', size);
   }
@@ -100,53 +100,53 @@ export class LazyFree {
   /** Registers the lazy-free record in `view`, which a caller has encountered. */
   note(tag: number, view: RecordView): void {
     const run = decodeHeadValue(view).version;
-    if (!this.clearings.has(run)) this.clearings.set(run, { tag, run, bucket: 0, awaited: 0 });
+    if (!this.jobs.has(run)) this.jobs.set(run, { tag, run, bucket: 0, awaited: 0 });
   }
 
   /** Removes records for about `budgetBytes`. Returns the number of bytes that have become dead. */
   step(budgetBytes: number): number {
-    if (this.clearings.size === 0) return 0;
+    if (this.jobs.size === 0) return 0;
     const before = this.store.table.liveBytes;
     this.budget = budgetBytes;
-    for (const clearing of this.clearings.values()) {
+    for (const job of this.jobs.values()) {
       if (this.budget <= 0) break;
-      if (this.waits(clearing)) continue;
-      if (clearing.awaited !== 0) this.clearFetched(clearing);
-      this.resume(clearing);
+      if (this.waits(job)) continue;
+      if (job.awaited !== 0) this.freeFetched(job);
+      this.resume(job);
       this.removeListed();
     }
     return before - this.store.table.liveBytes;
   }
 
-  private waits({ awaited }: Clearing): boolean {
+  private waits({ awaited }: FreeJob): boolean {
     const segment = awaited === 0 ? undefined : this.store.table.maybe(awaited);
     return segment?.state === 'sealed' && !segment.isRaw;
   }
 
-  private resume(clearing: Clearing): void {
+  private resume(job: FreeJob): void {
     const { view } = this;
-    if (clearing.records === undefined) {
-      if (this.findRecord(clearing) === 0) return;
+    if (job.records === undefined) {
+      if (this.findRecord(job) === 0) return;
       const head = decodeHashHead(view);
-      clearing.records = new BucketRecords(this.store, view.key().slice(), { ...head, root: head.root?.slice() });
+      job.records = new BucketRecords(this.store, view.key().slice(), { ...head, root: head.root?.slice() });
     }
-    const { records } = clearing;
-    for (; clearing.bucket < records.count; clearing.bucket++) {
-      if (this.budget <= 0 || !this.list(clearing, records, records.ofIndex(clearing.bucket))) return;
+    const { records } = job;
+    for (; job.bucket < records.count; job.bucket++) {
+      if (this.budget <= 0 || !this.list(job, records, records.recordsOfIndex(job.bucket))) return;
     }
-    if (!this.list(clearing, records, [SIGNPOST])) return;
-    const location = this.findRecord(clearing);
+    if (!this.list(job, records, [KEY_POINTER])) return;
+    const location = this.findRecord(job);
     if (location === 0) return;
-    this.refs.add(clearing.tag, location, view.sizeBytes);
-    this.clearings.delete(clearing.run);
+    this.refs.add(job.tag, location, view.sizeBytes);
+    this.jobs.delete(job.run);
   }
 
   /**
    * Lists those of the records that still exist for removal. If one is not available locally, lists none and returns
    * false.
    */
-  private list(clearing: Clearing, records: BucketRecords, numbers: readonly number[]): boolean {
-    if (!numbers.every((number) => this.isHere(clearing, records.tagOf(number)))) return false;
+  private list(job: FreeJob, records: BucketRecords, numbers: readonly number[]): boolean {
+    if (!numbers.every((number) => this.isHere(job, records.tagOf(number)))) return false;
     for (const number of numbers) {
       const location = records.find(number);
       if (location !== 0) this.refs.add(records.tagOf(number), location, this.store.found.sizeBytes);
@@ -159,24 +159,24 @@ export class LazyFree {
    * Returns the location of the lazy-free record and reads it into `view`. Returns 0 if its segment is awaited, or if
    * it was lost, which cancels the clearing.
    */
-  private findRecord(clearing: Clearing): Location {
+  private findRecord(job: FreeJob): Location {
     const { store, view } = this;
-    const { tag, run } = clearing;
+    const { tag, run } = job;
     for (let location = store.index.first(tag); location !== 0; location = store.index.next(tag)) {
       if (!store.isReadable(location)) continue;
       store.readAt(location, view);
       if (view.kind === RECORD_LAZY_FREE && decodeHeadValue(view).version === run) return location;
     }
-    if (this.isHere(clearing, tag)) this.clearings.delete(run);
+    if (this.isHere(job, tag)) this.jobs.delete(run);
     return 0;
   }
 
   /** Returns whether all records with that tag are readable. If not, the clearing waits. */
-  private isHere(clearing: Clearing, tag: number): boolean {
+  private isHere(job: FreeJob, tag: number): boolean {
     const { store } = this;
     for (let location = store.index.first(tag); location !== 0; location = store.index.next(tag)) {
       if (store.isReadable(location)) continue;
-      clearing.awaited = segmentOf(location);
+      job.awaited = segmentOf(location);
       return false;
     }
     return true;
@@ -186,16 +186,16 @@ export class LazyFree {
    * Clears all of the collection's buckets in a fetched segment, because buckets are scattered and the segment may be
    * dropped again immediately. Records that may lead to others are left until their turn.
    */
-  private clearFetched(clearing: Clearing): void {
+  private freeFetched(job: FreeJob): void {
     const { store, view } = this;
-    const segment = store.table.maybe(clearing.awaited);
-    clearing.awaited = 0;
+    const segment = store.table.maybe(job.awaited);
+    job.awaited = 0;
     if (segment?.state !== 'sealed' || !store.isIntact(segment)) return;
     for (let offset = 0; offset < segment.length; offset += view.sizeBytes) {
       view.read(segment.bytes, offset);
-      const isOfRun = view.kind === RECORD_BUCKET && view.version === clearing.run;
-      if (!isOfRun || !segment.isLive(offset) || pieceCountIn(view) > 0) continue;
-      if (clearing.records?.hasOverflow !== false && mayHoldStubs(view)) continue;
+      const belongsToRun = view.kind === RECORD_BUCKET && view.version === job.run;
+      if (!belongsToRun || !segment.isLive(offset) || pieceCountIn(view) > 0) continue;
+      if (job.records?.hasOverflow !== false && mayHoldStubs(view)) continue;
       this.refs.add(store.tagOf(view), locationAt(segment.number, offset), view.sizeBytes);
     }
     this.removeListed();

@@ -63,7 +63,7 @@ export function stubsIn(fields: Uint8Array): Stub[] {
 }
 
 /** Returns whether the stub's field may have this name. Only the overflow records prove it for a long name. */
-export function mayBeNamed({ prefix, nameBytes, tag }: Stub, name: Uint8Array, hash: NameHash): boolean {
+export function mayMatchName({ prefix, nameBytes, tag }: Stub, name: Uint8Array, hash: NameHash): boolean {
   return nameBytes === name.length && bytesEqual(prefix, name.subarray(0, PREFIX_BYTES)) && tag === hash.tagOf(name);
 }
 
@@ -79,7 +79,7 @@ export function numbersOf({ first, records }: Stub): readonly number[] {
  * Cuts a field into the values of its overflow records. A very large field is borrowed. Any other is copied, because it
  * may be a view of a record that is moved before the pieces are written.
  */
-export function cutField(field: Field, pieceBytes: number): readonly Uint8Array[] {
+export function splitField(field: Field, pieceBytes: number): readonly Uint8Array[] {
   const { name, value } = field;
   const parts =
     fieldBytes(field) > LIMITS.largeValueBytes
@@ -118,7 +118,7 @@ export function findOverflow(
 ): OverflowField | null | undefined {
   while (cursor.next()) {
     const stub = cursor.isStub ? stubAt(cursor) : undefined;
-    if (stub === undefined || !mayBeNamed(stub, name, source)) continue;
+    if (stub === undefined || !mayMatchName(stub, name, source)) continue;
     const pieces = source.piecesOf(stub);
     if (pieces?.[0] === undefined) return undefined;
     const field = new FieldCursor(pieces[0]);

@@ -14,12 +14,12 @@ import { FieldCursor, valueIn } from './fields.js';
 import type { StoredValue } from './hash-answers.js';
 import type { BucketSource } from './hash-draft.js';
 import { decodeHashHead, type HashHead } from './hash-head.js';
-import { findOverflow, mayBeNamed, numbersOf, type Stub, stubsIn } from './overflow.js';
+import { findOverflow, mayMatchName, numbersOf, type Stub, stubsIn } from './overflow.js';
 
 /** The number of verified buckets that are remembered, which covers what a batch of small writes has read before. */
-const REMEMBERED_BUCKETS = 128;
-const REMEMBERED_CHAINS = 8;
-const NO_CHAINS: readonly (Verified | undefined)[] = Array.from({ length: REMEMBERED_CHAINS }, () => undefined);
+const MAX_CACHED_BUCKETS = 128;
+const CACHE_CHAINS = 8;
+const NO_CHAINS: readonly (Verified | undefined)[] = Array.from({ length: CACHE_CHAINS }, () => undefined);
 /** The tags of very long names, because a request looks up each of its names many times. */
 const LONG_NAMES = new WeakMap<Uint8Array, { readonly hash: KeyHash; readonly tag: number }>();
 
@@ -100,7 +100,8 @@ export class StoredHash implements BucketSource, FieldReader {
   }
 
   private mayBeLarge(name: Uint8Array): boolean {
-    const isMatch = (stub: Stub): boolean => stub.sizeBytes > LIMITS.largeElementBytes && mayBeNamed(stub, name, this);
+    const isMatch = (stub: Stub): boolean =>
+      stub.sizeBytes > LIMITS.largeElementBytes && mayMatchName(stub, name, this);
     return [...bucketsWith(this, [name])].some((bucket) =>
       stubsIn(this.readIntact(bucket) ?? EMPTY_BYTES).some(isMatch),
     );
@@ -151,11 +152,11 @@ export class StoredHash implements BucketSource, FieldReader {
   readIntact(bucket: number): Uint8Array | undefined {
     const inline = this.inFirstRecord(bucket);
     if (inline !== undefined) return inline;
-    const slot = bucket % REMEMBERED_CHAINS;
+    const slot = bucket % CACHE_CHAINS;
     for (let known = this.verified?.[slot]; known !== undefined; known = known.next)
       if (known.bucket === bucket) return known.fields;
     const fields = this.records?.read(bucket, true);
-    if (fields !== undefined && this.verifiedCount++ < REMEMBERED_BUCKETS) {
+    if (fields !== undefined && this.verifiedCount++ < MAX_CACHED_BUCKETS) {
       const verified = (this.verified ??= NO_CHAINS.slice());
       verified[slot] = { bucket, fields, next: verified[slot] };
     }
@@ -215,7 +216,7 @@ export class StoredHash implements BucketSource, FieldReader {
     if (records === undefined) return;
     records.eachOf(bucket, visit);
     for (const stub of records.stubsOf(bucket)) {
-      if (names?.some((name) => mayBeNamed(stub, name, this)) === false) continue;
+      if (names?.some((name) => mayMatchName(stub, name, this)) === false) continue;
       for (const number of numbersOf(stub)) visit(records.find(number), number);
     }
   }

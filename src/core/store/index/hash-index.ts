@@ -13,7 +13,7 @@ import { IndexBucket, IndexPages, SLOTS_PER_PAGE } from './index-bucket.js';
 
 const SPLIT_PAGES = 16;
 /** Two buckets are merged when together they need at most half of the size at which one splits. */
-const JOIN_ENTRIES = (SPLIT_PAGES / 2) * SLOTS_PER_PAGE * 0.7;
+const MERGE_ENTRIES = (SPLIT_PAGES / 2) * SLOTS_PER_PAGE * 0.7;
 /** Beyond this depth buckets only grow, because tags that agree in so many bits are not a result of size alone. */
 const MAX_DEPTH = 20;
 const SIGN = 0x80000000;
@@ -99,7 +99,7 @@ export class HashIndex {
     assert(slot >= 0, 'a removed record is in the index');
     bucket.removeAt(slot);
     this.entryCount--;
-    if (bucket.depth > 0 && bucket.pageCount <= SPLIT_PAGES / 4) this.maybeJoin(tag, bucket);
+    if (bucket.depth > 0 && bucket.pageCount <= SPLIT_PAGES / 4) this.maybeMerge(tag, bucket);
   }
 
   /** Changes the location of an existing entry. */
@@ -190,12 +190,12 @@ export class HashIndex {
     this.directoryDepth++;
   }
 
-  private maybeJoin(tag: number, bucket: IndexBucket): void {
+  private maybeMerge(tag: number, bucket: IndexBucket): void {
     const width = 1 << (this.directoryDepth - bucket.depth);
     const start = this.firstDirectoryEntry(tag);
     const buddyStart = start ^ width;
     const buddy = this.directory[buddyStart];
-    if (buddy === undefined || buddy.depth !== bucket.depth || bucket.count + buddy.count > JOIN_ENTRIES) return;
+    if (buddy === undefined || buddy.depth !== bucket.depth || bucket.count + buddy.count > MERGE_ENTRIES) return;
     const [lower, upper] = buddyStart < start ? [buddy, bucket] : [bucket, buddy];
     const entries = this.pages.scratch((lower.count + upper.count) * 2);
     const end = upper.copyEntries(entries, lower.copyEntries(entries, 0));
@@ -203,8 +203,8 @@ export class HashIndex {
     upper.dispose();
     const joined = new IndexBucket(this.pages, bucket.depth - 1);
     joined.fill(entries, 0, end);
-    const joinedStart = Math.min(start, buddyStart);
-    this.directory.fill(joined, joinedStart, joinedStart + 2 * width);
+    const mergedStart = Math.min(start, buddyStart);
+    this.directory.fill(joined, mergedStart, mergedStart + 2 * width);
     this.bucketCount--;
     this.foundBucket = joined;
   }

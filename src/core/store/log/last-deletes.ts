@@ -50,7 +50,7 @@ export class LastDeletes {
   }
 
   /** Returns false if the key is certainly not among the remaining deletes. */
-  mayHave(key: Uint8Array): boolean {
+  mayContain(key: Uint8Array): boolean {
     this.filter ??= filterOf(this.bytes.subarray(this.bytes.length - this.reader.remaining));
     const bit = bitOf(key, 0, key.length);
     return ((this.filter[bit >>> 3] ?? 0) & (1 << (bit & 7))) !== 0;

@@ -63,9 +63,9 @@ export class Uploads {
     const known = this.states.get(upload);
     if (known !== undefined && 'refusal' in known) return known.refusal;
     if (key.length === 0) {
-      const begun = known !== undefined && 'encoded' in known ? known : undefined;
-      if (at !== (begun?.filledBytes ?? 0)) return undefined;
-      const encoded = begun?.encoded ?? bufferForWrite(totalBytes, bytes.length);
+      const pending = known !== undefined && 'encoded' in known ? known : undefined;
+      if (at !== (pending?.filledBytes ?? 0)) return undefined;
+      const encoded = pending?.encoded ?? bufferForWrite(totalBytes, bytes.length);
       encoded.set(bytes, at);
       return void this.states.set(upload, { upload, encoded, filledBytes: at + bytes.length });
     }

@@ -17,7 +17,7 @@ import { ByteReader, MalformedBytes } from '../../../base/byte-reader.js';
 import { ByteWriter } from '../../../base/byte-writer.js';
 import { fromLatin1, toLatin1 } from '../../../base/bytes.js';
 import { ENTRY_KIND } from '../../../base/entry-kind.js';
-import { decodeWrite, encodeWrite, isOfVersion2 } from '../operations/commands.js';
+import { decodeWrite, encodeWrite, requiresVersion2 } from '../operations/commands.js';
 import type { EvictionPolicy } from '../reclaim/eviction-policy.js';
 import type { MemoryRules } from '../reclaim/memory-limiter.js';
 import { requestBytes } from '../request-sizes.js';
@@ -44,7 +44,7 @@ const KIND = { piece: 7, finish: 8, drop: 9, repack: 18, execute: 31, stage: 32,
 const POLICY = { noeviction: 0, lru: 1, ttl: 2, 'volatile-lru': 4 } as const;
 /** The policy number of `lru` that keeps large values in use, from cluster version 4 on. */
 const LRU_KEEPS_LARGE = 3;
-/** The marker of rules with `knowsCollections`, from cluster version 5 on. */
+/** The marker of rules with `supportsCollections`, from cluster version 5 on. */
 const KNOWS_COLLECTIONS = 2;
 /** The marker of rules that also have `hasSmallRecords`, from cluster version 8 on. */
 const SMALL_RECORDS = 3;
@@ -153,9 +153,9 @@ function needsFormat4(write: LoggedWrite): boolean {
     case 'step':
       return true;
     case 'finish':
-      return isOfVersion2(write.write);
+      return requiresVersion2(write.write);
     default:
-      return isOfVersion2(write);
+      return requiresVersion2(write);
   }
 }
 
@@ -236,22 +236,22 @@ function encodeRules(writer: ByteWriter, rules: MemoryRules | undefined): void {
     .uint8(rules.keepsLarge === true ? LRU_KEEPS_LARGE : POLICY[rules.policy]);
 }
 
-function markerOf({ knowsCollections, hasSmallRecords, hasLargeElements, patchesAppends }: MemoryRules): number {
+function markerOf({ supportsCollections, hasSmallRecords, hasLargeElements, patchesAppends }: MemoryRules): number {
   if (patchesAppends === true) return PATCHED_APPENDS;
   if (hasLargeElements === true) return LARGE_ELEMENTS;
-  return hasSmallRecords === true ? SMALL_RECORDS : knowsCollections === true ? KNOWS_COLLECTIONS : 1;
+  return hasSmallRecords === true ? SMALL_RECORDS : supportsCollections === true ? KNOWS_COLLECTIONS : 1;
 }
 
 function decodeRules(reader: ByteReader): MemoryRules | undefined {
   const form = reader.uint8();
   if (form === 0) return undefined;
   if (form === LARGE_ELEMENTS || form === PATCHED_APPENDS) {
-    const formats = { knowsCollections: true, hasSmallRecords: true, hasLargeElements: true } as const;
+    const formats = { supportsCollections: true, hasSmallRecords: true, hasLargeElements: true } as const;
     return { ...decodeMemoryLimit(reader), ...formats, ...(form === PATCHED_APPENDS && { patchesAppends: true }) };
   }
-  if (form === SMALL_RECORDS) return { ...decodeMemoryLimit(reader), knowsCollections: true, hasSmallRecords: true };
+  if (form === SMALL_RECORDS) return { ...decodeMemoryLimit(reader), supportsCollections: true, hasSmallRecords: true };
   return form === KNOWS_COLLECTIONS
-    ? { ...decodeMemoryLimit(reader), knowsCollections: true }
+    ? { ...decodeMemoryLimit(reader), supportsCollections: true }
     : decodeMemoryLimit(reader);
 }
 

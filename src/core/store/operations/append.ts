@@ -1,7 +1,7 @@
 /** This module implements partial updates of a value: `append` writes after its end, and `overwrite` from an offset. */
 import { concatBytes, EMPTY_BYTES } from '../../../base/bytes.js';
 import { LIMITS } from '../../../base/limits.js';
-import { checkKey, checkValueBytes, checkWhole } from '../request-checks.js';
+import { checkKey, checkValueBytes, checkInteger } from '../request-checks.js';
 import { rejected, type Rejection } from '../requests.js';
 import type { ValueWriteCommand } from './command.js';
 
@@ -14,9 +14,9 @@ export const append = {
     checkKey(key);
     checkValueBytes(value.length);
   },
-  isOfVersion2: () => false,
+  requiresVersion2: () => false,
   writtenBytes: ({ value }, before) => before + value.length,
-  answeredBytes: () => 0,
+  replyBytes: () => 0,
   decide(keys, request) {
     const { key, value: addition } = request;
     const before = keys.findString(key);
@@ -39,16 +39,16 @@ export const overwrite = {
   writes: 'value',
   check({ key, offset, value }) {
     checkKey(key);
-    checkWhole('the offset', offset, 0, Number.MAX_SAFE_INTEGER);
+    checkInteger('the offset', offset, 0, Number.MAX_SAFE_INTEGER);
     // Only a patch can make a string long.
     checkValueBytes(
       offset + value.length,
       value.length > LIMITS.largeValueBytes ? LIMITS.maxValueBytes : LIMITS.maxStringBytes,
     );
   },
-  isOfVersion2: () => true,
+  requiresVersion2: () => true,
   writtenBytes: ({ offset, value }, before) => Math.min(Math.max(before, offset + value.length), LIMITS.maxValueBytes),
-  answeredBytes: () => 0,
+  replyBytes: () => 0,
   decide(keys, request) {
     const { key, offset, value: patch } = request;
     const before = keys.findString(key);

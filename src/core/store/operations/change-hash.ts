@@ -44,13 +44,13 @@ export const changeHash = {
     const message = `the change of a hash has ${bytes} bytes, at most ${max} are allowed`;
     throw new DcacheError('VALUE_TOO_LARGE', `${message}; nothing was changed`);
   },
-  isOfVersion2: () => true,
+  requiresVersion2: () => true,
   writtenBytes: ({ change }) =>
     (change.type === 'edit' ? change.fields.map(fieldBytes) : changedBytes(change)).reduce(
       (sum, bytes) => sum + bytes,
       0,
     ),
-  answeredBytes: () => 0,
+  replyBytes: () => 0,
   decide(keys, { key, change }) {
     if (change.type === 'rename')
       return { type: 'change-hash', count: 0, value: null, version: keys.renameHash(change.from, key) };

@@ -22,7 +22,7 @@ import type {
 import type { SegmentStore } from '../segments/segment-store.js';
 import type { StoredEntry } from '../segments/stored-entry.js';
 import type { FragmentRun } from '../segments/values.js';
-import type { Present } from './write-options.js';
+import type { CurrentValue } from './write-options.js';
 
 /** The writes that may be part of a transaction. */
 export type SingleWrite = Exclude<KeyWrite['type'], 'transaction'>;
@@ -38,7 +38,7 @@ export interface Command<Request extends KvRequest> {
    * Returns whether release 0.1.0 does not support the request. Such a request is not sent before the cluster has
    * version 2.
    */
-  isOfVersion2(request: Request): boolean;
+  requiresVersion2(request: Request): boolean;
 }
 
 export interface LoggedCommand<Request extends KvRequest> extends Command<Request> {
@@ -68,7 +68,7 @@ export interface KeyCommand<Request extends KvRequest> extends LoggedCommand<Req
    */
   writtenBytes(request: Request, before: number): number;
   /** Returns the maximum length of the value in the reply. */
-  answeredBytes(request: Request, before: number): number;
+  replyBytes(request: Request, before: number): number;
 }
 
 /**
@@ -110,9 +110,9 @@ export interface ValueKeys {
   readonly clockOffsetMs: number;
   readonly expiryPause: ExpiryPause | undefined;
   /** Returns the key's current state. */
-  find(key: Uint8Array): Present | undefined;
+  find(key: Uint8Array): CurrentValue | undefined;
   /** Like `find`, for a command that reads the value. Throws WRONG_TYPE if the key holds a hash. */
-  findString(key: Uint8Array): Present | undefined;
+  findString(key: Uint8Array): CurrentValue | undefined;
   /**
    * Stores a value and returns its version.
    * @param isPacked Whether the value is already compressed, as in a set request.

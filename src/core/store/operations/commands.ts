@@ -39,8 +39,8 @@ export function checkRequest(request: KvRequest): void {
 }
 
 /** Returns whether the request must not be sent before the cluster has version 2 (compat/old-request-emulation.ts). */
-export function isOfVersion2(request: KvRequest): boolean {
-  return commandOf(request).isOfVersion2(request);
+export function requiresVersion2(request: KvRequest): boolean {
+  return commandOf(request).requiresVersion2(request);
 }
 
 /** Executes a write. Throws a DcacheError if there is no memory for it, or the key is too long for the store. */

@@ -12,9 +12,9 @@ export const deletion = {
     checkKey(key);
     checkCondition(condition);
   },
-  isOfVersion2: ({ returnOld }) => returnOld === true,
+  requiresVersion2: ({ returnOld }) => returnOld === true,
   writtenBytes: () => 0,
-  answeredBytes: ({ returnOld }, before) => (returnOld === true ? before : 0),
+  replyBytes: ({ returnOld }, before) => (returnOld === true ? before : 0),
   decide(keys, { key, condition, returnOld }) {
     const needsBefore = returnOld === true || condition.type !== 'always';
     const before = returnOld === true ? keys.findString(key) : needsBefore ? keys.find(key) : undefined;

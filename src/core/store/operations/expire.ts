@@ -2,7 +2,7 @@ import { MalformedBytes } from '../../../base/byte-reader.js';
 import { checkKey } from '../request-checks.js';
 import { LIFETIME_CONDITIONS } from '../requests.js';
 import type { ValueWriteCommand, RequestOf } from './command.js';
-import { checkLifetime, decodeLifetime, encodeLifetime, expiryOf, mayEndAt, storedExpiry } from './write-options.js';
+import { checkLifetime, decodeLifetime, encodeLifetime, expiryOf, mayExpireAt, storedExpiry } from './write-options.js';
 
 type Expire = RequestOf<'expire'>;
 
@@ -11,7 +11,7 @@ const KIND = { expire: 3, expireIf: 11 } as const;
 /** The maximum number of bytes that a TTL change rewrites. For a larger value, only the head is rewritten. */
 const MOVED_BYTES = 32 * 1024;
 
-const isOfVersion2 = ({ lifetime, conditions, returnValue }: Expire): boolean =>
+const requiresVersion2 = ({ lifetime, conditions, returnValue }: Expire): boolean =>
   lifetime.type === 'until' || conditions !== undefined || returnValue === true;
 
 export const expire = {
@@ -21,9 +21,9 @@ export const expire = {
     checkKey(key);
     checkLifetime(lifetime);
   },
-  isOfVersion2,
+  requiresVersion2,
   writtenBytes: (_, before) => Math.min(before, MOVED_BYTES),
-  answeredBytes: ({ returnValue }, before) => (returnValue === true ? before : 0),
+  replyBytes: ({ returnValue }, before) => (returnValue === true ? before : 0),
   /** A change to the TTL alone keeps the version, because the value has not changed. */
   decide(keys, { key, lifetime, conditions, returnValue }) {
     const { segments, timeMs } = keys;
@@ -31,7 +31,7 @@ export const expire = {
     const value = returnValue !== true ? {} : { value: before === undefined ? null : segments.entry.copyOfValue() };
     if (before === undefined) return { type: 'expire', changed: false, applied: false, ...value };
     const expiresAtMs = expiryOf(lifetime, before, keys);
-    const applied = mayEndAt(conditions, before.expiresAtMs, expiresAtMs);
+    const applied = mayExpireAt(conditions, before.expiresAtMs, expiresAtMs);
     if (!applied || expiresAtMs === before.expiresAtMs) return { type: 'expire', changed: false, applied, ...value };
     const changed =
       expiresAtMs <= timeMs
@@ -41,7 +41,7 @@ export const expire = {
   },
   encode(writer, request) {
     const { key, lifetime, conditions = [], returnValue } = request;
-    const isNew = isOfVersion2(request);
+    const isNew = requiresVersion2(request);
     writer.uint8(isNew ? KIND.expireIf : KIND.expire).lengthAndBytes(key);
     encodeLifetime(writer, lifetime);
     if (!isNew) return;

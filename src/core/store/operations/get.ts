@@ -5,18 +5,18 @@
 import { LIMITS } from '../../../base/limits.js';
 import { SCAN_END } from '../collections/buckets.js';
 import { unexpired } from '../collections/field-expiry.js';
-import { encodeAny, encodePage, encodeSome, encodeValues, lengthOf } from '../collections/hash-answers.js';
+import { encodeAny, encodePage, encodeSample, encodeValues, lengthOf } from '../collections/hash-answers.js';
 import { decodeFieldQuery, encodeFieldQuery } from '../collections/hash-codec.js';
 import { BucketMissing } from '../collections/hash-draft.js';
 import type { StoredHash } from '../collections/stored-hash.js';
-import { checkKey, checkWhole, tooLongToRead } from '../request-checks.js';
+import { checkKey, checkInteger, tooLongToRead } from '../request-checks.js';
 import { type ByteRange, type FieldQuery, type ReadReply, rejected, wrongType } from '../requests.js';
 import type { KeyReadCommand } from './command.js';
 import { timeLeftMs, wallExpiry } from './write-options.js';
 
 const KIND = { get: 15, inspect: 16, 'get-hash': 20 } as const;
 /** The largest offset into a value, from either end. */
-const MAX_PLACES = Number.MAX_SAFE_INTEGER;
+const MAX_OFFSET = Number.MAX_SAFE_INTEGER;
 const NOT_FOUND: ReadReply = {
   type: 'inspect',
   found: false,
@@ -32,17 +32,17 @@ export const get = {
   check({ key, range, hash }) {
     checkKey(key);
     if (hash?.type === 'page') {
-      checkWhole('the start position of a page', hash.from, 0, SCAN_END);
-      checkWhole('the page limit', hash.limit, 1, LIMITS.maxScanPage);
+      checkInteger('the start position of a page', hash.from, 0, SCAN_END);
+      checkInteger('the page limit', hash.limit, 1, LIMITS.maxScanPage);
     }
-    if (hash?.type === 'some') checkWhole('the position of fields', hash.at, 0, SCAN_END - 1);
+    if (hash?.type === 'some') checkInteger('the position of fields', hash.at, 0, SCAN_END - 1);
     if (range === undefined) return;
-    checkWhole('the first byte of the range', range.first, -MAX_PLACES, MAX_PLACES);
-    checkWhole('the last byte of the range', range.last, -MAX_PLACES, MAX_PLACES);
+    checkInteger('the first byte of the range', range.first, -MAX_OFFSET, MAX_OFFSET);
+    checkInteger('the last byte of the range', range.last, -MAX_OFFSET, MAX_OFFSET);
   },
-  isOfVersion2: ({ range, hash }) => range !== undefined || hash !== undefined,
+  requiresVersion2: ({ range, hash }) => range !== undefined || hash !== undefined,
   writtenBytes: () => 0,
-  answeredBytes({ range, hash }, before) {
+  replyBytes({ range, hash }, before) {
     // The size of single fields does not follow from that of the collection.
     if (hash?.type === 'fields') return 0;
     if (hash?.type === 'any') return before + 1;
@@ -74,7 +74,7 @@ export const get = {
       return { type: 'get', value: hash.type === 'any' ? encodeAny(collection, value) : value, version };
     }
     if (hash?.type === 'any') return { type: 'get', value: encodeAny(collection, entry.value()), version };
-    if (hash !== undefined && hash.type !== 'all') return answerAbout(keys.segments.hashes.found(key), hash, wallMs);
+    if (hash !== undefined && hash.type !== 'all') return answerQuery(keys.segments.hashes.found(key), hash, wallMs);
     if (range !== undefined) {
       const [from, end] = partOf(entry.valueBytes, range);
       return { type: 'get', value: entry.part(from, end), version };
@@ -110,9 +110,9 @@ export const inspect = {
   check({ key }) {
     checkKey(key);
   },
-  isOfVersion2: () => false,
+  requiresVersion2: () => false,
   writtenBytes: () => 0,
-  answeredBytes: () => 0,
+  replyBytes: () => 0,
   decide(keys, { key, opens, isNoTouch }, nowMs) {
     const present = keys.find(key);
     if (present === undefined) return NOT_FOUND;
@@ -139,13 +139,13 @@ export const inspect = {
   decode: (reader) => ({ type: 'inspect', key: reader.lengthAndBytes() }),
 } satisfies KeyReadCommand<'inspect'>;
 
-function answerAbout(
+function answerQuery(
   stored: StoredHash,
   query: Exclude<FieldQuery, { type: 'all' | 'any' }>,
   wallMs: number,
 ): ReadReply {
   const { version } = stored;
-  if (query.type === 'some') return { type: 'get', value: unexpired(encodeSome(stored, query.at), wallMs), version };
+  if (query.type === 'some') return { type: 'get', value: unexpired(encodeSample(stored, query.at), wallMs), version };
   if (query.type === 'page') {
     return {
       type: 'get',
@@ -168,8 +168,8 @@ function answerAbout(
 
 /** Returns the start and the exclusive end of a range within a value of `valueBytes`. */
 export function partOf(valueBytes: number, { first, last }: ByteRange): readonly [from: number, end: number] {
-  const placeOf = (index: number): number => (index < 0 ? Math.max(0, valueBytes + index) : index);
-  const [from, to] = [placeOf(first), placeOf(last)];
+  const offsetOf = (index: number): number => (index < 0 ? Math.max(0, valueBytes + index) : index);
+  const [from, to] = [offsetOf(first), offsetOf(last)];
   // As in Redis, an end before the first byte is clamped to it, unless the start lies after the end.
   if (from > to || (first < 0 && last < 0 && first > last)) return [0, 0];
   return [Math.min(from, valueBytes), Math.min(to + 1, valueBytes)];

@@ -25,7 +25,7 @@ function* runsOf(requests: readonly KeyRequest[]): Generator<KeyRequest | Run> {
   let run: [ChangeHash, ...ChangeHash[]] | undefined;
   for (const request of requests) {
     const isChange = request.type === 'change-hash' && request.change.type !== 'rename';
-    if (isChange && run !== undefined && isOfSame(run[0], request)) {
+    if (isChange && run !== undefined && isSameHash(run[0], request)) {
       run.push(request);
       continue;
     }
@@ -36,7 +36,7 @@ function* runsOf(requests: readonly KeyRequest[]): Generator<KeyRequest | Run> {
   if (run !== undefined) yield run;
 }
 
-function isOfSame(one: ChangeHash, other: ChangeHash): boolean {
+function isSameHash(one: ChangeHash, other: ChangeHash): boolean {
   return (one.change.of ?? 'hash') === (other.change.of ?? 'hash') && bytesEqual(one.key, other.key);
 }
 
@@ -57,13 +57,13 @@ export function executeAll(keys: StoreKeys, requests: readonly KeyRequest[]): re
 }
 
 /** Signals that the hash is deleted between two changes, and its TTL with it. */
-class EndsBetween extends Error {}
+class DeletedMidRun extends Error {}
 
 function changeAsBatch(keys: StoreKeys, run: Run): readonly KeyReply[] {
   try {
     return writeOnce(keys, run);
   } catch (error) {
-    if (!(error instanceof EndsBetween)) throw error;
+    if (!(error instanceof DeletedMidRun)) throw error;
     return run.map((request) => keys.part(request));
   }
 }
@@ -77,7 +77,7 @@ function writeOnce(keys: StoreKeys, run: Run): readonly KeyReply[] {
       (draft) =>
         changes.map((change, i) => {
           const changed = applyChange(draft, change);
-          if (draft.fieldCount === 0 && i < changes.length - 1) throw new EndsBetween();
+          if (draft.fieldCount === 0 && i < changes.length - 1) throw new DeletedMidRun();
           return changed;
         }),
       run[0].change.of,
@@ -127,7 +127,7 @@ function costOfParts(store: SegmentStore, parts: readonly (KeyRequest | Run)[]):
     let draft = drafts.get(name) ?? draftOf(store, key, of, drafts.has(name));
     const steps = stepsFor(changes.flatMap(changedBytes), largeBytesFor(store.partition.table.layout, key));
     const before = draft.valueBytes;
-    if (!tryOut(draft, steps, changes)) tryOut((draft = draftOf(store, key, of, true)), steps, changes);
+    if (!dryRun(draft, steps, changes)) dryRun((draft = draftOf(store, key, of, true)), steps, changes);
     drafts.set(name, draft);
     const written = draft.touchedBuckets;
     const empty = recordBytes(RECORD_BUCKET, Math.max(key.length, homeOf(store, key).length), 0, true);
@@ -161,7 +161,7 @@ function draftOf(store: SegmentStore, key: Uint8Array, of: Collection | undefine
  * Applies the changes to the draft. Returns false if part of the hash is lost, in which case the hash is deleted and a
  * new one starts.
  */
-function tryOut(draft: HashDraft, steps: number, changes: readonly HashChange[]): boolean {
+function dryRun(draft: HashDraft, steps: number, changes: readonly HashChange[]): boolean {
   try {
     draft.begin(steps);
     for (const change of changes) applyChange(draft, change);

@@ -15,8 +15,8 @@ const INTEGER_BYTES = 20;
  */
 const DECIMAL_BYTES = 330;
 
-const NO_INTEGER = 'the value is not a 64-bit decimal integer; set the key to one first';
-const NO_DECIMAL = 'the value is not a decimal number; set the key to one first';
+const NOT_AN_INTEGER = 'the value is not a 64-bit decimal integer; set the key to one first';
+const NOT_A_DECIMAL = 'the value is not a decimal number; set the key to one first';
 
 export const increment = {
   kinds: [KIND.increment],
@@ -25,9 +25,9 @@ export const increment = {
     checkKey(key);
     if (!isInt64(delta)) throw invalid('the increment must fit 64 bits');
   },
-  isOfVersion2: () => false,
+  requiresVersion2: () => false,
   writtenBytes: () => INTEGER_BYTES,
-  answeredBytes: () => 0,
+  replyBytes: () => 0,
   decide(keys, { key, delta }) {
     const before = keys.findString(key);
     const value = incremented(before === undefined ? undefined : digitsIn(keys.segments.entry), delta);
@@ -48,9 +48,9 @@ export const add = {
     if (parseDecimal(delta) !== undefined) return;
     throw invalid(`the number to add is "${delta.slice(0, 40)}"; it must be a decimal number, like 0.5 or -2`);
   },
-  isOfVersion2: () => true,
+  requiresVersion2: () => true,
   writtenBytes: ({ delta }, before) => before + delta.length + DECIMAL_BYTES,
-  answeredBytes: () => 0,
+  replyBytes: () => 0,
   decide(keys, { key, delta }) {
     const before = keys.findString(key);
     const value = added(before === undefined ? undefined : digitsIn(keys.segments.entry), delta);
@@ -71,15 +71,15 @@ function digitsIn(entry: Pick<StoredEntry, 'value' | 'valueBytes' | 'part'>): Ui
 /**
  * Returns whether an addition was refused because the stored value is not a number, rather than because of its result.
  */
-export function isForNoNumber(message: string): boolean {
-  return message === NO_INTEGER || message === NO_DECIMAL;
+export function isNotNumberError(message: string): boolean {
+  return message === NOT_AN_INTEGER || message === NOT_A_DECIMAL;
 }
 
 /** Returns `before` plus `delta`, or a rejection. `before` is undefined for a missing key, which counts as 0. */
 export function incremented(before: Uint8Array | undefined, delta: bigint): bigint | Rejection {
   const current = before === undefined ? 0n : decodeInteger(before);
   if (current === undefined) {
-    return rejected('INVALID_ARGUMENT', NO_INTEGER);
+    return rejected('INVALID_ARGUMENT', NOT_AN_INTEGER);
   }
   const value = current + delta;
   return isInt64(value) ? value : rejected('INVALID_ARGUMENT', `${current} + ${delta} does not fit 64 bits`);
@@ -91,7 +91,7 @@ export function incremented(before: Uint8Array | undefined, delta: bigint): bigi
  */
 export function added(before: Uint8Array | undefined, delta: string): string | Rejection {
   const current = before === undefined ? 0n : parseDecimal(toLatin1(before));
-  if (current === undefined) return rejected('INVALID_ARGUMENT', NO_DECIMAL);
+  if (current === undefined) return rejected('INVALID_ARGUMENT', NOT_A_DECIMAL);
   const sum = formatDecimal(current + (parseDecimal(delta) ?? 0n));
   // The sum must be valid input for the next increment.
   if (parseDecimal(sum) === undefined) return rejected('INVALID_ARGUMENT', 'the sum is too large');

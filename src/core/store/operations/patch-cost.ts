@@ -28,14 +28,14 @@ export function costOfPatches(store: SegmentStore, requests: readonly KeyRequest
   if (byKey === undefined) return cost;
   for (const request of requests) byKey.get(toLatin1(request.key))?.push(request);
   const covered = new Set<KeyRequest>();
-  for (const ofKey of byKey.values()) {
+  for (const keyRequests of byKey.values()) {
     // A value may be replaced first. Any other request needs the string's length, and so the usual accounting.
-    const start = ofKey.findIndex(({ type }) => type !== 'set' && type !== 'delete');
-    const patches = ofKey.slice(start);
+    const start = keyRequests.findIndex(({ type }) => type !== 'set' && type !== 'delete');
+    const patches = keyRequests.slice(start);
     // The offset of an append is known only if nothing else changes the string.
-    const only = ofKey.length === 1 && ofKey[0] !== undefined ? patchOf(store, ofKey[0]) : undefined;
+    const only = keyRequests.length === 1 && keyRequests[0] !== undefined ? patchOf(store, keyRequests[0]) : undefined;
     if (only !== undefined) addCost(store, [], [{ ...only, type: 'overwrite' }], cost);
-    else if (patches.every(isPartial)) addCost(store, ofKey.slice(0, start), patches, cost);
+    else if (patches.every(isPartial)) addCost(store, keyRequests.slice(0, start), patches, cost);
     else continue;
     for (const request of patches) covered.add(request);
   }

@@ -5,7 +5,7 @@
 import { LIMITS } from '../../../base/limits.js';
 import { ALL_DATABASES } from '../databases.js';
 import { FIRST_TAG } from '../index/hash-index.js';
-import { checkWhole, invalid } from '../request-checks.js';
+import { checkInteger, invalid } from '../request-checks.js';
 import type { Command, LoggedCommand, RequestOf } from './command.js';
 
 const KIND = { flush: 6, 'flush-database': 30 } as const;
@@ -16,19 +16,19 @@ export const scan = {
       throw invalid(`the prefix is longer than a key can be (${LIMITS.maxKeyBytes} bytes)`);
     if (cursor.length > LIMITS.maxCursorBytes)
       throw invalid(`the cursor has ${cursor.length} bytes, at most ${LIMITS.maxCursorBytes} are allowed`);
-    checkWhole('the page limit', limit, 1, LIMITS.maxScanPage);
+    checkInteger('the page limit', limit, 1, LIMITS.maxScanPage);
   },
-  isOfVersion2: () => false,
+  requiresVersion2: () => false,
 } satisfies Command<RequestOf<'scan'>>;
 
-export const count = { check: () => undefined, isOfVersion2: () => false } satisfies Command<RequestOf<'count'>>;
+export const count = { check: () => undefined, requiresVersion2: () => false } satisfies Command<RequestOf<'count'>>;
 
 export const flush = {
   kinds: [KIND.flush, KIND['flush-database']],
   check({ database = 0 }) {
-    checkWhole('the database', database, 0, ALL_DATABASES);
+    checkInteger('the database', database, 0, ALL_DATABASES);
   },
-  isOfVersion2: () => false,
+  requiresVersion2: () => false,
   encode(writer, { database, fromTag }) {
     if (database === undefined && fromTag === undefined) writer.uint8(KIND.flush);
     else

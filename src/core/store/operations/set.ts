@@ -1,4 +1,4 @@
-import { packedLength } from '../../compression/value-packer.js';
+import { compressedLength } from '../../compression/value-packer.js';
 import { checkKey, checkValueBytes } from '../request-checks.js';
 import type { FragmentRun } from '../segments/values.js';
 import type { ValueWriteCommand } from './command.js';
@@ -24,9 +24,9 @@ export const set = {
     checkCondition(condition);
     checkLifetime(lifetime);
   },
-  isOfVersion2: ({ lifetime, isPacked }) => lifetime.type === 'until' || isPacked === true,
-  writtenBytes: ({ value, isPacked }) => (isPacked === true ? packedLength(value, 0) : value.length),
-  answeredBytes: ({ returnOld }, before) => (returnOld ? before : 0),
+  requiresVersion2: ({ lifetime, isPacked }) => lifetime.type === 'until' || isPacked === true,
+  writtenBytes: ({ value, isPacked }) => (isPacked === true ? compressedLength(value, 0) : value.length),
+  replyBytes: ({ returnOld }, before) => (returnOld ? before : 0),
   /** @param run The value, if it has been written in fragments. */
   decide(keys, { key, value, isPacked, condition, lifetime, returnOld }, run?: FragmentRun) {
     const needsBefore = returnOld || condition.type !== 'always' || lifetime.type === 'keep';

@@ -8,7 +8,7 @@ import { EMPTY_BYTES, toLatin1 } from '../../../base/bytes.js';
 import { DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import { atomicLimit, atomicLimitOf } from '../atomic-limit.js';
-import { checkKey, checkWhole, invalid } from '../request-checks.js';
+import { checkKey, checkInteger, invalid } from '../request-checks.js';
 import { requestBytes } from '../request-sizes.js';
 import { type KeyRequest, rejected, type Rejection, type SeenKey } from '../requests.js';
 import { isLongScript, isMessage, isStaged } from '../scripts.js';
@@ -17,7 +17,7 @@ import type { RequestOf, StoreKeys, WriteCommand } from './command.js';
 import { costOfRuns, executeAll } from './hash-runs.js';
 import { KEY_COMMAND_OF_KIND, keyCommandOf } from './key-commands.js';
 import { costOfPatches, patchRefusal } from './patch-cost.js';
-import { type Present, wallExpiry } from './write-options.js';
+import { type CurrentValue, wallExpiry } from './write-options.js';
 
 const KIND = 14;
 /** The kind of a transaction that is bound to a log index, from cluster version 5 on. */
@@ -37,8 +37,8 @@ export const transaction = {
       throw invalid(`the transaction has ${parts} parts; it must have 1 to ${LIMITS.maxTransactionRequests}`);
     for (const { key, version, expiresAtMs } of unchanged) {
       checkKey(key);
-      checkWhole('the watched version of a key', version, 0, Number.MAX_SAFE_INTEGER);
-      checkWhole('the watched expiry time of a key', expiresAtMs ?? 0, 0, Number.MAX_SAFE_INTEGER);
+      checkInteger('the watched version of a key', version, 0, Number.MAX_SAFE_INTEGER);
+      checkInteger('the watched expiry time of a key', expiresAtMs ?? 0, 0, Number.MAX_SAFE_INTEGER);
     }
     for (const part of requests) keyCommandOf(part).check(part);
     const bytes = requestBytes(request);
@@ -50,7 +50,7 @@ export const transaction = {
     const message = `the transaction has ${bytes} bytes, at most ${max} are allowed`;
     throw new DcacheError('VALUE_TOO_LARGE', `${message}; nothing was changed`);
   },
-  isOfVersion2: () => true,
+  requiresVersion2: () => true,
   /** Either refuses the whole transaction or executes it to the end. */
   decide(keys, { unchanged, requests: all, mayUseReserve }) {
     const requests = withoutLastDeletes(all);
@@ -60,28 +60,30 @@ export const transaction = {
     for (const request of requests) keys.dropExpiredKeysOf(request);
     const patches = costOfPatches(keys.segments, requests);
     const refusal =
-      patchRefusal(patches) ?? transactionRefusal(patches.others, bytesOf, keys.segments.cap.hasLargeElements);
+      patchRefusal(patches) ?? transactionRefusal(patches.others, bytesOf, keys.segments.limiter.hasLargeElements);
     if (refusal !== undefined) return refusal;
-    const answered = requests.reduce((sum, request) => sum + fieldsAnswered(keys, request), 0);
-    if (answered > LIMITS.maxTransactionBytes) return tooMuch(`return ${answered} bytes`);
+    const answered = requests.reduce((sum, request) => sum + fieldReplyBytes(keys, request), 0);
+    if (answered > LIMITS.maxTransactionBytes) return limitExceeded(`return ${answered} bytes`);
     const { bytes, growth, overflowBytes } = costOfRuns(keys.segments, needsDryRun(keys, requests) ? requests : []);
     if (bytes - overflowBytes > LIMITS.maxHashChangeBytes || bytes > LIMITS.maxLargeChangeBytes) {
       const message = `the transaction may write ${bytes} bytes of hash buckets, at most ${LIMITS.maxHashChangeBytes} are allowed`;
       return rejected('VALUE_TOO_LARGE', `${message}; nothing was changed`);
     }
     // Memory is reclaimed before the versions are compared, because a checked key may be evicted.
-    const { cap, allocator } = keys.segments;
-    if (cap.isLimited && cap.knowsCollections) {
+    const { limiter, allocator } = keys.segments;
+    if (limiter.isLimited && limiter.supportsCollections) {
       // A pop also rewrites pages, and must succeed in a full store.
       const others = patches.others.filter(({ type }) => type !== 'change-hash');
       keys.segments.admitGrowth(growth + patches.growth + growthBytes(others, bytesOf), mayUseReserve);
-      const ofOthers = recordsBytes(others, bytesOf);
-      allocator.promise(bytes + patches.bytes + ofOthers, ofOthers);
-    } else if (cap.isLimited) keys.segments.admitGrowth(growthBytes(requests, bytesOf));
+      const otherBytes = recordsBytes(others, bytesOf);
+      allocator.reserve(bytes + patches.bytes + otherBytes, otherBytes);
+    } else if (limiter.isLimited) keys.segments.admitGrowth(growthBytes(requests, bytesOf));
     if (!unchanged.every((seen) => isUnchanged(seen, keys.find(seen.key), keys.clockOffsetMs)))
       return { type: 'transaction', replies: null };
     // Replicas of release 0.2.0 may refuse a part for lack of memory, and all replicas must decide alike.
-    const replies = cap.knowsCollections ? allocator.asPromised(() => executeAll(keys, all)) : executeAll(keys, all);
+    const replies = limiter.supportsCollections
+      ? allocator.withReservation(() => executeAll(keys, all))
+      : executeAll(keys, all);
     return { type: 'transaction', replies };
   },
   encode(writer, { unchanged, requests, script, atIndex, lastDeletes = EMPTY_BYTES, mayUseReserve }) {
@@ -124,8 +126,8 @@ export const transaction = {
  * Returns whether the records that the changes write must be priced first, which takes half as long as writing them.
  * The price matters for a log of records, under a memory limit, and to replicas before cluster version 9.
  */
-function needsDryRun({ logsRequests, segments: { cap } }: StoreKeys, requests: readonly KeyRequest[]): boolean {
-  if (!logsRequests || cap.isLimited || !cap.hasLargeElements) return true;
+function needsDryRun({ logsRequests, segments: { limiter } }: StoreKeys, requests: readonly KeyRequest[]): boolean {
+  if (!logsRequests || limiter.isLimited || !limiter.hasLargeElements) return true;
   let fields = 0;
   for (const request of requests) {
     if (request.type !== 'change-hash') continue;
@@ -172,7 +174,7 @@ export function* valueSteps(
     const before = lengths.has(name) ? lengths.get(name) : bytesOf(request.key);
     const command = keyCommandOf(request);
     const written = command.writes === 'nothing' ? undefined : command.writtenBytes(request, before ?? 0);
-    yield { request, before, written, answered: command.answeredBytes(request, before ?? 0) };
+    yield { request, before, written, answered: command.replyBytes(request, before ?? 0) };
     if (command.writes === 'fields') lengths.set(name, (before ?? 0) + (written ?? 0));
     // A conditional write may keep the old value.
     else if (command.writes === 'value') lengths.set(name, Math.max(written ?? 0, before ?? 0));
@@ -196,17 +198,17 @@ export function transactionRefusal(
   }
   const max = LIMITS.maxTransactionBytes;
   const maxWritten = written > max && hasLargeElements ? atomicLimitOf(requests) : max;
-  if (written > maxWritten) return tooMuch(`write ${written} bytes`, maxWritten);
-  if (strings > max) return tooMuch(`write ${strings} bytes of strings`);
-  return answered > max ? tooMuch(`return ${answered} bytes`) : undefined;
+  if (written > maxWritten) return limitExceeded(`write ${written} bytes`, maxWritten);
+  if (strings > max) return limitExceeded(`write ${strings} bytes of strings`);
+  return answered > max ? limitExceeded(`return ${answered} bytes`) : undefined;
 }
 
-function tooMuch(what: string, max: number = LIMITS.maxTransactionBytes): Rejection {
+function limitExceeded(what: string, max: number = LIMITS.maxTransactionBytes): Rejection {
   return rejected('VALUE_TOO_LARGE', `the transaction may ${what}, at most ${max} are allowed; nothing was changed`);
 }
 
 /** Returns the bytes of hash fields that a request returns, based on the state before the transaction. */
-function fieldsAnswered(keys: StoreKeys, request: KeyRequest): number {
+function fieldReplyBytes(keys: StoreKeys, request: KeyRequest): number {
   if (request.type !== 'get' || request.hash === undefined) return 0;
   if (request.hash.type === 'all' || request.hash.type === 'any') return 0;
   const reply = keys.part(request);
@@ -216,7 +218,7 @@ function fieldsAnswered(keys: StoreKeys, request: KeyRequest): number {
 /** Returns whether a key is still as `seen`. A change to its TTL alone also counts. */
 export function isUnchanged(
   { version, expiresAtMs }: SeenKey,
-  now: Present | undefined,
+  now: CurrentValue | undefined,
   clockOffsetMs: number,
 ): boolean {
   if (now === undefined) return version === 0;

@@ -5,12 +5,12 @@ import type { ByteWriter } from '../../../base/byte-writer.js';
 import { LIMITS } from '../../../base/limits.js';
 import { earliestExpiry, type ExpiryPause } from '../log/expiry-pause.js';
 import type { LogTime } from '../log/log-clock.js';
-import { checkWhole } from '../request-checks.js';
-import { ALWAYS, type Condition, FOREVER, type Lifetime, type LifetimeCondition } from '../requests.js';
+import { checkInteger } from '../request-checks.js';
+import { ALWAYS, type Condition, NO_EXPIRY, type Lifetime, type LifetimeCondition } from '../requests.js';
 import { MAX_48_BITS } from '../segments/record.js';
 
 /** The state that a write is decided on: the newest unexpired value of its key. */
-export interface Present {
+export interface CurrentValue {
   readonly version: number;
   /** The expiry time, or Infinity if the key never expires. */
   readonly expiresAtMs: number;
@@ -19,16 +19,16 @@ export interface Present {
 const KIND = { forever: 0, keep: 1, ttl: 2, until: 3 } as const;
 
 export function checkLifetime(lifetime: Lifetime): void {
-  if (lifetime.type === 'ttl') checkWhole('the TTL in ms', lifetime.ttlMs, 1, LIMITS.maxTtlMs);
+  if (lifetime.type === 'ttl') checkInteger('the TTL in ms', lifetime.ttlMs, 1, LIMITS.maxTtlMs);
   if (lifetime.type === 'until')
-    checkWhole('the expiry time in ms since 1970', lifetime.atMs, 0, Number.MAX_SAFE_INTEGER);
+    checkInteger('the expiry time in ms since 1970', lifetime.atMs, 0, Number.MAX_SAFE_INTEGER);
 }
 
 /** The store's clock, and the pause that holds it back, if any. */
 type StoreTime = LogTime & { readonly expiryPause?: ExpiryPause | undefined };
 
 /** Returns the log time at which a key written at `now` expires, or Infinity if it never does. */
-export function expiryOf(lifetime: Lifetime, before: Present | undefined, now: StoreTime): number {
+export function expiryOf(lifetime: Lifetime, before: CurrentValue | undefined, now: StoreTime): number {
   const { expiryPause: pause } = now;
   // The time 0 stands for a TTL that is not positive, which deletes the key even during a pause.
   if (pause === undefined || (lifetime.type === 'until' && lifetime.atMs === 0))
@@ -37,7 +37,7 @@ export function expiryOf(lifetime: Lifetime, before: Present | undefined, now: S
   return Math.max(requestedExpiry(lifetime, before, logTime), earliestExpiry(pause, now.timeMs));
 }
 
-function requestedExpiry(lifetime: Lifetime, before: Present | undefined, now: LogTime): number {
+function requestedExpiry(lifetime: Lifetime, before: CurrentValue | undefined, now: LogTime): number {
   switch (lifetime.type) {
     case 'forever':
       return Infinity;
@@ -56,15 +56,15 @@ function requestedExpiry(lifetime: Lifetime, before: Present | undefined, now: L
  * Returns whether the conditions allow a key's expiry time to change from `beforeMs` to `afterMs`. Infinity means no
  * expiry.
  */
-export function mayEndAt(
+export function mayExpireAt(
   conditions: readonly LifetimeCondition[] | undefined,
   beforeMs: number,
   afterMs: number,
 ): boolean {
-  return conditions?.every((condition) => holdsForEnd(condition, beforeMs, afterMs)) ?? true;
+  return conditions?.every((condition) => expiryConditionHolds(condition, beforeMs, afterMs)) ?? true;
 }
 
-function holdsForEnd(condition: LifetimeCondition, beforeMs: number, afterMs: number): boolean {
+function expiryConditionHolds(condition: LifetimeCondition, beforeMs: number, afterMs: number): boolean {
   switch (condition) {
     case 'none':
       return beforeMs === Infinity;
@@ -107,7 +107,7 @@ export function decodeLifetime(reader: ByteReader): Lifetime {
   const kind = reader.uint8();
   switch (kind) {
     case KIND.forever:
-      return FOREVER;
+      return NO_EXPIRY;
     case KIND.keep:
       return { type: 'keep' };
     case KIND.ttl:
@@ -123,11 +123,11 @@ const CONDITION_KIND = { always: 0, absent: 1, present: 2, version: 3 } as const
 
 export function checkCondition(condition: Condition): void {
   if (condition.type === 'version')
-    checkWhole('the version of a condition', condition.version, 1, Number.MAX_SAFE_INTEGER);
+    checkInteger('the version of a condition', condition.version, 1, Number.MAX_SAFE_INTEGER);
 }
 
 /** @param before The key's state, or undefined if it does not exist. */
-export function conditionHolds(condition: Condition, before: Present | undefined): boolean {
+export function conditionHolds(condition: Condition, before: CurrentValue | undefined): boolean {
   switch (condition.type) {
     case 'always':
       return true;

@@ -6,10 +6,10 @@ import { assert } from '../../../base/assert.js';
 import { ByteSlab, EMPTY_BYTES, toLatin1 } from '../../../base/bytes.js';
 import { LargeMap } from '../../../base/large-map.js';
 import { LIMITS } from '../../../base/limits.js';
-import { finished, forEachPaced, ITEMS_PER_PIECE, type Paced } from '../../../base/paced.js';
+import { finished, forEachPaced, ITEMS_PER_SLICE, type Paced } from '../../../base/paced.js';
 import type { Collection } from '../collection.js';
 import { eachFieldIn, encodeFields, type Field, fieldBytes, fieldsIn, writeField } from '../collections/fields.js';
-import { encodeAny, encodeNamedFields, namedFieldsIn, pageIn, pageOf } from '../collections/hash-answers.js';
+import { encodeAny, encodeNamedFields, decodeNamedFields, decodePage, pageOf } from '../collections/hash-answers.js';
 import type { OpenCollection } from '../keyspace.js';
 import type { ChangedFields } from '../operations/change-hash.js';
 import type { FieldQuery, FieldReader, HashChange } from '../requests.js';
@@ -120,7 +120,7 @@ export class OverlayFields implements ChangedFields {
 
   /** Answers a field query as the store would (collections/hash-answers.ts). */
   answer(query: FieldQuery): Uint8Array | null {
-    if (query.type !== 'fields') return this.answerAboutMany(query);
+    if (query.type !== 'fields') return this.answerBulkQuery(query);
     this.readAhead(query.names);
     return encodeNamedFields(query.names.map((name) => this.fieldOf(toLatin1(name), name)));
   }
@@ -145,7 +145,7 @@ export class OverlayFields implements ChangedFields {
     return answer;
   }
 
-  private answerAboutMany(query: Exclude<FieldQuery, { type: 'fields' }>): Uint8Array | null {
+  private answerBulkQuery(query: Exclude<FieldQuery, { type: 'fields' }>): Uint8Array | null {
     const { stored, of } = this;
     if (stored !== undefined && this.changeCount === 0) return this.query(query);
     switch (query.type) {
@@ -159,12 +159,12 @@ export class OverlayFields implements ChangedFields {
         return encodeFields(
           at < this.addedCount
             ? this.added().slice(at, at + 1)
-            : this.asTheyAre(fieldsIn(this.query(query) ?? EMPTY_BYTES)),
+            : this.withChangesApplied(fieldsIn(this.query(query) ?? EMPTY_BYTES)),
         );
       }
       case 'page': {
-        const { next, fields } = pageIn(this.query(query));
-        return pageOf(next, encodeFields([...this.asTheyAre(fields), ...(next === 0 ? this.added() : [])]));
+        const { next, fields } = decodePage(this.query(query));
+        return pageOf(next, encodeFields([...this.withChangesApplied(fields), ...(next === 0 ? this.added() : [])]));
       }
     }
   }
@@ -182,7 +182,7 @@ export class OverlayFields implements ChangedFields {
   }
 
   private get isLarge(): boolean {
-    return this.fieldCount + this.known.size > ITEMS_PER_PIECE || this.valueBytes > PIECE_BYTES;
+    return this.fieldCount + this.known.size > ITEMS_PER_SLICE || this.valueBytes > PIECE_BYTES;
   }
 
   /** Returns the current fields. */
@@ -239,7 +239,7 @@ export class OverlayFields implements ChangedFields {
     const names: Uint8Array[] = [];
     let count = 0;
     for (const field of this.known.values()) {
-      if (++count % ITEMS_PER_PIECE === 0) yield;
+      if (++count % ITEMS_PER_SLICE === 0) yield;
       if (!isChanged(field)) continue;
       if (field.value === undefined) names.push(field.name);
       else pushExisting(fields, field);
@@ -264,7 +264,7 @@ export class OverlayFields implements ChangedFields {
     return fields;
   }
 
-  private asTheyAre(stored: readonly Field[]): Field[] {
+  private withChangesApplied(stored: readonly Field[]): Field[] {
     const fields: Field[] = [];
     for (const field of stored) pushExisting(fields, this.known.get(toLatin1(field.name)) ?? field);
     return fields;
@@ -309,7 +309,7 @@ export class OverlayFields implements ChangedFields {
   private read(names: readonly Uint8Array[]): readonly KnownField[] {
     if (names.length === 0) return [];
     const answer = this.query({ type: 'fields', names, of: this.of });
-    const found = namedFieldsIn(answer, names);
+    const found = decodeNamedFields(answer, names);
     return names.map((name, i) => {
       const { value, expiresAtMs } = found[i] ?? {};
       const field = { name, stored: value, storedExpiry: expiresAtMs, value, expiresAtMs };

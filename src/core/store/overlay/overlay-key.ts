@@ -11,11 +11,11 @@ import { nameOf } from '../databases.js';
 import type { ExpiryPause } from '../log/expiry-pause.js';
 import type { RequestOf, ValueKeys } from '../operations/command.js';
 import { partOf } from '../operations/get.js';
-import type { Present } from '../operations/write-options.js';
+import type { CurrentValue } from '../operations/write-options.js';
 import { checkKey, tooLongToRead } from '../request-checks.js';
 import {
   ALWAYS,
-  FOREVER,
+  NO_EXPIRY,
   type GetRequest,
   type HashChange,
   type KeyRequest,
@@ -31,7 +31,7 @@ import { OverlayFields } from './overlay-fields.js';
 import { CHUNK_BYTES, PatchedString } from './patched-string.js';
 
 /** A string of this size costs about as much to fetch as another round trip. */
-const REMOTE_WHOLE_BYTES = 64 * 1024;
+const REMOTE_FULL_READ_BYTES = 64 * 1024;
 
 /** Reads the current state of a stored key. */
 export type ReadKey = (request: Extract<KeyRequest, { readonly type: 'get' | 'inspect' }>) => ReadReply;
@@ -220,7 +220,7 @@ export class OverlayKey implements ValueKeys {
       if (end - from > LIMITS.maxTransactionBytes) this.overlay.listener?.onLargeElements(end - from);
       return this.patched?.string.read(from, end) ?? this.readStored(from, end);
     }
-    if (typeof content !== 'number' || valueBytes <= this.wholeReadBytes || end - from > LIMITS.maxTransactionBytes)
+    if (typeof content !== 'number' || valueBytes <= this.fullReadBytes || end - from > LIMITS.maxTransactionBytes)
       return this.value().subarray(from, end);
     if (this.patched !== undefined) return this.patched.string.read(from, end);
     const chunk = from - (from % CHUNK_BYTES);
@@ -231,8 +231,8 @@ export class OverlayKey implements ValueKeys {
   }
 
   /** A string up to this size is read whole, because it is one record or because each read is a round trip. */
-  get wholeReadBytes(): number {
-    return this.overlay.remote === undefined ? STANDARD_LAYOUT.fragmentAboveBytes : REMOTE_WHOLE_BYTES;
+  get fullReadBytes(): number {
+    return this.overlay.remote === undefined ? STANDARD_LAYOUT.fragmentAboveBytes : REMOTE_FULL_READ_BYTES;
   }
 
   get isPatched(): boolean {
@@ -245,7 +245,7 @@ export class OverlayKey implements ValueKeys {
     if (type === 'append' && !this.isWorthPatching(value)) return undefined;
     const offset = type === 'append' ? this.valueBytes : request.offset;
     const valueBytes = Math.max(this.valueBytes, offset + value.length);
-    if (valueBytes <= (remote === undefined ? CHUNK_BYTES : REMOTE_WHOLE_BYTES)) return undefined;
+    if (valueBytes <= (remote === undefined ? CHUNK_BYTES : REMOTE_FULL_READ_BYTES)) return undefined;
     if (!allowsLargeElements || key.length > longestPatchedKey(STANDARD_LAYOUT)) return undefined;
     if (valueBytes > LIMITS.maxValueBytes && !allowsLongStrings) return undefined;
     checkKey(key);
@@ -255,7 +255,7 @@ export class OverlayKey implements ValueKeys {
       first: this.isReplaced ? this.ownWrites(false) : [],
     };
     patched.string.write(offset, value);
-    if (allowsLongStrings && patched.string.growsMuch) this.overlay.listener?.onLargeElements(0);
+    if (allowsLongStrings && patched.string.hasLargeGrowth) this.overlay.listener?.onLargeElements(0);
     if (this.content === undefined) this.overlay.listener?.onCreated(this.seen.key);
     this.patched = patched;
     this.content = valueBytes;
@@ -266,12 +266,12 @@ export class OverlayKey implements ValueKeys {
   /** Returns whether an append is small, and would otherwise have to read a large string. */
   private isWorthPatching({ length }: Uint8Array): boolean {
     const { content } = this;
-    return typeof content === 'number' && content > this.wholeReadBytes && length > 0 && length < this.wholeReadBytes;
+    return typeof content === 'number' && content > this.fullReadBytes && length > 0 && length < this.fullReadBytes;
   }
 
   private asPatchedString(): PatchedString {
     const { content } = this;
-    if (typeof content === 'number' && content > this.wholeReadBytes) {
+    if (typeof content === 'number' && content > this.fullReadBytes) {
       return new PatchedString(content, (first, end) => this.readStored(first, end));
     }
     const base = content === undefined ? EMPTY_BYTES : this.value();
@@ -305,11 +305,11 @@ export class OverlayKey implements ValueKeys {
   }
 
   /** Returns the key's state. A value written in the overlay has no version of its own yet. */
-  find(): Present | undefined {
+  find(): CurrentValue | undefined {
     return this.content === undefined ? undefined : { version: this.seen.version, expiresAtMs: this.expiresAtMs };
   }
 
-  findString(): Present | undefined {
+  findString(): CurrentValue | undefined {
     if (this.fields !== undefined) throw wrongTypeError(this.fields.of);
     return this.find();
   }
@@ -396,14 +396,14 @@ export class OverlayKey implements ValueKeys {
     // The delete is logged even for a missing key, because a client that computes its value must notice every write
     // (kv-decisions.ts).
     if (content === undefined) return [deletion];
-    const lifetime: Lifetime = expiresAtMs === Infinity ? FOREVER : { type: 'until', atMs: expiresAtMs };
+    const lifetime: Lifetime = expiresAtMs === Infinity ? NO_EXPIRY : { type: 'until', atMs: expiresAtMs };
     const expiry = (before: number): KeyRequest[] =>
       before === expiresAtMs ? [] : [{ type: 'expire', key, lifetime }];
     if (this.patched !== undefined) {
       const { first, string } = this.patched;
       // Delayed writes must not find the string expired, and a TTL that they change first is suspended until then.
       const suspendsTtl = this.overlay.remote !== undefined && seen.expiresAtMs !== null && first.length === 0;
-      const before: readonly KeyRequest[] = suspendsTtl ? [{ type: 'expire', key, lifetime: FOREVER }] : first;
+      const before: readonly KeyRequest[] = suspendsTtl ? [{ type: 'expire', key, lifetime: NO_EXPIRY }] : first;
       const after: KeyRequest[] =
         before.length > 0 ? [{ type: 'expire', key, lifetime }] : expiry(seen.expiresAtMs ?? Infinity);
       return [

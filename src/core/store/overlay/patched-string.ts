@@ -57,14 +57,14 @@ export class PatchedString {
     this.length = Math.max(this.length, end);
   }
 
-  get growsMuch(): boolean {
+  get hasLargeGrowth(): boolean {
     return pagesBetween(STANDARD_LAYOUT, this.baseBytes, this.length) > MAX_NEW_PAGES;
   }
 
   /** Returns writes that extend the string with zeros before `writes`, so that no step of a batch adds many pages. */
   extensions(key: Uint8Array): KeyRequest[] {
     const writes: KeyRequest[] = [];
-    for (let offset = this.baseBytes; this.growsMuch;) {
+    for (let offset = this.baseBytes; this.hasLargeGrowth;) {
       const stepBytes = PAGES_PER_EXTENSION * pageBytesAt(STANDARD_LAYOUT, offset);
       offset += stepBytes - (offset % stepBytes);
       if (offset >= this.length) break;

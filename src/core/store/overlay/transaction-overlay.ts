@@ -6,7 +6,7 @@
 import { fromLatin1, toLatin1 } from '../../../base/bytes.js';
 import { DcacheError } from '../../../base/errors.js';
 import { LargeMap } from '../../../base/large-map.js';
-import { finished, ITEMS_PER_PIECE, type Paced } from '../../../base/paced.js';
+import { finished, ITEMS_PER_SLICE, type Paced } from '../../../base/paced.js';
 import type { Collection } from '../collection.js';
 import { encodeAny } from '../collections/hash-answers.js';
 import type { CollectionFields, OpenCollection } from '../keyspace.js';
@@ -70,7 +70,7 @@ export class TransactionOverlay implements CollectionHost {
   private absent: LargeMap<true> | undefined;
   /** The number of keys that existed when they were accessed. */
   foundKeys = 0;
-  private knowsCollections = false;
+  private supportsCollections = false;
   private readonly isExpiryPaused: () => boolean;
 
   constructor(isExpiryPaused: () => boolean = () => false) {
@@ -80,9 +80,9 @@ export class TransactionOverlay implements CollectionHost {
   /**
    * Resets the overlay.
    * @param nowMs The time for all subsequent requests.
-   * @param knowsCollections The value in the store's `MemoryRules`.
+   * @param supportsCollections The value in the store's `MemoryRules`.
    */
-  begin(read: ReadKey, nowMs: number, knowsCollections = false, remote?: RemoteKeys): void {
+  begin(read: ReadKey, nowMs: number, supportsCollections = false, remote?: RemoteKeys): void {
     this.remote = remote;
     this.wokenBy = undefined;
     this.keys = new LargeMap();
@@ -93,7 +93,7 @@ export class TransactionOverlay implements CollectionHost {
     this.read = read;
     this.nowMs = nowMs;
     this.expiredUpToMs = this.isExpiryPaused() ? 0 : nowMs;
-    this.knowsCollections = knowsCollections;
+    this.supportsCollections = supportsCollections;
   }
 
   /** Starts counting the usage of a request, which may be a batch of programs. */
@@ -148,9 +148,9 @@ export class TransactionOverlay implements CollectionHost {
 
   /** Returns the bytes that were handled in order to read or overwrite `bytes` of a string. */
   costOfRange(name: Uint8Array, bytes: number, isWrite: boolean): number {
-    const { valueBytes, wholeReadBytes, isPatched } = this.keyOf(name);
+    const { valueBytes, fullReadBytes, isPatched } = this.keyOf(name);
     if (isWrite) return isPatched ? bytes + CHUNK_BYTES : valueBytes;
-    return valueBytes > wholeReadBytes ? bytes : valueBytes;
+    return valueBytes > fullReadBytes ? bytes : valueBytes;
   }
 
   onField(bytes: number): void {
@@ -212,7 +212,7 @@ export class TransactionOverlay implements CollectionHost {
     const deletes: KeyRequest[] = [];
     let count = 0;
     for (const key of this.keys.values()) {
-      for (count += 1 + (key.fields?.knownCount ?? 0); count >= ITEMS_PER_PIECE; count = 0) yield;
+      for (count += 1 + (key.fields?.knownCount ?? 0); count >= ITEMS_PER_SLICE; count = 0) yield;
       if (!key.isWritten) continue;
       const { fields, seen } = key;
       const changes = fields === undefined ? [] : yield* fields.changes(this.remote !== undefined);
@@ -233,7 +233,7 @@ export class TransactionOverlay implements CollectionHost {
   }
 
   /** Reduces the state kept for a long script, whose keys are watched by the caller (`hasSeen`). */
-  keepLittle(): void {
+  minimizeState(): void {
     this.absent = new LargeMap();
   }
 
@@ -246,7 +246,7 @@ export class TransactionOverlay implements CollectionHost {
    * Like `seen`, but omits the keys whose removal at the last moment would make no difference, because they were
    * missing or are deleted.
    */
-  get dependedOn(): readonly SeenKey[] {
+  get readSet(): readonly SeenKey[] {
     const seen: SeenKey[] = [];
     for (const key of this.keys.values()) {
       if (key.content !== undefined || key.isExpired || key.seen.expiresAtMs !== null || seen.length === 0)
@@ -347,7 +347,7 @@ export class TransactionOverlay implements CollectionHost {
     let { fields } = from;
     if (fields === undefined) return wrongType(undefined);
     const { of, stored } = fields;
-    if (stored !== undefined && this.knowsCollections && this.remote?.areColocated(from.seen.key, key) !== false) {
+    if (stored !== undefined && this.supportsCollections && this.remote?.areColocated(from.seen.key, key) !== false) {
       this.renames.push({ type: 'change-hash', key, change: { type: 'rename', from: from.seen.key, of } });
     } else if (stored !== undefined) {
       from.checkSize();

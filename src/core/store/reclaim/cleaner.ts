@@ -5,7 +5,7 @@
  * the written bytes is below a target or the memory limit is near. There is therefore no pause, and no work while there
  * is nothing to gain.
  *
- * In ecc mode, a segment whose bytes are not local is skipped until they are fetched; `wantedElsewhere` names the one
+ * In ecc mode, a segment whose bytes are not local is skipped until they are fetched; `segmentToFetch` names the one
  * that is worth fetching. A segment is also verified against its checksum there, before its records are copied and
  * before its bytes are sent to the other members. A flipped bit must neither survive in a copy nor reach a parity
  * shard.
@@ -24,28 +24,28 @@ import type { MemoryLimiter } from './memory-limiter.js';
  * The live share that cleaning aims for in raft mode, and near the memory limit. Under uniform overwriting, each byte
  * is then written four times. Replicas in raft mode decide by it, so it is part of the log format.
  */
-const DENSE = 0.88;
+const TARGET_LIVE_SHARE = 0.88;
 /**
  * The target live share in ecc mode while there are writes. Dead bytes and their parity then add less than a fifth to
  * the live data.
  */
-const DENSE_WHILE_BUSY = 0.85;
+const BUSY_LIVE_SHARE = 0.85;
 /** The target live share in ecc mode once writes have paused. */
-const DENSE_AT_REST = 0.93;
+const IDLE_LIVE_SHARE = 0.93;
 /** A store may be this sparse while there are writes, within `toleratedDeadBytes`. It then moves hardly anything. */
-const SPARSEST = 0.5;
+const MIN_LIVE_SHARE = 0.5;
 /**
  * A store with fewer live bytes, in units of the largest segment, uses no allowance. Dead bytes would make it open larger
  * segments, which it keeps when the writes have ended.
  */
 const SMALL_STORE_SEGMENTS = 4;
 /** Such a store may be this sparse while there are writes, which halves its moves and costs little memory. */
-const SMALL_STORE_DENSE = 0.75;
+const SMALL_STORE_LIVE_SHARE = 0.75;
 /** The dead bytes that any store may have, in the same unit. With less, each write would move a record. */
 const MIN_DEAD_SEGMENTS = 3 / 16;
 /**
  * The dead bytes that a store of raft mode may have, in the same unit, while it uses at most half of its memory limit.
- * A small, busy store such as a job queue then moves hardly anything. Like `DENSE`, it is part of the log format.
+ * A small, busy store such as a job queue then moves hardly anything. Like `TARGET_LIVE_SHARE`, it is part of the log format.
  */
 const RAFT_DEAD_SEGMENTS = 64;
 /** Free numbers below the highest segment leave stripes partly empty. Compaction begins when they exceed this share of the segments. */
@@ -66,9 +66,9 @@ export class Cleaner {
   toleratedDeadBytes = 0;
   private readonly store: PartitionStore;
   private readonly commands: LocationCommands;
-  private readonly cap: MemoryLimiter;
+  private readonly limiter: MemoryLimiter;
   private readonly placement: Placement;
-  private readonly finishesAtRest: boolean;
+  private readonly finishesWhenIdle: boolean;
   private readonly view = new RecordView();
   /** The segment being cleaned, by number and serial; 0 for none. */
   private victimNumber = 0;
@@ -78,19 +78,19 @@ export class Cleaner {
   private movedBytesTotal = 0;
 
   /**
-   * @param finishesAtRest Whether to tolerate more dead bytes while there are writes, leaving the rest to `stepInOne`.
+   * @param finishesWhenIdle Whether to tolerate more dead bytes while there are writes, leaving the rest to `stepInOne`.
    */
   constructor(
     store: PartitionStore,
     commands: LocationCommands,
-    cap: MemoryLimiter,
+    limiter: MemoryLimiter,
     placement: Placement,
-    finishesAtRest = false,
+    finishesWhenIdle = false,
   ) {
     this.store = store;
-    this.finishesAtRest = finishesAtRest;
+    this.finishesWhenIdle = finishesWhenIdle;
     this.commands = commands;
-    this.cap = cap;
+    this.limiter = limiter;
     this.placement = placement;
   }
 
@@ -111,7 +111,7 @@ export class Cleaner {
   /** Moves about `budgetBytes` if cleaning is needed. Returns false if there was less to do. */
   step(budgetBytes: number): boolean {
     let budget = budgetBytes;
-    while (budget > 0 && this.isWantedNow && this.cap.mayClean) {
+    while (budget > 0 && this.isNeededNow && this.limiter.mayClean) {
       const victim = this.currentVictim();
       const spent = victim === undefined ? -1 : this.clean(victim, budget);
       if (spent < 0) return false;
@@ -124,8 +124,8 @@ export class Cleaner {
    * Like `step`, but within one segment, for use while there are no writes. Returns false if there is nothing to do.
    */
   stepInOne(budgetBytes: number): boolean {
-    const isWanted = this.isWanted || this.isSparserThan(DENSE_AT_REST);
-    return this.cap.mayClean && isWanted && this.relieve(budgetBytes, MIN_DEAD_SHARE);
+    const isWanted = this.isWanted || this.isSparserThan(IDLE_LIVE_SHARE);
+    return this.limiter.mayClean && isWanted && this.reclaim(budgetBytes, MIN_DEAD_SHARE);
   }
 
   /**
@@ -134,7 +134,7 @@ export class Cleaner {
    */
   needsCompaction(toleratedGaps: number): boolean {
     const { table } = this.store;
-    if (table.droppedCount > 0 || !this.cap.mayClean) return false;
+    if (table.droppedCount > 0 || !this.limiter.mayClean) return false;
     const highest = this.highestSealed;
     if (highest === undefined) return false;
     let gaps = 0;
@@ -151,7 +151,7 @@ export class Cleaner {
    * @param isCompacting Whether to clean only segments at least as large as the highest one, which can then move down
    *   (`compact`).
    */
-  relieve(budgetBytes: number, minDeadShare: number, isCompacting = false): boolean {
+  reclaim(budgetBytes: number, minDeadShare: number, isCompacting = false): boolean {
     const minBytes = isCompacting ? (this.highestSealed?.sizeBytes ?? 0) : 0;
     const victim = this.currentVictim(minDeadShare, minBytes);
     return victim !== undefined && this.clean(victim, budgetBytes) >= 0;
@@ -162,7 +162,7 @@ export class Cleaner {
    * these shares. Returns false if there is nothing to do.
    */
   shrink(budgetBytes: number, deadShare: number, gapShare: number): boolean {
-    if (this.isSparserThan(1 - deadShare) && this.relieve(budgetBytes, deadShare)) return true;
+    if (this.isSparserThan(1 - deadShare) && this.reclaim(budgetBytes, deadShare)) return true;
     return this.needsCompaction(gapShare * this.store.table.count) && this.compact(budgetBytes);
   }
 
@@ -190,12 +190,12 @@ export class Cleaner {
   /**
    * The number of the non-local segment that `compact` would empty next, provided that this frees memory; otherwise 0.
    */
-  get compactsElsewhere(): number {
+  get remoteCompactionVictim(): number {
     const { table } = this.store;
     if (table.droppedCount === 0) return 0;
     for (let number = table.limit - 1; number > 0; number--) {
       const segment = table.maybe(number);
-      if (segment?.state !== 'sealed' || !this.cap.frees(number)) continue;
+      if (segment?.state !== 'sealed' || !this.limiter.frees(number)) continue;
       return !segment.isRaw && this.fitsBelow(segment) ? number : 0;
     }
     return 0;
@@ -225,7 +225,8 @@ export class Cleaner {
       const segment = table.get(number);
       const smaller = table.lowestFree(segment.liveBytes);
       const sizeBytes = smaller === 0 ? Infinity : table.layout.sizeBytes(smaller);
-      if (sizeBytes * 2 > segment.sizeBytes || (segment.liveBytes > 0 && !this.cap.mayOpen(sizeBytes, true))) continue;
+      if (sizeBytes * 2 > segment.sizeBytes || (segment.liveBytes > 0 && !this.limiter.mayOpen(sizeBytes, true)))
+        continue;
       if (!this.placement.seal(head)) continue;
       this.begin(segment);
       this.clean(segment, budgetBytes);
@@ -239,7 +240,7 @@ export class Cleaner {
     const { table } = this.store;
     const lowest = table.lowestFree(sizeBytes);
     // If no segment may be opened, moves would go to the open write segment, whatever its number.
-    return lowest !== 0 && lowest < number && this.cap.mayOpen(table.layout.sizeBytes(lowest), true);
+    return lowest !== 0 && lowest < number && this.limiter.mayOpen(table.layout.sizeBytes(lowest), true);
   }
 
   /**
@@ -252,34 +253,38 @@ export class Cleaner {
   }
 
   /** Whether cleaning is needed while writes are arriving. */
-  private get isWantedNow(): boolean {
-    if (!this.finishesAtRest) return !this.isWithinAllowance && this.isWanted;
+  private get isNeededNow(): boolean {
+    if (!this.finishesWhenIdle) return !this.isWithinAllowance && this.isWanted;
     const { liveBytes, writtenBytes, layout } = this.store.table;
     const maxDeadBytes = Math.max(
       MIN_DEAD_SEGMENTS * layout.largestBytes,
       liveBytes < SMALL_STORE_SEGMENTS * layout.largestBytes
-        ? writtenBytes * (1 - SMALL_STORE_DENSE)
-        : Math.min(writtenBytes * (1 - SPARSEST), this.toleratedDeadBytes),
-      writtenBytes * (1 - DENSE_WHILE_BUSY),
+        ? writtenBytes * (1 - SMALL_STORE_LIVE_SHARE)
+        : Math.min(writtenBytes * (1 - MIN_LIVE_SHARE), this.toleratedDeadBytes),
+      writtenBytes * (1 - BUSY_LIVE_SHARE),
     );
     // The limit is checked last, because that queries all groups of the node.
-    if (writtenBytes - liveBytes > maxDeadBytes || this.cap.isTight) return true;
-    return this.isSparserThan(DENSE) && !this.cap.isAmple;
+    if (writtenBytes - liveBytes > maxDeadBytes || this.limiter.isTight) return true;
+    return this.isSparserThan(TARGET_LIVE_SHARE) && !this.limiter.isAmple;
   }
 
   /** Whether a store of raft mode may keep its dead bytes. The rule applies from cluster version 9 on. */
   private get isWithinAllowance(): boolean {
     const {
-      cap,
+      limiter,
       store: { table },
     } = this;
     const maxBytes = RAFT_DEAD_SEGMENTS * table.layout.largestBytes;
-    if (!cap.hasLargeElements || (cap.isLimited && (cap.isTight || 2 * cap.chargedBytes > cap.maxBytes))) return false;
-    return table.writtenBytes - table.liveBytes <= maxBytes && !this.isSparserThan(SPARSEST);
+    if (
+      !limiter.hasLargeElements ||
+      (limiter.isLimited && (limiter.isTight || 2 * limiter.chargedBytes > limiter.maxBytes))
+    )
+      return false;
+    return table.writtenBytes - table.liveBytes <= maxBytes && !this.isSparserThan(MIN_LIVE_SHARE);
   }
 
   private get isWanted(): boolean {
-    return this.cap.isTight || this.isSparserThan(DENSE);
+    return this.limiter.isTight || this.isSparserThan(TARGET_LIVE_SHARE);
   }
 
   private isSparserThan(liveShare: number): boolean {
@@ -289,17 +294,17 @@ export class Cleaner {
   /**
    * The number of the non-local segment that would be cleaned next, or 0 if there is none or no cleaning is needed now.
    */
-  get wantedElsewhere(): number {
-    if (this.store.table.droppedCount === 0 || !this.cap.mayClean || !this.isWanted) return 0;
+  get segmentToFetch(): number {
+    if (this.store.table.droppedCount === 0 || !this.limiter.mayClean || !this.isWanted) return 0;
     // This work has no budget. Where eviction can end a shortage, nearly full segments are not worth their rebuilds.
-    const number = this.worstElsewhere(this.cap.policy === 'lru' ? 1 - DENSE : MIN_DEAD_SHARE);
+    const number = this.worstRemote(this.limiter.policy === 'lru' ? 1 - TARGET_LIVE_SHARE : MIN_DEAD_SHARE);
     if (number === 0) return 0;
-    const here = this.worst(({ isCleanable }) => isCleanable, MIN_DEAD_SHARE);
-    return here === undefined || deadShare(this.store.table.get(number)) > deadShare(here) ? number : 0;
+    const local = this.worst(({ isCleanable }) => isCleanable, MIN_DEAD_SHARE);
+    return local === undefined || deadShare(this.store.table.get(number)) > deadShare(local) ? number : 0;
   }
 
   /** Returns the non-local segment with the most dead bytes, if their share is at least `minDeadShare`; otherwise 0. */
-  worstElsewhere(minDeadShare: number): number {
+  worstRemote(minDeadShare: number): number {
     return this.worst(({ state, isRaw }) => state === 'sealed' && !isRaw, minDeadShare)?.number ?? 0;
   }
 
@@ -334,12 +339,12 @@ export class Cleaner {
     this.offset = 0;
   }
 
-  private worst(isOffered: (segment: Segment) => boolean, minDeadShare: number): Segment | undefined {
+  private worst(isCandidate: (segment: Segment) => boolean, minDeadShare: number): Segment | undefined {
     let worst: Segment | undefined;
     let worstShare = minDeadShare;
     for (let number = 1; number < this.store.table.limit; number++) {
       const segment = this.store.table.maybe(number);
-      if (segment === undefined || !isOffered(segment)) continue;
+      if (segment === undefined || !isCandidate(segment)) continue;
       const share = deadShare(segment);
       if (share > worstShare) {
         worst = segment;
@@ -371,7 +376,7 @@ export class Cleaner {
       }
       this.offset = offset + view.sizeBytes;
     }
-    if (this.store.checksBytes) spent += victim.length * RELEASE_COST;
+    if (this.store.verifiesBytes) spent += victim.length * RELEASE_COST;
     if (this.store.isIntact(victim)) this.commands.release(victim.number);
     this.victimNumber = 0;
     return spent;
@@ -390,7 +395,7 @@ export class Cleaner {
     const target = this.placement.place(head, size);
     const source = locationAt(from.number, offset);
     const to = this.store.appendMove(target, source, size);
-    const reads = this.cap.isOfNode ? from.readsOf(offset) - spentReads : 0;
+    const reads = this.limiter.usesNodeLimit ? from.readsOf(offset) - spentReads : 0;
     this.commands.move(to, source, this.store.tagOf(view), size);
     if (reads > 0) this.store.table.touch(to, reads);
     this.movedBytesTotal += size;

@@ -13,7 +13,7 @@
  *
  * In ecc mode a segment's bytes may not be local, and an acting primary must not evict the newest values merely because
  * only those are. The next segment is therefore chosen among all segments. If it is not local, nothing is evicted,
- * `wantedElsewhere` names it, and `evictFrom` empties it once it has been fetched.
+ * `segmentToFetch` names it, and `evictFrom` empties it once it has been fetched.
  *
  * At an acting primary, a release frees memory only if no other segment remains in its parity shard
  * (`MemoryCap.frees`). Other segments are still emptied, but one at a time: the next segment reuses the stripe and adds
@@ -24,7 +24,7 @@
  * evicted when their segments come up.
  */
 import { LIMITS } from '../../../base/limits.js';
-import { headOver } from '../collections/bucket-records.js';
+import { findHead } from '../collections/bucket-records.js';
 import { locationAt, offsetOf, segmentOf, STANDARD_LAYOUT } from '../segments/layout.js';
 import type { LocationCommands } from '../segments/location-commands.js';
 import type { PartitionStore } from '../segments/partition-store.js';
@@ -43,7 +43,7 @@ import { isColder } from '../segments/segment-table.js';
 import type { Values } from '../segments/values.js';
 import type { Cleaner } from './cleaner.js';
 import type { PartialDeletes } from './expirer.js';
-import { LastingSegments } from './lasting-segments.js';
+import { PersistentSegments } from './lasting-segments.js';
 import type { MemoryLimiter } from './memory-limiter.js';
 import { Probation } from './probation.js';
 import { TtlVictims } from './ttl-victims.js';
@@ -51,16 +51,16 @@ import { TtlVictims } from './ttl-victims.js';
 /** The bytes of touched records that one call spares before it evicts the next one anyway. This bounds the pause. */
 const MAX_SPARED_BYTES = 256 * 1024;
 /** The maximum number of segments that one call skips: twice as many as the largest value fills. */
-const MAX_PASSED = (2 * LIMITS.maxValueBytes) / STANDARD_LAYOUT.largestBytes;
+const MAX_SKIPPED = (2 * LIMITS.maxValueBytes) / STANDARD_LAYOUT.largestBytes;
 /** The result, in place of the evicted bytes, for a segment that must be skipped because it is in use. */
 const IN_USE = -1;
 /** The corresponding result for a segment that holds only collections without a TTL. */
-const LASTS = -2;
+const NOT_EVICTABLE = -2;
 /**
  * Finding that a segment holds only such collections counts as evicting this share of it, so that budgets limit that
  * work too.
  */
-const LOOKED_THROUGH_SHARE = 1 / 16;
+const SCANNED_SHARE = 1 / 16;
 const NO_NUMBERS: ReadonlySet<number> = new Set();
 /** A segment from which `ttl` has evicted values is emptied if they made up at least this share of it. */
 const WORTH_EMPTYING_SHARE = 1 / 8;
@@ -68,7 +68,7 @@ const WORTH_EMPTYING_SHARE = 1 / 8;
 export interface EvictorDeps {
   readonly partition: PartitionStore;
   readonly commands: LocationCommands;
-  readonly cap: MemoryLimiter;
+  readonly limiter: MemoryLimiter;
   readonly placement: Placement;
   readonly cleaner: Cleaner;
   readonly values: Values;
@@ -81,14 +81,14 @@ interface Spared {
   headless: number;
   kept: number;
   /** The numbers of the segments to leave untouched; undefined once no segment is spared any more. */
-  passed: Set<number> | undefined;
+  skipped: Set<number> | undefined;
 }
 
 export class Evictor {
-  readonly lasting: LastingSegments;
+  readonly persistent: PersistentSegments;
   private readonly store: PartitionStore;
   private readonly commands: LocationCommands;
-  private readonly cap: MemoryLimiter;
+  private readonly limiter: MemoryLimiter;
   private readonly placement: Placement;
   private readonly cleaner: Cleaner;
   private readonly values: Values;
@@ -102,16 +102,16 @@ export class Evictor {
   private offset = 0;
   private evictedTotal = 0;
 
-  constructor({ partition, commands, cap, placement, cleaner, values, partialDeletes }: EvictorDeps) {
+  constructor({ partition, commands, limiter, placement, cleaner, values, partialDeletes }: EvictorDeps) {
     this.store = partition;
-    this.lasting = new LastingSegments(partition.table);
+    this.persistent = new PersistentSegments(partition.table);
     this.commands = commands;
-    this.cap = cap;
+    this.limiter = limiter;
     this.placement = placement;
     this.cleaner = cleaner;
     this.values = values;
     this.partialDeletes = partialDeletes;
-    this.ttl = new TtlVictims(partition, cap, (view) => this.isEndable(view));
+    this.ttl = new TtlVictims(partition, limiter, (view) => this.isEvictable(view));
   }
 
   get position(): readonly number[] {
@@ -134,28 +134,28 @@ export class Evictor {
    * @param maxTouched The bytes of touched records to spare before the next one is evicted anyway.
    */
   evictColdest(isLastResort: boolean, maxTouched = MAX_SPARED_BYTES): number {
-    const spared: Spared = { touched: 0, headless: 0, kept: 0, passed: new Set() };
+    const spared: Spared = { touched: 0, headless: 0, kept: 0, skipped: new Set() };
     const openedBefore = this.store.table.opened;
     for (;;) {
-      const segment = this.currentSegment() ?? this.oldest(isLastResort, spared.passed ?? NO_NUMBERS);
-      if (segment === undefined || (spared.passed?.size ?? 0) > MAX_PASSED) {
-        if ((spared.passed?.size ?? 0) === 0) return 0;
+      const segment = this.currentSegment() ?? this.oldest(isLastResort, spared.skipped ?? NO_NUMBERS);
+      if (segment === undefined || (spared.skipped?.size ?? 0) > MAX_SKIPPED) {
+        if ((spared.skipped?.size ?? 0) === 0) return 0;
         // All values are recently used, but one must be evicted.
-        spared.passed = undefined;
+        spared.skipped = undefined;
         continue;
       }
       // Memory is coming free, and this segment may need more moves than are left: the next step takes it.
-      if (this.cap.isReleasing && this.offset === 0 && segment.liveBytes > maxTouched - spared.touched) return 0;
+      if (this.limiter.isReleasing && this.offset === 0 && segment.liveBytes > maxTouched - spared.touched) return 0;
       // Under a node-wide limit, one call moves no more than the log's reserve allows (memory-reserve.ts). The next
       // call continues.
-      const maxHeadless = this.cap.isLimited ? Infinity : segment.length;
+      const maxHeadless = this.limiter.isLimited ? Infinity : segment.length;
       // Records that this call has spared are not spared again, because each round would hold a block until its release
       // is committed.
-      const hasComeRound = this.cap.isOfNode && segment.serial > openedBefore;
-      const bytes = this.endNextIn(segment, spared, hasComeRound ? 0 : maxTouched, maxHeadless);
-      if (bytes === LASTS) return Math.ceil(segment.length * LOOKED_THROUGH_SHARE);
+      const hasWrapped = this.limiter.usesNodeLimit && segment.serial > openedBefore;
+      const bytes = this.evictNextIn(segment, spared, hasWrapped ? 0 : maxTouched, maxHeadless);
+      if (bytes === NOT_EVICTABLE) return Math.ceil(segment.length * SCANNED_SHARE);
       if (bytes === IN_USE) {
-        spared.passed?.add(segment.number);
+        spared.skipped?.add(segment.number);
         this.segmentSerial = 0;
         continue;
       }
@@ -171,13 +171,13 @@ export class Evictor {
    */
   finishSegment(freedBytes: number, maxTouched: number): number {
     // The segment may have been started under an earlier policy.
-    if (this.cap.policy !== 'lru') return 0;
+    if (this.limiter.policy !== 'lru') return 0;
     const segment = this.currentSegment();
-    if (!this.cap.isOfNode || freedBytes === 0 || segment === undefined || this.offset === 0) return 0;
-    const spared: Spared = { touched: 0, headless: 0, kept: 0, passed: new Set() };
+    if (!this.limiter.usesNodeLimit || freedBytes === 0 || segment === undefined || this.offset === 0) return 0;
+    const spared: Spared = { touched: 0, headless: 0, kept: 0, skipped: new Set() };
     let freed = 0;
-    while (freedBytes + freed < 2 * segment.length && !this.values.remains.isDue) {
-      const bytes = this.endNextIn(segment, spared, maxTouched, segment.length);
+    while (freedBytes + freed < 2 * segment.length && !this.values.lazyFree.isDue) {
+      const bytes = this.evictNextIn(segment, spared, maxTouched, segment.length);
       if (bytes <= 0) break;
       freed += bytes;
     }
@@ -193,26 +193,26 @@ export class Evictor {
     const segment = this.store.table.maybe(number);
     if (segment?.isCleanable !== true || !this.store.isIntact(segment)) return 0;
     // The policy may have changed during the fetch.
-    if (this.cap.policy === 'noeviction') return 0;
-    if (this.cap.policy !== 'lru') return this.endExpiringIn(segment);
+    if (this.limiter.policy === 'noeviction') return 0;
+    if (this.limiter.policy !== 'lru') return this.evictExpiringIn(segment);
     this.begin(segment);
-    const spared: Spared = { touched: 0, headless: 0, kept: 0, passed: undefined };
+    const spared: Spared = { touched: 0, headless: 0, kept: 0, skipped: undefined };
     const maxTouched = Math.min(MAX_SPARED_BYTES, segment.liveBytes / 2);
     let freed = 0;
     let bytes;
     do {
-      bytes = this.endNextIn(segment, spared, maxTouched, Infinity);
+      bytes = this.evictNextIn(segment, spared, maxTouched, Infinity);
       freed += Math.max(0, bytes);
     } while (bytes > 0);
     if (segment.liveBytes === 0) this.finish(segment);
-    else if (bytes === LASTS && freed >= segment.length * WORTH_EMPTYING_SHARE) this.cleaner.empty(number);
+    else if (bytes === NOT_EVICTABLE && freed >= segment.length * WORTH_EMPTYING_SHARE) this.cleaner.empty(number);
     return freed;
   }
 
   /** Returns the number of the next segment to evict from if it is not local, or 0 if it is local or there is none. */
-  wantedElsewhere(isLastResort: boolean): number {
+  segmentToFetch(isLastResort: boolean): number {
     if (this.store.table.droppedCount === 0) return 0;
-    switch (this.cap.policy) {
+    switch (this.limiter.policy) {
       case 'noeviction':
         return 0;
       case 'lru': {
@@ -221,7 +221,7 @@ export class Evictor {
       }
       case 'ttl':
       case 'volatile-lru':
-        return this.ttl.segmentElsewhere((segment) => this.mayEmpty(segment))?.number ?? 0;
+        return this.ttl.remoteSegment((segment) => this.mayEmpty(segment))?.number ?? 0;
     }
   }
 
@@ -232,8 +232,8 @@ export class Evictor {
     // Its segment is no longer local, so another value is chosen.
     if (!this.store.isReadable(location)) return this.evictSoonest(isLastResort);
     this.store.readAt(location, this.view);
-    const elsewhere = isLastResort ? undefined : this.ttl.segmentElsewhere();
-    if (elsewhere !== undefined && elsewhere.soonestExpiryMs < this.view.expiresAtMs) return 0;
+    const remote = isLastResort ? undefined : this.ttl.remoteSegment();
+    if (remote !== undefined && remote.soonestExpiryMs < this.view.expiresAtMs) return 0;
     this.evictedTotal++;
     return this.values.remove(this.store.tagOf(this.view), location, this.view, 'evict');
   }
@@ -242,13 +242,13 @@ export class Evictor {
    * Evicts the next value of a segment that is being emptied. Returns the bytes that became dead, or 0 if the segment
    * is empty or nothing can be evicted now.
    */
-  private endNextIn(segment: Segment, spared: Spared, maxTouched: number, maxHeadless: number): number {
+  private evictNextIn(segment: Segment, spared: Spared, maxTouched: number, maxHeadless: number): number {
     while (segment.liveBytes > 0) {
       const offset = this.offset;
       if (offset >= segment.length) {
-        this.lasting.add(segment);
+        this.persistent.add(segment);
         this.segmentSerial = 0;
-        return LASTS;
+        return NOT_EVICTABLE;
       }
       const view = this.view;
       view.read(segment.bytes, offset);
@@ -266,9 +266,9 @@ export class Evictor {
         }
         continue;
       }
-      const isLastResort = this.lasting.has(segment);
-      if (!isLastResort && this.lasts(view)) {
-        const mayMove = spared.touched < maxTouched && this.lasting.takeMove(view.sizeBytes);
+      const isLastResort = this.persistent.has(segment);
+      if (!isLastResort && this.isPersistent(view)) {
+        const mayMove = spared.touched < maxTouched && this.persistent.takeMove(view.sizeBytes);
         if (mayMove && this.spare(segment, offset, view)) spared.touched += view.sizeBytes;
         continue;
       }
@@ -277,15 +277,15 @@ export class Evictor {
       if (maySpare && this.spare(segment, offset, view)) {
         spared.touched += view.sizeBytes;
         this.probation.onSpared(view.sizeBytes);
-      } else if (maySpare && this.cap.isReleasing) {
+      } else if (maySpare && this.limiter.isReleasing) {
         return this.stopAt(offset);
-      } else if (isInUse && this.isPart(view) && spared.passed !== undefined) {
+      } else if (isInUse && this.isPart(view) && spared.skipped !== undefined) {
         return IN_USE;
-      } else if (this.isEndable(view)) {
+      } else if (this.isEvictable(view)) {
         const bytes = this.evict(segment, offset, view);
         // This is a bucket of a collection whose head has been deleted.
         if (segment.isLive(offset)) this.offset = offset;
-        if (!isLastResort && !this.cap.isLimited) this.lasting.onOtherEvicted(bytes);
+        if (!isLastResort && !this.limiter.isLimited) this.persistent.onOtherEvicted(bytes);
         this.probation.onEvicted(bytes);
         return bytes;
       } else {
@@ -299,14 +299,14 @@ export class Evictor {
 
   private get isWithinDebt(): boolean {
     const { layout, writtenBytes } = this.store.table;
-    return !this.cap.isOfNode || this.probation.maySpare(layout.sizeAtBytes(writtenBytes));
+    return !this.limiter.usesNodeLimit || this.probation.maySpare(layout.sizeAtBytes(writtenBytes));
   }
 
   private begin(segment: Segment): void {
-    this.probation.onBegun(segment);
+    this.probation.onStarted(segment);
     this.segmentNumber = segment.number;
     this.segmentSerial = segment.serial;
-    this.lasting.begunAt = this.store.table.opened;
+    this.persistent.startedAt = this.store.table.opened;
     this.offset = 0;
   }
 
@@ -316,7 +316,7 @@ export class Evictor {
   }
 
   /** Evicts the values with a TTL in a segment, and empties the segment if they made up much of it. */
-  private endExpiringIn(segment: Segment): number {
+  private evictExpiringIn(segment: Segment): number {
     let [freed, staysDue] = [0, false];
     for (let offset = 0; offset < segment.length; offset += this.view.sizeBytes) {
       this.view.read(segment.bytes, offset);
@@ -326,7 +326,7 @@ export class Evictor {
       if (this.view.kind === RECORD_LAZY_FREE) continue;
       this.evictedTotal++;
       const location = locationAt(segment.number, offset);
-      freed += this.partialDeletes.end(this.store.tagOf(this.view), location, this.view, 'evict');
+      freed += this.partialDeletes.remove(this.store.tagOf(this.view), location, this.view, 'evict');
     }
     if (staysDue) this.ttl.exhausted.add(segment);
     else segment.soonestExpiryMs = Infinity;
@@ -338,43 +338,43 @@ export class Evictor {
     if (this.segmentSerial === 0) return undefined;
     const segment = this.store.table.maybe(this.segmentNumber);
     if (segment?.serial !== this.segmentSerial || !segment.isCleanable) return undefined;
-    return this.lasting.has(segment) && this.lasting.begunAt !== this.store.table.opened ? undefined : segment;
+    return this.persistent.has(segment) && this.persistent.startedAt !== this.store.table.opened ? undefined : segment;
   }
 
   /**
    * Returns the next segment to empty, starting at its beginning, or undefined if there is none or its bytes are not
    * available locally.
    */
-  private oldest(isLastResort: boolean, passed: ReadonlySet<number>): Segment | undefined {
-    let oldest = this.nextSealed(isLastResort, passed);
+  private oldest(isLastResort: boolean, skipped: ReadonlySet<number>): Segment | undefined {
+    let oldest = this.nextSealed(isLastResort, skipped);
     // At an acting primary the open segments hold the newest writes, so other segments are evicted first.
-    const maySeal = oldest === undefined && passed.size === 0 && this.store.table.droppedCount === 0;
+    const maySeal = oldest === undefined && skipped.size === 0 && this.store.table.droppedCount === 0;
     if (maySeal && (this.placement.seal('write') || this.placement.seal('move')))
-      oldest = this.nextSealed(isLastResort, passed);
+      oldest = this.nextSealed(isLastResort, skipped);
     if (oldest?.isCleanable !== true) return undefined;
     // Nothing is moved out of a damaged segment; the next one is tried.
-    if (!this.store.isIntact(oldest)) return this.oldest(isLastResort, passed);
+    if (!this.store.isIntact(oldest)) return this.oldest(isLastResort, skipped);
     this.begin(oldest);
     return oldest;
   }
 
-  private nextSealed(isLastResort: boolean, passed: ReadonlySet<number>): Segment | undefined {
-    const isOther = (segment: Segment): boolean => !this.lasting.has(segment);
-    const next = this.nextAmong(isLastResort, (segment) => isOther(segment) && !passed.has(segment.number));
+  private nextSealed(isLastResort: boolean, skipped: ReadonlySet<number>): Segment | undefined {
+    const isOther = (segment: Segment): boolean => !this.persistent.has(segment);
+    const next = this.nextAmong(isLastResort, (segment) => isOther(segment) && !skipped.has(segment.number));
     if (next !== undefined) return next;
-    const othersAreLeft = (passed.size > 0 || !isLastResort) && this.oldestSealed(isOther) !== undefined;
-    return othersAreLeft ? undefined : this.nextAmong(isLastResort, ({ number }) => !passed.has(number));
+    const hasOthers = (skipped.size > 0 || !isLastResort) && this.oldestSealed(isOther) !== undefined;
+    return hasOthers ? undefined : this.nextAmong(isLastResort, ({ number }) => !skipped.has(number));
   }
 
-  private nextAmong(isLastResort: boolean, isOffered: (segment: Segment) => boolean): Segment | undefined {
+  private nextAmong(isLastResort: boolean, isCandidate: (segment: Segment) => boolean): Segment | undefined {
     // With a limit of its own, a store evicts only local segments.
-    if (this.cap.isLimited) return this.oldestSealed((segment) => segment.isCleanable && isOffered(segment));
-    const isOnProbation = (segment: Segment): boolean => !segment.isProtected && isOffered(segment);
-    const prefersProbation = this.cap.isOfNode && this.probation.isNext;
-    const oldest = (prefersProbation ? this.oldestSealed(isOnProbation) : undefined) ?? this.oldestSealed(isOffered);
+    if (this.limiter.isLimited) return this.oldestSealed((segment) => segment.isCleanable && isCandidate(segment));
+    const isOnProbation = (segment: Segment): boolean => !segment.isProtected && isCandidate(segment);
+    const prefersProbation = this.limiter.usesNodeLimit && this.probation.isNext;
+    const oldest = (prefersProbation ? this.oldestSealed(isOnProbation) : undefined) ?? this.oldestSealed(isCandidate);
     if (oldest === undefined || this.mayEmpty(oldest)) return oldest;
     return isLastResort
-      ? this.oldestSealed((segment) => isOffered(segment) && this.cap.frees(segment.number))
+      ? this.oldestSealed((segment) => isCandidate(segment) && this.limiter.frees(segment.number))
       : undefined;
   }
 
@@ -382,55 +382,56 @@ export class Evictor {
    * Returns whether releasing this segment helps, either by freeing memory or by sparing the next segment a new shard.
    */
   private mayEmpty({ number }: Segment): boolean {
-    return this.cap.frees(number) || !this.cap.isShared(this.store.table.lowestFree(0));
+    return this.limiter.frees(number) || !this.limiter.isShared(this.store.table.lowestFree(0));
   }
 
   /**
    * Skips segments that contain only fragments of values still being written. Nothing in them may be evicted, and
    * moving the fragments would make them look new, so one upload would be moved again and again while cold values stay.
    */
-  private oldestSealed(isOffered: (segment: Segment) => boolean): Segment | undefined {
+  private oldestSealed(isCandidate: (segment: Segment) => boolean): Segment | undefined {
     const beingWritten = this.store.headless.bytesBySegment();
     let oldest: Segment | undefined;
     for (let number = 1; number < this.store.table.limit; number++) {
       const segment = this.store.table.maybe(number);
       if (segment?.state !== 'sealed' || (oldest !== undefined && !this.isBefore(segment, oldest))) continue;
       if (segment.liveBytes > 0 && segment.liveBytes === beingWritten.get(number)) continue;
-      if (isOffered(segment)) oldest = segment;
+      if (isCandidate(segment)) oldest = segment;
     }
     return oldest;
   }
 
   /** A store with its own memory limit orders segments by state that all replicas share. */
   private isBefore(a: Segment, b: Segment): boolean {
-    return this.cap.isLimited ? a.serial < b.serial : isColder(a, b);
+    return this.limiter.isLimited ? a.serial < b.serial : isColder(a, b);
   }
 
   /** Moves a record that is in use out of the segment being emptied. Returns false if there is no space. */
   private spare(segment: Segment, offset: number, view: RecordView): boolean {
-    if (this.cap.isOfNode && !segment.isProtected) return this.cleaner.moveRecord(segment, offset, view, 'move', 1);
-    return this.cleaner.moveRecord(segment, offset, view, this.cap.isLimited ? 'move' : 'write');
+    if (this.limiter.usesNodeLimit && !segment.isProtected)
+      return this.cleaner.moveRecord(segment, offset, view, 'move', 1);
+    return this.cleaner.moveRecord(segment, offset, view, this.limiter.isLimited ? 'move' : 'write');
   }
 
   /** Returns whether the value was accessed since this record was written, or was moved because of an access. */
   private isInUse(segment: Segment, offset: number, view: RecordView): boolean {
     if (!isNumbered(view.kind)) return segment.isTouched(offset);
-    const location = headOver(this.store, view);
+    const location = findHead(this.store, view);
     if (location === 0) return false;
     const { table } = this.store;
     const head = table.get(segmentOf(location));
     if (head.isTouched(offsetOf(location))) return true;
     if (!this.isPart(view)) return false;
     // The first record has passed probation, and the others follow it.
-    if (this.cap.isOfNode && head.isProtected && !segment.isProtected) return true;
+    if (this.limiter.usesNodeLimit && head.isProtected && !segment.isProtected) return true;
     // The head is closer to the newest segment than to this one.
-    if (this.cap.isLimited) return 2 * head.serial > segment.serial + table.opened;
+    if (this.limiter.isLimited) return 2 * head.serial > segment.serial + table.opened;
     return 2 * head.usedAt > segment.usedAt + table.pool.openings;
   }
 
   /** Returns whether the record is one of many that are kept or evicted together. */
   private isPart({ kind }: RecordView): boolean {
-    return isNumbered(kind) && (!this.cap.isLimited || this.cap.keepsLarge);
+    return isNumbered(kind) && (!this.limiter.isLimited || this.limiter.keepsLarge);
   }
 
   /**
@@ -447,15 +448,15 @@ export class Evictor {
    * for its fragments. A hash is evicted as a whole, because missing fields would be indistinguishable from fields that
    * it never had. A lazy-free record is removed after its buckets.
    */
-  private isEndable(view: RecordView): boolean {
-    if (view.kind === RECORD_BUCKET) return headOver(this.store, view) !== 0 || this.store.unsettled === 0;
+  private isEvictable(view: RecordView): boolean {
+    if (view.kind === RECORD_BUCKET) return findHead(this.store, view) !== 0 || this.store.unsettled === 0;
     return view.kind === RECORD_HEAD ? this.values.isWhole(view) : view.kind !== RECORD_LAZY_FREE;
   }
 
   /** Returns whether the record in `view` belongs to a collection without a TTL. */
-  private lasts(view: RecordView): boolean {
-    if (!this.cap.knowsCollections) return false;
-    if (view.kind === RECORD_BUCKET) return headOver(this.store, view) !== 0 && this.store.found.expiresAtMs === 0;
+  private isPersistent(view: RecordView): boolean {
+    if (!this.limiter.supportsCollections) return false;
+    if (view.kind === RECORD_BUCKET) return findHead(this.store, view) !== 0 && this.store.found.expiresAtMs === 0;
     const isCollection = view.kind === RECORD_HASH || view.kind === RECORD_HASH_HEAD;
     return isCollection && view.expiresAtMs === 0 && !this.store.isFlushed(view);
   }
@@ -464,13 +465,13 @@ export class Evictor {
     const location = locationAt(segment.number, offset);
     this.evictedTotal++;
     if (!isNumbered(view.kind)) return this.values.remove(this.store.tagOf(view), location, view, 'evict');
-    const head = headOver(this.store, view);
+    const head = findHead(this.store, view);
     if (head === 0) {
       const { sizeBytes } = view;
       this.values.removeFragment(this.store.tagOf(view), location, sizeBytes, 'evict');
       return sizeBytes;
     }
     this.store.readAt(head, view);
-    return this.partialDeletes.end(this.store.tagOf(view), head, view, 'evict');
+    return this.partialDeletes.remove(this.store.tagOf(view), head, view, 'evict');
   }
 }

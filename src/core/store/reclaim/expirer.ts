@@ -4,7 +4,7 @@
  * the next one. The time is an argument; nothing here has a clock.
  *
  * In ecc mode a segment is verified against its checksum before it is scanned, because a length with a flipped bit
- * could lead anywhere. An acting primary also knows the earliest expiry times of non-local segments. `wantedElsewhere`
+ * could lead anywhere. An acting primary also knows the earliest expiry times of non-local segments. `segmentToFetch`
  * names the one to fetch, and they are skipped until they are local. A large value that is only partly local is deleted
  * piece by piece.
  */
@@ -23,13 +23,13 @@ const REMOVE_COST_BYTES = 64;
  * A segment with a lazy-free record stays due at this interval, so that any node that receives it from here finds the
  * record too (I26).
  */
-const REMAINS_AGAIN_MS = 1_000;
+const LAZY_FREE_RETRY_MS = 1_000;
 
 export class Expirer {
   private readonly store: PartitionStore;
   private readonly partialDeletes: PartialDeletes;
   private readonly values: Values;
-  private readonly remains: LazyFree;
+  private readonly lazyFree: LazyFree;
   private readonly view = new RecordView();
   /**
    * The segment being scanned, by number and serial. The number is kept afterwards, and the search continues from
@@ -43,7 +43,7 @@ export class Expirer {
 
   constructor(store: PartitionStore, partialDeletes: PartialDeletes, values: Values) {
     this.values = values;
-    this.remains = values.remains;
+    this.lazyFree = values.lazyFree;
     this.store = store;
     this.partialDeletes = partialDeletes;
   }
@@ -58,13 +58,13 @@ export class Expirer {
   }
 
   /** Restarts the scan, because the part already scanned may hold something that has now expired. */
-  restartFromScratch(): void {
+  restartScan(): void {
     this.segmentSerial = 0;
   }
 
   /** Returns whether `step` may find something. Usually this is known without examining each segment. */
   isDueAt(nowMs: number): boolean {
-    return this.remains.isDue || (nowMs >= this.store.nothingDueBeforeMs && this.dueMs <= nowMs);
+    return this.lazyFree.isDue || (nowMs >= this.store.nothingDueBeforeMs && this.dueMs <= nowMs);
   }
 
   /**
@@ -72,7 +72,7 @@ export class Expirer {
    * concerned has been scanned.
    */
   get dueMs(): number {
-    if (this.remains.isDue) return 0;
+    if (this.lazyFree.isDue) return 0;
     let soonest = Infinity;
     for (const segment of this.store.table.all()) {
       if (segment.isRaw) soonest = Math.min(soonest, this.dueIn(segment));
@@ -83,19 +83,19 @@ export class Expirer {
   /**
    * Returns the number of a non-local segment to fetch, or 0 if there is none. It is one with the rest of a partly
    * deleted value, or else the one that is known to have had an expired value longest at `nowMs`.
-   * @param isWorthIt Returns whether the segment with that number is worth fetching.
+   * @param isWorthFetching Returns whether the segment with that number is worth fetching.
    */
-  wantedElsewhere(nowMs: number, isWorthIt: (number: number) => boolean): number {
+  segmentToFetch(nowMs: number, isWorthFetching: (number: number) => boolean): number {
     const { table } = this.store;
     if (table.droppedCount === 0) return 0;
-    const begun = this.partialDeletes.wantedElsewhere || this.remains.wantedElsewhere;
-    if (begun !== 0) return begun;
+    const pending = this.partialDeletes.segmentToFetch || this.lazyFree.segmentToFetch;
+    if (pending !== 0) return pending;
     let soonest = nowMs;
     let wanted = 0;
     for (const segment of table.all()) {
       const dueMs = this.dueIn(segment);
       if (segment.state !== 'sealed' || segment.isRaw || dueMs > soonest) continue;
-      if (!isWorthIt(segment.number)) continue;
+      if (!isWorthFetching(segment.number)) continue;
       soonest = dueMs;
       wanted = segment.number;
     }
@@ -107,7 +107,7 @@ export class Expirer {
    */
   step(nowMs: number, budgetBytes: number): number {
     let budget = budgetBytes;
-    let freed = budget > 0 ? this.partialDeletes.step() + this.remains.step(budget) : 0;
+    let freed = budget > 0 ? this.partialDeletes.step() + this.lazyFree.step(budget) : 0;
     while (budget > 0 && nowMs >= this.store.nothingDueBeforeMs) {
       const segment = this.currentSegment() ?? this.findDue(nowMs);
       if (segment === undefined) return freed;
@@ -133,13 +133,13 @@ export class Expirer {
             return freed;
           }
           if (view.kind === RECORD_LAZY_FREE) {
-            this.remains.note(this.store.tagOf(view), view);
-            this.soonestMs = Math.min(this.soonestMs, nowMs + REMAINS_AGAIN_MS);
+            this.lazyFree.note(this.store.tagOf(view), view);
+            this.soonestMs = Math.min(this.soonestMs, nowMs + LAZY_FREE_RETRY_MS);
             continue;
           }
           const location = locationAt(segment.number, offset);
           const reason = isFlushed ? 'delete' : 'expire';
-          freed += this.partialDeletes.end(this.store.tagOf(view), location, view, reason);
+          freed += this.partialDeletes.remove(this.store.tagOf(view), location, view, reason);
           budget -= REMOVE_COST_BYTES;
         } else if (view.expiresAtMs < this.soonestMs) {
           this.soonestMs = view.expiresAtMs;
@@ -157,7 +157,7 @@ export class Expirer {
   private reportIfDue(view: RecordView, nowMs: number): void {
     const dueMs = sweepDueMs(view);
     if (dueMs <= nowMs) this.values.keyEvents?.watch.onSweepDue(view.key());
-    this.soonestMs = Math.min(this.soonestMs, dueMs <= nowMs ? nowMs + REMAINS_AGAIN_MS : dueMs);
+    this.soonestMs = Math.min(this.soonestMs, dueMs <= nowMs ? nowMs + LAZY_FREE_RETRY_MS : dueMs);
   }
 
   private dueIn({ number, soonestExpiryMs }: Segment): number {
@@ -200,7 +200,7 @@ export class Expirer {
   }
 }
 
-interface Begun {
+interface PendingDelete {
   /** The location of the head. */
   readonly location: Location;
   /** The serial of the head's segment. Numbers are reused, but serials are not. */
@@ -211,7 +211,7 @@ interface Begun {
 /**
  * Deletes values that may be only partly local, as a large value may be in ecc mode. Such a value is deleted piece by
  * piece. The local fragments go immediately, after which the value no longer exists (`Values.isBroken`). The others go
- * as their segments arrive, and the head goes last because it describes the rest. `wantedElsewhere` names the next
+ * as their segments arrive, and the head goes last because it describes the rest. `segmentToFetch` names the next
  * segment.
  *
  * The deletes in progress are known only here. A head that has been moved, or that another primary has inherited, is
@@ -221,7 +221,7 @@ export class PartialDeletes {
   private readonly store: PartitionStore;
   private readonly values: Values;
   private readonly view = new RecordView();
-  private begun: Begun[] = [];
+  private pending: PendingDelete[] = [];
   /** The number of the segment that the first partial delete waits for, or 0 if unknown. */
   private awaited = 0;
 
@@ -234,59 +234,59 @@ export class PartialDeletes {
    * Deletes the local parts of the value whose first record is `view` at `location`. Returns the bytes that have become
    * dead.
    */
-  end(tag: number, location: Location, view: RecordView, reason: RemoveReason): number {
+  remove(tag: number, location: Location, view: RecordView, reason: RemoveReason): number {
     // The remains of a collection are freed by collections/lazy-free.ts.
-    const endsAtOnce = view.kind === RECORD_HASH_HEAD || this.values.isWhole(view);
-    if (endsAtOnce) return this.values.remove(tag, location, view, reason);
+    const deletesInOneStep = view.kind === RECORD_HASH_HEAD || this.values.isWhole(view);
+    if (deletesInOneStep) return this.values.remove(tag, location, view, reason);
     const { serial } = this.store.table.get(segmentOf(location));
-    this.begun.push({ location, serial, reason });
+    this.pending.push({ location, serial, reason });
     return this.values.removeFragments(view, reason);
   }
 
   /** Continues the deletes in progress as far as their bytes are now local. Returns the bytes that have become dead. */
   step(): number {
-    if (this.begun.length === 0 || this.store.table.maybe(this.awaited)?.isRaw === false) return 0;
-    const before = this.begun;
-    this.begun = [];
+    if (this.pending.length === 0 || this.store.table.maybe(this.awaited)?.isRaw === false) return 0;
+    const before = this.pending;
+    this.pending = [];
     this.awaited = 0;
     let freed = 0;
     for (const each of before) {
       if (!this.exists(each)) continue;
-      if (this.readHead(each)) freed += this.end(this.store.tagOf(this.view), each.location, this.view, each.reason);
-      else this.begun.push(each);
+      if (this.readHead(each)) freed += this.remove(this.store.tagOf(this.view), each.location, this.view, each.reason);
+      else this.pending.push(each);
     }
     return freed;
   }
 
   get isInProgress(): boolean {
-    return this.begun.length > 0;
+    return this.pending.length > 0;
   }
 
   /** The number of a non-local segment that a delete in progress needs, or 0 if there is none. */
-  get wantedElsewhere(): number {
+  get segmentToFetch(): number {
     this.awaited = this.firstMissing();
     return this.awaited;
   }
 
   private firstMissing(): number {
-    while (this.begun[0] !== undefined) {
-      const [first] = this.begun;
+    while (this.pending[0] !== undefined) {
+      const [first] = this.pending;
       if (this.exists(first)) {
         if (!this.readHead(first)) return segmentOf(first.location);
         return this.values.missingSegment(this.view);
       }
-      this.begun.shift();
+      this.pending.shift();
     }
     return 0;
   }
 
   /** Returns whether the head is still at its location. Its bytes may not be available locally. */
-  private exists({ location, serial }: Begun): boolean {
+  private exists({ location, serial }: PendingDelete): boolean {
     const segment = this.store.table.maybe(segmentOf(location));
     return segment?.serial === serial && segment.isLive(offsetOf(location));
   }
 
-  private readHead({ location }: Begun): boolean {
+  private readHead({ location }: PendingDelete): boolean {
     if (!this.store.table.get(segmentOf(location)).isRaw) return false;
     this.store.readAt(location, this.view);
     return true;

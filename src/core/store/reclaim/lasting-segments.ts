@@ -15,14 +15,14 @@ const MOVED_PER_EVICTED = 2;
 /**
  * The amount added to the age of a partition that has no other segments. It is later than any time on the pool's clock.
  */
-export const AFTER_ALL_OTHERS = 2 ** 48;
+export const LAST_RANK = 2 ** 48;
 
-export class LastingSegments {
+export class PersistentSegments {
   /**
    * The number of segments that had been opened when the evictor started its current one. Once another is opened, there
    * may be strings to evict again.
    */
-  begunAt = 0;
+  startedAt = 0;
   private readonly table: SegmentTable;
   /** The serials by segment number. Numbers are reused, but serials are not. */
   private readonly serials = new Map<number, number>();
@@ -34,11 +34,11 @@ export class LastingSegments {
 
   /** The state of this tracker, which is part of the replicated state in raft mode. */
   get position(): readonly number[] {
-    return this.serials.size === 0 ? [] : [this.begunAt, ...[...this.serials].flat()];
+    return this.serials.size === 0 ? [] : [this.startedAt, ...[...this.serials].flat()];
   }
 
-  restore([begunAt = 0, ...pairs]: readonly number[]): void {
-    this.begunAt = begunAt;
+  restore([startedAt = 0, ...pairs]: readonly number[]): void {
+    this.startedAt = startedAt;
     this.serials.clear();
     for (let at = 0; at < pairs.length; at += 2) this.serials.set(pairs[at] ?? 0, pairs[at + 1] ?? 0);
   }
@@ -48,7 +48,7 @@ export class LastingSegments {
   }
 
   add({ number, serial }: Segment): void {
-    this.begunAt = 0;
+    this.startedAt = 0;
     this.serials.set(number, serial);
   }
 
@@ -61,7 +61,7 @@ export class LastingSegments {
       if (segment.state === 'sealed' && !this.has(segment) && (other === undefined || isColder(segment, other)))
         other = segment;
     }
-    return other?.rank ?? AFTER_ALL_OTHERS + coldest.rank;
+    return other?.rank ?? LAST_RANK + coldest.rank;
   }
 
   /**

@@ -50,10 +50,10 @@ export interface MemoryRules {
    * Collections may have any size, are deleted by removing their heads, and are evicted last. It applies from cluster
    * version 5 on, and stays in force once set.
    */
-  readonly knowsCollections?: true;
+  readonly supportsCollections?: true;
   /**
    * Collections have small buckets and a page table (collections/bucket-tables.ts). It applies from cluster version 8 on,
-   * requires `knowsCollections`, and stays in force once set.
+   * requires `supportsCollections`, and stays in force once set.
    */
   readonly hasSmallRecords?: true;
   /**
@@ -78,7 +78,7 @@ export function sameRules(a: MemoryRules, b: MemoryRules): boolean {
     a.maxBytes === b.maxBytes &&
     a.policy === b.policy &&
     a.keepsLarge === b.keepsLarge &&
-    a.knowsCollections === b.knowsCollections &&
+    a.supportsCollections === b.supportsCollections &&
     a.hasSmallRecords === b.hasSmallRecords &&
     a.hasLargeElements === b.hasLargeElements &&
     a.patchesAppends === b.patchesAppends
@@ -112,7 +112,7 @@ export class MemoryLimiter {
   /** See `MemoryRules.keepsLarge`. */
   keepsLarge = false;
   /** See `MemoryRules.knowsCollections`. */
-  knowsCollections = false;
+  supportsCollections = false;
   /** See `MemoryRules.hasSmallRecords`. */
   hasSmallRecords = false;
   /** See `MemoryRules.hasLargeElements`. */
@@ -123,7 +123,7 @@ export class MemoryLimiter {
    * True in ecc mode, where one replica decides for all. In raft mode each replica decides, and must agree with earlier
    * releases. `share` sets it.
    */
-  isOfNode = false;
+  usesNodeLimit = false;
   /** In raft mode, the growth that staged batches have been admitted for. Other writes cannot take it. */
   reservedBytes = 0;
   private readonly store: PartitionStore;
@@ -182,7 +182,7 @@ export class MemoryLimiter {
   /** Delegates the memory accounting to `shared` from now on. */
   share(shared: SharedMemory): void {
     this.shared = shared;
-    this.isOfNode = true;
+    this.usesNodeLimit = true;
   }
 
   /** Whether cleaning may continue now. */

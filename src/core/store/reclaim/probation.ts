@@ -39,7 +39,7 @@ export class Probation {
     return this.debtBytes < MAX_DEBT_SEGMENTS * segmentBytes;
   }
 
-  onBegun(segment: Segment): void {
+  onStarted(segment: Segment): void {
     this.lastWasProtected = segment.isProtected;
   }
 

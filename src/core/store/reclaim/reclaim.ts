@@ -6,7 +6,7 @@
  * then free space below them.
  *
  * An acting primary has dropped the bytes of the segments that it has folded. The segment that it would process next is
- * fetched for it: `wantedElsewhere` names it, and `stepIn` does the work. That is worth its cost only if the release
+ * fetched for it: `segmentToFetch` names it, and `stepIn` does the work. That is worth its cost only if the release
  * frees memory at this very node (`MemoryCap.frees`).
  */
 import { assertNever } from '../../../base/assert.js';
@@ -18,7 +18,7 @@ import type { MemoryLimiter } from './memory-limiter.js';
 import type { SpaceAllocator } from './space-allocator.js';
 
 /** The minimum dead share of a segment that is cleaned only to free memory. */
-const MIN_RELIEF_SHARE = 1 / 32;
+const MIN_RECLAIM_SHARE = 1 / 32;
 /**
  * The minimum dead share when there is an eviction policy, because evicting is cheaper than moving nearly everything.
  */
@@ -30,17 +30,17 @@ const SEGMENT_BUDGET_BYTES = 512 * 1024;
 
 /** Returns the share of dead bytes that is not worth cleaning, even if memory is short. */
 export function toleratedDeadShare(policy: EvictionPolicy): number {
-  return policy === 'noeviction' ? MIN_RELIEF_SHARE : EVICTION_DEAD_SHARE;
+  return policy === 'noeviction' ? MIN_RECLAIM_SHARE : EVICTION_DEAD_SHARE;
 }
 
 /** A non-local segment and the purpose for which it is needed. */
-export interface WantedSegment {
+export interface NeededSegment {
   readonly number: number;
   readonly for: 'expiry' | 'eviction' | 'emptying';
 }
 
 /** Describes which node is short of memory, and what else can free some. */
-export interface ReliefTerms {
+export interface ReclaimOptions {
   /** Whether no other partition of this node can free memory. */
   readonly isLastResort?: boolean;
   /** Whether the shortage is at the holders of this store's parity rather than at this node. */
@@ -50,7 +50,7 @@ export interface ReliefTerms {
 }
 
 export interface ReclaimDeps {
-  readonly cap: MemoryLimiter;
+  readonly limiter: MemoryLimiter;
   readonly cleaner: Cleaner;
   readonly expirer: Expirer;
   readonly evictor: Evictor;
@@ -68,14 +68,14 @@ export class Reclaim {
   step(
     nowMs: number,
     budgetBytes: number,
-    { isLastResort = false, isForMembers = false, onlyCleans = false }: ReliefTerms,
+    { isLastResort = false, isForMembers = false, onlyCleans = false }: ReclaimOptions,
   ): boolean {
-    const { cap, cleaner, expirer, allocator } = this.deps;
+    const { limiter, cleaner, expirer, allocator } = this.deps;
     if (expirer.step(nowMs, budgetBytes) > 0) return true;
-    if (cleaner.relieve(budgetBytes, this.minDeadShare, isForMembers)) return true;
+    if (cleaner.reclaim(budgetBytes, this.minDeadShare, isForMembers)) return true;
     if (onlyCleans) return false;
     if (isForMembers && cleaner.compact(budgetBytes)) return true;
-    if (allocator.evictBytes(budgetBytes, isLastResort) > 0 || cap.isReleasing) return true;
+    if (allocator.evictBytes(budgetBytes, isLastResort) > 0 || limiter.isReleasing) return true;
     return cleaner.compact(budgetBytes) || cleaner.vacateOpen(budgetBytes);
   }
 
@@ -84,20 +84,20 @@ export class Reclaim {
    * nothing.
    * @param mayEmpty Whether there is space to move records to.
    */
-  wantedElsewhere(nowMs: number, isLastResort: boolean, mayEmpty: boolean): WantedSegment | undefined {
-    const { cap, cleaner, expirer, evictor } = this.deps;
-    const expired = expirer.wantedElsewhere(nowMs, (number) => cap.frees(number));
+  segmentToFetch(nowMs: number, isLastResort: boolean, mayEmpty: boolean): NeededSegment | undefined {
+    const { limiter, cleaner, expirer, evictor } = this.deps;
+    const expired = expirer.segmentToFetch(nowMs, (number) => limiter.frees(number));
     if (expired !== 0) return { number: expired, for: 'expiry' };
-    const dead = mayEmpty ? cleaner.worstElsewhere(this.minDeadShare) : 0;
+    const dead = mayEmpty ? cleaner.worstRemote(this.minDeadShare) : 0;
     if (dead !== 0) return { number: dead, for: 'emptying' };
-    const evictable = evictor.wantedElsewhere(isLastResort);
+    const evictable = evictor.segmentToFetch(isLastResort);
     if (evictable !== 0) return { number: evictable, for: 'eviction' };
-    const high = mayEmpty ? cleaner.compactsElsewhere : 0;
+    const high = mayEmpty ? cleaner.remoteCompactionVictim : 0;
     return high === 0 ? undefined : { number: high, for: 'emptying' };
   }
 
   /** Does the work that the segment was fetched for, if it is local. */
-  stepIn(wanted: WantedSegment, nowMs: number): void {
+  stepIn(wanted: NeededSegment, nowMs: number): void {
     const { cleaner, expirer, evictor } = this.deps;
     switch (wanted.for) {
       case 'expiry':
@@ -115,6 +115,6 @@ export class Reclaim {
   }
 
   private get minDeadShare(): number {
-    return toleratedDeadShare(this.deps.cap.policy);
+    return toleratedDeadShare(this.deps.limiter.policy);
   }
 }

@@ -22,7 +22,7 @@ const MAX_CLEANINGS = 32;
 /** The parts of a store that are needed to free space. */
 export interface SpaceAllocatorDeps {
   readonly partition: PartitionStore;
-  readonly cap: MemoryLimiter;
+  readonly limiter: MemoryLimiter;
   readonly placement: Placement;
   readonly cleaner: Cleaner;
   readonly values: Values;
@@ -32,8 +32,8 @@ export interface SpaceAllocatorDeps {
 
 export class SpaceAllocator {
   private readonly deps: SpaceAllocatorDeps;
-  /** Set while writes that were admitted together are in progress. Only `asPromised` changes it. */
-  isPromised = false;
+  /** Set while writes that were admitted together are in progress. Only `withReservation` changes it. */
+  isReserved = false;
 
   constructor(deps: SpaceAllocatorDeps) {
     this.deps = deps;
@@ -41,9 +41,9 @@ export class SpaceAllocator {
 
   /** Ensures that a value of `totalBytes` for `key` may be added to the live data. */
   admit(totalBytes: number, tag: number, key: Uint8Array, nowMs: number): void {
-    const { partition, cap, values } = this.deps;
-    if (!cap.isLimited || this.isPromised) return;
-    const limit = cap.liveLimitBytes;
+    const { partition, limiter, values } = this.deps;
+    if (!limiter.isLimited || this.isReserved) return;
+    const limit = limiter.liveLimitBytes;
     if (partition.table.liveBytes + totalBytes <= limit) return;
     this.deps.expirer.step(nowMs, EXPIRY_SCAN_BYTES);
     const old = partition.find(tag, key, 0, key.length);
@@ -54,8 +54,8 @@ export class SpaceAllocator {
 
   /** Ensures that the live data may grow by `bytes`. */
   admitGrowth(bytes: number, nowMs: number): void {
-    const { partition, cap, expirer } = this.deps;
-    if (!cap.isLimited || this.isPromised || partition.table.liveBytes + bytes <= cap.liveLimitBytes) return;
+    const { partition, limiter, expirer } = this.deps;
+    if (!limiter.isLimited || this.isReserved || partition.table.liveBytes + bytes <= limiter.liveLimitBytes) return;
     expirer.step(nowMs, EXPIRY_SCAN_BYTES);
     this.reclaimFor(bytes, bytes, 0);
   }
@@ -64,27 +64,28 @@ export class SpaceAllocator {
    * Like `admitGrowth`, but if no space can be freed, live records may exceed their limit by the reserve for consumers.
    */
   admitConsumerGrowth(bytes: number, nowMs: number): void {
-    const { partition, cap } = this.deps;
+    const { partition, limiter } = this.deps;
     try {
       this.admitGrowth(bytes, nowMs);
     } catch (error) {
       const isFull = error instanceof DcacheError && error.code === 'STORE_FULL';
-      if (!isFull || partition.table.liveBytes + bytes > cap.liveLimitBytes + cap.consumerReserveBytes) throw error;
+      if (!isFull || partition.table.liveBytes + bytes > limiter.liveLimitBytes + limiter.consumerReserveBytes)
+        throw error;
     }
   }
 
   /** @param freedBytes The size of the data without a TTL that this write removes. */
   private reclaimFor(growth: number, neededBytes: number, freedBytes: number): void {
-    const { partition, cap, values } = this.deps;
-    const limit = cap.liveLimitBytes;
+    const { partition, limiter, values } = this.deps;
+    const limit = limiter.liveLimitBytes;
     if (growth <= 0) return;
-    const enough = Math.max(limit, partition.table.liveBytes) - growth;
-    while (partition.table.liveBytes > enough && values.remains.isDue) values.remains.step(EXPIRY_SCAN_BYTES);
-    if (partition.table.liveBytes + growth <= limit || values.remains.isDue) return;
-    const { policy } = cap;
+    const targetBytes = Math.max(limit, partition.table.liveBytes) - growth;
+    while (partition.table.liveBytes > targetBytes && values.lazyFree.isDue) values.lazyFree.step(EXPIRY_SCAN_BYTES);
+    if (partition.table.liveBytes + growth <= limit || values.lazyFree.isDue) return;
+    const { policy } = limiter;
     if (policy === 'noeviction') throw this.fullError(neededBytes);
-    const stays = policy === 'lru' ? 0 : partition.table.liveBytes - values.expiringBytes - freedBytes;
-    if (stays + neededBytes > limit) throw this.fullError(neededBytes);
+    const unevictableBytes = policy === 'lru' ? 0 : partition.table.liveBytes - values.expiringBytes - freedBytes;
+    if (unevictableBytes + neededBytes > limit) throw this.fullError(neededBytes);
     this.evictTo(limit - growth, Math.max(MIN_DESCENT_BYTES, 2 * neededBytes));
   }
 
@@ -120,9 +121,9 @@ export class SpaceAllocator {
 
   private evict(isLastResort = false, maxTouched?: number): number {
     // No live value is evicted while the remains of a deleted one can be freed.
-    const { remains } = this.deps.values;
-    if (remains.isDue) return Math.max(1, remains.step(EXPIRY_SCAN_BYTES));
-    switch (this.deps.cap.policy) {
+    const { lazyFree } = this.deps.values;
+    if (lazyFree.isDue) return Math.max(1, lazyFree.step(EXPIRY_SCAN_BYTES));
+    switch (this.deps.limiter.policy) {
       case 'noeviction':
         return 0;
       case 'lru':
@@ -139,7 +140,7 @@ export class SpaceAllocator {
     let freed = 0;
     while (!this.deps.placement.canPlace('write', sizeBytes)) {
       if (cleanings++ < MAX_CLEANINGS && this.deps.cleaner.cleanOne()) continue;
-      if (this.isPromised && this.deps.partition.table.lowestFree(sizeBytes) !== 0) return;
+      if (this.isReserved && this.deps.partition.table.lowestFree(sizeBytes) !== 0) return;
       const bytes = this.evict();
       if (bytes === 0) throw this.fullError(sizeBytes);
       freed += bytes;
@@ -152,10 +153,10 @@ export class SpaceAllocator {
    * @param largestBytes The size of the largest record.
    */
   makeSpaceForAll(bytes: number, largestBytes: number): void {
-    const { partition, placement, cap } = this.deps;
+    const { partition, placement, limiter } = this.deps;
     const segmentBytes = partition.table.layout.largestBytes;
     // A single segment for all records might be much larger than the reservation.
-    if (this.isPromised && cap.isLimited && partition.table.limit + bytes / PAGE_BYTES < MAX_SEGMENTS) return;
+    if (this.isReserved && limiter.isLimited && partition.table.limit + bytes / PAGE_BYTES < MAX_SEGMENTS) return;
     if (bytes <= segmentBytes) {
       this.makeSpace(bytes);
       return void placement.place('write', bytes);
@@ -163,7 +164,7 @@ export class SpaceAllocator {
     // Each segment may waste almost one record at its end.
     const segments = Math.ceil(bytes / (segmentBytes - largestBytes)) + 1;
     const canPlaceAll = (): boolean =>
-      partition.table.limit + segments <= MAX_SEGMENTS && cap.mayOpen(segments * segmentBytes, false);
+      partition.table.limit + segments <= MAX_SEGMENTS && limiter.mayOpen(segments * segmentBytes, false);
     let cleanings = 0;
     while (!canPlaceAll()) {
       if (cleanings++ < MAX_CLEANINGS && this.deps.cleaner.cleanOne()) continue;
@@ -172,18 +173,18 @@ export class SpaceAllocator {
   }
 
   /**
-   * Ensures that records of about `bytes` can be written. Call it before `asPromised`.
+   * Ensures that records of about `bytes` can be written. Call it before `withReservation`.
    * @param largestBytes The maximum size of one value among them.
    */
-  promise(bytes: number, largestBytes: number): void {
-    const { partition, placement, cap, cleaner } = this.deps;
-    if (!cap.isLimited) return;
+  reserve(bytes: number, largestBytes: number): void {
+    const { partition, placement, limiter, cleaner } = this.deps;
+    if (!limiter.isLimited) return;
     const { layout } = partition.table;
     const forLargest = layout.sizeBytes(layout.firstOfSize(Math.min(largestBytes, layout.largestBytes)));
     // The last record may open a segment of its own, and cleaning needs its whole reserve.
-    const neededBytes = bytes + Math.max(forLargest, layout.sizeAtBytes(cap.maxBytes));
+    const neededBytes = bytes + Math.max(forLargest, layout.sizeAtBytes(limiter.maxBytes));
     let [cleanings, freed] = [0, 0];
-    while (placement.availableBytes('write') < bytes && !cap.mayOpen(neededBytes, false)) {
+    while (placement.availableBytes('write') < bytes && !limiter.mayOpen(neededBytes, false)) {
       if (cleanings++ < MAX_CLEANINGS && cleaner.cleanOne()) continue;
       const ended = this.evict();
       if (ended === 0) throw this.fullError(bytes);
@@ -193,22 +194,23 @@ export class SpaceAllocator {
   }
 
   /** Runs `work` so that none of its writes is refused and nothing is evicted between them. */
-  asPromised<Result>(work: () => Result): Result {
-    this.isPromised = true;
+  withReservation<Result>(work: () => Result): Result {
+    this.isReserved = true;
     try {
       return work();
     } finally {
-      this.isPromised = false;
+      this.isReserved = false;
     }
   }
 
   private fullError(neededBytes: number): DcacheError {
-    const { cap } = this.deps;
-    if (!cap.isLimited) return new DcacheError('STORE_FULL', `all ${MAX_SEGMENTS} segments of the store are in use`);
+    const { limiter } = this.deps;
+    if (!limiter.isLimited)
+      return new DcacheError('STORE_FULL', `all ${MAX_SEGMENTS} segments of the store are in use`);
     return new DcacheError(
       'STORE_FULL',
-      `the store has no free memory for ${neededBytes} more bytes under its limit of ${cap.maxBytes} bytes ` +
-        `(policy ${cap.policy}): delete keys, or override --max-memory or --eviction with dcache cluster config`,
+      `the store has no free memory for ${neededBytes} more bytes under its limit of ${limiter.maxBytes} bytes ` +
+        `(policy ${limiter.policy}): delete keys, or override --max-memory or --eviction with dcache cluster config`,
     );
   }
 }

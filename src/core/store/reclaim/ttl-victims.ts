@@ -26,15 +26,15 @@ export class TtlVictims {
   /** Non-local segments that stay due only for expiring fields or lazy frees. Rebuilding one again would free nothing. */
   readonly exhausted = new WeakSet<Segment>();
   private readonly store: PartitionStore;
-  private readonly cap: MemoryLimiter;
+  private readonly limiter: MemoryLimiter;
   private readonly isEvictable: (view: RecordView) => boolean;
   private readonly view = new RecordView();
   private readonly cursor = new IndexCursor();
 
   /** @param isEvictable whether a value can be evicted through this record of it */
-  constructor(store: PartitionStore, cap: MemoryLimiter, isEvictable: (view: RecordView) => boolean) {
+  constructor(store: PartitionStore, limiter: MemoryLimiter, isEvictable: (view: RecordView) => boolean) {
     this.store = store;
-    this.cap = cap;
+    this.limiter = limiter;
     this.isEvictable = isEvictable;
   }
 
@@ -52,9 +52,9 @@ export class TtlVictims {
     for (let sample = 0; sample < SAMPLES && more; sample++) {
       if (this.store.table.get(segmentOf(cursor.location)).isRaw) {
         this.store.readAt(cursor.location, this.view);
-        const rank = this.cap.policy === 'volatile-lru' ? this.recencyOf(cursor.location) : this.view.expiresAtMs;
+        const rank = this.limiter.policy === 'volatile-lru' ? this.recencyOf(cursor.location) : this.view.expiresAtMs;
         if (this.view.expiresAtMs > 0 && rank < lowest && this.isEvictable(this.view)) {
-          if (location === 0 && this.cap.policy === 'volatile-lru')
+          if (location === 0 && this.limiter.policy === 'volatile-lru')
             this.store.table.get(segmentOf(cursor.location)).clearTouched(offsetOf(cursor.location));
           lowest = rank;
           location = cursor.location;
@@ -68,17 +68,17 @@ export class TtlVictims {
   private recencyOf(location: Location): number {
     const segment = this.store.table.get(segmentOf(location));
     // Snapshots lack `usedAt`, so replicas in raft mode cannot decide by it.
-    const writtenAt = this.cap.isOfNode ? segment.usedAt : segment.serial;
+    const writtenAt = this.limiter.usesNodeLimit ? segment.usedAt : segment.serial;
     return segment.isTouched(offsetOf(location)) ? READ_RANK + writtenAt : writtenAt;
   }
 
   /** Returns the non-local segment with the earliest known expiry time. */
-  segmentElsewhere(isOffered: (segment: Segment) => boolean = () => true): Segment | undefined {
-    if (this.cap.isLimited || this.store.table.droppedCount === 0) return undefined;
+  remoteSegment(isCandidate: (segment: Segment) => boolean = () => true): Segment | undefined {
+    if (this.limiter.isLimited || this.store.table.droppedCount === 0) return undefined;
     let soonest: Segment | undefined;
     for (const segment of this.store.table.all()) {
       if (segment.state !== 'sealed' || segment.isRaw || this.exhausted.has(segment)) continue;
-      if (segment.soonestExpiryMs < (soonest?.soonestExpiryMs ?? Infinity) && isOffered(segment)) soonest = segment;
+      if (segment.soonestExpiryMs < (soonest?.soonestExpiryMs ?? Infinity) && isCandidate(segment)) soonest = segment;
     }
     return soonest;
   }

@@ -8,17 +8,17 @@
  * what to fetch for the next page.
  */
 import { assert } from '../../../base/assert.js';
-import { EMPTY_BYTES, presentLine } from '../../../base/bytes.js';
+import { EMPTY_BYTES, formatLine } from '../../../base/bytes.js';
 import { DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import { unexpired } from '../collections/field-expiry.js';
-import { databaseOf, MARK_BYTE, shownName } from '../databases.js';
+import { databaseOf, MARK_BYTE, displayName } from '../databases.js';
 import { IndexCursor } from '../index/hash-index.js';
 import { timeLeftMs } from '../operations/write-options.js';
 import { neededFor, neededForFields } from '../records-needed.js';
 import type { ReadReply, ReadRequest, ScanEntry } from '../requests.js';
 import type { Location } from '../segments/layout.js';
-import { beginsKey, RECORD_HASH_HEAD, RECORD_HEAD, RecordView } from '../segments/record.js';
+import { isKeyRecord, RECORD_HASH_HEAD, RECORD_HEAD, RecordView } from '../segments/record.js';
 import type { SegmentStore } from '../segments/segment-store.js';
 import { decodePosition, encodePosition, type ScanPosition } from './scan-cursor.js';
 
@@ -125,7 +125,7 @@ class Page {
 }
 
 function tooLongToScan(key: Uint8Array, bytes: number): DcacheError {
-  const problem = `the string ${presentLine(shownName(key)).slice(0, 200)} has ${bytes} bytes, and a scan returns at most ${LIMITS.maxValueBytes}`;
+  const problem = `the string ${formatLine(displayName(key)).slice(0, 200)} has ${bytes} bytes, and a scan returns at most ${LIMITS.maxValueBytes}`;
   return new DcacheError('VALUE_TOO_LARGE', `${problem}: read it with GETRANGE, or save all keys with dcache backup`);
 }
 
@@ -146,7 +146,7 @@ export function neededForValue(
 }
 
 export function isWanted(store: SegmentStore, record: RecordView, prefix: Uint8Array): boolean {
-  if (!beginsKey(record.kind) || store.partition.isFlushed(record)) return false;
+  if (!isKeyRecord(record.kind) || store.partition.isFlushed(record)) return false;
   if (record.expiresAtMs > 0 && record.expiresAtMs <= store.clockMs) return false;
   if (record.keyEnd - record.keyStart < prefix.length) return false;
   for (let i = 0; i < prefix.length; i++) if (record.bytes[record.keyStart + i] !== prefix[i]) return false;

@@ -3,7 +3,7 @@
  * It is created when it is first needed, and then reads each record once, and once more when the record dies.
  */
 import { databaseOf, MARK_BYTE } from '../databases.js';
-import { beginsKey, RecordView } from './record.js';
+import { isKeyRecord, RecordView } from './record.js';
 
 interface Records {
   readonly bytes: Uint8Array;
@@ -42,7 +42,7 @@ export class ExpiryTally {
   }
 
   private count(change: 1 | -1): void {
-    if (RECORD.expiresAtMs === 0 || !beginsKey(RECORD.kind) || RECORD.version < this.liveFrom) return;
+    if (RECORD.expiresAtMs === 0 || !isKeyRecord(RECORD.kind) || RECORD.version < this.liveFrom) return;
     const database = RECORD.bytes[RECORD.keyStart] === MARK_BYTE ? databaseOf(RECORD.key()) : 0;
     while (this.counts.length <= database) this.counts.push(0);
     this.counts[database] = (this.counts[database] ?? 0) + change;

@@ -94,12 +94,12 @@ export class HeadlessFragments {
   /** Records that the fragments of the value written at `version`, or those with `tags`, now have their head. */
   adopt(version: number, tags?: ReadonlySet<number>): void {
     for (const fragment of this.byLocation.values()) {
-      if (fragment.version === version && tags?.has(fragment.tag) !== false) this.forget(fragment.location);
+      if (fragment.version === version && tags?.has(fragment.tag) !== false) this.remove(fragment.location);
     }
   }
 
   /** Forgets a fragment that got its head or was removed. Other locations are ignored. */
-  forget(location: number): void {
+  remove(location: number): void {
     const fragment = this.byLocation.get(location);
     if (fragment === undefined) return;
     this.byLocation.delete(location);

@@ -1,7 +1,7 @@
 /** Finds the largest values in passes over the first records of all keys. */
 import { fromLatin1, toLatin1 } from '../../../base/bytes.js';
 import type { Paced } from '../../../base/paced.js';
-import { beginsKey, RecordView } from './record.js';
+import { isKeyRecord, RecordView } from './record.js';
 import type { Segment } from './segment.js';
 import type { SegmentStore } from './segment-store.js';
 
@@ -51,7 +51,7 @@ export class LargestValues {
       record.read(segment.bytes, offset);
       // The damage is detected when the segment is read or scrubbed.
       if (!record.endsWithin(segment.length)) break;
-      if (!segment.isLive(offset) || !beginsKey(record.kind) || partition.isFlushed(record)) continue;
+      if (!segment.isLive(offset) || !isKeyRecord(record.kind) || partition.isFlushed(record)) continue;
       const bytes = values.valueBytes(record);
       if (bytes > this.minBytes) found.push({ offset, bytes });
     }

@@ -14,7 +14,7 @@ export interface LocationCommands {
    * Makes the commands that `work` issues one atomic step for replicas. Their records total at most `bytes`, for which
    * there must be space.
    */
-  together(bytes: number, work: () => void): void;
+  atomically(bytes: number, work: () => void): void;
   /** Opens the free segment `segment`, empty, for the records of `head`. */
   open(segment: number, head: Head): void;
   /**

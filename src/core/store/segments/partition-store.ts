@@ -17,7 +17,7 @@ import { decodeHeadValue, hasExtents, type HeadlessFragment, HeadlessFragments }
 import { type Location, type SegmentLayout, locationAt, offsetOf, segmentOf } from './layout.js';
 import type { LocationCommands } from './location-commands.js';
 import {
-  beginsKey,
+  isKeyRecord,
   copyWords,
   isNumbered,
   RECORD_FRAGMENT,
@@ -28,7 +28,7 @@ import {
   writeRecord,
 } from './record.js';
 import type { Head, Segment } from './segment.js';
-import { type SealedListing, type SegmentFacts, type SegmentImage, SegmentTable } from './segment-table.js';
+import { type SealedListing, type SegmentMetadata, type SegmentImage, SegmentTable } from './segment-table.js';
 import type { SlabPool } from './slab-pool.js';
 
 /**
@@ -42,7 +42,10 @@ export interface TransferStart {
 
 /** What is needed to read a large value. The spool of a backup offers it too. */
 export interface RecordSource extends Readonly<
-  Pick<PartitionStore, 'hash' | 'index' | 'found' | 'unsettled' | 'keyTag' | 'findFragment' | 'isSound' | 'isReadable'>
+  Pick<
+    PartitionStore,
+    'hash' | 'index' | 'found' | 'unsettled' | 'keyTag' | 'findFragment' | 'isVerified' | 'isReadable'
+  >
 > {
   readonly table: Pick<SegmentTable, 'layout'>;
 }
@@ -73,12 +76,12 @@ export class PartitionStore implements LocationCommands {
    * Whether sealed data is verified before it is read, moved or released. This is set at a primary in ecc mode, where
    * the data can be rebuilt.
    */
-  checksBytes = false;
+  verifiesBytes = false;
   /** Called when a segment has failed verification and its bytes have been dropped. */
   onDamaged: (number: number) => void = () => undefined;
   private readonly scratch = new RecordView();
-  private askedKey: Uint8Array = EMPTY_BYTES;
-  private askedTag = 0;
+  private lastKey: Uint8Array = EMPTY_BYTES;
+  private lastTag = 0;
 
   constructor(pool: SlabPool, layout: SegmentLayout, hash: KeyHash) {
     this.pool = pool;
@@ -91,11 +94,11 @@ export class PartitionStore implements LocationCommands {
    * key up several times in a row and hashing is most of the cost of a lookup.
    */
   keyTag(key: Uint8Array): number {
-    if (key !== this.askedKey) {
-      this.askedTag = this.hash.keyTag(key, 0, key.length);
-      this.askedKey = key;
+    if (key !== this.lastKey) {
+      this.lastTag = this.hash.keyTag(key, 0, key.length);
+      this.lastKey = key;
     }
-    return this.askedTag;
+    return this.lastTag;
   }
 
   /**
@@ -110,7 +113,7 @@ export class PartitionStore implements LocationCommands {
         this.unsettled = location;
         continue;
       }
-      if (!beginsKey(found.kind) || found.version < this.liveFrom) continue;
+      if (!isKeyRecord(found.kind) || found.version < this.liveFrom) continue;
       if (found.keyEquals(key, start, end)) return location;
     }
     return 0;
@@ -212,7 +215,7 @@ export class PartitionStore implements LocationCommands {
     this.table.rewind(segmentNumber, length);
   }
 
-  together(_bytes: number, work: () => void): void {
+  atomically(_bytes: number, work: () => void): void {
     work();
   }
 
@@ -222,7 +225,7 @@ export class PartitionStore implements LocationCommands {
 
   seal(number: number, stripe: number): void {
     this.table.seal(number, stripe);
-    if (this.checksBytes) this.table.noteBytes(this.table.get(number));
+    if (this.verifiesBytes) this.table.computeLineSums(this.table.get(number));
   }
 
   /** Frees a segment's bytes and number immediately. It is used in raft mode, and where a release is applied. */
@@ -256,7 +259,7 @@ export class PartitionStore implements LocationCommands {
       const location = records.location(i);
       assert(segmentOf(location) === number, 'a record that is lost with a segment was in that segment');
       this.index.remove(records.tag(i), location);
-      if (this.headless.count > 0) this.headless.forget(location);
+      if (this.headless.count > 0) this.headless.remove(location);
     }
     return this.table.beginLoss(number);
   }
@@ -290,7 +293,7 @@ export class PartitionStore implements LocationCommands {
    * always true where bytes are not verified, as in raft mode, where replicas must decide alike and none can rebuild.
    */
   isIntact({ number, isRaw, bytes, length, checksum }: Segment): boolean {
-    if (!this.checksBytes) return true;
+    if (!this.verifiesBytes) return true;
     if (!isRaw) return false;
     if (hashBytes(bytes, length, 0) === checksum) return true;
     this.dropDamaged(number);
@@ -307,7 +310,7 @@ export class PartitionStore implements LocationCommands {
    * sealed, the segment is dropped and can be rebuilt. An open segment has no checksum to verify against.
    */
   isReadable(location: Location): boolean {
-    if (this.isSound(location)) return true;
+    if (this.isVerified(location)) return true;
     const segment = this.table.get(segmentOf(location));
     if (segment.isRaw) this.dropDamaged(segment.number);
     segment.decodedAt(offsetOf(location))?.remove();
@@ -318,16 +321,16 @@ export class PartitionStore implements LocationCommands {
    * Works like `isReadable`, but drops nothing.
    * @param sizeBytes The record's size, if it has just been read.
    */
-  isSound(location: Location, sizeBytes?: number): boolean {
+  isVerified(location: Location, sizeBytes?: number): boolean {
     const segment = this.table.get(segmentOf(location));
     if (!segment.isRaw) return segment.decodedAt(offsetOf(location))?.isIntact === true;
-    if (!this.checksBytes || segment.state !== 'sealed') return true;
+    if (!this.verifiesBytes || segment.state !== 'sealed') return true;
     const offset = offsetOf(location);
     if (sizeBytes === undefined) this.scratch.read(segment.bytes, offset);
-    if (segment.isAsNoted(offset, sizeBytes ?? this.scratch.sizeBytes)) return true;
+    if (segment.matchesSums(offset, sizeBytes ?? this.scratch.sizeBytes)) return true;
     // A segment from another node has no line sums yet.
     if (hashBytes(segment.bytes, segment.length, 0) !== segment.checksum) return false;
-    this.table.noteBytes(segment);
+    this.table.computeLineSums(segment);
     return true;
   }
 
@@ -342,7 +345,7 @@ export class PartitionStore implements LocationCommands {
       view.endsWithin(segment.length) &&
       (!segment.isLive(offset) || (this.index.has(this.tagOf(view), location) && this.isReadable(location)));
     if (isOne) return true;
-    assert(segment.state === 'sealed' && this.checksBytes, 'the records of a segment are contiguous');
+    assert(segment.state === 'sealed' && this.verifiesBytes, 'the records of a segment are contiguous');
     this.isIntact(segment);
     return false;
   }
@@ -358,15 +361,15 @@ export class PartitionStore implements LocationCommands {
   /** Restores the dropped bytes of a segment. It copies `bytes`, which must match the checksum. */
   restoreBytes(number: number, bytes: Uint8Array): void {
     this.table.restoreBytes(number, bytes);
-    this.onBytesBack(number);
+    this.onBytesRestored(number);
   }
 
   /** Restores a segment's bytes through `read`, like the SegmentTable method of the same name. */
   readBytes(number: number, read: (target: Uint8Array) => boolean): void {
-    if (this.table.readBytes(number, read)) this.onBytesBack(number);
+    if (this.table.readBytes(number, read)) this.onBytesRestored(number);
   }
 
-  private onBytesBack(number: number): void {
+  private onBytesRestored(number: number): void {
     const dueMs = this.flushedIn.has(number) ? 0 : this.table.get(number).soonestExpiryMs;
     this.nothingDueBeforeMs = Math.min(this.nothingDueBeforeMs, dueMs);
   }
@@ -385,13 +388,13 @@ export class PartitionStore implements LocationCommands {
     const record = this.scratch;
     this.readAt(to, record);
     const { sizeBytes } = record;
-    this.noteExpiry(to, record);
+    this.trackExpiry(to, record);
     this.table.setLive(to, sizeBytes);
     if (record.kind === RECORD_FRAGMENT) this.headless.add({ tag, location: to, sizeBytes, version: record.version });
     if (record.kind === RECORD_HEAD) this.adoptFragments(record, tag);
     if (supersedes.count > 0 && supersedes.tag(0) === tag) {
       this.index.replace(tag, supersedes.location(0), to);
-      this.endRecord(supersedes, 0);
+      this.removeRecord(supersedes, 0);
       this.removeFrom(supersedes, 1);
     } else {
       this.index.insert(tag, to);
@@ -402,11 +405,11 @@ export class PartitionStore implements LocationCommands {
   move(to: Location, from: Location, tag: number, sizeBytes: number): void {
     this.index.replace(tag, from, to);
     const target = this.table.get(segmentOf(to));
-    if (target.head === 'move') target.noteUse(this.table.get(segmentOf(from)).usedAt, sizeBytes);
+    if (target.head === 'move') target.recordUse(this.table.get(segmentOf(from)).usedAt, sizeBytes);
     this.table.setDead(from, sizeBytes);
     this.table.setLive(to, sizeBytes);
     this.readAt(to, this.scratch);
-    this.noteExpiry(to, this.scratch);
+    this.trackExpiry(to, this.scratch);
     if (this.headless.count > 0) this.headless.moved(from, to);
   }
 
@@ -418,7 +421,7 @@ export class PartitionStore implements LocationCommands {
     this.index.insert(tag, to);
     this.table.setLive(to, sizeBytes);
     this.readAt(to, this.scratch);
-    this.noteExpiry(to, this.scratch);
+    this.trackExpiry(to, this.scratch);
     if (this.headless.count > 0) this.headless.moved(from, to);
   }
 
@@ -458,12 +461,12 @@ export class PartitionStore implements LocationCommands {
    * @param records The records as `liveRecords` returns them.
    * @param length The length of the segment in bytes.
    */
-  restoreFolded(facts: SegmentFacts, length: number, records: Int32Array, lineSums?: Uint16Array): boolean {
-    const segment = this.table.restoreDropped(facts, length);
+  restoreFolded(metadata: SegmentMetadata, length: number, records: Int32Array, lineSums?: Uint16Array): boolean {
+    const segment = this.table.restoreDropped(metadata, length);
     this.table.setLineSums(segment, lineSums);
     for (let i = 0; i < records.length; i += 2) {
       const location = records[i + 1] ?? 0;
-      if (segmentOf(location) !== facts.number || !segment.isLive(offsetOf(location))) return false;
+      if (segmentOf(location) !== metadata.number || !segment.isLive(offsetOf(location))) return false;
       this.index.insert(records[i] ?? 0, location);
     }
     return records.length === 2 * countBits(segment.live);
@@ -475,7 +478,7 @@ export class PartitionStore implements LocationCommands {
    */
   restoreCoded(image: SegmentImage): boolean {
     const segment = this.table.restoreDropped(image, image.bytes.length);
-    this.table.noteBytes(segment, image.bytes);
+    this.table.computeLineSums(segment, image.bytes);
     return this.indexLive(segment, image.bytes);
   }
 
@@ -515,20 +518,20 @@ export class PartitionStore implements LocationCommands {
   private removeFrom(records: RecordRefs, first: number): void {
     for (let i = first; i < records.count; i++) {
       this.index.remove(records.tag(i), records.location(i));
-      this.endRecord(records, i);
+      this.removeRecord(records, i);
     }
   }
 
-  private endRecord(records: RecordRefs, i: number): void {
+  private removeRecord(records: RecordRefs, i: number): void {
     const location = records.location(i);
     const sizeBytes = records.sizeBytes(i);
     this.table.setDead(location, sizeBytes);
-    if (this.headless.count > 0) this.headless.forget(location);
+    if (this.headless.count > 0) this.headless.remove(location);
   }
 
   /** Returns whether the record is the first record of a flushed key. */
   isFlushed(record: RecordView): boolean {
-    return record.version < this.liveFrom && beginsKey(record.kind);
+    return record.version < this.liveFrom && isKeyRecord(record.kind);
   }
 
   /** Flushes all keys whose value has a version below `liveFrom`. 0 means that no flushed record remains. */
@@ -540,7 +543,7 @@ export class PartitionStore implements LocationCommands {
     this.nothingDueBeforeMs = 0;
   }
 
-  private noteExpiry(location: Location, record: RecordView): void {
+  private trackExpiry(location: Location, record: RecordView): void {
     if (this.isFlushed(record)) {
       this.flushedIn.add(segmentOf(location));
       this.nothingDueBeforeMs = 0;

@@ -32,7 +32,7 @@ export function longestPatchedKey(layout: SegmentLayout): number {
 /** Returns whether an overwrite is executed as a patch. It looks up the key. */
 function isPatch(store: SegmentStore, { key, offset, value }: Patch): boolean {
   const { found, table } = store.partition;
-  if (!store.cap.hasLargeElements || key.length > longestPatchedKey(table.layout)) return false;
+  if (!store.limiter.hasLargeElements || key.length > longestPatchedKey(table.layout)) return false;
   if (value.length === 0 || value.length > Math.min(LIMITS.largeValueBytes, 4 * table.layout.largestBytes))
     return false;
   if (store.lookUp(key, store.clockMs) !== 'hit') return offset > table.layout.fragmentAboveBytes;
@@ -43,7 +43,7 @@ function isPatch(store: SegmentStore, { key, offset, value }: Patch): boolean {
 /** Returns the patch as which a request is executed, or undefined if it is not one. It looks up the key. */
 export function patchOf(store: SegmentStore, request: KvRequest): Patch | undefined {
   if (request.type === 'overwrite') return isPatch(store, request) ? request : undefined;
-  if (request.type !== 'append' || !store.cap.patchesAppends) return undefined;
+  if (request.type !== 'append' || !store.limiter.patchesAppends) return undefined;
   const { key, value } = request;
   if (store.lookUp(key, store.clockMs) !== 'hit' || store.partition.found.kind !== RECORD_HEAD) return undefined;
   const patch = { key, offset: store.entry.valueBytes, value, isAppend: true } as const;
@@ -52,7 +52,7 @@ export function patchOf(store: SegmentStore, request: KvRequest): Patch | undefi
 
 interface PatchPlan {
   /** The version of the value that is patched, or undefined if there is none. */
-  readonly basis: number | undefined;
+  readonly baseVersion: number | undefined;
   /** The version of its fragments, or undefined if it has none. */
   readonly run: number | undefined;
   readonly expiresAtMs: number;
@@ -86,9 +86,9 @@ export function applyPatch(store: SegmentStore, patch: Patch, version: number): 
     }
     if (bytes > plan.replacedBytes) store.admitGrowth(bytes - plan.replacedBytes);
     store.allocator.makeSpaceForAll(bytes, largestBytes);
-    if (versionOf(store, key) !== plan.basis) continue;
-    store.commands.together(bytes, () => write(store, key, plan, version, bytes));
-    store.tidy(bytes);
+    if (versionOf(store, key) !== plan.baseVersion) continue;
+    store.commands.atomically(bytes, () => write(store, key, plan, version, bytes));
+    store.maintain(bytes);
     return plan.extents.valueBytes;
   }
 }
@@ -97,16 +97,16 @@ function versionOf(store: SegmentStore, key: Uint8Array): number | undefined {
   return store.lookUp(key, store.clockMs) === 'hit' ? store.entry.version : undefined;
 }
 
-function planPatch(store: SegmentStore, { key, offset: wanted, value, isAppend }: Patch): PatchPlan {
+function planPatch(store: SegmentStore, { key, offset: requestedOffset, value, isAppend }: Patch): PatchPlan {
   const { partition, entry } = store;
   const { found, table } = partition;
-  const basis = versionOf(store, key);
-  const offset = isAppend === true && basis === undefined ? 0 : wanted;
+  const baseVersion = versionOf(store, key);
+  const offset = isAppend === true && baseVersion === undefined ? 0 : requestedOffset;
   const end = offset + value.length;
-  const expiresAtMs = basis === undefined ? 0 : entry.expiresAtMs;
-  let replacedBytes = basis === undefined ? 0 : found.sizeBytes;
-  const run = basis !== undefined && found.kind === RECORD_HEAD ? decodeHeadValue(found).version : undefined;
-  const small = basis !== undefined && run === undefined ? entry.value() : EMPTY_BYTES;
+  const expiresAtMs = baseVersion === undefined ? 0 : entry.expiresAtMs;
+  let replacedBytes = baseVersion === undefined ? 0 : found.sizeBytes;
+  const run = baseVersion !== undefined && found.kind === RECORD_HEAD ? decodeHeadValue(found).version : undefined;
+  const small = baseVersion !== undefined && run === undefined ? entry.value() : EMPTY_BYTES;
   const extents = run === undefined ? new Extents(table.layout) : Extents.of(partition, found);
   assert(extents !== undefined, 'the fragments of a value that is patched are local');
 
@@ -135,7 +135,7 @@ function planPatch(store: SegmentStore, { key, offset: wanted, value, isAppend }
   }
   copyIn(offset, value);
   for (let number = oldCount; number < extents.count; number++) if (!pages.has(number)) pages.set(number, EMPTY_BYTES);
-  return { basis, run, expiresAtMs, extents, pages, replacedBytes };
+  return { baseVersion, run, expiresAtMs, extents, pages, replacedBytes };
 }
 
 function write(store: SegmentStore, key: Uint8Array, plan: PatchPlan, version: number, bytes: number): void {

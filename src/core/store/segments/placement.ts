@@ -12,14 +12,14 @@ import { type Head, NO_STRIPE } from './segment.js';
 export class Placement {
   private readonly store: PartitionStore;
   private readonly commands: LocationCommands;
-  private readonly cap: MemoryLimiter;
+  private readonly limiter: MemoryLimiter;
   /** The numbers of the open segments; 0 for none. */
   private readonly heads: Record<Head, number> = { write: 0, move: 0 };
 
-  constructor(store: PartitionStore, commands: LocationCommands, cap: MemoryLimiter) {
+  constructor(store: PartitionStore, commands: LocationCommands, limiter: MemoryLimiter) {
     this.store = store;
     this.commands = commands;
-    this.cap = cap;
+    this.limiter = limiter;
   }
 
   headOf(head: Head): number {
@@ -50,18 +50,18 @@ export class Placement {
 
   /** Returns whether `place` would succeed. */
   canPlace(head: Head, sizeBytes: number): boolean {
-    return this.sharesHead(head, sizeBytes) || this.hasPlace(head, sizeBytes, head === 'move');
+    return this.sharesHead(head, sizeBytes) || this.hasSpace(head, sizeBytes, head === 'move');
   }
 
   /** Returns whether a record that is only being moved may be placed at `head`, which may be the write head. */
   canMoveTo(head: Head, sizeBytes: number): boolean {
-    return this.hasPlace(head, sizeBytes, true);
+    return this.hasSpace(head, sizeBytes, true);
   }
 
-  private hasPlace(head: Head, sizeBytes: number, forMoves: boolean): boolean {
+  private hasSpace(head: Head, sizeBytes: number, forMoves: boolean): boolean {
     if (this.availableBytes(head) >= sizeBytes) return true;
     const number = this.store.table.lowestFree(sizeBytes);
-    return number !== 0 && this.cap.mayOpen(this.store.table.layout.sizeBytes(number), forMoves);
+    return number !== 0 && this.limiter.mayOpen(this.store.table.layout.sizeBytes(number), forMoves);
   }
 
   /**
@@ -84,9 +84,9 @@ export class Placement {
    * better than never cleaning.
    */
   private sharesHead(head: Head, sizeBytes: number): boolean {
-    if (this.cap.isLimited || head === 'write' || this.availableBytes('write') < sizeBytes) return false;
+    if (this.limiter.isLimited || head === 'write' || this.availableBytes('write') < sizeBytes) return false;
     const number = this.store.table.lowestFree(sizeBytes);
-    return number === 0 || !this.cap.mayOpen(this.store.table.layout.sizeBytes(number), true);
+    return number === 0 || !this.limiter.mayOpen(this.store.table.layout.sizeBytes(number), true);
   }
 
   /** Seals the open segment of `head`, if there is one and it holds records. */

@@ -49,7 +49,7 @@ const TWO_32 = 2 ** 32;
 export const MAX_48_BITS = 2 ** 48 - 1;
 
 /** Returns whether this kind is the first record of a key, rather than one found through a head. */
-export function beginsKey(kind: RecordKind): kind is KeyRecordKind {
+export function isKeyRecord(kind: RecordKind): kind is KeyRecordKind {
   return (kind & 3) !== 3;
 }
 
@@ -148,7 +148,7 @@ export class RecordView {
 
   /** Whether this is the first record of a hash that may have expiring fields (collections/field-expiry.ts). */
   get hasExpiringFields(): boolean {
-    return this.number === EXPIRING_HASH && beginsKey(this.kind);
+    return this.number === EXPIRING_HASH && isKeyRecord(this.kind);
   }
 
   /** Reads the record that starts at `at`. */

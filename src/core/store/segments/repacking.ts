@@ -7,12 +7,17 @@
  * record. Once a pass reaches the end without finding any such value, nothing needs an earlier dictionary any more.
  */
 import { DcacheError } from '../../../base/errors.js';
-import { dictionaryOf, isWorthPacking, packedLength, type ValuePacker } from '../../compression/value-packer.js';
+import {
+  dictionaryOf,
+  isWorthCompressing,
+  compressedLength,
+  type ValueCompressor,
+} from '../../compression/value-packer.js';
 import { FIRST_TAG, IndexCursor } from '../index/hash-index.js';
 import { isRejection } from '../kv-decisions.js';
 import { RECORD_PACKED, RECORD_VALUE, RecordView } from './record.js';
 import type { SegmentStore } from './segment-store.js';
-import type { RepackedValue } from './store-options.js';
+import type { RecompressedValue } from './store-options.js';
 
 /** The default number of records examined per step, which amounts to a pause well below a millisecond. */
 const MAX_VISITS = 128;
@@ -22,8 +27,8 @@ const MAX_VISITS = 128;
  */
 const BYTES = 16 * 1024;
 
-export class Repacking {
-  private readonly packer: ValuePacker;
+export class Recompression {
+  private readonly packer: ValueCompressor;
   private readonly visitsPerStep: number;
   /** The number of the dictionary that all values are to be compressed with. */
   private number: number;
@@ -37,7 +42,7 @@ export class Repacking {
   private cleared: number;
 
   /** Assumes that stored values may be compressed with any dictionary that currently exists. */
-  constructor(packer: ValuePacker, visitsPerStep = MAX_VISITS) {
+  constructor(packer: ValueCompressor, visitsPerStep = MAX_VISITS) {
     this.packer = packer;
     this.visitsPerStep = visitsPerStep;
     this.number = this.cleared = packer.hasClosed ? 0 : packer.number;
@@ -54,9 +59,9 @@ export class Repacking {
 
   /**
    * Processes the next few values.
-   * @param repack Recompresses the key's value, now or soon.
+   * @param recompress Recompresses the key's value, now or soon.
    */
-  step(store: SegmentStore, repack: (key: Uint8Array) => void): void {
+  step(store: SegmentStore, recompress: (key: Uint8Array) => void): void {
     if (this.packer.number > this.number) {
       this.number = this.packer.number;
       this.isFirstPass = true;
@@ -64,7 +69,7 @@ export class Repacking {
     }
     if (this.nextTag === undefined) return;
     const { keys, end } = this.dueFrom(store, this.nextTag);
-    for (const key of keys) repack(key);
+    for (const key of keys) recompress(key);
     this.nextTag = end;
     if (end !== undefined) return;
     this.isFirstPass = false;
@@ -98,13 +103,13 @@ export class Repacking {
       partition.readAt(location, record);
       if (!this.isDueFor(record)) continue;
       keys.push(record.key().slice());
-      bytes += record.kind === RECORD_PACKED ? packedLength(record.bytes, record.keyEnd) : record.valueBytes;
+      bytes += record.kind === RECORD_PACKED ? compressedLength(record.bytes, record.keyEnd) : record.valueBytes;
     }
     return { keys, end: undefined };
   }
 
   private isDueFor(record: RecordView): boolean {
-    if (record.kind === RECORD_VALUE) return this.isFirstPass && isWorthPacking(record.valueBytes);
+    if (record.kind === RECORD_VALUE) return this.isFirstPass && isWorthCompressing(record.valueBytes);
     if (record.kind !== RECORD_PACKED || dictionaryOf(record.bytes, record.keyEnd) >= this.number) return false;
     this.hasFoundEarlier = true;
     return true;
@@ -116,11 +121,11 @@ export class Repacking {
  * exist, or is large. It changes nothing.
  * @param pack Compresses a value, or returns undefined to leave it uncompressed.
  */
-export function repacked(
+export function recompressed(
   store: SegmentStore,
   key: Uint8Array,
   pack: (value: Uint8Array) => Uint8Array | undefined,
-): RepackedValue | undefined {
+): RecompressedValue | undefined {
   if (store.lookUp(key, store.clockMs) !== 'hit') return undefined;
   const { kind, version } = store.partition.found;
   if (kind !== RECORD_VALUE && kind !== RECORD_PACKED) return undefined;
@@ -134,7 +139,11 @@ export function repacked(
  * Stores the value of `key` in another form if it still has that version, which changes only memory usage. If there is
  * no space for that, the value stays as it is.
  */
-export function storeRepacked(store: SegmentStore, key: Uint8Array, { version, value, isPacked }: RepackedValue): void {
+export function storeRecompressed(
+  store: SegmentStore,
+  key: Uint8Array,
+  { version, value, isPacked }: RecompressedValue,
+): void {
   if (store.lookUp(key, store.clockMs) !== 'hit' || store.entry.version !== version) return;
   try {
     store.set(key, value, version, store.clockMs, store.entry.expiresAtMs, undefined, isPacked);

@@ -2,7 +2,7 @@
  * This module samples random values from stores. Keys are ordered by their hashes, so the key next to a random tag is a
  * random key.
  */
-import { MAX_PACKED_VALUE_BYTES } from '../../compression/value-packer.js';
+import { MAX_COMPRESSIBLE_BYTES } from '../../compression/value-packer.js';
 import { IndexCursor } from '../index/hash-index.js';
 import { RECORD_PACKED, RECORD_VALUE, RecordView } from './record.js';
 import type { SegmentStore } from './segment-store.js';
@@ -42,7 +42,7 @@ function valueNear({ partition, entry }: SegmentStore, tag: number): Uint8Array 
   partition.readAt(cursor.location, partition.found);
   entry.tag = cursor.tag;
   entry.location = cursor.location;
-  return entry.valueBytes > MAX_PACKED_VALUE_BYTES ? undefined : entry.copyOfValue();
+  return entry.valueBytes > MAX_COMPRESSIBLE_BYTES ? undefined : entry.copyOfValue();
 }
 
 const RECORD = new RecordView();

@@ -10,7 +10,7 @@
 import { assert } from '../../../base/assert.js';
 import { DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
-import { ValuePacker } from '../../compression/value-packer.js';
+import { ValueCompressor } from '../../compression/value-packer.js';
 import { HashStore } from '../collections/hash-store.js';
 import { NONE_MARKED } from '../databases.js';
 import { earliestExpiry, type ExpiryPause } from '../log/expiry-pause.js';
@@ -19,7 +19,7 @@ import { type EvictionPolicy, tracksReads } from '../reclaim/eviction-policy.js'
 import { Evictor } from '../reclaim/evictor.js';
 import { Expirer, PartialDeletes } from '../reclaim/expirer.js';
 import { MemoryLimiter } from '../reclaim/memory-limiter.js';
-import { Reclaim, type ReliefTerms, type WantedSegment } from '../reclaim/reclaim.js';
+import { Reclaim, type ReclaimOptions, type NeededSegment } from '../reclaim/reclaim.js';
 import { SpaceAllocator } from '../reclaim/space-allocator.js';
 import { HEAD_VALUE_BYTES } from './fragments.js';
 import { type Location, segmentOf, STANDARD_LAYOUT } from './layout.js';
@@ -27,7 +27,7 @@ import type { LocationCommands } from './location-commands.js';
 import { PartitionStore } from './partition-store.js';
 import { Placement } from './placement.js';
 import {
-  beginsKey,
+  isKeyRecord,
   type KeyRecordKind,
   MAX_48_BITS,
   RECORD_HEAD,
@@ -50,7 +50,7 @@ const CHANGE_BYTES = 32;
 export class SegmentStore {
   readonly partition: PartitionStore;
   readonly commands: LocationCommands;
-  readonly cap: MemoryLimiter;
+  readonly limiter: MemoryLimiter;
   readonly placement: Placement;
   readonly cleaner: Cleaner;
   readonly values: Values;
@@ -78,10 +78,10 @@ export class SegmentStore {
   recentBytes = 0;
   /**
    * Set while a change must be one atomic step for replicas. Cleaning is then deferred to `catchUp`, which does it for
-   * `owedBytes`.
+   * `cleaningDebtBytes`.
    */
-  leavesCleaning = false;
-  private owedBytes = 0;
+  defersCleaning = false;
+  private cleaningDebtBytes = 0;
   /** The number of times that segments were abandoned as lost here. It is not part of the state. */
   losses = 0;
 
@@ -98,15 +98,15 @@ export class SegmentStore {
     );
     const commands = options.intercept?.(this.partition) ?? this.partition;
     this.commands = commands;
-    this.cap = new MemoryLimiter(this.partition);
-    this.cap.restore(options.maxBytes ?? Infinity, options.policy ?? 'noeviction', 0);
-    this.placement = new Placement(this.partition, commands, this.cap);
-    this.cleaner = new Cleaner(this.partition, commands, this.cap, this.placement, options.cleansAtRest);
-    this.values = new Values(this.partition, commands, this.placement, this.cap);
+    this.limiter = new MemoryLimiter(this.partition);
+    this.limiter.restore(options.maxBytes ?? Infinity, options.policy ?? 'noeviction', 0);
+    this.placement = new Placement(this.partition, commands, this.limiter);
+    this.cleaner = new Cleaner(this.partition, commands, this.limiter, this.placement, options.cleansWhenIdle);
+    this.values = new Values(this.partition, commands, this.placement, this.limiter);
     const partialDeletes = new PartialDeletes(this.partition, this.values);
     this.expirer = new Expirer(this.partition, partialDeletes, this.values);
-    const { partition, cap, placement, cleaner, values } = this;
-    this.evictor = new Evictor({ partition, commands, cap, placement, cleaner, values, partialDeletes });
+    const { partition, limiter, placement, cleaner, values } = this;
+    this.evictor = new Evictor({ partition, commands, limiter, placement, cleaner, values, partialDeletes });
     this.allocator = new SpaceAllocator(this);
     const wallMs = (): number => this.clock - this.clockOffsetMs;
     const earliestExpiryMs = (): number =>
@@ -114,7 +114,7 @@ export class SegmentStore {
     this.hashes = new HashStore({
       partition,
       commands,
-      cap,
+      limiter,
       placement,
       allocator: this.allocator,
       values,
@@ -122,13 +122,13 @@ export class SegmentStore {
       earliestExpiryMs,
     });
     this.reclaim = new Reclaim({
-      cap,
+      limiter,
       cleaner,
       expirer: this.expirer,
       evictor: this.evictor,
       allocator: this.allocator,
     });
-    this.entry = new StoredEntry(this.partition, this.values, options.packer ?? new ValuePacker());
+    this.entry = new StoredEntry(this.partition, this.values, options.packer ?? new ValueCompressor());
     this.adopt(options.state);
   }
 
@@ -202,7 +202,7 @@ export class SegmentStore {
     this.advanceClock(nowMs);
     const tag = partition.keyTag(key);
     if (condition !== undefined && !this.holds(condition, tag, key)) {
-      this.tidy(0);
+      this.maintain(0);
       return false;
     }
     const expires = expiresAtMs > 0;
@@ -226,7 +226,7 @@ export class SegmentStore {
       this.allocator.makeSpace(size);
       this.putRecord(kind, key, value, version, expiresAtMs, tag, size, size);
     }
-    this.tidy(totalBytes);
+    this.maintain(totalBytes);
     return true;
   }
 
@@ -237,7 +237,7 @@ export class SegmentStore {
   canSetFast(key: Uint8Array, valueBytes: number, nowMs: number): boolean {
     const { partition, entry } = this;
     const isSmall = key.length <= this.maxKeyBytes && valueBytes <= partition.table.layout.fragmentAboveBytes;
-    if (!isSmall || this.cap.isLimited) return false;
+    if (!isSmall || this.limiter.isLimited) return false;
     if (this.placement.availableBytes('write') < recordBytes(RECORD_VALUE, key.length, valueBytes, true)) return false;
     const found = this.peek(key);
     if (found === 'miss') entry.location = 0;
@@ -260,7 +260,7 @@ export class SegmentStore {
     }
     const to = partition.append(this.placement.headOf('write'), kind, key, value, version, expiresAtMs, 0, size);
     this.values.put(key, to, tag, refs, expiringBytes);
-    this.tidy(size);
+    this.maintain(size);
   }
 
   /**
@@ -293,7 +293,7 @@ export class SegmentStore {
    */
   addToRun(run: FragmentRun, bytes: Uint8Array): void {
     this.values.addToRun(run, bytes, this.makeSpaceFor);
-    this.tidy(bytes.length);
+    this.maintain(bytes.length);
   }
 
   /**
@@ -306,13 +306,13 @@ export class SegmentStore {
     const size = recordBytes(RECORD_HEAD, key.length, HEAD_VALUE_BYTES, expiresAtMs > 0);
     this.allocator.makeSpace(size);
     this.putRecord(RECORD_HEAD, key, this.values.headOf(run), version, expiresAtMs, tag, size, size + fragmentBytes);
-    this.tidy(size);
+    this.maintain(size);
   }
 
   /** Discards what has been written of a run. */
   dropRun(run: FragmentRun): void {
     this.values.dropRun(run);
-    this.tidy(0);
+    this.maintain(0);
   }
 
   /** Deletes the value of `key`. Returns false and changes nothing if there is none or `condition` does not hold. */
@@ -331,7 +331,7 @@ export class SegmentStore {
         this.values.remove(tag, location, this.view, expired ? 'expire' : 'delete');
       }
     }
-    this.tidy(0);
+    this.maintain(0);
     return done;
   }
 
@@ -348,13 +348,13 @@ export class SegmentStore {
     const tag = partition.keyTag(key);
     const exists = this.holds(condition ?? { type: 'present' }, tag, key) && this.holds({ type: 'present' }, tag, key);
     if (!exists) {
-      this.tidy(0);
+      this.maintain(0);
       return false;
     }
     // Reclaiming memory may free the segment that holds the value.
     const content = partition.found.value().slice();
     const { kind, number } = partition.found;
-    assert(beginsKey(kind), 'a key was found by its first record');
+    assert(isKeyRecord(kind), 'a key was found by its first record');
     const size = recordBytes(kind, key.length, content.length, expiresAtMs > 0);
     this.allocator.makeSpace(size);
     const old = partition.find(tag, key, 0, key.length);
@@ -368,7 +368,7 @@ export class SegmentStore {
     const segment = this.placement.place('write', size);
     const to = partition.append(segment, kind, key, content, version, expiresAtMs, number, size);
     this.values.put(key, to, tag, this.refs, expiringBytes);
-    this.tidy(size);
+    this.maintain(size);
     return true;
   }
 
@@ -379,7 +379,7 @@ export class SegmentStore {
   flush(liveFrom: number): number {
     const { keyCount, largeValues } = this.values;
     this.partition.flush(liveFrom);
-    this.expirer.restartFromScratch();
+    this.expirer.restartScan();
     this.values.restore(0, largeValues, 0, NONE_MARKED);
     return keyCount;
   }
@@ -421,19 +421,21 @@ export class SegmentStore {
    * harmless.
    */
   touchTag(tag: number): void {
-    if (!tracksReads(this.cap.policy)) return;
+    if (!tracksReads(this.limiter.policy)) return;
     const { index, table } = this.partition;
     for (let location = index.first(tag); location !== 0; location = index.next(tag)) {
-      if (this.cap.isOfNode && this.cap.policy === 'lru') table.countRead(location);
+      if (this.limiter.usesNodeLimit && this.limiter.policy === 'lru') table.countRead(location);
       else table.touch(location);
     }
   }
 
   /** Whether values must and can be evicted to bring the store below a lowered memory limit. */
-  get hasToEvict(): boolean {
-    const { cap, values } = this;
-    if (!cap.isLimited || cap.policy === 'noeviction') return false;
-    return this.partition.table.liveBytes > cap.liveLimitBytes && (cap.policy === 'lru' || values.expiringBytes > 0);
+  get mustEvict(): boolean {
+    const { limiter, values } = this;
+    if (!limiter.isLimited || limiter.policy === 'noeviction') return false;
+    return (
+      this.partition.table.liveBytes > limiter.liveLimitBytes && (limiter.policy === 'lru' || values.expiringBytes > 0)
+    );
   }
 
   /**
@@ -442,13 +444,13 @@ export class SegmentStore {
   tick(nowMs: number, budgetBytes: number): void {
     this.advanceClock(nowMs);
     this.expirer.step(this.clock, budgetBytes);
-    if (this.hasToEvict) this.allocator.evictTo(this.cap.liveLimitBytes, budgetBytes);
+    if (this.mustEvict) this.allocator.evictTo(this.limiter.liveLimitBytes, budgetBytes);
     this.cleaner.step(budgetBytes);
-    this.cap.settle();
+    this.limiter.settle();
   }
 
   /** Runs `Reclaim.step`, which changes the store. */
-  relieve(nowMs: number, budgetBytes: number, terms: ReliefTerms = {}): boolean {
+  reclaimStep(nowMs: number, budgetBytes: number, terms: ReclaimOptions = {}): boolean {
     this.advanceClock(nowMs);
     return this.reclaim.step(this.clock, budgetBytes, terms);
   }
@@ -458,16 +460,16 @@ export class SegmentStore {
    * is 0 with other policies.
    */
   get coldestAt(): number {
-    return this.cap.policy === 'lru' ? this.evictor.lasting.coldestAt : 0;
+    return this.limiter.policy === 'lru' ? this.evictor.persistent.coldestAt : 0;
   }
 
   /** Runs `Reclaim.wantedElsewhere`, which changes nothing. */
-  reclaimElsewhere(nowMs: number, isLastResort: boolean, mayEmpty = true): WantedSegment | undefined {
-    return this.reclaim.wantedElsewhere(this.clockAt(nowMs), isLastResort, mayEmpty);
+  segmentToReclaim(nowMs: number, isLastResort: boolean, mayEmpty = true): NeededSegment | undefined {
+    return this.reclaim.segmentToFetch(this.clockAt(nowMs), isLastResort, mayEmpty);
   }
 
   /** Runs `Reclaim.stepIn`, which changes the store. */
-  relieveIn(wanted: WantedSegment, nowMs: number): void {
+  reclaimIn(wanted: NeededSegment, nowMs: number): void {
     this.advanceClock(nowMs);
     this.reclaim.stepIn(wanted, this.clock);
   }
@@ -478,9 +480,9 @@ export class SegmentStore {
    * following calls.
    */
   setLimit(maxBytes: number, policy: EvictionPolicy, keepsLarge = false): void {
-    this.cap.policy = policy;
-    this.cap.keepsLarge = keepsLarge;
-    this.cap.setMaxBytes(maxBytes);
+    this.limiter.policy = policy;
+    this.limiter.keepsLarge = keepsLarge;
+    this.limiter.setMaxBytes(maxBytes);
   }
 
   /** Adopts the state that the commands of `partition` have left, so that requests can be decided on it. */
@@ -562,23 +564,23 @@ export class SegmentStore {
     this.values.replace(key, to, tag, expiresAtMs > 0 ? totalBytes : 0, this.clock);
   }
 
-  get owesCleaning(): boolean {
-    return this.owedBytes > 0;
+  get hasCleaningDebt(): boolean {
+    return this.cleaningDebtBytes > 0;
   }
 
   /** Does some of the deferred cleaning, about `budgetBytes` of moves. */
   catchUp(budgetBytes: number): void {
-    const bytes = Math.min(this.owedBytes, budgetBytes / CLEANING_PER_BYTE);
-    this.owedBytes = this.cleaner.step(bytes * CLEANING_PER_BYTE) ? this.owedBytes - bytes : 0;
-    this.cap.settle();
+    const bytes = Math.min(this.cleaningDebtBytes, budgetBytes / CLEANING_PER_BYTE);
+    this.cleaningDebtBytes = this.cleaner.step(bytes * CLEANING_PER_BYTE) ? this.cleaningDebtBytes - bytes : 0;
+    this.limiter.settle();
   }
 
   /** Does the cleaning and expiry that accompany a change which has written this many bytes. */
-  tidy(writtenBytes: number): void {
+  maintain(writtenBytes: number): void {
     this.recentBytes += writtenBytes;
-    if (this.leavesCleaning) return void (this.owedBytes += writtenBytes + CHANGE_BYTES);
+    if (this.defersCleaning) return void (this.cleaningDebtBytes += writtenBytes + CHANGE_BYTES);
     this.cleaner.step((writtenBytes + CHANGE_BYTES) * CLEANING_PER_BYTE);
     this.expirer.step(this.clock, EXPIRY_PER_WRITE_BYTES);
-    this.cap.settle();
+    this.limiter.settle();
   }
 }

@@ -21,7 +21,7 @@ import type { SlabPool } from './slab-pool.js';
 const FIRST_STEP_SHARE = 128;
 
 /** A segment's metadata, without its bytes. */
-export interface SegmentFacts {
+export interface SegmentMetadata {
   readonly number: number;
   readonly serial: number;
   readonly state: 'open' | 'sealed';
@@ -34,7 +34,7 @@ export interface SegmentFacts {
 }
 
 /** A segment as it is sent to another replica. */
-export interface SegmentImage extends SegmentFacts {
+export interface SegmentImage extends SegmentMetadata {
   /** The bytes up to the segment's length. */
   readonly bytes: Uint8Array;
 }
@@ -131,7 +131,7 @@ export class SegmentTable {
     const known = this.coldestKnown;
     if (this.isGone(known.write) || this.isGone(known.move)) {
       known.write = known.move = undefined;
-      for (const segment of this.segments) if (segment !== undefined) this.noteIfColdest(segment);
+      for (const segment of this.segments) if (segment !== undefined) this.trackColdest(segment);
     }
     const { write, move } = known;
     return write === undefined || (move !== undefined && isColder(move, write)) ? move : write;
@@ -142,7 +142,7 @@ export class SegmentTable {
   }
 
   /** Must be called for every segment that becomes sealed. Segments of one head keep their order as time passes. */
-  private noteIfColdest(segment: Segment): void {
+  private trackColdest(segment: Segment): void {
     if (segment.state !== 'sealed') return;
     const known = this.coldestKnown[segment.head];
     if (known === undefined || isColder(segment, known)) this.coldestKnown[segment.head] = segment;
@@ -237,13 +237,13 @@ export class SegmentTable {
       segment.state = 'sealed';
     });
     this.openSegments.delete(segment);
-    this.noteIfColdest(segment);
+    this.trackColdest(segment);
     segment.stripe = stripe;
     segment.checksum = hashBytes(segment.bytes, segment.length, 0);
   }
 
   /** Computes the line sums of a sealed segment from bytes that have just been verified. */
-  noteBytes(segment: Segment, bytes = segment.bytes.subarray(0, segment.length)): void {
+  computeLineSums(segment: Segment, bytes = segment.bytes.subarray(0, segment.length)): void {
     this.setLineSums(segment, lineSumsOf(bytes));
   }
 
@@ -260,7 +260,7 @@ export class SegmentTable {
     if (!segment.isRaw) this.droppedTotal--;
     this.chargedTotal -= segment.chargedBytes;
     this.writtenTotal -= segment.length;
-    this.forget(segment);
+    this.remove(segment);
   }
 
   /** Starts a release. The segment holds nothing any more, but its bytes and number are retained. */
@@ -302,7 +302,7 @@ export class SegmentTable {
     this.writtenTotal += segment.length;
     this.liveTotal += liveBytes;
     this.droppedTotal++;
-    this.noteIfColdest(segment);
+    this.trackColdest(segment);
     segment.liveBytes = liveBytes;
   }
 
@@ -310,7 +310,7 @@ export class SegmentTable {
   finishRelease(number: number): void {
     const segment = this.get(number);
     assert(segment.state === 'releasing', 'a release that is finished was begun');
-    this.forget(segment);
+    this.remove(segment);
   }
 
   /** Rolls back `beginRelease`. */
@@ -319,7 +319,7 @@ export class SegmentTable {
     assert(segment.state === 'releasing', 'an undone release was begun');
     this.recharge(segment, () => (segment.state = 'sealed'));
     this.writtenTotal += segment.length;
-    this.noteIfColdest(segment);
+    this.trackColdest(segment);
     segment.soonestExpiryMs = 0;
   }
 
@@ -342,7 +342,7 @@ export class SegmentTable {
       'an undone opening was the last, and the segment is empty',
     );
     this.chargedTotal -= segment.chargedBytes;
-    this.forget(segment);
+    this.remove(segment);
     this.openCount--;
   }
 
@@ -371,7 +371,7 @@ export class SegmentTable {
     this.recharge(segment, () => segment.fillWith(bytes));
     this.droppedTotal--;
     assert(hashBytes(segment.bytes, segment.length, 0) === segment.checksum, 'restored bytes match the checksum');
-    this.noteBytes(segment);
+    this.computeLineSums(segment);
   }
 
   /**
@@ -388,7 +388,7 @@ export class SegmentTable {
   /** Restores one segment of another replica, copying its bytes. */
   restore(image: SegmentImage): Segment {
     const { bytes } = image;
-    const segment = this.restoreFacts(image, bytes.length, (restored) => restored.fillWith(bytes));
+    const segment = this.restoreMetadata(image, bytes.length, (restored) => restored.fillWith(bytes));
     this.chargedTotal += segment.chargedBytes;
     return segment;
   }
@@ -397,8 +397,8 @@ export class SegmentTable {
    * Like `restore`, for a sealed segment of `length` bytes that are erasure-coded elsewhere. The result is the same as
    * after `dropBytes`.
    */
-  restoreDropped(facts: SegmentFacts, length: number): Segment {
-    const segment = this.restoreFacts(facts, length, (restored) => restored.reserveBits(length));
+  restoreDropped(metadata: SegmentMetadata, length: number): Segment {
+    const segment = this.restoreMetadata(metadata, length, (restored) => restored.reserveBits(length));
     this.droppedTotal++;
     this.chargedTotal += segment.chargedBytes;
     return segment;
@@ -409,20 +409,26 @@ export class SegmentTable {
   }
 
   /** @param reserve Allocates memory for `length` bytes of any content, or only for their bitmaps. */
-  private restoreFacts(facts: SegmentFacts, length: number, reserve: (segment: Segment) => void): Segment {
-    const segment = new Segment(this.pool, facts.number, facts.serial, this.layout.sizeBytes(facts.number), PAGE_BYTES);
+  private restoreMetadata(metadata: SegmentMetadata, length: number, reserve: (segment: Segment) => void): Segment {
+    const segment = new Segment(
+      this.pool,
+      metadata.number,
+      metadata.serial,
+      this.layout.sizeBytes(metadata.number),
+      PAGE_BYTES,
+    );
     // The age of a restored segment is unknown. Segments that are restored together are ordered by their serials.
     segment.usedAt = this.restoredAt ??= this.pool.openings;
     reserve(segment);
-    segment.restoreBits(facts.live, facts.touched);
+    segment.restoreBits(metadata.live, metadata.touched);
     segment.length = length;
-    segment.liveBytes = facts.liveBytes;
-    segment.state = facts.state;
+    segment.liveBytes = metadata.liveBytes;
+    segment.state = metadata.state;
     this.put(segment);
-    segment.stripe = facts.stripe;
-    segment.checksum = facts.checksum;
-    segment.soonestExpiryMs = facts.soonestExpiryMs;
-    this.liveTotal += facts.liveBytes;
+    segment.stripe = metadata.stripe;
+    segment.checksum = metadata.checksum;
+    segment.soonestExpiryMs = metadata.soonestExpiryMs;
+    this.liveTotal += metadata.liveBytes;
     this.writtenTotal += length;
     return segment;
   }
@@ -436,10 +442,10 @@ export class SegmentTable {
     this.bitTotal += segment.bitBytes;
     this.segmentCount++;
     if (segment.state === 'open') this.openSegments.add(segment);
-    this.noteIfColdest(segment);
+    this.trackColdest(segment);
   }
 
-  private forget(segment: Segment): void {
+  private remove(segment: Segment): void {
     this.bitTotal -= segment.bitBytes;
     this.segmentCount--;
     this.openSegments.delete(segment);
@@ -470,11 +476,11 @@ export function isColder(a: Segment, b: Segment): boolean {
  */
 export function imageOf(segment: Segment, bytes: Uint8Array): SegmentImage {
   assert(bytes.length === segment.length, 'a transferred segment is complete');
-  return { ...factsOf(segment), bytes };
+  return { ...metadataOf(segment), bytes };
 }
 
 /** Returns the segment's metadata, with copies of its bitmaps. Its bytes need not be local. */
-export function factsOf(segment: Segment): SegmentFacts {
+export function metadataOf(segment: Segment): SegmentMetadata {
   const { state } = segment;
   assert(state !== 'releasing', 'a transferred segment is in use');
   // The bitmap is sized by the length, because the allocated size is not part of the state.

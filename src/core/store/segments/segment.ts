@@ -217,7 +217,7 @@ export class Segment {
   }
 
   /** Returns whether the `sizeBytes` at `offset` match the line sums. It is false if there are no sums. */
-  isAsNoted(offset: number, sizeBytes: number): boolean {
+  matchesSums(offset: number, sizeBytes: number): boolean {
     return this.lineSums !== undefined && matchesLineSums(this.lineSums, this.words, offset, sizeBytes);
   }
 
@@ -236,7 +236,7 @@ export class Segment {
   }
 
   /** Records that the segment's last `sizeBytes` were last used at `usedAt`. */
-  noteUse(usedAt: number, sizeBytes: number): void {
+  recordUse(usedAt: number, sizeBytes: number): void {
     this.usedAt += ((usedAt - this.usedAt) * sizeBytes) / this.length;
   }
 

@@ -29,8 +29,8 @@ const FIRST_SLAB_BYTES = 1024 * 1024;
  * An empty slab is kept unless other slabs have enough idle memory: this share of what is in use, and at least a few
  * regions.
  */
-const KEPT_IDLE_SHARE = 1 / 16;
-const MIN_KEPT_IDLE_BYTES = 4 * REGION_BYTES;
+const RETAINED_IDLE_SHARE = 1 / 16;
+const MIN_RETAINED_IDLE_BYTES = 4 * REGION_BYTES;
 
 /** The operating system's control over the physical pages of slabs. */
 export interface SlabPages {
@@ -66,7 +66,7 @@ interface Slab {
  * A region that is divided into pages. `used[i]` is 1 while page i is allocated, and `usedPages` counts those pages, at
  * least 1.
  */
-interface CutRegion {
+interface SplitRegion {
   readonly slab: Slab;
   readonly region: number;
   readonly used: Uint8Array;
@@ -111,7 +111,7 @@ export class SlabPool {
   onOpened: (() => void) | undefined;
   private readonly pages: SlabPages | undefined;
   private slabs: Slab[] = [];
-  private cutRegions: CutRegion[] = [];
+  private splitRegions: SplitRegion[] = [];
   private readonly fillings = new Map<Block, Filling>();
   private touchedBytesTotal = 0;
   private blockBytesTotal = 0;
@@ -174,12 +174,12 @@ export class SlabPool {
       return makeBlock(slab, region, 0, sizeBytes);
     }
     const pages = sizeBytes / PAGE_BYTES;
-    for (const cut of this.cutRegions) {
+    for (const cut of this.splitRegions) {
       const firstPage = findRun(cut.used, pages);
       if (firstPage >= 0) return this.takePages(cut, firstPage, pages);
     }
-    const cut: CutRegion = { ...this.takeRegion(), used: new Uint8Array(REGION_BYTES / PAGE_BYTES), usedPages: 0 };
-    this.cutRegions.push(cut);
+    const cut: SplitRegion = { ...this.takeRegion(), used: new Uint8Array(REGION_BYTES / PAGE_BYTES), usedPages: 0 };
+    this.splitRegions.push(cut);
     return this.takePages(cut, 0, pages);
   }
 
@@ -189,7 +189,7 @@ export class SlabPool {
     block.freed = true;
     block.loan?.detach();
     this.fillings.delete(block);
-    if (block.pins === 0) this.takeBack(block);
+    if (block.pins === 0) this.reclaim(block);
     else this.lingeringBytesTotal += block.bytes.length;
   }
 
@@ -203,7 +203,7 @@ export class SlabPool {
     assert(block.pins > 0, 'only a pinned block is unpinned');
     if (--block.pins > 0 || !block.freed) return;
     this.lingeringBytesTotal -= block.bytes.length;
-    this.takeBack(block);
+    this.reclaim(block);
   }
 
   /**
@@ -238,7 +238,7 @@ export class SlabPool {
     for (const [{ slab, bytes }, { length }] of this.fillings) {
       pages.release(slab.buffer, bytes.byteOffset + length, bytes.byteOffset + bytes.length);
     }
-    for (const cut of this.cutRegions) this.releaseFreePages(cut);
+    for (const cut of this.splitRegions) this.releaseFreePages(cut);
     const newest = this.slabs.at(-1);
     if (newest !== undefined) pages.release(newest.buffer, newest.nextRegion * REGION_BYTES, newest.buffer.byteLength);
   }
@@ -250,10 +250,10 @@ export class SlabPool {
   releaseHoles(): void {
     if (this.releasesHoles) return;
     this.releasesHoles = true;
-    for (const cut of this.cutRegions) this.releaseFreePages(cut);
+    for (const cut of this.splitRegions) this.releaseFreePages(cut);
   }
 
-  private releaseFreePages({ slab, region, used }: CutRegion): void {
+  private releaseFreePages({ slab, region, used }: SplitRegion): void {
     const byteAt = (page: number): number => region * REGION_BYTES + page * PAGE_BYTES;
     for (const [first, end] of freeRuns(used)) this.pages?.release(slab.buffer, byteAt(first), byteAt(end));
   }
@@ -270,17 +270,17 @@ export class SlabPool {
     pages.release(slab.buffer, first * REGION_BYTES, (last + 1) * REGION_BYTES);
   }
 
-  private takeBack(block: Block): void {
+  private reclaim(block: Block): void {
     this.blockBytesTotal -= block.bytes.length;
     if (block.bytes.length < REGION_BYTES) {
       const pages = block.bytes.length / PAGE_BYTES;
-      const cut = this.cutRegions.find((each) => each.slab === block.slab && each.region === block.region);
+      const cut = this.splitRegions.find((each) => each.slab === block.slab && each.region === block.region);
       assert(cut !== undefined, 'a freed block lies in a region that is cut');
       this.mark(cut, 0, block.firstPage, pages);
       cut.usedPages -= pages;
       if (this.releasesHoles) this.releaseFreePages(cut);
       if (cut.usedPages > 0) return;
-      this.cutRegions = this.cutRegions.filter((each) => each !== cut);
+      this.splitRegions = this.splitRegions.filter((each) => each !== cut);
     }
     const { slab, region } = block;
     slab.idleRegions.push(region);
@@ -322,7 +322,7 @@ export class SlabPool {
     return slab;
   }
 
-  private takePages(cut: CutRegion, firstPage: number, pages: number): Block {
+  private takePages(cut: SplitRegion, firstPage: number, pages: number): Block {
     this.mark(cut, 1, firstPage, pages);
     cut.usedPages += pages;
     this.touch(cut.slab, cut.region, (firstPage + pages) * PAGE_BYTES);
@@ -330,7 +330,7 @@ export class SlabPool {
   }
 
   /** Marks an aligned run of pages as used or free. */
-  private mark({ used }: CutRegion, state: 0 | 1, firstPage: number, pages: number): void {
+  private mark({ used }: SplitRegion, state: 0 | 1, firstPage: number, pages: number): void {
     const span = (this.pages?.pageBytes ?? PAGE_BYTES) / PAGE_BYTES;
     if (pages >= span) return void used.fill(state, firstPage, firstPage + pages);
     const first = firstPage - (firstPage % span);
@@ -355,7 +355,7 @@ export class SlabPool {
   private maybeDrop(empty: Slab): void {
     if (this.slabs.filter(isLarge).length === 1 || !isLarge(empty)) return;
     const bytes = empty.touchedBytes.reduce((sum, touched) => sum + touched, 0);
-    const keptBytes = Math.max(MIN_KEPT_IDLE_BYTES, this.blockBytesTotal * KEPT_IDLE_SHARE);
+    const keptBytes = Math.max(MIN_RETAINED_IDLE_BYTES, this.blockBytesTotal * RETAINED_IDLE_SHARE);
     if (this.idleBytes - bytes < keptBytes) return;
     this.slabs = this.slabs.filter((slab) => slab !== empty);
     this.reservedBytes -= SLAB_BYTES;

@@ -1,5 +1,5 @@
 /** This module defines the argument and result types of SegmentStore. */
-import type { ValuePacker } from '../../compression/value-packer.js';
+import type { ValueCompressor } from '../../compression/value-packer.js';
 import type { MarkedCounts } from '../databases.js';
 import type { KeyHash } from '../index/key-hash.js';
 import type { SegmentLayout } from './layout.js';
@@ -42,7 +42,7 @@ export interface StoreCounters {
 }
 
 /** The new stored form of a value that was stored in another form. */
-export interface RepackedValue {
+export interface RecompressedValue {
   readonly version: number;
   readonly value: Uint8Array;
   /** Whether the value has been compressed by compression/value-packer.ts. */
@@ -64,9 +64,9 @@ export interface SegmentStoreOptions {
   readonly maxBytes?: number;
   readonly policy?: EvictionPolicy;
   /** Whether cleaning is finished once writes pause (`Cleaner.stepInOne`), so that it may do less until then. */
-  readonly cleansAtRest?: boolean;
+  readonly cleansWhenIdle?: boolean;
   /** The compressor, which knows the dictionaries. By default no value is compressed. */
-  readonly packer?: ValuePacker;
+  readonly packer?: ValueCompressor;
   readonly maxKeyBytes?: number;
   readonly maxValueBytes?: number;
   /** Intercepts the commands between the decisions and the store that executes them, to observe or log them. */

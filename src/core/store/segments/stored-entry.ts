@@ -4,7 +4,7 @@
  */
 import type { ByteSlab } from '../../../base/bytes.js';
 import { LIMITS } from '../../../base/limits.js';
-import type { ValuePacker } from '../../compression/value-packer.js';
+import type { ValueCompressor } from '../../compression/value-packer.js';
 import { type Collection, collectionOf } from '../collection.js';
 import { tooLongToRead } from '../request-checks.js';
 import type { PinnedValue } from '../requests.js';
@@ -24,9 +24,9 @@ export class StoredEntry {
   prepared: Uint8Array | undefined;
   private readonly store: PartitionStore;
   private readonly values: Values;
-  private readonly packer: ValuePacker;
+  private readonly packer: ValueCompressor;
 
-  constructor(store: PartitionStore, values: Values, packer: ValuePacker) {
+  constructor(store: PartitionStore, values: Values, packer: ValueCompressor) {
     this.store = store;
     this.values = values;
     this.packer = packer;
@@ -89,7 +89,7 @@ export class StoredEntry {
   value(): Uint8Array {
     const { record } = this;
     if (record.kind === RECORD_VALUE || record.kind === RECORD_HASH) return record.value();
-    if (record.kind === RECORD_PACKED) return this.packer.unpack(record.bytes, record.keyEnd, record.valueEnd);
+    if (record.kind === RECORD_PACKED) return this.packer.decompress(record.bytes, record.keyEnd, record.valueEnd);
     if (this.isLongString) throw tooLongToRead(this.valueBytes);
     const joined = new Uint8Array(this.valueBytes);
     this.copyValue(joined, 0);

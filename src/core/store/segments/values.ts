@@ -4,11 +4,11 @@
  * remove.
  */
 import { assert } from '../../../base/assert.js';
-import { packedLength } from '../../compression/value-packer.js';
+import { compressedLength } from '../../compression/value-packer.js';
 import { recordsUnder, type VisitContent } from '../collections/bucket-records.js';
 import { decodeHashHead } from '../collections/hash-head.js';
 import { LazyFree } from '../collections/lazy-free.js';
-import { recounted, MARK_BYTE, type MarkedCounts, NONE_MARKED } from '../databases.js';
+import { adjustCounts, MARK_BYTE, type MarkedCounts, NONE_MARKED } from '../databases.js';
 import type { MemoryLimiter } from '../reclaim/memory-limiter.js';
 import type { KeyEventBuffer } from '../watch/key-event-buffer.js';
 import { visitRange } from './extents.js';
@@ -19,7 +19,7 @@ import type { PartitionStore } from './partition-store.js';
 import type { Placement } from './placement.js';
 import {
   copyBytes,
-  beginsKey,
+  isKeyRecord,
   isHead,
   largestValueBytes,
   RECORD_FRAGMENT,
@@ -39,7 +39,7 @@ export const MIN_FRAGMENT_BYTES = 2048;
 const MAX_COMPLETE_RUNS = 4096;
 const NO_REFS = new RecordRefs();
 /** A collection with at most this many buckets is deleted in one step, because freeing it lazily would cost more. */
-const FEW_BUCKETS = 16;
+const MAX_EAGER_DELETE_BUCKETS = 16;
 /**
  * If there is no memory for a lazy-free record, a collection with at most this many buckets is also deleted in one
  * step. Their list fits in one log entry.
@@ -63,8 +63,8 @@ export interface FragmentRun {
 export class Values {
   /** The buffer that is notified of each key that changes or is removed. It is not part of the state. */
   keyEvents: KeyEventBuffer | undefined;
-  readonly remains: LazyFree;
-  private readonly cap: MemoryLimiter;
+  readonly lazyFree: LazyFree;
+  private readonly limiter: MemoryLimiter;
   private readonly head = new RecordView();
   private readonly store: PartitionStore;
   private readonly commands: LocationCommands;
@@ -83,9 +83,9 @@ export class Values {
   private keyTotal = 0;
   private markedKeys = NONE_MARKED;
 
-  constructor(store: PartitionStore, commands: LocationCommands, placement: Placement, cap: MemoryLimiter) {
-    this.remains = new LazyFree(store, commands, placement);
-    this.cap = cap;
+  constructor(store: PartitionStore, commands: LocationCommands, placement: Placement, limiter: MemoryLimiter) {
+    this.lazyFree = new LazyFree(store, commands, placement);
+    this.limiter = limiter;
     this.store = store;
     this.commands = commands;
     this.placement = placement;
@@ -143,14 +143,14 @@ export class Values {
     const { version, count } = decodeHeadValue(view);
     if (this.completeRuns.has(version)) return false;
     const key = view.key().slice();
-    let remembers = hasExtents(view);
+    let isCacheable = hasExtents(view);
     for (let number = 0; number < count; number++) {
       if (this.store.findFragment(key, tag, version, number) !== 0) continue;
       if (this.store.unsettled === 0) return true;
-      remembers = false;
+      isCacheable = false;
     }
     if (this.completeRuns.size === MAX_COMPLETE_RUNS) this.completeRuns.clear();
-    if (remembers) this.completeRuns.add(version);
+    if (isCacheable) this.completeRuns.add(version);
     return false;
   }
 
@@ -188,7 +188,7 @@ export class Values {
     // This follows the command, so that each command starts with the counters of its predecessors.
     if (supersedes.count === 0) {
       this.keyTotal++;
-      if (key[0] === MARK_BYTE) this.markedKeys = recounted(this.markedKeys, key, 1);
+      if (key[0] === MARK_BYTE) this.markedKeys = adjustCounts(this.markedKeys, key, 1);
     }
     this.expiringBytesTotal += expiringBytes;
   }
@@ -207,14 +207,14 @@ export class Values {
     if (expires && store.found.expiresAtMs <= nowMs) this.emitRemoval(store.found, 'expire');
     const view = store.found.kind === RECORD_HASH_HEAD ? head : store.found;
     if (view === head) store.readAt(old, head);
-    if (!this.leavesRemains(view)) {
+    if (!this.needsLazyFree(view)) {
       this.collect(tag, old, view, refs);
       return this.put(key, to, tag, refs, expiringBytes - (expires ? refs.totalBytes() : 0));
     }
-    this.commands.together(head.sizeBytes, () => {
+    this.commands.atomically(head.sizeBytes, () => {
       refs.add(tag, old, head.sizeBytes);
       this.put(key, to, tag, refs, expiringBytes - (expires ? this.storedBytes(tag, old, head) : 0));
-      this.remains.leave(tag, head);
+      this.lazyFree.leave(tag, head);
     });
   }
 
@@ -242,17 +242,17 @@ export class Values {
    * large collection are only its head.
    */
   remove(tag: number, location: Location, view: RecordView, reason: RemoveReason): number {
-    if (this.leavesRemains(view)) {
-      this.commands.together(view.sizeBytes, () => {
+    if (this.needsLazyFree(view)) {
+      this.commands.atomically(view.sizeBytes, () => {
         this.removeFirst(tag, location, view, reason);
-        this.remains.leave(tag, view);
+        this.lazyFree.leave(tag, view);
       });
       return view.sizeBytes;
     }
     this.refs.clear();
     this.collect(tag, location, view, this.refs);
     const bytes = this.refs.totalBytes();
-    this.endKey(view, bytes, reason);
+    this.removeKey(view, bytes, reason);
     return bytes;
   }
 
@@ -261,7 +261,7 @@ export class Values {
    * removal no longer count as keys.
    */
   private emitRemoval(view: RecordView, reason: RemoveReason): void {
-    if (this.keyEvents === undefined || !beginsKey(view.kind) || this.store.isFlushed(view)) return;
+    if (this.keyEvents === undefined || !isKeyRecord(view.kind) || this.store.isFlushed(view)) return;
     if (reason !== 'delete') this.keyEvents.watch.onRemoved(reason, view);
     if (this.keyEvents.isWanted) this.keyEvents.onEnded(view.key(), reason);
   }
@@ -274,14 +274,14 @@ export class Values {
     const bytes = this.storedBytes(tag, location, view);
     this.refs.clear();
     this.refs.add(tag, location, view.sizeBytes);
-    this.endKey(view, bytes, reason);
+    this.removeKey(view, bytes, reason);
   }
 
   /**
    * Removes `refs`, the first of which is `view`.
    * @param bytes The size of the entire value.
    */
-  private endKey(view: RecordView, bytes: number, reason: RemoveReason): void {
+  private removeKey(view: RecordView, bytes: number, reason: RemoveReason): void {
     this.emitRemoval(view, reason);
     this.commands.remove(this.refs, reason);
     // Flushed records are no longer counted.
@@ -291,18 +291,18 @@ export class Values {
     if (view.expiresAtMs > 0) this.expiringBytesTotal = Math.max(0, this.expiringBytesTotal - bytes);
   }
 
-  private leavesRemains(view: RecordView): boolean {
+  private needsLazyFree(view: RecordView): boolean {
     if (view.kind !== RECORD_HASH_HEAD) return false;
     const { count } = decodeHeadValue(view);
     if (count > MAX_BUCKETS_PER_STEP) return true;
     // Overflow records are found through their buckets, which only lazy freeing has repaired if they are damaged.
-    const isMuch = count > FEW_BUCKETS || decodeHashHead(view).overflowBytes > 0;
-    return (this.cap.knowsCollections && isMuch && this.remains.hasPlaceFor(view)) || !this.isWhole(view);
+    const isLarge = count > MAX_EAGER_DELETE_BUCKETS || decodeHashHead(view).overflowBytes > 0;
+    return (this.limiter.supportsCollections && isLarge && this.lazyFree.hasSpaceFor(view)) || !this.isWhole(view);
   }
 
   private markedWithout({ bytes, keyStart, keyEnd }: RecordView): MarkedCounts {
     if (bytes[keyStart] !== MARK_BYTE) return this.markedKeys;
-    return recounted(this.markedKeys, bytes.subarray(keyStart, keyEnd), -1);
+    return adjustCounts(this.markedKeys, bytes.subarray(keyStart, keyEnd), -1);
   }
 
   /**
@@ -396,7 +396,7 @@ export class Values {
   /** Returns the length of the value in `view`. */
   valueBytes(view: RecordView): number {
     if (isHead(view.kind)) return decodeHeadValue(view).valueBytes;
-    return view.kind === RECORD_PACKED ? packedLength(view.bytes, view.keyEnd) : view.valueBytes;
+    return view.kind === RECORD_PACKED ? compressedLength(view.bytes, view.keyEnd) : view.valueBytes;
   }
 
   /** Copies the large value whose head is `view` to `target` at `at`. */
@@ -431,9 +431,9 @@ export class Values {
 
   /** Returns how many of a value's remaining bytes the next fragment takes. */
   private spaceForFragment(keyBytes: number, remaining: number, makeSpace: (bytes: number) => void): number {
-    const enough = Math.min(remaining, Math.max(MIN_FRAGMENT_BYTES, keyBytes));
+    const minBytes = Math.min(remaining, Math.max(MIN_FRAGMENT_BYTES, keyBytes));
     let fits = largestValueBytes(RECORD_FRAGMENT, keyBytes, this.placement.availableBytes('write'), false);
-    if (fits < enough) {
+    if (fits < minBytes) {
       const wanted = recordBytes(RECORD_FRAGMENT, keyBytes, remaining, false);
       const size = Math.min(wanted, this.store.table.layout.largestBytes);
       makeSpace(size);

@@ -74,7 +74,7 @@ export class CutSegments {
     }
     for (const [segment, cut] of this.inStores) {
       if (batch.length >= bytes || !segment.isRaw) return;
-      this.forget(segment);
+      this.remove(segment);
       if (segment.state === 'sealed' && !cut.store.isIntact(segment)) throw damagedSegment(cut);
       encodeSegment(batch, { ...cut, bytes: segment.bytes.subarray(0, segment.length) });
     }
@@ -92,14 +92,14 @@ export class CutSegments {
   }
 
   release(): void {
-    for (const segment of this.inStores.keys()) this.forget(segment);
+    for (const segment of this.inStores.keys()) this.remove(segment);
     this.copies.length = 0;
   }
 
   private readonly copy = (segment: Segment): void => {
     const cut = this.inStores.get(segment);
     if (cut === undefined) return;
-    this.forget(segment);
+    this.remove(segment);
     this.copies.push({ ...cut, bytes: segment.bytes.slice(0, segment.length) });
     this.spareBytes -= segment.length;
     if (this.spareBytes >= 0) return;
@@ -107,7 +107,7 @@ export class CutSegments {
     this.onOverflow();
   };
 
-  private forget(segment: Segment): void {
+  private remove(segment: Segment): void {
     segment.beforeDrop = undefined;
     this.inStores.delete(segment);
   }

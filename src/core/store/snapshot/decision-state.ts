@@ -9,7 +9,7 @@ const POLICIES = ['noeviction', 'lru', 'ttl', 'lru', 'volatile-lru'] as const;
 /** The policy number that stands for `lru` that keeps large values. */
 const KEEPS_LARGE = 3;
 /**
- * The separator before each list that a store with `knowsCollections` adds. It is lower than any number in the lists.
+ * The separator before each list that a store with `supportsCollections` adds. It is lower than any number in the lists.
  */
 const NEXT_LIST = -(2 ** 32);
 /** The last number of a store with `hasSmallRecords`. */
@@ -23,9 +23,9 @@ const PATCHED_APPENDS = NEXT_LIST - 3;
 export function decisionStateOf(store: SegmentStore): readonly number[] {
   return [
     store.clockMs,
-    store.cap.maxBytes,
-    store.cap.keepsLarge ? KEEPS_LARGE : POLICIES.indexOf(store.cap.policy),
-    store.cap.descentBytes,
+    store.limiter.maxBytes,
+    store.limiter.keepsLarge ? KEEPS_LARGE : POLICIES.indexOf(store.limiter.policy),
+    store.limiter.descentBytes,
     store.placement.headOf('write'),
     store.placement.headOf('move'),
     store.values.expiringBytes,
@@ -35,16 +35,16 @@ export function decisionStateOf(store: SegmentStore): readonly number[] {
     ...store.expirer.position,
     ...store.evictor.position,
     ...store.values.marked,
-    ...(store.cap.knowsCollections
-      ? [NEXT_LIST, ...store.values.remains.position, NEXT_LIST, ...store.evictor.lasting.position]
+    ...(store.limiter.supportsCollections
+      ? [NEXT_LIST, ...store.values.lazyFree.position, NEXT_LIST, ...store.evictor.persistent.position]
       : []),
-    ...(store.cap.hasSmallRecords ? [formatMarkerOf(store)] : []),
+    ...(store.limiter.hasSmallRecords ? [formatMarkerOf(store)] : []),
   ];
 }
 
-function formatMarkerOf({ cap }: SegmentStore): number {
-  if (cap.patchesAppends) return PATCHED_APPENDS;
-  return cap.hasLargeElements ? LARGE_ELEMENTS : SMALL_RECORDS;
+function formatMarkerOf({ limiter }: SegmentStore): number {
+  if (limiter.patchesAppends) return PATCHED_APPENDS;
+  return limiter.hasLargeElements ? LARGE_ELEMENTS : SMALL_RECORDS;
 }
 
 /** Restores the result of `decisionStateOf` into a new store. */
@@ -52,18 +52,18 @@ export function restoreDecisionState(store: SegmentStore, state: readonly number
   const [clock = 0, maxBytes = Infinity, policy = 0, descent = 0, write = 0, move = 0] = state;
   const [expiringBytes = 0, largeValues = 0, keyCount = 0] = state.slice(6);
   store.advanceClock(clock);
-  store.cap.keepsLarge = policy === KEEPS_LARGE;
-  store.cap.restore(maxBytes, POLICIES[policy] ?? 'noeviction', descent);
+  store.limiter.keepsLarge = policy === KEEPS_LARGE;
+  store.limiter.restore(maxBytes, POLICIES[policy] ?? 'noeviction', descent);
   store.placement.restore(write, move);
-  const [remains, lasting] = [state.indexOf(NEXT_LIST), state.lastIndexOf(NEXT_LIST)];
-  store.values.restore(expiringBytes, largeValues, keyCount, state.slice(21, remains < 0 ? undefined : remains));
-  store.cap.knowsCollections = remains >= 0;
-  store.cap.patchesAppends = state.at(-1) === PATCHED_APPENDS;
-  store.cap.hasLargeElements = store.cap.patchesAppends || state.at(-1) === LARGE_ELEMENTS;
-  store.cap.hasSmallRecords = store.cap.hasLargeElements || state.at(-1) === SMALL_RECORDS;
-  if (remains >= 0) {
-    store.values.remains.restore(state.slice(remains + 1, lasting));
-    store.evictor.lasting.restore(state.slice(lasting + 1, store.cap.hasSmallRecords ? -1 : undefined));
+  const [lazyFreeAt, persistentAt] = [state.indexOf(NEXT_LIST), state.lastIndexOf(NEXT_LIST)];
+  store.values.restore(expiringBytes, largeValues, keyCount, state.slice(21, lazyFreeAt < 0 ? undefined : lazyFreeAt));
+  store.limiter.supportsCollections = lazyFreeAt >= 0;
+  store.limiter.patchesAppends = state.at(-1) === PATCHED_APPENDS;
+  store.limiter.hasLargeElements = store.limiter.patchesAppends || state.at(-1) === LARGE_ELEMENTS;
+  store.limiter.hasSmallRecords = store.limiter.hasLargeElements || state.at(-1) === SMALL_RECORDS;
+  if (lazyFreeAt >= 0) {
+    store.values.lazyFree.restore(state.slice(lazyFreeAt + 1, persistentAt));
+    store.evictor.persistent.restore(state.slice(persistentAt + 1, store.limiter.hasSmallRecords ? -1 : undefined));
   }
   store.cleaner.restore(state.slice(9, 13));
   store.expirer.restore(state.slice(13, 17));

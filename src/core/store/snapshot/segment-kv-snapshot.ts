@@ -109,22 +109,24 @@ export class SegmentKvRestore implements StoreRestore {
   private readonly frames = new FrameReader((frame) => this.onFrame(frame));
   /** The batches whose pieces come next. */
   private readonly unread: UnreadBatch[] = [];
-  private begun: { readonly state: KvState; readonly store: SegmentStore; readonly loader: SnapshotLoader } | undefined;
+  private pending:
+    | { readonly state: KvState; readonly store: SegmentStore; readonly loader: SnapshotLoader }
+    | undefined;
 
   constructor(deps: RestoreDeps) {
     this.deps = deps;
   }
 
   write(piece: Uint8Array): void {
-    this.orGiveUp(() => this.frames.take(piece));
+    this.abortOnError(() => this.frames.take(piece));
   }
 
   finish(): void {
-    this.orGiveUp(() => {
-      if (this.begun === undefined || !this.frames.isWhole) throw new MalformedBytes('the snapshot ends too early');
-      const { loader, state, store } = this.begun;
+    this.abortOnError(() => {
+      if (this.pending === undefined || !this.frames.isWhole) throw new MalformedBytes('the snapshot ends too early');
+      const { loader, state, store } = this.pending;
       loader.finish();
-      this.begun = undefined;
+      this.pending = undefined;
       this.deps.replace(state, store);
     });
   }
@@ -136,22 +138,22 @@ export class SegmentKvRestore implements StoreRestore {
       if (unread.batch.pieces.size >= unread.pieceCount) this.unread.shift();
       return;
     }
-    if (this.begun !== undefined) {
-      this.begun.loader.accept(frame);
+    if (this.pending !== undefined) {
+      this.pending.loader.accept(frame);
       return;
     }
     const state = decodeState(frame, this.unread);
     const store = this.deps.newStore(state.seed);
-    this.begun = { state, store, loader: new SnapshotLoader(store) };
+    this.pending = { state, store, loader: new SnapshotLoader(store) };
   }
 
   /** Discards everything loaded so far if the snapshot turns out to be unusable. */
-  private orGiveUp(step: () => void): void {
+  private abortOnError(step: () => void): void {
     try {
       step();
     } catch (error) {
-      this.begun?.store.dispose();
-      this.begun = undefined;
+      this.pending?.store.dispose();
+      this.pending = undefined;
       throw error;
     }
   }

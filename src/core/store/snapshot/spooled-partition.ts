@@ -7,7 +7,7 @@ import { HashIndex } from '../index/hash-index.js';
 import type { KeyHash } from '../index/key-hash.js';
 import { type Location, locationAt, offsetOf, type SegmentLayout, segmentOf } from '../segments/layout.js';
 import type { RecordSource } from '../segments/partition-store.js';
-import { beginsKey, isNumbered, RecordView } from '../segments/record.js';
+import { isKeyRecord, isNumbered, RecordView } from '../segments/record.js';
 import { bitAt } from '../segments/segment.js';
 import { type CutSegment, damagedSegment } from './cut-segments.js';
 
@@ -58,7 +58,7 @@ export class LiveRecords {
 
 /** Returns whether a live record begins a key that was neither flushed nor expired at the cut. */
 export function isKeyAt({ liveFrom, timeMs }: PartitionCut, { kind, version, expiresAtMs }: RecordView): boolean {
-  return beginsKey(kind) && version >= liveFrom && (expiresAtMs === 0 || expiresAtMs > timeMs);
+  return isKeyRecord(kind) && version >= liveFrom && (expiresAtMs === 0 || expiresAtMs > timeMs);
 }
 
 /** @throws DcacheError CHECKSUM_MISMATCH if the live bitmap does not match the records. */
@@ -92,8 +92,8 @@ export class SpooledPartition implements RecordSource {
   readonly found = new RecordView();
   /** All segments are present, and were verified when they arrived. */
   readonly unsettled = 0;
-  readonly isSound = (): boolean => true;
-  readonly isReadable = this.isSound;
+  readonly isVerified = (): boolean => true;
+  readonly isReadable = this.isVerified;
   private readonly spool: SpooledPartitionDeps['spool'];
   private readonly scratch = new Uint8Array(FIRST_READ_BYTES);
 

@@ -91,18 +91,18 @@ export class LoggedBatches {
     if (!batch.accepts(planned.number) || keys.some((key) => this.isLocked(key, batch))) return CONFLICT;
     if (!suspended.every((each) => canSuspend(store, each, store.clockMs))) return CONFLICT;
     // Nothing is evicted for a batch that can never fit.
-    if (planned.growthBytes > store.cap.liveLimitBytes + store.cap.reservedBytes) {
+    if (planned.growthBytes > store.limiter.liveLimitBytes + store.limiter.reservedBytes) {
       const needs = `the transaction needs ${planned.growthBytes} bytes, more than --max-memory allows`;
       return rejected('STORE_FULL', `${needs}: raise the limit (dcache cluster config maxmemory SIZE), or write less`);
     }
     return decisions.attempt(() => {
       store.admitGrowth(reservedBytes, planned.mayUseReserve);
-      store.allocator.asPromised(() =>
+      store.allocator.withReservation(() =>
         executeStaged(store, suspended.map(suspendTtl), (write) => decisions.write(write)),
       );
       batch.add(copyBytes(planned.bytes), planned.isLast);
       this.all.set(id, batch);
-      store.cap.reservedBytes = this.reservedBytes;
+      store.limiter.reservedBytes = this.reservedBytes;
       return DONE;
     });
   }
@@ -113,10 +113,10 @@ export class LoggedBatches {
     const { writes, events, value } = step;
     batch.onApplied(step);
     if (batch.pieces.size === 0 && this.all.delete(id)) this.endCount++;
-    store.cap.reservedBytes = this.reservedBytes;
+    store.limiter.reservedBytes = this.reservedBytes;
     // The step is executed even if cleaning cannot free this much (I53).
-    decisions.attempt(() => store.allocator.promise(step.reservedBytes, 0));
-    const rejection = store.allocator.asPromised(() =>
+    decisions.attempt(() => store.allocator.reserve(step.reservedBytes, 0));
+    const rejection = store.allocator.withReservation(() =>
       executeStaged(store, joinEdits(writes), (write) =>
         write.type === 'set' && value.length > 0 ? setFromParts(decisions, write, value) : decisions.write(write),
       ),

@@ -5,12 +5,12 @@
 import { ByteWriter } from '../../../base/byte-writer.js';
 import { bytesEqual, EMPTY_BYTES, toLatin1 } from '../../../base/bytes.js';
 import { groupsOf } from '../../../base/groups.js';
-import { forEachPaced, ITEMS_PER_PIECE, mapPaced, type Paced } from '../../../base/paced.js';
+import { forEachPaced, ITEMS_PER_SLICE, mapPaced, type Paced } from '../../../base/paced.js';
 import { fieldBytes } from '../collections/fields.js';
 import { type Effects, NO_EFFECTS, writeEffects } from '../log/effects.js';
 import { WRITE_OVERHEAD_BYTES } from '../log/write-batch.js';
 import { requestBytes } from '../request-sizes.js';
-import { ALWAYS, FOREVER, type KeyRequest, type SeenKey } from '../requests.js';
+import { ALWAYS, NO_EXPIRY, type KeyRequest, type SeenKey } from '../requests.js';
 import { STANDARD_LAYOUT } from '../segments/layout.js';
 import { encodePiece, type ExpiringKey, type Piece, type PlannedPiece } from './pieces.js';
 import { renameSourceOf, restoreTtl, SuspendedTtls, suspendTtl } from './suspended-ttls.js';
@@ -62,7 +62,7 @@ export function* planBatch(effects: BatchEffects, sizes: StepSizes): Paced<Itera
       for (const part of partsOf(write, sizes)) {
         writes.push(part);
         totalBytes += requestBytes(part);
-        if ((items += itemsOf(part)) < ITEMS_PER_PIECE) continue;
+        if ((items += itemsOf(part)) < ITEMS_PER_SLICE) continue;
         items = 0;
         yield;
       }
@@ -71,7 +71,7 @@ export function* planBatch(effects: BatchEffects, sizes: StepSizes): Paced<Itera
   for (const each of ttls.keys) {
     const recreated = stored(toLatin1(each.key))?.recreate?.();
     if (recreated !== undefined) yield* add(recreated);
-    else if (suspended.push(each) % ITEMS_PER_PIECE === 0) yield;
+    else if (suspended.push(each) % ITEMS_PER_SLICE === 0) yield;
   }
   yield* add(withExplicitCreation(effects));
   yield* add(yield* mapPaced(ttls.renamed, restoreTtl));
@@ -91,10 +91,10 @@ function* withExplicitCreation({ writes, stored }: BatchEffects): Generator<KeyR
     if (write.type === 'overwrite') {
       const previous = typeAt(i - 1);
       if (previous === 'delete' || (previous === undefined && stored(toLatin1(key)) === undefined))
-        yield { type: 'set', key, value: EMPTY_BYTES, lifetime: FOREVER, condition: ALWAYS, returnOld: false };
+        yield { type: 'set', key, value: EMPTY_BYTES, lifetime: NO_EXPIRY, condition: ALWAYS, returnOld: false };
     }
     // The final TTL follows the patches.
-    yield write.type === 'set' && typeAt(i + 1) === 'overwrite' ? { ...write, lifetime: FOREVER } : write;
+    yield write.type === 'set' && typeAt(i + 1) === 'overwrite' ? { ...write, lifetime: NO_EXPIRY } : write;
   }
 }
 

@@ -6,7 +6,7 @@
  */
 import { ByteReader } from '../../../base/byte-reader.js';
 import { ByteWriter } from '../../../base/byte-writer.js';
-import { ITEMS_PER_PIECE, type Paced } from '../../../base/paced.js';
+import { ITEMS_PER_SLICE, type Paced } from '../../../base/paced.js';
 import { type PendingBytes, pendingLists, writeRawPaced } from '../../../base/paced-bytes.js';
 
 export const STAGED_TAG = 132;
@@ -32,6 +32,6 @@ export function* splitStagedProgram(
   const reader = new ByteReader(bytes.subarray(1));
   const keys: Uint8Array[] = [];
   for (let left = reader.varint(); left > 0; left--)
-    if (keys.push(reader.lengthAndBytes()) % ITEMS_PER_PIECE === 0) yield;
+    if (keys.push(reader.lengthAndBytes()) % ITEMS_PER_SLICE === 0) yield;
   return { keys, program: reader.raw(reader.remaining) };
 }

@@ -5,7 +5,7 @@
  */
 import { toLatin1 } from '../../../base/bytes.js';
 import { LargeMap } from '../../../base/large-map.js';
-import { FOREVER, type KeyRequest, type SeenKey } from '../requests.js';
+import { NO_EXPIRY, type KeyRequest, type SeenKey } from '../requests.js';
 import type { SegmentStore } from '../segments/segment-store.js';
 import type { ExpiringKey } from './pieces.js';
 
@@ -14,7 +14,7 @@ export class SuspendedTtls {
   readonly keys: ExpiringKey[] = [];
   private readonly seen: (name: string) => SeenKey | undefined;
   /** The suspended TTLs that no write has replaced, by the key that has the value now. */
-  private readonly kept = new Map<string, ExpiringKey>();
+  private readonly pending = new Map<string, ExpiringKey>();
   private readonly replaced = new LargeMap<true>();
 
   /** @param seen Returns the state of a key before the writes, by its name in Latin-1. */
@@ -24,7 +24,7 @@ export class SuspendedTtls {
 
   /** The keys that need their TTL back after the writes. */
   get renamed(): Iterable<ExpiringKey> {
-    return this.kept.values();
+    return this.pending.values();
   }
 
   /** Call it for each write, in order. */
@@ -34,15 +34,15 @@ export class SuspendedTtls {
     const target = toLatin1(write.key);
     const source = from === undefined ? target : toLatin1(from);
     const { version = 0, expiresAtMs = null } = this.seen(source) ?? {};
-    let suspended = this.kept.get(source);
+    let suspended = this.pending.get(source);
     if (expiresAtMs !== null && !this.replaced.has(source) && (from !== undefined || write.type === 'expire'))
       this.keys.push((suspended = { key: from ?? write.key, version, expiresAtMs }));
     if (expiresAtMs !== null) this.replaced.set(source, true);
-    this.kept.delete(source);
+    this.pending.delete(source);
     if (from === undefined) return;
     this.replaced.set(target, true);
-    if (suspended === undefined) this.kept.delete(target);
-    else this.kept.set(target, { ...suspended, key: write.key });
+    if (suspended === undefined) this.pending.delete(target);
+    else this.pending.set(target, { ...suspended, key: write.key });
   }
 }
 
@@ -51,7 +51,7 @@ export function renameSourceOf(write: KeyRequest): Uint8Array | undefined {
 }
 
 export function suspendTtl({ key }: ExpiringKey): KeyRequest {
-  return { type: 'expire', key, lifetime: FOREVER };
+  return { type: 'expire', key, lifetime: NO_EXPIRY };
 }
 
 export function restoreTtl({ key, expiresAtMs }: ExpiringKey): KeyRequest {

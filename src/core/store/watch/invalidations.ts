@@ -30,8 +30,8 @@ export class Invalidation {
 
 export const NO_INVALIDATIONS: readonly Invalidation[] = [];
 
-export function areComplete(recalls: readonly Invalidation[]): boolean {
-  return recalls.length === 0 || recalls.every(({ isOver }) => isOver);
+export function areComplete(invalidations: readonly Invalidation[]): boolean {
+  return invalidations.length === 0 || invalidations.every(({ isOver }) => isOver);
 }
 
 /** A value that stands for all keys in place of a tag. */
@@ -42,39 +42,39 @@ export type InvalidatedKeys = number | typeof ALL_KEYS;
 export class PendingInvalidations {
   /** The invalidations by the tag of the keys that wait for them. No set is empty. */
   private readonly byTag = new Map<InvalidatedKeys, Set<Invalidation>>();
-  private readonly onOver: () => void;
+  private readonly onClose: () => void;
 
-  constructor(onOver: () => void) {
-    this.onOver = onOver;
+  constructor(onClose: () => void) {
+    this.onClose = onClose;
   }
 
   get isEmpty(): boolean {
     return this.byTag.size === 0;
   }
 
-  concern(tag: number): boolean {
+  affects(tag: number): boolean {
     return this.byTag.size > 0 && (this.byTag.has(tag) || this.byTag.has(ALL_KEYS));
   }
 
-  add(tag: InvalidatedKeys, recall: Invalidation): void {
-    const recalls = this.byTag.get(tag) ?? new Set();
-    if (recall.isOver || recalls.has(recall)) return;
-    this.byTag.set(tag, recalls.add(recall));
-    recall.whenComplete(() => {
-      recalls.delete(recall);
-      if (recalls.size === 0) this.byTag.delete(tag);
-      this.onOver();
+  add(tag: InvalidatedKeys, invalidation: Invalidation): void {
+    const invalidations = this.byTag.get(tag) ?? new Set();
+    if (invalidation.isOver || invalidations.has(invalidation)) return;
+    this.byTag.set(tag, invalidations.add(invalidation));
+    invalidation.whenComplete(() => {
+      invalidations.delete(invalidation);
+      if (invalidations.size === 0) this.byTag.delete(tag);
+      this.onClose();
     });
   }
 
   /** The invalidations that a reply about all keys must wait for. */
   get all(): readonly Invalidation[] {
-    return [...this.byTag.values()].flatMap((recalls) => [...recalls]);
+    return [...this.byTag.values()].flatMap((invalidations) => [...invalidations]);
   }
 
   /** Makes every key wait for all pending invalidations, because any key may now reveal a change to any other. */
-  spreadToAll(): void {
-    for (const recall of this.all) this.add(ALL_KEYS, recall);
+  extendToAllKeys(): void {
+    for (const invalidation of this.all) this.add(ALL_KEYS, invalidation);
   }
 
   /**
@@ -82,9 +82,9 @@ export class PendingInvalidations {
    * keys could reveal a change to the others, so it waits as they do.
    */
   of(tags: readonly number[]): readonly Invalidation[] {
-    if (!tags.some((tag) => this.concern(tag))) return NO_INVALIDATIONS;
-    const recalls = new Set(tags.flatMap((tag) => [...(this.byTag.get(tag) ?? [])]));
-    for (const tag of tags) for (const recall of recalls) this.add(tag, recall);
-    return [...recalls, ...(this.byTag.get(ALL_KEYS) ?? [])];
+    if (!tags.some((tag) => this.affects(tag))) return NO_INVALIDATIONS;
+    const invalidations = new Set(tags.flatMap((tag) => [...(this.byTag.get(tag) ?? [])]));
+    for (const tag of tags) for (const invalidation of invalidations) this.add(tag, invalidation);
+    return [...invalidations, ...(this.byTag.get(ALL_KEYS) ?? [])];
   }
 }

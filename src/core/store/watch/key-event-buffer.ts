@@ -15,7 +15,7 @@ import type { KeyState, KeyWatch } from './key-watch.js';
  * The cached copies that clients hold of a store's keys, where replies wait for their invalidation, as in ecc mode
  * (invalidations.ts).
  */
-export interface KeptCopies {
+export interface CachedCopies {
   readonly isEmpty: boolean;
   /**
    * @param key The changed key, or undefined if any key may have changed.
@@ -23,7 +23,7 @@ export interface KeptCopies {
    */
   onChanged(key: Uint8Array | undefined, others: readonly Invalidation[]): void;
   /** Returns the invalidations that must complete before anything about these keys is revealed. */
-  recallsOf(keys: readonly { readonly key: Uint8Array }[]): readonly Invalidation[];
+  invalidationsOf(keys: readonly { readonly key: Uint8Array }[]): readonly Invalidation[];
 }
 
 interface Decided {
@@ -33,13 +33,13 @@ interface Decided {
 }
 
 /** The events after which their key does not exist. */
-const ENDINGS: ReadonlySet<string> = new Set(['del', 'expired', 'rename_from', 'move_from']);
+const REMOVAL_EVENTS: ReadonlySet<string> = new Set(['del', 'expired', 'rename_from', 'move_from']);
 
 export class KeyEventBuffer {
   readonly watch: KeyWatch;
   /** While a prepared transaction writes, the keys in Latin-1 whose change it has already reported. */
   announced: ReadonlySet<string> | undefined;
-  private readonly copies: KeptCopies | undefined;
+  private readonly copies: CachedCopies | undefined;
   /** The events of the change being decided. */
   private fresh: KeyEvent[] = [];
   /** The decided events in ascending index order. */
@@ -52,7 +52,7 @@ export class KeyEventBuffer {
   /** Whether that entry has been logged, so that further changes belong to the next one. */
   private isLogged = false;
 
-  constructor(watch: KeyWatch, copies?: KeptCopies) {
+  constructor(watch: KeyWatch, copies?: CachedCopies) {
     this.watch = watch;
     this.copies = copies;
   }
@@ -85,18 +85,19 @@ export class KeyEventBuffer {
   onWrite(request: KvRequest, reply: KvReply, nowMs: number): void {
     if (!this.watch.wantsEvents) return;
     const isDone = reply.type === 'transaction' && reply.replies !== null;
-    const ofScript = isDone && request.type === 'transaction' ? request.events : undefined;
-    const events = ofScript ?? eventsOf(request, reply, nowMs);
+    const scriptEvents = isDone && request.type === 'transaction' ? request.events : undefined;
+    const events = scriptEvents ?? eventsOf(request, reply, nowMs);
     // A hash that consecutive changes create and delete never reaches the store.
     for (const { name, key } of events)
       if (name === 'del' && !this.exists.has(toLatin1(key))) this.exists.set(toLatin1(key), false);
     for (const event of events) {
       const text = toLatin1(event.key);
-      const [existed, ends] = [this.exists.get(text), ENDINGS.has(event.name)];
-      this.exists.set(text, !ends);
+      const [existed, removes] = [this.exists.get(text), REMOVAL_EVENTS.has(event.name)];
+      this.exists.set(text, !removes);
       // The events of a script are complete.
-      if (ofScript === undefined && event.name === 'expired' && existed !== true) continue;
-      if (ofScript === undefined && existed === false && !ends) this.note({ of: 'n', name: 'new', key: event.key });
+      if (scriptEvents === undefined && event.name === 'expired' && existed !== true) continue;
+      if (scriptEvents === undefined && existed === false && !removes)
+        this.note({ of: 'n', name: 'new', key: event.key });
       this.note(event);
     }
   }
@@ -108,10 +109,10 @@ export class KeyEventBuffer {
 
   /** Records that the events since the last call are in the log up to `index`. */
   onLogged(index: number): void {
-    if (this.isLogged) this.forgetKeys();
+    if (this.isLogged) this.clearKeys();
     this.isLogged = true;
     if (this.fresh.length === 0) return;
-    const recalls = this.fresh.flatMap((event) => this.copies?.recallsOf([event]) ?? NO_INVALIDATIONS);
+    const recalls = this.fresh.flatMap((event) => this.copies?.invalidationsOf([event]) ?? NO_INVALIDATIONS);
     this.decided.push({ index, events: this.fresh, recalls });
     this.fresh = [];
   }
@@ -128,7 +129,7 @@ export class KeyEventBuffer {
    * @param isOwn Whether this process proposed the entry.
    */
   onApplied(isOwn: boolean): void {
-    this.forgetKeys();
+    this.clearKeys();
     if (this.fresh.length === 0) return;
     const events = this.fresh;
     this.fresh = [];
@@ -144,13 +145,13 @@ export class KeyEventBuffer {
   /** Records whether a key existed before the entry's first change to it. */
   private observe(key: Uint8Array, existed: boolean): void {
     if (!this.watch.wantsEvents) return;
-    if (this.isLogged) this.forgetKeys();
+    if (this.isLogged) this.clearKeys();
     this.isLogged = false;
     const text = toLatin1(key);
     if (!this.exists.has(text)) this.exists.set(text, existed);
   }
 
-  private forgetKeys(): void {
+  private clearKeys(): void {
     // Clearing allocates, even if the map is empty.
     if (this.exists.size > 0) this.exists.clear();
   }

@@ -12,12 +12,12 @@ import type {
   Lifetime,
 } from '../requests.js';
 
-type Happening = readonly [of: EventClass, name: string];
+type EventKind = readonly [of: EventClass, name: string];
 
-const DELETED: Happening = ['g', 'del'];
-const EXPIRED: Happening = ['x', 'expired'];
-const OF_STRINGS = { increment: 'incrby', add: 'incrbyfloat', append: 'append', overwrite: 'setrange' } as const;
-const OF_HASHES = {
+const DELETED: EventKind = ['g', 'del'];
+const EXPIRED: EventKind = ['x', 'expired'];
+const STRING_EVENTS = { increment: 'incrby', add: 'incrbyfloat', append: 'append', overwrite: 'setrange' } as const;
+const HASH_EVENTS = {
   set: 'hset',
   remove: 'hdel',
   increment: 'hincrby',
@@ -37,28 +37,34 @@ export function eventsOf(request: KvRequest, reply: KvReply | undefined, nowMs: 
     const own = withOwnVersions(request.requests, replies ?? []);
     return request.requests.flatMap((part, i) => eventsOf(part, own[i], nowMs));
   }
-  const named = (all: readonly Happening[]): KeyEvent[] => all.map(([of, name]) => ({ of, name, key: request.key }));
+  const named = (all: readonly EventKind[]): KeyEvent[] => all.map(([of, name]) => ({ of, name, key: request.key }));
   switch (request.type) {
     case 'get':
     case 'inspect':
       return [];
     case 'set':
       if (reply.type !== 'set' || !reply.applied) return [];
-      return named(isPast(request.lifetime, nowMs) ? [EXPIRED] : [['$', 'set'], ...ofEnd(request.lifetime, nowMs)]);
+      return named(
+        isPast(request.lifetime, nowMs) ? [EXPIRED] : [['$', 'set'], ...expiryEvents(request.lifetime, nowMs)],
+      );
     case 'delete':
       return reply.type === 'delete' && reply.deleted ? named([DELETED]) : [];
     case 'expire':
       if (reply.type !== 'expire' || !reply.applied) return [];
       return named(
-        request.lifetime.type === 'forever' && reply.changed ? [['g', 'persist']] : ofEnd(request.lifetime, nowMs),
+        request.lifetime.type === 'forever' && reply.changed
+          ? [['g', 'persist']]
+          : expiryEvents(request.lifetime, nowMs),
       );
     case 'increment':
     case 'add':
     case 'append':
     case 'overwrite':
-      return request.type === 'overwrite' && request.value.length === 0 ? [] : named([['$', OF_STRINGS[request.type]]]);
+      return request.type === 'overwrite' && request.value.length === 0
+        ? []
+        : named([['$', STRING_EVENTS[request.type]]]);
     case 'change-hash':
-      return reply.type === 'change-hash' ? named(ofFields(request.change, reply.count, reply.version === 0)) : [];
+      return reply.type === 'change-hash' ? named(fieldEvents(request.change, reply.count, reply.version === 0)) : [];
     default:
       return assertNever(request, 'request');
   }
@@ -86,19 +92,19 @@ function isPast(lifetime: Lifetime, nowMs: number): boolean {
   return lifetime.type === 'until' && lifetime.atMs <= nowMs;
 }
 
-function ofEnd(lifetime: Lifetime, nowMs: number): readonly Happening[] {
+function expiryEvents(lifetime: Lifetime, nowMs: number): readonly EventKind[] {
   if (lifetime.type === 'forever' || lifetime.type === 'keep') return [];
   return [isPast(lifetime, nowMs) ? DELETED : ['g', 'expire']];
 }
 
 /** @param count The number of fields added or removed. */
-function ofFields(change: HashChange, count: number, isGone: boolean): readonly Happening[] {
+function fieldEvents(change: HashChange, count: number, isDeleted: boolean): readonly EventKind[] {
   const { type, of = 'hash' } = change;
   // The commands of other types emit their own events, and the remaining changes move a collection.
   if ((of !== 'hash' && of !== 'set') || type === 'edit' || type === 'rename') return [['g', 'restore']];
   const dependsOnCount =
     of === 'set' || type === 'remove' || type === 'sweep' || (change.type === 'set' && change.onlyNew === true);
   if (dependsOnCount && count === 0) return [];
-  const done: Happening = of === 'set' ? ['s', type === 'remove' ? 'srem' : 'sadd'] : ['h', OF_HASHES[type]];
-  return isGone ? [done, DELETED] : [done];
+  const done: EventKind = of === 'set' ? ['s', type === 'remove' ? 'srem' : 'sadd'] : ['h', HASH_EVENTS[type]];
+  return isDeleted ? [done, DELETED] : [done];
 }

@@ -39,7 +39,7 @@ export class KeyWatch {
    * The number of watched keys with each hash, so that a write to any other key need not convert its key to a string.
    */
   private readonly hashes = new Map<number, number>();
-  private readonly ofAllKeys = new Set<KeyWatcher>();
+  private readonly allKeyWatchers = new Set<KeyWatcher>();
   /** The listeners of `watchQueue` by key in Latin-1. No set is empty. */
   private readonly queueListeners = new Map<string, Set<() => void>>();
   /** The letters of the event classes that are published. */
@@ -47,7 +47,7 @@ export class KeyWatch {
   private onEvent: (event: KeyEvent) => void = () => undefined;
 
   get isEmpty(): boolean {
-    return this.watchers.size === 0 && this.ofAllKeys.size === 0 && this.classes === '';
+    return this.watchers.size === 0 && this.allKeyWatchers.size === 0 && this.classes === '';
   }
 
   get wantsEvents(): boolean {
@@ -86,8 +86,8 @@ export class KeyWatch {
   }
 
   watchAll(watcher: KeyWatcher): () => void {
-    this.ofAllKeys.add(watcher);
-    return () => void this.ofAllKeys.delete(watcher);
+    this.allKeyWatchers.add(watcher);
+    return () => void this.allKeyWatchers.delete(watcher);
   }
 
   consumersOf(key: Uint8Array): number {
@@ -126,15 +126,15 @@ export class KeyWatch {
 
   onChanged(key: Uint8Array, isAnnounced = false, state: KeyState = 'unknown'): readonly Invalidation[] {
     const watchers = this.watchersOf(key);
-    if (watchers === undefined && this.ofAllKeys.size === 0) return NO_INVALIDATIONS;
-    return [...(watchers ?? []), ...this.ofAllKeys].flatMap(
+    if (watchers === undefined && this.allKeyWatchers.size === 0) return NO_INVALIDATIONS;
+    return [...(watchers ?? []), ...this.allKeyWatchers].flatMap(
       (watcher) => watcher.onChanged(key, isAnnounced, state) ?? [],
     );
   }
 
   /** Reports that any key may differ from what this node has seen, as after a flush, a snapshot or a failover. */
   onAllChanged(): readonly Invalidation[] {
-    const all = new Set(this.ofAllKeys);
+    const all = new Set(this.allKeyWatchers);
     for (const watchers of this.watchers.values()) for (const watcher of watchers) all.add(watcher);
     return [...all].flatMap((watcher) => watcher.onChanged(undefined) ?? []);
   }

@@ -18,7 +18,7 @@ import { readPeerMessage, writePeerMessage } from '../../../core/raft/message-co
 import type { PeerMessage } from '../../../core/raft/messages.js';
 import { emptyFrame, type Frame, LinkFault, PAYLOAD_UNIT_BYTES } from '../../link/frame.js';
 import { FrameCollector } from '../../link/frame-collector.js';
-import { type Introduction, MAX_HANDSHAKE_BYTES } from '../../link/handshake.js';
+import { type DialHandshake, MAX_HANDSHAKE_BYTES } from '../../link/handshake.js';
 import { type LinkTimings, Link, type LinkProtocol, type LinkLimits, type LinkEnd } from '../../link/link.js';
 import type { Dialer } from '../../security/dialer.js';
 import * as wire from '../generated/dcache/v1/raft.js';
@@ -57,13 +57,13 @@ export class ControlSendQueue implements Lane, LinkProtocol {
   onBroken: (cause: string) => void = () => undefined;
   private readonly link: Link;
   private readonly frames = new ControlFrames('messages');
-  private onMade: () => void = () => undefined;
+  private onConnected: () => void = () => undefined;
 
   constructor(address: string, nodeIdentity: NodeIdentity, dialer: Dialer) {
-    this.made = new Promise((resolve) => (this.onMade = resolve));
+    this.made = new Promise((resolve) => (this.onConnected = resolve));
     const greeting = new FrameCollector('control');
     greeting.writer.lengthAndBytes(wire.Speaker.encode(nodeIdentity).finish());
-    const introduction: Introduction = { name: address, address, type: 'control', greeting: greeting.take() };
+    const introduction: DialHandshake = { name: address, address, type: 'control', greeting: greeting.take() };
     this.link = Link.dial({ introduction, dialer, timings: TIMINGS, scheduler: eventLoopScheduler }, this);
   }
 
@@ -94,7 +94,7 @@ export class ControlSendQueue implements Lane, LinkProtocol {
   }
 
   onEstablished(): void {
-    this.onMade();
+    this.onConnected();
   }
 
   onFrames(): boolean {
@@ -102,7 +102,7 @@ export class ControlSendQueue implements Lane, LinkProtocol {
   }
 
   onClosed({ cause }: LinkEnd): void {
-    this.onMade();
+    this.onConnected();
     this.onBroken(cause);
   }
 }
@@ -131,7 +131,7 @@ export function acceptControlLink(socket: Socket, deps: ControlReceiverDeps): Li
       for (const frame of frames) {
         const handler = deps.handler();
         handler.admitPeer(nodeIdentity);
-        const { messages, control } = controlFrameIn(payloadOf(frame, 'messages'));
+        const { messages, control } = decodeControlFrame(payloadOf(frame, 'messages'));
         isKept ||= messages.some(hasViews);
         if (messages.length > 0) handler.onPeerMessages(messages);
         for (const message of control) handler.onControl(senderOf(nodeIdentity), message);
@@ -171,7 +171,7 @@ export class ControlFrames extends FrameCollector {
 }
 
 /** Decodes a frame. Log entries are views of `payload`. Throws MalformedBytes. */
-export function controlFrameIn(payload: Uint8Array): { messages: PeerMessage[]; control: ControlMessage[] } {
+export function decodeControlFrame(payload: Uint8Array): { messages: PeerMessage[]; control: ControlMessage[] } {
   const reader = new ByteReader(payload);
   const messages: PeerMessage[] = [];
   const control: ControlMessage[] = [];

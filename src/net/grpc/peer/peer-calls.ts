@@ -10,7 +10,7 @@ import { readJoinAnswer, readNodeIdentity } from './peer-messages.js';
 const METHODS = serviceDefinition(RaftDefinition);
 
 /** Performs the handshake and returns the identity of the node at that address. Rejects with a DcacheError. */
-export async function sayHello(
+export async function sendHello(
   client: Client,
   address: string,
   self: NodeIdentity,

@@ -19,15 +19,15 @@ import type { PeerMessage } from '../../../core/raft/messages.js';
 import { Reconnector, type BackoffRange } from '../../link/backoff.js';
 import { deferredFlush } from '../../link/deferred-flush.js';
 import type { Dialer } from '../../security/dialer.js';
-import { openChannel, whyUnsafe } from '../channel.js';
+import { openChannel, unsafeErrorOf } from '../channel.js';
 import type { RaftMessages } from '../generated/dcache/v1/raft.js';
 import { fromGrpcError } from '../status.js';
 import { type Lane, ControlSendQueue } from './control-link.js';
 import { writeControlMessage } from './control-messages.js';
-import { sayHello, openMessageStream } from './peer-calls.js';
+import { sendHello, openMessageStream } from './peer-calls.js';
 
 const HELLO_TIMEOUT_MS = 1_000;
-const TRIES_FOR_LINKS = 3;
+const MAX_LINK_ATTEMPTS = 3;
 /** Appends are dropped while more than this many bytes are unsent. Raft resends them once the peer keeps up. */
 const MAX_UNSENT_BYTES = LIMITS.maxInflightAppendBytes + LIMITS.maxPeerMessageBytes;
 
@@ -45,7 +45,7 @@ const BROKEN_CODES: ReadonlySet<ErrorCode> = new Set([
   'SHUTTING_DOWN',
 ]);
 
-export const PEER_PAUSES: BackoffRange = { firstPauseMs: 50, longestPauseMs: 1_000 };
+export const PEER_BACKOFF: BackoffRange = { initialDelayMs: 50, maxDelayMs: 1_000 };
 
 export interface PeerLinkListener {
   nodeIdentity(): NodeIdentity;
@@ -71,7 +71,7 @@ export class PeerLink {
   private lanes: Lanes | undefined;
   /** The open lanes, including those still connecting. */
   private opened: readonly Lane[] = [];
-  private linksNotMade = 0;
+  private failedLinkAttempts = 0;
   /** The peer's last refusal. It is reported once, regardless of the number of retries. */
   private refusal = '';
   private closed = false;
@@ -107,7 +107,7 @@ export class PeerLink {
   close(): void {
     this.closed = true;
     this.reconnector.cancel();
-    this.hangUp();
+    this.disconnect();
   }
 
   /** Makes one connection attempt. Never rejects. */
@@ -115,18 +115,18 @@ export class PeerLink {
     const client = openChannel(this.peer.controlAddress, LIMITS.maxPeerMessageBytes, this.dialer);
     this.client = client;
     try {
-      const other = await sayHello(client, this.peer.controlAddress, this.listener.nodeIdentity(), HELLO_TIMEOUT_MS);
+      const other = await sendHello(client, this.peer.controlAddress, this.listener.nodeIdentity(), HELLO_TIMEOUT_MS);
       this.checkIdentity(other);
-      const knowsLinks = featuresOf(other.newestVersion).controlLinks;
-      const links = knowsLinks && this.client === client ? await this.openLinks(client) : undefined;
+      const supportsLinks = featuresOf(other.newestVersion).controlLinks;
+      const links = supportsLinks && this.client === client ? await this.openLinks(client) : undefined;
       if (this.closed || this.client !== client) return;
       this.lanes = links ?? this.openStreams(client);
       this.reconnector.reset();
-      this.linksNotMade = 0;
+      this.failedLinkAttempts = 0;
       this.refusal = '';
       this.listener.onConnected(this.peer);
     } catch (error) {
-      this.onBroken(client, whyUnsafe(client, this.peer.controlAddress) ?? error);
+      this.onBroken(client, unsafeErrorOf(client, this.peer.controlAddress) ?? error);
     }
   }
 
@@ -158,7 +158,8 @@ export class PeerLink {
     }
     for (const link of links) link.close();
     // The peer has usually just gone down, so only repeated failures cause the fallback to gRPC streams.
-    if (++this.linksNotMade < TRIES_FOR_LINKS) throw new DcacheError('UNREACHABLE', `no link to ${controlAddress}`);
+    if (++this.failedLinkAttempts < MAX_LINK_ATTEMPTS)
+      throw new DcacheError('UNREACHABLE', `no link to ${controlAddress}`);
     return undefined;
   }
 
@@ -173,11 +174,11 @@ export class PeerLink {
   /** @param client The connection that broke. It is ignored unless it is the current one. */
   private onBroken(client: Client, error: unknown): void {
     if (this.closed || this.client !== client) return;
-    this.hangUp();
+    this.disconnect();
     const { code, message } =
       error instanceof DcacheError ? error : asDcacheError(fromGrpcError(error, this.peer.nodeId));
     // A peer that starts or stops may close one connection too, but not repeatedly.
-    const isUnsafe = error instanceof UnsafeAddress && this.reconnector.isAtLongest;
+    const isUnsafe = error instanceof UnsafeAddress && this.reconnector.isAtMax;
     const refused = !BROKEN_CODES.has(code) || isUnsafe;
     if (refused && message !== this.refusal) {
       this.refusal = message;
@@ -192,7 +193,7 @@ export class PeerLink {
    * send Node's HTTP/2 into an endless loop (seen with a peer that was paused and resumed), so the streams are
    * cancelled later.
    */
-  private hangUp(): void {
+  private disconnect(): void {
     const { client, opened } = this;
     this.client = undefined;
     this.lanes = undefined;
@@ -239,15 +240,15 @@ class StreamLane implements Lane {
   }
 
   private flush(): void {
-    const frames = cutFrames(this.messages.splice(0));
+    const frames = splitFrames(this.messages.splice(0));
     for (const messages of frames.length > 0 ? frames : [[]]) {
-      const batch = { ...EMPTY_BATCH, messages, ...this.inForm(this.control.splice(0)) };
+      const batch = { ...EMPTY_BATCH, messages, ...this.encodeControl(this.control.splice(0)) };
       this.stream.write(batch, () => (this.unsentBytes -= bytesOf(messages)));
     }
   }
 
   /** Encodes the messages in a format that all nodes of the cluster can read. */
-  private inForm(control: readonly ControlMessage[]): Pick<RaftMessages, 'control' | 'controlMessages'> {
+  private encodeControl(control: readonly ControlMessage[]): Pick<RaftMessages, 'control' | 'controlMessages'> {
     return featuresOf(this.nodeIdentity().clusterVersion).protobufHeartbeats
       ? { control: [], controlMessages: control.map(writeControlMessage) }
       : { control: control.filter(isHeartbeatMessage).map(encodeControlMessage), controlMessages: [] };
@@ -255,7 +256,7 @@ class StreamLane implements Lane {
 }
 
 /** Splits messages into frames that hold at most FRAME_BYTES or a single message. */
-function cutFrames(messages: readonly Uint8Array[]): Uint8Array[][] {
+function splitFrames(messages: readonly Uint8Array[]): Uint8Array[][] {
   const frames: Uint8Array[][] = [];
   let bytes = Infinity;
   for (const message of messages) {

@@ -25,13 +25,13 @@ import {
   type SnapshotPiece,
   type SnapshotReply,
 } from '../generated/dcache/v1/raft.js';
-import { bindGrpcServer, closeGrpcServer, hangUpGrpcServer } from '../server-connections.js';
+import { bindGrpcServer, closeGrpcServer, abortGrpcServer } from '../server-connections.js';
 import { serviceDefinition } from '../service-definition.js';
 import { toGrpcStatus } from '../status.js';
 import { acceptControlLink } from './control-link.js';
 import { readControlMessage } from './control-messages.js';
 import { readNodeIdentity, senderOf, writeJoinAnswer } from './peer-messages.js';
-import { takeSnapshot } from './snapshot-stream.js';
+import { receiveSnapshot } from './snapshot-stream.js';
 
 const CLOSE_GRACE_MS = 500;
 
@@ -64,10 +64,10 @@ export class PeerServer {
           return writeJoinAnswer(await this.ready().onJoinRequest(readNodeIdentity(speaker), replaces));
         }),
       messages: (call: ServerReadableStream<RaftMessages, MessagesReply>, answer: sendUnaryData<MessagesReply>) =>
-        this.takeMessages(call, answer),
+        this.receiveMessages(call, answer),
       snapshot: (call: ServerReadableStream<SnapshotPiece, SnapshotReply>, answer: sendUnaryData<SnapshotReply>) =>
         this.answer(answer, async () => {
-          await takeSnapshot(call, this.ready());
+          await receiveSnapshot(call, this.ready());
           return {};
         }),
     });
@@ -78,7 +78,7 @@ export class PeerServer {
    * before `serve` is called are told to retry.
    */
   listen(address: string): Promise<number> {
-    return bindGrpcServer(this.server, address, '--control-listen', this.guard, (socket) => this.takeLink(socket));
+    return bindGrpcServer(this.server, address, '--control-listen', this.guard, (socket) => this.acceptLink(socket));
   }
 
   serve(handler: PeerHandler): void {
@@ -92,12 +92,12 @@ export class PeerServer {
   }
 
   /** Drops all connections of a node that has failed; see `runActorThread`. */
-  hangUp(): void {
+  disconnect(): void {
     for (const link of this.links) link.close();
-    hangUpGrpcServer(this.server);
+    abortGrpcServer(this.server);
   }
 
-  private takeLink(socket: Socket): void {
+  private acceptLink(socket: Socket): void {
     const link: Link = acceptControlLink(socket, {
       handler: () => this.ready(),
       // A refused peer learns the reason at its next handshake.
@@ -144,7 +144,7 @@ export class PeerServer {
    * Reads the stream until it is refused or the sender disconnects. The first message identifies the sender. Admission
    * is checked for every message, because the sender may be removed from the cluster meanwhile.
    */
-  private takeMessages(
+  private receiveMessages(
     call: ServerReadableStream<RaftMessages, MessagesReply>,
     answer: sendUnaryData<MessagesReply>,
   ): void {

@@ -7,9 +7,9 @@ import type { NodeIdentity } from '../../../core/cluster/membership/node-identit
 import type { PeerMessage, SnapshotMessage } from '../../../core/raft/messages.js';
 import type { BackoffRange } from '../../link/backoff.js';
 import { PLAIN, type Dialer } from '../../security/dialer.js';
-import { openChannel, whyUnsafe } from '../channel.js';
-import { sayHello, joinThrough } from './peer-calls.js';
-import { PEER_PAUSES, PeerLink, type PeerLinkListener } from './peer-link.js';
+import { openChannel, unsafeErrorOf } from '../channel.js';
+import { sendHello, joinThrough } from './peer-calls.js';
+import { PEER_BACKOFF, PeerLink, type PeerLinkListener } from './peer-link.js';
 import { streamSnapshot } from './snapshot-stream.js';
 
 export class GrpcPeerTransport implements PeerTransport {
@@ -18,7 +18,7 @@ export class GrpcPeerTransport implements PeerTransport {
   private readonly links = new Map<number, PeerLink>();
   private handler: PeerHandler | undefined;
 
-  constructor(dialer: Dialer = PLAIN, pauses: BackoffRange = PEER_PAUSES) {
+  constructor(dialer: Dialer = PLAIN, pauses: BackoffRange = PEER_BACKOFF) {
     this.dialer = dialer;
     this.pauses = pauses;
   }
@@ -66,7 +66,7 @@ export class GrpcPeerTransport implements PeerTransport {
   }
 
   hello(controlAddress: string, timeoutMs: number): Promise<NodeIdentity> {
-    return this.once(controlAddress, (client) => sayHello(client, controlAddress, this.nodeIdentity(), timeoutMs));
+    return this.once(controlAddress, (client) => sendHello(client, controlAddress, this.nodeIdentity(), timeoutMs));
   }
 
   join(controlAddress: string, replaces: boolean, timeoutMs: number): Promise<JoinAnswer> {
@@ -90,7 +90,7 @@ export class GrpcPeerTransport implements PeerTransport {
     try {
       return await call(client);
     } catch (error) {
-      throw whyUnsafe(client, address) ?? error;
+      throw unsafeErrorOf(client, address) ?? error;
     } finally {
       client.close();
     }

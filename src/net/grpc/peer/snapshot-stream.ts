@@ -29,18 +29,18 @@ export async function streamSnapshot(
   let stream: ClientWritableStream<SnapshotPiece> | undefined;
   const answered = new Promise<void>((resolve, reject) => {
     const { path, requestSerialize, responseDeserialize } = METHOD;
-    const onAnswer = (error: Error | null, _reply?: SnapshotReply): void =>
+    const onReply = (error: Error | null, _reply?: SnapshotReply): void =>
       error === null ? resolve() : reject(fromGrpcError(error, address));
-    stream = client.makeClientStreamRequest(path, requestSerialize, responseDeserialize, onAnswer);
+    stream = client.makeClientStreamRequest(path, requestSerialize, responseDeserialize, onReply);
   });
-  const ended = new AbortController();
+  const finished = new AbortController();
   try {
     const first = { speaker: self, message: encodePeerMessage(message), data: EMPTY_BYTES };
-    await Promise.race([answered, writeAll(stream, first, pieces, ended.signal)]);
+    await Promise.race([answered, writeAll(stream, first, pieces, finished.signal)]);
     await answered;
   } catch (error) {
     // A closed stream never drains, and a writer that waited for it would keep the file open.
-    ended.abort();
+    finished.abort();
     // The call must not be cancelled from within an HTTP/2 read callback (peer-link.ts).
     setImmediate(() => stream?.cancel());
     answered.catch(() => undefined); // The error of the cancelled call is expected.
@@ -52,19 +52,19 @@ async function writeAll(
   stream: ClientWritableStream<SnapshotPiece> | undefined,
   first: SnapshotPiece,
   pieces: AsyncIterable<Uint8Array>,
-  ended: AbortSignal,
+  finished: AbortSignal,
 ): Promise<void> {
   if (stream === undefined) return;
   stream.write(first);
   for await (const data of pieces) {
     const hasSpace: boolean = stream.write({ speaker: undefined, message: EMPTY_BYTES, data });
-    if (!hasSpace) await once(stream, 'drain', { signal: ended });
+    if (!hasSpace) await once(stream, 'drain', { signal: finished });
   }
   stream.end();
 }
 
 /** Receives a snapshot and resolves when it is durable and its Raft message has been processed. */
-export async function takeSnapshot(
+export async function receiveSnapshot(
   call: ServerReadableStream<SnapshotPiece, SnapshotReply>,
   handler: PeerHandler,
 ): Promise<void> {

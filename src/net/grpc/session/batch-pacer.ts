@@ -28,7 +28,7 @@ export class BatchPacer {
   }
 
   /** Returns whether the `waiting` requests should be sent now. If not, `onDue` is called when they are due. */
-  mayLeave(waiting: number): boolean {
+  maySend(waiting: number): boolean {
     if (waiting >= this.unanswered) return true;
     if (!this.holding) {
       this.holding = true;

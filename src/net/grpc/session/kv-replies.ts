@@ -8,9 +8,9 @@ import type { ErrorReply as WireError, KvReply as WireEnvelope } from '../genera
 
 export type WireReply = NonNullable<WireEnvelope['reply']>;
 /** A reply that contains its value. */
-export type WholeReply = Exclude<KvReply, { type: 'pinned' }>;
+export type InlineReply = Exclude<KvReply, { type: 'pinned' }>;
 
-export function writeReply(reply: WholeReply): WireReply {
+export function writeReply(reply: InlineReply): WireReply {
   switch (reply.type) {
     case 'get': {
       const { value, version, miss } = reply;
@@ -81,7 +81,7 @@ function readError({ code, message, newerCode }: WireError): DcacheError {
 }
 
 /** Converts a reply. Throws the DcacheError that it carries, or OUTCOME_UNKNOWN if it cannot be interpreted. */
-export function readReply(wire: WireReply | undefined): WholeReply {
+export function readReply(wire: WireReply | undefined): InlineReply {
   switch (wire?.$case) {
     case undefined:
       throw new DcacheError('OUTCOME_UNKNOWN', 'the node sent a reply that this version does not know');
@@ -159,7 +159,7 @@ function readPart({ reply }: WireEnvelope): KeyReply {
   return part;
 }
 
-function isKeyReply(reply: WholeReply): reply is Exclude<KeyReply, { type: 'rejected' }> {
+function isKeyReply(reply: InlineReply): reply is Exclude<KeyReply, { type: 'rejected' }> {
   return !['scan', 'count', 'flush', 'transaction', 'rejected'].includes(reply.type);
 }
 

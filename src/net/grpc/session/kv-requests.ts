@@ -10,10 +10,10 @@ import {
   encodeChange,
   encodeFieldQuery,
 } from '../../../core/store/collections/hash-codec.js';
-import { isOfVersion2 } from '../../../core/store/operations/commands.js';
+import { requiresVersion2 } from '../../../core/store/operations/commands.js';
 import {
   ALWAYS,
-  FOREVER,
+  NO_EXPIRY,
   LIFETIME_CONDITIONS,
   type Condition,
   type FieldQuery,
@@ -45,7 +45,7 @@ export function readRequest(wire: WireRequest | undefined): KvRequest {
         key,
         ...(range === undefined ? {} : { range }),
         ...(notesMiss === true ? { notesMiss } : {}),
-        ...(hash === undefined ? {} : { hash: readWhole(hash, decodeFieldQuery) }),
+        ...(hash === undefined ? {} : { hash: decodeAll(hash, decodeFieldQuery) }),
       };
     }
     case 'set':
@@ -65,7 +65,7 @@ export function readRequest(wire: WireRequest | undefined): KvRequest {
     case 'overwrite':
       return { type: 'overwrite', key: wire.value.key, offset: wire.value.offset, value: wire.value.value };
     case 'changeHash':
-      return { type: 'change-hash', key: wire.value.key, change: readWhole(wire.value.change, decodeChange) };
+      return { type: 'change-hash', key: wire.value.key, change: decodeAll(wire.value.change, decodeChange) };
     case 'transaction':
       return readTransaction(wire.value);
     case 'newer':
@@ -92,7 +92,7 @@ export function readRequest(wire: WireRequest | undefined): KvRequest {
 }
 
 /** Decodes all of `bytes` with `read`. Throws INVALID_ARGUMENT if they are malformed. */
-function readWhole<T>(bytes: Uint8Array, read: (reader: ByteReader) => T): T {
+function decodeAll<T>(bytes: Uint8Array, read: (reader: ByteReader) => T): T {
   try {
     const reader = new ByteReader(bytes);
     const value = read(reader);
@@ -132,7 +132,7 @@ interface WireTimes {
 }
 
 function readLifetime({ ttlMs, endsAtMs, keepTtl }: WireTimes): Lifetime {
-  if (ttlMs === 0 && endsAtMs === undefined && !keepTtl) return FOREVER;
+  if (ttlMs === 0 && endsAtMs === undefined && !keepTtl) return NO_EXPIRY;
   const given = [ttlMs !== 0, endsAtMs !== undefined, keepTtl].filter(Boolean).length;
   if (given > 1) throw new DcacheError('INVALID_ARGUMENT', 'ttl_ms, ends_at_ms and keep_ttl are mutually exclusive');
   if (keepTtl) return { type: 'keep' };
@@ -186,7 +186,7 @@ function readCondition(wire: WireCondition | undefined): Condition {
 
 export function writeRequest(request: KvRequest): WireRequest {
   const wire = writeFields(request);
-  if (!isOfVersion2(request)) return wire;
+  if (!requiresVersion2(request)) return wire;
   switch (wire.$case) {
     case 'get':
     case 'set':

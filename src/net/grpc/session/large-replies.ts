@@ -2,48 +2,48 @@
 import { EMPTY_BYTES } from '../../../base/bytes.js';
 import { LIMITS } from '../../../base/limits.js';
 import type { KvReply, PinnedValue } from '../../../core/store/requests.js';
-import type { WholeReply } from './kv-replies.js';
+import type { InlineReply } from './kv-replies.js';
 
 /** A reply and the `value` extracted from it, which is undefined if the reply is complete. */
-export interface CutReply {
-  readonly reply: WholeReply;
+export interface SplitReply {
+  readonly reply: InlineReply;
   readonly value: PinnedValue | undefined;
 }
 
 /** Extracts a large value from a reply. A pinned value is always extracted. */
-export function cutReply(reply: KvReply): CutReply {
+export function splitReply(reply: KvReply): SplitReply {
   switch (reply.type) {
     case 'pinned':
       return { reply: { type: 'get', value: EMPTY_BYTES, version: reply.version }, value: reply.value };
     case 'get':
       return isLarge(reply.value)
         ? { reply: { ...reply, value: EMPTY_BYTES }, value: held(reply.value) }
-        : whole(reply);
+        : unsplit(reply);
     case 'set':
-      return isLarge(reply.old) ? { reply: { ...reply, old: EMPTY_BYTES }, value: held(reply.old) } : whole(reply);
+      return isLarge(reply.old) ? { reply: { ...reply, old: EMPTY_BYTES }, value: held(reply.old) } : unsplit(reply);
     case 'delete':
-      return isLarge(reply.old) ? { reply: { ...reply, old: EMPTY_BYTES }, value: held(reply.old) } : whole(reply);
+      return isLarge(reply.old) ? { reply: { ...reply, old: EMPTY_BYTES }, value: held(reply.old) } : unsplit(reply);
     case 'expire':
       return isLarge(reply.value)
         ? { reply: { ...reply, value: EMPTY_BYTES }, value: held(reply.value) }
-        : whole(reply);
+        : unsplit(reply);
     case 'scan': {
       const [only] = reply.entries;
-      if (only === undefined || !isLarge(only.value)) return whole(reply);
+      if (only === undefined || !isLarge(only.value)) return unsplit(reply);
       // A page with a large value has no other entry (LIMITS).
       return { reply: { ...reply, entries: [{ ...only, value: EMPTY_BYTES }] }, value: held(only.value) };
     }
     case 'transaction':
       return isLarge(reply.encodedReply)
         ? { reply: { ...reply, encodedReply: EMPTY_BYTES }, value: held(reply.encodedReply) }
-        : whole(reply);
+        : unsplit(reply);
     default:
-      return whole(reply);
+      return unsplit(reply);
   }
 }
 
 /** Puts the value back, or returns undefined if the reply has no field for one. */
-export function joinReply(reply: WholeReply, value: Uint8Array): WholeReply | undefined {
+export function joinReply(reply: InlineReply, value: Uint8Array): InlineReply | undefined {
   switch (reply.type) {
     case 'get':
       return { ...reply, value };
@@ -63,7 +63,7 @@ export function joinReply(reply: WholeReply, value: Uint8Array): WholeReply | un
   }
 }
 
-function whole(reply: WholeReply): CutReply {
+function unsplit(reply: InlineReply): SplitReply {
   return { reply, value: undefined };
 }
 

@@ -26,13 +26,13 @@ export function streamedValueOf(request: KvRequest): Uint8Array | undefined {
   return program.length > LIMITS.largeValueBytes ? program : undefined;
 }
 
-export function cutRequest(request: KvRequest): KvRequest {
+export function stripValue(request: KvRequest): KvRequest {
   if (!isStreamable(request)) return request;
   return joinRequest(request, request.type === 'transaction' ? PROGRAM_STUB : EMPTY_BYTES);
 }
 
-/** Returns whether the request is a possible result of `cutRequest`. */
-export function isCut(request: StreamedRequest): boolean {
+/** Returns whether the request is a possible result of `stripValue`. */
+export function isStripped(request: StreamedRequest): boolean {
   return request.type === 'transaction'
     ? request.script.program.length === PROGRAM_STUB.length
     : request.value.length === 0;

@@ -14,7 +14,7 @@ import type { Logger } from '../../../base/log.js';
 import type { Counter, Metrics } from '../../../base/metrics.js';
 import { eventLoopScheduler, type Scheduler } from '../../../base/scheduling/scheduler.js';
 import type { Caller, KvRequest } from '../../../core/store/requests.js';
-import { type LinkSelf, nodeIntroduction, clientIntroduction, type Introduction } from '../../link/handshake.js';
+import { type LinkSelf, nodeDialHandshake, clientDialHandshake, type DialHandshake } from '../../link/handshake.js';
 import type { LinkTimings, LinkEnd } from '../../link/link.js';
 import { LinkPool } from '../../link/link-pool.js';
 import { DEFAULT_TIMINGS } from '../../protocols/data/data-links.js';
@@ -29,7 +29,7 @@ const PAUSE_MS = 1_000;
  * A link that has been idle for this long is closed when another one is opened, since its node is no longer a primary
  * or leader.
  */
-const UNUSED_MS = 30_000;
+const IDLE_TIMEOUT_MS = 30_000;
 
 /** Identifies a node that has no data port. */
 interface ClientSelf extends Pick<LinkSelf, 'clusterId'> {
@@ -121,7 +121,7 @@ export class LinkForwarder implements Forwarder {
   private dial(clientAddress: string): RpcClient | undefined {
     const introduction = this.introductionTo(clientAddress);
     if (introduction === undefined || parseAddress(introduction.address) === undefined) return undefined;
-    for (const link of this.links.all) if (link.lastUsedMs < this.scheduler.nowMs() - UNUSED_MS) link.close();
+    for (const link of this.links.all) if (link.lastUsedMs < this.scheduler.nowMs() - IDLE_TIMEOUT_MS) link.close();
     return new RpcClient({
       introduction,
       scheduler: this.scheduler,
@@ -140,14 +140,14 @@ export class LinkForwarder implements Forwarder {
   }
 
   /** Returns undefined if the node has not announced that it accepts links. */
-  private introductionTo(address: string): Introduction | undefined {
+  private introductionTo(address: string): DialHandshake | undefined {
     const { self, sessions } = this;
     if ('clientAddress' in self) {
       const identity = { clusterId: self.clusterId(), address: self.clientAddress };
-      return sessions.takesLinks(address) ? clientIntroduction('client', address, identity) : undefined;
+      return sessions.acceptsLinks(address) ? clientDialHandshake('client', address, identity) : undefined;
     }
     const peer = sessions.linkPeer(address);
-    return peer && nodeIntroduction('forwarding', self, peer);
+    return peer && nodeDialHandshake('forwarding', self, peer);
   }
 
   private note(clientAddress: string, peer: string, { type, cause }: LinkEnd): void {

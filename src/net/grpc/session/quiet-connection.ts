@@ -6,52 +6,52 @@
 import { status, type Client, type ServiceError } from '@grpc/grpc-js';
 import { clearTimeout, nowMs, setTimeout } from '../../../platform/system/real-timers.js';
 
-const QUIET_MS = 5_000;
-const ANSWER_MS = 1_000;
+const IDLE_MS = 5_000;
+const PROBE_TIMEOUT_MS = 1_000;
 /** The probe call. Any reply will do. */
-const QUESTION = '/grpc.health.v1.Health/Check';
+const PROBE_METHOD = '/grpc.health.v1.Health/Check';
 const asIs = (bytes: Buffer): Buffer => bytes;
 
-export class QuietConnection {
+export class IdleProbe {
   private readonly client: Client;
-  private readonly onChecked: (stands: boolean) => void;
-  private heardAtMs = 0;
+  private readonly onChecked: (isAlive: boolean) => void;
+  private receivedAtMs = 0;
   /** The time of the last received message, on a clock that keeps running while the machine sleeps. */
-  private heardAt = 0;
-  private isAsking = false;
+  private receivedAtWallMs = 0;
+  private isProbing = false;
 
   /**
    * @param client A client that has just connected.
    * @param onChecked Called after a probe, with whether the peer replied.
    */
-  constructor(client: Client, onChecked: (stands: boolean) => void) {
+  constructor(client: Client, onChecked: (isAlive: boolean) => void) {
     this.client = client;
     this.onChecked = onChecked;
-    this.heard();
+    this.onReceived();
   }
 
-  heard(): void {
-    this.heardAtMs = nowMs();
-    this.heardAt = Date.now();
+  onReceived(): void {
+    this.receivedAtMs = nowMs();
+    this.receivedAtWallMs = Date.now();
   }
 
   /** Returns whether the connection is being probed. If so, nothing should be sent until `onChecked` is called. */
   isSuspect(): boolean {
-    const isQuiet = nowMs() - this.heardAtMs > QUIET_MS || Math.abs(Date.now() - this.heardAt) > QUIET_MS;
-    if (isQuiet && !this.isAsking) this.ask();
-    return this.isAsking;
+    const isIdle = nowMs() - this.receivedAtMs > IDLE_MS || Math.abs(Date.now() - this.receivedAtWallMs) > IDLE_MS;
+    if (isIdle && !this.isProbing) this.ask();
+    return this.isProbing;
   }
 
   private ask(): void {
-    this.isAsking = true;
+    this.isProbing = true;
     const onAnswer = (error: ServiceError | null): void => {
       clearTimeout(timer);
-      this.isAsking = false;
-      const stands = error?.code !== status.UNAVAILABLE && error?.code !== status.CANCELLED;
-      if (stands) this.heard();
-      this.onChecked(stands);
+      this.isProbing = false;
+      const isAlive = error?.code !== status.UNAVAILABLE && error?.code !== status.CANCELLED;
+      if (isAlive) this.onReceived();
+      this.onChecked(isAlive);
     };
-    const call = this.client.makeUnaryRequest(QUESTION, asIs, asIs, Buffer.alloc(0), onAnswer);
-    const timer = setTimeout(() => call.cancel(), ANSWER_MS);
+    const call = this.client.makeUnaryRequest(PROBE_METHOD, asIs, asIs, Buffer.alloc(0), onAnswer);
+    const timer = setTimeout(() => call.cancel(), PROBE_TIMEOUT_MS);
   }
 }

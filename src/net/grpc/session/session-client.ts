@@ -32,7 +32,7 @@ import { GRACE_MS, type RpcCall, RpcChannel } from '../../link/rpc-channel.js';
 import { CLIENT_LINK_VERSION } from '../../protocols/forwarding/kv-frames.js';
 import { type Dialer, PLAIN } from '../../security/dialer.js';
 import { openChannel, waitUntilReady } from '../channel.js';
-import { type ClusterPin, FirstCluster } from '../cluster-pin.js';
+import { type ClusterPin, FirstClusterPin } from '../cluster-pin.js';
 import {
   KvDefinition,
   type KvReply as WireKvReply,
@@ -45,8 +45,8 @@ import { fromGrpcError, wasStreamRefused } from '../status.js';
 import { BatchPacer } from './batch-pacer.js';
 import { readReply } from './kv-replies.js';
 import { writeRequest } from './kv-requests.js';
-import { cutRequest, streamedValueOf } from './large-requests.js';
-import { QuietConnection } from './quiet-connection.js';
+import { stripValue, streamedValueOf } from './large-requests.js';
+import { IdleProbe } from './quiet-connection.js';
 import { SessionDownloads } from './session-downloads.js';
 import { OutgoingValues } from './value-pieces.js';
 
@@ -58,7 +58,7 @@ const HANDSHAKE_REFUSALS: ReadonlySet<ErrorCode> = new Set(['NOT_AUTHENTICATED',
 
 type Stream = ClientDuplexStream<SessionRequest, SessionResponse>;
 
-interface Open extends RpcCall {
+interface PendingCall extends RpcCall {
   readonly request: KvRequest;
   readonly timeoutMs: number;
   /** The start time on the clock of real-timers.ts, which all times in this file use. */
@@ -74,29 +74,29 @@ interface Open extends RpcCall {
   largeBytes: number;
   readonly resolve: (reply: KvReply) => void;
   readonly reject: (error: DcacheError) => void;
-  readonly forgetSignal: (() => void) | undefined;
+  readonly removeAbortListener: (() => void) | undefined;
 }
 
 export class SessionClient {
   readonly address: string;
-  private readonly calls = new RpcChannel<Open>({
+  private readonly calls = new RpcChannel<PendingCall>({
     scheduler: realScheduler,
     sweepMs: 20,
     reusesIds: false,
     onTimeout: (open) => this.fail(open, this.timeoutOf(open)),
   });
-  private queue: Open[] = [];
+  private queue: PendingCall[] = [];
   /**
    * Requests with large values. They wait until the node has said whether it accepts pieces, and then until they fit
    * the budget.
    */
-  private largeQueue: Open[] = [];
+  private largeQueue: PendingCall[] = [];
   /** The number of requests in `calls` that the node may know of; at most maxRequestsPerSession. */
   private sentRequests = 0;
   /** The sum of `largeBytes` over all requests; at most maxAnnouncedBytes, unless it is a single value. */
   private largeBytes = 0;
   /** The time of the last message from the node. */
-  private heardAtMs = -Infinity;
+  private receivedAtMs = -Infinity;
   private readonly outgoing = new OutgoingValues();
   private readonly downloads: SessionDownloads;
   /** The ids of values that the node may send, and of requests that it should discard. */
@@ -110,7 +110,7 @@ export class SessionClient {
   private client: Client | undefined;
   private stream: Stream | undefined;
   /** The idle-connection check of the current stream. */
-  private quiet: QuietConnection | undefined;
+  private idleProbe: IdleProbe | undefined;
   private connecting = false;
   private blocked = false;
   private readonly flushLater = deferredFlush(setImmediate, () => this.flush());
@@ -122,7 +122,7 @@ export class SessionClient {
   private readonly pin: ClusterPin;
   private readonly dialer: Dialer;
   /** The cluster id to send, which only the first message of a stream carries. */
-  private clusterToName = '';
+  private clusterIdToSend = '';
 
   /**
    * @param address The host:port of a client port. The constructor does not connect.
@@ -134,7 +134,7 @@ export class SessionClient {
     address: string,
     onTopology: (topology: Topology) => void = () => undefined,
     memory?: WorkingMemory,
-    pin: ClusterPin = new FirstCluster(),
+    pin: ClusterPin = new FirstClusterPin(),
     dialer: Dialer = PLAIN,
   ) {
     this.dialer = dialer;
@@ -176,7 +176,7 @@ export class SessionClient {
     if (this.closed) return reject(new DcacheError('SHUTTING_DOWN', 'the client is closed'));
     if (signal?.aborted === true) return reject(abortError({ request, mayHaveApplied: false }));
     const startedAtMs = nowMs();
-    const open: Open = {
+    const open: PendingCall = {
       id: 0,
       sequence: 0,
       request,
@@ -190,7 +190,7 @@ export class SessionClient {
       largeBytes: 0,
       resolve,
       reject,
-      forgetSignal: signal && onAbort(signal, () => this.fail(open, abortError(open))),
+      removeAbortListener: signal && onAbort(signal, () => this.fail(open, abortError(open))),
     };
     this.calls.add(open);
     if (streamedValueOf(request) === undefined) this.queue.push(open);
@@ -209,7 +209,7 @@ export class SessionClient {
   }
 
   /** Whether the node has announced on this stream that it accepts client links of this version. */
-  get takesLinks(): boolean {
+  get acceptsLinks(): boolean {
     return this.stream !== undefined && this.linkVersion === CLIENT_LINK_VERSION;
   }
 
@@ -236,9 +236,9 @@ export class SessionClient {
       if (!this.connecting && this.queue.length + this.largeQueue.length > 0) void this.connect();
       return;
     }
-    if (this.sentRequests === 0 && this.quiet?.isSuspect() === true) return;
+    if (this.sentRequests === 0 && this.idleProbe?.isSuspect() === true) return;
     if (this.pieceBytes !== undefined && this.largeQueue.length > 0) this.admitLarge();
-    if (this.queue.length > 0 && this.pacer.mayLeave(Math.min(this.queue.length, this.freeSlots)))
+    if (this.queue.length > 0 && this.pacer.maySend(Math.min(this.queue.length, this.freeSlots)))
       this.writeQueue(this.stream);
     if (this.grants.length + this.givenUp.length > 0) this.write(this.stream, []);
     this.writePieces(this.stream);
@@ -293,25 +293,25 @@ export class SessionClient {
     });
   }
 
-  private expose(open: Open): WireKvRequest {
+  private expose(open: PendingCall): WireKvRequest {
     open.mayHaveApplied = true;
     open.batch = this.pacer.add();
     const { id, timeoutMs, forwarded, request } = open;
     return { id, timeoutMs, forwarded, request: writeRequest(request), valueBytes: 0 };
   }
 
-  private announce(open: Open, value: Uint8Array): WireKvRequest {
+  private announce(open: PendingCall, value: Uint8Array): WireKvRequest {
     open.announced = true;
     const { id, timeoutMs, forwarded, request } = open;
     this.outgoing.announce(id, { parts: [value], bytes: value.length, release: () => undefined });
-    return { id, timeoutMs, forwarded, request: writeRequest(cutRequest(request)), valueBytes: value.length };
+    return { id, timeoutMs, forwarded, request: writeRequest(stripValue(request)), valueBytes: value.length };
   }
 
   /** Writes the requests together with pending grants and cancellations. Returns false on backpressure. */
   private write(stream: Stream, requests: WireKvRequest[]): boolean {
     const pieces = this.givenUp.splice(0).map((id) => ({ id, data: EMPTY_BYTES, givenUp: true }));
-    const clusterId = this.clusterToName;
-    this.clusterToName = '';
+    const clusterId = this.clusterIdToSend;
+    this.clusterIdToSend = '';
     return stream.write({ requests, pieces, grants: this.grants.splice(0), takesPieces: true, clusterId });
   }
 
@@ -361,25 +361,26 @@ export class SessionClient {
     const { path, requestSerialize, responseDeserialize } = METHODS.session;
     const stream = client.makeBidiStreamRequest(path, requestSerialize, responseDeserialize);
     this.stream = stream;
-    this.clusterToName = this.pin.id;
+    this.clusterIdToSend = this.pin.id;
     this.blocked = false;
     this.sendingPiece = false;
     this.pieceBytes = undefined;
     this.peer = undefined;
     this.linkVersion = 0;
-    const quiet = new QuietConnection(client, (stands) => {
+    const idleProbe = new IdleProbe(client, (stands) => {
       if (stands) this.flush();
       else this.leave(stream, new DcacheError('UNREACHABLE', `${this.address} stopped responding`));
     });
-    this.quiet = quiet;
-    let heard = false;
+    this.idleProbe = idleProbe;
+    let hasResponse = false;
     stream.on('data', (batch: SessionResponse) => {
-      quiet.heard();
+      idleProbe.onReceived();
       this.calls.onRead();
-      this.heardAtMs = nowMs();
-      if (this.stream === stream && !this.pin.accepts(batch.topology?.clusterId ?? '')) return this.onStranger(stream);
-      if (this.stream === stream && !heard) this.onFirst(batch);
-      heard = true;
+      this.receivedAtMs = nowMs();
+      if (this.stream === stream && !this.pin.accepts(batch.topology?.clusterId ?? ''))
+        return this.onForeignCluster(stream);
+      if (this.stream === stream && !hasResponse) this.onFirstResponse(batch);
+      hasResponse = true;
       if (batch.topology !== undefined) this.onTopology(batch.topology);
       for (const reply of batch.replies) this.onReply(reply);
       if (this.queue.length > 0) this.flushLater();
@@ -391,18 +392,19 @@ export class SessionClient {
     stream.on('error', (error) => {
       const failure = fromGrpcError(error, this.address);
       const { code, message } = failure;
-      if (code === 'WRONG_CLUSTER') return this.onStranger(stream);
-      if (!heard && HANDSHAKE_REFUSALS.has(code)) return this.onTurnedAway(stream, failure);
-      if (!heard && wasStreamRefused(error)) this.letGo(stream, () => new DcacheError('UNREACHABLE', message));
+      if (code === 'WRONG_CLUSTER') return this.onForeignCluster(stream);
+      if (!hasResponse && HANDSHAKE_REFUSALS.has(code)) return this.onStreamRejected(stream, failure);
+      if (!hasResponse && wasStreamRefused(error))
+        this.dropStream(stream, () => new DcacheError('UNREACHABLE', message));
       else this.onBroken(stream, message);
     });
     stream.on('end', () => this.onBroken(stream, `${this.address} closed the session`));
   }
 
   /** Called when the node has rejected the stream without processing any request. */
-  private onTurnedAway(stream: Stream, failure: DcacheError): void {
+  private onStreamRejected(stream: Stream, failure: DcacheError): void {
     if (this.stream !== stream) return;
-    this.letGo(stream, () => failure);
+    this.dropStream(stream, () => failure);
     this.failWaiting(failure);
   }
 
@@ -410,7 +412,7 @@ export class SessionClient {
    * Called when the address belongs to another cluster. Nothing was executed, because the first message named the
    * intended cluster.
    */
-  private onStranger(stream: Stream): void {
+  private onForeignCluster(stream: Stream): void {
     if (this.stream !== stream) return;
     const message = `${this.address} does not belong to cluster ${this.pin.id}, to which this client first connected`;
     this.leave(stream, new DcacheError('UNREACHABLE', message));
@@ -420,13 +422,13 @@ export class SessionClient {
   /** Abandons the stream and its connection. The next request to this address opens a new one. */
   private leave(stream: Stream, error: DcacheError): void {
     if (this.stream !== stream) return;
-    this.letGo(stream, () => error);
+    this.dropStream(stream, () => error);
     stream.cancel();
     this.client?.close();
     this.client = undefined;
   }
 
-  private onFirst({ pieceBytes, forwardingPort, linkVersion }: SessionResponse): void {
+  private onFirstResponse({ pieceBytes, forwardingPort, linkVersion }: SessionResponse): void {
     this.pieceBytes = pieceBytes;
     this.linkVersion = linkVersion;
     const { nodeId = '', address: dataAddress = '' } = forwardingPort ?? {};
@@ -437,7 +439,7 @@ export class SessionClient {
   private onReply({ id, reply, valueBytes }: WireKvReply): void {
     const open = this.calls.get(id);
     if (open === undefined) {
-      if (valueBytes > 0) this.forget(id); // The request has already timed out.
+      if (valueBytes > 0) this.cancel(id); // The request has already timed out.
       return;
     }
     try {
@@ -461,7 +463,7 @@ export class SessionClient {
   }
 
   private onBroken(stream: Stream, reason: string): void {
-    this.letGo(stream, (open) => brokenError(open, reason));
+    this.dropStream(stream, (open) => brokenError(open, reason));
   }
 
   /** Called when the node is shutting down and has answered every request that it executed. */
@@ -469,7 +471,7 @@ export class SessionClient {
     this.leave(stream, new DcacheError('SHUTTING_DOWN', `${this.address} is stopping; try another node`));
   }
 
-  private letGo(stream: Stream, errorFor: (open: Open) => DcacheError): void {
+  private dropStream(stream: Stream, errorFor: (open: PendingCall) => DcacheError): void {
     if (this.stream !== stream) return;
     this.stream = undefined;
     this.grants = [];
@@ -485,15 +487,15 @@ export class SessionClient {
     for (const open of [...this.queue.splice(0), ...this.largeQueue.splice(0)]) this.fail(open, error);
   }
 
-  private fail(open: Open, error: DcacheError): void {
+  private fail(open: PendingCall, error: DcacheError): void {
     const isInProgress = this.downloads.has(open.id) || (open.announced && !open.mayHaveApplied);
     if (!this.settle(open)) return;
-    if (isInProgress) this.forget(open.id);
+    if (isInProgress) this.cancel(open.id);
     open.reject(error);
   }
 
-  private settle(open: Open): boolean {
-    open.forgetSignal?.();
+  private settle(open: PendingCall): boolean {
+    open.removeAbortListener?.();
     if (open.announced) this.outgoing.drop(open.id);
     this.downloads.drop(open.id);
     if (!this.calls.finish(open)) return false;
@@ -503,22 +505,22 @@ export class SessionClient {
     return true;
   }
 
-  private releaseLarge(open: Open): void {
+  private releaseLarge(open: PendingCall): void {
     this.largeBytes -= open.largeBytes;
     if (this.largeQueue.length > 0 && open.largeBytes > 0) this.flushLater();
     open.largeBytes = 0;
   }
 
   /** Tells the node to discard a request that no caller waits for any more. */
-  private forget(id: number): void {
+  private cancel(id: number): void {
     if (this.stream === undefined) return;
     this.givenUp.push(id);
     this.flushLater();
   }
 
-  private timeoutOf(open: Open): DcacheError {
+  private timeoutOf(open: PendingCall): DcacheError {
     const hasWaited = !open.mayHaveApplied && !open.announced && this.stream !== undefined;
-    if (!hasWaited || this.heardAtMs < open.startedAtMs) return timeoutError(open, this.address, open.timeoutMs);
+    if (!hasWaited || this.receivedAtMs < open.startedAtMs) return timeoutError(open, this.address, open.timeoutMs);
     const others = `${this.sentRequests} requests to ${this.address} are in flight and ${this.queue.length} are queued`;
     return new DcacheError('OVERLOADED', `not sent within ${open.timeoutMs} ms: ${others}; reduce the concurrency`);
   }

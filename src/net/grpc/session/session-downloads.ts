@@ -8,14 +8,14 @@ import { DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import type { KvReply, KvRequest } from '../../../core/store/requests.js';
 import { isStaged } from '../../../core/store/scripts.js';
-import type { WholeReply } from './kv-replies.js';
+import type { InlineReply } from './kv-replies.js';
 import { joinReply } from './large-replies.js';
 import { IncomingValues } from './value-pieces.js';
 
 interface Download {
-  readonly reply: WholeReply;
+  readonly reply: InlineReply;
   readonly request: KvRequest;
-  giveBack: () => void;
+  release: () => void;
 }
 
 export class SessionDownloads {
@@ -38,14 +38,14 @@ export class SessionDownloads {
    * Registers a `reply` to `request` whose value is still to come. Throws OUTCOME_UNKNOWN if the value exceeds the size
    * limit.
    */
-  announce(id: number, reply: WholeReply, valueBytes: number, request: KvRequest): void {
+  announce(id: number, reply: InlineReply, valueBytes: number, request: KvRequest): void {
     if (valueBytes > (isStaged(request) ? LIMITS.maxStagedMessageBytes : LIMITS.maxValueBytes)) {
       throw new DcacheError(
         'OUTCOME_UNKNOWN',
         `the node replied with a value of ${valueBytes} bytes, which exceeds the limit`,
       );
     }
-    const download: Download = { reply, request, giveBack: () => undefined };
+    const download: Download = { reply, request, release: () => undefined };
     this.downloads.set(id, download);
     const grant = (): void => {
       this.incoming.expect(id, valueBytes);
@@ -54,7 +54,7 @@ export class SessionDownloads {
     const { memory } = this;
     if (memory === undefined || (request.type === 'get' && request.ifLarge === 'claimed')) return grant();
     const claim = memory.open('download', this);
-    download.giveBack = () => memory.release(claim);
+    download.release = () => memory.release(claim);
     if (memory.grow(claim, valueBytes, grant)) grant();
   }
 
@@ -67,16 +67,16 @@ export class SessionDownloads {
     const download = this.downloads.get(id);
     if (value === undefined || download === undefined) return undefined;
     this.downloads.delete(id);
-    const { reply, request, giveBack } = download;
+    const { reply, request, release } = download;
     if (reply.type === 'get' && request.type === 'get' && request.pin === true) {
       // The caller releases the memory once it has sent the value.
       return {
         type: 'pinned',
-        value: { parts: [value], bytes: value.length, release: giveBack },
+        value: { parts: [value], bytes: value.length, release: release },
         version: reply.version,
       };
     }
-    giveBack();
+    release();
     const joined = joinReply(reply, value);
     if (joined === undefined) throw new DcacheError('OUTCOME_UNKNOWN', `a reply to ${request.type} has no large value`);
     return joined;
@@ -87,6 +87,6 @@ export class SessionDownloads {
     if (download === undefined) return;
     this.downloads.delete(id);
     this.incoming.drop(id);
-    download.giveBack();
+    download.release();
   }
 }

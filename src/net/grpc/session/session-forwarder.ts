@@ -13,7 +13,7 @@ import { SessionClient } from './session-client.js';
  * A session that has been idle for this long is closed when another one is opened, since its node is no longer a
  * primary or leader.
  */
-const UNUSED_MS = 30_000;
+const IDLE_TIMEOUT_MS = 30_000;
 /** The least interval between attempts to connect to a node without a request for it. */
 const RETRY_MS = 250;
 
@@ -80,8 +80,8 @@ export class SessionForwarder implements Forwarder {
   }
 
   /** Returns whether that node has announced that it accepts links at its client port. */
-  takesLinks(clientAddress: string): boolean {
-    return this.sessions.get(clientAddress)?.session.takesLinks === true;
+  acceptsLinks(clientAddress: string): boolean {
+    return this.sessions.get(clientAddress)?.session.acceptsLinks === true;
   }
 
   close(): void {
@@ -89,9 +89,9 @@ export class SessionForwarder implements Forwarder {
   }
 
   private open(clientAddress: string): UsedSession {
-    const unusedSinceMs = performance.now() - UNUSED_MS;
+    const idleSinceMs = performance.now() - IDLE_TIMEOUT_MS;
     for (const [address, { session, usedAtMs }] of [...this.sessions]) {
-      if (usedAtMs > unusedSinceMs || session.pending > 0) continue;
+      if (usedAtMs > idleSinceMs || session.pending > 0) continue;
       this.sessions.delete(address);
       session.close();
     }

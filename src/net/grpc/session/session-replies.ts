@@ -11,7 +11,7 @@ import { deferredFlush } from '../../link/deferred-flush.js';
 import { CLIENT_LINK_VERSION } from '../../protocols/forwarding/kv-frames.js';
 import type { KvReply as WireKvReply, SessionResponse } from '../generated/dcache/v1/kv.js';
 import { writeReply, type WireReply } from './kv-replies.js';
-import { cutReply } from './large-replies.js';
+import { splitReply } from './large-replies.js';
 import { OutgoingValues } from './value-pieces.js';
 
 /** The size of a reply's numbers, flags and lengths. */
@@ -90,7 +90,7 @@ export class SessionReplies {
    */
   add(id: number, reply: KvReply, inPieces: boolean, timeLeftMs: number): void {
     const isWhole = !inPieces && reply.type !== 'pinned';
-    const { reply: rest, value } = isWhole ? { reply, value: undefined } : cutReply(reply);
+    const { reply: rest, value } = isWhole ? { reply, value: undefined } : splitReply(reply);
     if (value !== undefined) {
       this.values.announce(id, value);
       const letGo = (): void => this.drop(id);
@@ -113,7 +113,7 @@ export class SessionReplies {
 
   /** Drops the value of a reply that the client no longer wants. */
   drop(id: number): void {
-    this.forgetTimer(id);
+    this.cancelTimer(id);
     if (this.sending === id) this.isDiscarding = true;
     else this.values.drop(id);
     this.flushLater();
@@ -191,7 +191,7 @@ export class SessionReplies {
     });
   }
 
-  private forgetTimer(id: number): void {
+  private cancelTimer(id: number): void {
     clearTimeout(this.timers.get(id));
     this.timers.delete(id);
   }

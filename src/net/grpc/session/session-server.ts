@@ -15,7 +15,7 @@ import { requestTimeout, type RpcServer } from '../../../actors/rpc-server.js';
 import { asDcacheError, DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import { errorFields, type Logger } from '../../../base/log.js';
-import { type KvRequest, pinning, releaseReply } from '../../../core/store/requests.js';
+import { type KvRequest, withPin, releaseReply } from '../../../core/store/requests.js';
 import { isStaged } from '../../../core/store/scripts.js';
 import { type AuthContext, NODE_AUTH_CONTEXT } from '../../../service/access.js';
 import type { KvAnswer } from '../../../service/ask.js';
@@ -55,9 +55,9 @@ export class SessionServer {
   private readonly replies: SessionReplies;
   private readonly uploads: SessionUploads;
   private topologyDue = true;
-  private readonly forgetTopology: () => void;
+  private readonly unsubscribeTopology: () => void;
   /** Whether the client accepts large values in pieces. */
-  private takesPieces = false;
+  private acceptsPieces = false;
   /** The cluster that the client named in its first message; empty for any cluster. */
   private clusterId = '';
   private open = 0;
@@ -67,7 +67,7 @@ export class SessionServer {
   private inputEnded = false;
   private shuttingDown = false;
   private closed = false;
-  private asksItself = false;
+  private isSelfSession = false;
 
   /** Serves the call until either end closes it. */
   constructor(deps: SessionServerDeps) {
@@ -92,7 +92,7 @@ export class SessionServer {
       },
       onRefused: (id, error) => this.refuseUncounted(id, 'set', error, performance.now()),
     });
-    this.forgetTopology = service.topology.listen(() => {
+    this.unsubscribeTopology = service.topology.listen(() => {
       this.topologyDue = true;
       this.replies.flushLater();
     });
@@ -117,8 +117,8 @@ export class SessionServer {
   }
 
   /** Whether a client opened this session. Other nodes only forward requests and make none of their own. */
-  get isOfClient(): boolean {
-    return this.asksItself && !this.deps.authContext.isNode;
+  get isClientSession(): boolean {
+    return this.isSelfSession && !this.deps.authContext.isNode;
   }
 
   /** Replies to the requests already accepted, accepts no more, and closes the session. */
@@ -136,11 +136,11 @@ export class SessionServer {
       const batch = decodeRequest(SessionRequest, bytes);
       if (batch.clusterId !== '') this.clusterId = batch.clusterId;
       this.deps.service.checkCluster(this.clusterId);
-      this.takesPieces ||= batch.takesPieces;
+      this.acceptsPieces ||= batch.takesPieces;
       for (const id of batch.grants) this.replies.onGranted(id);
-      for (const { id, givenUp } of batch.pieces) if (givenUp) this.forget(id);
+      for (const { id, givenUp } of batch.pieces) if (givenUp) this.cancel(id);
       // Credentials are sent only when a session opens, so close the session when they lapse.
-      if (this.deps.authContext.mustComeAgain) this.shutDown();
+      if (this.deps.authContext.mustReconnect) this.shutDown();
       if (this.shuttingDown) return;
       for (const request of batch.requests) this.onRequest(request);
       for (const { id, data, givenUp } of batch.pieces) if (!givenUp) this.uploads.onPiece(id, data);
@@ -154,7 +154,7 @@ export class SessionServer {
     const rpc = wire?.$case ?? 'unknown';
     const startedAtMs = performance.now();
     const timeoutMs = requestTimeout(askedMs);
-    this.asksItself ||= !forwarded;
+    this.isSelfSession ||= !forwarded;
     try {
       this.deps.service.checkFounded(this.clusterId);
       if (forwarded && !this.deps.authContext.mayForward)
@@ -162,11 +162,11 @@ export class SessionServer {
       this.deps.authContext.checkConnection(forwarded);
       const request = readRequest(wire);
       if (valueBytes > 0) this.uploads.announce(id, request, valueBytes, timeoutMs, forwarded);
-      else if (hasCountedValue(request)) this.uploads.addWhole(id, request, timeoutMs, forwarded);
+      else if (hasCountedValue(request)) this.uploads.addInline(id, request, timeoutMs, forwarded);
       else {
         // A client that takes pieces is sent a large value straight from the store.
-        const asked = this.takesPieces && request.type === 'get' ? pinning(request) : request;
-        this.maybeServe({ id, request: asked, forwarded, timeoutMs, startedAtMs });
+        const effective = this.acceptsPieces && request.type === 'get' ? withPin(request) : request;
+        this.maybeServe({ id, request: effective, forwarded, timeoutMs, startedAtMs });
       }
     } catch (error) {
       this.refuseUncounted(id, rpc, asDcacheError(error), startedAtMs);
@@ -210,7 +210,7 @@ export class SessionServer {
 
   private answer({ id, request, startedAtMs, timeoutMs }: Work, reply: KvAnswer): void {
     // An older node cannot receive the result of a program in pieces, and sends no staged batch.
-    const inPieces = this.takesPieces && (reply.type !== 'transaction' || isStaged(request));
+    const inPieces = this.acceptsPieces && (reply.type !== 'transaction' || isStaged(request));
     if (this.closed) releaseReply(reply);
     else this.replies.add(id, reply, inPieces, Math.max(0, startedAtMs + timeoutMs - performance.now()));
   }
@@ -225,7 +225,7 @@ export class SessionServer {
     if (!this.closed) this.replies.addError(id, writeError(error));
   }
 
-  private forget(id: number): void {
+  private cancel(id: number): void {
     this.uploads.drop(id);
     this.replies.drop(id);
   }
@@ -233,8 +233,8 @@ export class SessionServer {
   private onFlushed(): void {
     const { call } = this.deps;
     if (this.replies.isBlocked) call.pause();
-    const mayReadOn = !this.replies.isBlocked && this.open <= LIMITS.maxRequestsInFlight / 4;
-    if (mayReadOn && call.isPaused()) call.resume();
+    const mayResumeReading = !this.replies.isBlocked && this.open <= LIMITS.maxRequestsInFlight / 4;
+    if (mayResumeReading && call.isPaused()) call.resume();
     this.maybeEnd();
   }
 
@@ -251,8 +251,8 @@ export class SessionServer {
   }
 
   private maybeEnd(): void {
-    const ending = this.inputEnded || this.shuttingDown;
-    if (this.closed || !ending || this.open + this.waitingScans.length > 0 || !this.replies.isEmpty) return;
+    const isClosing = this.inputEnded || this.shuttingDown;
+    if (this.closed || !isClosing || this.open + this.waitingScans.length > 0 || !this.replies.isEmpty) return;
     this.close();
     const { call } = this.deps;
     if (this.shuttingDown) call.write({ ...EMPTY_RESPONSE, closing: true });
@@ -263,7 +263,7 @@ export class SessionServer {
     this.closed = true;
     this.uploads.dropAll();
     this.replies.close();
-    this.forgetTopology();
+    this.unsubscribeTopology();
   }
 }
 

@@ -9,7 +9,7 @@ import type { Claim, Stage, WorkingMemory } from '../../../actors/data/working-m
 import { DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import type { KvRequest } from '../../../core/store/requests.js';
-import { isCut, isStreamable, joinRequest, type StreamedRequest, type ValueRequest } from './large-requests.js';
+import { isStripped, isStreamable, joinRequest, type StreamedRequest, type ValueRequest } from './large-requests.js';
 import { IncomingValues } from './value-pieces.js';
 
 /** A request whose value is complete. */
@@ -43,7 +43,7 @@ export interface SessionUploadsDeps {
 /** The size above which a value needs a claim. */
 const COUNTED_BYTES = 32 * 1024;
 /** A value that is not processed in pieces exists in several copies: in the log, and on its way to other nodes and to disk. */
-const WHOLE_COPIES = 4;
+const INLINE_COPIES = 4;
 
 /** Returns whether a value that arrived in one message is charged to a budget like one that arrives in pieces. */
 export function hasCountedValue(request: KvRequest): request is ValueRequest {
@@ -66,7 +66,7 @@ interface Upload {
   readonly timer: NodeJS.Timeout;
   readonly claim: Claim;
   /** Called when the upload is passed on, rejected or dropped. */
-  onForgotten: () => void;
+  onRemoved: () => void;
   isGranted: boolean;
 }
 
@@ -91,7 +91,8 @@ export class SessionUploads {
     if (!isStreamable(request)) {
       throw new DcacheError('INVALID_ARGUMENT', `a ${request.type} has no value that could be streamed`);
     }
-    if (!isCut(request)) throw new DcacheError('INVALID_ARGUMENT', 'a streamed value must not also be in its request');
+    if (!isStripped(request))
+      throw new DcacheError('INVALID_ARGUMENT', 'a streamed value must not also be in its request');
     if (request.type === 'transaction') checkProgram(valueBytes, forwarded);
     else this.deps.check(request, valueBytes);
     if (this.uploads.size >= LIMITS.maxAnnouncedValues) {
@@ -116,7 +117,7 @@ export class SessionUploads {
    * Passes on a request with its value once there is memory to process it, possibly immediately.
    * @throws DcacheError with OVERLOADED if too many bytes are waiting.
    */
-  addWhole(id: number, request: ValueRequest, timeoutMs: number, forwarded: boolean): void {
+  addInline(id: number, request: ValueRequest, timeoutMs: number, forwarded: boolean): void {
     const { value } = request;
     const { queued } = this.deps;
     if (queued.bytes + value.length > LIMITS.maxRequestBytesInFlight) {
@@ -128,8 +129,8 @@ export class SessionUploads {
     }
     const upload = this.begin(id, request, timeoutMs, forwarded, forwarded ? 'forwarded-value' : 'value');
     queued.bytes += value.length;
-    upload.onForgotten = () => (queued.bytes -= value.length);
-    this.reserve(upload, WHOLE_COPIES * value.length, () => this.finish(id, upload, value));
+    upload.onRemoved = () => (queued.bytes -= value.length);
+    this.reserve(upload, INLINE_COPIES * value.length, () => this.finish(id, upload, value));
   }
 
   /** @throws DcacheError with INVALID_ARGUMENT for a piece that was not granted or is too long. */
@@ -145,7 +146,7 @@ export class SessionUploads {
   drop(id: number): void {
     const upload = this.uploads.get(id);
     if (upload === undefined) return;
-    this.forget(id, upload);
+    this.remove(id, upload);
     this.deps.memory.release(upload.claim);
   }
 
@@ -163,7 +164,7 @@ export class SessionUploads {
       deadlineMs,
       timer,
       claim: this.deps.memory.open(stage, this),
-      onForgotten: () => undefined,
+      onRemoved: () => undefined,
       isGranted: false,
     };
     this.uploads.set(id, upload);
@@ -183,7 +184,7 @@ export class SessionUploads {
   private finish(id: number, upload: Upload, value: Uint8Array): void {
     const { memory } = this.deps;
     const { claim, forwarded } = upload;
-    this.forget(id, upload);
+    this.remove(id, upload);
     memory.awaitClient(claim, undefined);
     const timeLeftMs = Math.max(1, Math.floor(upload.deadlineMs - performance.now()));
     const release = (): void => memory.release(claim);
@@ -203,10 +204,10 @@ export class SessionUploads {
     this.deps.onRefused(id, new DcacheError('OVERLOADED', `${problem}; nothing was changed, ${advice}`));
   }
 
-  private forget(id: number, upload: Upload): void {
+  private remove(id: number, upload: Upload): void {
     clearTimeout(upload.timer);
     this.uploads.delete(id);
-    upload.onForgotten();
+    upload.onRemoved();
     this.incoming.drop(id);
   }
 }

@@ -33,7 +33,7 @@ import { listenError, listenOn } from '../../link/listen.js';
 import { type Security, UNPROTECTED } from '../../security/node-security.js';
 import type { PortGuard } from '../../security/port-guard.js';
 import { InboundLink, type LinkDeps, type DataLinkTimings, type OnForwarding } from './inbound-link.js';
-import { LinkRecord } from './link-record.js';
+import { LinkDiagnostics } from './link-record.js';
 import { OutboundLink } from './outbound-link.js';
 
 export interface DataLinksOptions {
@@ -62,8 +62,8 @@ export interface DataLinksOptions {
 export const DEFAULT_TIMINGS: DataLinkTimings = {
   keepaliveMs: 750,
   handshakeMs: 2_000,
-  firstPauseMs: 50,
-  longestPauseMs: 1_000,
+  initialDelayMs: 50,
+  maxDelayMs: 1_000,
 };
 const DEFAULT_LISTEN = '127.0.0.1:0';
 
@@ -162,8 +162,8 @@ export class SocketDataLinks implements DataLinks {
         if (protocol === undefined) link.close();
         else link.admit(handshakeFrame(self, nodeId, type), protocol);
       },
-      onRefused: (refusal) => this.noteRefusal(peer, refusal),
-      onClosed: ({ fault }) => fault && this.deps.record.noteFault(peer, fault),
+      onRefused: (refusal) => this.recordRefusal(peer, refusal),
+      onClosed: ({ fault }) => fault && this.deps.record.recordFault(peer, fault),
     });
     if (this.closed) link.close();
   }
@@ -171,7 +171,7 @@ export class SocketDataLinks implements DataLinks {
   /** A peer that reconnects has lost its earlier connection, even if this node has not noticed yet. */
   private admit(link: Link, to: GroupMember): void {
     const outbound = new OutboundLink(link, to, this.deps, ({ fault }) => {
-      if (fault !== undefined) this.deps.record.noteFault(to.nodeId, fault);
+      if (fault !== undefined) this.deps.record.recordFault(to.nodeId, fault);
       if (this.outbound.get(to.nodeId)?.link !== link) return;
       this.outbound.delete(to.nodeId);
       if (!this.closed) this.deps.handler.onDisconnected(to);
@@ -187,7 +187,7 @@ export class SocketDataLinks implements DataLinks {
     this.inbound.get(to.nodeId)?.resetBackoff(to);
   }
 
-  private noteRefusal(peer: string, { reason, message }: Refusal): void {
+  private recordRefusal(peer: string, { reason, message }: Refusal): void {
     const { record } = this.deps;
     record.countRefusal(reason);
     const fields = { peer, reason, refusal: message };
@@ -202,7 +202,7 @@ export class SocketDataLinks implements DataLinks {
  */
 export async function openDataLinks(options: DataLinksOptions): Promise<SocketDataLinks> {
   const { listen = DEFAULT_LISTEN, self, handler, scheduler = eventLoopScheduler, timings = DEFAULT_TIMINGS } = options;
-  const record = new LinkRecord(options.logger, options.metrics, () => scheduler.nowMs());
+  const record = new LinkDiagnostics(options.logger, options.metrics, () => scheduler.nowMs());
   const server = createServer();
   const { onForwarding, security = UNPROTECTED, clusterVersion = () => NEWEST_CLUSTER_VERSION } = options;
   const { dialer } = security;

@@ -15,11 +15,11 @@ import type { GroupMember } from '../../../core/cluster/map/cluster-map.js';
 import { isKept, type DataMessage } from '../../../core/replication/messages.js';
 import { Reconnector, type BackoffRange } from '../../link/backoff.js';
 import { type Frame, unexpectedFrame } from '../../link/frame.js';
-import { readHandshake, type LinkSelf, nodeIntroduction, type Refusal } from '../../link/handshake.js';
+import { readHandshake, type LinkSelf, nodeDialHandshake, type Refusal } from '../../link/handshake.js';
 import { type LinkTimings, Link, type LinkProtocol, type LinkLimits, type LinkEnd } from '../../link/link.js';
 import type { Dialer } from '../../security/dialer.js';
-import type { LinkRecord } from './link-record.js';
-import { MAX_PAYLOAD_BYTES, messagesIn } from './message-frames.js';
+import type { LinkDiagnostics } from './link-record.js';
+import { MAX_PAYLOAD_BYTES, decodeMessages } from './message-frames.js';
 
 export type DataLinkTimings = LinkTimings & BackoffRange;
 
@@ -32,7 +32,7 @@ export interface LinkDeps {
   readonly handler: DataLinkHandler;
   readonly scheduler: Scheduler;
   readonly timings: DataLinkTimings;
-  readonly record: LinkRecord;
+  readonly record: LinkDiagnostics;
   readonly buffers: BufferPool;
   readonly dialer: Dialer;
   /** The handler for forwarding links, or undefined if none are accepted. */
@@ -101,7 +101,7 @@ export class InboundLink implements LinkProtocol {
     for (const { type, payload } of frames) {
       if (type !== 'messages') throw unexpectedFrame(type);
       record.received.bytes.add(payload.length);
-      messages = messages.length === 0 ? messagesIn(payload) : messages.concat(messagesIn(payload));
+      messages = messages.length === 0 ? decodeMessages(payload) : messages.concat(decodeMessages(payload));
     }
     if (this.identified === undefined || messages.length === 0) return true;
     record.received.messages.add(messages.length);
@@ -113,23 +113,23 @@ export class InboundLink implements LinkProtocol {
     const { identified, deps, peer } = this;
     const { record, scheduler, timings } = deps;
     this.identified = undefined;
-    if (fault !== undefined) record.noteFault(peer.nodeId, fault);
+    if (fault !== undefined) record.recordFault(peer.nodeId, fault);
     if (identified === undefined) record.logger.debug({ peer: peer.nodeId, cause }, 'data link cannot be established');
     else {
       record.logger.info({ peer: peer.nodeId, cause }, 'data link disconnected');
       // A link that breaks right after its handshake keeps its backoff.
-      if (scheduler.nowMs() - identified.sinceMs >= timings.longestPauseMs) this.reconnector.reset();
+      if (scheduler.nowMs() - identified.sinceMs >= timings.maxDelayMs) this.reconnector.reset();
     }
     if (!this.closed) this.reconnector.schedule();
     if (identified !== undefined && !this.silent) deps.handler.onIncoming(identified.member);
   }
 
   private dial(): void {
-    const introduction = nodeIntroduction('greeting', this.deps.self, this.peer);
-    this.link = Link.dial({ ...this.deps, introduction, onRefused: (refusal) => this.noteRefusal(refusal) }, this);
+    const introduction = nodeDialHandshake('greeting', this.deps.self, this.peer);
+    this.link = Link.dial({ ...this.deps, introduction, onRefused: (refusal) => this.recordRefusal(refusal) }, this);
   }
 
-  private noteRefusal({ reason, message }: Refusal): void {
+  private recordRefusal({ reason, message }: Refusal): void {
     const { record } = this.deps;
     record.countRefusal(reason);
     if (message === this.refusal) return;

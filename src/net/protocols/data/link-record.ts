@@ -5,7 +5,7 @@ import type { Counter, Metrics } from '../../../base/metrics.js';
 import type { LinkFault } from '../../link/frame.js';
 import type { Refusal } from '../../link/handshake.js';
 
-const QUIET_MS = 60_000;
+const LOG_INTERVAL_MS = 60_000;
 /**
  * The maximum number of log subjects tracked at a time. Having more subjects than nodes means that a peer keeps
  * appearing under new addresses, so the excess share one subject.
@@ -14,12 +14,12 @@ const MAX_SUBJECTS = 2 * LIMITS.maxNodes;
 const OTHER_SUBJECTS = 'others';
 
 interface Subject {
-  readonly loudAgainMs: number;
+  readonly nextLogAtMs: number;
   /** The number of lines suppressed since the last logged one. */
-  withheld: number;
+  suppressed: number;
 }
 
-export class LinkRecord {
+export class LinkDiagnostics {
   readonly logger: Logger;
   readonly sent: { readonly messages: Counter; readonly bytes: Counter };
   readonly received: { readonly messages: Counter; readonly bytes: Counter };
@@ -40,7 +40,7 @@ export class LinkRecord {
   }
 
   /** @param peer The node id, or the address of a peer that has not identified itself. */
-  noteFault(peer: string, { reason, message }: LinkFault): void {
+  recordFault(peer: string, { reason, message }: LinkFault): void {
     if (reason === 'version') this.countRefusal('version');
     else this.metrics.counter('dataLinkFaults', { reason }).add();
     this.warn(peer, { peer, reason, cause: message }, 'a data link was dropped');
@@ -53,17 +53,17 @@ export class LinkRecord {
   /** Logs at most one line per subject per minute, with the number of lines that were suppressed. */
   warn(subject: string, fields: LogFields, message: string): void {
     const nowMs = this.nowMs();
-    for (const [name, { loudAgainMs, withheld }] of this.subjects) {
-      if (loudAgainMs <= nowMs && (withheld === 0 || name !== subject)) this.subjects.delete(name);
+    for (const [name, { nextLogAtMs, suppressed }] of this.subjects) {
+      if (nextLogAtMs <= nowMs && (suppressed === 0 || name !== subject)) this.subjects.delete(name);
     }
     const name = this.subjects.size < MAX_SUBJECTS || this.subjects.has(subject) ? subject : OTHER_SUBJECTS;
     const before = this.subjects.get(name);
-    if (before !== undefined && before.loudAgainMs > nowMs) {
-      before.withheld++;
+    if (before !== undefined && before.nextLogAtMs > nowMs) {
+      before.suppressed++;
       return;
     }
-    this.subjects.set(name, { loudAgainMs: nowMs + QUIET_MS, withheld: 0 });
-    const withheld = before?.withheld;
-    this.logger.warn({ ...fields, withheld: withheld === 0 ? undefined : withheld }, message);
+    this.subjects.set(name, { nextLogAtMs: nowMs + LOG_INTERVAL_MS, suppressed: 0 });
+    const suppressed = before?.suppressed;
+    this.logger.warn({ ...fields, withheld: suppressed === 0 ? undefined : suppressed }, message);
   }
 }

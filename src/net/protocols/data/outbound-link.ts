@@ -4,7 +4,7 @@
  * borrowed, are written immediately in their own frames.
  */
 import { assert } from '../../../base/assert.js';
-import { USUAL_BUFFER_LIMITS } from '../../../base/buffer-pool.js';
+import { DEFAULT_BUFFER_LIMITS } from '../../../base/buffer-pool.js';
 import { featuresOf } from '../../../base/features.js';
 import { LIMITS } from '../../../base/limits.js';
 import type { GroupMember } from '../../../core/cluster/map/cluster-map.js';
@@ -84,14 +84,14 @@ export class OutboundLink implements LinkProtocol {
     }
     const framing = { buffers, joinsPartitions: this.joinsPartitions };
     record.sent.messages.add(messages.length);
-    if (sizeBytes < USUAL_BUFFER_LIMITS.smallestBytes) {
+    if (sizeBytes < DEFAULT_BUFFER_LIMITS.minBytes) {
       const frame = frameOf(messages, sizeBytes, framing);
       record.sent.bytes.add(frame.length);
       return this.link.send(frame);
     }
     for (const frame of framesOf(messages, framing)) {
       record.sent.bytes.add(frame.length);
-      this.link.send(frame, () => buffers.giveBack(frame));
+      this.link.send(frame, () => buffers.release(frame));
     }
   }
 }

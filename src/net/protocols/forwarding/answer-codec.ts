@@ -67,11 +67,11 @@ export function writeAnswer(writer: ByteWriter, answer: Answer): void {
     }
     case 'delete':
       writer.uint8(ANSWER.delete).uint8(answer.deleted ? 1 : 0);
-      writeMaybe(writer, answer.old);
+      writeOptional(writer, answer.old);
       return;
     case 'expire':
       writer.uint8(ANSWER.expire).uint8((answer.changed ? 1 : 0) + (answer.applied ? 2 : 0));
-      writeMaybe(writer, answer.value);
+      writeOptional(writer, answer.value);
       return;
     case 'increment':
       writer.uint8(ANSWER.increment).int64(answer.value).varint(answer.version);
@@ -85,7 +85,7 @@ export function writeAnswer(writer: ByteWriter, answer: Answer): void {
       return;
     case 'change-hash':
       writer.uint8(ANSWER['change-hash']).varint(answer.count).varint(answer.version);
-      writeMaybe(writer, answer.value);
+      writeOptional(writer, answer.value);
       return;
     case 'transaction':
       if (answer.encodedReply !== undefined) writer.uint8(SCRIPTED).lengthAndBytes(answer.encodedReply);
@@ -169,10 +169,10 @@ export function readAnswer(reader: ByteReader): Answer {
       return { type: 'set', applied, version, old: kind === ANSWER.set ? null : reader.lengthAndBytes() };
     }
     case ANSWER.delete:
-      return { type: 'delete', deleted: flags(reader, 1) === 1, ...readMaybe(reader, 'old') };
+      return { type: 'delete', deleted: flags(reader, 1) === 1, ...readOptional(reader, 'old') };
     case ANSWER.expire: {
       const bits = flags(reader, 3);
-      return { type: 'expire', changed: (bits & 1) !== 0, applied: (bits & 2) !== 0, ...readMaybe(reader, 'value') };
+      return { type: 'expire', changed: (bits & 1) !== 0, applied: (bits & 2) !== 0, ...readOptional(reader, 'value') };
     }
     case ANSWER.increment: {
       const value = reader.int64();
@@ -190,7 +190,7 @@ export function readAnswer(reader: ByteReader): Answer {
     case ANSWER['change-hash']: {
       const count = reader.varint();
       const version = reader.varint();
-      return { type: 'change-hash', count, version, value: null, ...readMaybe(reader, 'value') };
+      return { type: 'change-hash', count, version, value: null, ...readOptional(reader, 'value') };
     }
     case SCRIPTED: {
       const encodedReply = reader.lengthAndBytes();
@@ -305,12 +305,12 @@ function readTransactionAnswer(reader: ByteReader): Extract<Answer, { readonly t
 }
 
 /** Writes an optional value: the requested bytes, null if there are none, or undefined. */
-function writeMaybe(writer: ByteWriter, value: Uint8Array | null | undefined): void {
+function writeOptional(writer: ByteWriter, value: Uint8Array | null | undefined): void {
   writer.uint8(value === undefined ? 0 : value === null ? 1 : 2);
   if (value) writer.lengthAndBytes(value);
 }
 
-function readMaybe<Name extends string>(reader: ByteReader, name: Name): { [Key in Name]?: Uint8Array | null } {
+function readOptional<Name extends string>(reader: ByteReader, name: Name): { [Key in Name]?: Uint8Array | null } {
   const kind = reader.uint8();
   if (kind > 2) throw new MalformedBytes(`a value of unknown kind ${kind}`);
   const value = kind === 2 ? reader.lengthAndBytes() : null;

@@ -1,7 +1,7 @@
 /** This module is the client's end of a client link; client-links.ts has the node's end. */
 import { parseAddress } from '../../../base/address.js';
 import { realScheduler } from '../../../platform/system/real-timers.js';
-import { clientIntroduction, MAX_CLIENT_HANDSHAKE_BYTES } from '../../link/handshake.js';
+import { clientDialHandshake, MAX_CLIENT_HANDSHAKE_BYTES } from '../../link/handshake.js';
 import type { LinkTimings } from '../../link/link.js';
 import type { Dialer } from '../../security/dialer.js';
 import { RpcClient, type RpcClientDeps } from './rpc-client.js';
@@ -18,7 +18,7 @@ export interface ClientLinkDeps extends Pick<RpcClientDeps, 'askBySession' | 'on
 export function dialClientLink(address: string, deps: ClientLinkDeps): RpcClient | undefined {
   const { clusterId, dialer } = deps;
   const authorization = dialer.callHeaders?.['authorization'] ?? '';
-  const introduction = clientIntroduction('client', address, { clusterId, authorization });
+  const introduction = clientDialHandshake('client', address, { clusterId, authorization });
   if (parseAddress(address) === undefined || introduction.greeting.length > MAX_CLIENT_HANDSHAKE_BYTES)
     return undefined;
   return new RpcClient({ ...deps, scheduler: realScheduler, timings: TIMINGS, introduction });

@@ -21,7 +21,7 @@ import {
 import { type LinkTimings, Link, type LinkProtocol } from '../../link/link.js';
 import { authContextWith } from '../../security/basic-login.js';
 import { TO_HOLDER, TO_NODE } from '../near/near-codec.js';
-import { NearEnd } from '../near/near-link.js';
+import { NearEndpoint } from '../near/near-link.js';
 import { linkSubscriberOf } from '../pubsub/link-subscriber.js';
 import type { PubSub } from '../pubsub/pubsub.js';
 import { ForwardingServer } from './forwarding-server.js';
@@ -81,10 +81,10 @@ export class ClientLinks {
       if (!link.isOpen) return;
       const protocol =
         type === 'client'
-          ? this.takeForRequests(link, authContext, address)
+          ? this.acceptRequestLink(link, authContext, address)
           : type === 'near'
-            ? this.takeNear(link, authContext)
-            : this.takeForChannels(link, authContext, address);
+            ? this.acceptNearLink(link, authContext)
+            : this.acceptPubSubLink(link, authContext, address);
       if (protocol === undefined) return link.close();
       link.admit(clientHandshakeFrame(type, { clusterId }), protocol);
     } catch (error) {
@@ -92,15 +92,15 @@ export class ClientLinks {
     }
   }
 
-  private takeForRequests(link: Link, authContext: AuthContext, address: string): LinkProtocol | undefined {
-    if (address === '') return this.links.take(link, { name: authContext.address, authContext, forwards: false });
-    if (authContext.mayForward) return this.links.take(link, { name: address, authContext, forwards: true });
+  private acceptRequestLink(link: Link, authContext: AuthContext, address: string): LinkProtocol | undefined {
+    if (address === '') return this.links.accept(link, { name: authContext.address, authContext, forwards: false });
+    if (authContext.mayForward) return this.links.accept(link, { name: address, authContext, forwards: true });
     throw new DcacheError('NOT_ALLOWED', 'only nodes of this cluster may forward requests');
   }
 
-  private takeNear(link: Link, authContext: AuthContext): LinkProtocol {
+  private acceptNearLink(link: Link, authContext: AuthContext): LinkProtocol {
     const { service } = this;
-    authContext.may('read');
+    authContext.requireRole('read');
     const session: NearSession = new NearSession({
       read: (key) => service.tryFastGet(authContext, { type: 'get', key }, false),
       holdable: (key) => service.plane.holdable?.(key),
@@ -110,12 +110,12 @@ export class ClientLinks {
       metrics: service.metrics,
     });
     // After a change to the users, the client may have cached values that it is no longer allowed to read.
-    const forgetUsers = service.access.listen(() => link.close());
+    const unsubscribeUsers = service.access.listen(() => link.close());
     this.nearLinks.add(link);
-    const end = new NearEnd(() => link, TO_HOLDER, TO_NODE, {
+    const end = new NearEndpoint(() => link, TO_HOLDER, TO_NODE, {
       onMessage: (message) => session.onMessage(message),
       onClosed: () => {
-        forgetUsers();
+        unsubscribeUsers();
         this.nearLinks.delete(link);
         session.onClosed();
       },
@@ -123,7 +123,7 @@ export class ClientLinks {
     return end;
   }
 
-  private takeForChannels(link: Link, authContext: AuthContext, address: string): LinkProtocol | undefined {
+  private acceptPubSubLink(link: Link, authContext: AuthContext, address: string): LinkProtocol | undefined {
     if (this.pubSub === undefined) return undefined;
     if (address === '') return linkSubscriberOf(this.pubSub, link, authContext);
     if (authContext.mayForward) return this.pubSub.take(link, address);

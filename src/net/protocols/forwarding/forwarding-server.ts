@@ -8,16 +8,16 @@ import { DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import { errorFields, type Logger } from '../../../base/log.js';
 import { eventLoopScheduler, type Scheduler } from '../../../base/scheduling/scheduler.js';
-import { describing, pinning, releaseReply } from '../../../core/store/requests.js';
+import { withDescribe, withPin, releaseReply } from '../../../core/store/requests.js';
 import type { AuthContext } from '../../../service/access.js';
 import type { KvAnswer } from '../../../service/ask.js';
 import { emptyFrame, type Frame, unexpectedFrame } from '../../link/frame.js';
 import type { Link, LinkProtocol, LinkEnd } from '../../link/link.js';
 import type { Answer } from './answer-codec.js';
-import { type AskedRequest, FrameWriter, isSmall, KV_LINK_LIMITS, requestsIn } from './kv-frames.js';
+import { type FramedRequest, FrameWriter, isSmall, KV_LINK_LIMITS, requestsIn } from './kv-frames.js';
 
 /** The requester on a link. */
-export interface Asker {
+export interface Requester {
   /** A human-readable name. */
   readonly name: string;
   readonly authContext: AuthContext;
@@ -29,7 +29,7 @@ export class ForwardingServer {
   private readonly service: RpcServer;
   private readonly logger: Logger;
   private readonly scheduler: Scheduler;
-  private readonly links = new Set<AnsweringLink>();
+  private readonly links = new Set<ResponderLink>();
   private onEmpty: (() => void) | undefined;
   private stopping = false;
 
@@ -40,11 +40,11 @@ export class ForwardingServer {
   }
 
   /** Takes over a connection. Returns the protocol for its further frames, or undefined if no link is accepted now. */
-  take(link: Link, asker: Asker): LinkProtocol | undefined {
+  accept(link: Link, requester: Requester): LinkProtocol | undefined {
     if (this.stopping) return undefined;
-    const responder = new AnsweringLink(link, this.service, asker, ({ fault }) => {
+    const responder = new ResponderLink(link, this.service, requester, ({ fault }) => {
       this.links.delete(responder);
-      if (fault !== undefined) this.logger.warn({ peer: asker.name, ...errorFields(fault) }, 'a link was dropped');
+      if (fault !== undefined) this.logger.warn({ peer: requester.name, ...errorFields(fault) }, 'a link was dropped');
       if (this.links.size === 0) this.onEmpty?.();
     });
     this.links.add(responder);
@@ -59,13 +59,13 @@ export class ForwardingServer {
     this.stopping = true;
     for (const link of this.links) link.shutDown();
     if (this.links.size === 0) return;
-    const ended = new Promise<void>((resolve) => {
+    const closed = new Promise<void>((resolve) => {
       this.onEmpty = resolve;
     });
     const cancel = this.scheduler.after(graceMs, () => {
       for (const link of this.links) link.close();
     });
-    await ended;
+    await closed;
     cancel();
   }
 }
@@ -80,27 +80,27 @@ const BY_SESSION: Answer = { type: 'by-session' };
  * A stopping node announces this in a final frame, after the replies to everything that it has accepted. Any request
  * without a reply by then is definitely not done, including those still in flight.
  */
-class AnsweringLink implements LinkProtocol {
+class ResponderLink implements LinkProtocol {
   readonly limits = KV_LINK_LIMITS;
   readonly onClosed: (end: LinkEnd) => void;
   private readonly link: Link;
   private readonly service: RpcServer;
-  private readonly asker: Asker;
+  private readonly requester: Requester;
   private readonly answers = new FrameWriter('answers');
   /** The number of requests accepted and not yet answered. */
   private open = 0;
   private stopping = false;
   /** The number of frames that the operating system has not accepted yet. */
   private leaving = 0;
-  private readonly onLeft = (): void => {
+  private readonly onSent = (): void => {
     this.leaving--;
     this.maybeEnd();
   };
 
-  constructor(link: Link, service: RpcServer, asker: Asker, onClosed: (end: LinkEnd) => void) {
+  constructor(link: Link, service: RpcServer, requester: Requester, onClosed: (end: LinkEnd) => void) {
     this.link = link;
     this.service = service;
-    this.asker = asker;
+    this.requester = requester;
     this.onClosed = onClosed;
   }
 
@@ -117,12 +117,12 @@ class AnsweringLink implements LinkProtocol {
 
   onFrames(frames: readonly Frame[]): boolean {
     // Credentials are sent only in the handshake, so the link is closed when they lapse.
-    const { authContext, forwards } = this.asker;
-    if (authContext.mustComeAgain || (forwards && !authContext.mayForward)) this.shutDown();
+    const { authContext, forwards } = this.requester;
+    if (authContext.mustReconnect || (forwards && !authContext.mayForward)) this.shutDown();
     for (const { type, payload } of frames) {
       if (type !== 'requests') throw unexpectedFrame(type);
       if (this.stopping) continue;
-      for (const asked of requestsIn(payload)) this.serve(asked);
+      for (const framed of requestsIn(payload)) this.serve(framed);
     }
     // Keys and values are views of these buffers.
     return this.stopping;
@@ -130,18 +130,18 @@ class AnsweringLink implements LinkProtocol {
 
   flush(): void {
     if (this.answers.bytes > 0) this.leaving++;
-    this.link.sendBatch(this.answers, this.onLeft);
+    this.link.sendBatch(this.answers, this.onSent);
   }
 
-  private serve({ id, timeoutMs, request }: AskedRequest): void {
+  private serve({ id, timeoutMs, request }: FramedRequest): void {
     if (!isSmall(request)) return this.add(id, BY_SESSION);
-    const { authContext, forwards } = this.asker;
+    const { authContext, forwards } = this.requester;
     const known = request.type === 'get' ? this.service.tryFastGet(authContext, request, forwards) : undefined;
     if (known !== undefined) return this.add(id, this.answerOf(known));
     this.open++;
     // A large value is described instead of copied.
-    const asked = request.type === 'get' ? describing(pinning(request)) : request;
-    this.service.ask(authContext, asked, timeoutMs, forwards, new LinkRequest(id, this.onOutcome));
+    const framed = request.type === 'get' ? withDescribe(withPin(request)) : request;
+    this.service.ask(authContext, framed, timeoutMs, forwards, new LinkRequest(id, this.onOutcome));
   }
 
   private readonly onOutcome = (id: number, outcome: KvAnswer | DcacheError | undefined): void => {
@@ -157,9 +157,9 @@ class AnsweringLink implements LinkProtocol {
     }
     if (reply.type !== 'get' || reply.value === null) return reply;
     const { length } = reply.value;
-    const max = this.asker.forwards ? LIMITS.maxForwardBacklogBytes : LIMITS.maxClientBacklogBytes;
-    const isTooMuch = length > LIMITS.largeValueBytes || this.backlogBytes + length > max;
-    return isTooMuch ? BY_SESSION : reply;
+    const max = this.requester.forwards ? LIMITS.maxForwardBacklogBytes : LIMITS.maxClientBacklogBytes;
+    const isTooLarge = length > LIMITS.largeValueBytes || this.backlogBytes + length > max;
+    return isTooLarge ? BY_SESSION : reply;
   }
 
   private get backlogBytes(): number {

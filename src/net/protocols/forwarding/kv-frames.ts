@@ -6,7 +6,7 @@ import { LIMITS } from '../../../base/limits.js';
 import { requestBytes } from '../../../core/store/request-sizes.js';
 import type { KvRequest } from '../../../core/store/requests.js';
 import { isLongScript, isStaged } from '../../../core/store/scripts.js';
-import { itemsIn } from '../../link/frame.js';
+import { decodeItems } from '../../link/frame.js';
 import { FrameCollector } from '../../link/frame-collector.js';
 import type { LinkLimits } from '../../link/link.js';
 import { type Answer, readAnswer, writeAnswer } from './answer-codec.js';
@@ -25,7 +25,7 @@ export const KV_LINK_LIMITS: LinkLimits = {
   maxBacklogBytes: LIMITS.maxLinkBacklogBytes,
 };
 
-export interface AskedRequest {
+export interface FramedRequest {
   /** A positive id that is unique among the requests of one link. */
   readonly id: number;
   /** The remaining timeout, at least 1. */
@@ -33,7 +33,7 @@ export interface AskedRequest {
   readonly request: KvRequest;
 }
 
-export interface GivenAnswer {
+export interface FramedAnswer {
   readonly id: number;
   readonly answer: Answer;
 }
@@ -44,7 +44,7 @@ export class FrameWriter extends FrameCollector {
     return this.bytes >= LIMITS.maxSessionBatchBytes;
   }
 
-  addRequest({ id, timeoutMs, request }: AskedRequest): void {
+  addRequest({ id, timeoutMs, request }: FramedRequest): void {
     writeRequest(this.writer.varint(id).varint(timeoutMs), request);
   }
 
@@ -54,13 +54,13 @@ export class FrameWriter extends FrameCollector {
 }
 
 /** Decodes the requests of a frame. Keys and values are views of `payload`. Throws LinkFault on invalid input. */
-export function requestsIn(payload: Uint8Array): AskedRequest[] {
-  return itemsIn(payload, (reader, id) => ({ id, timeoutMs: reader.varint(), request: readRequest(reader) }));
+export function requestsIn(payload: Uint8Array): FramedRequest[] {
+  return decodeItems(payload, (reader, id) => ({ id, timeoutMs: reader.varint(), request: readRequest(reader) }));
 }
 
 /** Decodes the replies of a frame. Keys and values are views of `payload`. Throws LinkFault on invalid input. */
-export function answersIn(payload: Uint8Array): GivenAnswer[] {
-  return itemsIn(payload, (reader, id) => ({ id, answer: readAnswer(reader) }));
+export function decodeAnswers(payload: Uint8Array): FramedAnswer[] {
+  return decodeItems(payload, (reader, id) => ({ id, answer: readAnswer(reader) }));
 }
 
 /**

@@ -20,7 +20,7 @@ import {
 } from '../../../core/store/collections/hash-codec.js';
 import {
   ALWAYS,
-  FOREVER,
+  NO_EXPIRY,
   LIFETIME_CONDITIONS,
   type Condition,
   type KeyRequest,
@@ -329,7 +329,7 @@ export function flags(reader: ByteReader, known: number): number {
 function readLifetime(reader: ByteReader, bits: number): Lifetime {
   switch (bits & LIFETIME_BITS) {
     case LIFETIME.forever:
-      return FOREVER;
+      return NO_EXPIRY;
     case LIFETIME.keep:
       return { type: 'keep' };
     case LIFETIME.ttl:

@@ -11,7 +11,7 @@ import { Link, type LinkProtocol, type LinkEnd, type DialOptions, SOCKET_SHARE_B
 import { brokenError, timeoutError } from '../../link/request-outcomes.js';
 import { RpcChannel, type RpcCall, GRACE_MS } from '../../link/rpc-channel.js';
 import { type Answer, hasBytes } from './answer-codec.js';
-import { answersIn, FrameWriter, KV_LINK_LIMITS } from './kv-frames.js';
+import { decodeAnswers, FrameWriter, KV_LINK_LIMITS } from './kv-frames.js';
 
 /** The interval at which deadlines are checked while requests are in flight. */
 const SWEEP_MS = 50;
@@ -112,7 +112,7 @@ export class RpcClient implements LinkProtocol {
     this.calls.onRead();
     for (const { type, payload } of frames) {
       if (type === 'answers') {
-        for (const { id, answer } of answersIn(payload)) {
+        for (const { id, answer } of decodeAnswers(payload)) {
           if (this.link.isOpen) this.onAnswer(id, answer);
           isKept ||= hasBytes(answer);
         }

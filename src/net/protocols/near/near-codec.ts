@@ -5,8 +5,8 @@
 import { type ByteReader, MalformedBytes } from '../../../base/byte-reader.js';
 import type { ByteWriter } from '../../../base/byte-writer.js';
 import { ALL_KEYS } from '../../../core/store/watch/invalidations.js';
-import type { Promised, ReadAnswer, ToHolder, ToNode } from '../../../service/near/messages.js';
-import { itemsIn } from '../../link/frame.js';
+import type { LeasedKey, ReadResult, ToHolder, ToNode } from '../../../service/near/messages.js';
+import { decodeItems } from '../../link/frame.js';
 
 export interface NearCodec<Message> {
   write(writer: ByteWriter, message: Message): unknown;
@@ -14,7 +14,7 @@ export interface NearCodec<Message> {
   read(reader: ByteReader, kind: number): Message;
 }
 
-const ASKED = { read: 1, renew: 2, released: 3, goodbye: 4 } as const;
+const REQUEST_KIND = { read: 1, renew: 2, released: 3, goodbye: 4 } as const;
 const ANSWER_KIND = {
   value: 1,
   missing: 2,
@@ -28,23 +28,23 @@ const ANSWER_KIND = {
 
 export const TO_NODE: NearCodec<ToNode> = {
   write(writer, message) {
-    writer.uint8(ASKED[message.type]);
+    writer.uint8(REQUEST_KIND[message.type]);
     if (message.type === 'read') writer.lengthAndBytes(message.key);
     if (message.type !== 'renew') return;
-    writer.varint(message.hits).varint(message.forgotten.length);
-    for (const { partition, tag } of message.forgotten) writer.varint(partition).varint(tag >>> 0);
+    writer.varint(message.hits).varint(message.dropped.length);
+    for (const { partition, tag } of message.dropped) writer.varint(partition).varint(tag >>> 0);
   },
   read(reader, kind) {
     switch (kind) {
-      case ASKED.read:
+      case REQUEST_KIND.read:
         return { type: 'read', key: reader.lengthAndBytes() };
-      case ASKED.renew: {
+      case REQUEST_KIND.renew: {
         const hits = reader.varint();
-        return { type: 'renew', hits, forgotten: listIn(reader, (partition) => ({ partition, tag: tagIn(reader) })) };
+        return { type: 'renew', hits, dropped: readList(reader, (partition) => ({ partition, tag: readTag(reader) })) };
       }
-      case ASKED.released:
+      case REQUEST_KIND.released:
         return { type: 'released' };
-      case ASKED.goodbye:
+      case REQUEST_KIND.goodbye:
         return { type: 'goodbye' };
       default:
         throw new MalformedBytes(`a question of kind ${kind}`);
@@ -59,7 +59,7 @@ export const TO_HOLDER: NearCodec<ToHolder> = {
         const { value, version, promised } = message;
         if (value === null) writer.uint8(ANSWER_KIND.missing);
         else writer.uint8(ANSWER_KIND.value).lengthAndBytes(value);
-        writer.varint(version).varint(promised?.forMs ?? 0);
+        writer.varint(version).varint(promised?.durationMs ?? 0);
         return (
           promised &&
           writer
@@ -76,7 +76,7 @@ export const TO_HOLDER: NearCodec<ToHolder> = {
         return TO_HOLDER.write(writer.uint8(ANSWER_KIND.late).varint(message.number), message.answer);
       case 'renewed':
         writer.uint8(ANSWER_KIND.renewed).varint(message.terms.length);
-        return message.terms.forEach(({ partition, forMs }) => writer.varint(partition).varint(forMs));
+        return message.terms.forEach(({ partition, durationMs }) => writer.varint(partition).varint(durationMs));
       case 'recall':
         if (message.tag === ALL_KEYS) return writer.uint8(ANSWER_KIND.recallAll).varint(message.partition);
         return writer
@@ -90,46 +90,51 @@ export const TO_HOLDER: NearCodec<ToHolder> = {
       case ANSWER_KIND.putOff:
         return { type: 'put-off' };
       case ANSWER_KIND.late:
-        return { type: 'late', number: reader.varint(), answer: answerIn(reader, reader.uint8()) };
+        return { type: 'late', number: reader.varint(), answer: readAnswer(reader, reader.uint8()) };
       case ANSWER_KIND.renewed:
-        return { type: 'renewed', terms: listIn(reader, (partition) => ({ partition, forMs: reader.varint() })) };
+        return {
+          type: 'renewed',
+          terms: readList(reader, (partition) => ({ partition, durationMs: reader.varint() })),
+        };
       case ANSWER_KIND.recall:
       case ANSWER_KIND.recallAll:
         return {
           type: 'recall',
           partition: reader.varint(),
-          tag: kind === ANSWER_KIND.recall ? tagIn(reader) : ALL_KEYS,
+          tag: kind === ANSWER_KIND.recall ? readTag(reader) : ALL_KEYS,
         };
       default:
-        return answerIn(reader, kind);
+        return readAnswer(reader, kind);
     }
   },
 };
 
 /** @throws LinkFault */
-export function messagesIn<Message>(codec: NearCodec<Message>, payload: Uint8Array): readonly Message[] {
-  return itemsIn(payload, (reader, kind) => codec.read(reader, kind));
+export function decodeMessages<Message>(codec: NearCodec<Message>, payload: Uint8Array): readonly Message[] {
+  return decodeItems(payload, (reader, kind) => codec.read(reader, kind));
 }
 
-function answerIn(reader: ByteReader, kind: number): ReadAnswer {
+function readAnswer(reader: ByteReader, kind: number): ReadResult {
   if (kind === ANSWER_KIND.declined) return { type: 'declined' };
   if (kind !== ANSWER_KIND.value && kind !== ANSWER_KIND.missing) throw new MalformedBytes(`an answer of kind ${kind}`);
   const value = kind === ANSWER_KIND.value ? reader.lengthAndBytes() : null;
-  return { type: 'found', value, version: reader.varint(), promised: promiseIn(reader) };
+  return { type: 'found', value, version: reader.varint(), promised: readPromise(reader) };
 }
 
-function promiseIn(reader: ByteReader): Promised | undefined {
-  const forMs = reader.varint();
-  return forMs === 0 ? undefined : { forMs, partition: reader.varint(), tag: tagIn(reader), ttlMs: reader.varint() };
+function readPromise(reader: ByteReader): LeasedKey | undefined {
+  const durationMs = reader.varint();
+  return durationMs === 0
+    ? undefined
+    : { durationMs, partition: reader.varint(), tag: readTag(reader), ttlMs: reader.varint() };
 }
 
 /** Reads a tag, which is a signed integer. */
-function tagIn(reader: ByteReader): number {
+function readTag(reader: ByteReader): number {
   return reader.varint() | 0;
 }
 
 /** Reads a list of items that each start with a partition. */
-function listIn<Item>(reader: ByteReader, read: (partition: number) => Item): Item[] {
+function readList<Item>(reader: ByteReader, read: (partition: number) => Item): Item[] {
   const items: Item[] = [];
   for (let left = reader.varint(); left > 0; left--) items.push(read(reader.varint()));
   return items;

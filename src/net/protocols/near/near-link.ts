@@ -8,10 +8,10 @@ import { clearTimeout, realScheduler, setTimeout } from '../../../platform/syste
 import type { ToHolder, ToNode } from '../../../service/near/messages.js';
 import { type Frame, unexpectedFrame } from '../../link/frame.js';
 import { FrameCollector } from '../../link/frame-collector.js';
-import { clientIntroduction } from '../../link/handshake.js';
+import { clientDialHandshake } from '../../link/handshake.js';
 import { type LinkTimings, Link, type LinkProtocol, type LinkLimits, type DialOptions } from '../../link/link.js';
 import type { Dialer } from '../../security/dialer.js';
-import { messagesIn, type NearCodec, TO_HOLDER, TO_NODE } from './near-codec.js';
+import { decodeMessages, type NearCodec, TO_HOLDER, TO_NODE } from './near-codec.js';
 
 const TIMINGS: LinkTimings = { keepaliveMs: 2_000, handshakeMs: 2_000 };
 const BATCH_BYTES = 64 * 1024;
@@ -24,7 +24,7 @@ const NEAR_LIMITS: LinkLimits = {
 };
 
 /** A scheduler whose timers do not keep the process alive. While a read is in flight, the renewal timer does. */
-const IN_BACKGROUND: Scheduler = {
+const UNREF_SCHEDULER: Scheduler = {
   ...realScheduler,
   after: (delayMs, task) => {
     const timer = setTimeout(task, delayMs).unref();
@@ -40,7 +40,7 @@ interface NearListener<Received> {
 }
 
 /** Either end of the link. */
-export class NearEnd<Sent, Received> implements LinkProtocol {
+export class NearEndpoint<Sent, Received> implements LinkProtocol {
   readonly limits = NEAR_LIMITS;
   private readonly link: Link;
   private readonly encoder: NearCodec<Sent>;
@@ -84,7 +84,8 @@ export class NearEnd<Sent, Received> implements LinkProtocol {
   onFrames(frames: readonly Frame[]): boolean {
     for (const { type, payload } of frames) {
       if (type !== 'messages') throw unexpectedFrame(type);
-      for (const message of messagesIn(this.decoder, payload)) if (this.link.isOpen) this.listener.onMessage(message);
+      for (const message of decodeMessages(this.decoder, payload))
+        if (this.link.isOpen) this.listener.onMessage(message);
     }
     // Writers wait for the reply to an invalidation, and the application may be busy for the rest of the iteration.
     this.flush();
@@ -97,14 +98,14 @@ export class NearEnd<Sent, Received> implements LinkProtocol {
 }
 
 /** The near cache's end of the link. */
-export class NearLink extends NearEnd<ToNode, ToHolder> {
+export class NearLink extends NearEndpoint<ToNode, ToHolder> {
   constructor(address: string, clusterId: string, dialer: Dialer, listener: NearListener<ToHolder>) {
     const authorization = dialer.callHeaders?.['authorization'] ?? '';
     const options: DialOptions = {
-      introduction: clientIntroduction('near', address, { clusterId, authorization }),
+      introduction: clientDialHandshake('near', address, { clusterId, authorization }),
       dialer: { connect: (target) => dialer.connect(target).unref() },
       timings: TIMINGS,
-      scheduler: IN_BACKGROUND,
+      scheduler: UNREF_SCHEDULER,
     };
     super((end) => Link.dial(options, end), TO_NODE, TO_HOLDER, listener);
   }

@@ -10,7 +10,7 @@ export class Message {
   readonly isSharded: boolean;
   readonly channel: Uint8Array;
   readonly data: Uint8Array;
-  private readonly forms = new Map<string | number, Uint8Array>();
+  private readonly encodings = new Map<string | number, Uint8Array>();
 
   constructor(isSharded: boolean, channel: Uint8Array, data: Uint8Array) {
     this.isSharded = isSharded;
@@ -19,11 +19,11 @@ export class Message {
   }
 
   /** Returns the message in the named encoding, which is built once for all subscribers that use it. */
-  inForm(name: string | number, make: (message: this) => Uint8Array): Uint8Array {
-    let form = this.forms.get(name);
+  encoded(name: string | number, make: (message: this) => Uint8Array): Uint8Array {
+    let form = this.encodings.get(name);
     if (form === undefined) {
       form = make(this);
-      this.forms.set(name, form);
+      this.encodings.set(name, form);
     }
     return form;
   }
@@ -74,14 +74,14 @@ export class Channels {
     const { channel, pattern, shard } = this.bySubject;
     const named = (message.isSharded ? shard : channel).get(toLatin1(message.channel));
     let receivers = 0;
-    const hand = ({ subscribers }: Listeners, by: Uint8Array | undefined): void => {
+    const deliver = ({ subscribers }: Listeners, by: Uint8Array | undefined): void => {
       receivers += subscribers.size;
       for (const subscriber of subscribers) subscriber.onMessage(message, by);
     };
-    if (named !== undefined) hand(named, undefined);
+    if (named !== undefined) deliver(named, undefined);
     if (message.isSharded) return receivers;
     for (const listeners of pattern.values()) {
-      if (matchesGlob(listeners.name, message.channel)) hand(listeners, listeners.name);
+      if (matchesGlob(listeners.name, message.channel)) deliver(listeners, listeners.name);
     }
     return receivers;
   }

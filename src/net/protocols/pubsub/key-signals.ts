@@ -51,14 +51,14 @@ export class KeySignals {
     const own = this.queues.open();
     this.waits = new Waits({
       topology,
-      keeperAt: (address) => (address === ownAddress ? own : address === '' ? undefined : this.links.to(address)),
+      queueLinkTo: (address) => (address === ownAddress ? own : address === '' ? undefined : this.links.to(address)),
       scheduler: eventLoopScheduler,
     });
   }
 
   /** @param link The link on which the node at the address `from` sends its requests. */
   respondTo(from: string, link: Link): KeyResponder {
-    const keeper = this.queues.open();
+    const owner = this.queues.open();
     const interest = new Interest(this.watch, eventLoopScheduler, async (names) => {
       // That node detects missed signals when its own link closes.
       if ((await this.links.to(from)?.ask({ type: 'changed', names })) === undefined) link.close();
@@ -66,11 +66,11 @@ export class KeySignals {
     const answer: KeyResponder['answer'] = (request) => {
       switch (request.type) {
         case 'turn':
-          return keeper
-            .untilTurn(request.ticket)
-            .then((turn) => ({ numbers: [Number(turn !== 'left'), Number(turn === 'present')], names: [] }));
+          return owner
+            .untilWoken(request.ticket)
+            .then((outcome) => ({ numbers: [Number(outcome !== 'left'), Number(outcome === 'present')], names: [] }));
         case 'leave':
-          keeper.leave(request.number);
+          owner.leave(request.number);
           return NOTHING;
         case 'track':
         case 'untrack':
@@ -85,7 +85,7 @@ export class KeySignals {
       }
     };
     const close = (): void => {
-      keeper.close();
+      owner.close();
       interest.close();
     };
     return { answer, close };

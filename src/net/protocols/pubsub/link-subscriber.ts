@@ -26,7 +26,7 @@ export function linkSubscriberOf(pubSub: PubSub, link: Link, authContext: AuthCo
   };
 
   const listen = async (number: number, subject: Subject, view: Uint8Array): Promise<Answer> => {
-    authContext.may('read');
+    authContext.requireRole('read');
     requireName(view, subject);
     const name = Uint8Array.from(view);
     const onMessage = (message: Message): void => {
@@ -53,7 +53,7 @@ export function linkSubscriberOf(pubSub: PubSub, link: Link, authContext: AuthCo
     if (request.type !== 'publish')
       throw new DcacheError('NOT_ALLOWED', 'only nodes of this cluster may send that request');
     const { isSharded, channel, data } = request;
-    authContext.may('write');
+    authContext.requireRole('write');
     requireName(channel);
     return pubSub.publish(isSharded, channel, data).then((receivers) => ({ numbers: [receivers], names: [] }));
   };
@@ -62,7 +62,7 @@ export function linkSubscriberOf(pubSub: PubSub, link: Link, authContext: AuthCo
     const { from, user } = authContext;
     return { from, protocol: 'gRPC', user: user?.name ?? '', listening: Number(listening.size > 0) };
   };
-  pubSub.guests.set(link, describe);
+  pubSub.clientLinks.set(link, describe);
   // An unauthenticated client must not be able to make the node hold memory for it.
   const isAuthenticated = authContext.isUnrestricted() || authContext.user !== undefined;
 
@@ -71,7 +71,7 @@ export function linkSubscriberOf(pubSub: PubSub, link: Link, authContext: AuthCo
     maxPayloadBytes: isAuthenticated ? undefined : MAX_CLIENT_HANDSHAKE_BYTES,
     answer,
     onClosed: () => {
-      pubSub.guests.delete(link);
+      pubSub.clientLinks.delete(link);
       for (const number of [...listening.keys()]) stop(number);
     },
   });

@@ -12,9 +12,9 @@ import type { KeyWatch } from '../../../core/store/watch/key-watch.js';
  * The flags that `A` stands for, in the order in which Redis lists them. `d` is for Redis modules, of which there are
  * none.
  */
-const USUAL = 'g$lshzxetd';
+const DEFAULT_CLASSES = 'g$lshzxetd';
 /** The supported flags. `m`, for key misses, is omitted because a read consults no watch table. */
-export const EVENT_LETTERS = `A${USUAL}nKE`;
+export const EVENT_LETTERS = `A${DEFAULT_CLASSES}nKE`;
 
 /**
  * How long to wait for a setting. A node that has not applied it by then is lagging, or another client has changed it
@@ -25,11 +25,11 @@ const SETTLING_MS = 5_000;
 /** Returns the setting as CONFIG GET reports it, or undefined if it contains an unsupported letter. */
 export function settingOf(letters: string): string | undefined {
   if (Array.from(letters).some((letter) => !EVENT_LETTERS.includes(letter))) return undefined;
-  const meant = letters.replace('A', USUAL);
+  const expanded = letters.replace('A', DEFAULT_CLASSES);
   return Array.from(EVENT_LETTERS.slice(1))
-    .filter((letter) => meant.includes(letter))
+    .filter((letter) => expanded.includes(letter))
     .join('')
-    .replace(USUAL, 'A');
+    .replace(DEFAULT_CLASSES, 'A');
 }
 
 export class Notifications {
@@ -51,7 +51,7 @@ export class Notifications {
   onSetting(letters: string): void {
     if (letters === this.letters) return;
     this.letters = letters;
-    const classes = /[KE]/.test(letters) ? letters.replace('A', USUAL).replaceAll(/[KE]/g, '') : '';
+    const classes = /[KE]/.test(letters) ? letters.replace('A', DEFAULT_CLASSES).replaceAll(/[KE]/g, '') : '';
     this.watch.listen(classes, (event) => this.onEvent(event));
     for (const check of this.awaited) check();
   }

@@ -5,14 +5,21 @@
  * unknown who received the messages in flight.
  */
 import { realScheduler } from '../../../platform/system/real-timers.js';
-import type { Ticket, Turn, WaitQueueOwner } from '../../../service/waiting/wait-queues.js';
+import type { Ticket, WakeReason, WaitQueueOwner } from '../../../service/waiting/wait-queues.js';
 import { type Frame, LinkFault, unexpectedFrame } from '../../link/frame.js';
-import { clientIntroduction, type ClientIdentity } from '../../link/handshake.js';
+import { clientDialHandshake, type ClientIdentity } from '../../link/handshake.js';
 import { type LinkTimings, Link, type LinkProtocol, type LinkEnd } from '../../link/link.js';
 import { RpcChannel, type RpcCall } from '../../link/rpc-channel.js';
 import type { Dialer } from '../../security/dialer.js';
 import type { Message } from './channels.js';
-import { type Answer, answersIn, Batch, messagesIn, type PubSubRequest, PUBSUB_LIMITS } from './pubsub-requests.js';
+import {
+  type Answer,
+  decodeAnswers,
+  Batch,
+  decodeMessages,
+  type PubSubRequest,
+  PUBSUB_LIMITS,
+} from './pubsub-requests.js';
 
 const TIMINGS: LinkTimings = { keepaliveMs: 1_000, handshakeMs: 1_000 };
 /** A node that answers pings but leaves a request unanswered for this long is stuck, so its link is dropped. */
@@ -50,7 +57,7 @@ export class PeerLink implements LinkProtocol, WaitQueueOwner {
   lastNumber = 0;
 
   constructor(address: string, deps: PeerLinkDeps) {
-    const introduction = clientIntroduction('pubsub', address, deps.greeting);
+    const introduction = clientDialHandshake('pubsub', address, deps.greeting);
     this.deps = deps;
     this.link = Link.dial({ introduction, dialer: deps.dialer, timings: TIMINGS, scheduler: realScheduler }, this);
   }
@@ -78,7 +85,7 @@ export class PeerLink implements LinkProtocol, WaitQueueOwner {
     });
   }
 
-  async untilTurn(ticket: Ticket): Promise<Turn> {
+  async untilWoken(ticket: Ticket): Promise<WakeReason> {
     const [isWoken, isPresent] = (await this.ask({ type: 'turn', ticket }))?.numbers ?? [];
     return isWoken !== 1 ? 'left' : isPresent === 1 ? 'present' : 'unknown';
   }
@@ -96,13 +103,13 @@ export class PeerLink implements LinkProtocol, WaitQueueOwner {
     this.calls.onRead();
     for (const { type, payload } of frames) {
       if (type === 'answers') {
-        for (const [number, answer] of answersIn(payload)) {
+        for (const [number, answer] of decodeAnswers(payload)) {
           isKept ||= answer.names.length > 0;
           const call = this.calls.get(number);
           if (call !== undefined && this.calls.finish(call)) call.resolve(answer);
         }
       } else if (type === 'messages') {
-        for (const [number, message] of messagesIn(payload)) this.deps.onMessage?.(number, message);
+        for (const [number, message] of decodeMessages(payload)) this.deps.onMessage?.(number, message);
       } else if (type === 'closing') this.link.close();
       else throw unexpectedFrame(type);
     }

@@ -5,7 +5,7 @@ import { DcacheError, isErrorCode } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import type { InterestChange } from '../../../service/tracking/interest.js';
 import type { Ticket } from '../../../service/waiting/wait-queues.js';
-import { itemsIn } from '../../link/frame.js';
+import { decodeItems } from '../../link/frame.js';
 import { FrameCollector } from '../../link/frame-collector.js';
 import type { LinkLimits } from '../../link/link.js';
 import { Message, type Subject } from './channels.js';
@@ -107,17 +107,17 @@ export class Batch extends FrameCollector {
  * @throws LinkFault
  */
 export function decodeRequests(payload: Uint8Array): readonly (readonly [number, PubSubRequest])[] {
-  return numberedIn(payload, readRequest);
+  return decodeNumbered(payload, readRequest);
 }
 
 /** @throws LinkFault */
-export function answersIn(payload: Uint8Array): readonly (readonly [number, Answer])[] {
-  return numberedIn(payload, (reader) => {
-    const numbers = Array.from({ length: countIn(reader) }, () => reader.varint());
+export function decodeAnswers(payload: Uint8Array): readonly (readonly [number, Answer])[] {
+  return decodeNumbered(payload, (reader) => {
+    const numbers = Array.from({ length: readCount(reader) }, () => reader.varint());
     const names = readNames(reader);
-    const code = textIn(reader);
+    const code = readText(reader);
     if (code === '') return { numbers, names };
-    const failure = new DcacheError(isErrorCode(code) ? code : 'OUTCOME_UNKNOWN', textIn(reader));
+    const failure = new DcacheError(isErrorCode(code) ? code : 'OUTCOME_UNKNOWN', readText(reader));
     return { numbers, names, failure };
   });
 }
@@ -126,16 +126,16 @@ export function answersIn(payload: Uint8Array): readonly (readonly [number, Answ
  * Decodes messages, whose bytes are views of `payload`.
  * @throws LinkFault
  */
-export function messagesIn(payload: Uint8Array): readonly (readonly [number, Message])[] {
-  return numberedIn(payload, (reader) => new Message(false, reader.lengthAndBytes(), reader.lengthAndBytes()));
+export function decodeMessages(payload: Uint8Array): readonly (readonly [number, Message])[] {
+  return decodeNumbered(payload, (reader) => new Message(false, reader.lengthAndBytes(), reader.lengthAndBytes()));
 }
 
-function textIn(reader: ByteReader): string {
+function readText(reader: ByteReader): string {
   return Buffer.from(reader.lengthAndBytes()).toString();
 }
 
 /** Reads an item count and checks it against the remaining input, since each item takes at least one byte. */
-function countIn(reader: ByteReader): number {
+function readCount(reader: ByteReader): number {
   const count = reader.varint();
   if (count > reader.remaining) throw new MalformedBytes(`${count} items in ${reader.remaining} bytes`);
   return count;
@@ -190,15 +190,15 @@ function readRequest(reader: ByteReader): PubSubRequest {
     case 'names':
       return { type, subject: readSubject(reader) };
     case 'hear':
-      return { type, address: textIn(reader) };
+      return { type, address: readText(reader) };
     case 'turn': {
       const [id, sinceMs, flags] = [reader.varint(), reader.varint(), reader.uint8()];
       const [isBack, reserves] = [(flags & 1) === 1, RESERVES[flags >> 1]];
-      return { type, ticket: { id, sinceMs, isBack, reserves, kind: textIn(reader), key: reader.lengthAndBytes() } };
+      return { type, ticket: { id, sinceMs, isBack, reserves, kind: readText(reader), key: reader.lengthAndBytes() } };
     }
     case 'notify':
     case 'notifies':
-      return { type, letters: textIn(reader) };
+      return { type, letters: readText(reader) };
     case 'track':
     case 'untrack':
     case 'prefixes':
@@ -227,9 +227,9 @@ function writeNames(writer: ByteWriter, names: readonly Uint8Array[]): ByteWrite
 }
 
 function readNames(reader: ByteReader): readonly Uint8Array[] {
-  return Array.from({ length: countIn(reader) }, () => reader.lengthAndBytes());
+  return Array.from({ length: readCount(reader) }, () => reader.lengthAndBytes());
 }
 
-function numberedIn<Item>(payload: Uint8Array, read: (reader: ByteReader) => Item): (readonly [number, Item])[] {
-  return itemsIn(payload, (reader, number) => [number, read(reader)] as const);
+function decodeNumbered<Item>(payload: Uint8Array, read: (reader: ByteReader) => Item): (readonly [number, Item])[] {
+  return decodeItems(payload, (reader, number) => [number, read(reader)] as const);
 }

@@ -29,26 +29,26 @@ const PAUSE_MS = 500;
  * While this node has subscribers, it asks nodes without a link to it to open one at this interval. No subscriber waits
  * longer than this for a link.
  */
-const HEARD_CHECK_MS = 1_000;
+const LINK_CHECK_MS = 1_000;
 
 export interface PubSubDeps extends KeySignalsDeps {
   readonly dialer: Dialer;
   readonly logger: Logger;
-  /** Proposes the setting if this node is the Raft leader; otherwise calls `there` with the leader's client address. */
-  readonly setKeyEvents: (letters: string, there: (leader: string) => Promise<void>) => Promise<void>;
+  /** Proposes the setting if this node is the Raft leader; otherwise calls `forwardToLeader` with the leader's client address. */
+  readonly setKeyEvents: (letters: string, forwardToLeader: (leader: string) => Promise<void>) => Promise<void>;
 }
 
 export class PubSub {
   private readonly deps: PubSubDeps;
-  private readonly here = new Channels();
+  private readonly local = new Channels();
   /** The links to other nodes, by client address. */
   private readonly links = new LinkPool(nowMs, (address) => this.dial(address));
   /** The nodes that have a link to this node. */
-  private readonly heardBy = new Map<string, Link>();
+  private readonly inboundLinks = new Map<string, Link>();
   /** The links of the client library, each with a function that describes its client. */
-  readonly guests = new Map<Link, () => Connected>();
+  readonly clientLinks = new Map<Link, () => Connected>();
   readonly mayUse = mayUseChannel;
-  private heardCheck: NodeJS.Timeout | undefined;
+  private linkCheck: NodeJS.Timeout | undefined;
   private readonly keys: KeySignals;
   readonly waits: KeySignals['waits'];
   readonly tracked: KeySignals['tracked'];
@@ -72,20 +72,20 @@ export class PubSub {
    * sent before this returns.
    */
   publish(isSharded: boolean, channel: Uint8Array, data: Uint8Array): Promise<number> {
-    const answers = this.askOthers({ type: 'publish', isSharded, channel, data });
-    const here = this.here.deliver(new Message(isSharded, channel, data));
-    return answers.then((found) => found.reduce((sum, { numbers }) => sum + (numbers[0] ?? 0), here));
+    const answers = this.broadcast({ type: 'publish', isSharded, channel, data });
+    const local = this.local.deliver(new Message(isSharded, channel, data));
+    return answers.then((found) => found.reduce((sum, { numbers }) => sum + (numbers[0] ?? 0), local));
   }
 
   /** Subscribes, and resolves once the subscriber receives what is published at any node. */
   async subscribe(subject: Subject, names: readonly Uint8Array[], subscriber: Subscriber): Promise<void> {
-    for (const name of names) this.here.add(subject, name, subscriber);
-    const isHeard = this.beHeard((address) => !this.links.hasFailed(address));
-    if (isHeard !== undefined) await Promise.race([isHeard, pause(HEARD_CHECK_MS, undefined, { ref: false })]);
+    for (const name of names) this.local.add(subject, name, subscriber);
+    const linksReady = this.ensureInboundLinks((address) => !this.links.hasFailed(address));
+    if (linksReady !== undefined) await Promise.race([linksReady, pause(LINK_CHECK_MS, undefined, { ref: false })]);
   }
 
   unsubscribe(subject: Subject, names: readonly Uint8Array[], subscriber: Subscriber): void {
-    for (const name of names) this.here.remove(subject, name, subscriber);
+    for (const name of names) this.local.remove(subject, name, subscriber);
   }
 
   /**
@@ -93,9 +93,9 @@ export class PubSub {
    * with a DcacheError.
    * @param letters The setting as `settingOf` returns it.
    */
-  async notifyOf(letters: string): Promise<void> {
+  async setKeyEvents(letters: string): Promise<void> {
     await this.proposeSetting(letters);
-    await Promise.all([this.notifications.untilSetting(letters), this.askOthers({ type: 'notifies', letters })]);
+    await Promise.all([this.notifications.untilSetting(letters), this.broadcast({ type: 'notifies', letters })]);
   }
 
   private proposeSetting(letters: string): Promise<void> {
@@ -109,16 +109,16 @@ export class PubSub {
 
   /** Returns the cluster-wide number of subscribers for each name. */
   async count(subject: Subject, names: readonly Uint8Array[]): Promise<readonly number[]> {
-    const others = await this.askOthers({ type: 'count', subject, names });
+    const others = await this.broadcast({ type: 'count', subject, names });
     return names.map((name, i) => {
-      return others.reduce((sum, { numbers }) => sum + (numbers[i] ?? 0), this.here.count(subject, name));
+      return others.reduce((sum, { numbers }) => sum + (numbers[i] ?? 0), this.local.count(subject, name));
     });
   }
 
   /** Returns the distinct names that have a subscriber at any node. */
   async names(subject: Subject): Promise<readonly Uint8Array[]> {
-    const others = await this.askOthers({ type: 'names', subject });
-    const all = [...this.here.names(subject), ...others.flatMap(({ names }) => names)];
+    const others = await this.broadcast({ type: 'names', subject });
+    const all = [...this.local.names(subject), ...others.flatMap(({ names }) => names)];
     return [...new Map(all.map((name) => [Buffer.from(name).toString('latin1'), name])).values()];
   }
 
@@ -127,8 +127,8 @@ export class PubSub {
    * @param from The address at which that node accepts links.
    */
   take(link: Link, from: string): LinkProtocol {
-    this.heardBy.get(from)?.close();
-    this.heardBy.set(from, link);
+    this.inboundLinks.get(from)?.close();
+    this.inboundLinks.set(from, link);
     this.links.resetBackoff(from);
     const keys = this.keys.respondTo(from, link);
     return new PubSubResponder({
@@ -136,38 +136,38 @@ export class PubSub {
       answer: (request) => this.answer(request, keys),
       onClosed: (fault) => {
         keys.close();
-        if (this.heardBy.get(from) === link) this.heardBy.delete(from);
+        if (this.inboundLinks.get(from) === link) this.inboundLinks.delete(from);
         if (fault !== undefined) this.deps.logger.warn({ peer: from, cause: fault.message }, 'a link was dropped');
-        if (!this.here.isEmpty) this.checkLater();
+        if (!this.local.isEmpty) this.checkLater();
       },
     });
   }
 
   /** Closes the links of the client library, which then subscribes at another node. Returns their number. */
   disconnectSubscribers(): number {
-    const links = [...this.guests.keys()];
+    const links = [...this.clientLinks.keys()];
     for (const link of links) link.close();
     return links.length;
   }
 
   close(): void {
     this.closed = true;
-    clearTimeout(this.heardCheck);
-    for (const link of [...this.links.stop(), ...this.heardBy.values()]) link.close();
+    clearTimeout(this.linkCheck);
+    for (const link of [...this.links.stop(), ...this.inboundLinks.values()]) link.close();
   }
 
   private answer(request: PubSubRequest, keys: KeyResponder): Answer | Promise<Answer> {
     switch (request.type) {
       case 'publish': {
         const { isSharded, channel, data } = request;
-        return { numbers: [this.here.deliver(new Message(isSharded, channel, data))], names: [] };
+        return { numbers: [this.local.deliver(new Message(isSharded, channel, data))], names: [] };
       }
       case 'count':
-        return { numbers: request.names.map((name) => this.here.count(request.subject, name)), names: [] };
+        return { numbers: request.names.map((name) => this.local.count(request.subject, name)), names: [] };
       case 'names':
-        return { numbers: [], names: this.here.names(request.subject) };
+        return { numbers: [], names: this.local.names(request.subject) };
       case 'hear':
-        return this.hear(request.address);
+        return this.connectTo(request.address);
       case 'notify':
         return this.proposeSetting(request.letters).then(() => NOTHING);
       case 'notifies':
@@ -178,7 +178,7 @@ export class PubSub {
   }
 
   /** Sends the node a request, so that the link is established by the time this resolves. */
-  private async hear(address: string): Promise<Answer> {
+  private async connectTo(address: string): Promise<Answer> {
     this.links.resetBackoff(address);
     if (this.others.includes(address))
       await this.links.to(address)?.ask({ type: 'count', subject: 'channel', names: [] });
@@ -192,14 +192,14 @@ export class PubSub {
   }
 
   /** Sends the request to all reachable nodes and returns the replies that arrived. */
-  private async askOthers(request: PubSubRequest): Promise<readonly Answer[]> {
-    const asked = this.others.flatMap((address) => {
+  private async broadcast(request: PubSubRequest): Promise<readonly Answer[]> {
+    const pending = this.others.flatMap((address) => {
       const wasLost = this.links.hasFailed(address);
       const link = this.links.to(address);
       // A node whose link was lost is not awaited.
       return link === undefined || (wasLost && !link.isReady) ? [] : [link.ask(request)];
     });
-    const answers = await Promise.all(asked);
+    const answers = await Promise.all(pending);
     return answers.filter((answer) => answer !== undefined);
   }
 
@@ -221,19 +221,19 @@ export class PubSub {
    * Resolves when each selected node has a link to this node or is unreachable. Returns undefined if all have one
    * already.
    */
-  private beHeard(isMeant: (address: string) => boolean): Promise<unknown> | undefined {
-    const deaf = this.others.filter((address) => !this.heardBy.has(address));
-    if (deaf.length === 0) return undefined;
+  private ensureInboundLinks(isTarget: (address: string) => boolean): Promise<unknown> | undefined {
+    const unlinked = this.others.filter((address) => !this.inboundLinks.has(address));
+    if (unlinked.length === 0) return undefined;
     this.checkLater();
     const request: PubSubRequest = { type: 'hear', address: this.deps.ownAddress };
-    return Promise.all(deaf.filter(isMeant).flatMap((address) => this.links.to(address)?.ask(request) ?? []));
+    return Promise.all(unlinked.filter(isTarget).flatMap((address) => this.links.to(address)?.ask(request) ?? []));
   }
 
   private checkLater(): void {
-    if (this.heardCheck !== undefined || this.closed) return;
-    this.heardCheck = setTimeout(() => {
-      this.heardCheck = undefined;
-      if (!this.here.isEmpty) void this.beHeard(() => true);
-    }, HEARD_CHECK_MS).unref();
+    if (this.linkCheck !== undefined || this.closed) return;
+    this.linkCheck = setTimeout(() => {
+      this.linkCheck = undefined;
+      if (!this.local.isEmpty) void this.ensureInboundLinks(() => true);
+    }, LINK_CHECK_MS).unref();
   }
 }

@@ -23,6 +23,6 @@ function hasChannel(user: User, name: Uint8Array, isPattern: boolean): boolean {
  * followed by a star.
  */
 function covers(own: Uint8Array, pattern: Uint8Array): boolean {
-  const isBeginning = own.at(-1) === STAR && Buffer.compare(literalPrefix(own), own.subarray(0, -1)) === 0;
-  return Buffer.compare(own, pattern) === 0 || (isBeginning && matchesGlob(own, literalPrefix(pattern)));
+  const isPrefixPattern = own.at(-1) === STAR && Buffer.compare(literalPrefix(own), own.subarray(0, -1)) === 0;
+  return Buffer.compare(own, pattern) === 0 || (isPrefixPattern && matchesGlob(own, literalPrefix(pattern)));
 }

@@ -43,33 +43,33 @@ const FAILED_CODES: ReadonlySet<unknown> = new Set(system('EIO'));
 const REMEDY =
   'remove it so that this node rejoins and resyncs from its peers, or restore a backup if there are no peers';
 
-/** Returns the error for unusable data in `folder`. `what` is a sentence, to which the remedy is appended. */
-export function dataCorrupt(folder: string, what: string, cause?: unknown, remedy = REMEDY): DcacheError {
-  return new DcacheError('DATA_CORRUPT', `data directory ${folder}: ${what}; ${remedy}`, { cause });
+/** Returns the error for unusable data in `dir`. `what` is a sentence, to which the remedy is appended. */
+export function dataCorrupt(dir: string, what: string, cause?: unknown, remedy = REMEDY): DcacheError {
+  return new DcacheError('DATA_CORRUPT', `data directory ${dir}: ${what}; ${remedy}`, { cause });
 }
 
 /**
- * Translates an `error` that occurred during the operation `doing` on the log in `folder`. A DcacheError is returned
+ * Translates an `error` that occurred during the operation `operation` on the log in `dir`. A DcacheError is returned
  * unchanged.
  */
-export function diskError(folder: string, doing: string, error: unknown): DcacheError {
+export function diskError(dir: string, operation: string, error: unknown): DcacheError {
   if (error instanceof DcacheError) return error;
   const code = isRecord(error) ? error['code'] : undefined;
   const reason = reasonOf(error);
   if (DISK_FULL_CODES.has(code)) {
-    const message = `data directory ${folder}: no space left while ${doing}; free some and restart the node`;
+    const message = `data directory ${dir}: no space left while ${operation}; free some and restart the node`;
     return new DcacheError('DISK_FULL', message, { cause: error });
   }
   if (FAILED_CODES.has(code)) {
     const first = `restart the node first, since the disk error may be transient; if it recurs, check the disk, then ${REMEDY}`;
-    return dataCorrupt(folder, `the disk failed while ${doing} (${reason})`, error, first);
+    return dataCorrupt(dir, `the disk failed while ${operation} (${reason})`, error, first);
   }
-  if (CORRUPT_CODES.has(code)) return dataCorrupt(folder, `the log failed while ${doing} (${reason})`, error);
+  if (CORRUPT_CODES.has(code)) return dataCorrupt(dir, `the log failed while ${operation} (${reason})`, error);
   if (FORBIDDEN_CODES.has(code)) {
-    const message = `data directory ${folder} cannot be used: ${reason}; choose another one or change its permissions`;
+    const message = `data directory ${dir} cannot be used: ${reason}; choose another one or change its permissions`;
     return new DcacheError('CONFIG_INVALID', message, { cause: error });
   }
-  return new DcacheError('INTERNAL', `data directory ${folder}: ${doing} failed: ${reason}`, { cause: error });
+  return new DcacheError('INTERNAL', `data directory ${dir}: ${operation} failed: ${reason}`, { cause: error });
 }
 
 /**
@@ -77,9 +77,9 @@ export function diskError(folder: string, doing: string, error: unknown): Dcache
  * not the disk is full, so this probes the disk by writing a page after the end of the file, which belongs to no
  * database state. The database must not be written afterwards.
  */
-export function writeError(folder: string, path: string, doing: string, error: unknown): DcacheError {
-  const cutShort = isRecord(error) && error['code'] === constants.errno.EIO;
-  return diskError(folder, doing, (cutShort ? writeProbe(path) : undefined) ?? error);
+export function writeError(dir: string, path: string, operation: string, error: unknown): DcacheError {
+  const isShortWrite = isRecord(error) && error['code'] === constants.errno.EIO;
+  return diskError(dir, operation, (isShortWrite ? writeProbe(path) : undefined) ?? error);
 }
 
 /** Writes a page at the end of the file and returns the error, or undefined on success. */

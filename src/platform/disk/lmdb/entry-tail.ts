@@ -8,7 +8,7 @@ import { entryBytes } from '../../../core/raft/entry-size.js';
 import type { Entry } from '../../../core/raft/types.js';
 
 /** The list is compacted when this many slots at its front are empty and they make up half of it. */
-const PACK_THRESHOLD = 1_024;
+const COMPACT_THRESHOLD = 1_024;
 
 export class EntryTail {
   private readonly maxBytes: number;
@@ -34,7 +34,7 @@ export class EntryTail {
 
   /** Adds `entry`, replacing the entry at its index and all later ones. */
   push(entry: Entry): void {
-    this.cutFrom(entry.index);
+    this.truncateFrom(entry.index);
     assert(this.list.length === this.head || this.list.at(-1)?.index === entry.index - 1, 'the tail is contiguous');
     this.list.push(entry);
     this.bytes += entryBytes(entry);
@@ -42,7 +42,7 @@ export class EntryTail {
   }
 
   /** Drops the entries from `index` on. */
-  cutFrom(index: number): void {
+  truncateFrom(index: number): void {
     for (let last = this.list.at(-1); last !== undefined && last.index >= index; last = this.list.at(-1)) {
       this.bytes -= entryBytes(last);
       this.list.pop();
@@ -69,7 +69,7 @@ export class EntryTail {
     this.bytes -= entryBytes(oldest);
     this.list[this.head] = undefined;
     this.head += 1;
-    if (this.head >= PACK_THRESHOLD && this.head * 2 >= this.list.length) {
+    if (this.head >= COMPACT_THRESHOLD && this.head * 2 >= this.list.length) {
       this.list = this.list.slice(this.head);
       this.head = 0;
     }

@@ -21,7 +21,7 @@ import { readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node
 import { join, resolve } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { DcacheError } from '../../../base/errors.js';
-import { makeDurableFolder } from '../durable-folder.js';
+import { makeDurableDir } from '../durable-folder.js';
 import { isRecord } from './records.js';
 
 interface Claim {
@@ -47,27 +47,27 @@ const RECHECK_MS = 5;
 const MAX_WAIT_MS = 5_000;
 
 /** The claims of this thread that have not been released. */
-const heldHere = new Set<string>();
+const ownClaims = new Set<string>();
 
 /**
  * Creates the directory if necessary and claims it. Resolves with a release function, to be called once everything in
  * the directory is closed. Rejects with NODE_ID_IN_USE if a live process holds it, or with a file system error.
  */
-export async function claimFolder(folder: string): Promise<() => void> {
-  makeDurableFolder(folder);
-  const own = newClaim(folder);
+export async function lockDir(dir: string): Promise<() => void> {
+  makeDurableDir(dir);
+  const own = newClaim(dir);
   const release = (): void => {
-    heldHere.delete(own.nonce);
+    ownClaims.delete(own.nonce);
     rmSync(own.path, { force: true });
   };
-  heldHere.add(own.nonce);
+  ownClaims.add(own.nonce);
   try {
     writeFileSync(own.path, '', { flag: 'wx', mode: 0o600 });
-    const rival = await rivalOf(own, folder);
-    if (rival !== undefined) throw inUse(folder, rival);
+    const competitor = await competitorOf(own, dir);
+    if (competitor !== undefined) throw inUse(dir, competitor);
     // This fails if the directory has been removed, after which another process may own it.
     writeFileSync(own.path, HOLDS, { flag: 'r+' });
-    for (const claim of claimsOf(folder)) if (!isAlive(claim)) rmSync(claim.path, { force: true });
+    for (const claim of claimsOf(dir)) if (!isAlive(claim)) rmSync(claim.path, { force: true });
     return release;
   } catch (error) {
     release();
@@ -75,18 +75,18 @@ export async function claimFolder(folder: string): Promise<() => void> {
   }
 }
 
-function newClaim(folder: string): Claim {
+function newClaim(dir: string): Claim {
   const { pid } = process;
   const { task = pid, started } = statOf('thread-self');
   const nonce = randomBytes(12).toString('hex');
-  return { path: resolve(folder, `claim-${pid}-${task}-${started}-${nonce}`), pid, task, started, nonce };
+  return { path: resolve(dir, `claim-${pid}-${task}-${started}-${nonce}`), pid, task, started, nonce };
 }
 
-function claimsOf(folder: string): Claim[] {
-  return readdirSync(folder).flatMap((name) => {
+function claimsOf(dir: string): Claim[] {
+  return readdirSync(dir).flatMap((name) => {
     const [, pid, task, started = '', nonce] = CLAIM_NAME.exec(name) ?? [];
     if (nonce === undefined) return [];
-    return { path: join(folder, name), pid: Number(pid), task: Number(task), started, nonce };
+    return { path: join(dir, name), pid: Number(pid), task: Number(task), started, nonce };
   });
 }
 
@@ -94,12 +94,12 @@ function claimsOf(folder: string): Claim[] {
  * Resolves with the rival claim that gets the directory, or with undefined if `own` gets it. The file of `own` must
  * already exist.
  */
-async function rivalOf(own: Claim, folder: string): Promise<Claim | undefined> {
+async function competitorOf(own: Claim, dir: string): Promise<Claim | undefined> {
   const endMs = performance.now() + MAX_WAIT_MS;
   for (;;) {
-    const others = claimsOf(folder).filter((claim) => claim.nonce !== own.nonce && isAlive(claim));
-    const rival = others.find(holds) ?? others.find(({ nonce }) => nonce < own.nonce);
-    if (rival !== undefined || others.length === 0) return rival;
+    const others = claimsOf(dir).filter((claim) => claim.nonce !== own.nonce && isAlive(claim));
+    const competitor = others.find(holds) ?? others.find(({ nonce }) => nonce < own.nonce);
+    if (competitor !== undefined || others.length === 0) return competitor;
     if (performance.now() >= endMs) return others[0];
     await setTimeout(RECHECK_MS);
   }
@@ -109,16 +109,16 @@ function holds({ path }: Claim): boolean {
   return (statSync(path, { throwIfNoEntry: false })?.size ?? 0) > 0;
 }
 
-function inUse(folder: string, { pid }: Claim): DcacheError {
+function inUse(dir: string, { pid }: Claim): DcacheError {
   const message =
     pid === process.pid
-      ? `data directory ${folder} is already open in this process (pid ${pid})`
-      : `data directory ${folder} is locked by process ${pid}; stop that node, or give this one its own directory`;
+      ? `data directory ${dir} is already open in this process (pid ${pid})`
+      : `data directory ${dir} is locked by process ${pid}; stop that node, or give this one its own directory`;
   return new DcacheError('NODE_ID_IN_USE', message);
 }
 
 function isAlive({ task, started, nonce }: Claim): boolean {
-  if (heldHere.has(nonce)) return true;
+  if (ownClaims.has(nonce)) return true;
   const now = statOf(task);
   try {
     process.kill(task, 0);

@@ -10,7 +10,7 @@
  * only once.
  */
 import { crc32c } from '../../../base/crc32c.js';
-import { isSealed } from './records.js';
+import { hasValidChecksum } from './records.js';
 
 export interface JournalRecord {
   readonly key: Buffer;
@@ -87,7 +87,7 @@ export function decodeFrame(journal: Buffer, at: number): FoundFrame | undefined
     const end = valueAt + journal.readUInt32BE(lengths + 4);
     if (end > at + head.bytes) return undefined;
     const record = { key: journal.subarray(recordAt, valueAt), value: journal.subarray(valueAt, end) };
-    if (!isSealed(record.key, record.value)) return undefined;
+    if (!hasValidChecksum(record.key, record.value)) return undefined;
     records.push(record);
     recordAt = end;
   }

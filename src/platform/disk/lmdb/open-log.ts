@@ -9,11 +9,11 @@ import { EMPTY_BYTES } from '../../../base/bytes.js';
 import { FIRST_CLUSTER_VERSION } from '../../../core/cluster/cluster-version.js';
 import type { RaftLog } from '../../../core/raft/log-store.js';
 import { EMPTY_CONF_STATE, EMPTY_HARD_STATE } from '../../../core/raft/types.js';
-import { syncFolder } from '../durable-folder.js';
+import { syncDir } from '../durable-folder.js';
 import { checkDatabaseFile, DamagedFile } from './check-file.js';
 import { allocateLockFile, DATABASE_FILE, type LogDatabase, openLmdb } from './database.js';
 import { dataCorrupt, diskError } from './disk-errors.js';
-import { claimFolder } from './folder-lock.js';
+import { lockDir } from './folder-lock.js';
 import { createJournal, Journal, JOURNAL_FILE } from './journal.js';
 import { LmdbRaftLog } from './raft-log.js';
 import { readFormat, readJournal, readLog, type StoredLog } from './read-log.js';
@@ -28,7 +28,7 @@ import {
   KEYS,
 } from './records.js';
 
-const LOG_FOLDER = 'log';
+const LOG_DIR = 'log';
 
 export interface OpenLogOptions {
   /** The node's data directory, which is created if necessary. The log is in its subdirectory `log`. */
@@ -54,7 +54,7 @@ export interface OpenLog {
  */
 export async function openRaftLog(options: OpenLogOptions): Promise<OpenLog> {
   const { folder } = options;
-  const release = await claimFolder(folder).catch((error: unknown) => {
+  const release = await lockDir(folder).catch((error: unknown) => {
     throw diskError(folder, 'opening', error);
   });
   try {
@@ -67,7 +67,7 @@ export async function openRaftLog(options: OpenLogOptions): Promise<OpenLog> {
 
 async function openClaimed(options: OpenLogOptions, release: () => void): Promise<OpenLog> {
   const { folder } = options;
-  const logPath = resolve(folder, LOG_FOLDER);
+  const logPath = resolve(folder, LOG_DIR);
   const path = join(logPath, DATABASE_FILE);
   try {
     removeUnfinished(folder);
@@ -83,7 +83,7 @@ async function openClaimed(options: OpenLogOptions, release: () => void): Promis
     const opened = openJournal(folder, join(logPath, JOURNAL_FILE));
     journal = opened;
     const round = opened.nextRound();
-    const found = database.transactionSync(() => takeUp(database, opened, options, round));
+    const found = database.transactionSync(() => recoverLog(database, opened, options, round));
     opened.begin(round);
     const log = new LmdbRaftLog(folder, path, database, opened, found, options.onWriting);
     return { log, close: () => closeLog(log, database, opened, folder, release) };
@@ -95,7 +95,7 @@ async function openClaimed(options: OpenLogOptions, release: () => void): Promis
 }
 
 /** Replays the journal and reads the log. Its changes are rolled back if it throws. */
-function takeUp(
+function recoverLog(
   database: LogDatabase,
   journal: Journal,
   { folder, maxTailBytes }: OpenLogOptions,
@@ -107,21 +107,21 @@ function takeUp(
   return readLog(database, folder, maxTailBytes);
 }
 
-function openDatabase(folder: string, logPath: string): LogDatabase {
+function openDatabase(dir: string, logPath: string): LogDatabase {
   try {
     return openLmdb(logPath);
   } catch (error) {
-    throw diskError(folder, 'opening', error);
+    throw diskError(dir, 'opening', error);
   }
 }
 
-function openJournal(folder: string, path: string): Journal {
+function openJournal(dir: string, path: string): Journal {
   try {
     return new Journal(path);
   } catch (error) {
     const isMissing = error instanceof Error && 'code' in error && error.code === 'ENOENT';
-    if (isMissing) throw dataCorrupt(folder, `the log has no ${JOURNAL_FILE}`, error);
-    throw diskError(folder, 'opening', error);
+    if (isMissing) throw dataCorrupt(dir, `the log has no ${JOURNAL_FILE}`, error);
+    throw diskError(dir, 'opening', error);
   }
 }
 
@@ -130,31 +130,31 @@ async function closeLog(
   log: LmdbRaftLog,
   database: LogDatabase,
   journal: Journal,
-  folder: string,
+  dir: string,
   release: () => void,
 ): Promise<void> {
   try {
     log.emptyJournal();
   } finally {
     journal.close();
-    await database.close().finally(() => giveBack(folder, release));
+    await database.close().finally(() => giveBack(dir, release));
   }
 }
 
-function giveBack(folder: string, release: () => void): void {
+function giveBack(dir: string, release: () => void): void {
   try {
     release();
   } catch (error) {
-    throw diskError(folder, 'closing', error);
+    throw diskError(dir, 'closing', error);
   }
 }
 
-function openError(folder: string, error: unknown): Error {
-  if (error instanceof DamagedFile) return dataCorrupt(folder, `the database file ${error.message}`, error);
-  if (error instanceof DamagedRecord) return dataCorrupt(folder, `the record ${error.message}`, error);
+function openError(dir: string, error: unknown): Error {
+  if (error instanceof DamagedFile) return dataCorrupt(dir, `the database file ${error.message}`, error);
+  if (error instanceof DamagedRecord) return dataCorrupt(dir, `the record ${error.message}`, error);
   const missing = error instanceof Error && 'code' in error && error.code === 'ENOENT';
-  if (missing) return dataCorrupt(folder, `the log has no ${DATABASE_FILE}`, error);
-  return diskError(folder, 'opening', error);
+  if (missing) return dataCorrupt(dir, `the log has no ${DATABASE_FILE}`, error);
+  return diskError(dir, 'opening', error);
 }
 
 const UNFINISHED_PREFIX = 'log-unfinished-';
@@ -184,14 +184,14 @@ export async function createLog(logPath: string, journalBytes: number): Promise<
   } finally {
     await database.close();
   }
-  syncFolder(unfinished);
+  syncDir(unfinished);
   renameSync(unfinished, logPath);
-  syncFolder(parent);
+  syncDir(parent);
 }
 
 /** Removes the leftovers of interrupted creations. Only the process that has claimed the directory may do this. */
-function removeUnfinished(folder: string): void {
-  for (const name of readdirSync(folder)) {
-    if (name.startsWith(UNFINISHED_PREFIX)) rmSync(join(folder, name), { recursive: true, force: true });
+function removeUnfinished(dir: string): void {
+  for (const name of readdirSync(dir)) {
+    if (name.startsWith(UNFINISHED_PREFIX)) rmSync(join(dir, name), { recursive: true, force: true });
   }
 }

@@ -259,7 +259,7 @@ export class LmdbRaftLog implements RaftLog {
    * In one transaction, stores the journaled entries, the batch if any, and the changes in `after`, which becomes the
    * extent, and then runs `action`. Ends the current round of the journal.
    */
-  private store(doing: string, after: LogExtent, batch?: StoredBatch, action: () => void = () => undefined): void {
+  private store(operation: string, after: LogExtent, batch?: StoredBatch, action: () => void = () => undefined): void {
     if (this.broken !== undefined) throw this.broken;
     const before = this.extent;
     const round = this.journal.nextRound();
@@ -279,7 +279,7 @@ export class LmdbRaftLog implements RaftLog {
         for (let index = firstStored; index < garbageEnd; index++) this.database.removeSync(entryKey(index));
       });
     } catch (error) {
-      this.broken = writeError(this.location, this.path, doing, error);
+      this.broken = writeError(this.location, this.path, operation, error);
       throw this.broken;
     } finally {
       this.onWriting?.(0);

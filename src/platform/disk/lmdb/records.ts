@@ -64,7 +64,7 @@ export function indexOfEntryKey(key: Uint8Array): number {
 }
 
 /** Returns whether the checksum of `value` is valid for `key`. */
-export function isSealed(key: Uint8Array, value: Buffer): boolean {
+export function hasValidChecksum(key: Uint8Array, value: Buffer): boolean {
   return value.length >= CHECKSUM_BYTES && value.readUInt32BE(0) === checksum(key, value);
 }
 
@@ -82,7 +82,7 @@ export function encodeEntry(key: Uint8Array, entry: Entry): Buffer {
  * @throws DamagedRecord
  */
 export function decodeEntry(key: Uint8Array, value: Buffer): Entry {
-  checkSeal(key, value, ENTRY_HEADER_BYTES);
+  verifyChecksum(key, value, ENTRY_HEADER_BYTES);
   const type = ENTRY_TYPES[value[CHECKSUM_BYTES] ?? ENTRY_TYPES.length];
   if (type === undefined) throw new DamagedRecord('has an unknown entry type');
   return {
@@ -104,7 +104,7 @@ export function encodeFormat(clusterVersion: number): Buffer {
  * @throws DamagedRecord
  */
 export function decodeFormat(value: Buffer): number {
-  checkSeal(KEYS.format, value, CHECKSUM_BYTES + 4);
+  verifyChecksum(KEYS.format, value, CHECKSUM_BYTES + 4);
   return value.readUInt32BE(CHECKSUM_BYTES) - 1;
 }
 
@@ -152,10 +152,10 @@ export function encodeSnapshot({ metadata, data }: Snapshot): Buffer {
  * @throws DamagedRecord
  */
 export function decodeSnapshot(value: Buffer): Snapshot {
-  const headBytes = CHECKSUM_BYTES + 8 + 8 + 4;
-  checkSeal(KEYS.snapshot, value, headBytes);
-  const membershipEnd = headBytes + value.readUInt32BE(CHECKSUM_BYTES + 16);
-  const confState = parseJson(value.subarray(headBytes, membershipEnd));
+  const headerBytes = CHECKSUM_BYTES + 8 + 8 + 4;
+  verifyChecksum(KEYS.snapshot, value, headerBytes);
+  const membershipEnd = headerBytes + value.readUInt32BE(CHECKSUM_BYTES + 16);
+  const confState = parseJson(value.subarray(headerBytes, membershipEnd));
   if (!isConfState(confState)) throw new DamagedRecord('has no membership');
   return {
     metadata: { index: readU64(value, CHECKSUM_BYTES), term: readU64(value, CHECKSUM_BYTES + 8), confState },
@@ -170,7 +170,7 @@ export function encodeIdentity(identity: LogIdentity): Buffer {
 
 /** @throws DamagedRecord */
 export function decodeIdentity(value: Buffer): LogIdentity {
-  checkSeal(KEYS.identity, value, CHECKSUM_BYTES);
+  verifyChecksum(KEYS.identity, value, CHECKSUM_BYTES);
   const parsed = parseJson(value.subarray(CHECKSUM_BYTES));
   if (!isRecord(parsed)) throw new DamagedRecord('is not an identity');
   const { nodeId, raftId, mode, clusterId } = parsed;
@@ -193,7 +193,7 @@ function encodeIntegers(key: Uint8Array, integers: readonly number[]): Buffer {
 }
 
 function decodeIntegers(key: Uint8Array, value: Buffer, count: number): number[] {
-  checkSeal(key, value, CHECKSUM_BYTES + 8 * count);
+  verifyChecksum(key, value, CHECKSUM_BYTES + 8 * count);
   return Array.from({ length: count }, (_, i) => readU64(value, CHECKSUM_BYTES + 8 * i));
 }
 
@@ -203,7 +203,7 @@ function seal(key: Uint8Array, value: Buffer): Buffer {
   return value;
 }
 
-function checkSeal(key: Uint8Array, value: Buffer, minimumBytes: number): void {
+function verifyChecksum(key: Uint8Array, value: Buffer, minimumBytes: number): void {
   if (value.length < minimumBytes) throw new DamagedRecord(`is truncated after ${value.length} bytes`);
   if (value.readUInt32BE(0) !== checksum(key, value)) throw new DamagedRecord('has a wrong checksum');
 }

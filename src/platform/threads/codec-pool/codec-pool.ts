@@ -82,7 +82,7 @@ export class CodecPool implements RebuildPool {
       if (this.isClosed) throw closedError();
       assert(job.target.buffer instanceof SharedArrayBuffer, 'the worker writes to the buffer that this thread reads');
       const task = { job, submittedMs: performance.now(), resolve, reject };
-      if (priority === 'urgent' && this.estimate([task]) <= MAX_INLINE_MICROSECONDS) this.runHere(task);
+      if (priority === 'urgent' && this.estimate([task]) <= MAX_INLINE_MICROSECONDS) this.runInline(task);
       // Other tasks of this iteration join the batch.
       else if (this.waiting.push(task) === 1) setImmediate(() => this.sendBatches());
     });
@@ -106,11 +106,11 @@ export class CodecPool implements RebuildPool {
       if (this.batchesInFlight > 0 && waiting.length < MAX_BATCH_JOBS) return;
       const batch = waiting.splice(0, MAX_BATCH_JOBS);
       if (this.estimate(batch) >= MIN_BATCH_MICROSECONDS) void this.runInWorker(batch);
-      else for (const task of batch) this.runHere(task);
+      else for (const task of batch) this.runInline(task);
     }
   }
 
-  private runHere({ job, resolve, reject }: Task): void {
+  private runInline({ job, resolve, reject }: Task): void {
     const startMs = performance.now();
     try {
       resolve(runRebuild(this.options.codec, job));
@@ -182,9 +182,9 @@ export class CodecPool implements RebuildPool {
     });
     // Piscina never settles the batch of a thread that dies during startup, and emits a different event for each kind
     // of death.
-    const onDeath = (): void => queueMicrotask(() => this.discardIfStuck(piscina));
-    piscina.on('error', onDeath);
-    piscina.on('workerDestroy', onDeath);
+    const onWorkerExit = (): void => queueMicrotask(() => this.discardIfStuck(piscina));
+    piscina.on('error', onWorkerExit);
+    piscina.on('workerDestroy', onWorkerExit);
     return piscina;
   }
 

@@ -41,7 +41,7 @@ export function chooseKernel(loadAddon: () => unknown = requireAddon): KernelCho
     const addon = loadAddon();
     if (!isXorAddon(addon)) return { kernel: loopKernel, addonProblem: 'the addon has no XOR function' };
     const kernel = addonKernel(addon);
-    if (!agreesWithLoop(kernel)) return { kernel: loopKernel, addonProblem: 'the addon computes wrong XOR results' };
+    if (!passesSelfTest(kernel)) return { kernel: loopKernel, addonProblem: 'the addon computes wrong XOR results' };
     return { kernel, addonProblem: null };
   } catch (error) {
     return { kernel: loopKernel, addonProblem: reasonOf(error) };
@@ -67,7 +67,7 @@ function addonKernel(addon: XorAddon): XorKernel {
     },
     copy(source, sourceOffset, target, targetOffset, sizeBytes) {
       if (sizeBytes < FILL_MIN_BYTES) loopKernel.copy(source, sourceOffset, target, targetOffset, sizeBytes);
-      else fillBy(source.bytes, sourceOffset, target.bytes, targetOffset, sizeBytes);
+      else copyWithFill(source.bytes, sourceOffset, target.bytes, targetOffset, sizeBytes);
     },
   };
 }
@@ -79,7 +79,7 @@ const anyBuffer: { fill(pattern: Uint8Array, start: number, end: number): unknow
  * Copies bytes using `fill`. TypedArray.set copies shared memory word by word, whereas filling with a pattern as long
  * as the range is a memcpy.
  */
-function fillBy(source: Uint8Array, from: number, target: Uint8Array, to: number, sizeBytes: number): void {
+function copyWithFill(source: Uint8Array, from: number, target: Uint8Array, to: number, sizeBytes: number): void {
   const pattern = source.subarray(from, from + sizeBytes);
   anyBuffer.fill.call(target, pattern, to, to + sizeBytes);
 }
@@ -89,7 +89,7 @@ function isXorAddon(value: unknown): value is XorAddon {
 }
 
 /** Checks the kernel against the loop with one long XOR of each kind that a codec performs: aligned and unaligned. */
-function agreesWithLoop(kernel: XorKernel): boolean {
+function passesSelfTest(kernel: XorKernel): boolean {
   const results = [kernel, loopKernel].map((candidate) => {
     const source = new Block(Uint8Array.from({ length: 1024 }, (_, i) => i * 7));
     const target = new Block(Uint8Array.from({ length: 1024 }, (_, i) => i * 13 + 1));

@@ -1,6 +1,6 @@
 /** Implements BITFIELD, which treats a string as big-endian integers of any width at any bit offset. */
-import { ITEMS_PER_PIECE, type Paced } from '../../../base/paced.js';
-import { arg, CommandError, int64, smallNumberIn, syntaxError, word } from '../../exec/definition/command.js';
+import { ITEMS_PER_SLICE, type Paced } from '../../../base/paced.js';
+import { arg, CommandError, int64, tryParseSmallInt, syntaxError, word } from '../../exec/definition/command.js';
 import { type CommandContext, mapRequests } from '../../exec/definition/handler.js';
 import type { Reply } from '../../resp/replies.js';
 import { textOf } from '../../scripts/program.js';
@@ -22,7 +22,7 @@ interface Operation {
  * @param width If given, `#n` is accepted for the offset of the nth integer of this width.
  */
 export function bitOffset(bytes: Buffer, width?: number): number {
-  const small = smallNumberIn(bytes);
+  const small = tryParseSmallInt(bytes);
   if (small !== undefined) return small;
   const [, mark, digits] = /^(#?)(0|[1-9]\d{0,9})$/.exec(textOf(bytes)) ?? [];
   const offset = Number(digits) * (mark === '#' ? (width ?? NaN) : 1);
@@ -36,7 +36,7 @@ export function checkWritable(context: CommandContext, offset: number): void {
   if (offset >= bits) throw new CommandError(`ERR bit offset is out of range: a string has at most ${bits} bits`);
 }
 
-function* operationsIn(args: readonly Buffer[]): Paced<readonly Operation[]> {
+function* parseOperations(args: readonly Buffer[]): Paced<readonly Operation[]> {
   const operations: Operation[] = [];
   let overflow: Operation['overflow'] = 'wrap';
   for (let at = 1; at < args.length;) {
@@ -56,7 +56,7 @@ function* operationsIn(args: readonly Buffer[]): Paced<readonly Operation[]> {
       throw new CommandError('ERR Invalid bitfield type. Use i1 to i64, or u1 to u63');
     const offset = bitOffset(arg(args, at++), width);
     operations.push({ type, isSigned, width, offset, overflow, operand: type === 'get' ? 0n : int64(arg(args, at++)) });
-    if (operations.length % ITEMS_PER_PIECE === 0) yield;
+    if (operations.length % ITEMS_PER_SLICE === 0) yield;
   }
   return operations;
 }
@@ -81,7 +81,7 @@ function resultOf(operation: Operation, old: bigint): bigint | undefined {
 export function* bitfield(context: CommandContext, args: readonly Buffer[], isReadOnly = false): Paced<Reply> {
   const { keyspace, notify } = context;
   const key = arg(args, 0);
-  const operations = yield* operationsIn(args);
+  const operations = yield* parseOperations(args);
   let lastBit = -1;
   for (const { type, offset, width } of operations) if (type !== 'get') lastBit = Math.max(lastBit, offset + width - 1);
   if (isReadOnly && lastBit >= 0) throw new CommandError('ERR BITFIELD_RO only supports the GET subcommand');

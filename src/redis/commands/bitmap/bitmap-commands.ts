@@ -4,14 +4,14 @@
  */
 import { EMPTY_BYTES } from '../../../base/bytes.js';
 import type { Paced } from '../../../base/paced.js';
-import { FOREVER } from '../../../core/store/requests.js';
+import { NO_EXPIRY } from '../../../core/store/requests.js';
 import {
   arg,
   type Command,
   CommandError,
   type CommandRow,
   integer,
-  smallNumberIn,
+  tryParseSmallInt,
   syntaxError,
   toCommand,
   word,
@@ -34,7 +34,7 @@ const getBit: Handler = ({ keyspace }, args) => {
 
 const setBit: Handler = (context, args) => {
   const { keyspace, notify } = context;
-  const [key, offset, bit] = [arg(args, 0), bitOffset(arg(args, 1)), smallNumberIn(arg(args, 2))];
+  const [key, offset, bit] = [arg(args, 0), bitOffset(arg(args, 1)), tryParseSmallInt(arg(args, 2))];
   if (bit !== 0 && bit !== 1) throw new CommandError('ERR bit is not an integer or out of range');
   checkWritable(context, offset);
   const [at, mask] = [offset >>> 3, 0x80 >> (offset & 7)];
@@ -56,7 +56,7 @@ interface Range {
 }
 
 /** Parses `[start [end [BYTE | BIT]]]`. */
-function rangeIn(args: readonly Buffer[]): Range {
+function parseRange(args: readonly Buffer[]): Range {
   if (args.length > 3) throw syntaxError();
   const unit = args.length === 3 ? word(args, 2) : 'byte';
   if (unit !== 'byte' && unit !== 'bit') throw syntaxError();
@@ -71,7 +71,7 @@ function bitsOf({ start, end, unitBits }: Range, bytes: number): readonly [first
   return [resolve(start) * unitBits, Math.min(resolve(end) + 1, units) * unitBits - 1];
 }
 
-function onesIn(bits: number): number {
+function popCount(bits: number): number {
   const pairs = bits - ((bits >>> 1) & 0x55555555);
   const nibbles = (pairs & 0x33333333) + ((pairs >>> 2) & 0x33333333);
   return Math.imul((nibbles + (nibbles >>> 4)) & 0x0f0f0f0f, 0x01010101) >>> 24;
@@ -83,21 +83,21 @@ function countOnes(bytes: Uint8Array): number {
   const view = viewOf(bytes);
   let count = 0;
   let at = 0;
-  for (; at + 4 <= bytes.length; at += 4) count += onesIn(view.getInt32(at, true));
-  for (; at < bytes.length; at++) count += onesIn(view.getUint8(at));
+  for (; at + 4 <= bytes.length; at += 4) count += popCount(view.getInt32(at, true));
+  for (; at < bytes.length; at++) count += popCount(view.getUint8(at));
   return count;
 }
 
 function* bitCount({ keyspace }: CommandContext, args: readonly Buffer[]): Paced<Reply> {
-  const [key, range] = [arg(args, 0), rangeIn(args.slice(1))];
+  const [key, range] = [arg(args, 0), parseRange(args.slice(1))];
   const [first, last] = bitsOf(range, lengthOf(keyspace, key) ?? 0);
   if (first > last || (range.start < 0 && range.start > range.end)) return 0;
   let count = 0;
   for (let at = first >>> 3; ; at += PIECE_BYTES) {
     const bytes = readRange(keyspace, key, at, Math.min(at + PIECE_BYTES - 1, last >>> 3));
     count += countOnes(bytes);
-    if (at === first >>> 3) count -= onesIn((bytes[0] ?? 0) >> (8 - (first & 7)));
-    if (at + PIECE_BYTES > last >>> 3) return count - onesIn((bytes.at(-1) ?? 0) & (0x7f >> (last & 7)));
+    if (at === first >>> 3) count -= popCount((bytes[0] ?? 0) >> (8 - (first & 7)));
+    if (at + PIECE_BYTES > last >>> 3) return count - popCount((bytes.at(-1) ?? 0) & (0x7f >> (last & 7)));
     yield;
   }
 }
@@ -115,7 +115,7 @@ function findBit(bytes: Uint8Array, bit: number, skipped: number): number {
 function* bitPosition({ keyspace }: CommandContext, args: readonly Buffer[]): Paced<Reply> {
   const [key, bit] = [arg(args, 0), integer(arg(args, 1))];
   if (bit !== 0 && bit !== 1) throw new CommandError('ERR The bit argument must be 1 or 0.');
-  const range = rangeIn(args.slice(2));
+  const range = parseRange(args.slice(2));
   const length = lengthOf(keyspace, key);
   if (length === undefined) return bit === 1 ? -1 : 0;
   const [first, last] = bitsOf(range, length);
@@ -180,7 +180,7 @@ function* bitOperation(context: CommandContext, args: readonly Buffer[]): Paced<
       for (sincePause += piece.length + SOURCE_BYTES; sincePause >= PIECE_BYTES; sincePause = 0) yield;
     }
   }
-  writeString(keyspace, destination, result, FOREVER);
+  writeString(keyspace, destination, result, NO_EXPIRY);
   context.notify('$', 'set', destination);
   return result.length;
 }

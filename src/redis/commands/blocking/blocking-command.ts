@@ -4,7 +4,7 @@ import { DcacheError } from '../../../base/errors.js';
 import { isStorableKey } from '../../../core/store/request-checks.js';
 import { probeOf } from '../../../core/store/watch/reservations.js';
 import type { Ticket } from '../../../service/waiting/wait-queues.js';
-import type { Finding } from '../../../service/waiting/waits.js';
+import type { AttemptOutcome } from '../../../service/waiting/waits.js';
 import { canBeAtomic } from '../../exec/atomicity.js';
 import { TooLargeForOneStep, YIELDED } from '../../exec/command-reply.js';
 import {
@@ -16,41 +16,41 @@ import {
   WRONG_TYPE,
 } from '../../exec/definition/command.js';
 import type { Handler } from '../../exec/definition/handler.js';
-import { keysAmong } from '../../exec/definition/key-arguments.js';
+import { extractKeys } from '../../exec/definition/key-arguments.js';
 import { runHandler } from '../../exec/run-command.js';
 import { countFallback } from '../../fallback/index.js';
 import { failureReply } from '../../resp/error-replies.js';
 import type { Reply } from '../../resp/replies.js';
-import { HUNG_UP, type RedisClient } from '../../server/redis-client.js';
+import { DISCONNECTED, type RedisClient } from '../../server/redis-client.js';
 
 export interface BlockingRow extends CommandRow {
   readonly handler: Handler;
   /** Returns the source of a command that moves an element. Other commands wait on all their keys. */
-  readonly waitsFor?: (args: readonly Buffer[]) => readonly Buffer[];
+  readonly sourceKeys?: (args: readonly Buffer[]) => readonly Buffer[];
   /** Returns the arguments of the same command for just one of its keys. */
-  readonly withOne: (args: readonly Buffer[], key: Buffer) => readonly Buffer[];
+  readonly argsForKey: (args: readonly Buffer[], key: Buffer) => readonly Buffer[];
   readonly timeout: (args: readonly Buffer[]) => Buffer | undefined;
 }
 
 /** The longest delay that a timer supports. A longer timeout blocks forever. */
 const MAX_MS = 2 ** 31 - 1;
 const NOTHING = ['*-1\r\n', '$-1\r\n', '_\r\n'].map((text) => Buffer.from(text));
-const NO_ARRAY: Reply = { type: 'no-array' };
+const NULL_ARRAY: Reply = { type: 'no-array' };
 const TIMED_OUT: Reply = { type: 'no-array' };
 
 export function blockingCommand(group: CommandGroup, row: BlockingRow): Command {
-  const { waitsFor, withOne, timeout, handler, ...rest } = row;
+  const { sourceKeys, argsForKey, timeout, handler, ...rest } = row;
   const command = toCommand(group, {
     ...rest,
     flags: [...row.flags, 'blocking'],
     isBarrier: true,
     handler: (context, args) => {
-      timeoutIn(timeout(args));
+      parseTimeout(timeout(args));
       return handler(context, args);
     },
     run: async (client, args) => {
-      const waitMs = timeoutIn(timeout(args));
-      const keys = (waitsFor?.(args) ?? keysAmong(command, args)).filter(isStorableKey);
+      const waitMs = parseTimeout(timeout(args));
+      const keys = (sourceKeys?.(args) ?? extractKeys(command, args)).filter(isStorableKey);
       const isAtomic = canBeAtomic(client, keys);
       // Without staged batches, an element that is too large for two-phase commit is popped key by key.
       const tryAll = async (yields: boolean): Promise<Reply | undefined> => {
@@ -63,22 +63,22 @@ export function blockingCommand(group: CommandGroup, row: BlockingRow): Command 
         }
       };
       const attempt = async (yields: boolean): Promise<Reply> => {
-        const ofAll = await tryAll(yields);
-        if (ofAll !== undefined) return ofAll;
+        const firstReply = await tryAll(yields);
+        if (firstReply !== undefined) return firstReply;
         for (const key of keys) {
-          const reply = await runHandler(client, command, withOne(args, key), yields ? [key] : undefined);
-          if (reply === YIELDED || !isNothing(reply)) return reply;
+          const reply = await runHandler(client, command, argsForKey(args, key), yields ? [key] : undefined);
+          if (reply === YIELDED || !isNullReply(reply)) return reply;
         }
-        return NO_ARRAY;
+        return NULL_ARRAY;
       };
       if (client.isExecuting) return attempt(false);
       // The first non-empty key is served, whichever key woke the client, unless one of them now has another type.
       const take = async (key: Buffer): Promise<Reply> => {
         const reply = await tryAll(false);
-        return reply === undefined || isWrongType(reply) ? runHandler(client, command, withOne(args, key)) : reply;
+        return reply === undefined || isWrongType(reply) ? runHandler(client, command, argsForKey(args, key)) : reply;
       };
-      const reserves = client.node.service.features.reservations ? (waitsFor ? 'move' : 'pop') : undefined;
-      return takeOrWait(client, keys, { waitMs, group, kind: group, reserves, attempt, take });
+      const reserves = client.node.service.features.reservations ? (sourceKeys ? 'move' : 'pop') : undefined;
+      return popOrBlock(client, keys, { waitMs, group, kind: group, reserves, attempt, take });
     },
   });
   return command;
@@ -106,18 +106,18 @@ interface Waiting extends Pick<Ticket, 'reserves'> {
   readonly take: (key: Buffer) => Promise<Reply>;
 }
 
-export async function takeOrWait(client: RedisClient, keys: readonly Buffer[], waiting: Waiting): Promise<Reply> {
+export async function popOrBlock(client: RedisClient, keys: readonly Buffer[], waiting: Waiting): Promise<Reply> {
   // The duration of the first attempt depends on the route to the key, and must not affect the order of waiters.
   const sinceMs = Date.now();
-  const first = await findingOf(waiting.attempt(true), waiting);
-  let reply = typeof first === 'object' ? first.result : await waitInLine(client, keys, waiting, sinceMs);
+  const first = await attemptOutcome(waiting.attempt(true), waiting);
+  let reply = typeof first === 'object' ? first.result : await waitInQueue(client, keys, waiting, sinceMs);
   // A client gets a nil reply only after a check has confirmed that the keys are empty.
   if (reply === TIMED_OUT && first === 'unsure') reply = await waiting.attempt(false);
-  if (reply === HUNG_UP) client.cutOff();
-  return isNothing(reply) ? NO_ARRAY : reply;
+  if (reply === DISCONNECTED) client.disconnect();
+  return isNullReply(reply) ? NULL_ARRAY : reply;
 }
 
-async function waitInLine(
+async function waitInQueue(
   client: RedisClient,
   keys: readonly Buffer[],
   waiting: Waiting,
@@ -130,10 +130,11 @@ async function waitInLine(
     kind,
     sinceMs,
     reserves,
-    take: (key, isPresent) => (isPresent && reserves ? takeAtOnce : takeIfAvailable)(client, Buffer.from(key), waiting),
+    take: (key, isPresent) =>
+      (isPresent && reserves ? popImmediately : popIfAvailable)(client, Buffer.from(key), waiting),
   });
   const timer = waitMs > MAX_MS ? undefined : setTimeout(() => wait.stop(TIMED_OUT), waitMs);
-  const forgetUsers = service.access.listen(() => {
+  const removeAclListener = service.access.listen(() => {
     try {
       for (const key of keys) client.authContext.check({ type: 'inspect', key });
     } catch (error) {
@@ -144,31 +145,31 @@ async function waitInLine(
   client.onWait(true);
   const reply = await wait.outcome;
   clearTimeout(timer);
-  forgetUsers();
+  removeAclListener();
   client.wait = undefined;
   client.onWait(false);
   return reply;
 }
 
 /** Pops from a key that has just been written, possibly with another type. */
-async function takeAtOnce(client: RedisClient, key: Buffer, waiting: Waiting): Promise<Finding<Reply>> {
-  const found = await findingOf(waiting.take(key), waiting);
-  return typeof found === 'object' && isWrongType(found.result) ? takeIfAvailable(client, key, waiting) : found;
+async function popImmediately(client: RedisClient, key: Buffer, waiting: Waiting): Promise<AttemptOutcome<Reply>> {
+  const found = await attemptOutcome(waiting.take(key), waiting);
+  return typeof found === 'object' && isWrongType(found.result) ? popIfAvailable(client, key, waiting) : found;
 }
 
 /**
  * Inspects the key before popping. The inspection changes nothing, so nothing can have been popped if the key's primary
  * dies during it. A key of another type counts as empty.
  */
-async function takeIfAvailable(client: RedisClient, key: Buffer, waiting: Waiting): Promise<Finding<Reply>> {
+async function popIfAvailable(client: RedisClient, key: Buffer, waiting: Waiting): Promise<AttemptOutcome<Reply>> {
   const { group, needsKeys, take } = waiting;
   try {
     if (!(await hasType(client, key, group)) && needsKeys !== true) return 'nothing';
   } catch (error) {
-    return findingAfter(error, false);
+    return errorOutcome(error, false);
   }
   // The check may have lasted through a failover.
-  return client.wait?.isEnding === true ? 'unsure' : findingOf(take(key), waiting);
+  return client.wait?.isStopping === true ? 'unsure' : attemptOutcome(take(key), waiting);
 }
 
 async function hasType({ requests, node }: RedisClient, key: Buffer, group: CommandGroup): Promise<boolean> {
@@ -182,10 +183,10 @@ async function hasType({ requests, node }: RedisClient, key: Buffer, group: Comm
   }
 }
 
-function findingOf(attempt: Promise<Reply>, { kind }: Waiting): Promise<Finding<Reply>> {
+function attemptOutcome(attempt: Promise<Reply>, { kind }: Waiting): Promise<AttemptOutcome<Reply>> {
   return attempt.then(
-    (reply) => (reply === YIELDED ? 'unsure' : isNothing(reply) ? 'nothing' : { result: reply }),
-    (error: unknown) => findingAfter(error, kind !== undefined),
+    (reply) => (reply === YIELDED ? 'unsure' : isNullReply(reply) ? 'nothing' : { result: reply }),
+    (error: unknown) => errorOutcome(error, kind !== undefined),
   );
 }
 
@@ -193,15 +194,15 @@ function findingOf(attempt: Promise<Reply>, { kind }: Waiting): Promise<Finding<
  * Interprets a failed attempt. A client whose pop may have succeeded without reaching it is disconnected, as if Redis
  * had died at that moment. Workers know how to handle that, whereas some stop for good after an error.
  */
-function findingAfter(error: unknown, takes: boolean): Finding<Reply> {
+function errorOutcome(error: unknown, takes: boolean): AttemptOutcome<Reply> {
   if (error instanceof DcacheError && error.code !== 'INTERNAL') {
-    if (error.outcome === 'unknown') return takes ? { result: HUNG_UP } : 'unsure';
+    if (error.outcome === 'unknown') return takes ? { result: DISCONNECTED } : 'unsure';
     if (error.retryable) return 'unsure';
   }
   return { result: failureReply(error, takes) };
 }
 
-function isNothing(reply: Reply): boolean {
+function isNullReply(reply: Reply): boolean {
   if (typeof reply !== 'object' || reply === null || !('type' in reply)) return reply === null;
   return reply.type === 'no-array' || (reply.type === 'written' && NOTHING.some((none) => none.equals(reply.bytes)));
 }
@@ -215,7 +216,7 @@ function isWrongType(reply: Reply): boolean {
  * Parses a timeout into ms. A timeout of 0 means forever.
  * @throws CommandError if it is invalid.
  */
-function timeoutIn(bytes: Buffer | undefined): number {
+function parseTimeout(bytes: Buffer | undefined): number {
   const text = (bytes ?? '').toString('latin1');
   const seconds = /^[+-]?(?:\d+\.?\d*|\.\d+)(?:e[+-]?\d+)?$/i.test(text) ? Number(text) : NaN;
   if (!Number.isFinite(seconds)) throw new CommandError('ERR timeout is not a float or out of range');

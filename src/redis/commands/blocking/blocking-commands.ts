@@ -1,17 +1,17 @@
 /** Defines the blocking commands for lists and sorted sets. */
 import type { Paced } from '../../../base/paced.js';
 import type { End } from '../../../core/types/list.js';
-import { arg, type Command, keysBehind, NO_KEYS } from '../../exec/definition/command.js';
+import { arg, type Command, keysAfterNumkeys, NO_KEYS } from '../../exec/definition/command.js';
 import type { CommandContext } from '../../exec/definition/handler.js';
 import type { Reply } from '../../resp/replies.js';
-import { endAmong, moveElement, popFirst, popFromAny } from '../list/list-commands.js';
+import { parseEnd, moveElement, popFirst, popFromAny } from '../list/list-commands.js';
 import { popFirstScored, popFromAnySortedSet, type ScoreEnd, scoreReply } from '../zset/sorted-set-commands.js';
 import { type BlockingRow, blockingCommand } from './blocking-command.js';
 
 const last = (args: readonly Buffer[]): Buffer | undefined => args.at(-1);
 const lists = { keys: [1, -2, 1], since: '2.0.0', usage: 'key [key ...] timeout' } as const;
 
-const popping = (end: End) =>
+const listPopHandler = (end: End) =>
   function* (context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
     const popped = yield* popFirst(context, args.slice(0, -1), end, 1);
     return popped === undefined ? { type: 'no-array' } : [popped.name, popped.elements[0] ?? null];
@@ -28,8 +28,8 @@ const LISTS: readonly BlockingRow[] = [
     summary:
       'Pops the first element of the first non-empty list, blocking up to `timeout` seconds; 0 blocks indefinitely',
     timeout: last,
-    withOne: withTimeout,
-    handler: popping('left'),
+    argsForKey: withTimeout,
+    handler: listPopHandler('left'),
   },
   {
     name: 'brpop',
@@ -38,8 +38,8 @@ const LISTS: readonly BlockingRow[] = [
     ...lists,
     summary: 'Like BLPOP, but pops the last element',
     timeout: last,
-    withOne: withTimeout,
-    handler: popping('right'),
+    argsForKey: withTimeout,
+    handler: listPopHandler('right'),
   },
   {
     name: 'blmove',
@@ -50,9 +50,9 @@ const LISTS: readonly BlockingRow[] = [
     usage: 'source destination <LEFT | RIGHT> <LEFT | RIGHT> timeout',
     summary: 'Blocking LMOVE',
     timeout: last,
-    withOne: (args) => args,
-    waitsFor: (args) => args.slice(0, 1),
-    handler: (context, args) => moveElement(context, args, [endAmong(args, 2), endAmong(args, 3)]),
+    argsForKey: (args) => args,
+    sourceKeys: (args) => args.slice(0, 1),
+    handler: (context, args) => moveElement(context, args, [parseEnd(args, 2), parseEnd(args, 3)]),
   },
   {
     name: 'brpoplpush',
@@ -63,8 +63,8 @@ const LISTS: readonly BlockingRow[] = [
     usage: 'source destination timeout',
     summary: 'Blocking RPOPLPUSH',
     timeout: last,
-    withOne: (args) => args,
-    waitsFor: (args) => args.slice(0, 1),
+    argsForKey: (args) => args,
+    sourceKeys: (args) => args.slice(0, 1),
     handler: (context, args) => moveElement(context, args, ['right', 'left']),
   },
   {
@@ -76,19 +76,19 @@ const LISTS: readonly BlockingRow[] = [
     usage: 'timeout numkeys key [key ...] <LEFT | RIGHT> [COUNT count]',
     summary: 'Blocking LMPOP',
     timeout: ([first]) => first,
-    withOne: withCounted,
-    findKeys: keysBehind(1),
+    argsForKey: withSingleKey,
+    findKeys: keysAfterNumkeys(1),
     delivers: 'wholeCount',
     handler: (context, args) => popFromAny(context, args.slice(1)),
   },
 ];
 
 /** Replaces `numkeys` and the keys after it with a single key. */
-function withCounted(args: readonly Buffer[], key: Buffer): readonly Buffer[] {
+function withSingleKey(args: readonly Buffer[], key: Buffer): readonly Buffer[] {
   return [arg(args, 0), Buffer.from('1'), key, ...args.slice(2 + Number(args[1]))];
 }
 
-const poppingMember = (end: ScoreEnd) =>
+const zsetPopHandler = (end: ScoreEnd) =>
   function* (context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
     const popped = yield* popFirstScored(context, args.slice(0, -1), end, 1);
     const [first] = popped?.taken ?? [];
@@ -104,8 +104,8 @@ const SORTED_SETS: readonly BlockingRow[] = [
     since: '5.0.0',
     summary: 'Pops the member with the lowest score from the first non-empty sorted set, blocking until there is one',
     timeout: last,
-    withOne: withTimeout,
-    handler: poppingMember('min'),
+    argsForKey: withTimeout,
+    handler: zsetPopHandler('min'),
   },
   {
     name: 'bzpopmax',
@@ -115,8 +115,8 @@ const SORTED_SETS: readonly BlockingRow[] = [
     since: '5.0.0',
     summary: 'Like BZPOPMIN, but pops the highest score',
     timeout: last,
-    withOne: withTimeout,
-    handler: poppingMember('max'),
+    argsForKey: withTimeout,
+    handler: zsetPopHandler('max'),
   },
   {
     name: 'bzmpop',
@@ -127,8 +127,8 @@ const SORTED_SETS: readonly BlockingRow[] = [
     usage: 'timeout numkeys key [key ...] <MIN | MAX> [COUNT count]',
     summary: 'Blocking ZMPOP',
     timeout: ([first]) => first,
-    withOne: withCounted,
-    findKeys: keysBehind(1),
+    argsForKey: withSingleKey,
+    findKeys: keysAfterNumkeys(1),
     delivers: 'wholeCount',
     handler: (context, args) => popFromAnySortedSet(context, args.slice(1)),
   },

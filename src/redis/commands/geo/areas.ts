@@ -27,7 +27,7 @@ const MARGIN_DEGREES = 1e-9;
 const degreesOf = (meters: number): number => meters / EARTH_RADIUS_METERS / RADIANS_PER_DEGREE;
 
 /** Returns the largest difference in longitude within a circle, which is 180 if it contains a pole. */
-function longitudeReach(radiusDegrees: number, latitude: number): number {
+function maxLongitudeDelta(radiusDegrees: number, latitude: number): number {
   if (radiusDegrees + Math.abs(latitude) >= 90) return MAX_LONGITUDE;
   const sine = Math.sin(radiusDegrees * RADIANS_PER_DEGREE) / Math.cos(latitude * RADIANS_PER_DEGREE);
   return Math.asin(Math.min(1, sine)) / RADIANS_PER_DEGREE;
@@ -35,7 +35,7 @@ function longitudeReach(radiusDegrees: number, latitude: number): number {
 
 export function circle(center: Point, radiusMeters: number): Area {
   const latitude = degreesOf(radiusMeters);
-  const reach = { latitude, longitude: longitudeReach(latitude, center.latitude) };
+  const reach = { latitude, longitude: maxLongitudeDelta(latitude, center.latitude) };
   return { center, reach, radiusMeters, contains: (point) => metersBetween(center, point) <= radiusMeters };
 }
 
@@ -47,7 +47,7 @@ export function box(center: Point, widthMeters: number, heightMeters: number): A
     center,
     reach: {
       latitude,
-      longitude: Math.min(MAX_LONGITUDE, 2 * longitudeReach(degreesOf(widthMeters / 4), nearestToPole)),
+      longitude: Math.min(MAX_LONGITUDE, 2 * maxLongitudeDelta(degreesOf(widthMeters / 4), nearestToPole)),
     },
     radiusMeters: Math.hypot(widthMeters, heightMeters) / 2,
     contains(point) {

@@ -1,5 +1,5 @@
 /** Implements the geospatial commands, on sorted sets whose scores are positions (geohash.ts). */
-import { ITEMS_PER_PIECE, type Paced } from '../../../base/paced.js';
+import { ITEMS_PER_SLICE, type Paced } from '../../../base/paced.js';
 import type { Keyspace } from '../../../core/store/keyspace.js';
 import { readScores, type ScoredMember } from '../../../core/types/sorted-set.js';
 import { arg, type Command, type CommandRow, syntaxError, toCommand, word } from '../../exec/definition/command.js';
@@ -7,14 +7,14 @@ import type { CommandContext, Handler } from '../../exec/definition/handler.js';
 import type { Reply } from '../../resp/replies.js';
 import { fieldValues } from '../hash/field-reads.js';
 import { addAll } from '../zset/sorted-set-commands.js';
-import { destinationFrom, searching } from './geo-search.js';
+import { destinationFrom, searchHandler } from './geo-search.js';
 import { distanceReply, pointAt, pointReply, unitAt } from './geo-values.js';
 import { geohashOf, metersBetween, type Point, pointOf, scoreOf } from './geohash.js';
 
 const ADD_OPTIONS: ReadonlySet<string> = new Set(['nx', 'xx', 'ch']);
 
 /** Returns the options of GEOADD, and the index of the first longitude. */
-function addOptionsIn(args: readonly Buffer[]): readonly [options: ReadonlySet<string>, at: number] {
+function parseAddOptions(args: readonly Buffer[]): readonly [options: ReadonlySet<string>, at: number] {
   const options = new Set<string>();
   let at = 1;
   while (ADD_OPTIONS.has(word(args, at))) options.add(word(args, at++));
@@ -23,11 +23,11 @@ function addOptionsIn(args: readonly Buffer[]): readonly [options: ReadonlySet<s
 }
 
 function* add(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
-  const [options, start] = addOptionsIn(args);
+  const [options, start] = parseAddOptions(args);
   const members: ScoredMember[] = [];
   for (let at = start; at < args.length; at += 3) {
     members.push({ score: scoreOf(pointAt(args, at)), member: arg(args, at + 2) });
-    if (members.length % ITEMS_PER_PIECE === 0) yield;
+    if (members.length % ITEMS_PER_SLICE === 0) yield;
   }
   return yield* addAll(context, arg(args, 0), members, options);
 }
@@ -64,7 +64,7 @@ function radiusRows(name: string, center: 'point' | 'member'): readonly CommandR
       summary: `Returns or stores the members within a radius of a ${center}`,
       findKeys: destinationFrom(fixed.length),
       storesResult: true,
-      handler: searching({ center, stores: true }),
+      handler: searchHandler({ center, stores: true }),
     },
     {
       name: `${name}_ro`,
@@ -73,7 +73,7 @@ function radiusRows(name: string, center: 'point' | 'member'): readonly CommandR
       since: '3.2.10',
       usage,
       summary: `${name.toUpperCase()} without STORE and STOREDIST`,
-      handler: searching({ center, stores: false }),
+      handler: searchHandler({ center, stores: false }),
     },
   ];
 }
@@ -86,7 +86,7 @@ const ROWS: readonly CommandRow[] = [
     since: '3.2.0',
     usage: 'key [NX | XX] [CH] longitude latitude member [longitude latitude member ...]',
     summary: 'Adds members with their positions to a sorted set',
-    elements: { start: (args) => addOptionsIn(args)[1], width: 3, check: pointAt, reply: 'sum' },
+    elements: { start: (args) => parseAddOptions(args)[1], width: 3, check: pointAt, reply: 'sum' },
     handler: add,
   },
   {
@@ -127,7 +127,7 @@ const ROWS: readonly CommandRow[] = [
     since: '6.2.0',
     usage: `key ${AREA} ${SELECTION} ${DETAILS}`,
     summary: 'Returns the members in a circle, box or polygon; a unit is M, KM, FT or MI',
-    handler: searching({ center: 'option', stores: false }),
+    handler: searchHandler({ center: 'option', stores: false }),
   },
   {
     name: 'geosearchstore',
@@ -138,7 +138,7 @@ const ROWS: readonly CommandRow[] = [
     usage: `destination source ${AREA} ${SELECTION} [STOREDIST]`,
     summary: 'Stores the result of GEOSEARCH, and returns its size',
     storesResult: true,
-    handler: searching({ center: 'option', stores: true }),
+    handler: searchHandler({ center: 'option', stores: true }),
   },
   ...radiusRows('georadius', 'point'),
   ...radiusRows('georadiusbymember', 'member'),

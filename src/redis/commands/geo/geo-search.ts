@@ -1,5 +1,5 @@
 /** Implements GEOSEARCH, GEORADIUS and their variants, which differ only in their syntax. */
-import { ITEMS_PER_PIECE, mapPaced, type Paced, sortPaced } from '../../../base/paced.js';
+import { ITEMS_PER_SLICE, mapPaced, type Paced, sortPaced } from '../../../base/paced.js';
 import { inOrder, type ScoredMember, SortedSet } from '../../../core/types/sorted-set.js';
 import { arg, type Command, CommandError, integer, NO_KEYS, syntaxError, word } from '../../exec/definition/command.js';
 import type { CommandContext, Handler } from '../../exec/definition/handler.js';
@@ -20,7 +20,7 @@ const MEMBERS_PER_READ = 250;
 /** Testing a member takes about as long as this many bytes of other commands, plus one for each vertex. */
 const MEMBER_BYTES = 32;
 const DETAILS: readonly string[] = ['withdist', 'withhash', 'withcoord'];
-const ANYWHERE: Point = { longitude: 0, latitude: 0 };
+const DEFAULT_CENTER: Point = { longitude: 0, latitude: 0 };
 
 /** The parsed arguments of a search. */
 class Query {
@@ -30,7 +30,7 @@ class Query {
   vertices = 0;
   order: 'asc' | 'desc' | undefined;
   count = Infinity;
-  takesAny = false;
+  isAny = false;
   destination: Buffer | undefined;
   storesDistances = false;
   private center: Point | undefined;
@@ -61,10 +61,9 @@ class Query {
       throw new CommandError('ERR exactly one of FROMMEMBER or FROMLONLAT is required');
     if (this.around === undefined)
       throw new CommandError('ERR exactly one of BYRADIUS and BYBOX is required, or BYPOLYGON');
-    if (this.takesAny && this.count === Infinity)
-      throw new CommandError('ERR the ANY argument requires COUNT argument');
-    if (!this.takesAny && this.count !== Infinity) this.order ??= 'asc';
-    this.area = this.around(this.center ?? ANYWHERE);
+    if (this.isAny && this.count === Infinity) throw new CommandError('ERR the ANY argument requires COUNT argument');
+    if (!this.isAny && this.count !== Infinity) this.order ??= 'asc';
+    this.area = this.around(this.center ?? DEFAULT_CENTER);
   }
 
   /** Consumes arguments, and returns the index of the first. */
@@ -76,7 +75,7 @@ class Query {
 
   private readOption({ center, stores }: SearchForm, option: string): void {
     if (DETAILS.includes(option)) this.details.add(option);
-    else if (option === 'any') this.takesAny = true;
+    else if (option === 'any') this.isAny = true;
     else if (option === 'asc' || option === 'desc') this.order = option;
     else if (option === 'count') {
       this.count = integer(arg(this.args, this.take(1)));
@@ -99,7 +98,7 @@ class Query {
     else if (option === 'frommember') {
       const score = set.scoreOf(arg(args, this.take(1)));
       if (score === undefined && set.count > 0) throw new CommandError('ERR could not decode requested zset member');
-      this.center = score === undefined ? ANYWHERE : pointOf(score);
+      this.center = score === undefined ? DEFAULT_CENTER : pointOf(score);
     } else if (option === 'byradius') {
       const at = this.take(2);
       const radius = doubleAt(args, at, 'need numeric radius');
@@ -137,14 +136,14 @@ export const destinationFrom =
     return keys;
   };
 
-interface Found extends ScoredMember {
+interface GeoMatch extends ScoredMember {
   /** The distance from the centre, in the query's unit. */
   readonly distance: number;
 }
 
-function* membersWithin(context: CommandContext, set: SortedSet, query: Query): Paced<Found[]> {
+function* membersWithin(context: CommandContext, set: SortedSet, query: Query): Paced<GeoMatch[]> {
   const { area, unitMeters } = query;
-  const found: Found[] = [];
+  const found: GeoMatch[] = [];
   const cost = MEMBER_BYTES + query.vertices;
   let sincePause = 0;
   for (const [min, end] of rangesCovering(area)) {
@@ -153,18 +152,18 @@ function* membersWithin(context: CommandContext, set: SortedSet, query: Query): 
       const members = yield* set.slice(from, Math.min(to, from + MEMBERS_PER_READ));
       context.charge?.(members.length * cost);
       for (const { member, score } of members) {
-        for (sincePause += cost; sincePause >= ITEMS_PER_PIECE * MEMBER_BYTES; sincePause = 0) yield;
+        for (sincePause += cost; sincePause >= ITEMS_PER_SLICE * MEMBER_BYTES; sincePause = 0) yield;
         const point = pointOf(score);
         if (!area.contains(point)) continue;
         found.push({ member, score, distance: metersBetween(area.center, point) / unitMeters });
-        if (query.takesAny && found.length === query.count) return found;
+        if (query.isAny && found.length === query.count) return found;
       }
     }
   }
   return found;
 }
 
-function foundReply({ member, score, distance }: Found, { details }: Query): Reply {
+function matchReply({ member, score, distance }: GeoMatch, { details }: Query): Reply {
   if (details.size === 0) return member;
   const reply: Reply[] = [member];
   if (details.has('withdist')) reply.push(distanceReply(distance));
@@ -173,7 +172,7 @@ function foundReply({ member, score, distance }: Found, { details }: Query): Rep
   return reply;
 }
 
-export const searching = (form: SearchForm): Handler =>
+export const searchHandler = (form: SearchForm): Handler =>
   function* (context, args): Paced<Reply> {
     const isSearchStore = form.center === 'option' && form.stores;
     const set = SortedSet.open(context.keyspace, arg(args, isSearchStore ? 1 : 0));
@@ -182,7 +181,7 @@ export const searching = (form: SearchForm): Handler =>
     const sign = query.order === 'desc' ? -1 : 1;
     if (query.order !== undefined) found = yield* sortPaced(found, (a, b) => sign * (a.distance - b.distance));
     found = found.slice(0, query.count);
-    if (query.destination === undefined) return yield* mapPaced(found, (each) => foundReply(each, query));
+    if (query.destination === undefined) return yield* mapPaced(found, (each) => matchReply(each, query));
     const members: ScoredMember[] = query.storesDistances
       ? yield* mapPaced(found, ({ member, distance }) => ({ member, score: distance }))
       : found;

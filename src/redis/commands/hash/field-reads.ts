@@ -2,13 +2,13 @@
 import { EMPTY_BYTES } from '../../../base/bytes.js';
 import type { Collection } from '../../../core/store/collection.js';
 import { type Field, fieldsIn as decodeFields } from '../../../core/store/collections/fields.js';
-import { valuesIn } from '../../../core/store/collections/hash-answers.js';
+import { decodeValues } from '../../../core/store/collections/hash-answers.js';
 import type { Keyspace } from '../../../core/store/keyspace.js';
 import type { FieldQuery } from '../../../core/store/requests.js';
 import { ROOT_NAME, TreeRoot } from '../../../core/types/tree-root.js';
 import { arg, wrongType } from '../../exec/definition/command.js';
 import type { Handler } from '../../exec/definition/handler.js';
-import { type FieldPart, repliedFields } from '../../resp/large-replies.js';
+import { type FieldPart, fieldsReply } from '../../resp/large-replies.js';
 import type { Reply } from '../../resp/replies.js';
 
 /** Reads some fields, with null for missing ones. */
@@ -19,15 +19,19 @@ export function fieldValues(
   of?: Collection,
 ): readonly (Uint8Array | null)[] {
   const hash: FieldQuery = of === undefined ? { type: 'fields', names } : { type: 'fields', names, of };
-  return valuesIn(keyspace.ask({ type: 'get', key, hash }).value, names.length);
+  return decodeValues(keyspace.ask({ type: 'get', key, hash }).value, names.length);
 }
 
 /** Builds a handler that replies with `part` of all fields. `toReply` builds the same reply from decoded fields. */
-export function listingAll(of: 'hash' | 'set', part: FieldPart, toReply: (fields: readonly Field[]) => Reply): Handler {
+export function listAllHandler(
+  of: 'hash' | 'set',
+  part: FieldPart,
+  toReply: (fields: readonly Field[]) => Reply,
+): Handler {
   const hash: FieldQuery = of === 'hash' ? { type: 'all' } : { type: 'all', of };
   return ({ keyspace }, args) => {
     const { value } = keyspace.ask({ type: 'get', key: arg(args, 0), hash, pin: true });
-    return repliedFields(value ?? EMPTY_BYTES, part, (fields) => toReply(decodeFields(fields)));
+    return fieldsReply(value ?? EMPTY_BYTES, part, (fields) => toReply(decodeFields(fields)));
   };
 }
 
@@ -39,11 +43,11 @@ export function fieldCountOf(keyspace: Keyspace, key: Uint8Array, of: 'hash' | '
 }
 
 /** Builds HLEN or SCARD. */
-export function counting(of: 'hash' | 'set'): Handler {
+export function fieldCountHandler(of: 'hash' | 'set'): Handler {
   return ({ keyspace }, args) => fieldCountOf(keyspace, arg(args, 0), of);
 }
 
 /** Builds LLEN, ZCARD or XLEN, which read only the root of the B-tree. */
-export function countingElements(of: Collection): Handler {
+export function elementCountHandler(of: Collection): Handler {
   return ({ keyspace }, args) => new TreeRoot(fieldValues(keyspace, arg(args, 0), [ROOT_NAME], of)[0]).length;
 }

@@ -22,27 +22,27 @@ import { runDirect } from '../../exec/direct-command.js';
 import { runHandler } from '../../exec/run-command.js';
 import { OK, type Reply } from '../../resp/replies.js';
 import { arithmeticError } from '../string/string-commands.js';
-import { counting, fieldValues, listingAll } from './field-reads.js';
-import { pickedAmong, randomFields } from './random-fields.js';
-import { scanning } from './scan-fields.js';
+import { fieldCountHandler, fieldValues, listAllHandler } from './field-reads.js';
+import { sampleFields, randomFields } from './random-fields.js';
+import { scanHandler } from './scan-fields.js';
 
 const READ: readonly CommandFlag[] = ['readonly', 'fast'];
 const WRITE: readonly CommandFlag[] = ['write', 'denyoom', 'fast'];
 
 /** Returns the index of the first field-value pair, once it is known that the last one is complete. */
-function firstPairIn(command: string, args: readonly Buffer[]): number {
+function firstPairIndex(command: string, args: readonly Buffer[]): number {
   if (args.length % 2 === 0) throw new CommandError(`ERR wrong number of arguments for '${command}' command`);
   return 1;
 }
 
 function pairsOf(command: string, reply: RepeatedElements['reply']): RepeatedElements {
-  return { start: (args) => firstPairIn(command, args), width: 2, reply };
+  return { start: (args) => firstPairIndex(command, args), width: 2, reply };
 }
 
 /** Parses the field-value pairs after the key. */
-function fieldsIn(command: string, args: readonly Buffer[]): Field[] {
+function parseFields(command: string, args: readonly Buffer[]): Field[] {
   const fields: Field[] = [];
-  for (let i = firstPairIn(command, args); i < args.length; i += 2)
+  for (let i = firstPairIndex(command, args); i < args.length; i += 2)
     fields.push({ name: arg(args, i), value: arg(args, i + 1) });
   return fields;
 }
@@ -62,7 +62,7 @@ const increment: Handler = ({ keyspace }, args) => {
   }
 };
 
-const addDecimal: Handler = ({ keyspace }, args) => {
+const incrByFloat: Handler = ({ keyspace }, args) => {
   const delta = arg(args, 2).toString('latin1');
   if (/^[+-]?inf(inity)?$/i.test(delta)) throw new CommandError('ERR value is NaN or Infinity');
   if (parseDecimal(delta) === undefined) throw new CommandError('ERR value is not a valid float');
@@ -86,10 +86,10 @@ function* random(context: CommandContext, args: readonly Buffer[]): Paced<Reply>
   return toReply(yield* randomFields(context, arg(args, 0), 'hash', count));
 }
 
-const randomOfAll: Handler = (context, args) => {
+const randomFieldHandler: Handler = (context, args) => {
   const [count, toReply] = randomQuery(args);
   const { value } = context.keyspace.ask({ type: 'get', key: arg(args, 0), hash: { type: 'all' } });
-  return toReply(finished(pickedAmong(context, decodeFields(value ?? EMPTY_BYTES), count)));
+  return toReply(finished(sampleFields(context, decodeFields(value ?? EMPTY_BYTES), count)));
 };
 
 const ROWS: readonly CommandRow[] = [
@@ -102,7 +102,7 @@ const ROWS: readonly CommandRow[] = [
     summary: 'Sets fields of a hash, and returns the number of new ones',
     elements: pairsOf('hset', 'sum'),
     isDirect: true,
-    handler: ({ keyspace }, args) => change(keyspace, args, { type: 'set', fields: fieldsIn('hset', args) }).count,
+    handler: ({ keyspace }, args) => change(keyspace, args, { type: 'set', fields: parseFields('hset', args) }).count,
   },
   {
     name: 'hmset',
@@ -114,7 +114,7 @@ const ROWS: readonly CommandRow[] = [
     elements: pairsOf('hmset', 'last'),
     isDirect: true,
     handler: ({ keyspace }, args) => {
-      change(keyspace, args, { type: 'set', fields: fieldsIn('hmset', args) });
+      change(keyspace, args, { type: 'set', fields: parseFields('hmset', args) });
       return OK;
     },
   },
@@ -127,7 +127,7 @@ const ROWS: readonly CommandRow[] = [
     summary: 'Sets a field if it does not exist',
     isDirect: true,
     handler: ({ keyspace }, args) =>
-      change(keyspace, args, { type: 'set', fields: fieldsIn('hsetnx', args), onlyNew: true }).count,
+      change(keyspace, args, { type: 'set', fields: parseFields('hsetnx', args), onlyNew: true }).count,
   },
   {
     name: 'hget',
@@ -157,7 +157,7 @@ const ROWS: readonly CommandRow[] = [
     usage: 'key',
     summary: 'Returns all fields and values',
     isDirect: true,
-    handler: listingAll('hash', 'both', (fields) => ({
+    handler: listAllHandler('hash', 'both', (fields) => ({
       type: 'map',
       entries: fields.map(({ name, value }) => [name, value] as const),
     })),
@@ -170,7 +170,7 @@ const ROWS: readonly CommandRow[] = [
     usage: 'key',
     summary: 'Returns all field names',
     isDirect: true,
-    handler: listingAll('hash', 'names', (fields) => fields.map(({ name }) => name)),
+    handler: listAllHandler('hash', 'names', (fields) => fields.map(({ name }) => name)),
   },
   {
     name: 'hvals',
@@ -180,7 +180,7 @@ const ROWS: readonly CommandRow[] = [
     usage: 'key',
     summary: 'Returns all values',
     isDirect: true,
-    handler: listingAll('hash', 'values', (fields) => fields.map(({ value }) => value)),
+    handler: listAllHandler('hash', 'values', (fields) => fields.map(({ value }) => value)),
   },
   {
     name: 'hdel',
@@ -211,7 +211,7 @@ const ROWS: readonly CommandRow[] = [
     usage: 'key',
     summary: 'Returns the number of fields',
     isDirect: true,
-    handler: counting('hash'),
+    handler: fieldCountHandler('hash'),
   },
   {
     name: 'hstrlen',
@@ -231,7 +231,7 @@ const ROWS: readonly CommandRow[] = [
     usage: 'key cursor [MATCH pattern] [COUNT count] [NOVALUES]',
     summary: 'Iterates over the fields; a field that exists throughout the scan is returned once',
     isDirect: true,
-    handler: scanning('hash', ({ name, value }) => [[name, value]]),
+    handler: scanHandler('hash', ({ name, value }) => [[name, value]]),
   },
   {
     name: 'hincrby',
@@ -251,7 +251,7 @@ const ROWS: readonly CommandRow[] = [
     usage: 'key field increment',
     summary: 'Increments a decimal field',
     isDirect: true,
-    handler: addDecimal,
+    handler: incrByFloat,
   },
 ];
 
@@ -267,7 +267,7 @@ const RANDOM_FIELD: Command = toCommand('hash', {
   run: (client, args) =>
     client.node.service.features.collections
       ? runHandler(client, RANDOM_FIELD, args)
-      : runDirect(client.requests, { ...RANDOM_FIELD, handler: randomOfAll }, args),
+      : runDirect(client.requests, { ...RANDOM_FIELD, handler: randomFieldHandler }, args),
 });
 
 export const HASH_COMMANDS: readonly Command[] = [...ROWS.map((row) => toCommand('hash', row)), RANDOM_FIELD];

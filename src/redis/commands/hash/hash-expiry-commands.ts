@@ -1,14 +1,14 @@
 /** Implements the commands for the TTLs of hash fields, and HGETDEL, which has their syntax. */
 import { toLatin1 } from '../../../base/bytes.js';
 import type { Field } from '../../../core/store/collections/fields.js';
-import { namedFieldsIn } from '../../../core/store/collections/hash-answers.js';
+import { decodeNamedFields } from '../../../core/store/collections/hash-answers.js';
 import type { Keyspace } from '../../../core/store/keyspace.js';
 import {
   arg,
   type Command,
   CommandError,
   type CommandRow,
-  endOf,
+  clampExpiry,
   int64,
   integer,
   MAX_INT64,
@@ -18,11 +18,11 @@ import {
 } from '../../exec/definition/command.js';
 import { type CommandContext, type Handler, notifyRemoval } from '../../exec/definition/handler.js';
 import type { Reply } from '../../resp/replies.js';
-import { lifetimeConditions } from '../keys/key-commands.js';
+import { parseExpireConditions } from '../keys/key-commands.js';
 
 const [NO_FIELD, NO_TTL, UNCHANGED, CHANGED, DELETED] = [-2, -1, 0, 1, 2];
-const TIMES = ['ex', 'px', 'exat', 'pxat'] as const;
-type TimeOption = (typeof TIMES)[number];
+const TIME_OPTIONS = ['ex', 'px', 'exat', 'pxat'] as const;
+type TimeOption = (typeof TIME_OPTIONS)[number];
 
 /**
  * Splits the arguments from `from` on at `FIELDS numfields`.
@@ -42,7 +42,7 @@ function splitAtFields(
 }
 
 /** Returns the field names of a command that has no options. */
-function namesIn(args: readonly Buffer[]): readonly Buffer[] {
+function parseFieldNames(args: readonly Buffer[]): readonly Buffer[] {
   if (word(args, 1) !== 'fields') throw syntaxError();
   return splitAtFields(args, 1).items;
 }
@@ -51,14 +51,14 @@ function expiryTimeOf(option: TimeOption, value: Buffer, nowMs: number, command:
   const given = int64(value);
   const atMs = given * (option.startsWith('ex') ? 1000n : 1n) + (option.endsWith('at') ? 0n : BigInt(nowMs));
   if (given < 0n || atMs > MAX_INT64) throw new CommandError(`ERR invalid expire time in '${command}' command`);
-  return endOf(atMs);
+  return clampExpiry(atMs);
 }
 
 /**
  * Parses the options of HGETEX or HSETEX.
  * @param groups The options without an argument. Those of a group exclude each other, and the first group a time.
  */
-function optionsIn(
+function parseOptions(
   options: readonly Buffer[],
   groups: readonly (readonly string[])[],
   nowMs: number,
@@ -68,7 +68,7 @@ function optionsIn(
   let atMs: number | undefined;
   for (let i = 0; i < options.length; i++) {
     const option = word(options, i);
-    const time = TIMES.find((each) => each === option);
+    const time = TIME_OPTIONS.find((each) => each === option);
     const group = time === undefined ? groups.findIndex((each) => each.includes(option)) : 0;
     if (group < 0 || (flags[group] ?? option) !== option) throw syntaxError();
     flags[group] = option;
@@ -78,7 +78,7 @@ function optionsIn(
 }
 
 function readFields(keyspace: Keyspace, key: Buffer, names: readonly Buffer[]): readonly (Field | undefined)[] {
-  return namedFieldsIn(keyspace.ask({ type: 'get', key, hash: { type: 'fields', names } }).value, names);
+  return decodeNamedFields(keyspace.ask({ type: 'get', key, hash: { type: 'fields', names } }).value, names);
 }
 
 /**
@@ -119,11 +119,11 @@ function remove(context: CommandContext, key: Buffer, fields: readonly Field[], 
   notifyRemoval(context, 'h', event, key, Math.sign(version));
 }
 
-const expiring =
+const expireHandler =
   (command: string, option: TimeOption): Handler =>
   (context, args) => {
     const { options, items } = splitAtFields(args, 2);
-    const conditions = lifetimeConditions(options);
+    const conditions = parseExpireConditions(options);
     const atMs = expiryTimeOf(option, arg(args, 1), context.nowMs, command);
     return changeExpiry(context, arg(args, 0), items, atMs, (field) => {
       if (field === undefined) return [NO_FIELD, false];
@@ -140,14 +140,14 @@ const expiring =
   };
 
 const persist: Handler = (context, args) =>
-  changeExpiry(context, arg(args, 0), namesIn(args), Infinity, (field) =>
+  changeExpiry(context, arg(args, 0), parseFieldNames(args), Infinity, (field) =>
     field?.expiresAtMs === undefined ? [field === undefined ? NO_FIELD : NO_TTL, false] : [CHANGED, true],
   );
 
 const reading =
   (option: TimeOption): Handler =>
   ({ keyspace, nowMs }, args) =>
-    readFields(keyspace, arg(args, 0), namesIn(args)).map((field) => {
+    readFields(keyspace, arg(args, 0), parseFieldNames(args)).map((field) => {
       if (field?.expiresAtMs === undefined) return field === undefined ? NO_FIELD : NO_TTL;
       const ms = Math.max(0, field.expiresAtMs - (option.endsWith('at') ? 0 : nowMs));
       return option.startsWith('ex') ? Math.round(ms / 1000) : ms;
@@ -155,7 +155,7 @@ const reading =
 
 const getAndExpire: Handler = (context, args) => {
   const { options, items } = splitAtFields(args, 1);
-  const { flags, atMs } = optionsIn(options, [['persist']], context.nowMs, 'hgetex');
+  const { flags, atMs } = parseOptions(options, [['persist']], context.nowMs, 'hgetex');
   return changeExpiry(context, arg(args, 0), items, atMs ?? Infinity, (field) => [
     field?.value ?? null,
     atMs !== undefined || (flags.includes('persist') && field?.expiresAtMs !== undefined),
@@ -163,13 +163,13 @@ const getAndExpire: Handler = (context, args) => {
 };
 
 const getAndDelete: Handler = (context, args) =>
-  changeExpiry(context, arg(args, 0), namesIn(args), -Infinity, (field) => [field?.value ?? null, true]);
+  changeExpiry(context, arg(args, 0), parseFieldNames(args), -Infinity, (field) => [field?.value ?? null, true]);
 
 const setAndExpire: Handler = (context, args) => {
   const { keyspace, nowMs, expiredUpToMs } = context;
   const key = arg(args, 0);
   const { options, items } = splitAtFields(args, 1, 2);
-  const { flags, atMs } = optionsIn(options, [['keepttl'], ['fnx', 'fxx'], ['nx', 'xx']], nowMs, 'hsetex');
+  const { flags, atMs } = parseOptions(options, [['keepttl'], ['fnx', 'fxx'], ['nx', 'xx']], nowMs, 'hsetex');
   const names = items.filter((_, i) => i % 2 === 0);
   const stored = readFields(keyspace, key, names);
   if (flags.includes(keyspace.ask({ type: 'inspect', key }).found ? 'nx' : 'xx')) return 0;
@@ -217,7 +217,7 @@ const ROWS: readonly CommandRow[] = [
       since: '7.4.0',
       usage: `key ${time} [NX | XX | GT | LT] ${FIELDS}`,
       summary: `Sets the ${what}`,
-      handler: expiring(setter, option),
+      handler: expireHandler(setter, option),
     },
     {
       name: getter,

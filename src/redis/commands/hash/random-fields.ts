@@ -6,19 +6,19 @@ import { EMPTY_BYTES, toLatin1 } from '../../../base/bytes.js';
 import { DcacheError } from '../../../base/errors.js';
 import { LargeMap } from '../../../base/large-map.js';
 import { LIMITS } from '../../../base/limits.js';
-import { ITEMS_PER_PIECE, mapPaced, type Paced } from '../../../base/paced.js';
+import { ITEMS_PER_SLICE, mapPaced, type Paced } from '../../../base/paced.js';
 import { SCAN_END } from '../../../core/store/collections/buckets.js';
 import { eachFieldIn, type Field, fieldsIn } from '../../../core/store/collections/fields.js';
-import { pageIn } from '../../../core/store/collections/hash-answers.js';
+import { decodePage } from '../../../core/store/collections/hash-answers.js';
 import { CommandError, wrongType } from '../../exec/definition/command.js';
 import type { CommandContext } from '../../exec/definition/handler.js';
 
 /**
  * The approximate size of a bucket. If the draws would read as much as the whole collection, it is read once instead.
  */
-const DRAW_BYTES = 2 * 1024;
+const SAMPLE_BYTES = 2 * 1024;
 /** After this many draws per field, either most buckets are empty or the counted fields have been removed. */
-const MAX_DRAWS = 64;
+const MAX_SAMPLES = 64;
 /** The overhead of a field in a reply, in addition to its own bytes. */
 const REPLY_BYTES = 16;
 
@@ -46,11 +46,11 @@ export function* distinctRandomFields(
   let [from, wraps] = [below(context, SCAN_END), 0];
   do {
     const limit = Math.min(Math.max(1, wanted - picked.size), LIMITS.maxScanPage);
-    const { next, fields } = pageIn(
+    const { next, fields } = decodePage(
       context.keyspace.ask({ type: 'get', key, hash: { type: 'page', from, limit, of } }).value,
     );
     const fresh = fields.filter(({ name }) => !picked.has(toLatin1(name)));
-    for (const field of yield* pickedAmong(context, fresh, wanted - picked.size))
+    for (const field of yield* sampleFields(context, fresh, wanted - picked.size))
       picked.set(toLatin1(field.name), field);
     if (next === 0) wraps++;
     from = next;
@@ -73,10 +73,10 @@ export function* randomFields(
   if (!found) return [];
   if (fieldCount === undefined || held !== of) throw wrongType();
   const wanted = Math.abs(count);
-  if (wanted * DRAW_BYTES < valueBytes && 2 * wanted < fieldCount) {
+  if (wanted * SAMPLE_BYTES < valueBytes && 2 * wanted < fieldCount) {
     const drawn = new Map<string | number, Field>();
     let unfetched: DcacheError | undefined;
-    for (let draw = 0; drawn.size < wanted && draw < wanted * (unfetched ? 1 : MAX_DRAWS); draw++) {
+    for (let draw = 0; drawn.size < wanted && draw < wanted * (unfetched ? 1 : MAX_SAMPLES); draw++) {
       const [at, share] = [below(context, SCAN_END), context.random()];
       try {
         const { value } = context.keyspace.ask({ type: 'get', key, hash: { type: 'some', at, of } });
@@ -94,17 +94,17 @@ export function* randomFields(
     if (drawn.size === wanted) return [...drawn.values()];
   }
   const { value } = context.keyspace.ask({ type: 'get', key, hash: { type: 'all', of } });
-  return yield* pickedAmong(context, yield* mapPaced(eachFieldIn(value ?? EMPTY_BYTES), (field) => field), count);
+  return yield* sampleFields(context, yield* mapPaced(eachFieldIn(value ?? EMPTY_BYTES), (field) => field), count);
 }
 
 /** Works like `randomFields` on an array of all fields, which it reorders (Fisher-Yates). */
-export function* pickedAmong(context: CommandContext, fields: Field[], count: number): Paced<readonly Field[]> {
+export function* sampleFields(context: CommandContext, fields: Field[], count: number): Paced<readonly Field[]> {
   const picked: Field[] = [];
   for (let bytes = 0; picked.length < Math.abs(count);) {
     const index = below(context, fields.length);
     const field = fields[index];
     if (field === undefined) break;
-    if (picked.push(field) % ITEMS_PER_PIECE === 0) yield;
+    if (picked.push(field) % ITEMS_PER_SLICE === 0) yield;
     if (count > 0) fields.copyWithin(index, -1).pop();
     bytes += field.name.length + field.value.length + REPLY_BYTES;
     if (bytes > maxRandomBytes(context)) {

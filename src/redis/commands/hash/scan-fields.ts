@@ -3,7 +3,7 @@ import { matchesGlob } from '../../../base/glob.js';
 import { LIMITS } from '../../../base/limits.js';
 import type { Collection } from '../../../core/store/collection.js';
 import type { Field } from '../../../core/store/collections/fields.js';
-import { pageIn } from '../../../core/store/collections/hash-answers.js';
+import { decodePage } from '../../../core/store/collections/hash-answers.js';
 import type { Keyspace } from '../../../core/store/keyspace.js';
 import { arg, CommandError, integer, syntaxError, word } from '../../exec/definition/command.js';
 import type { Handler } from '../../exec/definition/handler.js';
@@ -14,7 +14,7 @@ const DEFAULT_COUNT = 10;
 /** Returns the reply items of each element that a field holds, name first. */
 type ItemsOf = (field: Field) => readonly (readonly [Uint8Array, ...Uint8Array[]])[];
 
-export function scanning(of: Collection, itemsOf: ItemsOf): Handler {
+export function scanHandler(of: Collection, itemsOf: ItemsOf): Handler {
   return ({ keyspace }, args) => scan(keyspace, args, of, itemsOf);
 }
 
@@ -39,7 +39,7 @@ function scan(keyspace: Keyspace, args: readonly Buffer[], of: Collection, items
   }
   const from = Math.min(Number(cursor), 2 ** 32);
   const hash = { type: 'page', from, limit: Math.min(count, LIMITS.maxScanPage), of } as const;
-  const { next, fields } = pageIn(keyspace.ask({ type: 'get', key: arg(args, 0), hash }).value);
+  const { next, fields } = decodePage(keyspace.ask({ type: 'get', key: arg(args, 0), hash }).value);
   const found = fields
     .flatMap(itemsOf)
     .filter(([name]) => pattern === undefined || matchesGlob(pattern, name))

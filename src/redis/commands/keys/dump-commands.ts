@@ -1,16 +1,16 @@
 /** Implements DUMP and RESTORE, which tools use to copy keys between servers. */
 import { asDcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
-import { finished, ITEMS_PER_PIECE, type Paced } from '../../../base/paced.js';
+import { finished, ITEMS_PER_SLICE, type Paced } from '../../../base/paced.js';
 import type { Collection } from '../../../core/store/collection.js';
-import { anyIn } from '../../../core/store/collections/hash-answers.js';
-import { ALWAYS, FOREVER, type Lifetime, type PinnedValue, type SeenKey } from '../../../core/store/requests.js';
+import { decodeAny } from '../../../core/store/collections/hash-answers.js';
+import { ALWAYS, NO_EXPIRY, type Lifetime, type PinnedValue, type SeenKey } from '../../../core/store/requests.js';
 import { compacted } from '../../../core/types/elements.js';
 import {
   arg,
   type Command,
   CommandError,
-  endOf,
+  clampExpiry,
   integer,
   lifetimeAfter,
   syntaxError,
@@ -18,14 +18,14 @@ import {
   word,
 } from '../../exec/definition/command.js';
 import type { CommandContext, Handler } from '../../exec/definition/handler.js';
-import { Pace } from '../../exec/pacing.js';
+import { TimeSlicer } from '../../exec/pacing.js';
 import { runHandler } from '../../exec/run-command.js';
 import { putCollection } from '../../fallback/index.js';
 import {
-  decodeInPieces,
+  decodeDumpPaced,
   type DumpedValue,
   DumpError,
-  dumpInPieces,
+  dumpPaced,
   dumpOfParts,
   encodeCollectionDump,
   encodeDump,
@@ -43,7 +43,7 @@ const SMALL_DUMP_BYTES = 4 * 1024;
 const dump: Handler = ({ keyspace }, args) => {
   const answer = keyspace.ask({ type: 'get', key: arg(args, 0), hash: { type: 'any' } }).value;
   if (answer === null) return null;
-  const { of, value } = anyIn(answer);
+  const { of, value } = decodeAny(answer);
   return dumpOf(of, value);
 };
 
@@ -52,7 +52,7 @@ function dumpOf(of: Collection | undefined, value: Uint8Array): Reply {
   if (of !== undefined && value.length === 0) return null;
   const whole = (): Buffer => (of === undefined ? encodeDump(value) : encodeCollectionDump(of, value));
   if (value.length < LARGE_BYTES) return whole();
-  return { type: 'large', whole, inPieces: () => dumpInPieces(of, value) };
+  return { type: 'large', whole, inPieces: () => dumpPaced(of, value) };
 }
 
 /**
@@ -79,7 +79,7 @@ function dumpInPlace(client: RedisClient, args: readonly Buffer[]): Promise<Repl
 
 function largeDump(of: Collection, value: PinnedValue): Reply {
   function* inPieces(): Pieces {
-    return yield* dumpInPieces(of, yield* joined(value));
+    return yield* dumpPaced(of, yield* joined(value));
   }
   return { type: 'large', whole: () => finished(inPieces()), inPieces };
 }
@@ -93,9 +93,9 @@ function pinnedDump(value: PinnedValue): Reply {
   return { type: 'large', whole: () => finished(inPieces()), inPieces };
 }
 
-function* valueIn(payload: Buffer, indexesGroups: boolean): Generator<undefined, DumpedValue, undefined> {
+function* decodePayload(payload: Buffer, indexesGroups: boolean): Generator<undefined, DumpedValue, undefined> {
   try {
-    return yield* decodeInPieces(payload, LIMITS.maxValueBytes, indexesGroups);
+    return yield* decodeDumpPaced(payload, LIMITS.maxValueBytes, indexesGroups);
   } catch (error) {
     throw error instanceof DumpError ? new CommandError(error.message, { cause: error }) : error;
   }
@@ -103,20 +103,20 @@ function* valueIn(payload: Buffer, indexesGroups: boolean): Generator<undefined,
 
 function* restore(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
   const { keyspace, indexesGroups, allowsCompactTrees, notify } = context;
-  const { key, lifetime, replaces } = targetOf(args);
+  const { key, lifetime, replaces } = parseTarget(args);
   if (!replaces && keyspace.ask({ type: 'inspect', key }).found) keyExists();
-  const dumped = yield* valueIn(arg(args, 2), indexesGroups);
+  const dumped = yield* decodePayload(arg(args, 2), indexesGroups);
   const { deleted } = keyspace.ask({ type: 'delete', key, condition: ALWAYS });
   if (dumped.of === undefined)
     keyspace.ask({ type: 'set', key, value: dumped.value, lifetime, condition: ALWAYS, returnOld: false });
   else {
     const fields = dumped.of === 'zset' && allowsCompactTrees ? compacted(dumped.fields) : dumped.fields;
-    for (let at = 0; at < fields.length; at += ITEMS_PER_PIECE) {
+    for (let at = 0; at < fields.length; at += ITEMS_PER_SLICE) {
       if (at > 0) yield;
       keyspace.ask({
         type: 'change-hash',
         key,
-        change: { type: 'set', fields: fields.slice(at, at + ITEMS_PER_PIECE), of: dumped.of },
+        change: { type: 'set', fields: fields.slice(at, at + ITEMS_PER_SLICE), of: dumped.of },
       });
     }
     if (lifetime.type !== 'forever') keyspace.ask({ type: 'expire', key, lifetime });
@@ -134,18 +134,18 @@ function* restore(context: CommandContext, args: readonly Buffer[]): Paced<Reply
  * Runs a lone RESTORE before cluster version 10. The payload is decoded here in pieces, and the connection's other requests for
  * the key wait meanwhile.
  */
-function restoreInPieces(client: RedisClient, args: readonly Buffer[]): Promise<Reply> {
-  const target = targetOf(args);
+function restoreIncrementally(client: RedisClient, args: readonly Buffer[]): Promise<Reply> {
+  const target = parseTarget(args);
   return client.requests.change(arg(args, 0), 'data', async (askNow) => {
     const indexesGroups = client.node.service.features.consumerIndexes;
-    const dumped = await new Pace().through(valueIn(arg(args, 2), indexesGroups));
+    const dumped = await new TimeSlicer().run(decodePayload(arg(args, 2), indexesGroups));
     const { key, lifetime, replaces } = target;
     if (dumped.of === undefined) {
       const condition = replaces ? ALWAYS : ({ type: 'absent' } as const);
       const answer = await askNow({ type: 'set', key, value: dumped.value, lifetime, condition, returnOld: false });
       return answer.type === 'set' && answer.applied ? OK : keyExists();
     }
-    return (await putCollection(askNow, key, { ...dumped, lifetime }, unchangedFor(target))) === undefined
+    return (await putCollection(askNow, key, { ...dumped, lifetime }, watchedKeysFor(target))) === undefined
       ? keyExists()
       : OK;
   });
@@ -158,29 +158,33 @@ interface Target {
 }
 
 /** Parses the arguments other than the payload, so that their errors are reported first, as in Redis. */
-function targetOf(args: readonly Buffer[]): Target {
+function parseTarget(args: readonly Buffer[]): Target {
   const key = arg(args, 0);
   const given = integer(arg(args, 1));
   if (given < 0) throw new CommandError('ERR Invalid TTL value, must be >= 0');
   let replaces = false;
   let isAbsolute = false;
-  let hasUse = false;
+  let hasAccessOption = false;
   for (let i = 3; i < args.length; i++) {
     const option = word(args, i);
     if (option === 'replace') replaces = true;
     else if (option === 'absttl') isAbsolute = true;
     // The idle time and access frequency are validated and ignored.
-    else if (!hasUse && (option === 'idletime' || option === 'freq') && integer(arg(args, i + 1)) >= 0) {
-      hasUse = true;
+    else if (!hasAccessOption && (option === 'idletime' || option === 'freq') && integer(arg(args, i + 1)) >= 0) {
+      hasAccessOption = true;
       i++;
     } else throw syntaxError();
   }
   const lifetime: Lifetime =
-    given === 0 ? FOREVER : isAbsolute ? { type: 'until', atMs: endOf(BigInt(given)) } : lifetimeAfter(BigInt(given));
+    given === 0
+      ? NO_EXPIRY
+      : isAbsolute
+        ? { type: 'until', atMs: clampExpiry(BigInt(given)) }
+        : lifetimeAfter(BigInt(given));
   return { key, lifetime, replaces };
 }
 
-const unchangedFor = ({ key, replaces }: Target): readonly SeenKey[] =>
+const watchedKeysFor = ({ key, replaces }: Target): readonly SeenKey[] =>
   replaces ? [] : [{ key, version: 0, expiresAtMs: null }];
 
 function keyExists(): never {
@@ -196,7 +200,7 @@ const DUMP: Command = toCommand('generic', {
   summary: 'Serializes a value in the RDB format, for RESTORE',
   isDirect: true,
   handler: dump,
-  run: (client, args) => (client.node.stagesEverything ? runHandler(client, DUMP, args) : dumpInPlace(client, args)),
+  run: (client, args) => (client.node.alwaysStages ? runHandler(client, DUMP, args) : dumpInPlace(client, args)),
 });
 
 const RESTORE: Command = toCommand('generic', {
@@ -210,7 +214,7 @@ const RESTORE: Command = toCommand('generic', {
   run(client, args) {
     const { stagedBatches, collections } = client.node.service.features;
     const isAtomic = stagedBatches || (collections && arg(args, 2).length <= SMALL_DUMP_BYTES);
-    return isAtomic ? runHandler(client, RESTORE, args) : restoreInPieces(client, args);
+    return isAtomic ? runHandler(client, RESTORE, args) : restoreIncrementally(client, args);
   },
 });
 

@@ -5,7 +5,7 @@ import { LIMITS } from '../../../base/limits.js';
 import { partitionNumber, slotOf } from '../../../core/cluster/slots.js';
 import { COLLECTIONS } from '../../../core/store/collection.js';
 import { ALL_DATABASES, FIRST_SINGLE_SLOT, markOf } from '../../../core/store/databases.js';
-import { ALWAYS, FOREVER, type Lifetime, type LifetimeCondition } from '../../../core/store/requests.js';
+import { ALWAYS, NO_EXPIRY, type Lifetime, type LifetimeCondition } from '../../../core/store/requests.js';
 import {
   ALL_KEYS,
   arg,
@@ -13,7 +13,7 @@ import {
   CommandError,
   type CommandFlag,
   type CommandRow,
-  endOf,
+  clampExpiry,
   int64,
   integer,
   lifetimeAfter,
@@ -31,7 +31,7 @@ import type { RedisClient } from '../../server/redis-client.js';
 const READ: readonly CommandFlag[] = ['readonly', 'fast'];
 const WRITE: readonly CommandFlag[] = ['write', 'fast'];
 const DEFAULT_COUNT = 10;
-const EVERYTHING = Buffer.from('*');
+const MATCH_ALL = Buffer.from('*');
 
 const remove: Handler = ({ keyspace }, keys) =>
   keys.filter((key) => keyspace.ask({ type: 'delete', key, condition: ALWAYS }).deleted).length;
@@ -51,7 +51,7 @@ const CONDITIONS: ReadonlyMap<string, LifetimeCondition> = new Map([
   ['lt', 'shorter'],
 ]);
 
-export function lifetimeConditions(options: readonly Buffer[]): readonly LifetimeCondition[] {
+export function parseExpireConditions(options: readonly Buffer[]): readonly LifetimeCondition[] {
   const conditions = options.map((option, i) => {
     const condition = CONDITIONS.get(word(options, i));
     if (condition === undefined) throw new CommandError(`ERR Unsupported option ${option.toString()}`);
@@ -72,18 +72,18 @@ export function lifetimeConditions(options: readonly Buffer[]): readonly Lifetim
  */
 function expiry(command: string, unitMs: bigint, isAbsolute: boolean): Handler {
   return ({ keyspace }, args) => {
-    const conditions = lifetimeConditions(args.slice(2));
+    const conditions = parseExpireConditions(args.slice(2));
     const ms = int64(arg(args, 1)) * unitMs;
     const max = MAX_INT64 - (isAbsolute ? 0n : BigInt(Date.now()));
     if (ms > max || ms < -MAX_INT64 - 1n) throw new CommandError(`ERR invalid expire time in '${command}' command`);
     const lifetime: Lifetime =
-      isAbsolute || ms <= 0n ? { type: 'until', atMs: endOf(isAbsolute ? ms : 0n) } : lifetimeAfter(ms);
+      isAbsolute || ms <= 0n ? { type: 'until', atMs: clampExpiry(isAbsolute ? ms : 0n) } : lifetimeAfter(ms);
     return Number(keyspace.ask({ type: 'expire', key: arg(args, 0), lifetime, conditions }).applied);
   };
 }
 
 /** Builds a TTL query, which returns -2 if the key does not exist and -1 if it does not expire. */
-function lifetime(toReply: (times: { ttlMs: number; expiresAtMs: number }) => number): Handler {
+function ttlHandler(toReply: (times: { ttlMs: number; expiresAtMs: number }) => number): Handler {
   return ({ keyspace }, args) => {
     const { found, ttlMs, expiresAtMs } = keyspace.ask({ type: 'inspect', key: arg(args, 0) });
     if (!found) return -2;
@@ -94,7 +94,7 @@ function lifetime(toReply: (times: { ttlMs: number; expiresAtMs: number }) => nu
 async function scan(client: RedisClient, args: readonly Buffer[]): Promise<Reply> {
   const cursorText = arg(args, 0).toString('latin1');
   if (!/^\d{1,20}$/.test(cursorText)) throw new CommandError('ERR invalid cursor');
-  let pattern: Buffer = EVERYTHING;
+  let pattern: Buffer = MATCH_ALL;
   let count = DEFAULT_COUNT;
   let type: string | undefined;
   for (let i = 1; i < args.length; i += 2) {
@@ -110,7 +110,7 @@ async function scan(client: RedisClient, args: readonly Buffer[]): Promise<Reply
   if (!isKnown) return ['0', []];
   const limit = Math.min(count, LIMITS.maxScanPage);
   const { database } = client;
-  const { entries, next } = await client.requests.alone(() => {
+  const { entries, next } = await client.requests.runAsBarrier(() => {
     return client.scanFrom(database, Number(cursorText), literalPrefix(pattern), limit);
   });
   const wanted = entries.filter((entry) => {
@@ -123,7 +123,7 @@ async function scan(client: RedisClient, args: readonly Buffer[]): Promise<Reply
 function keys(client: RedisClient, args: readonly Buffer[]): Promise<Reply> {
   const pattern = arg(args, 0);
   const { database } = client;
-  return client.requests.alone(async () => {
+  return client.requests.runAsBarrier(async () => {
     const found = new StringList();
     let bytes = 0;
     for await (const key of client.keys(database, literalPrefix(pattern))) {
@@ -147,7 +147,7 @@ function randomKey(client: RedisClient): Promise<Reply> {
   const isSingleSlot = database >= FIRST_SINGLE_SLOT;
   const first = isSingleSlot ? partitionNumber(slotOf(markOf(database)), partitions) : 0;
   const index = (first + Math.random() * (isSingleSlot ? 1 : partitions)) * 2 ** 32;
-  return client.requests.alone(async () => {
+  return client.requests.runAsBarrier(async () => {
     for (const start of [1 + Math.floor(index), 0]) {
       let from = start;
       do {
@@ -162,7 +162,7 @@ function randomKey(client: RedisClient): Promise<Reply> {
 
 function count(client: RedisClient): Promise<Reply> {
   const { database } = client;
-  return client.requests.alone(async () => (await client.countKeys())[database] ?? 0);
+  return client.requests.runAsBarrier(async () => (await client.countKeys())[database] ?? 0);
 }
 
 function flush(databaseOf: (client: RedisClient) => number) {
@@ -282,7 +282,7 @@ const ROWS: readonly CommandRow[] = [
     summary: 'Removes the TTL of a key',
     isDirect: true,
     handler: ({ keyspace }, args) =>
-      Number(keyspace.ask({ type: 'expire', key: arg(args, 0), lifetime: FOREVER }).changed),
+      Number(keyspace.ask({ type: 'expire', key: arg(args, 0), lifetime: NO_EXPIRY }).changed),
   },
   {
     name: 'ttl',
@@ -292,7 +292,7 @@ const ROWS: readonly CommandRow[] = [
     usage: 'key',
     summary: 'Returns the TTL in seconds; -1 without a TTL, -2 for a missing key',
     isDirect: true,
-    handler: lifetime(({ ttlMs }) => Math.floor((ttlMs + 500) / 1000)),
+    handler: ttlHandler(({ ttlMs }) => Math.floor((ttlMs + 500) / 1000)),
   },
   {
     name: 'pttl',
@@ -302,7 +302,7 @@ const ROWS: readonly CommandRow[] = [
     usage: 'key',
     summary: 'Returns the TTL in milliseconds; -1 without a TTL, -2 for a missing key',
     isDirect: true,
-    handler: lifetime(({ ttlMs }) => ttlMs),
+    handler: ttlHandler(({ ttlMs }) => ttlMs),
   },
   {
     name: 'expiretime',
@@ -312,7 +312,7 @@ const ROWS: readonly CommandRow[] = [
     usage: 'key',
     summary: 'Returns the expiry as a Unix time in seconds; -1 without a TTL, -2 for a missing key',
     isDirect: true,
-    handler: lifetime(({ expiresAtMs }) => Math.floor((expiresAtMs + 500) / 1000)),
+    handler: ttlHandler(({ expiresAtMs }) => Math.floor((expiresAtMs + 500) / 1000)),
   },
   {
     name: 'pexpiretime',
@@ -322,7 +322,7 @@ const ROWS: readonly CommandRow[] = [
     usage: 'key',
     summary: 'Returns the expiry as a Unix time in milliseconds; -1 without a TTL, -2 for a missing key',
     isDirect: true,
-    handler: lifetime(({ expiresAtMs }) => expiresAtMs),
+    handler: ttlHandler(({ expiresAtMs }) => expiresAtMs),
   },
   {
     name: 'scan',

@@ -13,12 +13,12 @@ import { readAll } from '../set/set-commands.js';
 
 /** The thresholds of Redis 7.0's default configuration. */
 const MAX_EMBEDDED_BYTES = 44;
-const MAX_LISTED_FIELDS = 512;
-const MAX_LISTED_MEMBERS = 128;
-const MAX_LISTED_BYTES = 64;
-const MAX_INTEGERS = 512;
+const MAX_LISTPACK_FIELDS = 512;
+const MAX_LISTPACK_MEMBERS = 128;
+const MAX_LISTPACK_BYTES = 64;
+const MAX_INTSET_ENTRIES = 512;
 /** The maximum size of one field of a listpack-encoded hash, including its lengths. */
-const LISTED_FIELD_BYTES = 2 * MAX_LISTED_BYTES + 2;
+const LISTPACK_FIELD_BYTES = 2 * MAX_LISTPACK_BYTES + 2;
 
 /** Like Redis's LFU counter, the frequency is logarithmic and has eight bits. */
 const frequencyOf = (requests: number): number => Math.min(255, Math.round(10 * Math.log2(1 + requests)));
@@ -71,17 +71,17 @@ function* collectionEncodingOf(
     case 'hash':
       return hashEncodingOf(context, key, valueBytes, fieldCount);
     case 'set': {
-      const members = fieldCount > MAX_INTEGERS ? [] : yield* readAll(context.keyspace, key);
+      const members = fieldCount > MAX_INTSET_ENTRIES ? [] : yield* readAll(context.keyspace, key);
       const areIntegers = members.every((member) => isInteger(Buffer.from(member).toString('latin1')));
       return members.length > 0 && areIntegers ? 'intset' : 'hashtable';
     }
     case 'zset': {
       // A member accounts for at most its own field, a leaf and a branch. This avoids reading a large set.
-      if (fieldCount > 3 * MAX_LISTED_MEMBERS + 1) return 'skiplist';
+      if (fieldCount > 3 * MAX_LISTPACK_MEMBERS + 1) return 'skiplist';
       const set = SortedSet.open(context.keyspace, key);
-      if (set.count > MAX_LISTED_MEMBERS) return 'skiplist';
+      if (set.count > MAX_LISTPACK_MEMBERS) return 'skiplist';
       const members = yield* set.slice(0, set.count);
-      return members.some(({ member }) => member.length > MAX_LISTED_BYTES) ? 'skiplist' : 'listpack';
+      return members.some(({ member }) => member.length > MAX_LISTPACK_BYTES) ? 'skiplist' : 'listpack';
     }
     default:
       return of === 'list' ? 'quicklist' : of;
@@ -89,12 +89,12 @@ function* collectionEncodingOf(
 }
 
 function hashEncodingOf(context: CommandContext, key: Uint8Array, valueBytes: number, fieldCount: number): Reply {
-  if (fieldCount > MAX_LISTED_FIELDS || valueBytes > fieldCount * LISTED_FIELD_BYTES) return 'hashtable';
+  if (fieldCount > MAX_LISTPACK_FIELDS || valueBytes > fieldCount * LISTPACK_FIELD_BYTES) return 'hashtable';
   const { value } = context.keyspace.ask({ type: 'get', key, hash: { type: 'all' } });
   if (value === null) return null;
   const cursor = new FieldCursor(value);
   while (cursor.next()) {
-    if (Math.max(cursor.name.length, cursor.value.length) > MAX_LISTED_BYTES) return 'hashtable';
+    if (Math.max(cursor.name.length, cursor.value.length) > MAX_LISTPACK_BYTES) return 'hashtable';
   }
   return 'listpack';
 }

@@ -2,10 +2,10 @@
 import { mapPaced, type Paced } from '../../../base/paced.js';
 import type { Collection } from '../../../core/store/collection.js';
 import { eachFieldIn } from '../../../core/store/collections/fields.js';
-import { anyIn } from '../../../core/store/collections/hash-answers.js';
+import { decodeAny } from '../../../core/store/collections/hash-answers.js';
 import { databaseOf, keyIn, nameOf } from '../../../core/store/databases.js';
 import { ALWAYS, type KeyRequest, type Lifetime } from '../../../core/store/requests.js';
-import { NOT_YET } from '../../../service/compat/old-request-emulation.js';
+import { UPGRADE_REQUIRED } from '../../../service/compat/old-request-emulation.js';
 import { executeAtomically } from '../../exec/atomic-program.js';
 import { canBeAtomic, spansPartitions } from '../../exec/atomicity.js';
 import {
@@ -54,12 +54,12 @@ function moved(key: Buffer, database: number): Buffer {
   return Buffer.from(keyIn(database, nameOf(key)));
 }
 
-const SAME = 'ERR source and destination objects are the same';
+const SAME_OBJECT_ERROR = 'ERR source and destination objects are the same';
 
 function move(args: readonly Buffer[]): Transfer {
   const from = arg(args, 0);
   const to = moved(from, databaseNumber(arg(args, 1)));
-  if (from.equals(to)) throw new CommandError(SAME);
+  if (from.equals(to)) throw new CommandError(SAME_OBJECT_ERROR);
   return { from, to, moves: true, replaces: false, events: 'move', toReply: (outcome) => (outcome === 'done' ? 1 : 0) };
 }
 
@@ -75,7 +75,7 @@ function copy(args: readonly Buffer[]): Transfer {
   }
   const from = arg(args, 0);
   const to = database === undefined ? arg(args, 1) : moved(arg(args, 1), database);
-  if (from.equals(to)) throw new CommandError(SAME);
+  if (from.equals(to)) throw new CommandError(SAME_OBJECT_ERROR);
   return { from, to, moves: false, replaces, events: 'copy', toReply: (outcome) => (outcome === 'done' ? 1 : 0) };
 }
 
@@ -87,19 +87,19 @@ function* transferKey(
   const source = context.keyspace.ask({ type: 'inspect', key: from });
   if (!source.found) return toReply('missing');
   if (from.equals(to)) return toReply(replaces ? 'done' : 'occupied');
-  const isOccupied = context.keyspace.ask({ type: 'inspect', key: to }).found;
-  if (isOccupied && !replaces) return toReply('occupied');
+  const targetExists = context.keyspace.ask({ type: 'inspect', key: to }).found;
+  if (targetExists && !replaces) return toReply('occupied');
   if (moves && source.fieldCount !== undefined) {
     context.keyspace.ask({ type: 'change-hash', key: to, change: { type: 'rename', from, of: source.of ?? 'hash' } });
   } else {
     const { value } = context.keyspace.ask({ type: 'get', key: from, hash: { type: 'any' } });
     if (value === null) return toReply('missing');
-    for (const request of yield* writesOf(to, anyIn(value), lifetimeUntil(source.expiresAtMs)))
+    for (const request of yield* writesOf(to, decodeAny(value), lifetimeUntil(source.expiresAtMs)))
       context.keyspace.ask(request);
     if (moves) context.keyspace.ask({ type: 'delete', key: from, condition: ALWAYS });
   }
   // Redis deletes the target first, so it counts as new.
-  if (isOccupied) context.notify('n', 'new', to);
+  if (targetExists) context.notify('n', 'new', to);
   if (moves) context.notify('g', `${events}_from`, from);
   context.notify('g', `${events}_to`, to);
   return toReply('done');
@@ -113,13 +113,13 @@ export function* moveSilently({ keyspace }: CommandContext, from: Buffer, to: Bu
   );
 }
 
-interface Copied {
+interface CopiedValue {
   /** Undefined for a string. */
   readonly of: Collection | undefined;
   readonly value: Uint8Array;
 }
 
-function* writesOf(key: Uint8Array, { of, value }: Copied, lifetime: Lifetime): Paced<readonly KeyRequest[]> {
+function* writesOf(key: Uint8Array, { of, value }: CopiedValue, lifetime: Lifetime): Paced<readonly KeyRequest[]> {
   if (of === undefined) return [{ type: 'set', key, value, lifetime, condition: ALWAYS, returnOld: false }];
   return [
     { type: 'delete', key, condition: ALWAYS },
@@ -140,13 +140,13 @@ function* writesOf(key: Uint8Array, { of, value }: Copied, lifetime: Lifetime): 
 function run(client: RedisClient, command: string, args: readonly Buffer[], transfer: Transfer): Promise<Reply> {
   const { service } = client.node;
   const { from, to } = transfer;
-  if (!service.features.transactions) throw new CommandError(`ERR ${NOT_YET}`);
+  if (!service.features.transactions) throw new CommandError(`ERR ${UPGRADE_REQUIRED}`);
   if (databaseOf(to) !== databaseOf(from)) {
     const refusal = command === 'move' ? 'MOVE is not allowed' : 'Copying to another database is not allowed';
     requireDatabase(client.node, databaseOf(to), refusal);
   }
   const keys = [from, to];
-  return client.requests.alone(async (ask) => {
+  return client.requests.runAsBarrier(async (ask) => {
     if (canBeAtomic(client, keys)) {
       const list = {
         watched: [],

@@ -4,14 +4,14 @@
  * others.
  */
 import { EMPTY_BYTES, toLatin1 } from '../../../base/bytes.js';
-import { ITEMS_PER_PIECE, mapPaced, type Paced, sortPaced } from '../../../base/paced.js';
+import { ITEMS_PER_SLICE, mapPaced, type Paced, sortPaced } from '../../../base/paced.js';
 import { databaseOf, keyIn } from '../../../core/store/databases.js';
 import type { Keyspace } from '../../../core/store/keyspace.js';
 import { List } from '../../../core/types/list.js';
 import { SortedSet } from '../../../core/types/sorted-set.js';
 import { executeAtomically } from '../../exec/atomic-program.js';
 import { canBeAtomic, spansPartitions } from '../../exec/atomicity.js';
-import { replyIn } from '../../exec/command-reply.js';
+import { extractReply } from '../../exec/command-reply.js';
 import {
   arg,
   type Command,
@@ -28,7 +28,7 @@ import {
 import { clearDestination, type CommandContext, type Handler } from '../../exec/definition/handler.js';
 import { runHandler } from '../../exec/run-command.js';
 import { countFallback, scatterGather } from '../../fallback/index.js';
-import { errorWord, isError, type Reply } from '../../resp/replies.js';
+import { errorPrefix, isError, type Reply } from '../../resp/replies.js';
 import type { RedisClient } from '../../server/redis-client.js';
 import { fieldValues } from '../hash/field-reads.js';
 import { listedKeyBuilder } from '../scripting/listed-scripts.js';
@@ -47,10 +47,10 @@ interface Options {
 const STAR = '*'.charCodeAt(0);
 const ARROW = '->';
 /** The pattern that stands for the element itself. */
-const ITSELF = '#';
+const SELF_PATTERN = '#';
 
 /** @param args The arguments after the key. */
-function optionsIn(args: readonly Buffer[]): Options {
+function parseOptions(args: readonly Buffer[]): Options {
   let options: Options = { gets: [], isDescending: false, isAlpha: false, from: 0, count: Infinity };
   for (let i = 0; i < args.length; i++) {
     const option = word(args, i);
@@ -75,18 +75,18 @@ function* elementsOf(
 ): Paced<readonly Uint8Array[]> {
   const { found, of } = keyspace.ask({ type: 'inspect', key });
   if (!found) return [];
-  const ranksAmong = (length: number): [number, number] =>
+  const rankRange = (length: number): [number, number] =>
     isDescending ? [Math.max(0, length - from - count), Math.max(0, length - from)] : [from, from + count];
   let elements: Uint8Array[];
   if (of === 'set') {
     const all = yield* sortPaced(yield* readAll(keyspace, key), (a, b) => Buffer.compare(a, b));
-    elements = all.slice(...ranksAmong(all.length));
+    elements = all.slice(...rankRange(all.length));
   } else if (of === 'list') {
     const list = List.open(keyspace, key);
-    elements = yield* list.slice(...ranksAmong(list.length));
+    elements = yield* list.slice(...rankRange(list.length));
   } else if (of === 'zset') {
     const set = SortedSet.open(keyspace, key);
-    elements = yield* set.members(...ranksAmong(set.count));
+    elements = yield* set.members(...rankRange(set.count));
   } else throw wrongType();
   return isDescending ? elements.reverse() : elements;
 }
@@ -98,7 +98,7 @@ type Lookup = (element: Uint8Array) => Uint8Array | null;
  * arrow names a hash field.
  */
 function lookupFor(keyspace: Keyspace, source: Uint8Array, pattern: Buffer): Lookup {
-  if (pattern.toString('latin1') === ITSELF) return (element) => element;
+  if (pattern.toString('latin1') === SELF_PATTERN) return (element) => element;
   const star = pattern.indexOf(STAR);
   if (star < 0) return () => null;
   const arrow = pattern.indexOf(ARROW, star);
@@ -114,13 +114,13 @@ function lookupFor(keyspace: Keyspace, source: Uint8Array, pattern: Buffer): Loo
   };
 }
 
-interface Weighed {
+interface WeightedElement {
   readonly element: Uint8Array;
   readonly text: Uint8Array | null;
   readonly number: number;
 }
 
-function weigh(element: Uint8Array, text: Uint8Array | null, isAlpha: boolean): Weighed {
+function withWeight(element: Uint8Array, text: Uint8Array | null, isAlpha: boolean): WeightedElement {
   if (isAlpha || text === null) return { element, text, number: 0 };
   const written = toLatin1(text);
   const number = /^\s*[+-]?(?:inf(?:inity)?|\d+\.?\d*(?:e[+-]?\d+)?|\.\d+(?:e[+-]?\d+)?)$|^$/i.test(written)
@@ -130,7 +130,7 @@ function weigh(element: Uint8Array, text: Uint8Array | null, isAlpha: boolean): 
   return { element, text, number };
 }
 
-function compare(a: Weighed, b: Weighed, isAlpha: boolean): number {
+function compare(a: WeightedElement, b: WeightedElement, isAlpha: boolean): number {
   if (!isAlpha) return a.number === b.number ? Buffer.compare(a.element, b.element) : a.number < b.number ? -1 : 1;
   if (a.text === null || b.text === null) return Number(a.text !== null) - Number(b.text !== null);
   return Buffer.compare(a.text, b.text);
@@ -146,15 +146,15 @@ function* sortedElements(keyspace: Keyspace, source: Uint8Array, options: Option
     ? readAll(keyspace, source)
     : elementsOf(keyspace, source, { from: 0, count: Infinity, isDescending: false });
   const weightOf: Lookup = by === undefined ? (element) => element : lookupFor(keyspace, source, by);
-  const weighed = yield* mapPaced(elements, (element) => weigh(element, weightOf(element), isAlpha));
-  const sorted = yield* sortPaced(weighed, (a, b) => (isDescending ? compare(b, a, isAlpha) : compare(a, b, isAlpha)));
+  const weighted = yield* mapPaced(elements, (element) => withWeight(element, weightOf(element), isAlpha));
+  const sorted = yield* sortPaced(weighted, (a, b) => (isDescending ? compare(b, a, isAlpha) : compare(a, b, isAlpha)));
   return yield* mapPaced(sorted.slice(from, from + count), ({ element }) => element);
 }
 
 function* sort(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
   const { keyspace } = context;
   const source = arg(args, 0);
-  const options = optionsIn(args.slice(1));
+  const options = parseOptions(args.slice(1));
   const { gets, target } = options;
   const some = yield* sortedElements(keyspace, source, options);
   const found: (Uint8Array | null)[] = [];
@@ -163,7 +163,7 @@ function* sort(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
   for (const element of some) {
     if (gets.length === 0) found.push(element);
     for (const lookup of lookups) found.push(lookup(element));
-    if (++seen % ITEMS_PER_PIECE === 0) yield;
+    if (++seen % ITEMS_PER_SLICE === 0) yield;
   }
   if (target === undefined) return found;
   clearDestination(context, 'l', 'sortstore', target, found.length);
@@ -175,8 +175,8 @@ function* sort(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
   return values.length;
 }
 
-function readsOthers(args: readonly Buffer[]): boolean {
-  const { by, gets } = optionsIn(args.slice(1));
+function readsExternalKeys(args: readonly Buffer[]): boolean {
+  const { by, gets } = parseOptions(args.slice(1));
   return [...(by ? [by] : []), ...gets].some((pattern) => pattern.includes(STAR));
 }
 
@@ -194,7 +194,7 @@ function targetKeyIndex(args: readonly Buffer[]): Command['keys'] {
 
 const USAGE = 'key [BY pattern] [LIMIT offset count] [GET pattern [GET pattern ...]] [ASC | DESC] [ALPHA]';
 
-function sorting(
+function sortCommand(
   row: Pick<Command, 'name' | 'flags' | 'since' | 'usage' | 'summary' | 'findKeys' | 'storesResult'>,
   handler = sort,
 ): Command {
@@ -203,29 +203,30 @@ function sorting(
     arity: -2,
     keys: ONE_KEY,
     handler,
-    buildsKeys: readsOthers,
+    buildsKeys: readsExternalKeys,
     run: (client, args) =>
-      readsOthers(args) ? sortByOthers(client, command, args, handler) : runHandler(client, command, args),
+      readsExternalKeys(args) ? sortByExternalKeys(client, command, args, handler) : runHandler(client, command, args),
   });
   return command;
 }
 
 /** Runs a SORT with BY or GET, whose keys are known only as it runs, like a script. */
-function sortByOthers(
+function sortByExternalKeys(
   client: RedisClient,
   command: Command,
   args: readonly Buffer[],
   handler: Handler,
 ): Promise<Reply> {
-  return client.requests.alone(async (ask) => {
+  return client.requests.runAsBarrier(async (ask) => {
     const { keys, words, readsOnly } = listedKeyBuilder(client, { command, args });
     const { stagedBatches } = client.node.service.features;
     if ((stagedBatches ? canBeAtomic(client, keys) : spansPartitions(client)) && keys.length > 0) {
       const list = { watched: [], commands: [words], protocol: client.protocol, readsOnly };
       const replies = await executeAtomically(client, ask, keys, list);
-      const reply = replies === 'tooLarge' ? undefined : replyIn(replies);
+      const reply = replies === 'tooLarge' ? undefined : extractReply(replies);
       // A failed SORT has no effect. In an older cluster, the cause may be a limit that only scripts have.
-      if (reply !== undefined && (!isError(reply) || (stagedBatches && errorWord(reply) !== 'CROSSSLOT'))) return reply;
+      if (reply !== undefined && (!isError(reply) || (stagedBatches && errorPrefix(reply) !== 'CROSSSLOT')))
+        return reply;
     }
     const reply = await scatterGather(ask, handler, args, client.protocol);
     countFallback(client, 'gather');
@@ -234,12 +235,12 @@ function sortByOthers(
 }
 
 function sortOnly(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
-  if (optionsIn(args.slice(1)).target !== undefined) throw syntaxError();
+  if (parseOptions(args.slice(1)).target !== undefined) throw syntaxError();
   return sort(context, args);
 }
 
 export const SORT_COMMANDS: readonly Command[] = [
-  sorting({
+  sortCommand({
     name: 'sort',
     flags: ['write', 'denyoom', 'movablekeys'],
     since: '1.0.0',
@@ -248,7 +249,7 @@ export const SORT_COMMANDS: readonly Command[] = [
     findKeys: targetKeyIndex,
     storesResult: true,
   }),
-  sorting(
+  sortCommand(
     {
       name: 'sort_ro',
       flags: ['readonly'],

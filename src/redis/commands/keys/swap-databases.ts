@@ -14,14 +14,14 @@ import {
   arg,
   type Command,
   CommandError,
-  integerFrom,
+  integerAtLeast,
   NO_KEYS,
   toCommand,
 } from '../../exec/definition/command.js';
 import { databaseNumber } from '../../exec/definition/database-number.js';
 import { isTooLarge } from '../../exec/program-request.js';
 import { NoMemoryToStage } from '../../exec/staged-request.js';
-import { keyBeside } from '../../exec/temporary-key.js';
+import { tempKeyInSlot } from '../../exec/temporary-key.js';
 import { countFallback, swapInSteps } from '../../fallback/index.js';
 import { isError, OK, type Reply } from '../../resp/replies.js';
 import type { RedisClient } from '../../server/redis-client.js';
@@ -57,7 +57,7 @@ export const SWAP_KEYS: Command = toCommand('generic', {
   },
 });
 
-async function namesIn(client: RedisClient, databases: readonly number[]): Promise<readonly string[]> {
+async function listKeyNames(client: RedisClient, databases: readonly number[]): Promise<readonly string[]> {
   const seen = new LargeMap<true>();
   const names: string[] = [];
   let bytes = 0;
@@ -103,16 +103,16 @@ function swapDatabases(client: RedisClient, args: readonly Buffer[]): Reply | Pr
   if (client.node.owners !== undefined) throw new CommandError('ERR SWAPDB is not allowed in cluster mode');
   if ((client.authContext.user?.prefixes.length ?? 0) > 0)
     throw new CommandError('NOPERM a user that is restricted to key prefixes may not swap databases');
-  integerFrom(-Infinity, arg(args, 0), 'invalid first DB index');
-  integerFrom(-Infinity, arg(args, 1), 'invalid second DB index');
+  integerAtLeast(-Infinity, arg(args, 0), 'invalid first DB index');
+  integerAtLeast(-Infinity, arg(args, 1), 'invalid second DB index');
   const [first, second] = [databaseNumber(arg(args, 0)), databaseNumber(arg(args, 1))];
   if (first === second) return OK;
   const swapOf = (name: string): Swap => {
     const key = Buffer.from(keyIn(first, fromLatin1(name)));
-    return [key, Buffer.from(keyIn(second, fromLatin1(name))), keyBeside(key, SWAP_LABEL)];
+    return [key, Buffer.from(keyIn(second, fromLatin1(name))), tempKeyInSlot(key, SWAP_LABEL)];
   };
-  return client.requests.alone(async (ask) => {
-    const names = await namesIn(client, [first, second]);
+  return client.requests.runAsBarrier(async (ask) => {
+    const names = await listKeyNames(client, [first, second]);
     let [done, steps] = [0, 0];
     try {
       while (done < names.length) {

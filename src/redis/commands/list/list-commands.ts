@@ -1,6 +1,6 @@
 /** Implements the list commands (types/list.ts). */
 import { EMPTY_BYTES } from '../../../base/bytes.js';
-import { announce, ITEMS_PER_PIECE, type Paced } from '../../../base/paced.js';
+import { announce, ITEMS_PER_SLICE, type Paced } from '../../../base/paced.js';
 import { nameOf } from '../../../core/store/databases.js';
 import { ALWAYS } from '../../../core/store/requests.js';
 import { type End, List } from '../../../core/types/list.js';
@@ -11,8 +11,8 @@ import {
   type CommandFlag,
   type CommandRow,
   integer,
-  integerFrom,
-  keysBehind,
+  integerAtLeast,
+  keysAfterNumkeys,
   MAX_INT64,
   NO_KEYS,
   positive,
@@ -22,23 +22,23 @@ import {
   word,
 } from '../../exec/definition/command.js';
 import { type CommandContext, type Handler, notifyRemoval } from '../../exec/definition/handler.js';
-import { ITEMS_PER_STEP, type Removal, removingCommand } from '../../fallback/index.js';
+import { ITEMS_PER_STEP, type Removal, removalCommand } from '../../fallback/index.js';
 import { OK, type Reply } from '../../resp/replies.js';
-import { countingElements } from '../hash/field-reads.js';
+import { elementCountHandler } from '../hash/field-reads.js';
 
 const READ: readonly CommandFlag[] = ['readonly'];
 const WRITE: readonly CommandFlag[] = ['write', 'denyoom'];
-const NO_ARRAY: Reply = { type: 'no-array' };
+const NULL_ARRAY: Reply = { type: 'no-array' };
 
 /** @throws CommandError unless the argument is LEFT or RIGHT. */
-export function endAmong(args: readonly Buffer[], index: number): End {
+export function parseEnd(args: readonly Buffer[], index: number): End {
   const end = word(args, index);
   if (end !== 'left' && end !== 'right') throw syntaxError();
   return end;
 }
 
 /** Resolves a list index, where a negative index counts from the end. */
-const indexIn = (length: number, index: number): number => (index < 0 ? length + index : index);
+const resolveIndex = (length: number, index: number): number => (index < 0 ? length + index : index);
 
 const PUSH_EVENTS = { left: 'lpush', right: 'rpush' } as const;
 const POP_EVENTS = { left: 'lpop', right: 'rpop' } as const;
@@ -47,10 +47,10 @@ const POP_EVENTS = { left: 'lpop', right: 'rpop' } as const;
  * A push that splits a page also rewrites the element before it. LPUSHX and RPUSHX are not split, because a consumer
  * could empty the list between two steps.
  */
-const PUSHED: RepeatedElements = { start: () => 1, width: 1, copies: 2, reply: 'last' };
+const PUSH_ELEMENTS: RepeatedElements = { start: () => 1, width: 1, copies: 2, reply: 'last' };
 
 /** Pushes and pops of one element, which are what queues send, do without a generator. */
-const pushing =
+const pushHandler =
   (end: End, onlyIfExists = false): Handler =>
   (context, args) => {
     const key = arg(args, 0);
@@ -78,7 +78,7 @@ function savePush(context: CommandContext, key: Buffer, list: List, end: End): n
   return list.length;
 }
 
-const popping =
+const popHandler =
   (end: End): Handler =>
   (context, args) => {
     if (args.length > 2) throw new CommandError(`ERR wrong number of arguments for '${POP_EVENTS[end]}' command`);
@@ -93,7 +93,7 @@ const popping =
   };
 
 function* popCount(context: CommandContext, key: Buffer, end: End, count: number): Paced<Reply> {
-  return (yield* popFrom(context, key, end, count)) ?? NO_ARRAY;
+  return (yield* popFrom(context, key, end, count)) ?? NULL_ARRAY;
 }
 
 /** Returns undefined if there is no such list. */
@@ -110,20 +110,20 @@ function* popFrom(context: CommandContext, key: Uint8Array, end: End, count: num
 
 const at: Handler = ({ keyspace }, args) => {
   const list = List.open(keyspace, arg(args, 0));
-  return list.length === 0 ? null : (list.at(indexIn(list.length, integer(arg(args, 1)))) ?? null);
+  return list.length === 0 ? null : (list.at(resolveIndex(list.length, integer(arg(args, 1)))) ?? null);
 };
 
 /** Converts an inclusive start and stop into a half-open range. */
-function rangeIn(length: number, start: number, stop: number): readonly [from: number, to: number] {
-  const from = Math.max(0, indexIn(length, start));
-  const to = Math.min(length, indexIn(length, stop) + 1);
+function resolveRange(length: number, start: number, stop: number): readonly [from: number, to: number] {
+  const from = Math.max(0, resolveIndex(length, start));
+  const to = Math.min(length, resolveIndex(length, stop) + 1);
   return from < to ? [from, to] : [0, 0];
 }
 
 const range: Handler = ({ keyspace }, args) => {
   const [start, stop] = [integer(arg(args, 1)), integer(arg(args, 2))];
   const list = List.open(keyspace, arg(args, 0));
-  const [from, to] = rangeIn(list.length, start, stop);
+  const [from, to] = resolveRange(list.length, start, stop);
   const strings = list.tryPacked(from, to);
   return strings === undefined ? list.slice(from, to) : { type: 'packed', strings };
 };
@@ -132,7 +132,7 @@ function* trim(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
   const [key, start, stop] = [arg(args, 0), integer(arg(args, 1)), integer(arg(args, 2))];
   const list = List.open(context.keyspace, key);
   if (list.length === 0) return OK;
-  const [from, to] = rangeIn(list.length, start, stop);
+  const [from, to] = resolveRange(list.length, start, stop);
   if (from === to) context.keyspace.ask({ type: 'delete', key, condition: ALWAYS });
   else {
     yield* announce(list.length - (to - from));
@@ -161,7 +161,7 @@ const TRIM_IN_STEPS: Removal = {
 function setAt(context: CommandContext, args: readonly Buffer[]): Reply {
   const list = List.open(context.keyspace, arg(args, 0));
   if (list.length === 0) throw new CommandError('ERR no such key');
-  const index = indexIn(list.length, integer(arg(args, 1)));
+  const index = resolveIndex(list.length, integer(arg(args, 1)));
   if (index < 0 || index >= list.length) throw new CommandError('ERR index out of range');
   list.removeAt(index);
   list.insert(index, arg(args, 2));
@@ -170,7 +170,7 @@ function setAt(context: CommandContext, args: readonly Buffer[]): Reply {
   return OK;
 }
 
-function* insertBeside(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
+function* insertAtPivot(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
   const where = word(args, 1);
   if (where !== 'before' && where !== 'after') throw syntaxError();
   const list = List.open(context.keyspace, arg(args, 0));
@@ -192,7 +192,7 @@ function* removeEqual(context: CommandContext, args: readonly Buffer[]): Paced<R
   if (from === 'left') indexes.reverse();
   for (const [i, index] of indexes.entries()) {
     list.removeAt(index);
-    if ((i + 1) % ITEMS_PER_PIECE === 0) yield;
+    if ((i + 1) % ITEMS_PER_SLICE === 0) yield;
   }
   list.save();
   if (indexes.length > 0) notifyRemoval(context, 'l', 'lrem', arg(args, 0), list.length);
@@ -212,7 +212,7 @@ function* position(context: CommandContext, args: readonly Buffer[]): Paced<Repl
     else if (option === 'count') count = number;
     else maxRead = number;
   }
-  if (rank === 0) throw new CommandError(NO_RANK);
+  if (rank === 0) throw new CommandError(ZERO_RANK_ERROR);
   if (rank < -MAX_INT64) throw new CommandError('ERR value is out of range');
   const skipped = Math.abs(rank) - 1;
   const wanted = count === 0 ? Infinity : (count ?? 1);
@@ -224,7 +224,7 @@ function* position(context: CommandContext, args: readonly Buffer[]): Paced<Repl
   return count === undefined ? (indexes[0] ?? null) : indexes;
 }
 
-const NO_RANK =
+const ZERO_RANK_ERROR =
   "ERR RANK can't be zero: use 1 to start from the first match, 2 from the second ... or use negative to start from the end of the list";
 
 /** Moves an element from the list at the first argument to the list at the second. */
@@ -267,16 +267,16 @@ interface Popped {
 
 /** Handles the arguments `numkeys key [key ...] LEFT|RIGHT [COUNT count]`. */
 export function* popFromAny(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
-  const numbered = integerFrom(1, arg(args, 0), 'numkeys should be greater than 0');
+  const numbered = integerAtLeast(1, arg(args, 0), 'numkeys should be greater than 0');
   const [direction, ...options] = args.slice(1 + numbered);
-  const end = endAmong([direction ?? Buffer.alloc(0)], 0);
+  const end = parseEnd([direction ?? Buffer.alloc(0)], 0);
   let count = 1;
   if (options.length > 0) {
     if (options.length !== 2 || word(options, 0) !== 'count') throw syntaxError();
-    count = integerFrom(1, arg(options, 1), 'count should be greater than 0');
+    count = integerAtLeast(1, arg(options, 1), 'count should be greater than 0');
   }
   const popped = yield* popFirst(context, args.slice(1, 1 + numbered), end, count);
-  return popped === undefined ? NO_ARRAY : [popped.name, popped.elements];
+  return popped === undefined ? NULL_ARRAY : [popped.name, popped.elements];
 }
 
 const ROWS: readonly CommandRow[] = [
@@ -288,7 +288,7 @@ const ROWS: readonly CommandRow[] = [
     usage: 'key',
     summary: 'Returns the length of a list',
     isDirect: true,
-    handler: countingElements('list'),
+    handler: elementCountHandler('list'),
   },
   {
     name: 'lpush',
@@ -297,8 +297,8 @@ const ROWS: readonly CommandRow[] = [
     since: '1.0.0',
     usage: 'key element [element ...]',
     summary: 'Prepends elements one by one, and returns the new length',
-    elements: PUSHED,
-    handler: pushing('left'),
+    elements: PUSH_ELEMENTS,
+    handler: pushHandler('left'),
   },
   {
     name: 'rpush',
@@ -307,8 +307,8 @@ const ROWS: readonly CommandRow[] = [
     since: '1.0.0',
     usage: 'key element [element ...]',
     summary: 'Appends elements, and returns the new length',
-    elements: PUSHED,
-    handler: pushing('right'),
+    elements: PUSH_ELEMENTS,
+    handler: pushHandler('right'),
   },
   {
     name: 'lpushx',
@@ -317,7 +317,7 @@ const ROWS: readonly CommandRow[] = [
     since: '2.2.0',
     usage: 'key element [element ...]',
     summary: 'Like LPUSH, but only if the list exists',
-    handler: pushing('left', true),
+    handler: pushHandler('left', true),
   },
   {
     name: 'rpushx',
@@ -326,7 +326,7 @@ const ROWS: readonly CommandRow[] = [
     since: '2.2.0',
     usage: 'key element [element ...]',
     summary: 'Like RPUSH, but only if the list exists',
-    handler: pushing('right', true),
+    handler: pushHandler('right', true),
   },
   {
     name: 'lpop',
@@ -336,7 +336,7 @@ const ROWS: readonly CommandRow[] = [
     usage: 'key [count]',
     summary: 'Pops elements from the head',
     delivers: 'wholeCount',
-    handler: popping('left'),
+    handler: popHandler('left'),
   },
   {
     name: 'rpop',
@@ -346,7 +346,7 @@ const ROWS: readonly CommandRow[] = [
     usage: 'key [count]',
     summary: 'Pops elements from the tail, the last one first',
     delivers: 'wholeCount',
-    handler: popping('right'),
+    handler: popHandler('right'),
   },
   {
     name: 'lindex',
@@ -382,7 +382,7 @@ const ROWS: readonly CommandRow[] = [
     since: '2.2.0',
     usage: 'key <BEFORE | AFTER> pivot element',
     summary: 'Inserts an element before or after the first occurrence of `pivot`',
-    handler: insertBeside,
+    handler: insertAtPivot,
   },
   {
     name: 'lrem',
@@ -410,7 +410,7 @@ const ROWS: readonly CommandRow[] = [
     since: '6.2.0',
     usage: 'source destination <LEFT | RIGHT> <LEFT | RIGHT>',
     summary: 'Pops an element from one list and pushes it onto another, or onto the same list',
-    handler: (context, args) => moveElement(context, args, [endAmong(args, 2), endAmong(args, 3)]),
+    handler: (context, args) => moveElement(context, args, [parseEnd(args, 2), parseEnd(args, 3)]),
   },
   {
     name: 'rpoplpush',
@@ -430,7 +430,7 @@ const ROWS: readonly CommandRow[] = [
     since: '7.0.0',
     usage: 'numkeys key [key ...] <LEFT | RIGHT> [COUNT count]',
     summary: 'Pops elements from the first non-empty list',
-    findKeys: keysBehind(0),
+    findKeys: keysAfterNumkeys(0),
     delivers: 'wholeCount',
     handler: popFromAny,
   },
@@ -438,7 +438,7 @@ const ROWS: readonly CommandRow[] = [
 
 export const LIST_COMMANDS: readonly Command[] = [
   ...ROWS.map((row) => toCommand('list', row)),
-  removingCommand(
+  removalCommand(
     'list',
     {
       name: 'ltrim',

@@ -3,8 +3,8 @@ import { DcacheError } from '../../../base/errors.js';
 import { isStorableKey } from '../../../core/store/request-checks.js';
 import type { Script } from '../../../core/store/requests.js';
 import { arg, CommandError } from '../../exec/definition/command.js';
-import { keysAmong } from '../../exec/definition/key-arguments.js';
-import { wantedLists } from '../../scripts/key-lists.js';
+import { extractKeys } from '../../exec/definition/key-arguments.js';
+import { requestedLists } from '../../scripts/key-lists.js';
 import { runKeylessSliced, tryRunKeyless } from '../../scripts/keyless-run.js';
 import { encodeProgram, listedScript, textOf } from '../../scripts/program.js';
 import type { QueuedCommand, RedisClient } from '../../server/redis-client.js';
@@ -12,8 +12,8 @@ import {
   type Call,
   callOf,
   digestOf,
-  factsOf,
-  findElsewhere,
+  scriptInfoOf,
+  fetchRemoteScript,
   functionCall,
   type ListedKeys,
   mayWrite,
@@ -32,7 +32,7 @@ export interface ListedCall {
 
 function scriptToList(call: Call, text: Buffer): Script {
   const { client, args, readsOnly } = call;
-  const { mayPublish } = factsOf(text);
+  const { mayPublish } = scriptInfoOf(text);
   return {
     program: encodeProgram({ text, args, protocol: client.protocol, mayPublish, scope: scopeOf(call) }),
     readsOnly,
@@ -49,7 +49,7 @@ async function listedCall(call: Call, text: Buffer): Promise<ListedCall> {
   let first = tryRunKeyless(scripts.engine, script, service.features.stagedBatches);
   if (first === undefined) {
     first = await runKeylessSliced(scripts.engine, script);
-    if (!(first instanceof Uint8Array) && first.isStopped && wantedLists(first.encodedReply) === undefined)
+    if (!(first instanceof Uint8Array) && first.isStopped && requestedLists(first.encodedReply) === undefined)
       throw new DcacheError('INVALID_ARGUMENT', textOf(first.encodedReply).slice('-ERR '.length).trimEnd());
   }
   return { words, keys: first instanceof Uint8Array ? [first] : keys, readsOnly };
@@ -74,7 +74,7 @@ export async function listedEval(
   const call = { ...callOf(client, args, command.name.endsWith('_ro')), database, listed };
   const { texts } = client.node.scripts;
   const digest = command.name.startsWith('evalsha') ? digestOf(arg(args, 0)) : texts.add(arg(args, 0));
-  const text = texts.find(digest) ?? (await findElsewhere(client, digest));
+  const text = texts.find(digest) ?? (await fetchRemoteScript(client, digest));
   if (text === undefined) throw new CommandError(NO_SCRIPT);
   return listedCall(call, text);
 }
@@ -86,7 +86,7 @@ const CALL_ONE_COMMAND = Buffer.from('return redis.pcall(unpack(ARGV))');
  * already carry their database.
  */
 export function listedKeyBuilder(client: RedisClient, { command, args }: QueuedCommand): ListedCall {
-  const keys = keysAmong(command, args).filter(isStorableKey);
+  const keys = extractKeys(command, args).filter(isStorableKey);
   const readsOnly = !command.flags.includes('write') || !mayWrite(client);
   const words = [Buffer.from(command.name), ...args];
   const script = scriptToList(

@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto';
 import { DcacheError } from '../../../base/errors.js';
 import { nameOf } from '../../../core/store/databases.js';
 import { isStorableKey } from '../../../core/store/request-checks.js';
-import { arg, CommandError, int64, integerFrom, word } from '../../exec/definition/command.js';
+import { arg, CommandError, int64, integerAtLeast, word } from '../../exec/definition/command.js';
 import type { KeyList, ScriptScope } from '../../scripts/program.js';
 import type { RedisClient } from '../../server/redis-client.js';
 
@@ -13,7 +13,7 @@ export const NO_SCRIPT = 'NOSCRIPT No matching script. Please use EVAL.';
  * Returns the keys, which follow the script and `numkeys`.
  * @throws CommandError if `numkeys` is invalid.
  */
-export function keysBehind(args: readonly Buffer[]): readonly Buffer[] {
+export function declaredKeysOf(args: readonly Buffer[]): readonly Buffer[] {
   const count = Number(int64(arg(args, 1)));
   if (count < 0) throw new CommandError("ERR Number of keys can't be negative");
   if (count > args.length - 2) throw new CommandError("ERR Number of keys can't be greater than number of args");
@@ -23,7 +23,7 @@ export function keysBehind(args: readonly Buffer[]): readonly Buffer[] {
 /** Returns whether the user may write. A read-only user's scripts run read-only. */
 export function mayWrite({ authContext }: RedisClient): boolean {
   try {
-    authContext.may('write');
+    authContext.requireRole('write');
     return true;
   } catch (error) {
     if (error instanceof DcacheError) return false;
@@ -36,12 +36,12 @@ export function digestOf(digest: Buffer): string {
 }
 
 /** Fetches a script from another node. Resolves with undefined if no node has it. */
-export async function findElsewhere({ node }: RedisClient, digest: string): Promise<Buffer | undefined> {
+export async function fetchRemoteScript({ node }: RedisClient, digest: string): Promise<Buffer | undefined> {
   // It may have been loaded while the request was waiting.
   const known = node.scripts.texts.find(digest);
   if (known !== undefined) return known;
   if (!/^[\da-f]{40}$/.test(digest)) return undefined;
-  const found = await node.scripts.findElsewhere(digest);
+  const found = await node.scripts.findRemote(digest);
   if (found === undefined) return undefined;
   const text = Buffer.from(found);
   node.scripts.texts.add(text);
@@ -67,7 +67,7 @@ export interface ListedKeys {
 }
 
 export function callOf(client: RedisClient, args: readonly Buffer[], isReadOnly: boolean): Call {
-  const keys = keysBehind(args);
+  const keys = declaredKeysOf(args);
   const splitsKeys = !keys.every(isStorableKey) && client.node.service.features.unstorableKeys;
   return {
     client,
@@ -89,7 +89,7 @@ export function functionCall(
 ): { readonly call: Call; readonly text: Buffer } {
   const found = client.node.functions.find(word(args, 0));
   if (found === undefined) throw new CommandError('ERR Function not found');
-  integerFrom(-Infinity, arg(args, 1), 'Bad number of keys provided');
+  integerAtLeast(-Infinity, arg(args, 1), 'Bad number of keys provided');
   const readsOnly = found.flags.includes('no-writes');
   const call = callOf(client, args, readsOnly);
   if (isReadOnly && !readsOnly)
@@ -103,23 +103,23 @@ export function scopeOf({ client, database, keys, listed, unstorable }: Call): S
   return { database, isCluster, declared: keys.length, prefixes, lists: listed?.lists, unstorable };
 }
 
-interface TextFacts {
+interface ScriptInfo {
   /** The digest by which the script is sent; empty if the script is short enough to be sent as text. */
   readonly digest: string;
   /** Nodes of older releases cannot decode a program with this flag, and cannot publish from scripts. */
   readonly mayPublish: boolean;
 }
 
-const SHORT_TEXT_BYTES = 512;
+const SHORT_SOURCE_BYTES = 512;
 /** Caches the facts about a script's source for as long as the source is retained. */
-const FACTS = new WeakMap<Buffer, TextFacts>();
+const SCRIPT_INFO_CACHE = new WeakMap<Buffer, ScriptInfo>();
 
-export function factsOf(text: Buffer): TextFacts {
-  let facts = FACTS.get(text);
+export function scriptInfoOf(text: Buffer): ScriptInfo {
+  let facts = SCRIPT_INFO_CACHE.get(text);
   if (facts === undefined) {
-    const digest = text.length <= SHORT_TEXT_BYTES ? '' : createHash('sha1').update(text).digest('hex');
+    const digest = text.length <= SHORT_SOURCE_BYTES ? '' : createHash('sha1').update(text).digest('hex');
     facts = { digest, mayPublish: /publish/i.test(text.toString('latin1')) };
-    FACTS.set(text, facts);
+    SCRIPT_INFO_CACHE.set(text, facts);
   }
   return facts;
 }

@@ -12,16 +12,16 @@ import { OK, type Reply } from '../../resp/replies.js';
 import { killScripts } from '../../scripts/kill-scripts.js';
 import { shebangFlags } from '../../scripts/shebang.js';
 import type { QueuedCommand, RedisClient } from '../../server/redis-client.js';
-import { callOf, digestOf, findElsewhere, functionCall, keysBehind, NO_SCRIPT } from './script-call.js';
+import { callOf, digestOf, fetchRemoteScript, functionCall, declaredKeysOf, NO_SCRIPT } from './script-call.js';
 import { runCall } from './script-execution.js';
 
 const FLAGS: readonly CommandFlag[] = ['noscript', 'stale', 'movablekeys'];
-const READS: readonly CommandFlag[] = ['readonly', ...FLAGS];
+const READ_ONLY_FLAGS: readonly CommandFlag[] = ['readonly', ...FLAGS];
 
 /** Returns the key positions of a request, or none if the request is invalid. */
 function indexesOfKeys(args: readonly Buffer[]): Command['keys'] {
   try {
-    const { length } = keysBehind(args);
+    const { length } = declaredKeysOf(args);
     return length === 0 ? NO_KEYS : [3, 2 + length, 1];
   } catch (error) {
     if (error instanceof CommandError) return NO_KEYS;
@@ -38,15 +38,15 @@ function evaluate(isReadOnly: boolean) {
   };
 }
 
-function evaluateKnown(isReadOnly: boolean) {
+function evaluateByDigest(isReadOnly: boolean) {
   return (client: RedisClient, args: readonly Buffer[]): Promise<Reply> => {
     const call = callOf(client, args, isReadOnly);
     const digest = digestOf(arg(args, 0));
     const known = client.node.scripts.texts.find(digest);
     if (known !== undefined) return runCall(call, known);
     // Later commands of the connection wait.
-    return client.requests.alone(async (ask) => {
-      const found = await findElsewhere(client, digest);
+    return client.requests.runAsBarrier(async (ask) => {
+      const found = await fetchRemoteScript(client, digest);
       if (found === undefined) throw new CommandError(NO_SCRIPT);
       return runCall(call, found, ask);
     });
@@ -75,12 +75,12 @@ function callFunction(isReadOnly: boolean) {
       return runCall(call.database === database ? call : { ...call, database }, text, ask);
     };
     const parsing = client.node.functions.parsing();
-    return parsing === undefined ? start() : client.requests.alone((ask) => parsing.then(() => start(ask)));
+    return parsing === undefined ? start() : client.requests.runAsBarrier((ask) => parsing.then(() => start(ask)));
   };
 }
 
 async function show(client: RedisClient, digest: string): Promise<Reply> {
-  const text = client.node.scripts.texts.find(digest) ?? (await findElsewhere(client, digest));
+  const text = client.node.scripts.texts.find(digest) ?? (await fetchRemoteScript(client, digest));
   if (text === undefined) throw new CommandError(NO_SCRIPT);
   return text;
 }
@@ -88,7 +88,7 @@ async function show(client: RedisClient, digest: string): Promise<Reply> {
 function exists(client: RedisClient, digests: readonly Buffer[]): Promise<Reply> {
   const { texts } = client.node.scripts;
   return forEachKey(digests.map(digestOf), async (digest) => {
-    return texts.find(digest) === undefined && (await findElsewhere(client, digest)) === undefined ? 0 : 1;
+    return texts.find(digest) === undefined && (await fetchRemoteScript(client, digest)) === undefined ? 0 : 1;
   });
 }
 
@@ -98,15 +98,15 @@ function load(client: RedisClient, text: Buffer): Reply | Promise<Reply> {
     if (fault !== undefined) throw new CommandError(fault);
     return texts.add(text);
   };
-  if (text.length <= LIMITS.maxOneStepScriptBytes) return keep(finished(engine.faultOf(text)));
+  if (text.length <= LIMITS.maxOneStepScriptBytes) return keep(finished(engine.compileErrorOf(text)));
   // An EVALSHA that follows on the connection waits for this.
-  return client.requests.alone(async () => keep(await inSharedSlices(engine.faultOf(text))));
+  return client.requests.runAsBarrier(async () => keep(await inSharedSlices(engine.compileErrorOf(text))));
 }
 
 function script(client: RedisClient, args: readonly Buffer[]): Reply | Promise<Reply> {
   const { texts } = client.node.scripts;
   const subcommand = word(args, 0);
-  const isAlone = args.length === 1;
+  const hasNoArguments = args.length === 1;
   switch (subcommand) {
     case 'load':
       if (args.length !== 2) break;
@@ -115,16 +115,16 @@ function script(client: RedisClient, args: readonly Buffer[]): Reply | Promise<R
       if (args.length !== 2) break;
       return show(client, digestOf(arg(args, 1)));
     case 'exists':
-      if (isAlone) break;
+      if (hasNoArguments) break;
       return exists(client, args.slice(1));
     case 'flush':
-      if (args.length > 2 || !(isAlone || ['async', 'sync'].includes(word(args, 1)))) {
+      if (args.length > 2 || !(hasNoArguments || ['async', 'sync'].includes(word(args, 1)))) {
         throw new CommandError('ERR SCRIPT FLUSH only support SYNC|ASYNC option');
       }
       texts.clear();
       return OK;
     case 'kill':
-      if (!isAlone) break;
+      if (!hasNoArguments) break;
       return killScripts(client, 'script');
     default:
       throw new CommandError(`ERR unknown subcommand '${arg(args, 0).toString()}'. Try SCRIPT HELP.`);
@@ -149,11 +149,11 @@ const EVALS: readonly Omit<Command, 'group' | 'keys' | 'arity'>[] = [
     since: '2.6.0',
     usage: `sha1 ${USAGE}`,
     summary: 'Runs a cached script by its SHA-1 digest',
-    run: evaluateKnown(false),
+    run: evaluateByDigest(false),
   },
   {
     name: 'eval_ro',
-    flags: READS,
+    flags: READ_ONLY_FLAGS,
     since: '7.0.0',
     usage: `script ${USAGE}`,
     summary: 'Read-only EVAL',
@@ -161,11 +161,11 @@ const EVALS: readonly Omit<Command, 'group' | 'keys' | 'arity'>[] = [
   },
   {
     name: 'evalsha_ro',
-    flags: READS,
+    flags: READ_ONLY_FLAGS,
     since: '7.0.0',
     usage: `sha1 ${USAGE}`,
     summary: 'Read-only EVALSHA',
-    run: evaluateKnown(true),
+    run: evaluateByDigest(true),
   },
   {
     name: 'fcall',
@@ -178,7 +178,7 @@ const EVALS: readonly Omit<Command, 'group' | 'keys' | 'arity'>[] = [
   },
   {
     name: 'fcall_ro',
-    flags: READS,
+    flags: READ_ONLY_FLAGS,
     since: '7.0.0',
     needs: 'valkey9Commands',
     usage: `function ${USAGE}`,

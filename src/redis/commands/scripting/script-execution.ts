@@ -9,21 +9,21 @@ import { canBeAtomic } from '../../exec/atomicity.js';
 import { CommandError, crossSlot } from '../../exec/definition/command.js';
 import { runBatched } from '../../exec/ordering/command-batch.js';
 import { failureReply } from '../../resp/error-replies.js';
-import { errorReply, isWritten, type Reply } from '../../resp/replies.js';
-import { makeLists, type WantedList, wantedLists } from '../../scripts/key-lists.js';
+import { errorReply, isEncoded, type Reply } from '../../resp/replies.js';
+import { buildLists, type KeyListRequest, requestedLists } from '../../scripts/key-lists.js';
 import { type KeylessOutcome, runKeylessSliced, tryRunKeyless } from '../../scripts/keyless-run.js';
 import { encodeProgram } from '../../scripts/program.js';
-import { messagesIn } from '../../scripts/published.js';
+import { splitMessages } from '../../scripts/published.js';
 import type { RedisClient } from '../../server/redis-client.js';
 import { CHANNEL_NOT_ALLOWED } from '../server/pubsub-commands.js';
-import { type Call, factsOf, type ListedKeys, scopeOf } from './script-call.js';
+import { type Call, scriptInfoOf, type ListedKeys, scopeOf } from './script-call.js';
 
 /** @param ask Given if the call has already passed the connection's ordering. */
 export async function runCall(call: Call, text: Buffer, ask?: Ask): Promise<Reply> {
   // A script that may publish is ordered like PUBLISH: after the connection's earlier requests, and before its later
   // ones.
-  if (ask === undefined && factsOf(text).mayPublish)
-    return call.client.requests.alone((askNow) => runCall(call, text, askNow));
+  if (ask === undefined && scriptInfoOf(text).mayPublish)
+    return call.client.requests.runAsBarrier((askNow) => runCall(call, text, askNow));
   try {
     return await publishAndReply(call.client, await execute(call, text, ask));
   } catch (error) {
@@ -33,7 +33,7 @@ export async function runCall(call: Call, text: Buffer, ask?: Ask): Promise<Repl
 
 /** Sends on the messages that a script has published, and returns its reply. */
 export async function publishAndReply(client: RedisClient, encodedReply: Uint8Array): Promise<Reply> {
-  const { reply, messages } = messagesIn(encodedReply);
+  const { reply, messages } = splitMessages(encodedReply);
   const sent: Promise<number>[] = [];
   for (const { isSharded, channel, data } of messages) {
     if (!mayUseChannel(client.authContext, channel)) return errorReply(CHANNEL_NOT_ALLOWED);
@@ -50,7 +50,7 @@ async function execute(call: Call, text: Buffer, ask?: Ask, keyless?: KeylessOut
   const { owners, service, scripts } = client.node;
   const scope = scopeOf(call);
   const { protocol } = client;
-  const { digest, mayPublish } = factsOf(text);
+  const { digest, mayPublish } = scriptInfoOf(text);
   const scriptWith = (sent: Uint8Array): Script => {
     const program = service.features.scriptScopes
       ? { text: sent, args, protocol, mayPublish, scope }
@@ -61,16 +61,16 @@ async function execute(call: Call, text: Buffer, ask?: Ask, keyless?: KeylessOut
   if (key === undefined) {
     const sliced = async (askNow: Ask): Promise<Uint8Array> =>
       execute(call, text, askNow, await runKeylessSliced(scripts.engine, scriptWith(text)));
-    return ask === undefined ? client.requests.alone(sliced) : sliced(ask);
+    return ask === undefined ? client.requests.runAsBarrier(sliced) : sliced(ask);
   }
-  if (!(key instanceof Uint8Array)) return withLists(call, text, key.encodedReply, ask);
+  if (!(key instanceof Uint8Array)) return rerunWithKeyLists(call, text, key.encodedReply, ask);
   if (!canBeAtomic(client, keys)) throw crossSlot(owners);
   const named = keys.length === 0 ? [key] : keys;
-  const byItself = async (askNow: Ask, whole: Script): Promise<Uint8Array> => {
+  const runUnbatched = async (askNow: Ask, whole: Script): Promise<Uint8Array> => {
     const encodedReply = await executeScript(client, askNow, named, whole);
-    return withLists(call, text, encodedReply, askNow);
+    return rerunWithKeyLists(call, text, encodedReply, askNow);
   };
-  if (ask !== undefined) return byItself(ask, scriptWith(text));
+  if (ask !== undefined) return runUnbatched(ask, scriptWith(text));
   const script = scriptWith(digest === '' ? text : EMPTY_BYTES);
   const reply = await runBatched(client, {
     keys: named,
@@ -81,12 +81,12 @@ async function execute(call: Call, text: Buffer, ask?: Ask, keyless?: KeylessOut
     digest,
     script: () => script,
     replyOf: (bytes) => ({ type: 'written', bytes }),
-    byItself: async (askNow) => ({
+    runUnbatched: async (askNow) => ({
       type: 'written',
-      bytes: await byItself(askNow, digest === '' ? script : scriptWith(text)),
+      bytes: await runUnbatched(askNow, digest === '' ? script : scriptWith(text)),
     }),
   });
-  assert(isWritten(reply), 'the result of a script is encoded');
+  assert(isEncoded(reply), 'the result of a script is encoded');
   return reply.bytes;
 }
 
@@ -96,25 +96,30 @@ async function execute(call: Call, text: Buffer, ask?: Ask, keyless?: KeylessOut
 const MAX_RUNS = 16;
 
 /** Returns `encodedReply`, unless the script must run again with the key lists that it requested. */
-function withLists(call: Call, text: Buffer, encodedReply: Uint8Array, ask?: Ask): Uint8Array | Promise<Uint8Array> {
-  const wanted = wantedLists(encodedReply);
+function rerunWithKeyLists(
+  call: Call,
+  text: Buffer,
+  encodedReply: Uint8Array,
+  ask?: Ask,
+): Uint8Array | Promise<Uint8Array> {
+  const wanted = requestedLists(encodedReply);
   if (wanted === undefined) return encodedReply;
   const again = async (askNow: Ask): Promise<Uint8Array> =>
     execute({ ...call, listed: await listKeys(call.client, wanted, call.listed) }, text, askNow);
-  return ask === undefined ? call.client.requests.alone(again) : again(ask);
+  return ask === undefined ? call.client.requests.runAsBarrier(again) : again(ask);
 }
 
 /** Returns the key lists for the next run of a program. */
 export async function listKeys(
   client: RedisClient,
-  wanted: readonly WantedList[],
+  wanted: readonly KeyListRequest[],
   { lists, runs }: ListedKeys = { lists: [], runs: 0 },
 ): Promise<ListedKeys> {
   if (runs === MAX_RUNS)
     throw new CommandError('ERR the script keeps calling KEYS with new patterns; nothing was changed');
   const { features } = client.node.service;
   return {
-    lists: await makeLists(lists, wanted, (database, prefix) => client.keys(database, prefix), features),
+    lists: await buildLists(lists, wanted, (database, prefix) => client.keys(database, prefix), features),
     runs: runs + 1,
   };
 }

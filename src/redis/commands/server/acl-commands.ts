@@ -5,7 +5,7 @@ import { CATEGORIES, categoriesOf } from '../../exec/definition/command-rows.js'
 import type { Reply } from '../../resp/replies.js';
 import type { RedisClient } from '../../server/redis-client.js';
 
-const CHANGED_ELSEWHERE = 'ERR users are managed with `dcache user set` and `dcache user remove`';
+const USE_CLI_ERROR = 'ERR users are managed with `dcache user set` and `dcache user remove`';
 
 /** The user of a cluster that has no users: Redis's default user, with all permissions. */
 const DEFAULT_USER: User = { name: 'default', role: 'admin', prefixes: [], passwords: [], needsNoPassword: true };
@@ -65,14 +65,14 @@ function acl(table: ReadonlyMap<string, Command>, client: RedisClient, args: rea
     case 'cat':
       return args.length === 1 ? [...CATEGORIES] : commandsIn(table, name.toLowerCase());
     case 'users':
-      authContext.may('admin');
+      authContext.requireRole('admin');
       return usersOf(client).map((user) => user.name);
     case 'list':
-      authContext.may('admin');
+      authContext.requireRole('admin');
       return usersOf(client).map(lineOf);
     case 'getuser': {
       // Every user may inspect its own entry.
-      if (name !== client.userName) authContext.may('admin');
+      if (name !== client.userName) authContext.requireRole('admin');
       const user = usersOf(client).find((one) => one.name === name);
       return user === undefined ? null : describe(user);
     }
@@ -80,7 +80,7 @@ function acl(table: ReadonlyMap<string, Command>, client: RedisClient, args: rea
     case 'deluser':
     case 'load':
     case 'save':
-      throw new CommandError(CHANGED_ELSEWHERE);
+      throw new CommandError(USE_CLI_ERROR);
     default:
       throw new CommandError(`ERR unknown subcommand '${arg(args, 0).toString()}'. Try ACL HELP.`);
   }

@@ -4,14 +4,14 @@ import {
   type Command,
   CommandError,
   integer,
-  integerFrom,
+  integerAtLeast,
   NO_KEYS,
   syntaxError,
   word,
 } from '../../exec/definition/command.js';
 import { errorReply, OK, type Reply } from '../../resp/replies.js';
 import type { RedisClient } from '../../server/redis-client.js';
-import { beginTracking, caching, redirectOf, trackingInfo } from '../../tracking/tracking-commands.js';
+import { enableTracking, caching, redirectOf, trackingInfo } from '../../tracking/tracking-commands.js';
 import { flagsOf, matchingClients } from './client-filters.js';
 
 /** Validates a client name, which appears in lists with space-separated fields. */
@@ -28,7 +28,7 @@ function describe(client: RedisClient): string {
   const [age, idle] = [connectedAtMs, askedAtMs].map((ms) => Math.floor((performance.now() - ms) / 1000));
   const queued = client.transaction?.queued.length ?? -1;
   const [input, output] = client.buffered();
-  return `id=${id} addr=${address} laddr=${localAddress} fd=-1 name=${name} age=${age} idle=${idle} flags=${flagsOf(client)} db=${database} sub=${client.listensTo('channel')} psub=${client.listensTo('pattern')} ssub=${client.listensTo('shard')} multi=${queued} qbuf=${input} omem=${output} cmd=${lastCommand} user=${client.userName} redir=${redirectOf(client)} resp=${protocol} lib-name=${library} lib-ver=${libraryVersion}\n`;
+  return `id=${id} addr=${address} laddr=${localAddress} fd=-1 name=${name} age=${age} idle=${idle} flags=${flagsOf(client)} db=${database} sub=${client.subscriptionCount('channel')} psub=${client.subscriptionCount('pattern')} ssub=${client.subscriptionCount('shard')} multi=${queued} qbuf=${input} omem=${output} cmd=${lastCommand} user=${client.userName} redir=${redirectOf(client)} resp=${protocol} lib-name=${library} lib-ver=${libraryVersion}\n`;
 }
 
 function setInfo(client: RedisClient, args: readonly Buffer[]): Reply {
@@ -42,13 +42,13 @@ function setInfo(client: RedisClient, args: readonly Buffer[]): Reply {
 
 /** Closes the matching connections. Each still gets the replies to its earlier requests. */
 function kill(client: RedisClient, args: readonly Buffer[]): Reply {
-  client.authContext.may('admin');
+  client.authContext.requireRole('admin');
   const isByAddress = args.length === 1;
   const found = isByAddress
     ? [...client.others].filter(({ address }) => address === arg(args, 0).toString())
     : matchingClients(client, args, 'kill');
   if (isByAddress && found.length === 0) throw new CommandError('ERR No such client');
-  for (const other of found) other.hangUp();
+  for (const other of found) other.closeWhenIdle();
   return isByAddress ? OK : found.length;
 }
 
@@ -69,11 +69,11 @@ function unblock({ others }: RedisClient, args: readonly Buffer[]): Reply {
 }
 
 async function pause({ authContext, node }: RedisClient, args: readonly Buffer[]): Promise<Reply> {
-  authContext.may('admin');
+  authContext.requireRole('admin');
   const mode = args.length > 1 ? word(args, 1) : 'all';
   if (args.length > 2 || (mode !== 'all' && mode !== 'write'))
     throw new CommandError('ERR CLIENT PAUSE mode must be WRITE or ALL');
-  const ms = integerFrom(-Infinity, arg(args, 0), 'timeout is not an integer or out of range');
+  const ms = integerAtLeast(-Infinity, arg(args, 0), 'timeout is not an integer or out of range');
   if (ms < 0) throw new CommandError('ERR timeout is negative');
   await node.pause.begin(mode, ms);
   return OK;
@@ -141,12 +141,12 @@ function run(client: RedisClient, args: readonly Buffer[]): Reply | Promise<Repl
     case 'pause':
       return pause(client, args.slice(1));
     case 'unpause':
-      client.authContext.may('admin');
-      return client.node.pause.end().then(() => OK);
+      client.authContext.requireRole('admin');
+      return client.node.pause.unpause().then(() => OK);
     case 'getredir':
       return redirectOf(client);
     case 'tracking':
-      if (isOn(args, 1)) return beginTracking(client, args.slice(2));
+      if (isOn(args, 1)) return enableTracking(client, args.slice(2));
       client.stopTracking();
       return OK;
     case 'caching':
@@ -155,8 +155,8 @@ function run(client: RedisClient, args: readonly Buffer[]): Reply | Promise<Repl
       return trackingInfo(client);
     case 'reply':
       // The count includes this command.
-      client.silentCommands =
-        word(args, 1) === 'skip' ? Math.max(2, client.silentCommands) : isOn(args, 1) ? 0 : Infinity;
+      client.suppressedReplies =
+        word(args, 1) === 'skip' ? Math.max(2, client.suppressedReplies) : isOn(args, 1) ? 0 : Infinity;
       return OK;
     case 'unblock':
       return unblock(client, args.slice(1));

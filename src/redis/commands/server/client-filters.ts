@@ -1,5 +1,5 @@
 /** Parses the filters of CLIENT LIST and CLIENT KILL. */
-import { arg, CommandError, integerFrom, syntaxError, word } from '../../exec/definition/command.js';
+import { arg, CommandError, integerAtLeast, syntaxError, word } from '../../exec/definition/command.js';
 import { databaseNumber } from '../../exec/definition/database-number.js';
 import type { RedisClient } from '../../server/redis-client.js';
 
@@ -9,8 +9,8 @@ const TYPES: readonly string[] = ['normal', 'master', 'primary', 'replica', 'sla
 /** The flags that Valkey knows. */
 const FLAGS = /^[ABEIMNOPRSTUbcdeirtux]*$/;
 
-export function flagsOf({ isListening, isBlocked, transaction, tracking, isNoTouch }: RedisClient): string {
-  const flags = [isListening && 'P', isBlocked && 'b', transaction && 'x', tracking && 't', isNoTouch && 'T'];
+export function flagsOf({ isSubscribed, isBlocked, transaction, tracking, isNoTouch }: RedisClient): string {
+  const flags = [isSubscribed && 'P', isBlocked && 'b', transaction && 'x', tracking && 't', isNoTouch && 'T'];
   return flags.filter(Boolean).join('') || 'N';
 }
 
@@ -56,11 +56,11 @@ function withFlags(value: Buffer): Filter {
 function ofType(value: Buffer): Filter {
   const type = value.toString().toLowerCase();
   if (!TYPES.includes(type)) throw new CommandError(`ERR Unknown client type '${value.toString()}'`);
-  return ({ isListening }) => type === (isListening ? 'pubsub' : 'normal');
+  return ({ isSubscribed }) => type === (isSubscribed ? 'pubsub' : 'normal');
 }
 
 function olderThan(option: 'maxage' | 'idle', value: Buffer): Filter {
-  const seconds = integerFrom(-Infinity, value, `${option} is not an integer or out of range`);
+  const seconds = integerAtLeast(-Infinity, value, `${option} is not an integer or out of range`);
   if (seconds <= 0) throw new CommandError(`ERR ${option} should be greater than 0`);
   return (client) =>
     performance.now() - (option === 'idle' ? client.askedAtMs : client.connectedAtMs) >= 1000 * seconds;
@@ -73,7 +73,7 @@ export function matchingClients(
   subcommand: 'list' | 'kill',
 ): readonly RedisClient[] {
   const filters: Filter[] = [];
-  let skipsMe = subcommand === 'kill';
+  let skipsSelf = subcommand === 'kill';
   for (let i = 0; i < args.length; i++) {
     const option = word(args, i);
     const value = arg(args, ++i);
@@ -90,8 +90,10 @@ export function matchingClients(
         );
       add(({ id }) => ids.includes(id));
     } else if (option === 'maxage' || option === 'idle') add(olderThan(option, value));
-    else if (option === 'skipme' && ['yes', 'no'].includes(word(args, i))) skipsMe = word(args, i) === 'yes';
+    else if (option === 'skipme' && ['yes', 'no'].includes(word(args, i))) skipsSelf = word(args, i) === 'yes';
     else throw syntaxError();
   }
-  return [...client.others].filter((other) => !(skipsMe && other === client) && filters.every((holds) => holds(other)));
+  return [...client.others].filter(
+    (other) => !(skipsSelf && other === client) && filters.every((holds) => holds(other)),
+  );
 }

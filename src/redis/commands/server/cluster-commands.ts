@@ -6,18 +6,18 @@ import { slotOf, SLOT_COUNT } from '../../../core/cluster/slots.js';
 import { arg, CommandError, integer, NO_KEYS, word, type Command } from '../../exec/definition/command.js';
 import type { Reply } from '../../resp/replies.js';
 import type { RedisClient } from '../../server/redis-client.js';
-import { ownerOf, slotRuns, type SlotOwner, type SlotOwners, type SlotRun } from '../../server/slot-owners.js';
+import { ownerOf, slotRanges, type SlotOwner, type SlotOwners, type SlotRange } from '../../server/slot-owners.js';
 
 const ROLE = 'master';
 
 function slots(owners: SlotOwners): Reply {
-  return slotRuns(owners).map(({ first, last, owner: { id, host, port } }) => [first, last, [host, port, id]]);
+  return slotRanges(owners).map(({ first, last, owner: { id, host, port } }) => [first, last, [host, port, id]]);
 }
 
 /** Returns each owner once, including the replying node, with its slot ranges. */
-function nodesOf(owners: SlotOwners): readonly (readonly [SlotOwner, readonly SlotRun[]])[] {
-  const byId = new Map<string, SlotOwner>([owners.self, ...owners.byPart].map((owner) => [owner.id, owner]));
-  const runs = slotRuns(owners);
+function nodesOf(owners: SlotOwners): readonly (readonly [SlotOwner, readonly SlotRange[]])[] {
+  const byId = new Map<string, SlotOwner>([owners.self, ...owners.byPartition].map((owner) => [owner.id, owner]));
+  const runs = slotRanges(owners);
   return [...byId.values()].map((owner) => [owner, runs.filter((run) => run.owner.id === owner.id)]);
 }
 
@@ -53,7 +53,7 @@ function nodes(owners: SlotOwners): Reply {
 }
 
 function info(client: RedisClient, owners: SlotOwners): Reply {
-  const { size } = new Set(owners.byPart.map(({ id }) => id));
+  const { size } = new Set(owners.byPartition.map(({ id }) => id));
   const fields = {
     cluster_enabled: 1,
     cluster_state: client.node.service.notServing === undefined ? 'ok' : 'fail',
@@ -98,10 +98,10 @@ function cluster(client: RedisClient, args: readonly Buffer[]): Reply | Promise<
   if (args.length !== (ARITY.get(subcommand) ?? args.length)) {
     throw new CommandError(`ERR wrong number of arguments for 'cluster|${subcommand}' command`);
   }
-  const { cutOff } = client.node.service;
+  const { disconnect } = client.node.service;
   // Clients then ask another node, instead of adopting a map that this one cannot update.
-  if (cutOff?.isMapStale === true && (subcommand === 'slots' || subcommand === 'shards'))
-    throw new CommandError(`CLUSTERDOWN ${cutOff.reason}`);
+  if (disconnect?.isMapStale === true && (subcommand === 'slots' || subcommand === 'shards'))
+    throw new CommandError(`CLUSTERDOWN ${disconnect.reason}`);
   switch (subcommand) {
     case 'slots':
       return slots(owners);

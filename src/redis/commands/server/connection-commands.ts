@@ -17,14 +17,14 @@ import { CLIENT_COMMAND, clientName } from './client-command.js';
 
 const FLAGS: readonly CommandFlag[] = ['fast', 'loading', 'stale'];
 const WRONG_PASSWORD = 'WRONGPASS invalid username-password pair or user is disabled.';
-const BEFORE_AUTH: readonly CommandFlag[] = ['no_auth', ...FLAGS];
+const NO_AUTH_FLAGS: readonly CommandFlag[] = ['no_auth', ...FLAGS];
 /** The Redis version that dcache reports. Clients use it to decide which commands they may send. */
 export const REDIS_VERSION = '7.2.4';
 /**
  * The version reported only in the reply to HELLO 3. redis-py disables client-side caching for older servers, although
  * it needs nothing new from them.
  */
-const VERSION_FOR_CACHES = '7.4.0';
+const CLIENT_CACHING_VERSION = '7.4.0';
 
 /**
  * Authenticates a user. As in Redis, "default" is accepted with any password if it has none, which is also the case
@@ -75,13 +75,13 @@ async function hello(client: RedisClient, args: readonly Buffer[]): Promise<Repl
   }
   if (login !== undefined) await authenticate(client, ...login);
   // The reply identifies the node, so it requires authentication.
-  client.authContext.may('read');
+  client.authContext.requireRole('read');
   client.protocol = protocol;
   client.name = name;
   const { serverMode } = client.node;
   const entries: (readonly [Reply, Reply])[] = [
     ['server', 'redis'],
-    ['version', protocol === 3 ? VERSION_FOR_CACHES : REDIS_VERSION],
+    ['version', protocol === 3 ? CLIENT_CACHING_VERSION : REDIS_VERSION],
     ['proto', protocol],
     ['id', client.id],
     ['mode', serverMode],
@@ -110,7 +110,7 @@ const ROWS: readonly Row[] = [
   {
     name: 'hello',
     arity: -1,
-    flags: BEFORE_AUTH,
+    flags: NO_AUTH_FLAGS,
     since: '6.0.0',
     isBarrier: true,
     usage: '[protover [AUTH username password] [SETNAME clientname]]',
@@ -120,7 +120,7 @@ const ROWS: readonly Row[] = [
   {
     name: 'auth',
     arity: -2,
-    flags: BEFORE_AUTH,
+    flags: NO_AUTH_FLAGS,
     since: '1.0.0',
     isBarrier: true,
     usage: '[username] password',
@@ -136,7 +136,7 @@ const ROWS: readonly Row[] = [
     summary: 'Returns PONG, or the message',
     run: (client, args) => {
       if (args.length > 1) throw new CommandError("ERR wrong number of arguments for 'ping' command");
-      if (client.isListening && client.protocol === 2) return ['pong', args[0] ?? ''];
+      if (client.isSubscribed && client.protocol === 2) return ['pong', args[0] ?? ''];
       return args[0] ?? { type: 'status', text: 'PONG' };
     },
   },
@@ -162,19 +162,19 @@ const ROWS: readonly Row[] = [
   {
     name: 'quit',
     arity: -1,
-    flags: BEFORE_AUTH,
+    flags: NO_AUTH_FLAGS,
     since: '1.0.0',
     usage: '',
     summary: 'Replies and closes the connection',
     run: (client) => {
-      client.isLeaving = true;
+      client.isQuitting = true;
       return OK;
     },
   },
   {
     name: 'reset',
     arity: 1,
-    flags: BEFORE_AUTH,
+    flags: NO_AUTH_FLAGS,
     since: '6.2.0',
     usage: '',
     summary: 'Resets the name, protocol, database and transaction of the connection',

@@ -1,6 +1,6 @@
 /** Implements the commands that Redis tools use to find slow requests and large values. */
 import { isIP } from 'node:net';
-import { shownName } from '../../../core/store/databases.js';
+import { displayName } from '../../../core/store/databases.js';
 import { recordBytes, RECORD_VALUE } from '../../../core/store/segments/record.js';
 import { arg, CommandError, integer, NO_KEYS, syntaxError, word, type Command } from '../../exec/definition/command.js';
 import { OK, type Reply } from '../../resp/replies.js';
@@ -8,22 +8,22 @@ import { mayMonitor, MAX_MONITORS } from '../../server/monitors.js';
 import type { RedisClient, RedisNode } from '../../server/redis-client.js';
 import { LATENCY_COMMAND } from './latency-command.js';
 
-const USUAL_COUNT = 10;
+const DEFAULT_COUNT = 10;
 /** The unsupported subcommands of MEMORY, and the dcache tools to use instead. */
-const ELSEWHERE: readonly string[] = ['doctor', 'purge', 'malloc-stats'];
+const UNSUPPORTED_SUBCOMMANDS: readonly string[] = ['doctor', 'purge', 'malloc-stats'];
 const MEMORY_TOOLS = 'use `dcache cluster status` or INFO memory';
 
 function slowlog({ node, authContext }: RedisClient, args: readonly Buffer[]): Reply {
   const { slowRequests } = node.service.activity;
   const subcommand = word(args, 0);
   if (subcommand === 'get' && args.length <= 2) {
-    const count = args.length === 1 ? USUAL_COUNT : integer(arg(args, 1));
+    const count = args.length === 1 ? DEFAULT_COUNT : integer(arg(args, 1));
     if (count < -1) throw new CommandError('ERR count should be greater than or equal to -1');
     const all = slowRequests.all.slice(0, count === -1 ? undefined : count);
     const known = new Set(authContext.visible(all));
     return all.map((request): Reply => {
       const { id, atMs, ms, type, key, from, clientName = '' } = request;
-      const words = key.length > 0 && known.has(request) ? [type, shownName(key)] : [type];
+      const words = key.length > 0 && known.has(request) ? [type, displayName(key)] : [type];
       // Clients split the address at the colon.
       const address = isIP(from) > 0 ? `${from}:0` : from;
       return [id, Math.floor(atMs / 1000), Math.round(ms * 1000), words, address, clientName];
@@ -35,7 +35,7 @@ function slowlog({ node, authContext }: RedisClient, args: readonly Buffer[]): R
       `ERR unknown subcommand or wrong number of arguments for '${arg(args, 0).toString()}'. Try SLOWLOG HELP.`,
     );
   }
-  authContext.may('admin');
+  authContext.requireRole('admin');
   slowRequests.clear();
   return OK;
 }
@@ -124,7 +124,7 @@ export const MONITORING_COMMANDS: readonly Command[] = [
     isDirect: true,
     handler: ({ keyspace }, args) => {
       const subcommand = word(args, 0);
-      if (ELSEWHERE.includes(subcommand)) {
+      if (UNSUPPORTED_SUBCOMMANDS.includes(subcommand)) {
         throw new CommandError(`ERR MEMORY ${subcommand.toUpperCase()} is not supported: ${MEMORY_TOOLS}`);
       }
       const isUsage =

@@ -7,27 +7,27 @@ import type { Reply } from '../../resp/replies.js';
 import type { RedisClient } from '../../server/redis-client.js';
 
 const FLAGS: readonly CommandFlag[] = ['pubsub', 'loading', 'stale'];
-const LISTENING: readonly CommandFlag[] = ['pubsub', 'noscript', 'loading', 'stale'];
+const SUBSCRIBE_FLAGS: readonly CommandFlag[] = ['pubsub', 'noscript', 'loading', 'stale'];
 export const CHANNEL_NOT_ALLOWED =
   'NOPERM this user has no permissions to access one of the channels used as arguments';
 
-function requireNames({ node, authContext }: RedisClient, names: readonly Buffer[], subject: Subject): void {
+function authorizeChannels({ node, authContext }: RedisClient, names: readonly Buffer[], subject: Subject): void {
   const isAllowed = names.every((name) => node.broker.mayUse(authContext, name, subject));
   if (!isAllowed) throw new CommandError(CHANNEL_NOT_ALLOWED);
 }
 
-const begin =
+const subscribeHandler =
   (subject: Subject) =>
   (client: RedisClient, names: readonly Buffer[]): Promise<Reply> => {
     const add = (): Promise<Reply> => {
-      requireNames(client, names, subject);
+      authorizeChannels(client, names, subject);
       return client.listening.add(subject, names);
     };
     // Clients resubscribe as soon as a node listens again, and do not retry.
     return client.authContext.mustWait ? client.node.service.access.untilKnown().then(add) : add();
   };
 
-const end =
+const unsubscribeHandler =
   (subject: Subject) =>
   (client: RedisClient, names: readonly Buffer[]): Reply =>
     client.listening.remove(subject, names);
@@ -40,10 +40,10 @@ const publish =
     if (channel.length + data.length > LIMITS.maxPublishedBytes)
       throw new CommandError(`ERR a message has at most ${LIMITS.maxPublishedBytes} bytes; nothing was published`);
     const { pubSub, service } = client.node;
-    const sent = await client.requests.alone(async () => {
+    const sent = await client.requests.runAsBarrier(async () => {
       if (client.authContext.mustWait) await service.access.untilKnown();
-      client.authContext.may('write');
-      requireNames(client, [channel], 'channel');
+      client.authContext.requireRole('write');
+      authorizeChannels(client, [channel], 'channel');
       return { receivers: pubSub.publish(isSharded, channel, data) };
     });
     return sent.receivers;
@@ -84,59 +84,59 @@ const ROWS: readonly Row[] = [
   {
     name: 'subscribe',
     arity: -2,
-    flags: LISTENING,
+    flags: SUBSCRIBE_FLAGS,
     since: '2.0.0',
     usage: 'channel [channel ...]',
     summary: 'Subscribes to channels; a message published on any node reaches subscribers on all nodes',
     isBarrier: true,
-    run: begin('channel'),
+    run: subscribeHandler('channel'),
   },
   {
     name: 'unsubscribe',
     arity: -1,
-    flags: LISTENING,
+    flags: SUBSCRIBE_FLAGS,
     since: '2.0.0',
     usage: '[channel [channel ...]]',
     summary: 'Unsubscribes from channels, or from all if none is given',
-    run: end('channel'),
+    run: unsubscribeHandler('channel'),
   },
   {
     name: 'psubscribe',
     arity: -2,
-    flags: LISTENING,
+    flags: SUBSCRIBE_FLAGS,
     since: '2.0.0',
     usage: 'pattern [pattern ...]',
     summary: 'Subscribes to the channels that match a pattern',
     isBarrier: true,
-    run: begin('pattern'),
+    run: subscribeHandler('pattern'),
   },
   {
     name: 'punsubscribe',
     arity: -1,
-    flags: LISTENING,
+    flags: SUBSCRIBE_FLAGS,
     since: '2.0.0',
     usage: '[pattern [pattern ...]]',
     summary: 'Unsubscribes from patterns, or from all if none is given',
-    run: end('pattern'),
+    run: unsubscribeHandler('pattern'),
   },
   {
     name: 'ssubscribe',
     arity: -2,
-    flags: LISTENING,
+    flags: SUBSCRIBE_FLAGS,
     since: '7.0.0',
     usage: 'shardchannel [shardchannel ...]',
     summary: 'Subscribes to shard channels, on any node',
     isBarrier: true,
-    run: begin('shard'),
+    run: subscribeHandler('shard'),
   },
   {
     name: 'sunsubscribe',
     arity: -1,
-    flags: LISTENING,
+    flags: SUBSCRIBE_FLAGS,
     since: '7.0.0',
     usage: '[shardchannel [shardchannel ...]]',
     summary: 'Unsubscribes from shard channels, or from all if none is given',
-    run: end('shard'),
+    run: unsubscribeHandler('shard'),
   },
   {
     name: 'publish',

@@ -24,23 +24,22 @@ const FLAGS: readonly CommandFlag[] = ['loading', 'stale'];
 function wait({ node, requests }: RedisClient, args: readonly Buffer[]): Promise<Reply> {
   const [wanted, timeoutMs] = [integer(arg(args, 0)), integer(arg(args, 1))];
   if (timeoutMs < 0) throw new CommandError('ERR timeout is negative');
-  return requests.alone(() => Promise.resolve(wanted < 0 ? 0 : node.copies));
+  return requests.runAsBarrier(() => Promise.resolve(wanted < 0 ? 0 : node.copies));
 }
 
 /**
  * Implements WAITAOF. It counts the local node and its peers only if a write is on their disks before it is
  * acknowledged. It never blocks.
  */
-function waitForDisks({ node, requests }: RedisClient, args: readonly Buffer[]): Promise<Reply> {
-  const wantedLocal = integer(arg(args, 0));
-  if (wantedLocal < 0 || wantedLocal > 1)
-    throw new CommandError('ERR value is out of range, value must between 0 and 1');
+function waitAof({ node, requests }: RedisClient, args: readonly Buffer[]): Promise<Reply> {
+  const numLocal = integer(arg(args, 0));
+  if (numLocal < 0 || numLocal > 1) throw new CommandError('ERR value is out of range, value must between 0 and 1');
   positive(arg(args, 1));
   if (integer(arg(args, 2)) < 0) throw new CommandError('ERR timeout is negative');
-  if (wantedLocal > 0 && !node.logsWrites) {
+  if (numLocal > 0 && !node.logsWrites) {
     throw new CommandError('ERR WAITAOF cannot be used when numlocal is set but appendonly is disabled.');
   }
-  return requests.alone(() => Promise.resolve(node.syncsWrites ? [1, node.copies] : [0, 0]));
+  return requests.runAsBarrier(() => Promise.resolve(node.syncsWrites ? [1, node.copies] : [0, 0]));
 }
 
 function modules(_: RedisClient, args: readonly Buffer[]): Reply {
@@ -77,7 +76,7 @@ const ROWS: readonly Omit<Command, 'group' | 'keys'>[] = [
     summary:
       'Like WAIT, for copies on disk: it counts them in raft mode and with `--persist always`, and otherwise ' +
       'returns 0 and 0',
-    run: waitForDisks,
+    run: waitAof,
   },
   {
     name: 'module',

@@ -12,7 +12,7 @@ import {
   word,
 } from '../../exec/definition/command.js';
 import { categoriesOf, keySpecifications } from '../../exec/definition/command-rows.js';
-import { keysAmong } from '../../exec/definition/key-arguments.js';
+import { extractKeys } from '../../exec/definition/key-arguments.js';
 import { OK, type Reply } from '../../resp/replies.js';
 import type { RedisClient, RedisNode } from '../../server/redis-client.js';
 import { REDIS_VERSION } from './connection-commands.js';
@@ -25,7 +25,7 @@ function config(client: RedisClient, args: readonly Buffer[]): Reply | Promise<R
   const subcommand = word(args, 0);
   if (subcommand === 'set') return changeSetting(client, args.slice(1));
   if (subcommand === 'resetstat' && args.length === 1) {
-    client.authContext.may('admin');
+    client.authContext.requireRole('admin');
     client.stats.reset();
     return OK;
   }
@@ -78,7 +78,7 @@ function keysOf(table: ReadonlyMap<string, Command>, args: readonly Buffer[]): R
   if (arity > 0 ? args.length !== arity : args.length < -arity) {
     throw new CommandError('ERR Invalid number of arguments specified for command');
   }
-  const keys = keysAmong(command, args.slice(1));
+  const keys = extractKeys(command, args.slice(1));
   if (keys.length === 0) throw new CommandError('ERR The command has no key arguments');
   return keys;
 }
@@ -195,10 +195,10 @@ type Section = Readonly<Record<string, string | number>>;
 type Sections = Readonly<Record<string, (client: RedisClient) => Section | Promise<Section>>>;
 
 /** The INFO sections that are omitted unless they, or all sections, are requested. */
-const ONLY_ASKED = ['commandstats', 'latencystats', 'modules', 'errorstats'];
-const EVERYTHING = ['all', 'everything'];
+const NON_DEFAULT_SECTIONS = ['commandstats', 'latencystats', 'modules', 'errorstats'];
+const ALL_SECTIONS = ['all', 'everything'];
 
-const LONGEST_COUNT_MS = 500;
+const COUNT_TIMEOUT_MS = 500;
 
 const megabytes = (bytes: number): string => `${(bytes / 1024 ** 2).toFixed(2)}M`;
 
@@ -258,12 +258,12 @@ function cpu(): Section {
  * if the counts are not available promptly.
  */
 async function keyspace(client: RedisClient): Promise<Section> {
-  const late = setTimeout(LONGEST_COUNT_MS, [], { ref: false });
+  const timeout = setTimeout(COUNT_TIMEOUT_MS, [], { ref: false });
   const features = client.node.service.knownFeatures;
   if (features === undefined) return {};
   const countsExpiring = features.expiringCounts;
   const counted = Promise.all([client.countKeys(), countsExpiring ? client.countKeys(true) : []]).catch(() => []);
-  const [counts = [], expiring = []] = await Promise.race([counted, late]);
+  const [counts = [], expiring = []] = await Promise.race([counted, timeout]);
   const lines = counts.flatMap((keys, database) =>
     keys === 0 ? [] : [[`db${database}`, `keys=${keys},expires=${Math.min(keys, expiring[database] ?? 0)},avg_ttl=0`]],
   );
@@ -277,7 +277,7 @@ export const PROCESS_SECTIONS: Sections = {
     connected_clients: others.size,
     maxclients: node.maxClients,
     blocked_clients: [...others].filter(({ isBlocked }) => isBlocked).length,
-    pubsub_clients: [...others].filter(({ isListening }) => isListening).length,
+    pubsub_clients: [...others].filter(({ isSubscribed }) => isSubscribed).length,
   }),
 };
 
@@ -312,13 +312,14 @@ const SECTIONS: Sections = {
   keyspace,
 };
 
-/** @param asked The section names, or none for the default sections. An unknown section is empty. */
-async function infoText(sections: Sections, client: RedisClient, asked: readonly string[]): Promise<string> {
-  const wantsAll = asked.some((name) => EVERYTHING.includes(name));
-  const wantsUsual = asked.length === 0 || asked.includes('default');
+/** @param requested The section names, or none for the default sections. An unknown section is empty. */
+async function infoText(sections: Sections, client: RedisClient, requested: readonly string[]): Promise<string> {
+  const includesAll = requested.some((name) => ALL_SECTIONS.includes(name));
+  const includesDefault = requested.length === 0 || requested.includes('default');
   const parts: string[] = [];
   for (const [name, toReply] of Object.entries(sections)) {
-    if (!asked.includes(name) && !wantsAll && (!wantsUsual || ONLY_ASKED.includes(name))) continue;
+    if (!requested.includes(name) && !includesAll && (!includesDefault || NON_DEFAULT_SECTIONS.includes(name)))
+      continue;
     const lines = Object.entries(await toReply(client)).map(([field, value]) => `${field}:${value}\r\n`);
     parts.push(`# ${name[0]?.toUpperCase()}${name.slice(1)}\r\n${lines.join('')}`);
   }

@@ -8,7 +8,7 @@ import { DUMP_FILE } from '../../backup/backups.js';
 import { arg, CommandError, word } from '../../exec/definition/command.js';
 import { OK, type Reply } from '../../resp/replies.js';
 import type { RedisClient, RedisNode } from '../../server/redis-client.js';
-import { isTuning, numberIn, refusalOfTunings, type Refusal } from './tunings.js';
+import { isTuning, parseNumber, validateTunings, type Refusal } from './tunings.js';
 
 const KEY_EVENTS = 'notify-keyspace-events';
 
@@ -45,17 +45,17 @@ export async function changeSetting({ node, authContext }: RedisClient, args: re
     (_, i) => [word(args, 2 * i), arg(args, 2 * i + 1).toString('latin1')] as const,
   );
   const others = changes.filter(([name]) => !isTuning(name) && !isLiveSetting(name));
-  const isOfKeyEvents = changes.length === 1 && word(args, 0) === KEY_EVENTS;
+  const isKeyEventsChange = changes.length === 1 && word(args, 0) === KEY_EVENTS;
   // Applications set what they rely on, such as `cluster-enabled no`, so the current value is accepted.
-  const fixed = others.find(([name, text]) => now[name] !== text && !waivesDurability(name, text));
-  if (!isOfKeyEvents && fixed !== undefined) {
-    const [name] = fixed;
+  const immutable = others.find(([name, text]) => now[name] !== text && !waivesDurability(name, text));
+  if (!isKeyEventsChange && immutable !== undefined) {
+    const [name] = immutable;
     if (name === KEY_EVENTS) throw new CommandError(`ERR CONFIG SET failed - '${name}' must be set on its own`);
     const advice = name === 'appendonly' ? 'use dcache cluster persist' : 'restart the node with other flags';
     throw new CommandError(`ERR CONFIG SET failed - '${name.slice(0, 128)}' cannot be changed at run time; ${advice}`);
   }
-  authContext.may('admin');
-  const refusal = isOfKeyEvents ? await changeKeyEvents(node, arg(args, 1)) : await changeAll(node, changes);
+  authContext.requireRole('admin');
+  const refusal = isKeyEventsChange ? await changeKeyEvents(node, arg(args, 1)) : await changeAll(node, changes);
   if (refusal === undefined) return OK;
   throw new CommandError(`ERR CONFIG SET failed (possibly related to argument '${refusal.name}') - ${refusal.problem}`);
 }
@@ -69,7 +69,7 @@ async function changeAll(
   for (const [name, given] of new Map(changes)) {
     if (!isLiveSetting(name)) continue;
     // Redis has its own units: 1m is a million bytes.
-    const text = name === 'maxmemory' ? String(numberIn(given)) : given;
+    const text = name === 'maxmemory' ? String(parseNumber(given)) : given;
     const problem = settings.problemOf(name, text);
     // Earlier releases grant the current value. It is still committed if possible, as other nodes' flags may differ.
     const mayCommit = problem === undefined && service.features.liveSettings;
@@ -78,7 +78,7 @@ async function changeAll(
     live[name] = text;
   }
   const tuned = changes.filter(([name]) => isTuning(name));
-  const refusal = refusalOfTunings(tuned);
+  const refusal = validateTunings(tuned);
   if (refusal !== undefined) return refusal;
   if (Object.keys(live).length > 0) {
     await service.untilFeature('liveSettings');
@@ -100,6 +100,6 @@ async function changeKeyEvents(node: RedisNode, text: Buffer): Promise<Refusal |
     return { name: KEY_EVENTS, problem: `Invalid event class character. Use '${EVENT_LETTERS}'.` };
   // A new cluster reaches the required version in a moment.
   await node.service.untilFeature('keyspaceEvents');
-  await node.pubSub.notifyOf(letters);
+  await node.pubSub.setKeyEvents(letters);
   return undefined;
 }

@@ -6,11 +6,11 @@ import { filterPaced, forEachPaced } from '../../../base/paced.js';
 import { isStorableKey } from '../../../core/store/request-checks.js';
 import { missingCommandError } from '../../../service/compat/version-gate.js';
 import { ALL_KEYS, type Command, CommandError, type CommandFlag, NO_KEYS } from '../../exec/definition/command.js';
-import { databaseBehind } from '../../exec/definition/database-number.js';
+import { databaseAfter } from '../../exec/definition/database-number.js';
 import { runTransaction } from '../../exec/multi/transaction.js';
-import { seeKey } from '../../exec/multi/watched-keys.js';
+import { readKeyState } from '../../exec/multi/watched-keys.js';
 import { forEachKey } from '../../exec/multi-key.js';
-import { Pace } from '../../exec/pacing.js';
+import { TimeSlicer } from '../../exec/pacing.js';
 import { argumentBytes } from '../../exec/unit-size.js';
 import { errorReply, OK, type Reply } from '../../resp/replies.js';
 import { textOf, type WatchedKey } from '../../scripts/program.js';
@@ -38,13 +38,16 @@ export function enqueue(node: RedisNode, transaction: Transaction, queued: Queue
     transaction.queued.length = 0;
     return errorReply(`ERR a transaction has at most ${MAX_QUEUED_BYTES} bytes`);
   }
-  if (command.name === 'select') transaction.database = databaseBehind(node, transaction.database, args);
+  if (command.name === 'select') transaction.database = databaseAfter(node, transaction.database, args);
   transaction.queued.push(queued);
   return QUEUED;
 }
 
 /** Ends the transaction and returns it. The watched keys are always cleared. */
-function end(client: RedisClient, command: string): Transaction & { readonly watched: readonly WatchedKey[] } {
+function endTransaction(
+  client: RedisClient,
+  command: string,
+): Transaction & { readonly watched: readonly WatchedKey[] } {
   const { transaction, watched } = client;
   if (transaction === undefined) throw new CommandError(`ERR ${command} without MULTI`);
   client.transaction = undefined;
@@ -53,27 +56,27 @@ function end(client: RedisClient, command: string): Transaction & { readonly wat
 }
 
 function execute(client: RedisClient): Promise<Reply> {
-  const { queued, isBroken, watched } = end(client, 'EXEC');
+  const { queued, isBroken, watched } = endTransaction(client, 'EXEC');
   if (isBroken) throw new CommandError('EXECABORT Transaction discarded because of previous errors.');
   const { service } = client.node;
   // An older node would execute the other commands, and answer this one as unknown.
-  const tooNew = service.features.valkey9Commands
+  const unsupported = service.features.valkey9Commands
     ? undefined
     : queued.find(({ command }) => command.needs === 'valkey9Commands');
-  if (tooNew === undefined) return runTransaction(client, queued, watched);
+  if (unsupported === undefined) return runTransaction(client, queued, watched);
   return service.untilFeature('valkey9Commands').then(() => {
-    if (!service.features.valkey9Commands) throw missingCommandError('valkey9Commands', tooNew.command.name);
+    if (!service.features.valkey9Commands) throw missingCommandError('valkey9Commands', unsupported.command.name);
     return runTransaction(client, queued, watched);
   });
 }
 
 async function watch(client: RedisClient, keys: readonly Buffer[]): Promise<Reply> {
   if (client.transaction !== undefined) throw new CommandError('ERR WATCH inside MULTI is not allowed');
-  const pace = new Pace();
+  const pace = new TimeSlicer();
   const known = new LargeMap<true>();
-  await pace.through(forEachPaced(client.watched, ({ key }) => known.set(textOf(key), true)));
-  const added = await pace.through(filterPaced(keys, (key) => isStorableKey(key) && !known.has(textOf(key))));
-  client.watched = client.watched.concat(await forEachKey(added, (key) => seeKey(client.requests, key)));
+  await pace.run(forEachPaced(client.watched, ({ key }) => known.set(textOf(key), true)));
+  const added = await pace.run(filterPaced(keys, (key) => isStorableKey(key) && !known.has(textOf(key))));
+  client.watched = client.watched.concat(await forEachKey(added, (key) => readKeyState(client.requests, key)));
   return OK;
 }
 
@@ -118,7 +121,7 @@ export const TRANSACTION_COMMANDS: readonly Command[] = [
     usage: '',
     summary: 'Discards the queued commands',
     run: (client) => {
-      end(client, 'DISCARD');
+      endTransaction(client, 'DISCARD');
       return OK;
     },
   },

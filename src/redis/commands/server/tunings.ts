@@ -5,22 +5,22 @@
  */
 
 interface Tuning {
-  readonly atFirst: number;
+  readonly defaultValue: number;
   readonly min: number;
 }
 
 /** The defaults of Redis 7.0. */
 const TUNINGS: ReadonlyMap<string, Tuning> = new Map([
-  ['hash-max-listpack-entries', { atFirst: 512, min: 0 }],
-  ['hash-max-listpack-value', { atFirst: 64, min: 0 }],
-  ['set-max-intset-entries', { atFirst: 512, min: 0 }],
-  ['zset-max-listpack-entries', { atFirst: 128, min: 0 }],
-  ['zset-max-listpack-value', { atFirst: 64, min: 0 }],
-  ['list-max-listpack-size', { atFirst: -2, min: -(2 ** 31) }],
-  ['list-compress-depth', { atFirst: 0, min: 0 }],
-  ['stream-node-max-bytes', { atFirst: 4096, min: 0 }],
-  ['stream-node-max-entries', { atFirst: 100, min: 0 }],
-  ['hll-sparse-max-bytes', { atFirst: 3000, min: 0 }],
+  ['hash-max-listpack-entries', { defaultValue: 512, min: 0 }],
+  ['hash-max-listpack-value', { defaultValue: 64, min: 0 }],
+  ['set-max-intset-entries', { defaultValue: 512, min: 0 }],
+  ['zset-max-listpack-entries', { defaultValue: 128, min: 0 }],
+  ['zset-max-listpack-value', { defaultValue: 64, min: 0 }],
+  ['list-max-listpack-size', { defaultValue: -2, min: -(2 ** 31) }],
+  ['list-compress-depth', { defaultValue: 0, min: 0 }],
+  ['stream-node-max-bytes', { defaultValue: 4096, min: 0 }],
+  ['stream-node-max-entries', { defaultValue: 100, min: 0 }],
+  ['hll-sparse-max-bytes', { defaultValue: 3000, min: 0 }],
 ]);
 
 const UNITS: Readonly<Partial<Record<string, number>>> = {
@@ -42,7 +42,7 @@ export function isTuning(name: string): boolean {
 }
 
 export class Tunings {
-  private readonly values = new Map([...TUNINGS].map(([name, { atFirst }]) => [name, atFirst]));
+  private readonly values = new Map([...TUNINGS].map(([name, { defaultValue }]) => [name, defaultValue]));
 
   /** The settings under both their names. */
   get all(): Readonly<Record<string, string>> {
@@ -51,19 +51,19 @@ export class Tunings {
     return all;
   }
 
-  /** Applies changes that `refusalOfTunings` accepts. */
+  /** Applies changes that `validateTunings` accepts. */
   change(changes: Changes): void {
-    for (const [name, text] of changes) this.values.set(currentName(name), numberIn(text));
+    for (const [name, text] of changes) this.values.set(currentName(name), parseNumber(text));
   }
 }
 
 /** The settings to change, with lower-case names. */
 type Changes = readonly (readonly [name: string, text: string])[];
 
-export function refusalOfTunings(changes: Changes): Refusal | undefined {
+export function validateTunings(changes: Changes): Refusal | undefined {
   for (const [name, text] of changes) {
     const { min = 0 } = TUNINGS.get(currentName(name)) ?? {};
-    if (!(numberIn(text) >= min)) return { name, problem: `argument must be an integer of at least ${min}` };
+    if (!(parseNumber(text) >= min)) return { name, problem: `argument must be an integer of at least ${min}` };
   }
   return undefined;
 }
@@ -74,7 +74,7 @@ export interface Refusal {
 }
 
 /** Parses a number with an optional unit. Returns NaN if it is invalid. */
-export function numberIn(text: string): number {
+export function parseNumber(text: string): number {
   const [, digits, unit = ''] = /^(-?\d{1,12})([a-z]*)$/.exec(text.toLowerCase()) ?? [];
   return Number(digits) * (UNITS[unit] ?? NaN);
 }

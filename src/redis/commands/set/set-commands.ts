@@ -2,9 +2,9 @@
 import { ByteSlab, EMPTY_BYTES, toLatin1 } from '../../../base/bytes.js';
 import { LargeMap } from '../../../base/large-map.js';
 import { LIMITS } from '../../../base/limits.js';
-import { chained, filterPaced, forEachPaced, ITEMS_PER_PIECE, mapPaced, type Paced } from '../../../base/paced.js';
+import { chained, filterPaced, forEachPaced, ITEMS_PER_SLICE, mapPaced, type Paced } from '../../../base/paced.js';
 import { fieldBytes, FieldCursor } from '../../../core/store/collections/fields.js';
-import { pageIn } from '../../../core/store/collections/hash-answers.js';
+import { decodePage } from '../../../core/store/collections/hash-answers.js';
 import type { AnswerTo, Keyspace } from '../../../core/store/keyspace.js';
 import type { HashChange } from '../../../core/store/requests.js';
 import {
@@ -15,8 +15,8 @@ import {
   type CommandFlag,
   type CommandRow,
   int64,
-  integerFrom,
-  keysBehind,
+  integerAtLeast,
+  keysAfterNumkeys,
   MAX_INT64,
   NO_KEYS,
   positive,
@@ -33,9 +33,9 @@ import {
   notifyRemoval,
 } from '../../exec/definition/handler.js';
 import type { Reply } from '../../resp/replies.js';
-import { counting, fieldCountOf, fieldValues, listingAll } from '../hash/field-reads.js';
+import { fieldCountHandler, fieldCountOf, fieldValues, listAllHandler } from '../hash/field-reads.js';
 import { distinctRandomFields, randomFields } from '../hash/random-fields.js';
-import { scanning } from '../hash/scan-fields.js';
+import { scanHandler } from '../hash/scan-fields.js';
 
 const SLAB = new ByteSlab();
 const READ: readonly CommandFlag[] = ['readonly', 'fast'];
@@ -44,7 +44,7 @@ const SET = { of: 'set' } as const;
 
 const setOf = (members: Iterable<Uint8Array>): Reply => ({ type: 'set', items: [...members] });
 
-const adding = (members: readonly Uint8Array[]): HashChange => ({
+const addChange = (members: readonly Uint8Array[]): HashChange => ({
   type: 'set',
   fields: members.map((name) => ({ name, value: EMPTY_BYTES })),
   onlyNew: true,
@@ -60,11 +60,11 @@ const areMembers = (keyspace: Keyspace, key: Uint8Array, members: readonly Uint8
 
 function* remove(context: CommandContext, event: string, key: Uint8Array, members: readonly Uint8Array[]): Paced<void> {
   let version = 0;
-  for (let at = 0; at < members.length; at += ITEMS_PER_PIECE) {
+  for (let at = 0; at < members.length; at += ITEMS_PER_SLICE) {
     if (at > 0) yield;
     ({ version } = change(context.keyspace, key, {
       type: 'remove',
-      names: members.slice(at, at + ITEMS_PER_PIECE),
+      names: members.slice(at, at + ITEMS_PER_SLICE),
       ...SET,
     }));
   }
@@ -72,14 +72,14 @@ function* remove(context: CommandContext, event: string, key: Uint8Array, member
   notifyRemoval(context, 's', event, key, version);
 }
 
-function* membersIn(fields: Uint8Array | null): Generator<Uint8Array> {
+function* decodeMembers(fields: Uint8Array | null): Generator<Uint8Array> {
   const cursor = new FieldCursor(fields ?? EMPTY_BYTES);
   while (cursor.next()) yield cursor.name;
 }
 
 export function* readAll(keyspace: Keyspace, key: Uint8Array): Paced<Uint8Array[]> {
   const { value } = keyspace.ask({ type: 'get', key, hash: { type: 'all', ...SET } });
-  return yield* mapPaced(membersIn(value), (member) => member);
+  return yield* mapPaced(decodeMembers(value), (member) => member);
 }
 
 function* sample(context: CommandContext, key: Uint8Array, count: number): Paced<Uint8Array[]> {
@@ -103,9 +103,9 @@ function* pop(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
   const count = args.length < 2 ? undefined : positive(arg(args, 1));
   const { fieldCount = 0 } = context.keyspace.ask({ type: 'inspect', key });
   const granted = count === undefined ? 1 : context.quota.grant(Math.min(count, fieldCount));
-  const gone = (yield* distinctRandomFields(context, key, 'set', granted)).map(({ name }) => name);
-  if (gone.length > 0) yield* remove(context, 'spop', key, gone);
-  return count === undefined ? (gone[0] ?? null) : setOf(gone);
+  const popped = (yield* distinctRandomFields(context, key, 'set', granted)).map(({ name }) => name);
+  if (popped.length > 0) yield* remove(context, 'spop', key, popped);
+  return count === undefined ? (popped[0] ?? null) : setOf(popped);
 }
 
 const move: Handler = function* (context, args) {
@@ -118,7 +118,7 @@ const move: Handler = function* (context, args) {
   if (from.equals(to)) return 1;
   yield* remove(context, 'srem', from, [member]);
   if (isInTarget === 1) return 1;
-  change(keyspace, to, adding([member]));
+  change(keyspace, to, addChange([member]));
   context.notify('s', 'sadd', to);
   return 1;
 };
@@ -150,9 +150,9 @@ function* filterByLookups(
   wanted: 0 | 1,
 ): Paced<Uint8Array[]> {
   const kept: Uint8Array[] = [];
-  for (let at = 0; at < members.length; at += ITEMS_PER_PIECE) {
+  for (let at = 0; at < members.length; at += ITEMS_PER_SLICE) {
     if (at > 0 || context.isPauseDue === true) yield;
-    const some = members.slice(at, at + ITEMS_PER_PIECE);
+    const some = members.slice(at, at + ITEMS_PER_SLICE);
     const found = areMembers(context.keyspace, key, some);
     kept.push(...some.filter((_, i) => found[i] === wanted));
   }
@@ -162,7 +162,7 @@ function* filterByLookups(
 /** Returns about `count` distinct members from the start of a scan. */
 export function firstMembers(keyspace: Keyspace, key: Uint8Array, count: number): Uint8Array[] {
   const { value } = keyspace.ask({ type: 'get', key, hash: { type: 'page', from: 0, limit: count, ...SET } });
-  return pageIn(value).fields.map(({ name }) => name);
+  return decodePage(value).fields.map(({ name }) => name);
 }
 
 /** Yields the growing sizes of the samples in which an intersection first looks for `limit` members. */
@@ -179,16 +179,16 @@ function* intersectByLookups(context: CommandContext, keys: readonly Buffer[], l
   const sizes = yield* mapRequests(context, keys, (key) => fieldCountOf(keyspace, key, 'set'));
   const size = sizes.reduce((a, b) => Math.min(a, b));
   const smallest = arg(keys, sizes.indexOf(size));
-  function* commonAmong(candidates: Uint8Array[]): Paced<Uint8Array[]> {
+  function* filterCommon(candidates: Uint8Array[]): Paced<Uint8Array[]> {
     let members = candidates;
     for (const key of keys) if (key !== smallest) members = yield* filterByLookups(context, members, key, 1);
     return members;
   }
   for (const count of sampleSizes(limit, size)) {
-    const common = yield* commonAmong(firstMembers(keyspace, smallest, count));
+    const common = yield* filterCommon(firstMembers(keyspace, smallest, count));
     if (common.length >= limit) return common;
   }
-  return yield* commonAmong(yield* readAll(keyspace, smallest));
+  return yield* filterCommon(yield* readAll(keyspace, smallest));
 }
 
 /** Reads only the sets that are not larger than the first one, and looks up the remaining members in the others. */
@@ -196,7 +196,7 @@ function* subtractByLookups(context: CommandContext, keys: readonly Buffer[]): P
   const sizes = yield* mapRequests(context, keys, (key) => fieldCountOf(context.keyspace, key, 'set'));
   const isLarger = (_: Buffer, i: number): boolean => (sizes[i] ?? 0) > (sizes[0] ?? 0);
   const smaller = keys.filter((key, i) => !isLarger(key, i));
-  let members = yield* combineWhole(context, smaller, difference);
+  let members = yield* combineInMemory(context, smaller, difference);
   for (const key of keys.filter(isLarger)) members = yield* filterByLookups(context, members, key, 0);
   return members;
 }
@@ -207,11 +207,11 @@ function combined(
   combine: Combine,
   limit = Infinity,
 ): Paced<Uint8Array[]> {
-  if (combine === union || context.canBeStaged !== true) return combineWhole(context, keys, combine);
+  if (combine === union || context.canBeStaged !== true) return combineInMemory(context, keys, combine);
   return combine === intersection ? intersectByLookups(context, keys, limit) : subtractByLookups(context, keys);
 }
 
-function* combineWhole(context: CommandContext, keys: readonly Buffer[], combine: Combine): Paced<Uint8Array[]> {
+function* combineInMemory(context: CommandContext, keys: readonly Buffer[], combine: Combine): Paced<Uint8Array[]> {
   const { keyspace } = context;
   const sets: LargeMap<true>[] = [];
   for (const key of keys) {
@@ -223,12 +223,12 @@ function* combineWhole(context: CommandContext, keys: readonly Buffer[], combine
   return yield* mapPaced(yield* combine(sets), (member) => SLAB.fromLatin1(member));
 }
 
-const combining = (combine: Combine) =>
+const combineHandler = (combine: Combine) =>
   function* (context: CommandContext, keys: readonly Buffer[]): Paced<Reply> {
     return setOf(yield* combined(context, keys, combine));
   };
 
-const storing = (name: string, combine: Combine): Handler =>
+const storeHandler = (name: string, combine: Combine): Handler =>
   function* (context, args) {
     const key = arg(args, 0);
     const members = yield* combined(context, args.slice(1), combine);
@@ -241,13 +241,13 @@ const storing = (name: string, combine: Combine): Handler =>
   };
 
 function* intersectionCount(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
-  const count = integerFrom(1, arg(args, 0), 'numkeys should be greater than 0');
+  const count = integerAtLeast(1, arg(args, 0), 'numkeys should be greater than 0');
   if (count > args.length - 1) throw new CommandError("ERR Number of keys can't be greater than number of args");
   const options = args.slice(1 + count);
   let limit = Infinity;
   if (options.length > 0) {
     if (options.length !== 2 || word(options, 0) !== 'limit') throw syntaxError();
-    limit = integerFrom(0, arg(options, 1), "LIMIT can't be negative") || Infinity;
+    limit = integerAtLeast(0, arg(options, 1), "LIMIT can't be negative") || Infinity;
   }
   const { length: found } = yield* combined(context, args.slice(1, 1 + count), intersection, limit);
   return Math.min(found, limit);
@@ -263,7 +263,7 @@ const ROWS: readonly CommandRow[] = [
     summary: 'Adds members to a set, and returns the number of new ones',
     elements: COUNTED_ELEMENTS,
     isDirect: true,
-    handler: ({ keyspace }, args) => change(keyspace, arg(args, 0), adding(args.slice(1))).count,
+    handler: ({ keyspace }, args) => change(keyspace, arg(args, 0), addChange(args.slice(1))).count,
   },
   {
     name: 'srem',
@@ -305,7 +305,7 @@ const ROWS: readonly CommandRow[] = [
     usage: 'key',
     summary: 'Returns the number of members',
     isDirect: true,
-    handler: counting('set'),
+    handler: fieldCountHandler('set'),
   },
   {
     name: 'smembers',
@@ -315,7 +315,7 @@ const ROWS: readonly CommandRow[] = [
     usage: 'key',
     summary: 'Returns all members',
     isDirect: true,
-    handler: listingAll('set', 'members', (fields) => setOf(fields.map(({ name }) => name))),
+    handler: listAllHandler('set', 'members', (fields) => setOf(fields.map(({ name }) => name))),
   },
   {
     name: 'sscan',
@@ -325,7 +325,7 @@ const ROWS: readonly CommandRow[] = [
     usage: 'key cursor [MATCH pattern] [COUNT count]',
     summary: 'Iterates over the members; a member that exists throughout the scan is returned once',
     isDirect: true,
-    handler: scanning('set', ({ name }) => [[name]]),
+    handler: scanHandler('set', ({ name }) => [[name]]),
   },
   {
     name: 'srandmember',
@@ -364,7 +364,7 @@ const ROWS: readonly CommandRow[] = [
     since: '1.0.0',
     usage: 'key [key ...]',
     summary: 'Returns the union of sets',
-    handler: combining(union),
+    handler: combineHandler(union),
   },
   {
     name: 'sinter',
@@ -374,7 +374,7 @@ const ROWS: readonly CommandRow[] = [
     since: '1.0.0',
     usage: 'key [key ...]',
     summary: 'Returns the intersection of sets',
-    handler: combining(intersection),
+    handler: combineHandler(intersection),
   },
   {
     name: 'sdiff',
@@ -384,7 +384,7 @@ const ROWS: readonly CommandRow[] = [
     since: '1.0.0',
     usage: 'key [key ...]',
     summary: 'Returns the members of the first set that are in none of the others',
-    handler: combining(difference),
+    handler: combineHandler(difference),
   },
   {
     name: 'sunionstore',
@@ -395,7 +395,7 @@ const ROWS: readonly CommandRow[] = [
     usage: 'destination key [key ...]',
     summary: 'Stores the result of SUNION, and returns its size',
     storesResult: true,
-    handler: storing('sunionstore', union),
+    handler: storeHandler('sunionstore', union),
   },
   {
     name: 'sinterstore',
@@ -406,7 +406,7 @@ const ROWS: readonly CommandRow[] = [
     usage: 'destination key [key ...]',
     summary: 'Stores the result of SINTER',
     storesResult: true,
-    handler: storing('sinterstore', intersection),
+    handler: storeHandler('sinterstore', intersection),
   },
   {
     name: 'sdiffstore',
@@ -417,7 +417,7 @@ const ROWS: readonly CommandRow[] = [
     usage: 'destination key [key ...]',
     summary: 'Stores the result of SDIFF',
     storesResult: true,
-    handler: storing('sdiffstore', difference),
+    handler: storeHandler('sdiffstore', difference),
   },
   {
     name: 'sintercard',
@@ -427,7 +427,7 @@ const ROWS: readonly CommandRow[] = [
     since: '7.0.0',
     usage: 'numkeys key [key ...] [LIMIT limit]',
     summary: 'Returns the size of the intersection',
-    findKeys: keysBehind(0),
+    findKeys: keysAfterNumkeys(0),
     handler: intersectionCount,
   },
 ];

@@ -15,16 +15,16 @@ import {
   word,
 } from '../../exec/definition/command.js';
 import type { CommandContext } from '../../exec/definition/handler.js';
-import { ITEMS_PER_STEP, removingCommand } from '../../fallback/index.js';
+import { ITEMS_PER_STEP, removalCommand } from '../../fallback/index.js';
 import { OK, type Reply } from '../../resp/replies.js';
-import { countingElements } from '../hash/field-reads.js';
+import { elementCountHandler } from '../hash/field-reads.js';
 import { invalidId, readId, readRange } from './stream-id.js';
 
 const READ: readonly CommandFlag[] = ['readonly'];
 const WRITE: readonly CommandFlag[] = ['write', 'denyoom', 'fast'];
 
 /** The default number of entries trimmed at a time with `~`, as in Redis. */
-const USUAL_LIMIT = 10_000;
+const DEFAULT_LIMIT = 10_000;
 /** The minimum number trimmed at a time with `~`, so that the first page is not rewritten for every new entry. */
 const TRIM_BATCH = 100;
 
@@ -37,7 +37,7 @@ interface Trim {
   /** The maximum number of entries to remove. */
   readonly limit: number;
   /** Set by `~`, which allows a few extra entries to remain. */
-  readonly isAbout?: boolean;
+  readonly isApproximate?: boolean;
 }
 
 interface AddOptions {
@@ -48,10 +48,10 @@ interface AddOptions {
 }
 
 /** Parses the options between the key and the new entry's ID, or the end of the arguments. */
-function optionsIn(args: readonly Buffer[], isAdding: boolean): AddOptions {
+function parseOptions(args: readonly Buffer[], isAdding: boolean): AddOptions {
   let trim: Trim | undefined;
   let limit: number | undefined;
-  let [isAbout, onlyIfExists] = [false, false];
+  let [isApproximate, onlyIfExists] = [false, false];
   let i = 1;
   for (; i < args.length; i++) {
     const option = word(args, i);
@@ -60,8 +60,8 @@ function optionsIn(args: readonly Buffer[], isAdding: boolean): AddOptions {
         throw syntaxError('MAXLEN and MINID options at the same time are not compatible');
       }
       const sign = word(args, i + 1);
-      isAbout = sign === '~';
-      if (i + 2 < args.length && (isAbout || sign === '=')) i++;
+      isApproximate = sign === '~';
+      if (i + 2 < args.length && (isApproximate || sign === '=')) i++;
       const threshold = arg(args, ++i);
       if (option === 'minid') trim = { from: readId(threshold), limit: Infinity };
       else {
@@ -81,23 +81,23 @@ function optionsIn(args: readonly Buffer[], isAdding: boolean): AddOptions {
   if (limit !== undefined && trim === undefined) {
     throw syntaxError('LIMIT cannot be used without specifying a trimming strategy');
   }
-  if (limit !== undefined && !isAbout) throw syntaxError('LIMIT cannot be used without the special ~ option');
+  if (limit !== undefined && !isApproximate) throw syntaxError('LIMIT cannot be used without the special ~ option');
   return {
     trim: trim && {
       max: trim.max,
       from: trim.from,
-      isAbout,
-      limit: (limit ?? (isAbout ? USUAL_LIMIT : 0)) || Infinity,
+      isApproximate,
+      limit: (limit ?? (isApproximate ? DEFAULT_LIMIT : 0)) || Infinity,
     },
     onlyIfExists,
     end: i,
   };
 }
 
-function* trimBy(stream: Stream, { max, from, limit, isAbout }: Trim): Paced<number> {
+function* trimBy(stream: Stream, { max, from, limit, isApproximate }: Trim): Paced<number> {
   const excess = from === undefined ? stream.length - (max ?? 0) : stream.rankOf(from);
   const wanted = Math.min(excess, limit);
-  const count = isAbout === true && wanted < stream.length ? wanted - (wanted % TRIM_BATCH) : wanted;
+  const count = isApproximate === true && wanted < stream.length ? wanted - (wanted % TRIM_BATCH) : wanted;
   if (count <= 0) return 0;
   yield* announce(count);
   return yield* stream.removeFirst(count);
@@ -128,7 +128,7 @@ function nextId(requested: RequestedId, { lastId }: Stream, nowMs: number): bigi
 }
 
 function* add(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
-  const { trim, onlyIfExists, end } = optionsIn(args, true);
+  const { trim, onlyIfExists, end } = parseOptions(args, true);
   const content = args.slice(end + 1);
   if (content.length < 2 || content.length % 2 !== 0) {
     throw new CommandError("ERR wrong number of arguments for 'xadd' command");
@@ -153,7 +153,7 @@ function* add(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
 }
 
 function* trim(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
-  const options = optionsIn(args, false).trim;
+  const options = parseOptions(args, false).trim;
   if (options === undefined) throw syntaxError('XTRIM must be called with an explicit trimming strategy');
   const stream = Stream.open(context.keyspace, arg(args, 0), context);
   if (!stream.exists) return 0;
@@ -175,7 +175,7 @@ function* remove(context: CommandContext, args: readonly Buffer[]): Paced<Reply>
   return removed;
 }
 
-const ranging = (isReversed: boolean) =>
+const rangeHandler = (isReversed: boolean) =>
   function* (context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
     const [start, end] = isReversed ? [arg(args, 2), arg(args, 1)] : [arg(args, 1), arg(args, 2)];
     const [from, to] = readRange(start, end);
@@ -242,7 +242,7 @@ const ROWS: readonly CommandRow[] = [
     usage: 'key',
     summary: 'Returns the number of entries',
     isDirect: true,
-    handler: countingElements('stream'),
+    handler: elementCountHandler('stream'),
   },
   {
     name: 'xadd',
@@ -260,7 +260,7 @@ const ROWS: readonly CommandRow[] = [
     since: '5.0.0',
     usage: 'key start end [COUNT count]',
     summary: 'Returns the entries in an ID range',
-    handler: ranging(false),
+    handler: rangeHandler(false),
   },
   {
     name: 'xrevrange',
@@ -269,7 +269,7 @@ const ROWS: readonly CommandRow[] = [
     since: '5.0.0',
     usage: 'key end start [COUNT count]',
     summary: 'Like XRANGE, in reverse order',
-    handler: ranging(true),
+    handler: rangeHandler(true),
   },
   {
     name: 'xsetid',
@@ -288,7 +288,7 @@ const TRIMMED_PER_STEP = Math.ceil(ITEMS_PER_STEP / TRIM_BATCH) * TRIM_BATCH;
 export const STREAM_COMMANDS: readonly Command[] = [
   ...ROWS.map((row) => toCommand('stream', row)),
   toCommand('stream', XDEL),
-  removingCommand(
+  removalCommand(
     'stream',
     {
       name: 'xtrim',

@@ -1,12 +1,12 @@
 /** Implements XDELEX and XACKDEL, which delete stream entries with regard to the consumer groups that refer to them. */
-import { ITEMS_PER_PIECE, mapPaced, type Paced } from '../../../base/paced.js';
+import { ITEMS_PER_SLICE, mapPaced, type Paced } from '../../../base/paced.js';
 import { Stream } from '../../../core/types/stream.js';
 import {
   arg,
   type Command,
   CommandError,
   type CommandRow,
-  integerFrom,
+  integerAtLeast,
   syntaxError,
   toCommand,
   word,
@@ -18,7 +18,7 @@ import { readId } from './stream-id.js';
 const [NOT_FOUND, DELETED, STILL_REFERENCED] = [-1, 1, 2];
 const POLICIES = ['keepref', 'delref', 'acked'] as const;
 
-function* optionsIn(
+function* parseOptions(
   args: readonly Buffer[],
   from: number,
 ): Paced<{ readonly policy: (typeof POLICIES)[number]; readonly ids: readonly bigint[] }> {
@@ -27,7 +27,7 @@ function* optionsIn(
   for (let i = from; i < args.length; i++) {
     const option = word(args, i);
     if (option === 'ids') {
-      const count = integerFrom(1, arg(args, ++i), 'Number of IDs must be a positive integer');
+      const count = integerAtLeast(1, arg(args, ++i), 'Number of IDs must be a positive integer');
       ids = args.slice(i + 1, (i += count) + 1);
       if (ids.length < count) throw new CommandError('ERR The `numids` parameter must match the number of arguments');
     } else if (policy !== undefined || (policy = POLICIES.find((each) => each === option)) === undefined)
@@ -39,7 +39,7 @@ function* optionsIn(
 
 /** @param acknowledging The group in which an entry must be pending, and is acknowledged first. */
 function* deleteEntries(context: CommandContext, args: readonly Buffer[], acknowledging?: Buffer): Paced<Reply> {
-  const { policy, ids } = yield* optionsIn(args, acknowledging === undefined ? 1 : 2);
+  const { policy, ids } = yield* parseOptions(args, acknowledging === undefined ? 1 : 2);
   const stream = Stream.open(context.keyspace, arg(args, 0), context);
   const own = acknowledging && stream.group(acknowledging);
   if (!stream.exists || (acknowledging !== undefined && own === undefined)) return ids.map(() => NOT_FOUND);
@@ -54,7 +54,7 @@ function* deleteEntries(context: CommandContext, args: readonly Buffer[], acknow
     return stream.remove(id) || own !== undefined ? DELETED : NOT_FOUND;
   }
   const replies: number[] = [];
-  for (const id of ids) if (replies.push(yield* deleteOne(id)) % ITEMS_PER_PIECE === 0) yield;
+  for (const id of ids) if (replies.push(yield* deleteOne(id)) % ITEMS_PER_SLICE === 0) yield;
   for (const group of groups) group.save();
   stream.save();
   if (stream.length < length) context.notify('t', 'xdel', stream.key);

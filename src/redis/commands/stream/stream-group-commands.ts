@@ -1,6 +1,6 @@
 /** Implements the consumer-group commands, except for reading (stream-read.ts). */
 import { LIMITS } from '../../../base/limits.js';
-import { ITEMS_PER_PIECE, mapPaced, type Paced } from '../../../base/paced.js';
+import { ITEMS_PER_SLICE, mapPaced, type Paced } from '../../../base/paced.js';
 import { nameOf } from '../../../core/store/databases.js';
 import { type Entry, entryBytes, Stream } from '../../../core/types/stream.js';
 import type { Group } from '../../../core/types/stream-group.js';
@@ -13,32 +13,32 @@ import {
   type CommandRow,
   COUNTED_ELEMENTS,
   integer,
-  integerFrom,
+  integerAtLeast,
   syntaxError,
   toCommand,
   word,
 } from '../../exec/definition/command.js';
 import type { CommandContext } from '../../exec/definition/handler.js';
-import { ITEMS_PER_STEP, type Removal, removingCommand } from '../../fallback/index.js';
+import { ITEMS_PER_STEP, type Removal, removalCommand } from '../../fallback/index.js';
 import { OK, type Reply } from '../../resp/replies.js';
 import { entryReply } from './stream-commands.js';
 import { readId, readRange } from './stream-id.js';
 import { consumerOf, maxGroupEntries } from './stream-read.js';
 
 const WRITE: readonly CommandFlag[] = ['write', 'fast'];
-const NO_ARRAY: Reply = { type: 'no-array' };
+const NULL_ARRAY: Reply = { type: 'no-array' };
 /** XAUTOCLAIM examines this many times the requested number of entries. */
-const LOOKED_AT = 10;
+const SCAN_FACTOR = 10;
 /** Redis rejects larger counts as invalid. */
 const MAX_CLAIMED = 2 ** 55;
 
-interface Opened {
+interface OpenGroup {
   readonly stream: Stream;
   readonly group: Group;
 }
 
 /** @throws CommandError with NOGROUP if the key or the group does not exist. */
-function openGroup(key: Buffer, name: Buffer, context: CommandContext): Opened {
+function openGroup(key: Buffer, name: Buffer, context: CommandContext): OpenGroup {
   const stream = Stream.open(context.keyspace, key, context);
   const group = stream.group(name);
   if (group !== undefined) return { stream, group };
@@ -71,7 +71,7 @@ function* pending(context: CommandContext, args: readonly Buffer[]): Paced<Reply
   const range = options.length > 0 ? readRange(arg(options, 0), arg(options, 1)) : undefined;
   const count = range === undefined ? 0 : Math.max(0, integer(arg(options, 2)));
   const { group } = openGroup(arg(args, 0), arg(args, 1), context);
-  if (range === undefined) return yield* pendingInShort(group);
+  if (range === undefined) return yield* pendingSummary(group);
   const consumer = options.length > 3 ? group.consumers.find(arg(options, 3)) : undefined;
   if (options.length > 3 && consumer === undefined) return [];
   const { nowMs } = context;
@@ -83,9 +83,9 @@ function* pending(context: CommandContext, args: readonly Buffer[]): Paced<Reply
   });
 }
 
-function* pendingInShort(group: Group): Paced<Reply> {
+function* pendingSummary(group: Group): Paced<Reply> {
   const total = group.pendingCount;
-  if (total === 0) return [0, null, null, NO_ARRAY];
+  if (total === 0) return [0, null, null, NULL_ARRAY];
   const [first, last] = group.pendingBounds();
   const busy = yield* group.busyConsumers();
   return [total, idText(first), idText(last), busy.map(({ name, pending: count }) => [name, String(count)])];
@@ -96,12 +96,12 @@ interface ClaimOptions {
   readonly deliveredMs: number;
   readonly deliveries: number | undefined;
   readonly isForced: boolean;
-  readonly isShort: boolean;
+  readonly isJustId: boolean;
   readonly lastId: bigint;
 }
 
 /** @param args The arguments after min-idle-time. */
-function* claimOptionsIn(args: readonly Buffer[], nowMs: number): Paced<ClaimOptions> {
+function* parseClaimOptions(args: readonly Buffer[], nowMs: number): Paced<ClaimOptions> {
   const isOption = (text: Buffer): boolean => !/^\d/.test(text.toString('latin1'));
   const first = args.findIndex(isOption);
   const ids = yield* mapPaced(args.slice(0, first < 0 ? undefined : first), (id) => readId(id));
@@ -110,13 +110,13 @@ function* claimOptionsIn(args: readonly Buffer[], nowMs: number): Paced<ClaimOpt
     deliveredMs: nowMs,
     deliveries: undefined,
     isForced: false,
-    isShort: false,
+    isJustId: false,
     lastId: 0n,
   };
   for (let i = first < 0 ? args.length : first; i < args.length; i++) {
     const option = word(args, i);
     if (option === 'force') options = { ...options, isForced: true };
-    else if (option === 'justid') options = { ...options, isShort: true };
+    else if (option === 'justid') options = { ...options, isJustId: true };
     else if (option === 'idle') options = { ...options, deliveredMs: nowMs - integer(arg(args, ++i)) };
     else if (option === 'time') options = { ...options, deliveredMs: integer(arg(args, ++i)) };
     else if (option === 'retrycount') options = { ...options, deliveries: integer(arg(args, ++i)) };
@@ -132,10 +132,10 @@ function* claimOptionsIn(args: readonly Buffer[], nowMs: number): Paced<ClaimOpt
 function* claim(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
   const minIdleMs = Math.max(
     0,
-    integerFrom(-Number.MAX_SAFE_INTEGER, arg(args, 3), 'Invalid min-idle-time argument for XCLAIM'),
+    integerAtLeast(-Number.MAX_SAFE_INTEGER, arg(args, 3), 'Invalid min-idle-time argument for XCLAIM'),
   );
   const { nowMs } = context;
-  const options = yield* claimOptionsIn(args.slice(4), nowMs);
+  const options = yield* parseClaimOptions(args.slice(4), nowMs);
   const { stream, group } = openGroup(arg(args, 0), arg(args, 1), context);
   const consumer = consumerOf(context, stream, group, arg(args, 2));
   consumer.seenMs = nowMs;
@@ -144,7 +144,7 @@ function* claim(context: CommandContext, args: readonly Buffer[]): Paced<Reply> 
   const granted = context.quota.grant(options.ids.length);
   let bytes = 0;
   for (const [i, id] of options.ids.entries()) {
-    if ((i + 1) % ITEMS_PER_PIECE === 0) yield;
+    if ((i + 1) % ITEMS_PER_SLICE === 0) yield;
     if (claimed.length === granted || bytes >= LIMITS.maxGroupReadBytes) break;
     const old = group.pendingOf(id);
     const entry = stream.find(id);
@@ -153,8 +153,8 @@ function* claim(context: CommandContext, args: readonly Buffer[]): Paced<Reply> 
       continue;
     }
     if (old === undefined ? !options.isForced : Math.max(0, nowMs - old.deliveredMs) < minIdleMs) continue;
-    const { deliveredMs, isShort } = options;
-    const deliveries = options.deliveries ?? (old?.deliveries ?? 1) + (isShort ? 0 : 1);
+    const { deliveredMs, isJustId } = options;
+    const deliveries = options.deliveries ?? (old?.deliveries ?? 1) + (isJustId ? 0 : 1);
     yield* group.deliver({ id, consumer, deliveredMs, deliveries });
     claimed.push(entry);
     bytes += entryBytes(entry);
@@ -162,22 +162,22 @@ function* claim(context: CommandContext, args: readonly Buffer[]): Paced<Reply> 
   if (claimed.length > 0) consumer.activeMs = nowMs;
   group.save();
   stream.save();
-  return yield* mapPaced(claimed, (entry) => (options.isShort ? idText(entry.id) : entryReply(entry)));
+  return yield* mapPaced(claimed, (entry) => (options.isJustId ? idText(entry.id) : entryReply(entry)));
 }
 
-function* claimOld(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
+function* autoClaim(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
   const minIdleMs = Math.max(
     0,
-    integerFrom(-Number.MAX_SAFE_INTEGER, arg(args, 3), 'Invalid min-idle-time argument for XAUTOCLAIM'),
+    integerAtLeast(-Number.MAX_SAFE_INTEGER, arg(args, 3), 'Invalid min-idle-time argument for XAUTOCLAIM'),
   );
   const [from] = readRange(arg(args, 4), Buffer.from('+'));
-  let [count, isShort] = [100, false];
+  let [count, isJustId] = [100, false];
   for (let i = 5; i < args.length; i++) {
     const option = word(args, i);
     if (option === 'count') {
-      count = integerFrom(1, arg(args, ++i), 'COUNT must be > 0');
+      count = integerAtLeast(1, arg(args, ++i), 'COUNT must be > 0');
       if (count > MAX_CLAIMED) throw new CommandError('ERR COUNT must be > 0');
-    } else if (option === 'justid') isShort = true;
+    } else if (option === 'justid') isJustId = true;
     else throw syntaxError();
   }
   const { stream, group } = openGroup(arg(args, 0), arg(args, 1), context);
@@ -187,11 +187,11 @@ function* claimOld(context: CommandContext, args: readonly Buffer[]): Paced<Repl
   const granted = context.quota.grant(Math.min(count, group.pendingCount, maxGroupEntries(context)));
   const claimed: Entry[] = [];
   const deleted: bigint[] = [];
-  let attempts = LOOKED_AT * granted;
+  let attempts = SCAN_FACTOR * granted;
   let bytes = 0;
   let [next] = yield* group.findPending({ from, count: 1 });
   while (next !== undefined && attempts-- > 0) {
-    if (attempts % ITEMS_PER_PIECE === ITEMS_PER_PIECE - 1) yield;
+    if (attempts % ITEMS_PER_SLICE === ITEMS_PER_SLICE - 1) yield;
     if (claimed.length + deleted.length === granted || bytes >= LIMITS.maxGroupReadBytes) break;
     const { id, deliveredMs, deliveries } = next;
     const entry = stream.find(id);
@@ -199,7 +199,7 @@ function* claimOld(context: CommandContext, args: readonly Buffer[]): Paced<Repl
       yield* group.settle(id);
       deleted.push(id);
     } else if (Math.max(0, nowMs - deliveredMs) >= minIdleMs) {
-      yield* group.deliver({ id, consumer, deliveredMs: nowMs, deliveries: deliveries + (isShort ? 0 : 1) });
+      yield* group.deliver({ id, consumer, deliveredMs: nowMs, deliveries: deliveries + (isJustId ? 0 : 1) });
       claimed.push(entry);
     }
     // An entry counts as read even if it is not returned.
@@ -209,7 +209,7 @@ function* claimOld(context: CommandContext, args: readonly Buffer[]): Paced<Repl
   if (claimed.length > 0) consumer.activeMs = nowMs;
   group.save();
   stream.save();
-  const entries = yield* mapPaced(claimed, (entry) => (isShort ? idText(entry.id) : entryReply(entry)));
+  const entries = yield* mapPaced(claimed, (entry) => (isJustId ? idText(entry.id) : entryReply(entry)));
   return [idText(next?.id ?? 0n), entries, yield* mapPaced(deleted, idText)];
 }
 
@@ -217,7 +217,7 @@ function idOrLast(text: Buffer, { lastId }: Stream): bigint {
   return text.toString('latin1') === '$' ? lastId : readId(text);
 }
 
-function* manage(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
+function* xgroup(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
   const subcommand = word(args, 0);
   const wanted = ARITY.get(subcommand);
   if (wanted === undefined) {
@@ -226,18 +226,18 @@ function* manage(context: CommandContext, args: readonly Buffer[]): Paced<Reply>
   if (args.length < wanted || (args.length > wanted && subcommand !== 'create' && subcommand !== 'setid')) {
     throw new CommandError(`ERR wrong number of arguments for 'xgroup|${subcommand}' command`);
   }
-  let [makesStream, entriesRead]: [boolean, number | undefined] = [false, undefined];
+  let [createsStream, entriesRead]: [boolean, number | undefined] = [false, undefined];
   for (let i = wanted; i < args.length; i++) {
     const option = word(args, i);
-    if (option === 'mkstream' && subcommand === 'create') makesStream = true;
+    if (option === 'mkstream' && subcommand === 'create') createsStream = true;
     else if (option === 'entriesread' && i + 1 < args.length) {
-      const read = integerFrom(-1, arg(args, ++i), 'value for ENTRIESREAD must be positive or -1');
+      const read = integerAtLeast(-1, arg(args, ++i), 'value for ENTRIESREAD must be positive or -1');
       entriesRead = read < 0 ? undefined : read;
     } else throw syntaxError();
   }
   const [key, name] = [arg(args, 1), arg(args, 2)];
   const stream = Stream.open(context.keyspace, key, context);
-  if (!stream.exists && !makesStream) throw new CommandError(NO_STREAM);
+  if (!stream.exists && !createsStream) throw new CommandError(NO_STREAM);
   const found = stream.group(name);
   if (subcommand === 'create') {
     const lastId = idOrLast(arg(args, 3), stream);
@@ -280,7 +280,7 @@ function* change(
   context: CommandContext,
   subcommand: string,
   args: readonly Buffer[],
-  { stream, group, entriesRead }: Opened & { readonly entriesRead: number | undefined },
+  { stream, group, entriesRead }: OpenGroup & { readonly entriesRead: number | undefined },
 ): Paced<Reply> {
   if (subcommand === 'setid') {
     const text = arg(args, 3).toString('latin1');
@@ -352,7 +352,7 @@ const ROWS: readonly CommandRow[] = [
     usage: 'key group consumer min-idle-time start [COUNT count] [JUSTID]',
     summary: 'Claims the entries that have been pending for `min-idle-time`, starting at an ID',
     delivers: 'upToCount',
-    handler: claimOld,
+    handler: autoClaim,
   },
 ];
 
@@ -365,7 +365,7 @@ const XGROUP: CommandRow = {
   usage:
     'CREATE key group <id | $> [MKSTREAM] [ENTRIESREAD entries-read] | SETID key group <id | $> [ENTRIESREAD entries-read] | DESTROY key group | CREATECONSUMER key group consumer | DELCONSUMER key group consumer',
   summary: 'Creates, changes and deletes consumer groups and consumers',
-  handler: manage,
+  handler: xgroup,
 };
 
 /** DESTROY and DELCONSUMER acknowledge pending entries until the rest fits one step. `ARGV` is the subcommand, the group and perhaps the consumer. */
@@ -381,5 +381,5 @@ const REMOVAL_IN_STEPS: Removal = {
 export const GROUP_COMMANDS: readonly Command[] = [
   toCommand('stream', XACK),
   ...ROWS.map((row) => toCommand('stream', row)),
-  removingCommand('stream', XGROUP, REMOVAL_IN_STEPS),
+  removalCommand('stream', XGROUP, REMOVAL_IN_STEPS),
 ];

@@ -21,7 +21,7 @@ import { lagOf } from './stream-group-commands.js';
 
 const map = (entries: Readonly<Record<string, Reply>>): Reply => ({ type: 'map', entries: Object.entries(entries) });
 /** The default number of entries and pending entries that FULL shows. */
-const SHOWN = 10;
+const DEFAULT_COUNT = 10;
 
 function groupsOf(stream: Stream): readonly (readonly [name: Uint8Array, group: Group])[] {
   const groups: (readonly [Uint8Array, Group])[] = [];
@@ -49,7 +49,7 @@ function describeConsumer({ name, pending, seenMs, activeMs }: Consumer, nowMs: 
   return map({ name, pending, idle: idleMs(nowMs, seenMs), inactive: idleMs(nowMs, activeMs) });
 }
 
-function inShort(stream: Stream): Readonly<Record<string, Reply>> {
+function summaryOf(stream: Stream): Readonly<Record<string, Reply>> {
   return {
     length: stream.length,
     // dcache has no radix tree, but clients expect these fields. They assume Redis's 100 entries per node.
@@ -66,7 +66,7 @@ function* describe(stream: Stream): Paced<Reply> {
   const [first] = yield* stream.range(0n, MAX_ID, 1);
   const [last] = yield* stream.range(0n, MAX_ID, 1, true);
   return map({
-    ...inShort(stream),
+    ...summaryOf(stream),
     groups: stream.groupNames.length,
     'first-entry': first === undefined ? null : entryReply(first),
     'last-entry': last === undefined ? null : entryReply(last),
@@ -105,7 +105,7 @@ function* describeFully(stream: Stream, count: number): Paced<Reply> {
       }),
     );
   }
-  return map({ ...inShort(stream), entries, groups });
+  return map({ ...summaryOf(stream), entries, groups });
 }
 
 function* inspect(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
@@ -136,7 +136,7 @@ function* inspect(context: CommandContext, args: readonly Buffer[]): Paced<Reply
   if (args.length === 2) return yield* describe(stream);
   const isCounted = args.length === 5 && word(args, 3) === 'count';
   if (word(args, 2) !== 'full' || (args.length !== 3 && !isCounted)) throw syntaxError();
-  const count = isCounted ? Math.max(0, integer(arg(args, 4))) || Infinity : SHOWN;
+  const count = isCounted ? Math.max(0, integer(arg(args, 4))) || Infinity : DEFAULT_COUNT;
   return yield* describeFully(stream, count);
 }
 

@@ -1,7 +1,7 @@
 /** Implements XREAD and XREADGROUP, which read new stream entries and may block. */
 import { LIMITS } from '../../../base/limits.js';
-import { ITEMS_PER_PIECE, mapPaced, type Paced } from '../../../base/paced.js';
-import { valuesIn } from '../../../core/store/collections/hash-answers.js';
+import { ITEMS_PER_SLICE, mapPaced, type Paced } from '../../../base/paced.js';
+import { decodeValues } from '../../../core/store/collections/hash-answers.js';
 import { nameOf } from '../../../core/store/databases.js';
 import { isStorableKey } from '../../../core/store/request-checks.js';
 import { entryBytes, lastIdIn, STATE_NAME, Stream } from '../../../core/types/stream.js';
@@ -23,11 +23,11 @@ import type { CommandContext } from '../../exec/definition/handler.js';
 import { runHandler } from '../../exec/run-command.js';
 import type { Reply } from '../../resp/replies.js';
 import type { RedisClient } from '../../server/redis-client.js';
-import { takeOrWait } from '../blocking/blocking-command.js';
+import { popOrBlock } from '../blocking/blocking-command.js';
 import { entryReply } from './stream-commands.js';
 import { readId } from './stream-id.js';
 
-interface Reading {
+interface ReadOptions {
   readonly keys: readonly Buffer[];
   readonly ids: readonly Buffer[];
   /** The argument index of the first ID. */
@@ -60,11 +60,11 @@ function indexesOfKeys(args: readonly Buffer[]): Command['keys'] {
   return at === undefined || count < 1 || !Number.isInteger(count) ? NO_KEYS : [at + 1, at + count, 1];
 }
 
-function readingIn(name: string, args: readonly Buffer[]): Reading {
+function parseReadOptions(name: string, args: readonly Buffer[]): ReadOptions {
   const at = streamsArgumentIndex(args);
   if (at === undefined) throw syntaxError();
   let [count, waitMs]: [number, number | undefined] = [Infinity, undefined];
-  let group: Reading['group'];
+  let group: ReadOptions['group'];
   let isSettled = false;
   const blockAt: number[] = [];
   for (let i = 0; i < at - 1; i++) {
@@ -91,18 +91,18 @@ function readingIn(name: string, args: readonly Buffer[]): Reading {
   return { keys, ids, idsAt: at + half, count, waitMs, blockAt, ...(group && { group }), isSettled };
 }
 
-function checkId(id: string, isOfGroup: boolean): void {
-  if (id === '>' && !isOfGroup) {
+function checkId(id: string, isGroupRead: boolean): void {
+  if (id === '>' && !isGroupRead) {
     throw new CommandError(
       'ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.',
     );
   }
-  if (id === '$' && isOfGroup) {
+  if (id === '$' && isGroupRead) {
     throw new CommandError(
       'ERR The $ ID is meaningless in the context of XREADGROUP: you want to read the history of this consumer by specifying a proper ID, or use the > ID to get new messages. The $ ID would just return an empty result set.',
     );
   }
-  if (id === '+' && isOfGroup) {
+  if (id === '+' && isGroupRead) {
     throw new CommandError(
       'ERR The + ID is meaningless in the context of XREADGROUP: you want to read the history of this consumer by specifying a proper ID, or use the > ID to get new messages. The + ID would just return an empty result set.',
     );
@@ -124,7 +124,7 @@ function* startOf(stream: Stream, id: Buffer): Paced<bigint> {
 }
 
 function* read(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
-  const { keys, ids, count } = readingIn('xread', args);
+  const { keys, ids, count } = parseReadOptions('xread', args);
   ids.forEach((id) => checkId(id.toString('latin1'), false));
   const found: (readonly [Buffer, Reply])[] = [];
   for (const [i, key] of keys.entries()) {
@@ -156,7 +156,7 @@ interface ReadStream {
 }
 
 /** Opens all streams and groups before anything is delivered. A key may be named twice. */
-function openAll({ keys, ids, group: names }: Reading, context: CommandContext): ReadonlyMap<string, ReadStream> {
+function openAll({ keys, ids, group: names }: ReadOptions, context: CommandContext): ReadonlyMap<string, ReadStream> {
   const name = names?.[0] ?? Buffer.alloc(0);
   const all = new Map<string, ReadStream>();
   for (const [i, key] of keys.entries()) {
@@ -173,30 +173,30 @@ function openAll({ keys, ids, group: names }: Reading, context: CommandContext):
   return all;
 }
 
-function* readOfGroup(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
-  const reading = readingIn('xreadgroup', args);
-  const consumerName = reading.group?.[1] ?? Buffer.alloc(0);
-  const all = openAll(reading, context);
+function* readGroup(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
+  const options = parseReadOptions('xreadgroup', args);
+  const consumerName = options.group?.[1] ?? Buffer.alloc(0);
+  const all = openAll(options, context);
   const found: (readonly [Buffer, Reply])[] = [];
-  const count = Math.min(reading.count, maxGroupEntries(context));
-  const maxBytes = LIMITS.maxGroupReadBytes / reading.keys.length;
-  for (const [i, key] of reading.keys.entries()) {
+  const count = Math.min(options.count, maxGroupEntries(context));
+  const maxBytes = LIMITS.maxGroupReadBytes / options.keys.length;
+  for (const [i, key] of options.keys.entries()) {
     const opened = all.get(key.toString('latin1'));
     if (opened === undefined) continue;
     const { stream, group } = opened;
     const { nowMs } = context;
     const consumer = consumerOf(context, stream, group, consumerName);
     const delivery = { consumer, nowMs, count, maxBytes, quota: context.quota };
-    const id = arg(reading.ids, i);
+    const id = arg(options.ids, i);
     const isNew = id.toString('latin1') === '>';
     const entries = isNew
-      ? yield* deliverNew(stream, group, delivery, reading.isSettled)
-      : yield* repeat(stream, group, delivery, readId(id));
+      ? yield* deliverNew(stream, group, delivery, options.isSettled)
+      : yield* redeliver(stream, group, delivery, readId(id));
     // The retries of a blocked client carry BLOCK. They must not write, since each write wakes the clients that wait for the stream.
-    if (reading.blockAt.length === 0 && Math.abs(nowMs - consumer.seenMs) >= SEEN_RESOLUTION_MS)
+    if (options.blockAt.length === 0 && Math.abs(nowMs - consumer.seenMs) >= SEEN_RESOLUTION_MS)
       consumer.seenMs = nowMs;
     if (entries.length > 0) consumer.seenMs = nowMs;
-    if (entries.length > 0 && isNew && !reading.isSettled) consumer.activeMs = nowMs;
+    if (entries.length > 0 && isNew && !options.isSettled) consumer.activeMs = nowMs;
     group.save();
     stream.save();
     if (entries.length > 0 || !isNew) found.push([key, entries]);
@@ -223,7 +223,7 @@ function* deliverNew(
   const entries = yield* stream.entriesAt(first, quota.grant(Math.min(count, stream.length - first)), maxBytes);
   const firstId = stream.firstId();
   for (const [i, { id }] of entries.entries()) {
-    if ((i + 1) % ITEMS_PER_PIECE === 0) yield;
+    if ((i + 1) % ITEMS_PER_SLICE === 0) yield;
     countRead(stream, group, id, firstId);
     if (!isSettled) yield* group.deliver({ id, consumer, deliveredMs: nowMs, deliveries: 1 });
   }
@@ -241,7 +241,7 @@ function countRead(stream: Stream, group: Group, id: bigint, firstId: bigint): v
 }
 
 /** Delivers the consumer's own pending entries again. */
-function* repeat(
+function* redeliver(
   stream: Stream,
   group: Group,
   { consumer, nowMs, count, maxBytes, quota }: Delivery,
@@ -254,7 +254,7 @@ function* repeat(
   for (const one of yield* group.findPending({ from: after + 1n, count: granted, consumer })) {
     const entry = stream.find(one.id);
     replies.push(entry === undefined ? [idText(one.id), { type: 'no-array' }] : entryReply(entry));
-    if (replies.length % ITEMS_PER_PIECE === 0) yield;
+    if (replies.length % ITEMS_PER_SLICE === 0) yield;
     if (entry === undefined) continue;
     yield* group.deliver({ ...one, deliveredMs: nowMs, deliveries: one.deliveries + 1 });
     bytes += entryBytes(entry);
@@ -264,14 +264,18 @@ function* repeat(
 }
 
 /** Replaces each `$` with the stream's last ID at the time that blocking begins. */
-async function withIds({ requests }: RedisClient, args: readonly Buffer[], reading: Reading): Promise<Buffer[]> {
+async function resolveLastIds(
+  { requests }: RedisClient,
+  args: readonly Buffer[],
+  options: ReadOptions,
+): Promise<Buffer[]> {
   const words = [...args];
-  for (const [i, id] of reading.ids.entries()) {
-    if (id.toString('latin1') !== '$' || reading.group !== undefined) continue;
+  for (const [i, id] of options.ids.entries()) {
+    if (id.toString('latin1') !== '$' || options.group !== undefined) continue;
     const hash = { type: 'fields', names: [STATE_NAME], of: 'stream' } as const;
-    const answer = await requests.execute({ type: 'get', key: arg(reading.keys, i), hash });
-    const state = answer.type === 'get' ? valuesIn(answer.value, 1)[0] : null;
-    words[reading.idsAt + i] = Buffer.from(idText(lastIdIn(state)));
+    const answer = await requests.execute({ type: 'get', key: arg(options.keys, i), hash });
+    const state = answer.type === 'get' ? decodeValues(answer.value, 1)[0] : null;
+    words[options.idsAt + i] = Buffer.from(idText(lastIdIn(state)));
   }
   return words;
 }
@@ -284,18 +288,18 @@ function readCommand(row: CommandRow): Command {
     isBarrier: true,
     delivers: 'upToCount',
     run: async (client, args) => {
-      const reading = readingIn(command.name, args);
-      const { waitMs, keys, group } = reading;
+      const options = parseReadOptions(command.name, args);
+      const { waitMs, keys, group } = options;
       const withoutBlock = (all: readonly Buffer[]): readonly Buffer[] =>
-        all.filter((_, i) => !reading.blockAt.includes(i));
+        all.filter((_, i) => !options.blockAt.includes(i));
       if (waitMs === undefined || client.isExecuting) return runHandler(client, command, withoutBlock(args));
-      const words = await withIds(client, args, reading);
+      const words = await resolveLastIds(client, args, options);
       const attempt = async (): Promise<Reply> => runHandler(client, command, withoutBlock(words));
       const take = async (): Promise<Reply> => runHandler(client, command, words);
       // The consumers of a group share its entries, and every other reader gets all of them.
       const kind = group && `group ${group[0].toString('latin1')}`;
       const ofGroup = kind === undefined ? {} : ({ kind, needsKeys: true } as const);
-      return takeOrWait(client, keys.filter(isStorableKey), { waitMs, group: 'stream', attempt, take, ...ofGroup });
+      return popOrBlock(client, keys.filter(isStorableKey), { waitMs, group: 'stream', attempt, take, ...ofGroup });
     },
   });
   return command;
@@ -319,6 +323,6 @@ export const READ_COMMANDS: readonly Command[] = [
     since: '5.0.0',
     usage: 'GROUP group consumer [COUNT count] [BLOCK milliseconds] [NOACK] STREAMS key [key ...] id [id ...]',
     summary: 'Delivers new entries (>) to a consumer of a group, or returns its pending entries again',
-    handler: readOfGroup,
+    handler: readGroup,
   }),
 ];

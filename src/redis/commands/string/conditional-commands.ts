@@ -10,7 +10,7 @@ import {
   type Command,
   CommandError,
   type CommandRow,
-  integerFrom,
+  integerAtLeast,
   NO_KEYS,
   syntaxError,
   toCommand,
@@ -29,18 +29,23 @@ const LETTER_I = 0x69;
  * Returns whether the comparison at `args[at]` holds for the key. A missing key equals nothing.
  * @param isLenient Whether a malformed digest fails the comparison instead of the command.
  */
-function* holds(context: CommandContext, args: readonly Buffer[], at: number, isLenient = false): Paced<boolean> {
+function* conditionHolds(
+  context: CommandContext,
+  args: readonly Buffer[],
+  at: number,
+  isLenient = false,
+): Paced<boolean> {
   const { keyspace } = context;
   const [key, option, expected] = [arg(args, 0), word(args, at), arg(args, at + 1)];
   const length = lengthOf(keyspace, key);
-  const wantsEqual = option.endsWith('eq');
-  if (length === undefined) return !wantsEqual;
+  const expectsEqual = option.endsWith('eq');
+  if (length === undefined) return !expectsEqual;
   if (!comparesDigest(args, at)) {
     const value = length === expected.length ? keyspace.ask({ type: 'get', key }).value : null;
-    return (value !== null && bytesEqual(value, expected)) === wantsEqual;
+    return (value !== null && bytesEqual(value, expected)) === expectsEqual;
   }
   if (expected.length === DIGEST_LENGTH)
-    return ((yield* digestOf(context, key, length)) === word(args, at + 1)) === wantsEqual;
+    return ((yield* digestOf(context, key, length)) === word(args, at + 1)) === expectsEqual;
   if (isLenient) return false;
   throw new CommandError(`ERR must be exactly ${DIGEST_LENGTH} hexadecimal characters`);
 }
@@ -68,14 +73,14 @@ export const compareAndSet: Handler = function* (context, args) {
   const [key, at] = [arg(args, 0), comparisonIndex(args, 2)];
   const { lifetime, condition, returnOld } = setOptions(args.toSpliced(at, 2), 2, 'set');
   if (condition !== ALWAYS) throw syntaxError();
-  const applies = yield* holds(context, args, at, returnOld);
+  const applies = yield* conditionHolds(context, args, at, returnOld);
   const reply = returnOld ? context.keyspace.ask({ type: 'get', key }).value : applies ? OK : null;
   if (applies) write(context, { type: 'set', key, value: arg(args, 1), lifetime, condition, returnOld: false });
   return reply;
 };
 
 const compareAndDelete: Handler = function* (context, args) {
-  const applies = args.length === 1 || (yield* holds(context, args, 1));
+  const applies = args.length === 1 || (yield* conditionHolds(context, args, 1));
   return Number(applies && write(context, { type: 'delete', key: arg(args, 0), condition: ALWAYS }));
 };
 
@@ -95,7 +100,7 @@ const digest: Handler = function* (context, args) {
 };
 
 const setAll: Handler = (context, args) => {
-  const count = integerFrom(1, arg(args, 0), 'invalid numkeys value or out of range');
+  const count = integerAtLeast(1, arg(args, 0), 'invalid numkeys value or out of range');
   if (2 * count >= args.length) throw syntaxError();
   const { lifetime, condition, returnOld } = setOptions(args, 1 + 2 * count, 'msetex');
   if (returnOld) throw syntaxError();

@@ -24,8 +24,8 @@ const CELL_BYTES = 4;
 
 /** Bytes that are adjacent in both strings, with their offset in each. */
 interface Match {
-  inA: number;
-  inB: number;
+  offsetA: number;
+  offsetB: number;
   length: number;
 }
 
@@ -55,8 +55,8 @@ function* matchesOf(a: Uint8Array, b: Uint8Array): Paced<Match[]> {
     const cell = i * b.length + j;
     if (a[i] === b[j]) {
       const next = matches.at(-1);
-      const joined = next?.inA === i + 1 && next.inB === j + 1 ? matches.pop() : undefined;
-      matches.push({ inA: i--, inB: j--, length: 1 + (joined?.length ?? 0) });
+      const joined = next?.offsetA === i + 1 && next.offsetB === j + 1 ? matches.pop() : undefined;
+      matches.push({ offsetA: i--, offsetB: j--, length: 1 + (joined?.length ?? 0) });
     } else if (((skipsA[cell >>> 3] ?? 0) & (1 << (cell & 7))) !== 0) i--;
     else j--;
     if (steps % CELLS_PER_PIECE === 0) yield;
@@ -70,10 +70,10 @@ function* lcs(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
     .map((key) => unlessWrongType(() => context.keyspace.ask({ type: 'get', key }).value ?? EMPTY_BYTES));
   if (!a || !b) throw new CommandError('ERR The specified keys must contain string values');
   const options = new Set<string>();
-  let shortest = 0;
+  let minLength = 0;
   for (let at = 2; at < args.length; at++) {
     const option = word(args, at);
-    if (option === 'minmatchlen') shortest = integer(arg(args, ++at));
+    if (option === 'minmatchlen') minLength = integer(arg(args, ++at));
     else if (['len', 'idx', 'withmatchlen'].includes(option)) options.add(option);
     else throw syntaxError();
   }
@@ -83,13 +83,13 @@ function* lcs(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
     throw new CommandError(`ERR the product of the two lengths exceeds ${LIMITS.maxLcsCells}`);
   context.charge?.(CELL_BYTES * a.length * b.length);
   const matches = yield* matchesOf(a, b);
-  const common = Buffer.concat(matches.map(({ inA, length }) => a.subarray(inA, inA + length)).reverse());
+  const common = Buffer.concat(matches.map(({ offsetA, length }) => a.subarray(offsetA, offsetA + length)).reverse());
   if (!options.has('idx')) return options.has('len') ? common.length : common;
   const listed = matches
-    .filter(({ length }) => length >= shortest)
-    .map(({ inA, inB, length }) => [
-      [inA, inA + length - 1],
-      [inB, inB + length - 1],
+    .filter(({ length }) => length >= minLength)
+    .map(({ offsetA, offsetB, length }) => [
+      [offsetA, offsetA + length - 1],
+      [offsetB, offsetB + length - 1],
       ...(options.has('withmatchlen') ? [length] : []),
     ]);
   return {

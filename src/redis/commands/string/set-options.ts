@@ -1,9 +1,9 @@
 /** Parses the options of SET, which some other commands share. */
-import { ALWAYS, type Condition, FOREVER, type Lifetime } from '../../../core/store/requests.js';
+import { ALWAYS, type Condition, NO_EXPIRY, type Lifetime } from '../../../core/store/requests.js';
 import {
   arg,
   CommandError,
-  endOf,
+  clampExpiry,
   int64,
   lifetimeAfter,
   MAX_INT64,
@@ -11,7 +11,7 @@ import {
   word,
 } from '../../exec/definition/command.js';
 
-export const TIMES = new Set(['ex', 'px', 'exat', 'pxat']);
+export const TIME_OPTIONS = new Set(['ex', 'px', 'exat', 'pxat']);
 
 /**
  * @param option One of ex, px, exat and pxat.
@@ -23,7 +23,7 @@ export function lifetimeOf(option: string, value: Buffer, command: string): Life
   const isAbsolute = option.endsWith('at');
   const max = MAX_INT64 - (isAbsolute ? 0n : BigInt(Date.now()));
   if (given <= 0n || ms > max) throw new CommandError(`ERR invalid expire time in '${command}' command`);
-  return isAbsolute ? { type: 'until', atMs: endOf(ms) } : lifetimeAfter(ms);
+  return isAbsolute ? { type: 'until', atMs: clampExpiry(ms) } : lifetimeAfter(ms);
 }
 
 interface SetOptions {
@@ -32,14 +32,14 @@ interface SetOptions {
   returnOld: boolean;
 }
 
-export const NO_OPTIONS: Readonly<SetOptions> = { lifetime: FOREVER, condition: ALWAYS, returnOld: false };
+export const NO_OPTIONS: Readonly<SetOptions> = { lifetime: NO_EXPIRY, condition: ALWAYS, returnOld: false };
 
 export function setOptions(args: readonly Buffer[], from: number, command: string): SetOptions {
-  const options: SetOptions = { lifetime: FOREVER, condition: ALWAYS, returnOld: false };
+  const options: SetOptions = { lifetime: NO_EXPIRY, condition: ALWAYS, returnOld: false };
   let hasLifetime = false;
   for (let i = from; i < args.length; i++) {
     const option = word(args, i);
-    const isLifetime = option === 'keepttl' || TIMES.has(option);
+    const isLifetime = option === 'keepttl' || TIME_OPTIONS.has(option);
     const isCondition = option === 'nx' || option === 'xx';
     if ((isLifetime && hasLifetime) || (isCondition && options.condition !== ALWAYS)) throw syntaxError();
     if (isLifetime) {

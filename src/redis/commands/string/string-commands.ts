@@ -5,9 +5,9 @@ import { LIMITS } from '../../../base/limits.js';
 import { forEachPaced, type Paced } from '../../../base/paced.js';
 import type { Keyspace, RequestOfType } from '../../../core/store/keyspace.js';
 import { parseDecimal } from '../../../core/store/number-values.js';
-import { isForNoNumber } from '../../../core/store/operations/increment.js';
+import { isNotNumberError } from '../../../core/store/operations/increment.js';
 import { checkKey } from '../../../core/store/request-checks.js';
-import { ALWAYS, FOREVER, type KeyRequest } from '../../../core/store/requests.js';
+import { ALWAYS, NO_EXPIRY, type KeyRequest } from '../../../core/store/requests.js';
 import type { KvAnswer } from '../../../service/ask.js';
 import {
   ALL_KEYS,
@@ -20,7 +20,7 @@ import {
   type FastPath,
   int64,
   integer,
-  smallNumberIn,
+  tryParseSmallInt,
   syntaxError,
   toCommand,
   unlessWrongType,
@@ -35,7 +35,7 @@ import { runHandler } from '../../exec/run-command.js';
 import { OK, releaseRedisReply, type Reply } from '../../resp/replies.js';
 import type { RedisClient } from '../../server/redis-client.js';
 import { compareAndSet, comparesDigest, comparisonIndex } from './conditional-commands.js';
-import { lifetimeOf, NO_OPTIONS, setOptions, TIMES } from './set-options.js';
+import { lifetimeOf, NO_OPTIONS, setOptions, TIME_OPTIONS } from './set-options.js';
 import { maxStringBytes } from './string-access.js';
 
 const READ: readonly CommandFlag[] = ['readonly', 'fast'];
@@ -52,7 +52,7 @@ function valueOf(answer: KvAnswer): null | Uint8Array | Extract<Reply, { readonl
 }
 
 function plainSet(key: Uint8Array, value: Uint8Array): Extract<KeyRequest, { type: 'set' }> {
-  return { type: 'set', key, value, lifetime: FOREVER, condition: ALWAYS, returnOld: false };
+  return { type: 'set', key, value, lifetime: NO_EXPIRY, condition: ALWAYS, returnOld: false };
 }
 
 function setRequest(args: readonly Buffer[]): RequestOfType<'set'> {
@@ -84,42 +84,42 @@ function setWith(option: string, command: string): Handler {
   };
 }
 
-const NO_INTEGER = 'ERR value is not an integer or out of range';
-const TOO_FAR = 'ERR increment or decrement would overflow';
-const NO_FLOAT = 'ERR value is not a valid float';
+const NOT_AN_INTEGER_ERROR = 'ERR value is not an integer or out of range';
+const OVERFLOW_ERROR = 'ERR increment or decrement would overflow';
+const NOT_A_FLOAT_ERROR = 'ERR value is not a valid float';
 const NOT_FINITE = 'ERR increment would produce NaN or Infinity';
 
 function increment(keyspace: Keyspace, key: Buffer, delta: bigint): Reply {
   try {
     return keyspace.ask({ type: 'increment', key, delta }).value;
   } catch (error) {
-    throw arithmeticError(error, NO_INTEGER, TOO_FAR);
+    throw arithmeticError(error, NOT_AN_INTEGER_ERROR, OVERFLOW_ERROR);
   }
 }
 
 /** Converts the store's refusal of an increment into Redis's error. Any other error is returned unchanged. */
-export function arithmeticError(error: unknown, noNumber: string, tooLarge: string): unknown {
+export function arithmeticError(error: unknown, notNumeric: string, tooLarge: string): unknown {
   if (!(error instanceof DcacheError) || error.code !== 'INVALID_ARGUMENT') return error;
-  return new CommandError(isForNoNumber(error.message) ? noNumber : tooLarge, { cause: error });
+  return new CommandError(isNotNumberError(error.message) ? notNumeric : tooLarge, { cause: error });
 }
 
-const addDecimal: Handler = ({ keyspace }, args) => {
+const incrByFloat: Handler = ({ keyspace }, args) => {
   const delta = arg(args, 1).toString('latin1');
   if (/^[+-]?inf(inity)?$/i.test(delta)) throw new CommandError(NOT_FINITE);
-  if (parseDecimal(delta) === undefined) throw new CommandError(NO_FLOAT);
+  if (parseDecimal(delta) === undefined) throw new CommandError(NOT_A_FLOAT_ERROR);
   try {
     return keyspace.ask({ type: 'add', key: arg(args, 0), delta }).value;
   } catch (error) {
-    throw arithmeticError(error, NO_FLOAT, NOT_FINITE);
+    throw arithmeticError(error, NOT_A_FLOAT_ERROR, NOT_FINITE);
   }
 };
 
 const getEx: Handler = (context, args) => {
   if (args.length === 1) return get(context, args);
   const option = word(args, 1);
-  const isTime = TIMES.has(option);
+  const isTime = TIME_OPTIONS.has(option);
   if (args.length !== (isTime ? 3 : 2) || !(isTime || option === 'persist')) throw syntaxError();
-  const lifetime = isTime ? lifetimeOf(option, arg(args, 2), 'getex') : FOREVER;
+  const lifetime = isTime ? lifetimeOf(option, arg(args, 2), 'getex') : NO_EXPIRY;
   return context.keyspace.ask({ type: 'expire', key: arg(args, 0), lifetime, returnValue: true }).value ?? null;
 };
 
@@ -212,7 +212,7 @@ async function setAllIfAbsent(client: RedisClient, args: readonly Buffer[]): Pro
   const unchanged = keys.map((key) => ({ key, version: 0, expiresAtMs: null }));
   const transaction = { type: 'transaction', key: arg(args, 0), unchanged, requests } as const;
   // Later commands of the connection may read any of the keys.
-  const answer = await client.requests.alone((askNow) => askNow(transaction));
+  const answer = await client.requests.runAsBarrier((askNow) => askNow(transaction));
   return answer.type === 'transaction' && answer.replies !== null ? 1 : 0;
 }
 
@@ -242,7 +242,7 @@ const MSETNX: Command = toCommand('string', {
   handler: setAllWhereMissing,
 });
 
-const SET_FACTS: CommandRow = {
+const SET_SPEC: CommandRow = {
   name: 'set',
   arity: -3,
   flags: WRITE,
@@ -252,8 +252,8 @@ const SET_FACTS: CommandRow = {
   summary: 'Sets the value of a key, and optionally its TTL',
 };
 
-const COMPARE_AND_SET = toCommand('string', { ...SET_FACTS, needs: 'valkey9Commands', handler: compareAndSet });
-const COMPARE_DIGEST_AND_SET = toCommand('string', { ...SET_FACTS, needs: 'digests', handler: compareAndSet });
+const COMPARE_AND_SET = toCommand('string', { ...SET_SPEC, needs: 'valkey9Commands', handler: compareAndSet });
+const COMPARE_DIGEST_AND_SET = toCommand('string', { ...SET_SPEC, needs: 'digests', handler: compareAndSet });
 
 function variantOfSet(words: readonly Buffer[]): Command | undefined {
   const at = comparisonIndex(words, 3);
@@ -261,7 +261,7 @@ function variantOfSet(words: readonly Buffer[]): Command | undefined {
   return comparesDigest(words, at) ? COMPARE_DIGEST_AND_SET : COMPARE_AND_SET;
 }
 
-const SETRANGE_FACTS: CommandRow = {
+const SETRANGE_SPEC: CommandRow = {
   name: 'setrange',
   arity: 4,
   flags: ['write', 'denyoom'],
@@ -271,8 +271,8 @@ const SETRANGE_FACTS: CommandRow = {
 };
 
 /** A write beyond the largest value runs on an overlay, because it may have to extend the string in several steps. */
-const SET_FAR_RANGE = toCommand('string', {
-  ...SETRANGE_FACTS,
+const SETRANGE_LARGE = toCommand('string', {
+  ...SETRANGE_SPEC,
   handler(context, args) {
     const reply = setRange(context, args);
     context.notify('$', 'setrange', arg(args, 0));
@@ -293,7 +293,7 @@ const ROWS: readonly CommandRow[] = [
     fastPath: { requestOf: getRequest, replyTo: valueOf },
   },
   {
-    ...SET_FACTS,
+    ...SET_SPEC,
     variantFor: variantOfSet,
     isDirect: true,
     handler: set,
@@ -429,7 +429,7 @@ const ROWS: readonly CommandRow[] = [
     usage: 'key increment',
     summary: 'Increments a decimal number',
     isDirect: true,
-    handler: addDecimal,
+    handler: incrByFloat,
   },
   {
     name: 'append',
@@ -473,10 +473,10 @@ const ROWS: readonly CommandRow[] = [
     handler: getRange,
   },
   {
-    ...SETRANGE_FACTS,
+    ...SETRANGE_SPEC,
     variantFor: (words) => {
-      const [offset = 0, length = 0] = [smallNumberIn(words[2] ?? EMPTY_BYTES), words[3]?.length];
-      return length > 0 && offset + length > LIMITS.maxValueBytes ? SET_FAR_RANGE : undefined;
+      const [offset = 0, length = 0] = [tryParseSmallInt(words[2] ?? EMPTY_BYTES), words[3]?.length];
+      return length > 0 && offset + length > LIMITS.maxValueBytes ? SETRANGE_LARGE : undefined;
     },
     isDirect: true,
     handler: setRange,

@@ -6,7 +6,7 @@ import { assert } from '../../../base/assert.js';
 import { ByteSlab, toLatin1 } from '../../../base/bytes.js';
 import { groupsOf } from '../../../base/groups.js';
 import { LargeMap } from '../../../base/large-map.js';
-import { chained, forEachPaced, ITEMS_PER_PIECE, mapPaced, type Paced, sortPaced } from '../../../base/paced.js';
+import { chained, forEachPaced, ITEMS_PER_SLICE, mapPaced, type Paced, sortPaced } from '../../../base/paced.js';
 import type { Keyspace } from '../../../core/store/keyspace.js';
 import { inOrder, readScores, type ScoredMember, SortedSet } from '../../../core/types/sorted-set.js';
 import {
@@ -16,8 +16,8 @@ import {
   type CommandFlag,
   type CommandRow,
   integer,
-  integerFrom,
-  keysBehind,
+  integerAtLeast,
+  keysAfterNumkeys,
   NO_KEYS,
   ONE_KEY,
   syntaxError,
@@ -141,7 +141,7 @@ function* weightedScores(keyspace: Keyspace, key: Buffer, weight = 1, count = In
   return scores;
 }
 
-function* combineWhole(
+function* combineInMemory(
   context: CommandContext,
   combine: Combine,
   { keys, weights, aggregate }: Sources,
@@ -186,7 +186,7 @@ function* mergeByLookups(
 ): Paced<Scores> {
   const { keyspace } = context;
   const merged = new LargeMap<number>();
-  for (const group of groupsOf(totals, ITEMS_PER_PIECE, Infinity, () => 0)) {
+  for (const group of groupsOf(totals, ITEMS_PER_SLICE, Infinity, () => 0)) {
     const members = group.map(([member]) => SLAB.fromLatin1(member));
     const scores = isSet
       ? fieldValues(keyspace, key, members, 'set').map((found) => (found === null ? undefined : 1))
@@ -226,14 +226,14 @@ function* subtractByLookups(context: CommandContext, sources: Sources): Paced<Sc
   const all = yield* describeSources(context, sources);
   const isLarger = ({ size }: Source): boolean => size > (all[0]?.size ?? 0);
   const keys = all.filter((source) => !isLarger(source)).map(({ key }) => key);
-  let left = yield* combineWhole(context, difference, { ...sources, keys });
+  let left = yield* combineInMemory(context, difference, { ...sources, keys });
   for (const other of all.filter(isLarger))
     left = yield* mergeByLookups(context, left, other, (total, score) => (score === undefined ? total : undefined));
   return left;
 }
 
 function scoresOf(context: CommandContext, combine: Combine, sources: Sources, limit = Infinity): Paced<Scores> {
-  if (combine === union || context.canBeStaged !== true) return combineWhole(context, combine, sources);
+  if (combine === union || context.canBeStaged !== true) return combineInMemory(context, combine, sources);
   return combine === intersection ? intersectByLookups(context, sources, limit) : subtractByLookups(context, sources);
 }
 
@@ -245,13 +245,13 @@ function* combined(context: CommandContext, combine: Combine, sources: Sources):
   );
 }
 
-const returning = (form: Form) =>
+const combineHandler = (form: Form) =>
   function* (context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
     const combination = parseCombination(args, form, false);
     return yield* membersReply(yield* combined(context, form.combine, combination), combination.withScores);
   };
 
-const storing = (form: Form) =>
+const storeHandler = (form: Form) =>
   function* (context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
     const combination = parseCombination(args.slice(1), form, true);
     return yield* store(context, form.name, arg(args, 0), yield* combined(context, form.combine, combination));
@@ -263,7 +263,7 @@ function* intersectionCount(context: CommandContext, args: readonly Buffer[]): P
   if (count > args.length - 1) throw syntaxError();
   const options = args.slice(1 + count);
   if (options.length > 0 && (options.length !== 2 || word(options, 0) !== 'limit')) throw syntaxError();
-  const limit = (options.length > 0 && integerFrom(0, arg(options, 1), "LIMIT can't be negative")) || Infinity;
+  const limit = (options.length > 0 && integerAtLeast(0, arg(options, 1), "LIMIT can't be negative")) || Infinity;
   const keys = args.slice(1, 1 + count);
   const { size } = yield* scoresOf(context, intersection, { keys, weights: [], aggregate: Math.max }, limit);
   return Math.min(size, limit);
@@ -282,10 +282,10 @@ function pairOf(form: Form, summary: string, since: string): readonly CommandRow
       flags: READ,
       keys: NO_KEYS,
       since: '6.2.0',
-      findKeys: keysBehind(0),
+      findKeys: keysAfterNumkeys(0),
       usage: `${KEYS}${options} [WITHSCORES]`,
       summary,
-      handler: returning(form),
+      handler: combineHandler(form),
     },
     {
       name: `${form.name}store`,
@@ -295,9 +295,9 @@ function pairOf(form: Form, summary: string, since: string): readonly CommandRow
       since,
       usage: `destination ${KEYS}${options}`,
       summary: `Stores the result of ${form.name.toUpperCase()}, and returns its size`,
-      findKeys: keysBehind(1),
+      findKeys: keysAfterNumkeys(1),
       storesResult: true,
-      handler: storing({ ...form, name: `${form.name}store` }),
+      handler: storeHandler({ ...form, name: `${form.name}store` }),
     },
   ];
 }
@@ -326,7 +326,7 @@ const ROWS: readonly CommandRow[] = [
     since: '7.0.0',
     usage: `${KEYS} [LIMIT limit]`,
     summary: 'Returns the size of the intersection',
-    findKeys: keysBehind(0),
+    findKeys: keysAfterNumkeys(0),
     handler: intersectionCount,
   },
 ];

@@ -1,7 +1,7 @@
 /** Implements the sorted-set commands for single members and for the members at either end. */
 import { groupsOf } from '../../../base/groups.js';
 import { LargeMap } from '../../../base/large-map.js';
-import { forEachPaced, ITEMS_PER_PIECE, mapPaced, type Paced } from '../../../base/paced.js';
+import { forEachPaced, ITEMS_PER_SLICE, mapPaced, type Paced } from '../../../base/paced.js';
 import { nameOf } from '../../../core/store/databases.js';
 import type { Keyspace } from '../../../core/store/keyspace.js';
 import { membersIn, readScores, type ScoredMember, SortedSet } from '../../../core/types/sorted-set.js';
@@ -11,12 +11,12 @@ import {
   CommandError,
   type CommandFlag,
   type CommandRow,
-  integerFrom,
-  keysBehind,
+  integerAtLeast,
+  keysAfterNumkeys,
   NO_KEYS,
   positive,
   randomCount,
-  smallNumberIn,
+  tryParseSmallInt,
   syntaxError,
   COUNTED_ELEMENTS,
   type RepeatedElements,
@@ -27,9 +27,9 @@ import { type CommandContext, type Handler, notifyRemoval } from '../../exec/def
 import { doubleText, parseDouble } from '../../resp/doubles.js';
 import type { Reply } from '../../resp/replies.js';
 import { textOf } from '../../scripts/program.js';
-import { countingElements, fieldValues } from '../hash/field-reads.js';
+import { elementCountHandler, fieldValues } from '../hash/field-reads.js';
 import { below, maxRandomBytes } from '../hash/random-fields.js';
-import { scanning } from '../hash/scan-fields.js';
+import { scanHandler } from '../hash/scan-fields.js';
 
 const READ: readonly CommandFlag[] = ['readonly', 'fast'];
 const WRITE: readonly CommandFlag[] = ['write', 'denyoom', 'fast'];
@@ -52,15 +52,15 @@ const INCREMENT: ReadonlySet<string> = new Set(['incr']);
 const NO_OPTIONS: ReadonlySet<string> = new Set();
 
 function scoreArg(bytes: Buffer): number {
-  const score = smallNumberIn(bytes) ?? parseDouble(textOf(bytes));
+  const score = tryParseSmallInt(bytes) ?? parseDouble(textOf(bytes));
   if (score === undefined) throw new CommandError('ERR value is not a valid float');
   return score;
 }
 
 /** Returns the options of ZADD, and the index of the first score. */
-function addOptionsIn(args: readonly Buffer[]): readonly [options: ReadonlySet<string>, at: number] {
+function parseAddOptions(args: readonly Buffer[]): readonly [options: ReadonlySet<string>, at: number] {
   let at = 1;
-  while (at < args.length && smallNumberIn(arg(args, at)) === undefined && ADD_OPTIONS.has(word(args, at))) at++;
+  while (at < args.length && tryParseSmallInt(arg(args, at)) === undefined && ADD_OPTIONS.has(word(args, at))) at++;
   if (at === args.length || (args.length - at) % 2 !== 0) throw syntaxError();
   if (at === 1) return [NO_OPTIONS, at];
   const options = new Set(args.slice(1, at).map((_, i) => word(args, 1 + i)));
@@ -78,7 +78,7 @@ function addOptionsIn(args: readonly Buffer[]): readonly [options: ReadonlySet<s
 
 /** Branch pages hold whole members as separators, so adding one large member also rewrites others. */
 const SCORED_MEMBERS: RepeatedElements = {
-  start: (args) => addOptionsIn(args)[1],
+  start: (args) => parseAddOptions(args)[1],
   width: 2,
   check: (args, at) => scoreArg(arg(args, at)),
   copies: 4,
@@ -86,7 +86,7 @@ const SCORED_MEMBERS: RepeatedElements = {
 };
 
 const add: Handler = (context, args) => {
-  const [options, at] = addOptionsIn(args);
+  const [options, at] = parseAddOptions(args);
   const members: ScoredMember[] = [];
   for (let i = at; i < args.length; i += 2) members.push({ score: scoreArg(arg(args, i)), member: arg(args, i + 1) });
   return addAll(context, arg(args, 0), members, options);
@@ -108,7 +108,7 @@ export function* addAll(
   let [added, changed, seen] = [0, 0, 0];
   let lastScore: number | undefined;
   for (const { member, score: given } of members) {
-    if (++seen % ITEMS_PER_PIECE === 0) yield;
+    if (++seen % ITEMS_PER_SLICE === 0) yield;
     const old = set.scoreOf(member);
     const score = increments ? (old ?? 0) + given : given;
     if (Number.isNaN(score)) throw new CommandError('ERR resulting score is not a number (NaN)');
@@ -199,12 +199,12 @@ interface Popped {
 
 /** Handles the arguments `numkeys key [key ...] MIN|MAX [COUNT count]`. */
 export function* popFromAnySortedSet(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
-  const rankCount = integerFrom(1, arg(args, 0), 'numkeys should be greater than 0');
+  const rankCount = integerAtLeast(1, arg(args, 0), 'numkeys should be greater than 0');
   const options = args.slice(1 + rankCount);
   const end = word(options, 0);
   if (end !== 'min' && end !== 'max') throw syntaxError();
   if (options.length !== 1 && (options.length !== 3 || word(options, 1) !== 'count')) throw syntaxError();
-  const count = options.length === 1 ? 1 : integerFrom(1, arg(options, 2), 'count should be greater than 0');
+  const count = options.length === 1 ? 1 : integerAtLeast(1, arg(options, 2), 'count should be greater than 0');
   const popped = yield* popFirstScored(context, args.slice(1, 1 + rankCount), end, count);
   if (popped === undefined) return { type: 'no-array' };
   return [popped.name, yield* mapPaced(popped.taken, scoredPair)];
@@ -215,7 +215,7 @@ function* random(context: CommandContext, args: readonly Buffer[]): Paced<Reply>
   const set = SortedSet.open(context.keyspace, arg(args, 0));
   if (query === undefined) return set.at(below(context, set.count))?.member ?? null;
   const { count, withValues } = query;
-  const ranks = count < 0 ? repeatingPlaces(context, set.count, -count) : rankCount(context, set.count, count);
+  const ranks = count < 0 ? randomRanks(context, set.count, -count) : rankCount(context, set.count, count);
   const found = yield* membersAt(set, ranks, count < 0 ? maxRandomBytes(context) : Infinity);
   return withValues ? yield* scoredReply(found) : found.map(({ member }) => member);
 }
@@ -231,7 +231,7 @@ function* rankCount(context: CommandContext, of: number, count: number): Iterabl
   }
 }
 
-function* repeatingPlaces(context: CommandContext, of: number, count: number): Iterable<number> {
+function* randomRanks(context: CommandContext, of: number, count: number): Iterable<number> {
   for (let left = of === 0 ? 0 : count; left > 0; left--) yield below(context, of);
 }
 
@@ -241,7 +241,7 @@ const REPLY_BYTES = 32;
 function* membersAt(set: SortedSet, chosen: Iterable<number>, maxBytes: number): Paced<ScoredMember[]> {
   const members: ScoredMember[] = [];
   let bytes = 0;
-  for (const ranks of groupsOf(chosen, ITEMS_PER_PIECE, Infinity, () => 0)) {
+  for (const ranks of groupsOf(chosen, ITEMS_PER_SLICE, Infinity, () => 0)) {
     yield* set.readRanksAhead(ranks.map((rank) => [rank, rank + 1]));
     for (const rank of ranks) {
       const found = set.at(rank);
@@ -250,7 +250,7 @@ function* membersAt(set: SortedSet, chosen: Iterable<number>, maxBytes: number):
       bytes += found.member.length + REPLY_BYTES;
       if (bytes > maxBytes) throw new CommandError(`ERR the members exceed ${maxBytes} bytes; request fewer`);
     }
-    if (ranks.length === ITEMS_PER_PIECE) yield;
+    if (ranks.length === ITEMS_PER_SLICE) yield;
   }
   return members;
 }
@@ -264,7 +264,7 @@ const ROWS: readonly CommandRow[] = [
     usage: 'key',
     summary: 'Returns the number of members',
     isDirect: true,
-    handler: countingElements('zset'),
+    handler: elementCountHandler('zset'),
   },
   {
     name: 'zscore',
@@ -294,7 +294,7 @@ const ROWS: readonly CommandRow[] = [
     usage: 'key cursor [MATCH pattern] [COUNT count] [NOSCORES]',
     summary: 'Iterates over the members and scores; a member that exists throughout the scan is returned once',
     isDirect: true,
-    handler: scanning('zset', (field) =>
+    handler: scanHandler('zset', (field) =>
       membersIn(field).map(({ member, score }) => [member, Buffer.from(doubleText(score))]),
     ),
   },
@@ -373,7 +373,7 @@ const ROWS: readonly CommandRow[] = [
     since: '7.0.0',
     usage: 'numkeys key [key ...] MIN | MAX [COUNT count]',
     summary: 'Pops members from the first non-empty sorted set',
-    findKeys: keysBehind(0),
+    findKeys: keysAfterNumkeys(0),
     delivers: 'wholeCount',
     handler: popFromAnySortedSet,
   },

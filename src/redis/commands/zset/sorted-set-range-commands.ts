@@ -14,7 +14,7 @@ import {
   ranksIn,
   sizeOf,
 } from './sorted-set-ranges.js';
-import { removingRange } from './sorted-set-removal.js';
+import { removeRangeCommand } from './sorted-set-removal.js';
 
 const READ: readonly CommandFlag[] = ['readonly'];
 
@@ -159,7 +159,7 @@ const ROWS: readonly CommandRow[] = [
 
 export const SORTED_SET_RANGE_COMMANDS: readonly Command[] = [
   ...ROWS.map((row) => toCommand('zset', row)),
-  removingRange(
+  removeRangeCommand(
     {
       name: 'zremrangebyrank',
       arity: 4,
@@ -170,7 +170,7 @@ export const SORTED_SET_RANGE_COMMANDS: readonly Command[] = [
     },
     'rank',
   ),
-  removingRange(
+  removeRangeCommand(
     {
       name: 'zremrangebyscore',
       arity: 4,
@@ -181,7 +181,7 @@ export const SORTED_SET_RANGE_COMMANDS: readonly Command[] = [
     },
     'score',
   ),
-  removingRange(
+  removeRangeCommand(
     {
       name: 'zremrangebylex',
       arity: 4,

@@ -29,23 +29,23 @@ function byRank(first: Buffer, last: Buffer, isReversed: boolean): Range {
 
 interface Bound<Value> {
   readonly value: Value;
-  readonly isExcluded: boolean;
+  readonly isExclusive: boolean;
 }
 
 function scoreBound(bytes: Buffer): Bound<number> {
   const given = bytes.toString('latin1');
-  const isExcluded = given.startsWith('(');
-  const text = isExcluded ? given.slice(1) : given;
+  const isExclusive = given.startsWith('(');
+  const text = isExclusive ? given.slice(1) : given;
   const value = text === '' ? 0 : parseDouble(text);
   if (value === undefined) throw new CommandError('ERR min or max is not a float');
-  return { value, isExcluded };
+  return { value, isExclusive };
 }
 
 function byScore(lower: Buffer, upper: Buffer): Range {
   const [min, max] = [scoreBound(lower), scoreBound(upper)];
   return (set) => {
-    const from = set.rankOfScore(min.value, min.isExcluded);
-    return [from, set.rankOfScore(max.value, !max.isExcluded)];
+    const from = set.rankOfScore(min.value, min.isExclusive);
+    return [from, set.rankOfScore(max.value, !max.isExclusive)];
   };
 }
 
@@ -56,7 +56,7 @@ function lexBound(bytes: Buffer): '-' | '+' | Bound<Buffer> {
   if (!text.startsWith('(') && !text.startsWith('[')) {
     throw new CommandError('ERR min or max not valid string range item');
   }
-  return { value: bytes.subarray(1), isExcluded: text.startsWith('(') };
+  return { value: bytes.subarray(1), isExclusive: text.startsWith('(') };
 }
 
 function byLex(lower: Buffer, upper: Buffer): Range {
@@ -64,8 +64,8 @@ function byLex(lower: Buffer, upper: Buffer): Range {
   return (set) => {
     const rankOf = (bound: typeof min, isLast: boolean): number => {
       if (typeof bound === 'string') return bound === '-' ? 0 : set.count;
-      const isBehind = bound.isExcluded !== isLast;
-      return rankOfMember(set, concatBytes([bound.value, isBehind ? ZERO : EMPTY_BYTES]));
+      const isAfter = bound.isExclusive !== isLast;
+      return rankOfMember(set, concatBytes([bound.value, isAfter ? ZERO : EMPTY_BYTES]));
     };
     return [rankOf(min, false), rankOf(max, true)];
   };

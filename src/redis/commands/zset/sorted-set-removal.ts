@@ -6,7 +6,7 @@ import type { RankRange } from '../../../core/types/read-ahead.js';
 import { SortedSet } from '../../../core/types/sorted-set.js';
 import { arg, type Command, type CommandRow, integer } from '../../exec/definition/command.js';
 import { type CommandContext, type Handler, notifyRemoval } from '../../exec/definition/handler.js';
-import { ITEMS_PER_STEP, type Removal, removingCommand } from '../../fallback/index.js';
+import { ITEMS_PER_STEP, type Removal, removalCommand } from '../../fallback/index.js';
 import { type RangeKind, rangeOf, sizeOf } from './sorted-set-ranges.js';
 
 /** The most members removed by one log entry. This many take a node a few tenths of a second. */
@@ -18,33 +18,33 @@ const ITEMS_PER_MEMBER = 25;
  * What stays is written before the rest is freed, so it must fit the reserve of a full store. The steps to which a
  * command falls back there never rebuild. A set that has more members than a step is not compact.
  */
-function isWorthRebuilding({ canBeStaged }: CommandContext, removed: number, left: number): boolean {
-  return canBeStaged === true && removed > ITEMS_PER_STEP && left <= ITEMS_PER_STEP;
+function shouldRebuild({ canBeStaged }: CommandContext, removed: number, remaining: number): boolean {
+  return canBeStaged === true && removed > ITEMS_PER_STEP && remaining <= ITEMS_PER_STEP;
 }
 
 /** Replaces the set with its members outside a range. The old one is freed lazily, without reading its members. */
-function* keepOnlyOutside({ keyspace }: CommandContext, set: SortedSet, [from, to]: RankRange): Paced<void> {
+function* rebuildWithoutRange({ keyspace }: CommandContext, set: SortedSet, [from, to]: RankRange): Paced<void> {
   const { key, count } = set;
   const kept = (yield* set.slice(0, from)).concat(yield* set.slice(to, count));
   const { expiresAtMs } = keyspace.ask({ type: 'inspect', key });
   keyspace.ask({ type: 'delete', key, condition: ALWAYS });
   const rebuilt = SortedSet.open(keyspace, key);
-  yield* rebuilt.refill(kept);
+  yield* rebuilt.rebuild(kept);
   rebuilt.save();
   if (expiresAtMs !== null) keyspace.ask({ type: 'expire', key, lifetime: { type: 'until', atMs: expiresAtMs } });
 }
 
-const removing = (name: string, kind: RangeKind): Handler =>
+const removeHandler = (name: string, kind: RangeKind): Handler =>
   function* (context, args) {
     const find = rangeOf(kind, arg(args, 1), arg(args, 2));
     const set = SortedSet.open(context.keyspace, arg(args, 0));
     const ranks = find(set);
     const size = sizeOf(ranks);
     if (size === 0) return 0;
-    const left = set.count - size;
+    const remaining = set.count - size;
     // Deleting the key reads no member.
-    if (left === 0) context.keyspace.ask({ type: 'delete', key: set.key, condition: ALWAYS });
-    else if (isWorthRebuilding(context, size, left)) yield* keepOnlyOutside(context, set, ranks);
+    if (remaining === 0) context.keyspace.ask({ type: 'delete', key: set.key, condition: ALWAYS });
+    else if (shouldRebuild(context, size, remaining)) yield* rebuildWithoutRange(context, set, ranks);
     else if (size > MAX_UNSTAGED_MEMBERS && context.isStaged !== true && REMOVALS[kind].isRepeatable?.(args) !== false)
       throw new DcacheError('VALUE_TOO_LARGE', `${size} members are too many to remove atomically`);
     else {
@@ -52,7 +52,7 @@ const removing = (name: string, kind: RangeKind): Handler =>
       yield* set.remove(...ranks);
       set.save();
     }
-    notifyRemoval(context, 'z', name, set.key, left);
+    notifyRemoval(context, 'z', name, set.key, remaining);
     return size;
   };
 
@@ -73,6 +73,6 @@ const REMOVALS: Readonly<Record<RangeKind, Removal>> = {
 };
 
 /** @param row The command's definition without its handler. */
-export function removingRange(row: Omit<CommandRow, 'handler'>, kind: RangeKind): Command {
-  return removingCommand('zset', { ...row, handler: removing(row.name, kind) }, REMOVALS[kind]);
+export function removeRangeCommand(row: Omit<CommandRow, 'handler'>, kind: RangeKind): Command {
+  return removalCommand('zset', { ...row, handler: removeHandler(row.name, kind) }, REMOVALS[kind]);
 }

@@ -38,7 +38,7 @@ export type CommandFlag =
   | 'blocking'
   | 'movablekeys';
 
-export interface CommandFacts {
+export interface CommandSpec {
   /** The name in lower case. */
   readonly name: string;
   /** The number of arguments including the name. A negative number is a minimum. */
@@ -53,7 +53,7 @@ export interface CommandFacts {
    * Returns the positions of further keys, which vary between requests.
    * @param args The arguments without the name.
    */
-  readonly findKeys?: (args: readonly Buffer[]) => CommandFacts['keys'];
+  readonly findKeys?: (args: readonly Buffer[]) => CommandSpec['keys'];
   readonly group: CommandGroup;
   /** The Redis version that introduced the command. */
   readonly since: string;

@@ -42,7 +42,7 @@ const BY_GROUP: Readonly<Partial<Record<CommandGroup, Category>>> = {
   scripting: 'scripting',
   pubsub: 'pubsub',
 };
-const OF_KEYS: readonly CommandGroup[] = [
+const KEYSPACE_GROUPS: readonly CommandGroup[] = [
   'string',
   'hash',
   'set',
@@ -59,11 +59,11 @@ const DANGEROUS: readonly string[] = ['keys', 'flushdb', 'flushall', 'swapdb', '
 const CONTAINERS: readonly string[] = ['client', 'function', 'object', 'script'];
 
 export function categoriesOf({ name, group, flags }: Command): readonly Category[] {
-  const isOfKeys = OF_KEYS.includes(group);
+  const isKeyCommand = KEYSPACE_GROUPS.includes(group);
   const ofGroup = CONTAINERS.includes(name) ? undefined : BY_GROUP[group];
   return CATEGORIES.filter((category) => {
-    if (category === 'read') return isOfKeys && flags.includes('readonly');
-    if (category === 'write') return isOfKeys && flags.includes('write');
+    if (category === 'read') return isKeyCommand && flags.includes('readonly');
+    if (category === 'write') return isKeyCommand && flags.includes('write');
     if (category === 'fast' || category === 'slow') return flags.includes('fast') === (category === 'fast');
     return category === 'dangerous' ? DANGEROUS.includes(name) : category === ofGroup;
   });

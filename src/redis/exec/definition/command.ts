@@ -3,14 +3,14 @@ import { DcacheError } from '../../../base/errors.js';
 import type { Feature } from '../../../base/features.js';
 import { LIMITS } from '../../../base/limits.js';
 import type { Role } from '../../../core/cluster/users/users.js';
-import { FOREVER, type KeyRequest, type Lifetime } from '../../../core/store/requests.js';
+import { NO_EXPIRY, type KeyRequest, type Lifetime } from '../../../core/store/requests.js';
 import { MAX_48_BITS } from '../../../core/store/segments/record.js';
 import type { Ask, KvAnswer } from '../../../service/ask.js';
 import type { Reply } from '../../resp/replies.js';
 import { textOf } from '../../scripts/program.js';
 import type { RedisClient } from '../../server/redis-client.js';
 import type { SlotOwners } from '../../server/slot-owners.js';
-import type { CommandFacts, CommandFlag, CommandGroup } from './command-facts.js';
+import type { CommandSpec, CommandFlag, CommandGroup } from './command-facts.js';
 
 export type { CommandFlag, CommandGroup };
 
@@ -21,7 +21,7 @@ export interface FastPath {
   readonly replyTo: (answer: KvAnswer) => Reply;
 }
 
-export interface Command extends CommandFacts {
+export interface Command extends CommandSpec {
   /** Returns the command to run instead, if an option changes how it is executed. `words` include the name. */
   readonly variantFor?: (words: readonly Buffer[]) => Command | undefined;
   /** Set for GET and SET. */
@@ -37,7 +37,7 @@ export interface Command extends CommandFacts {
    * that.
    */
   readonly inSteps?: {
-    readonly suits: (args: readonly Buffer[]) => boolean;
+    readonly appliesTo: (args: readonly Buffer[]) => boolean;
     readonly run: (client: RedisClient, ask: Ask, args: readonly Buffer[]) => Promise<Reply>;
   };
   /** Set for a command that may be split if it names too many elements for one step (split-command.ts). */
@@ -83,7 +83,7 @@ export function toCommand(group: CommandGroup, row: CommandRow): Command {
 }
 
 /** @param words The number of arguments including the name. */
-export function hasArity({ arity }: CommandFacts, words: number): boolean {
+export function hasArity({ arity }: CommandSpec, words: number): boolean {
   return arity > 0 ? words === arity : words >= -arity;
 }
 
@@ -122,14 +122,16 @@ export function unlessWrongType<Result>(read: () => Result): Result | null {
  * Returns advice on how to put keys in the same hash slot.
  * @param isCluster Whether this is the Redis Cluster port, whose clients have only database 0.
  */
-export function sameSlotAdvice(isCluster: boolean): string {
-  const braces = 'give them a common hash tag, like {cart:7}items and {cart:7}total';
-  return isCluster ? braces : `${braces}, or use one of the databases 8 to 15, whose keys are all in one slot`;
+export function sameSlotHint(isCluster: boolean): string {
+  const hashTagHint = 'give them a common hash tag, like {cart:7}items and {cart:7}total';
+  return isCluster
+    ? hashTagHint
+    : `${hashTagHint}, or use one of the databases 8 to 15, whose keys are all in one slot`;
 }
 
 /** @param owners The slot owners, on the Redis Cluster port. */
 export function crossSlot(owners: SlotOwners | undefined): CommandError {
-  const remedy = sameSlotAdvice(owners !== undefined);
+  const remedy = sameSlotHint(owners !== undefined);
   return new CommandError(`CROSSSLOT Keys in request don't hash to the same slot: ${remedy}`);
 }
 
@@ -137,18 +139,18 @@ export function crossSlot(owners: SlotOwners | undefined): CommandError {
  * Clamps an absolute expiry time to the store's range. A time before the Unix epoch becomes 0, which is equally in the
  * past.
  */
-export function endOf(ms: bigint): number {
+export function clampExpiry(ms: bigint): number {
   return Math.min(Math.max(Number(ms), 0), MAX_48_BITS);
 }
 
 /** Returns a TTL of `ms`, which must be positive. A TTL above the store's maximum duration becomes an absolute time. */
 export function lifetimeAfter(ms: bigint): Lifetime {
   if (ms <= LIMITS.maxTtlMs) return { type: 'ttl', ttlMs: Number(ms) };
-  return { type: 'until', atMs: endOf(BigInt(Date.now()) + ms) };
+  return { type: 'until', atMs: clampExpiry(BigInt(Date.now()) + ms) };
 }
 
 export function lifetimeUntil(expiresAtMs: number | null): Lifetime {
-  return expiresAtMs === null ? FOREVER : { type: 'until', atMs: expiresAtMs };
+  return expiresAtMs === null ? NO_EXPIRY : { type: 'until', atMs: expiresAtMs };
 }
 
 /** Returns the argument at `index`, whose presence the arity check has ensured. */
@@ -182,7 +184,7 @@ export function int64(bytes: Buffer): bigint {
 const ZERO = 0x30;
 
 /** The fast path for parsing: returns a canonical non-negative integer of up to nine digits, and otherwise undefined. */
-export function smallNumberIn(bytes: Uint8Array): number | undefined {
+export function tryParseSmallInt(bytes: Uint8Array): number | undefined {
   if (bytes.length === 0 || bytes.length > 9 || (bytes[0] === ZERO && bytes.length > 1)) return undefined;
   let value = 0;
   for (let i = 0; i < bytes.length; i++) {
@@ -195,7 +197,7 @@ export function smallNumberIn(bytes: Uint8Array): number | undefined {
 
 /** Works like `int64`, but rounds values that a double cannot represent exactly. */
 export function integer(bytes: Buffer): number {
-  const small = smallNumberIn(bytes);
+  const small = tryParseSmallInt(bytes);
   if (small !== undefined) return small;
   const text = textOf(bytes);
   if (/^(?:0|-?[1-9]\d{0,14})$/.test(text)) return Number(text);
@@ -203,7 +205,7 @@ export function integer(bytes: Buffer): number {
 }
 
 /** @param problem The error message for anything but an integer of at least `min`. */
-export function integerFrom(min: number, bytes: Buffer, problem: string): number {
+export function integerAtLeast(min: number, bytes: Buffer, problem: string): number {
   const text = textOf(bytes);
   const value = /^(?:0|-?[1-9]\d{0,18})$/.test(text) ? Number(text) : NaN;
   if (value >= min && value <= Number(MAX_INT64)) return value;
@@ -231,7 +233,7 @@ export function randomCount(
 }
 
 /** Returns `findKeys` for commands whose keys follow `numkeys`, which is at `index`. */
-export const keysBehind =
+export const keysAfterNumkeys =
   (index: number) =>
   (args: readonly Buffer[]): Command['keys'] => {
     const count = Number(args[index]?.toString('latin1'));
@@ -274,6 +276,6 @@ export function isTimeSliced(command: Command | undefined): boolean {
  * Returns whether a command must be a barrier. That includes one with so many keys that following commands would
  * overtake the later ones.
  */
-export function mustBeBarrier(command: CommandFacts, args: readonly Buffer[]): boolean {
+export function mustBeBarrier(command: CommandSpec, args: readonly Buffer[]): boolean {
   return command.isBarrier === true || args.length > LIMITS.maxRequestsPerRedisConnection;
 }

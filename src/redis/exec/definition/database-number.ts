@@ -3,7 +3,7 @@ import { DATABASES } from '../../../core/store/databases.js';
 import type { RedisNode } from '../../server/redis-client.js';
 import { CommandError, integer } from './command.js';
 
-export const NOT_YET =
+export const UPGRADE_PENDING_ERROR =
   'databases other than 0 need release 0.3.0 on all nodes: dcache cluster status lists the older nodes';
 
 /** @throws CommandError if the number is invalid or out of range. */
@@ -20,14 +20,14 @@ export function databaseNumber(bytes: Buffer): number {
 export function requireDatabase({ owners, service }: RedisNode, database: number, refusal: string): void {
   if (database === 0) return;
   if (owners !== undefined) throw new CommandError(`ERR ${refusal} in cluster mode`);
-  if (!service.features.databases) throw new CommandError(`ERR ${NOT_YET}`);
+  if (!service.features.databases) throw new CommandError(`ERR ${UPGRADE_PENDING_ERROR}`);
 }
 
 /**
  * Returns the database of the commands after a SELECT in a transaction. A refused SELECT changes nothing, and EXEC
  * reports its error.
  */
-export function databaseBehind(node: RedisNode, before: number, [index]: readonly Buffer[]): number {
+export function databaseAfter(node: RedisNode, before: number, [index]: readonly Buffer[]): number {
   try {
     const database = index === undefined ? before : databaseNumber(index);
     requireDatabase(node, database, '');

@@ -24,7 +24,7 @@ const NEVER_REFUSED = names(
 );
 
 /** The commands that follow a failed wait within this time fail with it, or a pipeline would wait once for each. */
-const SAME_FAILURE_MS = 100;
+const FAILURE_CACHE_MS = 100;
 const failures = new WeakMap<RedisClient, { readonly error: unknown; atMs: number }>();
 
 export function mustAwaitCatchUp({ node }: RedisClient, { name }: Command): boolean {
@@ -34,13 +34,13 @@ export function mustAwaitCatchUp({ node }: RedisClient, { name }: Command): bool
 /** Resolves when the command may run. Rejects if the node stays behind, or the user turns out to lack the role. */
 export async function awaitCatchUp(client: RedisClient, command: Command): Promise<void> {
   const failure = failures.get(client);
-  const hasJustFailed = failure !== undefined && performance.now() - failure.atMs < SAME_FAILURE_MS;
+  const failedRecently = failure !== undefined && performance.now() - failure.atMs < FAILURE_CACHE_MS;
   try {
-    if (hasJustFailed) throw failure.error;
+    if (failedRecently) throw failure.error;
     await client.node.service.untilCaughtUp();
   } catch (error) {
-    if (!hasJustFailed) failures.set(client, { error, atMs: performance.now() });
-    if (NEVER_REFUSED.has(command.name)) client.cutOff();
+    if (!failedRecently) failures.set(client, { error, atMs: performance.now() });
+    if (NEVER_REFUSED.has(command.name)) client.disconnect();
     if (client.transaction !== undefined) client.transaction.isBroken = true;
     throw error;
   }

@@ -1,7 +1,7 @@
 /** Refuses a command that would add too large an element to a collection, before it does any work. */
 import { LIMITS } from '../../../base/limits.js';
-import { ITEMS_PER_PIECE, type Paced } from '../../../base/paced.js';
-import { LARGE_ELEMENTS_NOT_YET } from '../../../service/compat/version-gate.js';
+import { ITEMS_PER_SLICE, type Paced } from '../../../base/paced.js';
+import { LARGE_ELEMENTS_UNSUPPORTED } from '../../../service/compat/version-gate.js';
 import { type Command, CommandError, type CommandGroup } from './command.js';
 
 const COLLECTION_GROUPS: readonly CommandGroup[] = ['hash', 'set', 'list', 'zset', 'geo', 'stream'];
@@ -21,7 +21,7 @@ export function checkElementSizes(
   for (const { length } of args) {
     bytes += length;
     if (length <= max) continue;
-    const reason = allowsLarge ? `at most ${max} are allowed` : `and ${LARGE_ELEMENTS_NOT_YET}`;
+    const reason = allowsLarge ? `at most ${max} are allowed` : `and ${LARGE_ELEMENTS_UNSUPPORTED}`;
     throw new CommandError(`ERR an element has ${length} bytes, ${reason}; nothing was changed`);
   }
   if (bytes <= LIMITS.maxFieldBytes || name !== 'xadd') return;
@@ -34,9 +34,9 @@ export function checkElementSizes(
 export function* checkElementSizesPaced(command: Command, args: readonly Buffer[]): Paced<void> {
   if (!COLLECTION_GROUPS.includes(command.group)) return;
   // The arguments of XADD form one element.
-  if (args.length <= ITEMS_PER_PIECE || command.name === 'xadd') return checkElementSizes(command, args, true);
-  for (let at = 0; at < args.length; at += ITEMS_PER_PIECE) {
-    checkElementSizes(command, args.slice(at, at + ITEMS_PER_PIECE), true);
+  if (args.length <= ITEMS_PER_SLICE || command.name === 'xadd') return checkElementSizes(command, args, true);
+  for (let at = 0; at < args.length; at += ITEMS_PER_SLICE) {
+    checkElementSizes(command, args.slice(at, at + ITEMS_PER_SLICE), true);
     yield;
   }
 }

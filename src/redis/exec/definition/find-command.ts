@@ -8,7 +8,7 @@ import type { RedisClient } from '../../server/redis-client.js';
 import { type Command, CommandError, hasArity, roleOf } from './command.js';
 
 /** The commands allowed while subscribed in RESP2, which cannot distinguish replies from messages. */
-const WHILE_LISTENING = new Set(
+const ALLOWED_WHILE_SUBSCRIBED = new Set(
   'subscribe unsubscribe psubscribe punsubscribe ssubscribe sunsubscribe ping quit reset'.split(' '),
 );
 
@@ -35,9 +35,9 @@ export function findCommand(
   const { owners } = client.node;
   const role = roleOf(command);
   if (role !== undefined) {
-    if (client.authContext.mustComeAgain) return undefined;
+    if (client.authContext.mustReconnect) return undefined;
     try {
-      client.authContext.may(role);
+      client.authContext.requireRole(role);
     } catch (error) {
       client.stats.onRejected(name);
       return new CommandError(failureText(error));
@@ -45,13 +45,15 @@ export function findCommand(
   }
   if (fits && client.node.isLoading && !runsWhileLoading(command)) {
     client.stats.onRejected(name);
-    return client.node.hangsUp ? undefined : new CommandError('LOADING Redis is loading the dataset in memory');
+    return client.node.disconnectsOnFailure
+      ? undefined
+      : new CommandError('LOADING Redis is loading the dataset in memory');
   }
   // Clients that send only transactions may not refresh their slot map, so their commands are forwarded.
-  const mayMove = fits && client.transaction === undefined;
-  const elsewhere = mayMove && owners && redirection(owners, command, args.slice(1));
-  if (elsewhere) return new CommandError(elsewhere);
-  if (fits && client.isListening && client.protocol === 2 && !WHILE_LISTENING.has(name)) {
+  const mayRedirect = fits && client.transaction === undefined;
+  const redirect = mayRedirect && owners && redirection(owners, command, args.slice(1));
+  if (redirect) return new CommandError(redirect);
+  if (fits && client.isSubscribed && client.protocol === 2 && !ALLOWED_WHILE_SUBSCRIBED.has(name)) {
     const allowed = '(P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET';
     return new CommandError(`ERR Can't execute '${name}': only ${allowed} are allowed in this context`);
   }
@@ -72,7 +74,7 @@ function runsWhileLoading({ name, flags }: Command): boolean {
 export function authorize(client: RedisClient, command: Command): void {
   const role = roleOf(command);
   try {
-    if (role !== undefined) client.authContext.may(role);
+    if (role !== undefined) client.authContext.requireRole(role);
   } catch (error) {
     if (client.transaction !== undefined) client.transaction.isBroken = true;
     throw error;
@@ -81,8 +83,8 @@ export function authorize(client: RedisClient, command: Command): void {
 
 function unknownCommand({ node }: RedisClient, [name, ...args]: readonly Buffer[]): string {
   const shown = (bytes: Buffer | undefined): string => `'${(bytes ?? '').toString().slice(0, 128)}'`;
-  const beginning = args.slice(0, 20).map((bytes) => `${shown(bytes)} `);
-  const problem = `ERR unknown command ${shown(name)}, with args beginning with: ${beginning.join('').slice(0, 256)}`;
+  const firstArgs = args.slice(0, 20).map((bytes) => `${shown(bytes)} `);
+  const problem = `ERR unknown command ${shown(name)}, with args beginning with: ${firstArgs.join('').slice(0, 256)}`;
   const reason = node.serverMode === 'sentinel' ? NOT_A_DATA_PORT : unsupportedReason(String(name));
   return reason === undefined ? problem : `${problem}; ${reason}`;
 }

@@ -2,7 +2,7 @@
  * Defines a command as one function from a context and arguments to a reply. The same function serves a lone command,
  * EXEC and `redis.call` (docs/internals/architecture.md).
  */
-import { finished, ITEMS_PER_PIECE, type Paced } from '../../../base/paced.js';
+import { finished, ITEMS_PER_SLICE, type Paced } from '../../../base/paced.js';
 import type { Keyspace } from '../../../core/store/keyspace.js';
 import { ALWAYS, type EventClass } from '../../../core/store/requests.js';
 import type { StreamWriter } from '../../../core/types/stream.js';
@@ -50,13 +50,13 @@ export function replyOf(result: Reply | Paced<Reply>): Reply {
 }
 
 /** Works like `mapPaced`, for requests whose values may be large. */
-export function* mapRequests<Item, Made>(
+export function* mapRequests<Item, Result>(
   context: CommandContext,
   items: Iterable<Item>,
-  make: (item: Item) => Made,
-): Paced<Made[]> {
-  const made: Made[] = [];
-  for (const item of items) if (made.push(make(item)) % ITEMS_PER_PIECE === 0 || context.isPauseDue === true) yield;
+  make: (item: Item) => Result,
+): Paced<Result[]> {
+  const made: Result[] = [];
+  for (const item of items) if (made.push(make(item)) % ITEMS_PER_SLICE === 0 || context.isPauseDue === true) yield;
   return made;
 }
 

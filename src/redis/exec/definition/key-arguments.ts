@@ -4,9 +4,9 @@
  */
 import { filterPaced, mapPaced, type Paced } from '../../../base/paced.js';
 import { markOf } from '../../../core/store/databases.js';
-import type { CommandFacts } from './command-facts.js';
+import type { CommandSpec } from './command-facts.js';
 
-function keyPredicateOf({ keys, findKeys }: CommandFacts, args: readonly Buffer[]): (index: number) => boolean {
+function keyPredicateOf({ keys, findKeys }: CommandSpec, args: readonly Buffer[]): (index: number) => boolean {
   const ranges = findKeys === undefined ? [keys] : [keys, findKeys(args)];
   return (index) =>
     ranges.some(([first, last, step]) => {
@@ -16,7 +16,7 @@ function keyPredicateOf({ keys, findKeys }: CommandFacts, args: readonly Buffer[
 }
 
 /** Returns the keys among the arguments after a command's name. */
-export function keysAmong(command: CommandFacts, args: readonly Buffer[]): readonly Buffer[] {
+export function extractKeys(command: CommandSpec, args: readonly Buffer[]): readonly Buffer[] {
   const { keys, findKeys } = command;
   if (keys[0] === 1 && keys[1] === 1 && findKeys === undefined) return args.slice(0, 1);
   if (keys[0] === 1 && keys[1] === -1 && findKeys === undefined)
@@ -25,32 +25,32 @@ export function keysAmong(command: CommandFacts, args: readonly Buffer[]): reado
   return args.filter((_, index) => isKey(index));
 }
 
-export function* keysAmongPaced(command: CommandFacts, args: readonly Buffer[]): Paced<readonly Buffer[]> {
-  if (command.keys[1] === 1 && command.findKeys === undefined) return keysAmong(command, args);
+export function* extractKeysPaced(command: CommandSpec, args: readonly Buffer[]): Paced<readonly Buffer[]> {
+  if (command.keys[1] === 1 && command.findKeys === undefined) return extractKeys(command, args);
   const isKey = keyPredicateOf(command, args);
   let index = 0;
   return yield* filterPaced(args, () => isKey(index++));
 }
 
 /** Returns the arguments after a command's name, with the keys in the store's form. */
-export function inDatabase(database: number, command: CommandFacts, args: readonly Buffer[]): readonly Buffer[] {
-  return database === 0 ? args : args.map(marking(database, command, args));
+export function inDatabase(database: number, command: CommandSpec, args: readonly Buffer[]): readonly Buffer[] {
+  return database === 0 ? args : args.map(databaseMarkerFor(database, command, args));
 }
 
 export function* inDatabasePaced(
   database: number,
-  command: CommandFacts,
+  command: CommandSpec,
   args: readonly Buffer[],
 ): Paced<readonly Buffer[]> {
   if (database === 0) return args;
-  const marked = marking(database, command, args);
+  const marked = databaseMarkerFor(database, command, args);
   return yield* mapPaced(args.entries(), ([index, word]) => marked(word, index));
 }
 
 /** Returns a function that adds the database marker to keys. An empty key stays empty, so that it is refused. */
-function marking(
+function databaseMarkerFor(
   database: number,
-  command: CommandFacts,
+  command: CommandSpec,
   args: readonly Buffer[],
 ): (word: Buffer, index: number) => Buffer {
   const isKey = keyPredicateOf(command, args);

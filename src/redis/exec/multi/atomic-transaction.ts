@@ -2,29 +2,29 @@
 import { DcacheError } from '../../../base/errors.js';
 import { LargeMap } from '../../../base/large-map.js';
 import { LIMITS } from '../../../base/limits.js';
-import { filterPaced, forEachPaced, ITEMS_PER_PIECE, mapPaced, type Paced } from '../../../base/paced.js';
+import { filterPaced, forEachPaced, ITEMS_PER_SLICE, mapPaced, type Paced } from '../../../base/paced.js';
 import type { Ask } from '../../../service/ask.js';
 import { type ListedCall, listedEval, listedKeyBuilder } from '../../commands/scripting/listed-scripts.js';
 import type { ListedKeys } from '../../commands/scripting/script-call.js';
 import { listKeys, publishAndReply } from '../../commands/scripting/script-execution.js';
 import { type Retries, retriesFor } from '../../fallback/index.js';
 import { failureReply } from '../../resp/error-replies.js';
-import { isWritten, type Reply } from '../../resp/replies.js';
-import { wantedLists } from '../../scripts/key-lists.js';
+import { isEncoded, type Reply } from '../../resp/replies.js';
+import { requestedLists } from '../../scripts/key-lists.js';
 import { textOf, type WatchedKey } from '../../scripts/program.js';
 import type { QueuedCommand, RedisClient } from '../../server/redis-client.js';
 import { executeAtomically } from '../atomic-program.js';
 import { canBeAtomic, spansPartitions } from '../atomicity.js';
-import { isOnFields } from '../command-call.js';
+import { isFieldCommand } from '../command-call.js';
 import { CommandError } from '../definition/command.js';
-import { databaseBehind } from '../definition/database-number.js';
-import { keysAmong } from '../definition/key-arguments.js';
-import { Pace } from '../pacing.js';
+import { databaseAfter } from '../definition/database-number.js';
+import { extractKeys } from '../definition/key-arguments.js';
+import { TimeSlicer } from '../pacing.js';
 import { isTooLarge } from '../program-request.js';
 import { NoMemoryToStage } from '../staged-request.js';
-import { argumentBytes, elementsAmong, exceeds, needsStaging } from '../unit-size.js';
+import { argumentBytes, estimateElements, exceeds, needsStaging } from '../unit-size.js';
 import { ANY_KEY, routingKeys } from '../unstorable-keys.js';
-import { isUntouchedTransaction, NO_TOUCH } from '../untouched-read.js';
+import { isNoTouchTransaction, NO_TOUCH } from '../untouched-read.js';
 import { isDirectCall, runDirectTransaction } from './direct-transaction.js';
 import { isBlockingPop, isEval, usesKeys, writes } from './queued-commands.js';
 
@@ -45,7 +45,7 @@ interface Step {
 }
 
 /** The replies of the commands, or the reason why nothing was done. */
-type Outcome = readonly Reply[] | 'changed' | 'tooLarge' | { readonly refusal: Reply; readonly isForSize: boolean };
+type Outcome = readonly Reply[] | 'changed' | 'tooLarge' | { readonly refusal: Reply; readonly isSizeLimit: boolean };
 
 interface Unit {
   /** The steps that have keys. */
@@ -71,19 +71,19 @@ export async function tryAtomically(
   if (!features.transactions || !queued.some(usesKeys)) return undefined;
   const steps = await stepsOf(client, queued, keyLists, watched.length > 0);
   if (steps === undefined) return undefined;
-  const unit = await new Pace().through(unitOf(client, steps, watched));
+  const unit = await new TimeSlicer().run(unitOf(client, steps, watched));
   if (unit.keys.length === 0 || !canBeAtomic(client, unit.keys)) return undefined;
   let outcome: Outcome;
   try {
-    outcome = await client.requests.alone((ask) => send(client, ask, unit));
+    outcome = await client.requests.runAsBarrier((ask) => send(client, ask, unit));
   } catch (error) {
     if (!(error instanceof DcacheError)) throw error;
-    const isForSize = features.stagedBatches && (isTooLarge(error) || error instanceof NoMemoryToStage);
-    return { refusal: failureReply(error, !unit.readsOnly), isForSize };
+    const isSizeLimit = features.stagedBatches && (isTooLarge(error) || error instanceof NoMemoryToStage);
+    return { refusal: failureReply(error, !unit.readsOnly), isSizeLimit };
   }
   if (typeof outcome === 'string') return outcome;
   if (!('refusal' in outcome)) return repliesOf(client, steps, outcome);
-  const wanted = isWritten(outcome.refusal) ? wantedLists(outcome.refusal.bytes) : undefined;
+  const wanted = isEncoded(outcome.refusal) ? requestedLists(outcome.refusal.bytes) : undefined;
   return wanted === undefined
     ? outcome
     : tryAtomically(client, queued, watched, await listKeys(client, wanted, keyLists));
@@ -98,7 +98,7 @@ function* unitOf(client: RedisClient, steps: readonly Step[], watched: readonly 
     const { queued, listed } = step;
     sent.push(step);
     for (const key of step.keys) keys.push(key);
-    elements += elementsAmong(queued.command, queued.args);
+    elements += estimateElements(queued.command, queued.args);
     bytes += argumentBytes(listed?.words ?? queued.args);
     readsOnly &&= !writes(queued) && listed?.readsOnly !== false;
   });
@@ -121,11 +121,11 @@ function distinctKeys(keys: readonly Uint8Array[]): Paced<readonly Uint8Array[]>
 async function send(client: RedisClient, ask: Ask, unit: Unit): Promise<Outcome> {
   const { sent, watched, keys, readsOnly, isStaged } = unit;
   const { service } = client.node;
-  const prefix = isUntouchedTransaction(client, sent) ? [[Buffer.from(NO_TOUCH.name)]] : [];
+  const prefix = isNoTouchTransaction(client, sent) ? [[Buffer.from(NO_TOUCH.name)]] : [];
   const direct = isStaged || prefix.length > 0 ? undefined : await tryDirect(client, ask, unit);
   if (direct !== undefined) return direct;
-  const pace = new Pace();
-  const commands = withGuard(client, sent, await pace.through(mapPaced(sent, wordsOf)));
+  const pace = new TimeSlicer();
+  const commands = withGuard(client, sent, await pace.run(mapPaced(sent, wordsOf)));
   const mayRetry =
     !isStaged ||
     (Math.max(sent.length, keys.length) <= LIMITS.maxTransactionRequests && unit.bytes <= LIMITS.maxTransactionBytes);
@@ -140,8 +140,8 @@ async function send(client: RedisClient, ask: Ask, unit: Unit): Promise<Outcome>
   };
   const replies = await executeAtomically(client, ask, keys, list);
   if (typeof replies === 'string') return replies;
-  if ('refused' in replies) return { refusal: { type: 'written', bytes: replies.refused }, isForSize: true };
-  return pace.through(
+  if ('refused' in replies) return { refusal: { type: 'written', bytes: replies.refused }, isSizeLimit: true };
+  return pace.run(
     mapPaced(replies.slice(prefix.length, prefix.length + sent.length), (bytes): Reply => ({ type: 'written', bytes })),
   );
 }
@@ -180,7 +180,7 @@ async function tryDirect({ node }: RedisClient, ask: Ask, { sent, watched, keys 
   )
     return undefined;
   // Only a program checks the size of a large element, and can return one.
-  const mayBeLarge = stagedBatches || (largeElements && calls.some(({ command }) => isOnFields(command)));
+  const mayBeLarge = stagedBatches || (largeElements && calls.some(({ command }) => isFieldCommand(command)));
   if (mayBeLarge && calls.some(({ args }) => exceeds(args, LIMITS.maxTransactionBytes))) return undefined;
   const outcome = await runDirectTransaction(ask, calls, watched, mayBeLarge || watched.length === 0);
   return outcome === 'tooLarge' && mayBeLarge ? undefined : outcome;
@@ -195,7 +195,7 @@ async function stepsOf(
 ): Promise<readonly Step[] | undefined> {
   const listsScripts = client.node.service.features.scriptsInTransactions;
   const steps: Step[] = [];
-  const pace = new Pace();
+  const pace = new TimeSlicer();
   let { database } = client;
   let unsentLists = keyLists;
   // Libraries are outside the atomic unit, so a change that a later FCALL needs cannot wait for a check of watched keys.
@@ -203,8 +203,8 @@ async function stepsOf(
   const lastCall = runsLibrariesFirst ? all.findLastIndex(({ command }) => command.name.startsWith('fcall')) : -1;
   for (const queued of all) {
     const { command, args } = queued;
-    if (steps.length % ITEMS_PER_PIECE === ITEMS_PER_PIECE - 1) await pace.pause();
-    if (command.name === 'select') database = databaseBehind(client.node, database, args);
+    if (steps.length % ITEMS_PER_SLICE === ITEMS_PER_SLICE - 1) await pace.pause();
+    if (command.name === 'select') database = databaseAfter(client.node, database, args);
     if (isEval(queued) && !listsScripts) return undefined;
     // A later EVALSHA needs the script now. Loading it again for the reply has no further effect.
     if (loadsScript(queued)) await client.run(queued);
@@ -223,7 +223,7 @@ async function stepsOf(
       if (listed !== undefined) steps.push({ queued, keys: listed.keys, listed });
       else
         steps.push(
-          usesKeys(queued) ? { queued, keys: command.keysOf?.(args) ?? keysAmong(command, args) } : { queued },
+          usesKeys(queued) ? { queued, keys: command.keysOf?.(args) ?? extractKeys(command, args) } : { queued },
         );
     } catch (error) {
       if (!(error instanceof CommandError)) throw error;
@@ -237,15 +237,15 @@ async function stepsOf(
 async function repliesOf(
   client: RedisClient,
   steps: readonly Step[],
-  ofSent: readonly Reply[],
+  sentReplies: readonly Reply[],
 ): Promise<readonly Reply[]> {
   const replies: Reply[] = [];
-  const pace = new Pace();
+  const pace = new TimeSlicer();
   let next = 0;
   for (const { queued, keys, listed, reply: known } of steps) {
-    if (replies.length % ITEMS_PER_PIECE === ITEMS_PER_PIECE - 1) await pace.pause();
-    const reply = keys === undefined ? (known ?? (await client.run(queued))) : (ofSent[next++] ?? null);
-    replies.push(listed !== undefined && isWritten(reply) ? await publishAndReply(client, reply.bytes) : reply);
+    if (replies.length % ITEMS_PER_SLICE === ITEMS_PER_SLICE - 1) await pace.pause();
+    const reply = keys === undefined ? (known ?? (await client.run(queued))) : (sentReplies[next++] ?? null);
+    replies.push(listed !== undefined && isEncoded(reply) ? await publishAndReply(client, reply.bytes) : reply);
   }
   return replies;
 }

@@ -11,12 +11,12 @@ import { failureReply } from '../../resp/error-replies.js';
 import type { Reply } from '../../resp/replies.js';
 import type { QueuedCommand } from '../../server/redis-client.js';
 import { CommandError } from '../definition/command.js';
-import { keysAmong } from '../definition/key-arguments.js';
+import { extractKeys } from '../definition/key-arguments.js';
 import { replyFrom, requestsOf } from '../direct-command.js';
 
 /** Returns whether the command can be part of a direct transaction. */
 export function isDirectCall({ command, args }: QueuedCommand): boolean {
-  return command.isDirect === true && keysAmong(command, args).every(isStorableKey);
+  return command.isDirect === true && extractKeys(command, args).every(isStorableKey);
 }
 
 /** @param queued Direct commands whose keys are all in the same hash slot. */

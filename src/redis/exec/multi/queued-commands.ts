@@ -2,7 +2,7 @@
 import type { QueuedCommand } from '../../server/redis-client.js';
 
 /** Returns whether the command makes no request to the store. */
-export const isOfConnection = ({ command: { group, name } }: QueuedCommand): boolean =>
+export const isConnectionCommand = ({ command: { group, name } }: QueuedCommand): boolean =>
   group === 'connection' || group === 'pubsub' || ['unwatch', 'wait', 'waitaof'].includes(name);
 
 export const isEval = ({ command }: QueuedCommand): boolean =>
@@ -16,7 +16,7 @@ export const usesKeys = (queued: QueuedCommand): boolean => queued.command.handl
 export const writesAllKeys = (queued: QueuedCommand): boolean => !usesKeys(queued) && writes(queued);
 
 /** Returns whether the command may run although its transaction is then aborted. */
-export const isHarmless = (queued: QueuedCommand): boolean =>
+export const isSideEffectFree = (queued: QueuedCommand): boolean =>
   !usesKeys(queued) && (queued.command.flags.includes('readonly') || queued.command.name === 'script');
 
 export function isBlockingPop({ command: { flags, group } }: QueuedCommand): boolean {

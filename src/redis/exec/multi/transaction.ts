@@ -4,7 +4,7 @@
  */
 import { LIMITS } from '../../../base/limits.js';
 import { forEachPaced } from '../../../base/paced.js';
-import { NOT_YET } from '../../../service/compat/old-request-emulation.js';
+import { UPGRADE_REQUIRED } from '../../../service/compat/old-request-emulation.js';
 import { countFallback, isAtomicWithoutStaging, runAsPipeline, tryBulkLoad } from '../../fallback/index.js';
 import { failureReply } from '../../resp/error-replies.js';
 import { errorReply, isList, type Reply } from '../../resp/replies.js';
@@ -13,21 +13,21 @@ import type { QueuedCommand, RedisClient } from '../../server/redis-client.js';
 import { CommandError, crossSlot } from '../definition/command.js';
 import { forEachKey } from '../multi-key.js';
 import { isMultiKey } from '../multi-key-command.js';
-import { Pace } from '../pacing.js';
+import { TimeSlicer } from '../pacing.js';
 import { argumentBytes, limitRefusal } from '../unit-size.js';
 import { tryAtomically } from './atomic-transaction.js';
 import {
   isBlockingPop,
   isEval,
-  isHarmless,
-  isOfConnection,
+  isSideEffectFree,
+  isConnectionCommand,
   usesKeys,
   writes,
   writesAllKeys,
 } from './queued-commands.js';
-import { isSameAsWatched, seeKey } from './watched-keys.js';
+import { matchesWatched, readKeyState } from './watched-keys.js';
 
-const NOTHING_DONE: Reply = { type: 'no-array' };
+const ABORTED: Reply = { type: 'no-array' };
 const NOT_EXECUTED = errorReply('ERR not executed, because an earlier part of the transaction failed');
 
 export async function runTransaction(
@@ -37,7 +37,7 @@ export async function runTransaction(
 ): Promise<Reply> {
   if (client.node.service.features.stagedBatches) {
     let bytes = 0;
-    await new Pace().through(forEachPaced(queued, ({ args }) => (bytes += argumentBytes(args))));
+    await new TimeSlicer().run(forEachPaced(queued, ({ args }) => (bytes += argumentBytes(args))));
     const refusal = limitRefusal(queued.length, bytes);
     if (refusal !== undefined)
       return (watched.length === 0 ? await tryBulkLoad(client, queued) : undefined) ?? failureReply(refusal, false);
@@ -74,11 +74,11 @@ async function runPart(
   queued: readonly QueuedCommand[],
   watched: readonly WatchedKey[],
 ): Promise<Reply> {
-  const start = watched.length > 0 ? indexOrEnd(queued, 0, (each) => !isHarmless(each)) : preambleLength(queued);
+  const start = watched.length > 0 ? indexOrEnd(queued, 0, (each) => !isSideEffectFree(each)) : preambleLength(queued);
   const run = (unit: readonly QueuedCommand[]): Promise<Reply> =>
     watched.length > 0 ? runGuarded(client, unit, watched) : runUnguarded(client, unit);
   if (start === 0) return run(queued);
-  const before = await oneByOne(client, queued.slice(0, start));
+  const before = await runSequentially(client, queued.slice(0, start));
   const rest = await run(queued.slice(start));
   return isList(rest) ? before.concat(rest) : rest;
 }
@@ -86,17 +86,18 @@ async function runPart(
 /** Counts the leading commands such as DBSIZE, which must not see the writes. A message is published only after those. */
 function preambleLength(queued: readonly QueuedCommand[]): number {
   const end = indexOrEnd(queued, 0, (each) => usesKeys(each) || each.command.group === 'pubsub');
-  return queued.slice(0, end).findLastIndex((each) => !isOfConnection(each)) + 1;
+  return queued.slice(0, end).findLastIndex((each) => !isConnectionCommand(each)) + 1;
 }
 
 async function runUnguarded(client: RedisClient, queued: readonly QueuedCommand[]): Promise<Reply> {
   const { stagedBatches, reservations } = client.node.service.features;
-  if (!hasSeveralRequests(queued) && !(reservations && queued.some(isBlockingPop))) return oneByOne(client, queued);
+  if (!hasSeveralRequests(queued) && !(reservations && queued.some(isBlockingPop)))
+    return runSequentially(client, queued);
   const mayBeAtomic = stagedBatches || isAtomicWithoutStaging(queued);
   const outcome = mayBeAtomic ? await tryAtomically(client, queued, []) : undefined;
   if (typeof outcome === 'object') {
     if (!('refusal' in outcome)) return outcome;
-    if (!outcome.isForSize) return outcome.refusal;
+    if (!outcome.isSizeLimit) return outcome.refusal;
     if (stagedBatches) return (await tryBulkLoad(client, queued)) ?? outcome.refusal;
   }
   countFallback(client, 'transaction');
@@ -121,7 +122,7 @@ async function runGuarded(
   watched: readonly WatchedKey[],
 ): Promise<Reply> {
   const outcome = await tryAtomically(client, queued, watched);
-  if (outcome === 'changed') return NOTHING_DONE;
+  if (outcome === 'changed') return ABORTED;
   if (outcome === 'tooLarge') {
     throw new CommandError(
       `ERR the transaction touches more than ${LIMITS.maxTransactionBytes} bytes of values, or too many keys; nothing was changed`,
@@ -133,15 +134,15 @@ async function runGuarded(
     const { scriptsInTransactions, transactions } = client.node.service.features;
     throw scriptsInTransactions || (!queued.some(isEval) && transactions)
       ? crossSlot(client.node.owners)
-      : new CommandError(`ERR ${NOT_YET}`);
+      : new CommandError(`ERR ${UPGRADE_REQUIRED}`);
   }
-  return (await areUnchanged(client, watched)) ? runAsPipeline(client, queued) : NOTHING_DONE;
+  return (await areUnchanged(client, watched)) ? runAsPipeline(client, queued) : ABORTED;
 }
 
 /** Runs commands of which at most one uses keys. */
-async function oneByOne(client: RedisClient, queued: readonly QueuedCommand[]): Promise<readonly Reply[]> {
+async function runSequentially(client: RedisClient, queued: readonly QueuedCommand[]): Promise<readonly Reply[]> {
   const replies: Reply[] = [];
-  const pace = new Pace();
+  const pace = new TimeSlicer();
   for (const each of queued) {
     await pace.pause();
     replies.push(await client.run(each));
@@ -150,6 +151,8 @@ async function oneByOne(client: RedisClient, queued: readonly QueuedCommand[]): 
 }
 
 async function areUnchanged({ requests }: RedisClient, watched: readonly WatchedKey[]): Promise<boolean> {
-  const verdicts = await forEachKey(watched, async (seen) => isSameAsWatched(seen, await seeKey(requests, seen.key)));
+  const verdicts = await forEachKey(watched, async (seen) =>
+    matchesWatched(seen, await readKeyState(requests, seen.key)),
+  );
   return verdicts.every(Boolean);
 }

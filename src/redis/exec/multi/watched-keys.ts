@@ -1,12 +1,12 @@
 /** Records a key's state for WATCH, and checks whether it is unchanged. */
 import { bytesEqual } from '../../../base/bytes.js';
 import { DcacheError } from '../../../base/errors.js';
-import { valuesIn } from '../../../core/store/collections/hash-answers.js';
+import { decodeValues } from '../../../core/store/collections/hash-answers.js';
 import { stampIn, STATE_NAME } from '../../../core/types/stream.js';
 import type { WatchedKey } from '../../scripts/program.js';
 import type { OrderedRequests } from '../ordering/ordered-requests.js';
 
-export async function seeKey(requests: OrderedRequests, key: Uint8Array): Promise<WatchedKey> {
+export async function readKeyState(requests: OrderedRequests, key: Uint8Array): Promise<WatchedKey> {
   const answer = await requests.execute({ type: 'inspect', key });
   if (answer.type !== 'inspect') throw new DcacheError('INTERNAL', `an inspect was answered by ${answer.type}`);
   const seen = { key, version: answer.version, expiresAtMs: answer.expiresAtMs };
@@ -14,10 +14,10 @@ export async function seeKey(requests: OrderedRequests, key: Uint8Array): Promis
   return stamp === undefined ? seen : { ...seen, stamp };
 }
 
-export function isSameAsWatched(watched: WatchedKey, now: WatchedKey): boolean {
-  if (watched.expiresAtMs !== now.expiresAtMs) return false;
-  if (watched.stamp === undefined) return watched.version === now.version;
-  return now.stamp !== undefined && bytesEqual(watched.stamp, now.stamp);
+export function matchesWatched(watched: WatchedKey, current: WatchedKey): boolean {
+  if (watched.expiresAtMs !== current.expiresAtMs) return false;
+  if (watched.stamp === undefined) return watched.version === current.version;
+  return current.stamp !== undefined && bytesEqual(watched.stamp, current.stamp);
 }
 
 /** Returns a stream's content stamp, or undefined if it has none or the key no longer holds a stream. */
@@ -28,7 +28,7 @@ async function stampOf(requests: OrderedRequests, key: Uint8Array): Promise<Uint
       key,
       hash: { type: 'fields', names: [STATE_NAME], of: 'stream' },
     });
-    return answer.type === 'get' ? stampIn(valuesIn(answer.value, 1)[0]) : undefined;
+    return answer.type === 'get' ? stampIn(decodeValues(answer.value, 1)[0]) : undefined;
   } catch (error) {
     if (error instanceof DcacheError && error.code === 'WRONG_TYPE') return undefined;
     throw error;

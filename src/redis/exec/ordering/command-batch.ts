@@ -14,9 +14,9 @@ import { textOf } from '../../scripts/program.js';
 import { decodeBatchResults, encodeBatch } from '../../scripts/program-batch.js';
 import type { QueuedCommand, RedisClient } from '../../server/redis-client.js';
 import { requestsOf } from '../direct-command.js';
-import { LoneBatch, type LoneCommand } from '../lone-command.js';
+import { SingleKeyBatch, type SingleCommand } from '../lone-command.js';
 import { runDirectTransaction } from '../multi/direct-transaction.js';
-import { askProgram } from '../program-request.js';
+import { sendProgram } from '../program-request.js';
 import { needsStaging } from '../unit-size.js';
 import { type Batch, keepsOrderWhenForwarded, type OrderedRequests, SMALL_WRITE_BYTES } from './ordered-requests.js';
 import type { AccessKind } from './write-order.js';
@@ -39,11 +39,11 @@ export interface BatchedCall {
   readonly direct?: QueuedCommand | undefined;
   script(): Script;
   /** Returns the same program unencoded, if it is a plain command with one key. */
-  asLone?(): LoneCommand | undefined;
+  asSingle?(): SingleCommand | undefined;
   /** Converts its encoded result in a batch into the reply. */
   replyOf(encodedReply: Uint8Array): Reply;
   /** Executes it outside a batch. It keeps its position in the connection's ordering until it completes. */
-  byItself(ask: Ask): Promise<Reply>;
+  runUnbatched(ask: Ask): Promise<Reply>;
 }
 
 interface KeyedProgram {
@@ -60,7 +60,7 @@ interface Waiting {
 /** The limits of a batch, which amount to a few milliseconds of work for job-queue scripts. */
 const MAX_SCRIPTS = 64;
 const MAX_CALLS = 256;
-const MAX_WORDS = 1_000;
+const MAX_ARGS = 1_000;
 const MAX_BYTES = LIMITS.maxTransactionBytes / 4;
 /** Each of these counts with the whole value, so a batch of them easily exceeds the limit and is then sent one by one. */
 const REWRITING_COMMANDS: ReadonlySet<string> = new Set(['append', 'setrange']);
@@ -82,8 +82,8 @@ export function runBatched(client: RedisClient, call: BatchedCall): Promise<Repl
   const key = call.usesOneKey ? first : undefined;
   const isStaged = call.isStaged ?? needsStaging(client, { items: keys.length, elements: 0, bytes: call.bytes });
   if (isStaged || !node.service.features.scriptBatches) {
-    const work = (ask: Ask): Promise<Reply> => call.byItself(ask);
-    return key === undefined ? requests.alone(work) : requests.change(key, kind, work);
+    const work = (ask: Ask): Promise<Reply> => call.runUnbatched(ask);
+    return key === undefined ? requests.runAsBarrier(work) : requests.change(key, kind, work);
   }
   return new Promise((resolve, reject) => {
     const waiting: Waiting = { call, resolve, reject };
@@ -98,7 +98,7 @@ export function runBatched(client: RedisClient, call: BatchedCall): Promise<Repl
     const batch = new CallBatch(first, isSpanning, requests);
     batch.add(waiting);
     // In raft mode the writes behind a program would otherwise wait for a second round trip.
-    requests.gather(key, kind, batch, kind !== 'read' && requests.isOneLog);
+    requests.enqueueBatch(key, kind, batch, kind !== 'read' && requests.isSingleLog);
   });
 }
 
@@ -112,7 +112,7 @@ class CallBatch implements Batch {
   readonly key: Uint8Array;
   /** Whether its first call spans hash slots, so that other such calls can share its two-phase commit. */
   readonly isSpanning: boolean;
-  private readonly requests: Pick<OrderedRequests, 'isOneLog'>;
+  private readonly requests: Pick<OrderedRequests, 'isSingleLog'>;
   private readonly all: Waiting[] = [];
   private bytes = 0;
   private words = 0;
@@ -120,20 +120,20 @@ class CallBatch implements Batch {
   private rewrites = 0;
   private hasData = false;
   /** Whether a call may have to wait for blocked clients (I56), and with it the data that a later push refers to. */
-  private mayMeetReservation = false;
+  private mayHitReservation = false;
   /** The commands, as long as all are direct. */
   private direct: QueuedCommand[] | undefined = [];
 
-  constructor(key: Uint8Array, isSpanning: boolean, requests: Pick<OrderedRequests, 'isOneLog'>) {
+  constructor(key: Uint8Array, isSpanning: boolean, requests: Pick<OrderedRequests, 'isSingleLog'>) {
     this.key = key;
     this.isSpanning = isSpanning;
     this.requests = requests;
   }
 
-  get mayBeOvertaken(): boolean {
+  get mayBeReordered(): boolean {
     if (this.bytes > SMALL_WRITE_BYTES || (this.rewrites > 0 && this.all.length > 1)) return true;
-    if (this.hasData && this.mayMeetReservation) return true;
-    return this.direct === undefined && this.requests.isOneLog;
+    if (this.hasData && this.mayHitReservation) return true;
+    return this.direct === undefined && this.requests.isSingleLog;
   }
 
   /** Returns false if the batch is full. */
@@ -141,11 +141,11 @@ class CallBatch implements Batch {
     const { bytes, words, digest, direct, kind } = waiting.call;
     const { length } = this.all;
     const isFull = length === MAX_CALLS || this.scripts === MAX_SCRIPTS;
-    if (isFull || (length > 0 && (this.bytes + bytes > MAX_BYTES || this.words + words > MAX_WORDS))) return false;
+    if (isFull || (length > 0 && (this.bytes + bytes > MAX_BYTES || this.words + words > MAX_ARGS))) return false;
     this.bytes += bytes;
     this.words += words;
     this.hasData ||= kind === 'data';
-    this.mayMeetReservation ||= direct === undefined && (kind === 'pop' || kind === 'read');
+    this.mayHitReservation ||= direct === undefined && (kind === 'pop' || kind === 'read');
     if (digest !== undefined) this.scripts++;
     if (direct !== undefined && REWRITING_COMMANDS.has(direct.command.name)) this.rewrites++;
     if (direct === undefined) this.direct = undefined;
@@ -162,7 +162,7 @@ class CallBatch implements Batch {
       (await this.tryAsBatch(ask))
     )
       return;
-    for (const { call, resolve, reject } of all) await call.byItself(ask).then(resolve, reject);
+    for (const { call, resolve, reject } of all) await call.runUnbatched(ask).then(resolve, reject);
   }
 
   fail(error: unknown): void {
@@ -174,7 +174,7 @@ class CallBatch implements Batch {
     const { all, direct } = this;
     let replies: readonly Reply[] | string | undefined;
     try {
-      replies = await (direct === undefined ? this.askPrograms(ask) : runDirectTransaction(ask, direct, []));
+      replies = await (direct === undefined ? this.sendPrograms(ask) : runDirectTransaction(ask, direct, []));
     } catch (error) {
       if (!(error instanceof DcacheError && REFUSALS.includes(error.code))) throw error;
     }
@@ -183,9 +183,9 @@ class CallBatch implements Batch {
     return true;
   }
 
-  private async askPrograms(ask: Ask): Promise<readonly Reply[] | undefined> {
+  private async sendPrograms(ask: Ask): Promise<readonly Reply[] | undefined> {
     const { keys, script } = this.asProgram();
-    const results = decodeBatchResults(await askProgram(ask, keys, script));
+    const results = decodeBatchResults(await sendProgram(ask, keys, script));
     return results && this.all.map(({ call }, i) => call.replyOf(results[i] ?? EMPTY_BYTES));
   }
 
@@ -200,10 +200,10 @@ class CallBatch implements Batch {
       known.set(name, index);
       return index;
     };
-    const commands = all.map(({ call }) => call.asLone?.());
+    const commands = all.map(({ call }) => call.asSingle?.());
     if (commands.every((command) => command !== undefined)) {
       const indexes = all.map(({ call }) => indexOf(call.keys[0]!));
-      return { keys, script: new LoneBatch(commands, indexes) };
+      return { keys, script: new SingleKeyBatch(commands, indexes) };
     }
     const programs = all.map(({ call }) => {
       const { program, readsOnly } = call.script();

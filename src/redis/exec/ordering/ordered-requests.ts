@@ -14,16 +14,16 @@ import { type FastRequest, isScripted, type ScriptedTransaction } from '../../..
 import { isSmall } from '../../../net/protocols/forwarding/kv-frames.js';
 import type { AuthContext } from '../../../service/access.js';
 import type { Ask, KvAnswer } from '../../../service/ask.js';
-import { answerForUnstorable } from '../unstorable-keys.js';
-import { keyHash, KeyOrder, type Touch } from './key-order.js';
+import { resultForUnstorable } from '../unstorable-keys.js';
+import { keyHash, KeyOrder, type AccessMode } from './key-order.js';
 import { type AccessKind, type Gated, type Generation, WriteOrder } from './write-order.js';
 
 /** A request that is ordered by its key. */
-export abstract class InOrder extends PendingRequest {
+export abstract class OrderedRequest extends PendingRequest {
   /** Set once the request has entered the ordering. */
   order: OrderedRequests | undefined;
   hash = 0;
-  touch: Touch = 'reads';
+  mode: AccessMode = 'reads';
   /** Set for a data write in ecc mode. */
   generation: Generation | undefined;
   /** The lane that a large write blocks until it is answered. */
@@ -33,10 +33,10 @@ export abstract class InOrder extends PendingRequest {
   abstract onAnswer(outcome: KvAnswer | DcacheError): void;
 
   /** Answers a request that never reaches the store. */
-  answerUnstorable(request: KeyRequest): void {
+  replyUnstorable(request: KeyRequest): void {
     let answer: KvAnswer;
     try {
-      answer = answerForUnstorable(request);
+      answer = resultForUnstorable(request);
     } catch (error) {
       return this.onAnswer(asDcacheError(error));
     }
@@ -44,7 +44,7 @@ export abstract class InOrder extends PendingRequest {
   }
 
   override onPlaced(): void {
-    this.isPlaced = true;
+    this.hasLogPosition = true;
     this.order?.onPlaced(this);
   }
 
@@ -60,13 +60,13 @@ export abstract class InOrder extends PendingRequest {
   protected leave(): void {
     const { order } = this;
     if (order === undefined) return;
-    if (order.isWaitedFor) queueMicrotask(() => order.onOver(this));
+    if (order.hasWaiters) queueMicrotask(() => order.onOver(this));
     else order.onOver(this);
   }
 }
 
 /** An ordered request that settles a promise. */
-class Awaited extends InOrder {
+class PromisedRequest extends OrderedRequest {
   private readonly resolve: (answer: KvAnswer) => void;
   private readonly reject: (error: DcacheError) => void;
 
@@ -97,7 +97,7 @@ export const keepsOrderWhenForwarded: (request: KeyRequest) => boolean = isSmall
 /** Commands that are sent together, and that more can join until they start. */
 export interface Batch {
   /** Whether later writes to the lane could overtake it although they are sent after it. */
-  readonly mayBeOvertaken: boolean;
+  readonly mayBeReordered: boolean;
   run(ask: Ask): Promise<void>;
   fail(error: unknown): void;
 }
@@ -117,7 +117,7 @@ class Job implements Gated {
     this.onReady = onReady;
   }
 
-  require(): void {
+  addCondition(): void {
     this.missing++;
   }
 
@@ -149,41 +149,41 @@ export class OrderedRequests {
   }
 
   /** Whether any request is waiting. */
-  get isWaitedFor(): boolean {
-    return this.keyOrder.isWaitedFor || this.writeOrder.isWaitedFor;
+  get hasWaiters(): boolean {
+    return this.keyOrder.hasWaiters || this.writeOrder.hasWaiters;
   }
 
   /**
    * Orders a request that names one key.
    * @param caller Must be used for this request only.
    */
-  ask(request: KeyRequest, caller: InOrder): void {
-    if (!this.tryAsk(request, caller)) this.askLater(request, caller);
+  ask(request: KeyRequest, caller: OrderedRequest): void {
+    if (!this.trySend(request, caller)) this.sendDeferred(request, caller);
   }
 
   /** Works like `ask` if the request need not wait. Otherwise it does nothing and returns false. */
-  tryAsk(request: KeyRequest, caller: InOrder): boolean {
+  trySend(request: KeyRequest, caller: OrderedRequest): boolean {
     const mayLoseOrder = isWrite(request) && isStorableKey(request.key) && !keepsOrderWhenForwarded(request);
-    return !mayLoseOrder && this.tryAskPlain(request, caller);
+    return !mayLoseOrder && this.trySendPlain(request, caller);
   }
 
-  /** Works like `tryAsk`, for a read or for a write that returns no old value. */
-  tryAskPlain(request: KeyRequest, caller: InOrder): boolean {
+  /** Works like `trySend`, for a read or for a write that returns no old value. */
+  trySendPlain(request: KeyRequest, caller: OrderedRequest): boolean {
     if (!isStorableKey(request.key)) {
-      caller.answerUnstorable(request);
+      caller.replyUnstorable(request);
       return true;
     }
     if (request.type === 'get' || request.type === 'inspect') return this.tryRead(request, caller);
     return this.tryWrite(request, 'data', caller);
   }
 
-  /** Works like `tryAsk`, for a program that uses one storable key. */
-  tryAskProgram(request: ScriptedTransaction, kind: AccessKind, caller: InOrder): boolean {
+  /** Works like `trySend`, for a program that uses one storable key. */
+  trySendProgram(request: ScriptedTransaction, kind: AccessKind, caller: OrderedRequest): boolean {
     caller.request = request;
-    return kind === 'read' ? this.tryRead(request, caller) : !this.isOneLog && this.tryWrite(request, kind, caller);
+    return kind === 'read' ? this.tryRead(request, caller) : !this.isSingleLog && this.tryWrite(request, kind, caller);
   }
 
-  private tryRead(request: FastRequest, caller: InOrder): boolean {
+  private tryRead(request: FastRequest, caller: OrderedRequest): boolean {
     const hash = keyHash(request.key);
     const known = this.keyOrder.mayUseFastRead(hash)
       ? this.service.tryFastRead(this.authContext, request, false)
@@ -194,56 +194,56 @@ export class OrderedRequests {
     return true;
   }
 
-  private tryWrite(request: KeyRequest | ScriptedTransaction, kind: AccessKind, caller: InOrder): boolean {
+  private tryWrite(request: KeyRequest | ScriptedTransaction, kind: AccessKind, caller: OrderedRequest): boolean {
     const { writeOrder } = this;
     const [hash, lane] = [keyHash(request.key), this.laneOf(request.key)];
     if (writeOrder.lastIn(lane) !== undefined || requestBytes(request) > SMALL_WRITE_BYTES) return false;
-    if ((kind === 'push' && writeOrder.hasDataBeside(lane)) || !this.keyOrder.enterImmediately(hash, 'writes'))
+    if ((kind === 'push' && writeOrder.hasDataInOtherLanes(lane)) || !this.keyOrder.enterImmediately(hash, 'writes'))
       return false;
     if (kind === 'data' && this.lanes > 1) caller.generation = writeOrder.onDataWrite(lane);
     this.submit(request, hash, 'writes', caller);
     return true;
   }
 
-  private submit(request: KvRequest, hash: number, touch: Touch, caller: InOrder): void {
+  private submit(request: KvRequest, hash: number, mode: AccessMode, caller: OrderedRequest): void {
     caller.order = this;
     caller.hash = hash;
-    caller.touch = touch;
+    caller.mode = mode;
     this.service.submitWithRetry(this.authContext, request, caller);
   }
 
-  onPlaced({ hash }: InOrder): void {
+  onPlaced({ hash }: OrderedRequest): void {
     this.keyOrder.placed(hash);
   }
 
-  onOver({ hash, touch, isPlaced, generation, heldLane }: InOrder): void {
-    this.keyOrder.over(hash, touch, isPlaced);
+  onOver({ hash, mode, hasLogPosition, generation, heldLane }: OrderedRequest): void {
+    this.keyOrder.over(hash, mode, hasLogPosition);
     if (heldLane !== undefined) this.writeOrder.leave(heldLane);
     if (generation !== undefined) this.writeOrder.onAnswered(generation);
   }
 
   /** Orders a request by every key that it names, including the watched keys of a transaction. Rejects with a DcacheError. */
   execute(request: KvRequest): Promise<KvAnswer> {
-    if (!('key' in request) || request.type === 'transaction') return this.alone((ask) => ask(request));
-    return new Promise((resolve, reject) => this.ask(request, new Awaited(resolve, reject)));
+    if (!('key' in request) || request.type === 'transaction') return this.runAsBarrier((ask) => ask(request));
+    return new Promise((resolve, reject) => this.ask(request, new PromisedRequest(resolve, reject)));
   }
 
   /** Runs several requests for one key as if they were one. */
   change<Result>(key: Uint8Array, kind: AccessKind, work: (ask: Ask) => Promise<Result>): Promise<Result> {
     return new Promise((resolve, reject) => {
       const run = (ask: Ask): Promise<void> => work(ask).then(resolve);
-      this.enqueue(key, kind, { mayBeOvertaken: true, run, fail: reject }).grant();
+      this.enqueue(key, kind, { mayBeReordered: true, run, fail: reject }).grant();
     });
   }
 
   /** Runs work that concerns all keys as a barrier: after all earlier requests and before all later ones. */
-  alone<Result>(work: (ask: Ask) => Promise<Result>): Promise<Result> {
+  runAsBarrier<Result>(work: (ask: Ask) => Promise<Result>): Promise<Result> {
     for (const job of this.lastForKey.values()) job.batch = undefined;
     this.lastForKey.clear();
     this.openBarrier = undefined;
     return new Promise((resolve, reject) => {
       this.keyOrder.enterAsBarrier(() => {
-        work(this.askImmediately)
+        work(this.sendImmediately)
           .finally(() => this.keyOrder.endBarrier())
           .then(resolve, reject);
       });
@@ -251,12 +251,12 @@ export class OrderedRequests {
   }
 
   /**
-   * Works like `change`, or like `alone` without a key, for a batch that `tryJoin` can find until it starts.
+   * Works like `change`, or like `runAsBarrier` without a key, for a batch that `tryJoin` can find until it starts.
    * @param isDeferred Whether it starts only after all input that arrived with it has been read.
    */
-  gather(key: Uint8Array | undefined, kind: AccessKind, batch: Batch, isDeferred: boolean): void {
+  enqueueBatch(key: Uint8Array | undefined, kind: AccessKind, batch: Batch, isDeferred: boolean): void {
     if (key === undefined) {
-      this.alone(async (ask) => {
+      this.runAsBarrier(async (ask) => {
         await Promise.resolve();
         if (this.openBarrier === batch) this.openBarrier = undefined;
         return batch.run(ask);
@@ -284,7 +284,7 @@ export class OrderedRequests {
     if (job?.batch === undefined) return false;
     const isNewKey = !job.hashes.has(hash);
     if (isNewKey && job.hashes.size === MAX_ORDERED_KEYS) return false;
-    const waitsForData = kind === 'push' && writeOrder.hasDataBeside(lane);
+    const waitsForData = kind === 'push' && writeOrder.hasDataInOtherLanes(lane);
     // A batch with data writes must not wait for later ones, which may be behind a push that waits for this batch.
     // A new key may be held by such a write too, if their hashes collide.
     const mayWaitForLater = waitsForData || (isNewKey && writeOrder.hasWaitingPushes);
@@ -297,26 +297,26 @@ export class OrderedRequests {
   }
 
   /** Whether programs wait for each other's keys at the node that runs them, so that they may be overtaken there. */
-  get isOneLog(): boolean {
+  get isSingleLog(): boolean {
     return this.lanes <= 1;
   }
 
-  private askLater(request: KeyRequest, caller: InOrder): void {
+  private sendDeferred(request: KeyRequest, caller: OrderedRequest): void {
     const { writeOrder } = this;
     const job = new Job(this.onReady);
     const lane = isWrite(request) ? this.laneOf(request.key) : undefined;
-    const staysAhead = requestBytes(request) <= SMALL_WRITE_BYTES && keepsOrderWhenForwarded(request);
+    const keepsOrder = requestBytes(request) <= SMALL_WRITE_BYTES && keepsOrderWhenForwarded(request);
     caller.order = this;
     caller.hash = keyHash(request.key);
-    caller.touch = lane === undefined ? 'reads' : 'writes';
+    caller.mode = lane === undefined ? 'reads' : 'writes';
     if (lane !== undefined) writeOrder.enter(lane, job);
     if (lane !== undefined && this.lanes > 1) caller.generation = writeOrder.onDataWrite(lane);
-    if (!staysAhead) caller.heldLane = lane;
+    if (!keepsOrder) caller.heldLane = lane;
     job.start = () => {
       this.service.submitWithRetry(this.authContext, request, caller);
-      if (lane !== undefined && staysAhead) writeOrder.leave(lane);
+      if (lane !== undefined && keepsOrder) writeOrder.leave(lane);
     };
-    this.enterKey(job, caller.hash, caller.touch);
+    this.enterKey(job, caller.hash, caller.mode);
     job.grant();
   }
 
@@ -327,35 +327,35 @@ export class OrderedRequests {
     const lane = kind === 'read' ? undefined : this.laneOf(key);
     if (lane !== undefined) {
       writeOrder.enter(lane, job);
-      if (kind === 'push' && writeOrder.hasDataBeside(lane)) writeOrder.waitForData(job);
+      if (kind === 'push' && writeOrder.hasDataInOtherLanes(lane)) writeOrder.waitForData(job);
       if (kind === 'data' && this.lanes > 1) job.generation = writeOrder.onDataWrite(lane);
     }
     job.start = () => {
       this.close(job);
-      const { mayBeOvertaken } = batch;
-      const end = (): void => {
+      const { mayBeReordered } = batch;
+      const finish = (): void => {
         for (const hash of job.hashes) keyOrder.over(hash, 'writes', false);
-        if (lane !== undefined && mayBeOvertaken) writeOrder.leave(lane);
+        if (lane !== undefined && mayBeReordered) writeOrder.leave(lane);
         if (job.generation !== undefined) writeOrder.onAnswered(job.generation);
       };
-      batch.run(this.askImmediately).then(end, (error: unknown) => {
+      batch.run(this.sendImmediately).then(finish, (error: unknown) => {
         batch.fail(error);
-        end();
+        finish();
       });
-      if (lane !== undefined && !mayBeOvertaken) writeOrder.leave(lane);
+      if (lane !== undefined && !mayBeReordered) writeOrder.leave(lane);
     };
     this.enterKey(job, keyHash(key), 'writes');
     return job;
   }
 
-  private enterKey(job: Job, hash: number, touch: Touch): void {
+  private enterKey(job: Job, hash: number, mode: AccessMode): void {
     // A command that joined a batch now could overtake this job.
     const last = this.lastForKey.get(hash);
     if (last !== undefined && last !== job) this.close(last);
     this.openBarrier = undefined;
     job.hashes.add(hash);
-    job.require();
-    this.keyOrder.enter(hash, touch, job.grant);
+    job.addCondition();
+    this.keyOrder.enter(hash, mode, job.grant);
   }
 
   private close(job: Job): void {
@@ -382,12 +382,12 @@ export class OrderedRequests {
   }
 
   /** Sends a request of work that has already passed the ordering. */
-  readonly askImmediately: Ask = (request) => {
+  readonly sendImmediately: Ask = (request) => {
     if (!('key' in request) || request.type === 'transaction' || isStorableKey(request.key)) {
       const answered = this.service.executeWithRetry(this.authContext, request);
       if (!isScripted(request) || request.script.readsOnly) return answered;
       return answered.then((answer) => this.untilServed?.(answer)?.then(() => answer) ?? answer);
     }
-    return new Promise((resolve) => resolve(answerForUnstorable(request)));
+    return new Promise((resolve) => resolve(resultForUnstorable(request)));
   };
 }

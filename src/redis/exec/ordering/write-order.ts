@@ -17,7 +17,7 @@ export type AccessKind = 'read' | 'data' | 'push' | 'pop';
 /** Work that starts once all its conditions are met. */
 export interface Gated {
   /** Adds a condition. */
-  require(): void;
+  addCondition(): void;
   /** Reports that one condition is met. */
   grant(): void;
 }
@@ -41,7 +41,7 @@ export class WriteOrder<Work extends Gated> {
   private readonly closed: Generation[] = [];
 
   /** Whether any write may be waiting. */
-  get isWaitedFor(): boolean {
+  get hasWaiters(): boolean {
     return this.lanes.size > 0 || this.closed.length > 0;
   }
 
@@ -59,7 +59,7 @@ export class WriteOrder<Work extends Gated> {
     const queue = this.lanes.get(lane);
     if (queue === undefined) return void this.lanes.set(lane, [work]);
     queue.push(work);
-    work.require();
+    work.addCondition();
   }
 
   /** Removes the first write of the lane. */
@@ -83,9 +83,9 @@ export class WriteOrder<Work extends Gated> {
   }
 
   /** Returns whether a push to the lane must wait for data writes to other lanes. */
-  hasDataBeside(lane: number): boolean {
-    const isBeside = (generation: Generation): boolean => generation.open > 0 && generation.lane !== lane;
-    return isBeside(this.current) || this.closed.some(isBeside);
+  hasDataInOtherLanes(lane: number): boolean {
+    const isOtherLane = (generation: Generation): boolean => generation.open > 0 && generation.lane !== lane;
+    return isOtherLane(this.current) || this.closed.some(isOtherLane);
   }
 
   /** Makes a push wait for all data writes so far, of which at least one must be open. */
@@ -94,7 +94,7 @@ export class WriteOrder<Work extends Gated> {
       this.closed.push(this.current);
       this.current = { open: 0, lane: SEVERAL_LANES, pushes: [] };
     }
-    push.require();
+    push.addCondition();
     this.closed.at(-1)?.pushes.push(push);
   }
 }

@@ -16,8 +16,8 @@ type Subcommand = (client: RedisClient, args: readonly Buffer[]) => Reply | Prom
 const map = (entries: Readonly<Record<string, Reply>>): Reply => ({ type: 'map', entries: Object.entries(entries) });
 
 /** A function runs with its caller's rights, so only a user who may write every key may change one. */
-function writable({ authContext, node }: RedisClient): Libraries {
-  authContext.may('write');
+function requireWritable({ authContext, node }: RedisClient): Libraries {
+  authContext.requireRole('write');
   if ((authContext.user?.prefixes.length ?? 0) > 0)
     throw new CommandError('NOPERM a user that is restricted to key prefixes may not change function libraries');
   return node.functions;
@@ -31,7 +31,7 @@ function maxLibraryBytes({ node }: RedisClient): number {
 const load: Subcommand = async (client, args) => {
   const unknown = args.slice(0, -1).find((_, i) => word(args, i) !== 'replace');
   if (unknown !== undefined) throw new CommandError(`ERR Unknown option given: ${unknown.toString()}`);
-  const [name = null] = await writable(client).load(
+  const [name = null] = await requireWritable(client).load(
     [textOf(arg(args, args.length - 1))],
     args.length > 1 ? 'replace' : 'append',
     maxLibraryBytes(client),
@@ -44,7 +44,7 @@ const restore: Subcommand = async (client, args) => {
   if (policy !== 'append' && policy !== 'replace' && policy !== 'flush')
     throw new CommandError('ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.');
   try {
-    await writable(client).load(decodeLibraries(arg(args, 0)), policy, maxLibraryBytes(client));
+    await requireWritable(client).load(decodeLibraries(arg(args, 0)), policy, maxLibraryBytes(client));
   } catch (error) {
     throw error instanceof DumpError ? new CommandError(error.message, { cause: error }) : error;
   }
@@ -55,7 +55,7 @@ const flush: Subcommand = async (client, args) => {
   if (args.length > 0 && !['sync', 'async'].includes(word(args, 0)))
     throw new CommandError('ERR FUNCTION FLUSH only supports SYNC|ASYNC option');
   // Earlier releases accept it from every user, and at every cluster version.
-  if (client.node.functions.all.length > 0) await writable(client).load([], 'flush');
+  if (client.node.functions.all.length > 0) await requireWritable(client).load([], 'flush');
   return OK;
 };
 
@@ -102,7 +102,7 @@ const SUBCOMMANDS = new Map<string, readonly [minArgs: number, maxArgs: number, 
       1,
       1,
       (client, args) =>
-        writable(client)
+        requireWritable(client)
           .delete(textOf(arg(args, 0)))
           .then(() => OK),
     ],

@@ -9,7 +9,7 @@ import type { NodeRegistry } from '../../../service/node-registry.js';
 import { CommandError } from '../../exec/definition/command.js';
 import { inSharedSlices } from '../../exec/pacing.js';
 import { Interpreter } from '../../lua/interpreter.js';
-import { Stopped } from '../../lua/machine.js';
+import { ScriptAborted } from '../../lua/machine.js';
 import { CompileError } from '../../lua/syntax.js';
 import { LuaError } from '../../lua/values.js';
 import { LIBRARY_SHEBANG } from '../shebang.js';
@@ -17,14 +17,14 @@ import {
   type Libraries,
   type Library,
   LIBRARY_PREFIX,
-  libraryCodesIn,
+  librarySourcesOf,
   type LibraryFunction,
   type LoadPolicy,
 } from './library.js';
 import { INVALID_NAME, NAME, registerFunctions } from './registration.js';
 
 /** The top level also runs at every call, within the budget of that call. */
-const LOAD_BOUNDS = { steps: LIMITS.maxScriptSteps / 2, bytes: LIMITS.maxScriptMemoryBytes / 2 };
+const LOAD_LIMITS = { steps: LIMITS.maxScriptSteps / 2, bytes: LIMITS.maxScriptMemoryBytes / 2 };
 /** Every node loads all libraries, so their total cost is limited too. */
 const MAX_TOTAL_STEPS = 4 * LIMITS.maxScriptSteps;
 const INTERPRETER_STEPS = 4_000;
@@ -88,7 +88,7 @@ export class FunctionLibraries implements Libraries {
     const known = new Map(this.libraries.map((library) => [library.code, library]));
     while (this.isOutdated) {
       const { entries } = this.registry;
-      const codes = libraryCodesIn(entries);
+      const codes = librarySourcesOf(entries);
       for (const code of codes.filter((each) => !known.has(each))) {
         known.set(code, yield* parseLibrary(code));
         yield;
@@ -138,32 +138,32 @@ function indexFunctions(libraries: readonly Library[]): ReadonlyMap<string, Libr
 
 /** @throws CommandError */
 export function* parseLibrary(code: string): Paced<Library> {
-  const name = libraryNameIn(code);
+  const name = parseLibraryName(code);
   const source = LIBRARY_SHEBANG + code.slice(code.indexOf('\n') + 1);
   const text = Buffer.from(source, 'latin1');
   const interpreter = new Interpreter();
   try {
     const registered = [
-      ...registerFunctions(interpreter, yield* interpreter.compilePaced(source), LOAD_BOUNDS).values(),
+      ...registerFunctions(interpreter, yield* interpreter.compilePaced(source), LOAD_LIMITS).values(),
     ];
     if (registered.length === 0) throw new CommandError('ERR No functions registered');
-    const loadSteps = INTERPRETER_STEPS + LOAD_BOUNDS.steps - interpreter.machine.stepsLeft;
+    const loadSteps = INTERPRETER_STEPS + LOAD_LIMITS.steps - interpreter.machine.stepsLeft;
     return {
       name,
       code,
       loadSteps,
-      functions: registered.map(({ callback: _compiled, ...facts }) => ({ ...facts, text })),
+      functions: registered.map(({ callback: _compiled, ...metadata }) => ({ ...metadata, text })),
     };
   } catch (error) {
     if (error instanceof CompileError) throw new CommandError(`ERR Error compiling function: ${error.message}`);
-    if (error instanceof Stopped || error instanceof RangeError)
+    if (error instanceof ScriptAborted || error instanceof RangeError)
       throw new CommandError('ERR FUNCTION LOAD timeout: the library takes too much time or memory');
     if (error instanceof LuaError) throw new CommandError(`ERR Error registering functions: ${error.message}`);
     throw error;
   }
 }
 
-function libraryNameIn(code: string): string {
+function parseLibraryName(code: string): string {
   if (!code.startsWith('#!')) throw new CommandError('ERR Missing library metadata');
   if (!code.includes('\n')) throw new CommandError('ERR Invalid library metadata');
   const [engine = '', ...options] = code.slice(2, code.indexOf('\n')).trimEnd().split(/\s+/);

@@ -34,6 +34,6 @@ export interface Libraries {
 /** The prefix of a library's name in the cluster's registry. */
 export const LIBRARY_PREFIX = 'function:';
 
-export function libraryCodesIn(entries: Iterable<readonly [name: string, value: string]>): readonly string[] {
+export function librarySourcesOf(entries: Iterable<readonly [name: string, value: string]>): readonly string[] {
   return [...entries].flatMap(([name, code]) => (name.startsWith(LIBRARY_PREFIX) ? code : []));
 }

@@ -4,7 +4,7 @@
  */
 import { type Arguments, library } from '../../lua/arguments.js';
 import type { Interpreter } from '../../lua/interpreter.js';
-import type { Bounds } from '../../lua/machine.js';
+import type { ScriptLimits } from '../../lua/machine.js';
 import { LuaError, type LuaFunction, LuaTable, NOTHING, type Value } from '../../lua/values.js';
 import { REDIS_CONSTANTS } from '../redis-library.js';
 import { SCRIPT_FLAGS } from '../shebang.js';
@@ -31,13 +31,13 @@ const NAMED_ARGUMENTS: readonly Value[] = ['function_name', 'callback', 'descrip
 export function registerFunctions(
   interpreter: Interpreter,
   topLevel: LuaFunction,
-  bounds: Bounds,
+  bounds: ScriptLimits,
 ): ReadonlyMap<string, RegisteredFunction> {
   const { machine } = interpreter;
   const functions = new Map<string, RegisteredFunction>();
   let isLoading = true;
   const register = (args: Arguments): typeof NOTHING => {
-    const found = isLoading ? functionIn(args.values) : `${API} can only be called on FUNCTION LOAD command`;
+    const found = isLoading ? parseRegistration(args.values) : `${API} can only be called on FUNCTION LOAD command`;
     if (typeof found === 'string' || functions.has(found.name.toLowerCase()))
       throw new LuaError(typeof found === 'string' ? found : 'Function already exists in the library', machine.line);
     functions.set(found.name.toLowerCase(), found);
@@ -60,19 +60,19 @@ export function registerFunctions(
 }
 
 /** Returns the function that the arguments describe, or what is wrong with them. */
-function functionIn(values: readonly Value[]): RegisteredFunction | string {
+function parseRegistration(values: readonly Value[]): RegisteredFunction | string {
   const [name, callback] = values;
   if (values.length < 1 || values.length > 2) return `wrong number of arguments to ${API}`;
   if (values.length === 1)
     return name instanceof LuaTable
-      ? functionInTable(name)
+      ? parseRegistrationTable(name)
       : `calling ${API} with a single argument is only applicable to Lua table`;
   if (typeof name !== 'string') return `first argument to ${API} must be a string`;
   if (typeof callback !== 'function') return `second argument to ${API} must be a function`;
   return NAME.test(name) ? { name, callback, description: undefined, flags: [] } : INVALID_NAME;
 }
 
-function functionInTable(table: LuaTable): RegisteredFunction | string {
+function parseRegistrationTable(table: LuaTable): RegisteredFunction | string {
   for (let entry = table.next(undefined); entry; entry = table.next(entry[0]))
     if (!NAMED_ARGUMENTS.includes(entry[0])) return `unknown argument given to ${API}`;
   const [name, callback, description, listed = new LuaTable()] = NAMED_ARGUMENTS.map((key) => table.get(key));

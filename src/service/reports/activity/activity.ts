@@ -19,7 +19,7 @@ export interface RequestTotals {
 }
 
 /** The statuses of invalid, forbidden or cancelled requests, which are not failures of the cluster. */
-const FAULTS_OF_CLIENTS: ReadonlySet<GrpcStatusName> = new Set([
+const CLIENT_ERROR_STATUSES: ReadonlySet<GrpcStatusName> = new Set([
   ...(['INVALID_ARGUMENT', 'NOT_FOUND', 'FAILED_PRECONDITION', 'ALREADY_EXISTS'] as const),
   ...(['UNAUTHENTICATED', 'PERMISSION_DENIED', 'CANCELLED'] as const),
 ]);
@@ -72,7 +72,7 @@ export class Activity {
   }
 
   onFailure(request: KvRequest, code: ErrorCode, ms: number, from: string | null): void {
-    if (!FAULTS_OF_CLIENTS.has(ERRORS[code].grpcStatus)) this.failures++;
+    if (!CLIENT_ERROR_STATUSES.has(ERRORS[code].grpcStatus)) this.failures++;
     this.onAnswered(request, ms, code, from);
   }
 
@@ -131,10 +131,10 @@ function startOf(bucket: number): number {
 }
 
 /** Returns the latency in ms within which this share of requests completed, or undefined if there were none. */
-export function percentile(counts: readonly number[], share: number): number | undefined {
+export function percentile(counts: readonly number[], quantile: number): number | undefined {
   const total = counts.reduce((sum, count) => sum + count, 0);
   if (total === 0) return undefined;
-  let left = total * share;
+  let left = total * quantile;
   for (const [bucket, count] of counts.entries()) {
     if (count >= left) return startOf(bucket) + (startOf(bucket + 1) - startOf(bucket)) * (left / Math.max(1, count));
     left -= count;
@@ -159,10 +159,10 @@ const MAX_COUNTERS = 256;
  * Within a window, this many requests are all sampled. At twice as many, every second one is sampled on average, and so
  * on.
  */
-const ALL_UP_TO = 1_000;
-const MAX_GAP = 64;
+const UNSAMPLED_REQUESTS = 1_000;
+const MAX_SAMPLE_INTERVAL = 64;
 /** Longer keys are truncated to this length. */
-const LONGEST_KEY_BYTES = 1_024;
+const MAX_KEY_BYTES = 1_024;
 
 /**
  * Finds the keys that get the most requests. The sampling rate falls as requests increase, down to one in 64, and only
@@ -174,7 +174,7 @@ export class HotKeys {
   private counters = new Map<string, number>();
   private requests = 0;
   /** The current sampling interval: one in this many requests is sampled. */
-  private gap = 1;
+  private sampleInterval = 1;
   /** The number of requests until the next sample. */
   private left = 1;
   private last: readonly HotKey[] = [];
@@ -191,9 +191,9 @@ export class HotKeys {
     this.requests++;
     if (--this.left > 0) return;
     const key = keyOf(request);
-    if (key.length > 0) this.count(key, this.gap);
-    this.gap = Math.min(MAX_GAP, Math.ceil((this.requests + 1) / ALL_UP_TO));
-    this.left = 1 + Math.floor(this.random() * (2 * this.gap - 1));
+    if (key.length > 0) this.count(key, this.sampleInterval);
+    this.sampleInterval = Math.min(MAX_SAMPLE_INTERVAL, Math.ceil((this.requests + 1) / UNSAMPLED_REQUESTS));
+    this.left = 1 + Math.floor(this.random() * (2 * this.sampleInterval - 1));
   }
 
   /** The hot keys of the last complete window, hottest first. */
@@ -203,7 +203,7 @@ export class HotKeys {
 
   /** Returns the approximate number of requests for a key in the current and the last window. */
   requestsFor(key: Uint8Array): number {
-    const name = key.subarray(0, LONGEST_KEY_BYTES);
+    const name = key.subarray(0, MAX_KEY_BYTES);
     return (
       (this.counters.get(toLatin1(name)) ?? 0) + (this.last.find((hot) => bytesEqual(hot.key, name))?.requests ?? 0)
     );
@@ -213,18 +213,18 @@ export class HotKeys {
    * Ends the current window.
    * @param max The number of keys to keep from it.
    */
-  turn(max: number): void {
+  rotate(max: number): void {
     this.last = [...this.counters]
       .sort(([, a], [, b]) => b - a)
       .slice(0, max)
       .map(([key, requests]) => ({ key: fromLatin1(key), requests }));
     this.counters = new Map();
     this.requests = 0;
-    this.gap = this.left = 1;
+    this.sampleInterval = this.left = 1;
   }
 
   private count(key: Uint8Array, weight: number): void {
-    const name = toLatin1(key.length > LONGEST_KEY_BYTES ? key.subarray(0, LONGEST_KEY_BYTES) : key);
+    const name = toLatin1(key.length > MAX_KEY_BYTES ? key.subarray(0, MAX_KEY_BYTES) : key);
     const known = this.counters.get(name);
     if (known !== undefined || this.counters.size < MAX_COUNTERS) {
       this.counters.set(name, (known ?? 0) + weight);

@@ -32,7 +32,7 @@ export class ClusterEvents {
    * The nodes that were reported as gone. Only these are reported as back, because a starting node also sees nodes
    * appear that were there all along.
    */
-  private readonly gone = new Set<string>();
+  private readonly departed = new Set<string>();
   private moves: readonly Move[] = [];
 
   /** The events, newest first. */
@@ -54,10 +54,10 @@ export class ClusterEvents {
     if (before === undefined) return;
     for (const { nodeId } of view.members) {
       const isGone = view.missing.includes(nodeId);
-      if (isGone && !before.missing.includes(nodeId) && !this.gone.has(nodeId)) {
-        this.gone.add(nodeId);
+      if (isGone && !before.missing.includes(nodeId) && !this.departed.has(nodeId)) {
+        this.departed.add(nodeId);
         this.add({ atMs, text: `${nodeId} is down` });
-      } else if (!isGone && this.gone.delete(nodeId)) this.add({ atMs, text: `${nodeId} is back` });
+      } else if (!isGone && this.departed.delete(nodeId)) this.add({ atMs, text: `${nodeId} is back` });
     }
   }
 
@@ -103,14 +103,14 @@ function changesOf(before: ClusterView, now: ClusterView): readonly string[] {
 }
 
 /** Reports of the same event from several nodes fall within this interval. */
-const SAME_MS = 15_000;
+const DEDUP_WINDOW_MS = 15_000;
 
 /** Merges the events of several nodes, keeping the first observation of each. Returns them newest first. */
 export function mergeEvents(all: readonly (readonly ClusterEvent[])[]): readonly ClusterEvent[] {
-  const kept: ClusterEvent[] = [];
+  const merged: ClusterEvent[] = [];
   for (const event of all.flat().sort((a, b) => a.atMs - b.atMs)) {
-    const isKnown = kept.some(({ atMs, text }) => text === event.text && event.atMs - atMs < SAME_MS);
-    if (!isKnown) kept.push(event);
+    const isKnown = merged.some(({ atMs, text }) => text === event.text && event.atMs - atMs < DEDUP_WINDOW_MS);
+    if (!isKnown) merged.push(event);
   }
-  return kept.reverse();
+  return merged.reverse();
 }

@@ -1,6 +1,6 @@
 /** Counts the keys that a node evicts as primary or leader. It copies only the first few names after each report. */
 
-const MAX_NAMED = 20;
+const MAX_LISTED_KEYS = 20;
 
 export interface EvictionReport {
   /** The number of keys since the process started. */
@@ -16,8 +16,8 @@ export class EvictedKeys {
 
   /** @param record It is borrowed. */
   add(record: { key(): Uint8Array }): void {
-    if (++this.count > this.reportedCount + MAX_NAMED) return;
-    this.named = [...this.named, { key: new Uint8Array(record.key()), number: this.count }].slice(-MAX_NAMED);
+    if (++this.count > this.reportedCount + MAX_LISTED_KEYS) return;
+    this.named = [...this.named, { key: new Uint8Array(record.key()), number: this.count }].slice(-MAX_LISTED_KEYS);
   }
 
   report(): EvictionReport {

@@ -1,7 +1,7 @@
 /** Defines a node's activity report for the last day, and aggregates the reports of several nodes. Pure. */
 import { assert } from '../../../base/assert.js';
 import { EMPTY_BYTES, toLatin1 } from '../../../base/bytes.js';
-import { shownName } from '../../../core/store/databases.js';
+import { displayName } from '../../../core/store/databases.js';
 import type { LargeValue } from '../../../core/store/segments/largest-values.js';
 import { totalResidentBytes } from '../resident.js';
 import { addCounts, type HotKey, percentile, type RequestTotals } from './activity.js';
@@ -50,7 +50,7 @@ export interface NodeActivity {
 }
 
 /** Shifts a report's times to another clock, which currently reads `nowMs`. */
-export function byClock(nowMs: number, activity: NodeActivity): NodeActivity {
+export function shiftToClock(nowMs: number, activity: NodeActivity): NodeActivity {
   const ahead = nowMs - activity.nowMs;
   return {
     ...activity,
@@ -62,7 +62,7 @@ export function byClock(nowMs: number, activity: NodeActivity): NodeActivity {
 }
 
 /** The figures of the whole cluster or of one node at one point in time. */
-export interface Moment {
+export interface DataPoint {
   readonly endMs: number;
   readonly readsPerSecond: number;
   readonly writesPerSecond: number;
@@ -81,7 +81,7 @@ export interface Moment {
 }
 
 /** @param samples The samples of one time span, from one node or several. */
-export function momentOf(endMs: number, samples: readonly ActivitySample[]): Moment {
+export function dataPointOf(endMs: number, samples: readonly ActivitySample[]): DataPoint {
   const rate = (of: (sample: ActivitySample) => number): number =>
     samples.reduce((sum, sample) => sum + (1000 * of(sample)) / Math.max(1, sample.lengthMs), 0);
   const [hits, misses] = [rate(({ hits: count }) => count), rate(({ misses: count }) => count)];
@@ -104,7 +104,7 @@ export function momentOf(endMs: number, samples: readonly ActivitySample[]): Mom
 
 export type NodeSamples = Pick<NodeActivity, 'nodeId' | 'samples'>;
 
-export interface SummedMoment extends Moment {
+export interface SummedDataPoint extends DataPoint {
   /** Whether the samples of a node that was up are lost, so that the sums are too low. */
   readonly isPartial: boolean;
 }
@@ -119,13 +119,13 @@ export class SampleHistory {
       const [first] = samples;
       // The times of one sample differ slightly between reports.
       const fromMs =
-        first === undefined ? Infinity : first.endMs - first.lengthMs + Math.min(MAX_LATE_MS, first.lengthMs / 2);
+        first === undefined ? Infinity : first.endMs - first.lengthMs + Math.min(MAX_DELAY_MS, first.lengthMs / 2);
       this.byNode.set(nodeId, [...(this.byNode.get(nodeId) ?? []).filter(({ endMs }) => endMs < fromMs), ...samples]);
     }
     for (const [nodeId, samples] of this.byNode) {
-      const kept = keptSamples(samples, nowMs);
-      if (kept.length === 0) this.byNode.delete(nodeId);
-      else this.byNode.set(nodeId, kept);
+      const retained = downsample(samples, nowMs);
+      if (retained.length === 0) this.byNode.delete(nodeId);
+      else this.byNode.set(nodeId, retained);
     }
     return [...this.byNode].map(([nodeId, samples]) => ({
       nodeId,
@@ -141,7 +141,11 @@ const MISSED_SPANS = 3;
  * Aggregates the whole cluster span by span. Each node takes one sample per span.
  * @param isCopied Whether every node holds all keys.
  */
-export function momentsOf(nodes: readonly NodeSamples[], spanMs: number, isCopied = false): readonly SummedMoment[] {
+export function dataPointsOf(
+  nodes: readonly NodeSamples[],
+  spanMs: number,
+  isCopied = false,
+): readonly SummedDataPoint[] {
   const spans = new Map<number, Map<string, ActivitySample>>();
   for (const { nodeId, samples } of nodes) {
     for (const sample of samples) {
@@ -162,7 +166,7 @@ export function momentsOf(nodes: readonly NodeSamples[], spanMs: number, isCopie
       const known = [...latest.values()].filter(({ endMs, lengthMs }) => endMs + lengthMs > sinceMs);
       const keys = known.map((sample) => sample.keys);
       return {
-        ...momentOf(span * spanMs, [...samples.values()]),
+        ...dataPointOf(span * spanMs, [...samples.values()]),
         keys: isCopied ? Math.max(...keys) : keys.reduce((sum, one) => sum + one, 0),
         bytes: known.reduce((sum, { bytes }) => sum + bytes, 0),
         residentBytes: totalResidentBytes(known),
@@ -175,13 +179,13 @@ const HOUR_MS = 3_600_000;
 const DAY_MS = 24 * HOUR_MS;
 /** The length of the samples that are older than an hour. */
 const LONG_SPAN_MS = 300_000;
-const MAX_LATE_MS = 2_000;
+const MAX_DELAY_MS = 2_000;
 
 /**
  * Keeps a day of samples, merging those older than an hour at the same boundaries on all nodes.
  * @param samples The samples, oldest first.
  */
-export function keptSamples(samples: readonly ActivitySample[], nowMs: number): readonly ActivitySample[] {
+export function downsample(samples: readonly ActivitySample[], nowMs: number): readonly ActivitySample[] {
   const isOld = ({ endMs }: ActivitySample): boolean => spanOf(endMs) * LONG_SPAN_MS <= nowMs - HOUR_MS;
   const spans = new Map<number, ActivitySample[]>();
   for (const sample of samples) {
@@ -190,13 +194,13 @@ export function keptSamples(samples: readonly ActivitySample[], nowMs: number): 
     const span = spanOf(sample.endMs);
     spans.set(span, [...(spans.get(span) ?? []), sample]);
   }
-  return [...[...spans.values()].map(together), ...samples.filter((sample) => !isOld(sample))];
+  return [...[...spans.values()].map(mergeSamples), ...samples.filter((sample) => !isOld(sample))];
 }
 
 /** Returns a sample's span. A sample that ends with a span belongs to it, even if it was taken slightly late. */
-const spanOf = (endMs: number): number => Math.ceil((endMs - MAX_LATE_MS) / LONG_SPAN_MS);
+const spanOf = (endMs: number): number => Math.ceil((endMs - MAX_DELAY_MS) / LONG_SPAN_MS);
 
-function together(samples: readonly ActivitySample[]): ActivitySample {
+function mergeSamples(samples: readonly ActivitySample[]): ActivitySample {
   const last = samples.at(-1);
   assert(last !== undefined, 'there is a sample in each span');
   if (samples.length === 1) return last;
@@ -250,10 +254,10 @@ export function visibleTo(authContext: KeyFilter | undefined, activity: NodeActi
   const { slow, busiest, spanning, largest, evicted } = activity;
   const known = new Set(authContext?.visible(slow));
   const visible = <Entry extends { readonly key: Uint8Array }>(entries: readonly Entry[]): readonly Entry[] =>
-    (authContext?.visible(entries) ?? []).map((entry) => ({ ...entry, key: shownName(entry.key) }));
+    (authContext?.visible(entries) ?? []).map((entry) => ({ ...entry, key: displayName(entry.key) }));
   return {
     ...activity,
-    slow: slow.map((request) => ({ ...request, key: known.has(request) ? shownName(request.key) : EMPTY_BYTES })),
+    slow: slow.map((request) => ({ ...request, key: known.has(request) ? displayName(request.key) : EMPTY_BYTES })),
     busiest: visible(busiest),
     spanning: visible(spanning),
     largest: visible(largest),

@@ -2,7 +2,7 @@
 import { asDcacheError } from '../../../base/errors.js';
 import type { Counter, Histogram, Metrics } from '../../../base/metrics.js';
 
-interface SeriesOfRpc {
+interface RpcSeries {
   readonly durations: Histogram;
   /** The reply counters, keyed by OK or the error code. */
   readonly answers: Map<string, Counter>;
@@ -11,7 +11,7 @@ interface SeriesOfRpc {
 /** Caches the series that it updates, because looking one up by its labels costs more than counting. */
 export class RequestCounts {
   private readonly metrics: Metrics;
-  private readonly byRpc = new Map<string, SeriesOfRpc>();
+  private readonly byRpc = new Map<string, RpcSeries>();
 
   constructor(metrics: Metrics) {
     this.metrics = metrics;
@@ -49,7 +49,7 @@ export class RequestCounts {
     }
   }
 
-  private open(rpc: string): SeriesOfRpc {
+  private open(rpc: string): RpcSeries {
     const series = {
       durations: this.metrics.histogram('requestDuration', { rpc }),
       answers: new Map<string, Counter>(),

@@ -4,7 +4,7 @@
 export const SLOW_MS = 10;
 export const MAX_SLOW_REQUESTS = 128;
 /** Longer keys are truncated to this length. */
-const LONGEST_KEY_BYTES = 128;
+const MAX_KEY_BYTES = 128;
 
 export interface SlowRequest {
   /** A sequence number, counted from 0 since the node started. */
@@ -26,7 +26,7 @@ export interface SlowRequest {
 
 type StoredRequest = Omit<SlowRequest, 'key'> & { readonly keyBytes: number };
 
-const keyOffset = (id: number): number => (id % MAX_SLOW_REQUESTS) * LONGEST_KEY_BYTES;
+const keyOffset = (id: number): number => (id % MAX_SLOW_REQUESTS) * MAX_KEY_BYTES;
 
 export class SlowRequests {
   /** Requests that take at least this long are recorded. */
@@ -34,7 +34,7 @@ export class SlowRequests {
   /** Holds up to twice the maximum, so that old entries are dropped in bulk. */
   private requests: StoredRequest[] = [];
   /** A ring with one slot for the key of each visible entry. The given key may be a view of a large buffer. */
-  private readonly keys = new Uint8Array(MAX_SLOW_REQUESTS * LONGEST_KEY_BYTES);
+  private readonly keys = new Uint8Array(MAX_SLOW_REQUESTS * MAX_KEY_BYTES);
   private nextId = 0;
 
   /** The slow requests, newest first. */
@@ -51,7 +51,7 @@ export class SlowRequests {
   /** Under overload every request is slow, so this allocates as little as it can. */
   add({ atMs, ms, type, key, code, from, clientName }: Omit<SlowRequest, 'id'>): void {
     const id = this.nextId++;
-    const keyBytes = Math.min(key.length, LONGEST_KEY_BYTES);
+    const keyBytes = Math.min(key.length, MAX_KEY_BYTES);
     for (let i = 0, at = keyOffset(id); i < keyBytes; i++) this.keys[at + i] = key[i]!;
     if (this.requests.push({ id, atMs, ms, type, keyBytes, code, from, clientName }) === 2 * MAX_SLOW_REQUESTS)
       this.requests = this.requests.slice(MAX_SLOW_REQUESTS);

@@ -6,7 +6,7 @@ import type { MapReport } from '../../../core/cluster/map/map-report.js';
 import { zonesMayFail } from '../../../core/cluster/placement/zones.js';
 import { serviceState, type ServiceState } from '../../../core/cluster/service-state.js';
 import type { ClusterReport } from '../cluster-report.js';
-import { electorsUp } from './machines.js';
+import { machinesUp } from './machines.js';
 
 /**
  * The failures that an ecc-mode cluster tolerates, in machine-readable form. It is empty unless the cluster is fully
@@ -24,7 +24,7 @@ export interface FaultTolerance {
 export function faultToleranceOf(report: ClusterReport): FaultTolerance {
   const state = report.map && serviceStateOf(report, report.map);
   if (state?.type !== 'serving') return {};
-  const { mayFail: nodesMayFail, zonesMayFail } = state;
+  const { toleratedFailures: nodesMayFail, zonesMayFail } = state;
   return { nodesMayFail, ...(zonesMayFail === undefined ? {} : { zonesMayFail }) };
 }
 
@@ -62,7 +62,7 @@ export function stateOf(report: ClusterReport, map: MapReport, n: number): Servi
     nodes: nodes.length,
     up,
     // The leader knows which nodes vote, and this report knows which respond.
-    votersUp: Math.min(up, leader?.reachable ?? electorsUp(report)),
+    votersUp: Math.min(up, leader?.reachable ?? machinesUp(report)),
     votersNeeded: needed,
     lostGroups: lostGroups(report),
     isUp,

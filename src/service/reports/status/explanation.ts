@@ -7,12 +7,12 @@ import type { MapReport } from '../../../core/cluster/map/map-report.js';
 import type { RecoveringNode } from '../../../core/recovery/recovery-state.js';
 import type { ClusterReport, NodeReport } from '../cluster-report.js';
 import { lostGroups, reportsLoss } from './cluster-state.js';
-import { additionalWorkers, electorsUp } from './machines.js';
+import { additionalWorkers, machinesUp } from './machines.js';
 import { successorsOf } from './node-positions.js';
 import { describeProgress, progressEvent } from './recovery-events.js';
 import { summary, waitingSlots } from './sentences.js';
-import { aboutHost, joinCommand, replaceCommand } from './start-command.js';
-import { mayRollBack, ROLL_BACK } from './write-guarantee.js';
+import { hostPlaceholderNote, joinCommand, replaceCommand } from './start-command.js';
+import { mayRollBack, ROLLBACK_HINT } from './write-guarantee.js';
 
 export type StartCommand = (node: NodeReport, report: ClusterReport) => string;
 
@@ -46,17 +46,17 @@ export function explain(
   return {
     summary: summary(report),
     missing: [
-      ...missing.filter(({ stage }) => stage !== 'starting').map(whatIsMissing),
+      ...missing.filter(({ stage }) => stage !== 'starting').map(describeMissing),
       ...describeNotServing(missing),
       ...(waiting.length === 0
         ? []
         : [`${waiting.join(', ')} ${waiting.length === 1 ? 'is' : 'are'} up, and cannot serve without more nodes`]),
-      ...(map === undefined ? [] : [...waitingSlots(report), ...thinnestGroup(report, map)]),
+      ...(map === undefined ? [] : [...waitingSlots(report), ...leastRedundantGroup(report, map)]),
     ],
     underWay: missing.flatMap((node) => workInProgress(node, report)),
     order: missing.length === 0 ? [] : map === undefined ? RAFT_ORDER : ECC_ORDER,
     toDo: [
-      ...advised.flatMap((node) => whatToDo(node, report, startCommand)),
+      ...advised.flatMap((node) => operatorSteps(node, report, startCommand)),
       ...(canElect(report) || !missing.some(({ stage }) => stage === 'down') ? [] : [RECREATE_ADVICE]),
       ...decisions(report),
     ],
@@ -65,8 +65,8 @@ export function explain(
 
 export function describeExplanation({ summary: sentence, missing, underWay, order, toDo }: Explanation): string {
   if (missing.length === 0 && toDo.length === 0) return `${sentence}\n\nThe cluster is fully redundant.`;
-  const paragraph = (title: string, items: readonly string[], otherwise: string, numbered = false): string => {
-    const lines = items.length === 0 ? [otherwise] : items;
+  const paragraph = (title: string, items: readonly string[], fallback: string, numbered = false): string => {
+    const lines = items.length === 0 ? [fallback] : items;
     return [title, ...lines.map((line, i) => `  ${numbered ? `${i + 1}.` : '-'} ${line}`)].join('\n');
   };
   return [
@@ -105,21 +105,21 @@ const RECREATE_ADVICE =
 /** Returns whether a leader can be elected. Without a majority, no node can join under any name. */
 function canElect(report: ClusterReport): boolean {
   const { nodes, needed } = report;
-  return electorsUp(report) >= needed || nodes.some(({ role }) => role === 'leader');
+  return machinesUp(report) >= needed || nodes.some(({ role }) => role === 'leader');
 }
 
-const DOES_NOT_SERVE = 'is up, but not serving';
+const NOT_SERVING = 'is up, but not serving';
 
 /** Lists each reason once, with all the nodes that it keeps from serving. */
 function describeNotServing(missing: readonly RecoveringNode[]): readonly string[] {
   const starting = missing.filter(({ stage }) => stage === 'starting');
   return [...new Set(starting.map(({ reason }) => reason))].map((explained) => {
     const names = starting.filter(({ reason }) => reason === explained).map(({ nodeId }) => nodeId);
-    return `${names.join(', ')} ${names.length === 1 ? DOES_NOT_SERVE : 'are up, but not serving'}: ${explained}`;
+    return `${names.join(', ')} ${names.length === 1 ? NOT_SERVING : 'are up, but not serving'}: ${explained}`;
   });
 }
 
-function whatIsMissing(node: RecoveringNode): string {
+function describeMissing(node: RecoveringNode): string {
   const { nodeId, stage, done, total, reason } = node;
   const groups = `${done} of its ${total} groups`;
   switch (stage) {
@@ -131,7 +131,7 @@ function whatIsMissing(node: RecoveringNode): string {
       return `${nodeId} was removed from the cluster, and its shard positions in ${total} groups are vacant`;
     case 'starting':
     case 'short-of-nodes':
-      return `${nodeId} ${DOES_NOT_SERVE}: ${reason}`;
+      return `${nodeId} ${NOT_SERVING}: ${reason}`;
     case 'waiting':
     case 'refilling':
       return `${nodeId} is up, but its data is stale or lost: it is in sync in ${groups}`;
@@ -153,17 +153,17 @@ function workInProgress(node: RecoveringNode, report: ClusterReport): readonly s
   const asActingPrimary = acting === '' ? [] : [`${acting} in place of ${nodeId}, so no request fails`];
   switch (stage) {
     case 'refilling':
-      return [`${feedersOf(nodes, nodeId)} ${nodeId} its missing data: ${describeProgress(progressEvent(node))}`];
+      return [`${resyncSourcesOf(nodes, nodeId)} ${nodeId} its missing data: ${describeProgress(progressEvent(node))}`];
     case 'learning':
     case 'catching-up':
       return [`${leaderOf(nodes)} sends ${nodeId} its missing entries: ${describeProgress(progressEvent(node))}`];
     case 'handing-back':
       return [`${acting} in place of ${nodeId}, until the handover`];
     case 'removed': {
-      const { nodes: heirs } = successorsOf(report, nodeId);
-      const get = heirs.length === 1 ? 'gets' : 'get';
-      const taken = `${heirs.join(', ')} ${get} the shard positions of ${nodeId}, and then their data`;
-      return heirs.length === 0 ? asActingPrimary : [...asActingPrimary, taken];
+      const { nodes: successors } = successorsOf(report, nodeId);
+      const get = successors.length === 1 ? 'gets' : 'get';
+      const takeover = `${successors.join(', ')} ${get} the shard positions of ${nodeId}, and then their data`;
+      return successors.length === 0 ? asActingPrimary : [...asActingPrimary, takeover];
     }
     case 'down':
     case 'waiting':
@@ -177,22 +177,22 @@ function workInProgress(node: RecoveringNode, report: ClusterReport): readonly s
   }
 }
 
-function whatToDo(
+function operatorSteps(
   { nodeId, stage, total }: RecoveringNode,
   report: ClusterReport,
   startCommand: StartCommand,
 ): readonly string[] {
   const row = report.nodes.find((node) => node.nodeId === nodeId);
   if (stage === 'down' && row !== undefined) {
-    const heirs = successorsOf(report, nodeId).nodes;
-    const get = heirs.length === 1 ? 'gets' : 'get';
-    const byItself =
-      `or wait: ${heirs.join(', ')} ${get} its shard positions when ${nodeId} has been down for ` +
+    const successors = successorsOf(report, nodeId).nodes;
+    const get = successors.length === 1 ? 'gets' : 'get';
+    const automatic =
+      `or wait: ${successors.join(', ')} ${get} its shard positions when ${nodeId} has been down for ` +
       '--replace-after (default 10m)';
     return [
       `start ${nodeId} on its machine, with its previous data directory: ${startCommand(row, report)}`,
-      ...(canElect(report) ? [elsewhere(row)] : []),
-      ...(total === 0 || heirs.length === 0 ? [] : [byItself]),
+      ...(canElect(report) ? [replacementAdvice(row)] : []),
+      ...(total === 0 || successors.length === 0 ? [] : [automatic]),
     ];
   }
   if ((row?.ecc?.refillPauseMs ?? 0) > 0) {
@@ -200,10 +200,10 @@ function whatToDo(
       `the share of ${nodeId} does not fit; delete keys, or raise the limit: dcache cluster config maxmemory SIZE`,
     ];
   }
-  if (stage === 'removed' && isAwaited(nodeId, report)) return [letInAgain(nodeId, report)];
+  if (stage === 'removed' && isAwaited(nodeId, report)) return [readmitAdvice(nodeId, report)];
   if (stage === 'removed') {
-    const heirs = successorsOf(report, nodeId);
-    if (heirs.nodes.length > 0 && heirs.withoutCapacity === 0) return [];
+    const successors = successorsOf(report, nodeId);
+    if (successors.nodes.length > 0 && successors.withoutCapacity === 0) return [];
     return [
       `start a node with another id: it takes over the shards of ${nodeId} (dcache cluster add NAME, which ` +
         'prints its start command)',
@@ -213,11 +213,11 @@ function whatToDo(
   return [];
 }
 
-function elsewhere(node: NodeReport): string {
+function replacementAdvice(node: NodeReport): string {
   const command = replaceCommand(node);
   return command === undefined
     ? 'or replace it with another machine: the same command with --replace and the new addresses'
-    : `or replace it with another machine${aboutHost(command)}: ${command}`;
+    : `or replace it with another machine${hostPlaceholderNote(command)}: ${command}`;
 }
 
 /**
@@ -230,22 +230,26 @@ function isAwaited(nodeId: string, report: ClusterReport): boolean {
   return groups.some(({ positions }) => positions.some(({ holder, state }) => holder === nodeId && state !== 'out'));
 }
 
-function letInAgain(nodeId: string, report: ClusterReport): string {
+function readmitAdvice(nodeId: string, report: ClusterReport): string {
   const start = joinCommand(nodeId, report);
   return (
     `readmit a node named ${nodeId} (dcache cluster add ${nodeId}), and start it on any machine with an ` +
-    `empty data directory${aboutHost(start)}: ${start}`
+    `empty data directory${hostPlaceholderNote(start)}: ${start}`
   );
 }
 
 /** Returns the steps needed before a loss can be declared whose partitions would restart empty on this absent node. */
-export function toBeginEmpty(nodeId: string, report: ClusterReport, startCommand: StartCommand): readonly string[] {
+export function emptyRestartSteps(
+  nodeId: string,
+  report: ClusterReport,
+  startCommand: StartCommand,
+): readonly string[] {
   const row = report.nodes.find((node) => node.nodeId === nodeId);
-  if (row === undefined) return [letInAgain(nodeId, report)];
-  return [`start ${nodeId}: ${startCommand(row, report)}`, elsewhere(row)];
+  if (row === undefined) return [readmitAdvice(nodeId, report)];
+  return [`start ${nodeId}: ${startCommand(row, report)}`, replacementAdvice(row)];
 }
 
-const READ_JOURNALS =
+const REPLAY_JOURNALS_HINT =
   'first restart the surviving nodes: only then are their journals used, and with k journals a group rolls ' +
   'back by one second instead of being lost';
 
@@ -253,8 +257,8 @@ function decisions(report: ClusterReport): readonly string[] {
   if (lostGroups(report).length > 0) {
     const hasJournals = report.nodes.some(({ ecc }) => ecc?.persistence?.persist === 'everysec');
     return [
-      ...(hasJournals ? [READ_JOURNALS] : []),
-      ...(mayRollBack(report) ? [ROLL_BACK] : []),
+      ...(hasJournals ? [REPLAY_JOURNALS_HINT] : []),
+      ...(mayRollBack(report) ? [ROLLBACK_HINT] : []),
       'more shards are lost or corrupt than the erasure code tolerates. Review the loss, and continue without ' +
         'the lost data: dcache cluster recover --accept-data-loss',
     ];
@@ -265,7 +269,7 @@ function decisions(report: ClusterReport): readonly string[] {
 }
 
 /** Describes how close the least redundant group is to failing. */
-function thinnestGroup({ nodes }: ClusterReport, { k, groups }: MapReport): readonly string[] {
+function leastRedundantGroup({ nodes }: ClusterReport, { k, groups }: MapReport): readonly string[] {
   const incarnations = new Map(nodes.map(({ nodeId, ecc }) => [nodeId, ecc?.incarnation]));
   const counts = groups.map(({ id, positions }) => ({
     id,
@@ -289,23 +293,23 @@ function thinnestGroup({ nodes }: ClusterReport, { k, groups }: MapReport): read
 function actingFor({ nodes, map, up, needed }: ClusterReport, nodeId: string): string {
   if (map === undefined || up < needed) return '';
   const others = new Set(nodes.filter((node) => node.up && node.nodeId !== nodeId).map((node) => node.nodeId));
-  const led = map.groups.flatMap(({ id, positions }) =>
+  const primaryPositions = map.groups.flatMap(({ id, positions }) =>
     positions
       .filter(({ holder, role, primary }) => holder === nodeId && role === 'data' && others.has(primary))
       .map(({ primary, position }) => ({ primary, position, id })),
   );
-  const [first, second] = led;
+  const [first, second] = primaryPositions;
   if (first === undefined) return '';
   if (second === undefined) return `${first.primary} is primary of partition ${first.position} of group ${first.id}`;
-  const leaders = [...new Set(led.map(({ primary }) => primary))].sort();
+  const leaders = [...new Set(primaryPositions.map(({ primary }) => primary))].sort();
   const [last] = leaders.slice(-1);
   const names = leaders.length === 1 ? last : `${leaders.slice(0, -1).join(', ')} and ${last}`;
-  return `${names} ${leaders.length === 1 ? 'is primary of' : 'are primaries of'} ${led.length} partitions`;
+  return `${names} ${leaders.length === 1 ? 'is primary of' : 'are primaries of'} ${primaryPositions.length} partitions`;
 }
 
-function feedersOf(nodes: readonly NodeReport[], nodeId: string): string {
-  const feeders = nodes.filter(({ ecc }) => ecc?.transfers.some((transfer) => transfer.nodeId === nodeId) === true);
-  const names = feeders.map((node) => node.nodeId);
+function resyncSourcesOf(nodes: readonly NodeReport[], nodeId: string): string {
+  const sources = nodes.filter(({ ecc }) => ecc?.transfers.some((transfer) => transfer.nodeId === nodeId) === true);
+  const names = sources.map((node) => node.nodeId);
   if (names.length === 0) return 'the primaries of its groups send';
   return `${names.join(', ')} ${names.length === 1 ? 'sends' : 'send'}`;
 }

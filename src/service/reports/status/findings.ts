@@ -2,7 +2,7 @@
 import type { RecoveringNode } from '../../../core/recovery/recovery-state.js';
 import type { ClusterReport } from '../cluster-report.js';
 import { explain } from './explanation.js';
-import { diskProblems, MORE_DISK, TAKE_NOTE, undoneSentence } from './sentences.js';
+import { diskProblems, DISK_SPACE_HINT, ACKNOWLEDGE_LOSS_HINT, describeRollback } from './sentences.js';
 import { startCommand } from './start-command.js';
 
 export interface Finding {
@@ -26,17 +26,17 @@ export interface NodeLoad {
 /** Event-loop lag or a round-trip time of this length is noticeable. */
 const SLOW_MS = 50;
 /** Only slowness that lasts this long is reported, since a busy machine is briefly slow now and then. */
-const LASTING_MS = 60_000;
+const SUSTAINED_MS = 60_000;
 /**
  * The factor by which a node must be slower than the median. If all nodes are slow, the cause is the machine or the
  * load.
  */
-const SLOWER_THAN_OTHERS = 4;
+const OUTLIER_FACTOR = 4;
 /** A key with this share of the requests is a hot key, whose load falls on a single node. */
 const HOT_SHARE = 0.2;
 /** A key with a lower request rate causes no trouble. */
 const HOT_PER_SECOND = 100;
-const MIN_FREE = 0.05;
+const MIN_FREE_RATIO = 0.05;
 
 export function findingsOf(
   report: ClusterReport,
@@ -45,9 +45,9 @@ export function findingsOf(
   busiest: readonly { readonly key: string; readonly share: number; readonly perSecond: number }[],
 ): readonly Finding[] {
   const { missing, toDo } = explain(report, state, startCommand);
-  const isWhole = missing.length === 0 && toDo.length === 0;
+  const isFullyRedundant = missing.length === 0 && toDo.length === 0;
   return [
-    ...(isWhole
+    ...(isFullyRedundant
       ? []
       : [
           {
@@ -56,34 +56,34 @@ export function findingsOf(
             toDo,
           } as const,
         ]),
-    ...diskProblems(report).map((lack): Finding => ({ severity: 'hint', text: `${lack}.`, toDo: [MORE_DISK] })),
-    ...[undoneSentence(report) ?? []]
+    ...diskProblems(report).map((lack): Finding => ({ severity: 'hint', text: `${lack}.`, toDo: [DISK_SPACE_HINT] })),
+    ...[describeRollback(report) ?? []]
       .flat()
-      .map((undone): Finding => ({ severity: 'hint', text: `${undone}.`, toDo: [TAKE_NOTE] })),
-    ...slowNodes(nodes, isWhole),
+      .map((undone): Finding => ({ severity: 'hint', text: `${undone}.`, toDo: [ACKNOWLEDGE_LOSS_HINT] })),
+    ...slowNodes(nodes, isFullyRedundant),
     ...fullNodes(nodes),
     ...hotKeys(busiest),
   ];
 }
 
-/** @param isWhole Whether the cluster can tolerate the brief absence of one node. */
-function slowNodes(nodes: readonly NodeLoad[], isWhole: boolean): readonly Finding[] {
+/** @param isFullyRedundant Whether the cluster can tolerate the brief absence of one node. */
+function slowNodes(nodes: readonly NodeLoad[], isFullyRedundant: boolean): readonly Finding[] {
   const up = nodes.filter((node) => node.up);
   return up.flatMap((node) => {
     const others = up.filter((other) => other !== node);
-    const late = outstanding(node, others, minLagMs, 'had an event-loop lag of');
-    const waits = outstanding(node, others, ({ leastAnswerMs }) => leastAnswerMs, 'had a peer round-trip time of');
+    const late = outliers(node, others, minLagMs, 'had an event-loop lag of');
+    const waits = outliers(node, others, ({ leastAnswerMs }) => leastAnswerMs, 'had a peer round-trip time of');
     if (late === undefined && waits === undefined) return [];
     const text = `${node.nodeId} has been slow for a minute: it ${late ?? waits}.`;
     const advice = 'check its machine for other users of CPU time or memory, and check its network: top';
     const restart = `or restart it while the other nodes serve: dcache cluster restart ${node.nodeId}`;
-    return [{ severity: 'hint', text, toDo: isWhole ? [advice, restart] : [advice] }];
+    return [{ severity: 'hint', text, toDo: isFullyRedundant ? [advice, restart] : [advice] }];
   });
 }
 
 /** Returns the smallest event-loop lag of the last minute, or 0 unless the whole minute is known. */
 function minLagMs({ timeline: { endMs, lateMs } }: NodeLoad): number {
-  const sinceMs = (endMs.at(-1) ?? 0) - LASTING_MS;
+  const sinceMs = (endMs.at(-1) ?? 0) - SUSTAINED_MS;
   if ((endMs[0] ?? Infinity) > sinceMs) return 0;
   return Math.min(...lateMs.filter((_, i) => (endMs[i] ?? 0) > sinceMs).map((ms) => ms ?? 0));
 }
@@ -92,20 +92,22 @@ function minLagMs({ timeline: { endMs, lateMs } }: NodeLoad): number {
  * Returns a phrase such as "was late by 200 ms or more, the others by 20 ms" if the node is much slower than the
  * others.
  */
-function outstanding(
+function outliers(
   node: NodeLoad,
   others: readonly NodeLoad[],
   of: (node: NodeLoad) => number,
   what: string,
 ): string | undefined {
-  const usual = others.map(of).sort((a, b) => a - b)[Math.floor(others.length / 2)] ?? 0;
+  const median = others.map(of).sort((a, b) => a - b)[Math.floor(others.length / 2)] ?? 0;
   const ms = of(node);
-  if (ms < SLOW_MS || ms < SLOWER_THAN_OTHERS * usual) return undefined;
-  return `${what} at least ${Math.round(ms)} ms throughout, the other nodes ${Math.round(usual)} ms`;
+  if (ms < SLOW_MS || ms < OUTLIER_FACTOR * median) return undefined;
+  return `${what} at least ${Math.round(ms)} ms throughout, the other nodes ${Math.round(median)} ms`;
 }
 
 function fullNodes(nodes: readonly NodeLoad[]): readonly Finding[] {
-  const full = nodes.filter(({ up, capBytes, freeBytes }) => up && capBytes > 0 && freeBytes < MIN_FREE * capBytes);
+  const full = nodes.filter(
+    ({ up, capBytes, freeBytes }) => up && capBytes > 0 && freeBytes < MIN_FREE_RATIO * capBytes,
+  );
   if (full.length === 0) return [];
   const names = full.map(({ nodeId }) => nodeId).join(', ');
   const text =

@@ -13,6 +13,6 @@ export function additionalWorkers({ nodes }: ClusterReport, nodeId: string): rea
 }
 
 /** Returns the number of nodes that are up, without the additional workers, which cannot help to elect a leader. */
-export function electorsUp({ nodes, up }: ClusterReport): number {
+export function machinesUp({ nodes, up }: ClusterReport): number {
   return up - nodes.filter(({ role }) => role === 'worker').length;
 }

@@ -4,21 +4,21 @@ import { assignPositions, type GroupPositions } from '../../../core/cluster/plac
 import { shardPositionsHeld } from '../../../core/cluster/placement/shard-counts.js';
 import type { ClusterReport, NodeReport } from '../cluster-report.js';
 
-export interface NodePart {
+export interface NodeAssignment {
   /**
    * The number of partitions for which the node is primary, and of groups in which it is in sync. Both are 0 while it
    * is down, and in raft mode.
    */
-  readonly led: number;
+  readonly primaryCount: number;
   readonly held: number;
 }
 
-export function partOf({ map, nodes }: ClusterReport, nodeId: string): NodePart {
+export function assignmentOf({ map, nodes }: ClusterReport, nodeId: string): NodeAssignment {
   const isUp = nodes.some((node) => node.nodeId === nodeId && node.up);
-  if (map === undefined || !isUp) return { led: 0, held: 0 };
+  if (map === undefined || !isUp) return { primaryCount: 0, held: 0 };
   const positions = map.groups.flatMap((group) => group.positions);
   return {
-    led: positions.filter(({ primary }) => primary === nodeId).length,
+    primaryCount: positions.filter(({ primary }) => primary === nodeId).length,
     held: positions.filter(({ holder, state }) => holder === nodeId && state === 'in-sync').length,
   };
 }
@@ -30,7 +30,7 @@ export function positionsLeft(report: ClusterReport, ...nodeIds: readonly string
 }
 
 /** Returns the nodes that now hold the shard positions that this node held before. */
-export function takersOf(before: ClusterReport, after: ClusterReport, nodeId: string): readonly string[] {
+export function recipientsOf(before: ClusterReport, after: ClusterReport, nodeId: string): readonly string[] {
   const now = positionsOfGroups(after);
   return positionsOfGroups(before).flatMap(({ id, holders }) => {
     const recipient = now[id]?.holders[holders.indexOf(nodeId)];
@@ -57,16 +57,16 @@ export function successorsOf(report: ClusterReport, ...nodeIds: readonly string[
   const others = report.nodes.filter((node) => node.up && !nodeIds.includes(node.nodeId));
   const zones = new Map(others.map((node) => [node.nodeId, node.ecc?.zone ?? '']));
   const zoneOf = (other: string): string => zones.get(other) ?? '';
-  const allotted = assignPositions(
+  const assigned = assignPositions(
     groups,
     (_, holder) => nodeIds.includes(holder),
-    recipientsAmong(others, report),
+    eligibleRecipients(others, report),
     zoneOf,
   );
   const hasOutsideNode = ({ group }: { readonly group: number }): boolean =>
     others.some((other) => groups[group]?.holders.includes(other.nodeId) === false);
-  const waiting = countsPositions(report) ? allotted.filter(({ by }) => by === undefined).filter(hasOutsideNode) : [];
-  return { nodes: [...new Set(allotted.flatMap(({ by }) => by ?? []))], withoutCapacity: waiting.length };
+  const waiting = countsPositions(report) ? assigned.filter(({ by }) => by === undefined).filter(hasOutsideNode) : [];
+  return { nodes: [...new Set(assigned.flatMap(({ by }) => by ?? []))], withoutCapacity: waiting.length };
 }
 
 function positionsOfGroups({ map }: ClusterReport): readonly GroupPositions<string>[] {
@@ -81,7 +81,7 @@ function countsPositions({ clusterVersion }: ClusterReport): boolean {
  * Returns the candidate nodes with the number of shard positions that each can hold. Before the cluster version that
  * counts positions, one node that has none takes them all.
  */
-function recipientsAmong(nodes: readonly NodeReport[], report: ClusterReport): ReadonlyMap<string, number> {
+function eligibleRecipients(nodes: readonly NodeReport[], report: ClusterReport): ReadonlyMap<string, number> {
   if (countsPositions(report)) return new Map(nodes.map(({ nodeId, ecc }) => [nodeId, shardCapacity(ecc)]));
   const held = shardPositionsHeld(positionsOfGroups(report));
   const [spare] = nodes

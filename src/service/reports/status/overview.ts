@@ -3,8 +3,8 @@
  * node's web dashboard and `dcache top` both show it. It is plain data, with strings that can be displayed as they are.
  * Pure.
  */
-import { presentLine } from '../../../base/bytes.js';
-import { legible } from '../../../base/legible.js';
+import { formatLine } from '../../../base/bytes.js';
+import { sanitizeText } from '../../../base/legible.js';
 import type { MapReport } from '../../../core/cluster/map/map-report.js';
 import { recoveryState } from '../../../core/recovery/recovery-state.js';
 import { type ClusterEvent, mergeEvents } from '../activity/cluster-events.js';
@@ -12,19 +12,19 @@ import { type Connected, type ConnectedClients, countClients } from '../activity
 import {
   hottestOf,
   largestOf,
-  momentOf,
-  momentsOf,
+  dataPointOf,
+  dataPointsOf,
   slowestFirst,
-  type Moment,
+  type DataPoint,
   type NodeActivity,
   type NodeSamples,
-  type SummedMoment,
+  type SummedDataPoint,
 } from '../activity/node-activity.js';
 import type { ClusterReport, NodeReport } from '../cluster-report.js';
 import { totalResidentBytes } from '../resident.js';
 import { findingsOf, type Finding } from './findings.js';
 import { healthOf, isServing, type HealthState } from './health.js';
-import { partOf } from './node-positions.js';
+import { assignmentOf } from './node-positions.js';
 import { recoveryLines, summary, waitingSlots } from './sentences.js';
 
 export interface Overview {
@@ -37,7 +37,7 @@ export interface Overview {
   /** The problems, worst first, with the commands that address them. */
   readonly findings: readonly Finding[];
   readonly recovery: readonly string[];
-  readonly now: Moment;
+  readonly now: DataPoint;
   /** The totals over all nodes. */
   readonly total: Total;
   readonly nodes: readonly NodeOverview[];
@@ -94,7 +94,7 @@ export interface NodeOverview {
   readonly answerMs: number;
   readonly leastAnswerMs: number;
   /** The current figures, or undefined if the node is down or runs an earlier release that reports none. */
-  readonly now: Moment | undefined;
+  readonly now: DataPoint | undefined;
   readonly timeline: Timeline;
 }
 
@@ -114,7 +114,7 @@ export interface GroupOverview {
 /** Columns of numbers rounded to three digits, with null where there is no value. */
 export type Timeline = Readonly<Record<TimelineColumn, readonly (number | null)[]>>;
 
-export type TimelineColumn = keyof Moment;
+export type TimelineColumn = keyof DataPoint;
 
 export interface SlowOverview {
   readonly nodeId: string;
@@ -137,10 +137,10 @@ const MIN_SHARE = 0.01;
 /** The minimum request rate of a hot key. With almost no traffic, every key would otherwise qualify. */
 const MIN_PER_SECOND = 1;
 /** The number of spans over which hot keys are counted. */
-export const BUSY_SPANS = 4;
+export const HOT_KEY_SPANS = 4;
 const MAX_ROWS = 20;
 /** The longest key shown, in characters. A longer one would push the figures out of view. */
-const LONGEST_KEY = 120;
+const MAX_KEY_LENGTH = 120;
 /** The history that findings need: a minute, plus the span in which it begins. */
 export const FINDINGS_MS = 60_000 + 2 * SPAN_MS;
 
@@ -157,13 +157,13 @@ export function overviewOf(
   history: readonly NodeSamples[] = activity,
 ): Overview {
   const busiest = hottestOf(activity).slice(0, MAX_ROWS);
-  const now = nowOf(activity, atMs);
+  const now = currentOf(activity, atMs);
   const perSecond = now.readsPerSecond + now.writesPerSecond;
   const nodes = report.nodes.map((node) => nodeOverview(node, report, activity, atMs));
   const busy = busiest
     .map(({ key, requests }) => {
-      const rate = (1000 * requests) / (BUSY_SPANS * SPAN_MS);
-      return { key: shownKey(key), perSecond: rate, share: rate / Math.max(perSecond, rate) };
+      const rate = (1000 * requests) / (HOT_KEY_SPANS * SPAN_MS);
+      return { key: displayKey(key), perSecond: rate, share: rate / Math.max(perSecond, rate) };
     })
     .filter(({ share, perSecond: rate }) => share >= MIN_SHARE && rate >= MIN_PER_SECOND);
   return {
@@ -181,26 +181,26 @@ export function overviewOf(
     total: totalOf(report),
     nodes,
     groups: groupsOf(report.map),
-    timeline: timelineOf(momentsOf(history, SPAN_MS, report.mode === 'raft'), SUMS),
+    timeline: timelineOf(dataPointsOf(history, SPAN_MS, report.mode === 'raft'), SUMS),
     busiest: busy,
     spanning: hottestOf(activity, 'spanning')
       .slice(0, MAX_ROWS)
-      .map(({ key, requests }) => ({ key: shownKey(key), perSecond: (1000 * requests) / (BUSY_SPANS * SPAN_MS) })),
+      .map(({ key, requests }) => ({ key: displayKey(key), perSecond: (1000 * requests) / (HOT_KEY_SPANS * SPAN_MS) })),
     largest: largestOf(activity)
       .slice(0, MAX_ROWS)
-      .map(({ key, valueBytes }) => ({ key: shownKey(key), bytes: valueBytes })),
+      .map(({ key, valueBytes }) => ({ key: displayKey(key), bytes: valueBytes })),
     slow: slowestFirst(activity)
       .slice(0, MAX_ROWS)
       .map(({ key, nodeId, atMs: answeredAtMs, ms, type, code, from, clientName }) => {
-        const client = legible(clientName ? `${from} ${clientName}` : from, LONGEST_KEY);
-        return { nodeId, atMs: answeredAtMs, ms, type, code, client, key: key.length === 0 ? '' : shownKey(key) };
+        const client = sanitizeText(clientName ? `${from} ${clientName}` : from, MAX_KEY_LENGTH);
+        return { nodeId, atMs: answeredAtMs, ms, type, code, client, key: key.length === 0 ? '' : displayKey(key) };
       }),
     clients: clientsOf(activity).slice(0, MAX_ROWS),
     events: mergeEvents(activity.map(({ events }) => events)).slice(0, MAX_ROWS),
   };
 }
 
-const shownKey = (key: Uint8Array): string => legible(presentLine(key), LONGEST_KEY);
+const displayKey = (key: Uint8Array): string => sanitizeText(formatLine(key), MAX_KEY_LENGTH);
 
 function totalOf({ nodes, mode }: ClusterReport): Total {
   const sum = (of: (node: NodeReport) => number): number => nodes.reduce((all, node) => all + of(node), 0);
@@ -232,7 +232,7 @@ function nodeOverview(
 ): NodeOverview {
   const { nodeId, up, role, notServing, clientAddress, httpAddress, version, uptimeMs } = node;
   const { keys, bytes, bytesFor, capBytes, freeBytes, answerMs, leastAnswerMs } = node;
-  const { led: leads, held: holds } = partOf(report, nodeId);
+  const { primaryCount: leads, held: holds } = assignmentOf(report, nodeId);
   const own = activity.filter((other) => other.nodeId === nodeId);
   return {
     nodeId,
@@ -254,15 +254,15 @@ function nodeOverview(
     holds,
     residentBytes: node.residentBytes ?? null,
     isShortOfNodes: up && notServing !== '' && node.reachable < node.needed,
-    now: own.length === 0 ? undefined : nowOf(own, atMs),
-    timeline: timelineOf(momentsOf(own, SPAN_MS)),
+    now: own.length === 0 ? undefined : currentOf(own, atMs),
+    timeline: timelineOf(dataPointsOf(own, SPAN_MS)),
   };
 }
 
 /** Aggregates each node's latest sample from the last few seconds, by the nodes' clocks. */
-function nowOf(activity: readonly NodeActivity[], atMs: number): Moment {
+function currentOf(activity: readonly NodeActivity[], atMs: number): DataPoint {
   const latest = activity.flatMap(({ samples }) => samples.at(-1) ?? []);
-  return momentOf(
+  return dataPointOf(
     atMs,
     latest.filter(({ endMs }) => endMs > atMs - NOW_MS),
   );
@@ -279,9 +279,9 @@ const SUMS: readonly TimelineColumn[] = [
 ];
 
 /** @param sums The columns that have a gap where a node's samples are lost. */
-function timelineOf(moments: readonly SummedMoment[], sums: readonly TimelineColumn[] = []): Timeline {
+function timelineOf(points: readonly SummedDataPoint[], sums: readonly TimelineColumn[] = []): Timeline {
   const column = (name: TimelineColumn): (number | null)[] =>
-    moments.map((moment) => (moment.isPartial && sums.includes(name) ? null : rounded(moment[name], name)));
+    points.map((moment) => (moment.isPartial && sums.includes(name) ? null : rounded(moment[name], name)));
   return {
     endMs: column('endMs'),
     readsPerSecond: column('readsPerSecond'),

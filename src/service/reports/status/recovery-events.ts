@@ -5,7 +5,7 @@
 import { assertNever } from '../../../base/assert.js';
 import type { RecoveringNode, RecoveryStage } from '../../../core/recovery/recovery-state.js';
 import { describeResync } from './sentences.js';
-import { aboutHost } from './start-command.js';
+import { hostPlaceholderNote } from './start-command.js';
 
 export type RecoveryEvent =
   /** The progress of a node that is not fully in sync. */
@@ -27,7 +27,7 @@ export type RecoveryEvent =
 export type ProgressEvent = Extract<RecoveryEvent, { event: 'progress' }>;
 
 /** The stages in which the percentage is meaningful. */
-const MOVING: readonly RecoveryStage[] = ['refilling', 'learning', 'catching-up'];
+const PROGRESS_STAGES: readonly RecoveryStage[] = ['refilling', 'learning', 'catching-up'];
 
 export function progressEvent({ nodeId, fraction, ...rest }: RecoveringNode): ProgressEvent {
   return { event: 'progress', node: nodeId, percent: Math.floor(100 * fraction), ...rest };
@@ -36,14 +36,14 @@ export function progressEvent({ nodeId, fraction, ...rest }: RecoveringNode): Pr
 export function describeEvent(event: RecoveryEvent): string {
   switch (event.event) {
     case 'progress':
-      return `${event.node}: ${MOVING.includes(event.stage) ? `${event.percent}%, ` : ''}${describeProgress(event)}`;
+      return `${event.node}: ${PROGRESS_STAGES.includes(event.stage) ? `${event.percent}%, ` : ''}${describeProgress(event)}`;
     case 'start-it-now':
       return (
         `${event.node} is down and will not restart by itself. On its machine, run:\n    ${event.command}\n  or ` +
         'replace it with another machine: the same command with --replace and the new addresses'
       );
     case 're-admitted':
-      return `${event.node}: may join again; start it${aboutHost(event.command)}: ${event.command}`;
+      return `${event.node}: may join again; start it${hostPlaceholderNote(event.command)}: ${event.command}`;
     case 'back':
       return `${event.node}: back in sync after ${(event.elapsedMs / 1000).toFixed(1)} s`;
     case 'lost':
@@ -82,11 +82,11 @@ export function describeProgress(event: ProgressEvent): string {
     case 'catching-up':
       return `catching up, ${source}`;
     default:
-      return STANDSTILL[stage];
+      return IDLE_STAGE_TEXT[stage];
   }
 }
 
-const STANDSTILL: Readonly<Record<Extract<RecoveryStage, 'back' | 'down' | 'removed'>, string>> = {
+const IDLE_STAGE_TEXT: Readonly<Record<Extract<RecoveryStage, 'back' | 'down' | 'removed'>, string>> = {
   back: 'in sync',
   down: 'unreachable',
   removed: 'was removed from the cluster, and its shard positions are vacant',

@@ -2,7 +2,7 @@
  * Describes the state of a cluster in sentences, shared by `cluster status`, `cluster recover` and each node's web
  * dashboard. Pure.
  */
-import { presentBytes, presentTime } from '../../../base/amounts.js';
+import { formatBytes, formatDuration } from '../../../base/amounts.js';
 import type { MapReport } from '../../../core/cluster/map/map-report.js';
 import { removedHolders } from '../../../core/cluster/redundancy.js';
 import { describeService } from '../../../core/cluster/service-state.js';
@@ -20,7 +20,7 @@ export function summary(report: ClusterReport): string {
 function describeCluster(report: ClusterReport): string {
   const { nodes, up, needed, clusterId, mode } = report;
   const cluster = clusterId === '' ? 'cluster not bootstrapped yet' : `cluster ${clusterId.slice(0, 8)}, ${mode} mode`;
-  if (report.map !== undefined) return `${cluster}${eccSentence(report, report.map)}`;
+  if (report.map !== undefined) return `${cluster}${eccSummary(report, report.map)}`;
   const spare = up - needed;
   const leader = nodes.find((node) => node.role === 'leader');
   const count = `${up} of ${nodes.length} nodes up`;
@@ -31,9 +31,9 @@ function describeCluster(report: ClusterReport): string {
 }
 
 /**
- * Returns lines such as "n2 does not serve: this node cannot take part: ...", omitting what the summary already says.
+ * Returns lines such as "n2 is not serving: ...", omitting what the summary already says.
  */
-export function obstacles(report: ClusterReport): readonly string[] {
+export function notServingReasons(report: ClusterReport): readonly string[] {
   const sentence = summary(report);
   return report.nodes
     .filter(({ up, notServing }) => up && notServing !== '' && !sentence.includes(notServing))
@@ -41,20 +41,20 @@ export function obstacles(report: ClusterReport): readonly string[] {
 }
 
 /** Returns the ecc part of the summary, such as ", RS(3,2): serving; 2 more nodes may fail, or 1 whole zone". */
-function eccSentence(report: ClusterReport, map: MapReport): string {
+function eccSummary(report: ClusterReport, map: MapReport): string {
   const { ecc } = report.nodes.find((node) => node.ecc !== undefined) ?? {};
   const { k, m } = map.groups.length > 0 ? map : (ecc ?? map);
   return `, RS(${k},${m}): ${describeService(stateOf(report, map, k + m))}`;
 }
 
 /**
- * Returns one line per resyncing node, such as "n3 refills: 45%, 1.2 GiB of 2.6 GiB (0.8 GiB of it kept), 120.0 MiB a
- * second, 12 s left", and one per node that cannot resync.
+ * Returns one line per resyncing node, such as "n3 is resyncing: 45%, 1.2 GiB of 2.6 GiB (0.8 GiB of it kept), 120.0
+ * MiB/s, 12 s left", and one per node that cannot resync.
  */
 export function recoveryLines(nodes: readonly NodeReport[]): readonly string[] {
   const paused = nodes.filter(({ ecc }) => (ecc?.refillPauseMs ?? 0) > 0);
-  const cannot = paused.map(({ nodeId, ecc }) => {
-    const again = `the resync is retried in ${presentTime(ecc?.refillPauseMs ?? 0)}`;
+  const pausedLines = paused.map(({ nodeId, ecc }) => {
+    const again = `the resync is retried in ${formatDuration(ecc?.refillPauseMs ?? 0)}`;
     return (
       `${nodeId} cannot fit its share of the data under its --max-memory: raise the limit with ` +
       `dcache cluster config maxmemory SIZE, or delete keys; ${again}`
@@ -65,20 +65,21 @@ export function recoveryLines(nodes: readonly NodeReport[]): readonly string[] {
     const percent = totalBytes === 0 ? 100 : Math.floor((100 * doneBytes) / totalBytes);
     return `${nodeId} is resyncing: ${percent}%, ${describeResync(progress)}`;
   });
-  return [...resyncing, ...cannot];
+  return [...resyncing, ...pausedLines];
 }
 
 /** The reason given while a node is still loading its values. */
-export const READS_VALUES = 'the node is loading its values from disk';
-export const MORE_DISK = 'free disk space for its data directory, or disable persistence: dcache cluster persist off';
+export const LOADING_REASON = 'the node is loading its values from disk';
+export const DISK_SPACE_HINT =
+  'free disk space for its data directory, or disable persistence: dcache cluster persist off';
 
 /**
  * Returns a message such as "n2 needs 8.0 GiB for its values, and its disk has 1.2 GiB free", or undefined if there is
  * enough space.
  */
-export function lackOfDisk(nodeId: string, report: PersistenceReport | undefined): string | undefined {
+export function diskShortage(nodeId: string, report: PersistenceReport | undefined): string | undefined {
   if (report === undefined || report.neededBytes <= report.freeBytes) return undefined;
-  const [needed, free] = [presentBytes(report.neededBytes), presentBytes(report.freeBytes)];
+  const [needed, free] = [formatBytes(report.neededBytes), formatBytes(report.freeBytes)];
   return `${nodeId} needs ${needed} for its values, and its disk has ${free} free`;
 }
 
@@ -86,29 +87,29 @@ export function lackOfDisk(nodeId: string, report: PersistenceReport | undefined
 export function diskProblems({ nodes }: ClusterReport): readonly string[] {
   return nodes.flatMap(({ nodeId, ecc }) => {
     const { failure = '', persist } = ecc?.persistence ?? {};
-    if (failure === '') return lackOfDisk(nodeId, ecc?.persistence) ?? [];
-    const follows =
+    if (failure === '') return diskShortage(nodeId, ecc?.persistence) ?? [];
+    const consequence =
       persist === 'always' ? 'it acknowledges only writes that reach the disk' : 'it continues from memory';
-    return `${nodeId} cannot write its values to its disk (${failure}): ${follows}`;
+    return `${nodeId} cannot write its values to its disk (${failure}): ${consequence}`;
   });
 }
 
-export const UNDONE =
+export const ROLLBACK_NOTICE =
   'more than m nodes were killed at the same time, or restored from snapshots of different moments: the ' +
   'last writes before that may have been rolled back';
-export const TAKE_NOTE = 'acknowledge the loss: dcache cluster recover --acknowledge-loss';
+export const ACKNOWLEDGE_LOSS_HINT = 'acknowledge the loss: dcache cluster recover --acknowledge-loss';
 
 /**
  * Describes the groups that were rolled back to their disks and are not yet acknowledged. Returns undefined if there
  * are none.
  */
-export function undoneSentence({ map }: ClusterReport): string | undefined {
+export function describeRollback({ map }: ClusterReport): string | undefined {
   const count = map?.groups.filter(({ loss }) => loss === 'undone').length ?? 0;
-  return count === 0 ? undefined : `${UNDONE}, in ${count} of ${map?.groups.length} groups`;
+  return count === 0 ? undefined : `${ROLLBACK_NOTICE}, in ${count} of ${map?.groups.length} groups`;
 }
 
 /**
- * Returns messages such as "2 places of n3 wait: no other node has room for them under its --max-memory", one for each
+ * Returns messages such as "2 shard positions of n3 are unassigned: no other node has free memory ...", one for each
  * node that was removed or would be if it stayed down.
  */
 export function waitingSlots(report: ClusterReport): readonly string[] {
@@ -127,7 +128,7 @@ export function waitingSlots(report: ClusterReport): readonly string[] {
   });
 }
 
-/** Formats resync progress, such as "1.2 GiB of 2.6 GiB (0.8 GiB of it kept), 120.0 MiB a second, 12 s left". */
+/** Formats resync progress, such as "1.2 GiB of 2.6 GiB (0.8 GiB of it kept), 120.0 MiB/s, 12 s left". */
 export function describeResync({
   doneBytes,
   totalBytes,
@@ -135,35 +136,35 @@ export function describeResync({
   bytesPerSecond,
   leftMs,
 }: Omit<NodeRecovery, 'nodeId'>): string {
-  const kept = keptBytes === 0 ? '' : ` (${presentBytes(keptBytes)} of it kept)`;
-  const left = leftMs === undefined ? '' : `, ${presentTime(leftMs)} left`;
-  return `${presentBytes(doneBytes)} of ${presentBytes(totalBytes)}${kept}, ${presentBytes(bytesPerSecond)}/s${left}`;
+  const reused = keptBytes === 0 ? '' : ` (${formatBytes(keptBytes)} of it kept)`;
+  const left = leftMs === undefined ? '' : `, ${formatDuration(leftMs)} left`;
+  return `${formatBytes(doneBytes)} of ${formatBytes(totalBytes)}${reused}, ${formatBytes(bytesPerSecond)}/s${left}`;
 }
 
 /** Describes the savings from compression. Empty if no values are compressed. */
-export function savingSentence({ nodes }: ClusterReport): string {
+export function describeCompression({ nodes }: ClusterReport): string {
   const raw = nodes.reduce((sum, node) => sum + node.packedRawBytes, 0);
   const stored = nodes.reduce((sum, node) => sum + node.packedStoredBytes, 0);
   if (raw === 0) return '';
   const ms = nodes.reduce((sum, node) => sum + node.packingMs, 0);
-  const share = `${Math.round((stored / raw) * 100)}%, which took ${presentTime(ms)}`;
-  return `compression: ${presentBytes(raw)} of values were stored as ${presentBytes(stored)}, ${share}`;
+  const share = `${Math.round((stored / raw) * 100)}%, which took ${formatDuration(ms)}`;
+  return `compression: ${formatBytes(raw)} of values were stored as ${formatBytes(stored)}, ${share}`;
 }
 
 /** Names the nodes that keep the cluster from writing newer formats. Empty if there are none. */
-export function versionSentence({ clusterVersion, heldBackBy }: ClusterReport): string {
+export function describeVersion({ clusterVersion, heldBackBy }: ClusterReport): string {
   if (heldBackBy.length === 0) return '';
-  const [who, runs] = [heldBackBy.join(', '), heldBackBy.length === 1 ? 'runs' : 'run'];
-  return `cluster version ${clusterVersion}: it is raised when ${who} ${runs} a release that supports the next one`;
+  const [nodeList, runs] = [heldBackBy.join(', '), heldBackBy.length === 1 ? 'runs' : 'run'];
+  return `cluster version ${clusterVersion}: it is raised when ${nodeList} ${runs} a release that supports the next one`;
 }
 
 /** Describes the memory limits, such as "memory limit: 512 MiB at n1, n2; none at n3". Empty if no node has one. */
-export function memoryLimitSentence({ nodes }: ClusterReport): string {
+export function describeMemoryLimits({ nodes }: ClusterReport): string {
   const running = nodes.filter(({ up }) => up);
   if (running.every(({ capBytes }) => capBytes === 0)) return '';
   const limits = [...new Set(running.map(({ capBytes }) => capBytes))].map((limit) => {
     const names = running.filter(({ capBytes }) => capBytes === limit).map(({ nodeId }) => nodeId);
-    return `${limit === 0 ? 'none' : presentBytes(limit)} at ${names.join(', ')}`;
+    return `${limit === 0 ? 'none' : formatBytes(limit)} at ${names.join(', ')}`;
   });
   return `memory limit: ${limits.join('; ')}`;
 }

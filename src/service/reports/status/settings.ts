@@ -1,5 +1,5 @@
 /** Describes the live settings that the nodes report. */
-import { presentBytes } from '../../../base/amounts.js';
+import { formatBytes } from '../../../base/amounts.js';
 import type { ClusterReport } from '../cluster-report.js';
 
 export interface SettingSummary {
@@ -47,7 +47,7 @@ export function settingLines(report: ClusterReport): string[] {
 export const RESUME_EXPIRY = 'dcache cluster config pause-expiry no';
 
 /** Returns a sentence if expiry is paused. */
-export function expiryPauseSentence({ nodes }: ClusterReport): string | undefined {
+export function describeExpiryPause({ nodes }: ClusterReport): string | undefined {
   const since = nodes.map(({ settings }) => settings?.overrides['pause-expiry']).find((each) => each !== undefined);
   if (since === undefined) return undefined;
   return `no key expires: expiry has been paused ${present('pause-expiry', since)}, as it is during a migration or the restore of an AOF`;
@@ -56,5 +56,5 @@ export function expiryPauseSentence({ nodes }: ClusterReport): string | undefine
 function present(name: string, value: string): string {
   if (name === 'pause-expiry' && value !== 'no') return `since ${new Date(Number(value)).toISOString()}`;
   if (name !== 'maxmemory') return value;
-  return value === '0' ? 'off' : presentBytes(Number(value));
+  return value === '0' ? 'off' : formatBytes(Number(value));
 }

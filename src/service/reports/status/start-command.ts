@@ -8,26 +8,27 @@ import type { ClusterReport, NodeReport } from '../cluster-report.js';
 import { machineOf } from './machines.js';
 
 /** The details that are known only on the machine where the command is shown. */
-export interface StartedHere {
+export interface LocalInvocation {
   /** How this program is invoked. */
   readonly program: string;
   /** Either ` --data-dir FOLDER` or an empty string. */
   readonly folderFlag: string;
 }
 
-const ANYWHERE: StartedHere = { program: 'dcache', folderFlag: '' };
+const DEFAULT_INVOCATION: LocalInvocation = { program: 'dcache', folderFlag: '' };
 
 /** Returns the command that restarts a node on its machine. */
 export function startCommand(
   node: NodeReport,
   { nodes }: Pick<ClusterReport, 'nodes'>,
-  { program, folderFlag } = ANYWHERE,
+  { program, folderFlag } = DEFAULT_INVOCATION,
 ): string {
   if (node.startCommand !== '') return node.startCommand;
   const machine = machineOf(node);
   const sibling = nodes.find((other) => machineOf(other) === machine && other.startCommand !== '');
   if (sibling !== undefined) return sibling.startCommand;
-  if (!isOfDefaultLayout(node)) return commandLine(machine, '... (as it was started before)', ANYWHERE.program);
+  if (!hasDefaultLayout(node))
+    return commandLine(machine, '... (as it was started before)', DEFAULT_INVOCATION.program);
   const workers = workerCountOf(nodes, machine);
   return commandLine(machine, `${flagsOf(nodes)}${folderFlag}${workers > 1 ? ` --workers ${workers}` : ''}`, program);
 }
@@ -39,28 +40,30 @@ const HOST = 'HOST';
 export function joinCommand(
   nodeId: string,
   { nodes }: Pick<ClusterReport, 'nodes'>,
-  { program }: Pick<StartedHere, 'program'> = ANYWHERE,
+  { program }: Pick<LocalInvocation, 'program'> = DEFAULT_INVOCATION,
 ): string {
-  const isDefault = nodeNumberOf(nodeId) !== undefined && nodes.every(isOfDefaultLayout);
+  const isDefault = nodeNumberOf(nodeId) !== undefined && nodes.every(hasDefaultLayout);
   // A configuration file may be specific to its node.
   const model = nodes.find((node) => node.startCommand !== '' && !node.startCommand.includes(' --config '));
-  if (model !== undefined && (isDefault || !isOfDefaultLayout(model))) return likeCommand(model, nodeId, nodes);
+  if (model !== undefined && (isDefault || !hasDefaultLayout(model))) return commandModeledOn(model, nodeId, nodes);
   const others = '... (--peers, --k and --m as on the other nodes, and its own addresses)';
-  return isDefault ? commandLine(nodeId, flagsOf(nodes), program) : commandLine(nodeId, others, ANYWHERE.program);
+  return isDefault
+    ? commandLine(nodeId, flagsOf(nodes), program)
+    : commandLine(nodeId, others, DEFAULT_INVOCATION.program);
 }
 
 /** Returns the command that replaces a node with another machine, or undefined if no specific command can be given. */
 export function replaceCommand(node: NodeReport): string | undefined {
-  if (node.startCommand === '' || isOfDefaultLayout(node)) return undefined;
-  return `${elsewhere(node)} --replace`;
+  if (node.startCommand === '' || hasDefaultLayout(node)) return undefined;
+  return `${commandForOtherHost(node)} --replace`;
 }
 
 /**
  * Adapts another node's command. Files and directories named after that node get the new name: `.dcache/ecc/n4`,
  * `tls/n4.pem`, `tls/n4-key.pem`.
  */
-function likeCommand(model: NodeReport, nodeId: string, nodes: readonly NodeReport[]): string {
-  return elsewhere(model)
+function commandModeledOn(model: NodeReport, nodeId: string, nodes: readonly NodeReport[]): string {
+  return commandForOtherHost(model)
     .replace(/ --id \S+/, () => ` --id ${nodeId}`)
     .replace(/ --nodes \d+/, () => ` --nodes ${defaultNodeCount(nodes)}`)
     .replace(new RegExp(`/${machineOf(model)}(?=-key\\.|[^\\w-]|$)`, 'g'), () => `/${nodeId}`);
@@ -70,8 +73,8 @@ function likeCommand(model: NodeReport, nodeId: string, nodes: readonly NodeRepo
  * Replaces a node's own addresses with the placeholder for another machine. They are separate words, whereas each
  * address in `--peers` is preceded by a name.
  */
-function elsewhere(node: NodeReport): string {
-  if (isOfDefaultLayout(node)) return node.startCommand;
+function commandForOtherHost(node: NodeReport): string {
+  if (hasDefaultLayout(node)) return node.startCommand;
   const own = node.clientAddress.replace(/:\d+$/, '');
   const isOwn = (word: string): boolean => word === own || word.startsWith(`${own}:`) || word.startsWith(`'${own}:`);
   const words = node.startCommand.split(' ').map((word) => (isOwn(word) ? word.replace(own, HOST) : word));
@@ -79,7 +82,7 @@ function elsewhere(node: NodeReport): string {
 }
 
 /** Returns a note that explains the placeholder if the command contains it, and usually an empty string. */
-export function aboutHost(command: string): string {
+export function hostPlaceholderNote(command: string): string {
   return / '?HOST\b/.test(command) ? ', with its address for HOST' : '';
 }
 
@@ -87,7 +90,7 @@ function commandLine(nodeId: string, flags: string, program: string): string {
   return `${program} node start --id ${nodeId} ${flags}`;
 }
 
-function isOfDefaultLayout(node: NodeReport): boolean {
+function hasDefaultLayout(node: NodeReport): boolean {
   return basePortOf(machineOf(node), node.clientAddress) !== undefined;
 }
 

@@ -20,10 +20,10 @@ const COMMANDS = [
 const COMMAND = new RegExp(`(?<=^|[\\s\`(])((?:'[^'\\n]*/|[^\\s\`'(]*/)?dcache'?) (${COMMANDS})\\b`, 'g');
 const MAX_ENDPOINTS = 3;
 
-export function typedBy({ program, flags }: ConnectionArguments, text: string): string {
+export function withConnectionArgs({ program, flags }: ConnectionArguments, text: string): string {
   return text.replace(COMMAND, (_, name: string, command: string) => {
-    const reaches = command === 'cluster start' ? '' : flags;
-    return `${name === 'dcache' ? program : name} ${command}${reaches}`;
+    const connectionFlags = command === 'cluster start' ? '' : flags;
+    return `${name === 'dcache' ? program : name} ${command}${connectionFlags}`;
   });
 }
 

@@ -3,7 +3,7 @@
  * terms. Pure.
  */
 
-export const WORDS = {
+export const GLOSSARY = {
   node: 'A dcache process, named by its node id.',
   role: 'The Raft role. The leader manages membership, and in raft mode it accepts all writes. A learner is catching up.',
   primaries: 'The number of partitions for which the node is primary. Each group has k partitions.',
@@ -58,9 +58,9 @@ export const WORDS = {
     'invalid requests are not counted.',
 } as const;
 
-export type Word = keyof typeof WORDS;
+export type GlossaryTerm = keyof typeof GLOSSARY;
 
 /** Returns a term's definition, or undefined if it needs none. */
-export function meaningOf(word: string): string | undefined {
-  return Object.hasOwn(WORDS, word) ? WORDS[word as Word] : undefined;
+export function definitionOf(word: string): string | undefined {
+  return Object.hasOwn(GLOSSARY, word) ? GLOSSARY[word as GlossaryTerm] : undefined;
 }

@@ -2,7 +2,7 @@
 import type { ClusterReport } from '../cluster-report.js';
 import { lostGroups } from './cluster-state.js';
 
-export const ROLL_BACK =
+export const ROLLBACK_HINT =
   'a node that was out of sync may have an older state of the lost data. Review its age, and return to it: ' +
   'dcache cluster recover --roll-back';
 
@@ -22,7 +22,7 @@ export function mayRollBack(report: ClusterReport): boolean {
 }
 
 export function guaranteeLines(report: ClusterReport): readonly string[] {
-  if (mayRollBack(report)) return [ROLL_BACK];
+  if (mayRollBack(report)) return [ROLLBACK_HINT];
   const { map, nodes } = report;
   if (map === undefined || map.m === 0) return [];
   const minReplicas = Math.max(

@@ -19,7 +19,8 @@ beforeEach(() => {
 
 const isMember = (group: Group | undefined, { self }: EccNode): boolean =>
   group?.inSync.some((member) => sameMember(member, self)) ?? false;
-const isInSync = (where: EccNode, node: EccNode): boolean => where.map.groups.some((group) => isMember(group, node));
+const isInSync = (observer: EccNode, node: EccNode): boolean =>
+  observer.map.groups.some((group) => isMember(group, node));
 const silence = ({ raftId }: EccNode): unknown => cluster.silent.add(raftId);
 
 test('nodes that found a cluster create its groups and hold leases', async () => {
@@ -87,11 +88,11 @@ test('a node that comes back joins as a learner, and is promoted when the primar
   const leader = cluster.leader;
   await cluster.until('it is removed', () => leader.map.groups.every(({ inSync }) => inSync.length === 2));
   cluster.silent.clear();
-  const returned = await cluster.restart(lost);
+  const restarted = await cluster.restart(lost);
   await cluster.until('it joins', () => leader.map.groups.every(({ joining }) => joining.length === 1));
-  expect(returned.self.incarnation).not.toBe(lost.self.incarnation);
+  expect(restarted.self.incarnation).not.toBe(lost.self.incarnation);
 
-  for (const node of cluster.nodes.filter((other) => other !== returned)) {
+  for (const node of cluster.nodes.filter((other) => other !== restarted)) {
     const declarations = leader.map.groups.flatMap(({ id: group, epoch, joining }) =>
       joining.flatMap((learner) =>
         [0, 1].map((position) => {
@@ -102,17 +103,17 @@ test('a node that comes back joins as a learner, and is promoted when the primar
     );
     node.setReport({ declarations });
   }
-  await cluster.until('it is in sync again', () => returned.map.groups.every(({ inSync }) => inSync.length === 3));
-  expect(returned.map.groups.every((group) => isMember(group, returned))).toBe(true);
+  await cluster.until('it is in sync again', () => restarted.map.groups.every(({ inSync }) => inSync.length === 3));
+  expect(restarted.map.groups.every((group) => isMember(group, restarted))).toBe(true);
 });
 
 test('a leader cut off from the quorum grants no more leases, not even to itself', async () => {
   await cluster.settle();
   const { leader } = cluster;
-  const cutMs = cluster.scheduler.nowMs();
+  const partitionedAtMs = cluster.scheduler.nowMs();
   silence(leader);
   await cluster.scheduler.advance(3_000);
-  expect(leader.grant.leaseEndMs).toBeLessThan(cutMs + minElectionTimeoutMs + leaseMs);
+  expect(leader.grant.leaseEndMs).toBeLessThan(partitionedAtMs + minElectionTimeoutMs + leaseMs);
 });
 
 test('after the leader dies, the next one grants leases immediately and removes it after the quiet period', async () => {
@@ -123,15 +124,15 @@ test('after the leader dies, the next one grants leases immediately and removes 
     cluster.nodes.some((node) => node !== dead && node.view?.role === 'leader'),
   );
   const next = cluster.nodes.find((node) => node !== dead && node.view?.role === 'leader') as EccNode;
-  const leadsSinceMs = cluster.scheduler.nowMs();
+  const leaderSinceMs = cluster.scheduler.nowMs();
   const living = cluster.nodes.filter((node) => node !== dead);
   await cluster.until('the others hold its leases', () =>
-    living.every(({ grant }) => grant.leaseEndMs > leadsSinceMs + leaseMs),
+    living.every(({ grant }) => grant.leaseEndMs > leaderSinceMs + leaseMs),
   );
-  expect(cluster.scheduler.nowMs() - leadsSinceMs).toBeLessThanOrEqual(2 * heartbeatMs);
+  expect(cluster.scheduler.nowMs() - leaderSinceMs).toBeLessThanOrEqual(2 * heartbeatMs);
 
   await cluster.until('it is out of every group', () => !isInSync(next, dead));
-  expect(cluster.scheduler.nowMs() - leadsSinceMs).toBeGreaterThanOrEqual(
+  expect(cluster.scheduler.nowMs() - leaderSinceMs).toBeGreaterThanOrEqual(
     quietAfterElectionMs(DEFAULT_ECC_TIMINGS) - 10,
   );
 });
@@ -148,14 +149,14 @@ test('a node whose main thread hangs is removed although its control thread runs
 test('a primary with broken links is asked to release its group, and then leaves in a new epoch', async () => {
   await cluster.settle();
   await cluster.scheduler.advance(quietAfterElectionMs(DEFAULT_ECC_TIMINGS));
-  const [sick] = cluster.followers as [EccNode];
-  const peers = cluster.nodes.filter((other) => other !== sick);
-  sick.setReport({ unacknowledged: peers.map(({ self }) => ({ nodeId: self.nodeId, ageMs: linkTimeoutMs + 1 })) });
-  await cluster.until('it is asked', () => sick.letGo.length > 0);
-  const request = sick.letGo[0] as GroupEpoch;
-  const isOut = (): boolean => !isMember(cluster.leader.map.groups[request.group], sick);
+  const [faulty] = cluster.followers as [EccNode];
+  const peers = cluster.nodes.filter((other) => other !== faulty);
+  faulty.setReport({ unacknowledged: peers.map(({ self }) => ({ nodeId: self.nodeId, ageMs: linkTimeoutMs + 1 })) });
+  await cluster.until('it is asked', () => faulty.letGo.length > 0);
+  const request = faulty.letGo[0] as GroupEpoch;
+  const isOut = (): boolean => !isMember(cluster.leader.map.groups[request.group], faulty);
   expect(isOut()).toBe(false);
-  sick.setReport({ letGo: [request] });
+  faulty.setReport({ letGo: [request] });
   await cluster.until('it is out of the group', isOut);
   expect(cluster.leader.map.groups[request.group]?.epoch).toBe(request.epoch + 1);
 });
@@ -163,14 +164,14 @@ test('a primary with broken links is asked to release its group, and then leaves
 test('a primary that does not release its group gets no more leases for it', async () => {
   await cluster.settle();
   await cluster.scheduler.advance(quietAfterElectionMs(DEFAULT_ECC_TIMINGS));
-  const [sick] = cluster.followers as [EccNode];
-  const peers = cluster.nodes.filter((other) => other !== sick);
-  sick.setReport({ unacknowledged: peers.map(({ self }) => ({ nodeId: self.nodeId, ageMs: linkTimeoutMs + 1 })) });
-  await cluster.until('it is asked', () => sick.letGo.length > 0);
-  const { group } = sick.letGo[0] as GroupEpoch;
-  await cluster.until('its lease leaves the group out', () => sick.grant.exceptGroups.includes(group));
-  expect(isMember(cluster.leader.map.groups[group], sick)).toBe(true);
-  await cluster.until('it is out of the group', () => !isMember(cluster.leader.map.groups[group], sick));
+  const [faulty] = cluster.followers as [EccNode];
+  const peers = cluster.nodes.filter((other) => other !== faulty);
+  faulty.setReport({ unacknowledged: peers.map(({ self }) => ({ nodeId: self.nodeId, ageMs: linkTimeoutMs + 1 })) });
+  await cluster.until('it is asked', () => faulty.letGo.length > 0);
+  const { group } = faulty.letGo[0] as GroupEpoch;
+  await cluster.until('its lease leaves the group out', () => faulty.grant.exceptGroups.includes(group));
+  expect(isMember(cluster.leader.map.groups[group], faulty)).toBe(true);
+  await cluster.until('it is out of the group', () => !isMember(cluster.leader.map.groups[group], faulty));
 });
 
 test('a restarted node has the map as soon as it has read its log', async () => {
@@ -213,8 +214,8 @@ describe('a node that is removed from the cluster', () => {
     );
     return removal;
   };
-  const knows = (where: EccNode, { self }: EccNode): boolean =>
-    where.view?.members.some(({ nodeId }) => nodeId === self.nodeId) ?? false;
+  const knows = (observer: EccNode, { self }: EccNode): boolean =>
+    observer.view?.members.some(({ nodeId }) => nodeId === self.nodeId) ?? false;
 
   test('first releases its partitions and leaves its groups if it is up, and joins none again', async () => {
     await cluster.settle();

@@ -65,7 +65,7 @@ test('of two foundings in one log the first counts', () => {
 test('a committed founding binds', () => {
   enrollAsFounder();
   identity.beforeAppend({ entries: [founding(1)], snapshot: undefined });
-  identity.belongTo(CLUSTER);
+  identity.commitClusterId(CLUSTER);
   expect(identity.clusterId).toBe(CLUSTER);
 });
 

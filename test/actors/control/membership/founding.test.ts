@@ -15,14 +15,14 @@ const ADMITTED: JoinAnswer = { type: 'admitted', raftId: 4 as RaftId, clusterId:
 class ScriptedPeers implements Pick<PeerTransport, 'hello' | 'join'> {
   readonly hellos = new Map<string, NodeIdentity | DcacheError>();
   readonly joins = new Map<string, JoinAnswer | DcacheError>();
-  readonly asked: string[] = [];
+  readonly contacted: string[] = [];
 
   hello(address: string): Promise<NodeIdentity> {
     return answer(this.hellos.get(address));
   }
 
   join(address: string): Promise<JoinAnswer> {
-    this.asked.push(address);
+    this.contacted.push(address);
     return answer(this.joins.get(address));
   }
 }
@@ -39,13 +39,13 @@ const aMember = (nodeId: string): NodeIdentity => nodeIdentity(nodeId, { raftId:
 let scheduler: VirtualScheduler;
 let peers: ScriptedPeers;
 let founding: Founding;
-let places: Enrollment[];
+let enrollments: Enrollment[];
 let progress: (string | undefined)[];
 
 beforeEach(() => {
   scheduler = new VirtualScheduler();
   peers = new ScriptedPeers();
-  places = [];
+  enrollments = [];
   progress = [];
   const self = nodeIdentity('n1');
   const unused = (): never => {
@@ -66,7 +66,7 @@ beforeEach(() => {
     },
     scheduler,
     prng: new Prng(1),
-    onEnrollment: (place) => places.push(place),
+    onEnrollment: (enrollment) => enrollments.push(enrollment),
     onProgress: (obstacle) => progress.push(obstacle),
     onFailure: (error) => {
       throw error;
@@ -88,14 +88,14 @@ test('reports why a running peer rejects the connection, unless that is transien
 test('retries until a majority is up, and then founds the cluster', async () => {
   founding.start();
   await scheduler.advance(1_000);
-  expect(places).toEqual([]);
+  expect(enrollments).toEqual([]);
   expect(founding.present).toEqual(['n1']);
   expect(progress.length).toBeGreaterThanOrEqual(2);
   expect(new Set(progress)).toEqual(new Set([undefined]));
 
   peers.hellos.set(N2, nodeIdentity('n2'));
   await scheduler.advance(600);
-  expect(places).toEqual([{ type: 'found', raftId: 1, founders: [1, 2, 3] }]);
+  expect(enrollments).toEqual([{ type: 'found', raftId: 1, founders: [1, 2, 3] }]);
   expect(founding.present).toEqual(['n1', 'n2']);
 });
 
@@ -104,7 +104,7 @@ test('joins a cluster that one of the peers belongs to', async () => {
   peers.joins.set(N3, ADMITTED);
   founding.start();
   await scheduler.settle();
-  expect(places).toEqual([{ type: 'joined', raftId: 4, clusterId: CLUSTER, founders: [1, 2, 3] }]);
+  expect(enrollments).toEqual([{ type: 'joined', raftId: 4, clusterId: CLUSTER, founders: [1, 2, 3] }]);
 });
 
 test('follows redirects to the leader without looping', async () => {
@@ -113,12 +113,12 @@ test('follows redirects to the leader without looping', async () => {
   peers.joins.set('leader:1', { type: 'ask-leader', controlAddress: N2 });
   founding.start();
   await scheduler.settle();
-  expect(peers.asked).toEqual([N2, 'leader:1']);
+  expect(peers.contacted).toEqual([N2, 'leader:1']);
   expect(progress).toEqual([expect.stringContaining('start it with its old --data-dir')]);
 
   peers.joins.set('leader:1', ADMITTED);
   await scheduler.advance(600);
-  expect(places).toHaveLength(1);
+  expect(enrollments).toHaveLength(1);
 });
 
 test('reports why it is not admitted, and keeps retrying', async () => {
@@ -130,7 +130,7 @@ test('reports why it is not admitted, and keeps retrying', async () => {
   expect(founding.joining).toBe(true);
   peers.joins.set(N2, ADMITTED);
   await scheduler.advance(600);
-  expect(places).toHaveLength(1);
+  expect(enrollments).toHaveLength(1);
 });
 
 test('reports why a peer rejects its handshake', async () => {
@@ -138,7 +138,7 @@ test('reports why a peer rejects its handshake', async () => {
   founding.start();
   await scheduler.settle();
   expect(progress).toEqual(['another mode']);
-  expect(places).toEqual([]);
+  expect(enrollments).toEqual([]);
 });
 
 test('rejects an admission with an invalid cluster id', async () => {
@@ -154,5 +154,5 @@ test('sends no requests and accepts no enrollment once stopped', async () => {
   founding.stop();
   peers.hellos.set(N2, nodeIdentity('n2'));
   await scheduler.advance(2_000);
-  expect([places, progress]).toEqual([[], []]);
+  expect([enrollments, progress]).toEqual([[], []]);
 });

@@ -12,27 +12,27 @@ const later = { ...asking, incarnation: asking.incarnation + 1 };
 
 /** Creates a leader that admits every node. The test answers its hello messages. */
 let term: number | undefined;
-let hellos: { readonly address: string; answer(there: NodeIdentity): void; fail(error: Error): void }[];
+let hellos: { readonly address: string; answer(remote: NodeIdentity): void; fail(error: Error): void }[];
 let admitted: NodeIdentity[];
-let desk: JoinRequests;
+let joinRequests: JoinRequests;
 
 beforeEach(() => {
   term = 3;
   hellos = [];
   admitted = [];
-  desk = new JoinRequests({
+  joinRequests = new JoinRequests({
     transport: {
       hello: (address) =>
         new Promise((resolve, reject) => void hellos.push({ address, answer: resolve, fail: reject })),
     },
     leading: () => {
       if (term === undefined) throw new DcacheError('NO_LEADER', 'another node leads');
-      return { term, membership: { admit: (one) => Promise.resolve(place(admitted.push(one))) } };
+      return { term, membership: { admit: (one) => Promise.resolve(admittedAs(admitted.push(one))) } };
     },
   });
 });
 
-const place = (raftId: number): JoinAnswer => ({
+const admittedAs = (raftId: number): JoinAnswer => ({
   type: 'admitted',
   raftId: raftId as RaftId,
   clusterId: CLUSTER,
@@ -41,16 +41,16 @@ const place = (raftId: number): JoinAnswer => ({
 
 describe('a joining node', () => {
   test('is called back at its address, and admitted', async () => {
-    const answer = desk.ask(asking, false);
+    const answer = joinRequests.ask(asking, false);
     expect(hellos.map(({ address }) => address)).toEqual(['10.0.0.4:7204']);
     expect(admitted).toEqual([]);
     hellos[0]?.answer(asking);
-    expect(await answer).toEqual(place(1));
+    expect(await answer).toEqual(admittedAs(1));
     expect(admitted).toEqual([asking]);
   });
 
   test('is rejected if it has restarted since its request', async () => {
-    const answer = desk.ask(asking, false);
+    const answer = joinRequests.ask(asking, false);
     hellos[0]?.answer(later);
     await expect(answer).rejects.toMatchObject({
       code: 'NODE_ID_IN_USE',
@@ -60,14 +60,14 @@ describe('a joining node', () => {
   });
 
   test('is rejected if it is already enrolled', async () => {
-    const answer = desk.ask(asking, false);
+    const answer = joinRequests.ask(asking, false);
     hellos[0]?.answer({ ...asking, raftId: 6 });
     await expect(answer).rejects.toMatchObject({ code: 'NODE_ID_IN_USE' });
     expect(admitted).toEqual([]);
   });
 
   test('learns which node owns the address that it claims', async () => {
-    const answer = desk.ask(asking, false);
+    const answer = joinRequests.ask(asking, false);
     hellos[0]?.answer(nodeIdentity('n2', { controlAddress: asking.controlAddress, raftId: 2 }));
     await expect(answer).rejects.toMatchObject({
       code: 'NODE_ID_IN_USE',
@@ -76,7 +76,7 @@ describe('a joining node', () => {
   });
 
   test('learns what to check if it is unreachable', async () => {
-    const answer = desk.ask(asking, false);
+    const answer = joinRequests.ask(asking, false);
     hellos[0]?.fail(new DcacheError('DEADLINE_EXCEEDED', '10.0.0.4:7204 did not answer within 1000 ms'));
     await expect(answer).rejects.toMatchObject({
       code: 'UNREACHABLE',
@@ -87,52 +87,52 @@ describe('a joining node', () => {
 
 describe('concurrent requests', () => {
   test('the request of a later incarnation waits for a slow one of an earlier incarnation', async () => {
-    const first = desk.ask(asking, false);
-    await expect(desk.ask(later, false)).rejects.toMatchObject({
+    const first = joinRequests.ask(asking, false);
+    await expect(joinRequests.ask(later, false)).rejects.toMatchObject({
       code: 'OVERLOADED',
       message: 'the leader is processing another request of a node named n4 to join; try again in a moment',
     });
     hellos[0]?.answer(asking);
     await first;
-    const second = desk.ask(later, false);
+    const second = joinRequests.ask(later, false);
     hellos[1]?.answer(later);
     await second;
     expect(admitted).toEqual([asking, later]);
   });
 
   test('a process that asks twice is called back once', async () => {
-    const answers = [desk.ask(asking, false), desk.ask(asking, false)];
+    const answers = [joinRequests.ask(asking, false), joinRequests.ask(asking, false)];
     expect(hellos).toHaveLength(1);
     hellos[0]?.answer(asking);
-    expect(await Promise.all(answers)).toEqual([place(1), place(1)]);
+    expect(await Promise.all(answers)).toEqual([admittedAs(1), admittedAs(1)]);
     expect(admitted).toHaveLength(1);
   });
 
   test('nodes of different names do not wait for each other, unless they are more than a cluster has', async () => {
-    const answers = Array.from({ length: LIMITS.maxNodes }, (_, i) => desk.ask(nodeIdentity(`a${i}`), false));
-    await expect(desk.ask(asking, false)).rejects.toMatchObject({
+    const answers = Array.from({ length: LIMITS.maxNodes }, (_, i) => joinRequests.ask(nodeIdentity(`a${i}`), false));
+    await expect(joinRequests.ask(asking, false)).rejects.toMatchObject({
       code: 'OVERLOADED',
       message: expect.stringContaining('requests of other nodes') as string,
     });
     for (const hello of hellos) hello.fail(new DcacheError('UNREACHABLE', 'nobody there'));
     await Promise.allSettled(answers);
-    const answer = desk.ask(asking, false);
+    const answer = joinRequests.ask(asking, false);
     hellos.at(-1)?.answer(asking);
-    expect(await answer).toEqual(place(1));
+    expect(await answer).toEqual(admittedAs(1));
   });
 });
 
 describe('leadership', () => {
   test('a follower calls back no node', async () => {
     term = undefined;
-    await expect(desk.ask(asking, false)).rejects.toMatchObject({ code: 'NO_LEADER' });
+    await expect(joinRequests.ask(asking, false)).rejects.toMatchObject({ code: 'NO_LEADER' });
     expect(hellos).toEqual([]);
   });
 
   test('losing it, even briefly, cancels an admission, because another leader may have admitted a later incarnation', async () => {
     for (const [i, now] of [undefined, 5].entries()) {
       term = 3;
-      const answer = desk.ask(asking, false);
+      const answer = joinRequests.ask(asking, false);
       term = now;
       hellos[i]?.answer(asking);
       await expect(answer).rejects.toMatchObject({ code: 'NO_LEADER' });

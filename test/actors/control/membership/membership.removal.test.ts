@@ -1,10 +1,10 @@
 /** Tests a leader change between the membership changes that remove the workers of a machine. */
 import { expect, test } from 'vitest';
 import { nodeIdentity } from '../../../core/cluster/some-members.js';
-import { LoneLeader } from '../lone-leader.js';
+import { SingleNodeLeader } from '../lone-leader.js';
 
 test('a removal that loses its leader after one worker keeps the machine a member, and can be repeated', async () => {
-  const node = new LoneLeader();
+  const node = new SingleNodeLeader();
   const { membership, raft, scheduler } = node;
   const names = (): string[] => node.members.list.map(({ nodeId }) => nodeId);
   await node.lead();
@@ -16,14 +16,14 @@ test('a removal that loses its leader after one worker keeps the machine a membe
     ]);
 
   // Raft accepts the second change only once the first has been applied.
-  node.appliesAtOnce = false;
+  node.appliesImmediately = false;
   const interrupted = membership.remove('n4').catch((error: unknown) => error);
   await scheduler.settle();
   expect(names()).toEqual(['n1', 'n4', 'n4-w3']);
 
   raft.step([{ type: 'heartbeat', from: 2, to: 1, term: raft.status().hardState.term + 1, commit: 0, readCounter: 0 }]);
   membership.onLeadershipLost();
-  node.appliesAtOnce = true;
+  node.appliesImmediately = true;
   raft.onApplied(node.committed.at(-1)?.index ?? 0);
   await scheduler.advance(100);
   expect(node.softState).toEqual({ leader: 2, role: 'follower' });

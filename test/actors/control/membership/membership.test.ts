@@ -2,11 +2,11 @@ import { beforeEach, describe, expect, test } from 'vitest';
 import { NEWEST_CLUSTER_VERSION } from '../../../../src/core/cluster/cluster-version.js';
 import type { NodeIdentity } from '../../../../src/core/cluster/membership/node-identity.js';
 import { CLUSTER, member, nodeIdentity } from '../../../core/cluster/some-members.js';
-import { LoneLeader } from '../lone-leader.js';
+import { SingleNodeLeader } from '../lone-leader.js';
 
-let node: LoneLeader;
+let node: SingleNodeLeader;
 beforeEach(async () => {
-  node = new LoneLeader();
+  node = new SingleNodeLeader();
   await node.lead();
 });
 
@@ -19,7 +19,7 @@ async function settled<T>(change: Promise<T>): Promise<T | { readonly code: stri
   return outcome;
 }
 
-const newcomer = nodeIdentity('n4', { controlAddress: '127.0.0.1:7204', clientAddress: '127.0.0.1:7104' });
+const joiner = nodeIdentity('n4', { controlAddress: '127.0.0.1:7204', clientAddress: '127.0.0.1:7104' });
 
 describe('the version of the cluster', () => {
   const backoff = async (): Promise<void> => {
@@ -28,7 +28,7 @@ describe('the version of the cluster', () => {
   };
 
   test('rises once every member has announced a release that supports the next version', async () => {
-    node = new LoneLeader();
+    node = new SingleNodeLeader();
     await node.lead([member(1), member(2)]);
     node.membership.onPeerIdentity(nodeIdentity('n1', { raftId: 1 }));
     node.membership.onPeerIdentity(nodeIdentity('n2', { raftId: 2, newestVersion: 1 }));
@@ -42,7 +42,7 @@ describe('the version of the cluster', () => {
   test('does not rise while an older node is being admitted, and no older node is admitted once the rise is proposed', async () => {
     node.membership.onPeerIdentity(nodeIdentity('n1', { raftId: 1 }));
     await settled(node.membership.expect('n4'));
-    const old = { ...newcomer, newestVersion: 1 };
+    const old = { ...joiner, newestVersion: 1 };
     const admission = node.membership.admit(old, false);
     await backoff();
     expect(await admission).toMatchObject({ type: 'admitted' });
@@ -58,7 +58,7 @@ describe('the version of the cluster', () => {
 
 describe('a joining node', () => {
   test('is rejected if it is not expected, with the command that adds it', async () => {
-    expect(await settled(node.membership.admit(newcomer, false))).toMatchObject({
+    expect(await settled(node.membership.admit(joiner, false))).toMatchObject({
       code: 'NOT_A_MEMBER',
       message: 'the cluster does not expect a node named n4; run `dcache cluster add n4` first',
     });
@@ -67,7 +67,7 @@ describe('a joining node', () => {
   test('is admitted as a learner under a new raft id once it is expected', async () => {
     await settled(node.membership.expect('n4'));
     expect(node.members.expected).toEqual(['n4']);
-    const answer = await settled(node.membership.admit(newcomer, false));
+    const answer = await settled(node.membership.admit(joiner, false));
     expect(answer).toMatchObject({ type: 'admitted', raftId: 2, founders: [1] });
     expect(names()).toEqual(['n1=1', 'n4=2']);
     expect(node.confState.learners).toEqual([2]);
@@ -79,24 +79,24 @@ describe('a joining node', () => {
   });
 
   test('is admitted from another address if the founder with its id never ran', async () => {
-    node = new LoneLeader();
+    node = new SingleNodeLeader();
     await node.lead([member(1), { ...member(2), clientAddress: '' }, member(3)]);
-    const elsewhere = (nodeId: string): NodeIdentity => nodeIdentity(nodeId, { controlAddress: '10.0.0.9:7201' });
-    expect(await settled(node.membership.admit(elsewhere('n2'), false))).toMatchObject({ type: 'admitted' });
-    expect(await settled(node.membership.admit(elsewhere('n3'), false))).toMatchObject({ code: 'NODE_ID_IN_USE' });
+    const atOtherAddress = (nodeId: string): NodeIdentity => nodeIdentity(nodeId, { controlAddress: '10.0.0.9:7201' });
+    expect(await settled(node.membership.admit(atOtherAddress('n2'), false))).toMatchObject({ type: 'admitted' });
+    expect(await settled(node.membership.admit(atOtherAddress('n3'), false))).toMatchObject({ code: 'NODE_ID_IN_USE' });
   });
 
   test('is asked to retry while the cluster is being founded', async () => {
-    const unfounded = new LoneLeader();
-    await unfounded.elect();
-    await expect(unfounded.membership.admit(newcomer, false)).rejects.toMatchObject({ code: 'NO_LEADER' });
+    const unbootstrapped = new SingleNodeLeader();
+    await unbootstrapped.elect();
+    await expect(unbootstrapped.membership.admit(joiner, false)).rejects.toMatchObject({ code: 'NO_LEADER' });
   });
 
   test('rejoins with a new Raft id after losing its data, but not while its previous process is connected', async () => {
     await settled(node.membership.expect('n4'));
-    await settled(node.membership.admit(newcomer, false));
-    node.connected.set(2, newcomer.controlAddress);
-    const later = { ...newcomer, incarnation: newcomer.incarnation + 1 };
+    await settled(node.membership.admit(joiner, false));
+    node.connected.set(2, joiner.controlAddress);
+    const later = { ...joiner, incarnation: joiner.incarnation + 1 };
     expect(await settled(node.membership.admit(later, false))).toMatchObject({ code: 'NODE_ID_IN_USE' });
     node.connected.delete(2);
     expect(await settled(node.membership.admit(later, false))).toMatchObject({ type: 'admitted', raftId: 3 });
@@ -105,39 +105,39 @@ describe('a joining node', () => {
 
   test('is enrolled once, however often it asks', async () => {
     await settled(node.membership.expect('n4'));
-    const first = await settled(node.membership.admit(newcomer, false));
-    expect(await settled(node.membership.admit(newcomer, false))).toEqual(first);
+    const first = await settled(node.membership.admit(joiner, false));
+    expect(await settled(node.membership.admit(joiner, false))).toEqual(first);
     expect(names()).toEqual(['n1=1', 'n4=2']);
   });
 
   test('gets the enrollment of an earlier leader if that reply was lost', async () => {
     await settled(node.membership.expect('n4'));
-    const first = await settled(node.membership.admit(newcomer, false));
+    const first = await settled(node.membership.admit(joiner, false));
     const entries = node.log.lastIndex();
     node.membership.onLeadershipLost();
-    expect(await settled(node.membership.admit(newcomer, false))).toEqual(first);
+    expect(await settled(node.membership.admit(joiner, false))).toEqual(first);
     expect(node.log.lastIndex()).toBe(entries);
-    const reported = { clientAddress: '10.0.0.1:7104', controlAddress: newcomer.controlAddress };
-    node.membership.onPeerIdentity({ ...newcomer, raftId: 2, incarnation: newcomer.incarnation + 1, ...reported });
+    const reported = { clientAddress: '10.0.0.1:7104', controlAddress: joiner.controlAddress };
+    node.membership.onPeerIdentity({ ...joiner, raftId: 2, incarnation: joiner.incarnation + 1, ...reported });
     for (let i = 0; i < 5; i++) node.membership.onTick();
     await node.scheduler.settle();
-    expect(node.members.byNodeId('n4')).toMatchObject({ ...reported, admittedIncarnation: newcomer.incarnation });
+    expect(node.members.byNodeId('n4')).toMatchObject({ ...reported, admittedIncarnation: joiner.incarnation });
   });
 
   test('comes back from another address without its data only if it is to replace the one on record', async () => {
     await settled(node.membership.expect('n4'));
-    await settled(node.membership.admit(newcomer, false));
-    const elsewhere = { ...newcomer, incarnation: newcomer.incarnation + 1, controlAddress: '127.0.0.1:7904' };
-    expect(await settled(node.membership.admit(elsewhere, false))).toMatchObject({
+    await settled(node.membership.admit(joiner, false));
+    const atOtherAddress = { ...joiner, incarnation: joiner.incarnation + 1, controlAddress: '127.0.0.1:7904' };
+    expect(await settled(node.membership.admit(atOtherAddress, false))).toMatchObject({
       code: 'NODE_ID_IN_USE',
       message: expect.stringMatching(
         /^n4 is registered at 127.0.0.1:7204, but .* 127.0.0.1:7904 .* --replace/,
       ) as string,
     });
-    expect(await settled(node.membership.admit(elsewhere, true))).toMatchObject({ type: 'admitted', raftId: 3 });
+    expect(await settled(node.membership.admit(atOtherAddress, true))).toMatchObject({ type: 'admitted', raftId: 3 });
     expect(node.members.byNodeId('n4')?.controlAddress).toBe('127.0.0.1:7904');
-    node.connected.set(3, newcomer.controlAddress);
-    expect(await settled(node.membership.admit(newcomer, true))).toMatchObject({
+    node.connected.set(3, joiner.controlAddress);
+    expect(await settled(node.membership.admit(joiner, true))).toMatchObject({
       code: 'NODE_ID_IN_USE',
       message: 'a node named n4 is up; stop it first, or start this one with another --id',
     });
@@ -147,7 +147,7 @@ describe('a joining node', () => {
 describe('removing a node', () => {
   test('drops it from the list and the configuration', async () => {
     await settled(node.membership.expect('n4'));
-    await settled(node.membership.admit(newcomer, false));
+    await settled(node.membership.admit(joiner, false));
     await settled(node.membership.remove('n4'));
     expect(names()).toEqual(['n1=1']);
     expect(node.confState.learners).toEqual([]);
@@ -205,7 +205,7 @@ test('an address that a member announces is logged once', async () => {
 
 test('addresses that several members announce are logged together', async () => {
   await settled(node.membership.expect('n4'));
-  await settled(node.membership.admit(newcomer, false));
+  await settled(node.membership.admit(joiner, false));
   const reported = { clientAddress: '10.0.0.1:7101', dataAddress: '10.0.0.1:7301' };
   for (const { nodeId, raftId, controlAddress } of node.members.list) {
     node.membership.onPeerIdentity(nodeIdentity(nodeId, { raftId, controlAddress, ...reported }));
@@ -216,7 +216,7 @@ test('addresses that several members announce are logged together', async () => 
 });
 
 test('a change that is uncommitted when leadership is lost has an unknown outcome', async () => {
-  node.appliesAtOnce = false;
+  node.appliesImmediately = false;
   const change = node.membership.expect('n4');
   node.membership.onLeadershipLost();
   expect(await settled(change)).toMatchObject({ code: 'OUTCOME_UNKNOWN' });
@@ -226,10 +226,10 @@ test('a copy of a running node is rejected, and a node that has moved is accepte
   const original = nodeIdentity('n2', { raftId: 2, clusterId: CLUSTER });
   node.membership.onPeerIdentity(original);
   node.connected.set(2, original.controlAddress);
-  const elsewhere = nodeIdentity('n2', { raftId: 2, clusterId: CLUSTER, controlAddress: '10.0.0.9:7201' });
-  expect(() => node.membership.onPeerIdentity(elsewhere)).toThrow(/is running at 127.0.0.1:7201/);
+  const atOtherAddress = nodeIdentity('n2', { raftId: 2, clusterId: CLUSTER, controlAddress: '10.0.0.9:7201' });
+  expect(() => node.membership.onPeerIdentity(atOtherAddress)).toThrow(/is running at 127.0.0.1:7201/);
   node.connected.delete(2);
-  expect(() => node.membership.onPeerIdentity(elsewhere)).not.toThrow();
+  expect(() => node.membership.onPeerIdentity(atOtherAddress)).not.toThrow();
 });
 
 test('a node that has moved is also accepted by a peer that is already connected to its new address', () => {
@@ -241,12 +241,12 @@ test('a node that has moved is also accepted by a peer that is already connected
 });
 
 test('nothing is proposed after an uncommitted founding', async () => {
-  const unfounded = new LoneLeader();
-  await unfounded.elect();
-  const entries = unfounded.log.lastIndex();
-  for (let i = 0; i < 10; i++) unfounded.membership.onTick();
-  await unfounded.scheduler.settle();
-  expect(unfounded.log.lastIndex()).toBe(entries);
+  const unbootstrapped = new SingleNodeLeader();
+  await unbootstrapped.elect();
+  const entries = unbootstrapped.log.lastIndex();
+  for (let i = 0; i < 10; i++) unbootstrapped.membership.onTick();
+  await unbootstrapped.scheduler.settle();
+  expect(unbootstrapped.log.lastIndex()).toBe(entries);
 });
 
 describe('a machine with workers', () => {
@@ -259,7 +259,7 @@ describe('a machine with workers', () => {
   });
 
   test('is removed with workers that are down, even if each change is applied late', async () => {
-    node.appliesAtOnce = false;
+    node.appliesImmediately = false;
     const removal = node.membership.remove('n4');
     for (let step = 0; step < 3; step++) {
       await node.scheduler.advance(100);

@@ -9,7 +9,7 @@ import { VirtualScheduler } from '../../../support/virtual-scheduler.js';
 
 const MAP = newMap(3, 2);
 /** The map of n1 to n6 after n2 has handed its positions to n6. */
-const EMPTIED: ClusterMap = {
+const DRAINED: ClusterMap = {
   ...MAP,
   groups: MAP.groups.map((group) => ({
     ...group,
@@ -21,7 +21,7 @@ const { nodeId } = incarnationOf(2);
 
 let scheduler: VirtualScheduler;
 let monitor: NodeObserver;
-let deps: Omit<NodeObserverDeps, 'leadsSinceMs' | 'timeoutFactor' | 'term'>;
+let deps: Omit<NodeObserverDeps, 'leaderSinceMs' | 'timeoutFactor' | 'term'>;
 let drains: NodeDrains;
 let map: ClusterMap;
 /** Settles each removal that has been started. */
@@ -42,16 +42,16 @@ beforeEach(() => {
   removals = [];
 });
 
-function open(deps: Omit<NodeObserverDeps, 'leadsSinceMs' | 'timeoutFactor' | 'term'>): void {
+function open(deps: Omit<NodeObserverDeps, 'leaderSinceMs' | 'timeoutFactor' | 'term'>): void {
   map = MAP;
-  monitor = new NodeObserver({ ...deps, leadsSinceMs: 0, timeoutFactor: 1, term: 1 });
+  monitor = new NodeObserver({ ...deps, leaderSinceMs: 0, timeoutFactor: 1, term: 1 });
   monitor.onMap(map, 0, 0);
-  drains = new NodeDrains({ monitor, scheduler, map: () => map, onAsked: () => undefined });
+  drains = new NodeDrains({ monitor, scheduler, map: () => map, onRequest: () => undefined });
 }
 
 const remove = (): Promise<void> =>
   new Promise((resolve, reject) => void removals.push({ done: resolve, fail: reject }));
-const isKeptOut = (): boolean => monitor.observations(scheduler.nowMs()).removing.has(nodeId);
+const isBeingRemoved = (): boolean => monitor.observations(scheduler.nowMs()).removing.has(nodeId);
 
 function receiveAll(count = 5, mostPlaces = 10): void {
   for (const { nodeId: from, incarnation } of incarnations(count)) {
@@ -76,24 +76,24 @@ test('a running node is drained, and removed when it has left its groups or exit
   receiveAll();
   const removal = drains.drain(nodeId, remove);
   await scheduler.settle();
-  expect([removals.length, isKeptOut()]).toEqual([0, true]);
+  expect([removals.length, isBeingRemoved()]).toEqual([0, true]);
   await scheduler.advance(TIMINGS.heartbeatTimeoutMs);
   drains.check();
   await scheduler.settle();
-  expect([removals.length, isKeptOut()]).toEqual([1, true]);
+  expect([removals.length, isBeingRemoved()]).toEqual([1, true]);
   removals[0]?.done();
   await removal;
-  expect(isKeptOut()).toBe(false);
+  expect(isBeingRemoved()).toBe(false);
 });
 
 test('a second request waits for a removal in progress, which keeps the node out of its groups', async () => {
   await scheduler.advance(TIMINGS.heartbeatTimeoutMs);
   const both = [drains.drain(nodeId, remove), drains.drain(nodeId, remove)];
   await scheduler.settle();
-  expect([removals.length, isKeptOut()]).toEqual([1, true]);
+  expect([removals.length, isBeingRemoved()]).toEqual([1, true]);
   removals[0]?.done();
   await Promise.all(both);
-  expect(isKeptOut()).toBe(false);
+  expect(isBeingRemoved()).toBe(false);
 });
 
 test('a failed removal can be started again', async () => {
@@ -102,7 +102,7 @@ test('a failed removal can be started again', async () => {
   await scheduler.settle();
   removals[0]?.fail(new Error('the log is full'));
   await expect(failed).rejects.toThrow('the log is full');
-  expect(isKeptOut()).toBe(false);
+  expect(isBeingRemoved()).toBe(false);
   const again = drains.drain(nodeId, remove);
   await scheduler.settle();
   removals[1]?.done();
@@ -118,7 +118,7 @@ test('a removal times out after ten seconds, and a node that is needed stays', a
     drains.check();
   }
   expect(await removal).toMatchObject({ code: 'DEADLINE_EXCEEDED' });
-  expect([removals.length, isKeptOut()]).toEqual([0, false]);
+  expect([removals.length, isBeingRemoved()]).toEqual([0, false]);
 });
 
 test('a loss of leadership is reported', async () => {
@@ -129,7 +129,7 @@ test('a loss of leadership is reported', async () => {
 });
 
 describe('when other nodes have capacity', () => {
-  const isEmptied = (): boolean => monitor.observations(scheduler.nowMs()).emptying.has(nodeId);
+  const isDraining = (): boolean => monitor.observations(scheduler.nowMs()).draining.has(nodeId);
 
   beforeEach(() => {
     open({ ...deps, clusterVersion: () => 2, members: () => nodes(6) });
@@ -139,13 +139,13 @@ describe('when other nodes have capacity', () => {
   test('the node stays in its groups until its positions have moved', async () => {
     const removal = drains.drain(nodeId, remove);
     await scheduler.settle();
-    expect([removals.length, isEmptied(), isKeptOut()]).toEqual([0, true, false]);
-    map = EMPTIED;
+    expect([removals.length, isDraining(), isBeingRemoved()]).toEqual([0, true, false]);
+    map = DRAINED;
     drains.check();
     await scheduler.settle();
     removals[0]?.done();
     await removal;
-    expect([isEmptied(), isKeptOut()]).toEqual([false, false]);
+    expect([isDraining(), isBeingRemoved()]).toEqual([false, false]);
   });
 
   test('a removal that exceeds it is refused with both numbers', async () => {
@@ -154,7 +154,7 @@ describe('when other nodes have capacity', () => {
     await expect(drains.drain(nodeId, remove)).rejects.toThrow(
       'n2 holds 5 shard positions, and under their --max-memory the other nodes have capacity for 3 more',
     );
-    expect([removals.length, isEmptied()]).toEqual([0, false]);
+    expect([removals.length, isDraining()]).toEqual([0, false]);
   });
 
   test('a removal waits for an earlier move between other nodes', async () => {
@@ -166,7 +166,7 @@ describe('when other nodes have capacity', () => {
       receiveAll(6);
       drains.check();
     }
-    expect(isKeptOut()).toBe(false);
+    expect(isBeingRemoved()).toBe(false);
   });
 
   test('the node leaves its groups if nothing moves for three seconds', async () => {
@@ -176,11 +176,11 @@ describe('when other nodes have capacity', () => {
       receiveAll(6);
       drains.check();
     }
-    expect(isKeptOut()).toBe(false);
+    expect(isBeingRemoved()).toBe(false);
     await scheduler.advance(100);
     receiveAll(6);
     drains.check();
-    expect(isKeptOut()).toBe(true);
+    expect(isBeingRemoved()).toBe(true);
   });
 });
 
@@ -204,7 +204,7 @@ describe('a machine with workers', () => {
     receiveAll();
     await expect(drains.drain(nodeId, remove, [third, fourth])).rejects.toMatchObject({ code: 'NOT_ENOUGH_NODES' });
     drains.check();
-    const { emptying, removing } = monitor.observations(scheduler.nowMs());
-    expect([...removals, ...emptying, ...removing]).toEqual([]);
+    const { draining, removing } = monitor.observations(scheduler.nowMs());
+    expect([...removals, ...draining, ...removing]).toEqual([]);
   });
 });

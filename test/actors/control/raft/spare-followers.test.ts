@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { beforeEach, expect, test } from 'vitest';
-import { SpareFollowers, SPELL_MS } from '../../../../src/actors/control/raft/spare-followers.js';
+import { SpareFollowers, HOLD_INTERVAL_MS } from '../../../../src/actors/control/raft/spare-followers.js';
 import type { PeerMessage } from '../../../../src/core/raft/messages.js';
 import { VirtualScheduler } from '../../../support/virtual-scheduler.js';
 
@@ -15,7 +15,7 @@ function append(to: number, first: number, last = first, bytes = 1): PeerMessage
   return { type: 'append', to, from: 1, term, prevIndex: first - 1, prevTerm: term, entries, commit: last - 1 };
 }
 
-function question(to: number, readCounter: number): PeerMessage {
+function heartbeat(to: number, readCounter: number): PeerMessage {
   return { type: 'heartbeat', to, from: 1, term, commit: 0, readCounter };
 }
 
@@ -35,7 +35,7 @@ function begin(voters = [1, 2, 3]): void {
 beforeEach(() => begin());
 
 function acknowledge(from: number, index: number): void {
-  spares.onHeard({ type: 'append-response', to: 1, from, term, index, rejected: false, hintIndex: 0, hintTerm: 0 });
+  spares.onReceived({ type: 'append-response', to: 1, from, term, index, rejected: false, hintIndex: 0, hintTerm: 0 });
 }
 
 /** Returns the followers that are sent the entry at once. */
@@ -47,7 +47,7 @@ test('the fastest follower gets entries immediately and the other in batches, un
   acknowledge(3, 1);
   acknowledge(2, 1);
   expect([sentTo(2), sentTo(3)]).toEqual([[3], [3]]);
-  await scheduler.advance(SPELL_MS);
+  await scheduler.advance(HOLD_INTERVAL_MS);
   expect(late).toEqual([append(2, 2, 3)]);
   // A reply to a delayed append does not mark a follower as fast.
   acknowledge(2, 3);
@@ -64,12 +64,12 @@ test('five nodes need two followers, and learners do not count', () => {
 });
 
 test('read confirmations are batched alike, but not the heartbeats of an idle cluster', async () => {
-  spares.onHeard({ type: 'heartbeat-response', to: 1, from: 2, term, readCounter: 0 });
-  expect(spares.take([question(2, 1), question(3, 1)])).toHaveLength(2);
-  spares.onHeard({ type: 'heartbeat-response', to: 1, from: 2, term, readCounter: 1 });
-  expect(spares.take([question(2, 2), question(3, 2), question(3, 3)])).toEqual([question(2, 2)]);
-  await scheduler.advance(SPELL_MS);
-  expect(late).toEqual([question(3, 3)]);
+  spares.onReceived({ type: 'heartbeat-response', to: 1, from: 2, term, readCounter: 0 });
+  expect(spares.take([heartbeat(2, 1), heartbeat(3, 1)])).toHaveLength(2);
+  spares.onReceived({ type: 'heartbeat-response', to: 1, from: 2, term, readCounter: 1 });
+  expect(spares.take([heartbeat(2, 2), heartbeat(3, 2), heartbeat(3, 3)])).toEqual([heartbeat(2, 2)]);
+  await scheduler.advance(HOLD_INTERVAL_MS);
+  expect(late).toEqual([heartbeat(3, 3)]);
 });
 
 test.each<[string, PeerMessage]>([
@@ -94,7 +94,7 @@ test('each follower gets every entry once and in order, whenever the responses a
         else if (step === 'time') await scheduler.advance(4);
         else acknowledge(step, last);
       }
-      await scheduler.advance(SPELL_MS);
+      await scheduler.advance(HOLD_INTERVAL_MS);
       for (const follower of [2, 3]) {
         const sent = late.flatMap((each) => (each.type === 'append' && each.to === follower ? each.entries : []));
         expect(sent.map(({ index }) => index)).toEqual(Array.from({ length: last }, (_, i) => i + 1));

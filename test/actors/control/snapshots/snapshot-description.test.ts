@@ -34,8 +34,8 @@ test('dictionaries select a format of their own', () => {
   expect(bytes[0]).toBe(4);
   expect(decodeDescription(bytes)).toEqual({ ...description, dictionaries });
   // The IDs of removed members are never reused.
-  const gone = { ...description, dictionaries: { list: [], open: 0, next: 3 } };
-  expect(decodeDescription(encodeDescription(gone))).toEqual(gone);
+  const dropped = { ...description, dictionaries: { list: [], open: 0, next: 3 } };
+  expect(decodeDescription(encodeDescription(dropped))).toEqual(dropped);
 });
 
 test('a description from before there were maps reads as one with an empty map', () => {

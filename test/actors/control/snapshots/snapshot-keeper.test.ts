@@ -1,6 +1,6 @@
 import { beforeEach, expect, test } from 'vitest';
 import { decodeDescription, encodeDescription } from '../../../../src/actors/control/snapshots/snapshot-description.js';
-import { SnapshotKeeper } from '../../../../src/actors/control/snapshots/snapshot-keeper.js';
+import { SnapshotStore } from '../../../../src/actors/control/snapshots/snapshot-keeper.js';
 import type { SnapshotFile } from '../../../../src/actors/data/snapshot-files.js';
 import { NULL_LOGGER } from '../../../../src/base/log.js';
 import { NO_DICTIONARIES } from '../../../../src/core/cluster/dictionaries/dictionaries.js';
@@ -14,11 +14,11 @@ import { MemoryRaftLog } from '../../../core/raft/memory-raft-log.js';
 import { MemorySnapshotFiles } from '../../../support/memory-snapshot-files.js';
 
 const MIN_LOG_BYTES = 1000;
-const KEPT = 3;
+const RETAINED = 3;
 
 let log: MemoryRaftLog;
 let files: MemorySnapshotFiles;
-let keeper: SnapshotKeeper;
+let keeper: SnapshotStore;
 
 const voters = (...ids: number[]): ConfState => ({ ...EMPTY_CONF_STATE, voters: ids });
 const membersUpTo = (nextRaftId: number): Members => ({ ...NO_MEMBERS, nextRaftId });
@@ -27,10 +27,10 @@ beforeEach(() => {
   log = new MemoryRaftLog();
   log.bootstrap(voters(1));
   files = new MemorySnapshotFiles();
-  keeper = new SnapshotKeeper({
+  keeper = new SnapshotStore({
     log,
     files,
-    policy: { minLogBytes: MIN_LOG_BYTES, keptEntries: KEPT },
+    policy: { minLogBytes: MIN_LOG_BYTES, keptEntries: RETAINED },
     logger: NULL_LOGGER,
   });
   configure(0, voters(1), membersUpTo(2));
@@ -85,7 +85,7 @@ test('a durable snapshot is recorded in the log, which is compacted up to the re
   const file = await cut(15);
   keeper.onWritten({ index: 15, term: 1, file });
   expect(snapshotIndex()).toBe(15);
-  expect(log.firstIndex()).toBe(15 - KEPT + 1);
+  expect(log.firstIndex()).toBe(15 - RETAINED + 1);
   expect(keeper.currentFile()).toEqual(file);
 });
 

@@ -32,13 +32,13 @@ async function clusterWith(persist: Persist): Promise<VirtualNodes> {
 
 /**
  * Cuts the power of all nodes, and admits their next incarnations to the map.
- * @param folders Replaces the data directories of some nodes.
+ * @param dataDirs Replaces the data directories of some nodes.
  */
-async function cutPower(cluster: VirtualNodes, type: 'resume' | 'undo', folders: ValueFiles[] = []): Promise<void> {
+async function cutPower(cluster: VirtualNodes, type: 'resume' | 'undo', dataDirs: ValueFiles[] = []): Promise<void> {
   const { map } = cluster.node(1).side;
   const successions = ALL.map((number) => {
     const member = cluster.node(number).self;
-    return { member, successor: cluster.restart(number, folders[number]).self.incarnation };
+    return { member, successor: cluster.restart(number, dataDirs[number]).self.incarnation };
   });
   await cluster.updateMap(20, applyAll(map, [{ type, group: 0, epoch: groupOf(map).epoch, successions }]));
 }
@@ -132,14 +132,14 @@ describe('with always', () => {
 
   test.each([1, 4])('n%i exits and disowns its disk if that has lost committed entries', async (number) => {
     const cluster = await clusterWith('always');
-    const folders: ValueFiles[] = [];
-    folders[number] = new ValueFiles(cluster.node(number).values);
+    const dataDirs: ValueFiles[] = [];
+    dataDirs[number] = new ValueFiles(cluster.node(number).values);
     for (const value of ['one', 'two']) await cluster.execute(1, write(value));
-    await cutPower(cluster, 'resume', folders);
+    await cutPower(cluster, 'resume', dataDirs);
     await cluster.scheduler.advance(100);
     expect(ALL.filter((each) => cluster.node(each).failures.length > 0)).toEqual([number]);
     expect(cluster.node(number).failures).toMatchObject([{ code: 'DATA_CORRUPT' }]);
-    expect(cluster.node(number).setAside).toEqual([
+    expect(cluster.node(number).quarantined).toEqual([
       expect.stringContaining('older than what the node had acknowledged'),
     ]);
     expect(cluster.restart(number).saved).toEqual([]);
@@ -147,14 +147,14 @@ describe('with always', () => {
 
   test.each(['a wrong byte', 'a missing file', 'a file that is cut off'])(
     'a journal with %s names no incarnation',
-    async (harm) => {
+    async (fault) => {
       const cluster = await clusterWith('always');
       cluster.diskRules.fileBytes = 4_000;
       for (const letter of 'abcdefgh') await cluster.execute(1, write(letter.repeat(3_000)));
       const folder = new ValueFiles(cluster.node(1).values);
       const file = folder.journal.get(2) ?? expect.unreachable('there are several files');
-      if (harm === 'a missing file') folder.journal.delete(2);
-      else folder.journal.set(2, harm === 'a wrong byte' ? file.with(100, 0) : file.slice(0, -8));
+      if (fault === 'a missing file') folder.journal.delete(2);
+      else folder.journal.set(2, fault === 'a wrong byte' ? file.with(100, 0) : file.slice(0, -8));
       expect(cluster.restart(1, folder).saved).toEqual([]);
     },
   );
@@ -188,10 +188,10 @@ describe('with everysec', () => {
   test('an image replaces the old one only when all members have flushed up to it', async () => {
     const cluster = await clusterWith('everysec');
     const { diskRules } = cluster;
-    Object.assign(diskRules, { secondMs: 60_000, frameBytes: Infinity, fileBytes: 1_000 });
+    Object.assign(diskRules, { flushIntervalMs: 60_000, frameBytes: Infinity, fileBytes: 1_000 });
     await fill(cluster, 'a');
     // Only n4 writes an image, and flushes for it.
-    Object.assign(cluster.node(4).side.checkpoints?.of(0) ?? {}, { isLacking: true });
+    Object.assign(cluster.node(4).side.checkpoints?.of(0) ?? {}, { isIncomplete: true });
     await cluster.scheduler.advance(2_000);
     expect(cluster.node(4).values.images.size).toBe(0);
     await cluster.scheduler.advance(60_000);
@@ -234,7 +234,7 @@ async function shutDown(cluster: VirtualNodes, number: number): Promise<void> {
   const { side, disk, values } = cluster.node(number);
   cluster.kill(number);
   const { others = [], closed } = side.checkpoints?.finish(side.exportImages()) ?? {};
-  disk.hurry();
+  disk.completeAll();
   await closed;
   for (const image of others) values.images.set(image.group, fileOf(image));
 }

@@ -2,7 +2,7 @@
 import { beforeEach, expect, test } from 'vitest';
 import { Admission } from '../../../../src/actors/ecc/partition/admission.js';
 import { DcacheError } from '../../../../src/base/errors.js';
-import { ALWAYS, FOREVER, type KeyWrite } from '../../../../src/core/store/requests.js';
+import { ALWAYS, NO_EXPIRY, type KeyWrite } from '../../../../src/core/store/requests.js';
 import { FakePartition } from './fake-partition.js';
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
@@ -10,7 +10,7 @@ const SET: KeyWrite = {
   type: 'set',
   key: bytes('k'),
   value: bytes('value'),
-  lifetime: FOREVER,
+  lifetime: NO_EXPIRY,
   condition: ALWAYS,
   returnOld: false,
 };
@@ -129,9 +129,9 @@ test('a refusal names only remedies that apply', () => {
   expect(refusal({ ...SET, value: new Uint8Array(2 * LARGEST_BYTES) })).toMatch(
     /maxmemory SIZE\), or split it over .* keys$/,
   );
-  primary.store.cap.policy = 'noeviction';
+  primary.store.limiter.policy = 'noeviction';
   expect(refusal(SET)).toMatch(/, or delete keys, or choose an eviction policy$/);
-  primary.store.cap.policy = 'lru';
+  primary.store.limiter.policy = 'lru';
   expect(refusal(SET)).toMatch(/, or delete keys$/);
 });
 
@@ -154,7 +154,7 @@ test.each([
 ] as const)(
   'with %s, the verdict on a write that fits the slack and has waited long for relief is "%s"',
   (policy, verdict) => {
-    primary.store.cap.policy = policy;
+    primary.store.limiter.policy = policy;
     primary.memory.allowanceBytes = LARGEST_BYTES;
     primary.memory.pressure = 'relieving';
     expect([admit(SET, 100), admit(SET, 1_000)]).toEqual(['wait', verdict]);

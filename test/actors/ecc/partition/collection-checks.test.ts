@@ -45,9 +45,9 @@ test('a collection that is deleted meanwhile is missing', async () => {
 
 test('a flipped bit is detected, and its segment is rebuilt first', async () => {
   const { partition } = served.primary.store;
-  partition.checksBytes = true;
+  partition.verifiesBytes = true;
   const sealed = [...partition.table.all()].filter(({ state }) => state === 'sealed');
-  for (const segment of sealed) partition.table.noteBytes(segment);
+  for (const segment of sealed) partition.table.computeLineSums(segment);
   const damaged = sealed.findLast(({ liveBytes }) => liveBytes > 0);
   const [, location = 0] = partition.liveRecords(damaged?.number ?? 0);
   partition.readAt(location, partition.found);

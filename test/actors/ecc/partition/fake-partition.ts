@@ -1,6 +1,6 @@
 /** A fake primary on a real store. The test decides when its log commits. */
 import type { PrimaryPartition } from '../../../../src/actors/ecc/replica.js';
-import { ValuePacker } from '../../../../src/core/compression/value-packer.js';
+import { ValueCompressor } from '../../../../src/core/compression/value-packer.js';
 import type { Pressure } from '../../../../src/core/replication/memory/node-memory.js';
 import { type Note, Notes } from '../../../../src/core/replication/notes.js';
 import { seedOfCluster, SipKeyHash } from '../../../../src/core/store/index/key-hash.js';
@@ -13,7 +13,7 @@ export class FakePartition implements PrimaryPartition {
   readonly notes = new Notes();
   readonly store: SegmentStore;
   serving = true;
-  isAlone = false;
+  isSoleMember = false;
   isFull = false;
   /** The store has no memory limit unless a test sets one. */
   readonly memory = {
@@ -25,9 +25,9 @@ export class FakePartition implements PrimaryPartition {
     deniedBytes: 0,
     consumerReserveBytes: 0,
     isMemberShort: false,
-    isAskedToReclaim: false,
+    isReclaimRequested: false,
     claimDeadBytes: () => 0,
-    mayBeAskedToReclaim: false,
+    mayGetReclaimRequest: false,
     onHelped: (): void => undefined,
     heardAtMs: -Infinity,
     asked: [] as number[],
@@ -42,10 +42,10 @@ export class FakePartition implements PrimaryPartition {
   private touched: number[] = [];
   private flushedAt = 0;
 
-  constructor(packer = new ValuePacker()) {
+  constructor(packer = new ValueCompressor()) {
     this.store = new SegmentStore({
       packer,
-      cleansAtRest: true,
+      cleansWhenIdle: true,
       hash: new SipKeyHash(seedOfCluster('0'.repeat(32))),
       intercept: (partition) => this.watch(partition),
     });
@@ -61,11 +61,11 @@ export class FakePartition implements PrimaryPartition {
     if (this.touched.length === 0) return { result, index: 0 };
     this.lastIndex++;
     for (const tag of this.touched.splice(0)) this.uncommitted.set(tag, this.lastIndex);
-    if (this.isAlone) this.commitIndex = this.lastIndex;
+    if (this.isSoleMember) this.commitIndex = this.lastIndex;
     return { result, index: this.lastIndex };
   }
 
-  endAllKeys(): { readonly removed: number; readonly index: number } {
+  removeAllKeys(): { readonly removed: number; readonly index: number } {
     this.flushedAt = ++this.lastIndex;
     return { removed: this.store.flush(this.lastIndex), index: this.lastIndex };
   }
@@ -94,7 +94,7 @@ export class FakePartition implements PrimaryPartition {
 
   private watch(partition: PartitionStore): LocationCommands {
     return {
-      together: (_, work) => work(),
+      atomically: (_, work) => work(),
       open: (segment, head) => partition.open(segment, head),
       put: (to, tag, supersedes) => {
         this.touched.push(tag);

@@ -1,6 +1,6 @@
 /** Tests replies that contain a large value, such as the old value of a write, or a part of one. */
 import { beforeEach, expect, test } from 'vitest';
-import { ALWAYS, FOREVER, type KvRequest } from '../../../../src/core/store/requests.js';
+import { ALWAYS, NO_EXPIRY, type KvRequest } from '../../../../src/core/store/requests.js';
 import { bytes, ServedPartition, set, type Tracked } from './served-partition.js';
 
 const KEY = bytes('k');
@@ -24,7 +24,7 @@ beforeEach(async () => {
 test.each<[KvRequest, string]>([
   [set('new', { returnOld: true }), 'old'],
   [{ type: 'delete', key: KEY, condition: ALWAYS, returnOld: true }, 'old'],
-  [{ type: 'expire', key: KEY, lifetime: FOREVER, returnValue: true }, 'value'],
+  [{ type: 'expire', key: KEY, lifetime: NO_EXPIRY, returnValue: true }, 'value'],
 ])('%# is decided after earlier iterations have copied the value, and returns it', async (request, field) => {
   const before = served.primary.lastIndex;
   const write = served.execute(request);

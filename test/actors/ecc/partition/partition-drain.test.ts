@@ -41,7 +41,7 @@ describe('before a planned hand-over', () => {
     served.service.maintenance.step();
     expect([read.outcome, served.primary.lastIndex]).toEqual([undefined, 1]);
     served.service.end();
-    expect(served.givenBack).toEqual([read.pending]);
+    expect(served.returned).toEqual([read.pending]);
   });
 
   test('a flush that has begun completes, and one that has not waits', async () => {
@@ -67,6 +67,6 @@ describe('before a planned hand-over', () => {
     served.service.drain();
     const late = served.execute(set('2'));
     served.service.end();
-    expect(served.givenBack).toEqual([late.pending]);
+    expect(served.returned).toEqual([late.pending]);
   });
 });

@@ -12,14 +12,14 @@ test.each([
     const { store, memory } = served.primary;
     store.set(fromLatin1('key'), fromLatin1('value'), 1, 0);
     served.dropAll();
-    store.cap.policy = policy;
-    vi.spyOn(store.cap, 'frees').mockReturnValue(false);
-    vi.spyOn(store.cap, 'isShared').mockReturnValue(true);
-    const onHelped = vi.spyOn(memory, 'onHelped');
-    memory.isAskedToReclaim = true;
+    store.limiter.policy = policy;
+    vi.spyOn(store.limiter, 'frees').mockReturnValue(false);
+    vi.spyOn(store.limiter, 'isShared').mockReturnValue(true);
+    const onPeerReclaim = vi.spyOn(memory, 'onHelped');
+    memory.isReclaimRequested = true;
     memory.heardAtMs = 0;
     served.service.maintenance.relieveMembers(1_024);
     expect(served.rebuilds).toEqual([]);
-    expect(onHelped).toHaveBeenCalledExactlyOnceWith(expected);
+    expect(onPeerReclaim).toHaveBeenCalledExactlyOnceWith(expected);
   },
 );

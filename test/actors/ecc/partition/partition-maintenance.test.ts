@@ -1,6 +1,6 @@
 /** Tests the background maintenance of a partition service. */
 import { beforeEach, expect, test } from 'vitest';
-import { ALWAYS, FOREVER } from '../../../../src/core/store/requests.js';
+import { ALWAYS, NO_EXPIRY } from '../../../../src/core/store/requests.js';
 import { locationAt } from '../../../../src/core/store/segments/layout.js';
 import { RecordRefs, RecordView } from '../../../../src/core/store/segments/record.js';
 import { ServedPartition, set } from './served-partition.js';
@@ -22,7 +22,7 @@ test('expired values are removed without any request', () => {
 });
 
 test('remote segments that cleaning needs are rebuilt one at a time', async () => {
-  const plain = { lifetime: FOREVER, condition: ALWAYS, returnOld: false };
+  const plain = { lifetime: NO_EXPIRY, condition: ALWAYS, returnOld: false };
   const text = new TextEncoder();
   const { partition } = served.primary.store;
   const { table } = partition;
@@ -32,15 +32,15 @@ test('remote segments that cleaning needs are rebuilt one at a time', async () =
   expect(sealed.length).toBeGreaterThan(2);
   const bytesOf = new Map(sealed.map((number) => [number, table.get(number).bytes.slice(0, table.get(number).length)]));
   // This simulates values that were removed at an acting primary, which had folded them and could not clean.
-  const ended = new RecordRefs();
+  const removed = new RecordRefs();
   const view = new RecordView();
   for (const number of sealed) {
     for (let offset = 0; offset < table.get(number).length; offset += view.sizeBytes) {
       partition.readAt(locationAt(number, offset), view);
-      if (offset > 0) ended.add(partition.tagOf(view), locationAt(number, offset), view.sizeBytes);
+      if (offset > 0) removed.add(partition.tagOf(view), locationAt(number, offset), view.sizeBytes);
     }
   }
-  partition.remove(ended);
+  partition.remove(removed);
   for (const number of sealed) table.dropBytes(number);
   const liveBytes = table.liveBytes;
   expect(liveBytes / table.writtenBytes).toBeLessThan(0.6);
@@ -66,7 +66,7 @@ test('an old dictionary is needed until the log is committed up to where its las
   }));
   packer.take([one!], 1);
   const value = new TextEncoder().encode('a-'.repeat(60));
-  served.committed(set('', { value: packer.pack(value, 1_000), isPacked: true }));
+  served.committed(set('', { value: packer.compress(value, 1_000), isPacked: true }));
   packer.take([two!], 2);
   // A primary that takes over without this entry finds the previous value.
   served.execute(set('x'));
@@ -81,13 +81,13 @@ test('the dead bytes of transactions are cleaned in steps, and not by the next p
   const { store } = served.primary;
   const { table } = store.partition;
   // A real primary is in this state during each of them.
-  store.leavesCleaning = true;
+  store.defersCleaning = true;
   for (let i = 0; i < 1_500; i++) {
     const key = Buffer.from(`key-${i % 2 === 0 ? 'hot' : i % 600}`);
-    const write = { key, value: Buffer.alloc(900), lifetime: FOREVER, condition: ALWAYS, returnOld: false };
+    const write = { key, value: Buffer.alloc(900), lifetime: NO_EXPIRY, condition: ALWAYS, returnOld: false };
     served.committed({ type: 'transaction', key, unchanged: [], requests: [{ type: 'set', ...write }] });
   }
-  store.leavesCleaning = false;
+  store.defersCleaning = false;
   const { writtenBytes } = table;
   expect(table.liveBytes).toBeLessThan(writtenBytes / 4);
   served.committed(set('1'));

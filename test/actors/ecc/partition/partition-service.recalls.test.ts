@@ -10,14 +10,14 @@ import { scripted } from '../../../redis/scripts/empty-cache.js';
 import { bytes, GET, SCAN, ServedPartition, set } from './served-partition.js';
 
 let served: ServedPartition;
-let recall: Invalidation;
+let invalidation: Invalidation;
 
 beforeEach(() => {
   served = new ServedPartition();
-  recall = new Invalidation();
+  invalidation = new Invalidation();
   served.committed(set('old', { lifetime: { type: 'ttl', ttlMs: 1_000 } }));
   const { holds, tag } = served.service.holdable(bytes('k')) ?? expect.fail('it can be held');
-  holds.promise({ recall: () => recall }, tag);
+  holds.grantLease({ recall: () => invalidation }, tag);
 });
 
 /** Returns which requests are answered before the recall finishes. All are answered afterwards. */
@@ -25,7 +25,7 @@ async function answeredEarly(...requests: KvRequest[]): Promise<boolean[]> {
   const all = requests.map((request) => served.execute(request));
   served.commit();
   const early = all.map(({ outcome }) => outcome !== undefined);
-  recall.end();
+  invalidation.end();
   await served.scheduler.settle();
   expect(all.map(({ outcome }) => outcome)).toMatchObject(requests.map(({ type }) => ({ type })));
   return early;
@@ -63,7 +63,7 @@ test('a flush waits likewise', async () => {
 });
 
 test('a write waits for a node that invalidates its tracking clients', async () => {
-  served.watch.watch(bytes('tracked'), { consumers: 0, onChanged: () => recall });
+  served.watch.watch(bytes('tracked'), { consumers: 0, onChanged: () => invalidation });
   expect(await answeredEarly(set('1', { key: bytes('tracked') }))).toEqual([false]);
 });
 
@@ -84,7 +84,7 @@ test('a near cache that asks meanwhile is answered after commit and invalidation
   expect(ask('first')).toBe(true);
   served.commit();
   expect(reported).toEqual([]);
-  recall.end();
+  invalidation.end();
   await served.scheduler.settle();
   served.execute(set('newer'));
   ask('second');

@@ -22,7 +22,7 @@ describe('a write', () => {
   });
 
   test('of a primary that is alone is answered under the lease', () => {
-    served.primary.isAlone = true;
+    served.primary.isSoleMember = true;
     served.lease.isHeld = false;
     const write = served.execute(set('1'));
     expect(write.outcome).toBeUndefined();
@@ -136,54 +136,54 @@ describe('a read', () => {
 });
 
 describe('a fast-path read', () => {
-  const atOnce = (key = 'k', changed: object = {}): unknown =>
+  const fastSet = (key = 'k', changed: object = {}): unknown =>
     served.service.tryFastGet({ type: 'get', key: bytes(key), ...changed }, new ByteSlab());
 
   test('returns a committed value or a miss', () => {
     served.committed(set('1'));
-    expect(atOnce()).toEqual({ type: 'get', value: bytes('1'), version: 1 });
-    expect(atOnce('other')).toEqual({ type: 'get', value: null, version: 0 });
+    expect(fastSet()).toEqual({ type: 'get', value: bytes('1'), version: 1 });
+    expect(fastSet('other')).toEqual({ type: 'get', value: null, version: 0 });
     served.committed({ type: 'delete', key: bytes('k'), condition: ALWAYS });
-    expect(atOnce()).toEqual({ type: 'get', value: null, version: 0 });
+    expect(fastSet()).toEqual({ type: 'get', value: null, version: 0 });
   });
 
   test('leaves a key alone whose newest write is not committed', () => {
     served.committed(set('1'));
     served.committed(set('1', { key: bytes('other') }));
     served.execute(set('2'));
-    expect(atOnce()).toBeUndefined();
-    expect(atOnce('other')).toMatchObject({ value: bytes('1') });
+    expect(fastSet()).toBeUndefined();
+    expect(fastSet('other')).toMatchObject({ value: bytes('1') });
     served.commit();
-    expect(atOnce()).toMatchObject({ value: bytes('2') });
+    expect(fastSet()).toMatchObject({ value: bytes('2') });
   });
 
   test('needs the lease, and a primary that serves', () => {
     served.committed(set('1'));
     served.lease.isHeld = false;
-    expect([atOnce(), atOnce('other')]).toEqual([undefined, undefined]);
+    expect([fastSet(), fastSet('other')]).toEqual([undefined, undefined]);
     served.lease.isHeld = true;
     served.primary.serving = false;
-    expect([atOnce(), atOnce('other')]).toEqual([undefined, undefined]);
+    expect([fastSet(), fastSet('other')]).toEqual([undefined, undefined]);
   });
 
   test('leaves an expired value to the slow path', () => {
     served.committed(set('1', { lifetime: { type: 'ttl', ttlMs: 10 } }));
-    expect(atOnce()).toMatchObject({ value: bytes('1') });
+    expect(fastSet()).toMatchObject({ value: bytes('1') });
     served.wallMs += 10;
-    expect(atOnce()).toBeUndefined();
+    expect(fastSet()).toBeUndefined();
     // A clock that goes backwards revives no key.
     served.committed(set('1', { key: bytes('other') }));
     served.wallMs -= 10;
-    expect(atOnce()).toEqual({ type: 'get', value: null, version: 0 });
+    expect(fastSet()).toEqual({ type: 'get', value: null, version: 0 });
   });
 
   test('leaves ranges, large values and remote records to the slow path', () => {
     served.committed(set('1'));
-    expect(atOnce('k', { range: { start: 0, end: 0 } })).toBeUndefined();
+    expect(fastSet('k', { range: { start: 0, end: 0 } })).toBeUndefined();
     served.committed(set('x'.repeat(300_000), { key: bytes('large') }));
-    expect(atOnce('large')).toBeUndefined();
+    expect(fastSet('large')).toBeUndefined();
     served.dropAll();
-    expect(atOnce()).toBeUndefined();
+    expect(fastSet()).toBeUndefined();
   });
 });
 
@@ -214,11 +214,11 @@ describe('a request that needs remote segments', () => {
   test('asks for what a scan cannot read', async () => {
     served.committed(set('1'));
     const { table } = served.primary.store.partition;
-    const bytesOfSegment = table.get(1).bytes.slice(0, table.get(1).length);
+    const segmentBytes = table.get(1).bytes.slice(0, table.get(1).length);
     served.dropAll();
     const scan = served.execute(SCAN);
     expect(served.rebuilds.map(({ numbers }) => numbers)).toEqual([[1]]);
-    table.restoreBytes(1, bytesOfSegment);
+    table.restoreBytes(1, segmentBytes);
     served.rebuilds[0]?.resolve();
     await served.scheduler.settle();
     expect(scan.outcome).toMatchObject({ entries: [{ key: bytes('k'), value: bytes('1') }] });
@@ -272,7 +272,7 @@ describe('when the primary is deposed', () => {
     served.primary.isFull = true;
     const write = served.execute(set('2'));
     served.service.end();
-    expect(served.givenBack).toEqual([write.pending, read.pending]);
+    expect(served.returned).toEqual([write.pending, read.pending]);
     expect([read.outcome, write.outcome]).toEqual([undefined, undefined]);
   });
 });

@@ -102,7 +102,7 @@ test('may use computed keys in the partition of the declared ones, and fetch the
   served.commit();
   expect([reported(script), reported(other)]).toEqual(['undefined', '$-1\r\n']);
   expect(served.rebuilds).toHaveLength(1);
-  served.giveBackAll();
+  served.restoreAll();
   served.rebuilds[0]?.resolve();
   await served.scheduler.settle();
   served.commit();

@@ -11,10 +11,10 @@ import { NULL_LOGGER } from '../../../../src/base/log.js';
 import { NULL_METRICS } from '../../../../src/base/metrics.js';
 import { Slices } from '../../../../src/base/scheduling/slices.js';
 import { NEWEST_CLUSTER_VERSION } from '../../../../src/core/cluster/cluster-version.js';
-import { ValuePacker } from '../../../../src/core/compression/value-packer.js';
-import { ALWAYS, FOREVER, type KvReply, type KvRequest } from '../../../../src/core/store/requests.js';
+import { ValueCompressor } from '../../../../src/core/compression/value-packer.js';
+import { ALWAYS, NO_EXPIRY, type KvReply, type KvRequest } from '../../../../src/core/store/requests.js';
 import { locationAt, segmentOf } from '../../../../src/core/store/segments/layout.js';
-import { Repacking } from '../../../../src/core/store/segments/repacking.js';
+import { Recompression } from '../../../../src/core/store/segments/repacking.js';
 import { NO_STRIPE } from '../../../../src/core/store/segments/segment.js';
 import { KeyWatch } from '../../../../src/core/store/watch/key-watch.js';
 import { NodeScripts } from '../../../../src/redis/scripts/node-scripts.js';
@@ -29,7 +29,7 @@ export const set = (value: string, changed: object = {}): KvRequest => ({
   type: 'set',
   key: bytes('k'),
   value: bytes(value),
-  lifetime: FOREVER,
+  lifetime: NO_EXPIRY,
   condition: ALWAYS,
   returnOld: false,
   ...changed,
@@ -64,7 +64,7 @@ export const ONLY_PARTITION: TransactionDeps = {
 
 export class ServedPartition {
   clusterVersion = NEWEST_CLUSTER_VERSION;
-  readonly packer = new ValuePacker();
+  readonly packer = new ValueCompressor();
   readonly primary = new FakePartition(this.packer);
   readonly decisions: Decisions;
   readonly scheduler = new VirtualScheduler();
@@ -82,7 +82,7 @@ export class ServedPartition {
   shortage: DcacheError | undefined;
   readonly rebuilds: Rebuild[] = [];
   /** The requests that this service did not execute. */
-  readonly givenBack: PendingRequest[] = [];
+  readonly returned: PendingRequest[] = [];
   private readonly dropped = new Map<number, Uint8Array>();
   /** The number of times that new entries were ready to send. */
   changes = 0;
@@ -91,9 +91,9 @@ export class ServedPartition {
     const { primary, lease, scheduler } = this;
     this.decisions = new Decisions(primary, 1);
     const recordsNeeded = this.decisions.recordsNeeded.bind(this.decisions);
-    this.decisions.recordsNeeded = (...asked) => [
+    this.decisions.recordsNeeded = (...args) => [
       ...this.needed.map((number) => locationAt(number, 0)),
-      ...recordsNeeded(...asked),
+      ...recordsNeeded(...args),
     ];
     const rebuild = (numbers: readonly number[]): Promise<void> =>
       new Promise((resolve, reject) => this.rebuilds.push({ numbers, resolve, reject }));
@@ -103,16 +103,16 @@ export class ServedPartition {
       decisions: this.decisions,
       logger: NULL_LOGGER,
       transactions: ONLY_PARTITION,
-      repacking: new Repacking(this.packer),
+      repacking: new Recompression(this.packer),
       pack: (write) => write,
-      packValue: (_key, value) => this.packer.pack(value, 16_384),
+      compressValue: (_key, value) => this.packer.compress(value, 16_384),
       scripts: new NodeScripts(NULL_LOGGER, this.watch).engine,
       watch: this.watch,
       holds: new NearHolds({
         partition: 0,
         rules: nearRules(10, { maxBytes: Infinity }),
         scheduler,
-        sureForMs: () => 1_000,
+        leaseRemainingMs: () => 1_000,
         tagOf: (key) => primary.store.partition.keyTag(key),
         onRecalled: () => this.service.onProgress(),
       }),
@@ -137,7 +137,7 @@ export class ServedPartition {
       isImpaired: () => this.takesSlowPath || this.shortage !== undefined || this.needed.length > 0,
       shortage: () => this.shortage,
       onChanged: () => this.changes++,
-      giveBack: (pending) => this.givenBack.push(pending),
+      release: (pending) => this.returned.push(pending),
     });
   }
 
@@ -171,7 +171,7 @@ export class ServedPartition {
   }
 
   /** Restores those segments, as a rebuild does. */
-  giveBackAll(): void {
+  restoreAll(): void {
     for (const [number, bytes] of this.dropped) this.primary.store.partition.restoreBytes(number, bytes);
     this.dropped.clear();
   }

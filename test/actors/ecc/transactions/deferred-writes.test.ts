@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { replyForCoordinator, writeForOwner } from '../../../../src/actors/ecc/transactions/clock-skew.js';
 import { effectsOfCommit, type Intent, planIntent } from '../../../../src/actors/ecc/transactions/records.js';
 import { fromLatin1 } from '../../../../src/base/bytes.js';
-import { encodeNamedFields, namedFieldsIn } from '../../../../src/core/store/collections/hash-answers.js';
+import { encodeNamedFields, decodeNamedFields } from '../../../../src/core/store/collections/hash-answers.js';
 import { NO_EFFECTS } from '../../../../src/core/store/log/effects.js';
 import { ALWAYS, type KeyRequest } from '../../../../src/core/store/requests.js';
 
@@ -28,5 +28,5 @@ test('the TTL of a field keeps its length at an owner whose clock is ahead', () 
   });
   const read = { type: 'get', key, hash: { type: 'fields', names: [key] } } as const;
   const reply = replyForCoordinator(read, encodeNamedFields([field]), 10_000);
-  expect(namedFieldsIn(reply, [key])).toMatchObject([{ expiresAtMs: 40_000 }]);
+  expect(decodeNamedFields(reply, [key])).toMatchObject([{ expiresAtMs: 40_000 }]);
 });

@@ -9,12 +9,12 @@ import {
 } from '../../../../src/actors/ecc/transactions/messages.js';
 import { fromLatin1 } from '../../../../src/base/bytes.js';
 import { NO_EFFECTS } from '../../../../src/core/store/log/effects.js';
-import { ALWAYS, FOREVER, type KeyRequest } from '../../../../src/core/store/requests.js';
+import { ALWAYS, NO_EXPIRY, type KeyRequest } from '../../../../src/core/store/requests.js';
 import { GET, ServedPartition, set, type Tracked } from '../partition/served-partition.js';
 
 const key = fromLatin1('k');
 const value = fromLatin1('new');
-const WRITE: KeyRequest = { type: 'set', key, value, lifetime: FOREVER, condition: ALWAYS, returnOld: false };
+const WRITE: KeyRequest = { type: 'set', key, value, lifetime: NO_EXPIRY, condition: ALWAYS, returnOld: false };
 
 let served: ServedPartition;
 beforeEach(() => void (served = new ServedPartition()));
@@ -34,21 +34,21 @@ const prepare = (id: string, grant: Tracked, write = WRITE as KeyRequest): Track
   );
 
 test('an older transaction takes the lock of a younger one, whose token stays invalid', () => {
-  const young = lock('young', 2);
+  const younger = lock('young', 2);
   expect(verdictOn(lock('old', 1))).toBe('yes');
   send('abort', 'old');
   expect(verdictOn(lock('young', 2))).toBe('yes');
-  expect(verdictOn(prepare('young', young))).toBe('no');
+  expect(verdictOn(prepare('young', younger))).toBe('no');
 });
 
 test('waiters respect an intent, and then go in order of age behind plain requests', () => {
   prepare('holder', lock('holder', 9));
-  const [young, old, get] = [lock('young', 3), lock('old', 2), served.execute(GET)];
+  const [younger, old, get] = [lock('young', 3), lock('old', 2), served.execute(GET)];
   served.commit();
-  expect([young.outcome, old.outcome, get.outcome]).toEqual([undefined, undefined, undefined]);
+  expect([younger.outcome, old.outcome, get.outcome]).toEqual([undefined, undefined, undefined]);
   send('commit', 'holder');
   served.commit();
-  expect([verdictOn(young), verdictOn(old)]).toEqual([undefined, 'yes']);
+  expect([verdictOn(younger), verdictOn(old)]).toEqual([undefined, 'yes']);
   expect(get.outcome).toMatchObject({ value });
 });
 
@@ -56,7 +56,7 @@ test('a lock request is returned before its deadline, unless the holder is stuck
   const waitAlmostUntilDeadline = (id: string): unknown => {
     const waiter = lock(id, 2);
     Object.assign(waiter.pending, { timeoutMs: 1_000, deadlineMs: served.scheduler.nowMs() + 400 });
-    served.service.forgetSettled();
+    served.service.dropSettled();
     return waiter.outcome;
   };
   lock('holder', 1);
@@ -117,7 +117,7 @@ test('a key that has expired under its lock cannot get a longer TTL', () => {
   served.committed(set('v', { lifetime: { type: 'ttl', ttlMs: 100 } }));
   const grant = lock('t');
   served.wallMs += 500;
-  expect(verdictOn(prepare('t', grant, { type: 'expire', key, lifetime: FOREVER }))).toBe('no');
+  expect(verdictOn(prepare('t', grant, { type: 'expire', key, lifetime: NO_EXPIRY }))).toBe('no');
 });
 
 test('a count and a flush wait for an intent, which therefore restores no key', () => {

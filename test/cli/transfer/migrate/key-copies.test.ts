@@ -9,7 +9,7 @@ async function fetched(sizes: readonly number[]): Promise<readonly string[]> {
     name === 'memory' ? Number(key) * 2 ** 20 : [['master', 1], [1, 0], -1, 'list', Buffer.of()];
   const source = {
     select: () => Promise.resolve(),
-    ask: (redisCalls: readonly RedisCall[]) => Promise.resolve(redisCalls.map(replyTo)),
+    sendAll: (redisCalls: readonly RedisCall[]) => Promise.resolve(redisCalls.map(replyTo)),
   } as unknown as RedisConnection;
   const copies = await fetchCopies(
     source,

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { changesNothing, clientFormOf } from '../../../../src/cli/transfer/migrate/log-forms.js';
+import { isNoOp, toClientCommand } from '../../../../src/cli/transfer/migrate/log-forms.js';
 
 test.each([
   ['XADD s MAXLEN = 5 LIMIT 9 1-1 limit 2', 'XADD s MAXLEN = 5 1-1 limit 2'],
@@ -10,7 +10,7 @@ test.each([
   ['XTRIM s MAXLEN = 5 DELREF', 'XTRIM s MAXLEN = 5 DELREF'],
   ['RESTORE-ASKING k 5 dump ABSTTL', 'RESTORE k 5 dump ABSTTL REPLACE'],
 ])('%s is sent as %s', (logged, expected) => {
-  expect(clientFormOf(logged.split(' ').map((word) => Buffer.from(word))).join(' ')).toBe(expected);
+  expect(toClientCommand(logged.split(' ').map((word) => Buffer.from(word))).join(' ')).toBe(expected);
 });
 
 test.each([
@@ -20,5 +20,5 @@ test.each([
   ['XADD s * idmp v', false],
   ['XCFGSET s IDMP-MAXSIZE 5', true],
 ])('whether %s is skipped is %s', (logged, expected) => {
-  expect(changesNothing(logged.split(' ').map((word) => Buffer.from(word)))).toBe(expected);
+  expect(isNoOp(logged.split(' ').map((word) => Buffer.from(word)))).toBe(expected);
 });

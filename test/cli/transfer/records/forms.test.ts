@@ -3,16 +3,16 @@
  * names its format and the remedy.
  */
 import { expect, test } from 'vitest';
-import { read, shownRecord } from './read.js';
+import { read, formatRecord } from './read.js';
 
 /** Returns "key=value" for each record, and then the notes after a dash. */
 async function loaded(name: string, content: string): Promise<string[]> {
   const { records, notes } = await read(content, undefined, undefined, name);
-  return [...records.map(shownRecord), ...notes.map((note) => `- ${note}`)];
+  return [...records.map(formatRecord), ...notes.map((note) => `- ${note}`)];
 }
 
 const FRUITS = ['fruit=cherry', 'nut=almond'];
-const OF_ONE_OBJECT = '- map.json is a single object, whose members were loaded as keys and values';
+const SINGLE_OBJECT_NOTE = '- map.json is a single object, whose members were loaded as keys and values';
 
 test.each<[what: string, name: string, content: string, expected: readonly string[]]>([
   ['a table of a wiki', 'a.md', '| key | value |\n| --- | :---: |\n| fruit | cherry |\n| nut | almond |\n', FRUITS],
@@ -57,9 +57,9 @@ test.each<[what: string, name: string, content: string, expected: readonly strin
     'an object of keys and values',
     'map.json',
     '{\n  "fruit": "cherry",\n  "nut": "almond"\n}',
-    [...FRUITS, OF_ONE_OBJECT],
+    [...FRUITS, SINGLE_OBJECT_NOTE],
   ],
-  ['such an object in one line', 'map.json', '{"fruit":"cherry","nut":"almond"}', [...FRUITS, OF_ONE_OBJECT]],
+  ['such an object in one line', 'map.json', '{"fruit":"cherry","nut":"almond"}', [...FRUITS, SINGLE_OBJECT_NOTE]],
   ['objects one behind the other', 'a.json', '{"key":"fruit","value":"cherry"}{"key":"nut","value":"almond"}', FRUITS],
   [
     'lines that were cut out of an array',

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { DcacheError } from '../../../../src/base/errors.js';
 import { writeLongString } from '../../../../src/cli/transfer/records/long-strings.js';
-import { FOREVER } from '../../../../src/core/store/requests.js';
+import { NO_EXPIRY } from '../../../../src/core/store/requests.js';
 import type { Ask } from '../../../../src/service/ask.js';
 import { StagedCache } from '../../../redis/scripts/staged-cache.js';
 
@@ -15,11 +15,11 @@ test.each([
   ['does not answer a patch', ['done', 'lost'], 1, true],
   ['refuses a patch and the next attempt', ['done', 'refused', 'refused'], 2, false],
   ['stays down after the first write', ['done', 'refused', 'refused', 'refused'], 2, true],
-])('no truncated string goes unreported if the cluster %s', async (_, fates, attempts, remains) => {
+])('no truncated string goes unreported if the cluster %s', async (_, outcomes, attempts, remains) => {
   const cache = new StagedCache();
   let count = 0;
   const ask: Ask = (request) => {
-    const fate = fates[count++];
+    const fate = outcomes[count++];
     if (fate === 'refused') return Promise.reject(new DcacheError('NO_LEADER', 'failed'));
     const reply = cache.answer(request);
     if (fate === 'lost') return Promise.reject(new DcacheError('OUTCOME_UNKNOWN', 'failed'));
@@ -30,7 +30,7 @@ test.each([
     ask,
     Buffer.from('k'),
     { length: 400_000, parts: () => [Buffer.alloc(400_000, 1)] },
-    FOREVER,
+    NO_EXPIRY,
     retry,
   );
   await expect(written).rejects.toThrow(remains ? /^failed; k may be truncated/ : /^failed$/);

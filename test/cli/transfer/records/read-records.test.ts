@@ -4,13 +4,13 @@ import type { RecordFormat } from '../../../../src/cli/transfer/records/fields.j
 import { readRecords } from '../../../../src/cli/transfer/records/read-records.js';
 import { writeJsonLine, type KvRecord } from '../../../../src/cli/transfer/records/record.js';
 import { openInput } from '../../../../src/cli/transfer/restore/redis-files.js';
-import { read, shownRecord } from './read.js';
+import { read, formatRecord } from './read.js';
 
 const recordsOf = async (format: RecordFormat, text: string): Promise<readonly KvRecord[]> =>
   (await read(text, format)).records;
 
 async function shown(content: string | Buffer, format?: RecordFormat, encoding?: string): Promise<string[]> {
-  return (await read(content, format, encoding)).records.map(shownRecord);
+  return (await read(content, format, encoding)).records.map(formatRecord);
 }
 
 test('a JSON line is a key and a value, as text or as base64, with a time to live if it has one', async () => {

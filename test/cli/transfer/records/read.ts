@@ -32,7 +32,7 @@ export async function read(
 }
 
 /** Formats a record as "key=value", with " for 5 ms" for a TTL, and a hash as "key={a: 1, b: 2}". */
-export function shownRecord({ key, value, fields, ttlMs }: KvRecord): string {
+export function formatRecord({ key, value, fields, ttlMs }: KvRecord): string {
   const hash = fields?.map((field) => `${String(field.name)}: ${String(field.value)}`).join(', ');
   const shown = hash === undefined ? String(value) : `{${hash}}`;
   return `${String(key)}=${shown}${ttlMs === undefined ? '' : ` for ${ttlMs} ms`}`;

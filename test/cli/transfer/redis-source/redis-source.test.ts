@@ -1,6 +1,6 @@
 /** Tests reading from Redis servers that hold data which dcache cannot store, or that fail midway. */
 import { afterEach, expect, test } from 'vitest';
-import { presentCollection } from '../../../../src/cli/transfer/records/collections.js';
+import { formatCollection } from '../../../../src/cli/transfer/records/collections.js';
 import type { KvRecord } from '../../../../src/cli/transfer/records/record.js';
 import { parseRedisAddress } from '../../../../src/cli/transfer/redis-source/address.js';
 import { RedisSource } from '../../../../src/cli/transfer/redis-source/redis-source.js';
@@ -105,7 +105,7 @@ test('sets, sorted sets and lists are read completely, and damaged ones are name
   redis.answer = (name, [key = '']) =>
     name === 'DUMP' ? bulk(Buffer.from(dumps[key] ?? '', 'base64').toString('latin1')) : undefined;
   const { records, source } = await load(redis);
-  const shown = records.map(({ key, fields = [], of }) => [key.toString(), presentCollection(fields, of)]);
+  const shown = records.map(({ key, fields = [], of }) => [key.toString(), formatCollection(fields, of)]);
   expect(Object.fromEntries(shown)).toEqual({
     set: { set: ['5', 'b', 'a'] },
     zset: { zset: { 7: 'inf', a: '1', b: '-2.5' } },
@@ -200,10 +200,10 @@ test('all primaries of a cluster are read', async () => {
 test('slots that move meanwhile are reported, because keys may have been missed', async () => {
   const [first] = await clusterOfTwo();
   const settled = first.answer;
-  let asked = 0;
+  let calls = 0;
   first.answer = (name, args) => {
     const answer = settled(name, args);
-    return name === 'CLUSTER' && ++asked > 1 ? answer?.replace(':8191', ':8190').replace(':8192', ':8191') : answer;
+    return name === 'CLUSTER' && ++calls > 1 ? answer?.replace(':8191', ':8190').replace(':8192', ':8191') : answer;
   };
   await expect(load(first)).rejects.toMatchObject({ code: 'WRONG_NODE' });
 });

@@ -27,18 +27,18 @@ test.each([
   ['AOF', Buffer.from('*1\r\n$4\r\nPING\r\n'.repeat(50_000)), true],
   ['table', Buffer.from('key,value\na,1\n'), false],
   ['empty file', Buffer.alloc(0), false],
-])('a gzipped %s is read like the plain one, also from several members', async (_, content, isOfRedis) => {
+])('a gzipped %s is read like the plain one, also from several members', async (_, content, isRedisSource) => {
   const members = [content.subarray(0, 3), content.subarray(3)].map((part) => gzipSync(part));
   const input = await openInput(fileWith(Buffer.concat(members)));
-  expect(input).toMatchObject({ isOfRedis, files: [{ size: content.length }] });
+  expect(input).toMatchObject({ isRedisSource, files: [{ size: content.length }] });
   for (const file of [...input.files, ...input.files]) expect((await buffer(file.open())).equals(content)).toBe(true);
 });
 
 test('a gzipped pipe is read', NEEDS_LINUX, async () => {
   const path = join(folder, 'pipe');
   execFileSync('mkfifo', [path]);
-  const [{ files, isOfRedis }] = await Promise.all([openInput(path), writeFile(path, gzipSync(RDB))]);
-  expect([isOfRedis, await Promise.all(files.map((file) => buffer(file.open())))]).toEqual([true, [RDB]]);
+  const [{ files, isRedisSource }] = await Promise.all([openInput(path), writeFile(path, gzipSync(RDB))]);
+  expect([isRedisSource, await Promise.all(files.map((file) => buffer(file.open())))]).toEqual([true, [RDB]]);
 });
 
 test('a truncated or damaged gzip file is refused when it is opened', async () => {

@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process';
 import { createWriteStream, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
-import { LeftOut } from '../../../../src/base/left-out.js';
+import { OmissionReport } from '../../../../src/base/left-out.js';
 import { ShiftedExpiry } from '../../../../src/cli/transfer/migrate/compat/shifted-expiry.js';
 import { Replayer } from '../../../../src/cli/transfer/migrate/replayer.js';
 import { Target } from '../../../../src/cli/transfer/migrate/target.js';
@@ -21,7 +21,7 @@ import { ENTRIES, rdbOf } from '../../../redis/rdb/rdb-samples.js';
 import { NEWER_SERVERS, needsServer } from '../../../redis-clients/newer-servers.js';
 import { startRelaxed } from '../../../redis-clients/redis-cluster.js';
 import { Child } from '../../../support/child.js';
-import { commandHere, type CommandResult } from '../../../support/command-here.js';
+import { runInProcess, type CommandResult } from '../../../support/command-here.js';
 import { DCACHE, ProcessCluster } from '../../../support/process-cluster.js';
 import { request } from '../../../support/redis-socket.js';
 import { MAX_WAIT_MS } from '../../../support/until.js';
@@ -45,7 +45,7 @@ afterAll(async () => {
 });
 
 const dcache = (args: readonly string[], input: string | Buffer | Readable = ''): Promise<CommandResult> =>
-  commandHere(args, { env: { DCACHE_ENDPOINTS: cluster.endpoints.join(',') }, input });
+  runInProcess(args, { env: { DCACHE_ENDPOINTS: cluster.endpoints.join(',') }, input });
 
 async function expectExit(
   exitCode: number,
@@ -237,14 +237,14 @@ test.each([
 });
 
 async function replayShifted(lines: readonly string[]): Promise<void> {
-  const [port, leftOut] = [
+  const [port, omissions] = [
     await Target.open({ endpoints: cluster.endpoints.join(','), timeout: '10s' }),
-    new LeftOut(),
+    new OmissionReport(),
   ];
   onTestFinished(() => port.close());
-  const expiry = new ShiftedExpiry(port, leftOut);
+  const expiry = new ShiftedExpiry(port, omissions);
   const commands = lines.map((line) => ({ args: line.split(' ').map((word) => Buffer.from(word)), endOffset: 0 }));
-  await Replayer.ofFile(port, leftOut, expiry.shift).apply(commands);
+  await Replayer.forFile(port, omissions, expiry.shift).apply(commands);
   await expiry.resume();
 }
 
@@ -258,7 +258,7 @@ test('an interrupted replay resumes expiry before it exits', async () => {
   input.write(aofOf(`set overdue ${'v'.repeat(1_000)} pxat 1000`));
   await expect.poll(() => target.exists('overdue'), POLL_OFTEN).toBe(1);
   child.signal('SIGTERM');
-  await child.ended;
+  await child.exited;
   expect(await target.exists('overdue')).toBe(0);
 });
 

@@ -11,8 +11,12 @@ import { EMPTY_REPORT } from '../../../../src/core/cluster/leases/heartbeat.js';
 import { describeFormat } from '../describe-format.js';
 import { node, someHeartbeat, someHeartbeatReply } from '../some-maps.js';
 
-describeFormat('a heartbeat', { some: someHeartbeat, encode: encodeHeartbeat, decode: decodeHeartbeat });
-describeFormat('a reply', { some: someHeartbeatReply, encode: encodeHeartbeatReply, decode: decodeHeartbeatReply });
+describeFormat('a heartbeat', { arbitrary: someHeartbeat, encode: encodeHeartbeat, decode: decodeHeartbeat });
+describeFormat('a reply', {
+  arbitrary: someHeartbeatReply,
+  encode: encodeHeartbeatReply,
+  decode: decodeHeartbeatReply,
+});
 
 test('the age of an unacknowledged Append is rounded up', () => {
   const unacknowledged = [{ nodeId: node(2), ageMs: 1500.2 }];

@@ -23,8 +23,8 @@ describe('dictionaries', () => {
   });
 
   test('never get a number that another one had', () => {
-    const gone = after(open(1), open(2), { type: 'drop-dictionary', number: 1 });
-    expect(applyDictionaryCommand(gone, open(1))).toBe(gone);
+    const dropped = after(open(1), open(2), { type: 'drop-dictionary', number: 1 });
+    expect(applyDictionaryCommand(dropped, open(1))).toBe(dropped);
     expect(after(open(1), { type: 'close-dictionary', number: 1 }, { type: 'drop-dictionary', number: 1 })).toEqual({
       list: [],
       open: 0,

@@ -13,7 +13,7 @@ const at = (nowMs: number, changed: Partial<GrantContext> = {}): GrantContext =>
   held: (changed.map ?? MAP).groups,
   ...changed,
 });
-const letGoOf = (number: number) => ({ member: incarnationOf(number), group: 0, epoch: 1 });
+const releaseOf = (number: number) => ({ member: incarnationOf(number), group: 0, epoch: 1 });
 
 describe('granting', () => {
   test('answers that heartbeat with a lease that names the last entry of the log', () => {
@@ -66,9 +66,9 @@ describe('granting', () => {
 describe('groups with other holders', () => {
   /** Groups 0 and 1 are held by n1 to n5, group 2 by n1, n6, n7, n8 and n9. */
   const [first, second, third] = MAP.groups;
-  const elsewhere = [1, 6, 7, 8, 9].map((number) => incarnationOf(number).nodeId);
+  const otherNodes = [1, 6, 7, 8, 9].map((number) => incarnationOf(number).nodeId);
   if (first === undefined || second === undefined || third === undefined) throw new Error('there are five');
-  const map = { ...MAP, groups: [first, second, { ...third, holders: elsewhere }] };
+  const map = { ...MAP, groups: [first, second, { ...third, holders: otherNodes }] };
 
   const heldBy = (number: number): Partial<GrantContext> => {
     return { map, held: map.groups.filter(({ holders }) => holders.includes(incarnationOf(number).nodeId)) };
@@ -102,7 +102,7 @@ describe('groups with other holders', () => {
 describe('a release request to a primary', () => {
   const asking = (): LeaseLedger => {
     const ledger = new LeaseLedger(TIMINGS);
-    ledger.ask([letGoOf(1)], MAP, NOW);
+    ledger.ask([releaseOf(1)], MAP, NOW);
     return ledger;
   };
 
@@ -124,7 +124,7 @@ describe('a release request to a primary', () => {
       leaseMs: 500,
       exceptGroups: [0],
     });
-    expect(ledger.overdue).toEqual([letGoOf(1)]);
+    expect(ledger.overdue).toEqual([releaseOf(1)]);
     ledger.ask([], MAP, NOW + 600);
     expect(ledger.answer(heartbeatOf(incarnationOf(1)), at(NOW + 700))).toMatchObject({
       leaseMs: 500,
@@ -147,8 +147,8 @@ describe('a release request to a primary', () => {
     const ledger = asking();
     ledger.ask([], MAP, NOW + 300);
     expect(ledger.answer(heartbeatOf(incarnationOf(1)), at(NOW + 300)).letGo).toEqual([]);
-    ledger.ask([letGoOf(1)], MAP, NOW + 400);
-    ledger.ask([letGoOf(1)], MAP, NOW + 600);
+    ledger.ask([releaseOf(1)], MAP, NOW + 400);
+    ledger.ask([releaseOf(1)], MAP, NOW + 600);
     expect(ledger.answer(heartbeatOf(incarnationOf(1)), at(NOW + 899)).exceptGroups).toEqual([]);
     expect(ledger.answer(heartbeatOf(incarnationOf(1)), at(NOW + 900)).exceptGroups).toEqual([0]);
   });
@@ -165,7 +165,7 @@ describe('a release request to a primary', () => {
 
   test('of an earlier epoch is not sent', () => {
     const ledger = new LeaseLedger(TIMINGS);
-    ledger.ask([{ ...letGoOf(1), epoch: 2 }], MAP, NOW);
+    ledger.ask([{ ...releaseOf(1), epoch: 2 }], MAP, NOW);
     expect(ledger.answer(heartbeatOf(incarnationOf(1)), at(NOW)).letGo).toEqual([]);
   });
 });

@@ -7,25 +7,22 @@ import { NOW, observe, TIMINGS, planMapChange } from '../some-observations.js';
 /** Group 0: data on n1, n2, n3, parity on n4, n5. */
 const MAP = { ...newMap(3, 2), groups: newMap(3, 2).groups.slice(0, 1) };
 const SILENT = { heardMsAgo: TIMINGS.heartbeatTimeoutMs, leased: false };
-const RECREATE_ADVICE = { incarnation: 2, leased: false };
+const RESTARTED = { incarnation: 2, leased: false };
 const accepted = { acceptedLosses: [{ group: 0, epoch: 1 }] };
 
 describe('a group', () => {
   test('is available while k of its members are up', () => {
-    expect(unavailableGroupsOf(MAP, observe(MAP, 5, { 1: SILENT, 2: RECREATE_ADVICE }))).toEqual([]);
+    expect(unavailableGroupsOf(MAP, observe(MAP, 5, { 1: SILENT, 2: RESTARTED }))).toEqual([]);
   });
 
   test('is unavailable but not lost while enough silent members may return', () => {
-    expect(unavailableGroupsOf(MAP, observe(MAP, 5, { 1: SILENT, 2: SILENT, 4: RECREATE_ADVICE }))).toEqual([
+    expect(unavailableGroupsOf(MAP, observe(MAP, 5, { 1: SILENT, 2: SILENT, 4: RESTARTED }))).toEqual([
       { group: 0, epoch: 1, over: [node(4)], silent: [node(1), node(2)], isLost: false },
     ]);
   });
 
   test('is lost once too few are up or may return', () => {
-    const [unavailable] = unavailableGroupsOf(
-      MAP,
-      observe(MAP, 5, { 1: RECREATE_ADVICE, 2: RECREATE_ADVICE, 4: RECREATE_ADVICE }),
-    );
+    const [unavailable] = unavailableGroupsOf(MAP, observe(MAP, 5, { 1: RESTARTED, 2: RESTARTED, 4: RESTARTED }));
     expect(unavailable).toEqual({ group: 0, epoch: 1, over: [node(1), node(2), node(4)], silent: [], isLost: true });
   });
 
@@ -39,15 +36,13 @@ describe('a group', () => {
   test('needs no more members than a declared loss has left', () => {
     const survivors = [incarnationOf(3), incarnationOf(5)];
     const after = applyMapCommand(MAP, { type: 'accept-loss', group: 0, epoch: 1, survivors, emptyMembers: [] }, 9);
-    expect(
-      unavailableGroupsOf(after, observe(after, 5, { 1: RECREATE_ADVICE, 2: RECREATE_ADVICE, 4: RECREATE_ADVICE })),
-    ).toEqual([]);
-    expect(unavailableGroupsOf(after, observe(after, 5, { 3: RECREATE_ADVICE }))[0]?.isLost).toBe(true);
+    expect(unavailableGroupsOf(after, observe(after, 5, { 1: RESTARTED, 2: RESTARTED, 4: RESTARTED }))).toEqual([]);
+    expect(unavailableGroupsOf(after, observe(after, 5, { 3: RESTARTED }))[0]?.isLost).toBe(true);
   });
 });
 
 describe('a loss', () => {
-  const three = { 1: RECREATE_ADVICE, 2: RECREATE_ADVICE, 4: RECREATE_ADVICE };
+  const three = { 1: RESTARTED, 2: RESTARTED, 4: RESTARTED };
 
   test('is not declared before an operator accepts it', () => {
     expect(planMapChange(MAP, observe(MAP, 5, three))?.type).not.toBe('accept-loss');
@@ -72,22 +67,22 @@ describe('a loss', () => {
   test('waits for the leases of all leaving members, and for a new leader to know them', () => {
     const leased = { ...three, 1: { incarnation: 2 } };
     expect(planMapChange(MAP, observe(MAP, 5, leased, accepted))?.type).not.toBe('accept-loss');
-    const fresh = { ...accepted, leadsSinceMs: NOW - 100 };
+    const fresh = { ...accepted, leaderSinceMs: NOW - 100 };
     expect(planMapChange(MAP, observe(MAP, 5, three, fresh))?.type).not.toBe('accept-loss');
   });
 
   test('waits for a survivor from which a new leader has no heartbeat yet', () => {
     const changes = { ...three, 3: { incarnation: 0 } };
-    const fresh = { ...accepted, leadsSinceMs: NOW - 690, leases: [], timings: { ...TIMINGS, leaseMs: 300 } };
+    const fresh = { ...accepted, leaderSinceMs: NOW - 690, leases: [], timings: { ...TIMINGS, leaseMs: 300 } };
     expect(planMapChange(MAP, observe(MAP, 5, changes, fresh))?.type).not.toBe('accept-loss');
   });
 
   test('lets a position without any copy begin empty once its holder is up', () => {
-    const changes = { 1: RECREATE_ADVICE, 2: SILENT, 4: RECREATE_ADVICE, 5: RECREATE_ADVICE };
+    const changes = { 1: RESTARTED, 2: SILENT, 4: RESTARTED, 5: RESTARTED };
     const waiting = observe(MAP, 5, changes, accepted);
     expect(previewLosses(MAP, waiting)).toMatchObject([{ fates: ['emptied', 'emptied', 'kept'], missing: [node(2)] }]);
     expect(planMapChange(MAP, waiting)?.type).not.toBe('accept-loss');
-    expect(planMapChange(MAP, observe(MAP, 5, { ...changes, 2: RECREATE_ADVICE }, accepted))).toEqual({
+    expect(planMapChange(MAP, observe(MAP, 5, { ...changes, 2: RESTARTED }, accepted))).toEqual({
       type: 'accept-loss',
       group: 0,
       epoch: 1,
@@ -110,16 +105,16 @@ describe('a loss', () => {
   });
 
   test('of everything is a cold start, not a declared loss', () => {
-    const all = { 1: RECREATE_ADVICE, 2: RECREATE_ADVICE, 3: RECREATE_ADVICE, 4: RECREATE_ADVICE, 5: RECREATE_ADVICE };
+    const all = { 1: RESTARTED, 2: RESTARTED, 3: RESTARTED, 4: RESTARTED, 5: RESTARTED };
     expect(planMapChange(MAP, observe(MAP, 5, all, { lossPolicy: 'reset' }))?.type).toBe('cold-start');
   });
 
   test('is acknowledged by an operator', () => {
     const lost = applyMapCommand(MAP, { type: 'cold-start', epochs: [1], members: incarnations(5, 2) }, 9);
-    const all = { 1: RECREATE_ADVICE, 2: RECREATE_ADVICE, 3: RECREATE_ADVICE, 4: RECREATE_ADVICE, 5: RECREATE_ADVICE };
-    const noted = { acknowledgedLosses: [{ group: 0, lossGeneration: 1 }] };
+    const all = { 1: RESTARTED, 2: RESTARTED, 3: RESTARTED, 4: RESTARTED, 5: RESTARTED };
+    const acknowledged = { acknowledgedLosses: [{ group: 0, lossGeneration: 1 }] };
     expect(planMapChange(lost, observe(lost, 5, all))).toBeUndefined();
-    const command = planMapChange(lost, observe(lost, 5, all, noted));
+    const command = planMapChange(lost, observe(lost, 5, all, acknowledged));
     expect(command).toEqual({ type: 'acknowledge-loss', group: 0, lossGeneration: 1 });
     expect(command && groupOf(applyMapCommand(lost, command, 10)).loss).toBe('none');
   });

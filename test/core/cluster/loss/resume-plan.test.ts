@@ -2,8 +2,8 @@ import { describe, expect, test } from 'vitest';
 import { unavailableGroupsOf } from '../../../../src/core/cluster/loss/loss-plan.js';
 import { applyMapCommand } from '../../../../src/core/cluster/map/apply-map-command.js';
 import { decodeMap, encodeMap } from '../../../../src/core/cluster/map/map-codec.js';
-import { type MapCommand, SPARED, type Succession } from '../../../../src/core/cluster/map/map-commands.js';
-import { planLetGo } from '../../../../src/core/cluster/map/map-planner.js';
+import { type MapCommand, SKIPPED_EPOCH, type Succession } from '../../../../src/core/cluster/map/map-commands.js';
+import { planReleases } from '../../../../src/core/cluster/map/map-planner.js';
 import type { Observations } from '../../../../src/core/cluster/map/observations.js';
 import { applyAll, groupOf, incarnationOf, incarnations, newMap, nodes } from '../some-maps.js';
 import { NOW, observe, planMapChange, TIMINGS } from '../some-observations.js';
@@ -45,16 +45,16 @@ function plan(changes: Changes, changed: Partial<Observations> = {}): MapCommand
 
 describe('successors', () => {
   test('resume immediately when all are back, in a new epoch and without a loss', () => {
-    expect(plan(successors([1, 2, 3, 4, 5], { cameMsAgo: 50 }))).toEqual(resume(1, 2, 3, 4, 5));
+    expect(plan(successors([1, 2, 3, 4, 5], { joinedMsAgo: 50 }))).toEqual(resume(1, 2, 3, 4, 5));
     const after = applyAll(MAP, [resume(1, 2, 3, 4, 5)]);
     expect(groupOf(after)).toEqual({ ...groupOf(MAP), epoch: 2, inSync: incarnations(5, 2), former: incarnations(5) });
   });
 
   test('wait a while for the others, and forever while they are too few', () => {
-    const away = { 3: SILENT, 4: SILENT, 5: SILENT };
-    expect(plan({ ...away, ...successors([1, 2, 3], { cameMsAgo: 1_000 }) })).toBeUndefined();
-    expect(plan({ ...away, ...successors([1, 2, 3]) })).toEqual(resume(1, 2, 3));
-    expect(plan({ ...away, ...successors([1, 2]) })).toBeUndefined();
+    const down = { 3: SILENT, 4: SILENT, 5: SILENT };
+    expect(plan({ ...down, ...successors([1, 2, 3], { joinedMsAgo: 1_000 }) })).toBeUndefined();
+    expect(plan({ ...down, ...successors([1, 2, 3]) })).toEqual(resume(1, 2, 3));
+    expect(plan({ ...down, ...successors([1, 2]) })).toBeUndefined();
   });
 
   test('wait for the lease of the previous incarnation, which is not removed meanwhile', () => {
@@ -94,7 +94,7 @@ test('an incarnation is resumed once, and only while it is in sync', () => {
 
 test('after a stop that was cut short, only the groups that too few have written begin empty', () => {
   const map = newMap(3, 2);
-  const command: MapCommand = { type: 'cold-start', epochs: [SPARED, 1, 1, 1, 1], members: incarnations(5, 2) };
+  const command: MapCommand = { type: 'cold-start', epochs: [SKIPPED_EPOCH, 1, 1, 1, 1], members: incarnations(5, 2) };
   const changes = { ...successors([1, 2, 3]), 4: EMPTY, 5: EMPTY };
   expect(planMapChange(map, observe(map, 5, changes))).toEqual(command);
   const after = applyAll(map, [command]);
@@ -121,9 +121,9 @@ describe('journals that lack the last moments', () => {
   });
 
   test('are not dropped by a new leader for members that it has not heard from yet', () => {
-    const unheard = { incarnation: 0, leased: false };
-    const changes = { ...successors([5], {}, PARTIAL), 2: unheard, 3: unheard, 4: unheard };
-    expect(plan(changes, { leadsSinceMs: NOW - 100 })).toBeUndefined();
+    const neverSeen = { incarnation: 0, leased: false };
+    const changes = { ...successors([5], {}, PARTIAL), 2: neverSeen, 3: neverSeen, 4: neverSeen };
+    expect(plan(changes, { leaderSinceMs: NOW - 100 })).toBeUndefined();
   });
 
   test('are rolled back to instead of a cold start when all nodes have exited, which is reported', () => {
@@ -137,7 +137,7 @@ describe('journals that lack the last moments', () => {
     const changes = successors([3, 4, 5], {}, PARTIAL);
     const observed = observe(MAP, 5, changes, { members: nodes(5), lossPolicy: 'reset' });
     expect(planMapChange(MAP, observed)).toBeUndefined();
-    expect(planLetGo(MAP, observed).map(({ member }) => member)).toEqual([incarnationOf(1), incarnationOf(2)]);
+    expect(planReleases(MAP, observed).map(({ member }) => member)).toEqual([incarnationOf(1), incarnationOf(2)]);
     const letGo = { report: { letGo: [{ group: 0, epoch: 1 }] } };
     expect(plan({ ...changes, 1: letGo, 2: letGo })).toEqual(undo(3, 4, 5));
   });

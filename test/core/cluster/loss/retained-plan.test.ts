@@ -6,7 +6,7 @@ import { decodeMap, encodeMap } from '../../../../src/core/cluster/map/map-codec
 import { applyAll, incarnationOf, newMap } from '../some-maps.js';
 import { observe, planMapChange } from '../some-observations.js';
 
-const RECREATE_ADVICE = { incarnation: 2, leased: false };
+const RESTARTED = { incarnation: 2, leased: false };
 
 /** Returns one group, with position i on node i + 1, from which these nodes were removed. */
 function without(k: number, m: number, ...numbers: number[]): ClusterMap {
@@ -31,18 +31,18 @@ const SALVAGE = { type: 'salvage', group: 0, epoch: 2, survivors: [incarnationOf
 test('a salvage needs a parity holder, enough copies, an expired lease and cluster version 10', () => {
   const plan = (changes: Parameters<typeof observe>[2], clusterVersion = 10) =>
     planMapChange(OUT, observe(OUT, 3, changes, { clusterVersion }));
-  expect(plan({ 1: retaining(5), 2: RECREATE_ADVICE })).toEqual(SALVAGE);
-  expect(plan({ 1: retaining(5), 2: RECREATE_ADVICE }, 9)?.type).toBe('join');
+  expect(plan({ 1: retaining(5), 2: RESTARTED })).toEqual(SALVAGE);
+  expect(plan({ 1: retaining(5), 2: RESTARTED }, 9)?.type).toBe('join');
   expect(plan({ 1: retaining(5), 2: { incarnation: 2 } })?.type).toBe('join');
-  expect(plan({ 2: RECREATE_ADVICE })?.type).toBe('join');
-  expect(plan({ 1: retaining(5), 3: RECREATE_ADVICE })).toMatchObject({ type: 'join', orphans: [0] });
-  expect(plan({ 1: retaining(5), 3: RECREATE_ADVICE }, 9)).not.toHaveProperty('orphans');
+  expect(plan({ 2: RESTARTED })?.type).toBe('join');
+  expect(plan({ 1: retaining(5), 3: RESTARTED })).toMatchObject({ type: 'join', orphans: [0] });
+  expect(plan({ 1: retaining(5), 3: RESTARTED }, 9)).not.toHaveProperty('orphans');
   expect(applyMapCommand(OUT, { ...SALVAGE, survivors: [incarnationOf(2)] }, 20)).toBe(OUT);
 });
 
 test('only a request that names a ready copy rolls back', () => {
   const plan = (readyJoinIndex: number, changed: Parameters<typeof observe>[3]) =>
-    planMapChange(PREPARED, observe(PREPARED, 3, { 1: retaining(5, readyJoinIndex), 3: RECREATE_ADVICE }, changed));
+    planMapChange(PREPARED, observe(PREPARED, 3, { 1: retaining(5, readyJoinIndex), 3: RESTARTED }, changed));
   const naming = (joinIndex: number) => ({ acceptedLosses: [{ group: 0, epoch: 2, rollBackTo: [joinIndex] }] });
   expect(plan(10, naming(10))).toMatchObject({ emptyMembers: [], rollBack: { joinIndexes: [10] } });
   expect([plan(10, {}), plan(0, naming(10)), plan(10, naming(9))]).toEqual([undefined, undefined, undefined]);
@@ -81,7 +81,7 @@ test.each([
     2: declaring(1),
     3: declaring(2),
     4: retaining(lastIndex, 10),
-    5: RECREATE_ADVICE,
+    5: RESTARTED,
   };
   const [loss] = previewLosses(joined, observe(joined, 5, changes));
   expect(loss?.sources.map(({ member }) => member)).toEqual([incarnationOf(chosen)]);
@@ -89,7 +89,7 @@ test.each([
 
 test('a newer parity holder that a crashed one may block gives way to the data holder', () => {
   const map = without(3, 2, 1, 4);
-  const [loss] = previewLosses(map, observe(map, 5, { 1: retaining(5), 4: retaining(6), 5: RECREATE_ADVICE }));
+  const [loss] = previewLosses(map, observe(map, 5, { 1: retaining(5), 4: retaining(6), 5: RESTARTED }));
   expect(loss?.sources.map(({ member }) => member)).toEqual([incarnationOf(1)]);
 });
 

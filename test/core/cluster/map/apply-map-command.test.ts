@@ -201,9 +201,9 @@ describe('promote', () => {
   test('of a parity holder leaves the acting primaries unchanged', () => {
     const bothOut = applyMapCommand(applyAll(MAP, [remove(4, 1), remove(1, 2)]), join(4, 3), 77);
     const declarations = [0, 1, 2].map((position) => declared(bothOut, 0, position, incarnationOf(4, 2), 77));
-    const back = applyMapCommand(bothOut, { ...promoteParity, epoch: 3, declarations }, 78);
-    expect(groupOf(back).epoch).toBe(4);
-    expect(groupOf(back).acting).toEqual([node(5), null, null]);
+    const rejoined = applyMapCommand(bothOut, { ...promoteParity, epoch: 3, declarations }, 78);
+    expect(groupOf(rejoined).epoch).toBe(4);
+    expect(groupOf(rejoined).acting).toEqual([node(5), null, null]);
   });
 
   const [first] = promoteData.declarations;

@@ -6,7 +6,7 @@ import { applyMapCommand } from '../../../../src/core/cluster/map/apply-map-comm
 import type { ClusterMap } from '../../../../src/core/cluster/map/cluster-map.js';
 import { decodeMap, encodeMap } from '../../../../src/core/cluster/map/map-codec.js';
 import type { MapCommand } from '../../../../src/core/cluster/map/map-commands.js';
-import { planLetGo } from '../../../../src/core/cluster/map/map-planner.js';
+import { planReleases } from '../../../../src/core/cluster/map/map-planner.js';
 import type { Observations } from '../../../../src/core/cluster/map/observations.js';
 import { applyAll, groupOf, incarnationOf, incarnations, newMap, nodes } from '../some-maps.js';
 import { observe, planMapChange, TIMINGS } from '../some-observations.js';
@@ -20,7 +20,7 @@ const EMPTY = { incarnation: 2, leased: false };
 const WAITS = { report: { commitsWaiting: [0] } };
 
 /** The node has returned in a later incarnation with the shutdown image of its first one. */
-function backWithImage(number: number, incarnation = 2, changed: Partial<SavedIncarnation> = {}): Changes[number] {
+function restartedWithImage(number: number, incarnation = 2, changed: Partial<SavedIncarnation> = {}): Changes[number] {
   const image = {
     group: 0,
     incarnation: incarnationOf(number).incarnation,
@@ -70,12 +70,12 @@ describe('a departed member', () => {
   });
 
   test('learns if the group can do without it', () => {
-    const after = groupOf(applyPlan(WITHOUT_N1, { 1: backWithImage(1) }));
+    const after = groupOf(applyPlan(WITHOUT_N1, { 1: restartedWithImage(1) }));
     expect([after.former, after.joining]).toMatchObject([undefined, [incarnationOf(1, 2)]]);
   });
 
   test('replaces a node that was killed during the shutdown of all', () => {
-    const changes = { 1: backWithImage(1), 2: EMPTY, 3: backWithImage(3) };
+    const changes = { 1: restartedWithImage(1), 2: EMPTY, 3: restartedWithImage(3) };
     expect(unavailableGroupsOf(WITHOUT_N1, observed(WITHOUT_N1, changes))).toEqual([]);
     const after = groupOf(applyPlan(WITHOUT_N1, changes));
     expect(after).toMatchObject({
@@ -86,7 +86,7 @@ describe('a departed member', () => {
   });
 
   test('prevents a cold start until it is back without its image', () => {
-    const others = { 2: EMPTY, 3: backWithImage(3) };
+    const others = { 2: EMPTY, 3: restartedWithImage(3) };
     expect(plan(WITHOUT_N1, { ...others, 1: SILENT })).toBeUndefined();
     expect(unavailableGroupsOf(WITHOUT_N1, observed(WITHOUT_N1, { ...others, 1: SILENT }))).toMatchObject([
       { over: ['n2'], silent: ['n1'], isLost: true },
@@ -105,23 +105,26 @@ describe('a departed member', () => {
       { type: 'remove', group: 0, epoch: 1, member: incarnationOf(1), keepsCopy: true },
       { type: 'remove', group: 0, epoch: 2, member: incarnationOf(2), keepsCopy: true },
     ]);
-    const letsGo = { report: { letGo: [{ group: 0, epoch: 3 }] } };
-    const changes = { 1: backWithImage(1), 2: backWithImage(2), 3: EMPTY, 4: letsGo };
+    const released = { report: { letGo: [{ group: 0, epoch: 3 }] } };
+    const changes = { 1: restartedWithImage(1), 2: restartedWithImage(2), 3: EMPTY, 4: released };
     expect(planMapChange(map, observe(map, 5, changes, { members: nodes(5) }))).toBeUndefined();
-    expect(planMapChange(map, observe(map, 5, { ...changes, 5: letsGo }, { members: nodes(5) }))?.type).toBe('resume');
+    expect(planMapChange(map, observe(map, 5, { ...changes, 5: released }, { members: nodes(5) }))?.type).toBe(
+      'resume',
+    );
   });
 
   test('takes its partition back only after the acting primary has released it', () => {
-    const changes = { 1: backWithImage(1), 2: EMPTY };
+    const changes = { 1: restartedWithImage(1), 2: EMPTY };
     expect(plan(WITHOUT_N1, changes)).toBeUndefined();
-    expect(planLetGo(WITHOUT_N1, observed(WITHOUT_N1, changes))).toEqual([
+    expect(planReleases(WITHOUT_N1, observed(WITHOUT_N1, changes))).toEqual([
       { member: incarnationOf(3), group: 0, epoch: 2 },
     ]);
     expect(plan(WITHOUT_N1, { ...changes, 3: { report: { letGo: [{ group: 0, epoch: 2 }] } } })?.type).toBe('resume');
   });
 
   test('does not return once it is forgotten', () => {
-    const resume = plan(WITHOUT_N1, { 1: backWithImage(1), 2: EMPTY, 3: backWithImage(3) }) ?? expect.unreachable();
+    const resume =
+      plan(WITHOUT_N1, { 1: restartedWithImage(1), 2: EMPTY, 3: restartedWithImage(3) }) ?? expect.unreachable();
     const forgotten = applyPlan(WITHOUT_N1, { 1: SILENT, 2: WAITS });
     expect(applyMapCommand(forgotten, resume, 20)).toBe(forgotten);
   });
@@ -131,12 +134,12 @@ describe('incarnations that were resumed from shutdown images', () => {
   const all = (change: (number: number) => Changes[number]): Changes => ({ 1: change(1), 2: change(2), 3: change(3) });
   const RESUMED = applyPlan(
     MAP,
-    all((number) => backWithImage(number)),
+    all((number) => restartedWithImage(number)),
   );
   const running = all(() => ({ incarnation: 2 }));
 
   test('stay listed until every successor has applied that and adopted its image', () => {
-    expect(plan(RESUMED, { ...running, 1: backWithImage(1), 2: { incarnation: 2, ...WAITS } })).toBeUndefined();
+    expect(plan(RESUMED, { ...running, 1: restartedWithImage(1), 2: { incarnation: 2, ...WAITS } })).toBeUndefined();
     expect(plan(RESUMED, { ...running, 1: { incarnation: 2, report: { adopting: [0] } } })).toBeUndefined();
     expect(groupOf(applyPlan(RESUMED, running)).former).toBeUndefined();
   });
@@ -145,19 +148,19 @@ describe('incarnations that were resumed from shutdown images', () => {
     const after = groupOf(
       applyPlan(
         RESUMED,
-        all((number) => backWithImage(number, 3)),
+        all((number) => restartedWithImage(number, 3)),
       ),
     );
     expect(after).toMatchObject({ inSync: incarnations(3, 3), former: incarnations(3), lossGeneration: 0 });
   });
 
   test("complete a successor's everysec journal, so that it combines with the images of others", () => {
-    const journal = backWithImage(1, 3, {
+    const journal = restartedWithImage(1, 3, {
       incarnation: incarnationOf(1, 2).incarnation,
       isJournaled: true,
       isPartial: true,
     });
-    const changes = { 1: journal, 2: backWithImage(2, 3), 3: { incarnation: 3, leased: false } };
+    const changes = { 1: journal, 2: restartedWithImage(2, 3), 3: { incarnation: 3, leased: false } };
     expect(groupOf(applyPlan(RESUMED, changes))).toMatchObject({
       inSync: [incarnationOf(1, 3), incarnationOf(2, 3), incarnationOf(3, 2)],
       lossGeneration: 0,

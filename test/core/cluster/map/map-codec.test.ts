@@ -10,8 +10,8 @@ import {
 import { describeFormat } from '../describe-format.js';
 import { applyAll, incarnationOf, newMap, someMap, someMapCommand } from '../some-maps.js';
 
-describeFormat('a cluster map', { some: someMap, encode: encodeMap, decode: decodeMap });
-describeFormat('a map command', { some: someMapCommand, encode: encodeMapCommand, decode: decodeMapCommand });
+describeFormat('a cluster map', { arbitrary: someMap, encode: encodeMap, decode: decodeMap });
+describeFormat('a map command', { arbitrary: someMapCommand, encode: encodeMapCommand, decode: decodeMapCommand });
 
 test('the map before the first command can be written and read', () => {
   expect(decodeMap(encodeMap(EMPTY_MAP))).toEqual(EMPTY_MAP);

@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { defaultGroups } from '../../../../src/core/cluster/default-layout.js';
 import { FLOOR_STEP } from '../../../../src/core/cluster/map/apply-map-command.js';
 import { EMPTY_MAP, type ClusterMap, type Group } from '../../../../src/core/cluster/map/cluster-map.js';
-import { planLetGo } from '../../../../src/core/cluster/map/map-planner.js';
+import { planReleases } from '../../../../src/core/cluster/map/map-planner.js';
 import type { Observations } from '../../../../src/core/cluster/map/observations.js';
 import { applyAll, declared, groupOf, incarnationOf, incarnations, newMap, node, nodes } from '../some-maps.js';
 import { NOW, observe, TIMINGS, waitingFor, planMapChange } from '../some-observations.js';
@@ -19,7 +19,7 @@ const remove = (number: number, epoch = 1) => ({ type: 'remove', group: 0, epoch
 
 test('while all is well nothing is planned', () => {
   expect(planMapChange(MAP, observe(MAP, 5))).toBeUndefined();
-  expect(planLetGo(MAP, observe(MAP, 5))).toEqual([]);
+  expect(planReleases(MAP, observe(MAP, 5))).toEqual([]);
 });
 
 test('a group that is about to change is left alone', () => {
@@ -34,7 +34,7 @@ test('a group that is about to change is left alone', () => {
 test('a move to a node that is being removed is aborted', () => {
   const moving = applyAll(MAP, [{ type: 'begin-move', group: 0, epoch: 1, position: 1, member: incarnationOf(6) }]);
   expect(planMapChange(moving, observe(moving, 6))).toBeUndefined();
-  const observed = observe(moving, 6, {}, { emptying: new Set([node(6)]) });
+  const observed = observe(moving, 6, {}, { draining: new Set([node(6)]) });
   expect(planMapChange(moving, observed)).toEqual({
     type: 'stop-joining',
     group: 0,
@@ -83,11 +83,11 @@ describe('creation of the groups', () => {
 
   test('waits for founders that have not come, as long as others do, and then a little', () => {
     const maxWaitMs = 10 * TIMINGS.heartbeatTimeoutMs;
-    const planned = (cameMsAgo: number, changed: Partial<Observations> = {}) =>
-      planMapChange(EMPTY_MAP, observe(EMPTY_MAP, 6, { 6: { cameMsAgo } }, { members: nodes(7), ...changed }));
+    const planned = (joinedMsAgo: number, changed: Partial<Observations> = {}) =>
+      planMapChange(EMPTY_MAP, observe(EMPTY_MAP, 6, { 6: { joinedMsAgo } }, { members: nodes(7), ...changed }));
     expect(planned(maxWaitMs - 1)).toBeUndefined();
     expect(planned(maxWaitMs)).toMatchObject({ members: incarnations(6) });
-    expect(planned(maxWaitMs, { leadsSinceMs: NOW - maxWaitMs + 1 })).toBeUndefined();
+    expect(planned(maxWaitMs, { leaderSinceMs: NOW - maxWaitMs + 1 })).toBeUndefined();
     expect(planned(0, { members: nodes(6) })).toMatchObject({ members: incarnations(6) });
   });
 
@@ -117,14 +117,14 @@ describe('removal', () => {
   });
 
   test("of a primary waits until the previous leader's leases have expired (I4 d)", () => {
-    const leading = (forMs: number) => observe(MAP, 5, { 1: DEAD }, { leadsSinceMs: NOW - forMs });
+    const leading = (forMs: number) => observe(MAP, 5, { 1: DEAD }, { leaderSinceMs: NOW - forMs });
     expect(planMapChange(MAP, leading(879))).toBeUndefined();
     expect(planMapChange(MAP, leading(880))).toEqual(remove(1));
   });
 
   test('of a node that this leader has never heard from counts from its election', () => {
     const silent = { incarnation: 0, leased: false };
-    const leading = (forMs: number) => observe(MAP, 5, { 4: silent }, { leadsSinceMs: NOW - forMs });
+    const leading = (forMs: number) => observe(MAP, 5, { 4: silent }, { leaderSinceMs: NOW - forMs });
     expect(planMapChange(MAP, leading(699))).toBeUndefined();
     expect(planMapChange(MAP, leading(700))).toEqual(remove(4));
   });
@@ -136,7 +136,7 @@ describe('removal', () => {
   });
 
   test('is not delayed by the lease of the newer incarnation', () => {
-    const leases = [{ member: incarnationOf(1, 2), endMs: NOW + 500, earlierEndsMs: new Map<number, number>() }];
+    const leases = [{ member: incarnationOf(1, 2), endMs: NOW + 500, earlierExpiriesMs: new Map<number, number>() }];
     expect(planMapChange(MAP, observe(MAP, 5, { 1: { incarnation: 2 } }, { leases }))).toEqual(remove(1));
   });
 
@@ -168,13 +168,13 @@ describe('broken links', () => {
     const fiveGroups = newMap(3, 2);
     const observed = observe(fiveGroups, 5, { 1: { report: waitingFor(4) } });
     expect(planMapChange(fiveGroups, observed)).toEqual(remove(4));
-    expect(planLetGo(MAP, observe(MAP, 5, { 4: { report: waitingFor(1, 2, 3) } }))).toEqual([]);
+    expect(planReleases(MAP, observe(MAP, 5, { 4: { report: waitingFor(1, 2, 3) } }))).toEqual([]);
   });
 
   test('remove a primary that has the larger share of them, once it has released its partitions', () => {
     const reports = waitingFor(4, 5);
     const observed = observe(MAP, 5, { 1: { report: reports } });
-    expect(planLetGo(MAP, observed)).toEqual([{ member: incarnationOf(1), group: 0, epoch: 1 }]);
+    expect(planReleases(MAP, observed)).toEqual([{ member: incarnationOf(1), group: 0, epoch: 1 }]);
     expect(planMapChange(MAP, observed)).toBeUndefined();
     const letGo = observe(MAP, 5, { 1: { report: { ...reports, letGo: [{ group: 0, epoch: 1 }] } } });
     expect(planMapChange(MAP, letGo)).toEqual(remove(1));
@@ -189,7 +189,7 @@ describe('broken links', () => {
     const observed = observe(MAP, 5, { 1: { report: waitingFor(4) }, 4: { heardMsAgo: 700 } });
     expect(planMapChange(MAP, observed)).toEqual(remove(4));
     const stillIn = observe(MAP, 5, { 1: { report: waitingFor(4) }, 4: { incarnation: 0 } });
-    expect(planLetGo(MAP, stillIn)).toEqual([]);
+    expect(planReleases(MAP, stillIn)).toEqual([]);
   });
 
   test('do not count between nodes that exchange no messages in the group', () => {
@@ -200,7 +200,7 @@ describe('broken links', () => {
     const three = applyAll(WITHOUT_1, [{ type: 'remove', group: 0, epoch: 2, member: incarnationOf(5) }]);
     const observed = observe(three, 5, { 1: DEAD, 2: { report: waitingFor(4) }, 5: DEAD });
     expect(planMapChange(three, observed)).toBeUndefined();
-    expect(planLetGo(three, observed)).toEqual([]);
+    expect(planReleases(three, observed)).toEqual([]);
   });
 
   test('remove a learner first', () => {
@@ -228,16 +228,16 @@ describe('a release', () => {
 
   test("under a new leader also waits for the previous leader's grants", () => {
     const reports = { report: { ...waitingFor(4, 5), ...letGo.report } };
-    expect(planMapChange(MAP, observe(MAP, 5, { 1: reports }, { leadsSinceMs: NOW - 879 }))).toBeUndefined();
+    expect(planMapChange(MAP, observe(MAP, 5, { 1: reports }, { leaderSinceMs: NOW - 879 }))).toBeUndefined();
   });
 
   test('that was requested without success is replaced by the expiry of the lease', () => {
     const overdue = [{ member: incarnationOf(1), group: 0, epoch: 1 }];
     expect(planMapChange(MAP, observe(MAP, 5, {}, { overdue }))).toBeUndefined();
-    const over = observe(MAP, 5, { 1: { leased: false } }, { overdue });
-    expect(planMapChange(MAP, over)).toEqual({ type: 'renew', group: 0, epoch: 1 });
-    const troubled = observe(MAP, 5, { 1: { leased: false, report: waitingFor(4, 5) } }, { overdue });
-    expect(planMapChange(MAP, troubled)).toEqual(remove(1));
+    const leaseExpired = observe(MAP, 5, { 1: { leased: false } }, { overdue });
+    expect(planMapChange(MAP, leaseExpired)).toEqual({ type: 'renew', group: 0, epoch: 1 });
+    const faulty = observe(MAP, 5, { 1: { leased: false, report: waitingFor(4, 5) } }, { overdue });
+    expect(planMapChange(MAP, faulty)).toEqual(remove(1));
   });
 });
 
@@ -285,10 +285,10 @@ describe('joining', () => {
   test('ends when the learner does not heartbeat', () => {
     const stop = { type: 'stop-joining', group: 0, member: incarnationOf(1, 2), joinIndex: 10 };
     expect(planMapChange(JOINING_1, observe(JOINING_1, 5, { 1: { incarnation: 2, heardMsAgo: 700 } }))).toEqual(stop);
-    const unheard = { 1: { incarnation: 0 } };
-    expect(planMapChange(JOINING_1, observe(JOINING_1, 5, unheard))).toEqual(stop);
-    const justLeading = { leadsSinceMs: NOW - 699 };
-    expect(planMapChange(JOINING_1, observe(JOINING_1, 5, unheard, justLeading))).toBeUndefined();
+    const neverSeen = { 1: { incarnation: 0 } };
+    expect(planMapChange(JOINING_1, observe(JOINING_1, 5, neverSeen))).toEqual(stop);
+    const newlyElected = { leaderSinceMs: NOW - 699 };
+    expect(planMapChange(JOINING_1, observe(JOINING_1, 5, neverSeen, newlyElected))).toBeUndefined();
   });
 });
 
@@ -390,7 +390,7 @@ describe('cold start', () => {
   });
 
   test("waits for the previous leader's leases", () => {
-    expect(planMapChange(MAP, observe(MAP, 5, all, { leadsSinceMs: NOW - 879 }))).toBeUndefined();
+    expect(planMapChange(MAP, observe(MAP, 5, all, { leaderSinceMs: NOW - 879 }))).toBeUndefined();
   });
 
   test('of one node alone', () => {

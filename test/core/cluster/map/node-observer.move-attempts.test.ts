@@ -12,7 +12,7 @@ test('the target of a failed move is skipped with an exponential backoff', () =>
   const fail = (nowMs: number): number => {
     attempts.onMap(MAP, MOVING, nowMs);
     attempts.onMap(MOVING, applyAll(MOVING, [stop]), nowMs);
-    return (attempts.barredUntilMs.get(node(4)) ?? 0) - nowMs;
+    return (attempts.blockedUntilMs.get(node(4)) ?? 0) - nowMs;
   };
   expect([fail(0), fail(5_000), fail(10_000)]).toEqual([2_000, 4_000, 8_000]);
   for (let i = 0; i < 20; i++) fail(20_000);
@@ -24,7 +24,7 @@ test('a move that is aborted for another member does not count against its targe
   const without1 = applyAll(MOVING, [{ type: 'remove', group: 0, epoch: 1, member: incarnationOf(1) }]);
   expect(without1.groups[0]?.joining).toEqual([]);
   attempts.onMap(MOVING, without1, 0);
-  expect(attempts.barredUntilMs.size).toBe(0);
+  expect(attempts.blockedUntilMs.size).toBe(0);
 });
 
 test('a successful move resets the backoff', () => {
@@ -35,5 +35,5 @@ test('a successful move resets the backoff', () => {
     { type: 'promote', group: 0, epoch: 1, member: incarnationOf(4), joinIndex: 10, declarations },
   ]);
   attempts.onMap(MOVING, moved, 1);
-  expect(attempts.barredUntilMs.size).toBe(0);
+  expect(attempts.blockedUntilMs.size).toBe(0);
 });

@@ -3,10 +3,17 @@ import { expect, test } from 'vitest';
 import type { DataReport } from '../../../../src/core/cluster/leases/heartbeat.js';
 import { unavailableGroupsOf } from '../../../../src/core/cluster/loss/loss-plan.js';
 import { EMPTY_MAP, sameMember, type GroupMember } from '../../../../src/core/cluster/map/cluster-map.js';
-import { planLetGo } from '../../../../src/core/cluster/map/map-planner.js';
+import { planReleases } from '../../../../src/core/cluster/map/map-planner.js';
 import { NodeObserver } from '../../../../src/core/cluster/map/node-observer.js';
 import { STABLE_MS, planHandOver } from '../../../../src/core/cluster/placement/planned-hand-over.js';
-import { applyAll, firstNodeIsComplete, incarnationOf, incarnations, newMap, withFirstNodeBack } from '../some-maps.js';
+import {
+  applyAll,
+  firstNodeIsComplete,
+  incarnationOf,
+  incarnations,
+  newMap,
+  withFirstNodeRejoining,
+} from '../some-maps.js';
 import { heartbeatOf, NOW, TIMINGS, waitingFor } from '../some-observations.js';
 
 const MAP = newMap(3, 2);
@@ -19,7 +26,7 @@ function monitor(map = MAP): NodeObserver {
     lossPolicy: 'wait',
     groupsPerNode: 1,
     replaceAfterMs: 0,
-    leadsSinceMs: NOW,
+    leaderSinceMs: NOW,
     timeoutFactor: 1,
     term: TERM,
     members: () => [],
@@ -89,9 +96,9 @@ test('replies to routine heartbeats share one examination of the groups', () => 
     },
   }));
   const listening = monitor({ ...MAP, groups });
-  const checksOf = (hearing: () => unknown): number => {
+  const checksOf = (receive: () => unknown): number => {
     checks = 0;
-    hearing();
+    receive();
     return checks;
   };
   receiveAll(listening, NOW);
@@ -105,7 +112,7 @@ test('replies to routine heartbeats share one examination of the groups', () => 
 });
 
 test('a reply to a significant heartbeat reflects the current plan', () => {
-  const map = withFirstNodeBack(MAP);
+  const map = withFirstNodeRejoining(MAP);
   const complete = firstNodeIsComplete(map, [0, 1], [1, 0], [1, 1], [1, 2]);
   const someReport: fc.Arbitrary<Partial<DataReport>> = fc.oneof(
     fc.constant({}),
@@ -114,27 +121,27 @@ test('a reply to a significant heartbeat reflects the current plan', () => {
     fc.integer({ min: 1, max: 5 }).map((number) => waitingFor(number)),
     fc.integer({ min: 0, max: 4 }).map((group) => ({ letGo: [{ group, epoch: map.groups[group]?.epoch ?? 0 }] })),
   );
-  const someBeat = fc.record({
+  const someHeartbeat = fc.record({
     number: fc.integer({ min: 1, max: 5 }),
     afterMs: fc.integer({ min: 0, max: 400 }),
     report: someReport,
   });
   fc.assert(
-    fc.property(fc.array(someBeat, { minLength: 10, maxLength: 40 }), (beats) => {
+    fc.property(fc.array(someHeartbeat, { minLength: 10, maxLength: 40 }), (heartbeats) => {
       const listening = monitor(map);
       receiveAnswered(listening, incarnationOf(1, 2));
       let nowMs = NOW;
-      for (const { number, afterMs, report } of beats) {
+      for (const { number, afterMs, report } of heartbeats) {
         nowMs += afterMs;
         const member = number === 1 ? incarnationOf(1, 2) : incarnationOf(number);
         const isSignificant = listening.isSignificant(heartbeatOf(member, report, nowMs), nowMs);
-        const { asked } = listening.observations(nowMs);
+        const { handOverRequest } = listening.observations(nowMs);
         const reply = receive(listening, member, nowMs, nowMs, report);
         if (!isSignificant) continue;
-        const observed = { ...listening.observations(nowMs), asked };
+        const observed = { ...listening.observations(nowMs), handOverRequest };
         expect(reply?.troubles).toEqual(unavailableGroupsOf(map, observed));
         expect(reply?.handOver).toEqual(planHandOver(map, observed, member));
-        const letGo = planLetGo(map, observed).filter((request) => sameMember(request.member, member));
+        const letGo = planReleases(map, observed).filter((request) => sameMember(request.member, member));
         expect(reply?.letGo).toEqual(expect.arrayContaining(letGo.map(({ group, epoch }) => ({ group, epoch }))));
       }
     }),
@@ -201,9 +208,9 @@ test('a primary with broken links is asked, then goes without leases for these g
   const reports = { 1: waitingFor(2, 3, 4, 5) };
   const first = TIMINGS.linkTimeoutMs;
   for (let ms = 0; ms <= first - 100; ms += 100) expect(receiveAll(listening, NOW + ms, reports)[0]?.letGo).toEqual([]);
-  const asked = receiveAll(listening, NOW + first, reports)[0];
+  const reply = receiveAll(listening, NOW + first, reports)[0];
   // It holds data in groups 0, 4 and 3. Parity positions need no request.
-  expect(asked).toMatchObject({ leaseMs: 500, letGo: [{ group: 0 }, { group: 3 }, { group: 4 }] });
+  expect(reply).toMatchObject({ leaseMs: 500, letGo: [{ group: 0 }, { group: 3 }, { group: 4 }] });
   expect(receiveAll(listening, NOW + first + 250, reports)[0]?.exceptGroups).toEqual([]);
   expect(receiveAll(listening, NOW + first + 500, reports)[0]?.exceptGroups).toEqual([0, 3, 4]);
   expect(listening.observations(NOW + first + 500).overdue).toHaveLength(3);
@@ -227,7 +234,7 @@ test('a new epoch is observed afresh', () => {
 });
 
 test('a primary that never releases its group does not keep the learners of other groups from getting in sync', () => {
-  const map = withFirstNodeBack(MAP);
+  const map = withFirstNodeRejoining(MAP);
   // Complete at a data position of group 0, where n4 acts for it, and at a parity position of group 1.
   const reports: Readonly<Record<number, Partial<DataReport>>> = {
     2: firstNodeIsComplete(map, [1, 0]),

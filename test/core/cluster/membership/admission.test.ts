@@ -40,17 +40,17 @@ test('half of four is no majority', () => {
 });
 
 test('as soon as one peer belongs to a cluster, that is joined: an empty folder may be one that was lost', () => {
-  const belonging = nodeIdentity('n2', { clusterId: CLUSTER, raftId: 2 });
-  const answers = [answer(nodeIdentity('n1')), answer(belonging, 'there:1')];
+  const existing = nodeIdentity('n2', { clusterId: CLUSTER, raftId: 2 });
+  const answers = [answer(nodeIdentity('n1')), answer(existing, 'there:1')];
   expect(decideAdmission(nodeIdentity('n3'), THREE, answers)).toEqual({ type: 'join', via: ['there:1'] });
 });
 
 test('a node that is not among the first members does not found, but may join', () => {
-  const newcomer = nodeIdentity('n4');
+  const joiner = nodeIdentity('n4');
   const all = ['n1', 'n2', 'n3'].map((nodeId) => answer(nodeIdentity(nodeId)));
-  expect(decideAdmission(newcomer, THREE, all)).toMatchObject({ type: 'wait', up: 3, missing: [] });
+  expect(decideAdmission(joiner, THREE, all)).toMatchObject({ type: 'wait', up: 3, missing: [] });
   const member = answer(nodeIdentity('n1', { clusterId: CLUSTER }), 'there:1');
-  expect(decideAdmission(newcomer, THREE, [member])).toEqual({ type: 'join', via: ['there:1'] });
+  expect(decideAdmission(joiner, THREE, [member])).toEqual({ type: 'join', via: ['there:1'] });
 });
 
 test('a second node of the same name is refused, with the address of the first', () => {

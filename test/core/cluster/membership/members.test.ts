@@ -57,9 +57,9 @@ test('a membership change lists those it adds, drops those it removes, and moves
 });
 
 test('a raft id that was removed is never given out again', () => {
-  const gone = applyMembershipChange(applyMembershipChange(FOUNDED, [member(4)], []), [], [4]);
-  expect(idsOf(gone)).toEqual([1, 2, 3]);
-  expect(gone.nextRaftId).toBe(5);
+  const removed = applyMembershipChange(applyMembershipChange(FOUNDED, [member(4)], []), [], [4]);
+  expect(idsOf(removed)).toEqual([1, 2, 3]);
+  expect(removed.nextRaftId).toBe(5);
 });
 
 test('of two members with one name the newer is meant', () => {

@@ -92,11 +92,11 @@ describe('a voter that is down for too long (I16)', () => {
   const WAIT_MS = 600_000;
   const silent = (raftId: number, silentMs = WAIT_MS) => caughtUp(raftId, { recentlyActive: false, silentMs });
   const votersOf = (count: number) => Array.from({ length: count }, (_, i) => i + 1);
-  const at = (voters: number, away: readonly number[], changed: Partial<MembershipObservation> = {}) =>
+  const at = (voters: number, down: readonly number[], changed: Partial<MembershipObservation> = {}) =>
     observed({
       voters: votersOf(voters),
       learners: [],
-      progress: votersOf(voters).map((id) => (away.includes(id) ? silent(id) : caughtUp(id))),
+      progress: votersOf(voters).map((id) => (down.includes(id) ? silent(id) : caughtUp(id))),
       ...changed,
     });
   const list = (count: number) => membersOf(votersOf(count).map((raftId) => member(raftId)));
@@ -136,9 +136,9 @@ describe('a voter that is down for too long (I16)', () => {
   test('gets it again when it is back, also where more than seven have founded the cluster', () => {
     const voters = votersOf(9).filter((id) => id !== 3);
     const nine = membersOf(list(9).list, { founders: votersOf(9) });
-    const back = observed({ voters, learners: [3], progress: [caughtUp(3)] });
-    expect(planPromotion(nine, back)?.changes).toEqual([{ type: 'add-voter', id: 3 }]);
-    expect(planDemotion(nine, back, WAIT_MS)).toBeUndefined();
+    const rejoined = observed({ voters, learners: [3], progress: [caughtUp(3)] });
+    expect(planPromotion(nine, rejoined)?.changes).toEqual([{ type: 'add-voter', id: 3 }]);
+    expect(planDemotion(nine, rejoined, WAIT_MS)).toBeUndefined();
   });
 });
 

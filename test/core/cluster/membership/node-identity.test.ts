@@ -8,8 +8,8 @@ import {
 import { CLUSTER, founders, OTHER_CLUSTER, nodeIdentity, THREE } from '../some-members.js';
 
 test('the digest of the first members depends on their names, not on order or addresses', () => {
-  const elsewhere = founders('n3', 'n1', 'n2').map((founder) => ({ ...founder, controlAddress: '10.0.0.1:1' }));
-  expect(foundersDigest(elsewhere)).toBe(foundersDigest(THREE));
+  const otherAddresses = founders('n3', 'n1', 'n2').map((founder) => ({ ...founder, controlAddress: '10.0.0.1:1' }));
+  expect(foundersDigest(otherAddresses)).toBe(foundersDigest(THREE));
   expect(foundersDigest(founders('n1', 'n2'))).not.toBe(foundersDigest(THREE));
 });
 
@@ -24,8 +24,8 @@ test('another version of the protocol is refused, with what to do', () => {
 });
 
 test('a release that does not know the version of the cluster is refused from either side, with the release that does', () => {
-  const [risen, old] = [nodeIdentity('n1', { clusterVersion: 2 }), nodeIdentity('n2', { newestVersion: 1 })];
-  for (const refusal of [refusePeer(risen, old), refusePeer(old, risen)]) {
+  const [upgraded, old] = [nodeIdentity('n1', { clusterVersion: 2 }), nodeIdentity('n2', { newestVersion: 1 })];
+  for (const refusal of [refusePeer(upgraded, old), refusePeer(old, upgraded)]) {
     expect(refusal?.code).toBe('CONFIG_INVALID');
     expect(refusal?.message).toMatch(/^n2 runs a release .* is at version 2: start n2 with release 0\.2\.0 or later$/);
   }

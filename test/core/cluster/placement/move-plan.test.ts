@@ -4,7 +4,7 @@ import type { PositionLoad } from '../../../../src/core/cluster/leases/heartbeat
 import { applyMapCommand } from '../../../../src/core/cluster/map/apply-map-command.js';
 import type { ClusterMap, Group } from '../../../../src/core/cluster/map/cluster-map.js';
 import type { Observations } from '../../../../src/core/cluster/map/observations.js';
-import { planEmptying, planMove, moveReason } from '../../../../src/core/cluster/placement/move-plan.js';
+import { planDrain, planMove, moveReason } from '../../../../src/core/cluster/placement/move-plan.js';
 import { applyAll, groupOf, incarnationOf, newMap, node, nodes } from '../some-maps.js';
 import { NOW, observe } from '../some-observations.js';
 
@@ -135,15 +135,15 @@ describe('positions that take more memory than others', () => {
 
 test('the reason for a move is reported', () => {
   const map = newMap(3, 2);
-  const why = (changed: Partial<Observations>, zones: readonly string[] = []): string => {
+  const reasonFor = (changed: Partial<Observations>, zones: readonly string[] = []): string => {
     const reports = Object.fromEntries(zones.map((zone, i) => [i + 1, { report: { zone } }]));
     const observed = observe(map, 6, reports, { members: nodes(6), clusterVersion: 2, ...changed });
     const move = planMove(map, observed);
     return move?.type === 'begin-move' ? moveReason(map, observed, move) : 'nothing moves';
   };
-  expect(why({})).toBe('n1 carries the load of 5 average shard positions, n6 0');
-  expect(why({ emptying: new Set([node(2)]) })).toBe('n2 is to be removed');
-  expect(why({}, ['a', 'a', 'a', 'b', 'b', 'c'])).toBe('3 holders of the group are in zone a, 0 in c');
+  expect(reasonFor({})).toBe('n1 carries the load of 5 average shard positions, n6 0');
+  expect(reasonFor({ draining: new Set([node(2)]) })).toBe('n2 is to be removed');
+  expect(reasonFor({}, ['a', 'a', 'a', 'b', 'b', 'c'])).toBe('3 holders of the group are in zone a, 0 in c');
 });
 
 /** How many holders of each group are in each zone, the most first. */
@@ -203,7 +203,7 @@ describe('the holders of a group', () => {
 
   test('leave a node that is being removed although the zones become less even', () => {
     const zones = ['a', 'b', 'c', 'a'];
-    const command = plan(newMap(2, 1), 4, { emptying: new Set([node(2)]) }, zones);
+    const command = plan(newMap(2, 1), 4, { draining: new Set([node(2)]) }, zones);
     expect(command).toMatchObject({ type: 'begin-move', member: incarnationOf(4) });
     const { group, position } = command as { readonly group: number; readonly position: number };
     expect(groupOf(newMap(2, 1), group).holders[position]).toBe(node(2));
@@ -217,10 +217,10 @@ describe('nothing moves', () => {
 
   test.each<[string, ClusterMap, Partial<Observations>]>([
     ['while nodes of release 0.1.0 are members', MAP, { clusterVersion: 1 }],
-    ['while the leader is new', MAP, { leadsSinceMs: NOW - 10 }],
+    ['while the leader is new', MAP, { leaderSinceMs: NOW - 10 }],
     ['while a member is missing on the same nodes', missing, {}],
     ['while another position moves on the same nodes', moving, {}],
-    ['to a node that could not take one just now', MAP, { movesBarredUntilMs: new Map([[node(6), NOW + 1]]) }],
+    ['to a node that could not take one just now', MAP, { movesBlockedUntilMs: new Map([[node(6), NOW + 1]]) }],
     ['to a node that is being removed', MAP, { removing: new Set([node(6)]) }],
   ])('%s', (_, map, changed) => {
     expect(plan(map, 6, changed)).toBeUndefined();
@@ -236,6 +236,6 @@ test('a node can be drained while the only node outside a group takes another po
   const moving = applyAll(map, [{ type: 'begin-move', group: 0, epoch: 1, position: 0, member: incarnationOf(6) }]);
   for (const now of [map, moving]) {
     const observed = observe(now, 6, {}, { members: nodes(6), clusterVersion: 2 });
-    expect(planEmptying(now, observed, node(2))).toEqual({ positions: 5, capacity: 30 });
+    expect(planDrain(now, observed, node(2))).toEqual({ positions: 5, capacity: 30 });
   }
 });

@@ -13,7 +13,7 @@ import {
   groupOf,
   incarnationOf,
   newMap,
-  withFirstNodeBack,
+  withFirstNodeRejoining,
 } from '../some-maps.js';
 import { NOW, observe, TIMINGS, planMapChange } from '../some-observations.js';
 
@@ -48,7 +48,7 @@ describe('a node that is leaving', () => {
   });
 
   test('releases nothing while the leader is new, and serves again what it had released', () => {
-    const isNew = { leadsSinceMs: NOW - 879 };
+    const isNew = { leaderSinceMs: NOW - 879 };
     expect(planHandOver(ONE, observe(ONE, 5, { 1: LEAVING }, isNew), incarnationOf(1))).toEqual([]);
     const done = observe(ONE, 5, { 1: { report: { leaving: true, ...letGo(1) } } }, isNew);
     expect(planMapChange(ONE, done)).toEqual({ type: 'renew', group: 0, epoch: 1 });
@@ -123,15 +123,15 @@ describe('a holder that is back', () => {
   });
 
   test('also returns under a new leader, because no member leaves', () => {
-    const observed = { ...reports({}), leadsSinceMs: NOW - 10 };
+    const observed = { ...reports({}), leaderSinceMs: NOW - 10 };
     expect(planHandOver(JOINING_1, observed, incarnationOf(4))).toEqual([{ group: 0, epoch: 2 }]);
   });
 
   test('takes over its partitions one at a time, and gets in sync elsewhere while no other change is in flight', () => {
     // n1 is complete at data positions of groups 0 and 3, where n4 and n2 act for it, and at a parity position of group 1.
-    const map = withFirstNodeBack(MAP);
-    const reports = (...places: readonly (readonly [group: number, position: number])[]) => {
-      return { report: firstNodeIsComplete(map, ...places) };
+    const map = withFirstNodeRejoining(MAP);
+    const reports = (...positions: readonly (readonly [group: number, position: number])[]) => {
+      return { report: firstNodeIsComplete(map, ...positions) };
     };
     const observed = observe(map, 5, {
       1: { incarnation: 2 },
@@ -149,15 +149,15 @@ describe('a holder that is back', () => {
     expect(planMapChange(map, changed(STABLE_MS - 1))).toBeUndefined();
     expect(planHandOver(map, changed(STABLE_MS), incarnationOf(4))).toEqual([{ group: 0, epoch: 2 }]);
     // A handover has just been requested for a group other than the first.
-    const asked = (msAgo: number, epoch = 2) => ({
+    const requested = (msAgo: number, epoch = 2) => ({
       ...observed,
-      asked: { groups: [{ group: 3, epoch }], sinceMs: NOW - msAgo },
+      requested: { groups: [{ group: 3, epoch }], sinceMs: NOW - msAgo },
     });
-    expect(planHandOver(map, asked(STABLE_MS - 1), incarnationOf(4))).toEqual([]);
-    expect(planHandOver(map, asked(STABLE_MS - 1), incarnationOf(2))).toEqual([{ group: 3, epoch: 2 }]);
-    expect(planMapChange(map, asked(STABLE_MS - 1))).toBeUndefined();
+    expect(planHandOver(map, requested(STABLE_MS - 1), incarnationOf(4))).toEqual([]);
+    expect(planHandOver(map, requested(STABLE_MS - 1), incarnationOf(2))).toEqual([{ group: 3, epoch: 2 }]);
+    expect(planMapChange(map, requested(STABLE_MS - 1))).toBeUndefined();
     // The node has not complied, or the group has changed since.
-    for (const past of [asked(STABLE_MS), asked(0, 1)]) {
+    for (const past of [requested(STABLE_MS), requested(0, 1)]) {
       expect(planHandOver(map, past, incarnationOf(4))).toEqual([{ group: 0, epoch: 2 }]);
       expect(planMapChange(map, past)).toMatchObject({ type: 'promote', group: 1 });
     }

@@ -16,8 +16,8 @@ const OUT = applyAll(
   MAP.groups.map(({ id }) => ({ type: 'remove', group: id, epoch: 1, member: incarnationOf(3) }) as const),
 );
 /** The observation of n3, which has been silent for a long time. */
-const GONE = { 3: { incarnation: 0, leased: false } };
-const without = (count: number, ...gone: number[]) => nodes(count).filter((id) => !gone.map(node).includes(id));
+const DOWN = { 3: { incarnation: 0, leased: false } };
+const without = (count: number, ...removed: number[]) => nodes(count).filter((id) => !removed.map(node).includes(id));
 
 type Changes = Parameters<typeof observe>[2];
 
@@ -35,11 +35,11 @@ function plan(
   clusterVersion = NEWEST_CLUSTER_VERSION,
 ) {
   const members = without(count, ...removed);
-  const leadsSinceMs = NOW - MINUTES_10;
+  const leaderSinceMs = NOW - MINUTES_10;
   return planReplacement(
     map,
     groupOf(map, id),
-    observe(map, count, changes, { members, replaceAfterMs, leadsSinceMs, clusterVersion }),
+    observe(map, count, changes, { members, replaceAfterMs, leaderSinceMs, clusterVersion }),
   );
 }
 
@@ -56,15 +56,15 @@ const replaced = (group: number, by: number, holder = 3, epoch = 2): MapCommand 
 
 describe('another node gets the position of a holder', () => {
   test('that was removed from the cluster', () => {
-    expect(plan(OUT, 0, 6, GONE, [3])).toEqual(replaced(0, 6));
-    expect(planMapChange(OUT, observe(OUT, 6, GONE, { members: without(6, 3) }))).toEqual(replaced(0, 6));
+    expect(plan(OUT, 0, 6, DOWN, [3])).toEqual(replaced(0, 6));
+    expect(planMapChange(OUT, observe(OUT, 6, DOWN, { members: without(6, 3) }))).toEqual(replaced(0, 6));
   });
 
   test('not of one that is only down for now, nor while the list of nodes is not known', () => {
-    expect(plan(OUT, 0, 6, GONE, [])).toBeUndefined();
+    expect(plan(OUT, 0, 6, DOWN, [])).toBeUndefined();
     expect(plan(OUT, 0, 6, { 3: silentFor(MINUTES_10 - 1) }, [], MINUTES_10)).toBeUndefined();
     expect(plan(OUT, 0, 6, { 3: silentFor(50) }, [], MINUTES_10)).toBeUndefined();
-    expect(planReplacement(OUT, groupOf(OUT), observe(OUT, 6, GONE))).toBeUndefined();
+    expect(planReplacement(OUT, groupOf(OUT), observe(OUT, 6, DOWN))).toBeUndefined();
   });
 
   test('that is silent for as long as nodes are waited for (I15)', () => {
@@ -73,9 +73,9 @@ describe('another node gets the position of a holder', () => {
   });
 
   test('that this leader has never heard from, counted from its election', () => {
-    const since = (leadsSinceMs: number) => ({ members: nodes(6), replaceAfterMs: MINUTES_10, leadsSinceMs });
-    const planned = (leadsSinceMs: number) =>
-      planReplacement(OUT, groupOf(OUT), observe(OUT, 6, GONE, since(leadsSinceMs)));
+    const since = (leaderSinceMs: number) => ({ members: nodes(6), replaceAfterMs: MINUTES_10, leaderSinceMs });
+    const planned = (leaderSinceMs: number) =>
+      planReplacement(OUT, groupOf(OUT), observe(OUT, 6, DOWN, since(leaderSinceMs)));
     expect(planned(NOW - MINUTES_10 + 1)).toBeUndefined();
     expect(planned(NOW - MINUTES_10)).toEqual(replaced(0, 6));
   });
@@ -106,9 +106,9 @@ describe('another node gets the position of a holder', () => {
   });
 
   test('if it is up, is a member, and is not stopping', () => {
-    expect(plan(OUT, 0, 7, { ...GONE, 6: { report: { leaving: true } } }, [3])).toEqual(replaced(0, 7));
-    expect(plan(OUT, 0, 6, { ...GONE, 6: { heardMsAgo: TIMINGS.heartbeatTimeoutMs } }, [3])).toBeUndefined();
-    expect(plan(OUT, 0, 6, GONE, [3, 6])).toBeUndefined();
+    expect(plan(OUT, 0, 7, { ...DOWN, 6: { report: { leaving: true } } }, [3])).toEqual(replaced(0, 7));
+    expect(plan(OUT, 0, 6, { ...DOWN, 6: { heardMsAgo: TIMINGS.heartbeatTimeoutMs } }, [3])).toBeUndefined();
+    expect(plan(OUT, 0, 6, DOWN, [3, 6])).toBeUndefined();
   });
 });
 
@@ -148,25 +148,25 @@ function without3(map: ClusterMap): ClusterMap {
 
 describe('the positions of a node that is gone', () => {
   test('are shared by all other nodes', () => {
-    const map = replaceAll(without3(WIDE), 7, GONE, [3]);
+    const map = replaceAll(without3(WIDE), 7, DOWN, [3]);
     expect(positionsOfAll(map)).toEqual({ n1: 6, n2: 6, n4: 6, n5: 6, n6: 6, n7: 5 });
     expect(map.groups.every(({ holders }) => new Set(holders).size === 5)).toBe(true);
   });
 
   test('go first to the node that holds the fewest', () => {
-    expect(positionsOfAll(replaceAll(OUT, 7, GONE, [3]))).toEqual({ n1: 5, n2: 5, n4: 5, n5: 5, n6: 3, n7: 2 });
+    expect(positionsOfAll(replaceAll(OUT, 7, DOWN, [3]))).toEqual({ n1: 5, n2: 5, n4: 5, n5: 5, n6: 3, n7: 2 });
   });
 
   test('never go to a node without memory for another', () => {
     const full = { report: { mostPlaces: 5 } };
-    const few = { ...GONE, 1: full, 2: full, 4: full, 5: full, 6: { report: { mostPlaces: 7 } }, 7: full };
+    const few = { ...DOWN, 1: full, 2: full, 4: full, 5: full, 6: { report: { mostPlaces: 7 } }, 7: full };
     const map = replaceAll(without3(WIDE), 7, few, [3]);
     expect(positionsOfAll(map)).toMatchObject({ n1: 5, n2: 5, n3: 3, n4: 5, n5: 5, n6: 7, n7: 5 });
     expect(positionsOfAll(replaceAll(map, 7, few, [3]))).toEqual(positionsOfAll(map));
   });
 
   test('never go to a node that reports that its share does not fit', () => {
-    const short = { ...GONE, 6: { report: { refillPaused: true } } };
+    const short = { ...DOWN, 6: { report: { refillPaused: true } } };
     expect(positionsOfAll(replaceAll(OUT, 7, short, [3]))).toEqual({ n1: 5, n2: 5, n4: 5, n5: 5, n7: 5 });
   });
 
@@ -174,7 +174,7 @@ describe('the positions of a node that is gone', () => {
     // n1, n4 and n7 are in one zone, n2, n5 and n6 in another; n3 was alone.
     const zones = { 1: 'a', 2: 'b', 4: 'a', 5: 'b', 6: 'b', 7: 'a' };
     const changes = Object.fromEntries(Object.entries(zones).map(([number, zone]) => [number, { report: { zone } }]));
-    const map = replaceAll(without3(WIDE), 7, { ...GONE, ...changes }, [3]);
+    const map = replaceAll(without3(WIDE), 7, { ...DOWN, ...changes }, [3]);
     const inZoneA = map.groups.map(({ holders }) => holders.filter((id) => [1, 4, 7].map(node).includes(id)).length);
     expect(inZoneA.every((count) => count === 2 || count === 3)).toBe(true);
     expect(map.groups.every(({ holders }) => !holders.includes(node(3)))).toBe(true);
@@ -183,24 +183,24 @@ describe('the positions of a node that is gone', () => {
   test('come to the same nodes whether groups are planned at once or one after the other', () => {
     let map = without3(WIDE);
     for (const { id } of WIDE.groups) {
-      const command = plan(map, id, 7, GONE, [3]);
+      const command = plan(map, id, 7, DOWN, [3]);
       if (command !== undefined) map = applyAll(map, [command]);
     }
     expect(map.groups.map(({ holders }) => holders)).toEqual(
-      replaceAll(without3(WIDE), 7, GONE, [3]).groups.map(({ holders }) => holders),
+      replaceAll(without3(WIDE), 7, DOWN, [3]).groups.map(({ holders }) => holders),
     );
   });
 });
 
 describe('below the cluster version that counts positions', () => {
   test('a spare that has begun to replace a node takes its other positions, and none of another node', () => {
-    const begun = applyAll(OUT, [{ type: 'replace-holder', group: 0, epoch: 2, holder: node(3), by: node(7) }]);
-    expect(plan(begun, 1, 7, GONE, [3], 0, 1)).toEqual(replaced(1, 7));
+    const started = applyAll(OUT, [{ type: 'replace-holder', group: 0, epoch: 2, holder: node(3), by: node(7) }]);
+    expect(plan(started, 1, 7, DOWN, [3], 0, 1)).toEqual(replaced(1, 7));
 
-    const ended = applyAll(begun, [{ type: 'replace-holder', group: 1, epoch: 2, holder: node(3), by: node(7) }]);
-    const isolated = applyAll(ended, [{ type: 'remove', group: 1, epoch: 2, member: incarnationOf(4) }]);
-    expect(plan(isolated, 1, 7, { ...GONE, 4: { incarnation: 0 } }, [3, 4], 0, 1)).toEqual(replaced(1, 6, 4, 3));
-    expect(plan(isolated, 1, 5, { ...GONE, 4: { incarnation: 0 } }, [3, 4], 0, 1)).toBeUndefined();
+    const finished = applyAll(started, [{ type: 'replace-holder', group: 1, epoch: 2, holder: node(3), by: node(7) }]);
+    const isolated = applyAll(finished, [{ type: 'remove', group: 1, epoch: 2, member: incarnationOf(4) }]);
+    expect(plan(isolated, 1, 7, { ...DOWN, 4: { incarnation: 0 } }, [3, 4], 0, 1)).toEqual(replaced(1, 6, 4, 3));
+    expect(plan(isolated, 1, 5, { ...DOWN, 4: { incarnation: 0 } }, [3, 4], 0, 1)).toBeUndefined();
   });
 
   test('a spare replaces only one of two missing nodes, although all groups are planned together', () => {
@@ -208,11 +208,11 @@ describe('below the cluster version that counts positions', () => {
       OUT,
       OUT.groups.map(({ id }) => ({ type: 'remove', group: id, epoch: 2, member: incarnationOf(4) }) as const),
     );
-    const gone = { 3: silentFor(MINUTES_10), 4: silentFor(MINUTES_10) };
+    const removed = { 3: silentFor(MINUTES_10), 4: silentFor(MINUTES_10) };
     for (let rounds = 0; rounds < 2; rounds++) {
       map = applyAll(
         map,
-        map.groups.flatMap(({ id }) => plan(map, id, 7, gone, [], MINUTES_10, 1) ?? []),
+        map.groups.flatMap(({ id }) => plan(map, id, 7, removed, [], MINUTES_10, 1) ?? []),
       );
     }
     const takenBy = (number: number) =>
@@ -223,7 +223,7 @@ describe('below the cluster version that counts positions', () => {
   test('a spare that has replaced a node holds each of its positions once', () => {
     let map = OUT;
     for (const { id } of MAP.groups) {
-      const command = plan(map, id, 7, GONE, [3], 0, 1);
+      const command = plan(map, id, 7, DOWN, [3], 0, 1);
       if (command !== undefined) map = applyMapCommand(map, command, 40 + id);
     }
     const positionsOf = ({ groups }: ClusterMap, number: number): readonly number[] =>
@@ -234,6 +234,6 @@ describe('below the cluster version that counts positions', () => {
   });
 
   test('a node that holds positions gets no more', () => {
-    expect(plan(without3(WIDE), 2, 7, GONE, [3], 0, 1)).toBeUndefined();
+    expect(plan(without3(WIDE), 2, 7, DOWN, [3], 0, 1)).toBeUndefined();
   });
 });

@@ -8,8 +8,8 @@ import {
 import { describeFormat } from '../describe-format.js';
 import { someUserCommand, someUsers, user } from '../some-users.js';
 
-describeFormat('a list of users', { some: someUsers, encode: encodeUsers, decode: decodeUsers });
-describeFormat('a user command', { some: someUserCommand, encode: encodeUserCommand, decode: decodeUserCommand });
+describeFormat('a list of users', { arbitrary: someUsers, encode: encodeUsers, decode: decodeUsers });
+describeFormat('a user command', { arbitrary: someUserCommand, encode: encodeUserCommand, decode: decodeUserCommand });
 
 test('an invalid field is refused by name', () => {
   const bytes = encodeUserCommand({ type: 'set-user', user: user('ann') });

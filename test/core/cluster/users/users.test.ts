@@ -94,9 +94,9 @@ describe('a change', () => {
     const passwords = Array.from({ length: LIMITS.maxUserPasswords }, () => somePassword());
     const add: UserChange = { name: 'ann', password: { ...replace, type: 'add' } };
     expect(() => changed([user('ann', { passwords })], add)).toThrow('set one that replaces them');
-    const crowd = Array.from({ length: LIMITS.maxUsers }, (_, i) => user(`u${i}`));
-    expect(() => changed(crowd, { name: 'ann', role: 'read' })).toThrow('remove one first');
-    expect(changed(crowd, { name: 'u7', role: 'read' })).toHaveLength(LIMITS.maxUsers);
+    const maxUsers = Array.from({ length: LIMITS.maxUsers }, (_, i) => user(`u${i}`));
+    expect(() => changed(maxUsers, { name: 'ann', role: 'read' })).toThrow('remove one first');
+    expect(changed(maxUsers, { name: 'u7', role: 'read' })).toHaveLength(LIMITS.maxUsers);
   });
 });
 

@@ -43,7 +43,7 @@ function answer(group: number, epoch: number, index: number): AppendReply {
 
 const small = fc.integer({ min: 1, max: 300 });
 /** Varies one field at a time, because fully random messages rarely resemble usual ones. */
-const nearlyUsual = fc.oneof(
+const nearlyTypical = fc.oneof(
   fc
     .tuple(small, small, small, fc.constantFrom('joinIndex', 'askedBytes', 'prevEpoch', 'durableIndex'), fc.nat(1))
     .map(([group, epoch, index, field, value]): DataMessage => ({ ...append(group, epoch, index), [field]: value })),
@@ -64,7 +64,7 @@ const nearlyUsual = fc.oneof(
     .map(([number, other]): DataMessage => ({ ...answer(number, number + 1, number + 2), ...other })),
 );
 const someBatch = fc.array(
-  fc.oneof(nearlyUsual, DATA_MESSAGES.append, DATA_MESSAGES['append-reply'], ANY_DATA_MESSAGE),
+  fc.oneof(nearlyTypical, DATA_MESSAGES.append, DATA_MESSAGES['append-reply'], ANY_DATA_MESSAGE),
   { maxLength: 12 },
 );
 
@@ -90,16 +90,16 @@ describe.each([true, false])('partitions merged: %s', (joinsPartitions) => {
 });
 
 test('the Appends of all partitions are one message, and the replies another; each part has its epoch and index (I33)', () => {
-  const turn = [answer(3, 7, 20), answer(4, 2, 90), append(5, 8, 30), append(6, 1, 40)];
+  const iteration = [answer(3, 7, 20), answer(4, 2, 90), append(5, 8, 30), append(6, 1, 40)];
   const answers = [28, 2, ...[0, 3, 1, 7, 20, 19], ...[0, 4, 1, 2, 90, 89]];
   const appends = [27, 2, ...[0, 5, 1, 8, 30, 30, 1, 1, 99], ...[0, 6, 1, 1, 40, 40, 1, 1, 99]];
-  expect([...encode(turn)]).toEqual([4, ...answers, ...appends]);
+  expect([...encode(iteration)]).toEqual([4, ...answers, ...appends]);
 });
 
 test('in a cluster of an earlier version, messages are sent singly, as earlier releases read them', () => {
-  const turn = [answer(3, 7, 20), append(5, 8, 30), append(6, 1, 40)];
-  const reader = new ByteReader(encode(turn, false));
-  expect(Array.from({ length: reader.varint() }, () => readDataMessage(reader))).toEqual(turn);
+  const iteration = [answer(3, 7, 20), append(5, 8, 30), append(6, 1, 40)];
+  const reader = new ByteReader(encode(iteration, false));
+  expect(Array.from({ length: reader.varint() }, () => readDataMessage(reader))).toEqual(iteration);
   reader.end();
 });
 

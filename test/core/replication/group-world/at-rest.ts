@@ -8,22 +8,22 @@ import type { ErasureCodec } from '../../../../src/core/erasure/erasure-codec.js
 import { hashOfPartition } from '../../../../src/core/store/snapshot/state-hash.js';
 import type { GroupLinks } from './group-links.js';
 import { LAYOUT, type GroupNode, type GroupNodes } from './group-nodes.js';
-import type { PromisedValues } from './promised-values.js';
+import type { AcknowledgedValues } from './promised-values.js';
 import type { SegmentRebuilds } from './segment-rebuilds.js';
 
-export interface GroupAtRestDeps {
+export interface QuiescenceCheckerDeps {
   readonly k: number;
   readonly codec: ErasureCodec;
   readonly nodes: GroupNodes;
   readonly links: GroupLinks;
   readonly rebuilds: SegmentRebuilds;
-  readonly promised: PromisedValues;
+  readonly acknowledged: AcknowledgedValues;
 }
 
-export class GroupAtRest {
-  private readonly deps: GroupAtRestDeps;
+export class QuiescenceChecker {
+  private readonly deps: QuiescenceCheckerDeps;
 
-  constructor(deps: GroupAtRestDeps) {
+  constructor(deps: QuiescenceCheckerDeps) {
     this.deps = deps;
   }
 
@@ -43,7 +43,7 @@ export class GroupAtRest {
       }
     }
     if (nodes.all.some(({ replica }) => (replica?.parity?.owed().length ?? 0) > 0)) return false;
-    return links.isQuiet;
+    return links.isIdle;
   }
 
   /**
@@ -70,7 +70,7 @@ export class GroupAtRest {
   private checkValues(node: GroupNode, position: number, nowMs: number): void {
     const store = node.replica?.primary(position)?.store;
     assert(store !== undefined, 'the primary serves');
-    for (const [key, outcomes] of this.deps.promised.of(position)) {
+    for (const [key, outcomes] of this.deps.acknowledged.of(position)) {
       const bytes = new TextEncoder().encode(key);
       assert(this.deps.rebuilds.rebuildFor(node, position, bytes), 'a settled group can rebuild everything');
       const isHit = store.lookUp(bytes, nowMs) === 'hit';
@@ -87,9 +87,9 @@ export class GroupAtRest {
     for (const [number, stripe] of this.sealedStripes()) {
       const expected = new Uint8Array(LAYOUT.sizeBytes(number));
       for (const [position, bytes] of stripe) {
-        const whole = new Uint8Array(expected.length);
-        whole.set(bytes);
-        this.deps.codec.fold(position, whole, parity.parityIndex, expected);
+        const padded = new Uint8Array(expected.length);
+        padded.set(bytes);
+        this.deps.codec.fold(position, padded, parity.parityIndex, expected);
       }
       const shard = parity.shard(number);
       const isSame = shard !== undefined && Buffer.compare(shard, expected) === 0;

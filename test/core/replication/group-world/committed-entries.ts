@@ -35,7 +35,7 @@ export class CommittedEntries {
     const committed = this.committed.get(`${position} ${index}`);
     if (committed === undefined) return;
     for (const member of membersOf(group, this.k, position)) {
-      const state = this.nodes.living(member)?.replica?.state(position);
+      const state = this.nodes.findLive(member)?.replica?.state(position);
       if (state === undefined || state.appliedIndex >= index) continue;
       const held = state.log.entryAt(index)?.bytes;
       const isHeld = held !== undefined && Buffer.compare(held, committed) === 0;

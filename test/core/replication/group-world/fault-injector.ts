@@ -42,11 +42,11 @@ export class FaultInjector {
     if (down.length > 0) nodes.start(prng.pick(down));
   }
 
-  takeSomeOut(): void {
+  removeSome(): void {
     const { prng, nodes, leader } = this.deps;
     const { nodeId } = prng.pick(leader.group.inSync);
     const shardPosition = nodes.all.findIndex((other) => other.nodeId === nodeId);
-    this.takeOut(shardPosition);
+    this.detach(shardPosition);
   }
 
   /**
@@ -57,7 +57,7 @@ export class FaultInjector {
     const { k, prng, nodes, leader } = this.deps;
     const node = prng.pick(nodes.all);
     const { parity } = node.replica ?? {};
-    const isMember = leader.group.inSync.some((member) => nodes.living(member) === node);
+    const isMember = leader.group.inSync.some((member) => nodes.findLive(member) === node);
     if (parity === undefined || !isMember || node.replica?.isInSync !== true || !this.mayLose(node)) return;
     const numbers = parity.listings(prng.below(k)).map(({ number }) => number);
     if (numbers.length === 0) return;
@@ -75,7 +75,7 @@ export class FaultInjector {
     if (node.self === undefined || !this.mayLose(node)) return;
     this.counts.failovers++;
     links.resetAllOf(node);
-    nodes.die(node);
+    nodes.kill(node);
   }
 
   /** Breaks all connections of a node. They can be reopened at once. */
@@ -87,14 +87,14 @@ export class FaultInjector {
    * Removes a node as if it had been paused or partitioned, so that it returns with its memory. A primary steps down
    * first. Returns false if that is not possible now.
    */
-  takeOut(shardPosition: number): boolean {
+  detach(shardPosition: number): boolean {
     const { k, nodes, leader } = this.deps;
     const node = nodes.at(shardPosition);
     const { group } = leader;
-    const member = group.inSync.find((each) => nodes.living(each) === node);
+    const member = group.inSync.find((each) => nodes.findLive(each) === node);
     if (node.replica === undefined || member === undefined || !this.mayLose(node)) return false;
-    const leads = Array.from({ length: k }, (_, p) => primaryOf(group, p)).some((p) => p?.nodeId === node.nodeId);
-    if (leads) {
+    const isPrimary = Array.from({ length: k }, (_, p) => primaryOf(group, p)).some((p) => p?.nodeId === node.nodeId);
+    if (isPrimary) {
       if (node.replica.epoch !== group.epoch) return false;
       node.replica.letGo(group.epoch);
     }
@@ -124,7 +124,7 @@ export class FaultInjector {
   private mayLose(node: GroupNode): boolean {
     const { k, nodes, leader } = this.deps;
     const left = leader.group.inSync.filter((member) => {
-      const living = nodes.living(member);
+      const living = nodes.findLive(member);
       return living !== undefined && living !== node && (living.replica?.parity?.owed().length ?? 0) === 0;
     });
     return left.length >= k;

@@ -23,7 +23,7 @@ interface Pair {
   readonly link: Link;
 }
 
-const LONGEST_STALL_STEPS = 1500;
+const MAX_STALL_STEPS = 1500;
 
 export interface GroupLinksDeps {
   readonly nodes: readonly GroupNode[];
@@ -56,7 +56,7 @@ export class GroupLinks {
   }
 
   /** Whether no message is in flight. */
-  get isQuiet(): boolean {
+  get isIdle(): boolean {
     return this.all.every(({ link }) => link.queue.length === 0);
   }
 
@@ -92,7 +92,7 @@ export class GroupLinks {
   }
 
   /** Notifies a new replica of its node's existing connections. */
-  introduce(node: GroupNode): void {
+  announceLinks(node: GroupNode): void {
     for (const { from, to, link } of this.all) {
       if (from === node && to.self !== undefined && link.up) node.replica?.onConnected(to.self);
     }
@@ -104,10 +104,10 @@ export class GroupLinks {
     const pairs = this.pairs();
     if (pairs.length === 0) return;
     const { link } = prng.pick(pairs);
-    link.stalledUntil = steps() + prng.below(LONGEST_STALL_STEPS);
+    link.stalledUntil = steps() + prng.below(MAX_STALL_STEPS);
   }
 
-  endStalls(): void {
+  clearStalls(): void {
     for (const { link } of this.all) link.stalledUntil = 0;
   }
 

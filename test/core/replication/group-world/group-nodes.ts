@@ -74,15 +74,15 @@ export class GroupNodes {
   }
 
   /** Returns the node that runs exactly this incarnation. */
-  living(member: GroupMember): GroupNode | undefined {
+  findLive(member: GroupMember): GroupNode | undefined {
     return this.all.find(({ self }) => self !== undefined && sameMember(self, member));
   }
 
   /** Returns the node that considers itself the primary of the partition, or any one if there are several. */
   serving(position: number): GroupNode | undefined {
     const first = this.deps.prng.below(this.all.length);
-    const inTurn = [...this.all.slice(first), ...this.all.slice(0, first)];
-    return inTurn.find(({ replica }) => replica?.primary(position)?.serving === true);
+    const rotated = [...this.all.slice(first), ...this.all.slice(0, first)];
+    return rotated.find(({ replica }) => replica?.primary(position)?.serving === true);
   }
 
   /** Starts a new incarnation of a node that is down. */
@@ -98,7 +98,7 @@ export class GroupNodes {
   }
 
   /** Kills a node, which loses all its data. */
-  die(node: GroupNode): void {
+  kill(node: GroupNode): void {
     node.self = undefined;
     node.replica = undefined;
   }

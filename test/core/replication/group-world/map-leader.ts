@@ -41,7 +41,7 @@ export class MapLeader {
 
   /** Makes one change to the map, if any is due. */
   plan(nowMs: number): void {
-    if (this.removeDead() || this.letJoin(nowMs) || this.stopJoiningOfDead()) return;
+    if (this.removeDead() || this.admitLearners(nowMs) || this.removeDeadLearners()) return;
     this.promoteComplete(nowMs);
   }
 
@@ -66,13 +66,13 @@ export class MapLeader {
   }
 
   private removeDead(): boolean {
-    const dead = this.group.inSync.find((member) => this.nodes.living(member) === undefined);
+    const dead = this.group.inSync.find((member) => this.nodes.findLive(member) === undefined);
     if (dead !== undefined) this.remove(dead);
     return dead !== undefined;
   }
 
   /** Makes every running non-member a learner, and restarts a failed attempt. */
-  private letJoin(nowMs: number): boolean {
+  private admitLearners(nowMs: number): boolean {
     const { id, epoch, inSync, joining } = this.group;
     const reports = this.nodes.all.flatMap(({ replica }) => replica?.report(nowMs) ?? []);
     const brokenJoins = new Set(reports.flatMap((report) => report.brokenJoins.map(({ joinIndex }) => joinIndex)));
@@ -88,11 +88,11 @@ export class MapLeader {
     return false;
   }
 
-  private stopJoiningOfDead(): boolean {
+  private removeDeadLearners(): boolean {
     const { id, joining } = this.group;
-    const gone = joining.find((member) => this.nodes.living(member) === undefined);
-    if (gone === undefined) return false;
-    this.command({ type: 'stop-joining', group: id, member: gone, joinIndex: gone.joinIndex });
+    const dead = joining.find((member) => this.nodes.findLive(member) === undefined);
+    if (dead === undefined) return false;
+    this.command({ type: 'stop-joining', group: id, member: dead, joinIndex: dead.joinIndex });
     return true;
   }
 
@@ -105,8 +105,8 @@ export class MapLeader {
     for (const { nodeId, incarnation, joinIndex } of joining) {
       const before = this.map;
       const member = { nodeId, incarnation };
-      const concerned = declarations.filter((d) => sameMember(d.learner, member) && d.joinIndex === joinIndex);
-      this.command({ type: 'promote', group: id, epoch, member, joinIndex, declarations: concerned });
+      const matching = declarations.filter((d) => sameMember(d.learner, member) && d.joinIndex === joinIndex);
+      this.command({ type: 'promote', group: id, epoch, member, joinIndex, declarations: matching });
       if (this.map === before) continue;
       this.counts.promotions++;
       return;

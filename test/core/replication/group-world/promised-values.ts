@@ -18,7 +18,7 @@ export interface WriteInFlight {
   readonly by: Primary;
 }
 
-export class PromisedValues {
+export class AcknowledgedValues {
   /** Writes that have been acknowledged. */
   acknowledged = 0;
   private inProgress: WriteInFlight[] = [];
@@ -36,13 +36,13 @@ export class PromisedValues {
 
   /** Acknowledges the writes of `by` up to the committed `index`. */
   onCommitted(position: number, index: number, by: Primary | undefined): void {
-    const isOver = (write: WriteInFlight): boolean =>
+    const isFinished = (write: WriteInFlight): boolean =>
       write.position === position && write.index <= index && write.by === by;
-    const over = this.inProgress.filter(isOver);
-    this.acknowledged += over.length;
-    this.inProgress = this.inProgress.filter((write) => !isOver(write));
+    const finished = this.inProgress.filter(isFinished);
+    this.acknowledged += finished.length;
+    this.inProgress = this.inProgress.filter((write) => !isFinished(write));
     // In log order, the key can hold only the last acknowledged value or one that is still in flight.
-    for (const { key, value } of over) {
+    for (const { key, value } of finished) {
       const later = this.inProgress.filter((write) => write.by === by && write.key === key);
       this.expected.get(position)?.set(key, new Set([value, ...later.map((write) => write.value)]));
     }

@@ -14,9 +14,9 @@ interface Delivered {
   readonly message: Append | AppendReply;
 }
 
-const DELIVERED_KEPT = 400;
+const HISTORY_SIZE = 400;
 
-export class RepeatedMessages {
+export class MessageDuplicator {
   private readonly nodes: GroupNodes;
   private readonly prng: Prng;
   private readonly delivered: Delivered[] = [];
@@ -29,18 +29,18 @@ export class RepeatedMessages {
   onDelivered(from: GroupMember, to: GroupMember, message: DataMessage): void {
     if (message.type !== 'append-reply' && message.type !== 'append') return;
     const delivered = { from, to, message };
-    if (this.delivered.length < DELIVERED_KEPT) this.delivered.push(delivered);
-    else this.delivered[this.prng.below(DELIVERED_KEPT)] = delivered;
+    if (this.delivered.length < HISTORY_SIZE) this.delivered.push(delivered);
+    else this.delivered[this.prng.below(HISTORY_SIZE)] = delivered;
   }
 
   /** Redelivers a message, and returns the receiver, whose effects must be executed. */
-  deliverAgain(nowMs: number): GroupNode | undefined {
+  redeliver(nowMs: number): GroupNode | undefined {
     if (this.delivered.length === 0) return undefined;
-    const tempting = this.delivered.filter((delivered) => this.isTempting(delivered));
-    const { from, to, message } = this.prng.pick(tempting.length > 0 ? tempting : this.delivered);
-    const receiver = this.nodes.living(to);
+    const plausible = this.delivered.filter((delivered) => this.isPlausible(delivered));
+    const { from, to, message } = this.prng.pick(plausible.length > 0 ? plausible : this.delivered);
+    const receiver = this.nodes.findLive(to);
     // A message that breaks a learner's stream aborts its attempt, and would keep it from ever completing.
-    if (this.nodes.living(from) === undefined || receiver === undefined || message.joinIndex > 0) return undefined;
+    if (this.nodes.findLive(from) === undefined || receiver === undefined || message.joinIndex > 0) return undefined;
     receiver.replica?.onMessage(from, structuredClone(message), nowMs);
     return receiver;
   }
@@ -48,9 +48,9 @@ export class RepeatedMessages {
   /**
    * Selects messages of an earlier epoch about entries that the receiver has not committed. They must have no effect.
    */
-  private isTempting({ to, message }: Delivered): boolean {
+  private isPlausible({ to, message }: Delivered): boolean {
     if (message.joinIndex > 0) return false;
-    const replica = this.nodes.living(to)?.replica;
+    const replica = this.nodes.findLive(to)?.replica;
     if (replica === undefined || message.epoch >= replica.epoch) return false;
     if (message.type === 'append') {
       const applied = replica.state(message.position)?.appliedIndex ?? Infinity;

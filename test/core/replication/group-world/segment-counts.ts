@@ -12,15 +12,15 @@ export class SegmentCounts {
     sentAgain: 0,
   };
   /** The received segments, by incarnation, position, number and checksum. */
-  private readonly takenIn = new Set<string>();
+  private readonly received = new Set<string>();
 
   onDelivered(to: GroupMember, message: DataMessage): void {
     if (message.type === 'transfer-segment') {
       const { position, image } = message;
       const name = `${to.incarnation} ${position} ${image.number} ${image.checksum}`;
       this.counts.sent++;
-      if (this.takenIn.has(name)) this.counts.sentAgain++;
-      this.takenIn.add(name);
+      if (this.received.has(name)) this.counts.sentAgain++;
+      this.received.add(name);
     }
     if (message.type !== 'transfer-facts') return;
     if (message.records.length > 0) this.counts.keptFolded++;

@@ -12,7 +12,7 @@ import { neededFor } from '../../../../src/core/store/records-needed.js';
 import { segmentOf } from '../../../../src/core/store/segments/layout.js';
 import { LAYOUT, type GroupNode, type GroupNodes } from './group-nodes.js';
 
-const MAX_FOR_ONE_KEY = 100;
+const MAX_REBUILDS_PER_KEY = 100;
 
 export class SegmentRebuilds {
   /** Segments that were brought back into a store. */
@@ -45,7 +45,7 @@ export class SegmentRebuilds {
   rebuildFor(node: GroupNode, position: number, key: Uint8Array): boolean {
     const store = node.replica?.state(position)?.store;
     if (store === undefined) return false;
-    for (let tries = 0; tries < MAX_FOR_ONE_KEY; tries++) {
+    for (let tries = 0; tries < MAX_REBUILDS_PER_KEY; tries++) {
       const [needed] = neededFor(store, key, true);
       if (needed === undefined) return true;
       if (!this.rebuild(node, position, segmentOf(needed))) return false;
@@ -115,7 +115,7 @@ function heldOf(
   const segment = named.find((each) => each.position === position);
   const found = given.find((each) => each.position === position && each.checksum === segment?.checksum);
   if (found === undefined) return null;
-  const whole = new Uint8Array(sizeBytes);
-  whole.set(found.bytes);
-  return whole;
+  const padded = new Uint8Array(sizeBytes);
+  padded.set(found.bytes);
+  return padded;
 }

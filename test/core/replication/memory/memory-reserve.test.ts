@@ -7,7 +7,7 @@ import {
   type NodeShape,
 } from '../../../../src/core/replication/memory/memory-reserve.js';
 import { NodeMemory } from '../../../../src/core/replication/memory/node-memory.js';
-import { KeptSums } from '../../../../src/core/replication/resync/kept-sums.js';
+import { MemorySumsCache } from '../../../../src/core/replication/resync/kept-sums.js';
 import { SegmentLayout, STANDARD_LAYOUT } from '../../../../src/core/store/segments/layout.js';
 import { SlabPool } from '../../../../src/core/store/segments/slab-pool.js';
 
@@ -84,14 +84,14 @@ describe('the memory of a node', () => {
     const memory = memoryOf('noeviction');
     const free = memory.freeBytes;
     const use = (heldBytes: number) =>
-      memory.join({ sums: new KeptSums(() => ({ heldBytes, promisedBytes: 0 })), parityBytes: 0 });
+      memory.join({ sums: new MemorySumsCache(() => ({ heldBytes, reservedBytes: 0 })), parityBytes: 0 });
     use(free / 2);
     expect(memory.mostPlaces(5)).toBe(10);
     use(free / 3 + 10);
     expect(memory.mostPlaces(5)).toBe(5);
     // An eviction policy frees memory.
     const evicting = memoryOf('lru');
-    evicting.join({ sums: new KeptSums(() => ({ heldBytes: free, promisedBytes: 0 })), parityBytes: 0 });
+    evicting.join({ sums: new MemorySumsCache(() => ({ heldBytes: free, reservedBytes: 0 })), parityBytes: 0 });
     expect(evicting.mostPlaces(5)).toBeGreaterThan(50);
   });
 });

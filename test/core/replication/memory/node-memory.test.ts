@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { NodeMemory, type MemoryUser } from '../../../../src/core/replication/memory/node-memory.js';
-import { KeptSums } from '../../../../src/core/replication/resync/kept-sums.js';
+import { MemorySumsCache } from '../../../../src/core/replication/resync/kept-sums.js';
 import type { EvictionPolicy } from '../../../../src/core/store/reclaim/eviction-policy.js';
 import { STANDARD_LAYOUT } from '../../../../src/core/store/segments/layout.js';
 import { SlabPool } from '../../../../src/core/store/segments/slab-pool.js';
@@ -21,7 +21,7 @@ function full(policy: EvictionPolicy, ...parityMib: readonly number[]): NodeMemo
 
 // Parity is allocated from the pool. Without parity, the test allocates the same amount separately.
 const user = (bytes: number): MemoryUser => ({
-  sums: new KeptSums(() => ({ heldBytes: bytes, promisedBytes: 0 })),
+  sums: new MemorySumsCache(() => ({ heldBytes: bytes, reservedBytes: 0 })),
   parityBytes: bytes,
 });
 
@@ -40,11 +40,11 @@ test.each(['lru', 'ttl'] as const)(
 
 test('a full node notifies all primaries when those that it asked do not free memory', () => {
   const memory = full('lru', 31, 1);
-  memory.onCalled(true);
+  memory.onReclaimRequested(true);
   expect(memory.pressureFor(MIB, false)).toBe('relieving');
-  memory.onCalled(false);
+  memory.onReclaimRequested(false);
   expect(memory.pressureFor(MIB, false)).toBe('full');
-  memory.onEase();
+  memory.onShortageEnded();
   memory.onReclaim(false);
   expect(memory.pressureFor(MIB, false)).toBe('relieving');
 });
@@ -71,7 +71,7 @@ test('a reset to a limit that is too low for the shard positions leaves memory f
   const shape = { k: 2, m: 1, layout: STANDARD_LAYOUT, shardCounts: { data: 8, parity: 4 } };
   const memory = new NodeMemory(new SlabPool(), rules, shape);
   rules.maxBytes = 16 * MIB;
-  memory.followLimit();
+  memory.applyLimit();
   memory.join(user(4 * MIB));
   expect(memory.isShort).toBe(false);
 });

@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
-import { KeptSums } from '../../../../src/core/replication/resync/kept-sums.js';
+import { MemorySumsCache } from '../../../../src/core/replication/resync/kept-sums.js';
 
-function counted(): { readonly sums: KeptSums; readonly held: { bytes: number } } {
+function counted(): { readonly sums: MemorySumsCache; readonly held: { bytes: number } } {
   const held = { bytes: 1 };
-  return { sums: new KeptSums(() => ({ heldBytes: held.bytes, promisedBytes: 0 })), held };
+  return { sums: new MemorySumsCache(() => ({ heldBytes: held.bytes, reservedBytes: 0 })), held };
 }
 
 test('a sum is computed once, and again after a possible change', () => {
@@ -11,7 +11,7 @@ test('a sum is computed once, and again after a possible change', () => {
   expect(sums.now.heldBytes).toBe(1);
   held.bytes = 2;
   expect(sums.now.heldBytes).toBe(1);
-  sums.forget();
+  sums.invalidate();
   expect(sums.now.heldBytes).toBe(2);
 });
 

@@ -2,12 +2,12 @@ import { beforeEach, describe, expect, it } from 'vitest';
 import { erasureCode } from '../../../../src/core/erasure/erasure-code.js';
 import { ErasureCodec } from '../../../../src/core/erasure/erasure-codec.js';
 import { loopKernel } from '../../../../src/core/erasure/xor-kernel.js';
-import type { SegmentListing, TransferFacts } from '../../../../src/core/replication/messages.js';
+import type { SegmentListing, TransferMetadata } from '../../../../src/core/replication/messages.js';
 import { ParityShards } from '../../../../src/core/replication/parity-shards.js';
 import { ReusableShards, SegmentCandidates } from '../../../../src/core/replication/resync/reusable-segments.js';
 import { hashBytes } from '../../../../src/core/store/segments/byte-hash.js';
 import type { PartitionStore } from '../../../../src/core/store/segments/partition-store.js';
-import { copyOfSegment, factsOf } from '../../../../src/core/store/segments/segment-table.js';
+import { copyOfSegment, metadataOf } from '../../../../src/core/store/segments/segment-table.js';
 import { SlabPool } from '../../../../src/core/store/segments/slab-pool.js';
 import { hashOfPartition } from '../../../../src/core/store/snapshot/state-hash.js';
 import { SMALL_LAYOUT } from '../../store/store-fixture.js';
@@ -24,10 +24,10 @@ function filled(): PartitionStore {
 }
 
 /** Copies the metadata of a segment as a message would, so that the store may change afterwards. */
-function factsMessage(store: PartitionStore, number: number, form: 'raw' | 'folded' = 'raw'): TransferFacts {
+function metadataMessage(store: PartitionStore, number: number, form: 'raw' | 'folded' = 'raw'): TransferMetadata {
   const { length } = store.table.get(number);
   const records = form === 'folded' ? store.liveRecords(number) : new Int32Array(0);
-  const facts = factsOf(store.table.get(number));
+  const facts = metadataOf(store.table.get(number));
   return { type: 'transfer-facts', group: 0, position: 0, joinIndex: 1, index: 1, facts, length, records };
 }
 
@@ -58,7 +58,7 @@ describe('raw segments that a data holder has kept', () => {
   });
 
   it('become the segments of another store, with the records that are live by then', () => {
-    const messages = listed.map(({ number }) => factsMessage(before, number));
+    const messages = listed.map(({ number }) => metadataMessage(before, number));
     const sent = emptyPartition();
     for (const { number } of listed) sent.restoreSegment(copyOfSegment(before.table.get(number)));
     before.clear();
@@ -82,7 +82,7 @@ describe('raw segments that a data holder has kept', () => {
 
   it('are refused permanently when their bytes have changed', () => {
     const { number } = firstOf(listed);
-    const message = factsMessage(before, number);
+    const message = metadataMessage(before, number);
     before.table.get(number).bytes[40] = 99;
     decidedBy(candidates, listed);
     expect(candidates.restore(emptyPartition(), message)).toBe(false);
@@ -92,7 +92,7 @@ describe('raw segments that a data holder has kept', () => {
 
   it('are refused when the number was reused, although the checksum is the same', () => {
     const { number } = firstOf(listed);
-    const message = factsMessage(before, number);
+    const message = metadataMessage(before, number);
     decidedBy(candidates, listed);
     const again = { ...message, facts: { ...message.facts, serial: message.facts.serial + 1 } };
     expect(candidates.restore(emptyPartition(), again)).toBe(false);
@@ -101,7 +101,7 @@ describe('raw segments that a data holder has kept', () => {
   it('release their memory on request', () => {
     before.clear();
     expect(before.pool.blockBytes).toBe(candidates.heldBytes);
-    candidates.giveUp();
+    candidates.discard();
     expect(before.pool.blockBytes).toBe(0);
   });
 });
@@ -136,22 +136,22 @@ describe('shards that a parity holder has kept', () => {
   });
 
   it('are kept whole or not at all', () => {
-    const gone = firstOf(listOf(1)).number;
+    const released = firstOf(listOf(1)).number;
     const decided: (readonly number[])[] = [];
     kept.at(0).onList(listOf(0), (numbers) => decided.push(numbers));
     kept.at(1).onList(
-      listOf(1).filter(({ number }) => number !== gone),
+      listOf(1).filter(({ number }) => number !== released),
       (numbers) => decided.push(numbers),
     );
-    expect(decided[0]).not.toContain(gone);
+    expect(decided[0]).not.toContain(released);
     expect(decided[0]).toHaveLength(listOf(0).length - 1);
-    expect(shards.contributions(gone)).toEqual([]);
+    expect(shards.contributions(released)).toEqual([]);
   });
 
   it('are discarded when waiting for the other lists times out', () => {
     let decided: readonly number[] | undefined;
     kept.at(0).onList(listOf(0), (numbers) => (decided = numbers));
-    kept.at(0).giveUp();
+    kept.at(0).discard();
     expect(decided).toEqual([]);
     expect(shards.heldBytes).toBe(0);
     kept.at(1).onList(listOf(1), (numbers) => (decided = [...numbers, -1]));
@@ -163,7 +163,7 @@ describe('shards that a parity holder has kept', () => {
     const taken = new Uint8Array(8);
     const [number, checksum] = [1 + Math.max(...listOf(1).map((listing) => listing.number)), hashBytes(taken, 8, 0)];
     shards.fold(1, number, taken, checksum);
-    kept.at(0).giveUp();
+    kept.at(0).discard();
     expect(shards.listings(0)).toEqual(listOf(0));
     expect(shards.listings(1)).toEqual([...listOf(1), { number, checksum }]);
   });
@@ -173,14 +173,14 @@ describe('shards that a parity holder has kept', () => {
     for (const position of [0, 1]) kept.at(position).onList(listOf(position), () => undefined);
     const folded = emptyPartition();
     for (const { number } of listOf(0)) {
-      expect(kept.at(0).restore(folded, factsMessage(primary, number, 'folded'))).toBe(true);
+      expect(kept.at(0).restore(folded, metadataMessage(primary, number, 'folded'))).toBe(true);
     }
     const raw = emptyPartition();
     const { number, checksum } = firstOf(listOf(0));
     expect(hashBytes(primary.table.get(number).bytes, primary.table.get(number).length, 0)).toBe(checksum);
     for (const listing of listOf(0)) {
       const { bytes, length } = primary.table.get(listing.number);
-      raw.restoreSegment({ ...factsOf(primary.table.get(listing.number)), bytes: bytes.slice(0, length) });
+      raw.restoreSegment({ ...metadataOf(primary.table.get(listing.number)), bytes: bytes.slice(0, length) });
       raw.dropBytes(listing.number);
     }
     expect(hashOfPartition(folded)).toBe(hashOfPartition(raw));
@@ -190,7 +190,7 @@ describe('shards that a parity holder has kept', () => {
   it('refuse metadata whose records differ from the live ones', () => {
     const primary = stores[0] ?? emptyPartition();
     for (const position of [0, 1]) kept.at(position).onList(listOf(position), () => undefined);
-    const message = factsMessage(primary, firstOf(listOf(0)).number, 'folded');
+    const message = metadataMessage(primary, firstOf(listOf(0)).number, 'folded');
     const short = { ...message, records: message.records.slice(2) };
     expect(kept.at(0).restore(emptyPartition(), short)).toBe(false);
   });

@@ -8,9 +8,9 @@ const SEGMENT_BYTES = 256 * 1024;
 
 describe('transfer pacing', () => {
   it('never exceeds its rate, over any interval, by more than the burst and one segment', () => {
-    const moments = fc.array(fc.tuple(fc.nat(300), fc.integer({ min: 1, max: SEGMENT_BYTES })), { minLength: 1 });
+    const sends = fc.array(fc.tuple(fc.nat(300), fc.integer({ min: 1, max: SEGMENT_BYTES })), { minLength: 1 });
     fc.assert(
-      fc.property(fc.integer({ min: 1_000, max: 50_000_000 }), moments, (bytesPerSecond, list) => {
+      fc.property(fc.integer({ min: 1_000, max: 50_000_000 }), sends, (bytesPerSecond, list) => {
         const flow = new TransferPace({ bytesPerSecond, backlogBytes: () => 0 }).flowTo(TO);
         let nowMs = 0;
         const cuts: { readonly atMs: number; readonly bytes: number }[] = [];

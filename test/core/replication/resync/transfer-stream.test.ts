@@ -1,7 +1,7 @@
 /** Tests which missing segments a transfer stream has rebuilt while other segments are in flight to the learner. */
 import { expect, test } from 'vitest';
 import { EMPTY_HEADER } from '../../../../src/core/replication/codecs/entry-codec.js';
-import type { TransferTaken } from '../../../../src/core/replication/messages.js';
+import type { TransferAck } from '../../../../src/core/replication/messages.js';
 import { PartitionLog } from '../../../../src/core/replication/partition-log.js';
 import type { StreamFlow } from '../../../../src/core/replication/resync/transfer-pace.js';
 import { TransferStream } from '../../../../src/core/replication/resync/transfer-stream.js';
@@ -39,7 +39,7 @@ class Flow implements StreamFlow {
   }
 }
 
-interface Begun {
+interface StartedStream {
   readonly store: PartitionStore;
   readonly stream: TransferStream;
   readonly flow: Flow;
@@ -47,7 +47,7 @@ interface Begun {
 }
 
 /** Returns a stream to an empty learner, and the numbers of the segments to send. */
-function begun(): Begun {
+function startStream(): StartedStream {
   const { store } = recordedStore();
   const { partition } = store;
   for (let i = 0; partition.sealedListings().length < SEGMENTS; i++) {
@@ -57,7 +57,7 @@ function begun(): Begun {
   const stream = new TransferStream({ group: 0, position: 0 }, JOIN_INDEX, flow);
   stream.begin(partition, new PartitionLog(0, 0), 1, EMPTY_HEADER);
   expect(types(stream, NOW_MS)).toEqual(['transfer-begin']);
-  stream.onKept({ ...NAME, type: 'transfer-kept', joinIndex: JOIN_INDEX, form: 'raw', numbers: [] }, NOW_MS);
+  stream.onRetained({ ...NAME, type: 'transfer-kept', joinIndex: JOIN_INDEX, form: 'raw', numbers: [] }, NOW_MS);
   return { store: partition, stream, flow, sealed: partition.sealedListings().map(({ number }) => number) };
 }
 
@@ -66,30 +66,30 @@ function types(stream: TransferStream, nowMs: number): string[] {
   return stream.takeReady(0, 1, nowMs).map(({ type }) => type);
 }
 
-function taken(number: number): TransferTaken {
+function taken(number: number): TransferAck {
   return { ...NAME, type: 'transfer-taken', joinIndex: JOIN_INDEX, number, index: 0, digest: 0 };
 }
 
 /** Returns a stream whose only resident segments are those that fill its window. */
-function almostNothingHere(): Begun {
-  const found = begun();
+function mostlyNonResident(): StartedStream {
+  const found = startStream();
   for (const number of found.sealed.slice(WINDOW)) found.store.dropBytes(number);
   return found;
 }
 
 test('the next segment is rebuilt while the window is full', () => {
-  const { store, stream, sealed } = almostNothingHere();
+  const { store, stream, sealed } = mostlyNonResident();
   expect(stream.cut(store, 0, true, NOW_MS)).toEqual(sealed.slice(WINDOW, WINDOW + 8));
   expect(types(stream, NOW_MS)).toHaveLength(WINDOW);
 });
 
 test('nothing is rebuilt ahead while memory is low', () => {
-  const { store, stream } = almostNothingHere();
+  const { store, stream } = mostlyNonResident();
   expect(stream.cut(store, 0, false, NOW_MS)).toEqual([]);
 });
 
 test('a silent learner is probed, although there are segments to rebuild meanwhile', () => {
-  const { store, stream } = almostNothingHere();
+  const { store, stream } = mostlyNonResident();
   stream.cut(store, 0, true, NOW_MS);
   stream.takeReady(0, 1, NOW_MS);
   expect(stream.cut(store, 0, true, NOW_MS + 100)).toHaveLength(8);
@@ -99,7 +99,7 @@ test('a silent learner is probed, although there are segments to rebuild meanwhi
 });
 
 test('a learner with nothing in flight is not probed, however long others hold the window', () => {
-  const { store, stream, flow } = begun();
+  const { store, stream, flow } = startStream();
   flow.inProgress = WINDOW;
   stream.cut(store, 0, true, NOW_MS + 1_000);
   expect(types(stream, NOW_MS + 1_000)).toEqual([]);
@@ -109,7 +109,7 @@ test('a learner with nothing in flight is not probed, however long others hold t
 });
 
 test('a probe whose reply is lost is repeated, although all segments in flight have been acknowledged', () => {
-  const { store, stream, sealed } = begun();
+  const { store, stream, sealed } = startStream();
   stream.cut(store, 0, true, NOW_MS);
   stream.takeReady(0, 1, NOW_MS);
   stream.cut(store, 0, true, NOW_MS + 300);
@@ -120,7 +120,7 @@ test('a probe whose reply is lost is repeated, although all segments in flight h
 });
 
 test('the latency of a segment counts from when it is sent, not from when it was captured', () => {
-  const { store, stream, flow, sealed } = begun();
+  const { store, stream, flow, sealed } = startStream();
   stream.cut(store, 0, true, NOW_MS);
   stream.takeReady(0, 1, NOW_MS + 500);
   stream.onAcknowledged(taken(sealed[0] ?? 0), NOW_MS + 510);
@@ -128,7 +128,7 @@ test('the latency of a segment counts from when it is sent, not from when it was
 });
 
 test('a broken stream releases its part of the window', () => {
-  const { store, stream, flow } = begun();
+  const { store, stream, flow } = startStream();
   stream.cut(store, 0, true, NOW_MS);
   stream.break();
   expect(flow.hasEnded).toBe(true);

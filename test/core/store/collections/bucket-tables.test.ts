@@ -4,16 +4,16 @@ import { fromLatin1, toLatin1 } from '../../../../src/base/bytes.js';
 import { Prng } from '../../../../src/base/prng.js';
 import { pagedBucketOf } from '../../../../src/core/store/collections/bucket-tables.js';
 import { type Field, fieldsIn } from '../../../../src/core/store/collections/fields.js';
-import { pageIn } from '../../../../src/core/store/collections/hash-answers.js';
+import { decodePage } from '../../../../src/core/store/collections/hash-answers.js';
 import { NO_LIMIT } from '../../../../src/core/store/reclaim/memory-limiter.js';
 import { recordsNeeded } from '../../../../src/core/store/records-needed.js';
 import { ALWAYS, type FieldQuery, type HashChange, type KeyWrite } from '../../../../src/core/store/requests.js';
 import { SegmentKvStore } from '../../../../src/core/store/segment-kv-store.js';
 import { segmentOf } from '../../../../src/core/store/segments/layout.js';
 import { runs } from '../../../support/effort.js';
-import { leftoversIn } from '../../../support/leftovers.js';
+import { findLeaks } from '../../../support/leftovers.js';
 
-const OLD_RULES = { ...NO_LIMIT, knowsCollections: true } as const;
+const OLD_RULES = { ...NO_LIMIT, supportsCollections: true } as const;
 const NEW_RULES = { ...OLD_RULES, hasSmallRecords: true } as const;
 const NEWEST_RULES = { ...NEW_RULES, hasLargeElements: true } as const;
 
@@ -72,7 +72,7 @@ class Collection {
     restore([...dropped.keys()]);
   }
 
-  expectWhole(): void {
+  expectComplete(): void {
     const texts = (fields: readonly Field[]): string[] =>
       fields.map(({ name, value }) => `${toLatin1(name)} ${value.length} ${parseInt(toLatin1(value.slice(0, 6)))}`);
     const expected = [...this.model].map(([name, value]) => `${name} ${value.length} ${parseInt(value)}`).sort();
@@ -80,7 +80,7 @@ class Collection {
     const scanned: Field[] = [];
     let from = 0;
     do {
-      const page = pageIn(this.ask({ type: 'page', from, limit: 7 }));
+      const page = decodePage(this.ask({ type: 'page', from, limit: 7 }));
       scanned.push(...page.fields);
       from = page.next;
     } while (from !== 0);
@@ -111,13 +111,13 @@ test.each(['whole', 'degraded'])('a %s collection keeps its fields in every layo
         collection.key = key;
       }
       layouts.add(collection.layout);
-      if (step % 5 === 0) collection.expectWhole();
+      if (step % 5 === 0) collection.expectComplete();
     }
     const { segmentStore } = store;
-    while (segmentStore.values.remains.isDue) segmentStore.values.remains.step(Infinity);
-    expect(leftoversIn(segmentStore)).toBeUndefined();
+    while (segmentStore.values.lazyFree.isDue) segmentStore.values.lazyFree.step(Infinity);
+    expect(findLeaks(segmentStore)).toBeUndefined();
     store.apply({ type: 'delete', key: collection.key, condition: ALWAYS });
-    segmentStore.values.remains.step(Infinity);
+    segmentStore.values.lazyFree.step(Infinity);
     expect(segmentStore.partition.index.size).toBe(0);
   }
   expect([...layouts].sort()).toEqual(['large root', 'missing', 'mixed', 'one record', 'paged', 'unpaged']);

@@ -4,7 +4,7 @@ import { ByteWriter } from '../../../../src/base/byte-writer.js';
 import { EMPTY_BYTES, fromLatin1, toLatin1 } from '../../../../src/base/bytes.js';
 import { Prng } from '../../../../src/base/prng.js';
 import { encodeFields, type Field, fieldsIn } from '../../../../src/core/store/collections/fields.js';
-import { namedFieldsIn } from '../../../../src/core/store/collections/hash-answers.js';
+import { decodeNamedFields } from '../../../../src/core/store/collections/hash-answers.js';
 import { decodeChange, encodeChange } from '../../../../src/core/store/collections/hash-codec.js';
 import type { FieldQuery, HashChange, WriteReply } from '../../../../src/core/store/requests.js';
 import { SegmentKvStore } from '../../../../src/core/store/segment-kv-store.js';
@@ -16,7 +16,7 @@ const key = fromLatin1('hash');
 const describeField = ({ name, value, expiresAtMs }: Field): string =>
   `${toLatin1(name)} ${value.length} ${expiresAtMs}`;
 
-class Scene {
+class Scenario {
   isDue = false;
   nowMs = 1_000;
   readonly store: SegmentKvStore;
@@ -25,7 +25,7 @@ class Scene {
     const watch = new KeyWatch();
     watch.onSweepDue = () => (this.isDue = true);
     this.store = new SegmentKvStore({ keyEvents: new KeyEventBuffer(watch) });
-    const formats = { knowsCollections: true, hasSmallRecords: true, hasLargeElements: true } as const;
+    const formats = { supportsCollections: true, hasSmallRecords: true, hasLargeElements: true } as const;
     this.store.setMemoryRules({ ...this.store.memoryRules, ...formats });
   }
 
@@ -52,44 +52,44 @@ class Scene {
 test.each([4, 60, 1_500])(
   'a hash of up to %i fields agrees with a model while sweeps and writes interleave',
   (size) => {
-    const [scene, prng] = [new Scene(), new Prng(size)];
+    const [scenario, prng] = [new Scenario(), new Prng(size)];
     const model = new Map<string, Field>();
     const check = (): void =>
       expect(
-        fieldsIn(scene.read({ type: 'all' }) ?? EMPTY_BYTES)
+        fieldsIn(scenario.read({ type: 'all' }) ?? EMPTY_BYTES)
           .map(describeField)
           .sort(),
       ).toEqual([...model.values()].map(describeField).sort());
     for (let step = 0; step < 3_000; step++) {
-      scene.pass(prng.below(3));
-      for (const [text, { expiresAtMs = Infinity }] of model) if (expiresAtMs <= scene.nowMs) model.delete(text);
+      scenario.pass(prng.below(3));
+      for (const [text, { expiresAtMs = Infinity }] of model) if (expiresAtMs <= scenario.nowMs) model.delete(text);
       const text = `field:${prng.below(size)}`;
       const name = fromLatin1(text);
-      const [found] = namedFieldsIn(scene.read({ type: 'fields', names: [name] }), [name]);
+      const [found] = decodeNamedFields(scenario.read({ type: 'fields', names: [name] }), [name]);
       const expected = model.get(text);
       expect(found && describeField(found)).toBe(expected && describeField(expected));
       if (prng.chance(1, 8))
-        expect(scene.change({ type: 'remove', names: [name] })).toMatchObject({ count: Number(model.delete(text)) });
+        expect(scenario.change({ type: 'remove', names: [name] })).toMatchObject({ count: Number(model.delete(text)) });
       else {
         const value = new Uint8Array(prng.chance(1, 100) ? 40_000 : prng.below(200)).fill(0x80);
         const field = {
           name,
           value,
-          expiresAtMs: prng.chance(1, 3) ? undefined : scene.nowMs + 1 + prng.below(2 * size),
+          expiresAtMs: prng.chance(1, 3) ? undefined : scenario.nowMs + 1 + prng.below(2 * size),
         };
-        expect(scene.change({ type: 'set', fields: [field] })).toMatchObject({ count: Number(!model.has(text)) });
+        expect(scenario.change({ type: 'set', fields: [field] })).toMatchObject({ count: Number(!model.has(text)) });
         model.set(text, field);
       }
       if (step % 100 === 0) check();
     }
-    for (let step = 0; step < 200; step++) scene.pass(100);
+    for (let step = 0; step < 200; step++) scenario.pass(100);
     for (const [text, { expiresAtMs }] of model) if (expiresAtMs !== undefined) model.delete(text);
     check();
     const fields = [...model.values()];
-    expect(scene.store.read({ type: 'inspect', key }, scene.nowMs)).toMatchObject({
+    expect(scenario.store.read({ type: 'inspect', key }, scenario.nowMs)).toMatchObject({
       valueBytes: encodeFields(fields).length,
     });
-    expect(scene.store.maintenanceDueMs).toBe(Infinity);
+    expect(scenario.store.maintenanceDueMs).toBe(Infinity);
   },
 );
 
@@ -106,13 +106,13 @@ test('a scan gives expiry times only to a client that asks for them', () => {
 });
 
 test('a read with isNoTouch does not count as a use', () => {
-  const scene = new Scene();
-  const { store } = scene;
+  const scenario = new Scenario();
+  const { store } = scenario;
   store.setMemoryRules({ ...store.memoryRules, maxBytes: 2 ** 26, policy: 'lru' });
-  scene.change({ type: 'set', fields: [{ name: key, value: key }] });
+  scenario.change({ type: 'set', fields: [{ name: key, value: key }] });
   store.read({ type: 'get', key, hash: { type: 'all' }, isNoTouch: true }, 0);
   store.read({ type: 'inspect', key, opens: true, isNoTouch: true }, 0);
   expect(store.takeReadMarks()).toEqual([]);
-  scene.read({ type: 'all' });
+  scenario.read({ type: 'all' });
   expect(store.takeReadMarks()).toHaveLength(1);
 });

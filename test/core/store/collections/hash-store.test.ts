@@ -4,7 +4,7 @@
  */
 import fc from 'fast-check';
 import { beforeEach, describe, expect, test } from 'vitest';
-import { pageIn, valuesIn } from '../../../../src/core/store/collections/hash-answers.js';
+import { decodePage, decodeValues } from '../../../../src/core/store/collections/hash-answers.js';
 import { NO_LIMIT } from '../../../../src/core/store/reclaim/memory-limiter.js';
 import { ALWAYS, type HashChange, type FieldQuery, type KeyRequest } from '../../../../src/core/store/requests.js';
 import { SegmentKvStore } from '../../../../src/core/store/segment-kv-store.js';
@@ -31,7 +31,7 @@ const ask = (hash: FieldQuery): Uint8Array | null => {
   return reply.value;
 };
 const get = (number: number): string | undefined => {
-  const [value] = valuesIn(ask({ type: 'fields', names: [fieldNamed(number).name] }), 1);
+  const [value] = decodeValues(ask({ type: 'fields', names: [fieldNamed(number).name] }), 1);
   return value ? Buffer.from(value).toString() : undefined;
 };
 const written = (work: () => unknown): number => {
@@ -120,7 +120,7 @@ test('a scan returns every field that exists throughout exactly once, while buck
         const found: string[] = [];
         let from = 0;
         for (let step = 0; ; step++) {
-          const page = pageIn(ask({ type: 'page', from, limit: steps[step]?.[1] ?? 100 }));
+          const page = decodePage(ask({ type: 'page', from, limit: steps[step]?.[1] ?? 100 }));
           found.push(...page.fields.map(({ name }) => Buffer.from(name).toString()));
           from = page.next;
           if (from === 0) break;
@@ -154,7 +154,7 @@ describe('a hash with the buckets of an earlier cluster version', () => {
   const many = Array.from({ length: 2_000 }, (_, i) => overwriting(i));
   beforeEach(() => {
     fill(0, 10_000);
-    store.setMemoryRules({ ...NO_LIMIT, knowsCollections: true, hasSmallRecords: true });
+    store.setMemoryRules({ ...NO_LIMIT, supportsCollections: true, hasSmallRecords: true });
   });
 
   test('gets small buckets as it is written to', () => {

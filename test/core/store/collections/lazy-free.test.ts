@@ -4,19 +4,20 @@
  */
 import { beforeEach, describe, expect, test } from 'vitest';
 import { fieldsIn } from '../../../../src/core/store/collections/fields.js';
-import { valuesIn } from '../../../../src/core/store/collections/hash-answers.js';
+import { decodeValues } from '../../../../src/core/store/collections/hash-answers.js';
 import { type MemoryRules, NO_LIMIT } from '../../../../src/core/store/reclaim/memory-limiter.js';
-import { ALWAYS, FOREVER, type HashChange, type WriteRequest } from '../../../../src/core/store/requests.js';
+import { ALWAYS, NO_EXPIRY, type HashChange, type WriteRequest } from '../../../../src/core/store/requests.js';
 import { SegmentKvStore } from '../../../../src/core/store/segment-kv-store.js';
 import { SegmentLayout } from '../../../../src/core/store/segments/layout.js';
-import { leftoversIn } from '../../../support/leftovers.js';
+import { findLeaks } from '../../../support/leftovers.js';
 import { bytes } from '../store-fixture.js';
 
 let store: SegmentKvStore;
-const rule = (rules: MemoryRules = NO_LIMIT): void => store.setMemoryRules({ ...rules, knowsCollections: true });
+const applyRules = (rules: MemoryRules = NO_LIMIT): void =>
+  store.setMemoryRules({ ...rules, supportsCollections: true });
 beforeEach(() => {
   store = new SegmentKvStore();
-  rule();
+  applyRules();
 });
 
 const changing = (key: string, change: HashChange): WriteRequest => ({ type: 'change-hash', key: bytes(key), change });
@@ -32,7 +33,7 @@ const setting = (key: string): WriteRequest => {
     type: 'set',
     key: bytes(key),
     value: new Uint8Array(1_000),
-    lifetime: FOREVER,
+    lifetime: NO_EXPIRY,
     condition: ALWAYS,
     returnOld: false,
   };
@@ -48,7 +49,7 @@ function fill(key: string, count: number, valueBytes = 500, from = 0): void {
 }
 
 /** How many fields have the bytes that `fill` gives them. */
-function rightFields(key: string): number {
+function countIntactFields(key: string): number {
   const reply = store.read({ type: 'get', key: bytes(key), hash: { type: 'all' } }, 0);
   const fields = fieldsIn((reply.type === 'get' && reply.value) || bytes(''));
   return fields.filter(({ name, value }) =>
@@ -60,7 +61,7 @@ const records = (): number => store.segmentStore.partition.index.size;
 
 function settle(): void {
   while (store.maintenanceDueMs <= store.timeMs) store.advanceTime(store.timeMs);
-  expect(leftoversIn(store.segmentStore)).toBeUndefined();
+  expect(findLeaks(store.segmentStore)).toBeUndefined();
 }
 
 function expectEqualCopy(resume: (each: SegmentKvStore) => void): void {
@@ -85,7 +86,7 @@ describe('a large collection', () => {
     store.apply(write);
     expect(before - records()).toBeLessThan(4);
     store.advanceTime(1);
-    expect(rightFields('h')).toBeLessThan(2);
+    expect(countIntactFields('h')).toBeLessThan(2);
     expect(records()).toBeGreaterThan(before / 2);
     settle();
     expect(records()).toBe(1 + more);
@@ -98,7 +99,7 @@ describe('a large collection', () => {
     fill('h', 100);
     expectEqualCopy((each) => each.advanceTime(1));
     settle();
-    expect(rightFields('h')).toBe(100);
+    expect(countIntactFields('h')).toBe(100);
   });
 
   test('is renamed by two records, with its TTL, and coexists with a new one under its old name', () => {
@@ -111,7 +112,7 @@ describe('a large collection', () => {
     fill('h', 200);
     fill('other', 100, 500, 1_000);
     store.apply(renaming('other', 'third'));
-    expect(['h', 'other', 'third'].map(rightFields)).toEqual([200, 0, 1_100]);
+    expect(['h', 'other', 'third'].map(countIntactFields)).toEqual([200, 0, 1_100]);
     store.advanceTime(50);
     settle();
     expect(store.segmentStore.counters).toMatchObject({ keys: 1, expiringBytes: 0 });
@@ -122,7 +123,7 @@ describe('a large collection', () => {
     store.segmentStore.lookUp(bytes('h'), 0);
     expect(store.segmentStore.entry.storedBytes).toBeLessThan(32);
     const one = store.read({ type: 'get', key: bytes('h'), hash: { type: 'fields', names: [bytes('69')] } }, 0);
-    expect(one.type === 'get' && valuesIn(one.value, 1)[0]?.length).toBe(1_000_000);
+    expect(one.type === 'get' && decodeValues(one.value, 1)[0]?.length).toBe(1_000_000);
     expect(store.read({ type: 'get', key: bytes('h'), hash: { type: 'all' } }, 0)).toMatchObject({
       code: 'VALUE_TOO_LARGE',
     });
@@ -131,22 +132,22 @@ describe('a large collection', () => {
   test('of release 0.2.0, with fragmented buckets, grows beyond their record numbers', () => {
     store = new SegmentKvStore({ layout: new SegmentLayout([{ count: 1, bytes: 4_096 }]), maxKeyBytes: 16 });
     fill('h', 500, 600);
-    rule();
+    applyRules();
     fill('h', 8_000, 128, 500);
     store.apply(renaming('h', 'other'));
     expect(records()).toBeGreaterThan(2 ** 16);
-    expect(rightFields('other')).toBe(8_500);
+    expect(countIntactFields('other')).toBe(8_500);
     store.apply(deleting('other'));
     settle();
     expect(records()).toBe(0);
   });
 
   test('that is deleted frees memory at once in a full store', () => {
-    rule({ maxBytes: 4_000_000, policy: 'noeviction' });
+    applyRules({ maxBytes: 4_000_000, policy: 'noeviction' });
     expect(() => fill('h', 10_000)).toThrow('no free memory');
     store.apply(deleting('h'));
     fill('other', 3_000);
-    expect(rightFields('other')).toBe(3_000);
+    expect(countIntactFields('other')).toBe(3_000);
   });
 });
 
@@ -156,7 +157,7 @@ test('pages of a collection that was deleted meanwhile do not recreate it', () =
 });
 
 describe('eviction', () => {
-  beforeEach(() => rule({ maxBytes: 4_000_000, policy: 'lru', keepsLarge: true }));
+  beforeEach(() => applyRules({ maxBytes: 4_000_000, policy: 'lru', keepsLarge: true }));
 
   test('evicts strings and keys with a TTL, and keeps collections without one, however cold', () => {
     fill('small', 1);
@@ -168,13 +169,13 @@ describe('eviction', () => {
     expectEqualCopy((each) => {
       for (let i = 0; i < 1_000; i++) each.apply(setting(`more ${i}`));
     });
-    expect(['small', 'large', 'ending'].map(rightFields)).toEqual([1, 1_000, 0]);
+    expect(['small', 'large', 'ending'].map(countIntactFields)).toEqual([1, 1_000, 0]);
     settle();
   });
 
   test('evicts those too when nothing else is left, each as a whole', () => {
     for (let i = 0; i < 100; i++) fill(`h${i}`, 100);
-    const left = Array.from({ length: 100 }, (_, i) => rightFields(`h${i}`));
+    const left = Array.from({ length: 100 }, (_, i) => countIntactFields(`h${i}`));
     expect(new Set(left)).toEqual(new Set([0, 100]));
     expect(left.at(-1)).toBe(100);
     settle();

@@ -1,16 +1,16 @@
 /** Tests fields in overflow records. bucket-tables.test.ts compares them with a model. */
 import { expect, test, vi } from 'vitest';
 import { fromLatin1, toLatin1 } from '../../../../src/base/bytes.js';
-import { pageIn, valuesIn } from '../../../../src/core/store/collections/hash-answers.js';
+import { decodePage, decodeValues } from '../../../../src/core/store/collections/hash-answers.js';
 import { editHash } from '../../../../src/core/store/collections/hash-edits.js';
 import { OVERFLOW_NUMBERS } from '../../../../src/core/store/collections/overflow.js';
 import { StoredHash } from '../../../../src/core/store/collections/stored-hash.js';
 import { NO_LIMIT } from '../../../../src/core/store/reclaim/memory-limiter.js';
 import { ALWAYS, type FieldQuery, type WriteReply } from '../../../../src/core/store/requests.js';
 import { SegmentKvStore } from '../../../../src/core/store/segment-kv-store.js';
-import { leftoversIn } from '../../../support/leftovers.js';
+import { findLeaks } from '../../../support/leftovers.js';
 
-const OLD_RULES = { ...NO_LIMIT, knowsCollections: true, hasSmallRecords: true } as const;
+const OLD_RULES = { ...NO_LIMIT, supportsCollections: true, hasSmallRecords: true } as const;
 const RULES = { ...OLD_RULES, hasLargeElements: true } as const;
 const key = fromLatin1('key');
 const large = (end: string, bytes = 100_000): string => end.padStart(bytes, '.');
@@ -34,7 +34,7 @@ class Hash {
   }
 
   get(name: string): string | undefined {
-    const [value] = valuesIn(this.ask({ type: 'fields', names: [fromLatin1(name)] }), 1);
+    const [value] = decodeValues(this.ask({ type: 'fields', names: [fromLatin1(name)] }), 1);
     return value ? toLatin1(value) : undefined;
   }
 }
@@ -55,7 +55,7 @@ test('fields whose names collide are distinguished, and are scanned together', (
   const hash = new Hash();
   for (const [name = '', value = ''] of ['a1', 'b2', 'a3']) hash.set(large(name, 600_000), value);
   expect(['a', 'b', 'c'].map((name) => hash.get(large(name, 600_000)))).toEqual(['3', '2', undefined]);
-  expect(pageIn(hash.ask({ type: 'page', from: 0, limit: 1 })).fields).toHaveLength(2);
+  expect(decodePage(hash.ask({ type: 'page', from: 0, limit: 1 })).fields).toHaveLength(2);
 });
 
 test('a scan page ends after a large element, even within a bucket', ({ onTestFinished }) => {
@@ -66,7 +66,7 @@ test('a scan page ends after a large element, even within a bucket', ({ onTestFi
   const pages: string[] = [];
   let from = 0;
   do {
-    const { next, fields } = pageIn(hash.ask({ type: 'page', from, limit: 10 }));
+    const { next, fields } = decodePage(hash.ask({ type: 'page', from, limit: 10 }));
     pages.push(fields.map(({ name }) => toLatin1(name)).join());
     from = next;
   } while (from !== 0);
@@ -81,7 +81,7 @@ test('record numbers that wrap around skip those in use', () => {
     draft.set({ name: fromLatin1('new'), value: fromLatin1(large('new')) });
   });
   expect([hash.get('old'), hash.get('new')]).toEqual([large('old'), large('new')]);
-  expect(leftoversIn(hash.store.segmentStore)).toBeUndefined();
+  expect(findLeaks(hash.store.segmentStore)).toBeUndefined();
 });
 
 test('an acting primary frees all overflow records of a deleted hash, fetching one segment at a time', () => {
@@ -92,11 +92,11 @@ test('an acting primary frees all overflow records of a deleted hash, fetching o
   const dropped = new Map(sealed.map(({ number, bytes, length }) => [number, bytes.slice(0, length)]));
   for (const number of dropped.keys()) partition.table.dropBytes(number);
   hash.store.apply({ type: 'delete', key, condition: ALWAYS });
-  values.remains.step(Infinity);
-  for (let steps = 0; values.remains.wantedElsewhere !== 0 && steps < 1_000; steps++) {
-    const number = values.remains.wantedElsewhere;
+  values.lazyFree.step(Infinity);
+  for (let steps = 0; values.lazyFree.segmentToFetch !== 0 && steps < 1_000; steps++) {
+    const number = values.lazyFree.segmentToFetch;
     partition.table.restoreBytes(number, dropped.get(number) ?? new Uint8Array(0));
-    values.remains.step(Infinity);
+    values.lazyFree.step(Infinity);
     partition.table.dropBytes(number);
   }
   expect(partition.index.size).toBe(0);
@@ -109,5 +109,5 @@ test('a full store refuses a large field without effect, and lets one be removed
   expect([count > 1, hash.get(`${count}`)]).toEqual([true, undefined]);
   hash.store.apply({ type: 'change-hash', key, change: { type: 'remove', names: [fromLatin1('0')] } });
   expect(hash.set('again', large('', 1_500_000)).type).toBe('transaction');
-  expect(leftoversIn(hash.store.segmentStore)).toBeUndefined();
+  expect(findLeaks(hash.store.segmentStore)).toBeUndefined();
 });

@@ -6,7 +6,7 @@ import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import type { LoggedWrite } from '../../../../src/core/store/log/logged-writes.js';
 import { decodeWriteBatch, encodeWriteBatch } from '../../../../src/core/store/log/write-batch.js';
-import { ALWAYS, FOREVER, type Condition, type WriteReply } from '../../../../src/core/store/requests.js';
+import { ALWAYS, NO_EXPIRY, type Condition, type WriteReply } from '../../../../src/core/store/requests.js';
 import { SegmentKvStore } from '../../../../src/core/store/segment-kv-store.js';
 import type { KvStore } from '../../../../src/core/store/store.js';
 import { MapStore } from '../../../oracle/map-store.js';
@@ -25,7 +25,7 @@ function finishSet(upload: number, name: string, totalBytes: number, condition: 
     type: 'set',
     key: key(name),
     value: key(''),
-    lifetime: FOREVER,
+    lifetime: NO_EXPIRY,
     condition,
     returnOld: false,
   } as const;

@@ -2,12 +2,12 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { LIMITS } from '../../../../src/base/limits.js';
 import { checkRequest } from '../../../../src/core/store/operations/commands.js';
-import { ALWAYS, FOREVER, type KvRequest } from '../../../../src/core/store/requests.js';
+import { ALWAYS, NO_EXPIRY, type KvRequest } from '../../../../src/core/store/requests.js';
 import { someRequest } from '../../../support/request-arbitraries.js';
 
 const key = Uint8Array.of(1);
 const set = (changed: object): KvRequest => {
-  const request = { type: 'set', key, value: key, lifetime: FOREVER, condition: ALWAYS, returnOld: false } as const;
+  const request = { type: 'set', key, value: key, lifetime: NO_EXPIRY, condition: ALWAYS, returnOld: false } as const;
   return { ...request, ...changed };
 };
 const scan = (changed: object): KvRequest => {

@@ -6,7 +6,7 @@ import { expect, test } from 'vitest';
 import { ByteReader } from '../../../../src/base/byte-reader.js';
 import { ByteWriter } from '../../../../src/base/byte-writer.js';
 import { decodeWrite, encodeWrite } from '../../../../src/core/store/operations/commands.js';
-import { ALWAYS, FOREVER, type KeyRequest, type WriteRequest } from '../../../../src/core/store/requests.js';
+import { ALWAYS, NO_EXPIRY, type KeyRequest, type WriteRequest } from '../../../../src/core/store/requests.js';
 
 const key = Uint8Array.of(0x61);
 const value = Uint8Array.of(0x62, 0x63);
@@ -19,7 +19,7 @@ const inTransaction = (...requests: KeyRequest[]): WriteRequest => ({
 });
 
 test.each<[string, WriteRequest, string]>([
-  ['set', { type: 'set', key, value, lifetime: FOREVER, condition: ALWAYS, returnOld: false }, '010161026263000000'],
+  ['set', { type: 'set', key, value, lifetime: NO_EXPIRY, condition: ALWAYS, returnOld: false }, '010161026263000000'],
   [
     'set with all that it can say',
     {
@@ -34,7 +34,7 @@ test.each<[string, WriteRequest, string]>([
   ],
   [
     'set of a packed value',
-    { type: 'set', key, value, isPacked: true, lifetime: FOREVER, condition: ALWAYS, returnOld: false },
+    { type: 'set', key, value, isPacked: true, lifetime: NO_EXPIRY, condition: ALWAYS, returnOld: false },
     '110161026263000000',
   ],
   ['delete', { type: 'delete', key, condition: { type: 'present' } }, '02016102'],
@@ -42,7 +42,7 @@ test.each<[string, WriteRequest, string]>([
   ['expire', { type: 'expire', key, lifetime: { type: 'ttl', ttlMs: 9 } }, '0301610209'],
   [
     'expire on conditions',
-    { type: 'expire', key, lifetime: FOREVER, conditions: ['none', 'shorter'], returnValue: true },
+    { type: 'expire', key, lifetime: NO_EXPIRY, conditions: ['none', 'shorter'], returnValue: true },
     '0b01610001020003',
   ],
   ['increment', { type: 'increment', key, delta: -2n }, '040161feffffffffffffff'],

@@ -16,7 +16,7 @@ const COMMANDS = [
   ['ZADD K N V', 'ZADD K N V N V', 'ZINCRBY K N V', 'ZPOPMIN K', 'ZREM K V', 'ZRANGE K 0 N', 'ZUNIONSTORE K 2 K K'],
   ['XADD K I f V', 'XADD K MAXLEN N I f V', 'XTRIM K MAXLEN N', 'XDEL K I', 'XSETID K I', 'XRANGE K - + COUNT N'],
 ];
-const OF_ANY = ['RENAME K K', 'DEL K', 'COPY K K REPLACE'];
+const GENERIC_COMMANDS = ['RENAME K K', 'DEL K', 'COPY K K REPLACE'];
 const CALLS = `local told = {}
   for i, line in ipairs(ARGV) do
     local words = {}
@@ -27,22 +27,22 @@ const CALLS = `local told = {}
   return told`;
 const CONTENTS = KEYS.flatMap((key) => [`LRANGE ${key} 0 -1`, `ZRANGE ${key} 0 -1 WITHSCORES`, `XRANGE ${key} - +`]);
 
-function filled(pattern: string, numbers: readonly number[], place: number): string {
+function filled(pattern: string, numbers: readonly number[], index: number): string {
   const words = pattern.split(' ').map((word, i) => {
     const number = numbers[i] ?? 0;
     if (word === 'K') return KEYS[number < 7 ? 0 : number % KEYS.length];
-    if (word === 'I') return `${Math.max(1, place + 2 - (number >> 2))}-1`;
+    if (word === 'I') return `${Math.max(1, index + 2 - (number >> 2))}-1`;
     return word === 'N' ? `${number}` : word === 'V' ? `${number}`.repeat(200) : word;
   });
   return words.join(' ');
 }
 
 test.each(COMMANDS)('commands like %s have the same result in one script as in separate ones', (...own) => {
-  const pattern = fc.constantFrom(...own, ...own, ...own, ...OF_ANY);
+  const pattern = fc.constantFrom(...own, ...own, ...own, ...GENERIC_COMMANDS);
   const call = fc.tuple(pattern, fc.array(fc.nat(11), { minLength: 8, maxLength: 8 }));
   fc.assert(
     fc.property(fc.array(call, { minLength: 20, maxLength: 70 }), fc.nat(15), (calls, stored) => {
-      const lines = calls.map(([text, numbers], place) => filled(text, numbers, place));
+      const lines = calls.map(([text, numbers], index) => filled(text, numbers, index));
       const encodedReply = (scripts: readonly (readonly string[])[]): string => {
         const cache = new EmptyCache();
         const run = (args: readonly string[]): string =>

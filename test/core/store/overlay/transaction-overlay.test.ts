@@ -6,7 +6,7 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import type { Collection } from '../../../../src/core/store/collection.js';
 import { fieldsIn } from '../../../../src/core/store/collections/fields.js';
-import { valuesIn } from '../../../../src/core/store/collections/hash-answers.js';
+import { decodeValues } from '../../../../src/core/store/collections/hash-answers.js';
 import { TransactionOverlay } from '../../../../src/core/store/overlay/transaction-overlay.js';
 import { isWrite, type KeyReply, type KeyRequest } from '../../../../src/core/store/requests.js';
 import { SegmentKvStore } from '../../../../src/core/store/segment-kv-store.js';
@@ -28,7 +28,7 @@ function newStore(before: readonly KeyRequest[]): SegmentKvStore {
 function reported(reply: KeyReply, request: KeyRequest): unknown {
   const { version: _any, ...rest } = { version: 0, ...reply };
   if (request.type === 'get' && request.hash?.type === 'fields' && reply.type === 'get') {
-    return valuesIn(reply.value, request.hash.names.length);
+    return decodeValues(reply.value, request.hash.names.length);
   }
   const isWhole = request.type === 'get' && (request.hash?.type === 'all' || request.hash?.type === 'any');
   if (!isWhole || reply.type !== 'get' || reply.value === null) return rest;
@@ -99,10 +99,10 @@ test('collections that are changed, deleted and renamed end up as in the store',
   }));
   const steps = fc.array(fc.tuple(key, fc.oneof(key, someRequest)), { maxLength: 10 });
   fc.assert(
-    fc.property(steps, fc.boolean(), (all, knowsCollections) => {
+    fc.property(steps, fc.boolean(), (all, supportsCollections) => {
       const [expected, store] = [newStore(before), newStore(before)];
       const draft = new TransactionOverlay();
-      draft.begin((request) => store.read(request, NOW_MS), NOW_MS, knowsCollections);
+      draft.begin((request) => store.read(request, NOW_MS), NOW_MS, supportsCollections);
       for (const [to, step] of all) {
         const renames = step instanceof Uint8Array;
         if (renames && (step === to || !('fieldCount' in draft.execute({ type: 'inspect', key: step })))) continue;

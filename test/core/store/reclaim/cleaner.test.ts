@@ -9,28 +9,28 @@ const KEYS = 400;
 const deadBytes = ({ partition }: SegmentStore): number => partition.table.writtenBytes - partition.table.liveBytes;
 
 it('a small store moves little while it is written to, and releases the memory when it is cleaned while idle', () => {
-  const atOnce = smallStore({ layout: STANDARD_LAYOUT });
-  const atRest = smallStore({ layout: STANDARD_LAYOUT, cleansAtRest: true });
+  const eager = smallStore({ layout: STANDARD_LAYOUT });
+  const whenIdle = smallStore({ layout: STANDARD_LAYOUT, cleansWhenIdle: true });
   let maxDead = 0;
-  for (const store of [atOnce, atRest]) {
+  for (const store of [eager, whenIdle]) {
     const prng = new Prng(1);
     for (let i = 0; i < KEYS; i++) store.set(bytes(`key-${i}`), patterned(100, i), i, 0);
     for (let i = KEYS; i < 20 * KEYS; i++) {
       store.set(bytes(`key-${prng.below(KEYS)}`), patterned(100, i), i, 0);
-      if (store === atRest) maxDead = Math.max(maxDead, deadBytes(store));
+      if (store === whenIdle) maxDead = Math.max(maxDead, deadBytes(store));
     }
   }
-  expect(atRest.cleaner.movedBytes).toBeLessThan(atOnce.cleaner.movedBytes / 4);
+  expect(whenIdle.cleaner.movedBytes).toBeLessThan(eager.cleaner.movedBytes / 4);
   // This allows for the tolerated dead bytes and the segment that is being cleaned.
   expect(maxDead).toBeLessThan(64 * 1024);
 
-  while (atRest.cleaner.stepInOne(100_000));
-  expect(deadBytes(atRest)).toBeLessThan(0.2 * atRest.partition.table.liveBytes);
-  for (let i = 0; i < KEYS; i++) expect(atRest.lookUp(bytes(`key-${i}`), 0)).toBe('hit');
+  while (whenIdle.cleaner.stepInOne(100_000));
+  expect(deadBytes(whenIdle)).toBeLessThan(0.2 * whenIdle.partition.table.liveBytes);
+  for (let i = 0; i < KEYS; i++) expect(whenIdle.lookUp(bytes(`key-${i}`), 0)).toBe('hit');
 });
 
 it('a large store keeps its dead bytes within a fifth of the live ones under endless overwriting', () => {
-  const store = smallStore({ layout: STANDARD_LAYOUT, cleansAtRest: true });
+  const store = smallStore({ layout: STANDARD_LAYOUT, cleansWhenIdle: true });
   const [keys, value, prng] = [12_000, patterned(1_024, 0), new Prng(1)];
   let maxDead = 0;
   for (let i = 0; i < 4 * keys; i++) {
@@ -46,7 +46,7 @@ it('a large store keeps its dead bytes within a fifth of the live ones under end
 it('a store moves far less within its allowance of dead bytes, and is never much more than half dead', () => {
   const [keys, value] = [3_000, patterned(1_024, 0)];
   const [without, within] = [0, 16 * 1024 ** 2].map((toleratedDeadBytes) => {
-    const store = smallStore({ layout: STANDARD_LAYOUT, cleansAtRest: true });
+    const store = smallStore({ layout: STANDARD_LAYOUT, cleansWhenIdle: true });
     store.cleaner.toleratedDeadBytes = toleratedDeadBytes;
     const prng = new Prng(1);
     for (let i = 0; i < 6 * keys; i++) store.set(bytes(`key-${i < keys ? i : prng.below(keys)}`), value, i, 0);

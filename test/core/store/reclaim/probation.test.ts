@@ -13,7 +13,7 @@ const VALUE = new Uint8Array(200);
 
 /** A cache of CAPACITY keys. */
 class Cache {
-  readonly store: SegmentStore = smallStore({ policy: 'lru', cleansAtRest: true });
+  readonly store: SegmentStore = smallStore({ policy: 'lru', cleansWhenIdle: true });
   /** The most that one step has moved. */
   maxMovedBytes = 0;
   private version = 0;
@@ -23,7 +23,7 @@ class Cache {
 
   constructor() {
     const isReleasing = (): boolean => this.released > this.releasedBefore;
-    this.store.cap.share({
+    this.store.limiter.share({
       policy: 'lru',
       isTight: true,
       isAmple: false,
@@ -57,7 +57,7 @@ class Cache {
     while (store.values.keyCount > CAPACITY) {
       const movedBefore = store.cleaner.movedBytes;
       this.releasedBefore = this.released;
-      store.relieve(0, SMALL_LAYOUT.largestBytes / 2);
+      store.reclaimStep(0, SMALL_LAYOUT.largestBytes / 2);
       this.maxMovedBytes = Math.max(this.maxMovedBytes, store.cleaner.movedBytes - movedBefore);
     }
   }

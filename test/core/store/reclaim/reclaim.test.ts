@@ -20,7 +20,7 @@ class CountingMoves extends Mirror {
   }
 }
 
-const relieve = (store: SegmentStore): boolean => store.relieve(0, BUDGET_BYTES, { isLastResort: true });
+const relieve = (store: SegmentStore): boolean => store.reclaimStep(0, BUDGET_BYTES, { isLastResort: true });
 
 it('a value that is being written is not moved when the dead bytes beside it are reclaimed', () => {
   const store = smallStore({ policy: 'lru' });
@@ -80,7 +80,7 @@ describe('with lru, a step', () => {
     const store = filled((partition) => new Mirror(partition));
     const hot = Array.from({ length: 20 }, (_, i) => i);
     for (const i of hot) store.touch(key(i));
-    store.relieve(0, STEP_BYTES);
+    store.reclaimStep(0, STEP_BYTES);
     expect(hot.filter((i) => !has(store, i))).toEqual([]);
     expect(has(store, hot.length)).toBe(false);
     expect(has(store, VALUES - 1)).toBe(true);
@@ -91,7 +91,7 @@ describe('with lru, a step', () => {
     const store = filled((partition) => (moves = new CountingMoves(partition)));
     for (let i = 0; i < VALUES; i++) store.touch(key(i));
     const liveBytes = store.partition.table.liveBytes;
-    store.relieve(0, STEP_BYTES);
+    store.reclaimStep(0, STEP_BYTES);
     expect(moves?.movedBytes).toBeLessThan(SMALL_LAYOUT.largestBytes + liveBytes / VALUES);
     expect(liveBytes - store.partition.table.liveBytes).toBeGreaterThanOrEqual(STEP_BYTES);
   });
@@ -100,7 +100,7 @@ describe('with lru, a step', () => {
 it('the only value of a partition is spared once, and is not moved from segment to segment forever', () => {
   let moves: CountingMoves | undefined;
   const store = smallStore({ policy: 'lru', intercept: (partition) => (moves = new CountingMoves(partition)) });
-  store.cap.share({
+  store.limiter.share({
     policy: 'lru',
     isTight: true,
     isAmple: false,
@@ -121,7 +121,7 @@ it('the only value of a partition is spared once, and is not moved from segment 
 it('a bit that flips in the length of a dead record aborts the cleaning of its segment', () => {
   const store = smallStore();
   const { partition, cleaner } = store;
-  partition.checksBytes = true;
+  partition.verifiesBytes = true;
   for (let i = 0; i < 30; i++) store.set(bytes(`key-${i}`), patterned(200, i), i, 0);
   // Each change cleans a little.
   for (let i = 0; i < 30 && cleaner.position[0] === 0; i += 2) store.delete(bytes(`key-${i}`), 0);
@@ -132,15 +132,15 @@ it('a bit that flips in the length of a dead record aborts the cleaning of its s
   for (view.read(segment.bytes, at); segment.isLive(at); view.read(segment.bytes, at)) at += view.sizeBytes;
   expect(at).toBeLessThan(segment.length);
   segment.bytes[at + 2] = (segment.bytes[at + 2] ?? 0) ^ 0x40;
-  expect(cleaner.relieve(Infinity, 0)).toBe(false);
+  expect(cleaner.reclaim(Infinity, 0)).toBe(false);
   expect(partition.table.get(number).isRaw).toBe(false);
 });
 
 it('a bit that flips in the length of a dead record aborts the eviction of its segment', () => {
   const store = smallStore();
-  const { partition, evictor, cap } = store;
-  partition.checksBytes = true;
-  cap.policy = 'lru';
+  const { partition, evictor, limiter } = store;
+  partition.verifiesBytes = true;
+  limiter.policy = 'lru';
   for (let i = 0; i < 60; i++) store.set(bytes(`key-${i}`), patterned(200, i), i, 0);
   expect(evictor.evictColdest(false)).toBeGreaterThan(0);
   const [number = 0, , offset = 0] = evictor.position;

@@ -20,7 +20,7 @@ const rangeOf = (first: number, last: number): GetRequest => ({ type: 'get', key
 
 function setUp(options: Partial<SegmentStoreOptions> = { layout: STANDARD_LAYOUT }): [SegmentStore, KvDecisions] {
   const store = smallStore(options);
-  store.cap.knowsCollections = store.cap.hasLargeElements = true;
+  store.limiter.supportsCollections = store.limiter.hasLargeElements = true;
   let version = 0;
   return [store, new KvDecisions({ segments: () => store, nextVersion: () => ++version })];
 }
@@ -71,7 +71,7 @@ test('a byte of a 16 MiB string rewrites one fragment at first, and then one pag
 
 test('before cluster version 9 the whole string is rewritten', () => {
   const [store, keys] = setUp();
-  store.cap.hasLargeElements = false;
+  store.limiter.hasLargeElements = false;
   keys.write(patch(MIB));
   expect(store.recentBytes).toBeGreaterThan(MIB);
 });
@@ -80,7 +80,7 @@ test('an append rewrites the whole string before cluster version 10, and then on
   const [store, keys] = setUp();
   keys.put(key, new Uint8Array(MIB), Infinity);
   const written = [false, true, true].map((patchesAppends) => {
-    store.cap.patchesAppends = patchesAppends;
+    store.limiter.patchesAppends = patchesAppends;
     store.recentBytes = 0;
     expect(keys.write({ type: 'append', key, value: bytes('x') }).type).toBe('append');
     return store.recentBytes;
@@ -92,14 +92,14 @@ test('an append rewrites the whole string before cluster version 10, and then on
 
 test('patched appends stay in force across a snapshot', () => {
   const [[store], [restored]] = [setUp(), setUp()];
-  store.cap.hasSmallRecords = store.cap.patchesAppends = true;
+  store.limiter.hasSmallRecords = store.limiter.patchesAppends = true;
   restoreDecisionState(restored, decisionStateOf(store));
-  expect(restored.cap).toMatchObject({ hasSmallRecords: true, hasLargeElements: true, patchesAppends: true });
+  expect(restored.limiter).toMatchObject({ hasSmallRecords: true, hasLargeElements: true, patchesAppends: true });
 });
 
 test('appends stay within their cost, and start over when their string is evicted', () => {
   const [store, keys] = setUp({ maxBytes: 200_000, policy: 'lru' });
-  store.cap.patchesAppends = true;
+  store.limiter.patchesAppends = true;
   let model: Uint8Array = EMPTY_BYTES;
   let evictions = 0;
   for (let step = 0; step < 600; step++) {
@@ -148,7 +148,7 @@ test.each(['noeviction', 'lru'] as const)(
 test('a damaged page is found by the requests that touch it, and its loss removes the string', () => {
   const [store, keys] = setUp();
   const { partition } = store;
-  partition.checksBytes = true;
+  partition.verifiesBytes = true;
   keys.write(patch(MIB, patterned(MIB, 1)));
   const page = partition.findFragment(key, partition.keyTag(key), store.values.largeValues, 300);
   partition.table.get(segmentOf(page)).bytes.fill(7, offsetOf(page) + 100, offsetOf(page) + 104);

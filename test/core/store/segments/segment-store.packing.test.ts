@@ -1,8 +1,8 @@
 /** Tests values that are stored compressed. Clients see what they wrote, whatever operations are applied. */
 import { beforeEach, describe, expect, test } from 'vitest';
-import { ValuePacker } from '../../../../src/core/compression/value-packer.js';
+import { ValueCompressor } from '../../../../src/core/compression/value-packer.js';
 import { RECORD_PACKED, RECORD_VALUE } from '../../../../src/core/store/segments/record.js';
-import { repacked, Repacking, storeRepacked } from '../../../../src/core/store/segments/repacking.js';
+import { recompressed, Recompression, storeRecompressed } from '../../../../src/core/store/segments/repacking.js';
 import type { SegmentStore } from '../../../../src/core/store/segments/segment-store.js';
 import { bytes, smallStore } from '../store-fixture.js';
 
@@ -10,17 +10,17 @@ const COMMON = '{"cookie":{"originalMaxAge":86400000,"httpOnly":true,"path":"/",
 const valueOf = (i: number): Uint8Array => bytes(`${COMMON}${i}"}`);
 const NOW = 1_000;
 
-let packer = new ValuePacker();
+let packer = new ValueCompressor();
 let store: SegmentStore = smallStore();
 
 beforeEach(() => {
-  packer = new ValuePacker();
+  packer = new ValueCompressor();
   packer.take([{ number: 1, bytes: bytes(COMMON) }], 1);
   store = smallStore({ packer });
 });
 
 function put(name: string, value: Uint8Array, version: number, expiresAtMs = 0): void {
-  const packed = packer.pack(value, 500);
+  const packed = packer.compress(value, 500);
   store.set(bytes(name), packed ?? value, version, NOW, expiresAtMs, undefined, packed !== undefined);
 }
 
@@ -54,13 +54,13 @@ describe('with a new dictionary', () => {
   const KEYS = Array.from({ length: 700 }, (_, i) => `key ${i}`);
 
   function repackAll(): number {
-    const repacking = new Repacking(packer);
+    const repacking = new Recompression(packer);
     expect(repacking.clearedBelow).toBe(0);
     let steps = 0;
     for (; repacking.isDue; steps++) {
       repacking.step(store, (key) => {
-        const value = repacked(store, key, (plain) => packer.pack(plain, 500));
-        if (value !== undefined) storeRepacked(store, key, value);
+        const value = recompressed(store, key, (plain) => packer.compress(plain, 500));
+        if (value !== undefined) storeRecompressed(store, key, value);
       });
     }
     expect(repacking.clearedBelow).toBe(2);
@@ -72,7 +72,7 @@ describe('with a new dictionary', () => {
     put('plain', bytes('short'), 900);
     packer.take([{ number: 2, bytes: bytes(`and more ${COMMON}`) }], 2);
     expect(repackAll()).toBeGreaterThan(4);
-    packer.keepOnly(new Set([2]));
+    packer.retainOnly(new Set([2]));
     KEYS.forEach((name, i) => {
       expect(kindOf(name)).toBe(RECORD_PACKED);
       const { entry } = store;
@@ -91,16 +91,16 @@ describe('with a new dictionary', () => {
   });
 
   test('values from before the first dictionary are compressed too', () => {
-    const before = new ValuePacker();
+    const before = new ValueCompressor();
     store.set(bytes('k'), valueOf(1), 5, NOW);
-    const repacking = new Repacking(before);
+    const repacking = new Recompression(before);
     before.take([{ number: 1, bytes: bytes(COMMON) }], 1);
     while (repacking.isDue) {
       repacking.step(store, (key) =>
-        storeRepacked(
+        storeRecompressed(
           store,
           key,
-          repacked(store, key, (plain) => before.pack(plain, 500))!,
+          recompressed(store, key, (plain) => before.compress(plain, 500))!,
         ),
       );
     }

@@ -73,7 +73,7 @@ function expectAtMost(actual: number, maximum: number): void {
 }
 
 /** Runs steps on a store and on the model, and compares every reply. */
-class Play {
+class ModelRun {
   readonly store: SegmentStore;
   readonly model = new MapModel();
   private nowMs = 1000;
@@ -109,7 +109,7 @@ class Play {
         this.model.tick(this.nowMs);
         break;
       case 'cap':
-        this.store.setLimit(each.maxBytes, this.store.cap.policy);
+        this.store.setLimit(each.maxBytes, this.store.limiter.policy);
         break;
     }
   }
@@ -135,7 +135,7 @@ class Play {
       if (!(error instanceof DcacheError) || error.code !== 'STORE_FULL') throw error;
       this.refusals++;
       this.model.tick(this.nowMs);
-      if (this.store.cap.policy === 'noeviction') this.compareAll();
+      if (this.store.limiter.policy === 'noeviction') this.compareAll();
     }
   }
 
@@ -146,7 +146,7 @@ class Play {
     this.orRefused(() => {
       const done = this.store.setExpiry(name, expiresAtMs, ++this.version, this.nowMs);
       // Freeing memory for it may have evicted the value itself.
-      if (!done && this.store.cap.policy !== 'noeviction') this.syncEvicted();
+      if (!done && this.store.limiter.policy !== 'noeviction') this.syncEvicted();
       expect(this.model.setExpiry(name, expiresAtMs, this.version, this.nowMs)).toBe(done);
     });
     this.syncEvicted();
@@ -170,7 +170,7 @@ class Play {
 
   /** Under an eviction policy, any change may evict values, so the model is updated to match. */
   private syncEvicted(): void {
-    if (this.store.cap.policy === 'noeviction') return;
+    if (this.store.limiter.policy === 'noeviction') return;
     for (const entry of this.model.live()) {
       if (this.store.lookUp(entry.key, this.nowMs) === 'miss') this.model.forget(entry.key);
     }
@@ -199,16 +199,20 @@ class Play {
   }
 }
 
-function check(makeStore: () => SegmentStore, tries: number, afterEach: (play: Play) => void = () => undefined): void {
+function check(
+  makeStore: () => SegmentStore,
+  tries: number,
+  afterEach: (run: ModelRun) => void = () => undefined,
+): void {
   fc.assert(
     fc.property(steps, (list) => {
-      const play = new Play(makeStore());
+      const run = new ModelRun(makeStore());
       for (const each of list) {
-        play.step(each);
-        afterEach(play);
+        run.step(each);
+        afterEach(run);
       }
-      play.compareAll();
-      auditStore(play.store);
+      run.compareAll();
+      auditStore(run.store);
     }),
     { numRuns: runs(tries) },
   );
@@ -263,9 +267,9 @@ describe('the segment store answers like a Map', () => {
     check(
       () => smallStore({ maxBytes: 90_000, policy: 'noeviction' }),
       250,
-      (play) => {
-        expectAtMost(play.store.cap.chargedBytes, 90_000);
-        refusals += play.refusals;
+      (run) => {
+        expectAtMost(run.store.limiter.chargedBytes, 90_000);
+        refusals += run.refusals;
       },
     );
     expect(refusals).toBeGreaterThan(0);
@@ -275,7 +279,7 @@ describe('the segment store answers like a Map', () => {
     check(
       () => smallStore({ maxBytes: 90_000, policy }),
       200,
-      (play) => expectAtMost(play.store.cap.chargedBytes, 90_000),
+      (run) => expectAtMost(run.store.limiter.chargedBytes, 90_000),
     );
   });
 
@@ -291,10 +295,10 @@ describe('the segment store answers like a Map', () => {
     });
     fc.assert(
       fc.property(mixed, fc.constantFrom<EvictionPolicy>('noeviction', 'lru', 'ttl'), (list, policy) => {
-        const play = new Play(smallStore({ maxBytes: 150_000, policy }));
-        for (const each of list) play.step(each);
-        play.compareAll();
-        auditStore(play.store);
+        const run = new ModelRun(smallStore({ maxBytes: 150_000, policy }));
+        for (const each of list) run.step(each);
+        run.compareAll();
+        auditStore(run.store);
       }),
       { numRuns: runs(200) },
     );
@@ -311,8 +315,8 @@ describe('replicas', () => {
           policy,
           intercept: (primary) => (mirror = new Mirror(primary)),
         });
-        const play = new Play(store);
-        for (const each of list) if (each.type !== 'touch') play.step(each);
+        const run = new ModelRun(store);
+        for (const each of list) if (each.type !== 'touch') run.step(each);
         expect(mirror === undefined ? '' : hashOfPartition(mirror.copy)).toBe(hashOfPartition(store.partition));
       }),
       { numRuns: runs(150) },
@@ -322,8 +326,8 @@ describe('replicas', () => {
   it('that apply the same log decide identically, with different memory layouts', () => {
     fc.assert(
       fc.property(steps, fc.constantFrom<EvictionPolicy>('noeviction', 'lru', 'ttl'), (list, policy) => {
-        const one = new Play(smallStore({ maxBytes: 120_000, policy }));
-        const other = new Play(smallStore({ maxBytes: 120_000, policy }));
+        const one = new ModelRun(smallStore({ maxBytes: 120_000, policy }));
+        const other = new ModelRun(smallStore({ maxBytes: 120_000, policy }));
         // The other store's pool has another user, and its readers pin segments indefinitely.
         const foreign = other.store.pool.allocate(8192);
         for (const each of list) {

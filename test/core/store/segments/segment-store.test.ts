@@ -41,7 +41,7 @@ describe('a peek', () => {
 
   it('detects a flipped bit in a sealed segment', () => {
     const store = smallStore();
-    store.partition.checksBytes = true;
+    store.partition.verifiesBytes = true;
     store.set(bytes('k'), bytes('value'), 1, 0);
     expect(store.peek(bytes('k'))).toBe('hit');
     const { table } = store.partition;
@@ -162,7 +162,7 @@ describe('the memory limit', () => {
     expect(store.set(bytes('key-1'), patterned(500, 9), 1002, 0)).toBe(true);
     for (let i = 2; i < 300; i++) expect(store.delete(bytes(`key-${i}`), 0)).toBe(true);
     expect(store.set(bytes('new'), patterned(10, 1), 1003, 0)).toBe(true);
-    expect(store.cap.chargedBytes).toBeLessThanOrEqual(100_000);
+    expect(store.limiter.chargedBytes).toBeLessThanOrEqual(100_000);
   });
 
   it('with lru, lowered below the used memory, is reached in small steps', () => {
@@ -176,7 +176,7 @@ describe('the memory limit', () => {
       largestStep = Math.max(largestStep, entries - store.partition.index.size);
       entries = store.partition.index.size;
     }
-    expect(store.cap.chargedBytes).toBeLessThanOrEqual(8 * MIB);
+    expect(store.limiter.chargedBytes).toBeLessThanOrEqual(8 * MIB);
     // A segment's worth at most.
     expect(largestStep).toBeLessThan(270);
     expect(store.lookUp(bytes('new-2999'), 0)).toBe('hit');
@@ -196,7 +196,7 @@ describe('the memory limit', () => {
             expect(error).toEqual(full);
             refused++;
           }
-          maximum = Math.max(maximum, store.cap.chargedBytes);
+          maximum = Math.max(maximum, store.limiter.chargedBytes);
         }
         expect(maximum).toBeLessThanOrEqual(maxBytes);
         expect(refused > 0).toBe(policy === 'noeviction');

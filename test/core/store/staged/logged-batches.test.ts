@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { PIECE_SIZES } from '../../../../src/actors/data/piece-sizes.js';
 import { fromLatin1 } from '../../../../src/base/bytes.js';
 import { Prng } from '../../../../src/base/prng.js';
-import { ALWAYS, FOREVER, type WriteRequest } from '../../../../src/core/store/requests.js';
+import { ALWAYS, NO_EXPIRY, type WriteRequest } from '../../../../src/core/store/requests.js';
 import type { PlannedPiece } from '../../../../src/core/store/staged/pieces.js';
 import type { StepSizes } from '../../../../src/core/store/staged/plan-batch.js';
 import { StagedStore, START_MS } from '../../../support/staged-store.js';
@@ -96,7 +96,7 @@ test('a batch that is aborted, or lacks its last piece, leaves no trace', async 
     for (const write of cache.entriesOf(pieces, false)) cache.log(write);
     for (const write of cache.entriesOf(pieces.slice(0, -1))) cache.log(write);
     expect(contentsOf(cache), `seed ${seed}`).toEqual(before);
-    expect(cache.store.segmentStore.cap.reservedBytes).toBe(0);
+    expect(cache.store.segmentStore.limiter.reservedBytes).toBe(0);
   }
 });
 
@@ -105,7 +105,7 @@ function setOf(key: string): WriteRequest {
     type: 'set',
     key: fromLatin1(key),
     value: new Uint8Array(1_000),
-    lifetime: FOREVER,
+    lifetime: NO_EXPIRY,
     condition: ALWAYS,
     returnOld: false,
   };
@@ -125,7 +125,7 @@ test('other writes get neither the keys nor the memory of a staged batch', async
     expect(cache.log(setOf('b'))).toMatchObject({ code: 'STORE_FULL' });
   }
   expect(cache.runInOneStep(`return r('LLEN', 'a')`)).toBe(':2000\r\n');
-  expect(cache.store.segmentStore.cap.chargedBytes).toBeLessThanOrEqual(maxBytes);
+  expect(cache.store.segmentStore.limiter.chargedBytes).toBeLessThanOrEqual(maxBytes);
 });
 
 test('nothing is evicted for a batch that can never fit', async () => {

@@ -1,11 +1,11 @@
 import { beforeEach, expect, test, vi } from 'vitest';
 import { toLatin1 } from '../../../../src/base/bytes.js';
-import { ALWAYS, FOREVER, type Lifetime } from '../../../../src/core/store/requests.js';
+import { ALWAYS, NO_EXPIRY, type Lifetime } from '../../../../src/core/store/requests.js';
 import { SegmentKvStore } from '../../../../src/core/store/segment-kv-store.js';
 import { KeyEventBuffer } from '../../../../src/core/store/watch/key-event-buffer.js';
 import { KeyWatch } from '../../../../src/core/store/watch/key-watch.js';
 
-const BRIEF: Lifetime = { type: 'ttl', ttlMs: 10 };
+const SHORT_TTL: Lifetime = { type: 'ttl', ttlMs: 10 };
 
 let watch: KeyWatch;
 let keyEvents: KeyEventBuffer;
@@ -22,25 +22,25 @@ beforeEach(() => {
 const listen = (classes: string): void =>
   watch.listen(classes, ({ name, key }) => reported.push(`${name} ${toLatin1(key)}`));
 
-function set(key: string, lifetime = FOREVER, bytes = 1): void {
+function set(key: string, lifetime = NO_EXPIRY, bytes = 1): void {
   const value = new Uint8Array(bytes);
   const request = { type: 'set', key: Buffer.from(key), value, lifetime, condition: ALWAYS, returnOld: false } as const;
   keyEvents.onWrite(request, store.apply(request), 0);
 }
 
 test('a write checks the table once, and not at all while it is empty', () => {
-  const looked = vi.spyOn(watch, 'onChanged');
+  const onChanged = vi.spyOn(watch, 'onChanged');
   set('a');
   const watcher = { consumers: 0, onChanged: vi.fn() };
-  const forget = watch.watch(Buffer.from('a'), watcher);
+  const unwatch = watch.watch(Buffer.from('a'), watcher);
   set('a');
   set('b');
   expect(watcher.onChanged).toHaveBeenCalledTimes(1);
   store.apply({ type: 'flush' });
   expect(watcher.onChanged).toHaveBeenCalledTimes(2);
-  forget();
+  unwatch();
   set('a');
-  expect(looked).toHaveBeenCalledTimes(2);
+  expect(onChanged).toHaveBeenCalledTimes(2);
 });
 
 test('an event waits for its commit', () => {
@@ -56,13 +56,13 @@ test('an event waits for its commit', () => {
 
 test('an expiry is reported once, for a small value, a large one, a collection, or one overwritten before its removal', () => {
   listen('x');
-  set('over', BRIEF);
-  set('small', BRIEF);
-  set('large', BRIEF, 300_000);
+  set('over', SHORT_TTL);
+  set('small', SHORT_TTL);
+  set('large', SHORT_TTL, 300_000);
   const key = Buffer.from('hash');
   const fields = Array.from({ length: 500 }, (_, i) => ({ name: Buffer.from(`${i}`), value: new Uint8Array(50) }));
   store.apply({ type: 'change-hash', key, change: { type: 'set', fields } });
-  store.apply({ type: 'expire', key, lifetime: BRIEF });
+  store.apply({ type: 'expire', key, lifetime: SHORT_TTL });
   store.segmentStore.tick(10, 0);
   set('over');
   for (let ms = 10; ms < 20; ms++) store.advanceTime(ms);
@@ -73,7 +73,7 @@ test('an expiry is reported once, for a small value, a large one, a collection, 
 test('each evicted key is reported', () => {
   listen('e');
   store.setMemoryRules({ maxBytes: 8 * 2 ** 20, policy: 'lru' });
-  for (let i = 0; i < 1_000; i++) set(`${i}`, FOREVER, 10_000);
+  for (let i = 0; i < 1_000; i++) set(`${i}`, NO_EXPIRY, 10_000);
   keyEvents.onApplied(true);
   expect(reported).toContain('evicted 0');
   expect(reported.length).toBe(1_000 - store.stats().keys);

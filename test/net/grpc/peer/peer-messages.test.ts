@@ -13,8 +13,8 @@ test.each([
   ['no identity', undefined, 'the first message of a stream must identify its sender'],
   ['a malformed name', { nodeId: 'N 1' }, 'malformed node id'],
   ['an unknown mode', { mode: 'mirror' }, 'unknown mode'],
-  ['half a raft id', { raftId: 0.5 }, 'malformed raft id'],
-  ['an address without end', { clientAddress: 'x'.repeat(10_000) }, 'an address or id is too long'],
+  ['a fractional Raft ID', { raftId: 0.5 }, 'malformed raft id'],
+  ['an oversized address', { clientAddress: 'x'.repeat(10_000) }, 'an address or id is too long'],
 ])('%s is refused', (_, changed, message) => {
   const wire = changed === undefined ? undefined : { ...nodeIdentity('n1'), ...changed };
   expect(() => readNodeIdentity(wire)).toThrow(expect.objectContaining({ code: 'INVALID_ARGUMENT', message }));

@@ -13,7 +13,7 @@ import type { PeerMessage } from '../../../../src/core/raft/messages.js';
 import { PeerServer } from '../../../../src/net/grpc/peer/peer-server.js';
 import { GrpcPeerTransport } from '../../../../src/net/grpc/peer/peer-transport.js';
 import type { BackoffRange } from '../../../../src/net/link/backoff.js';
-import { MARK } from '../../../../src/net/link/frame.js';
+import { MAGIC } from '../../../../src/net/link/frame.js';
 import { incarnationOf } from '../../../core/cluster/some-maps.js';
 import { nodeIdentity } from '../../../core/cluster/some-members.js';
 import { directoryOf, reportOf } from '../../../support/directories.js';
@@ -312,35 +312,35 @@ describe.each([
   });
 
   /** Returns two peers and their addresses. The first has failed to connect, and its backoff outlasts the test. */
-  async function connectedPeers(): Promise<{ one: Peer; two: Peer; here: string; there: string }> {
-    const [one, two] = [new Peer(1, { firstPauseMs: 3_600_000, longestPauseMs: 3_600_000 }), new Peer(2)];
-    const [{ controlAddress: here }, address] = [await one.listen(), await two.listen()];
+  async function connectedPeers(): Promise<{ one: Peer; two: Peer; local: string; remote: string }> {
+    const [one, two] = [new Peer(1, { initialDelayMs: 3_600_000, maxDelayMs: 3_600_000 }), new Peer(2)];
+    const [{ controlAddress: local }, address] = [await one.listen(), await two.listen()];
     await two.stopListening();
     one.transport.setPeers([address]);
     await waitFor('the attempt has failed', () => one.unreachable.length === 1);
-    return { one, two, here, there: address.controlAddress };
+    return { one, two, local, remote: address.controlAddress };
   }
 
   test('a peer that sends a handshake is dialled immediately, whatever the backoff', async () => {
-    const { one, two, here, there } = await connectedPeers();
-    await two.listen(there);
-    await two.transport.hello(here, 5_000);
+    const { one, two, local, remote } = await connectedPeers();
+    await two.listen(remote);
+    await two.transport.hello(local, 5_000);
     await connected(one);
   });
 
   test('the handshakes of one incarnation cut only one backoff short', async () => {
-    const { one, two, here } = await connectedPeers();
-    for (let i = 0; i < 5; i++) await two.transport.hello(here, 5_000);
+    const { one, two, local } = await connectedPeers();
+    for (let i = 0; i < 5; i++) await two.transport.hello(local, 5_000);
     await waitFor('another attempt has failed', () => one.unreachable.length >= 2);
-    for (let i = 0; i < 5; i++) await two.transport.hello(here, 5_000);
+    for (let i = 0; i < 5; i++) await two.transport.hello(local, 5_000);
     expect(one.unreachable).toEqual([2, 2]);
   });
 
   test('a refused handshake does not cut the backoff short', async () => {
-    const { one, two, here, there } = await connectedPeers();
+    const { one, two, local, remote } = await connectedPeers();
     one.refuses = new DcacheError('NOT_A_MEMBER', 'n2 was removed');
-    await two.listen(there);
-    await expect(two.transport.hello(here, 5_000)).rejects.toMatchObject({ code: 'NOT_A_MEMBER' });
+    await two.listen(remote);
+    await expect(two.transport.hello(local, 5_000)).rejects.toMatchObject({ code: 'NOT_A_MEMBER' });
     expect([one.connections, one.unreachable.length]).toEqual([0, 1]);
   });
 
@@ -406,17 +406,17 @@ describe.each([
 
 test.each([true, false])('links are used where they get through (%s), else streams', async (passesLinks) => {
   newestVersion = 5;
-  const [one, two] = [new Peer(1, { firstPauseMs: 1, longestPauseMs: 4 }), new Peer(2)];
+  const [one, two] = [new Peer(1, { initialDelayMs: 1, maxDelayMs: 4 }), new Peer(2)];
   const address = await two.listen();
-  let bytesOfLinks = 0;
+  let linkBytes = 0;
   const proxy = createServer((socket) => {
     socket.on('error', () => socket.destroy());
     socket.once('data', (first) => {
-      if (first[0] === MARK && !passesLinks) return void socket.destroy();
-      if (first[0] === MARK) socket.on('data', ({ length }) => (bytesOfLinks += length));
-      const onward = connect(Number(address.controlAddress.split(':')[1]), '127.0.0.1');
-      onward.on('error', () => socket.destroy()).write(first);
-      socket.pipe(onward).pipe(socket);
+      if (first[0] === MAGIC && !passesLinks) return void socket.destroy();
+      if (first[0] === MAGIC) socket.on('data', ({ length }) => (linkBytes += length));
+      const upstream = connect(Number(address.controlAddress.split(':')[1]), '127.0.0.1');
+      upstream.on('error', () => socket.destroy()).write(first);
+      socket.pipe(upstream).pipe(socket);
     });
   }).listen(0, '127.0.0.1');
   onTestFinished(() => void proxy.close());
@@ -428,5 +428,5 @@ test.each([true, false])('links are used where they get through (%s), else strea
   one.transport.send(sent);
   await waitFor('all have arrived', () => two.received.length === 3);
   expect(two.received).toEqual(sent);
-  expect(bytesOfLinks > 120_000).toBe(passesLinks);
+  expect(linkBytes > 120_000).toBe(passesLinks);
 });

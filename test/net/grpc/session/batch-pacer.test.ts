@@ -16,21 +16,21 @@ function send(requests: number): number[] {
 }
 
 test('the first request is sent immediately, and so is one of another iteration while it is in flight', () => {
-  expect(pacer.mayLeave(1)).toBe(true);
+  expect(pacer.maySend(1)).toBe(true);
   send(1);
-  expect(pacer.mayLeave(1)).toBe(true);
+  expect(pacer.maySend(1)).toBe(true);
 });
 
 test('fewer than are unanswered wait until as many are answered', () => {
   const batch = send(4);
-  expect(pacer.mayLeave(2)).toBe(false);
+  expect(pacer.maySend(2)).toBe(false);
   for (const number of batch.slice(0, 2)) pacer.onSettled(number);
-  expect(pacer.mayLeave(2)).toBe(true);
+  expect(pacer.maySend(2)).toBe(true);
 });
 
 test('no request waits longer than the limit, and the callback runs once', () => {
   send(4);
-  expect([pacer.mayLeave(1), pacer.mayLeave(2)]).toEqual([false, false]);
+  expect([pacer.maySend(1), pacer.maySend(2)]).toEqual([false, false]);
   vi.advanceTimersByTime(HOLD_MS - 1);
   expect(due).toBe(0);
   vi.advanceTimersByTime(HOLD_MS);
@@ -40,8 +40,8 @@ test('no request waits longer than the limit, and the callback runs once', () =>
 test('slow requests of earlier batches delay no others', () => {
   send(100);
   const [quick = 0] = send(1);
-  expect(pacer.mayLeave(1)).toBe(true);
+  expect(pacer.maySend(1)).toBe(true);
   pacer.onSettled(quick);
   pacer.onSettled(1); // one of the slow ones
-  expect(pacer.mayLeave(1)).toBe(true);
+  expect(pacer.maySend(1)).toBe(true);
 });

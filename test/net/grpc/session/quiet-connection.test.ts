@@ -3,13 +3,13 @@ import { once } from 'node:events';
 import { connect, createServer, type AddressInfo, type Server, type Socket } from 'node:net';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { NULL_LOGGER } from '../../../../src/base/log.js';
-import { ALWAYS, FOREVER, type KvReply, type KvRequest } from '../../../../src/core/store/requests.js';
+import { ALWAYS, NO_EXPIRY, type KvReply, type KvRequest } from '../../../../src/core/store/requests.js';
 import { ClientServer } from '../../../../src/net/grpc/client-server.js';
 import { SessionClient } from '../../../../src/net/grpc/session/session-client.js';
 import { FakeCache, NO_ADMIN } from '../../../support/fake-cache.js';
 
 const key = Uint8Array.of(1);
-const SET: KvRequest = { type: 'set', key, value: key, lifetime: FOREVER, condition: ALWAYS, returnOld: false };
+const SET: KvRequest = { type: 'set', key, value: key, lifetime: NO_EXPIRY, condition: ALWAYS, returnOld: false };
 const DONE: KvReply = { type: 'set', applied: true, version: 1, old: null };
 
 let server: ClientServer;
@@ -22,10 +22,10 @@ beforeEach(async () => {
   const port = await server.listen('127.0.0.1:0');
   links = [];
   router = createServer((socket) => {
-    const onward = connect(port, '127.0.0.1');
-    for (const end of [socket, onward]) links.push(end.on('error', () => undefined));
-    socket.pipe(onward);
-    onward.pipe(socket);
+    const upstream = connect(port, '127.0.0.1');
+    for (const end of [socket, upstream]) links.push(end.on('error', () => undefined));
+    socket.pipe(upstream);
+    upstream.pipe(socket);
   }).listen(0, '127.0.0.1');
   await once(router, 'listening');
   client = new SessionClient(`127.0.0.1:${(router.address() as AddressInfo).port}`);

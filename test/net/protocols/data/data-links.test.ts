@@ -13,7 +13,7 @@ import { append, closeAll, FAST, LinkPeer, linkSelf, nodeId } from './link-peer.
 afterEach(closeAll);
 
 /** With this delay, a link does not reconnect during a test. */
-const SLOW_TIMEOUTS = { ...FAST, firstPauseMs: 600_000, longestPauseMs: 600_000 };
+const SLOW_TIMEOUTS = { ...FAST, initialDelayMs: 600_000, maxDelayMs: 600_000 };
 
 function failedAttempts({ logger }: LinkPeer): number {
   return logger.records.filter(({ message }) => message === 'data link cannot be established').length;
@@ -51,7 +51,7 @@ test('an entry arrives intact although its log has given its buffer back before 
   const { a, b } = await linkedPair();
   const bytes = a.buffers.take(5_000).fill(7);
   a.links.send(b.self.nodeId, append(1, bytes));
-  a.buffers.giveBack(bytes);
+  a.buffers.release(bytes);
   expect(a.buffers.idleBytes).toBe(0);
   await waitFor('it has arrived', () => b.received.length > 0);
   expect(b.received).toEqual([append(1, new Uint8Array(5_000).fill(7))]);
@@ -117,13 +117,13 @@ test('a peer that restarts is reached again under its new incarnation', async ()
   await waitFor('the loss is noticed', () => a.events.includes('disconnected n2/22'));
   expect(a.links.connectedTo(id)).toBeUndefined();
   a.links.send(id, append(1));
-  const reborn = await LinkPeer.open(linkSelf('n2', 23));
-  reborn.links.setPeers([a.address]);
+  const restarted = await LinkPeer.open(linkSelf('n2', 23));
+  restarted.links.setPeers([a.address]);
   await waitFor('it receives from n1', () => a.links.connectedTo(id) === 23);
   a.links.send(id, append(2));
-  await waitFor('the message has arrived', () => reborn.received.length > 0);
+  await waitFor('the message has arrived', () => restarted.received.length > 0);
   expect(a.events).toEqual(['connected n2/22', 'disconnected n2/22', 'connected n2/23']);
-  expect(reborn.indexes).toEqual([2]);
+  expect(restarted.indexes).toEqual([2]);
 });
 
 test('a peer that connects is dialled immediately, whatever the backoff', async () => {
@@ -176,10 +176,10 @@ test('the reconnection of a restarted peer is reported, like its disconnection',
 
 test('a second connection of a node replaces the first', async () => {
   const { a, b } = await linkedPair(SLOW_TIMEOUTS);
-  const twin = await LinkPeer.open(linkSelf('n2', 23));
+  const duplicate = await LinkPeer.open(linkSelf('n2', 23));
   a.links.send(b.self.nodeId, append(1));
   await waitFor('the message has arrived', () => b.received.length === 1);
-  twin.links.setPeers([a.address]);
+  duplicate.links.setPeers([a.address]);
   await waitFor('the first is gone', () => b.events.length === 3);
   b.links.setPeers([]);
   expect(a.events.slice(0, 3)).toEqual(['connected n2/22', 'disconnected n2/22', 'connected n2/23']);

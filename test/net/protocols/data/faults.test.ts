@@ -6,7 +6,7 @@ import { emptyFrame } from '../../../../src/net/link/frame.js';
 import { handshakeFrame } from '../../../../src/net/link/handshake.js';
 import { framesOf } from '../../../../src/net/protocols/data/message-frames.js';
 import { waitFor } from '../../../support/wait-for.js';
-import { append, closeAll, FAST, HandEnd, HandServer, LinkPeer, linkSelf, nodeId } from './link-peer.js';
+import { append, closeAll, FAST, RawConnection, RawServer, LinkPeer, linkSelf, nodeId } from './link-peer.js';
 
 afterEach(closeAll);
 
@@ -26,33 +26,35 @@ function withFlippedBit(frame: Uint8Array, bit: number): Uint8Array {
 
 /** Starts a fake peer that sends to n1. n1 reconnects to it whenever a connection closes. */
 class FakeSender {
-  private readonly server: HandServer;
+  private readonly server: RawServer;
   private used = 0;
 
-  private constructor(server: HandServer) {
+  private constructor(server: RawServer) {
     this.server = server;
   }
 
   static async open(a: LinkPeer): Promise<FakeSender> {
-    const server = await HandServer.open((end) => end.socket.write(handshakeFrame(linkSelf('n2', 22), N1)));
+    const server = await RawServer.open((connection) =>
+      connection.socket.write(handshakeFrame(linkSelf('n2', 22), N1)),
+    );
     a.links.setPeers([server.peer('n2')]);
     return new FakeSender(server);
   }
 
   /** The next connection. */
-  async next(): Promise<HandEnd> {
+  async next(): Promise<RawConnection> {
     const at = this.used++;
-    await waitFor('n1 has sent its handshake', () => this.server.ends[at]?.types.includes('greeting') === true);
-    return this.server.ends[at] ?? HandEnd.dial(this.server.peer('n2'));
+    await waitFor('n1 has sent its handshake', () => this.server.connections[at]?.types.includes('greeting') === true);
+    return this.server.connections[at] ?? RawConnection.dial(this.server.peer('n2'));
   }
 }
 
 /** Returns a fake peer that receives from n1, after its handshake. */
-async function identified(a: LinkPeer): Promise<HandEnd> {
-  const end = HandEnd.dial(a.address);
-  end.socket.write(handshakeFrame(linkSelf('n2', 22), N1));
-  await waitFor('its handshake is answered', () => end.types.includes('greeting'));
-  return end;
+async function identified(a: LinkPeer): Promise<RawConnection> {
+  const connection = RawConnection.dial(a.address);
+  connection.socket.write(handshakeFrame(linkSelf('n2', 22), N1));
+  await waitFor('its handshake is answered', () => connection.types.includes('greeting'));
+  return connection;
 }
 
 describe('wrong bytes', () => {
@@ -63,22 +65,22 @@ describe('wrong bytes', () => {
     ['with a flipped bit', withFlippedBit(handshakeFrame(linkSelf('n2'), N1), 300), 'checksum'],
   ])('%s instead of a handshake close the connection', async (_, bytes, reason) => {
     const a = await LinkPeer.open(linkSelf('n1'));
-    const end = HandEnd.dial(a.address);
-    end.socket.write(bytes);
-    await waitFor('the connection ends', () => end.closed);
+    const connection = RawConnection.dial(a.address);
+    connection.socket.write(bytes);
+    await waitFor('the connection ends', () => connection.closed);
     expect(a.counted('dataLinkFaults')).toEqual({ [reason]: 1 });
     expect(a.warnings).toHaveLength(1);
     expect(a.events).toEqual([]);
   });
 
   test('every flipped bit of a frame is noticed, and nothing of the frame is handed on', async () => {
-    const a = await LinkPeer.open(linkSelf('n1'), { ...FAST, longestPauseMs: FAST.firstPauseMs });
+    const a = await LinkPeer.open(linkSelf('n1'), { ...FAST, maxDelayMs: FAST.initialDelayMs });
     const nodeIdentity = await FakeSender.open(a);
     const bits = frameOf(append(1)).length * 8;
     for (let bit = 0; bit < bits; bit += 13) {
-      const end = await nodeIdentity.next();
-      end.socket.write(withFlippedBit(frameOf(append(1)), bit));
-      await waitFor(`the connection ends for bit ${bit}`, () => end.closed);
+      const connection = await nodeIdentity.next();
+      connection.socket.write(withFlippedBit(frameOf(append(1)), bit));
+      await waitFor(`the connection ends for bit ${bit}`, () => connection.closed);
     }
     expect(a.received).toEqual([]);
   });
@@ -86,11 +88,11 @@ describe('wrong bytes', () => {
   test('frames before the corrupt one count, and the peer reconnects', async () => {
     const a = await LinkPeer.open(linkSelf('n1'));
     const nodeIdentity = await FakeSender.open(a);
-    const end = await nodeIdentity.next();
-    end.socket.write(frameOf(append(1)));
+    const connection = await nodeIdentity.next();
+    connection.socket.write(frameOf(append(1)));
     await waitFor('it has arrived', () => a.received.length === 1);
-    end.socket.write(withFlippedBit(frameOf(append(2)), 200));
-    await waitFor('the connection ends', () => end.closed);
+    connection.socket.write(withFlippedBit(frameOf(append(2)), 200));
+    await waitFor('the connection ends', () => connection.closed);
     const again = await nodeIdentity.next();
     again.socket.write(frameOf(append(3)));
     await waitFor('it has arrived', () => a.received.length === 2);
@@ -108,9 +110,9 @@ describe('wrong bytes', () => {
     const a = await LinkPeer.open(linkSelf('n1'));
     const nodeIdentity = await FakeSender.open(a);
     for (const frame of [handshakeFrame(linkSelf('n2', 22), N1), emptyFrame('messages')]) {
-      const end = await nodeIdentity.next();
-      end.socket.write(frame);
-      await waitFor('the connection ends', () => end.closed);
+      const connection = await nodeIdentity.next();
+      connection.socket.write(frame);
+      await waitFor('the connection ends', () => connection.closed);
     }
     expect(a.counted('dataLinkFaults')).toEqual({ malformed: 2 });
   });
@@ -118,9 +120,9 @@ describe('wrong bytes', () => {
   test('the receiving end sends nothing but its handshake', async () => {
     const a = await LinkPeer.open(linkSelf('n1'));
     for (const frame of [handshakeFrame(linkSelf('n2', 22), N1), frameOf(append(1))]) {
-      const end = await identified(a);
-      end.socket.write(frame);
-      await waitFor('the connection ends', () => end.closed);
+      const connection = await identified(a);
+      connection.socket.write(frame);
+      await waitFor('the connection ends', () => connection.closed);
     }
     expect(a.counted('dataLinkFaults')).toEqual({ malformed: 2 });
     expect(a.received).toEqual([]);
@@ -129,9 +131,9 @@ describe('wrong bytes', () => {
   test('they are counted each time and logged once a minute', async () => {
     const a = await LinkPeer.open(linkSelf('n1'));
     for (let i = 0; i < 5; i++) {
-      const end = HandEnd.dial(a.address);
-      end.socket.write('not a frame, but long enough for one');
-      await waitFor('the connection ends', () => end.closed);
+      const connection = RawConnection.dial(a.address);
+      connection.socket.write('not a frame, but long enough for one');
+      await waitFor('the connection ends', () => connection.closed);
     }
     expect(a.counted('dataLinkFaults')).toEqual({ garbage: 5 });
     expect(a.warnings).toEqual(['a data link was dropped: the received data is not a data link frame']);
@@ -143,24 +145,24 @@ describe('silence', () => {
 
   test('an unknown peer that sends nothing is disconnected', async () => {
     const a = await LinkPeer.open(linkSelf('n1'), { ...QUICK, handshakeMs: 60 });
-    const end = HandEnd.dial(a.address);
-    await waitFor('the connection ends', () => end.closed);
+    const connection = RawConnection.dial(a.address);
+    await waitFor('the connection ends', () => connection.closed);
     expect(a.counted('dataLinkFaults')).toEqual({ silent: 1 });
   });
 
   test('a peer that sends no pings is disconnected by the sending end', async () => {
     const a = await LinkPeer.open(linkSelf('n1'), QUICK);
-    const end = await identified(a);
-    await waitFor('the connection ends', () => end.closed);
+    const connection = await identified(a);
+    await waitFor('the connection ends', () => connection.closed);
     expect(a.events).toEqual(['connected n2/22', 'disconnected n2/22']);
   });
 
   test('a peer that answers no pings is disconnected by the receiving end', async () => {
     const a = await LinkPeer.open(linkSelf('n1'), QUICK);
-    const end = await (await FakeSender.open(a)).next();
+    const connection = await (await FakeSender.open(a)).next();
     await waitFor('it is closed', () => a.events.length >= 2);
     expect(a.events.slice(0, 2)).toEqual(['incoming n2/22', 'incoming n2/22']);
-    expect(end.types.slice(0, 2)).toEqual(['greeting', 'ping']);
+    expect(connection.types.slice(0, 2)).toEqual(['greeting', 'ping']);
     expect(a.counted('dataLinkFaults')['silent']).toBeGreaterThanOrEqual(1);
   });
 
@@ -195,27 +197,27 @@ describe('silence', () => {
     expect(a.events).toEqual(['incoming n2/22']);
   });
 
-  async function identifiedProbe(b: LinkPeer): Promise<HandEnd> {
-    const end = HandEnd.dial(b.address);
-    end.socket.write(handshakeFrame(linkSelf('n3', 3), N2));
-    await waitFor('its handshake is answered', () => end.types.includes('greeting'));
-    return end;
+  async function identifiedProbe(b: LinkPeer): Promise<RawConnection> {
+    const connection = RawConnection.dial(b.address);
+    connection.socket.write(handshakeFrame(linkSelf('n3', 3), N2));
+    await waitFor('its handshake is answered', () => connection.types.includes('greeting'));
+    return connection;
   }
 });
 
 describe('a peer that does not read', () => {
   const PIECE = new Uint8Array(1024 * 1024);
 
-  async function deafPeer(a: LinkPeer): Promise<HandEnd> {
-    const end = HandEnd.dial(a.address);
-    end.socket.pause();
-    end.socket.write(handshakeFrame(linkSelf('n2', 22), N1));
+  async function stalledPeer(a: LinkPeer): Promise<RawConnection> {
+    const connection = RawConnection.dial(a.address);
+    connection.socket.pause();
+    connection.socket.write(handshakeFrame(linkSelf('n2', 22), N1));
     await waitFor('n2 has sent its handshake', () => a.links.connectedTo(N2) === 22);
-    return end;
+    return connection;
   }
 
   /** Sends a megabyte per event-loop iteration until the link is full. */
-  async function sendUntilGone(a: LinkPeer): Promise<number> {
+  async function sendUntilDropped(a: LinkPeer): Promise<number> {
     let largest = 0;
     for (let index = 1; a.links.connectedTo(N2) !== undefined; index++) {
       a.links.send(N2, append(index, PIECE));
@@ -227,13 +229,13 @@ describe('a peer that does not read', () => {
 
   test('what waits for it is counted and bounded; then the connection is reset, and may be made again', async () => {
     const a = await LinkPeer.open(linkSelf('n1'));
-    await deafPeer(a);
-    const largest = await sendUntilGone(a);
+    await stalledPeer(a);
+    const largest = await sendUntilDropped(a);
     expect(largest).toBeGreaterThan(LIMITS.maxLinkBacklogBytes - 4 * PIECE.length);
     expect(largest).toBeLessThanOrEqual(LIMITS.maxLinkBacklogBytes);
     expect(a.links.backlogBytes(N2)).toBe(0);
     await waitFor('the close is reported', () => a.events.length === 2);
-    await deafPeer(a);
+    await stalledPeer(a);
     expect(a.events).toEqual(['connected n2/22', 'disconnected n2/22', 'connected n2/22']);
     expect(a.counted('dataLinkFaults')).toEqual({ backlog: 1 });
   });
@@ -241,7 +243,7 @@ describe('a peer that does not read', () => {
   test('it does not hold up other peers', async () => {
     const a = await LinkPeer.open(linkSelf('n1'));
     const c = await LinkPeer.open(linkSelf('n3', 33));
-    await deafPeer(a);
+    await stalledPeer(a);
     c.links.setPeers([a.address]);
     await waitFor('n3 receives from n1', () => a.links.connectedTo(c.self.nodeId) === 33);
     for (let index = 1; index <= 30; index++) {
@@ -254,7 +256,7 @@ describe('a peer that does not read', () => {
 
   test('when it reads again, everything arrives in order', async () => {
     const a = await LinkPeer.open(linkSelf('n1'));
-    const b = await deafPeer(a);
+    const b = await stalledPeer(a);
     for (let index = 1; index <= 30; index++) a.links.send(N2, append(index, PIECE));
     await waitFor('some waits', () => a.links.backlogBytes(N2) > 10 * PIECE.length);
     b.socket.resume();

@@ -16,7 +16,7 @@ import { PoisoningBufferPool } from '../../../support/poisoning-buffer-pool.js';
 import { recordingLogger } from '../../../support/recording-logger.js';
 
 export const CLUSTER = 'c1'.repeat(16);
-export const FAST: DataLinkTimings = { keepaliveMs: 1_000, handshakeMs: 5_000, firstPauseMs: 5, longestPauseMs: 40 };
+export const FAST: DataLinkTimings = { keepaliveMs: 1_000, handshakeMs: 5_000, initialDelayMs: 5, maxDelayMs: 40 };
 
 export function nodeId(text: string): NodeId {
   if (!isNodeId(text)) throw new Error(`${text} is no node id`);
@@ -135,7 +135,7 @@ function name({ nodeId: id, incarnation: generation }: GroupMember): string {
 }
 
 /** One end of a connection, driven by the test. */
-export class HandEnd {
+export class RawConnection {
   readonly socket: Socket;
   readonly frames: Frame[] = [];
   closed = false;
@@ -149,8 +149,8 @@ export class HandEnd {
     opened.push({ close: () => Promise.resolve(void socket.destroy()) });
   }
 
-  static dial({ dataAddress }: DataPeer): HandEnd {
-    return new HandEnd(connect(Number(dataAddress.split(':')[1]), '127.0.0.1'));
+  static dial({ dataAddress }: DataPeer): RawConnection {
+    return new RawConnection(connect(Number(dataAddress.split(':')[1]), '127.0.0.1'));
   }
 
   /** The types of the received frames. */
@@ -160,29 +160,29 @@ export class HandEnd {
 }
 
 /** Accepts connections for the test to drive. */
-export class HandServer {
-  readonly ends: HandEnd[] = [];
+export class RawServer {
+  readonly connections: RawConnection[] = [];
   private readonly server: Server;
 
-  private constructor(onEnd: (end: HandEnd) => void) {
+  private constructor(onConnection: (connection: RawConnection) => void) {
     this.server = createServer((socket) => {
-      const end = new HandEnd(socket);
-      this.ends.push(end);
-      onEnd(end);
+      const connection = new RawConnection(socket);
+      this.connections.push(connection);
+      onConnection(connection);
     });
   }
 
-  static async open(onEnd: (end: HandEnd) => void): Promise<HandServer> {
-    const hand = new HandServer(onEnd);
-    await new Promise<void>((resolve) => hand.server.listen(0, '127.0.0.1', resolve));
+  static async open(onConnection: (connection: RawConnection) => void): Promise<RawServer> {
+    const raw = new RawServer(onConnection);
+    await new Promise<void>((resolve) => raw.server.listen(0, '127.0.0.1', resolve));
     opened.push({
       close: () =>
         new Promise((resolve) => {
-          hand.server.close(() => resolve());
-          for (const { socket } of hand.ends) socket.destroy();
+          raw.server.close(() => resolve());
+          for (const { socket } of raw.connections) socket.destroy();
         }),
     });
-    return hand;
+    return raw;
   }
 
   peer(name: string): DataPeer {

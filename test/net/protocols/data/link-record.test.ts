@@ -1,12 +1,12 @@
 import { expect, test } from 'vitest';
 import { LIMITS } from '../../../../src/base/limits.js';
 import { NULL_METRICS } from '../../../../src/base/metrics.js';
-import { LinkRecord } from '../../../../src/net/protocols/data/link-record.js';
+import { LinkDiagnostics } from '../../../../src/net/protocols/data/link-record.js';
 import { recordingLogger } from '../../../support/recording-logger.js';
 
 function recordAt(clock: { nowMs: number }) {
   const logger = recordingLogger();
-  return { logger, record: new LinkRecord(logger, NULL_METRICS, () => clock.nowMs) };
+  return { logger, record: new LinkDiagnostics(logger, NULL_METRICS, () => clock.nowMs) };
 }
 
 test('a subject is logged once a minute, and the next line has the number of suppressed ones', () => {

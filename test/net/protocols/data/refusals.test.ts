@@ -4,7 +4,7 @@ import { sealFrame } from '../../../../src/net/link/frame.js';
 import { handshakeFrame, type LinkSelf, refusalFrame, readRefusal } from '../../../../src/net/link/handshake.js';
 import { crc32 } from 'node:zlib';
 import { waitFor } from '../../../support/wait-for.js';
-import { CLUSTER, closeAll, HandEnd, HandServer, LinkPeer, linkSelf, nodeId } from './link-peer.js';
+import { CLUSTER, closeAll, RawConnection, RawServer, LinkPeer, linkSelf, nodeId } from './link-peer.js';
 
 afterEach(closeAll);
 
@@ -49,15 +49,15 @@ test('a node without a cluster refuses silently, and links once it is founded', 
 
 test('the dialling end refuses a node that mistakes it for another', async () => {
   const a = await LinkPeer.open(linkSelf('n1'));
-  const b = await HandServer.open((end) => end.socket.write(handshakeFrame(linkSelf('n4'), nodeId('n1'))));
+  const b = await RawServer.open((connection) => connection.socket.write(handshakeFrame(linkSelf('n4'), nodeId('n1'))));
   a.links.setPeers([b.peer('n2')]);
-  await waitFor('the other end is notified', () => b.ends[0]?.types.includes('refusal') === true);
+  await waitFor('the other end is notified', () => b.connections[0]?.types.includes('refusal') === true);
   expect(a.warnings).toEqual([expect.stringMatching(/should be n2, but is n4/)]);
   expect(a.events).toEqual([]);
 });
 
 /** The frame as a node of the next version would send it. */
-function ofNextVersion(frame: Uint8Array): Uint8Array {
+function withNextVersion(frame: Uint8Array): Uint8Array {
   frame[1] = 3;
   new DataView(frame.buffer, frame.byteOffset).setUint32(12, crc32(frame.subarray(0, 12)), true);
   return frame;
@@ -65,8 +65,8 @@ function ofNextVersion(frame: Uint8Array): Uint8Array {
 
 test('a node with another protocol version gets a refusal that says so', async () => {
   const a = await LinkPeer.open(linkSelf('n1'));
-  const later = HandEnd.dial(a.address);
-  later.socket.write(ofNextVersion(handshakeFrame(linkSelf('n2'), nodeId('n1'))));
+  const later = RawConnection.dial(a.address);
+  later.socket.write(withNextVersion(handshakeFrame(linkSelf('n2'), nodeId('n1'))));
   await waitFor('it was refused', () => later.closed);
   expect(later.frames.map(({ payload }) => readRefusal(payload))).toEqual([
     {
@@ -83,7 +83,7 @@ test('a node with another protocol version gets a refusal that says so', async (
 test('a refusal by another version is understood', async () => {
   const a = await LinkPeer.open(linkSelf('n1'));
   const refusal = { reason: 'version', message: 'n2 speaks version 3' } as const;
-  const later = await HandServer.open((end) => end.socket.write(ofNextVersion(refusalFrame(refusal))));
+  const later = await RawServer.open((connection) => connection.socket.write(withNextVersion(refusalFrame(refusal))));
   a.links.setPeers([later.peer('n2')]);
   await waitFor('it is noted', () => a.counted('dataLinkRefusals')['version'] !== undefined);
   expect(a.warnings).toEqual(['a data link was refused: n2 speaks version 3']);
@@ -91,10 +91,10 @@ test('a refusal by another version is understood', async () => {
 
 test('an invalid handshake is a fault', async () => {
   const a = await LinkPeer.open(linkSelf('n1'));
-  const end = HandEnd.dial(a.address);
+  const connection = RawConnection.dial(a.address);
   const frame = new Uint8Array(16 + 8);
   sealFrame('greeting', frame);
-  end.socket.write(frame);
-  await waitFor('the connection ends', () => end.closed);
+  connection.socket.write(frame);
+  await waitFor('the connection ends', () => connection.closed);
   expect(a.counted('dataLinkFaults')).toEqual({ malformed: 1 });
 });

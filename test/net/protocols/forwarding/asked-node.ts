@@ -16,7 +16,7 @@ import { FakeCache, NO_ADMIN } from '../../../support/fake-cache.js';
 import { recordingLogger } from '../../../support/recording-logger.js';
 import { FAST, linkSelf, nodeId } from '../data/link-peer.js';
 
-export interface Asked {
+export interface ReceivedRequest {
   readonly request: KvRequest;
   readonly timeoutMs: number;
   readonly forwarded: boolean;
@@ -37,9 +37,9 @@ export async function closeNodes(): Promise<void> {
   for (const one of opened.splice(0).reverse()) await one.close();
 }
 
-export class AskedNode {
+export class TargetNode {
   /** The requests, in the order in which they started. */
-  readonly asked: Asked[] = [];
+  readonly received: ReceivedRequest[] = [];
   /** If it is set, it answers requests at once. */
   answer: ((request: KvRequest) => KvReply | undefined) | undefined;
   forwardingServer: ForwardingServer;
@@ -58,15 +58,15 @@ export class AskedNode {
    * @param advertises Returns the advertised address of the data port, by default the real one. Nodes of an older version
    * advertise none.
    */
-  static async open(self = linkSelf('n2'), advertises?: 'nothing' | { readonly address: string }): Promise<AskedNode> {
-    const node = new AskedNode();
+  static async open(self = linkSelf('n2'), advertises?: 'nothing' | { readonly address: string }): Promise<TargetNode> {
+    const node = new TargetNode();
     node.cache.clusterId = linkSelf('n2').clusterId(); // its client port is always that of the cluster
     opened.push(node);
     node.links = await openDataLinks({
       self,
       handler: NO_DATA,
       onForwarding: (connection, { nodeId: name }) => {
-        return node.forwardingServer.take(connection, { name, authContext: NODE_AUTH_CONTEXT, forwards: true });
+        return node.forwardingServer.accept(connection, { name, authContext: NODE_AUTH_CONTEXT, forwards: true });
       },
       logger: NULL_LOGGER,
       metrics: new MetricsRecorder(),
@@ -104,12 +104,12 @@ export class AskedNode {
   private execute(request: KvRequest, timeoutMs: number, forwarded: boolean): Promise<KvReply> {
     const reply = this.answer?.(request);
     if (reply !== undefined) return Promise.resolve(reply);
-    return new Promise((resolve, reject) => this.asked.push({ request, timeoutMs, forwarded, resolve, reject }));
+    return new Promise((resolve, reject) => this.received.push({ request, timeoutMs, forwarded, resolve, reject }));
   }
 }
 
 /** The forwarding end, on node n1. */
-export class Asker {
+export class ForwardingNode {
   readonly metrics = new MetricsRecorder();
   readonly logger = recordingLogger();
   readonly forwarder: LinkForwarder;

@@ -5,7 +5,7 @@ import { NULL_LOGGER } from '../../../../src/base/log.js';
 import type { Role, User } from '../../../../src/core/cluster/users/users.js';
 import type { KvReply, KvRequest } from '../../../../src/core/store/requests.js';
 import { ClientServer } from '../../../../src/net/grpc/client-server.js';
-import { emptyFrame, MARK } from '../../../../src/net/link/frame.js';
+import { emptyFrame, MAGIC } from '../../../../src/net/link/frame.js';
 import type { LinkEnd } from '../../../../src/net/link/link.js';
 import { dialClientLink } from '../../../../src/net/protocols/forwarding/client-link.js';
 import type { RpcClient } from '../../../../src/net/protocols/forwarding/rpc-client.js';
@@ -27,7 +27,7 @@ const anonymous = (role: Role, ...prefixes: string[]): User => ({
 
 const access: Access = new Access({
   check: (user, _, password) => (user !== undefined && password === 'right' ? 'proof' : undefined) as string,
-  stillHolds: () => access.userOf('root') !== undefined,
+  isStillValid: () => access.userOf('root') !== undefined,
 });
 const cache = new FakeCache(
   () => Promise.resolve({ type: 'get', value: null, version: 7 }),
@@ -90,7 +90,7 @@ test('a client of another cluster gets a refusal that says so', async () => {
 test.each([
   ['a frame that is not a handshake', Buffer.from(emptyFrame('ping').fill(0, 12))],
   ['requests before a handshake', Buffer.from(emptyFrame('requests'))],
-  ['the first byte and nothing else that is right', Buffer.alloc(64, MARK)],
+  ['the first byte and nothing else that is right', Buffer.alloc(64, MAGIC)],
 ])('a client that sends %s is disconnected', async (_, bytes) => {
   const { port } = new URL(`http://${address}`);
   const socket = connect(Number(port), '127.0.0.1');

@@ -2,16 +2,16 @@
 import { afterEach, describe, expect, test } from 'vitest';
 import { DcacheError } from '../../../../src/base/errors.js';
 import { LIMITS } from '../../../../src/base/limits.js';
-import { ALWAYS, FOREVER, type KvReply, type KvRequest } from '../../../../src/core/store/requests.js';
+import { ALWAYS, NO_EXPIRY, type KvReply, type KvRequest } from '../../../../src/core/store/requests.js';
 import { handshakeFrame } from '../../../../src/net/link/handshake.js';
 import { forward } from '../../../support/callers.js';
 import { beforeTimeout, LONG_TIMEOUT_MS, waitFor } from '../../../support/wait-for.js';
-import { closeAll, HandServer, linkSelf, nodeId } from '../data/link-peer.js';
-import { AskedNode, Asker, closeNodes } from './asked-node.js';
+import { closeAll, RawServer, linkSelf, nodeId } from '../data/link-peer.js';
+import { TargetNode, ForwardingNode, closeNodes } from './asked-node.js';
 
 const key = Uint8Array.of(1);
 const GET = { type: 'get', key } as const;
-const SET = { type: 'set', key, value: key, lifetime: FOREVER, condition: ALWAYS, returnOld: false } as const;
+const SET = { type: 'set', key, value: key, lifetime: NO_EXPIRY, condition: ALWAYS, returnOld: false } as const;
 const MISS: KvReply = { type: 'get', value: null, version: 0 };
 const DONE: KvReply = { type: 'set', applied: true, version: 1, old: null };
 const large = new Uint8Array(LIMITS.largeValueBytes + 1).fill(7);
@@ -22,19 +22,19 @@ afterEach(async () => {
 });
 
 const failureOf = (reply: Promise<unknown>): Promise<unknown> => reply.catch((error: unknown) => error);
-const arrive = (node: AskedNode, count: number): Promise<void> =>
-  waitFor(`${count} requests have arrived`, () => node.asked.length >= count);
+const arrive = (node: TargetNode, count: number): Promise<void> =>
+  waitFor(`${count} requests have arrived`, () => node.received.length >= count);
 const setTo = (value: number): KvRequest => ({ ...SET, value: Uint8Array.of(value) });
 
 /** Sends requests until one goes over a link. */
-async function link(asker: Asker, node: AskedNode): Promise<void> {
+async function link(sender: ForwardingNode, node: TargetNode): Promise<void> {
   const { answer } = node;
   node.answer = () => MISS;
-  const before = asker.by('link');
+  const before = sender.by('link');
   const replies: Promise<unknown>[] = [];
   await waitFor('the session has been opened', () => {
-    replies.push(forward(asker.forwarder, node.address, GET, 30_000));
-    return asker.by('link') > before;
+    replies.push(forward(sender.forwarder, node.address, GET, 30_000));
+    return sender.by('link') > before;
   });
   await Promise.all(replies);
   node.answer = answer;
@@ -42,40 +42,42 @@ async function link(asker: Asker, node: AskedNode): Promise<void> {
 
 /** A node to forward to, and one that has a link to it. */
 async function linked(): Promise<{
-  asker: Asker;
-  node: AskedNode;
+  sender: ForwardingNode;
+  node: TargetNode;
   ask: (request: KvRequest, timeoutMs?: number) => Promise<KvReply>;
 }> {
-  const node = await AskedNode.open();
-  const asker = new Asker();
-  await link(asker, node);
+  const node = await TargetNode.open();
+  const sender = new ForwardingNode();
+  await link(sender, node);
   return {
-    asker,
+    sender,
     node,
-    ask: (request, timeoutMs = 30_000) => forward(asker.forwarder, node.address, request, timeoutMs),
+    ask: (request, timeoutMs = 30_000) => forward(sender.forwarder, node.address, request, timeoutMs),
   };
 }
 
 describe('a forwarding link', () => {
   test('carries requests there in order, and replies back in whatever order they are ready', async () => {
     const { node, ask } = await linked();
-    const replies = Array.from({ length: 3_000 }, (_, place) => ask(setTo(place % 256), 7_000));
+    const replies = Array.from({ length: 3_000 }, (_, index) => ask(setTo(index % 256), 7_000));
     await arrive(node, 3_000);
-    expect(node.asked.map(({ request }) => request)).toEqual(replies.map((_, place) => setTo(place % 256)));
-    expect(node.asked.every(({ forwarded, timeoutMs }) => forwarded && timeoutMs > 0 && timeoutMs <= 7_000)).toBe(true);
-    for (const [place, { resolve }] of [...node.asked.entries()].reverse()) resolve({ ...DONE, version: place + 1 });
-    expect(await Promise.all(replies)).toEqual(replies.map((_, place) => ({ ...DONE, version: place + 1 })));
+    expect(node.received.map(({ request }) => request)).toEqual(replies.map((_, index) => setTo(index % 256)));
+    expect(node.received.every(({ forwarded, timeoutMs }) => forwarded && timeoutMs > 0 && timeoutMs <= 7_000)).toBe(
+      true,
+    );
+    for (const [index, { resolve }] of [...node.received.entries()].reverse()) resolve({ ...DONE, version: index + 1 });
+    expect(await Promise.all(replies)).toEqual(replies.map((_, index) => ({ ...DONE, version: index + 1 })));
   });
 
   test('leaves values of answers as they are, whatever is answered later', async () => {
     const { node, ask } = await linked();
-    const value = (place: number): Uint8Array => Buffer.alloc(20, 65 + place).subarray();
+    const value = (index: number): Uint8Array => Buffer.alloc(20, 65 + index).subarray();
     const requests: KvRequest = { type: 'transaction', key, unchanged: [], requests: [GET] };
-    let place = 0;
+    let index = 0;
     node.answer = () => ({
       type: 'transaction',
-      replies: [{ type: 'get', value: value(place), version: 1 }],
-      encodedReply: value(place++),
+      replies: [{ type: 'get', value: value(index), version: 1 }],
+      encodedReply: value(index++),
     });
     const replies: KvReply[] = [];
     for (let i = 0; i < 5; i++) replies.push(await ask(requests));
@@ -90,7 +92,7 @@ describe('a forwarding link', () => {
     const { node, ask } = await linked();
     const failures = [failureOf(ask(SET)), failureOf(ask({ type: 'get', key: new Uint8Array(0) }))];
     await arrive(node, 1);
-    node.asked[0]?.reject(new DcacheError('WRONG_NODE', 'n3 is the primary'));
+    node.received[0]?.reject(new DcacheError('WRONG_NODE', 'n3 is the primary'));
     expect(await failures[0]).toMatchObject({ code: 'WRONG_NODE', message: 'n3 is the primary' });
     expect(await failures[1]).toMatchObject({ code: 'KEY_TOO_LARGE' });
     node.answer = () => DONE;
@@ -98,16 +100,16 @@ describe('a forwarding link', () => {
   });
 
   test('is not used for large values, nor for old ones that may be large', async () => {
-    const { asker, node, ask } = await linked();
+    const { sender, node, ask } = await linked();
     node.answer = ({ type }) => (type === 'get' ? { type, value: large, version: 1 } : DONE);
-    const before = asker.by('link');
+    const before = sender.by('link');
     expect(await ask({ ...SET, value: large })).toEqual(DONE);
     expect(await ask({ ...SET, returnOld: true })).toEqual(DONE);
-    expect(asker.by('link')).toBe(before);
-    const bySession = asker.by('session');
+    expect(sender.by('link')).toBe(before);
+    const bySession = sender.by('session');
     const reply = await ask(GET);
     expect(reply.type === 'get' && reply.value !== null && Buffer.compare(reply.value, large)).toBe(0);
-    expect([asker.by('link'), asker.by('session')]).toEqual([before + 1, bySession + 1]);
+    expect([sender.by('link'), sender.by('session')]).toEqual([before + 1, bySession + 1]);
   });
 
   test('releases a pinned large value, so that it is requested over the session', async () => {
@@ -126,15 +128,15 @@ describe('a forwarding link', () => {
 
 describe('a request whose time runs out', () => {
   test('is unknown if it is a write, and its late answer is not taken for another', async () => {
-    const { asker, node, ask } = await linked();
+    const { sender, node, ask } = await linked();
     const failure = failureOf(ask(SET));
     await arrive(node, 1);
-    asker.skippedMs = 60_000;
+    sender.skippedMs = 60_000;
     expect(await failure).toMatchObject({ code: 'DEADLINE_EXCEEDED', outcome: 'unknown' });
     const next = ask(GET);
     await arrive(node, 2);
-    node.asked[0]?.resolve(DONE);
-    node.asked[1]?.resolve(MISS);
+    node.received[0]?.resolve(DONE);
+    node.received[1]?.resolve(MISS);
     expect(await next).toEqual(MISS);
   });
 });
@@ -142,8 +144,8 @@ describe('a request whose time runs out', () => {
 describe('when the link breaks', () => {
   test('a write that was written is unknown, a read and what has not been written are not done', async () => {
     const { node, ask } = await linked();
-    const replies = Array.from({ length: LIMITS.maxForwardsInFlight + 5 }, (_, place) =>
-      failureOf(ask(place === 0 ? GET : SET)),
+    const replies = Array.from({ length: LIMITS.maxForwardsInFlight + 5 }, (_, index) =>
+      failureOf(ask(index === 0 ? GET : SET)),
     );
     await arrive(node, LIMITS.maxForwardsInFlight);
     await node.close();
@@ -151,38 +153,38 @@ describe('when the link breaks', () => {
     expect(codes[0]).toBe('UNREACHABLE');
     expect(new Set(codes.slice(1, -5))).toEqual(new Set(['OUTCOME_UNKNOWN']));
     expect(codes.slice(-5)).toEqual(Array(5).fill('UNREACHABLE'));
-    expect(node.asked).toHaveLength(LIMITS.maxForwardsInFlight);
+    expect(node.received).toHaveLength(LIMITS.maxForwardsInFlight);
   });
 
   test('requests go over the session, and after a while over a link again', async () => {
-    const { asker, node } = await linked();
+    const { sender, node } = await linked();
     node.answer = () => DONE;
-    const before = [asker.by('session'), asker.by('link')] as const;
+    const before = [sender.by('session'), sender.by('link')] as const;
     await node.breakLinks();
     const replies: Promise<KvReply>[] = [];
     await waitFor('there is a link again', () => {
       // the link may close meanwhile
-      replies.push(forward(asker.forwarder, node.address, GET, 30_000).catch(() => DONE));
-      return asker.by('session') > before[0] && asker.by('link') > before[1] + 1;
+      replies.push(forward(sender.forwarder, node.address, GET, 30_000).catch(() => DONE));
+      return sender.by('session') > before[0] && sender.by('link') > before[1] + 1;
     });
     for (const reply of await Promise.all(replies)) expect(reply).toEqual(DONE);
   });
 
   test('by its own closing, what has not been written is definitely not done', async () => {
-    const { asker, ask } = await linked();
+    const { sender, ask } = await linked();
     const failure = failureOf(ask(SET));
-    asker.forwarder.close();
+    sender.forwarder.close();
     expect(await failure).toMatchObject({ code: 'UNREACHABLE', outcome: 'not-done' });
   });
 });
 
 describe('no link is made', () => {
   test('to a node that does not announce support for it, like older ones', async () => {
-    const node = await AskedNode.open(linkSelf('n2'), 'nothing');
+    const node = await TargetNode.open(linkSelf('n2'), 'nothing');
     node.answer = () => DONE;
-    const asker = new Asker();
-    for (let i = 0; i < 50; i++) expect(await forward(asker.forwarder, node.address, SET, 5_000)).toEqual(DONE);
-    expect([asker.by('link'), asker.by('session')]).toEqual([0, 50]);
+    const sender = new ForwardingNode();
+    for (let i = 0; i < 50; i++) expect(await forward(sender.forwarder, node.address, SET, 5_000)).toEqual(DONE);
+    expect([sender.by('link'), sender.by('session')]).toEqual([0, 50]);
   });
 
   test.each([
@@ -190,38 +192,38 @@ describe('no link is made', () => {
     ['of another code', linkSelf('n2', 1, { k: 2 }), /uses the code 2\+2/],
     ['that is another node', linkSelf('n3'), /expects n2, but this is n3/],
   ])('with a node %s: the session is used, and the log has the reason', async (_, self, reason) => {
-    const node = await AskedNode.open(self);
+    const node = await TargetNode.open(self);
     node.answer = () => DONE;
-    const asker = new Asker();
+    const sender = new ForwardingNode();
     const refused = (): string[] =>
-      asker.logger.records.filter(({ level }) => level === 'warn').map(({ fields }) => String(fields['cause']));
+      sender.logger.records.filter(({ level }) => level === 'warn').map(({ fields }) => String(fields['cause']));
     await waitFor('it is refused', () => {
-      void failureOf(forward(asker.forwarder, node.address, SET, 5_000));
+      void failureOf(forward(sender.forwarder, node.address, SET, 5_000));
       return refused().length > 0;
     });
-    expect(await forward(asker.forwarder, node.address, SET, 5_000)).toEqual(DONE);
+    expect(await forward(sender.forwarder, node.address, SET, 5_000)).toEqual(DONE);
     expect(refused()).toEqual([expect.stringMatching(reason)]);
-    expect(asker.by('link')).toBe(0);
+    expect(sender.by('link')).toBe(0);
   });
 });
 
 describe('a node that stops', () => {
   test('answers what it has accepted, and says of the rest that it is definitely not done', async () => {
-    const { asker, node } = await linked();
+    const { sender, node } = await linked();
     const outcomes: Promise<unknown>[] = [];
     const isOver = { ofLink: false };
     // The load continues until the link has closed.
     const load = (async () => {
       while (!isOver.ofLink) {
-        if (asker.by('link') < 100_000) outcomes.push(failureOf(forward(asker.forwarder, node.address, SET, 30_000)));
+        if (sender.by('link') < 100_000) outcomes.push(failureOf(forward(sender.forwarder, node.address, SET, 30_000)));
         await new Promise((resolve) => setImmediate(resolve));
       }
     })();
     await arrive(node, 50);
     const closed = node.forwardingServer.close(30_000);
-    const accepted = node.asked.length;
+    const accepted = node.received.length;
     node.answer = () => DONE; // the session owns it from now on
-    for (const { resolve } of node.asked) resolve({ ...DONE, version: 2 });
+    for (const { resolve } of node.received) resolve({ ...DONE, version: 2 });
     await closed;
     isOver.ofLink = true;
     await load;
@@ -238,23 +240,23 @@ describe('a node that stops', () => {
 
 describe('a misbehaving end', () => {
   /** Completes the handshake as n2, and then stays silent. */
-  async function deafNode(): Promise<{ hand: HandServer; node: AskedNode }> {
-    const hand = await HandServer.open((end) => {
-      end.socket.write(handshakeFrame(linkSelf('n2'), nodeId('n1'), 'forwarding'));
-      end.socket.pause();
+  async function stalledNode(): Promise<{ raw: RawServer; node: TargetNode }> {
+    const raw = await RawServer.open((connection) => {
+      connection.socket.write(handshakeFrame(linkSelf('n2'), nodeId('n1'), 'forwarding'));
+      connection.socket.pause();
     });
-    const node = await AskedNode.open(linkSelf('n2'), { address: hand.peer('n2').dataAddress });
+    const node = await TargetNode.open(linkSelf('n2'), { address: raw.peer('n2').dataAddress });
     node.answer = () => DONE;
-    return { hand, node };
+    return { raw, node };
   }
 
   test('is noticed when it is silent', async () => {
-    const { node } = await deafNode();
-    const asker = new Asker(linkSelf('n1'), 20);
+    const { node } = await stalledNode();
+    const sender = new ForwardingNode(linkSelf('n1'), 20);
     const failures: Promise<unknown>[] = [];
     await waitFor('a request has gone over the link', () => {
-      failures.push(failureOf(forward(asker.forwarder, node.address, SET, 60_000)));
-      return asker.by('link') > 0;
+      failures.push(failureOf(forward(sender.forwarder, node.address, SET, 60_000)));
+      return sender.by('link') > 0;
     });
     const outcomes = await Promise.all(failures);
     expect(outcomes.at(-1)).toMatchObject({
@@ -264,20 +266,20 @@ describe('a misbehaving end', () => {
   });
 
   test('has requests refused as not done when too many bytes wait for it', async () => {
-    const { node } = await deafNode();
-    const asker = new Asker(linkSelf('n1'), 60_000);
+    const { node } = await stalledNode();
+    const sender = new ForwardingNode(linkSelf('n1'), 60_000);
     await waitFor('a request has gone over the link', () => {
-      void failureOf(forward(asker.forwarder, node.address, SET, 60_000));
-      return asker.by('link') > 0;
+      void failureOf(forward(sender.forwarder, node.address, SET, 60_000));
+      return sender.by('link') > 0;
     });
     const value = new Uint8Array(LIMITS.largeValueBytes);
     const fitting = Math.floor(LIMITS.maxForwardBacklogBytes / value.length) - 1;
     const outcomes = Array.from({ length: fitting }, () =>
-      failureOf(forward(asker.forwarder, node.address, { ...SET, value }, 60_000)),
+      failureOf(forward(sender.forwarder, node.address, { ...SET, value }, 60_000)),
     );
-    const refused = await failureOf(forward(asker.forwarder, node.address, { ...SET, value }, 60_000));
+    const refused = await failureOf(forward(sender.forwarder, node.address, { ...SET, value }, 60_000));
     expect(refused).toMatchObject({ code: 'OVERLOADED', outcome: 'not-done' });
-    asker.forwarder.close();
+    sender.forwarder.close();
     await Promise.all(outcomes);
   });
 });

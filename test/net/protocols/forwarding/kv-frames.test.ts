@@ -6,15 +6,15 @@ import { LIMITS } from '../../../../src/base/limits.js';
 import { FRAME_HEADER_BYTES, LinkFault } from '../../../../src/net/link/frame.js';
 import { type Answer, hasBytes } from '../../../../src/net/protocols/forwarding/answer-codec.js';
 import {
-  answersIn,
+  decodeAnswers,
   FrameWriter,
   KV_LINK_LIMITS,
   requestsIn,
-  type AskedRequest,
+  type FramedRequest,
 } from '../../../../src/net/protocols/forwarding/kv-frames.js';
 import { someAnswer, someAskedRequest } from './some-answers.js';
 
-function throughFrame(requests: readonly AskedRequest[]): AskedRequest[] {
+function roundTrip(requests: readonly FramedRequest[]): FramedRequest[] {
   const frames = new FrameWriter('requests');
   for (const request of requests) frames.addRequest(request);
   return requestsIn(frames.take().subarray(FRAME_HEADER_BYTES));
@@ -23,7 +23,7 @@ function throughFrame(requests: readonly AskedRequest[]): AskedRequest[] {
 test('requests of all kinds come out of a frame as they went in', () => {
   fc.assert(
     fc.property(fc.array(someAskedRequest, { maxLength: 5 }), (requests) => {
-      expect(throughFrame(requests)).toEqual(requests);
+      expect(roundTrip(requests)).toEqual(requests);
     }),
   );
 });
@@ -32,9 +32,9 @@ test('answers of all kinds, errors included, come out of a frame as they went in
   fc.assert(
     fc.property(fc.array(someAnswer, { maxLength: 5 }), (answers) => {
       const frames = new FrameWriter('answers');
-      answers.forEach((answer, place) => frames.addAnswer(place + 1, answer));
-      const read = answersIn(frames.take().subarray(FRAME_HEADER_BYTES));
-      expect(read).toEqual(answers.map((answer, place) => ({ id: place + 1, answer })));
+      answers.forEach((answer, index) => frames.addAnswer(index + 1, answer));
+      const read = decodeAnswers(frames.take().subarray(FRAME_HEADER_BYTES));
+      expect(read).toEqual(answers.map((answer, index) => ({ id: index + 1, answer })));
     }),
   );
 });
@@ -49,7 +49,7 @@ test('an error brings its code and message', () => {
   const frames = new FrameWriter('answers');
   const error = new DcacheError('STORE_FULL', 'the memory cap is reached: größer');
   frames.addAnswer(7, { type: 'failed', error });
-  const [read] = answersIn(frames.take().subarray(FRAME_HEADER_BYTES));
+  const [read] = decodeAnswers(frames.take().subarray(FRAME_HEADER_BYTES));
   expect(read?.answer.type === 'failed' && [read.answer.error.code, read.answer.error.message]).toEqual([
     error.code,
     error.message,
@@ -58,12 +58,12 @@ test('an error brings its code and message', () => {
 
 test('one writer makes frame after frame, and none changes an earlier one', () => {
   const frames = new FrameWriter('answers');
-  const values = [10, 100_000, 20, 3_000].map((bytes, place) => new Uint8Array(bytes).fill(place));
+  const values = [10, 100_000, 20, 3_000].map((bytes, index) => new Uint8Array(bytes).fill(index));
   const made = values.map((value) => {
     frames.addAnswer(1, { type: 'get', value, version: 1 });
     return frames.take();
   });
-  const read = made.map((frame) => answersIn(frame.subarray(FRAME_HEADER_BYTES))[0]?.answer);
+  const read = made.map((frame) => decodeAnswers(frame.subarray(FRAME_HEADER_BYTES))[0]?.answer);
   expect(read).toEqual(values.map((value): Answer => ({ type: 'get', value, version: 1 })));
 });
 

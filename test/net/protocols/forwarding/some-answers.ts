@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { DcacheError, ERROR_CODES } from '../../../../src/base/errors.js';
 import type { KvRequest } from '../../../../src/core/store/requests.js';
 import type { Answer } from '../../../../src/net/protocols/forwarding/answer-codec.js';
-import type { AskedRequest } from '../../../../src/net/protocols/forwarding/kv-frames.js';
+import type { FramedRequest } from '../../../../src/net/protocols/forwarding/kv-frames.js';
 import { someReply, someRequest } from '../../../support/request-arbitraries.js';
 
 /** Some requests are for one partition only, as between nodes. */
@@ -13,7 +13,7 @@ const someForwarded = fc
     return 'key' in request || partition === undefined ? request : { ...request, partition };
   });
 
-export const someAskedRequest: fc.Arbitrary<AskedRequest> = fc.record({
+export const someAskedRequest: fc.Arbitrary<FramedRequest> = fc.record({
   id: fc.integer({ min: 1, max: Number.MAX_SAFE_INTEGER }),
   timeoutMs: fc.integer({ min: 1, max: 600_000 }),
   request: someForwarded,

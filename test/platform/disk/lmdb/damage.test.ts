@@ -87,8 +87,8 @@ describe('a database file', () => {
     ['is missing although its directory exists', () => rmSync(file), /has no data\.mdb/],
     ['is all zeros', () => writeFileSync(file, new Uint8Array(200_000)), /no lmdb meta page at byte 0/],
     ['is something else', () => writeFileSync(file, 'x'.repeat(50_000)), /no lmdb meta page at byte 0/],
-  ])('that %s is refused with a remedy', async (_what, damage, reason) => {
-    damage();
+  ])('that %s is refused with a remedy', async (_what, corrupt, reason) => {
+    corrupt();
     const message = await refusal('DATA_CORRUPT');
     expect(message).toMatch(reason);
     expect(message).toContain('remove it so that this node rejoins');
@@ -98,9 +98,9 @@ describe('a database file', () => {
     const { stdout } = await promisify(execFile)(process.execPath, [fuzz, folder, '150', '1']);
     const outcomes = stdout.trim().split('\n');
     expect(outcomes).toHaveLength(150);
-    const whole = /: opened 11-51 41 .*"term":2,"vote":1,"commit":30/;
-    expect(outcomes.filter((line) => !whole.test(line) && !line.endsWith(': DATA_CORRUPT'))).toEqual([]);
-    expect(outcomes.some((line) => whole.test(line))).toBe(true);
+    const intact = /: opened 11-51 41 .*"term":2,"vote":1,"commit":30/;
+    expect(outcomes.filter((line) => !intact.test(line) && !line.endsWith(': DATA_CORRUPT'))).toEqual([]);
+    expect(outcomes.some((line) => intact.test(line))).toBe(true);
   });
 });
 
@@ -134,7 +134,11 @@ describe('a database', () => {
     ],
     ['with a missing entry', (it) => it.removeSync(records.entryKey(33)), /jumps from entry 32 to entry 34/],
     ['that lacks its first entry', (it) => it.removeSync(records.entryKey(11)), /jumps from entry 10 to entry 12/],
-    ['that lacks its last committed entries', (it) => cutFrom(it, 25), /ends at entry 24, before its commit index 30/],
+    [
+      'that lacks its last committed entries',
+      (it) => truncateFrom(it, 25),
+      /ends at entry 24, before its commit index 30/,
+    ],
     [
       'whose term is behind its entries',
       (it) => it.putSync(records.KEYS.hardState, records.encodeHardState({ term: 1, vote: 0, commit: 30 })),
@@ -192,6 +196,6 @@ describe('a folder', () => {
   });
 });
 
-function cutFrom(database: RootDatabase<Buffer, Buffer>, index: number): void {
+function truncateFrom(database: RootDatabase<Buffer, Buffer>, index: number): void {
   for (let i = index; i <= 51; i++) database.removeSync(records.entryKey(i));
 }

@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Worker } from 'node:worker_threads';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { claimFolder } from '../../../../src/platform/disk/lmdb/folder-lock.js';
+import { lockDir } from '../../../../src/platform/disk/lmdb/folder-lock.js';
 import { openRaftLog } from '../../../../src/platform/disk/lmdb/open-log.js';
 import { requireBuild } from '../../../support/dist.js';
 import { NEEDS_LINUX } from '../../../support/requirements.js';
@@ -39,7 +39,7 @@ const last = 'f'.repeat(24);
 test('the claims of dead processes, and of another one with the same pid, are removed', async () => {
   claimOf(2 ** 22 + 1, first, 'holds');
   claimOf(process.ppid, first, 'holds', 'anotherboott123');
-  const release = await claimFolder(folder);
+  const release = await lockDir(folder);
   expect(readdirSync(folder)).toEqual([expect.stringContaining(`claim-${process.pid}-`)]);
   release();
   expect(readdirSync(folder)).toEqual([]);
@@ -48,7 +48,7 @@ test('the claims of dead processes, and of another one with the same pid, are re
 test('a folder is refused while a live process holds it, whatever the order of the nonces', async () => {
   for (const nonce of [first, last]) {
     const name = claimOf(process.ppid, nonce, 'holds');
-    await expect(claimFolder(folder)).rejects.toMatchObject({
+    await expect(lockDir(folder)).rejects.toMatchObject({
       code: 'NODE_ID_IN_USE',
       message: expect.stringContaining(`locked by process ${process.ppid}; stop that node`) as string,
     });
@@ -59,11 +59,11 @@ test('a folder is refused while a live process holds it, whatever the order of t
 
 test('of two that have just put their claims, the first by nonce gets the folder when the other has withdrawn', async () => {
   claimOf(process.ppid, first);
-  await expect(claimFolder(folder)).rejects.toMatchObject({ code: 'NODE_ID_IN_USE' });
+  await expect(lockDir(folder)).rejects.toMatchObject({ code: 'NODE_ID_IN_USE' });
   rmSync(join(folder, readdirSync(folder)[0] ?? ''));
 
   const other = claimOf(process.ppid, last);
-  const claim = claimFolder(folder);
+  const claim = lockDir(folder);
   await new Promise(setImmediate); // it checks once before it waits
   const own = readdirSync(folder).find((name) => name !== other) ?? '';
   expect(readFileSync(join(folder, own), 'utf8')).not.toBe('holds');
@@ -95,12 +95,12 @@ test('a claim that cannot be taken back is a typed error of closing, and does no
 });
 
 test('two claims of one process are distinguished', async () => {
-  const release = await claimFolder(folder);
-  await expect(claimFolder(folder)).rejects.toMatchObject({
+  const release = await lockDir(folder);
+  await expect(lockDir(folder)).rejects.toMatchObject({
     message: expect.stringContaining('already open in this process') as string,
   });
   release();
-  (await claimFolder(folder))();
+  (await lockDir(folder))();
 });
 
 // Other systems have no thread IDs that another process can look up.
@@ -111,10 +111,10 @@ test('what another thread of this process holds is refused until that thread is 
       .then(() => require('node:worker_threads').parentPort.on('message', () => {}).postMessage('holds'))`;
   const other = new Worker(source, { eval: true });
   expect(await once(other, 'message')).toEqual(['holds']);
-  await expect(claimFolder(folder)).rejects.toMatchObject({
+  await expect(lockDir(folder)).rejects.toMatchObject({
     message: expect.stringContaining('already open in this process') as string,
   });
   await other.terminate();
-  (await claimFolder(folder))();
+  (await lockDir(folder))();
   expect(readdirSync(folder)).toEqual([]);
 });

@@ -16,13 +16,13 @@ const journalBytes = 4_096;
 let root: string;
 let running: OpenLog;
 
-const place = (name: string): string => join(root, name);
+const pathOf = (name: string): string => join(root, name);
 const journalOf = (folder: string): string => join(folder, 'log', 'journal');
 const databaseOf = (folder: string): string => join(folder, 'log', 'data.mdb');
 
 beforeEach(async () => {
   root = mkdtempSync(join(tmpdir(), 'dcache-journal-'));
-  running = await openRaftLog({ folder: place('running'), maxTailBytes, journalBytes });
+  running = await openRaftLog({ folder: pathOf('running'), maxTailBytes, journalBytes });
 });
 
 afterEach(async () => {
@@ -36,9 +36,9 @@ function append(log: RaftLog, first: number, end: number, commit = 0, dataBytes 
 
 /** Copies the directory as if the process had died now. `change` damages the journal further. */
 async function reopen(name: string, change: (journal: Buffer) => void = () => undefined): Promise<OpenLog> {
-  const folder = place(name);
+  const folder = pathOf(name);
   // The copy omits the lock of this process, which is still running.
-  cpSync(join(place('running'), 'log'), join(folder, 'log'), { recursive: true });
+  cpSync(join(pathOf('running'), 'log'), join(folder, 'log'), { recursive: true });
   const journal = readFileSync(journalOf(folder));
   change(journal);
   writeFileSync(journalOf(folder), journal);
@@ -54,10 +54,10 @@ const lastAfter = async (name: string, change?: (journal: Buffer) => void): Prom
 };
 
 test('appended entries survive although they never reached the database', async () => {
-  const before = readFileSync(databaseOf(place('running')));
+  const before = readFileSync(databaseOf(pathOf('running')));
   append(running.log, 1, 4);
   append(running.log, 4, 6, 5);
-  expect(readFileSync(databaseOf(place('running'))).equals(before)).toBe(true);
+  expect(readFileSync(databaseOf(pathOf('running'))).equals(before)).toBe(true);
   const { log, close } = await reopen('died');
   expect(log.lastIndex()).toBe(5);
   expect(log.initialState().hardState).toEqual({ term: 2, vote: 1, commit: 5 });
@@ -79,7 +79,7 @@ test('entries of the database that the journal replaces do not come back', async
   running.log.compact(0);
   append(running.log, 9, 12);
   await running.close();
-  running = await openRaftLog({ folder: place('running'), maxTailBytes, journalBytes });
+  running = await openRaftLog({ folder: pathOf('running'), maxTailBytes, journalBytes });
   running.log.append(batch({ hardState: { term: 3, vote: 0, commit: 0 }, entries: entriesOf(6, 8, 3, 10) }));
   expect(running.log.lastIndex()).toBe(7);
   const { log, close } = await reopen('died');
@@ -98,9 +98,9 @@ test('a full journal goes into the database, and a batch too large for it goes t
 describe('a frame that was being written when the machine died', () => {
   test('is dropped, whatever part of it had reached the disk; those before it stay', async () => {
     append(running.log, 1, 3);
-    const first = readFileSync(journalOf(place('running')));
+    const first = readFileSync(journalOf(pathOf('running')));
     append(running.log, 3, 4);
-    const second = readFileSync(journalOf(place('running')));
+    const second = readFileSync(journalOf(pathOf('running')));
     const from = first.findIndex((byte, i) => byte !== second[i]);
     const to = second.findLastIndex((byte, i) => byte !== first[i]) + 1;
     expect(to - from).toBeGreaterThan(100);
@@ -118,7 +118,7 @@ describe('a frame that was being written when the machine died', () => {
     expect(log.lastIndex()).toBe(0);
     append(log, 1, 2);
     await close();
-    const again = await openRaftLog({ folder: place('died'), maxTailBytes, journalBytes });
+    const again = await openRaftLog({ folder: pathOf('died'), maxTailBytes, journalBytes });
     expect(again.log.lastIndex()).toBe(1);
     await again.close();
   });
@@ -126,9 +126,9 @@ describe('a frame that was being written when the machine died', () => {
 
 test('frames of an ended round count for nothing', async () => {
   append(running.log, 1, 8);
-  copyFileSync(journalOf(place('running')), place('old-journal'));
+  copyFileSync(journalOf(pathOf('running')), pathOf('old-journal'));
   running.log.append(batch({ hardState: { term: 5, vote: 0, commit: 0 }, entries: entriesOf(2, 3, 5, 50_000) }));
-  const old = readFileSync(place('old-journal'));
+  const old = readFileSync(pathOf('old-journal'));
   expect(await lastAfter('died', (journal) => journal.set(old))).toBe(2);
 });
 
@@ -151,7 +151,7 @@ describe('a folder is refused', () => {
 
   test('when it has no journal, or only a part of it', async () => {
     await running.close();
-    const folder = place('running');
+    const folder = pathOf('running');
     const refused = async (why: string): Promise<void> =>
       expect(openRaftLog({ folder, maxTailBytes, journalBytes })).rejects.toMatchObject({
         code: 'DATA_CORRUPT',

@@ -103,8 +103,10 @@ test('of several processes that open a new folder at once, one gets it', async (
     }),
   );
   const words = outcomes.map(({ line }) => line.split(' ').slice(0, 2).join(' ')).sort();
-  const ends = outcomes.map(({ child, line }) => `${line}: ${child.signalCode ?? child.exitCode ?? 'runs'}`).join('; ');
-  expect(words, ends).toEqual(['opened 0', 'refused NODE_ID_IN_USE', 'refused NODE_ID_IN_USE']);
+  const exits = outcomes
+    .map(({ child, line }) => `${line}: ${child.signalCode ?? child.exitCode ?? 'runs'}`)
+    .join('; ');
+  expect(words, exits).toEqual(['opened 0', 'refused NODE_ID_IN_USE', 'refused NODE_ID_IN_USE']);
 });
 
 test('a full disk is reported as such, and earlier durable data survives', async () => {

@@ -5,13 +5,13 @@ import { type OpenLog, openRaftLog } from '../../../../src/platform/disk/lmdb/op
 import { describeRaftLog } from '../../../core/raft/raft-log-contract.js';
 
 /** Small enough that most reads of these tests go to the disk, large enough that some do not. */
-const SOME_IN_MEMORY = 60;
+const SMALL_TAIL_BYTES = 60;
 
 for (const [name, maxTailBytes, journalBytes] of [
   ['the log on lmdb, all of it in memory', 1_000_000, 1_000_000],
-  ['the log on lmdb, little of it in memory', SOME_IN_MEMORY, 1_000_000],
-  ['the log on lmdb, with a journal that is often full', SOME_IN_MEMORY, 300],
-  ['the log on lmdb, with a journal that nothing fits into', SOME_IN_MEMORY, 0],
+  ['the log on lmdb, little of it in memory', SMALL_TAIL_BYTES, 1_000_000],
+  ['the log on lmdb, with a journal that is often full', SMALL_TAIL_BYTES, 300],
+  ['the log on lmdb, with a journal that nothing fits into', SMALL_TAIL_BYTES, 0],
 ] as const) {
   describeRaftLog(name, () => {
     const folder = mkdtempSync(join(tmpdir(), 'dcache-log-'));

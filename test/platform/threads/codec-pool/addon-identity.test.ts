@@ -16,7 +16,7 @@ import { loopKernel } from '../../../../src/core/erasure/xor-kernel.js';
 import { chooseKernel } from '../../../../src/platform/threads/codec-pool/xor-kernels.js';
 import { contextBytes } from '../../../core/erasure/context-bytes.js';
 import { emptyShards, randomShards } from '../../../core/erasure/shards.js';
-import { runs, TRIES_ALL } from '../../../support/effort.js';
+import { runs, IS_EXHAUSTIVE } from '../../../support/effort.js';
 import { encodeByAddon, loadAddon } from './reed-solomon-addon.js';
 
 const KERNELS = [chooseKernel().kernel, loopKernel];
@@ -109,7 +109,7 @@ describe('against @ronomon/reed-solomon', () => {
     );
   });
 
-  const some = codes.filter((_, i) => TRIES_ALL || i % 7 === 0);
+  const some = codes.filter((_, i) => IS_EXHAUSTIVE || i % 7 === 0);
   it.each(some)('RS($k,$m) encodes the same bytes at the large sizes, bands moved to ours', async ({ k, m }) => {
     for (const shardBytes of [2 ** 17, 2 ** 18, 2 ** 20, 2 ** 20 - 8, 9 * 2 ** 15]) {
       await expectIdentity(k, m, shardBytes, k * m + shardBytes);

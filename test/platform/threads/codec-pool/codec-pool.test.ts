@@ -27,12 +27,12 @@ function openPool(options: Partial<CodecPoolOptions> = {}, kernel: XorKernel = c
 }
 
 /** A lost segment, and the job that computes it. */
-interface Lost {
+interface LostSegment {
   readonly segment: Uint8Array;
   readonly job: RebuildJob;
 }
 
-function lost(sizeBytes: number, seed = 1): Lost {
+function lost(sizeBytes: number, seed = 1): LostSegment {
   const shared = (bytes: Uint8Array): Uint8Array => {
     const copy = new Uint8Array(new SharedArrayBuffer(bytes.length));
     copy.set(bytes);
@@ -46,7 +46,7 @@ function lost(sizeBytes: number, seed = 1): Lost {
   return { segment: at(data, 0), job };
 }
 
-async function expectRebuilt({ segment, job }: Lost, done: Promise<number>): Promise<void> {
+async function expectRebuilt({ segment, job }: LostSegment, done: Promise<number>): Promise<void> {
   expect(await done).toBe(hashBytes(segment, segment.length, 0));
   expect(Buffer.compare(job.target, segment)).toBe(0);
 }
@@ -115,10 +115,10 @@ describe('the threads', () => {
 
   it('that die fail their batch, and nothing else', async () => {
     const opened = openPool({ workerFile: new URL('./dying-worker.mjs', import.meta.url) });
-    const [one, deadly] = [lost(LARGE), lost(LARGE)];
-    at(deadly.job.parities, 0).bytes.set([0xde, 0xad]);
+    const [one, fatal] = [lost(LARGE), lost(LARGE)];
+    at(fatal.job.parities, 0).bytes.set([0xde, 0xad]);
     await expectRebuilt(one, opened.run(one.job, 'background'));
-    await expect(opened.run(deadly.job, 'background')).rejects.toEqual(withCode('CODEC_WORKER_LOST'));
+    await expect(opened.run(fatal.job, 'background')).rejects.toEqual(withCode('CODEC_WORKER_LOST'));
     await expectRebuilt(one, opened.run(one.job, 'background'));
   });
 

@@ -13,12 +13,12 @@ let port: FakeRedisPort;
 let worker: RedisSocket;
 let other: RedisSocket;
 /** Delays a request, or makes it fail. */
-let meddle: (request: KvRequest) => Promise<void> | undefined;
+let intercept: (request: KvRequest) => Promise<void> | undefined;
 
 beforeEach(async () => {
-  meddle = () => undefined;
+  intercept = () => undefined;
   port = await FakeRedisPort.open(async (request): Promise<KvReply> => {
-    await meddle(request);
+    await intercept(request);
     return cache.answer(request);
   });
   const cache = new EmptyCache(undefined, port.watch);
@@ -50,10 +50,10 @@ test('a client waits for the first of its lists that has something', async () =>
 });
 
 test('a client waits for members of sorted sets', async () => {
-  const taken = worker.ask('BZPOPMIN', 'a', 'b', '0');
+  const popped = worker.ask('BZPOPMIN', 'a', 'b', '0');
   await untilWaiting(1);
   expect(await other.ask('ZADD', 'b', '2', 'y', '1', 'x')).toBe(':2\r\n');
-  expect(await taken).toBe(`*3\r\n${bulk('b')}${bulk('x')}${bulk('1')}`);
+  expect(await popped).toBe(`*3\r\n${bulk('b')}${bulk('x')}${bulk('1')}`);
   const several = worker.ask('BZMPOP', '0', '1', 'c', 'MAX', 'COUNT', '5');
   await untilWaiting(1);
   expect(await other.ask('ZUNIONSTORE', 'c', '1', 'b')).toBe(':1\r\n');
@@ -83,19 +83,19 @@ test('one element is taken where two lists get some at once', async () => {
 });
 
 test('scripts, moves and names that change bring elements too', async () => {
-  const fillings = [
+  const pushes = [
     ['EVAL', "return redis.call('RPUSH', KEYS[1], 'x')", '1', 'a'],
     ['EVAL', "return redis.call('RPUSH', string.char(97), 'x')", '0'],
     ['LMOVE', 'full', 'a', 'LEFT', 'LEFT'],
     ['RENAME', 'full', 'a'],
   ];
-  for (const filling of fillings) {
+  for (const push of pushes) {
     await other.ask('DEL', 'full');
     await other.ask('RPUSH', 'full', 'x');
-    const taken = worker.ask('BLMOVE', 'a', 'done', 'LEFT', 'RIGHT', '0');
+    const popped = worker.ask('BLMOVE', 'a', 'done', 'LEFT', 'RIGHT', '0');
     await untilWaiting(1);
-    await other.ask(...filling);
-    expect(await taken).toBe(bulk('x'));
+    await other.ask(...push);
+    expect(await popped).toBe(bulk('x'));
   }
   expect(await other.ask('LLEN', 'done')).toBe(':4\r\n');
 });
@@ -112,10 +112,10 @@ test('nothing is taken for a client that has gone', async () => {
 test('a wait ends at its timeout, and when another client unblocks it', async () => {
   expect(await worker.ask('BLPOP', 'a', '0.01')).toBe('*-1\r\n');
   const id = (await worker.ask('CLIENT', 'ID')).slice(1, -2);
-  const ended = worker.ask('BLPOP', 'a', '0');
+  const blocked = worker.ask('BLPOP', 'a', '0');
   await untilWaiting(1);
   expect(await other.ask('CLIENT', 'UNBLOCK', id, 'ERROR')).toBe(':1\r\n');
-  expect(await ended).toBe('-UNBLOCKED client unblocked via CLIENT UNBLOCK\r\n');
+  expect(await blocked).toBe('-UNBLOCKED client unblocked via CLIENT UNBLOCK\r\n');
   expect(await other.ask('CLIENT', 'UNBLOCK', id)).toBe(':0\r\n');
   const closed = worker.ask('BLPOP', 'a', '0');
   await untilWaiting(1);
@@ -176,11 +176,11 @@ test('a waiting client that loses its permission for the key gets an error', asy
   const guarded = await FakeRedisPort.open((request) => Promise.resolve(cache.answer(request)), access);
   try {
     const client = await guarded.connect();
-    const taken = client.ask('BLPOP', 'bank:1', '0');
+    const popped = client.ask('BLPOP', 'bank:1', '0');
     const watcher = await guarded.connect();
     while (!(await watcher.ask('INFO', 'clients')).includes('blocked_clients:1\r\n'));
     access.setUsers([{ ...user, prefixes: [Buffer.from('shop:')] }]);
-    expect(await taken).toMatch(/^-NOPERM/);
+    expect(await popped).toMatch(/^-NOPERM/);
   } finally {
     await guarded.close();
   }
@@ -189,15 +189,15 @@ test('a waiting client that loses its permission for the key gets an error', asy
 test('a later client leaves the elements that waiting clients need, and takes the rest', async () => {
   const first = worker.ask('BLPOP', 'jobs', '0');
   await untilWaiting(1);
-  let goOn = (): void => undefined;
-  const held = new Promise<void>((resolve) => (goOn = resolve));
-  meddle = (request) => (isWokenPop(request) ? held : undefined);
+  let resume = (): void => undefined;
+  const held = new Promise<void>((resolve) => (resume = resolve));
+  intercept = (request) => (isWokenPop(request) ? held : undefined);
   await other.ask('RPUSH', 'jobs', '1', '2');
   const late = await port.connect();
   expect(await late.ask('BLPOP', 'jobs', '0')).toBe(popped('jobs', '1'));
   const second = late.ask('BLPOP', 'jobs', '0');
   await untilWaiting(2);
-  goOn();
+  resume();
   expect(await first).toBe(popped('jobs', '2'));
   await other.ask('RPUSH', 'jobs', '3');
   expect(await second).toBe(popped('jobs', '3'));
@@ -205,16 +205,16 @@ test('a later client leaves the elements that waiting clients need, and takes th
 
 test('a wait begins although its key cannot be asked, and does not end as if there were nothing', async () => {
   await other.ask('RPUSH', 'jobs', '1');
-  meddle = () => Promise.reject(new DcacheError('SHUTTING_DOWN', 'it stops'));
+  intercept = () => Promise.reject(new DcacheError('SHUTTING_DOWN', 'it stops'));
   expect(await worker.ask('BLPOP', 'jobs', '0.001')).toBe('-TRYAGAIN it stops\r\n');
   const taken = worker.ask('BLPOP', 'jobs', '0');
   await untilWaiting(1);
-  meddle = () => undefined;
+  intercept = () => undefined;
   expect(await taken).toBe(popped('jobs', '1'));
 });
 
 test('a pop with an unknown outcome closes its connection', async () => {
-  meddle = () => Promise.reject(new DcacheError('OUTCOME_UNKNOWN', 'the link broke'));
+  intercept = () => Promise.reject(new DcacheError('OUTCOME_UNKNOWN', 'the link broke'));
   await expect(worker.ask('BLPOP', 'jobs', '0')).rejects.toThrow('the connection ended');
 });
 
@@ -228,17 +228,17 @@ test('a blocked client receives what is published meanwhile', async () => {
 });
 
 test('a check of a list whose reply is lost is repeated', async () => {
-  meddle = () => {
-    meddle = () => undefined;
+  intercept = () => {
+    intercept = () => undefined;
     return Promise.reject(new DcacheError('OUTCOME_UNKNOWN', 'the link broke'));
   };
   expect(await worker.ask('LRANGE', 'jobs', '0', '-1')).toBe('*0\r\n');
 });
 
 test('a node may disconnect workers instead of sending cluster errors, but not for their own mistakes', async () => {
-  port.node.hangsUp = true;
+  port.node.disconnectsOnFailure = true;
   expect(await worker.ask('LPOP', 'jobs', 'many')).toMatch(/^-ERR/);
-  meddle = () => Promise.reject(new DcacheError('OUTCOME_UNKNOWN', 'the link broke'));
+  intercept = () => Promise.reject(new DcacheError('OUTCOME_UNKNOWN', 'the link broke'));
   await worker.ask('MULTI');
   await worker.ask('SET', 'a', '1');
   await expect(worker.ask('EXEC')).rejects.toThrow('the connection ended');

@@ -20,7 +20,7 @@ let port: FakeRedisPort;
 let client: RedisSocket;
 let access: Access;
 /** Runs once, before the source is deleted. */
-let meanwhile: (() => void) | undefined;
+let beforeDelete: (() => void) | undefined;
 
 const set = (key: string, value: string): WriteRequest => ({
   type: 'set',
@@ -39,15 +39,15 @@ function deletesSource(request: KvRequest): boolean {
 function answer(request: KvRequest): KvReply {
   if (isScripted(request)) return { type: 'transaction', replies: [], encodedReply: encodeReplies('tooLarge') };
   if (deletesSource(request)) {
-    const happens = meanwhile;
-    meanwhile = undefined;
-    happens?.();
+    const hook = beforeDelete;
+    beforeDelete = undefined;
+    hook?.();
   }
   return isWrite(request) ? store.apply(request) : store.read(request, 1_000);
 }
 
 beforeEach(async () => {
-  meanwhile = undefined;
+  beforeDelete = undefined;
   store = new SegmentKvStore();
   access = new Access();
   store.advanceTime(1_000);
@@ -61,7 +61,7 @@ const values = (): Promise<string> => client.ask('MGET', 'a', 'b');
 
 test('the copy exists before the source is deleted', async () => {
   await client.ask('SET', 'a', '1');
-  meanwhile = () => {
+  beforeDelete = () => {
     throw new DcacheError('OUTCOME_UNKNOWN', 'the node has died');
   };
   expect(await client.ask('RENAME', 'a', 'b')).toBe('-ERR outcome unknown: the node has died\r\n');
@@ -72,14 +72,14 @@ test('the copy exists before the source is deleted', async () => {
 
 test.each(['RENAME', 'RENAMENX'])('%s copies again what has changed since it was copied', async (command) => {
   await client.ask('SET', 'a', 'old');
-  meanwhile = () => store.apply(set('a', 'new'));
+  beforeDelete = () => store.apply(set('a', 'new'));
   expect(await client.ask(command, 'a', 'b')).toBe(command === 'RENAME' ? '+OK\r\n' : ':1\r\n');
   expect(await values()).toBe('*2\r\n$-1\r\n$3\r\nnew\r\n');
 });
 
 test('RENAMENX replaces nothing that another client has set', async () => {
   await client.ask('SET', 'a', '1');
-  meanwhile = () => {
+  beforeDelete = () => {
     store.apply(set('a', '2'));
     store.apply(set('b', 'theirs'));
   };
@@ -93,7 +93,7 @@ test('a hash goes with its time to live, whatever kind of value was there', asyn
   await client.ask('HSET', 'a', 'f', '1');
   await client.ask('PEXPIREAT', 'a', '5000000');
   await client.ask('SET', 'b', 'text');
-  meanwhile = () =>
+  beforeDelete = () =>
     store.apply({ type: 'expire', key: Buffer.from('a'), lifetime: { type: 'until', atMs: 6_000_000 } });
   expect(await client.ask('RENAMENX', 'a', 'b')).toBe(':0\r\n');
   expect(await client.ask('RENAME', 'a', 'b')).toBe('+OK\r\n');

@@ -14,7 +14,7 @@ import { until } from '../../../support/until.js';
 import { waitFor } from '../../../support/wait-for.js';
 import { EmptyCache } from '../../scripts/empty-cache.js';
 
-interface Asked {
+interface ReceivedRequest {
   readonly request: KvRequest;
   readonly answer: (reply: KvReply) => void;
   readonly fail: (error: unknown) => void;
@@ -23,16 +23,16 @@ interface Asked {
 const SHA1 = 'e0e1f9fabfc9d4800c877a703b823ac0578ff8db';
 const encodedReply = (text: string): KvReply => ({ type: 'transaction', replies: [], encodedReply: Buffer.from(text) });
 
-let asked: Asked[];
+let received: ReceivedRequest[];
 let access: Access;
 let port: FakeRedisPort;
 let client: RedisSocket;
 
 beforeEach(async () => {
-  asked = [];
+  received = [];
   access = new Access();
   const execute = (wanted: KvRequest): Promise<KvReply> =>
-    new Promise((answer, fail) => void asked.push({ request: wanted, answer, fail }));
+    new Promise((answer, fail) => void received.push({ request: wanted, answer, fail }));
   port = await FakeRedisPort.open(execute, access);
   client = await port.connect();
 });
@@ -40,18 +40,18 @@ afterEach(() => port.close());
 
 const send = (...lines: string[]): void => client.send(Buffer.concat(lines.map((line) => request(...line.split(' ')))));
 const arrived = (count: number): Promise<void> =>
-  waitFor(`${count} requests have arrived`, () => asked.length >= count);
-const keysAsked = (): string[] =>
-  asked.map(({ request: one }) => (one.type === 'transaction' ? one.requests : [one]).map(keyOf).join(' '));
+  waitFor(`${count} requests have arrived`, () => received.length >= count);
+const requestedKeys = (): string[] =>
+  received.map(({ request: one }) => (one.type === 'transaction' ? one.requests : [one]).map(keyOf).join(' '));
 const keyOf = (one: KvRequest): string => ('key' in one ? Buffer.from(one.key).toString() : one.type);
 
 describe('a script', () => {
   test('runs where its keys are, and its reply reaches the client unchanged', async () => {
     send('EVAL return(1) 1 k x');
     await arrived(1);
-    expect(asked[0]?.request).toMatchObject({ type: 'transaction', script: { readsOnly: false } });
-    expect(keysAsked()).toEqual(['k']);
-    asked[0]?.answer(encodedReply('*1\r\n+as it is\r\n'));
+    expect(received[0]?.request).toMatchObject({ type: 'transaction', script: { readsOnly: false } });
+    expect(requestedKeys()).toEqual(['k']);
+    received[0]?.answer(encodedReply('*1\r\n+as it is\r\n'));
     expect(await client.reply()).toBe('*1\r\n+as it is\r\n');
   });
 
@@ -59,25 +59,25 @@ describe('a script', () => {
     send('EVAL return(1) 1 a', 'GET b', 'EVAL return(1) 2 a b', 'GET c');
     await arrived(2);
     // The script starts once the rest of the input has been read.
-    expect(keysAsked()).toEqual(['b', 'a']);
-    asked[0]?.answer({ type: 'get', value: null, version: 0 });
-    asked[1]?.answer(encodedReply(':1\r\n'));
+    expect(requestedKeys()).toEqual(['b', 'a']);
+    received[0]?.answer({ type: 'get', value: null, version: 0 });
+    received[1]?.answer(encodedReply(':1\r\n'));
     await arrived(3);
-    expect(keysAsked()).toEqual(['b', 'a', 'a b']);
-    asked[2]?.answer(encodedReply(':1\r\n'));
+    expect(requestedKeys()).toEqual(['b', 'a', 'a b']);
+    received[2]?.answer(encodedReply(':1\r\n'));
     await arrived(4);
   });
 
   test('whose reply was lost gets an error that clients do not retry', async () => {
     send('EVAL return(1) 1 a');
     await arrived(1);
-    asked[0]?.fail(new DcacheError('OUTCOME_UNKNOWN', 'the connection broke'));
+    received[0]?.fail(new DcacheError('OUTCOME_UNKNOWN', 'the connection broke'));
     expect(await client.reply()).toBe('-ERR outcome unknown: the connection broke\r\n');
   });
 
   test('without keys runs at once', async () => {
     expect(await client.ask('EVAL', 'return {1, ARGV[1]}', '0', 'x')).toBe('*2\r\n:1\r\n$1\r\nx\r\n');
-    expect(asked).toEqual([]);
+    expect(received).toEqual([]);
   });
 });
 
@@ -92,7 +92,7 @@ describe('a script that exceeds one step', () => {
     expect(await client.ask('EVAL', `${BUSY} return 1`, '0')).toBe(':1\r\n');
     client.send(Buffer.concat([request('EVAL', `${BUSY} redis.call('INCR', 'k')`, '0'), request('GET', 'other')]));
     await arrived(1);
-    expect(keysAsked()).toEqual(['k']);
+    expect(requestedKeys()).toEqual(['k']);
   });
 
   test.each([
@@ -112,13 +112,13 @@ describe('a script that exceeds one step', () => {
   });
 
   test('is killed on other nodes too, but only by a user who may write every key', async () => {
-    port.scripts.killElsewhere = (kind) => Promise.resolve(kind === 'script');
+    port.scripts.killRemote = (kind) => Promise.resolve(kind === 'script');
     expect([await client.ask('SCRIPT', 'KILL'), await client.ask('FUNCTION', 'KILL')]).toEqual(['+OK\r\n', NOT_BUSY]);
-    for (const rights of [
+    for (const permissions of [
       { role: 'read', prefixes: [] },
       { role: 'write', prefixes: [Buffer.from('a')] },
     ] as const) {
-      access.setUsers([{ name: 'default', passwords: [], needsNoPassword: true, ...rights }]);
+      access.setUsers([{ name: 'default', passwords: [], needsNoPassword: true, ...permissions }]);
       expect(await (await port.connect()).ask('SCRIPT', 'KILL')).toMatch(/^-NOPERM/);
     }
   });
@@ -150,17 +150,17 @@ describe('a script that is known by its digest only', () => {
 
   test('is looked up on other nodes, while later commands wait', async () => {
     let find: ((text: Uint8Array | undefined) => void) | undefined;
-    port.scripts.findElsewhere = (digest) => {
+    port.scripts.findRemote = (digest) => {
       expect(digest).toBe(SHA1);
       return new Promise((resolve) => (find = resolve));
     };
     send(`EVALSHA ${SHA1} 1 k`, 'GET k');
     await waitFor('it is looked for', () => find !== undefined);
-    expect(asked).toEqual([]);
+    expect(received).toEqual([]);
     find?.(Buffer.from('return 1'));
     await arrived(1);
-    expect(asked.map(({ request: one }) => isScripted(one))).toEqual([true]);
-    asked[0]?.answer(encodedReply(':1\r\n'));
+    expect(received.map(({ request: one }) => isScripted(one))).toEqual([true]);
+    received[0]?.answer(encodedReply(':1\r\n'));
     await arrived(2);
     expect(await client.reply()).toBe(':1\r\n');
   });
@@ -177,13 +177,13 @@ describe('a user', () => {
     access.setUsers([user(role)]);
     send(line);
     await arrived(1);
-    expect(asked[0]?.request).toMatchObject({ script: { readsOnly } });
+    expect(received[0]?.request).toMatchObject({ script: { readsOnly } });
   });
 
   test('runs scripts only on its own keys', async () => {
     access.setUsers([{ ...user('write'), prefixes: [Buffer.from('mine:')] }]);
     expect(await client.ask('EVAL', 'return 1', '1', 'yours:1')).toMatch(/^-NOPERM .*yours:1/);
-    expect(asked).toEqual([]);
+    expect(received).toEqual([]);
   });
 });
 

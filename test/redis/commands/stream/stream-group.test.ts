@@ -8,19 +8,19 @@ import { FEATURE_VERSIONS } from '../../../../src/base/features.js';
 import { fieldsIn } from '../../../../src/core/store/collections/fields.js';
 import { requestBytes } from '../../../../src/core/store/request-sizes.js';
 import { runs } from '../../../support/effort.js';
-import { CommandsOnAStore } from '../commands-on-a-store.js';
+import { CommandFixture } from '../commands-on-a-store.js';
 
 const OLD_VERSION = FEATURE_VERSIONS.consumerIndexes - 1;
 
-function storeAt(clusterVersion: number): CommandsOnAStore {
-  const store = new CommandsOnAStore();
+function storeAt(clusterVersion: number): CommandFixture {
+  const store = new CommandFixture();
   store.cache.clusterVersion = clusterVersion;
   store.cache.nowMs = 1_700_000_000_000;
   return store;
 }
 
 /** The fields of stream `s`, each as its name and value in hexadecimal. */
-function storedFields({ cache }: CommandsOnAStore): readonly string[] {
+function storedFields({ cache }: CommandFixture): readonly string[] {
   const reply = cache.answer({ type: 'get', key: Buffer.from('s'), hash: { type: 'all', of: 'stream' } });
   const fields = reply.type === 'get' && reply.value !== null ? fieldsIn(reply.value) : [];
   return fields
@@ -81,7 +81,7 @@ test('replies do not depend on when the cluster was upgraded, and a destroyed gr
       }
       compare('xinfo stream s full count 0');
       compare('xgroup destroy s g');
-      const names = (store: CommandsOnAStore): readonly string[] =>
+      const names = (store: CommandFixture): readonly string[] =>
         storedFields(store).map((field) => field.split('=')[0] ?? '');
       expect(names(upgraded)).toEqual(names(old));
     }),

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
-import { CommandsOnAStore } from '../commands-on-a-store.js';
+import { CommandFixture } from '../commands-on-a-store.js';
 
 test('scores are doubles in RESP3, and paired with their members, as in Redis 7.0', () => {
-  const store = new CommandsOnAStore();
+  const store = new CommandFixture();
   const answers = [
     ['zadd z 1 a 2.5 b inf c', ':3'],
     ['zadd z incr 0.5 a', ',1.5'],
@@ -22,7 +22,7 @@ test('scores are doubles in RESP3, and paired with their members, as in Redis 7.
 });
 
 test('a rank comes with its score, as since Redis 7.2', () => {
-  const store = new CommandsOnAStore();
+  const store = new CommandFixture();
   store.line('zadd z 1 a 2.5 b');
   expect(store.line('zrank z b withscore')).toBe('*2 :1 $3 2.5');
   expect(store.line('zrevrank z b withscore', 3)).toBe('*2 :0 ,2.5');
@@ -31,7 +31,7 @@ test('a rank comes with its score, as since Redis 7.2', () => {
 });
 
 test('members at random are different ones, unless they may come several times', () => {
-  const store = new CommandsOnAStore();
+  const store = new CommandFixture();
   const members = Array.from({ length: 500 }, (_, i) => `m${i}`);
   store.run(['zadd', 'z', ...members.flatMap((member, i) => [`${i}`, member])]);
   const taken = (count: number): string[] => store.line(`zrandmember z ${count}`).match(/m\d+/g) ?? [];
@@ -45,7 +45,7 @@ test('members at random are different ones, unless they may come several times',
 });
 
 test('ZSCAN gives each member once, and nothing of what keeps the order', () => {
-  const store = new CommandsOnAStore();
+  const store = new CommandFixture();
   const members = Array.from({ length: 2_000 }, (_, i) => `p${i}`);
   store.run(['zadd', 'z', ...members.flatMap((member, i) => [`${i}`, member])]);
   const found: string[] = [];
@@ -62,7 +62,7 @@ test('ZSCAN gives each member once, and nothing of what keeps the order', () => 
 });
 
 test('what is too large for one step is refused, and a large sorted set is still deleted', () => {
-  const store = new CommandsOnAStore();
+  const store = new CommandFixture();
   const padding = 'x'.repeat(300);
   for (let from = 0; from < 4_000; from += 200) {
     store.run(['zadd', 'z', ...Array.from({ length: 200 }, (_, i) => [`${from + i}`, `${from + i}${padding}`]).flat()]);
@@ -77,7 +77,7 @@ const numbered = (from: number, to: number): string[] => Array.from({ length: to
 const scored = (from: number, to: number): string[] => numbered(from, to).flatMap((name) => [name.slice(1), name]);
 
 test('removing nearly all members keeps the others, the TTL and a scan that is in progress', () => {
-  const store = new CommandsOnAStore();
+  const store = new CommandFixture();
   store.run(['zadd', 'z', ...scored(0, 1000)]);
   store.line('expire z 500');
   const seen: string[] = [];
@@ -96,7 +96,7 @@ test('removing nearly all members keeps the others, the TTL and a scan that is i
 });
 
 test.each(['sadd', 'zadd'])('a limited intersection is exact, whether or not a sample suffices (%s)', (add) => {
-  const store = new CommandsOnAStore();
+  const store = new CommandFixture();
   const elements = add === 'sadd' ? numbered : scored;
   store.run([add, 'a', ...elements(0, 1000)]);
   store.run([add, 'b', ...elements(993, 2000)]);

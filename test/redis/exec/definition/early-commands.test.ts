@@ -13,7 +13,7 @@ afterEach(async () => {
   await Promise.all(ports.splice(0).map((port) => port.close()));
 });
 
-interface Scene {
+interface Scenario {
   readonly port: FakeRedisPort;
   readonly client: RedisSocket;
   /** The type of each request that has reached the store, and whether it was a program. */
@@ -24,7 +24,7 @@ interface Scene {
 }
 
 /** Opens a port whose node is replaying its log, and has got as far as the first cluster version. */
-async function startingNode(): Promise<Scene> {
+async function startingNode(): Promise<Scenario> {
   const access = new Access(undefined, false);
   const requests: string[] = [];
   const port = await FakeRedisPort.open((request) => {

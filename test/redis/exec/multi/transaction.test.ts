@@ -9,12 +9,12 @@ import { EmptyCache } from '../../scripts/empty-cache.js';
 let port: FakeRedisPort;
 let client: RedisSocket;
 let cache: EmptyCache;
-let asked: KvRequest[];
+let requests: KvRequest[];
 
 beforeEach(async () => {
-  [cache, asked] = [new EmptyCache(), []];
+  [cache, requests] = [new EmptyCache(), []];
   port = await FakeRedisPort.open((each) => {
-    asked.push(each);
+    requests.push(each);
     return Promise.resolve(cache.answer(each));
   });
   client = await port.connect();
@@ -27,7 +27,7 @@ const ask = async (line: string): Promise<string> => flat(await client.ask(...li
 async function exec(...lines: readonly string[]): Promise<string> {
   await ask('MULTI');
   for (const line of lines) expect(await ask(line)).toBe('+QUEUED');
-  asked = [];
+  requests = [];
   return ask('EXEC');
 }
 
@@ -99,7 +99,7 @@ test('after WATCH, a script publishes only if its transaction runs', async () =>
 test.each([true, false])('a script is one request with the other commands (watched: %s)', async (isWatched) => {
   if (isWatched) await ask('WATCH w');
   expect(await exec('SET a 1', `EVAL ${INCR} 1 a`, 'RPUSH l x', 'GET a')).toBe('*4 +OK :2 :1 $1 2');
-  expect(asked).toHaveLength(1);
+  expect(requests).toHaveLength(1);
 });
 
 test('a script that fails keeps its writes, and the commands after it run', async () => {
@@ -110,15 +110,15 @@ test('a script that fails keeps its writes, and the commands after it run', asyn
 test('a lone command with several keys is one request in a transaction', async () => {
   await ask('MSET a 1 b 2');
   expect(await exec('DEL a b')).toBe('*1 :2');
-  expect(asked).toHaveLength(1);
+  expect(requests).toHaveLength(1);
 });
 
 test('a keyspace-wide command leaves the other commands in one request', async () => {
   expect(await exec('DBSIZE', 'SET a 1', 'DBSIZE', 'SET b 1')).toBe('*4 :0 +OK :2 +OK');
-  expect(asked.map(({ type }) => type)).toEqual(['count', 'transaction', 'count']);
+  expect(requests.map(({ type }) => type)).toEqual(['count', 'transaction', 'count']);
 });
 
 test('a flush divides a transaction into two requests', async () => {
   expect(await exec('INCR a', 'INCR a', 'FLUSHDB', 'INCR a', 'INCR a')).toBe('*5 :1 :2 +OK :1 :2');
-  expect(asked.map(({ type }) => type)).toEqual(['transaction', 'flush', 'transaction']);
+  expect(requests.map(({ type }) => type)).toEqual(['transaction', 'flush', 'transaction']);
 });

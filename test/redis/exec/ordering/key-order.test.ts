@@ -1,40 +1,40 @@
 /** Tests arbitrary schedules of a connection's requests against the rules in the header of key-order.ts. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { KeyOrder, type Touch } from '../../../../src/redis/exec/ordering/key-order.js';
+import { KeyOrder, type AccessMode } from '../../../../src/redis/exec/ordering/key-order.js';
 
 interface Work {
   readonly id: number;
   /** Undefined stands for all keys. */
   readonly key: number | undefined;
-  readonly touch: Touch;
+  readonly mode: AccessMode;
   state: 'waits' | 'begun' | 'placed' | 'over';
 }
 
 /** Starts requests in one order, finishes them in another, and records what happened. */
 class Connection {
-  readonly works: Work[] = [];
+  readonly jobs: Work[] = [];
   readonly begun: Work[] = [];
   readonly broken: string[] = [];
   private readonly order = new KeyOrder();
 
-  /** @param placedAtOnce Whether writes are ordered before `begin` returns, as by a primary on the same node. */
-  enter(key: Work['key'], touch: Touch, placedAtOnce = false): Work {
-    const work: Work = { id: this.works.length, key, touch, state: 'waits' };
-    this.works.push(work);
+  /** @param placedImmediately Whether writes are ordered before `begin` returns, as by a primary on the same node. */
+  enter(key: Work['key'], mode: AccessMode, placedImmediately = false): Work {
+    const work: Work = { id: this.jobs.length, key, mode, state: 'waits' };
+    this.jobs.push(work);
     const begin = (): void => {
       this.check(work);
       work.state = 'begun';
       this.begun.push(work);
-      if (placedAtOnce) this.place(work);
+      if (placedImmediately) this.place(work);
     };
     if (key === undefined) this.order.enterAsBarrier(begin);
-    else this.order.enter(key, touch, begin);
+    else this.order.enter(key, mode, begin);
     return work;
   }
 
   place(work: Work): void {
-    if (typeof work.key !== 'number' || work.touch !== 'writes' || work.state !== 'begun') return;
+    if (typeof work.key !== 'number' || work.mode !== 'writes' || work.state !== 'begun') return;
     work.state = 'placed';
     this.order.placed(work.key);
   }
@@ -44,18 +44,18 @@ class Connection {
     const wasPlaced = work.state === 'placed';
     work.state = 'over';
     if (work.key === undefined) this.order.endBarrier();
-    else this.order.over(work.key, work.touch, wasPlaced);
+    else this.order.over(work.key, work.mode, wasPlaced);
   }
 
   /** The reference rule: returns whether the earlier requests that conflict with `work` allow it to start. */
   private check(work: Work): void {
-    for (const before of this.works.slice(0, work.id)) {
+    for (const before of this.jobs.slice(0, work.id)) {
       const isInProgress = before.state === 'waits' || before.state === 'begun';
-      const concernsAll = work.key === undefined || before.key === undefined;
-      if (concernsAll && before.state !== 'over') this.report(work, before);
+      const isBarrier = work.key === undefined || before.key === undefined;
+      if (isBarrier && before.state !== 'over') this.report(work, before);
       if (work.key !== before.key || !isInProgress) continue;
-      const readsTogether = work.touch === 'reads' && before.touch === 'reads' && before.state === 'begun';
-      if (!readsTogether) this.report(work, before);
+      const areConcurrentReads = work.mode === 'reads' && before.mode === 'reads' && before.state === 'begun';
+      if (!areConcurrentReads) this.report(work, before);
     }
   }
 
@@ -65,21 +65,21 @@ class Connection {
 }
 
 const someStep = fc.oneof(
-  { weight: 6, arbitrary: fc.record({ does: fc.constantFrom('reads', 'writes', 'writesAtOnce'), key: fc.nat(2) }) },
-  { weight: 1, arbitrary: fc.record({ does: fc.constant('alone'), key: fc.constant(0) }) },
-  { weight: 8, arbitrary: fc.record({ does: fc.constantFrom('place', 'end'), key: fc.nat() }) },
+  { weight: 6, arbitrary: fc.record({ action: fc.constantFrom('reads', 'writes', 'writesAtOnce'), key: fc.nat(2) }) },
+  { weight: 1, arbitrary: fc.record({ action: fc.constant('alone'), key: fc.constant(0) }) },
+  { weight: 8, arbitrary: fc.record({ action: fc.constantFrom('place', 'end'), key: fc.nat() }) },
 );
 
-function play(connection: Connection, { does, key }: { does: string; key: number }): void {
-  if (does === 'alone') return void connection.enter(undefined, 'writes');
-  if (does === 'reads') return void connection.enter(key, 'reads');
-  if (does === 'writes' || does === 'writesAtOnce') {
-    return void connection.enter(key, 'writes', does === 'writesAtOnce');
+function runStep(connection: Connection, { action, key }: { action: string; key: number }): void {
+  if (action === 'alone') return void connection.enter(undefined, 'writes');
+  if (action === 'reads') return void connection.enter(key, 'reads');
+  if (action === 'writes' || action === 'writesAtOnce') {
+    return void connection.enter(key, 'writes', action === 'writesAtOnce');
   }
   const inProgress = connection.begun.filter(({ state }) => state !== 'over');
   const work = inProgress[key % Math.max(1, inProgress.length)];
   if (work === undefined) return;
-  if (does === 'place') connection.place(work);
+  if (action === 'place') connection.place(work);
   else connection.end(work);
 }
 
@@ -88,11 +88,11 @@ describe('under any schedule', () => {
     fc.assert(
       fc.property(fc.array(someStep, { maxLength: 60 }), (steps) => {
         const connection = new Connection();
-        for (const step of steps) play(connection, step);
+        for (const step of steps) runStep(connection, step);
         // The list grows during the iteration, because each completion lets other requests start.
         for (const work of connection.begun) connection.end(work);
         expect(connection.broken).toEqual([]);
-        expect(connection.works.filter(({ state }) => state !== 'over')).toEqual([]);
+        expect(connection.jobs.filter(({ state }) => state !== 'over')).toEqual([]);
       }),
       { numRuns: 2_000 },
     );
@@ -100,7 +100,7 @@ describe('under any schedule', () => {
 });
 
 describe('does not wait needlessly', () => {
-  const states = (connection: Connection): string[] => connection.works.map(({ state }) => state);
+  const states = (connection: Connection): string[] => connection.jobs.map(({ state }) => state);
 
   test('for other keys', () => {
     const connection = new Connection();

@@ -19,7 +19,7 @@ import { runs } from '../../../support/effort.js';
 import { FakeRedisPort } from '../../../support/fake-redis-port.js';
 import { request } from '../../../support/redis-socket.js';
 import { eccTopology } from '../../../support/topology.js';
-import { CommandsOnAStore } from '../../commands/commands-on-a-store.js';
+import { CommandFixture } from '../../commands/commands-on-a-store.js';
 
 const SEED = 40;
 const MAX_COMMANDS = 40;
@@ -81,13 +81,13 @@ function commandsOf(pipeline: readonly (readonly [readonly [AccessKind, string],
   });
 }
 
-function newStore(): CommandsOnAStore {
-  const store = new CommandsOnAStore();
+function newStore(): CommandFixture {
+  const store = new CommandFixture();
   for (const tag of TAGS) store.line(`rpush {${tag}}p${' x'.repeat(MAX_COMMANDS)}`);
   return store;
 }
 
-const stateOf = (store: CommandsOnAStore, key: string): string => store.line(`${PROBES[key.at(-1) ?? '']} ${key}`);
+const stateOf = (store: CommandFixture, key: string): string => store.line(`${PROBES[key.at(-1) ?? '']} ${key}`);
 const laneOf = (key: string | Uint8Array, lanes: number): number =>
   lanes === 1 ? 0 : partitionNumber(slotOf(Buffer.from(key)), lanes);
 
@@ -130,14 +130,14 @@ class ReorderingPlane {
     this.prng = prng;
   }
 
-  readonly execute: Execute = (asked, _timeoutMs, _forwarded, onPlaced) =>
-    new Promise((resolve, reject) => void this.inFlight.push({ request: asked, onPlaced, resolve, reject }));
+  readonly execute: Execute = (kvRequest, _timeoutMs, _forwarded, onPlaced) =>
+    new Promise((resolve, reject) => void this.inFlight.push({ request: kvRequest, onPlaced, resolve, reject }));
 
   /** Executes one request or delivers one answer. Returns false if there is neither. */
   step(): boolean {
     const { inFlight, answers, prng } = this;
     const ready = inFlight.filter((each, i) =>
-      inFlight.slice(0, i).every((earlier) => !this.staysBehind(each.request, earlier.request)),
+      inFlight.slice(0, i).every((earlier) => !this.mustFollow(each.request, earlier.request)),
     );
     if (ready.length + answers.length === 0) return false;
     const choice = prng.below(ready.length + answers.length);
@@ -166,7 +166,7 @@ class ReorderingPlane {
     this.answers.push(() => chosen.resolve(reply));
   }
 
-  private staysBehind(later: KvRequest, earlier: KvRequest): boolean {
+  private mustFollow(later: KvRequest, earlier: KvRequest): boolean {
     if (!isWrite(later) || !isWrite(earlier) || this.laneOf(later) !== this.laneOf(earlier)) return false;
     // What does not fit a forwarding link takes another connection.
     if (!isSmall(later) || !isSmall(earlier)) return false;
@@ -174,8 +174,8 @@ class ReorderingPlane {
     return requestBytes(earlier) <= SMALL_WRITE_BYTES && !(this.lanes === 1 && isScripted(earlier));
   }
 
-  private laneOf(asked: KvRequest): number {
-    return 'key' in asked ? laneOf(asked.key, this.lanes) : 0;
+  private laneOf(kvRequest: KvRequest): number {
+    return 'key' in kvRequest ? laneOf(kvRequest.key, this.lanes) : 0;
   }
 }
 
@@ -183,7 +183,7 @@ class ReorderingPlane {
 async function runPipelined(
   commands: readonly Sent[],
   { lanes, seed, failureRate = 0 }: { lanes: number; seed: number; failureRate?: number },
-  onStep: (store: CommandsOnAStore) => void,
+  onStep: (store: CommandFixture) => void,
 ): Promise<readonly string[]> {
   const prng = new Prng(seed);
   const plane = new ReorderingPlane(lanes, prng);
@@ -214,7 +214,7 @@ async function runPipelined(
 }
 
 /** Checks that the writes which are visible in the store are closed under the required order. */
-function checkOrder(store: CommandsOnAStore, commands: readonly Sent[], states: readonly string[], lanes: number) {
+function checkOrder(store: CommandFixture, commands: readonly Sent[], states: readonly string[], lanes: number) {
   const lastVisible = new Map<string, number>();
   const missing: Sent[] = [];
   for (const [i, command] of commands.entries()) {
@@ -245,7 +245,7 @@ describe.each([
       fc.asyncProperty(somePipeline, fc.noShrink(fc.nat()), async (pipeline, seed) => {
         const commands = commandsOf(pipeline);
         const { replies, states } = await runSequentially(commands);
-        const check = (store: CommandsOnAStore): void => checkOrder(store, commands, states, lanes);
+        const check = (store: CommandFixture): void => checkOrder(store, commands, states, lanes);
         expect(await runPipelined(commands, { lanes, seed }, check)).toEqual(replies);
       }),
       { seed: SEED, numRuns: runs(300) },

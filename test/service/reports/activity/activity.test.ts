@@ -13,11 +13,11 @@ import {
 } from '../../../../src/service/reports/activity/activity.js';
 import {
   hottestOf,
-  byClock,
+  shiftToClock,
   largestOf,
-  momentsOf,
+  dataPointsOf,
   type ActivitySample,
-  keptSamples,
+  downsample,
   type NodeActivity,
 } from '../../../../src/service/reports/activity/node-activity.js';
 import { MAX_SLOW_REQUESTS } from '../../../../src/service/reports/activity/slow-requests.js';
@@ -53,7 +53,7 @@ describe('hot keys', () => {
     const random = new Prng(1);
     const keys = new HotKeys(() => random.below(2 ** 20) / 2 ** 20);
     for (let i = 0; i < 100_000; i++) keys.onRequest({ type: 'get', key: bytes(i % 10 === 0 ? 'hot' : `key-${i}`) });
-    keys.turn(5);
+    keys.rotate(5);
     const [first] = keys.busiest;
     expect(text(first?.key ?? bytes(''))).toBe('hot');
     expect(first?.requests).toBeGreaterThan(6_000);
@@ -64,9 +64,9 @@ describe('hot keys', () => {
     const keys = new HotKeys(() => 0.5);
     keys.onRequest({ type: 'get', key: bytes('a') });
     expect(keys.busiest).toEqual([]);
-    keys.turn(5);
+    keys.rotate(5);
     expect(keys.busiest).toEqual([{ key: bytes('a'), requests: 1 }]);
-    keys.turn(5);
+    keys.rotate(5);
     expect(keys.busiest).toEqual([]);
   });
 });
@@ -156,14 +156,14 @@ describe('several nodes together', () => {
   };
 
   test('sum their simultaneous activity', () => {
-    const moments = momentsOf(
+    const points = dataPointsOf(
       [
         node('n1', { samples: [sample(5_020), sample(10_010)] }),
         node('n2', { samples: [sample(9_900, { lateMs: 7 })] }),
       ],
       5_000,
     );
-    expect(moments).toMatchObject([
+    expect(points).toMatchObject([
       { endMs: 5_000, readsPerSecond: 10, hitRate: 0.5, lateMs: 1 },
       { endMs: 10_000, readsPerSecond: 20, hitRate: 0.5, lateMs: 7, p99Ms: null },
     ]);
@@ -174,23 +174,23 @@ describe('several nodes together', () => {
       node('n1', { samples: [sample(5_000), sample(10_000)] }),
       node('n2', { samples: [sample(5_000, { keys: 12 })] }),
     ];
-    expect(momentsOf(nodes, 5_000).at(-1)).toMatchObject({ keys: 22, bytes: 200 });
-    expect(momentsOf(nodes, 5_000, true).at(-1)).toMatchObject({ keys: 12, bytes: 200 });
+    expect(dataPointsOf(nodes, 5_000).at(-1)).toMatchObject({ keys: 22, bytes: 200 });
+    expect(dataPointsOf(nodes, 5_000, true).at(-1)).toMatchObject({ keys: 12, bytes: 200 });
   });
 
   test('keep a day, with the earlier hours at a lower resolution', () => {
     const [hourMs, spanMs] = [3_600_000, 300_000];
     const nowMs = 30 * hourMs + 7_000;
     const all = Array.from({ length: 26 * 720 }, (_, i) => sample(nowMs - 7_000 - (26 * 720 - 1 - i) * 5_000 + 20));
-    const kept = keptSamples(all, nowMs);
-    expect(keptSamples(kept, nowMs)).toEqual(kept);
-    expect(kept.length).toBe(23 * 12 + 720);
-    expect(kept[1]).toMatchObject({ lengthMs: spanMs, reads: 50 * 60, keys: 10, lateMs: 1 });
+    const retained = downsample(all, nowMs);
+    expect(downsample(retained, nowMs)).toEqual(retained);
+    expect(retained.length).toBe(23 * 12 + 720);
+    expect(retained[1]).toMatchObject({ lengthMs: spanMs, reads: 50 * 60, keys: 10, lateMs: 1 });
   });
 
   test('use one clock', () => {
     const slow = { id: 0, atMs: 900, ms: 10, type: 'get', key: bytes('a'), code: 'OK', from: '' };
-    const reported = byClock(5_000, node('n1', { nowMs: 1_000, samples: [sample(990)], slow: [slow] }));
+    const reported = shiftToClock(5_000, node('n1', { nowMs: 1_000, samples: [sample(990)], slow: [slow] }));
     expect([reported.nowMs, reported.samples[0]?.endMs, reported.slow[0]?.atMs]).toEqual([5_000, 4_990, 4_900]);
   });
 

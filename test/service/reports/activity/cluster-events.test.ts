@@ -59,12 +59,10 @@ test('consecutive position moves are one event', () => {
 });
 
 test('an event that several nodes have seen is listed once, and again when it recurs', () => {
-  const gone = (atMs: number) => ({ atMs, text: 'n3 is down' });
-  expect(mergeEvents([[gone(100)], [gone(90), { atMs: 95, text: 'n3 is back' }], [gone(60_000)]])).toEqual([
-    gone(60_000),
-    { atMs: 95, text: 'n3 is back' },
-    gone(90),
-  ]);
+  const downEvent = (atMs: number) => ({ atMs, text: 'n3 is down' });
+  expect(
+    mergeEvents([[downEvent(100)], [downEvent(90), { atMs: 95, text: 'n3 is back' }], [downEvent(60_000)]]),
+  ).toEqual([downEvent(60_000), { atMs: 95, text: 'n3 is back' }, downEvent(90)]);
 });
 
 test('finding the leader, for the first time or again, is not an election', () => {

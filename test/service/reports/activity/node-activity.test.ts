@@ -1,5 +1,9 @@
 import { expect, test } from 'vitest';
-import { momentsOf, type NodeSamples, SampleHistory } from '../../../../src/service/reports/activity/node-activity.js';
+import {
+  dataPointsOf,
+  type NodeSamples,
+  SampleHistory,
+} from '../../../../src/service/reports/activity/node-activity.js';
 
 const IDLE = { reads: 0, writes: 0, hits: 0, misses: 0, failures: 0, evictions: 0, lateMs: 0, bytes: 0, latencies: [] };
 
@@ -8,7 +12,7 @@ const node = (nodeId: string, ...spans: (readonly [keys: number, nodesUp: number
   samples: spans.map(([keys, nodesUp], i) => ({ ...IDLE, endMs: 5_000 * (i + 1), lengthMs: 5_000, keys, nodesUp })),
 });
 const keysOf = (nodes: readonly NodeSamples[]): (number | null)[] =>
-  momentsOf(nodes, 5_000).map(({ keys, isPartial }) => (isPartial ? null : keys));
+  dataPointsOf(nodes, 5_000).map(({ keys, isPartial }) => (isPartial ? null : keys));
 
 test("a dead node's share stays in the history, or leaves a gap, and never counts twice", () => {
   const survivor = node('n1', [10, 2], [20, 1]);

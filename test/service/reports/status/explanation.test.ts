@@ -8,7 +8,7 @@ import { applyAll, incarnationOf, newMap } from '../../../core/cluster/some-maps
 
 const MAP = newMap(2, 1);
 const OUT = applyAll(MAP, [{ type: 'remove', group: 0, epoch: 1, member: incarnationOf(1) }]);
-const LEARNS = applyAll(OUT, [{ type: 'join', group: 0, epoch: 2, member: incarnationOf(1), replaces: 0 }]);
+const WITH_LEARNER = applyAll(OUT, [{ type: 'join', group: 0, epoch: 2, member: incarnationOf(1), replaces: 0 }]);
 
 const explained = (cluster: ClusterReport) => explain(cluster, recoveryState(cluster, new Map()), startCommand);
 
@@ -51,11 +51,11 @@ describe('an explanation', () => {
   });
 
   test('of many partitions says how many, and who leads them', () => {
-    const away = applyAll(
+    const withNodeDown = applyAll(
       newMap(2, 1, 2),
       [0, 1, 2, 3, 4, 5].map((group) => ({ type: 'remove', group, epoch: 1, member: incarnationOf(1) })),
     );
-    expect(explained(clusterOf(away, { 1: DOWN, 2: { role: 'leader' } })).underWay).toEqual([
+    expect(explained(clusterOf(withNodeDown, { 1: DOWN, 2: { role: 'leader' } })).underWay).toEqual([
       'n2 and n3 are primaries of 4 partitions in place of n1, so no request fails',
     ]);
   });
@@ -97,15 +97,15 @@ describe('an explanation', () => {
   });
 
   test('of a node whose memory limit is too low says that it needs a higher one', () => {
-    const reported = explained(clusterOf(LEARNS, { 1: { ecc: eccOf(1, { refillPauseMs: 900 }) } }));
+    const reported = explained(clusterOf(WITH_LEARNER, { 1: { ecc: eccOf(1, { refillPauseMs: 900 }) } }));
     expect(reported.toDo).toEqual([
       expect.stringMatching(/^the share of n1 does not fit.* cluster config maxmemory SIZE$/),
     ]);
   });
 
   test('of a node that is resyncing names the source, and says that no action is needed', () => {
-    const feeder = { ecc: eccOf(3, { transfers: [transferTo(1)] }) };
-    const reported = explained(clusterOf(LEARNS, { 3: feeder }));
+    const source = { ecc: eccOf(3, { transfers: [transferTo(1)] }) };
+    const reported = explained(clusterOf(WITH_LEARNER, { 3: source }));
     expect(reported.missing[0]).toBe('n1 is up, but its data is stale or lost: it is in sync in 2 of its 3 groups');
     expect(reported.underWay).toEqual([
       'n3 sends n1 its missing data: resyncing, 1.0 KiB of 4.0 KiB, 512 B/s, 6 s left, 2 of 3 groups in sync',
@@ -122,8 +122,13 @@ describe('an explanation', () => {
 
   test('of a permanently removed node asks for no action if others have memory for its positions', () => {
     const cluster = clusterOf(OUT);
-    const roomy = reportOf(4, 'ecc', { ecc: eccOf(4, { mostPlaces: 3 }) });
-    const reported = explained({ ...cluster, clusterVersion: 2, nodes: [...cluster.nodes.slice(1), roomy], up: 3 });
+    const withCapacity = reportOf(4, 'ecc', { ecc: eccOf(4, { mostPlaces: 3 }) });
+    const reported = explained({
+      ...cluster,
+      clusterVersion: 2,
+      nodes: [...cluster.nodes.slice(1), withCapacity],
+      up: 3,
+    });
     expect(reported.underWay).toContain('n4 gets the shard positions of n1, and then their data');
     expect(reported.toDo).toEqual([]);
   });

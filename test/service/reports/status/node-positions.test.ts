@@ -1,21 +1,21 @@
 import { expect, test } from 'vitest';
 import type { NodeReport } from '../../../../src/service/reports/cluster-report.js';
-import { successorsOf, partOf } from '../../../../src/service/reports/status/node-positions.js';
+import { successorsOf, assignmentOf } from '../../../../src/service/reports/status/node-positions.js';
 import { clusterOf, DOWN, eccOf, reportOf } from '../../../cli/some-reports.js';
 import { applyAll, incarnationOf, newMap } from '../../../core/cluster/some-maps.js';
 
 const MAP = newMap(2, 1);
 
 test('a node that is up leads its data positions and holds a position in every group', () => {
-  expect(partOf(clusterOf(MAP), 'n2')).toEqual({ led: 2, held: 3 });
+  expect(assignmentOf(clusterOf(MAP), 'n2')).toEqual({ primaryCount: 2, held: 3 });
 });
 
 test('partitions with an acting primary are not its own, and a node that is down or unknown has nothing to hand over', () => {
   const without = applyAll(MAP, [{ type: 'remove', group: 0, epoch: 1, member: incarnationOf(2) }]);
-  expect(partOf(clusterOf(without), 'n2')).toEqual({ led: 1, held: 2 });
-  expect(partOf(clusterOf(MAP, { 2: DOWN }), 'n2')).toEqual({ led: 0, held: 0 });
-  expect(partOf(clusterOf(MAP), 'n9')).toEqual({ led: 0, held: 0 });
-  expect(partOf(clusterOf(undefined), 'n2')).toEqual({ led: 0, held: 0 });
+  expect(assignmentOf(clusterOf(without), 'n2')).toEqual({ primaryCount: 1, held: 2 });
+  expect(assignmentOf(clusterOf(MAP, { 2: DOWN }), 'n2')).toEqual({ primaryCount: 0, held: 0 });
+  expect(assignmentOf(clusterOf(MAP), 'n9')).toEqual({ primaryCount: 0, held: 0 });
+  expect(assignmentOf(clusterOf(undefined), 'n2')).toEqual({ primaryCount: 0, held: 0 });
 });
 
 test('before positions are counted, the first node that is up and holds none gets all of them', () => {
@@ -31,15 +31,15 @@ test('before positions are counted, the first node that is up and holds none get
 test('afterwards, nodes with capacity get some, and the rest wait', () => {
   const withCapacity = (number: number, mostPlaces: number) =>
     reportOf(number, 'ecc', { ecc: eccOf(number, { mostPlaces }) });
-  const heirs = (...others: NodeReport[]) => {
+  const successors = (...others: NodeReport[]) => {
     const report = clusterOf(MAP);
     return successorsOf({ ...report, clusterVersion: 2, nodes: [...report.nodes, ...others] }, 'n2');
   };
-  expect(heirs(withCapacity(4, 3), withCapacity(5, 3))).toEqual({ nodes: ['n4', 'n5'], withoutCapacity: 0 });
-  expect(heirs(withCapacity(4, 1), withCapacity(5, 0))).toEqual({ nodes: ['n4'], withoutCapacity: 2 });
+  expect(successors(withCapacity(4, 3), withCapacity(5, 3))).toEqual({ nodes: ['n4', 'n5'], withoutCapacity: 0 });
+  expect(successors(withCapacity(4, 1), withCapacity(5, 0))).toEqual({ nodes: ['n4'], withoutCapacity: 2 });
   // It reports that its data does not fit.
   const paused = reportOf(4, 'ecc', { ecc: eccOf(4, { mostPlaces: 3, refillPauseMs: 900 }) });
-  expect(heirs(paused)).toEqual({ nodes: [], withoutCapacity: 3 });
+  expect(successors(paused)).toEqual({ nodes: [], withoutCapacity: 3 });
   // Every node is in the groups, so capacity is not the problem.
-  expect(heirs()).toEqual({ nodes: [], withoutCapacity: 0 });
+  expect(successors()).toEqual({ nodes: [], withoutCapacity: 0 });
 });

@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import { LATENCY_BUCKETS } from '../../../../src/service/reports/activity/activity.js';
 import type { ActivitySample, NodeActivity } from '../../../../src/service/reports/activity/node-activity.js';
-import { BUSY_SPANS, overviewOf, SPAN_MS } from '../../../../src/service/reports/status/overview.js';
+import { HOT_KEY_SPANS, overviewOf, SPAN_MS } from '../../../../src/service/reports/status/overview.js';
 import { joined, since } from '../../../../src/web/timelines.js';
 import { clusterOf, DOWN } from '../../../cli/some-reports.js';
 import { newMap } from '../../../core/cluster/some-maps.js';
@@ -85,7 +85,7 @@ describe('an overview', () => {
 
   test('truncates long keys, and shows no bidirectional control characters', () => {
     const largest = [{ key: bytes(`${'x'.repeat(3_000)}`), valueBytes: 9 }];
-    const busiest = [{ key: bytes('gnp\u202eexe'), requests: 3_000 * BUSY_SPANS }];
+    const busiest = [{ key: bytes('gnp\u202eexe'), requests: 3_000 * HOT_KEY_SPANS }];
     const overview = overviewOf(clusterOf(MAP), [{ ...activityOf('n1'), largest, busiest }], NOW_MS);
     expect(overview.largest[0]?.key).toMatch(/^x{120}…$/);
     expect(overview.busiest[0]?.key).toBe('gnp\\u202eexe');
@@ -105,7 +105,7 @@ describe('an overview', () => {
   });
 
   test('names a key that gets a large share of all requests, and omits the others', () => {
-    const requests = (3_000 * BUSY_SPANS * SPAN_MS) / 1_000 / 2;
+    const requests = (3_000 * HOT_KEY_SPANS * SPAN_MS) / 1_000 / 2;
     const busiest = [
       { key: bytes('hot'), requests },
       { key: bytes('usual'), requests: requests / 1_000 },

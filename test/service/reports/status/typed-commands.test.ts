@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { endpointsFlag, typedBy } from '../../../../src/service/reports/status/typed-commands.js';
+import { endpointsFlag, withConnectionArgs } from '../../../../src/service/reports/status/typed-commands.js';
 
-const WAY = { program: '/opt/dcache', flags: ' --tls-ca /tls/ca.crt' };
+const CONNECTION = { program: '/opt/dcache', flags: ' --tls-ca /tls/ca.crt' };
 
 test.each([
   ['see `dcache cluster status`', 'see `/opt/dcache cluster status --tls-ca /tls/ca.crt`'],
@@ -13,8 +13,8 @@ test.each([
   ['start a cluster with `dcache cluster start`', 'start a cluster with `/opt/dcache cluster start`'],
   ['dcache node start --id n1 --max-memory 1gb', 'dcache node start --id n1 --max-memory 1gb'],
   ['the dcache cluster is up', 'the dcache cluster is up'],
-])('%s', (reported, whole) => {
-  expect(typedBy(WAY, reported)).toBe(whole);
+])('%s', (reported, expected) => {
+  expect(withConnectionArgs(CONNECTION, reported)).toBe(expected);
 });
 
 test('a cluster is named only if commands would not find it by default', () => {

@@ -8,7 +8,7 @@ import { MAX_VOTERS } from '../../../../src/core/cluster/membership/membership-p
 import { type ConfChangeV2, decodeConfChange } from '../../../../src/core/raft/conf-change.js';
 import type { PeerMessage } from '../../../../src/core/raft/messages.js';
 import type { Entry } from '../../../../src/core/raft/types.js';
-import { Silences } from '../../silences.js';
+import { MessageGaps } from '../../silences.js';
 import type { MapChange } from './map-checker.js';
 
 /** This exceeds the maximum drift of a leader's clock. */
@@ -34,8 +34,8 @@ export interface AbsenceCheckerDeps {
 
 export class AbsenceChecker {
   private readonly deps: AbsenceCheckerDeps;
-  private readonly heartbeats: Silences;
-  private readonly answers: Silences;
+  private readonly heartbeats: MessageGaps;
+  private readonly answers: MessageGaps;
   /** The newest heartbeat that the leader has received from each incarnation, in order, by term and node. */
   private readonly sequences = new Map<string, Map<number, number>>();
   private lastIndex = 0;
@@ -43,8 +43,8 @@ export class AbsenceChecker {
 
   constructor(deps: AbsenceCheckerDeps) {
     this.deps = deps;
-    this.heartbeats = new Silences(() => deps.nowMs());
-    this.answers = new Silences(() => deps.nowMs());
+    this.heartbeats = new MessageGaps(() => deps.nowMs());
+    this.answers = new MessageGaps(() => deps.nowMs());
   }
 
   /** The number of revoked votes. */
@@ -64,14 +64,14 @@ export class AbsenceChecker {
   onHeartbeat(host: string, { nodeId, incarnation, sequence, answeredIn }: Heartbeat): void {
     const incarnations = this.sequences.get(`${answeredIn} ${nodeId}`) ?? new Map<number, number>();
     this.sequences.set(`${answeredIn} ${nodeId}`, incarnations);
-    const isOfEarlierIncarnation = incarnations.has(incarnation) && [...incarnations.keys()].at(-1) !== incarnation;
-    if (isOfEarlierIncarnation || sequence < (incarnations.get(incarnation) ?? 0)) return;
+    const isStaleIncarnation = incarnations.has(incarnation) && [...incarnations.keys()].at(-1) !== incarnation;
+    if (isStaleIncarnation || sequence < (incarnations.get(incarnation) ?? 0)) return;
     incarnations.set(incarnation, sequence);
-    this.heartbeats.onHeard(host, answeredIn, nodeId);
+    this.heartbeats.onReceived(host, answeredIn, nodeId);
   }
 
   onPeerMessage(host: string, { type, term, from }: PeerMessage): void {
-    if (type === 'append-response' || type === 'heartbeat-response') this.answers.onHeard(host, term, String(from));
+    if (type === 'append-response' || type === 'heartbeat-response') this.answers.onReceived(host, term, String(from));
   }
 
   onMapChange({ command, term }: MapChange): void {
@@ -87,7 +87,7 @@ export class AbsenceChecker {
       if (type === 'normal') continue;
       const changes = decodeConfChange(data)?.changes ?? [];
       const voters = this.deps.votersBefore(index);
-      if (this.evensOutZones(changes, voters, term)) continue;
+      if (this.balancesZones(changes, voters, term)) continue;
       for (const change of changes) {
         if (change.type !== 'add-learner' || !voters.includes(change.id)) continue;
         this.demoted++;
@@ -97,20 +97,20 @@ export class AbsenceChecker {
     }
   }
 
-  private evensOutZones(
-    [recipient, giver, ...more]: ConfChangeV2['changes'],
+  private balancesZones(
+    [recipient, donor, ...more]: ConfChangeV2['changes'],
     voters: readonly number[],
     term: number,
   ): boolean {
-    if (recipient?.type !== 'add-voter' || giver?.type !== 'add-learner' || more.length > 0) return false;
+    if (recipient?.type !== 'add-voter' || donor?.type !== 'add-learner' || more.length > 0) return false;
     // While a seat is free, the learner is promoted without an exchange.
     if (voters.length < MAX_VOTERS || voters.includes(recipient.id)) return false;
     if ([...voters, recipient.id].some((id) => (this.deps.zoneOf(id) ?? '') === '')) return false;
     // Only an active follower is exchanged. An early demotion of a silent voter has the same form.
-    if (this.answers.currentMs(term, String(giver.id)) > ACTIVE_WITHIN_MS) return false;
+    if (this.answers.currentMs(term, String(donor.id)) > ACTIVE_WITHIN_MS) return false;
     const votesAt = (raftId: number): number =>
       voters.filter((id) => this.deps.zoneOf(id) === this.deps.zoneOf(raftId)).length;
-    return votesAt(giver.id) - votesAt(recipient.id) >= 2;
+    return votesAt(donor.id) - votesAt(recipient.id) >= 2;
   }
 
   private check(invariant: string, what: string, silentMs: number): void {

@@ -33,7 +33,7 @@ export class DecodabilityChecker {
   private readonly isStrict: (group: Group) => boolean;
   private rebuilt = 0;
   /** Receives the findings. If it is undefined, a finding is a violation. */
-  private noteGap: ((what: string) => void) | undefined;
+  private onGap: ((what: string) => void) | undefined;
 
   constructor({ cluster, codec, layout, flips, segmentFlips, isStrict }: DecodabilityCheckerDeps) {
     this.isStrict = isStrict;
@@ -52,8 +52,9 @@ export class DecodabilityChecker {
   /** @param pick Selects some or all of the sets of survivors. */
   check(pick: (sets: readonly (readonly EccProcess[])[]) => readonly (readonly EccProcess[])[]): void {
     for (const group of this.cluster.map.groups) {
-      const members = this.livingMembers(group);
-      if (!this.isStrict(group) || members.length < this.cluster.map.k || this.unrest(group) !== undefined) continue;
+      const members = this.liveMembers(group);
+      if (!this.isStrict(group) || members.length < this.cluster.map.k || this.pendingWork(group) !== undefined)
+        continue;
       for (const survivors of pick(subsets(members, this.cluster.map.k))) this.checkSurvivors(group, survivors);
     }
   }
@@ -61,13 +62,13 @@ export class DecodabilityChecker {
   /** The first segment of the group that cannot be rebuilt from some k of its members; undefined when all can. */
   gap(group: Group): string | undefined {
     let found: string | undefined;
-    this.noteGap = (what) => (found ??= what);
+    this.onGap = (what) => (found ??= what);
     try {
-      for (const survivors of subsets(this.livingMembers(group), this.cluster.map.k)) {
+      for (const survivors of subsets(this.liveMembers(group), this.cluster.map.k)) {
         if (found === undefined) this.checkSurvivors(group, survivors);
       }
     } finally {
-      this.noteGap = undefined;
+      this.onGap = undefined;
     }
     return found;
   }
@@ -76,9 +77,9 @@ export class DecodabilityChecker {
    * Returns why the group is not quiescent: a member has another configuration, or has not applied all that its primary
    * has.
    */
-  unrest(group: Group): string | undefined {
+  pendingWork(group: Group): string | undefined {
     const { id, epoch } = group;
-    const members = this.livingMembers(group);
+    const members = this.liveMembers(group);
     const behind = members.find(({ replicas }) => replicas.get(id)?.epoch !== epoch);
     if (behind !== undefined) return `${behind.host} has not applied epoch ${epoch}`;
     for (let position = 0; position < this.cluster.map.k; position++) {
@@ -94,7 +95,7 @@ export class DecodabilityChecker {
     return undefined;
   }
 
-  private livingMembers({ inSync }: Group): readonly EccProcess[] {
+  private liveMembers({ inSync }: Group): readonly EccProcess[] {
     return inSync.map((member) => incarnationByNode(this.cluster, member)).filter((proc) => proc !== undefined);
   }
 
@@ -121,9 +122,9 @@ export class DecodabilityChecker {
     const sizeBytes = this.layout.sizeBytes(number);
     const data = Array.from({ length: k }, (_, d) => this.rawSegment(group.id, survivors, d, number, sizeBytes));
     this.rebuilt++;
-    const here = data[position];
-    const target = here ?? new Uint8Array(sizeBytes);
-    if (here === null) {
+    const local = data[position];
+    const target = local ?? new Uint8Array(sizeBytes);
+    if (local === null) {
       const parities = survivors.flatMap((proc) => shardOf(proc, group.id, number));
       const wanted = [{ shard: { type: 'data', position }, target }] as const;
       const contents = parities.map(({ index, contributions }) => ({ index, contributions }));
@@ -175,9 +176,12 @@ export class DecodabilityChecker {
   }
 
   private fail({ id, epoch }: Group, survivors: readonly EccProcess[], what: string): void {
-    const who = survivors.map(({ host }) => host).join(', ');
-    if (this.noteGap !== undefined) return this.noteGap(`from ${who}: ${what}`);
-    this.cluster.fail('I10: every sealed segment can be rebuilt', `group ${id}, epoch ${epoch}, from ${who}: ${what}`);
+    const hosts = survivors.map(({ host }) => host).join(', ');
+    if (this.onGap !== undefined) return this.onGap(`from ${hosts}: ${what}`);
+    this.cluster.fail(
+      'I10: every sealed segment can be rebuilt',
+      `group ${id}, epoch ${epoch}, from ${hosts}: ${what}`,
+    );
   }
 }
 

@@ -4,12 +4,12 @@
  */
 import { primaryOf, sameMember } from '../../../../src/core/cluster/map/cluster-map.js';
 import { incarnationByNode, type EccCluster } from '../ecc-cluster.js';
-import type { EccProcess, PartitionSeen } from '../ecc-process.js';
+import type { EccProcess, PartitionView } from '../ecc-process.js';
 import type { MapChange } from './map-checker.js';
 
 interface Seen {
   iterations: number;
-  served: readonly PartitionSeen[];
+  served: readonly PartitionView[];
 }
 
 export class LeaseChecker {
@@ -39,8 +39,8 @@ export class LeaseChecker {
         if (!proc.leaseHeldFor(group)) continue;
         const other = answers.get(name);
         if (other !== undefined) {
-          const who = `${proc.host} and ${other.host} both answer for partition ${name}`;
-          this.cluster.fail('I4: one node answers reads for a partition', who);
+          const conflict = `${proc.host} and ${other.host} both answer for partition ${name}`;
+          this.cluster.fail('I4: one node answers reads for a partition', conflict);
         }
         answers.set(name, proc);
       }
@@ -50,20 +50,20 @@ export class LeaseChecker {
   /** Returns whether two nodes act as primary of one partition. Only then can their leases overlap. */
   private isAnyServedTwice(): boolean {
     const check = ++this.checks;
-    let isTwice = false;
+    let isServedTwice = false;
     for (const proc of this.cluster.incarnations) {
       const served = this.servedBy(proc);
       if (served.length > 0) proc.adoptGrant();
       for (const { group, position } of served) {
         const ofGroup = (this.servedInCheck[group] ??= []);
-        isTwice ||= ofGroup[position] === check;
+        isServedTwice ||= ofGroup[position] === check;
         ofGroup[position] = check;
       }
     }
-    return isTwice;
+    return isServedTwice;
   }
 
-  private servedBy(proc: EccProcess): readonly PartitionSeen[] {
+  private servedBy(proc: EccProcess): readonly PartitionView[] {
     const { iterations } = proc.thread;
     const seen = this.seen.get(proc);
     if (seen?.iterations === iterations) return seen.served;
@@ -84,8 +84,8 @@ export class LeaseChecker {
         const proc = incarnationByNode(this.cluster, primary);
         if (proc?.leaseHeldFor(group.id) !== true || proc.replicas.get(group.id)?.primary(position)?.serving !== true)
           continue;
-        const who = `${proc.host} leaves group ${group.id} as primary of ${position}`;
-        this.cluster.fail('I4(c): a primary that leaves has no running lease', who);
+        const conflict = `${proc.host} leaves group ${group.id} as primary of ${position}`;
+        this.cluster.fail('I4(c): a primary that leaves has no running lease', conflict);
       }
     }
   }

@@ -4,7 +4,7 @@
  * configured one, but only by what the node already held, and it then only falls, except in a resync (I48 d).
  */
 import type { NodeMemory } from '../../../../src/core/replication/memory/node-memory.js';
-import { type FaultCounts, MEMORY_SHORT } from '../../fault-counts.js';
+import { type FaultCounts, LOW_MEMORY } from '../../fault-counts.js';
 import type { EccCluster } from '../ecc-cluster.js';
 import type { EccProcess } from '../ecc-process.js';
 
@@ -29,7 +29,7 @@ export class LimitChecker {
     if (memory.rules.ceilingBytes === undefined && limitBytes !== memory.rules.maxBytes) {
       this.cluster.fail('only a limit that was set at run time is a target', `${host} goes by ${limitBytes} bytes`);
     }
-    if (!memory.isCountedRight) {
+    if (!memory.areSumsAccurate) {
       this.cluster.fail('memory sums are kept no longer than they are true', `${host} goes by old ones`);
     }
     if (heldBytes > limitBytes) {
@@ -37,7 +37,7 @@ export class LimitChecker {
     }
     if (!memory.isShort || this.short.has(memory)) return;
     this.short.add(memory);
-    this.faults.add(MEMORY_SHORT);
+    this.faults.add(LOW_MEMORY);
   }
 
   private checkDescent({ host, replicas }: EccProcess, memory: NodeMemory): void {

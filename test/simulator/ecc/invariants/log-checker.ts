@@ -9,7 +9,7 @@ import type { PartitionImage } from '../../../../src/core/replication/group-imag
 import type { DataMessage, LogEntry } from '../../../../src/core/replication/messages.js';
 import type { PartitionState } from '../../../../src/core/replication/partition-state.js';
 import { incarnationByNode, type EccCluster } from '../ecc-cluster.js';
-import type { EccProcess, PartitionSeen } from '../ecc-process.js';
+import type { EccProcess, PartitionView } from '../ecc-process.js';
 
 interface Seen {
   /** Epoch and digest of the entry. */
@@ -17,7 +17,7 @@ interface Seen {
   readonly bytes: Uint8Array;
 }
 
-interface Track {
+interface PartitionHistory {
   /** The entries that are not applied yet, by index. */
   readonly seen: Map<number, Seen>;
   /** The entries that arrived in this iteration and may have been accepted, by index. */
@@ -32,7 +32,7 @@ interface Track {
 
 export class LogChecker {
   private readonly cluster: EccCluster;
-  private readonly tracks = new WeakMap<PartitionState, Track>();
+  private readonly tracks = new WeakMap<PartitionState, PartitionHistory>();
   /** By partition: every committed entry, by index. */
   private readonly committed = new Map<string, Map<number, string>>();
   private readonly lastCommitted = new Map<string, number>();
@@ -41,15 +41,15 @@ export class LogChecker {
   /** The largest index that any node has declared durable, by partition. */
   private readonly durable = new Map<string, number>();
   /** The last index of each ended incarnation, by member and partition. */
-  private readonly lastWords = new Map<string, number>();
-  private readonly onCommitted: (partition: PartitionSeen, entry: Uint8Array, index: number) => void;
+  private readonly finalIndexes = new Map<string, number>();
+  private readonly onCommitted: (partition: PartitionView, entry: Uint8Array, index: number) => void;
   private committedCount = 0;
 
   /**
    * @param onCommitted Called with each entry of a partition, in the iteration in which the first member considers it
    * committed.
    */
-  constructor(cluster: EccCluster, onCommitted: (partition: PartitionSeen, entry: Uint8Array, index: number) => void) {
+  constructor(cluster: EccCluster, onCommitted: (partition: PartitionView, entry: Uint8Array, index: number) => void) {
     this.cluster = cluster;
     this.onCommitted = onCommitted;
   }
@@ -64,13 +64,13 @@ export class LogChecker {
       if (message.type !== 'append' || message.epoch !== proc.group(message.group)?.epoch) continue;
       const state = proc.state(message.group, message.position);
       if (state === undefined) continue;
-      for (const entry of message.entries) this.trackOf(state).arrived.set(entry.index, seenAs(entry));
+      for (const entry of message.entries) this.historyOf(state).arrived.set(entry.index, seenAs(entry));
     }
   }
 
   /** A primary without replicas commits and drops the entries of its image in the iteration in which it resumes. */
   onInherited(state: PartitionState, { entries }: PartitionImage): void {
-    for (const entry of entries) this.trackOf(state).arrived.set(entry.index, seenAs(entry));
+    for (const entry of entries) this.historyOf(state).arrived.set(entry.index, seenAs(entry));
   }
 
   /** Runs after each event-loop iteration of the node. */
@@ -79,7 +79,7 @@ export class LogChecker {
   }
 
   onEnded(proc: EccProcess): void {
-    for (const { name, state } of proc.states()) this.lastWords.set(wordsOf(proc.self, name), state.log.lastIndex);
+    for (const { name, state } of proc.states()) this.finalIndexes.set(wordsOf(proc.self, name), state.log.lastIndex);
   }
 
   lastCommittedOf(name: string): number {
@@ -96,7 +96,7 @@ export class LogChecker {
    * Undoes the entries after `index`.
    * @returns The time at which the first of them was committed.
    */
-  undoBehind(name: string, index: number): number | undefined {
+  undoAfter(name: string, index: number): number | undefined {
     const last = this.lastCommittedOf(name);
     const durable = this.durable.get(name) ?? 0;
     if (index < durable)
@@ -108,13 +108,13 @@ export class LogChecker {
   }
 
   /** An operator has rolled the partition back, so its indexes will be used again. */
-  forget(name: string): void {
+  reset(name: string): void {
     for (const known of [this.committed, this.lastCommitted, this.durable]) known.delete(name);
   }
 
-  private checkPartition(proc: EccProcess, partition: PartitionSeen): void {
+  private checkPartition(proc: EccProcess, partition: PartitionView): void {
     const { state, name, replica, position } = partition;
-    const track = this.trackOf(state);
+    const track = this.historyOf(state);
     const { log } = state;
     const before = track.appliedIndex;
     if (log.durableIndex > (this.durable.get(name) ?? 0)) this.durable.set(name, log.durableIndex);
@@ -144,7 +144,7 @@ export class LogChecker {
     track.mapIndex = this.cluster.mapIndex;
   }
 
-  private isUnchanged({ state, name }: PartitionSeen, track: Track): boolean {
+  private isUnchanged({ state, name }: PartitionView, track: PartitionHistory): boolean {
     const { log } = state;
     return (
       track.appliedIndex === state.appliedIndex &&
@@ -156,7 +156,7 @@ export class LogChecker {
   }
 
   /** A member that is in sync has everything that is committed: applied, or in its log as it was committed. */
-  private checkHolds(proc: EccProcess, { group: id, name, state }: PartitionSeen, { seen }: Track): void {
+  private checkHolds(proc: EccProcess, { group: id, name, state }: PartitionView, { seen }: PartitionHistory): void {
     const group = this.cluster.map.groups[id];
     const entries = this.committed.get(name);
     if (group === undefined || entries === undefined) return;
@@ -188,7 +188,7 @@ export class LogChecker {
     return known === undefined;
   }
 
-  private checkMembers(proc: EccProcess, { group: id, position, name, state }: PartitionSeen): void {
+  private checkMembers(proc: EccProcess, { group: id, position, name, state }: PartitionView): void {
     const group = proc.group(id);
     const newest = this.cluster.map.groups[id];
     if (group === undefined || newest === undefined) return;
@@ -203,7 +203,7 @@ export class LogChecker {
     }
   }
 
-  private checkFormerMembers(proc: EccProcess, { group: id, position, name, state }: PartitionSeen): void {
+  private checkFormerMembers(proc: EccProcess, { group: id, position, name, state }: PartitionView): void {
     for (const member of this.cluster.map.groups[id]?.former ?? []) {
       // A former member of another partition of the group has no log of this one.
       const last = this.lastIndexOf(member, id, position, name) ?? Infinity;
@@ -215,11 +215,11 @@ export class LogChecker {
 
   private lastIndexOf(member: GroupMember, group: number, position: number, name: string): number | undefined {
     const proc = incarnationByNode(this.cluster, member);
-    if (proc === undefined) return this.lastWords.get(wordsOf(member, name));
+    if (proc === undefined) return this.finalIndexes.get(wordsOf(member, name));
     return proc.state(group, position)?.log.lastIndex;
   }
 
-  private trackOf(state: PartitionState): Track {
+  private historyOf(state: PartitionState): PartitionHistory {
     let track = this.tracks.get(state);
     if (track === undefined) {
       track = {

@@ -110,10 +110,10 @@ export class MapChecker {
     for (const [position, nodeId] of after.holders.entries()) {
       const holder = before.holders[position];
       if (holder === nodeId) continue;
-      const hadAPart = [...before.inSync, ...before.joining].some((member) => member.nodeId === holder);
-      if (hadAPart && !(isWhole(before) && isWhole(after)))
+      const wasMember = [...before.inSync, ...before.joining].some((member) => member.nodeId === holder);
+      if (wasMember && !(isWhole(before) && isWhole(after)))
         this.fail('I18: a move leaves no position without a member', what);
-      if (hadAPart) this.moved++;
+      if (wasMember) this.moved++;
     }
   }
 
@@ -143,14 +143,14 @@ export class MapChecker {
           ({ joinIndex, epoch, learner: declared }) =>
             joinIndex === learner.joinIndex && epoch === before.epoch && sameMember(declared, member),
         );
-      const place = after.holders.indexOf(member.nodeId);
-      const beginsEmpty = command.type === 'accept-loss' && after.logStarts[place] === before.versionFloor;
+      const position = after.holders.indexOf(member.nodeId);
+      const startsEmpty = command.type === 'accept-loss' && after.logStarts[position] === before.versionFloor;
       const isSuccessor =
         ['resume', 'undo'].includes(command.type) &&
         [...before.inSync, ...(before.former ?? [])].some(({ nodeId }) => nodeId === member.nodeId);
       const isRolledBackTo =
         command.type === 'accept-loss' && command.rollBack?.joinIndexes.includes(learner?.joinIndex ?? 0) === true;
-      if (!isDeclared && !beginsEmpty && !isSuccessor && !isRolledBackTo)
+      if (!isDeclared && !startsEmpty && !isSuccessor && !isRolledBackTo)
         this.fail('I11: members were members or declared learners', `${member.nodeId} by ${what}`);
     }
   }

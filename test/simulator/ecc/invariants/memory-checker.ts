@@ -16,7 +16,7 @@ const LOWEST_TAG = -(2 ** 31);
 export class MemoryChecker {
   private readonly cluster: EccCluster;
   private readonly view = new RecordView();
-  private looked = 0;
+  private checkCount = 0;
 
   constructor(cluster: EccCluster) {
     this.cluster = cluster;
@@ -24,7 +24,7 @@ export class MemoryChecker {
 
   /** The number of stores that were recounted. */
   get checked(): number {
-    return this.looked;
+    return this.checkCount;
   }
 
   check(proc: EccProcess): void {
@@ -42,7 +42,7 @@ export class MemoryChecker {
       for (const segment of state.store.table.all()) blockBytes += segment.heldBytes;
       this.checkTable(proc, name, state.store);
       this.checkIndex(proc, name, state.store);
-      this.looked++;
+      this.checkCount++;
     }
     // Retained segments are in the pool, but in no replica.
     const pool = proc.restoredImages.isSettled ? proc.memory?.pool : undefined;

@@ -22,20 +22,20 @@ export function checkMove({ command, before }: MapChange, { zones, machineOf, is
   const holders = before.groups[command.group]?.holders ?? [];
   const from = holders[position];
   if (from === undefined || isRemoved(from)) return;
-  const machinesNow = countBy(holders, machineOf);
-  const machinesThen = countBy(holders.with(position, member.nodeId), machineOf);
-  if (machinesThen.length > machinesNow.length) return;
-  if (unevenness(machinesThen) > unevenness(machinesNow))
+  const machinesBefore = countBy(holders, machineOf);
+  const machinesAfter = countBy(holders.with(position, member.nodeId), machineOf);
+  if (machinesAfter.length > machinesBefore.length) return;
+  if (imbalance(machinesAfter) > imbalance(machinesBefore))
     fail('I19', `a move to ${member.nodeId} spreads the holders less evenly over the machines`);
-  const zonesNow = unevenness(countZones(holders, zones));
-  const zonesThen = unevenness(countZones(holders.with(position, member.nodeId), zones));
-  if (zonesThen < zonesNow) return;
-  const sort = position < before.k ? 'data' : 'parity';
+  const zonesBefore = imbalance(countZones(holders, zones));
+  const zonesAfter = imbalance(countZones(holders.with(position, member.nodeId), zones));
+  if (zonesAfter < zonesBefore) return;
+  const kind = position < before.k ? 'data' : 'parity';
   const nodes = [from, member.nodeId].map((nodeId) => shardCountsOf(before, nodeId));
-  const nodesThen = nodes.map((places, i) => ({ ...places, [sort]: places[sort] + (i === 0 ? -1 : 1) }));
-  if (zonesThen === zonesNow && unevennessOf(nodesThen) < unevennessOf(nodes)) return;
+  const nodesAfter = nodes.map((counts, i) => ({ ...counts, [kind]: counts[kind] + (i === 0 ? -1 : 1) }));
+  if (zonesAfter === zonesBefore && imbalanceOf(nodesAfter) < imbalanceOf(nodes)) return;
   const [has, gets] = nodes.map(({ data, parity }) => `${data} data and ${parity} parity places`);
-  const what = `a ${sort} place of group ${command.group} goes from ${from}, with ${has}, to ${member.nodeId}, with ${gets}`;
+  const what = `a ${kind} place of group ${command.group} goes from ${from}, with ${has}, to ${member.nodeId}, with ${gets}`;
   fail('I19: a move spreads positions more evenly', what);
 }
 
@@ -52,11 +52,11 @@ function countBy(holders: readonly NodeId[], domainOf: (host: string) => string)
   return [...counts.values()];
 }
 
-function unevennessOf(nodes: readonly ShardCounts[]): number {
-  return unevenness(nodes.flatMap(({ data, parity }) => [data, parity, data + parity]));
+function imbalanceOf(nodes: readonly ShardCounts[]): number {
+  return imbalance(nodes.flatMap(({ data, parity }) => [data, parity, data + parity]));
 }
 
 /** Returns the sum of the squares, which is smallest for an even distribution. */
-function unevenness(counts: readonly number[]): number {
+function imbalance(counts: readonly number[]): number {
   return counts.reduce((sum, count) => sum + count * count, 0);
 }

@@ -13,7 +13,7 @@ import type { SealedSegments } from './sealed-segments.js';
 /** Shards with unchanged contributions are still checked at this interval. */
 const RECHECK_MS = 200;
 
-interface Looked {
+interface LastCheck {
   readonly contributions: Map<number, string>;
   /** The applied and the missing segments, which are all that changes contributions. */
   progress: string;
@@ -26,7 +26,7 @@ export class ParityChecker {
   private readonly codec: ErasureCodec;
   private readonly layout: SegmentLayout;
   private readonly flips: Flips;
-  private readonly looked = new WeakMap<ParityShards, Looked>();
+  private readonly lastChecks = new WeakMap<ParityShards, LastCheck>();
   private shards = 0;
 
   constructor(parts: {
@@ -51,20 +51,21 @@ export class ParityChecker {
   check(proc: EccProcess): void {
     for (const [group, { parity }] of proc.replicas) {
       if (parity === undefined) continue;
-      let looked = this.looked.get(parity);
-      if (looked === undefined) this.looked.set(parity, (looked = { contributions: new Map(), progress: '', atMs: 0 }));
-      const isDue = this.cluster.nowMs >= looked.atMs + RECHECK_MS;
+      let lastChecks = this.lastChecks.get(parity);
+      if (lastChecks === undefined)
+        this.lastChecks.set(parity, (lastChecks = { contributions: new Map(), progress: '', atMs: 0 }));
+      const isDue = this.cluster.nowMs >= lastChecks.atMs + RECHECK_MS;
       const progress = progressOf(proc, group, parity);
-      if (!isDue && progress === looked.progress) continue;
-      looked.progress = progress;
-      if (isDue) looked.atMs = this.cluster.nowMs;
+      if (!isDue && progress === lastChecks.progress) continue;
+      lastChecks.progress = progress;
+      if (isDue) lastChecks.atMs = this.cluster.nowMs;
       for (const number of stripesOf(parity, proc.map.k)) {
         const contributions = JSON.stringify(parity.contributions(number));
-        if (!isDue && looked.contributions.get(number) === contributions) continue;
-        looked.contributions.set(number, contributions);
+        if (!isDue && lastChecks.contributions.get(number) === contributions) continue;
+        lastChecks.contributions.set(number, contributions);
         this.checkShard(proc, group, parity, number);
       }
-      this.flips.forgetGone(parity);
+      this.flips.pruneRemoved(parity);
     }
   }
 

@@ -7,7 +7,7 @@ import { inSyncMember, membersOf, sameMember } from '../../../../src/core/cluste
 import { visitEntry } from '../../../../src/core/replication/codecs/entry-codec.js';
 import type { PartitionState } from '../../../../src/core/replication/partition-state.js';
 import { incarnationByNode, type EccCluster } from '../ecc-cluster.js';
-import type { EccProcess, PartitionSeen } from '../ecc-process.js';
+import type { EccProcess, PartitionView } from '../ecc-process.js';
 
 interface Releasing {
   readonly serial: number;
@@ -39,7 +39,7 @@ export class ReleaseChecker {
     }
   }
 
-  private checkPrimary(proc: EccProcess, partition: PartitionSeen): void {
+  private checkPrimary(proc: EccProcess, partition: PartitionView): void {
     const { state } = partition;
     const { table } = state.store;
     const known = this.releasing.get(state) ?? new Map<number, Releasing>();
@@ -58,7 +58,7 @@ export class ReleaseChecker {
     this.releasing.set(state, known);
   }
 
-  private onFreed(proc: EccProcess, { group: id, position, name }: PartitionSeen, number: number, index: number): void {
+  private onFreed(proc: EccProcess, { group: id, position, name }: PartitionView, number: number, index: number): void {
     this.freed++;
     const group = proc.group(id);
     const newest = this.cluster.map.groups[id];

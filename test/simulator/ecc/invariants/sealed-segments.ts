@@ -9,7 +9,7 @@ import { hashBytes } from '../../../../src/core/store/segments/byte-hash.js';
 import { type Location, offsetOf, segmentOf } from '../../../../src/core/store/segments/layout.js';
 import type { EccProcess } from '../ecc-process.js';
 
-interface Placed {
+interface StoredRecord {
   readonly offset: number;
   readonly record: Uint8Array;
 }
@@ -18,7 +18,7 @@ export class SealedSegments {
   private readonly copies = new Map<string, Uint8Array>();
   private readonly lastIndexSeen = new WeakMap<PartitionState, number>();
   /** Records of segments that are open by what is committed; by partition and number. */
-  private readonly open = new Map<string, Placed[]>();
+  private readonly open = new Map<string, StoredRecord[]>();
 
   get count(): number {
     return this.copies.size;
@@ -40,13 +40,13 @@ export class SealedSegments {
 
   /** Called when the first node considers the entry committed. */
   onCommitted(name: string, entry: Uint8Array): void {
-    const place = (to: Location, record: Uint8Array): void => {
+    const store = (to: Location, record: Uint8Array): void => {
       this.open.get(`${name}/${segmentOf(to)}`)?.push({ offset: offsetOf(to), record: record.slice() });
     };
     visitEntry(entry, {
       open: (number) => void this.open.set(`${name}/${number}`, []),
-      put: (to, _, __, record) => place(to, record),
-      move: (to, _, __, record) => place(to, record),
+      put: (to, _, __, record) => store(to, record),
+      move: (to, _, __, record) => store(to, record),
       seal: (number, length, expected) => {
         const bytes = new Uint8Array(length);
         // Some of its entries may not have been observed, and others may belong to an earlier segment with the same

@@ -11,7 +11,7 @@ export interface ShardCheckerDeps {
   /** The group as it was in an epoch. */
   inEpoch(group: number, epoch: number): Group | undefined;
   /** Whether bits have flipped in segments in this run. Until that is detected, the segments are sent as they are. */
-  mayBeDamaged(): boolean;
+  mayBeCorrupt(): boolean;
   fail(invariant: string, details: string): void;
 }
 
@@ -36,7 +36,7 @@ export class ShardChecker {
       this.count++;
       const { group, epoch } = message;
       const wrong = message.data.find(({ bytes, checksum }) => hashBytes(bytes, bytes.length, 0) !== checksum);
-      if (wrong !== undefined && !this.deps.mayBeDamaged()) {
+      if (wrong !== undefined && !this.deps.mayBeCorrupt()) {
         const what = `${from.nodeId}, group ${group}, position ${wrong.position}`;
         this.deps.fail('a segment that is given is the one that was sealed', what);
       }

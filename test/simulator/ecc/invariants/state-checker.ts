@@ -6,12 +6,12 @@
 import type { PartitionState } from '../../../../src/core/replication/partition-state.js';
 import { hashOfPartition } from '../../../../src/core/store/snapshot/state-hash.js';
 import type { EccCluster } from '../ecc-cluster.js';
-import type { EccProcess, PartitionSeen } from '../ecc-process.js';
+import type { EccProcess, PartitionView } from '../ecc-process.js';
 
 /** Without a learner, states are compared at every multiple of this index. */
 const HASH_EVERY = 4;
 /** After a member has come in sync, states are compared at every index for this long. */
-const CLOSELY_MS = 500;
+const FULL_CHECK_MS = 500;
 
 interface Known {
   readonly host: string;
@@ -23,7 +23,7 @@ export class StateChecker {
   private readonly known = new Map<string, Known>();
   private readonly lastChecked = new WeakMap<PartitionState, number>();
   /** By group: until when states are compared at every index. */
-  private readonly closelyUntilMs = new Map<number, number>();
+  private readonly fullCheckUntilMs = new Map<number, number>();
   private compared = 0;
 
   constructor(cluster: EccCluster) {
@@ -51,21 +51,21 @@ export class StateChecker {
   }
 
   /** Forgets the states of undone entries, whose indexes will be reused. */
-  undoBehind(name: string, index: number): void {
-    for (const place of this.known.keys()) {
-      if (place.startsWith(`${name}@`) && Number(place.slice(name.length + 1)) > index) this.known.delete(place);
+  undoAfter(name: string, index: number): void {
+    for (const key of this.known.keys()) {
+      if (key.startsWith(`${name}@`) && Number(key.slice(name.length + 1)) > index) this.known.delete(key);
     }
   }
 
-  private compare({ host }: EccProcess, { name, position, state, replica }: PartitionSeen): void {
-    const place = `${name}@${state.appliedIndex}`;
+  private compare({ host }: EccProcess, { name, position, state, replica }: PartitionView): void {
+    const key = `${name}@${state.appliedIndex}`;
     const hash = [hashOfPartition(state.store), ...[...state.notes.all.keys()].sort()].join(' ');
-    const known = this.known.get(place);
-    if (known === undefined) this.known.set(place, { host, hash });
+    const known = this.known.get(key);
+    if (known === undefined) this.known.set(key, { host, hash });
     else {
       this.compared++;
       if (known.hash !== hash) {
-        const what = `${host} has ${hash} at ${place}, ${known.host} has ${known.hash}`;
+        const what = `${host} has ${hash} at ${key}, ${known.host} has ${known.hash}`;
         this.cluster.fail('equal applied index, equal state', what);
       }
     }
@@ -78,14 +78,14 @@ export class StateChecker {
     const folded = JSON.stringify(listings.sort((a, b) => a.number - b.number));
     const sealed = JSON.stringify(state.store.sealedListings());
     if (folded !== sealed) {
-      this.cluster.fail('what is sealed is folded or owed', `${host} at ${place}: sealed ${sealed}, folded ${folded}`);
+      this.cluster.fail('what is sealed is folded or owed', `${host} at ${key}: sealed ${sealed}, folded ${folded}`);
     }
   }
 
   private isWatched(id: number): boolean {
     const { map, nowMs } = this.cluster;
-    if ((map.groups[id]?.joining.length ?? 0) > 0) this.closelyUntilMs.set(id, nowMs + CLOSELY_MS);
-    return nowMs <= (this.closelyUntilMs.get(id) ?? 0);
+    if ((map.groups[id]?.joining.length ?? 0) > 0) this.fullCheckUntilMs.set(id, nowMs + FULL_CHECK_MS);
+    return nowMs <= (this.fullCheckUntilMs.get(id) ?? 0);
   }
 }
 
@@ -93,7 +93,7 @@ export class StateChecker {
  * A learner's store lacks the segments that have not arrived, and a primary's is ahead of its applied index while
  * entries are uncommitted.
  */
-function isComparable({ replica, position, state }: PartitionSeen): boolean {
+function isComparable({ replica, position, state }: PartitionView): boolean {
   if (!replica.isInSync) return false;
   return (replica.primary(position)?.lastIndex ?? state.appliedIndex) === state.appliedIndex;
 }

@@ -4,7 +4,7 @@
  * times of hash fields within the payload of RESTORE are not shifted.
  */
 import { DcacheError } from '../../../../base/errors.js';
-import type { LeftOut } from '../../../../base/left-out.js';
+import type { OmissionReport } from '../../../../base/left-out.js';
 import { DATABASES } from '../../../../core/store/databases.js';
 import type { RedisCall } from '../../redis-source/connection.js';
 import type { Target } from '../target.js';
@@ -20,17 +20,17 @@ type Page = readonly [cursor: Buffer, items: Buffer[]];
 
 export class ShiftedExpiry {
   private readonly target: Target;
-  private readonly leftOut: LeftOut;
+  private readonly omissions: OmissionReport;
   private readonly hasShifted = { keys: false, fields: false };
 
-  constructor(target: Target, leftOut: LeftOut) {
+  constructor(target: Target, omissions: OmissionReport) {
     this.target = target;
-    this.leftOut = leftOut;
+    this.omissions = omissions;
   }
 
   readonly shift: MapExpiry = (atMs, isField) => {
     if (this.isShifted(atMs)) {
-      this.leftOut.add('metadata', Buffer.from(new Date(atMs).toISOString()), 'this expiry time became later');
+      this.omissions.add('metadata', Buffer.from(new Date(atMs).toISOString()), 'this expiry time became later');
       return SHIFT_MS + WINDOW_MS;
     }
     if (atMs >= WINDOW_MS) return atMs;

@@ -7,28 +7,28 @@ import { shardPositionsHeld } from '../../src/core/cluster/placement/shard-count
 import { partitionOfSlot, slotOf } from '../../src/core/cluster/slots.js';
 import type { ClusterReport } from '../../src/service/reports/cluster-report.js';
 import { isRedundant, type ClusterShape } from '../support/process-cluster.js';
-import { playScene, SCENE_TIMEOUT_MS, type Scene } from './harness.js';
+import { runScenario, SCENARIO_TIMEOUT_MS, type Scenario } from './harness.js';
 
 export const RS_3_2: ClusterShape = { mode: 'ecc', nodes: 5, code: { k: 3, m: 2 } };
 
 /** The tests run sequentially, because leases are short and would expire with many nodes on few cores. */
-export function eccScene(name: string, play: (scene: Scene) => Promise<void>, shape = RS_3_2): void {
-  test(name, { timeout: SCENE_TIMEOUT_MS }, () => playScene(play, shape));
+export function eccScenario(name: string, play: (scenario: Scenario) => Promise<void>, shape = RS_3_2): void {
+  test(name, { timeout: SCENARIO_TIMEOUT_MS }, () => runScenario(play, shape));
 }
 
 /**
  * Waits until the running incarnation of every node is in sync in every group, and every holder leads its partition.
  */
-export function untilRedundant(scene: Scene, asked = 'n1'): Promise<ClusterReport> {
-  return scene.until('all nodes are in sync in all groups', async () => {
-    const report = await scene.status(asked);
+export function untilRedundant(scenario: Scenario, asked = 'n1'): Promise<ClusterReport> {
+  return scenario.until('all nodes are in sync in all groups', async () => {
+    const report = await scenario.status(asked);
     return report !== undefined && isRedundant(report) ? report : undefined;
   });
 }
 
 /** Writes, and retries if a busy machine changes a primary while the write is in flight. */
-export async function untilWritten(scene: Scene, write: () => Promise<unknown>): Promise<void> {
-  await scene.until('the keys are written', async () => {
+export async function untilWritten(scenario: Scenario, write: () => Promise<unknown>): Promise<void> {
+  await scenario.until('the keys are written', async () => {
     try {
       await write();
       return true;
@@ -40,11 +40,11 @@ export async function untilWritten(scene: Scene, write: () => Promise<unknown>):
 }
 
 export function setAll(
-  scene: Scene,
+  scenario: Scenario,
   client: DcacheClient,
   entries: readonly (readonly [string, string])[],
 ): Promise<void> {
-  return untilWritten(scene, () => client.mset(entries));
+  return untilWritten(scenario, () => client.mset(entries));
 }
 
 /** Counts the positions of each node, and omits nodes without any. */

@@ -1,7 +1,7 @@
 /** Runs clusters in which each node can be set to run an earlier release or this build. */
 import { join } from 'node:path';
 import { NEWEST_CLUSTER_VERSION } from '../../src/core/cluster/cluster-version.js';
-import { Scene } from '../process/harness.js';
+import { Scenario } from '../process/harness.js';
 import type { Child, ChildOptions } from '../support/child.js';
 import { DCACHE, type ClusterShape } from '../support/process-cluster.js';
 import type { Release } from './releases.js';
@@ -11,7 +11,7 @@ export type Program = 'this build' | 'old release';
 export const RAFT_OF_THREE: ClusterShape = { mode: 'raft', nodes: 3 };
 export const ECC_OF_THREE: ClusterShape = { mode: 'ecc', nodes: 3, code: { k: 2, m: 1 } };
 
-export class ReleaseScene extends Scene {
+export class ReleaseScenario extends Scenario {
   private readonly old: Release;
   /** Nodes that run this build from their next start on. */
   private readonly upgraded = new Set<string>();
@@ -28,8 +28,8 @@ export class ReleaseScene extends Scene {
     return join(this.old.folder, 'bin/dcache');
   }
 
-  protected override runsHere(args: readonly string[]): boolean {
-    return this.commandsOf === 'this build' && super.runsHere(args);
+  protected override runsInProcess(args: readonly string[]): boolean {
+    return this.commandsOf === 'this build' && super.runsInProcess(args);
   }
 
   override spawn(
@@ -88,22 +88,22 @@ export class ReleaseScene extends Scene {
   async replace(id: string, program: Program): Promise<void> {
     const node = this.node(id);
     node.signal('SIGTERM');
-    await node.ended;
+    await node.exited;
     this.choose(id, program);
     await this.start(id);
   }
 }
 
-/** Runs a scene, and stops all its processes whatever the outcome. */
+/** Runs a scenario, and stops all its processes whatever the outcome. */
 export async function withRelease(
   old: Release,
   shape: ClusterShape,
-  play: (scene: ReleaseScene) => Promise<void>,
+  play: (scenario: ReleaseScenario) => Promise<void>,
 ): Promise<void> {
-  const scene = new ReleaseScene(old, shape);
+  const scenario = new ReleaseScenario(old, shape);
   try {
-    await play(scene);
+    await play(scenario);
   } finally {
-    await scene.close();
+    await scenario.close();
   }
 }

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { expect } from 'vitest';
 import type { DcacheClient } from '../../src/client/client.js';
 import { retryTransient } from '../support/retry-transient.js';
-import { setText, type Scene } from './harness.js';
+import { setText, type Scenario } from './harness.js';
 
 /** With this size, a few hundred values cause several snapshots, and a follower that was down needs one. */
 export const OFTEN = { 'snapshot-bytes': '20000', 'kept-entries': '2' };
@@ -24,7 +24,7 @@ export async function expectAll(client: DcacheClient, count: number): Promise<vo
   expect(values).toEqual(keys.map((_, i) => `${VALUE} ${i}`));
 }
 
-export function snapshotsOf(scene: Scene, id: string): string[] {
-  const folder = join(scene.folder, `data-${id}`, 'snapshots');
+export function snapshotsOf(scenario: Scenario, id: string): string[] {
+  const folder = join(scenario.folder, `data-${id}`, 'snapshots');
   return existsSync(folder) ? readdirSync(folder) : [];
 }

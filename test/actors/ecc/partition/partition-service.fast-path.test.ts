@@ -13,19 +13,19 @@ import { PartitionService } from '../../../../src/actors/ecc/partition/partition
 import type { Incarnation, NodeId } from '../../../../src/base/ids.js';
 import { NULL_LOGGER } from '../../../../src/base/log.js';
 import { Slices } from '../../../../src/base/scheduling/slices.js';
-import { ValuePacker } from '../../../../src/core/compression/value-packer.js';
+import { ValueCompressor } from '../../../../src/core/compression/value-packer.js';
 import { EMPTY_HEADER } from '../../../../src/core/replication/codecs/entry-codec.js';
 import { PartitionLog } from '../../../../src/core/replication/partition-log.js';
 import type { PartitionState } from '../../../../src/core/replication/partition-state.js';
 import { Primary } from '../../../../src/core/replication/primary.js';
 import { RecordedStore } from '../../../../src/core/replication/recorded-store.js';
-import { KeptSums } from '../../../../src/core/replication/resync/kept-sums.js';
+import { MemorySumsCache } from '../../../../src/core/replication/resync/kept-sums.js';
 import { TransferPace } from '../../../../src/core/replication/resync/transfer-pace.js';
 import { SipKeyHash } from '../../../../src/core/store/index/key-hash.js';
-import { ALWAYS, FOREVER, type KvRequest } from '../../../../src/core/store/requests.js';
+import { ALWAYS, NO_EXPIRY, type KvRequest } from '../../../../src/core/store/requests.js';
 import { STANDARD_LAYOUT } from '../../../../src/core/store/segments/layout.js';
 import { PartitionStore } from '../../../../src/core/store/segments/partition-store.js';
-import { Repacking } from '../../../../src/core/store/segments/repacking.js';
+import { Recompression } from '../../../../src/core/store/segments/repacking.js';
 import { SlabPool } from '../../../../src/core/store/segments/slab-pool.js';
 import { type Effect, recordingPort } from '../../../core/replication/recording-port.js';
 import { pendingRequest } from '../../../support/callers.js';
@@ -57,18 +57,18 @@ class Led {
       header: EMPTY_HEADER,
       notes: new Notes(),
     });
-    const packer = new ValuePacker();
+    const packer = new ValueCompressor();
     const primary = (this.primary = new Primary(
       {
         name: { group: 0, position: 0 },
         state,
         folds: undefined,
-        leads: () => false,
+        isPrimaryOf: () => false,
         memory: unlimitedMemory(),
         pace: new TransferPace(),
         port: recordingPort(this.effects),
         newStore: () => new RecordedStore(state, { packer }),
-        sums: new KeptSums(() => ({ heldBytes: 0, promisedBytes: 0 })),
+        sums: new MemorySumsCache(() => ({ heldBytes: 0, reservedBytes: 0 })),
       },
       { epoch: 1, replicas: [REPLICA], learners: [], holder: 'a' as NodeId, versionFloor: 1_000_000 },
     ));
@@ -79,16 +79,16 @@ class Led {
       primary,
       decisions: new Decisions(primary, 1),
       transactions: ONLY_PARTITION,
-      repacking: new Repacking(packer),
+      repacking: new Recompression(packer),
       scheduler,
       slices: new Slices(scheduler),
       logger: NULL_LOGGER,
       lease: { isHeld: true },
-      packValue: ignore,
+      compressValue: ignore,
       onMemoryFreed: ignore,
       onRefused: ignore,
       onChanged: ignore,
-      giveBack: ignore,
+      release: ignore,
       features: () => featuresOf(NEWEST_CLUSTER_VERSION),
       deletesKeysAtomically: () => true,
       largestWriteBytes: () => Infinity,
@@ -148,7 +148,7 @@ const value = fc
   .oneof({ weight: 12, arbitrary: fc.nat(700) }, fc.integer({ min: 16_300, max: 16_500 }))
   .map((length) => 'v'.repeat(length));
 const lifetime = fc.oneof(
-  fc.constant(FOREVER),
+  fc.constant(NO_EXPIRY),
   fc.integer({ min: 1, max: 300 }).map((ttlMs) => ({ type: 'ttl', ttlMs })),
 );
 const plainSet = fc.tuple(value, fc.record({ key, lifetime })).map(([text, changed]) => set(text, changed));
