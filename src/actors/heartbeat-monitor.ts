@@ -26,10 +26,10 @@ import type { MapCommand } from '../core/cluster/map/map-commands.js';
 import { NodeObserver } from '../core/cluster/map/node-observer.js';
 import type { WorkerLocations } from '../core/cluster/membership/machines.js';
 import type { ReadState } from '../core/raft/ready.js';
-import { PiggybackTimer } from './control/companion-timer.js';
 import type { EccOptions } from './control/control-options.js';
 import { DataLosses } from './control/ecc/data-losses.js';
 import { NodeDrains } from './control/membership/node-drains.js';
+import { PiggybackTimer } from './control/piggyback-timer.js';
 import { encodeContactContext, sequenceOfContactContext } from './control/raft/read-context.js';
 import type { RaftStateMachine } from './raft-state-machine.js';
 

@@ -7,8 +7,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { DcacheError, UnsafeAddress } from '../base/errors.js';
 import { fetchClusterReport } from '../net/grpc/cluster-client.js';
 import type { ClusterReport, NodeReport } from '../service/reports/cluster-report.js';
-import { unreachableError } from './ask-cluster.js';
 import { parseDuration, splitEndpoints, type Connection } from './base-command.js';
+import { unreachableError } from './call-cluster.js';
 import { dialerOf } from './flags/credentials.js';
 
 /** The longest wait for a hung node while other nodes may respond. */

@@ -16,7 +16,7 @@ import type { NodeAdmin } from './cluster-admin.js';
 import type { NodeConfig } from './config/config.js';
 import type { NodeSettings } from './config/node-settings.js';
 import type { ActivityWatch } from './monitoring/activity-watch.js';
-import type { StartCommands } from './monitoring/known-starts.js';
+import type { StartCommands } from './monitoring/start-commands.js';
 import type { NodeListener } from './node-listener.js';
 import type { ClientFailover } from './redis/client-failover.js';
 

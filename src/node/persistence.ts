@@ -19,7 +19,7 @@ import type { SlabPool } from '../core/store/segments/slab-pool.js';
 import { isMediaError, ValueFolder } from '../platform/disk/value-folder.js';
 import type { PersistenceReport } from '../service/reports/cluster-report.js';
 import { diskShortage } from '../service/reports/status/sentences.js';
-import { ImageRetention, type ImageRetentionDeps } from './copy-keeper.js';
+import { ImageRetention, type ImageRetentionDeps } from './image-retention.js';
 
 const DISK_CHECK_MS = 10_000;
 const PROGRESS_INTERVAL_MS = 2_000;

@@ -1,6 +1,6 @@
 /** Assembles the data plane of raft mode from the router, the store and snapshots. */
+import type { CompressionTotals } from '../actors/compression/compressed-writes.js';
 import { Compression } from '../actors/compression/compression.js';
-import type { CompressionTotals } from '../actors/compression/packed-writes.js';
 import type { ControlEvent } from '../actors/control/events.js';
 import { batchInProgress, Captures, type PartitionToCut } from '../actors/data/capture.js';
 import type { DataPlane, DataStats } from '../actors/data/data-plane.js';

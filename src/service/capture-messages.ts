@@ -1,6 +1,6 @@
 /** Defines the messages between the collector of a backup and the nodes (docs/internals/backup.md). */
 import { DcacheError } from '../base/errors.js';
-import type { NumberedDictionary } from '../core/compression/value-packer.js';
+import type { NumberedDictionary } from '../core/compression/value-compressor.js';
 import type { PartitionCut } from '../core/store/snapshot/spooled-partition.js';
 
 /** The steps in their order. `read` repeats, and `release` may come at any time. */

@@ -8,7 +8,7 @@ import { ByteWriter } from '../base/byte-writer.js';
 import { asDcacheError, DcacheError, type ErrorCode } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
 import { readRegistry, type Registry } from '../core/cluster/membership/registry.js';
-import type { NumberedDictionary } from '../core/compression/value-packer.js';
+import type { NumberedDictionary } from '../core/compression/value-compressor.js';
 import { decodeSegments } from '../core/store/snapshot/cut-segments.js';
 import { type SpooledCut, type SpooledSegment, surveySegment } from '../core/store/snapshot/spooled-partition.js';
 import {

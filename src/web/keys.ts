@@ -3,7 +3,7 @@
  * and logs.
  */
 import { formatBytes, formatDuration } from '../base/amounts.js';
-import { sanitizeText } from '../base/legible.js';
+import { sanitizeText } from '../base/sanitize-text.js';
 import type { KeyPreview, KeyPage } from '../service/key-lookup.js';
 import { type Child, element, table } from './element.js';
 import { term } from './meanings.js';

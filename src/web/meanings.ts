@@ -1,5 +1,5 @@
 /** Renders terms that show their definition on hover, tap or keyboard access. */
-import { definitionOf } from '../service/reports/status/words.js';
+import { definitionOf } from '../service/reports/status/glossary.js';
 import { element, type Child } from './element.js';
 
 /** One popover is shared by all terms, because the terms themselves are redrawn every few seconds. */

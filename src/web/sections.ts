@@ -2,8 +2,8 @@
 import { formatBytes, formatDuration } from '../base/amounts.js';
 import { presentResident } from '../service/reports/resident.js';
 import type { Finding } from '../service/reports/status/findings.js';
+import type { GlossaryTerm } from '../service/reports/status/glossary.js';
 import type { GroupOverview, NodeOverview, Overview, Total } from '../service/reports/status/overview.js';
-import type { GlossaryTerm } from '../service/reports/status/words.js';
 import { element, table, type Child, type TableOptions } from './element.js';
 import { term } from './meanings.js';
 

@@ -7,7 +7,7 @@ import { NO_DICTIONARIES } from '../../src/core/cluster/dictionaries/dictionarie
 import { DEFAULT_ECC_TIMINGS } from '../../src/core/cluster/leases/ecc-timings.js';
 import { EMPTY_REPORT, type Heartbeat, type HeartbeatReply } from '../../src/core/cluster/leases/heartbeat.js';
 import { incarnationOf, incarnations } from '../core/cluster/some-maps.js';
-import { SingleNodeLeader } from './control/lone-leader.js';
+import { SingleNodeLeader } from './control/single-node-leader.js';
 
 const { heartbeatMs, leaseMs, minElectionTimeoutMs } = DEFAULT_ECC_TIMINGS;
 const [K, M] = [2, 1];

@@ -4,7 +4,7 @@ import type { LogBatch } from '../../src/core/raft/log-store.js';
 import type { PeerMessage } from '../../src/core/raft/messages.js';
 import { MemoryRaftLog } from '../core/raft/memory-raft-log.js';
 import { entry } from '../core/raft/test-node.js';
-import { SingleNodeLeader } from './control/lone-leader.js';
+import { SingleNodeLeader } from './control/single-node-leader.js';
 
 /** Records what was written, and can simulate a full disk. */
 class RecordingLog extends MemoryRaftLog {

@@ -16,8 +16,8 @@ import { untilStopped } from '../../src/bench/run/stop-signals.js';
 import { plainTable } from '../../src/cli/tables/tables.js';
 import { parseBytes } from '../../src/node/config/option-checks.js';
 import { measureCost, type CostRow } from './compression/cost.js';
-import { SyntheticValues } from './compression/made-values.js';
 import { measureMemory, type MemoryRow } from './compression/memory.js';
+import { SyntheticValues } from './compression/synthetic-values.js';
 import { valueSources } from './compression/value-sources.js';
 
 const { values: flags } = parseArgs({

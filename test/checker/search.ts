@@ -18,9 +18,9 @@
  */
 import { assert } from '../../src/base/assert.js';
 import type { Equivalence, Model } from './model.js';
-import { RankOrder, orderContradictsTime } from './ladder.js';
 import { OpenList } from './open-list.js';
 import type { Operation } from './operation.js';
+import { RankOrder, orderContradictsTime } from './rank-order.js';
 import { SeenConfigurations } from './seen-configurations.js';
 
 /** One operation of a linearization and the state after it. */

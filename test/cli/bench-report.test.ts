@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { sampleRun } from '../bench/report/sample-reports.js';
-import { runInProcess } from '../support/command-here.js';
+import { runInProcess } from '../support/run-in-process.js';
 
 test('a page overwrites another only if that is named explicitly, and never the report', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'dcache-report-'));

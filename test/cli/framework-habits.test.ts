@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { runInProcess } from '../support/command-here.js';
+import { runInProcess } from '../support/run-in-process.js';
 
 test("a node's data directory does not affect what commands do", async () => {
   const folder = mkdtempSync(join(tmpdir(), 'dcache-plugin-'));

@@ -5,10 +5,10 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { runInProcess } from '../support/command-here.js';
+import { dump } from '../../src/cli/commands/kv/dump.js';
 import { ProcessCluster } from '../support/process-cluster.js';
 import { RedisSocket } from '../support/redis-socket.js';
-import { dump } from '../../src/cli/commands/kv/dump.js';
+import { runInProcess } from '../support/run-in-process.js';
 
 let cluster: ProcessCluster;
 

@@ -3,8 +3,8 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { runInProcess, type CommandOptions } from '../support/command-here.js';
 import { freePorts } from '../support/free-ports.js';
+import { runInProcess, type CommandOptions } from '../support/run-in-process.js';
 
 let folder: string;
 beforeAll(() => {

@@ -4,7 +4,7 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, unlinkSync } 
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { runInProcess, type CommandResult } from '../support/command-here.js';
+import { runInProcess, type CommandResult } from '../support/run-in-process.js';
 
 let folder: string;
 beforeEach(() => {

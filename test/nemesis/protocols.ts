@@ -5,7 +5,7 @@
 import type { SpawnedCluster } from '../../src/bench/cluster/spawned-cluster.js';
 import type { DcacheClient } from '../../src/client/client.js';
 import { LibraryAdapter, type ProtocolClient } from '../support/recorded-requests.js';
-import { RedisAdapter } from '../support/redis-asker.js';
+import { RedisAdapter } from '../support/redis-adapter.js';
 
 export type Protocol = 'grpc' | 'near' | 'redis' | 'redis-cluster';
 

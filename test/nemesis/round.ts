@@ -3,23 +3,23 @@
  * fully redundant within a bound, another client reads every key, and the history is checked.
  */
 import { openSync, writeFileSync, writeSync, closeSync } from 'node:fs';
+import { DcacheError } from '../../src/base/errors.js';
 import { Prng } from '../../src/base/prng.js';
 import type { SpawnedCluster } from '../../src/bench/cluster/spawned-cluster.js';
-import { DcacheError } from '../../src/base/errors.js';
 import { DcacheClient } from '../../src/client/client.js';
 import { kvCodec } from '../checker/history-codec.js';
 import { historyHeader, historyLine } from '../checker/history-file.js';
 import type { KvInput, KvResult } from '../checker/kv-model.js';
-import { HistoryRecorder } from '../checker/recorder.js';
 import type { Operation } from '../checker/operation.js';
+import { HistoryRecorder } from '../checker/recorder.js';
 import { LibraryAdapter, request } from '../support/recorded-requests.js';
 import { ChannelClients } from './channel-clients.js';
 import type { FaultKind } from './faults.js';
 import { checkHistory } from './judge.js';
-import { inLanes, type RetainedValues } from './kept-values.js';
 import { checkMessages, type MessageCounts } from './messages.js';
 import type { Nemesis } from './nemesis.js';
 import { accessTo, type Protocol } from './protocols.js';
+import { inLanes, type RetainedValues } from './retained-values.js';
 import { TransactionClients } from './transaction-clients.js';
 import { VerdictError } from './verdict.js';
 import { drawWorkload, Workload } from './workload.js';

@@ -3,15 +3,15 @@
  */
 import { mkdirSync, rmSync, writeFileSync, appendFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { describeShape, toleratedFailures } from '../../src/bench/cluster/shape.js';
 import { LinkProxies } from '../../src/bench/cluster/link-proxies.js';
+import { describeShape, toleratedFailures } from '../../src/bench/cluster/shape.js';
 import { SpawnedCluster } from '../../src/bench/cluster/spawned-cluster.js';
 import { DcacheClient } from '../../src/client/client.js';
 import type { RunArguments } from './arguments.js';
-import { RetainedValues } from './kept-values.js';
 import { NamespaceNetwork } from './namespaces.js';
 import { Nemesis } from './nemesis.js';
 import { describeRound, type RunReport } from './report.js';
+import { RetainedValues } from './retained-values.js';
 import { drawRound, runRound, type RoundReport } from './round.js';
 import { verdictOf, type Verdict } from './verdict.js';
 

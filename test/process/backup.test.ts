@@ -13,11 +13,11 @@ import { SWAP_LABEL } from '../../src/service/whole-collections.js';
 import { needsServer, NEWER_SERVERS } from '../redis-clients/newer-servers.js';
 import { SHAPES, startRelaxed } from '../redis-clients/redis-cluster.js';
 import { Child } from '../support/child.js';
-import { runInProcess } from '../support/command-here.js';
 import { stringsIn } from '../support/memory-spool.js';
 import { DCACHE, type ProcessCluster } from '../support/process-cluster.js';
 import { RedisSocket } from '../support/redis-socket.js';
 import { needs } from '../support/requirements.js';
+import { runInProcess } from '../support/run-in-process.js';
 import { contentsOf, fillWithAllTypes, FUTURE_MS } from './backup-contents.js';
 
 const HAS_REDIS = spawnSync('redis-server', ['--version']).status === 0;

@@ -7,9 +7,9 @@ import { DcacheError } from '../../src/base/errors.js';
 import { DcacheClient } from '../../src/client/client.js';
 import type { NodeReport } from '../../src/service/reports/cluster-report.js';
 import type { ChildOptions } from '../support/child.js';
-import { runInProcess } from '../support/command-here.js';
 import { ProcessCluster, type ClusterShape } from '../support/process-cluster.js';
 import { retryTransient } from '../support/retry-transient.js';
+import { runInProcess } from '../support/run-in-process.js';
 
 /** This allows for a busy machine, and exceeds any single wait. On an idle machine a scenario takes a few seconds. */
 export const SCENARIO_TIMEOUT_MS = 900_000;

@@ -3,9 +3,9 @@ import { Redis } from 'ioredis';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { RELAXED_TIMEOUTS } from '../kv-conformance/processes.js';
 import { SHAPES, startRelaxed } from '../redis-clients/redis-cluster.js';
-import { runInProcess } from '../support/command-here.js';
 import type { ProcessCluster } from '../support/process-cluster.js';
 import { RedisSocket } from '../support/redis-socket.js';
+import { runInProcess } from '../support/run-in-process.js';
 import { until } from '../support/until.js';
 
 const MIB = 1024 ** 2;

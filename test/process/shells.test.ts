@@ -5,9 +5,9 @@
 import { spawn, type ChildProcess, type ChildProcessWithoutNullStreams, type StdioOptions } from 'node:child_process';
 import { closeSync, openSync } from 'node:fs';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { runInProcess } from '../support/command-here.js';
 import { DCACHE, ProcessCluster } from '../support/process-cluster.js';
 import { NEEDS_DEV_FULL, NEEDS_LINUX } from '../support/requirements.js';
+import { runInProcess } from '../support/run-in-process.js';
 
 let cluster: ProcessCluster;
 

@@ -3,8 +3,8 @@ import { randomBytes } from 'node:crypto';
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'vitest';
-import { runInProcess } from '../support/command-here.js';
 import { RedisSocket } from '../support/redis-socket.js';
+import { runInProcess } from '../support/run-in-process.js';
 import { scenario, type Scenario } from './harness.js';
 
 const PASSWORD = 'only-the-shop-knows-it';

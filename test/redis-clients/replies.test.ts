@@ -1,5 +1,5 @@
 /**
- * Checks the replies of every command byte for byte. Except for ours.ts and newer-commands.ts, they are those of
+ * Checks the replies of every command byte for byte. Except for dcache-specific.ts and newer-commands.ts, they are those of
  * Redis 7.0.15, from which the scripts were recorded.
  */
 import { NEWER_COMMANDS } from './scripts/newer-commands.js';
@@ -8,24 +8,24 @@ import { COMMANDS } from '../../src/redis/commands/command-table.js';
 import { testNearCache } from '../client/near/on-a-cluster.js';
 import type { ProcessCluster } from '../support/process-cluster.js';
 import { RedisSocket } from '../support/redis-socket.js';
-import { testSignals } from './signals.js';
 import { testAcrossNodes } from './across-nodes.js';
 import { SHAPES, someFollower, startRelaxed } from './redis-cluster.js';
 import { CONNECTION } from './scripts/connection.js';
 import { DATABASES } from './scripts/databases.js';
+import { DCACHE_SPECIFIC } from './scripts/dcache-specific.js';
 import { HASHES } from './scripts/hashes.js';
 import { KEYSPACE } from './scripts/keyspace.js';
 import { EXPIRY } from './scripts/lifetimes.js';
 import { LISTS } from './scripts/lists.js';
 import { LUA } from './scripts/lua.js';
 import { NUMBERS } from './scripts/numbers.js';
-import { DCACHE_SPECIFIC } from './scripts/ours.js';
 import { RENAMES } from './scripts/renames.js';
 import { requestOf, shown, type Line } from './scripts/script.js';
 import { SETS } from './scripts/sets.js';
 import { SORTED_SETS } from './scripts/sorted-sets.js';
 import { STREAMS } from './scripts/streams.js';
 import { STRINGS } from './scripts/strings.js';
+import { testSignals } from './signals.js';
 
 const SCRIPTS = Object.entries({
   ...STRINGS,

@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
 import { Captures } from '../../src/actors/data/capture.js';
 import { fromLatin1 } from '../../src/base/bytes.js';
-import { OmissionReport } from '../../src/base/left-out.js';
+import { OmissionReport } from '../../src/base/omission-report.js';
 import { eventLoopScheduler } from '../../src/base/scheduling/scheduler.js';
-import { ValueCompressor } from '../../src/core/compression/value-packer.js';
+import { ValueCompressor } from '../../src/core/compression/value-compressor.js';
 import { recordsUnder } from '../../src/core/store/collections/bucket-records.js';
 import { seedOfCluster, SipKeyHash } from '../../src/core/store/index/key-hash.js';
 import { SegmentStore } from '../../src/core/store/segments/segment-store.js';

@@ -1,7 +1,7 @@
 /** Parses the arguments of `npm run simulate`, and defines its help text. */
 import { parseArgs } from 'node:util';
 import { isMode, type Mode } from '../../src/base/ids.js';
-import { parseReduction, type Reduction } from './minimize/cut.js';
+import { parseReduction, type Reduction } from './minimize/reduction.js';
 
 /** With at least this many seeds of one mode, a run fails if some situation was never reached. */
 export const COVERAGE_SEEDS = 100;

@@ -11,7 +11,7 @@ import { keyIn } from '../../src/core/store/databases.js';
 import { ALWAYS, NO_EXPIRY, type KvRequest } from '../../src/core/store/requests.js';
 import { transferInSteps } from '../../src/redis/fallback/index.js';
 import type { Ask, KvAnswer } from '../../src/service/ask.js';
-import type { Coverage } from './reach.js';
+import type { Coverage } from './coverage.js';
 
 /** A name has the same slot in databases 0 and 1. */
 const DATABASES = [0, 1, 8, 13];

@@ -48,7 +48,7 @@ export const ZONE_CRASHED = 'whole zone crashed';
 
 /** In a third of the runs (scenario/ecc-parameters.ts). */
 export const ALL_STOPPED = 'all nodes stopped';
-/** These affect nodes that are stopped (ecc/value-folders.ts). */
+/** These affect nodes that are stopped (ecc/value-dirs.ts). */
 const STOP_FAULTS = ['killed while it writes its values', 'old values put back'] as const;
 
 /** In runs with journals, which are more than a third (scenario/ecc-parameters.ts). */

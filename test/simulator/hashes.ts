@@ -15,7 +15,7 @@ import { decodeValues } from '../../src/core/store/collections/hash-answers.js';
 import { ALWAYS, NO_EXPIRY, type HashChange, type KeyRequest, type KvReply } from '../../src/core/store/requests.js';
 import type { ScriptedTransaction } from '../../src/core/store/scripts.js';
 import type { KvInput, KvResult } from '../checker/kv-model.js';
-import type { Coverage } from './reach.js';
+import type { Coverage } from './coverage.js';
 
 const HASHES = ['h0', 'h1'];
 const FIELDS = ['f0', 'f1', 'f2', 'f3', 'f4', 'f5'];

@@ -8,8 +8,8 @@ import type { Prng } from '../../src/base/prng.js';
 import type { KvReply } from '../../src/core/store/requests.js';
 import { encodedReplyOf } from '../../src/redis/exec/program-request.js';
 import { encodeProgram } from '../../src/redis/scripts/program.js';
+import type { Coverage } from './coverage.js';
 import type { HashWork } from './hashes.js';
-import type { Coverage } from './reach.js';
 
 export const LARGE_KEYS = ['{large}a', '{large}other'];
 const INVARIANT = 'I26: a collection is whole, and has nothing of one that has ended';

@@ -8,7 +8,7 @@
 import { assert } from '../../src/base/assert.js';
 import type { Prng } from '../../src/base/prng.js';
 import { ALWAYS, NO_EXPIRY, type KvReply, type KvRequest } from '../../src/core/store/requests.js';
-import type { Coverage } from './reach.js';
+import type { Coverage } from './coverage.js';
 
 const KEYS = 3;
 /** Enough misses are kept for some to predate a failover. */

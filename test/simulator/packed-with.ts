@@ -1,5 +1,5 @@
 /** Counts a store's compressed values by dictionary, for the values whose bytes are held locally. */
-import { dictionaryOf } from '../../src/core/compression/value-packer.js';
+import { dictionaryOf } from '../../src/core/compression/value-compressor.js';
 import { IndexCursor } from '../../src/core/store/index/hash-index.js';
 import { offsetOf, segmentOf } from '../../src/core/store/segments/layout.js';
 import type { PartitionStore } from '../../src/core/store/segments/partition-store.js';

@@ -11,7 +11,7 @@ import { ENTRY_KIND } from '../../src/base/entry-kind.js';
 import { NULL_METRICS } from '../../src/base/metrics.js';
 import type { DictionaryCommand } from '../../src/core/cluster/dictionaries/dictionaries.js';
 import { decodeDictionaryCommand } from '../../src/core/cluster/dictionaries/dictionary-codec.js';
-import type { ValueCompressor } from '../../src/core/compression/value-packer.js';
+import type { ValueCompressor } from '../../src/core/compression/value-compressor.js';
 import type { Entry } from '../../src/core/raft/types.js';
 import type { Caller, KvRequest, WriteReply } from '../../src/core/store/requests.js';
 import { SegmentKvStore } from '../../src/core/store/segment-kv-store.js';

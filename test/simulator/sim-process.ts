@@ -3,7 +3,7 @@
  * two simulated threads. Commands and events pass between the threads in batches, in order and with a delay. The mode
  * determines how the main thread handles data (sim-mode.ts).
  */
-import { NO_COMPRESSION } from '../../src/actors/compression/packed-writes.js';
+import { NO_COMPRESSION } from '../../src/actors/compression/compressed-writes.js';
 import { ControlActor } from '../../src/actors/control/control-actor.js';
 import type { ControlRequests } from '../../src/actors/control/control-options.js';
 import type { ControlEvent } from '../../src/actors/control/events.js';

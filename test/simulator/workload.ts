@@ -66,7 +66,7 @@ export class Workload {
 
   /**
    * Draws a request for a key with a TTL. Clocks jump, so its expiry time proves nothing. What is checked is that all
-   * nodes expire the same keys at the same entry, and that none reappears (expiry-watch.ts).
+   * nodes expire the same keys at the same entry, and that none reappears (expiry-checker.ts).
    */
   nextExpiring(): KvRequest & { readonly type: 'get' | 'set' | 'expire' } {
     const { prng } = this;

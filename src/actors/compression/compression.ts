@@ -18,13 +18,13 @@ import {
 import { encodeDictionaryCommand } from '../../core/cluster/dictionaries/dictionary-codec.js';
 import type { ClusterView } from '../../core/cluster/view.js';
 import type { Trial, TrialJob } from '../../core/compression/dictionary-trial.js';
-import { ValueCompressor } from '../../core/compression/value-packer.js';
+import { ValueCompressor } from '../../core/compression/value-compressor.js';
 import type { LoggedWrite } from '../../core/store/log/logged-writes.js';
-import { recompressed, Recompression } from '../../core/store/segments/repacking.js';
+import { recompressed, Recompression } from '../../core/store/segments/recompression.js';
 import type { SegmentStore } from '../../core/store/segments/segment-store.js';
 import type { ControlRequests } from '../control/control-options.js';
-import { DICTIONARY_TIMINGS, DictionaryTrainer, type DictionaryTimings } from './dictionary-maker.js';
-import { type CompressionRules, NO_COMPRESSION, CompressedWrites } from './packed-writes.js';
+import { type CompressionRules, NO_COMPRESSION, CompressedWrites } from './compressed-writes.js';
+import { DICTIONARY_TIMINGS, DictionaryTrainer, type DictionaryTimings } from './dictionary-trainer.js';
 
 /** The ticket of a proposal whose outcome no caller waits for. */
 const NO_TICKET = 0;
@@ -141,7 +141,7 @@ interface LoggedRecompressionDeps {
 }
 
 /**
- * Recompression (store/segments/repacking.ts) in raft mode. Replicas hold identical bytes, so the leader proposes the
+ * Recompression (store/segments/recompression.ts) in raft mode. Replicas hold identical bytes, so the leader proposes the
  * re-encoded values through the log, a few at a time. It proposes to drop an earlier dictionary once no value needs it.
  */
 export class LoggedRecompression {

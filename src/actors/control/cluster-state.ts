@@ -23,7 +23,7 @@ import type { ControlEvent } from './events.js';
 import type { ClusterIdentity } from './membership/cluster-identity.js';
 import { MemberTable } from './membership/member-table.js';
 import { decodeDescription } from './snapshots/snapshot-description.js';
-import type { SnapshotStore } from './snapshots/snapshot-keeper.js';
+import type { SnapshotStore } from './snapshots/snapshot-store.js';
 
 export interface ClusterStateDeps {
   readonly log: RaftLog;

@@ -36,7 +36,7 @@ import type { ControlSender, JoinAnswer, PeerHandler, SnapshotReceiver } from '.
 import { LogWatch } from './raft/log-watch.js';
 import { RaftClock } from './raft/raft-clock.js';
 import { submitToRaft } from './raft/raft-requests.js';
-import { SnapshotStore, type WrittenSnapshot } from './snapshots/snapshot-keeper.js';
+import { SnapshotStore, type WrittenSnapshot } from './snapshots/snapshot-store.js';
 import { type SnapshotSending, SnapshotTransfer } from './snapshots/snapshot-transfer.js';
 import { ViewPublisher } from './view-publisher.js';
 

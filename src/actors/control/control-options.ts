@@ -13,7 +13,7 @@ import type { RaftLog } from '../../core/raft/log-store.js';
 import type { SnapshotFiles } from '../data/snapshot-files.js';
 import { MIN_TRANSFER_BYTES, handOver } from '../runtime/hand-over.js';
 import type { PeerTransport } from './ports.js';
-import type { SnapshotPolicy } from './snapshots/snapshot-keeper.js';
+import type { SnapshotPolicy } from './snapshots/snapshot-store.js';
 
 export interface ControlTimings {
   readonly tickMs: number;

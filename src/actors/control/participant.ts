@@ -37,7 +37,7 @@ import { Membership } from './membership/membership.js';
 import type { ControlSender } from './ports.js';
 import { submitToRaft } from './raft/raft-requests.js';
 import { ticketOfReadContext } from './raft/read-context.js';
-import type { SnapshotStore } from './snapshots/snapshot-keeper.js';
+import type { SnapshotStore } from './snapshots/snapshot-store.js';
 import type { SnapshotTransfer } from './snapshots/snapshot-transfer.js';
 import { UserAdmin } from './user-admin.js';
 

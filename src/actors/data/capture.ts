@@ -8,7 +8,7 @@ import { asDcacheError, DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import type { Scheduler } from '../../base/scheduling/scheduler.js';
 import { EMPTY_REGISTRY, type Registry, writeRegistry } from '../../core/cluster/membership/registry.js';
-import type { NumberedDictionary, ValueCompressor } from '../../core/compression/value-packer.js';
+import type { NumberedDictionary, ValueCompressor } from '../../core/compression/value-compressor.js';
 import type { SegmentStore } from '../../core/store/segments/segment-store.js';
 import { CutSegments } from '../../core/store/snapshot/cut-segments.js';
 import type { PartitionCut } from '../../core/store/snapshot/spooled-partition.js';

@@ -11,7 +11,7 @@ import type { FastRequest } from '../../core/store/scripts.js';
 import type { SegmentStore } from '../../core/store/segments/segment-store.js';
 import type { Holdable } from '../../service/near/near-holds.js';
 import type { ScrubRun } from '../../service/scrub-run.js';
-import type { CompressionTotals } from '../compression/packed-writes.js';
+import type { CompressionTotals } from '../compression/compressed-writes.js';
 import type { ControlEvent } from '../control/events.js';
 import type { Captures } from './capture.js';
 

@@ -6,7 +6,7 @@ import type { Scheduler } from '../../base/scheduling/scheduler.js';
 import type { Slices } from '../../base/scheduling/slices.js';
 import type { KeyWrite } from '../../core/store/requests.js';
 import type { ScriptEngine } from '../../core/store/scripts.js';
-import type { Recompression } from '../../core/store/segments/repacking.js';
+import type { Recompression } from '../../core/store/segments/recompression.js';
 import type { KeyWatch } from '../../core/store/watch/key-watch.js';
 import type { NearRules } from '../../service/near/near-holds.js';
 import type { PendingRequest } from '../data/pending-request.js';

@@ -21,7 +21,7 @@ import { RebuildScheduler } from '../recovery/rebuild-scheduler.js';
 import { Scrubber, type ScrubbedGroup } from '../recovery/scrubber.js';
 import { ShardBuffers } from '../recovery/shard-buffers.js';
 import type { Checkpoints } from './disk/checkpoints.js';
-import type { PersistedGroup } from './disk/kept-group.js';
+import type { PersistedGroup } from './disk/persisted-group.js';
 import type { GroupDeps, NodeDeps } from './group-deps.js';
 import { GroupSteps } from './group-steps.js';
 import type { MeteredPosition } from './load-meter.js';

@@ -6,7 +6,7 @@
 import { assert } from '../../base/assert.js';
 import type { Logger } from '../../base/log.js';
 import type { Entry } from '../../core/raft/types.js';
-import type { WrittenSnapshot } from '../control/snapshots/snapshot-keeper.js';
+import type { WrittenSnapshot } from '../control/snapshots/snapshot-store.js';
 import type { SnapshotFiles } from '../data/snapshot-files.js';
 import { writeSnapshot } from '../data/write-snapshot.js';
 

@@ -16,7 +16,7 @@
  * for a while, it notifies all nodes.
  */
 import type { NodeMemory } from '../../core/replication/memory/node-memory.js';
-import { LAST_RANK } from '../../core/store/reclaim/lasting-segments.js';
+import { LAST_RANK } from '../../core/store/reclaim/persistent-segments.js';
 import type { PartitionMaintenance } from './partition/partition-maintenance.js';
 import { RemoteCleaning } from './remote-cleaning.js';
 import type { PrimaryPartition } from './replica.js';

@@ -21,7 +21,7 @@ import type { KeyWatch } from '../../core/store/watch/key-watch.js';
 import type { CompressionOptions } from '../compression/compression.js';
 import type { ControlRequests } from '../control/control-options.js';
 import type { PublishedGrant } from '../control/ecc/lease-memory.js';
-import type { WrittenSnapshot } from '../control/snapshots/snapshot-keeper.js';
+import type { WrittenSnapshot } from '../control/snapshots/snapshot-store.js';
 import type { PieceSizes } from '../data/piece-sizes.js';
 import type { Forwarder } from '../data/request-router.js';
 import type { SnapshotFiles } from '../data/snapshot-files.js';

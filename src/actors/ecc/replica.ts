@@ -5,7 +5,7 @@
 import { assert } from '../../base/assert.js';
 import type { ClusterId } from '../../base/ids.js';
 import { type Group, type GroupMember, shardPositionOf } from '../../core/cluster/map/cluster-map.js';
-import type { ValueCompressor } from '../../core/compression/value-packer.js';
+import type { ValueCompressor } from '../../core/compression/value-compressor.js';
 import type { ErasureCodec } from '../../core/erasure/erasure-codec.js';
 import type { GroupHoldings } from '../../core/replication/group-image.js';
 import type { GroupJournal } from '../../core/replication/group-journal.js';

@@ -1,4 +1,4 @@
-import { OmissionReport } from '../../base/left-out.js';
+import { OmissionReport } from '../../base/omission-report.js';
 import { allowFlag } from '../flags/allow-flag.js';
 import { Args, Flags } from '@oclif/core';
 import { formatBytes } from '../../base/amounts.js';

@@ -1,7 +1,7 @@
 import { Flags, type Interfaces } from '@oclif/core';
 import { tmpdir } from 'node:os';
 import { asDcacheError, DcacheError, EXIT_NEGATIVE } from '../../base/errors.js';
-import { counted, OmissionReport } from '../../base/left-out.js';
+import { counted, OmissionReport } from '../../base/omission-report.js';
 import { BaseCommand, connectionFlags, parseDuration } from '../base-command.js';
 import { allowFlag } from '../flags/allow-flag.js';
 import { scratchOf } from '../flags/temp-dir-flag.js';

@@ -1,6 +1,6 @@
 import { Args, Flags } from '@oclif/core';
 import { DcacheError } from '../../base/errors.js';
-import { counted, OmissionReport } from '../../base/left-out.js';
+import { counted, OmissionReport } from '../../base/omission-report.js';
 import { BaseCommand, connectionFlags } from '../base-command.js';
 import { allowFlag } from '../flags/allow-flag.js';
 import { scratchOf, tempDirFlag } from '../flags/temp-dir-flag.js';

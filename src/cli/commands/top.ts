@@ -1,10 +1,10 @@
 import { asDcacheError } from '../../base/errors.js';
 import { fetchActivity } from '../../net/grpc/cluster-client.js';
 import { handleInterrupt } from '../../platform/system/stop-signals.js';
+import { GLOSSARY } from '../../service/reports/status/glossary.js';
 import { FINDINGS_MS, overviewOf, type Overview } from '../../service/reports/status/overview.js';
-import { GLOSSARY } from '../../service/reports/status/words.js';
-import { callCluster } from '../ask-cluster.js';
 import { BaseCommand, connectionFlags } from '../base-command.js';
+import { callCluster } from '../call-cluster.js';
 import { withConnectionFlags } from '../hints/connection-hints.js';
 import { isStdoutClosed, terminalWidth } from '../output/output.js';
 import { reportSource, type ReportSource } from '../report-source.js';

@@ -1,6 +1,6 @@
 /** Defines the flag with which imports and exports accept omissions. */
 import { Flags } from '@oclif/core';
-import { type Omission, OMISSIONS } from '../../base/left-out.js';
+import { type Omission, OMISSIONS } from '../../base/omission-report.js';
 
 export const allowFlag = {
   allow: Flags.custom<Omission>({ options: OMISSIONS })({

@@ -1,9 +1,9 @@
 /** Formats a cluster overview for terminals. It shows as much of a node's web dashboard as fits. */
 import { formatBytes, formatDuration } from '../../base/amounts.js';
-import { sanitizeText } from '../../base/legible.js';
+import { sanitizeText } from '../../base/sanitize-text.js';
 import { presentResident } from '../../service/reports/resident.js';
+import type { GlossaryTerm } from '../../service/reports/status/glossary.js';
 import type { NodeOverview, Overview } from '../../service/reports/status/overview.js';
-import type { GlossaryTerm } from '../../service/reports/status/words.js';
 import { fittingTable, type Cell } from './tables.js';
 
 /** The column names, which are keys of WORDS, where they are explained. */

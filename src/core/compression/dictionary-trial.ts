@@ -3,7 +3,7 @@
  * tests it on the other.
  */
 import { trainDictionary } from './dictionary-trainer.js';
-import { ValueCompressor } from './value-packer.js';
+import { ValueCompressor } from './value-compressor.js';
 
 export interface TrialJob {
   /** A random sample of the cluster's values. */

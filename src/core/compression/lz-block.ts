@@ -1,5 +1,5 @@
 /**
- * This module implements the LZ4 block format with a dictionary that matches may refer back into. `value-packer.ts`
+ * This module implements the LZ4 block format with a dictionary that matches may refer back into. `value-compressor.ts`
  * compresses values with it. It is implemented here because no package installs without a download, works
  * synchronously, and keeps a dictionary prepared between calls.
  *

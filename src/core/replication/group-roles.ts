@@ -20,7 +20,7 @@ import {
   type Group,
   type GroupMember,
 } from '../cluster/map/cluster-map.js';
-import type { ValueCompressor } from '../compression/value-packer.js';
+import type { ValueCompressor } from '../compression/value-compressor.js';
 import type { ErasureCodec } from '../erasure/erasure-codec.js';
 import type { KeyHash } from '../store/index/key-hash.js';
 import { STANDARD_LAYOUT, type SegmentLayout } from '../store/segments/layout.js';
@@ -39,7 +39,7 @@ import { applierTo, applyThrough, imageOfState, type PartitionState } from './pa
 import { Primary, type PartitionConfiguration } from './primary.js';
 import { Receiver, type ReceiverConfiguration } from './receiver.js';
 import { RecordedStore } from './recorded-store.js';
-import { MemorySumsCache, type MemorySums } from './resync/kept-sums.js';
+import { MemorySumsCache, type MemorySums } from './resync/memory-sums-cache.js';
 import type { ResyncNeed } from './resync/resync-space.js';
 import { type ReusableSegments, ReusableShards, SegmentCandidates } from './resync/reusable-segments.js';
 import { TransferPace } from './resync/transfer-pace.js';

@@ -42,8 +42,8 @@ import {
 } from './partition-state.js';
 import { AppendSender, PeerProgress } from './peers.js';
 import type { RecordedStore } from './recorded-store.js';
-import type { MemorySumsCache } from './resync/kept-sums.js';
 import { Learners } from './resync/learners.js';
+import type { MemorySumsCache } from './resync/memory-sums-cache.js';
 import type { TransferPace } from './resync/transfer-pace.js';
 import type { LearnerProgress } from './resync/transfer-stream.js';
 

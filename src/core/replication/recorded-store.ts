@@ -5,7 +5,7 @@
 import { assert } from '../../base/assert.js';
 import type { BufferPool } from '../../base/buffer-pool.js';
 import { LIMITS } from '../../base/limits.js';
-import { ValueCompressor } from '../compression/value-packer.js';
+import { ValueCompressor } from '../compression/value-compressor.js';
 import { decodeHeadValue } from '../store/segments/fragments.js';
 import { type Location, offsetOf, segmentOf, STANDARD_LAYOUT } from '../store/segments/layout.js';
 import type { LocationCommands, RemoveReason } from '../store/segments/location-commands.js';

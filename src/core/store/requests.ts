@@ -134,7 +134,7 @@ export type WriteRequest =
       readonly key: Uint8Array;
       readonly value: Uint8Array;
       /**
-       * The value has been compressed by compression/value-packer.ts. This occurs only at the deciding node and in
+       * The value has been compressed by compression/value-compressor.ts. This occurs only at the deciding node and in
        * logs, never from clients or between nodes.
        */
       readonly isPacked?: true;

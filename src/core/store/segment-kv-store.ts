@@ -13,7 +13,7 @@
 import { assert } from '../../base/assert.js';
 import { Fnv32 } from '../../base/fnv.js';
 import { LIMITS } from '../../base/limits.js';
-import { dictionaryOf, type ValueCompressor } from '../compression/value-packer.js';
+import { dictionaryOf, type ValueCompressor } from '../compression/value-compressor.js';
 import { ALL_DATABASES } from './databases.js';
 import { FIRST_TAG } from './index/hash-index.js';
 import { type HashSeed, seedOfCluster, SipKeyHash } from './index/key-hash.js';
@@ -26,7 +26,7 @@ import { type MemoryRules, sameRules } from './reclaim/memory-limiter.js';
 import { removeKeys } from './remove-keys.js';
 import type { KeyWrite, ReadReply, ReadRequest, Rejection, WriteReply, WriteRequest } from './requests.js';
 import type { SegmentLayout } from './segments/layout.js';
-import { storeRecompressed } from './segments/repacking.js';
+import { storeRecompressed } from './segments/recompression.js';
 import { SEGMENT_OBJECT_BYTES } from './segments/segment.js';
 import { SegmentStore } from './segments/segment-store.js';
 import { SlabPool } from './segments/slab-pool.js';

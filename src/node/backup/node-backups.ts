@@ -2,8 +2,8 @@
 import { open, rename, rm, stat } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { DcacheError, reasonOf } from '../../base/errors.js';
-import { OmissionReport } from '../../base/left-out.js';
 import { errorFields, type Logger } from '../../base/log.js';
+import { OmissionReport } from '../../base/omission-report.js';
 import { hasCode, syncDir } from '../../platform/disk/folders.js';
 import { requireSpace } from '../../platform/disk/spool-file.js';
 import { type Backups, DUMP_FILE, type SaveStatus } from '../../redis/backup/backups.js';

@@ -2,10 +2,10 @@
  * Resolves a node's configuration. Options from the command line, the environment and a configuration file become one
  * validated NodeConfig, or an error that names the option, its value and the allowed values.
  */
+import type { CompressionRules } from '../../actors/compression/compressed-writes.js';
 import type { CompressionOptions } from '../../actors/compression/compression.js';
-import type { CompressionRules } from '../../actors/compression/packed-writes.js';
 import type { ControlTimings } from '../../actors/control/control-options.js';
-import type { SnapshotPolicy } from '../../actors/control/snapshots/snapshot-keeper.js';
+import type { SnapshotPolicy } from '../../actors/control/snapshots/snapshot-store.js';
 import { isLoopback, parseAddress } from '../../base/address.js';
 import { DcacheError } from '../../base/errors.js';
 import { isMode, isNodeId, type Mode, MODES, type NodeId } from '../../base/ids.js';

@@ -2,7 +2,7 @@
  * Derives a node's live settings from its configuration and the registry entries `config:NAME`, which take precedence
  * (docs/internals/storage.md, I48). Values are validated before they are proposed, so applying them never fails.
  */
-import type { CompressionRules } from '../../actors/compression/packed-writes.js';
+import type { CompressionRules } from '../../actors/compression/compressed-writes.js';
 import { DcacheError } from '../../base/errors.js';
 import type { RegistryEntry } from '../../core/cluster/membership/registry.js';
 import {

@@ -25,7 +25,7 @@ import type { NodeSettings } from '../config/node-settings.js';
 import type { Persistence } from '../persistence.js';
 import { VERSION } from '../version.js';
 import type { ActivityWatch } from './activity-watch.js';
-import type { StartCommands } from './known-starts.js';
+import type { StartCommands } from './start-commands.js';
 
 /** A member, or a future member, which has raft id 0. */
 type ListedNode = Omit<Member, 'raftId' | 'dataAddress' | 'admittedIncarnation'> & { readonly raftId: number };

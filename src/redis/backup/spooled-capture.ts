@@ -1,7 +1,7 @@
 /** Reads the keys of a collected capture from its spool, one partition at a time (docs/internals/backup.md). */
 import { toLatin1 } from '../../base/bytes.js';
-import { OmissionReport } from '../../base/left-out.js';
-import { ValueCompressor } from '../../core/compression/value-packer.js';
+import { OmissionReport } from '../../base/omission-report.js';
+import { ValueCompressor } from '../../core/compression/value-compressor.js';
 import { databaseOf, nameOf, displayName } from '../../core/store/databases.js';
 import { seedOfCluster, SipKeyHash } from '../../core/store/index/key-hash.js';
 import { type SegmentLayout, STANDARD_LAYOUT } from '../../core/store/segments/layout.js';

@@ -20,10 +20,10 @@ import { extractReply, YIELDED } from './command-reply.js';
 import type { Command } from './definition/command.js';
 import { checkElementSizes } from './definition/element-size.js';
 import { runDirect } from './direct-command.js';
-import { SingleCommand } from './lone-command.js';
 import type { BatchedCall } from './ordering/command-batch.js';
 import type { AccessKind } from './ordering/write-order.js';
 import { isStoreFull, isTooLarge, tryOneStep } from './program-request.js';
+import { SingleCommand } from './single-command.js';
 import { sendStaged } from './staged-request.js';
 import { argumentBytes, estimateElements, needsStaging } from './unit-size.js';
 

@@ -17,11 +17,11 @@ import { extractReply } from './command-reply.js';
 import { type Command, crossSlot } from './definition/command.js';
 import { extractKeys } from './definition/key-arguments.js';
 import { type Outcome, requestsOf, runDirect } from './direct-command.js';
-import { SingleCommand } from './lone-command.js';
 import { isMultiKey, runMultiKey } from './multi-key-command.js';
 import { runBatched } from './ordering/command-batch.js';
 import { type OrderedRequest, SMALL_WRITE_BYTES } from './ordering/ordered-requests.js';
 import { encodedReplyOf, isStoreFull, isTooLarge, requestFor } from './program-request.js';
+import { SingleCommand } from './single-command.js';
 import { exceeds } from './unit-size.js';
 import { routingKeys } from './unstorable-keys.js';
 

@@ -7,7 +7,7 @@ import { TransactionOverlay } from '../../core/store/overlay/transaction-overlay
 import { isStorableKey } from '../../core/store/request-checks.js';
 import type { KeyRequest } from '../../core/store/requests.js';
 import type { KvAnswer } from '../../service/ask.js';
-import type { CommandSpec } from './definition/command-facts.js';
+import type { CommandSpec } from './definition/command-spec.js';
 
 /** Commands that name no storable key can run anywhere, and run where this one is. */
 export const ANY_KEY = Buffer.from('-');

@@ -8,7 +8,7 @@
  *   field-expiry := aux "dcache-field-expiry" string of (name(string) time(8 bytes))*
  */
 import { fromLatin1 } from '../../base/bytes.js';
-import { OmissionReport } from '../../base/left-out.js';
+import { OmissionReport } from '../../base/omission-report.js';
 import type { Paced } from '../../base/paced.js';
 import { keyIn, displayName } from '../../core/store/databases.js';
 import { TimeSlicer } from '../exec/pacing.js';

@@ -13,7 +13,7 @@ import { type ListRun, runCommands } from '../exec/command-list.js';
 import { DeclaredKeys } from '../exec/declared-keys.js';
 import { DeliveryQuota, DeliveryTooLarge } from '../exec/delivery-quota.js';
 import { Executor, type Meter } from '../exec/executor.js';
-import { SingleKeyBatch } from '../exec/lone-command.js';
+import { SingleKeyBatch } from '../exec/single-command.js';
 import { type ScriptLimits, ScriptAborted } from '../lua/machine.js';
 import type { Reply } from '../resp/replies.js';
 import { ReplyTooLarge, luaReply } from './lua-replies.js';

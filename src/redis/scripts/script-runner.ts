@@ -23,7 +23,7 @@ import type {
 import type { KeyWatch } from '../../core/store/watch/key-watch.js';
 import { BranchCache } from '../exec/branch-cache.js';
 import type { Command } from '../exec/definition/command.js';
-import { executeSingle } from '../exec/lone-command.js';
+import { executeSingle } from '../exec/single-command.js';
 import type { ScriptLimits } from '../lua/machine.js';
 import { checkSourceSize, MAX_COMPILED_BYTES, maxSourceBytes } from './compiled-scripts.js';
 import { compileErrorText, LuaRuntime } from './lua-runtime.js';

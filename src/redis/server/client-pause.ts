@@ -3,7 +3,7 @@
  * is an entry of the registry, which holds when the pause of writes ends and when that of all commands does.
  */
 import type { NodeRegistry } from '../../service/node-registry.js';
-import type { CommandSpec } from '../exec/definition/command-facts.js';
+import type { CommandSpec } from '../exec/definition/command-spec.js';
 
 const ENTRY = 'client-pause';
 /** A pause outlives restarts, so an administrator must always be able to log in and end it. */

@@ -18,7 +18,7 @@ import type { Tracker } from '../../service/tracking/tracked-keys.js';
 import type { Wait } from '../../service/waiting/waits.js';
 import type { Backups } from '../backup/backups.js';
 import type { Tunings } from '../commands/server/tunings.js';
-import type { CommandSpec } from '../exec/definition/command-facts.js';
+import type { CommandSpec } from '../exec/definition/command-spec.js';
 import { OrderedRequests } from '../exec/ordering/ordered-requests.js';
 import type { Protocol, Reply } from '../resp/replies.js';
 import type { Libraries } from '../scripts/functions/library.js';

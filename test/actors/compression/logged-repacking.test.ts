@@ -3,8 +3,8 @@
  * dictionaries can be dropped.
  */
 import { beforeEach, expect, test } from 'vitest';
+import { CompressedWrites } from '../../../src/actors/compression/compressed-writes.js';
 import { LoggedRecompression } from '../../../src/actors/compression/compression.js';
-import { CompressedWrites } from '../../../src/actors/compression/packed-writes.js';
 import { NULL_METRICS } from '../../../src/base/metrics.js';
 import {
   applyDictionaryCommand,
@@ -12,10 +12,10 @@ import {
   type Dictionaries,
   type DictionaryCommand,
 } from '../../../src/core/cluster/dictionaries/dictionaries.js';
-import { ValueCompressor } from '../../../src/core/compression/value-packer.js';
+import { ValueCompressor } from '../../../src/core/compression/value-compressor.js';
 import { ALWAYS, NO_EXPIRY } from '../../../src/core/store/requests.js';
 import { SegmentKvStore } from '../../../src/core/store/segment-kv-store.js';
-import { Recompression } from '../../../src/core/store/segments/repacking.js';
+import { Recompression } from '../../../src/core/store/segments/recompression.js';
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 const VALUE = bytes('{"cookie":{"originalMaxAge":86400000,"httpOnly":true,"path":"/","sameSite":"lax"}}');

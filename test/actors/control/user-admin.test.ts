@@ -3,7 +3,7 @@ import { UserTable } from '../../../src/actors/control/cluster-state.js';
 import { UserAdmin } from '../../../src/actors/control/user-admin.js';
 import type { UserChange } from '../../../src/core/cluster/users/users.js';
 import { somePassword } from '../../core/cluster/some-users.js';
-import { SingleNodeLeader } from './lone-leader.js';
+import { SingleNodeLeader } from './single-node-leader.js';
 
 let node: SingleNodeLeader;
 let users: UserTable;

@@ -1,6 +1,6 @@
 import { beforeEach, expect, test } from 'vitest';
 import type { ControlEvent } from '../../../src/actors/control/events.js';
-import type { WrittenSnapshot } from '../../../src/actors/control/snapshots/snapshot-keeper.js';
+import type { WrittenSnapshot } from '../../../src/actors/control/snapshots/snapshot-store.js';
 import type { SnapshotFile } from '../../../src/actors/data/snapshot-files.js';
 import { WorkingMemory } from '../../../src/actors/data/working-memory.js';
 import { DataSide } from '../../../src/actors/raft-mode/data-side.js';

@@ -1,7 +1,7 @@
 /** Tests the Raft mode router with a fake control side and a fake peer. */
 import { beforeEach, describe, expect, test } from 'vitest';
+import { CompressedWrites } from '../../../src/actors/compression/compressed-writes.js';
 import { LoggedRecompression } from '../../../src/actors/compression/compression.js';
-import { CompressedWrites } from '../../../src/actors/compression/packed-writes.js';
 import type { ControlRequests } from '../../../src/actors/control/control-options.js';
 import { WorkingMemory } from '../../../src/actors/data/working-memory.js';
 import { Router } from '../../../src/actors/raft-mode/raft-router.js';
@@ -13,12 +13,12 @@ import { NULL_LOGGER } from '../../../src/base/log.js';
 import { NULL_METRICS } from '../../../src/base/metrics.js';
 import { NO_DICTIONARIES } from '../../../src/core/cluster/dictionaries/dictionaries.js';
 import type { ClusterView } from '../../../src/core/cluster/view.js';
-import { ValueCompressor } from '../../../src/core/compression/value-packer.js';
+import { ValueCompressor } from '../../../src/core/compression/value-compressor.js';
 import { decodeWriteBatch } from '../../../src/core/store/log/write-batch.js';
 import { NO_LIMIT, type MemoryRules } from '../../../src/core/store/reclaim/memory-limiter.js';
 import { ALWAYS, NO_EXPIRY, type KvReply, type KvRequest } from '../../../src/core/store/requests.js';
 import { SegmentKvStore } from '../../../src/core/store/segment-kv-store.js';
-import { Recompression } from '../../../src/core/store/segments/repacking.js';
+import { Recompression } from '../../../src/core/store/segments/recompression.js';
 import { CLUSTER, member } from '../../core/cluster/some-members.js';
 import { MapStore } from '../../oracle/map-store.js';
 import { headerAt } from '../../support/batch-header.js';

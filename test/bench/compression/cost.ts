@@ -5,7 +5,7 @@
 import { LIMITS } from '../../../src/base/limits.js';
 import { median } from '../../../src/bench/measure/statistics.js';
 import { trainDictionary } from '../../../src/core/compression/dictionary-trainer.js';
-import { ValueCompressor } from '../../../src/core/compression/value-packer.js';
+import { ValueCompressor } from '../../../src/core/compression/value-compressor.js';
 
 export interface CostRow {
   readonly valueBytes: number;

@@ -1,7 +1,7 @@
 /** The sample values of the benchmarks that measure compression: generated families, or the contents of a file. */
 import { readFileSync } from 'node:fs';
 import { basename } from 'node:path';
-import { FAMILIES, SyntheticValues } from './made-values.js';
+import { FAMILIES, SyntheticValues } from './synthetic-values.js';
 
 export interface ValueSource {
   readonly name: string;

@@ -12,7 +12,7 @@ import { PartitionLog } from '../../../src/core/replication/partition-log.js';
 import type { PartitionState } from '../../../src/core/replication/partition-state.js';
 import { Primary } from '../../../src/core/replication/primary.js';
 import { RecordedStore } from '../../../src/core/replication/recorded-store.js';
-import { MemorySumsCache } from '../../../src/core/replication/resync/kept-sums.js';
+import { MemorySumsCache } from '../../../src/core/replication/resync/memory-sums-cache.js';
 import { TransferPace } from '../../../src/core/replication/resync/transfer-pace.js';
 import { SipKeyHash } from '../../../src/core/store/index/key-hash.js';
 import { STANDARD_LAYOUT } from '../../../src/core/store/segments/layout.js';

@@ -13,14 +13,14 @@ import { erasureCode } from '../../../src/core/erasure/erasure-code.js';
 import { ErasureCodec } from '../../../src/core/erasure/erasure-codec.js';
 import { loopKernel } from '../../../src/core/erasure/xor-kernel.js';
 import type { Primary } from '../../../src/core/replication/primary.js';
+import { AcknowledgedValues } from './group-world/acknowledged-values.js';
 import { QuiescenceChecker } from './group-world/at-rest.js';
 import { CommittedEntries } from './group-world/committed-entries.js';
 import { FaultInjector } from './group-world/fault-injector.js';
 import { GroupLinks } from './group-world/group-links.js';
 import { GroupNodes, type GroupNode } from './group-world/group-nodes.js';
 import { MapLeader } from './group-world/map-leader.js';
-import { AcknowledgedValues } from './group-world/promised-values.js';
-import { MessageDuplicator } from './group-world/repeated-messages.js';
+import { MessageDuplicator } from './group-world/message-duplicator.js';
 import { SegmentCounts } from './group-world/segment-counts.js';
 import { SegmentRebuilds } from './group-world/segment-rebuilds.js';
 

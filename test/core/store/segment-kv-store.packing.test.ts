@@ -3,7 +3,7 @@
  * position.
  */
 import { beforeEach, expect, test } from 'vitest';
-import { dictionaryOf, ValueCompressor } from '../../../src/core/compression/value-packer.js';
+import { dictionaryOf, ValueCompressor } from '../../../src/core/compression/value-compressor.js';
 import type { KeyWrite } from '../../../src/core/store/requests.js';
 import { SegmentKvStore } from '../../../src/core/store/segment-kv-store.js';
 import { RECORD_PACKED, RECORD_VALUE } from '../../../src/core/store/segments/record.js';

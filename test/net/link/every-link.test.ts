@@ -7,7 +7,7 @@ import { Link } from '../../../src/net/link/link.js';
 import { VirtualScheduler } from '../../support/virtual-scheduler.js';
 import { waitFor } from '../../support/wait-for.js';
 import { closeAll } from '../protocols/data/link-peer.js';
-import { closeNodes } from '../protocols/forwarding/asked-node.js';
+import { closeNodes } from '../protocols/forwarding/target-node.js';
 import { cleanups, LINK_KINDS, proxy, type Send, type Wire } from './link-kinds.js';
 
 const ENDS = ['dialing', 'accepting'] as const;

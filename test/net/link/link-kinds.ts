@@ -16,7 +16,7 @@ import { FakeCache, NO_ADMIN } from '../../support/fake-cache.js';
 import { newPubSub } from '../../support/fake-pubsub.js';
 import { raftTopology } from '../../support/topology.js';
 import { append, CLUSTER, FAST, LinkPeer, linkSelf, nodeId } from '../protocols/data/link-peer.js';
-import { TargetNode } from '../protocols/forwarding/asked-node.js';
+import { TargetNode } from '../protocols/forwarding/target-node.js';
 
 /** Sends `bytes` in the main direction of a link, and calls `onRefused` if the link declines them. */
 export type Send = (bytes: Uint8Array, onRefused: () => void) => void;

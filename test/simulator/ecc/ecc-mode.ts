@@ -28,7 +28,7 @@ import { incarnationByNode, type EccCluster } from './ecc-cluster.js';
 import { eccFaults } from './ecc-faults.js';
 import { EccSimPlane } from './ecc-plane.js';
 import type { EccProcess } from './ecc-process.js';
-import { EntryCounts } from './entry-census.js';
+import { EntryCounts } from './entry-counts.js';
 import { Evictions } from './evictions.js';
 import { Flips } from './flips.js';
 import { AbsenceChecker } from './invariants/absence-checker.js';
@@ -51,7 +51,7 @@ import { PowerCuts } from './power-cuts.js';
 import { SegmentFlips } from './segment-flips.js';
 import { locationOf, spareRoleOf } from './sim-locations.js';
 import { unevenZones } from './sim-zones.js';
-import { ValueDirs } from './value-folders.js';
+import { ValueDirs } from './value-dirs.js';
 
 /** A rebuild of everything costs too much to be done after every event. */
 const REBUILD_EVERY_MS = 150;

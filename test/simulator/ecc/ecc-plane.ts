@@ -43,7 +43,7 @@ import type { LogChecker } from './invariants/log-checker.js';
 import type { ShardChecker } from './invariants/shard-checker.js';
 import { checkTrimming, diskRulesOf } from './power-cuts.js';
 import { zoneOfHost } from './sim-zones.js';
-import type { ValueDirs } from './value-folders.js';
+import type { ValueDirs } from './value-dirs.js';
 
 /** A simulated thread pool with delays. */
 class SimRebuildPool implements RebuildPool {

@@ -34,7 +34,7 @@ import type { EccProcess } from './ecc-process.js';
 import type { LogChecker } from './invariants/log-checker.js';
 import type { MapChange } from './invariants/map-checker.js';
 import type { LossOracle } from './loss-oracle.js';
-import type { ValueDirs } from './value-folders.js';
+import type { ValueDirs } from './value-dirs.js';
 
 const RETRY_MS = 23;
 /** An idle node checks its flush this much later. */

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
 import { run, runWith, type RunOptions } from '../run.js';
 import type { World } from '../world.js';
-import { applyReduction, parseReduction } from './cut.js';
 import { minimize } from './minimize.js';
+import { applyReduction, parseReduction } from './reduction.js';
 
 /** Simulates a bug that shows when a process crashes while a clock has jumped. */
 const check = ({ faults, invariants }: World): void => {

@@ -3,10 +3,10 @@
  * Hildebrandt, Simplifying and Isolating Failure-Inducing Input, 2002), fewer nodes, clients, operations and keys, and
  * an earlier end. An omission shifts all subsequent random numbers, so each attempt is made with a few salts.
  */
-import type { Parameters } from '../scenario/parameters.js';
 import type { Verdict } from '../cluster.js';
 import type { RunReport } from '../run.js';
-import { applyReduction, NOTHING, type Reduction } from './cut.js';
+import type { Parameters } from '../scenario/parameters.js';
+import { applyReduction, NOTHING, type Reduction } from './reduction.js';
 
 const SALTS = 3;
 

@@ -529,7 +529,7 @@ export const ECC_MUTATIONS = [
   {
     name: 'memory-sums-kept-through-a-change',
     breaks: 'memory is accounted for exactly: a sum is cached only while the group is not being changed',
-    file: 'src/core/replication/resync/kept-sums.ts',
+    file: 'src/core/replication/resync/memory-sums-cache.ts',
     find: 'this.inProgress++;',
     put: 'if (++this.inProgress > 0) return;',
   },

@@ -18,7 +18,7 @@ import { HistoryRecorder } from '../../checker/recorder.js';
 import { pause } from '../administrator.js';
 import type { SimProcess } from '../sim-process.js';
 import type { World } from '../world.js';
-import { QueueLink, MAX_DELAY_MS } from './line-link.js';
+import { QueueLink, MAX_DELAY_MS } from './queue-link.js';
 import { type QueueInput, queueModel, type QueueResult } from './queue-model.js';
 import { QUEUE, QueueNode } from './queue-node.js';
 

@@ -1,6 +1,6 @@
 /** Draws the configuration of a node in either mode, and the parameters of its disk. */
 import type { FlowLimits } from '../../../src/actors/control/control-options.js';
-import type { SnapshotPolicy } from '../../../src/actors/control/snapshots/snapshot-keeper.js';
+import type { SnapshotPolicy } from '../../../src/actors/control/snapshots/snapshot-store.js';
 import type { Draw } from './draw.js';
 import type { DiskParameters } from './parameters.js';
 

@@ -4,7 +4,7 @@
  * and ecc-parameters.ts.
  */
 import type { ControlTimings, FlowLimits } from '../../../src/actors/control/control-options.js';
-import type { SnapshotPolicy } from '../../../src/actors/control/snapshots/snapshot-keeper.js';
+import type { SnapshotPolicy } from '../../../src/actors/control/snapshots/snapshot-store.js';
 import type { Mode } from '../../../src/base/ids.js';
 import type { MemoryRules } from '../../../src/core/store/reclaim/memory-limiter.js';
 import type { AddressParameters } from './address-parameters.js';

@@ -19,8 +19,8 @@ import {
 } from '../../../core/cluster/leases/heartbeat.js';
 import { LeaseHolder, type LeaseGrant } from '../../../core/cluster/leases/lease-holder.js';
 import type { GroupMember } from '../../../core/cluster/map/cluster-map.js';
-import { PiggybackTimer } from '../companion-timer.js';
 import { MainWatchdog } from '../main-watchdog.js';
+import { PiggybackTimer } from '../piggyback-timer.js';
 
 export interface HeartbeatSenderDeps {
   readonly self: GroupMember;

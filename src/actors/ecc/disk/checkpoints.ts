@@ -21,7 +21,7 @@ import type { ReadJournal } from '../../../core/replication/journal-replay.js';
 import { FlushWatchdog } from '../../runtime/flush-watchdog.js';
 import type { Replica } from '../replica.js';
 import { type FlushMode, Journal } from './journal.js';
-import { PersistedGroup, type NextImage } from './kept-group.js';
+import { PersistedGroup, type NextImage } from './persisted-group.js';
 import type { DiskRules, ValueDisk } from './value-disk.js';
 
 /**

@@ -10,7 +10,7 @@ import type { Slices } from '../../../base/scheduling/slices.js';
 import type { PartitionClock } from '../../../core/store/log/log-clock.js';
 import type { KeyWrite, KvReply } from '../../../core/store/requests.js';
 import type { ScriptEngine } from '../../../core/store/scripts.js';
-import type { Recompression } from '../../../core/store/segments/repacking.js';
+import type { Recompression } from '../../../core/store/segments/recompression.js';
 import type { KeyEventBuffer } from '../../../core/store/watch/key-event-buffer.js';
 import type { KeyWatch } from '../../../core/store/watch/key-watch.js';
 import type { NearHolds } from '../../../service/near/near-holds.js';

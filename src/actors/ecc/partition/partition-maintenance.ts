@@ -12,7 +12,7 @@ import {
   toleratedDeadShare,
   type NeededSegment,
 } from '../../../core/store/reclaim/reclaim.js';
-import { recompressed, type Recompression, storeRecompressed } from '../../../core/store/segments/repacking.js';
+import { recompressed, type Recompression, storeRecompressed } from '../../../core/store/segments/recompression.js';
 import type { SegmentRebuilder } from '../ports.js';
 import type { PrimaryPartition } from '../replica.js';
 import { StripeCompaction } from './stripe-compaction.js';

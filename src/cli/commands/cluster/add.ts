@@ -1,8 +1,8 @@
 import { Args } from '@oclif/core';
 import { addNode } from '../../../net/grpc/cluster-client.js';
 import { hostPlaceholderNote } from '../../../service/reports/status/start-command.js';
-import { callCluster } from '../../ask-cluster.js';
 import { BaseCommand, connectionFlags } from '../../base-command.js';
+import { callCluster } from '../../call-cluster.js';
 import { joinCommand } from '../../hints/start-command.js';
 import { fetchReport } from '../../report-source.js';
 

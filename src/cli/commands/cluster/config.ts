@@ -3,8 +3,8 @@ import { DcacheError } from '../../../base/errors.js';
 import { changeSettings } from '../../../net/grpc/cluster-client.js';
 import { LIVE_SETTINGS } from '../../../service/live-settings.js';
 import { summarizeSettings } from '../../../service/reports/status/settings.js';
-import { callCluster } from '../../ask-cluster.js';
 import { BaseCommand, connectionFlags } from '../../base-command.js';
+import { callCluster } from '../../call-cluster.js';
 import { fetchCaughtUpReport } from '../../report-source.js';
 
 const NAME_WIDTH = Math.max(...LIVE_SETTINGS.map(({ length }) => length));

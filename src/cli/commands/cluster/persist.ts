@@ -5,8 +5,8 @@ import { PERSIST_CHOICE } from '../../../core/cluster/membership/members.js';
 import { setPersist } from '../../../net/grpc/cluster-client.js';
 import type { ClusterReport } from '../../../service/reports/cluster-report.js';
 import { diskProblems } from '../../../service/reports/status/sentences.js';
-import { callCluster } from '../../ask-cluster.js';
 import { BaseCommand, connectionFlags } from '../../base-command.js';
+import { callCluster } from '../../call-cluster.js';
 import { fetchReport } from '../../report-source.js';
 
 const MEANINGS: Readonly<Record<string, string>> = {

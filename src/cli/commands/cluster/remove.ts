@@ -10,8 +10,8 @@ import {
   positionsLeft,
   recipientsOf,
 } from '../../../service/reports/status/node-positions.js';
-import { callCluster } from '../../ask-cluster.js';
 import { BaseCommand, connectionFlags, type Connection } from '../../base-command.js';
+import { callCluster } from '../../call-cluster.js';
 import { reportSource, type ReportSource } from '../../report-source.js';
 
 export default class ClusterRemove extends BaseCommand {

@@ -1,7 +1,7 @@
 import { DcacheError } from '../../../base/errors.js';
 import { stopCluster } from '../../../net/grpc/cluster-client.js';
-import { callCluster } from '../../ask-cluster.js';
 import { BaseCommand, connectionFlags } from '../../base-command.js';
+import { callCluster } from '../../call-cluster.js';
 import { fetchReport } from '../../report-source.js';
 
 export default class ClusterStop extends BaseCommand {

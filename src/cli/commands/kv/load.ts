@@ -2,7 +2,7 @@ import { loadLibraries } from '../../transfer/restore/load-rdb.js';
 import { Args, Flags } from '@oclif/core';
 import { DcacheError } from '../../../base/errors.js';
 import { type Features, featuresOf } from '../../../base/features.js';
-import { counted, OmissionReport } from '../../../base/left-out.js';
+import { counted, OmissionReport } from '../../../base/omission-report.js';
 import { databaseOf } from '../../../core/store/databases.js';
 import { encodingNamed } from '../../../node/config/text-encoding.js';
 import { BaseCommand, connectionFlags, parseDuration, withClient, type Connection } from '../../base-command.js';

@@ -1,7 +1,7 @@
 import { Args } from '@oclif/core';
 import { listUsers, removeUser } from '../../../net/grpc/cluster-client.js';
-import { callCluster } from '../../ask-cluster.js';
 import { BaseCommand, connectionFlags } from '../../base-command.js';
+import { callCluster } from '../../call-cluster.js';
 import { anonymousAccessNote } from '../../users/user-tables.js';
 
 export default class UserRemove extends BaseCommand {

@@ -1,7 +1,7 @@
 /** Copies a running Redis into the cluster: as its replica, with a new snapshot when necessary, or else by scanning it. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { asDcacheError, DcacheError } from '../../../base/errors.js';
-import type { OmissionReport } from '../../../base/left-out.js';
+import type { OmissionReport } from '../../../base/omission-report.js';
 import { Backoff } from '../../../net/link/backoff.js';
 import { exitBySignal, handleStopSignals } from '../../../platform/system/stop-signals.js';
 import { scratchIn } from '../../../redis/scratch/scratch.js';

@@ -1,7 +1,7 @@
 /** Copies single keys from a primary, each with the replication offset at which it had that value. */
 import { DcacheError } from '../../../base/errors.js';
-import type { OmissionReport } from '../../../base/left-out.js';
 import { LIMITS } from '../../../base/limits.js';
+import type { OmissionReport } from '../../../base/omission-report.js';
 import { COLLECTIONS } from '../../../core/store/collection.js';
 import type { RedisCall, RedisConnection } from '../redis-source/connection.js';
 import { memoryUsageOf } from '../redis-source/key-sizes.js';

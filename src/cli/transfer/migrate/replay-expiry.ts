@@ -4,12 +4,12 @@
  */
 import { DcacheError } from '../../../base/errors.js';
 import { featuresOf } from '../../../base/features.js';
-import type { OmissionReport } from '../../../base/left-out.js';
+import type { OmissionReport } from '../../../base/omission-report.js';
 import { changeSettings } from '../../../net/grpc/cluster-client.js';
 import { finishBeforeSignalExit } from '../../../platform/system/stop-signals.js';
 import { RESUME_EXPIRY } from '../../../service/reports/status/settings.js';
-import { callCluster } from '../../ask-cluster.js';
 import type { Connection } from '../../base-command.js';
+import { callCluster } from '../../call-cluster.js';
 import { fetchReport } from '../../report-source.js';
 import { Retries } from '../../retries.js';
 import { isTransient } from '../records/record-writer.js';

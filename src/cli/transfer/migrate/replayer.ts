@@ -3,7 +3,7 @@
  * is applied only when all of it has arrived, but not atomically, so that it may have any size.
  */
 import { DcacheError } from '../../../base/errors.js';
-import type { OmissionReport } from '../../../base/left-out.js';
+import type { OmissionReport } from '../../../base/omission-report.js';
 import { DATABASES } from '../../../core/store/databases.js';
 import { COMMANDS } from '../../../redis/commands/command-table.js';
 import { hasArity } from '../../../redis/exec/definition/command.js';

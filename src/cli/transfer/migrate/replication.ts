@@ -2,7 +2,7 @@
 import { setMaxListeners } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { DcacheError } from '../../../base/errors.js';
-import { OmissionReport } from '../../../base/left-out.js';
+import { OmissionReport } from '../../../base/omission-report.js';
 import { scratchIn } from '../../../redis/scratch/scratch.js';
 import type { Connection } from '../../base-command.js';
 import { nameOf, type RedisAddress } from '../redis-source/address.js';

@@ -1,7 +1,7 @@
 /** Writes a capture of the cluster to a Redis, a Valkey or a Redis Cluster. */
 import { randomBytes } from 'node:crypto';
 import { DcacheError } from '../../../base/errors.js';
-import type { OmissionReport } from '../../../base/left-out.js';
+import type { OmissionReport } from '../../../base/omission-report.js';
 import { finished } from '../../../base/paced.js';
 import { tempKeyInSlot } from '../../../redis/exec/temporary-key.js';
 import { crc64 } from '../../../redis/rdb/crc64.js';

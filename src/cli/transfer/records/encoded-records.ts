@@ -1,7 +1,7 @@
 /** Converts a value in Redis's encoding into the content of a record, or reports why the cluster cannot take it. */
 import type { Features } from '../../../base/features.js';
-import type { OmissionReport } from '../../../base/left-out.js';
 import { LIMITS } from '../../../base/limits.js';
+import type { OmissionReport } from '../../../base/omission-report.js';
 import { ITEMS_PER_SLICE, type Paced } from '../../../base/paced.js';
 import { maxFieldBytes } from '../../../client/hashes.js';
 import { type Field, fieldBytes, hasExpiry } from '../../../core/store/collections/fields.js';

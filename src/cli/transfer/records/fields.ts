@@ -3,7 +3,7 @@
  */
 import { formatValue } from '../../../base/bytes.js';
 import { DcacheError } from '../../../base/errors.js';
-import type { Omission } from '../../../base/left-out.js';
+import type { Omission } from '../../../base/omission-report.js';
 import type { Field } from '../../../core/store/collections/fields.js';
 
 /** The file formats that can be specified. */

@@ -1,5 +1,5 @@
 /** Interprets the JSON objects of a file as dcache records, as records of other tools, or as plain key-value maps. */
-import { OmissionReport } from '../../../base/left-out.js';
+import { OmissionReport } from '../../../base/omission-report.js';
 import { quoted } from '../../../base/shell-words.js';
 import { locate, malformed, NotTextError, type OnNote } from './fields.js';
 import { withExcerpt } from './json-source.js';

@@ -1,6 +1,6 @@
 /** Finds the objects in JSON text, whether one per line, in an array or spanning several lines. */
 import { type DcacheError, reasonOf } from '../../../base/errors.js';
-import { OmissionReport } from '../../../base/left-out.js';
+import { OmissionReport } from '../../../base/omission-report.js';
 import { locate, malformed, RecordError, type OnNote } from './fields.js';
 import { refuseForeignText } from './foreign-files.js';
 import { isRdbToolsOutput, type Json, type JsonObject, recordsOf, recordsOfDatabase } from './json-records.js';

@@ -1,5 +1,5 @@
 /** Reads records from the rows of a table. */
-import type { Omission } from '../../../base/left-out.js';
+import type { Omission } from '../../../base/omission-report.js';
 import type { Field } from '../../../core/store/collections/fields.js';
 import { CsvReader, type Row } from './csv-reader.js';
 import { tableRows } from './drawn-table.js';

@@ -4,8 +4,8 @@
  * that disappear or change type between these steps are skipped, as SCAN itself may skip them.
  */
 import { groupsOf } from '../../../base/groups.js';
-import type { OmissionReport } from '../../../base/left-out.js';
 import { LIMITS } from '../../../base/limits.js';
+import type { OmissionReport } from '../../../base/omission-report.js';
 import { maxFieldBytes } from '../../../client/hashes.js';
 import { type Collection, COLLECTIONS } from '../../../core/store/collection.js';
 import { type Field, fieldBytes } from '../../../core/store/collections/fields.js';

@@ -3,8 +3,8 @@
  * cluster.
  */
 import { DcacheError } from '../../../base/errors.js';
-import { OmissionReport } from '../../../base/left-out.js';
 import { LIMITS } from '../../../base/limits.js';
+import { OmissionReport } from '../../../base/omission-report.js';
 import { DATABASES, keyIn, markOf } from '../../../core/store/databases.js';
 import type { ScratchSpace } from '../../../redis/scratch/scratch.js';
 import type { KvRecord, RecordBatch } from '../records/record.js';

@@ -1,12 +1,12 @@
 /** Finds the keys that the cluster evicts during an import, whose writes all succeed, from the counters of its nodes. */
 import { DcacheError } from '../../../base/errors.js';
-import type { OmissionReport } from '../../../base/left-out.js';
+import type { OmissionReport } from '../../../base/omission-report.js';
 import { fetchActivity } from '../../../net/grpc/cluster-client.js';
 import { pause } from '../../../platform/system/pause.js';
 import type { EvictionReport } from '../../../service/reports/activity/evicted-keys.js';
 import type { NodeReport } from '../../../service/reports/cluster-report.js';
-import { callCluster } from '../../ask-cluster.js';
 import type { Connection } from '../../base-command.js';
+import { callCluster } from '../../call-cluster.js';
 import { reportSource } from '../../report-source.js';
 
 /** Nodes reclaim memory in the background, so the last writes may cause evictions for this long after their replies. */

@@ -1,7 +1,7 @@
 /** Loads an RDB file into a cluster, for `restore`, `kv load` and the snapshot of a migration. */
 import { DcacheError } from '../../../base/errors.js';
 import { type Features, featuresOf } from '../../../base/features.js';
-import { counted, type OmissionReport } from '../../../base/left-out.js';
+import { counted, type OmissionReport } from '../../../base/omission-report.js';
 import type { Paced } from '../../../base/paced.js';
 import { countDatabases } from '../../../client/databases.js';
 import { requestsOf } from '../../../client/hashes.js';

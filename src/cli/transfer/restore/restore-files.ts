@@ -6,8 +6,8 @@
  * load repeatable, which is how it survives a failover, since a single command cannot be sent twice.
  */
 import { DcacheError } from '../../../base/errors.js';
-import { OmissionReport, type Omission } from '../../../base/left-out.js';
 import { LIMITS } from '../../../base/limits.js';
+import { OmissionReport, type Omission } from '../../../base/omission-report.js';
 import { forEachKey } from '../../../client/multi-key.js';
 import { DATABASES, keyIn } from '../../../core/store/databases.js';
 import { type RdbEntry, RdbReader } from '../../../redis/rdb/read-rdb.js';

@@ -1,5 +1,5 @@
 /**
- * This module holds the dictionaries that values are compressed with (compression/value-packer.ts). They are replicated
+ * This module holds the dictionaries that values are compressed with (compression/value-compressor.ts). They are replicated
  * like the member list: they change only through Raft log entries, so all nodes have the same dictionaries at the same
  * index.
  *

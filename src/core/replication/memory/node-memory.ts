@@ -24,7 +24,7 @@ import { LIMITS } from '../../../base/limits.js';
 import type { ShardCounts } from '../../cluster/placement/shard-counts.js';
 import { type MemoryRules } from '../../store/reclaim/memory-limiter.js';
 import type { SlabPool } from '../../store/segments/slab-pool.js';
-import type { MemorySumsCache } from '../resync/kept-sums.js';
+import type { MemorySumsCache } from '../resync/memory-sums-cache.js';
 import { type ResyncNeed, ResyncSpace } from '../resync/resync-space.js';
 import { DeadByteBudget } from './dead-byte-budget.js';
 import {

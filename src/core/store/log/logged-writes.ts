@@ -45,7 +45,7 @@ export type LoggedWrite =
   | { readonly type: 'execute'; readonly upload: number }
   | { readonly type: 'drop'; readonly upload: number }
   /**
-   * Replaces the stored form of the key's value if it still has that version. Only memory usage changes (repacking.ts).
+   * Replaces the stored form of the key's value if it still has that version. Only memory usage changes (recompression.ts).
    */
   | {
       readonly type: 'repack';

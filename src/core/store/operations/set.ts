@@ -1,4 +1,4 @@
-import { compressedLength } from '../../compression/value-packer.js';
+import { compressedLength } from '../../compression/value-compressor.js';
 import { checkKey, checkValueBytes } from '../request-checks.js';
 import type { FragmentRun } from '../segments/values.js';
 import type { ValueWriteCommand } from './command.js';

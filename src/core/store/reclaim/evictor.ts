@@ -6,7 +6,7 @@
  * bit per record, frees whole segments, and keeps what was read again. A multi-record value is in use while its first
  * record, which every change rewrites, is touched or young; segments with more such records than may be moved are
  * skipped. Collections without a TTL stay in place as long as any sealed segment has something else
- * (lasting-segments.ts). In ecc mode reads are counted, and records that were never read are evicted earlier than
+ * (persistent-segments.ts). In ecc mode reads are counted, and records that were never read are evicted earlier than
  * others (probation.ts).
  *
  * `ttl` and `volatile-lru` evict the records that ttl-victims.ts chooses.
@@ -43,8 +43,8 @@ import { isColder } from '../segments/segment-table.js';
 import type { Values } from '../segments/values.js';
 import type { Cleaner } from './cleaner.js';
 import type { PartialDeletes } from './expirer.js';
-import { PersistentSegments } from './lasting-segments.js';
 import type { MemoryLimiter } from './memory-limiter.js';
+import { PersistentSegments } from './persistent-segments.js';
 import { Probation } from './probation.js';
 import { TtlVictims } from './ttl-victims.js';
 

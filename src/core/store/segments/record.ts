@@ -16,7 +16,7 @@ import { SPAN_BYTES, UNIT_BYTES } from './layout.js';
 /**
  * The record kinds for strings. `value` holds a key and its value, `head` a key and the description of its fragments,
  * and `fragment` one piece of a large value. `packed` holds a key and its value as compressed by
- * compression/value-packer.ts.
+ * compression/value-compressor.ts.
  */
 export const RECORD_VALUE = 1;
 export const RECORD_HEAD = 2;

@@ -2,7 +2,7 @@
  * This module samples random values from stores. Keys are ordered by their hashes, so the key next to a random tag is a
  * random key.
  */
-import { MAX_COMPRESSIBLE_BYTES } from '../../compression/value-packer.js';
+import { MAX_COMPRESSIBLE_BYTES } from '../../compression/value-compressor.js';
 import { IndexCursor } from '../index/hash-index.js';
 import { RECORD_PACKED, RECORD_VALUE, RecordView } from './record.js';
 import type { SegmentStore } from './segment-store.js';

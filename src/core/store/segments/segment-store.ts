@@ -10,7 +10,7 @@
 import { assert } from '../../../base/assert.js';
 import { DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
-import { ValueCompressor } from '../../compression/value-packer.js';
+import { ValueCompressor } from '../../compression/value-compressor.js';
 import { HashStore } from '../collections/hash-store.js';
 import { NONE_MARKED } from '../databases.js';
 import { earliestExpiry, type ExpiryPause } from '../log/expiry-pause.js';
@@ -184,7 +184,7 @@ export class SegmentStore {
   /**
    * Sets the value of `key`. It copies both, and neither may be a view into this store. `version` and `expiresAtMs` are
    * in 0..2^48-1, and an expiry of 0 means never. Returns false and changes nothing if `condition` does not hold.
-   * @param isPacked Whether the value has been compressed by compression/value-packer.ts.
+   * @param isPacked Whether the value has been compressed by compression/value-compressor.ts.
    * @throws DcacheError KEY_TOO_LARGE, VALUE_TOO_LARGE or STORE_FULL.
    */
   set(

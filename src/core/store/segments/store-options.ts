@@ -1,10 +1,10 @@
 /** This module defines the argument and result types of SegmentStore. */
-import type { ValueCompressor } from '../../compression/value-packer.js';
+import type { ValueCompressor } from '../../compression/value-compressor.js';
 import type { MarkedCounts } from '../databases.js';
 import type { KeyHash } from '../index/key-hash.js';
+import type { EvictionPolicy } from '../reclaim/eviction-policy.js';
 import type { SegmentLayout } from './layout.js';
 import type { LocationCommands } from './location-commands.js';
-import type { EvictionPolicy } from '../reclaim/eviction-policy.js';
 import type { PartitionStore } from './partition-store.js';
 import type { SlabPool } from './slab-pool.js';
 
@@ -45,7 +45,7 @@ export interface StoreCounters {
 export interface RecompressedValue {
   readonly version: number;
   readonly value: Uint8Array;
-  /** Whether the value has been compressed by compression/value-packer.ts. */
+  /** Whether the value has been compressed by compression/value-compressor.ts. */
   readonly isPacked: boolean;
 }
 

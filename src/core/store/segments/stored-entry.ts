@@ -4,7 +4,7 @@
  */
 import type { ByteSlab } from '../../../base/bytes.js';
 import { LIMITS } from '../../../base/limits.js';
-import type { ValueCompressor } from '../../compression/value-packer.js';
+import type { ValueCompressor } from '../../compression/value-compressor.js';
 import { type Collection, collectionOf } from '../collection.js';
 import { tooLongToRead } from '../request-checks.js';
 import type { PinnedValue } from '../requests.js';

@@ -4,7 +4,7 @@
  * remove.
  */
 import { assert } from '../../../base/assert.js';
-import { compressedLength } from '../../compression/value-packer.js';
+import { compressedLength } from '../../compression/value-compressor.js';
 import { recordsUnder, type VisitContent } from '../collections/bucket-records.js';
 import { decodeHashHead } from '../collections/hash-head.js';
 import { LazyFree } from '../collections/lazy-free.js';

@@ -43,10 +43,10 @@ import {
 import { serviceDefinition } from '../service-definition.js';
 import { fromGrpcError, wasStreamRefused } from '../status.js';
 import { BatchPacer } from './batch-pacer.js';
+import { IdleProbe } from './idle-probe.js';
 import { readReply } from './kv-replies.js';
 import { writeRequest } from './kv-requests.js';
 import { stripValue, streamedValueOf } from './large-requests.js';
-import { IdleProbe } from './quiet-connection.js';
 import { SessionDownloads } from './session-downloads.js';
 import { OutgoingValues } from './value-pieces.js';
 

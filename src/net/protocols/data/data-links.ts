@@ -33,7 +33,7 @@ import { listenError, listenOn } from '../../link/listen.js';
 import { type Security, UNPROTECTED } from '../../security/node-security.js';
 import type { PortGuard } from '../../security/port-guard.js';
 import { InboundLink, type LinkDeps, type DataLinkTimings, type OnForwarding } from './inbound-link.js';
-import { LinkDiagnostics } from './link-record.js';
+import { LinkDiagnostics } from './link-diagnostics.js';
 import { OutboundLink } from './outbound-link.js';
 
 export interface DataLinksOptions {

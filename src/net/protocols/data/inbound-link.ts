@@ -18,7 +18,7 @@ import { type Frame, unexpectedFrame } from '../../link/frame.js';
 import { readHandshake, type LinkSelf, nodeDialHandshake, type Refusal } from '../../link/handshake.js';
 import { type LinkTimings, Link, type LinkProtocol, type LinkLimits, type LinkEnd } from '../../link/link.js';
 import type { Dialer } from '../../security/dialer.js';
-import type { LinkDiagnostics } from './link-record.js';
+import type { LinkDiagnostics } from './link-diagnostics.js';
 import { MAX_PAYLOAD_BYTES, decodeMessages } from './message-frames.js';
 
 export type DataLinkTimings = LinkTimings & BackoffRange;

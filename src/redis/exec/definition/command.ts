@@ -10,7 +10,7 @@ import type { Reply } from '../../resp/replies.js';
 import { textOf } from '../../scripts/program.js';
 import type { RedisClient } from '../../server/redis-client.js';
 import type { SlotOwners } from '../../server/slot-owners.js';
-import type { CommandSpec, CommandFlag, CommandGroup } from './command-facts.js';
+import type { CommandSpec, CommandFlag, CommandGroup } from './command-spec.js';
 
 export type { CommandFlag, CommandGroup };
 

@@ -4,7 +4,7 @@
  */
 import { filterPaced, mapPaced, type Paced } from '../../../base/paced.js';
 import { markOf } from '../../../core/store/databases.js';
-import type { CommandSpec } from './command-facts.js';
+import type { CommandSpec } from './command-spec.js';
 
 function keyPredicateOf({ keys, findKeys }: CommandSpec, args: readonly Buffer[]): (index: number) => boolean {
   const ranges = findKeys === undefined ? [keys] : [keys, findKeys(args)];

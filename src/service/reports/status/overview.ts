@@ -4,7 +4,7 @@
  * Pure.
  */
 import { formatLine } from '../../../base/bytes.js';
-import { sanitizeText } from '../../../base/legible.js';
+import { sanitizeText } from '../../../base/sanitize-text.js';
 import type { MapReport } from '../../../core/cluster/map/map-report.js';
 import { recoveryState } from '../../../core/recovery/recovery-state.js';
 import { type ClusterEvent, mergeEvents } from '../activity/cluster-events.js';

@@ -1,7 +1,7 @@
 /** Tests a leader change between the membership changes that remove the workers of a machine. */
 import { expect, test } from 'vitest';
 import { nodeIdentity } from '../../../core/cluster/some-members.js';
-import { SingleNodeLeader } from '../lone-leader.js';
+import { SingleNodeLeader } from '../single-node-leader.js';
 
 test('a removal that loses its leader after one worker keeps the machine a member, and can be repeated', async () => {
   const node = new SingleNodeLeader();

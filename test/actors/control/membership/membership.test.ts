@@ -2,7 +2,7 @@ import { beforeEach, describe, expect, test } from 'vitest';
 import { NEWEST_CLUSTER_VERSION } from '../../../../src/core/cluster/cluster-version.js';
 import type { NodeIdentity } from '../../../../src/core/cluster/membership/node-identity.js';
 import { CLUSTER, member, nodeIdentity } from '../../../core/cluster/some-members.js';
-import { SingleNodeLeader } from '../lone-leader.js';
+import { SingleNodeLeader } from '../single-node-leader.js';
 
 let node: SingleNodeLeader;
 beforeEach(async () => {

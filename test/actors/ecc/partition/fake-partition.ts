@@ -1,6 +1,6 @@
 /** A fake primary on a real store. The test decides when its log commits. */
 import type { PrimaryPartition } from '../../../../src/actors/ecc/replica.js';
-import { ValueCompressor } from '../../../../src/core/compression/value-packer.js';
+import { ValueCompressor } from '../../../../src/core/compression/value-compressor.js';
 import type { Pressure } from '../../../../src/core/replication/memory/node-memory.js';
 import { type Note, Notes } from '../../../../src/core/replication/notes.js';
 import { seedOfCluster, SipKeyHash } from '../../../../src/core/store/index/key-hash.js';

@@ -6,9 +6,9 @@ import { assert } from '../../../../src/base/assert.js';
 import type { Group } from '../../../../src/core/cluster/map/cluster-map.js';
 import type { ErasureCodec } from '../../../../src/core/erasure/erasure-codec.js';
 import { hashOfPartition } from '../../../../src/core/store/snapshot/state-hash.js';
+import type { AcknowledgedValues } from './acknowledged-values.js';
 import type { GroupLinks } from './group-links.js';
 import { LAYOUT, type GroupNode, type GroupNodes } from './group-nodes.js';
-import type { AcknowledgedValues } from './promised-values.js';
 import type { SegmentRebuilds } from './segment-rebuilds.js';
 
 export interface QuiescenceCheckerDeps {

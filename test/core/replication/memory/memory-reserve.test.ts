@@ -7,7 +7,7 @@ import {
   type NodeShape,
 } from '../../../../src/core/replication/memory/memory-reserve.js';
 import { NodeMemory } from '../../../../src/core/replication/memory/node-memory.js';
-import { MemorySumsCache } from '../../../../src/core/replication/resync/kept-sums.js';
+import { MemorySumsCache } from '../../../../src/core/replication/resync/memory-sums-cache.js';
 import { SegmentLayout, STANDARD_LAYOUT } from '../../../../src/core/store/segments/layout.js';
 import { SlabPool } from '../../../../src/core/store/segments/slab-pool.js';
 

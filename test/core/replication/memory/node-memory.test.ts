@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { NodeMemory, type MemoryUser } from '../../../../src/core/replication/memory/node-memory.js';
-import { MemorySumsCache } from '../../../../src/core/replication/resync/kept-sums.js';
+import { MemorySumsCache } from '../../../../src/core/replication/resync/memory-sums-cache.js';
 import type { EvictionPolicy } from '../../../../src/core/store/reclaim/eviction-policy.js';
 import { STANDARD_LAYOUT } from '../../../../src/core/store/segments/layout.js';
 import { SlabPool } from '../../../../src/core/store/segments/slab-pool.js';

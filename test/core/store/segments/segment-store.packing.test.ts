@@ -1,8 +1,8 @@
 /** Tests values that are stored compressed. Clients see what they wrote, whatever operations are applied. */
 import { beforeEach, describe, expect, test } from 'vitest';
-import { ValueCompressor } from '../../../../src/core/compression/value-packer.js';
+import { ValueCompressor } from '../../../../src/core/compression/value-compressor.js';
+import { recompressed, Recompression, storeRecompressed } from '../../../../src/core/store/segments/recompression.js';
 import { RECORD_PACKED, RECORD_VALUE } from '../../../../src/core/store/segments/record.js';
-import { recompressed, Recompression, storeRecompressed } from '../../../../src/core/store/segments/repacking.js';
 import type { SegmentStore } from '../../../../src/core/store/segments/segment-store.js';
 import { bytes, smallStore } from '../store-fixture.js';
 

@@ -7,7 +7,7 @@ import { handshakeFrame } from '../../../../src/net/link/handshake.js';
 import { forward } from '../../../support/callers.js';
 import { beforeTimeout, LONG_TIMEOUT_MS, waitFor } from '../../../support/wait-for.js';
 import { closeAll, RawServer, linkSelf, nodeId } from '../data/link-peer.js';
-import { TargetNode, ForwardingNode, closeNodes } from './asked-node.js';
+import { TargetNode, ForwardingNode, closeNodes } from './target-node.js';
 
 const key = Uint8Array.of(1);
 const GET = { type: 'get', key } as const;

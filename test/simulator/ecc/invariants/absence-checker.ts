@@ -8,7 +8,7 @@ import { MAX_VOTERS } from '../../../../src/core/cluster/membership/membership-p
 import { type ConfChangeV2, decodeConfChange } from '../../../../src/core/raft/conf-change.js';
 import type { PeerMessage } from '../../../../src/core/raft/messages.js';
 import type { Entry } from '../../../../src/core/raft/types.js';
-import { MessageGaps } from '../../silences.js';
+import { MessageGaps } from '../../message-gaps.js';
 import type { MapChange } from './map-checker.js';
 
 /** This exceeds the maximum drift of a leader's clock. */

@@ -4,7 +4,7 @@
  * times of hash fields within the payload of RESTORE are not shifted.
  */
 import { DcacheError } from '../../../../base/errors.js';
-import type { OmissionReport } from '../../../../base/left-out.js';
+import type { OmissionReport } from '../../../../base/omission-report.js';
 import { DATABASES } from '../../../../core/store/databases.js';
 import type { RedisCall } from '../../redis-source/connection.js';
 import type { Target } from '../target.js';

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { LIMITS } from '../../../../src/base/limits.js';
 import { NULL_METRICS } from '../../../../src/base/metrics.js';
-import { LinkDiagnostics } from '../../../../src/net/protocols/data/link-record.js';
+import { LinkDiagnostics } from '../../../../src/net/protocols/data/link-diagnostics.js';
 import { recordingLogger } from '../../../support/recording-logger.js';
 
 function recordAt(clock: { nowMs: number }) {

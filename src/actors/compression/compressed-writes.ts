@@ -3,7 +3,7 @@
  * all later stages handle fewer bytes.
  */
 import type { Counter, Metrics } from '../../base/metrics.js';
-import type { ValueCompressor } from '../../core/compression/value-packer.js';
+import type { ValueCompressor } from '../../core/compression/value-compressor.js';
 import type { KeyWrite } from '../../core/store/requests.js';
 
 type SetRequest = Extract<KeyWrite, { readonly type: 'set' }>;

@@ -1,5 +1,5 @@
 import { beforeEach, expect, test } from 'vitest';
-import { PiggybackTimer } from '../../../src/actors/control/companion-timer.js';
+import { PiggybackTimer } from '../../../src/actors/control/piggyback-timer.js';
 import { VirtualScheduler } from '../../support/virtual-scheduler.js';
 
 const TIMES = { periodMs: 100, maxDelayMs: 112.5 };

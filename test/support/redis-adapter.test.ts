@@ -5,10 +5,10 @@
 import { createServer, type AddressInfo, type Server, type Socket } from 'node:net';
 import { afterEach, expect, test } from 'vitest';
 import { asDcacheError, type Outcome } from '../../src/base/errors.js';
-import { beforeTimeout, LONG_TIMEOUT_MS, waitFor } from './wait-for.js';
 import type { KvInput } from '../checker/kv-model.js';
-import { RedisAdapter } from './redis-asker.js';
+import { RedisAdapter } from './redis-adapter.js';
 import { endOfReply } from './redis-socket.js';
+import { beforeTimeout, LONG_TIMEOUT_MS, waitFor } from './wait-for.js';
 
 const DISCONNECTS = 'hangs up';
 const SILENT = 'silent';

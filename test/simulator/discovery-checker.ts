@@ -6,7 +6,7 @@ import { isDeepStrictEqual } from 'node:util';
 import type { Prng } from '../../src/base/prng.js';
 import { type Directory, isOlder } from '../../src/core/cluster/discovery/directory.js';
 import { type DiscoveryView, resolveMasters } from '../../src/core/cluster/discovery/discovery-view.js';
-import type { Coverage } from './reach.js';
+import type { Coverage } from './coverage.js';
 import type { SimProcess } from './sim-process.js';
 import type { VirtualTime } from './virtual-time.js';
 

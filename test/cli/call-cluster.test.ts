@@ -1,7 +1,7 @@
 /** Tests mutating commands whose connection breaks while they are in flight. */
 import { expect, test } from 'vitest';
 import { NULL_LOGGER } from '../../src/base/log.js';
-import { callCluster } from '../../src/cli/ask-cluster.js';
+import { callCluster } from '../../src/cli/call-cluster.js';
 import { portHint } from '../../src/cli/hints/port-hint.js';
 import { ClientServer } from '../../src/net/grpc/client-server.js';
 import { addNode } from '../../src/net/grpc/cluster-client.js';

@@ -12,7 +12,7 @@ import {
   isWorthCompressing,
   compressedLength,
   type ValueCompressor,
-} from '../../compression/value-packer.js';
+} from '../../compression/value-compressor.js';
 import { FIRST_TAG, IndexCursor } from '../index/hash-index.js';
 import { isRejection } from '../kv-decisions.js';
 import { RECORD_PACKED, RECORD_VALUE, RecordView } from './record.js';

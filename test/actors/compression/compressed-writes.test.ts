@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { CompressedWrites } from '../../../src/actors/compression/packed-writes.js';
+import { CompressedWrites } from '../../../src/actors/compression/compressed-writes.js';
 import { NULL_METRICS } from '../../../src/base/metrics.js';
-import { ValueCompressor } from '../../../src/core/compression/value-packer.js';
+import { ValueCompressor } from '../../../src/core/compression/value-compressor.js';
 import { ALWAYS, NO_EXPIRY, type KeyWrite } from '../../../src/core/store/requests.js';
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import type { ClusterView } from '../../../src/core/cluster/view.js';
-import { StartCommands } from '../../../src/node/monitoring/known-starts.js';
+import { StartCommands } from '../../../src/node/monitoring/start-commands.js';
 import { recordingLogger } from '../../support/recording-logger.js';
 
 let folder: string;

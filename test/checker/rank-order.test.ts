@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { RankOrder } from './ladder.js';
+import { RankOrder } from './rank-order.js';
 
 const allowed = (order: RankOrder, items: number): readonly number[] =>
   [...Array(items).keys()].filter((item) => order.allows(item));

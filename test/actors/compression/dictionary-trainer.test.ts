@@ -1,5 +1,5 @@
 import { beforeEach, expect, test } from 'vitest';
-import { DictionaryTrainer, type DictionaryTrainerDeps } from '../../../src/actors/compression/dictionary-maker.js';
+import { DictionaryTrainer, type DictionaryTrainerDeps } from '../../../src/actors/compression/dictionary-trainer.js';
 import { NULL_LOGGER } from '../../../src/base/log.js';
 import {
   applyDictionaryCommand,

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { MemorySumsCache } from '../../../../src/core/replication/resync/kept-sums.js';
+import { MemorySumsCache } from '../../../../src/core/replication/resync/memory-sums-cache.js';
 
 function counted(): { readonly sums: MemorySumsCache; readonly held: { bytes: number } } {
   const held = { bytes: 1 };

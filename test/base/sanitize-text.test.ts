@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { sanitizeText } from '../../src/base/legible.js';
+import { sanitizeText } from '../../src/base/sanitize-text.js';
 
 test('a bidirectional control character is shown by its code point', () => {
   expect(sanitizeText('invoice\u202egnp.exe')).toBe('invoice\\u202egnp.exe');

@@ -3,7 +3,7 @@ import { gzipSync } from 'node:zlib';
 import fc from 'fast-check';
 import { beforeEach, describe, expect, test } from 'vitest';
 import { InvariantViolation } from '../../../src/base/assert.js';
-import { dictionaryOf, compressedLength, ValueCompressor } from '../../../src/core/compression/value-packer.js';
+import { dictionaryOf, compressedLength, ValueCompressor } from '../../../src/core/compression/value-compressor.js';
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 const COMMON = '{"cookie":{"originalMaxAge":86400000,"httpOnly":true,"path":"/","sameSite":"lax"},"user":"';

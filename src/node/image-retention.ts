@@ -4,7 +4,7 @@
  */
 import { reasonOf } from '../base/errors.js';
 import { errorFields, type Logger } from '../base/log.js';
-import { QuarantineDir } from '../platform/disk/set-aside-folder.js';
+import { QuarantineDir } from '../platform/disk/quarantine-dir.js';
 import type { ValueFolder } from '../platform/disk/value-folder.js';
 
 const CHECK_MS = 250;
