@@ -219,7 +219,7 @@ export class HeartbeatMonitor {
       const { index } = result;
       const reason = command.type === 'begin-move' ? this.observer.moveReason(command, scheduler.nowMs()) : undefined;
       logger.info(
-        { ...summarize(command), index, ...(reason === undefined ? {} : { reason }) },
+        { ...summarize(command), index, ...(reason === undefined ? {} : { why: reason }) },
         'changing the cluster map',
       );
       this.proposed = [...this.proposed, { index, type: command.type, group, map: this.deps.map() }];

@@ -7,7 +7,7 @@
  * to the primary of its slot. If that primary is unknown, unresponsive or not yet connected, the request goes to the
  * home node, which forwards it.
  *
- * Nodes report the topology in their sessions. The client avoids a failed node for SUSPICION_MS even if other nodes
+ * Nodes report the topology in their sessions. The client avoids a failed node for MIN_BACKOFF_MS even if other nodes
  * point to it, since they may not have noticed the failure yet. Each further failure doubles that time, because an
  * address may be reachable only between nodes. Requests never wait for a node that another node points to: they switch
  * over once it is connected.

@@ -23,7 +23,7 @@ import { InFlightKeys, slotBucketOf, type KeyAccess } from './in-flight-keys.js'
 /** A link has no backpressure, so requests beyond these limits use the Session, which has. */
 const MAX_PER_LINK = 1_024;
 const MAX_LINK_BYTES = 4 * 1024 * 1024;
-/** A link is opened once an application has sent this many bursts of requests within UNUSED_MS. */
+/** A link is opened once an application has sent this many bursts of requests within IDLE_TIMEOUT_MS. */
 const MIN_BURSTS = 8;
 /** Overlapping requests that are closer together than this count as one burst. */
 const BURST_MS = 5;

@@ -47,7 +47,7 @@ test('a vote is sent only when it is durable', async () => {
   expect(node.sent).toMatchObject([{ type: 'vote-response', to: 2, term: 5, rejected: false }]);
 });
 
-test('the next application is bounded by what has been applied: nothing is handed out twice', async () => {
+test('the next apply starts after the applied index: no entry is delivered twice', async () => {
   await node.lead();
   node.appliesImmediately = false;
   const before = node.committed.length;
@@ -67,7 +67,7 @@ test('a read is confirmed with the index that it must see', async () => {
   expect(node.readStates).toEqual([{ index: log.lastIndex(), context: Uint8Array.of(42) }]);
 });
 
-test('a log that cannot be written stops it: nothing is sent, applied or written afterwards', async () => {
+test('a log write failure stops it: nothing is sent, applied or written afterwards', async () => {
   await node.lead();
   const [written, committed] = [log.batches.length, node.committed.length];
   log.full = true;
@@ -101,7 +101,7 @@ test.each([
   expect(node.sent.filter(({ type }) => type === 'vote-response')).toEqual([]);
 });
 
-test('a stopped one carries nothing out any more', async () => {
+test('it performs no actions once stopped', async () => {
   await node.lead();
   const committed = node.committed.length;
   node.raft.stop();

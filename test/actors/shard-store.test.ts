@@ -221,7 +221,7 @@ describe('the lease', () => {
 });
 
 describe('the control side', () => {
-  test('learns that the map is applied, and immediately what a map change may depend on', async () => {
+  test('is notified when the map is applied, and immediately of state that a map change may depend on', async () => {
     const node = cluster.node(1);
     expect(node.confirmed).toEqual([5]);
     expect(node.reports.at(-1)).toMatchObject({ mapIndex: 5, letGo: [] });
@@ -235,7 +235,7 @@ describe('the control side', () => {
     expect(await cluster.execute(1, set(own, '1'))).toMatchObject({ applied: true });
   });
 
-  test('learns that the node is leaving, and that it has released its partitions once all requests are answered', async () => {
+  test('is notified that the node is leaving, and that it has released its partitions once all requests are answered', async () => {
     const node = cluster.node(1);
     const [own = '', other = ''] = keysIn('0.0', 2);
     let hasLeft = false;
@@ -261,7 +261,7 @@ describe('the control side', () => {
     expect(failures()).toEqual([]);
   });
 
-  test('gets numbers every 40 ms at most while they change, else twice a second', async () => {
+  test('gets statistics at most every 40 ms while they change, otherwise twice a second', async () => {
     const node = cluster.node(1);
     const reportsOf = async (work: () => Promise<unknown>): Promise<number> => {
       const before = node.reports.length;

@@ -4,7 +4,7 @@ import { BufferPool, DEFAULT_BUFFER_LIMITS, withoutRecycling } from '../../src/b
 
 const KIB = 1024;
 
-test('a buffer that is given back is lent again, and to one borrower at a time', () => {
+test('a released buffer is reused, by one borrower at a time', () => {
   const pool = new BufferPool();
   const first = pool.take(200 * KIB);
   expect(pool.take(200 * KIB).buffer).not.toBe(first.buffer);

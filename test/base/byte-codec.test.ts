@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { ByteReader, MalformedBytes } from '../../src/base/byte-reader.js';
 import { ByteWriter } from '../../src/base/byte-writer.js';
 
-test('any 64-bit float is read as it was written', () => {
+test('any 64-bit float round-trips', () => {
   fc.assert(
     fc.property(fc.double(), (value) => {
       const reader = new ByteReader(new ByteWriter().uint8(1).float64(value).finish());
@@ -31,7 +31,7 @@ test('padding that is not zero is refused', () => {
   expect(() => reader.align(8)).toThrow(MalformedBytes);
 });
 
-test('a view of what was written saves the copy and leaves the writer empty', () => {
+test('a view of the written bytes avoids a copy and empties the writer', () => {
   const writer = new ByteWriter(64).varint(300).raw(Uint8Array.of(5));
   const view = writer.finishView();
   expect([...view]).toEqual([0xac, 0x02, 5]);

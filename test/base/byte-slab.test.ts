@@ -20,7 +20,7 @@ describe('pieces of a slab', () => {
     );
   });
 
-  it('that are long have memory of their own, so that they leave no slab unused', () => {
+  it('that are large are allocated separately, so that no slab is wasted', () => {
     const slab = new ByteSlab();
     const [first, long, second] = [slab.take(8), slab.take(10_000), slab.take(8)];
     expect(long.buffer.byteLength).toBe(10_000);

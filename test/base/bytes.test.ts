@@ -10,7 +10,7 @@ describe('bytesEqual', () => {
     fc.assert(fc.property(nearby, ([a, b]) => bytesEqual(a, b) === Buffer.from(a).equals(b)));
   });
 
-  test('sees a difference in the last byte and in the length', () => {
+  test('detects a difference in the last byte or the length', () => {
     expect(bytesEqual(Uint8Array.of(1, 2), Uint8Array.of(1, 3))).toBe(false);
     expect(bytesEqual(Uint8Array.of(1, 2), Uint8Array.of(1, 2, 0))).toBe(false);
   });
@@ -25,7 +25,7 @@ describe('concatBytes', () => {
     );
   });
 
-  test('of nothing is empty', () => {
+  test('of no parts is empty', () => {
     expect(concatBytes([])).toEqual(EMPTY_BYTES);
   });
 

@@ -66,7 +66,7 @@ describe('of any pattern and text', () => {
     );
   });
 
-  test('what matches begins with the literal prefix', () => {
+  test('every match begins with the literal prefix', () => {
     fc.assert(
       fc.property(somePattern, someText, (pattern, text) => {
         const prefix = Buffer.from(literalPrefix(Buffer.from(pattern))).toString();
@@ -77,7 +77,7 @@ describe('of any pattern and text', () => {
   });
 });
 
-test('the prefix goes as far as the pattern is literal', () => {
+test('the prefix covers the literal start of the pattern', () => {
   const prefixOf = (pattern: string): string => Buffer.from(literalPrefix(Buffer.from(pattern))).toString();
   expect(['user:*', String.raw`a\*b?`, 'a[b]', 'all', '*a'].map(prefixOf)).toEqual(['user:', 'a*b', 'a', 'all', '']);
 });

@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { IndexedSet } from '../../src/base/indexed-set.js';
 
-test('it holds what a Set would, after any additions and deletions', () => {
+test('it matches a Set after any additions and deletions', () => {
   fc.assert(
     fc.property(fc.array(fc.tuple(fc.nat(9), fc.boolean())), (steps) => {
       const items = Array.from({ length: 10 }, (_, name) => ({ name, index: -1 }));

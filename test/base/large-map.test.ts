@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { LargeMap } from '../../src/base/large-map.js';
 
-test.each([0, 3, 65_536, 65_537, 90_000])('with %i keys it has what a Map has, in the same order', (count) => {
+test.each([0, 3, 65_536, 65_537, 90_000])('with %i keys it matches a Map, in the same order', (count) => {
   const [large, plain] = [new LargeMap<number | undefined>(), new Map<string, number | undefined>()];
   for (const map of [large, plain]) {
     for (let i = 0; i < count; i++) map.set(`member:${i}`, i);

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { LIMITS } from '../../src/base/limits.js';
 
-test.each(Object.entries(LIMITS))('%s is a positive whole number', (_name, limit) => {
+test.each(Object.entries(LIMITS))('%s is a positive integer', (_name, limit) => {
   expect(Number.isSafeInteger(limit) && limit > 0).toBe(true);
 });
 

@@ -14,23 +14,23 @@ describe('errorFields', () => {
     expect(errorFields(new Error('no log', { cause: middle })).causes).toBe('read failed <- EIO');
   });
 
-  test('end also when the causes go in a circle', () => {
+  test('terminate on circular causes', () => {
     const error = new Error('a');
     error.cause = error;
     expect(errorFields(error).causes).toBe('a <- a <- a <- a <- a');
   });
 
-  test('of something that is no error are its text', () => {
+  test('of a non-error value are its text', () => {
     expect(errorFields('gone')).toEqual({ error: 'gone' });
   });
 });
 
-test('isLogLevel knows the levels', () => {
+test('isLogLevel recognizes the levels', () => {
   expect(['debug', 'info', 'warn', 'error', 'fatal'].every(isLogLevel)).toBe(true);
   expect(['trace', 'INFO', ''].some(isLogLevel)).toBe(false);
 });
 
-test('the null logger is its own child and enabled for nothing', () => {
+test('the null logger is its own child and has no level enabled', () => {
   expect(NULL_LOGGER.child('raft')).toBe(NULL_LOGGER);
   expect(NULL_LOGGER.isEnabled('fatal')).toBe(false);
 });

@@ -14,7 +14,7 @@ it.each([0, 8])('encodes like an array of its strings, without their first %i by
   expect(toEncodedReply({ type: 'packed', strings }, 2)).toEqual(toEncodedReply(expected, 2));
 });
 
-it('cuts a string whose length exceeds its block', () => {
+it('truncates a string whose length exceeds its block', () => {
   const strings = new PackedStrings();
   strings.add(Uint8Array.of(100, 1, 2), 0, 101, 1);
   expect(strings.toViews()).toEqual([Uint8Array.of(1, 2)]);

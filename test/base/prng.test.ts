@@ -40,7 +40,7 @@ describe('the stream', () => {
     expect(draws(2 ** 40 + 7, 4)).toEqual([2593331918, 4143539930, 3567813404, 99131781]);
   });
 
-  test('is sfc32, as a plain implementation on big integers draws it', () => {
+  test('matches a reference BigInt implementation of sfc32', () => {
     fc.assert(
       fc.property(fc.maxSafeNat(), (seed) => {
         expect(draws(seed, 20)).toEqual(plainSfc32(seed, 20));
@@ -65,7 +65,7 @@ describe('the stream', () => {
 });
 
 describe('below', () => {
-  test('is uniform: no bucket of ten strays by more than chance allows', () => {
+  test('is uniform: all ten buckets are within statistical tolerance', () => {
     const prng = new Prng(42);
     const counts = new Array<number>(10).fill(0);
     const rounds = 100_000;
@@ -102,13 +102,13 @@ describe('below', () => {
   });
 });
 
-test('between draws both ends', () => {
+test('between includes both bounds', () => {
   const prng = new Prng(3);
   const seen = new Set(Array.from({ length: 200 }, () => prng.between(-1, 2)));
   expect([...seen].sort((a, b) => a - b)).toEqual([-1, 0, 1, 2]);
 });
 
-test('chance is certain at its ends and proportionate between them', () => {
+test('chance is deterministic at 0 and 1, and proportional in between', () => {
   const prng = new Prng(5);
   const hits = (numerator: number): number =>
     Array.from({ length: 10_000 }, () => prng.chance(numerator, 4)).filter(Boolean).length;
@@ -117,7 +117,7 @@ test('chance is certain at its ends and proportionate between them', () => {
   expect(hits(1) / 10_000).toBeCloseTo(0.25, 1);
 });
 
-test('pick takes every element in time and none from an empty list', () => {
+test('pick eventually returns every element, and none from an empty list', () => {
   const prng = new Prng(6);
   expect(new Set(Array.from({ length: 100 }, () => prng.pick(['a', 'b', 'c'])))).toEqual(new Set(['a', 'b', 'c']));
   expect(() => prng.pick([])).toThrow(RangeError);

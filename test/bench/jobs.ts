@@ -2,8 +2,8 @@
  * `npm run bench -- jobs` runs BullMQ alternately on three nodes in Raft mode and on Redis with `appendfsync always`.
  * BullMQ is resolved through NODE_PATH.
  *
- *   --jobs=10000 --rounds=3    added by thousands, and then worked by 50 workers at all nodes
- *   --remove                   instead: `drain` and `clean` of so many, while another client asks for another key
+ *   --jobs=10000 --rounds=3    added in batches of 1,000, and then processed by 50 workers at all nodes
+ *   --remove                   instead: `drain` and `clean` of that many jobs, while another client asks for another key
  *   --mode=ecc --database=8    in database 0, each script is a cross-partition transaction
  */
 import { createRequire } from 'node:module';

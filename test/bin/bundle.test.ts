@@ -13,7 +13,7 @@ const ROOT = join(import.meta.dirname, '../..');
 beforeAll(requireBuild);
 
 describe('bundle/', () => {
-  test('has every command where the manifest says', () => {
+  test('has every command at its manifest path', () => {
     const manifest = JSON.parse(readFileSync(join(ROOT, 'oclif.manifest.json'), 'utf8')) as {
       commands: Record<string, { relativePath: string[] }>;
     };
@@ -64,7 +64,7 @@ describe('bundle/', () => {
     expect(loaded.filter((file) => file.includes('/node_modules/typescript/'))).toEqual([]);
   });
 
-  test('keeps constants constant, and what changes variable', () => {
+  test('keeps constants constant, and mutable bindings mutable', () => {
     const start = readFileSync(join(ROOT, 'bundle/cli/commands/node/start.js'), 'utf8');
     expect(start).toMatch(/\bconst\sPROBE_MS=\s?\d+;/);
     expect(start).toMatch(/\bconst\sReceiver=\s?class\b/);
@@ -77,7 +77,7 @@ describe('bundle/', () => {
     expect(files.filter((file) => !isAscii(readFileSync(join(ROOT, 'bundle', file))))).toEqual([]);
   });
 
-  describe('imports only what Node has and', () => {
+  describe('imports only Node built-ins and', () => {
     const { dependencies, optionalDependencies, devDependencies } = JSON.parse(
       readFileSync(join(ROOT, 'package.json'), 'utf8'),
     ) as Record<'dependencies' | 'optionalDependencies' | 'devDependencies', Record<string, string>>;
@@ -97,13 +97,13 @@ describe('bundle/', () => {
       return [...new Set(names)].filter((name) => !isBuiltin(name)).sort();
     };
 
-    test('packages that are installed with it, at the start', () => {
+    test('its installed dependencies, at startup', () => {
       const names = named(/\bimport\b[^;"]*from\s*"([^".][^"]*)"/g);
       expect(names).toContain('lmdb');
       expect(names.filter((name) => !installed.includes(name))).toEqual([]);
     });
 
-    test('those and the client of memcached, which comes with a clone, when they are wanted', () => {
+    test('those and the memcached client, a development dependency, on demand', () => {
       const names = named(/\bimport\(\s*"([^".][^"]*)"/g).filter((name) => !installed.includes(name));
       expect(names).toEqual(['memjs']);
       expect(Object.keys(devDependencies)).toEqual(expect.arrayContaining(names));

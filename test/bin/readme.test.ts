@@ -35,26 +35,26 @@ describe('the command list', () => {
     ]);
   });
 
-  test('shows how each flag is given', () => {
+  test('shows the syntax of each flag', () => {
     expect(lines).toContain('- `-m, --mode raft|ecc` What \\| how.');
     expect(lines).toContain('- `--[no-]color` Use colours.');
     expect(lines).toContain('- `--output FILE` Write it to a file.');
   });
 
-  test('names a flag of every command once', () => {
+  test('lists a global flag once', () => {
     expect(lines.filter((line) => line.includes('--json'))).toEqual(['- `--json` Print JSON.']);
   });
 });
 
 describe('a section between markers', () => {
-  test('is replaced, and nothing around it', () => {
+  test('is replaced, and the surrounding text is preserved', () => {
     const before = 'a\n<!-- errors -->\nold\n<!-- errorsstop -->\nb\n';
     const after = 'a\n<!-- errors -->\n\nnew\n\n<!-- errorsstop -->\nb\n';
     expect(replaceSection(before, 'errors', 'new')).toBe(after);
     expect(replaceSection(after, 'errors', 'new')).toBe(after);
   });
 
-  test('that is not there changes nothing', () => {
+  test('that is missing changes nothing', () => {
     expect(replaceSection('text', 'errors', 'new')).toBe('text');
   });
 

@@ -7,14 +7,14 @@ beforeEach(() => void (history = new AppendHistory('')));
 const read = (values: Record<string, string>): void =>
   history.onDone(history.begin(Object.keys(values), []), Object.values(values));
 
-test('accepts a transaction of unknown outcome that appears late and whole', () => {
+test('accepts a transaction of unknown outcome that appears late and atomically', () => {
   history.begin([], ['x', 'y']);
   read({ x: '', y: '' });
   read({ x: '0', y: '0' });
   expect(history.findAnomaly()).toBeUndefined();
 });
 
-test('finds half a transaction, even by separate reads', () => {
+test('detects a partially applied transaction, even across separate reads', () => {
   history.begin([], ['x', 'y']);
   read({ x: '0' });
   read({ y: '' });
@@ -33,7 +33,7 @@ test('finds write skew', () => {
   expect(history.findAnomaly()).toMatch(/no serial order/);
 });
 
-test('finds a write that was refused', () => {
+test('detects a rejected write that was applied', () => {
   history.begin([], ['x']).outcome = 'not-done';
   read({ x: '0' });
   expect(history.findAnomaly()).toMatch(/refused/);

@@ -53,13 +53,13 @@ describe("the checker's command line", () => {
     expect(readFileSync(html, 'utf8')).toContain('<h1>Not linearizable</h1>');
   });
 
-  it('is undecided when the steps do not suffice, and says what to do', () => {
+  it('is undecided when the step budget runs out, and suggests a remedy', () => {
     const { code, out } = run(fileOf('correct.jsonl', correct()), '--max-steps', '3');
     expect(code).toBe(3);
     expect(out).toContain('raise --max-steps');
   });
 
-  it('writes no picture when there is nothing to draw', () => {
+  it('writes no diagram when there is nothing to draw', () => {
     const html = join(folder, 'none.html');
     expect(run(fileOf('correct.jsonl', correct()), '--html', html).out).toContain('is not written');
     expect(existsSync(html)).toBe(false);

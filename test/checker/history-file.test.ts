@@ -11,7 +11,7 @@ const INVOKE = '{"type":"invoke","id":0,"client":"c1","key":"k","input":{"type":
 const kvFile = (...lines: readonly string[]): string => [historyHeader('kv'), ...lines, ''].join('\n');
 
 describe('a history file', () => {
-  it('gives back the operations that were written', () => {
+  it('round-trips its operations', () => {
     fc.assert(
       fc.property(fc.nat(), fc.integer({ min: 0, max: 300 }), (seed, lostPerMille) => {
         const events = generateEvents({ seed, operations: 30, keys: 2, clients: 3, lostPerMille });
@@ -71,7 +71,7 @@ describe('a history file', () => {
     ],
     ['without a client', kvFile(INVOKE.replace('"c1"', '1')), 'line 2: expected "client": a text'],
     ['without a time', kvFile(INVOKE.replace('3', 'null')), 'line 2: expected "timeMs": a number'],
-  ])('%s is refused by line, with what is expected', (_what, text, message) => {
+  ])('%s is rejected with the line number and the expected form', (_what, text, message) => {
     expect(() => readHistory(kvCodec, text)).toThrow(message);
   });
 });

@@ -26,7 +26,7 @@ describe('a Jepsen log', () => {
     ]);
   });
 
-  it('takes a failed cas as done, without a match', () => {
+  it('treats a failed cas as completed without a match', () => {
     expect(outcomes(log('0 :invoke :cas [1 2]', '0 :fail :cas [1 2]'))).toEqual([
       { type: 'done', result: { type: 'cas', matched: false } },
     ]);
@@ -37,11 +37,11 @@ describe('a Jepsen log', () => {
     ['a read that timed out', log('0 :invoke :read nil', '0 :fail :read :timed-out')],
     ['a cas that timed out', log('0 :invoke :cas [1 2]', '0 :fail :cas :timed-out')],
     ['a missing return', log('0 :invoke :write 1')],
-  ])('takes %s as unknown', (_what, text) => {
+  ])('treats %s as unknown', (_what, text) => {
     expect(outcomes(text)).toEqual([{ type: 'unknown' }]);
   });
 
-  it('takes any other failure as definitely not done', () => {
+  it('treats any other failure as definitely not applied', () => {
     expect(outcomes(log('0 :invoke :write 1', '0 :fail :write 1'))).toEqual([{ type: 'not-done' }]);
   });
 
@@ -50,7 +50,7 @@ describe('a Jepsen log', () => {
     expect(outcomes(text)).toEqual([{ type: 'unknown' }, { type: 'done', result: { type: 'read', value: 1 } }]);
   });
 
-  it('passes over the nemesis and other loggers', () => {
+  it('skips the nemesis and other loggers', () => {
     const text = `INFO  jepsen.core - Worker 0 starting\n${log(':nemesis :info :start nil', '0 :invoke :write 1')}`;
     expect(readJepsenLog(text)).toHaveLength(1);
   });
@@ -60,7 +60,7 @@ describe('a Jepsen log', () => {
     ['a return of nothing', log('0 :ok :write 1'), 'line 1: expected a return of an operation that process 0'],
     ['a read of no value', log('0 :invoke :read nil', '0 :ok :read x'), 'line 2: expected the return of a :read'],
     ['no operation at all', 'hello\n', 'line 1: expected lines such as'],
-  ])('with %s is refused by line', (_what, text, message) => {
+  ])('with %s is rejected with the line number', (_what, text, message) => {
     expect(() => readJepsenLog(text)).toThrow(message);
   });
 });
@@ -79,7 +79,7 @@ describe(
     const expected: unknown = absent ? {} : JSON.parse(readFileSync(join(folder, 'expected.json'), 'utf8'));
     const names = absent ? [] : readdirSync(folder).filter((name) => name.endsWith('.log'));
 
-    it('are there', () => {
+    it('are present', () => {
       expect(names.length).toBeGreaterThan(0);
     });
 

@@ -18,7 +18,7 @@ function possible(...exchanges: readonly Exchange[]): boolean {
 }
 
 describe('a key of dcache', () => {
-  it('starts missing and holds what was set last', () => {
+  it('starts missing and holds the last value set', () => {
     expect(possible(get(null), set('a'), get('a'), set('b'), get('b'))).toBe(true);
     expect(possible(set('a'), set('b'), get('a'))).toBe(false);
     expect(possible(set('a'), get(null))).toBe(false);
@@ -73,7 +73,7 @@ describe('a key of dcache', () => {
     expect(possible(set('a'), failed, get('a', 4))).toBe(false);
   });
 
-  it('answers a set with the value before it', () => {
+  it('answers a set with the previous value', () => {
     const swap = (old: string | null): Exchange => [
       { type: 'set', value: 'b' },
       { type: 'set', applied: true, old },
@@ -83,7 +83,7 @@ describe('a key of dcache', () => {
     expect(possible(swap(null))).toBe(true);
   });
 
-  it('says whether a delete removed something', () => {
+  it('reports whether a delete removed a key', () => {
     const remove = (deleted: boolean): Exchange => [{ type: 'delete' }, { type: 'delete', deleted }];
     expect(possible(remove(false), set('a'), remove(true), remove(false), get(null))).toBe(true);
     expect(possible(remove(true))).toBe(false);
@@ -99,7 +99,7 @@ describe('a key of dcache', () => {
     expect(possible(set('a', 2), inspect(true, 3))).toBe(false);
   });
 
-  it('adds to 64-bit integers and refuses what is none', () => {
+  it('increments 64-bit integers and rejects non-integers', () => {
     const incr = (delta: string, value: string | null): Exchange => [
       { type: 'incr', delta },
       { type: 'incr', value },
@@ -120,7 +120,7 @@ describe('a key of dcache', () => {
     expect(possible(append('ä', 1))).toBe(false);
   });
 
-  it('refuses the answer of another operation as a defect of the recorder', () => {
+  it('rejects the reply of another operation as a recorder bug', () => {
     expect(() => possible([{ type: 'get' }, { type: 'delete', deleted: true }])).toThrow(
       'a get cannot have the result',
     );

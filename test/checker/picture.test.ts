@@ -58,7 +58,7 @@ describe('the layout of a timeline', () => {
   });
 });
 
-describe('the picture of a violation', () => {
+describe('the diagram of a violation', () => {
   const events = generateEvents({ seed: 11, operations: 80, keys: 1, clients: 4, lostPerMille: 40 });
   const corrupted = (withStaleRead(operationsOf(events), 3) ?? []).map((operation) => ({ ...operation, key: '<k&>' }));
   const report = checkLinearizability(kvModel, corrupted);
@@ -72,7 +72,7 @@ describe('the picture of a violation', () => {
   const label = ({ input, outcome }: Operation<Parameters<typeof kvModel.describe>[0], unknown>): string =>
     outcome.type === 'done' ? input.type : '?';
 
-  it('names what contradicts and what is stuck', () => {
+  it('identifies the conflicting and the stuck operations', () => {
     const [counterexample] = counterexamples;
     expect(counterexample?.essential.map(label)).toContain('get');
     for (const { input, outcome } of counterexample?.essential ?? []) {
@@ -82,11 +82,11 @@ describe('the picture of a violation', () => {
     expect(page).toContain('class="cross"');
   });
 
-  it('says when it shows only some of the keys', () => {
+  it('indicates when it shows only some of the keys', () => {
     expect(page).toContain('; the first 1 are shown');
   });
 
-  it('escapes what comes from the history', () => {
+  it('escapes content from the history', () => {
     expect(page).toContain('a &lt;b&gt;.jsonl');
     expect(page).toContain('&lt;k&amp;&gt;');
     expect(page).not.toContain('<b>');

@@ -23,7 +23,7 @@ describe('the recorder', () => {
     ]);
   });
 
-  it('keeps an operation open that was given up, or has not returned', () => {
+  it('keeps an abandoned or pending operation open', () => {
     const recorder = new HistoryRecorder<KvInput, KvResult>();
     recorder.invoke('c1', { key: 'a', input: GET }, 1).unknown(6);
     recorder.invoke('c1', { key: 'a', input: GET }, 7);
@@ -39,7 +39,7 @@ describe('the recorder', () => {
     expect(() => handle.done({ type: 'get', value: null }, 3)).toThrow('an operation returns once');
   });
 
-  it('hands out each event as it happens', () => {
+  it('emits each event as it happens', () => {
     const events: HistoryEvent<KvInput, KvResult>[] = [];
     const recorder = new HistoryRecorder<KvInput, KvResult>((event) => events.push(event));
     recorder.invoke('c1', { key: 'a', input: GET }, 1).unknown(2);

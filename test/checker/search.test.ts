@@ -87,13 +87,13 @@ describe('the search', () => {
     expect(search(read(0, 1, [0, 1]), lostWrite(1, 1, 2)).verdict).toBe('violation');
   });
 
-  it('leaves out what was definitely not done', () => {
+  it('omits operations that were definitely not applied', () => {
     const refused: RegisterOperation = { ...write(0, 1, [0, 1]), outcome: { type: 'not-done' } };
     expect(search(refused, read(1, null, [2, 3])).verdict).toBe('linearizable');
     expect(search(refused, read(1, 1, [2, 3])).verdict).toBe('violation');
   });
 
-  it('is undecided when the budget ends first', () => {
+  it('is undecided when the budget is exhausted', () => {
     const operations = [write(0, 1, [0, 1]), write(1, 2, [2, 3]), read(2, 2, [4, 5])];
     expect(searchLinearization(registerModel, operations, 2)).toMatchObject({ verdict: 'undecided', steps: 2 });
   });
@@ -150,7 +150,7 @@ describe('the search', () => {
     expect(process.memoryUsage().heapUsed - before).toBeLessThan(100 * 2 ** 20);
   });
 
-  it('needs no step when versions contradict real time', () => {
+  it('needs no search step when versions contradict real time', () => {
     const get = (id: number, version: number): Operation<KvInput, KvResult> => {
       const result: KvResult = { type: 'get', value: 'a', version };
       const times = { invokedAt: 2 * id, returnedAt: 2 * id + 1, invokedMs: 0 };

@@ -24,7 +24,7 @@ function verdictOf({ operations }: Counterexample<KvState, KvInput, KvResult>, k
 }
 
 describe('a violation', () => {
-  it('is cut down to the first prefix that fails and the answers that contradict each other', () => {
+  it('is shrunk to the first failing prefix and the conflicting replies', () => {
     const recorder = new HistoryRecorder<KvInput, KvResult>();
     let timeMs = 0;
     const run = (client: string, input: KvInput, result: KvResult): void => {
@@ -47,7 +47,7 @@ describe('a violation', () => {
     expect(counterexample.minimal).toBe(true);
   });
 
-  it('needs each of the answers that are left, and no other', () => {
+  it('is minimal: every remaining reply is needed', () => {
     const options = fc.record({ seed: fc.nat(), choice: fc.nat(), lostPerMille: fc.integer({ min: 0, max: 200 }) });
     fc.assert(
       fc.property(options, ({ seed, choice, lostPerMille }) => {

@@ -16,7 +16,7 @@ async function startNode(
   return { server, address: `127.0.0.1:${await server.listen('127.0.0.1:0')}` };
 }
 
-test('a change is not asked of the next node when it may be done already, and its outcome is unknown', async () => {
+test('a change that may have been applied is not retried on the next node, and its outcome is unknown', async () => {
   let calls = 0;
   const dying = await startNode(() => {
     void dying.server.close(0);

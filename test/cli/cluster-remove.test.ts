@@ -77,7 +77,7 @@ test('a node that is gone after a timed-out removal is not removed again', async
   expect(await remove('n3', answers)).toMatchObject({ result: { removed: true } });
 });
 
-test('a node that the cluster never had is refused, and so is one that stays while nothing moves', async () => {
+test('an unknown node is rejected, and so is one whose removal makes no progress', async () => {
   const refused = (node: string, code: ErrorCode): Promise<unknown> =>
     remove(node, { reports: [BEFORE], removals: [code] });
   await expect(refused('n9', 'NOT_A_MEMBER')).rejects.toMatchObject({ code: 'NOT_A_MEMBER' });

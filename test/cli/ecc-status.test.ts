@@ -232,7 +232,7 @@ describe('cluster map', () => {
     expect(lines.at(-1)).toBe('RS(2,1): 1 groups, 2 partitions; map index 9');
   });
 
-  test('is not there in raft mode, nor before the groups are created', () => {
+  test('is unavailable in raft mode and before the groups are created', () => {
     const raft = { ...report([node(1)]), mode: 'raft', map: undefined };
     expect(mapTable(raft)).toMatch(/^raft mode has no cluster map: every node holds every value/);
     expect(mapTable(report([node(1)], reportMap(EMPTY_MAP, 3)))).toMatch(/^the groups have not been created yet/);

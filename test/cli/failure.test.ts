@@ -28,7 +28,7 @@ test.each(ERROR_CODES)('%s has its exit code and its message on stderr', (code) 
   expect(stdout).toBe('');
 });
 
-test('a definite no is no error', () => {
+test('a negative result is not an error', () => {
   expect(report(new NegativeAnswer('no such key: fruit'))).toBe(1);
   expect(stderr).toBe('no such key: fruit\n');
 });
@@ -50,14 +50,14 @@ test('with --json the error is on stdout, for programs', () => {
   expect(stderr).toBe('');
 });
 
-test('what oclif could not make sense of is a usage error, without its colours and extra lines', () => {
+test('an oclif parse error is a usage error, without its colours and extra lines', () => {
   expect(report(new Errors.CLIError('Nonexistent flag: \u001b[31m--bogus\u001b[39m\nSee more help with --help'))).toBe(
     2,
   );
   expect(stderr).toMatch(/^error: Nonexistent flag: --bogus\nSee: dcache .*--help\n$/);
 });
 
-test('an exit that a command asked for is left alone', () => {
+test('an exit requested by a command is passed through', () => {
   expect(report(new Errors.ExitError(0))).toBe(0);
   expect(stderr).toBe('');
 });

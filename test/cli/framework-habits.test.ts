@@ -37,7 +37,7 @@ test.each([
   ['cluster add'],
   ['cluster remove'],
   ['bench report'],
-])('`%s` does not take stdin for the argument that is missing', async (command) => {
+])('`%s` does not read a missing argument from stdin', async (command) => {
   // Standard input may be a value, or the list that a shell loop iterates over.
   const { exitCode, stderr } = await runInProcess(command.split(' '), { input: 'a' });
   expect(stderr).toMatch(/^error: Missing 1 required arg/);

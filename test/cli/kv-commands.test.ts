@@ -156,7 +156,7 @@ test('numbers are incremented and decremented, and values are appended to', asyn
   expect((await dcache(['kv', 'get', 'n'])).out).toBe('75');
 });
 
-test('several keys are set, read and deleted at once', async () => {
+test('several keys are set, read and deleted in one command', async () => {
   expect((await dcache(['kv', 'mset', 'm1=a', 'm2=b=c'])).out).toBe('OK\n');
   expect(await dcache(['kv', 'mget', 'm2', 'none', 'm1'])).toEqual({
     exitCode: 0,
@@ -210,7 +210,7 @@ test('a key of the form key=value is split', async () => {
   expect((await dcache(['kv', 'set', 'a=b'], 'piped')).out).toBe('OK\n');
 });
 
-test('of a key that a file has twice the last value counts, however large the first is', async () => {
+test('the last value of a duplicate key in a file wins, however large the first is', async () => {
   const lines = [
     { key: 'twice', value: 'x'.repeat(4_000_000) },
     { key: 'twice', value: 'small' },
@@ -236,7 +236,7 @@ test('several files are loaded one after the other, if all exist', async () => {
   expect((await dcache(['kv', 'get', 'nut'])).out).toBe('almond');
 });
 
-test('a file in another encoding is loaded if that is named', async () => {
+test('a file in another encoding is loaded if the encoding is specified', async () => {
   const file = join(cluster.folder, 'menu.csv');
   writeFileSync(file, Buffer.from('key;value\r\ndessert;crème\r\n', 'latin1'));
   expect(await dcache(['kv', 'load', file])).toMatchObject({

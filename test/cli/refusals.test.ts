@@ -27,7 +27,7 @@ async function expectFailure(
   expect(answer.stderr, output).not.toMatch(/^ {4}at /m);
 }
 
-test('names the command that was meant', async () => {
+test('suggests the intended command', async () => {
   await expectFailure(
     ['kv', 'gte', 'fruit'],
     2,
@@ -37,7 +37,7 @@ test('names the command that was meant', async () => {
   await expectFailure(['kv', 'frobnicate'], 2, /available: .*kv del, .*kv get, .*kv set/);
 });
 
-test('names the flag or argument that is wrong, and what is allowed', async () => {
+test('reports the invalid flag or argument, and the allowed values', async () => {
   await expectFailure(['kv', 'get', 'fruit', '--tiemout', '5s'], 2, '--tiemout');
   await expectFailure(
     ['kv', 'get', 'fruit', '--timeout', '5'],
@@ -54,11 +54,11 @@ test('names the flag or argument that is wrong, and what is allowed', async () =
   );
 });
 
-test('takes flags from the environment, and says so when one of them is wrong', async () => {
+test('reads flags from the environment, and reports the source of an invalid one', async () => {
   await expectFailure(['node', 'start'], 5, '--log-level is "loud"', { DCACHE_LOG_LEVEL: 'loud' });
 });
 
-test('says which relation a code of ecc mode breaks, and what is only for the other mode', async () => {
+test('reports which constraint an erasure code violates, and options of the other mode', async () => {
   for (const [flags, reason] of [
     ['--mode ecc --k 2 --m 2', 'error: RS(2, 2): k must be a majority of the 4 nodes: choose m below k'],
     ['--mode raft --k 2 --m 1', 'error: --k is "2"; it must be omitted in raft mode: it applies to --mode ecc'],
@@ -77,7 +77,7 @@ test('says which relation a code of ecc mode breaks, and what is only for the ot
   }
 });
 
-test('names file, line, field and what is allowed when a configuration file is wrong', async () => {
+test('reports the file, line, field and allowed values for an invalid configuration file', async () => {
   const tryFile = async (text: string, message: string | RegExp): Promise<void> => {
     writeFileSync(join(folder, 'dcache.yaml'), text);
     await expectFailure(['node', 'start', '--config', 'dcache.yaml'], 5, message);
@@ -95,7 +95,7 @@ test('names file, line, field and what is allowed when a configuration file is w
   await expectFailure(['node', 'start', '--config', 'absent.yaml'], 5, 'error: the configuration file cannot be read:');
 });
 
-test('says how many nodes answered when none does', async () => {
+test('reports how many nodes responded when none does', async () => {
   const addresses = (await freePorts(2)).map((port) => `127.0.0.1:${port}`);
   const env = { DCACHE_ENDPOINTS: addresses.join(',') };
   await expectFailure(['kv', 'get', 'fruit'], 3, `error: none of 2 nodes is reachable: ${addresses.join(', ')}`, env);
@@ -107,7 +107,7 @@ test('shows the stack trace with --debug', async () => {
   expect(stderr).toMatch(/^ {4}at /m);
 });
 
-test('answers programs in JSON', async () => {
+test('reports errors in JSON for scripts', async () => {
   const { exitCode, stdout } = await runInProcess(['node', 'start', '--mode', 'mirror', '--json']);
   expect(exitCode).toBe(5);
   expect(JSON.parse(stdout)).toMatchObject({

@@ -17,7 +17,7 @@ const init = (...args: string[]): Promise<CommandResult> => runInProcess(['tls',
 const certificate = (name: string): X509Certificate =>
   new X509Certificate(readFileSync(join(folder, 'tls', `${name}.pem`)));
 
-test('nodes are added, and renewed with the hosts that they have', async () => {
+test('nodes are added, and renewed with their existing hosts', async () => {
   const first = await init('n1=10.0.0.1,cache1.example.com', 'n2=10.0.0.2');
   expect(first).toMatchObject({ exitCode: 0, stderr: '' });
   expect(first.stdout).toMatch(/^tls has certificates for n1, n2, admin\./);

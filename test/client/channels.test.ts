@@ -54,14 +54,14 @@ test("applications receive each other's messages, decoded by their codec", async
   const stop = await a?.subscribe('news', (value, channel) => received.push([value, channel]));
   await a?.subscribe({ pattern: 'n*' }, (value, channel) => received.push(['by pattern', value, channel]));
   expect(await b?.publish('news', { price: 7 })).toBe(2);
-  await waitFor('both have received it', () => received.length === 2);
+  await waitFor('both subscribers have received the message', () => received.length === 2);
   expect(received).toContainEqual([{ price: 7 }, 'news']);
   expect(received).toContainEqual(['by pattern', { price: 7 }, 'news']);
   await stop?.();
   expect(await b?.publish('news', 8)).toBe(1);
 });
 
-test('a subscriber moves to another node when its node dies, and learns that it may have missed messages', async () => {
+test('a subscriber fails over when its node dies, and is notified that it may have missed messages', async () => {
   const [one, other] = await openNodes(2);
   const endpoints = [one?.address ?? '', other?.address ?? ''];
   const [listener, publisher] = [clientOf<string>({ endpoints }), clientOf<string>({ endpoints: endpoints.slice(1) })];
@@ -73,9 +73,9 @@ test('a subscriber moves to another node when its node dies, and learns that it 
     () => missed++,
   );
   await one?.stop();
-  await waitFor('it listens again', () => missed === 1);
+  await waitFor('the client has resubscribed', () => missed === 1);
   expect(await publisher.publish('news', 'still here')).toBe(1);
-  await waitFor('it has received that', () => received.length === 1);
+  await waitFor('the client has received the message', () => received.length === 1);
 });
 
 test('an undecodable message is reported, and a forbidden channel is refused', async () => {
@@ -98,7 +98,7 @@ test('an undecodable message is reported, and a forbidden channel is refused', a
     ({ code }) => reported.push(code),
   );
   await bytes.publish('shop:1', Buffer.from([0xff]));
-  await waitFor('it is notified', () => reported.length === 1);
+  await waitFor('the client is notified', () => reported.length === 1);
   expect(reported).toEqual(['VALUE_UNREADABLE']);
   await expect(texts.subscribe('bank', () => undefined)).rejects.toMatchObject({ code: 'NOT_ALLOWED' });
   await expect(texts.publish('bank', '1')).rejects.toMatchObject({ code: 'NOT_ALLOWED' });
@@ -120,7 +120,7 @@ test('a client that tries several nodes subscribes once, at the one that it reac
     () => missed++,
   );
   for (const node of nodes.slice(0, 3).reverse()) await node.stop();
-  await waitFor('it listens again', () => missed > 0);
+  await waitFor('the client has resubscribed', () => missed > 0);
   expect([await client.publish('news', 'once'), missed]).toEqual([1, 1]);
 });
 
@@ -130,5 +130,5 @@ test('a message may be large', async () => {
   let received = '';
   await client.subscribe('news', (text) => (received = text));
   expect(await client.publish('news', 'x'.repeat(2_000_000))).toBe(1);
-  await waitFor('it has received that', () => received.length === 2_000_000);
+  await waitFor('the client has received the message', () => received.length === 2_000_000);
 });

@@ -14,7 +14,7 @@ beforeEach(() => {
   table.update(eccTopology([], 2, PRIMARIES, 5));
 });
 
-test('a key has the primary of its slot, keys with one tag have one', () => {
+test('a key maps to the primary of its slot, and keys with one hash tag share a primary', () => {
   expect(table.primaryFor(get('bar'))).toBe('n2:1');
   expect(table.primaryFor(get('foo'))).toBe('n2:2');
   expect(table.primaryFor(get('{foo}.1'))).toBe('n2:2');

@@ -70,14 +70,14 @@ test('a request about a key goes straight to the primary of its slot', async () 
   expect(nodes.every((node) => keysOf(node).length > 0)).toBe(true);
 });
 
-test('what is not about one key goes to the node in use', async () => {
+test('a request without a single key goes to the current node', async () => {
   await client.mget(KEYS);
   await client.count();
   const counts = nodes.map(({ received }) => received.filter(({ type }) => type === 'count').length);
   expect(counts).toEqual([1, 0, 0]);
 });
 
-test('a primary is connected to while the node in use takes the first requests to it', async () => {
+test('the current node handles the first requests while the client connects to a primary', async () => {
   const [first, second] = nodes as [FakeNode, FakeNode];
   const [key = ''] = KEYS.filter((other) => primaryOf(other) === second.address);
   const newClient = await connected();
@@ -103,13 +103,13 @@ test('a new map is followed as soon as a node sends it', async () => {
   mapIndex = 2;
   const acting = primaries({ 1: 2 });
   announce(nodes, acting);
-  await waitFor('the old primary is left', () => nodes[1]?.sessions === 0);
+  await waitFor('the old primary is disconnected', () => nodes[1]?.sessions === 0);
   for (const node of nodes) node.received.length = 0;
   await client.mget(KEYS);
   for (const node of nodes) expect(keysOf(node)).toEqual(KEYS.filter((key) => primaryOf(key, acting) === node.address));
 });
 
-test('a node that says it is not the primary is not asked about its slots again', async () => {
+test('a node that reports it is not the primary gets no more requests for those slots', async () => {
   const [, second] = nodes as [FakeNode, FakeNode];
   second.answer = () => Promise.reject(new DcacheError('WRONG_NODE', 'this node is not the primary of that slot'));
   await client.mset(KEYS.map((key) => [key, 'value']));

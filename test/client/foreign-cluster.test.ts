@@ -32,7 +32,7 @@ test('moves on to a node of its own cluster, and writes nothing to the other', a
   await client.close();
 });
 
-test('is refused by the node as well, from the first message on', async () => {
+test('is also rejected by the node, from the first message', async () => {
   const stranger = await start(THEIRS);
   const session = new SessionClient(
     stranger.address,
@@ -47,7 +47,7 @@ test('is refused by the node as well, from the first message on', async () => {
   session.close();
 });
 
-test('has nothing wait at a node that may be founding another cluster', async () => {
+test('queues no requests at a node that may be founding another cluster', async () => {
   const stranger = await start('');
   const session = new SessionClient(
     stranger.address,
@@ -62,7 +62,7 @@ test('has nothing wait at a node that may be founding another cluster', async ()
   session.close();
 });
 
-test('takes nodes that do not name their cluster, as those of release 0.1', async () => {
+test('accepts nodes that report no cluster id, as in release 0.1', async () => {
   const [first, old] = [await start(OURS), await start('')];
   old.clusterId = OURS;
   const client = new DcacheClient({ endpoints: [first, old].map(({ address }) => address) });

@@ -56,12 +56,12 @@ function held<V>(value: V): {
   return { produce: () => (started++, made), finish: () => finish(), started: () => started };
 }
 
-describe('a computation that does not end', () => {
+describe('a computation that never completes', () => {
   test('is abandoned by callers with a timeout, and the next caller computes again', async () => {
     const client = clientOf();
     const lost = held('never');
     client.getOrSet('price', lost.produce).catch(() => undefined);
-    await waitFor('it has begun', () => lost.started() === 1);
+    await waitFor('the computation has started', () => lost.started() === 1);
     const late = client.getOrSet('price', () => '5', { timeoutMs: 50 });
     await expect(late).rejects.toMatchObject({ code: 'DEADLINE_EXCEEDED' });
     expect(await client.getOrSet('price', () => '6')).toBe('6');
@@ -88,14 +88,14 @@ test('a slow computation is still awaited by its caller, and gives its value to 
   const [slow, other] = [held('report'), held('never')];
   const first = client.getOrSet('slow', slow.produce);
   const second = client.getOrSet('slow', other.produce);
-  await waitFor('the second one helps himself', () => other.started() === 1);
+  await waitFor('the second caller computes the value itself', () => other.started() === 1);
   slow.finish();
   expect(await Promise.all([first, second])).toEqual(['report', 'report']);
   expect(await client.get('slow', { timeoutMs: MAX_WAIT_MS })).toBe('report');
 });
 
 describe('callers of one computation', () => {
-  test('have an object each', async () => {
+  test('each get their own object', async () => {
     const client = clientOf({ codec: jsonCodec });
     const user = (): Promise<unknown> => client.getOrSet('user', () => ({ roles: ['reader'] }));
     for (const round of ['computed', 'cached']) {
@@ -105,7 +105,7 @@ describe('callers of one computation', () => {
     }
   });
 
-  test('have bytes each', async () => {
+  test('each get their own buffer', async () => {
     const client = clientOf({ codec: bufferCodec });
     const read = (): Promise<Buffer> => client.getOrSet('bytes', () => Buffer.from('abc'));
     const [one, other] = await Promise.all([read(), read()]);
@@ -121,11 +121,11 @@ describe('a key that is written to while its value is computed', () => {
     ['deleted in a transaction', (client) => client.transaction().delete('other').delete('row').execute()],
     ['set and deleted', (client) => client.set('row', 'x').then(() => client.delete('row'))],
   ];
-  test.each(invalidations)('%s: does not get the old one back', async (_, invalidate) => {
+  test.each(invalidations)('%s: the stale value is not restored', async (_, invalidate) => {
     const client = clientOf();
     const old = held('old');
     const first = client.getOrSet('row', old.produce);
-    await waitFor('it has begun', () => old.started() === 1);
+    await waitFor('the computation has started', () => old.started() === 1);
     await invalidate(client);
     const next = client.getOrSet('row', () => 'new');
     expect(await next).toBe('new');
@@ -135,25 +135,25 @@ describe('a key that is written to while its value is computed', () => {
     expect(await client.get('row')).toBeUndefined();
   });
 
-  test('set: its new value is what the caller gets', async () => {
+  test('set: the caller gets the new value', async () => {
     const client = clientOf();
     const old = held('old');
     const first = client.getOrSet('row', old.produce);
-    await waitFor('it has begun', () => old.started() === 1);
+    await waitFor('the computation has started', () => old.started() === 1);
     await client.set('row', 'new');
     old.finish();
     expect(await first).toBe('new');
   });
 });
 
-describe('without the help of the cache', () => {
+describe('when the cache cannot be used', () => {
   test('values are computed while no node answers', async () => {
     const client = clientOf();
     await node.kill();
     expect(await client.getOrSet('report', () => 'made')).toBe('made');
   });
 
-  test('what is too large to be stored is returned', async () => {
+  test('a value too large to store is still returned', async () => {
     const client = clientOf();
     const large = 'x'.repeat(LIMITS.maxValueBytes + 1);
     expect((await client.getOrSet('export', () => large)).length).toBe(large.length);

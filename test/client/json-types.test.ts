@@ -27,7 +27,7 @@ function compileErrorsIn(file: string): CompileError[] {
 }
 
 test.each(fileNames.map((file) => [basename(file), file]))(
-  '%s compiles, but for the lines that say why they are refused',
+  '%s compiles, except for the lines annotated as errors',
   (_, file) => {
     const expected = readFileSync(file, 'utf8')
       .split('\n')

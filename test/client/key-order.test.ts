@@ -35,7 +35,7 @@ test('a small value does not overtake a large one, and other keys do not wait', 
   expect(writes()[0]).toBe('b 1');
 });
 
-test('a write that is tried again is not overtaken by a later one', async () => {
+test('a retried write is not overtaken by a later one', async () => {
   await begin();
   const answers = mapAnswers();
   let refusals = 2;

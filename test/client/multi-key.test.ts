@@ -18,7 +18,7 @@ afterEach(() => node.kill());
 test.each([
   ['of the call', {}, { timeoutMs: 200 }],
   ['of the client, without an answer to any key', { timeoutMs: 200 }, undefined],
-])('the time %s is for all keys', async (_, clientOptions, callOptions) => {
+])('the time %s applies to all keys', async (_, clientOptions, callOptions) => {
   const client = new DcacheClient({ endpoints: [node.address], ...clientOptions });
   await client.count({ timeoutMs: MAX_WAIT_MS });
   node.answer = () => new Promise(() => undefined);
@@ -40,7 +40,7 @@ test.each([
   await client.close();
 });
 
-test('a call may take longer than the time of the client while keys are answered, and not longer than its own', async () => {
+test('a call may exceed the client timeout while keys are answered, but not its own timeout', async () => {
   const TIME_MS = 500;
   const answered = async (options: CallOptions | undefined): Promise<void> => {
     let nowMs = 0;

@@ -79,7 +79,7 @@ async function initiallyBusy(node: FakeNode): Promise<string> {
   return `127.0.0.1:${(server.address() as AddressInfo).port}`;
 }
 
-describe('a request that is definitely not done', () => {
+describe('a request that is definitely not applied', () => {
   test.each<ErrorCode>(['NO_LEADER', 'OVERLOADED', 'SHUTTING_DOWN'])('is sent again after %s', async (code) => {
     const node = await fakeNode(failingOnce(code));
     const client = clientOf([node]);
@@ -104,7 +104,7 @@ describe('a request that is definitely not done', () => {
     expect((await clientOf([await initiallyBusy(node)]).set('key', 'v')).applied).toBe(true);
   });
 
-  test('fails at once when every node says that too few are up', async () => {
+  test('fails immediately when every node reports that too few are up', async () => {
     const tooFew: Answer = () => {
       throw new DcacheError('NOT_ENOUGH_NODES', '1 of 3 nodes up, 2 needed');
     };
@@ -122,7 +122,7 @@ describe('a request that is definitely not done', () => {
     expect(node.received.length).toBeGreaterThan(1);
   });
 
-  test('is not sent again when it is wrong', async () => {
+  test('is not retried if it is invalid', async () => {
     const node = await fakeNode(() => {
       throw new DcacheError('INVALID_ARGUMENT', 'made up by the test');
     });
@@ -148,13 +148,13 @@ describe('a connection that breaks while requests are in flight', () => {
     expect(other.received).toHaveLength(0);
   });
 
-  test('does not bother a read, which is sent to another node', async () => {
+  test('does not fail a read, which is retried on another node', async () => {
     const { answer, other } = await broken((client) => client.get('key'));
     expect(await answer).toBeUndefined();
     expect(other.received).toHaveLength(1);
   });
 
-  test('does not bother a write either with retryUnknownWrites', async () => {
+  test('does not fail a write either with retryUnknownWrites', async () => {
     const { answer, other } = await broken((client) => client.set('key', 'v'), { retryUnknownWrites: true });
     expect(await answer).toMatchObject({ applied: true });
     expect(other.received).toHaveLength(1);
@@ -188,7 +188,7 @@ describe('a deadline', () => {
     expect(reported).toBe(123_456);
   });
 
-  test('holds for one request and leaves the others alone', async () => {
+  test('applies to one request and does not affect the others', async () => {
     const answers = mapAnswers();
     const node = await fakeNode((request, ms) =>
       request.type === 'count' ? never(request, ms) : answers(request, ms),
@@ -223,19 +223,19 @@ describe('an AbortSignal', () => {
     await expect(answer).rejects.toMatchObject({ code });
   });
 
-  test('ends the tries of a request', async () => {
+  test('stops the retries of a request', async () => {
     const node = await fakeNode(() => {
       throw new DcacheError('NO_LEADER', 'no leader elected yet');
     });
     const controller = new AbortController();
     const answer = clientOf([node], { timeoutMs: 60_000 }).get('key', { signal: controller.signal });
     answer.catch(() => undefined);
-    await waitFor('a second try', () => node.received.length >= 2);
+    await waitFor('the request is retried', () => node.received.length >= 2);
     controller.abort();
     await expect(answer).rejects.toMatchObject({ code: 'CANCELLED' });
   });
 
-  test('of one caller of getOrSet ends its wait and not the work that others wait for', async () => {
+  test('of one getOrSet caller cancels its wait, but not the shared computation', async () => {
     const client = clientOf([await fakeNode()]);
     let produce: (value: string) => void = () => undefined;
     const made = new Promise<string>((resolve) => (produce = resolve));
@@ -265,10 +265,10 @@ describe('close', () => {
     release();
     expect(await answer).toBe(7);
     await closed;
-    await waitFor('the node sees the end of the session', () => node.sessions === 0);
+    await waitFor('the node sees the session close', () => node.sessions === 0);
   });
 
-  test('of a client that was never used does nothing, twice', async () => {
+  test('of an unused client is a no-op, even when repeated', async () => {
     const client = new DcacheClient({ endpoints: [await unreachable()] });
     await client.close();
     await client.close();
@@ -281,7 +281,7 @@ test.each<[string, DcacheClientOptions]>([
   ['an endpoint with port 0', { endpoints: ['localhost:0'] }],
   ['a timeout of 0', { timeoutMs: 0 }],
   ['a timeout that is no number', { timeoutMs: NaN }],
-])('a client with %s cannot be made', (_name, options) => {
+])('a client with %s cannot be created', (_name, options) => {
   expect(() => new DcacheClient(options)).toThrow(expect.objectContaining({ code: 'CONFIG_INVALID' }));
 });
 

@@ -9,7 +9,7 @@ function roundOf(...codes: ErrorCode[]): Round {
   return round;
 }
 
-test('is final when every node lacks others or does not answer', () => {
+test('is final when every node reports missing peers or does not respond', () => {
   expect(roundOf('UNREACHABLE', 'NOT_ENOUGH_NODES').isFinal).toBe(true);
   expect(roundOf('UNREACHABLE', 'NO_LEADER', 'UNREACHABLE').isFinal).toBe(false);
   expect(roundOf('SHUTTING_DOWN').isFinal).toBe(false);
@@ -27,7 +27,7 @@ test("reports a node's error in preference to another's silence", () => {
   expect(roundOf('NO_LEADER', 'NOT_ENOUGH_NODES', 'UNREACHABLE').verdict().message).toBe('NOT_ENOUGH_NODES of n2');
 });
 
-test('prefers the node that sees the most peers if several lack nodes', () => {
+test('prefers the node that sees the most peers if several report missing nodes', () => {
   const reported = (...messages: string[]): string => {
     const round = new Round();
     messages.forEach((message, i) => round.add(`n${i}:1`, new DcacheError('NOT_ENOUGH_NODES', message)));

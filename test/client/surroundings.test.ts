@@ -44,7 +44,7 @@ async function outputOf(node: FakeNode, program: string, whileRunning?: () => Pr
   return stdout;
 }
 
-test('an answer that has come while the program was busy counts, however late it is read', async () => {
+test('a reply that arrived while the application was busy is accepted, however late it is read', async () => {
   const { node, client } = await nodeAndClient();
   const program = `
     await client.count();
@@ -64,7 +64,7 @@ test('an answer that has come while the program was busy counts, however late it
   expect(await outputOf(node, program, untilReplied)).toBe('50\n');
 });
 
-test('while a test has the timers, requests are answered and time out, before and after it has moved them', async () => {
+test('with fake timers, requests are answered and time out, before and after the timers advance', async () => {
   const { node } = await nodeAndClient();
   const answers = mapAnswers();
   node.answer = (request, timeoutMs) =>

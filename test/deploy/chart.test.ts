@@ -234,7 +234,7 @@ describe('the chart', needs('Helm', HAS_HELM), () => {
       expect(await renderSubchart(installed(SHAPE))).not.toContain('shop-dcache');
     });
 
-    it('is upgraded unless it needs more disk than before and than its claims have', async () => {
+    it('is upgraded unless its disk requirement grows beyond its volume claims', async () => {
       const more = 'dcache.resources.limits.memory=8Gi';
       const before = installed({ ...SHAPE, 'dcache/disk-mib': '1140' });
       const spec = { resources: { requests: { storage: '8Gi' } } };

@@ -169,7 +169,7 @@ describe('the manifests for Kubernetes', () => {
     for (const { spec } of services) expect(spec.ports).toContainEqual({ name: 'sentinel', port: 7701 });
   });
 
-  it('ask for what nodes answer, and let a drain evict one at a time', () => {
+  it('probe endpoints that nodes serve, and let a drain evict one pod at a time', () => {
     for (const { httpGet } of [container?.livenessProbe, container?.readinessProbe].flatMap((probe) => probe ?? [])) {
       expect(ROUTES[httpGet.path]?.needs).toBeUndefined();
       expect(container?.ports.find(({ name }) => name === httpGet.port)?.containerPort).toBe(7401);
@@ -198,7 +198,7 @@ describe('the service managers', () => {
     expect(unit).toMatch(/^Environment=DCACHE_SUPERVISED=true$/m);
   });
 
-  it('never stops all of them by a command that the manual names for starting them', () => {
+  it('never stop all nodes through a documented start command', () => {
     const pages = ['README.md', 'deploy/README.md', 'deploy/compose.ecc.yaml', 'deploy/compose.raft.yaml'];
     const manual = [...pages, 'docs/operations/deployment.md', 'docs/operations/upgrade.md'].map(read).join('\n');
     const commands = manual.match(/docker compose -f \S+ up .*/g) ?? [];
@@ -228,7 +228,7 @@ describe('the image', () => {
     expect(redisSentinel).toMatchObject({ listen: '127.0.0.1:7701', isRequested: false });
   });
 
-  it('is made of what a fresh clone has', () => {
+  it('builds from the files of a fresh clone', () => {
     const names = (path: string): string[] => read(path).match(/^[^#\s].*$/gm) ?? [];
     const left = names('.dockerignore').map((name) => name.replace('**/', ''));
     for (const made of names('.gitignore')) expect(left).toContain(made.replace(/\/$/, ''));
@@ -242,7 +242,7 @@ describe('the image', () => {
     expect((JSON.parse(check) as string[])[2]).toContain('://127.0.0.1:7401/healthz');
   });
 
-  it('is tried by the hosted checks, on every version of Node that is supported', () => {
+  it('is tested in CI on every supported Node version', () => {
     const { jobs } = parse(read('.github/workflows/ci.yml')) as {
       readonly jobs: {
         readonly gate: { readonly strategy: { readonly matrix: { readonly node: readonly string[] } } };

@@ -60,7 +60,7 @@ test.each([...rules.map(({ alert, expr }) => [alert, expr] as const), ...queries
 );
 
 test.each(rules.filter(({ expr }) => expr.includes('increase(')).map(({ alert, expr }) => [alert, expr] as const))(
-  '%s sees the first event: a node that has just begun counts from 0',
+  '%s detects the first event: a newly started node counts from 0',
   (_, expr) => {
     const exposed = renderRecorded(new MetricsRecorder()).split('\n');
     for (const [, counter = ''] of expr.matchAll(/increase\((\w+(?:\{[^}]*\})?)\[/g))
@@ -79,7 +79,7 @@ test('each alert names its paragraph in the manual, and each paragraph has its a
 
 const hasPromtool = spawnSync('promtool', ['--version']).status === 0;
 
-test('promtool takes the rules, and the queries of the dashboard', needs('promtool', hasPromtool), () => {
+test('promtool accepts the rules and the dashboard queries', needs('promtool', hasPromtool), () => {
   const folder = mkdtempSync(join(tmpdir(), 'dcache-test-'));
   try {
     const asRules = queries.map(([, expr], i) => {

@@ -116,6 +116,6 @@ test.for([
   'npm run bench -- nothing',
   'DCACHE_MAXMEMORY=1gb',
   'for i in 1 2; do',
-])('a mistake is noticed: %s', (text) => {
+])('an error is detected: %s', (text) => {
   expect(checkShell(text)).toHaveLength(1);
 });

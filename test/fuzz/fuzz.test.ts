@@ -25,11 +25,11 @@ test.each([
   [['--seed=-1'], '--seed is a whole number, not "-1"'],
   [['--runs', '0'], '--runs is an integer from 1, not "0"'],
   [['--seconds', 'soon'], '--seconds is a number above 0, not "soon"'],
-])('%j cannot be used', (args, reason) => {
+])('%j is rejected', (args, reason) => {
   expect(parseArguments(args)).toEqual(typeof reason === 'string' ? reason : expect.stringMatching(reason));
 });
 
-test('one parser and a seed are one round, for which no time is given', () => {
+test('one parser with a seed runs a single round, without a time budget', () => {
   const parsed = parseArguments(['--only', 'Raft-message', '--seed', '9', '--runs', '10']);
   expect(parsed).toMatchObject({ seed: 9, runs: 10, seconds: undefined });
   expect(parsed).toHaveProperty('targets.length', 1);

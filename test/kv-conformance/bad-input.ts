@@ -66,13 +66,13 @@ export function badInput({ library: client, bytes, endpoints }: KvContext): void
     refuses((key) => client().increment(key, by), { code: 'INVALID_ARGUMENT' }),
   );
 
-  test('a sum beyond 64 bits, and says so', async () => {
+  test('a sum that overflows 64 bits, and reports the reason', async () => {
     const key = freshKey();
     await client().set(key, (2n ** 63n - 1n).toString());
     expect((await failure(client().increment(key))).message).toContain('64 bits');
   });
 
-  test('a decrement by the smallest integer, whose negative does not exist', () =>
+  test('a decrement by the minimum integer, whose negation overflows', () =>
     refuses((key) => client().decrement(key, -(2n ** 63n)), { code: 'INVALID_ARGUMENT' }));
 
   test.each([0, -1, 1.5, 2 ** 53, untyped<number>('1')])('a condition on version %s', async (ifVersion) => {
@@ -80,18 +80,18 @@ export function badInput({ library: client, bytes, endpoints }: KvContext): void
     await refuses((key) => client().delete(key, { ifVersion }), { code: 'INVALID_ARGUMENT' });
   });
 
-  test('options that exclude each other', async () => {
+  test('mutually exclusive options', async () => {
     const code = 'INVALID_ARGUMENT';
     await refuses((key) => client().set(key, 'v', { nx: true, xx: true }), { code });
     await refuses((key) => client().set(key, 'v', { nx: true, ifVersion: 1 }), { code });
     await refuses((key) => client().set(key, 'v', { keepTtl: true, ttlMs: 1 }), { code });
   });
 
-  test.each([7, null, undefined, {}, Buffer.from('v')])('%s where a string is asked for', (value) =>
+  test.each([7, null, undefined, {}, Buffer.from('v')])('%s where a string is expected', (value) =>
     refuses((key) => client().set(key, untyped(value)), { code: 'INVALID_ARGUMENT' }),
   );
 
-  test.each([7, null, undefined, 'v', [1]])('%s where a Buffer is asked for', (value) =>
+  test.each([7, null, undefined, 'v', [1]])('%s where a Buffer is expected', (value) =>
     refuses((key) => bytes().set(key, untyped(value)), { code: 'INVALID_ARGUMENT' }),
   );
 

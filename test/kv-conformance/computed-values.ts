@@ -30,15 +30,18 @@ export function computedValues({ client, library, singleNodeClients }: KvContext
     ['set and deleted', (other, key) => other.set(key, 'new').then(() => other.delete(key))],
     ['set, and its time is over', (other, key) => other.set(key, 'new').then(() => other.expireAt(key, 1))],
   ];
-  test.each(invalidations)('a key that another client has %s does not get the old value back', async (_, write) => {
-    for (const number of [0, 1, 2]) {
-      const key = freshKey();
-      const given = await computed(key, 'old', () => write(stranger(number), key));
-      expect(given).toEqual(['old', undefined]);
-      // From then on it is computed and stored like any other value.
-      expect(await computed(key, 'newer', () => Promise.resolve())).toEqual(['newer', 'newer']);
-    }
-  });
+  test.each(invalidations)(
+    'a key that another client has %s is not overwritten with the stale value',
+    async (_, write) => {
+      for (const number of [0, 1, 2]) {
+        const key = freshKey();
+        const given = await computed(key, 'old', () => write(stranger(number), key));
+        expect(given).toEqual(['old', undefined]);
+        // From then on it is computed and stored like any other value.
+        expect(await computed(key, 'newer', () => Promise.resolve())).toEqual(['newer', 'newer']);
+      }
+    },
+  );
 
   test('the same holds for large values', async () => {
     const [key, large] = [freshKey(), 'x'.repeat(LIMITS.largeValueBytes + 1)];
@@ -51,12 +54,12 @@ export function computedValues({ client, library, singleNodeClients }: KvContext
     expect(await computed(key, 'old', () => stranger(1).flush())).toEqual(['old', undefined]);
   });
 
-  test('a value that another client has set is what both get', async () => {
+  test('both clients get the value that the other client has set', async () => {
     const key = freshKey();
     expect(await computed(key, 'old', () => stranger(1).set(key, 'new'))).toEqual(['new', 'new']);
   });
 
-  test('what happens to other keys does not matter', async () => {
+  test('changes to other keys have no effect', async () => {
     const key = freshKey();
     const others = Array.from({ length: 100 }, (_, i) => `${key}/${i}`);
     expect(await computed(key, 'made', () => stranger(1).mdel(others))).toEqual(['made', 'made']);

@@ -46,16 +46,16 @@ export function earlierValues({ client, bytes, library, redis }: KvContext, befo
   const versions = (): Promise<(number | undefined)[]> =>
     Promise.all(keys.map(async (key) => (await library().getWithVersion(key))?.version));
 
-  test('every value is as it was', async () => {
+  test('every value is unchanged', async () => {
     expect(await client().mget(keys)).toEqual(values);
     expect(await Promise.all(keys.map((key) => client().get(key)))).toEqual(values);
   });
 
-  test('every version is as it was', async () => {
+  test('every version is unchanged', async () => {
     expect(await versions()).toEqual(before.versions);
   });
 
-  test('a scan gives every key once, with its value', async () => {
+  test('a scan returns every key once, with its value', async () => {
     const found = await collect(client().scan({ prefix: `${prefix}/`, pageSize: 100 }));
     expect(found.map(({ key, value }) => [key, value]).sort()).toEqual([...entries].sort());
   });

@@ -27,7 +27,7 @@ export function hashes({ redis, endpoints }: KvContext): void {
     }
   });
 
-  test('increments of one field that are made at the same time are all counted', async () => {
+  test('concurrent increments of one field are all counted', async () => {
     const key = freshKey();
     await redis().setFields(key, manyFields());
     const answers = await Promise.all(Array.from({ length: 50 }, () => redis().incrementField(key, 'count')));
@@ -35,7 +35,7 @@ export function hashes({ redis, endpoints }: KvContext): void {
     expect(await redis().getFields(key, ['count'])).toEqual(['50']);
   });
 
-  test('the client library says that it is one, and deletes it', async () => {
+  test('the client library reports a key as a hash, and deletes it', async () => {
     const key = freshKey();
     await redis().setFields(key, { a: '1' });
     const library = new DcacheClient({ endpoints: [...endpoints()], timeoutMs: 15_000 });

@@ -64,7 +64,7 @@ export function lifetimes({ client }: KvContext): void {
     expect(await client().ttl(other)).toBeNull();
   });
 
-  test('expire gives a key a time to live and leaves the value', async () => {
+  test('expire sets a TTL and preserves the value', async () => {
     const key = freshKey();
     await client().set(key, 'v');
     expect(await client().expire(key, LONG_MS)).toBe(true);

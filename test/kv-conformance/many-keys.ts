@@ -8,7 +8,7 @@ export function manyKeys({ client, bytes, library, endpoints, manyKeys: largest 
   const numbered = (prefix: string, count: number): [string, string][] =>
     Array.from({ length: count }, (_, i) => [`${prefix}/${String(i).padStart(5, '0')}`, `value ${i}`]);
 
-  test('mset, mget and mdel answer in the order of the keys', async () => {
+  test('mset, mget and mdel return results in key order', async () => {
     const [a, b, missing] = [freshKey('a'), freshKey('b'), freshKey('missing')];
     await client().mset([[a, '1'], [b, '2']]); // prettier-ignore
     expect(await client().mget([b, missing, a, b])).toEqual(['2', undefined, '1', '2']);
@@ -16,20 +16,20 @@ export function manyKeys({ client, bytes, library, endpoints, manyKeys: largest 
     expect(await client().mget([a, b])).toEqual([undefined, '2']);
   });
 
-  test('no keys at all are fine', async () => {
+  test('an empty key list is accepted', async () => {
     expect(await client().mset([])).toEqual([]);
     expect(await client().mget([])).toEqual([]);
     expect(await client().mdel([])).toEqual([]);
   });
 
-  test('mset takes a time to live for all its keys', async () => {
+  test('mset applies a TTL to all its keys', async () => {
     const [a, b] = [freshKey(), freshKey()];
     await client().mset([[a, '1'], [b, '2']], { ttlMs: 600_000 }); // prettier-ignore
     expect(await client().ttl(a)).toBeGreaterThan(0);
     expect(await client().ttl(b)).toBeGreaterThan(0);
   });
 
-  test('a key that fails does not keep the others from being set', async () => {
+  test('a failed key does not prevent the others from being set', async () => {
     const good = freshKey();
     const error = await failure(client().mset([['', 'x'], [good, 'y']])); // prettier-ignore
     expect(error).toBeInstanceOf(DcacheBatchError);
@@ -37,7 +37,7 @@ export function manyKeys({ client, bytes, library, endpoints, manyKeys: largest 
     expect(await client().get(good)).toBe('y');
   });
 
-  test(`${largest} keys at a time are no trouble`, async () => {
+  test(`${largest} keys in one call are accepted`, async () => {
     const prefix = freshKey('many');
     const entries = numbered(prefix, largest);
     await client().mset(entries, { timeoutMs: 60_000 });
@@ -45,7 +45,7 @@ export function manyKeys({ client, bytes, library, endpoints, manyKeys: largest 
     expect((await collect(client().keys({ prefix }))).sort()).toEqual(entries.map(([key]) => key));
   });
 
-  test.each([1, 7, 1_000])('a scan by pages of %i gives every key of the prefix once', async (pageSize) => {
+  test.each([1, 7, 1_000])('a scan with page size %i returns every key with the prefix once', async (pageSize) => {
     const prefix = freshKey('scan');
     const entries = numbered(prefix, 25);
     await client().mset(entries);
@@ -68,7 +68,7 @@ export function manyKeys({ client, bytes, library, endpoints, manyKeys: largest 
     expect(await collect(client().scan({ prefix: freshKey('none') }))).toEqual([]);
   });
 
-  test('a scan without a prefix gives every key', async () => {
+  test('a scan without a prefix returns every key', async () => {
     const keys = numbered(freshKey('all'), 3);
     await client().mset(keys);
     const all = await collect(client().keys({ keyType: 'bytes' }));
@@ -77,7 +77,7 @@ export function manyKeys({ client, bytes, library, endpoints, manyKeys: largest 
     expect(keys.every(([key]) => texts.has(key))).toBe(true);
   });
 
-  test('a scan that is broken off asks for no further pages', async () => {
+  test('an abandoned scan requests no further pages', async () => {
     const prefix = freshKey('scan');
     await client().mset(numbered(prefix, 5));
     for await (const { key } of client().scan({ prefix, pageSize: 2 })) {
@@ -102,7 +102,7 @@ export function manyKeys({ client, bytes, library, endpoints, manyKeys: largest 
     expect(steady.filter(([key]) => !found.has(key))).toEqual([]);
   });
 
-  test('large values make small pages', async () => {
+  test('large values reduce the page size', async () => {
     const prefix = freshKey('large');
     const value = Buffer.alloc(LIMITS.maxScanPageBytes / 2 + 1, 1);
     for (let i = 0; i < 4; i++) await bytes().set(`${prefix}/${i}`, value);
@@ -135,14 +135,14 @@ export function manyKeys({ client, bytes, library, endpoints, manyKeys: largest 
     expect(await client().get(key)).toBeUndefined();
   });
 
-  test('flush says how many keys there were', async () => {
+  test('flush returns the number of deleted keys', async () => {
     await library().set(freshKey(), 'v');
     const count = await library().count();
     expect(await library().flush()).toBe(count);
     expect(await library().flush()).toBe(0);
   });
 
-  test('getOrSet stores what was made, once for all who ask at the same time', async () => {
+  test('getOrSet computes and stores the value once for all concurrent callers', async () => {
     const key = freshKey();
     let made = 0;
     const produce = (): string => `made ${++made}`;
@@ -155,7 +155,7 @@ export function manyKeys({ client, bytes, library, endpoints, manyKeys: largest 
     expect(await client().ttl(key)).toBeGreaterThan(0);
   });
 
-  test('of two clients that make a value at the same time both get the one that was stored', async () => {
+  test('two clients that compute a value concurrently both get the stored one', async () => {
     const key = freshKey();
     const other = new DcacheClient({ endpoints: endpoints(), timeoutMs: 15_000 });
     const answers = await Promise.all([library().getOrSet(key, () => 'a'), other.getOrSet(key, () => 'b')]);
@@ -164,7 +164,7 @@ export function manyKeys({ client, bytes, library, endpoints, manyKeys: largest 
     await other.close();
   });
 
-  test('getOrSet stores nothing when the value cannot be made, and tries again next time', async () => {
+  test('getOrSet stores nothing if the computation fails, and retries on the next call', async () => {
     const key = freshKey();
     const broken = library().getOrSet(key, () => Promise.reject(new Error('no fruit today')));
     await expect(broken).rejects.toThrow('no fruit today');

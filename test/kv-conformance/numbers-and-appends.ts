@@ -43,7 +43,7 @@ export function numbersAndAppends({ client, bytes }: KvContext): void {
   });
 
   test.each(['', ' 1', '1 ', '+1', '01', '-0', '1.0', '1e3', '0x10', 'one', '9223372036854775808'])(
-    'a value of "%s" is no integer and is left alone',
+    'a value of "%s" is not an integer and is left unchanged',
     async (value) => {
       const key = freshKey();
       await client().set(key, value);
@@ -52,7 +52,7 @@ export function numbersAndAppends({ client, bytes }: KvContext): void {
     },
   );
 
-  test('increments made at the same time are all counted, and each answer is another', async () => {
+  test('concurrent increments are all counted, and each returns a distinct value', async () => {
     const key = freshKey();
     const answers = await Promise.all(Array.from({ length: 100 }, () => client().increment(key)));
     expect(new Set(answers).size).toBe(100);
@@ -67,14 +67,14 @@ export function numbersAndAppends({ client, bytes }: KvContext): void {
     expect(await client().get(key)).toBe('äbc');
   });
 
-  test('append takes any bytes', async () => {
+  test('append accepts arbitrary bytes', async () => {
     const key = freshKey();
     await bytes().append(key, Buffer.from([0xff]));
     await bytes().append(key, Buffer.from([0x00, 0x80]));
     expect(await bytes().get(key)).toEqual(Buffer.from([0xff, 0x00, 0x80]));
   });
 
-  test('an append of nothing to a missing key makes an empty value', async () => {
+  test('an empty append to a missing key creates an empty value', async () => {
     const key = freshKey();
     expect(await client().append(key, '')).toBe(0);
     expect(await client().get(key)).toBe('');
@@ -104,7 +104,7 @@ export function numbersAndAppends({ client, bytes }: KvContext): void {
     expect(await part(4, 3)).toBe('');
   });
 
-  test('a value that several clients take goes to exactly one', async () => {
+  test('exactly one of several clients gets a value that they all get and delete', async () => {
     const key = freshKey();
     await client().set(key, 'v');
     const taken = await Promise.all(Array.from({ length: 20 }, () => client().getAndDelete(key)));

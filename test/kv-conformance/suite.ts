@@ -79,7 +79,7 @@ export function describeKv(
         });
         // This runs for all of them first, because the requests flush.
         for (const [nodeIdentity, values] of before) {
-          describe(`what was there before, over ${nodeIdentity.name}`, () => {
+          describe(`existing data, over ${nodeIdentity.name}`, () => {
             nodeIdentity.skipUnsupported();
             earlierValues(nodeIdentity.contextOf(REDUCED_SIZES), values);
           });
@@ -99,7 +99,7 @@ export function describeKv(
 
 function requests(context: KvContext): void {
   describe('values', () => values(context));
-  describe('lifetimes', () => lifetimes(context));
+  describe('TTLs', () => lifetimes(context));
   describe('numbers and appends', () => numbersAndAppends(context));
   describe('many keys', () => manyKeys(context));
 }

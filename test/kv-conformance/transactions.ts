@@ -10,7 +10,7 @@ export function transactions({ library }: KvContext): void {
     return [`{${tag}}a`, `{${tag}}b`];
   };
 
-  test('all steps are answered, in their order', async () => {
+  test('all steps return results, in order', async () => {
     const [a, b] = pair();
     const steps = library()
       .transaction()
@@ -25,14 +25,14 @@ export function transactions({ library }: KvContext): void {
     expect(await library().ttl(b)).toBeGreaterThan(0);
   });
 
-  test('a step that is refused for the value that it finds leaves the others in force', async () => {
+  test('a step that fails on the stored value does not roll back the others', async () => {
     const [a, b] = pair();
     const results = await library().transaction().set(a, 'word').increment(a).set(b, 'set').execute();
     expect(results?.[1]).toBeInstanceOf(DcacheError);
     expect(await library().mget([a, b])).toEqual(['word', 'set']);
   });
 
-  test('nothing is done when a key has changed since it was seen, if only its time to live', async () => {
+  test('aborts if a watched key changed, even if only its TTL did', async () => {
     const [a, b] = pair();
     await library().set(a, '1');
     const seen = await library().inspect(a);
@@ -58,7 +58,7 @@ export function transactions({ library }: KvContext): void {
     expect(await library().mget([a, b])).toEqual(['8', '8']);
   });
 
-  test('too much is refused before anything is done', async () => {
+  test('an oversized transaction is rejected before any step runs', async () => {
     const [a, b] = pair();
     const half = 'v'.repeat(LIMITS.maxTransactionBytes / 2);
     const tooLarge = library().transaction().set(a, half).set(b, half).execute();

@@ -49,7 +49,7 @@ export function values({ client, bytes, library, singleNodeClients, endpoints, l
     ['every byte there is', Buffer.from(Array.from({ length: 256 }, (_, i) => i))],
     ['a value larger than a batch', randomBytes(LIMITS.maxSessionBatchBytes + 1)],
     ...(isReduced ? [] : [largerThanAnAppend()]),
-  ])('%s is kept exactly', async (_name, value) => {
+  ])('%s round-trips exactly', async (_name, value) => {
     const key = freshKey();
     await bytes().set(key, value);
     expect(value.equals((await bytes().get(key)) ?? Buffer.from('missing'))).toBe(true);
@@ -59,7 +59,7 @@ export function values({ client, bytes, library, singleNodeClients, endpoints, l
   test.each([
     ...(isReduced ? [] : CHUNK_BOUNDARY_SIZES),
     ['many times that', Math.min(16 * LIMITS.largeValueBytes, largeValueBytes)],
-  ] satisfies [string, number][])('a value of %s is kept exactly, with small ones beside it', async (_name, length) => {
+  ] satisfies [string, number][])('a value of %s round-trips exactly, alongside small ones', async (_name, length) => {
     const key = freshKey();
     const value = Buffer.alloc(length, randomBytes(997));
     const small = freshKey('small');
@@ -78,7 +78,7 @@ export function values({ client, bytes, library, singleNodeClients, endpoints, l
     await bytes().delete(key);
   });
 
-  test('a large value is kept exactly', needsFullSize(largeValueBytes), async () => {
+  test('a large value round-trips exactly', needsFullSize(largeValueBytes), async () => {
     const key = freshKey();
     const value = Buffer.alloc(largeValueBytes, 7);
     await bytes().set(key, value, { timeoutMs: 50_000 });
@@ -104,7 +104,7 @@ export function values({ client, bytes, library, singleNodeClients, endpoints, l
     expect(await client().get(Buffer.from(key))).toBe('v');
   });
 
-  test('versions grow with every change, and with nothing else', async () => {
+  test('versions increase with every change, and only then', async () => {
     const key = freshKey();
     const first = await library().set(key, 'a');
     const second = await library().set(key, 'a');
@@ -142,7 +142,7 @@ export function values({ client, bytes, library, singleNodeClients, endpoints, l
     expect(await client().get(key)).toBe('b');
   });
 
-  test('ifVersion sets only what has not changed', async () => {
+  test('ifVersion sets a key only if its version matches', async () => {
     const key = freshKey();
     const { version } = await library().set(key, 'a');
     expect((await library().set(key, 'b', { ifVersion: version })).applied).toBe(true);
@@ -153,7 +153,7 @@ export function values({ client, bytes, library, singleNodeClients, endpoints, l
     expect((await library().set(freshKey(), 'x', { ifVersion: version })).applied).toBe(false);
   });
 
-  test('getOld gives the value before, whether the condition held or not', async () => {
+  test('getOld returns the previous value, whether or not the condition held', async () => {
     const key = freshKey();
     expect((await client().set(key, 'a', { getOld: true })).old).toBeUndefined();
     expect(await client().set(key, 'b', { getOld: true })).toMatchObject({ applied: true, old: 'a' });
@@ -167,7 +167,7 @@ export function values({ client, bytes, library, singleNodeClients, endpoints, l
     expect((await client().set(key, 'b', { getOld: true })).old).toBe('');
   });
 
-  test('delete with ifVersion removes only what has not changed', async () => {
+  test('delete with ifVersion removes a key only if its version matches', async () => {
     const key = freshKey();
     const { version } = await library().set(key, 'a');
     const { version: newer } = await library().set(key, 'b');
@@ -186,7 +186,7 @@ export function values({ client, bytes, library, singleNodeClients, endpoints, l
     expect(await client().get(key)).toBe(winners[0]);
   });
 
-  test('what one client has set every other client sees, whichever node it asks', async () => {
+  test('a write by one client is visible to all others, on any node', async () => {
     const key = freshKey();
     for (const [i, other] of singleNodeClients().entries()) {
       await client().set(key, `value ${i}`);
@@ -197,7 +197,7 @@ export function values({ client, bytes, library, singleNodeClients, endpoints, l
     }
   });
 
-  test('JSON values come back as what they were', async () => {
+  test('JSON values round-trip', async () => {
     const json = new DcacheClient({ endpoints: endpoints(), codec: jsonCodec, timeoutMs: 15_000 });
     const key = freshKey();
     for (const value of [{ fruit: ['cherry', null, 1.5, true] }, null, '', 0, false, []]) {

@@ -88,7 +88,7 @@ export function wire({ client, endpoints, largeValueBytes }: KvContext): void {
     expect(await client().exists(key)).toBe(false);
   });
 
-  test('a time to live beyond the calendar is refused', async () => {
+  test('an out-of-range TTL is rejected', async () => {
     const set = { key, value: EMPTY_BYTES, ...NO_TTL };
     await refused(ask('set', { ...set, ttlMs: LIMITS.maxTtlMs + 1 }), 'INVALID_ARGUMENT');
     await refused(ask('expire', { key, ttlMs: LIMITS.maxTtlMs + 1, conditions: [] }), 'INVALID_ARGUMENT');
@@ -96,13 +96,13 @@ export function wire({ client, endpoints, largeValueBytes }: KvContext): void {
     expect(await client().exists(key)).toBe(false);
   });
 
-  test('a number of the whole 64 bits is refused', async () => {
+  test('a number that uses all 64 bits is rejected', async () => {
     const beyond = [0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x01];
     const set = Buffer.from([0x0a, 1, 0x6b, 0x18, ...beyond]); // key "k", ttl_ms 2^64 - 1
     await refused(send(METHODS.set.path, set), 'INVALID_ARGUMENT');
   });
 
-  test('bytes that are no message are refused', async () => {
+  test('a malformed message is rejected', async () => {
     await refused(send(METHODS.get.path, Buffer.from([0x0a, 0x7f, 0x01])), 'INVALID_ARGUMENT');
   });
 
@@ -112,13 +112,13 @@ export function wire({ client, endpoints, largeValueBytes }: KvContext): void {
     await refused(ask('set', { key, value: EMPTY_BYTES, ...NO_TTL, condition }), 'INVALID_ARGUMENT');
   });
 
-  test('a page of a scan that is too large is refused', async () => {
+  test('an oversized scan page is rejected', async () => {
     const scan = { prefix: EMPTY_BYTES, cursor: EMPTY_BYTES, limit: 0, withValues: false };
     await refused(ask('scan', { ...scan, limit: LIMITS.maxScanPage + 1 }), 'INVALID_ARGUMENT');
     await refused(ask('scan', { ...scan, prefix: tooLong }), 'INVALID_ARGUMENT');
   });
 
-  test('a cursor that this scan did not give is refused', async () => {
+  test('a cursor that this scan did not return is rejected', async () => {
     const prefix = Buffer.from(freshKey('cursor'));
     await client().mset(['a', 'b', 'c'].map((name) => [`${prefix.toString()}/${name}`, 'v']));
     const scan = { prefix, limit: 1, withValues: false };

@@ -18,7 +18,7 @@ test('no more nodes are affected than are tolerated, and affected ones may be hi
   expect(budget.degraded).toEqual(['n1', 'n2']);
 });
 
-test('a link counts as one of its ends', () => {
+test('a link fault counts against one of its endpoints', () => {
   const budget = new Budget(2);
   taken(budget, 'n1', 'n2');
   taken(budget, 'n3', 'n4');
@@ -41,7 +41,7 @@ test('a node that is down for another reason counts until all are in sync', () =
   expect(budget.degraded).toEqual(['n3']);
 });
 
-test("a node's earlier faults stay counted while one of its links is disturbed", () => {
+test("a node's earlier faults stay counted while one of its links is faulty", () => {
   const budget = new Budget(2);
   const down = taken(budget, 'n1');
   const cut = taken(budget, 'n1', 'n2');

@@ -18,7 +18,7 @@ function runOf(...args: string[]): RunArguments {
   return parsed.run;
 }
 
-test('what is left out has its default', () => {
+test('omitted options use their defaults', () => {
   expect(runOf()).toMatchObject({
     shape: { mode: 'ecc', nodes: 5, code: { k: 3, m: 2 } },
     protocol: 'grpc',
@@ -68,7 +68,7 @@ function saved(read: string): string {
   return file;
 }
 
-test('a saved history is judged again', async () => {
+test('a saved history is rechecked', async () => {
   const out: string[] = [];
   expect(await nemesis(['--judge', saved('"b"')], (line) => out.push(line))).toBe(0);
   expect(await nemesis(['--judge', saved('null')], (line) => out.push(line))).toBe(1);

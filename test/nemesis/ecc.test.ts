@@ -5,7 +5,7 @@ import { expectToPass, faultsIn, LIVE_TIMEOUT_MS } from './live-run.js';
 
 // The test needs Linux (/proc, network namespaces) to pause processes and cut links.
 test(
-  'five nodes in ecc mode: what clients saw is linearizable, whatever a seed does to processes and links',
+  'five nodes in ecc mode: the client history is linearizable under seeded process and network faults',
   { ...NEEDS_LINUX, timeout: LIVE_TIMEOUT_MS },
   async () => {
     const report = await expectToPass({ mode: 'ecc', nodes: 5, code: { k: 3, m: 2 } }, 4, 12);

@@ -9,12 +9,12 @@ function drawMany(seed: number, kinds: readonly FaultKind[], degraded: readonly 
   return Array.from({ length: 500 }, () => describeFault(drawFault(prng, kinds, { nodes: NODES, degraded })));
 }
 
-test('the same seed draws the same faults', () => {
+test('the same seed generates the same faults', () => {
   expect(drawMany(7, FAULT_KINDS)).toEqual(drawMany(7, FAULT_KINDS));
   expect(drawMany(7, FAULT_KINDS)).not.toEqual(drawMany(8, FAULT_KINDS));
 });
 
-test('every kind is drawn, and no other than asked for', () => {
+test('every requested kind is generated, and no other', () => {
   const drawn = (kinds: readonly FaultKind[]): string[] => [
     ...new Set(drawMany(1, kinds).map((text) => text.split(' ')[0] ?? '')),
   ];
@@ -35,7 +35,7 @@ test('affected nodes are hit more often', () => {
   expect(hitsOf(drawMany(1, ['kill'], ['n3']))).toBeGreaterThan(1.2 * hitsOf(drawMany(1, ['kill'])));
 });
 
-test('all nodes are killed at once only when asked for', () => {
+test('all nodes are killed simultaneously only on request', () => {
   expect(kindsFor(true)).toContain('crash-all');
   expect(kindsFor(false)).not.toContain('crash-all');
 });

@@ -13,13 +13,13 @@ function check(all: Received[], faulty: string[] = ['n3'], receivers = 1): Retur
   });
 }
 
-test('a message may be missed only where something has happened between its two nodes', () => {
+test('a message may be lost only after a fault between its two nodes', () => {
   expect(check(received(1, 2))).toEqual({ received: 2, owed: 2 });
   expect(check(received(2), ['n1', 'n2'])).toEqual({ received: 1, owed: 0 });
   expect(check(received(2), ['n1', 'n3'])).toMatch('message 1 of p, of n1, was missed at n2');
 });
 
-test('each of the other rules is held', () => {
+test('each of the other rules is enforced', () => {
   expect(check(received(1, 1, 2))).toMatch('twice');
   expect(check(received(2, 1))).toMatch('too late');
   expect(check(received(1, 2, 3))).toMatch('never published');

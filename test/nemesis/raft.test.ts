@@ -16,7 +16,7 @@ const NEMESIS = join(import.meta.dirname, '../../bin/nemesis.mjs');
 
 // The test needs Linux (/proc, network namespaces) to pause processes and cut links.
 test(
-  'three nodes in raft mode: what clients saw is linearizable, whatever a seed does to processes and links',
+  'three nodes in raft mode: the client history is linearizable under seeded process and network faults',
   { ...NEEDS_LINUX, timeout: LIVE_TIMEOUT_MS },
   async () => {
     requireBuild();

@@ -94,7 +94,7 @@ export class Workload {
 
   /** Resolves when that many requests have succeeded, or the workload stops. */
   async untilDone(count: number): Promise<void> {
-    await until(`${count} requests are done`, () => this.stopped || this.done >= count);
+    await until(`${count} requests have completed`, () => this.stopped || this.done >= count);
   }
 
   /**

@@ -41,7 +41,7 @@ test('the free disk space is compared with the memory limit from the start', asy
   expect(shortages).toEqual([undefined, expect.stringMatching(/^n1 needs .* for its values, and its disk has/)]);
 });
 
-test('values that exceed the memory limit keep the node from starting, and stay on disk', async () => {
+test('data above the memory limit prevents the node from starting, and stays on disk', async () => {
   await withLimit(Infinity).write([IMAGE]);
   await expect(withLimit(1_000).read()).rejects.toThrow('restore its previous --max-memory');
   const next = withLimit(Infinity);
@@ -53,7 +53,7 @@ test('values that exceed the memory limit keep the node from starting, and stay 
   ]);
 });
 
-test('files that would only spare a transfer are dropped, once this process owns the directory', async () => {
+test('files that would only avoid a transfer are dropped once this process owns the directory', async () => {
   await withLimit(Infinity).write([{ ...IMAGE, incarnations: [] }]);
   const file = join(dataFolder, 'values', 'group-3');
   const next = withLimit(1_000);
@@ -71,14 +71,17 @@ test('the image of a node that had handed over is dropped under a lower limit', 
   expect(next.restoredImages.isSettled).toBe(true);
 });
 
-test.each(['group-3', 'journal-1'])('an I/O error in %s is damage, and no reason to refuse the start', async (name) => {
-  mkdirSync(join(dataFolder, 'values'));
-  writeFileSync(join(dataFolder, 'values', name), '');
-  const persistence = withLimit(Infinity);
-  vi.spyOn(persistence.folder, 'read').mockRejectedValue(Object.assign(new Error('i/o error'), { code: 'EIO' }));
-  await persistence.read();
-  expect(persistence.restoredImages.incarnations).toEqual([]);
-});
+test.each(['group-3', 'journal-1'])(
+  'an I/O error in %s counts as corruption, and does not prevent startup',
+  async (name) => {
+    mkdirSync(join(dataFolder, 'values'));
+    writeFileSync(join(dataFolder, 'values', name), '');
+    const persistence = withLimit(Infinity);
+    vi.spyOn(persistence.folder, 'read').mockRejectedValue(Object.assign(new Error('i/o error'), { code: 'EIO' }));
+    await persistence.read();
+    expect(persistence.restoredImages.incarnations).toEqual([]);
+  },
+);
 
 /** Starts a node on an image that it has no memory for, and so deletes. */
 async function startWithoutTheImage(isClusterServing: boolean): Promise<Persistence> {
@@ -96,11 +99,11 @@ test('a deleted file survives under a second name until the cluster serves, also
   await (await startWithoutTheImage(false)).stop();
   expect(quarantined()).toEqual([expect.stringMatching(/^pending-/), expect.stringMatching(/^pending-.*group-3$/)]);
   const next = await startWithoutTheImage(true);
-  await until('the second names are gone', () => !existsSync(join(dataFolder, 'set-aside')));
+  await until('the extra hard links are removed', () => !existsSync(join(dataFolder, 'set-aside')));
   await next.stop();
 });
 
-test('nothing is deleted once files could not be set aside', async () => {
+test('nothing is deleted once files could not be quarantined', async () => {
   await withLimit(Infinity).write([IMAGE]);
   const persistence = withLimit(Infinity);
   await persistence.read();
@@ -119,7 +122,7 @@ test('files that an earlier process left undecided are watched like unread ones'
   expect(noted).toHaveBeenCalledOnce();
 });
 
-test('files that turn out to be irreplaceable are set aside for good', async () => {
+test('files that turn out to be irreplaceable are quarantined permanently', async () => {
   const persistence = await startWithoutTheImage(false);
   persistence.restoredImages.onStale('a reason');
   await persistence.stop();

@@ -22,7 +22,7 @@ describe.each([
   ['ecc mode', ECC],
 ])('in %s', (_, shape) => {
   test(
-    'a new cluster on the address of a dead node keeps to itself, and so does the old one',
+    'a new cluster on the address of a dead node stays separate from the old one',
     { timeout: SCENARIO_TIMEOUT_MS },
     () =>
       withClusters(shape, async (old, newer) => {
@@ -55,7 +55,7 @@ describe.each([
 });
 
 test(
-  'a cluster whose machines all have new addresses serves again, with what it had',
+  'a cluster whose machines all have new addresses serves again, with its data',
   { timeout: SCENARIO_TIMEOUT_MS },
   () =>
     withClusters(RAFT, async (cluster) => {

@@ -70,7 +70,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
     await redis.flushall();
   });
 
-  test('transfers keep their sum in backups under writes', async () => {
+  test('transfers preserve their total in backups taken under writes', async () => {
     let [isRunning, transfers] = [true, 0];
     const account = (): string => `account${Math.floor(Math.random() * 30)}`;
     const writers = cluster.founders.map(async (id) => {
@@ -94,7 +94,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
   });
 
   if (shape.mode === 'ecc') {
-    test.each(['SIGTERM', 'SIGKILL'] as const)('%s leaves the previous file', async (signal) => {
+    test.each(['SIGTERM', 'SIGKILL'] as const)('%s preserves the previous file', async (signal) => {
       // Another capture holds the last node, so that the command cannot finish.
       const other = openCaptureLink(cluster.endpoints.toSorted().at(-1) ?? '', PLAIN);
       await other.send({ id: signal, step: 'open', pauseMs: 0 });
@@ -166,7 +166,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
     }
 
     if (shape.mode === 'raft') {
-      test('stdout gets the file, and a reader that leaves half-way fails the command', async () => {
+      test('stdout gets the file, and a reader that exits half-way fails the command', async () => {
         expect(await shell('"$DCACHE" backup - | cat > piped.rdb')).toBe(0);
         expect(await loaded('piped.rdb', contentsOf)).toEqual(contents);
         expect(await shell('"$DCACHE" backup - | head -c 1000')).not.toBe(0);
@@ -197,7 +197,9 @@ describe.each(SHAPES)('in %s', (_, shape) => {
         [null, 'Background saving started'],
         [{ message: 'ERR Background save already in progress' }],
       ]);
-      await cluster.until('the save ends', async () => (await redis.info('persistence')).includes('in_progress:0'));
+      await cluster.until('the save completes', async () =>
+        (await redis.info('persistence')).includes('in_progress:0'),
+      );
       expect(await redis.lastsave()).toBeGreaterThanOrEqual(startedAt);
       expect(await redis.save()).toBe('OK');
       expect(await redis.info('persistence')).toMatch(/rdb_last_bgsave_status:ok.*rdb_saves:2/s);

@@ -36,7 +36,7 @@ async function expectExpiryAfterAStep(scenario: Scenario, clocks: NodeClocks, le
   expect(await client.ttl('lock')).toBeGreaterThan(HOUR_MS);
   clocks.set(leader, { wallMs: 0 });
   await retryTransient(() => client.set('lock', 'held', { ttlMs: 1_000 }));
-  await scenario.until('the lock is free', async () => (await client.get('lock')) === undefined);
+  await scenario.until('the lock is released', async () => (await client.get('lock')) === undefined);
 }
 
 clockScenario(

@@ -62,7 +62,7 @@ scenario('an older copy of a data directory is refused, and the node joins witho
   };
   // Only the leader that received this node's acknowledgements can detect the loss. If a busy machine has changed the
   // leader, the node catches up.
-  const refused = await scenario.until('a leader has lasted', async () => {
+  const refused = await scenario.until('the leader is stable', async () => {
     const node = await restore();
     await Promise.race([node.exited, scenario.untilEqual()]);
     return node.running ? undefined : node;

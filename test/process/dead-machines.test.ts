@@ -74,7 +74,7 @@ describe(
   'while a machine is off',
   { ...needs('root and iproute2, for a network namespace', CAN_UNSHARE), timeout: DEADLINE_MS + 10_000 },
   () => {
-    test('commands and programs end with their answers, and changes are asked of the next node', async () => {
+    test('commands and programs exit once answered, and changes are sent to the next node', async () => {
       const printed = await runInNamespace(`
       dcache node start --mode raft --nodes 1 2>log &
       until_ dcache kv set fruit cherry -e 127.0.0.1:7101

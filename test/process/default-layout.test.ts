@@ -85,7 +85,7 @@ describe.sequential('the default layout', () => {
     });
   });
 
-  test('Ctrl-C while a cluster starts leaves nothing behind', async () => {
+  test('Ctrl-C during cluster startup leaves nothing behind', async () => {
     await runScenario(async (scenario) => {
       useDefaultLayout(scenario, 3);
       const cluster = scenario.spawn('cluster start', ['cluster', 'start', '--mode', 'raft', '--nodes', '3']);
@@ -162,7 +162,7 @@ describe.sequential('the default layout', () => {
     });
   });
 
-  test('cluster start --mode ecc runs five nodes until Ctrl-C; started one by one they have their values, and any two may be killed', async () => {
+  test('cluster start --mode ecc runs five nodes until Ctrl-C; started individually they keep their data, and tolerate two failures', async () => {
     await runScenario(async (scenario) => {
       useDefaultLayout(scenario, 5);
       const cluster = scenario.spawn('cluster start', ['cluster', 'start', '--mode', 'ecc']);
@@ -228,23 +228,19 @@ describe.sequential('the default layout', () => {
   });
 
   // Other systems have no /proc that shows when all nodes have started.
-  test(
-    'when cluster start dies before its nodes listen for that, they do not stay behind either',
-    NEEDS_LINUX,
-    async () => {
-      await runScenario(async (scenario) => {
-        useDefaultLayout(scenario, 3);
-        const cluster = scenario.spawn('cluster start', ['cluster', 'start', '--mode', 'raft', '--nodes', '3']);
-        const logs = ['n1', 'n2', 'n3'].map((id) => join(scenario.folder, '.dcache/raft', id, 'node.log'));
-        // The log file exists shortly before its node does.
-        const inFlight = (): boolean => logs.every(existsSync) && childrenOf(cluster.pid) === 3;
-        await scenario.until('the nodes are starting', () => Promise.resolve(inFlight()));
-        await cluster.kill();
-        const haveStopped = (): boolean => logs.every((log) => readFileSync(log, 'utf8').includes('has stopped'));
-        await scenario.until('all nodes have stopped', () => Promise.resolve(haveStopped()));
-      });
-    },
-  );
+  test('when cluster start dies before its nodes monitor it, they are not orphaned either', NEEDS_LINUX, async () => {
+    await runScenario(async (scenario) => {
+      useDefaultLayout(scenario, 3);
+      const cluster = scenario.spawn('cluster start', ['cluster', 'start', '--mode', 'raft', '--nodes', '3']);
+      const logs = ['n1', 'n2', 'n3'].map((id) => join(scenario.folder, '.dcache/raft', id, 'node.log'));
+      // The log file exists shortly before its node does.
+      const inFlight = (): boolean => logs.every(existsSync) && childrenOf(cluster.pid) === 3;
+      await scenario.until('the nodes are starting', () => Promise.resolve(inFlight()));
+      await cluster.kill();
+      const haveStopped = (): boolean => logs.every((log) => readFileSync(log, 'utf8').includes('has stopped'));
+      await scenario.until('all nodes have stopped', () => Promise.resolve(haveStopped()));
+    });
+  });
 });
 
 function childrenOf(pid: number): number {

@@ -15,7 +15,7 @@ const ENTRIES = KEYS.map((key) => [key, valueOf(key)] as const);
 
 /** Until then, a request may still find some of the shards that it needs. */
 function untilLossDetected(scenario: Scenario): Promise<CliResult> {
-  return scenario.until('the two that are left know', async () => {
+  return scenario.until('the two remaining nodes detect the failure', async () => {
     const answer = await scenario.cli(['kv', 'get', 'key 1', '--endpoints', scenario.planOf('n2').client]);
     return answer.stderr.includes('2 of 5 nodes up, 3 needed') ? answer : undefined;
   });
@@ -98,7 +98,7 @@ eccScenario(
 
     // Nodes whose failure was noticed first may have been removed in time, or be back, so some groups may have lost
     // nothing.
-    const lostGroups = await scenario.until('every node says what is lost', async () => {
+    const lostGroups = await scenario.until('every node reports the data loss', async () => {
       const { stdout } = await scenario.cli(['cluster', 'status', ...endpoints]);
       if (!scenario.founders.every((id) => stdout.includes(`${id} is not serving: group`))) return undefined;
       const [, groups] =
@@ -163,7 +163,7 @@ eccScenario(
     expect((await accept()).stdout).toMatch(/- start n3 on its machine.*\n.*- or replace it with another machine/);
 
     expect((await scenario.cli(['cluster', 'remove', 'n3'])).stdout).toContain(' --explain` shows what to do next');
-    const refused = await scenario.until('the loss is seen', async () => {
+    const refused = await scenario.until('the loss is detected', async () => {
       const answer = await accept();
       return answer.exitCode === 3 ? answer : undefined;
     });

@@ -67,7 +67,7 @@ eccScenario(
 
     const deleted = written.filter((_, i) => i % 2 === 0);
     expect(await Promise.all(deleted.map((key) => client.delete(key)))).toEqual(deleted.map(() => true));
-    await scenario.until('memory has come back', async () => {
+    await scenario.until('memory is reclaimed', async () => {
       try {
         await setText(client, 'afterwards', 'x'.repeat(200_000));
         return true;
@@ -79,7 +79,7 @@ eccScenario(
     // Memory is freed partition by partition, so a write may still be refused briefly.
     const again: string[] = [];
     let writer = 100;
-    await scenario.until('160 more values are taken', async () => {
+    await scenario.until('160 more values are accepted', async () => {
       again.push(...(await Promise.all(Array.from({ length: 16 }, () => fillUp(client, writer++, 10)))).flat());
       return again.length >= 160;
     });

@@ -61,7 +61,7 @@ eccScenario(
 
     await restartAll(scenario);
     await expectAll(scenario);
-    await scenario.until('the files are gone', () =>
+    await scenario.until('the files are deleted', () =>
       scenario.founders.every((id) => filesOf(scenario, id).length === 0),
     );
 
@@ -81,7 +81,7 @@ eccScenario(
     await restartAll(scenario);
     expect(scenario.node('n1').output).toMatch(/a value file is skipped,/);
     expect(scenario.node('n1').output).toMatch(/blocks of a value file are corrupt:/);
-    await scenario.until('n1 has repaired it by itself', async () => {
+    await scenario.until('n1 has repaired it automatically', async () => {
       const metrics = await (await fetch(`http://${scenario.planOf('n1').http}/metrics`)).text();
       return /finding="mended"} [1-9]/.test(metrics) && /^dcache_owed_segments 0/m.test(metrics);
     });
@@ -96,7 +96,10 @@ eccScenario(
     await scenario.startAll();
     await untilRedundant(scenario);
     expect((await scenario.cli(['cluster', 'persist', 'hourly'])).stderr).toContain('off, stop, everysec or always');
-    await scenario.until('it is set', async () => (await scenario.cli(['cluster', 'persist', 'off'])).exitCode === 0);
+    await scenario.until(
+      'the write succeeds',
+      async () => (await scenario.cli(['cluster', 'persist', 'off'])).exitCode === 0,
+    );
     await scenario.until('all know', async () =>
       (await scenario.cli(['cluster', 'persist'])).stdout.startsWith('off:'),
     );
@@ -120,7 +123,7 @@ eccScenario(
     await scenario.startAll();
     await fill(scenario);
     await scenario.until(
-      'it is set',
+      'the write succeeds',
       async () => (await scenario.cli(['cluster', 'persist', 'always'])).exitCode === 0,
     );
     await setAll(scenario, scenario.client(), [['last', 'word']]);
@@ -132,7 +135,7 @@ eccScenario(
     expect(new Set(filesOf(scenario, 'n1').map((file) => statSync(file).mode & 0o777))).toEqual(new Set([0o600]));
 
     await scenario.until(
-      'it is set',
+      'the write succeeds',
       async () => (await scenario.cli(['cluster', 'persist', 'everysec'])).exitCode === 0,
     );
     await killAll(scenario);
@@ -140,8 +143,11 @@ eccScenario(
     await expectAll(scenario);
     expect((await scenario.cli(['cluster', 'status'])).stdout).toContain('may have been rolled back');
 
-    await scenario.until('it is set', async () => (await scenario.cli(['cluster', 'persist', 'stop'])).exitCode === 0);
-    await scenario.until('the files are gone', () =>
+    await scenario.until(
+      'the write succeeds',
+      async () => (await scenario.cli(['cluster', 'persist', 'stop'])).exitCode === 0,
+    );
+    await scenario.until('the files are deleted', () =>
       scenario.founders.every((id) => filesOf(scenario, id).length === 0),
     );
   },

@@ -46,8 +46,8 @@ async function heldBytes(scenario: Scenario): Promise<{ readonly all: number; re
   return { all: sum(({ bytes }) => bytes), entryBytes };
 }
 
-/** Returns the bytes by node, once all groups are fully redundant. */
-async function bytesByNode(scenario: Scenario): Promise<ReadonlyMap<string, number>> {
+/** Returns the number of shard positions of each node, once all groups are fully redundant. */
+async function positionCountsByNode(scenario: Scenario): Promise<ReadonlyMap<string, number>> {
   return positionsByNode(await untilRedundant(scenario));
 }
 
@@ -118,14 +118,14 @@ eccScenario(
     await untilRedundant(scenario);
     const keys = 1_000;
     await fill(scenario, scenario.client(), 1, keys);
-    expect([...(await bytesByNode(scenario))]).toHaveLength(4);
+    expect([...(await positionCountsByNode(scenario))]).toHaveLength(4);
     await scenario.node('n2').kill();
-    expect([...(await bytesByNode(scenario)).keys()].sort()).toEqual(['n1', 'n3', 'n4']);
+    expect([...(await positionCountsByNode(scenario)).keys()].sort()).toEqual(['n1', 'n3', 'n4']);
 
     await scenario.start('n2');
     await scenario.untilServing();
     await scenario.node('n3').kill();
-    expect([...(await bytesByNode(scenario)).keys()].sort()).toEqual(['n1', 'n2', 'n4']);
+    expect([...(await positionCountsByNode(scenario)).keys()].sort()).toEqual(['n1', 'n2', 'n4']);
     await expectAll(scenario, scenario.client('n1', 'n2'), 1, keys);
   },
   { mode: 'ecc', nodes: 4, code: { k: 2, m: 1 } },
@@ -136,12 +136,12 @@ eccScenario(
   async (scenario) => {
     await scenario.startAll({ 'replace-after': '2s' });
     await untilRedundant(scenario);
-    expect([...(await bytesByNode(scenario)).values()]).toEqual([20, 20, 20, 20, 20, 20, 20]);
+    expect([...(await positionCountsByNode(scenario)).values()]).toEqual([20, 20, 20, 20, 20, 20, 20]);
     const keys = 1_000;
     await fill(scenario, scenario.client(), 1, keys);
 
     await scenario.node('n2').kill();
-    const shared = await bytesByNode(scenario);
+    const shared = await positionCountsByNode(scenario);
     expect([...shared.keys()].sort()).toEqual(['n1', 'n3', 'n4', 'n5', 'n6', 'n7']);
     const shares = [...shared.values()];
     expect(shares.reduce((sum, share) => sum + share)).toBe(140);
@@ -169,7 +169,7 @@ eccScenario(
 
     await inBatches((numbers) => untilWritten(scenario, () => client.mdel(numbers.map((n) => `key ${n}`))), keys);
     expect(await client.count()).toBe(0);
-    await scenario.until('memory has come back', async () => {
+    await scenario.until('memory is reclaimed', async () => {
       const { all, entryBytes } = await heldBytes(scenario);
       return entryBytes < 0.1 * once.entryBytes && all < 0.8 * once.all;
     });

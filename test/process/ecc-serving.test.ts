@@ -32,7 +32,7 @@ eccScenario('any of five nodes serves set, get and del, and reports the cluster 
   expect(await scenario.cli(['kv', 'get', 'fruit', ...at('n2')])).toMatchObject({ exitCode: 1 });
 
   // On a busy machine a node may be out for a moment, or answer late.
-  const status = await scenario.until('all nodes answer and are in sync', async () => {
+  const status = await scenario.until('all nodes respond and are in sync', async () => {
     const answer = await scenario.cli(['cluster', 'status']);
     expect(answer).toMatchObject({ exitCode: 0, stderr: '' });
     return answer.stdout.includes('RS(3,2): serving; 2 more nodes may fail') && answer;

@@ -15,7 +15,7 @@ async function sentence(scenario: Scenario): Promise<string> {
 
 /** A busy machine may keep a node from answering in time for one status. */
 function untilReported(scenario: Scenario, text: string): Promise<unknown> {
-  return scenario.until(`the status says "${text}"`, async () => (await sentence(scenario)).includes(text));
+  return scenario.until(`the status reports "${text}"`, async () => (await sentence(scenario)).includes(text));
 }
 
 eccScenario('any two nodes may be killed, come back empty, and then any other two', async (scenario) => {

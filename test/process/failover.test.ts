@@ -41,7 +41,7 @@ async function duringFailover(
   const workers = Array.from({ length: IN_FLIGHT }, () => worker(() => stopped));
   const play = async (): Promise<void> => {
     try {
-      await scenario.until('500 requests are done', () => progress() >= 500);
+      await scenario.until('500 requests have completed', () => progress() >= 500);
       await scenario.node(leader).kill();
       const atKill = progress();
       await scenario.until('requests continue', () => progress() >= atKill + 500);

@@ -33,7 +33,9 @@ eccScenario(
       KEYS.slice(0, 10).map((key) => [key, `${key} after`]),
     );
     await scenario.node('n2').kill();
-    const read = await scenario.until('everything is read without n2', () => client.mget(KEYS).catch(() => undefined));
+    const read = await scenario.until('all keys are readable without n2', () =>
+      client.mget(KEYS).catch(() => undefined),
+    );
     expect(read).toEqual(KEYS.map((key, i) => `${key} ${i < 10 ? 'after' : 'before'}`));
   },
   { mode: 'ecc', nodes: 3, code: { k: 2, m: 1 } },

@@ -17,7 +17,7 @@ test.each([
   { mode: 'ecc', flags: { persist: 'always' } },
   { mode: 'raft', flags: {} },
 ] as const)(
-  'in $mode mode a leader whose disk hangs steps down with the reason, the others serve, and it returns with its disk',
+  'in $mode mode a leader whose disk hangs steps down with the reason, the others serve, and it rejoins when the disk recovers',
   { ...NEEDS_LINUX, timeout: SCENARIO_TIMEOUT_MS },
   ({ mode, flags }) =>
     runScenario(
@@ -40,7 +40,7 @@ test.each([
         for (const id of healthy) await scenario.until(`${id} is ready`, () => isReady(scenario, id));
         await agreedMaster(scenario, healthy);
         await scenario.until(
-          `${faulty} does not name itself`,
+          `${faulty} no longer reports itself as leader`,
           async () => (await masterAt(scenario, faulty, 'mymaster')) !== faulty,
         );
 

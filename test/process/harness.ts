@@ -59,7 +59,7 @@ export class Scenario extends ProcessCluster {
   /** Waits until these nodes, or all, have applied the same entries in raft mode. */
   async untilEqual(...ids: string[]): Promise<readonly NodeReport[]> {
     const wanted = ids.length > 0 ? ids : [...this.plans.keys()];
-    return this.until(`${wanted.join(', ')} have applied the same`, async () => {
+    return this.until(`${wanted.join(', ')} have the same applied index`, async () => {
       const report = await this.status(wanted[0] ?? '');
       const rows = report?.nodes.filter((node) => wanted.includes(node.nodeId) && node.up) ?? [];
       const [first] = rows;

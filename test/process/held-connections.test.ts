@@ -12,7 +12,7 @@ import { makeCertificates, shows } from './tls-scenario.js';
 const ECC: ClusterShape = { mode: 'ecc', nodes: 3, code: { k: 2, m: 1 } };
 const FROZEN_CLIENT = join(import.meta.dirname, 'frozen-client.mjs');
 
-test.each(['plain text', 'TLS'])('whichever port they are to, in %s', { timeout: SCENARIO_TIMEOUT_MS }, (transport) =>
+test.each(['plain text', 'TLS'])('on any port, in %s', { timeout: SCENARIO_TIMEOUT_MS }, (transport) =>
   runScenario(async (scenario) => {
     const isTls = transport === 'TLS';
     if (isTls) await makeCertificates(scenario);
@@ -28,7 +28,7 @@ test.each(['plain text', 'TLS'])('whichever port they are to, in %s', { timeout:
       await client.waitForOutput('holds them');
       client.signal('SIGSTOP');
       node.signal('SIGTERM');
-      await scenario.until('the node has ended', () => !node.running);
+      await scenario.until('the node has exited', () => !node.running);
       expect(await node.exited).toEqual({ exitCode: 0, signal: null });
     } finally {
       await client.kill();

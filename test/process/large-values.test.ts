@@ -21,7 +21,7 @@ afterAll(async () => {
   await cluster.stop();
 });
 
-test('is set beside small ones without an election', async () => {
+test('is written alongside small ones without causing an election', async () => {
   const termNow = async (): Promise<number> => {
     const { nodes } = await fetchClusterReport(cluster.endpoints[0] ?? '', 10_000);
     return Math.max(...nodes.map(({ term }) => term));

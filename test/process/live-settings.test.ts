@@ -91,7 +91,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
 
   // The Redis port applies the timeout in the same way in both modes.
   if (shape.mode === 'raft') {
-    test('the timeout spares blocked, subscribed and monitoring clients', async () => {
+    test('the timeout exempts blocked, subscribed and monitoring clients', async () => {
       const exempt = await Promise.all([connect(), connect(), connect()]);
       const [blocked, subscriber, monitor] = exempt;
       const popped = blocked.ask('BLPOP', 'queue', '0');
@@ -127,7 +127,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
     expect(await cli('status')).toContain('memory limit: 128.0 MiB at n1, n2, n3\neviction policy: noeviction');
   });
 
-  test('below the data, a limit without eviction refuses growth only', async () => {
+  test('a limit below the data size, without eviction, rejects only growth', async () => {
     await cli('config', 'maxmemory', '--reset');
     await expect(write(many)).rejects.toThrow(/^OOM/);
     expect(await redis.mget(PERSISTENT_KEYS)).toEqual(PERSISTENT_KEYS);

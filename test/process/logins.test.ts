@@ -36,7 +36,7 @@ test.each([
     const old = new DcacheClient({ endpoints: scenario.endpoints });
     await retryTransient(() => old.set('shop:1', 'before there were users'));
 
-    await scenario.until('the cluster can have users', async () => {
+    await scenario.until('the cluster supports users', async () => {
       const words = ['user', 'set', 'default', '--role', 'admin', '--no-password'];
       return (await scenario.cli([...words, '--cluster-secret-file', 'secret'])).exitCode === 0;
     });
@@ -44,7 +44,7 @@ test.each([
     await change(scenario, 'set', 'root', '--role', 'admin', '--new-password-file', 'password');
     expect(await old.get('shop:1')).toBe('before there were users');
     await change(scenario, 'remove', 'default');
-    await scenario.until('nameless clients are refused', () =>
+    await scenario.until('unauthenticated clients are rejected', () =>
       old.get('shop:1').then(
         () => false,
         ({ code }: { code: string }) => code === 'NOT_AUTHENTICATED',

@@ -20,7 +20,7 @@ scenario(
     rmSync(join(scenario.folder, `data-${lost}`), { recursive: true });
     await scenario.start(lost);
 
-    const report = await scenario.until(`${lost} votes again`, async () => {
+    const report = await scenario.until(`${lost} is a voter again`, async () => {
       const seen = await scenario.status(leader);
       const row = seen?.nodes.find((node) => node.nodeId === lost);
       return row?.role === 'follower' && seen?.nodes.length === 3 ? seen : undefined;

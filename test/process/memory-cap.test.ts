@@ -71,7 +71,7 @@ scenario('a leader with a lower memory limit shrinks the store to it', async (sc
     await scenario.start(id, { 'max-memory': '2mb', eviction: 'lru' });
     await scenario.untilServing();
   }
-  await scenario.until('all nodes hold less', async () => {
+  await scenario.until('memory usage has dropped on all nodes', async () => {
     const rows = await scenario.untilEqual();
     return rows.every(({ keys }) => keys > 20 && keys < 110);
   });

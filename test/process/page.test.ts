@@ -28,7 +28,7 @@ async function untilShown(scenario: Scenario, text: string): Promise<string> {
   const startedAtMs = performance.now();
   // A bookmark or a dashboard link would open the page in this way.
   const address = `http://somebody:secret@${scenario.planOf('n1').http}/`;
-  const page = await scenario.until(`the page says "${text}"`, async () => {
+  const page = await scenario.until(`the dashboard shows "${text}"`, async () => {
     const shown = await dumpPage(address, CHECK_INTERVAL_MS);
     return shown.includes(text) ? shown : undefined;
   });
@@ -38,7 +38,7 @@ async function untilShown(scenario: Scenario, text: string): Promise<string> {
 
 // Chromium is not a dependency of this project, so the test is skipped without it.
 test(
-  'the page names a hot key, and a node that is down with the command that starts it',
+  'the dashboard shows a hot key, and a node that is down with its start command',
   { ...NEEDS_BROWSER, timeout: SCENARIO_TIMEOUT_MS + MINUTE_MS },
   () =>
     runScenario(async (scenario) => {

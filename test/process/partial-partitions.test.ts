@@ -47,42 +47,48 @@ async function stateOf(cluster: SpawnedCluster, i: number): Promise<'serves' | '
 }
 
 describe.each(SHAPES)('in %s', NEEDS_LINUX, (_, shape) => {
-  test.each(PARTITIONS)('a cut %s leaves two nodes that serve, and none that only claims to', async (_name, cuts) => {
-    requireBuild();
-    const cluster = await SpawnedCluster.start({ ...shape, code: shape.code }, { network: new LinkProxies() });
-    const client = new Cluster(cluster.redisClusterEndpoints.map((address) => `redis://${address}`));
-    client.on('error', () => undefined);
-    try {
-      const { nodes } = await cluster.untilFullyRedundant(MAX_WAIT_MS);
-      const ids = nodes.toSorted((a, b) => Number(b.role === 'leader') - Number(a.role === 'leader'));
-      const links = cuts.map(([from, to]) => [ids[from]?.nodeId ?? '', ids[to]?.nodeId ?? ''] as const);
-      await client.set('before', 'the cut');
-      for (const link of links) await cluster.network.set(...link, { type: 'held' });
+  test.each(PARTITIONS)(
+    'a partition %s leaves two serving nodes, and none that falsely reports serving',
+    async (_name, cuts) => {
+      requireBuild();
+      const cluster = await SpawnedCluster.start({ ...shape, code: shape.code }, { network: new LinkProxies() });
+      const client = new Cluster(cluster.redisClusterEndpoints.map((address) => `redis://${address}`));
+      client.on('error', () => undefined);
+      try {
+        const { nodes } = await cluster.untilFullyRedundant(MAX_WAIT_MS);
+        const ids = nodes.toSorted((a, b) => Number(b.role === 'leader') - Number(a.role === 'leader'));
+        const links = cuts.map(([from, to]) => [ids[from]?.nodeId ?? '', ids[to]?.nodeId ?? ''] as const);
+        await client.set('before', 'the cut');
+        for (const link of links) await cluster.network.set(...link, { type: 'held' });
 
-      // Followers of raft mode do not need each other.
-      const refusing = shape.mode === 'raft' && cuts.flat().every((end) => end !== 0) ? 0 : 1;
-      await until('health and service agree', async () => {
-        const found = await Promise.all(cluster.nodeIds.map((_id, i) => stateOf(cluster, i)));
-        return !found.includes('fails') && found.filter((state) => state === 'declines').length === refusing;
-      });
-      await until('a cluster client writes every key', async () => {
-        const results = await Promise.allSettled(KEYS.map((key) => client.set(key, 'w')));
-        return results.every(({ status }) => status === 'fulfilled');
-      });
-      const expected = refusing > 0 ? 'DEGRADED' : 'HEALTHY';
-      for (const address of cluster.endpoints) {
-        const source = new ReportSource([address, ...cluster.endpoints], 5_000, (...args) =>
-          fetchClusterReport(...args),
-        );
-        await until(`the status at ${address} is ${expected}`, async () => healthOf(await source.fetch()) === expected);
+        // Followers of raft mode do not need each other.
+        const refusing = shape.mode === 'raft' && cuts.flat().every((end) => end !== 0) ? 0 : 1;
+        await until('the health check matches actual availability', async () => {
+          const found = await Promise.all(cluster.nodeIds.map((_id, i) => stateOf(cluster, i)));
+          return !found.includes('fails') && found.filter((state) => state === 'declines').length === refusing;
+        });
+        await until('a cluster client writes every key', async () => {
+          const results = await Promise.allSettled(KEYS.map((key) => client.set(key, 'w')));
+          return results.every(({ status }) => status === 'fulfilled');
+        });
+        const expected = refusing > 0 ? 'DEGRADED' : 'HEALTHY';
+        for (const address of cluster.endpoints) {
+          const source = new ReportSource([address, ...cluster.endpoints], 5_000, (...args) =>
+            fetchClusterReport(...args),
+          );
+          await until(
+            `the status at ${address} is ${expected}`,
+            async () => healthOf(await source.fetch()) === expected,
+          );
+        }
+
+        for (const link of links) await cluster.network.set(...link, OPEN);
+        await cluster.untilFullyRedundant(MAX_WAIT_MS);
+        expect(await client.get('before')).toBe('the cut');
+      } finally {
+        client.disconnect();
+        await cluster.stop();
       }
-
-      for (const link of links) await cluster.network.set(...link, OPEN);
-      await cluster.untilFullyRedundant(MAX_WAIT_MS);
-      expect(await client.get('before')).toBe('the cut');
-    } finally {
-      client.disconnect();
-      await cluster.stop();
-    }
-  });
+    },
+  );
 });

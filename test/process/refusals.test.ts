@@ -96,7 +96,7 @@ scenario('a write that a cut-off leader has taken is reported as unknown, and ma
     return failure;
   };
   // On a busy machine the change succeeds if the others have not stopped yet, and is refused if the leader has noticed.
-  const failure = await scenario.until('a cut-off leader has taken a write', async () => {
+  const failure = await scenario.until('a partitioned leader has accepted a write', async () => {
     const outcome = await writeWhileIsolated();
     return outcome instanceof DcacheError && outcome.outcome === 'unknown' ? outcome : undefined;
   });

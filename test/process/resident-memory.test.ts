@@ -30,6 +30,6 @@ test.each(SHAPES)('nodes of $mode mode shrink when their values are deleted', NE
     const bound = fullBytes - 0.85 * heldBytes;
     await scenario.until('all keys are deleted', async () => (await socket.ask('FLUSHALL')) === '+OK\r\n');
     socket.close();
-    await scenario.until('the nodes have shrunk', () => residentBytesOf(scenario.pids) < bound);
+    await scenario.until('the resident memory of the nodes has dropped', () => residentBytesOf(scenario.pids) < bound);
   }, shape),
 );

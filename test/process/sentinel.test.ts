@@ -17,7 +17,7 @@ async function untilSpread(cluster: Scenario): Promise<void> {
 }
 
 describe.each(SHAPES)('in %s', { timeout: SCENARIO_TIMEOUT_MS }, (_, shape) => {
-  test.each(['SIGKILL', 'SIGSTOP', 'SIGTERM'] as const)('the others name a new master after %s', async (signal) => {
+  test.each(['SIGKILL', 'SIGSTOP', 'SIGTERM'] as const)('the others report a new master after %s', async (signal) => {
     await runScenario(async (cluster) => {
       await cluster.startAll();
       if (shape.mode === 'ecc') await untilRedundant(cluster);
@@ -65,7 +65,7 @@ describe.each(SHAPES)('in %s', { timeout: SCENARIO_TIMEOUT_MS }, (_, shape) => {
     }, shape);
   });
 
-  test('a node without a quorum ends blocked commands and subscriptions, and names no master', async () => {
+  test('a node without a quorum terminates blocked commands and subscriptions, and reports no master', async () => {
     await runScenario(async (cluster) => {
       await cluster.startAll();
       await untilSpread(cluster);
@@ -86,7 +86,9 @@ describe.each(SHAPES)('in %s', { timeout: SCENARIO_TIMEOUT_MS }, (_, shape) => {
       );
       await subscriber.ask('SUBSCRIBE', 'news');
       await watcher.ask('SUBSCRIBE', '+switch-master');
-      await cluster.until('the worker waits', async () => /blocked_clients:1/.test(await idle.ask('INFO', 'clients')));
+      await cluster.until('the worker is blocked', async () =>
+        /blocked_clients:1/.test(await idle.ask('INFO', 'clients')),
+      );
 
       for (const id of ['n2', 'n3']) cluster.node(id).signal('SIGSTOP');
 
@@ -95,7 +97,7 @@ describe.each(SHAPES)('in %s', { timeout: SCENARIO_TIMEOUT_MS }, (_, shape) => {
       await cluster.until("the library's subscription is interrupted", () => interruptions > 0);
       for (const socket of [worker, subscriber, idle, watcher]) socket.close();
       await cluster.until(
-        'no master is named',
+        'no master is reported',
         async () => (await askSentinel(cluster, 'n1', 'MASTERS')) === undefined,
       );
       await cluster.until('the quorum is reported missing', async () => {

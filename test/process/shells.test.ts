@@ -46,7 +46,7 @@ function shell(script: string): Promise<Result> {
   return new Promise((resolve) => child.once('close', (exitCode) => resolve({ exitCode, out, err })));
 }
 
-test('bytes come out as they went in, and a shell gets what it has always got', async () => {
+test('bytes round-trip unchanged, and the output for shells stays compatible', async () => {
   const script = `
     printf 'a\\000\\377\\n\\n' | dcache kv set exact && dcache kv get exact | od -An -tx1
     echo cherry | dcache kv set fruit && echo "[$(dcache kv get fruit)]"
@@ -54,7 +54,7 @@ test('bytes come out as they went in, and a shell gets what it has always got', 
   expect((await shell(script)).out).toBe('OK\n 61 00 ff 0a 0a\nOK\n[cherry]\nOK\nnotes\n');
 });
 
-test('nothing on stdin empties no key', async () => {
+test('empty stdin does not empty a key', async () => {
   const script = `
     dcache kv set full cherry
     : | dcache kv set full; echo $?; dcache kv set full < /dev/null; echo $?; dcache kv get full; echo
@@ -64,7 +64,7 @@ test('nothing on stdin empties no key', async () => {
   expect(err).toBe('error: no value: stdin is empty. Write an empty value as ""\n'.repeat(2));
 });
 
-test('a value that was forgotten in a loop is not the rest of its list', NEEDS_LINUX, async () => {
+test("a value omitted in a loop is not read from the rest of the loop's input", NEEDS_LINUX, async () => {
   const script = `
     printf 'x1\\nx2\\nx3\\n' > names.txt
     while read -r k; do dcache kv set "$k" $VALUE; echo "$k $?"; done < names.txt

@@ -59,7 +59,7 @@ scenario(
     expect(await scenario.leader()).toBe('n1');
     scenario.node('n1').signal('SIGTERM');
     await scenario.until(
-      'a follower leads',
+      'a follower becomes leader',
       async () => (await scenario.status('n2'))?.nodes.some(({ nodeId, role }) => role === 'leader' && nodeId !== 'n1'),
       electionTimeoutMs / 2,
     );

@@ -105,7 +105,7 @@ describe('a node whose log has no reader', () => {
     process.kill(pid, 'SIGHUP');
     try {
       const code = await until(
-        'the node has ended',
+        'the node has exited',
         () => existsSync(reported) && readFileSync(reported, 'utf8').trim(),
         {
           deadlineMs: 40_000,
@@ -124,7 +124,7 @@ test('a command that cannot print its error still has its exit code', async () =
   expect(await exited).toBe(2);
 });
 
-test('a log that was asked for as JSON has nothing else in it, from the first word to the last', async () => {
+test('a log in JSON format contains only JSON, from the first line to the last', async () => {
   const { child, exited } = start(process.execPath, nodeCommand('n4', { 'log-format': 'json' }), [
     'ignore',
     'ignore',
@@ -156,7 +156,7 @@ test('a node that was started with nohup outlives the terminal', async () => {
   expect(await exited).toBe(0);
 });
 
-describe('a user whom /etc/passwd does not know', needs('root, to change the user', MAY_CHANGE_USER), () => {
+describe('a user without an /etc/passwd entry', needs('root, to change the user', MAY_CHANGE_USER), () => {
   test.each([{ HOME: '/' }, {}])('runs commands with no more than %o', (env) => {
     const as = ['--reuid=10001', '--regid=10001', '--clear-groups', process.execPath, DCACHE, '--version'];
     const { stdout, stderr, status } = spawnSync('setpriv', as, {
@@ -171,15 +171,18 @@ describe('a user whom /etc/passwd does not know', needs('root, to change the use
 describe('the first process of a container', needs('root, for a PID namespace', CAN_RUN_AS_PID_1), () => {
   /** Returns the pid of the process that `unshare` has started. */
   const childOf = (pid: number): Promise<number> =>
-    until('it has a child', () => Number(readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8')) || undefined);
+    until(
+      'the process has a child',
+      () => Number(readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8')) || undefined,
+    );
 
-  test('ends by a signal, as any other command does', async () => {
+  test('exits on a signal, like any other command', async () => {
     const args = ['--pid', '--fork', '--kill-child', process.execPath, DCACHE, 'kv', 'load', '-'];
     const { child, exited } = start('unshare', args, ['pipe', 'pipe', 'pipe']);
     const pid = await childOf(child.pid ?? 0);
     // The handler for SIGQUIT is installed last. Node's own earlier handler for SIGTERM does not count.
     const listens = (): boolean => /^SigCgt:.*[4-7c-f]$/m.test(readFileSync(`/proc/${pid}/status`, 'utf8'));
-    await until('it listens to signals', listens);
+    await until('the process handles signals', listens);
     process.kill(pid, 'SIGTERM');
     expect(await exited).toBe(143);
   });
@@ -202,7 +205,7 @@ describe('the first process of a container', needs('root, for a PID namespace', 
     await new Promise((resolve) => child.stdout?.once('data', resolve));
     const pid = await childOf(child.pid ?? 0);
     await until(
-      'it has exited',
+      'the process has exited',
       () => child.exitCode !== null || spawnSync('kill', ['-TERM', String(pid)]).status !== 0,
     );
     expect(await exited).toBe(143);

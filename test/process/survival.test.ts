@@ -97,7 +97,7 @@ scenario('a node that resumes after a pause of seconds serves no stale value', a
   await scenario.leader(...others);
   await setText(scenario.client(...others), 'colour', 'blue');
   // The pause lasts until its connections time out, so that it finds all of them broken when it resumes.
-  await scenario.until(`${paused} is missed by the others`, async () => {
+  await scenario.until(`the others detect ${paused} as down`, async () => {
     const reports = await Promise.all(others.map((id) => scenario.status(id)));
     return reports.every((report) => report?.nodes.find(({ nodeId }) => nodeId === others[0])?.reachable === 2);
   });

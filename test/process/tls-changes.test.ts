@@ -24,7 +24,7 @@ function startWriting(client: DcacheClient): () => Promise<number> {
 }
 
 test(
-  'a cluster changes from plain text to TLS node by node, without a failed request',
+  'a cluster migrates from plaintext to TLS node by node, without a failed request',
   { timeout: SCENARIO_TIMEOUT_MS },
   () =>
     runScenario(async (scenario) => {
@@ -51,7 +51,7 @@ test(
     }, ECC),
 );
 
-test('new certificates are taken under load, and end no connection', { timeout: SCENARIO_TIMEOUT_MS }, () =>
+test('new certificates are reloaded under load, and close no connection', { timeout: SCENARIO_TIMEOUT_MS }, () =>
   runScenario(async (scenario) => {
     await makeCertificates(scenario);
     await scenario.plan('n1', 'n2', 'n3');

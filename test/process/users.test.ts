@@ -29,7 +29,7 @@ async function expectBackupsToNeedAnAdmin(scenario: Scenario, login: readonly st
   for (const name of ['SAVE', 'BGSAVE', 'LASTSAVE', 'SYNC']) expect(await socket.ask(name)).toMatch(/^-NOPERM/);
   expect((await runInProcess([...backup, ...login])).stdout).toContain('NOT_ALLOWED');
   await scenario.cli(['user', 'set', 'shop', '--role', 'admin']);
-  await scenario.until('the key prefixes are the obstacle', async () => {
+  await scenario.until('the request is denied by the key prefixes', async () => {
     const refusals = [await socket.ask('SYNC'), (await runInProcess([...backup, ...login])).stdout];
     return refusals.every((text) => text.includes('restricted to key prefixes'));
   });
@@ -44,7 +44,7 @@ scenario(
     const protectedNodes = { 'cluster-secret-file': secret };
     await scenario.startAll(protectedNodes);
     await scenario.until(
-      'the cluster can have users',
+      'the cluster supports users',
       async () => (await scenario.cli(['user', 'list'])).exitCode === 0,
     );
     const file = join(scenario.folder, 'password.txt');

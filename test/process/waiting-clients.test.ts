@@ -25,7 +25,7 @@ async function keysOf(scenario: Scenario, leader: string, isEcc: boolean): Promi
 }
 
 function untilWaiting(scenario: Scenario, socket: RedisSocket, count: number): Promise<unknown> {
-  return scenario.until(`${count} clients wait`, async () =>
+  return scenario.until(`${count} clients are blocked`, async () =>
     (await socket.ask('INFO', 'clients')).includes(`blocked_clients:${count}\r\n`),
   );
 }

@@ -78,7 +78,7 @@ scenario(
     );
 
     await scenario.node('n2').kill();
-    await scenario.until('n2 is missed', async () => (await scenario.status('n1'))?.up === 2);
+    await scenario.until('n2 is detected as down', async () => (await scenario.status('n1'))?.up === 2);
     const degraded = await doctor(scenario);
     expect(degraded.exitCode).toBe(1);
     expect(problems(degraded.findings)).toMatchObject([
@@ -101,7 +101,7 @@ scenario(
   async (scenario) => {
     await scenario.startAll();
     await scenario.node('n2').kill();
-    await scenario.until('n2 is missed', async () => (await scenario.status('n1'))?.up === 2);
+    await scenario.until('n2 is detected as down', async () => (await scenario.status('n1'))?.up === 2);
     const { exitCode, stdout } = await scenario.cli(['top', '--json']);
     expect(exitCode).toBe(0);
     const { serves, findings, nodes } = JSON.parse(stdout) as Overview;

@@ -11,7 +11,7 @@ eccScenario(
     await scenario.plan(...scenario.founders);
     await Promise.all(Object.entries(ZONES).map(([id, zone]) => scenario.start(id, { zone })));
     await scenario.untilServing();
-    await scenario.until('one zone may fail', async () => {
+    await scenario.until('the cluster tolerates one zone failure', async () => {
       const { stdout } = await scenario.cli(['cluster', 'status', '--json']);
       return (JSON.parse(stdout) as { readonly zonesMayFail?: number }).zonesMayFail === 1;
     });
@@ -24,7 +24,7 @@ eccScenario(
     const entries = KEYS.map((key) => [key, `${key} is there`] as const);
     await setAll(scenario, client, entries);
     await Promise.all([scenario.node('n3').kill(), scenario.node('n4').kill()]);
-    const read = await scenario.until('everything is read without rack-2', () =>
+    const read = await scenario.until('all keys are readable without rack-2', () =>
       client.mget(KEYS).catch(() => undefined),
     );
     expect(read).toEqual(entries.map(([, value]) => value));

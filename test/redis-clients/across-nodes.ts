@@ -53,7 +53,7 @@ export function testAcrossNodes(cluster: () => ProcessCluster): void {
     for (const socket of open.splice(0)) socket.close();
   });
 
-  test('which events are published is set at any node, for all', async () => {
+  test('the keyspace event setting of any node applies to all', async () => {
     expect(await writer.ask('CONFIG', 'SET', SETTING, 'Exg')).toBe('+OK\r\n');
     expect(await writer.ask('CONFIG', 'SET', SETTING, 'E?')).toMatch(/^-ERR CONFIG SET failed .* Invalid event class/);
     for (const id of cluster().founders) {
@@ -61,7 +61,7 @@ export function testAcrossNodes(cluster: () => ProcessCluster): void {
     }
   });
 
-  test('commands have the events that they have in Redis', async () => {
+  test('commands emit the same events as in Redis', async () => {
     const next = await listen('AE');
     await writer.ask('SELECT', '8');
     const reported: Line[] = [];
@@ -89,7 +89,7 @@ export function testAcrossNodes(cluster: () => ProcessCluster): void {
     expect(await next()).toBe('__keyspace@1__:brief new');
   });
 
-  test('clients at all nodes are woken by a push under a name that a script builds', async () => {
+  test('clients on all nodes are woken by a push to a key that a script builds', async () => {
     const popped: Promise<string>[] = [];
     for (const id of cluster().founders) {
       const [worker, watcher] = [await connect(id), await connect(id)];
@@ -103,7 +103,7 @@ export function testAcrossNodes(cluster: () => ProcessCluster): void {
   test.each([
     ['node-redis 5', createClient5],
     ['node-redis 6', createClient6 as unknown as typeof createClient5],
-  ])('%s keeps what it reads at any node, until it changes', async (_, createClient) => {
+  ])('%s caches reads from any node until the key changes', async (_, createClient) => {
     for (const id of cluster().founders) {
       const { redis } = cluster().planOf(id);
       const client = await createClient({ url: `redis://${redis}`, RESP: 3, clientSideCache: {} }).connect();
@@ -114,7 +114,7 @@ export function testAcrossNodes(cluster: () => ProcessCluster): void {
         expect(client.clientSideCache?.stats().hitCount).toBe(2);
         await writer.ask('SET', 'text', id);
         await writer.ask('HSET', 'hash', 'f', id);
-        await cluster().until('it has dropped both', async () => (await read()) === `${id} ${id}`);
+        await cluster().until('the client has invalidated both keys', async () => (await read()) === `${id} ${id}`);
       } finally {
         client.destroy();
       }
@@ -127,7 +127,7 @@ export function testAcrossNodes(cluster: () => ProcessCluster): void {
 
   // redis-py is not an npm package. PYTHON may name an interpreter that has it.
   test(
-    'redis-py keeps what it reads, until it changes at another node',
+    'redis-py caches reads until the key changes on another node',
     needs('redis-py 5.1 or later (PYTHON)', HAS_CACHING_PYTHON),
     async () => {
       const addresses = ['n2', 'n3'].map((id) => `redis://${cluster().planOf(id).redis}`);

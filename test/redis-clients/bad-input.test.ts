@@ -33,7 +33,7 @@ async function expectOthersServed(): Promise<void> {
   expect(await other.ask('STRLEN', 'other')).toBe(':200000\r\n');
 }
 
-test('half a request is waited for, however long it takes', async () => {
+test('a partial request is awaited indefinitely', async () => {
   const client = await connect();
   const bytes = request('SET', 'half', 'whole');
   client.send(bytes.subarray(0, 20));
@@ -67,13 +67,13 @@ test.each([
   ['*1\r\nPING\r\n', "-ERR Protocol error: expected '$', got 'P'\r\n"],
   ['GET "a\r\n', '-ERR Protocol error: unbalanced quotes in request\r\n'],
   ['POST / HTTP/1.1\r\nHost: a\r\n\r\n', '-ERR Protocol error: this is HTTP, not the Redis protocol\r\n'],
-])('what cannot be understood ends the connection after an answer: %j', async (bytes, answer) => {
+])('a protocol error closes the connection after an error reply: %j', async (bytes, answer) => {
   const client = await connect();
   client.send(`ECHO before\r\n${bytes}ECHO behind\r\n`);
   expect(await client.rest()).toBe(`$6\r\nbefore\r\n${answer}`);
 });
 
-test('a client that leaves in the middle of its requests and answers is no loss', async () => {
+test('a client that disconnects with requests and replies in flight causes no harm', async () => {
   const leaving = await connect();
   await leaving.ask('SET', 'much', 'x'.repeat(100_000));
   leaving.send(Buffer.concat(Array.from({ length: 1_000 }, () => request('GET', 'much'))));
@@ -97,7 +97,7 @@ test('10,000 connections may be idle while another is served', async () => {
   expect(await clients[0]?.ask('PING')).toBe('+PONG\r\n');
 });
 
-test('a client that asks 100,000 times and reads nothing until the end gets every answer, and others are served', async () => {
+test('a client that pipelines 100,000 requests before reading gets every reply, and others are served', async () => {
   const client = await connect();
   const value = 'v'.repeat(1_000);
   await client.ask('SET', 'read', value);
@@ -113,7 +113,7 @@ test('a client that asks 100,000 times and reads nothing until the end gets ever
   expect(await client.reply()).toBe('$4\r\nlast\r\n');
 });
 
-test('100,000 sets of one key and a get that are sent together are done in their order', async () => {
+test('100,000 pipelined sets of one key and a get are executed in order', async () => {
   const client = await connect();
   client.send(Buffer.concat(Array.from({ length: MANY }, (_, i) => request('SET', 'one', String(i)))));
   client.send(request('GET', 'one'));
@@ -123,7 +123,7 @@ test('100,000 sets of one key and a get that are sent together are done in their
   expect(await client.reply()).toBe('$5\r\n99999\r\n');
 });
 
-test('FLUSHALL in the middle of a pipeline deletes what was set before it and nothing else', async () => {
+test('FLUSHALL in the middle of a pipeline deletes only the keys set before it', async () => {
   const client = await connect();
   const sets = (name: string): Buffer[] => Array.from({ length: 500 }, (_, i) => request('SET', `${name}:${i}`, 'v'));
   client.send(

@@ -31,7 +31,7 @@ describe.each([
   ['ioredis 5', () => new Redis5({ port, lazyConnect: true, retryStrategy })],
   ['ioredis 6', () => new Redis6({ port, lazyConnect: true, retryStrategy }) as unknown as Redis5],
 ])('%s', (name, open) => {
-  test('connects, sets, gets, sends together, scans and leaves', async () => {
+  test('connects, sets, gets, pipelines, scans and disconnects', async () => {
     const client = open();
     const errors: unknown[] = [];
     client.on('error', (error: unknown) => errors.push(error));
@@ -76,7 +76,7 @@ describe.each([
     () => createClient6({ socket: { port, reconnectStrategy } }) as unknown as ReturnType<typeof createClient5>,
   ],
 ])('%s', (name, open) => {
-  test('connects, sets, gets, sends together, scans and leaves', async () => {
+  test('connects, sets, gets, pipelines, scans and disconnects', async () => {
     const client = open();
     const errors: unknown[] = [];
     client.on('error', (error: unknown) => errors.push(error));

@@ -82,7 +82,7 @@ async function sizes(scenario: Scenario, ids: readonly string[]): Promise<number
 
 describe.each(SHAPES)('in %s', (_, shape) => {
   test(
-    'clients ask the owners, and find the next ones when one of them dies',
+    'clients route to the slot owners, and follow the failover when one dies',
     { timeout: SCENARIO_TIMEOUT_MS },
     async () => {
       await runScenario(async (scenario) => {
@@ -104,7 +104,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
 
           await scenario.node(victim).kill();
           for (const [name, client] of clients.filter(([name]) => REFRESHES_SLOTS(name))) {
-            await scenario.until(`${name} has found the next owners`, async () => {
+            await scenario.until(`${name} has found the new slot owners`, async () => {
               const values = await withRetries(Promise.all(KEYS.map((key) => client.get(`${name} ${key}`))));
               return values.length === KEYS.length && values.every((value, i) => value === KEYS[i]);
             });

@@ -48,7 +48,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
     await redis.hset('large', 'kept', '1', 'big', 'x'.repeat(200_000), ...fields.flatMap((field) => [field, 'value']));
     await onFields('HPEXPIRE large 50', ['big', ...fields]);
     await onFields('HPEXPIRE small 50', ['a']);
-    await until('the fields are gone', async () => events.includes('del') && (await redis.hlen('large')) === 1);
+    await until('the fields are removed', async () => events.includes('del') && (await redis.hlen('large')) === 1);
     expect(events.slice(-3)).toEqual(['hexpire', 'hexpired', 'del']);
     expect([await redis.hgetall('large'), await redis.dbsize()]).toEqual([{ kept: '1' }, 1]);
   });
@@ -81,7 +81,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
     await expect(redis.fcall_ro('race', 0)).rejects.toThrow('write flag');
   });
 
-  test('a pause of writes holds them at other nodes until it is ended', async () => {
+  test('a write pause blocks writes on other nodes until it is lifted', async () => {
     const [writer, reader] = [connect(2), connect(2)];
     await redis.client('PAUSE', 3_600_000, 'WRITE');
     const written = writer.incr('paused');
@@ -149,7 +149,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
     }
   });
 
-  test('a client with NO-TOUCH reads what others read, and filters find it', async () => {
+  test('a client with NO-TOUCH gets the same replies as others, and filters match it', async () => {
     const client = connect();
     await client.call('CLIENT', 'NO-TOUCH', 'ON');
     await client.mset('small', 'value', 'large', 'x'.repeat(2_000_000));

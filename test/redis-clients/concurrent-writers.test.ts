@@ -39,7 +39,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
     return acknowledged;
   }
 
-  test('ZUNIONSTORE of a sorted set into itself succeeds beside a writer', async () => {
+  test('ZUNIONSTORE of a sorted set into itself succeeds with a concurrent writer', async () => {
     await lastReply(client, ['ZADD', 'z', ...MEMBERS.flatMap((member) => ['8', member])]);
     const storing = lastReply(client, 'ZUNIONSTORE z 1 z WEIGHTS 0.5');
     const added = await writeDuring(storing, 'ZADD z 1 new#');
@@ -86,7 +86,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
     ['SUNIONSTORE k k other', `SADD k ${MEMBERS.join(' ')}`, 'SADD k #', 'SISMEMBER k'],
     ['BITOP OR k k other', 'SETBIT k 10000000 1', 'SETBIT k # 1', 'GETBIT k'],
     ['APPEND k x', 'SETBIT k 64000000 1', 'SETBIT k # 1', 'GETBIT k'],
-  ])('%s succeeds beside a writer, and loses no write', async (command, fill, write, probe) => {
+  ])('%s succeeds with a concurrent writer, and loses no write', async (command, fill, write, probe) => {
     await lastReply(client, fill);
     const storing = lastReply(client, command);
     const added = await writeDuring(storing, write);

@@ -46,7 +46,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
     }
   });
 
-  test('at the memory limit consumers work, producers are refused, and the reserve has a bound', async () => {
+  test('at the memory limit consumers work, producers are rejected, and the reserve is bounded', async () => {
     const backlog = 30_000;
     const add = ['EVAL', "for i = 1, 500 do redis.call('XADD', KEYS[1], '*', 'f', i) end", '1', 's'];
     await pipeline(client, [...times(backlog / 500, add), 'XGROUP CREATE s g 0', 'SET lock 1']);

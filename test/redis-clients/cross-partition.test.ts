@@ -26,7 +26,7 @@ afterAll(async () => {
   await cluster.stop();
 });
 
-test('readers see no half of a transfer, whether it uses MULTI, WATCH or a script', async () => {
+test('readers never see a partial transfer, whether it uses MULTI, WATCH or a script', async () => {
   const accounts = times(12, (i) => `account:${i}`);
   await redis.mset(accounts.flatMap((account) => [account, '100']));
   const transfers: readonly ((client: Redis, from: string, to: string) => Promise<unknown>)[] = [

@@ -27,7 +27,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
   const sizes = (): Promise<readonly number[]> => Promise.all(programs.map((program) => program.dbsize()));
   const names = (program: Redis): Promise<readonly string[]> => program.keys('*');
 
-  test('three programs use the same names, and one of them is flushed', async () => {
+  test('three clients use the same key names, and one of their databases is flushed', async () => {
     for (const [i, program] of programs.entries()) {
       const pipeline = program.pipeline();
       for (let key = 0; key < MANY; key++) pipeline.set(`key:${key}`, `${i}`);
@@ -61,7 +61,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
     await client.close();
   });
 
-  test('a random key is any of them, also where all are together', async () => {
+  test('a random key can be any key, also when all share a hash slot', async () => {
     const third = programs[2]!;
     await third.mset(Object.fromEntries(Array.from({ length: 8 }, (_, i) => [`random:${i}`, '1'])));
     const found = new Set<string | null>();
@@ -69,7 +69,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
     expect(found.size).toBe(4);
   });
 
-  test('a script finds keys by a pattern: those of its database, with what it has done itself', async () => {
+  test('a script matches keys by pattern in its own database, including its own writes', async () => {
     const [first, second, third] = [programs[0]!, programs[1]!, programs[2]!];
     await Promise.all([first.set('found:0', '1'), second.set('found:3', '1')]);
     const script = `
@@ -91,7 +91,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
     expect(await third.eval("return #redis.call('KEYS', 'found:*')", 0)).toBe(0);
   });
 
-  test('a script may ask for many patterns and many names, but not for new patterns without end', async () => {
+  test('a script may query many patterns and names, but not unlimited new patterns', async () => {
     const third = programs[2]!;
     await third.mset('worker:599', '1', 'chain', '1');
     const many = "local n = 0 for i = 1, 600 do n = n + #redis.call('KEYS', 'worker:' .. i) end return n";

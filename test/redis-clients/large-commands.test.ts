@@ -46,7 +46,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
     ['SADD', 'SREM', 'SCARD', NAMES],
     ['HSET', 'HDEL', 'HLEN', PAIRS],
     ['ZADD', 'ZREM', 'ZCARD', SCORED],
-  ])('%s and %s take 100,000 elements', async (add, remove, count, elements) => {
+  ])('%s and %s accept 100,000 elements', async (add, remove, count, elements) => {
     expect(await ask(two, `${add} k`, elements)).toBe(COUNT);
     expect(await lastReply(two, `${count} k`)).toBe(COUNT);
     expect(await ask(three, `${remove} k`, ['missing', ...NAMES.slice(1)])).toBe(COUNT - 1);

@@ -22,7 +22,7 @@ afterAll(async () => {
   await Promise.all([source.stop(), target.close()]);
 });
 
-test('strings of another dcache come with their times to live, through either port', async () => {
+test('strings of another dcache are imported with their TTLs, through either port', async () => {
   const { redis, redisCluster } = source.planOf('n1');
   const from = await RedisSocket.open(redis);
   await from.ask('SET', 'bytes', Buffer.from([0, 255, 10]), 'EX', '1000');
@@ -45,7 +45,7 @@ test('strings of another dcache come with their times to live, through either po
   expect(JSON.parse(again.stdout)).toMatchObject({ loaded: MANY + 1, leftOut: {}, refused: 0, refusedKeys: [] });
 });
 
-test('hashes are copied, dumped and loaded again, and other commands say what they are', async () => {
+test('hashes are copied, dumped and reloaded, and other commands report their type', async () => {
   const from = await RedisSocket.open(source.planOf('n1').redis);
   await from.ask('FLUSHALL');
   const many = Array.from({ length: 30_000 }, (_, i) => [`field ${i}`, `value ${i}`]).flat();

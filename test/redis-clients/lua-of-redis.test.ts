@@ -90,32 +90,36 @@ const someScript = fc.oneof(
   fc.tuple(someStruct, someBytes).map(([letters, bytes]) => `return {pcall(struct.unpack, '${letters}', ${bytes})}`),
 );
 
-describe('beside a real Redis', needs(`redis-server ${RECORDED_FROM}x`, version.startsWith(RECORDED_FROM)), () => {
-  beforeAll(async () => {
-    servers = await startRedisServers(0, AbortSignal.timeout(30_000));
-    socket = await RedisSocket.open(`127.0.0.1:${servers.ports[0]}`);
-  });
-  afterAll(async () => {
-    socket.close();
-    await servers?.stop();
-  });
-
-  test('what is recorded of it is so', async () => {
-    const answers: Record<string, unknown> = {};
-    for (const text of SOME_SCRIPTS) answers[text] = await ofRedis(text);
-    const recorded = Object.entries(RECORDED).map(([text, reply]) => [
-      text,
-      typeof reply === 'string' ? reply : reply[0],
-    ]);
-    expect(answers).toEqual(Object.fromEntries(recorded));
-  });
-
-  test('drawn scripts are answered alike', async () => {
-    const property = fc.asyncProperty(someScript, async (text) => {
-      const expected = await ofRedis(text);
-      const staged = new StagedCache().script(text, { keys: ['a', 'b'], args: ARGS });
-      expect([text, ours(text), staged]).toEqual([text, expected, expected]);
+describe(
+  'compared with a real Redis',
+  needs(`redis-server ${RECORDED_FROM}x`, version.startsWith(RECORDED_FROM)),
+  () => {
+    beforeAll(async () => {
+      servers = await startRedisServers(0, AbortSignal.timeout(30_000));
+      socket = await RedisSocket.open(`127.0.0.1:${servers.ports[0]}`);
     });
-    await fc.assert(property, { numRuns: 2_000 });
-  });
-});
+    afterAll(async () => {
+      socket.close();
+      await servers?.stop();
+    });
+
+    test('its recorded replies are accurate', async () => {
+      const answers: Record<string, unknown> = {};
+      for (const text of SOME_SCRIPTS) answers[text] = await ofRedis(text);
+      const recorded = Object.entries(RECORDED).map(([text, reply]) => [
+        text,
+        typeof reply === 'string' ? reply : reply[0],
+      ]);
+      expect(answers).toEqual(Object.fromEntries(recorded));
+    });
+
+    test('random scripts get identical replies', async () => {
+      const property = fc.asyncProperty(someScript, async (text) => {
+        const expected = await ofRedis(text);
+        const staged = new StagedCache().script(text, { keys: ['a', 'b'], args: ARGS });
+        expect([text, ours(text), staged]).toEqual([text, expected, expected]);
+      });
+      await fc.assert(property, { numRuns: 2_000 });
+    });
+  },
+);

@@ -81,7 +81,7 @@ test.for([
   ['Redis 8', NEWER_SERVERS.redis8, 'HEXPIRE hash 7000 FIELDS 1 f'],
   ['Valkey 9', NEWER_SERVERS.valkey, 'HEXPIRE hash 7000 FIELDS 1 f'],
 ] as const)(
-  '%s is followed across a broken connection, and gets everything back',
+  '%s is replicated across a broken connection, and all data is written back to it',
   async ([, program, extra], { skip }) => {
     skip(program === undefined, needsServer(program).meta?.skipReason);
     const [source, reverseTarget] = [await startServer([], program), await startServer([], program)];
@@ -108,7 +108,7 @@ test.for([
   ['Redis 7', 'redis-server'],
   ['Redis 8', NEWER_SERVERS.redis8],
   ['Valkey 9', NEWER_SERVERS.valkey],
-] as const)('%s neither counts on migrate, nor promotes it, nor waits for it', async ([, program], { skip }) => {
+] as const)('%s does not count migrate as a replica, promote it or wait for it', async ([, program], { skip }) => {
   skip(program === undefined, needsServer(program).meta?.skipReason);
   const lines = ['shutdown-timeout 3600', 'min-replicas-to-write 1'];
   const source = await startServer(lines, program);
@@ -133,7 +133,7 @@ test.for([
   await replica.child.exited;
 });
 
-test('without PSYNC the keys are scanned, and each kind of difference and omission is named', async () => {
+test('without PSYNC the keys are scanned, and each kind of difference and omission is reported', async () => {
   const source = await startServer(['rename-command PSYNC ""']);
   await send(source, `${ALL_TYPES}; LOLWUT`);
   expect(await resultOf(migrate('--from', source.url, '--check'), 1)).toMatchObject({
@@ -223,7 +223,7 @@ test('all shards of a Redis Cluster are followed, copied again after a flush of 
   expect((await first.client.dbsize()) + (await second.client.dbsize())).toBe(100);
 });
 
-test('no write is lost or repeated when the node in use is killed, and a renewal brings back a missing key', async () => {
+test('no write is lost or repeated when the node in use is killed, and a renewal restores a missing key', async () => {
   const source = await startServer();
   const child = migrate('--from', source.url, '--follow', '--replace');
   await child.waitForOutput('in sync');

@@ -45,7 +45,7 @@ const SCRIPTS = Object.entries({
   ...DCACHE_SPECIFIC,
 });
 
-test('the scripts have every command', () => {
+test('the scripts cover every command', () => {
   const covered = new Set(SCRIPTS.flatMap(([, lines]) => lines.map(([line]) => line.split(' ')[0]?.toLowerCase())));
   // These commands close the connection or have node-specific replies, and are tested separately.
   const others = ['quit', 'info', 'command', 'monitor', 'time'];
@@ -98,7 +98,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
   describe('across nodes', () => testAcrossNodes(started));
   describe('with a near cache', () => testNearCache(started, shape.mode));
 
-  test('HELLO 3 changes what replies look like', async () => {
+  test('HELLO 3 changes the reply format', async () => {
     await connected(async (socket) => {
       const hello = await socket.ask('HELLO', '3', 'AUTH', 'default', 'any', 'SETNAME', 'me');
       expect(hello).toMatch(
@@ -115,7 +115,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
     });
   });
 
-  test('INFO has what clients look for before they begin', async () => {
+  test('INFO has the fields that clients check on connect', async () => {
     const info = await connected((socket) => socket.ask('INFO'));
     const fields = ['redis_version:7.', 'redis_mode:standalone', 'role:master', 'loading:0', 'cluster_enabled:0'];
     for (const field of [...fields, 'connected_slaves:0', 'arch_bits:64', 'maxmemory_policy:']) {
@@ -123,7 +123,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
     }
   });
 
-  test('COMMAND names every command, and nothing that is null', async () => {
+  test('COMMAND lists every command, without null entries', async () => {
     await connected(async (socket) => {
       expect(await socket.ask('COMMAND', 'COUNT')).toBe(`:${COMMANDS.size}\r\n`);
       for (const reply of [await socket.ask('COMMAND'), await socket.ask('COMMAND', 'DOCS')]) {
@@ -135,7 +135,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
 
   testSignals(() => address);
 
-  test('QUIT is answered, and the connection ends', async () => {
+  test('QUIT is answered, and the connection closes', async () => {
     const all = await connected((socket) => {
       socket.send(Buffer.concat([requestOf('SET a 1'), requestOf('QUIT'), requestOf('SET a 2')]));
       return socket.rest();

@@ -50,7 +50,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
   });
 
   if (shape.mode === 'ecc') {
-    test('the Redis Cluster port keeps a script to its hash slot', async () => {
+    test('the Redis Cluster port restricts a script to its hash slot', async () => {
       const socket = await RedisSocket.open(cluster?.planOf('n1').redisCluster ?? '');
       expect(await socket.ask('EVAL', "redis.call('GET', 'a') return redis.call('GET', 'b')", '0')).toMatch(
         /^-CROSSSLOT /,
@@ -68,7 +68,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
     expect(await ask('EXISTS {t}a {t}b')).toEqual([':0']);
   });
 
-  test('a long pipeline that a client sends as a transaction is done in the order of each key', async () => {
+  test('a long pipeline that is sent as a transaction is executed in per-key order', async () => {
     const lines = Array.from({ length: 12_000 }, (_, i) => `INCR key:${i % 1_000}`);
     client.send(Buffer.concat(['MULTI', ...lines, 'EXEC'].map((line) => request(...line.split(' ')))));
     for (let i = 0; i < lines.length + 1; i++) await client.reply();
@@ -87,7 +87,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
     expect(replies, what).toEqual(lines.map((line, i) => (line.startsWith('RPUSH') ? `:${i + 1}` : ':0')));
   });
 
-  test('scripts that read and then write a counter lose no increment, at any node and beside other writers', async () => {
+  test('scripts that read and then write a counter lose no increment, on any node and with concurrent writers', async () => {
     const count = "local n = redis.call('GET', KEYS[1]) or 0 redis.call('SET', KEYS[1], n + 1) return n + 1";
     const clients = await Promise.all(
       Array.from({ length: 12 }, (__, i) => RedisSocket.open(cluster?.planOf(`n${1 + (i % 3)}`).redis ?? '')),
@@ -103,7 +103,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
     expect(await ask('GET counter')).toEqual(['$3 240']);
   });
 
-  test('a script that was loaded at one node is known at the others', async () => {
+  test('a script that was loaded on one node is available on the others', async () => {
     const other = await RedisSocket.open(cluster?.planOf('n2').redis ?? '');
     const [, digest = ''] = (await client.ask('SCRIPT', 'LOAD', "return 'found'")).split('\r\n');
     expect(await other.ask('EVALSHA', digest, '0')).toBe('$5\r\nfound\r\n');

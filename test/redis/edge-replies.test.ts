@@ -84,7 +84,7 @@ describe.each(Object.entries(CONTEXTS))('%s', (_, run) => {
     expect(await run(['XSETID', 's', '7-0'])).toEqual(error('ERR .* smaller than current max_deleted_entry_id'));
   });
 
-  test('an error names a key as its client does', async () => {
+  test('an error reports the key name that the client used', async () => {
     await last('XADD s 1-1 f v');
     expect(await run(['XINFO', 'CONSUMERS', 's', 'g'])).toContain("for key name 's'");
   });
@@ -175,7 +175,7 @@ describe('a transaction', () => {
     expect(await last('WATCH k', 'MULTI', readOnly, 'INCR k', 'EXEC')).toEqual([error('ERR Write commands'), 2]);
   });
 
-  test.each([9, 10])('does nothing if a script in it is stopped, at cluster version %i', async (version) => {
+  test.each([9, 10])('has no effect if a script in it is aborted, at cluster version %i', async (version) => {
     let ticks = 0;
     cache.clusterVersion = port.cache.clusterVersion = version;
     for (const engine of [cache.engine, port.scripts.engine]) {

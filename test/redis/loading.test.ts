@@ -12,7 +12,7 @@ beforeEach(async () => {
 });
 afterEach(() => port.close());
 
-test('a node that is reading its data says so in INFO, and refuses commands until it has finished', async () => {
+test('a node that is loading its data reports that in INFO, and refuses commands until it has finished', async () => {
   expect(await client.ask('INFO', 'persistence')).toContain('loading:1\r\n');
   for (const command of [['PING'], ['GET', 'a'], ['LPUSH', 'a', 'b'], ['EVAL', 'return 1', '0']]) {
     expect(await client.ask(...command)).toMatch(/^-LOADING /);
@@ -23,7 +23,7 @@ test('a node that is reading its data says so in INFO, and refuses commands unti
   expect(await client.ask('GET', 'a')).toBe('$-1\r\n');
 });
 
-test('a transaction that is begun meanwhile is aborted', async () => {
+test('a transaction that is started during loading is aborted', async () => {
   await client.ask('MULTI');
   expect(await client.ask('SET', 'a', 'b')).toMatch(/^-LOADING /);
   expect(await client.ask('EXEC')).toMatch(/^-EXECABORT /);

@@ -59,7 +59,7 @@ beforeAll(() => {
 
 afterAll(() => rmSync(clone, { recursive: true, force: true }));
 
-test('before the build, bin/dcache says how to build and exits with 5', () => {
+test('before the build, bin/dcache prints build instructions and exits with 5', () => {
   const { status, output } = run('bin/dcache', 'kv', 'get', 'fruit');
   expect(status).toBe(5);
   expect(output).toContain('npm run quickstart');
@@ -67,7 +67,7 @@ test('before the build, bin/dcache says how to build and exits with 5', () => {
 });
 
 describe('the build', () => {
-  test('compiles, and then has nothing to do', () => {
+  test('compiles, and is a no-op the second time', () => {
     expect(run('bin/prepare.mjs')).toMatchObject({ status: 0, output: expect.stringMatching(/^Built dist/) as string });
     expect(run('bin/prepare.mjs')).toEqual({ status: 0, output: '' });
   });

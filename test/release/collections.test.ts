@@ -131,7 +131,7 @@ async function upgrade(scenario: ReleaseScenario, old: Release): Promise<void> {
     await scenario.untilFullyRedundant();
   }
   await scenario.until(
-    'the cluster version rises',
+    'the cluster version is upgraded',
     async () => (await scenario.status('n1'))?.clusterVersion === NEWEST_CLUSTER_VERSION,
   );
   await killDuringConversion(scenario, collections);

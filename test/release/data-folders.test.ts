@@ -8,7 +8,7 @@ import { isAtLeast, RELEASES } from './releases.js';
 import { ECC_OF_THREE, RAFT_OF_THREE, withRelease } from './release-scenario.js';
 
 describe.each(RELEASES)('of $release', (old) => {
-  test.each(['SIGTERM', 'SIGKILL'] as const)('three raft nodes that ended by %s', async (signal) => {
+  test.each(['SIGTERM', 'SIGKILL'] as const)('three raft nodes that were stopped by %s', async (signal) => {
     await withRelease(old, RAFT_OF_THREE, async (scenario) => {
       await scenario.startAll({ 'snapshot-bytes': '1000000' });
       await fill(scenario);

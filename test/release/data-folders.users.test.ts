@@ -26,7 +26,7 @@ describe.each(RELEASES)('of $release', (old) => {
       scenario.commandsOf = 'this build';
       for (const id of scenario.founders) scenario.choose(id, 'this build');
       await startAll();
-      await scenario.until('the cluster can have users', async () => {
+      await scenario.until('the cluster supports users', async () => {
         return (await scenario.cli(['user', 'set', 'default', '--role', 'admin', '--no-password'])).exitCode === 0;
       });
       const users = await scenario.cli(['user', 'list', '--json']);

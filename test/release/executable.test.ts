@@ -73,7 +73,7 @@ test('a cluster of five survives a kill, serves Redis and native clients, and st
   const [, pid = ''] = /kill -9 (\d+)/.exec(cluster.stdout) ?? [];
   process.kill(Number(pid), 'SIGKILL');
   expect(await answer('kv', 'get', 'fruit')).toBe('cherry');
-  await until('the cluster misses a node', async () =>
+  await until('the cluster detects a node as down', async () =>
     (await answer('cluster', 'status')).includes('1 more node may fail'),
   );
   const findings = await answer('doctor', '--json');
@@ -87,7 +87,7 @@ test('a cluster of five survives a kill, serves Redis and native clients, and st
 
 const MAY_MOUNT = spawnSync('unshare', ['--mount', 'true']).status === 0;
 
-test('a noexec mount is named as the cause, or skipped', needs('root, for a mount namespace', MAY_MOUNT), () => {
+test('a noexec mount is reported as the cause, or skipped', needs('root, for a mount namespace', MAY_MOUNT), () => {
   const mount = join(folder, 'noexec');
   mkdirSync(mount);
   const onNoexec = (variable: string): SpawnSyncReturns<string> => {

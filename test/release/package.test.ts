@@ -167,20 +167,20 @@ describe('installed from', () => {
     return project.run('main.mjs');
   };
 
-  test('the packed file, it has a node and a client that work', async () => {
+  test('the tarball, it has a working node and client', async () => {
     expect(await read(installed, address)).toEqual(CHERRY);
   });
 
   test.each([
     ['the packed file, with install scripts blocked', () => Promise.resolve([packed, '--ignore-scripts'])],
     ['a git address', async () => [`git+file://${await repository()}`]],
-  ])('%s, it has a node and a client that work', async (name, what) => {
+  ])('%s, it has a working node and client', async (name, what) => {
     const project = new Project(name.replaceAll(/\W+/g, '-'));
     expect(await project.npm('install', ...(await what()))).toMatchObject({ exitCode: 0 });
     expect(await read(project, await startNode(project))).toEqual(CHERRY);
   });
 
-  test('a git address with install scripts blocked, it says what to do', async () => {
+  test('a git URL with install scripts blocked, it prints a remedy', async () => {
     const project = new Project('blocked');
     // npm then leaves the files of the package, without the build output.
     const files = join(project.folder, 'node_modules/dcache');

@@ -51,7 +51,7 @@ test.each(REPLACED)('from $release: npm install, then cluster restart, under loa
     await load.untilWritten(300);
     await load.settle(scenario.client());
     expect(await scenario.client().mget(KEYS)).toEqual(VALUES);
-    await scenario.until('the cluster version rises', async () => {
+    await scenario.until('the cluster version is upgraded', async () => {
       return (await scenario.status('n1'))?.clusterVersion === NEWEST_CLUSTER_VERSION;
     });
     // The cluster version proves nothing if the release already had the newest one.

@@ -17,7 +17,7 @@ interface VersionReport {
 
 /** Reads the cluster version as an operator's script would. */
 async function versionOf(scenario: ReleaseScenario, queried: string): Promise<VersionReport> {
-  return scenario.until('the status answers', async () => {
+  return scenario.until('the status request succeeds', async () => {
     const answer = await scenario.cli(['cluster', 'status', '--json', '--endpoints', scenario.planOf(queried).client]);
     return answer.exitCode === 0 && (JSON.parse(answer.stdout) as VersionReport);
   });
@@ -99,7 +99,7 @@ async function upgrade(scenario: ReleaseScenario, old: Release, { mode }: Cluste
 
   for (const id of founders.slice(0, -1)) await replace(id, 'this build');
   await useNewCommands(scenario, founders[0] ?? '', old.release === '0.1.0');
-  await scenario.until('a master is named in the mixed cluster', () => masterAt(scenario, 'n1', 'mymaster'));
+  await scenario.until('a master is reported in the mixed-version cluster', () => masterAt(scenario, 'n1', 'mymaster'));
   expect(await versionOf(scenario, 'n1')).toMatchObject({ heldBackBy: old.knowsNewestVersion ? [] : [last] });
   const { nodes } = await scenario.untilServing();
   expect(nodes.filter(({ version }) => version === old.release).map(({ nodeId }) => nodeId)).toEqual([last]);
@@ -107,7 +107,7 @@ async function upgrade(scenario: ReleaseScenario, old: Release, { mode }: Cluste
   await replace(beforeLast, 'this build');
   await replace(last, 'this build');
 
-  await scenario.until('the cluster version rises', async () => {
+  await scenario.until('the cluster version is upgraded', async () => {
     const { clusterVersion, heldBackBy } = await versionOf(scenario, 'n1');
     return clusterVersion === NEWEST_CLUSTER_VERSION && heldBackBy.length === 0;
   });

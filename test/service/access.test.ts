@@ -55,7 +55,7 @@ const authContext = (access: Access, identity: Identity = UNAUTHENTICATED_IDENTI
   new AuthContext(access, { identity, from: '10.0.0.9' });
 
 describe('without users', () => {
-  test('every client may do everything', () => {
+  test('every client has full access', () => {
     const anonymous = authContext(accessFor());
     anonymous.check(set('a'));
     anonymous.requireRole('admin');
@@ -110,7 +110,7 @@ describe('before it is known whether there are users', () => {
     await expect(waiting).rejects.toMatchObject({ code: 'NOT_AUTHENTICATED' });
   });
 
-  test('if too few nodes are up, that is reported at once', async () => {
+  test('if too few nodes are up, that is reported immediately', async () => {
     const access = unknown();
     const cache = new FakeCache(() => Promise.reject(new Error('it got through')), undefined, access);
     const shortage = new DcacheError('NOT_ENOUGH_NODES', '1 of 3 nodes up, 2 needed');
@@ -130,7 +130,7 @@ describe('before it is known whether there are users', () => {
 describe('with users', () => {
   const root = user('root', 'admin');
 
-  test('an unauthenticated client may do nothing, unless there is a default user', () => {
+  test('an unauthenticated client has no access, unless there is a default user', () => {
     const access = accessFor(root);
     const silent = authContext(access);
     expect(() => silent.check(get('a'))).toThrow(expect.objectContaining({ code: 'NOT_AUTHENTICATED' }));
@@ -184,7 +184,7 @@ describe('with users', () => {
     expect(() => authContext(access).check(transactionOf(get('a'), set('b')))).toThrow(/may not write/);
   });
 
-  test('a certificate with the name of a user is enough', () => {
+  test("a certificate with a user's name authenticates that user", () => {
     const access = accessFor(root, user('shop', 'read', { passwords: [] }));
     authContext(access, { node: 'no', certificateName: 'shop' }).check(get('a'));
     const stranger = authContext(access, { node: 'no', certificateName: 'nobody' });
@@ -240,7 +240,7 @@ describe('passwords', () => {
     needsAuth.check(get('a'));
   });
 
-  test('an old one that programs keep trying is refused at once, and does not delay the new one', async () => {
+  test('an old one that clients keep retrying is rejected immediately, and does not delay the new one', async () => {
     const { logins: verifier, waitedMs, failed } = logins();
     const access = new Access(verifier);
     access.setUsers([user('shop', 'read', { passwords: [newHash] })]);

@@ -61,14 +61,14 @@ test('flushed and expired keys are omitted, and expiry times are in wall-clock t
   for await (const { expiresAtMs } of capture.keys()) expect(expiresAtMs).toBe(7_000);
 });
 
-test('a cut during a large overwrite has the old value', async () => {
+test('a capture during a large overwrite has the old value', async () => {
   const node = new OneNode();
   node.set('k', 'a'.repeat(600_000));
   node.store.addToRun(node.store.beginRun(fromLatin1('k'), 600_000, 0), new Uint8Array(400_000));
   expect(await stringsIn(await node.capture())).toEqual({ k: 'a'.repeat(600_000) });
 });
 
-test('a partly evicted value is skipped and named', async () => {
+test('a partly evicted value is skipped and reported', async () => {
   const node = new OneNode();
   node.set('k', 'a'.repeat(600_000));
   const { partition, values } = node.store;
@@ -116,7 +116,7 @@ test('a flipped bit fails the capture', async () => {
   await expect(node.capture()).rejects.toMatchObject({ code: 'CHECKSUM_MISMATCH' });
 });
 
-test('concurrent collectors take turns', async () => {
+test('concurrent collectors run one at a time', async () => {
   const node = new OneNode();
   node.set('k', 'v');
   const all = await Promise.all([1, 2, 3].map(async () => stringsIn(await node.capture())));

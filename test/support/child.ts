@@ -118,7 +118,7 @@ export class Child {
   /** Waits until `text` is in the output; fails at once when the process ends without it. */
   async waitForOutput(text: string, deadlineMs = MAX_WAIT_MS): Promise<void> {
     await until(
-      `${this.name} says "${text}"`,
+      `${this.name} prints "${text}"`,
       () => {
         if (this.output.includes(text)) return true;
         if (!this.running) throw new Error(`${this.name} ended without saying "${text}"\n${this.tail}`);

@@ -176,7 +176,7 @@ export class ProcessCluster {
   /** Returns the name of the leader, as soon as one of `ids` (or of all nodes) leads and the first of them knows it. */
   async leader(...ids: string[]): Promise<string> {
     const wanted = ids.length > 0 ? ids : [...this.plans.keys()];
-    return this.until(`one of ${wanted.join(', ')} leads`, async () => {
+    return this.until(`one of ${wanted.join(', ')} is leader`, async () => {
       const report = await this.status(wanted[0] ?? '');
       return report?.nodes.find((node) => node.role === 'leader' && wanted.includes(node.nodeId))?.nodeId;
     });

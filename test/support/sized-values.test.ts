@@ -1,13 +1,13 @@
 import { expect, test } from 'vitest';
 import { abbreviate, expand, sizedValue } from './sized-values.js';
 
-test.each([0, 1, 20, 5_000, 3_000_000])('a value of %i bytes is its name in a history', (bytes) => {
+test.each([0, 1, 20, 5_000, 3_000_000])('a value of %i bytes is represented by its name in a history', (bytes) => {
   const value = sizedValue('c1.7', bytes);
   expect(expand(value).length).toBe(Math.max(bytes, `${value} `.length));
   expect(abbreviate(expand(value))).toBe(value);
 });
 
-test('other values stand for themselves', () => {
+test('other values are recorded verbatim', () => {
   for (const value of ['', '12', 'a/b c']) expect(abbreviate(expand(value))).toBe(value);
 });
 

@@ -26,7 +26,7 @@ export class ControlSubmitter {
   private reportedApplied = 0;
   /** Set while a standalone report of the applied index is scheduled. */
   private cancelReport: (() => void) | undefined;
-  /** The number of batches that the control side has not taken yet; at most MAX_UNTAKEN. */
+  /** The number of batches that the control side has not taken yet; at most MAX_IN_FLIGHT. */
   private inFlight = 0;
 
   /** @param onSpace Called when `isFull` ceases to hold. */

@@ -139,12 +139,12 @@ export class RecoveryWatch {
     this.downSinceMs.set(nodeId, Math.min(since, nowMs));
     const row = report.nodes.find((other) => other.nodeId === nodeId);
     if (row === undefined || nowMs - since < DOWN_SETTLES_MS) return events;
-    const ifChanged = this.ifChanged(`start ${nodeId}`, {
+    const startEvents = this.ifChanged(`start ${nodeId}`, {
       event: 'start-it-now',
       node: nodeId,
       command: startCommand(row, report),
     });
-    return [...events, ...ifChanged];
+    return [...events, ...startEvents];
   }
 
   private onLoss(report: ClusterReport, nowMs: number): readonly RecoveryEvent[] {

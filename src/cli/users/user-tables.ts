@@ -32,7 +32,7 @@ export function userTable(users: readonly UserReport[]): string {
   const ifAny = (cell: string): string[] => (users.some(({ channels }) => channels !== undefined) ? [cell] : []);
   const channels = (user: UserReport): string => formatChannels(user)?.join(' ') ?? keys(user);
   return plainTable(
-    ['USER', 'ROLE', 'KEYS', ...ifAny('CHANNELS'), 'SHOWS WHO HE IS BY'],
+    ['USER', 'ROLE', 'KEYS', ...ifAny('CHANNELS'), 'AUTHENTICATION'],
     users.map((user) => [user.name, user.role, keys(user), ...ifAny(channels(user)), describeAuth(user)]),
   );
 }

@@ -110,7 +110,7 @@ export class NearCache {
 
   /**
    * Requests a value to cache from the primary. Returns false if no request was sent. Otherwise `onFound` is called
-   * once, within LONGEST_NEAR_MS.
+   * once, within MAX_NEAR_WAIT_MS.
    * @param name The name derived from the key's bytes, because the application's own string may be a slice that keeps a
    *   large string alive.
    */

@@ -457,12 +457,12 @@ export class ParityFolds {
     visitEntry(bytes, {
       seal: (number) => this.fold(store, number),
       release: (number, checksum, content) => this.unfold(number, content, checksum),
-      lose: (number, checksum) => this.unmarkMissing(number, checksum),
+      lose: (number, checksum) => this.forgetLost(number, checksum),
     });
   }
 
   /** Gives up a lost segment, whose bytes no node has any more. See `ParityShards.forget`. */
-  unmarkMissing(number: number, checksum: number): void {
+  forgetLost(number: number, checksum: number): void {
     this.shards.forget(this.position, number, checksum);
   }
 

@@ -73,7 +73,7 @@ export function applierTo(store: PartitionStore, folds: ParityFolds | undefined,
     },
     onLost: (number, checksum) => {
       awaited.delete(number);
-      folds?.unmarkMissing(number, checksum);
+      folds?.forgetLost(number, checksum);
     },
   });
 }

@@ -5,7 +5,7 @@
  *
  * State: a PartitionState whose store is the state at appliedIndex. Later entries wait in the log, where the primary of
  * a later epoch may replace them. A learner has no state until its stream begins. It answers the start with the
- * segments that it already has (TransferKept) once that is decided; until then it acknowledges entries but applies
+ * segments that it already has (TransferRetained) once that is decided; until then it acknowledges entries but applies
  * none.
  *
  * I5: an acknowledgement names the index up to which that particular Append was matched. Accepting an Append promises

@@ -134,7 +134,7 @@ export function unsafeErrorOf(client: Client, address: string): UnsafeAddress | 
 
 /**
  * Resolves when the channel is connected. Rejects with UNREACHABLE as soon as a connection attempt fails, and with
- * SilentAddress if none completes within `timeoutMs`. Time during which the event loop was blocked does not count.
+ * UnresponsiveAddress if none completes within `timeoutMs`. Time during which the event loop was blocked does not count.
  */
 export function waitUntilReady(client: Client, address: string, timeoutMs: number): Promise<void> {
   const channel = client.getChannel();

@@ -20,7 +20,7 @@ const END = 0xff;
  * Decodes a listpack.
  *
  *   listpack := bytes(4) items(2) (encoding and value, their length backwards)* 0xFF
- * @throws BrokenList if it is malformed.
+ * @throws MalformedList if it is malformed.
  */
 export function itemsOfListpack(bytes: Buffer): readonly Uint8Array[] {
   return itemsFrom(bytes, 6, listpackItem);
@@ -30,7 +30,7 @@ export function itemsOfListpack(bytes: Buffer): readonly Uint8Array[] {
  * Decodes a ziplist.
  *
  *   ziplist := bytes(4) last(4) items(2) (length of the previous item, encoding and value)* 0xFF
- * @throws BrokenList if it is malformed.
+ * @throws MalformedList if it is malformed.
  */
 export function itemsOfZiplist(bytes: Buffer): readonly Uint8Array[] {
   return itemsFrom(bytes, 10, ziplistItem);
@@ -40,7 +40,7 @@ export function itemsOfZiplist(bytes: Buffer): readonly Uint8Array[] {
  * Decodes an intset.
  *
  *   intset := bytes per item(4) items(4) item*
- * @throws BrokenList if it is malformed.
+ * @throws MalformedList if it is malformed.
  */
 export function itemsOfIntset(bytes: Buffer): readonly Uint8Array[] {
   const [width, count] = bytes.length < 8 ? [0, 0] : [bytes.readUInt32LE(0), bytes.readUInt32LE(4)];
@@ -55,7 +55,7 @@ export function itemsOfIntset(bytes: Buffer): readonly Uint8Array[] {
  * Decodes a zipmap, the small hash of Redis 2.4.
  *
  *   zipmap := count(1) (length name length padding(1) value unused*)* 0xFF              length := 0..253 | 254 uint32
- * @throws BrokenList if it is malformed.
+ * @throws MalformedList if it is malformed.
  */
 export function itemsOfZipmap(bytes: Buffer): readonly Uint8Array[] {
   const items: Uint8Array[] = [];

@@ -19,7 +19,7 @@ const PIECE_BYTES = 16 * 1024;
  * Encodes a script's return value for the client.
  * @param scriptProtocol The protocol version that the script has chosen. From 3 on, true and false are distinct types.
  * @param maxBytes The limit on the size of its strings, plus a few bytes per value.
- * @throws AnswerTooLong if the result exceeds the limit.
+ * @throws ReplyTooLarge if the result exceeds the limit.
  */
 export function luaReply(value: Value, client: Protocol, scriptProtocol: Protocol, maxBytes: number): Uint8Array {
   const encoder = new LuaReplyEncoder(value, client, scriptProtocol, Math.min(maxBytes, LIMITS.maxValueBytes));

@@ -32,7 +32,7 @@ test('sets are compressed, alone and in transactions', () => {
   expect(writes().of(transaction)).toEqual({ ...transaction, requests: [get, packed] });
 });
 
-test('values of excluded keys are never compressed, nor any while compression is off', () => {
+test('values are not compressed for excluded keys or while compression is off', () => {
   for (const key of ['csrf:1', 'tokens:']) expect(writes().of(set(key))).toEqual(set(key));
   expect(writes().of(set('csrf'))).toMatchObject({ isPacked: true });
   expect(writes(false).of(set('a'))).toEqual(set('a'));

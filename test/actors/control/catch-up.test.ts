@@ -59,7 +59,7 @@ test('the request is repeated until it is answered, and a reply to another incar
   expect(requests).toHaveLength(2);
 });
 
-test('a node of a new cluster has caught up only once the version has risen', () => {
+test('a node of a new cluster has caught up only after the version upgrade', () => {
   outlook = 'rising';
   keyEvents.onLeader();
   keyEvents.onReadState({ context: requests[0] ?? new Uint8Array(), index: 3 });

@@ -27,7 +27,7 @@ const reply = {
   troubles: [],
 };
 
-test('heartbeats and replies arrive as what they were sent as', () => {
+test('heartbeats and replies round-trip', () => {
   for (const message of [
     { type: 'heartbeat', heartbeat },
     { type: 'heartbeat-reply', reply },
@@ -36,7 +36,7 @@ test('heartbeats and replies arrive as what they were sent as', () => {
   }
 });
 
-test('bytes that are neither are refused, whatever they are', () => {
+test('any other bytes are rejected', () => {
   expect(() => decodeControlMessage(new Uint8Array(0))).toThrow('control message of unknown kind undefined');
   expect(() => decodeControlMessage(Uint8Array.of(9, 1))).toThrow('control message of unknown kind 9');
   fc.assert(

@@ -24,7 +24,7 @@ function untilNamesLeave(cluster: EccCluster, failed: EccNode): Promise<void> {
   });
 }
 
-test.each(['leader', 'follower'])('the names leave a %s whose main thread hangs', async (role) => {
+test.each(['leader', 'follower'])('master names move off a %s whose main thread hangs', async (role) => {
   const cluster = await startCluster();
   const hung = role === 'leader' ? cluster.leader : (cluster.followers[0] ?? expect.fail('there is a follower'));
   hung.mainHangs = true;
@@ -34,7 +34,7 @@ test.each(['leader', 'follower'])('the names leave a %s whose main thread hangs'
   ]);
 });
 
-test('the names leave a leader that fails before it has announced a manual failover', async () => {
+test('master names move off a leader that fails before announcing a manual failover', async () => {
   const cluster = await startCluster();
   const { leader } = cluster;
   const before = leader.directory?.names[0] ?? expect.fail('there is a master');

@@ -202,7 +202,7 @@ export class EccCluster {
 
   /** Waits until every node knows the groups. */
   async settle(): Promise<void> {
-    await this.until('all know the groups', () => this.nodes.every(({ map }) => map.groups.length > 0));
-    await this.until('all hold leases', () => this.nodes.every(({ holdsLease }) => holdsLease));
+    await this.until('all nodes know the groups', () => this.nodes.every(({ map }) => map.groups.length > 0));
+    await this.until('all nodes hold leases', () => this.nodes.every(({ holdsLease }) => holdsLease));
   }
 }

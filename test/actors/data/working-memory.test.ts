@@ -20,7 +20,7 @@ function claim(name: string, bytes: number, stage: Stage = 'input', owner: objec
   return opened;
 }
 
-test('a request above the budget runs beside smaller ones, but not beside another like it', async () => {
+test('a request above the budget runs alongside smaller ones, but not another oversized one', async () => {
   const first = claim('first', 500);
   claim('small', 50);
   claim('second', 500);

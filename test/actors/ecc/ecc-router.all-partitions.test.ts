@@ -37,7 +37,7 @@ async function walk(keys: readonly number[], request: ScanRequest): Promise<numb
 }
 
 describe('a scan', () => {
-  test('walks the partitions in order, each key once, in full pages', async () => {
+  test('iterates over the partitions in order, each key once, in full pages', async () => {
     const pages = await walk([2, 0, 5, 1], REQUEST);
     expect(pages.flat()).toEqual([
       [0, 1],
@@ -63,7 +63,7 @@ describe('a scan', () => {
     ]);
   });
 
-  test('of nothing is one empty page', async () => {
+  test('of an empty keyspace returns one empty page', async () => {
     const { ask, queried } = partitionsOf([0, 0, 0]);
     expect(await scanAll(3, REQUEST, ask)).toEqual({ type: 'scan', entries: [], cursor: bytes() });
     expect(queried).toEqual([0, 1, 2]);
@@ -76,7 +76,7 @@ describe('a scan', () => {
   });
 });
 
-test('count adds the partitions up', async () => {
+test('count sums over the partitions', async () => {
   const ask: RouteRequest = (request) => {
     const keys = 'partition' in request ? (request.partition ?? 0) + 1 : 0;
     return Promise.resolve({ type: 'count', keys });
@@ -95,7 +95,7 @@ describe('flush', () => {
     };
   };
 
-  test('adds up what the partitions removed', async () => {
+  test('sums the keys removed by all partitions', async () => {
     expect(await flushAll(3, FLUSH, flushing([]))).toEqual({ type: 'flush', removed: 30 });
   });
 

@@ -241,7 +241,7 @@ describe('a request for all partitions', () => {
     expect(count.outcome).toEqual({ type: 'count', keys: 42 });
   });
 
-  test('that comes from another node concerns the partition that it names', () => {
+  test('from another node applies only to the specified partition', () => {
     execute({ type: 'flush', partition: 0 }, { forwardedHere: true });
     expect(served.get('0.0')?.map(({ request }) => request)).toEqual([{ type: 'flush', partition: 0 }]);
     expect(forwarded).toEqual([]);

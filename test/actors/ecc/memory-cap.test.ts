@@ -229,7 +229,7 @@ test('with ttl and no expiring keys, a write to a full member is refused promptl
   expect(await cluster.execute(1, get(keys[0] ?? ''), 20)).not.toMatchObject({ value: null });
 });
 
-test("with different limits, the smallest decides for its node's share", async () => {
+test("with different limits, the smallest one bounds its node's share", async () => {
   await start('noeviction', 12, 40, 40);
   const keys = await fill(4_000);
   expect(keys.length * 4_000).toBeLessThan(30 * MIB);

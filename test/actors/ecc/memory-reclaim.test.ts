@@ -68,7 +68,7 @@ afterEach(() => {
   expect(cluster.nodes.flatMap((node) => node.failures)).toEqual([]);
 });
 
-test('with lru, all partitions keep about as much, however long strings and hashes are written and read at random', async () => {
+test('with lru, partitions stay balanced under sustained random reads and writes of strings and hashes', async () => {
   await start(20);
   const prng = new Prng(1);
   const some = (): KvRequest => {
@@ -86,7 +86,7 @@ test('with lru, all partitions keep about as much, however long strings and hash
   expect(Math.max(...bytesByPartition)).toBeLessThan(2 * Math.min(...bytesByPartition));
 });
 
-test('with lru, a hot hash of any size stays beside unread strings', async () => {
+test('with lru, a hot hash of any size is retained among unread strings', async () => {
   await start(20);
   const names = Array.from({ length: 30_000 }, (_, i) => `member:${i}`);
   for (let first = 0; first < names.length; first += 100) {
@@ -121,7 +121,7 @@ test('with lru, large values evict about their size of small ones, and no key th
   expect((await all(read.map(get))).filter(isHit)).toHaveLength(read.length);
 });
 
-test('a node that is short of memory leaves a partition alone that it is only taking over', () => {
+test('a node that is low on memory skips a partition that it is still taking over', () => {
   const primary = new FakePartition();
   primary.serving = false;
   Object.defineProperty(primary, 'store', {

@@ -44,14 +44,14 @@ test('work makes them frequent immediately', async () => {
   expect((await countDuring(100))[0]).toBe(10);
 });
 
-test('requests that wait for nothing bring maintenance back, and no ticks in between', async () => {
+test('non-blocking requests resume maintenance without extra ticks', async () => {
   await scheduler.advance(500);
   ticks.onTraffic();
   expect(await countDuring(200)).toEqual([4, 4]);
   expect(await countDuring(800)).toEqual([2, 2]);
 });
 
-test('work that a tick itself finds makes them frequent, not double', async () => {
+test('work found by a tick raises the tick rate without duplicating ticks', async () => {
   await scheduler.advance(500);
   onTick = () => ticks.wake();
   await scheduler.advance(500);

@@ -158,7 +158,7 @@ test('the deletes of a long script take several iterations, and it is answered a
   expect(stateMachine.store.stats().keys).toBe(2);
 });
 
-test('other keys are read meanwhile, and no read sees a part of it', async () => {
+test('other keys are read meanwhile, and no read sees a partial result', async () => {
   await drain();
   await commit();
   const [other, state, last] = ['other', 'state', LAST_JOB].map((key) => ask(get(key)));
@@ -184,7 +184,7 @@ test('a read-only script waits for the whole entry, because it may read keys tha
   expect(replyOf(script())).toBe(':0\r\n');
 });
 
-test('a read that needs only what came before it sees no part of it either', async () => {
+test('a read that depends only on earlier entries sees no partial result either', async () => {
   const last = ask(get(LAST_JOB));
   await scheduler.settle();
   const [ticket = 0] = submitted.splice(0).flatMap(({ reads }) => reads);
@@ -230,7 +230,7 @@ test('a replica that applies it in one step has the same state', async () => {
   expect(replica.store.stateHash()).toBe(stateMachine.store.stateHash());
 });
 
-test('nothing is deleted where another entry has come before it in the log', async () => {
+test('nothing is deleted if another entry precedes it in the log', async () => {
   await drain();
   await scheduler.settle();
   const between = { term: 1, index: log.length + 1, type: 'normal', data: new Uint8Array() } as const;

@@ -150,7 +150,7 @@ test('a snapshot that cannot be written is reported, and the state continues', a
   expect(fixture.failures).toEqual([]);
 });
 
-test('a snapshot that is damaged takes the node down instead of being served', async () => {
+test('a corrupt snapshot fails the node instead of being served', async () => {
   fixture.side.onEvents([committed(setEntry(1, 'a', '1'))]);
   const written = await fixture.cut();
   const damaged: SnapshotFile = { ...written.file, checksum: written.file.checksum ^ 1 };
@@ -161,7 +161,7 @@ test('a snapshot that is damaged takes the node down instead of being served', a
   expect(other.stateMachine.appliedIndex).toBe(0);
 });
 
-test('a gap between entries takes the node down', () => {
+test('a gap between entries fails the node', () => {
   fixture.side.onEvents([committed(setEntry(1, 'a', '1')), committed(setEntry(3, 'a', '3'))]);
   expect(fixture.failures).toHaveLength(1);
   expect(fixture.value('a')).toBe('1');

@@ -170,7 +170,7 @@ const valueNow = async (): Promise<unknown> => {
 describe('a leader', () => {
   beforeEach(() => lead());
 
-  test('proposes and compresses only when it has applied what earlier leaders have logged (I22, I34)', async () => {
+  test('proposes and compresses only after applying the entries of earlier leaders (I22, I34)', async () => {
     packer.take([{ number: 1, bytes: bytes('a-'.repeat(40)) }], 1);
     router.onEvent({ type: 'view', view: { ...LEADING, term: 3 } });
     execute(set('a-'.repeat(60)));
@@ -181,7 +181,7 @@ describe('a leader', () => {
     expect(decodeWriteBatch(proposal?.data ?? new Uint8Array()).writes).toMatchObject([{ isPacked: true }]);
   });
 
-  test('logs a clock offset only from the cluster version that knows it (I34)', async () => {
+  test('logs a clock offset only if the cluster version supports it (I34)', async () => {
     const offsetOfNextBatch = async (): Promise<number | undefined> => {
       execute(set('1'));
       const [proposal] = (await iteration()).proposals;
@@ -272,7 +272,7 @@ describe('a leader', () => {
     expect(read.outcome).toMatchObject({ type: 'get' });
   });
 
-  test('removes what has expired by a proposal of its own, once', async () => {
+  test('removes expired keys with a separate proposal, once', async () => {
     execute(set('1', { lifetime: { type: 'ttl', ttlMs: 500 } }));
     for (const proposal of (await iteration()).proposals) await commit(proposal);
     await scheduler.advance(400);
@@ -317,7 +317,7 @@ describe('a leader', () => {
     expect((await iteration()).proposals).toEqual([]);
   });
 
-  test('logs its memory rules once if others are in force', async () => {
+  test('logs its memory rules once if different ones are in effect', async () => {
     memoryRules = { maxBytes: 1_000_000, policy: 'lru' };
     await scheduler.advance(200);
     const proposals = (await iteration()).proposals;
@@ -427,7 +427,7 @@ describe('without a leader', () => {
     expect(write.outcome).toMatchObject({ code: 'NOT_ENOUGH_NODES' });
   });
 
-  test('an election that takes too long is no unknown outcome: nothing was sent', async () => {
+  test('an election timeout is not an unknown outcome, because nothing was sent', async () => {
     router.onEvent({ type: 'view', view: view() });
     const write = execute(set('1'), { timeoutMs: 300 });
     await scheduler.advance(400);
@@ -435,7 +435,7 @@ describe('without a leader', () => {
     expect(messageOf(write)).toContain('3 of 3 nodes up, no leader elected yet');
   });
 
-  test('an obstacle is reported instead', async () => {
+  test('a blocking condition is reported instead', async () => {
     router.onEvent({ type: 'obstacle', message: 'n1 belongs to another cluster' });
     router.onEvent({ type: 'view', view: view({ up: 1 }) });
     const write = execute(set('1'));
@@ -446,7 +446,7 @@ describe('without a leader', () => {
 });
 
 describe('a node that stops', () => {
-  test('accepts nothing more, answers what it has accepted, and is drained then', async () => {
+  test('rejects new requests, answers accepted ones, and is then drained', async () => {
     lead();
     const write = execute(set('1'));
     const { proposals } = await iteration();

@@ -215,7 +215,7 @@ describe('scripts', () => {
     expect(scripts.map((script) => script())).toEqual([':1\r\n', ':1\r\n', ':2\r\n', ':3\r\n', ':1\r\n']);
   });
 
-  test('wait for one before them that has a key in common, and go together then', async () => {
+  test('wait for an earlier one that shares a key, and are then batched', async () => {
     const first = execute(scripted(INCR, K));
     const inFlight = await iteration();
     const both = execute(
@@ -230,7 +230,7 @@ describe('scripts', () => {
     expect([first(), both(), other()]).toEqual([':1\r\n', ':3\r\n', ':2\r\n']);
   });
 
-  test('that write too much for one transaction are several', async () => {
+  test('that exceed the size of one transaction are split', async () => {
     const text =
       "redis.call('SET', KEYS[1], string.rep('x', 600000)) return redis.call('SET', KEYS[2], string.rep('x', 300000))";
     const scripts = ['a', 'b'].map((key) => execute(scripted(text, { keys: [key, 'common'] })));
@@ -309,7 +309,7 @@ describe('a script that turns out to write nothing', () => {
     expect(script()).toBe('$1\r\na\r\n');
   });
 
-  test('is definitely not done if the confirmation never comes', async () => {
+  test('is definitely not applied if the confirmation never arrives', async () => {
     const script = execute(scripted(POP, K));
     await iteration();
     router.stop();
@@ -335,7 +335,7 @@ describe('a script that turns out to write nothing', () => {
     expect(logged(await iteration())).toEqual([['delete']]);
   });
 
-  test('is not assumed of a push and a pop that cancel out', async () => {
+  test('is not inferred from a push and a pop that cancel out', async () => {
     const scripts = ["return redis.call('LPUSH', KEYS[1], 'a')", POP].map((text) => execute(scripted(text, K)));
     await commit(await iteration());
     expect(scripts.map((script) => script())).toEqual([':1\r\n', '$1\r\na\r\n']);
@@ -363,7 +363,7 @@ describe('a long script', () => {
     expect(all.map((each) => each())).toEqual([':2\r\n', '1', ':3\r\n']);
   });
 
-  test('does nothing where another entry has come before it in the log, and runs again', async () => {
+  test('has no effect if another entry precedes it in the log, and runs again', async () => {
     const script = execute(longIncrement());
     await confirm();
     const proposals = await iteration();

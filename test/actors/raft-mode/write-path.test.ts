@@ -50,7 +50,7 @@ test("the writes of one iteration become one entry with the leader's time", () =
   expect(path.takeProposals(() => headerAt(1_000))).toEqual([]);
 });
 
-test('many writes are cut into several entries, and a large one into its pieces', () => {
+test('many writes are split into several entries, and a large one into pieces', () => {
   const third = Math.floor(LIMITS.maxAppendBytes / 3);
   const sizes = [third, third, third, 2 * LIMITS.maxAppendBytes, 1];
   for (const size of sizes) path.add(track(size).write);
@@ -77,7 +77,7 @@ test.each([
   );
 });
 
-test('each write gets its own reply of the entry that was applied where it was proposed', () => {
+test('each write gets its own reply from the entry applied at its proposed index', () => {
   const [a, b] = [track(), track()];
   path.onProposed(propose(a, b), 7, 2);
   path.onApplied(6, 2, [reply(9)]);
@@ -217,7 +217,7 @@ describe('a large value', () => {
     expect(large.outcome).toBeUndefined();
   });
 
-  test('is finished again when the log did not take the end of it', () => {
+  test('is finalized again if the log rejected its final entry', () => {
     applyAll(taken());
     applyAll(taken());
     const [finish] = taken();
@@ -236,7 +236,7 @@ describe('a large value', () => {
     expect(path.hasUploads).toBe(false);
   });
 
-  test('is definitely not done, and dropped, when a piece of it was overwritten, refused, or its time has run out', () => {
+  test('is definitely not applied, and dropped, if a piece was overwritten or refused, or it timed out', () => {
     const [first] = taken();
     path.onProposed(first?.ticket ?? 0, 5, 2);
     path.onApplied(5, 3, []);

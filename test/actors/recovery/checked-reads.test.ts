@@ -105,7 +105,7 @@ describe.each(PARTS)('when bits have flipped in %s', (_, part) => {
     expect(failures()).toEqual([]);
   });
 
-  test('keys are written over, and all of them flushed', async () => {
+  test('keys are overwritten, and then all flushed', async () => {
     expect(flip(2, part)).toBeGreaterThan(20);
     await all(KEYS.map((key) => set(key, `new ${key}`)));
     await expectValues((key) => `new ${key}`);
@@ -117,7 +117,7 @@ describe.each(PARTS)('when bits have flipped in %s', (_, part) => {
   });
 });
 
-test('an acting primary reads nothing wrong from the segments that it has rebuilt', async () => {
+test('an acting primary reads no corrupt data from rebuilt segments', async () => {
   cluster.kill(2);
   const without = MAP.groups.map(
     ({ id }) => ({ type: 'remove', group: id, epoch: 1, member: incarnationOf(2) }) as const,

@@ -238,7 +238,7 @@ describe('a rebuild', () => {
     expect(bytesNow(2)).toEqual(lost.get(2));
   });
 
-  test('is shared by those who need the same segment', async () => {
+  test('is shared by requests for the same segment', async () => {
     const both = [rebuild(1), rebuild(1)];
     await scheduler.settle();
     expect(requests).toHaveLength(1);
@@ -284,7 +284,7 @@ describe('a rebuild', () => {
     expect(tracked.outcome).toBeUndefined();
   });
 
-  test('asks learners if no member has the shards, and uses what they still have', async () => {
+  test('asks learners if no member has the shards, and uses their remaining shards', async () => {
     fetcher.onMembers([PARITY_HOLDER], [DATA_HOLDER]);
     const tracked = rebuild(1);
     await scheduler.settle();
@@ -296,7 +296,7 @@ describe('a rebuild', () => {
     expect(bytesNow(1)).toEqual(lost.get(1));
   });
 
-  test('asks again while the answers do not determine the segment, and gives up in the end', async () => {
+  test('retries while the replies cannot decode the segment, and eventually gives up', async () => {
     const tracked = rebuild(1);
     await scheduler.advance(250);
     expect(requests).toHaveLength(4);
@@ -304,7 +304,7 @@ describe('a rebuild', () => {
     expect(tracked.outcome).toMatchObject({ code: 'ECC_UNDECODABLE', outcome: 'not-done' });
   });
 
-  test('that the store does not need any more leaves it alone', async () => {
+  test('that is no longer needed leaves the store unchanged', async () => {
     const tracked = rebuild(1);
     await scheduler.settle();
     storeOf(0).partition.clear();
@@ -358,7 +358,7 @@ test('few background rebuilds run at a time', async () => {
   expect(isDone).toBe(true);
 });
 
-test('a request does not wait for what is rebuilt ahead of need, not even for the same segment', async () => {
+test('a request does not wait for a prefetch rebuild, even of the same segment', async () => {
   void reads.rebuild(0, [1, 2, 3, 4, 5], 'background');
   await scheduler.settle();
   const stripes = (): number[] => [...new Set(requests.map(({ request }) => request.stripe))];

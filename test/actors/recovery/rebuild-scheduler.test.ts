@@ -47,7 +47,7 @@ test('four background and sixteen urgent rebuilds run at a time, in order of arr
   expect(started.at(-1)).toBe('u16');
 });
 
-test('no more run at a time than there is memory for, all of their buffers together', async () => {
+test('concurrency is limited by the memory for their combined buffers', async () => {
   const bytesPerRebuild = UNIT_BYTES * (NODES + 2);
   turns = new RebuildScheduler({ unitBytes: UNIT_BYTES, hasSpace: (bytes) => bytes <= 3 * bytesPerRebuild }, NODES);
   for (let i = 0; i < 6; i++) run(`u${i}`, 'urgent');

@@ -156,7 +156,7 @@ describe('a scrub', () => {
     expect(isRight()).toBe(true);
   });
 
-  test('reports what it cannot repair, and no read returns it', async () => {
+  test('reports unrepairable data, and no read returns it', async () => {
     const all = shards();
     const data = all.find(({ kind, node }) => kind === 'data' && node === 1);
     flip(data, 4_000);
@@ -181,7 +181,7 @@ describe('a scrub', () => {
   });
 });
 
-test('a degraded read that meets a damaged shard has its holder repair it', async () => {
+test('a degraded read of a corrupt shard triggers a repair at its holder', async () => {
   cluster.kill(2);
   const without = applyAll(
     MAP,

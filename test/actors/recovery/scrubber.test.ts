@@ -68,7 +68,7 @@ test('a repair in the first check counts, although the second finds no damage', 
   });
 });
 
-test('what cannot be checked for long is reported, however much it is', async () => {
+test('data that stays uncheckable is reported, regardless of its amount', async () => {
   const checks = Array.from({ length: 100 }, () => [['unchecked'] as const]);
   expect(await scrub(checks)).toMatchObject({ stripesDone: 100, shards: 100, unchecked: 100 });
 });

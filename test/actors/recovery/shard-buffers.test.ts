@@ -18,7 +18,7 @@ test('the pooled buffers are bounded', () => {
   expect(buffers.idleBytes).toBe(16 * MIB);
 });
 
-test('a buffer is released once, and whole', () => {
+test('a buffer is released once, and in full', () => {
   const buffers = new ShardBuffers();
   const buffer = buffers.take(4096);
   expect(() => buffers.release(buffer.subarray(8))).toThrow('complete');

@@ -49,7 +49,7 @@ test('memory of another group is refused', () => {
   expect(() => newPublishedNumbers(['twin', 'twin'])).toThrow(/distinct names/);
 });
 
-test('a reader that is overtaken while it reads starts again, wherever that happens', () => {
+test('a reader retries after a concurrent publish at any point', () => {
   for (let overtakenAt = 1; overtakenAt <= 8; overtakenAt++) {
     const memory = newPublishedNumbers(NAMES);
     const writer = new NumbersWriter(memory, NAMES);
@@ -69,7 +69,7 @@ test('a reader that is overtaken while it reads starts again, wherever that happ
   }
 });
 
-test('a reader never sees half of a group while another thread publishes', async () => {
+test('a reader never sees a torn group while another thread publishes', async () => {
   const memory = newPublishedNumbers(NAMES);
   const reader = new NumbersReader(memory, NAMES);
   const stop = new Int32Array(new SharedArrayBuffer(4));

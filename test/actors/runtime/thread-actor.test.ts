@@ -51,20 +51,20 @@ describe('a one-way message', () => {
     let taken = 0;
     for (let i = 0; i < 20; i++) actor.tell('add', 1, () => taken++);
     await expect(ref.add(1)).resolves.toBe(21);
-    await waitFor('all are known to be taken', () => taken === 20);
+    await waitFor('all messages are acknowledged', () => taken === 20);
     expect([actor.pendingMessages(), actor.pendingBytes()]).toEqual([0, 0]);
   });
 
   test('fails the actor if it is refused', async () => {
     const { actor, failures } = await start();
     actor.tell('refuse', undefined);
-    await waitFor('it has failed', () => failures.length === 1);
+    await waitFor('the actor has failed', () => failures.length === 1);
     expect(failures[0]?.code).toBe('VALUE_TOO_LARGE');
   });
 });
 
 describe('a message', () => {
-  test('is answered with what its method returns, in the order of arrival', async () => {
+  test("is answered with its method's return value, in arrival order", async () => {
     const { ref } = await start();
     await expect(Promise.all([ref.add(1), ref.add(2), ref.add(3)])).resolves.toEqual([1, 3, 6]);
   });
@@ -151,7 +151,7 @@ describe('an actor that fails', () => {
     ['by process.exit', 'endThread', /exited with code 7/, 'INTERNAL'],
     ['by an uncaught exception', 'throwUncaught', /nobody catches this/, 'INTERNAL'],
     ['by an uncaught DcacheError', 'throwUncaughtDcacheError', /no space left/, 'DISK_FULL'],
-  ] as const)('%s rejects what is pending and takes the node down', async (_how, method, reason, code) => {
+  ] as const)('%s rejects pending calls and fails the node', async (_how, method, reason, code) => {
     const { ref, failures } = await start();
     const answer = rejection(ref.waitFor('gate'));
     const last = ref[method]();
@@ -171,7 +171,7 @@ describe('an actor that fails', () => {
     expect(seen).toEqual([1]);
   });
 
-  test('right after an answer has still given it', async () => {
+  test('right after a reply still delivers that reply', async () => {
     for (let i = 0; i < 5; i++) {
       const { ref, failures } = await start();
       await expect(ref.answerAndEndThread()).resolves.toBe('answered');
@@ -195,7 +195,7 @@ describe('an actor that cannot be created', () => {
 });
 
 describe('a stop', () => {
-  test('lets the actor handle what it has accepted, dispose of itself, and refuses what comes later', async () => {
+  test('lets the actor handle accepted messages and dispose of itself, and rejects later ones', async () => {
     const { actor, ref, events } = await start();
     const [answers, waiting] = [[ref.add(1), ref.add(1)], rejection(ref.waitFor('gate'))];
     const stopped = actor.stop();

@@ -81,7 +81,7 @@ test.each([
   expect((await own.plan(text, PIECE_SIZES)).reply).toMatch(/^:/);
 });
 
-test('a large collection is only described to a reader that has not claimed its memory', () => {
+test('a reader that has not reserved memory gets only the metadata of a large collection', () => {
   const { store } = cache;
   const read = (key: string, of: 'list' | 'set', ifLarge: 'describe' | 'claimed'): string =>
     store.read({ type: 'get', key: Buffer.from(key), hash: { type: 'all', of }, ifLarge }, store.timeMs).type;

@@ -35,7 +35,7 @@ test('a thread with one request at a time soon sends at the end of the read', ()
   expect(iterations(99, 1).filter((seen) => seen === 'r|s')).toHaveLength(3);
 });
 
-test('it gathers again when it has become busy', () => {
+test('it resumes batching when busy', () => {
   iterations(5, 1);
   expect(new Set(iterations(50, 4).slice(10))).toEqual(new Set(['rrrr|ssss']));
 });

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { Slices } from '../../../src/base/scheduling/slices.js';
 import { VirtualScheduler } from '../../support/virtual-scheduler.js';
 
-test('all that is added is done, in order, in short slices with a rest after each', async () => {
+test('all tasks run in order, in short time slices with a pause after each', async () => {
   const scheduler = new VirtualScheduler();
   const slices = new Slices(scheduler);
   const done: { readonly piece: number; readonly atMs: number }[] = [];
@@ -20,7 +20,7 @@ test('all that is added is done, in order, in short slices with a rest after eac
   expect(Math.max(...concurrent)).toBeLessThanOrEqual(5);
 });
 
-test('what a piece adds comes in a later slice, and a rest that is not over is kept', async () => {
+test('work added by a task runs in a later slice, and an unfinished pause is honored', async () => {
   const scheduler = new VirtualScheduler();
   const slices = new Slices(scheduler);
   const startsMs: number[] = [];

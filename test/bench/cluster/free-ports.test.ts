@@ -4,7 +4,7 @@ import { expect, test } from 'vitest';
 import { freePorts, isFree } from '../../../src/bench/cluster/free-ports.js';
 import { NEEDS_LINUX } from '../../support/requirements.js';
 
-test('ports are free, and no two are the same', async () => {
+test('ports are free and distinct', async () => {
   const ports = await freePorts(50);
   expect(new Set(ports).size).toBe(50);
   expect(await Promise.all(ports.map(isFree))).not.toContain(false);

@@ -75,7 +75,7 @@ describe('a link', NEEDS_LINUX, () => {
     await new Promise((resolve) => server.close(resolve));
   });
 
-  test('passes bytes both ways, and the end of a connection', async () => {
+  test('forwards bytes in both directions, and propagates a close', async () => {
     two.socket.write('welcome');
     await one.has('welcome');
     one.socket.end('bye');
@@ -83,7 +83,7 @@ describe('a link', NEEDS_LINUX, () => {
     await until('both ends are closed', () => one.closed && two.closed);
   });
 
-  test('holds back one way and lets the other through', async () => {
+  test('blocks one direction and forwards the other', async () => {
     await proxies.set('n1', 'n2', HELD);
     one.socket.write(' held');
     two.socket.write('passes');
@@ -103,7 +103,7 @@ describe('a link', NEEDS_LINUX, () => {
     await Promise.all([two.has('0123456789'.repeat(5)), one.has('held as well')]);
   });
 
-  test('does not touch connections of others', async () => {
+  test('does not affect other connections', async () => {
     await cut('n3', 'n2');
     one.socket.write('!');
     await two.has('!');
@@ -125,7 +125,7 @@ describe('a link', NEEDS_LINUX, () => {
     await proxies.set('n1', 'n2', { type: 'slow', latencyMs: () => 0, bytesPerMs: 10_000 });
     const sentAtMs = performance.now();
     one.socket.write('x'.repeat(1_500_000));
-    await until('all has arrived', () => two.received.length === 1_500_005);
+    await until('all data has arrived', () => two.received.length === 1_500_005);
     expect(performance.now() - sentAtMs).toBeGreaterThanOrEqual(149);
   });
 

@@ -9,7 +9,7 @@ describe('the cluster that a benchmark starts', () => {
     [{ mode: 'ecc', k: 4 }, 'ecc RS(4,1), 5 nodes', 1],
     [{ mode: 'raft' }, 'raft, 3 nodes', 1],
     [{ mode: 'raft', nodes: 5 }, 'raft, 5 nodes', 2],
-  ])('is what was asked for, the rest by default: %j', (given, description, tolerates) => {
+  ])('matches the request, with defaults for the rest: %j', (given, description, tolerates) => {
     const shape = resolveShape(given);
     expect(describeShape(shape)).toBe(description);
     expect(toleratedFailures(shape)).toBe(tolerates);

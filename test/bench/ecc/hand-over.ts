@@ -134,7 +134,7 @@ async function restartAll(
 function untilFullyRedundant(cluster: ProcessCluster): Promise<boolean | undefined> {
   const [queried = ''] = cluster.founders;
   return cluster.until(
-    'all nodes have all that they should',
+    'all nodes are fully in sync',
     async () => isFullyRedundant(await cluster.status(queried)),
     REJOIN_DEADLINE_MS,
   );

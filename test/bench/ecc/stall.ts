@@ -100,7 +100,7 @@ async function killUnderLoad(cluster: ProcessCluster, client: DcacheClient<Buffe
   await Promise.all([sets, gets, ...busy].map((lane) => lane.stop()));
   await cluster.start(nodeId);
   await cluster.until(
-    'the node is back',
+    'the node has rejoined',
     async () => isFullyRedundant(await cluster.status(nodeId)),
     RECOVERY_DEADLINE_MS,
   );

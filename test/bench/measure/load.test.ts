@@ -26,12 +26,12 @@ describe('load', () => {
     return latencies;
   }
 
-  it('of the closed loop hides a stall: one late answer a client', async () => {
+  it('of the closed loop hides a stall: one late reply per client', async () => {
     const latencies = await latenciesUnder((send) => closedLoop(4, { endsAtMs: performance.now() + 1000 }, send));
     expect(latencies.filter((ms) => ms > 100)).toHaveLength(4);
   });
 
-  it('of the closed loop is a request a client at least, however late it begins', async () => {
+  it('of the closed loop is at least one request per client, however late it starts', async () => {
     const latencies = await latenciesUnder((send) => closedLoop(4, { endsAtMs: performance.now() - 1 }, send));
     expect(latencies).toHaveLength(4);
   });
@@ -69,7 +69,7 @@ describe('load', () => {
       (signal: AbortSignal, send: () => Promise<void>) =>
         openLoop(100, performance.now(), { endsAtMs: performance.now() + 60_000, signal }, send),
     ],
-  ])('of the %s loop ends when it is asked to', async (_, run) => {
+  ])('of the %s loop stops on request', async (_, run) => {
     const controller = new AbortController();
     let sent = 0;
     const done = run(controller.signal, () => {

@@ -18,7 +18,7 @@ function system(name: string, order: string[]): Scenario {
 }
 
 describe('rounds', () => {
-  it('of several systems take turns, after each has been warmed up', async () => {
+  it('of several systems alternate, after each has warmed up', async () => {
     const order: string[] = [];
     const announced: string[] = [];
     const scenarios = [system('a', order), system('b', order)];
@@ -35,7 +35,7 @@ describe('rounds', () => {
     }
   });
 
-  it('end with the first request that fails, and when they are asked to', async () => {
+  it('stop at the first failed request, or on request', async () => {
     const failing: Scenario = { ...system('a', []), send: () => Promise.reject(new Error('gone')) };
     await expect(measureRounds([failing], { rounds: 1, roundMs: 5 }, () => undefined)).rejects.toThrow('gone');
     const signal = AbortSignal.abort(new Error('enough'));

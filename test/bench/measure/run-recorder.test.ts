@@ -4,7 +4,7 @@ import { RunRecorder } from '../../../src/bench/measure/run-recorder.js';
 const PART = { beginsAtMs: 1000, durationMs: 300, windowMs: 100 };
 
 describe('the record of a run', () => {
-  it('leaves out what was due in the warm-up', () => {
+  it('excludes requests due during the warm-up', () => {
     const recorder = new RunRecorder(PART);
     recorder.answered('get', 999, 1001, 0);
     recorder.failed('set', 999, 1001, 'OVERLOADED');
@@ -35,7 +35,7 @@ describe('the record of a run', () => {
     expect(total.latency.curve.at(-1)?.[0]).toBe(100);
   });
 
-  it('knows the longest time without an answer, at the beginning, between and at the end', () => {
+  it('records the longest gap without a reply, at the start, middle and end', () => {
     const stall = (answersMs: readonly number[]): [atMs: number, ms: number] => {
       const recorder = new RunRecorder(PART);
       for (const nowMs of answersMs) recorder.answered('get', nowMs, nowMs, 0);

@@ -5,14 +5,14 @@ import { median, overlapOf, ratioOf, spreadOf } from '../../../src/bench/measure
 const rounds = fc.array(fc.integer({ min: 1, max: 50 }), { minLength: 1, maxLength: 9 });
 
 describe('rounds of two systems', () => {
-  it('overlap by the part of pairs that are in the other order', () => {
+  it('overlap by the fraction of inverted pairs', () => {
     expect(overlapOf([1, 2, 3], [4, 5, 6])).toBe(0);
     expect(overlapOf([4, 5, 6], [1, 2, 3])).toBe(0);
     expect(overlapOf([1, 2, 5], [4, 5, 6])).toBeCloseTo(1.5 / 9);
     expect(overlapOf([1, 2, 3], [1, 2, 3])).toBe(0.5);
   });
 
-  it('overlap alike from either side, whatever the unit', () => {
+  it('overlap symmetrically, in any unit', () => {
     fc.assert(
       fc.property(rounds, rounds, (one, other) => {
         expect(overlapOf(one, other)).toBeCloseTo(overlapOf(other, one));
@@ -22,7 +22,7 @@ describe('rounds of two systems', () => {
     );
   });
 
-  it('have a ratio when they are apart, and none when they are mixed, or too few', () => {
+  it('have a ratio if they are separated, and none if they overlap or are too few', () => {
     expect(ratioOf([10, 11, 12, 13, 14], [20, 22, 24, 26, 28])).toBe(0.5);
     // Two of 25 pairs are reversed, so Mann-Whitney's U is 2, its critical value at 5%.
     expect(ratioOf([10, 11, 12, 13, 23], [20, 22, 24, 26, 28])).toBe(0.5);
@@ -31,7 +31,7 @@ describe('rounds of two systems', () => {
     expect(ratioOf([1, 1, 1, 1, 1], [0, 0, 0, 0, 0])).toBeUndefined();
   });
 
-  it('have their median among them', () => {
+  it('have a median within their range', () => {
     fc.assert(
       fc.property(rounds, (list) => {
         const { least, most, median: middle } = spreadOf(list);

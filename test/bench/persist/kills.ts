@@ -89,7 +89,7 @@ class Trial {
   }
 
   private async untilSaved(persist: string): Promise<void> {
-    await this.cluster.until(`the cluster is fully redundant, and on its disks with ${persist}`, async () => {
+    await this.cluster.until(`the cluster is fully redundant, and persisted with ${persist}`, async () => {
       const report = await this.cluster.status('n1');
       const disks = report?.nodes.map(({ ecc }) => ecc?.persistence) ?? [];
       return isFullyRedundant(report) && disks.every((disk) => disk?.persist === persist && disk.unsavedGroups === 0);

@@ -80,7 +80,7 @@ export async function measureRejoin(
     const before = await ratesBefore(cluster, sets, others[0] ?? '');
     if (outage === 'killed') {
       await cluster.node(nodeId).kill();
-      await cluster.until('the others have taken over', async () =>
+      await cluster.until('the failover is complete', async () =>
         isOutOfAll(await cluster.status(others[0] ?? ''), nodeId),
       );
     } else {
@@ -177,7 +177,7 @@ async function watch(cluster: ProcessCluster, queried: string, nodeId: string, s
   /** For each group: the bytes that its streams had to send, when the first was seen, and when the node was in sync. */
   const groups = new Map<number, { bytes: Map<number, number>; sinceMs: number; untilMs: number; isData: boolean }>();
   await cluster.until(
-    `${nodeId} is back`,
+    `${nodeId} has rejoined`,
     async () => {
       const report = await cluster.status(queried);
       const nowMs = performance.now();

@@ -74,7 +74,7 @@ describe('a lap', () => {
     await expect.poll(() => sockets.length).toBe(1);
     sockets[0]?.destroy();
     await closed;
-    await expect(outcomeOf('+OK\r\n'.repeat(4), SETS)).rejects.toThrow('nobody has asked for');
+    await expect(outcomeOf('+OK\r\n'.repeat(4), SETS)).rejects.toThrow('unsolicited');
   });
 
   it('spreads its connections over the endpoints of a system', async () => {

@@ -37,7 +37,7 @@ describe('the reply scanner', () => {
     expect(scanned(REPLIES)).toEqual({ seen: EXPECTED, errorText: 'READONLY not here' });
   });
 
-  it('sees the same wherever the bytes are cut', () => {
+  it('gives the same result wherever the input is split', () => {
     for (let first = 0; first <= REPLIES.length; first++) {
       for (let second = first; second <= REPLIES.length; second++) {
         const chunks = [REPLIES.subarray(0, first), REPLIES.subarray(first, second), REPLIES.subarray(second)];
@@ -48,18 +48,18 @@ describe('the reply scanner', () => {
     expect(scanned(...single).seen).toEqual(EXPECTED);
   });
 
-  it('counts a reply once its last byte is there, not before', () => {
+  it('counts a reply only when its last byte has arrived', () => {
     expect(scanned(Buffer.from('$3\r\nabc\r')).seen).toEqual([]);
     expect(scanned(Buffer.from('+OK\r')).seen).toEqual([]);
   });
 
-  it('leaves bytes behind the given length alone', () => {
+  it('ignores bytes beyond the given length', () => {
     const seen: Seen[] = [];
     new ReplyScanner((type, value) => seen.push([type, value])).scan(Buffer.from(':1\r\n:2\r\n'), 4);
     expect(seen).toEqual([[INTEGER, 1]]);
   });
 
-  it('refuses what is not the protocol, a value of another length than was said included', () => {
+  it('rejects protocol violations, including a value with the wrong length', () => {
     for (const text of ['HTTP/1.1 400\r\n', '*1\r\n', ':x\r\n', '+OK\rx', '$2\r\nabc\r\n', '$4\r\nabc\r\n+OK\r\n']) {
       expect(() => scanned(Buffer.from(text)), text).toThrow('not the Redis protocol');
     }

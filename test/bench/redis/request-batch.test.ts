@@ -12,7 +12,7 @@ it('a batch of gets requests the keys that were set last, each at its index', ()
   expect(batch.bytes.toString()).toBe(expectedRequests(9_999, 7, 0));
 });
 
-it('a set carries a value of its length, and the WAIT for its replicas behind it', () => {
+it('a set carries a value of the given length, followed by a WAIT for its replicas', () => {
   const [withoutWait, waiting] = [0, 2].map((replicas) => {
     const batch = new RequestBatch({ operation: 'set', valueBytes: 5, replicas }, 2);
     batch.setKey(1, 42);

@@ -85,7 +85,7 @@ describe('the page', () => {
     expect([1999, 2000, 2940, 3999].map(rowOf)).toEqual(['2.0 s', '2.0 s', '2.0 s', '3.0 s']);
   });
 
-  it('escapes whatever a file says', () => {
+  it('escapes all content from a file', () => {
     const evil = '"><script>alert(1)</script>\'&\u0000\u202e';
     const base = sampleRun();
     const hostile = renderPage([

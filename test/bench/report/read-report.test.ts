@@ -9,7 +9,7 @@ import { sampleCompare, sampleRun } from './sample-reports.js';
 const read = (value: unknown): unknown => readReport('x.json', JSON.stringify(value));
 
 describe('a report file', () => {
-  it('is read as it was written', () => {
+  it('round-trips', () => {
     expect(read(sampleRun())).toEqual(sampleRun());
     expect(read(sampleCompare())).toEqual(sampleCompare());
   });
@@ -19,7 +19,7 @@ describe('a report file', () => {
     expect(read(earlier)).toStrictEqual(earlier);
   });
 
-  it('is refused with the reason when it is something else', () => {
+  it('is rejected with the reason if it has another format', () => {
     expect(() => readReport('x.json', '{')).toThrow(/^x\.json is not JSON/);
     expect(() => read([])).toThrow(/^x\.json is not an object/);
     expect(() => read({})).toThrow(/^x\.json is JSON, but not a report/);

@@ -6,7 +6,7 @@ const NODES = ['n1', 'n2', 'n3'];
 const plan = (flags: Partial<FaultFlags>): unknown => planFaults({ ...NONE, ...flags }, NODES, 30_000);
 
 describe('a schedule of faults', () => {
-  it('is carried out in the order of its times, pauses and cuts with their ends', () => {
+  it('runs in time order, including the ends of pauses and partitions', () => {
     expect(plan({ kill: ['n2@10s'], restart: ['n2@20s'], pause: ['n3@5s+3s'], cut: ['n1-n2@1.5s+500ms'] })).toEqual([
       { type: 'cut', between: ['n1', 'n2'], atMs: 1500 },
       { type: 'mend', between: ['n1', 'n2'], atMs: 2000 },
@@ -36,7 +36,7 @@ describe('a schedule of faults', () => {
     [{ kill: ['n1@5s'], pause: ['n1@4s+3s'] }, /n1 is paused at that time/],
     [{ kill: ['n1@5s'], pause: ['n1@6s+3s'] }, /n1 is down at that time/],
     [{ cut: ['n1-n2@5s+5s', 'n2-n1@6s+1s'] }, /n2-n1 is already cut/],
-  ])('that makes no sense is refused with the reason: %j', (flags, reason) => {
+  ])('that is invalid is rejected with the reason: %j', (flags, reason) => {
     expect(() => plan(flags)).toThrow(expect.objectContaining({ code: 'INVALID_ARGUMENT' }) as Error);
     expect(() => plan(flags)).toThrow(reason);
   });

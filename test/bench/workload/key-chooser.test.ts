@@ -20,7 +20,7 @@ describe('zipfian ranks', () => {
     [100, 0.99],
     [1000, 0.99],
     [1000, 0.5],
-  ])('come as often as the law says: %i items, exponent %f', (items, theta) => {
+  ])("follow Zipf's law: %i items, exponent %f", (items, theta) => {
     const counts = countRanks(items, theta);
     const weights = counts.map((_, i) => 1 / (i + 1) ** theta);
     const sum = weights.reduce((total, weight) => total + weight, 0);
@@ -34,7 +34,7 @@ describe('zipfian ranks', () => {
     }
   });
 
-  it('are the same for a number of items that was reached step by step', () => {
+  it('are the same if the item count grew incrementally', () => {
     fc.assert(
       fc.property(
         fc.array(fc.integer({ min: 1, max: 50 }), { minLength: 1 }),
@@ -51,7 +51,7 @@ describe('zipfian ranks', () => {
 });
 
 describe('a key chooser', () => {
-  it.each(DISTRIBUTIONS)('of %s keys stays among those that there are', (distribution) => {
+  it.each(DISTRIBUTIONS)('of %s keys picks only existing keys', (distribution) => {
     fc.assert(
       fc.property(
         fc.integer({ min: 1, max: 2000 }),
@@ -69,7 +69,7 @@ describe('a key chooser', () => {
     );
   });
 
-  it('of the latest keys prefers the newest, wherever that is by now', () => {
+  it('of the latest keys prefers the newest as keys are inserted', () => {
     const chooser = keyChooser('latest', 1000);
     const prng = new Prng(1);
     const newest = (keys: number): number =>

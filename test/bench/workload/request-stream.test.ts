@@ -6,7 +6,7 @@ import { workloadNamed, WORKLOADS } from '../../../src/bench/workload/workloads.
 const DRAWS = 10_000;
 
 describe('a stream of requests', () => {
-  it.each(WORKLOADS)('of $name has the kinds of requests in their proportion', (workload) => {
+  it.each(WORKLOADS)('of $name has the specified request mix', (workload) => {
     const keys = new KeySpace(100);
     const stream = new RequestStream(workload, keys, 7);
     const counts: Record<string, number> = {};

@@ -58,7 +58,7 @@ describe('the certificate of a node', () => {
     other.remove();
   });
 
-  test('is not asked for where there is no TLS', async () => {
+  test('is not required without TLS', async () => {
     const address = await listening(createServer((socket) => socket.destroy()));
     expect(await fetchCertificate(address, {}, 10_000)).toBeUndefined();
   });

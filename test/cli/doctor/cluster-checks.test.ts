@@ -203,7 +203,7 @@ test('findings are shown with their fixes and counted', () => {
   expect(text).toBe('✓ Node  22.4.1\n✗ lmdb  broken\n        fix: npm rebuild lmdb\n\n1 problem, no warnings');
 });
 
-test('nodes that want TLS are not taken for nodes that are down', async () => {
+test('nodes that require TLS are not reported as down', async () => {
   const requiresTls = (address: string): Promise<never> =>
     Promise.reject(new UnsafeAddress(address, 'it requires TLS'));
   const probe = {

@@ -36,7 +36,7 @@ test('flags become options, and lists of peers are split', async () => {
   expect(options).not.toHaveProperty('id');
 });
 
-test('a flag wins over the file, and is then called by its own name', async () => {
+test('a flag overrides the file, and is then reported by its flag name', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'dcache-flags-'));
   try {
     const config = join(folder, 'c.yaml');

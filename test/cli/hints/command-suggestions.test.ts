@@ -87,6 +87,6 @@ test.each([
   ['kv set k -- -h', 'kv set k -- -h'],
   ['--version', '--version'],
   ['', ''],
-])('`%s` is taken as `%s`', (typed, taken) => {
+])('`%s` is interpreted as `%s`', (typed, taken) => {
   expect(normalizeArgv(typed.split(' ').filter(Boolean), ['kv'])).toEqual(taken.split(' ').filter(Boolean));
 });

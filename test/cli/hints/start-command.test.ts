@@ -5,7 +5,7 @@ import { replaceCommand } from '../../../src/service/reports/status/start-comman
 import { newMap } from '../../core/cluster/some-maps.js';
 import { clusterOf, DOWN } from '../some-reports.js';
 
-test('a node of the default layout is started again with what all were started with', () => {
+test('a node of the default layout is restarted with the shared startup flags', () => {
   const report = clusterOf(newMap(2, 1), { 2: DOWN });
   const [, down] = report.nodes;
   expect(down && startCommandOf(down, report)).toBe('dcache node start --id n2 --mode ecc --nodes 3 --k 2 --m 1');

@@ -91,7 +91,7 @@ describe('the order of a rolling restart', () => {
     expect(restartOrder(report(MAP), [])).toEqual(['n2', 'n3', 'n1']);
   });
 
-  test('is the one that was asked for', () => {
+  test('follows the requested order', () => {
     expect(restartOrder(report(MAP), ['n1', 'n3', 'n1'])).toEqual(['n1', 'n3']);
     expect(() => restartOrder(report(MAP), ['n4'])).toThrow('no node named n4; it has n1, n2, n3');
   });
@@ -103,7 +103,7 @@ describe('a node can be restarted', () => {
     expect(absenceProblem(report(undefined), 'n2')).toBeUndefined();
   });
 
-  test('not while another one is down, however long one waits', () => {
+  test('not while another one is down, regardless of the wait', () => {
     for (const map of [MAP, undefined]) {
       expect(absenceProblem(report(map, { 3: { up: false } }), 'n2')).toEqual({ reason: 'n3 is down', isFinal: true });
     }

@@ -60,7 +60,7 @@ describe('a frozen node', NEEDS_LINUX, () => {
     expect(await node.exited).toEqual(KILLED);
   });
 
-  test('is left alone by default, until it has to stop', async () => {
+  test('is not killed by default, until it has to stop', async () => {
     const { node, scheduler, responds } = supervise(['--hangs-on-stop']);
     await responds();
     await scheduler.advance(120_000);

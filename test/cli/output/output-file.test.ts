@@ -48,7 +48,7 @@ describe('an output file', () => {
     expectOnly('new');
   });
 
-  test('stays as it was if another file of the same command cannot be written', () => {
+  test('is unchanged if another file of the same command cannot be written', () => {
     const files = [path, join(folder, 'missing/file')].map((each) => ({ path: each, content: 'new' }));
     expect(() => replaceFiles(...files)).toThrow(/missing.file cannot be written/);
     expectOnly('previous');
@@ -101,7 +101,7 @@ describe('an output file', () => {
     expect([await exited, fs.statSync(pipe).isFIFO()]).toEqual([[0, null], true]);
   });
 
-  test('is refused in advance if its directory is missing, or it is one', () => {
+  test('is rejected in advance if its directory is missing, or it is a directory', () => {
     expect(() => checkOutput(join(folder, 'missing/run.json'))).toThrow(/--output: the directory .*missing/);
     expect(() => checkOutput(folder)).toThrow(/is a directory; specify a file/);
   });

@@ -66,7 +66,7 @@ describe('watching a recovery', () => {
 describe('a loss', () => {
   const lost = (groups: readonly number[]): Partial<NodeReport> => ({ ecc: eccOf(2, { lostGroups: groups }) });
 
-  test('that waits for a decision ends the watch, unless it is decided by itself in a moment', () => {
+  test('that awaits a decision ends the watch, unless it is about to be decided automatically', () => {
     const watch = new RecoveryWatch([]);
     const cluster = clusterOf(OUT, { 2: lost([0, 2]) });
     expect(watch.observe(cluster, 0)).toContainEqual({ event: 'lost', groups: [0, 2] });
@@ -86,7 +86,7 @@ describe('a loss', () => {
 });
 
 describe('in raft mode', () => {
-  test('a follower that is far behind has caught up with what was committed when it was first seen', () => {
+  test('a lagging follower has caught up at the commit index from when it was first seen', () => {
     const watch = new RecoveryWatch([]);
     const at = (commit: number, applied: number) =>
       clusterOf(undefined, { 1: { commit, applied: commit }, 2: { commit, applied: commit }, 3: { applied } });

@@ -70,7 +70,7 @@ describe('a comparison', () => {
     expect(ratioRow(first, compared('theirs', 2, [90, 110, 125, 130, 150], 400))[1]).toBe('overlap');
   });
 
-  it('compares memory only with what tolerates as many failures', () => {
+  it('compares memory only between systems with equal fault tolerance', () => {
     expect(ratioRow(first, compared('single', 0, [1, 2, 3, 4, 5], 100)).at(-1)).toBe('tolerates none');
     expect(ratioRow(first, compared('fewer', 1, [1, 2, 3, 4, 5], 100)).at(-1)).toBe('tolerates 1');
   });

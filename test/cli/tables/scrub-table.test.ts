@@ -3,7 +3,7 @@ import { scrubTable, totalOf, verdictOf } from '../../../src/cli/tables/scrub-ta
 
 const CLEAN = { stripes: 4, stripesDone: 4, shards: 9, bytes: 4096, mended: 0, unmended: 0, unchecked: 0 };
 
-describe('what a scrub has found', () => {
+describe('the result of a scrub', () => {
   it('is a row for each node, with the reason where one was not scrubbed', () => {
     const table = scrubTable([
       { nodeId: 'n1', progress: CLEAN },

@@ -149,7 +149,7 @@ test.each([
   expect(statusTable(report(node('n1', { uptimeMs })))).toContain(` ${shown} `);
 });
 
-test('a terminal of 80 columns gets whole lines with what matters most', () => {
+test('an 80-column terminal gets unwrapped lines with the most important columns', () => {
   const lines = statusTable(report(leader, node('n2'), down('n3')), 80)
     .split('\n')
     .slice(0, 4);
@@ -167,7 +167,7 @@ test('the savings of compression are shown if there are any', () => {
   expect(statusTable(report(node('n1')))).not.toContain('compression');
 });
 
-test('a node that cannot take part says why, unless the summary does', () => {
+test('a node that cannot participate reports the reason, unless the summary does', () => {
   const reason = 'this node cannot participate: the certificate of n2 has expired';
   const noQuorum = { notServing: '1 of 3 nodes up, 2 needed' };
   expect(statusTable(report(node('n1', { notServing: reason }), down('n2'), down('n3')))).toContain(

@@ -11,7 +11,7 @@ test.each([
   ['', { value: '' }],
   ['cherry', { value: 'cherry' }],
   ['süß', { value: 'süß' }],
-])('text "%s" is shown as it is', (text, shown) => {
+])('text "%s" is shown unchanged', (text, shown) => {
   expect(formatValue(Buffer.from(text))).toEqual(shown);
 });
 
@@ -32,7 +32,7 @@ test.each([
   ['base64:', 'base64:'],
   ['base64:fruit', 'base64:fruit'],
   ['base64:ZnJ1aXQ=', 'base64:ZnJ1aXQ='],
-])('the key %j is shown as %s, and can be typed so', (key, shown) => {
+])('the key %j is shown as %s, which is also valid input', (key, shown) => {
   expect(formatLine(Buffer.from(key))).toBe(shown);
   expect(Buffer.from(parseKeyArgument(shown))).toEqual(Buffer.from(key));
 });
@@ -66,7 +66,7 @@ test.each([
 });
 
 test.each(['', '5', 's', '-5s', '1e3s', 'five', '5s5', '5s1h', '1h 1h', '3 moons', `${'9'.repeat(16)}s`])(
-  '"%s" is no duration',
+  '"%s" is not a duration',
   (text) => {
     expect(() => parseDuration('timeout', text)).toThrow(
       expect.objectContaining({ code: 'INVALID_ARGUMENT', message: expect.stringContaining('--timeout is') as string }),

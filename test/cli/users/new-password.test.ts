@@ -39,7 +39,7 @@ test.each<[string, string | Uint8Array, string]>([
   });
 });
 
-test('a file that is not there is refused by name', async () => {
+test('a missing file is rejected by name', async () => {
   await expect(readPasswordFile(join(folder, 'nowhere'))).rejects.toThrow(
     /--new-password-file cannot be read: .*nowhere/,
   );

@@ -8,12 +8,12 @@ const ANN = reportUser(user('ann'));
 const DEFAULT = reportUser(user('default', { passwords: [], needsNoPassword: true }));
 const prefixes = [Buffer.from('cart:'), Buffer.of(255)];
 
-test('users are shown with prefixes as people type them', () => {
+test('users are shown with prefixes in input syntax', () => {
   const shop = reportUser(user('shop', { role: 'write', prefixes, passwords: [somePassword(), somePassword()] }));
-  const authContext = reportUser(user('visitor', { role: 'read', passwords: [] }));
-  const rows = userTable([ANN, DEFAULT, shop, authContext]).split('\n');
+  const visitor = reportUser(user('visitor', { role: 'read', passwords: [] }));
+  const rows = userTable([ANN, DEFAULT, shop, visitor]).split('\n');
   expect(rows.map((row) => row.trim().split(/\s{2,}/))).toEqual([
-    ['USER', 'ROLE', 'KEYS', 'SHOWS WHO HE IS BY'],
+    ['USER', 'ROLE', 'KEYS', 'AUTHENTICATION'],
     ['ann', 'admin', 'all', 'a password'],
     ['default', 'admin', 'all', 'none: used by unauthenticated clients'],
     ['shop', 'write', 'cart:* base64:/w==*', 'one of 2 passwords'],

@@ -142,7 +142,7 @@ test('after a long idle period a renewal revalidates the unchanged copies', asyn
   expect([isCached('a'), isCached('b')]).toEqual([false, true]);
 });
 
-test('a broken link releases no promise early, but a goodbye does', () => {
+test('a broken link releases no promise early, but a graceful close does', () => {
   read('a');
   session.onClosed();
   change('a');

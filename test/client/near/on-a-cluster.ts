@@ -18,7 +18,7 @@ export function testNearCache(cluster: () => ProcessCluster, mode: Mode): void {
    * Returns the result of `read` once it needs no request. In raft mode it always needs one, so this returns at once.
    */
   async function near<V, Answer>(client: DcacheClient<V>, read: () => Promise<Answer>): Promise<Answer> {
-    const { answer } = await cluster().until('it is read near', async () => {
+    const { answer } = await cluster().until('the read is served from the near cache', async () => {
       await read();
       const before = client.nearStatistics()?.hits;
       const found = { answer: await read() };
@@ -27,7 +27,7 @@ export function testNearCache(cluster: () => ProcessCluster, mode: Mode): void {
     return answer;
   }
 
-  test('whatever another client has done to a key is seen as soon as it is answered', async () => {
+  test("another client's change to a key is visible as soon as it is acknowledged", async () => {
     const [reader, writer] = [connect({ nearCache: '1mb' }), connect()];
     const changes = [
       [() => writer.set('näh', 'größer'), 'größer'],
@@ -43,7 +43,7 @@ export function testNearCache(cluster: () => ProcessCluster, mode: Mode): void {
     }
   });
 
-  test("values are the reader's own, and calls are refused as without it", async () => {
+  test('each reader gets its own copy, and calls are rejected as without a near cache', async () => {
     const client = connect({ nearCache: 100_000, codec: bufferCodec });
     const { version } = await client.set('own', Buffer.from('a'));
     (await near(client, () => client.getOrSet('own', () => Buffer.from('made')))).fill(0);

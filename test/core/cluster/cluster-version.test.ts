@@ -9,11 +9,11 @@ import { member, membersOf } from './some-members.js';
 
 const THREE = membersOf([member(1), member(2), member(3)]);
 
-test('versions count from 1 without a gap, and each says what it switches on', () => {
+test('versions are consecutive from 1, and each lists the features that it enables', () => {
   expect(CLUSTER_VERSIONS.map(({ version }) => version)).toEqual(CLUSTER_VERSIONS.map((_, i) => i + 1));
 });
 
-test('a cluster rises when the last of its members has been seen with a newer release, and names who holds it back', () => {
+test('the version is raised once all members run a newer release, and blocking members are reported', () => {
   const newest = new Map([
     [1, NEWEST_CLUSTER_VERSION],
     [2, 1],
@@ -44,6 +44,6 @@ test('a founder that never ran does not hold back the version', () => {
   });
 });
 
-test('the version never falls, whatever a member says', () => {
+test('the version never decreases, whatever a member reports', () => {
   expect(planClusterVersion({ ...THREE, version: 2 }, () => 1).version).toBe(2);
 });

@@ -16,7 +16,7 @@ test.each([
   expect(defaultCode(count)).toEqual({ k, m });
 });
 
-test('every default can be used', () => {
+test('every default is valid', () => {
   for (let count = 1; count <= 63; count++) {
     const { k, m } = defaultCode(count);
     expect(checkCode(k, m, count), `${count} nodes`).toBeUndefined();
@@ -38,7 +38,7 @@ test.each<[number, number, number, RegExp]>([
   expect(refusal?.message).toMatch(reason);
 });
 
-test('each group begins one node further', () => {
+test('each group is offset by one node', () => {
   expect(defaultGroups(nodes(3), 2, 1)).toEqual([
     [node(1), node(2), node(3)],
     [node(2), node(3), node(1)],
@@ -62,6 +62,6 @@ test('with more nodes than positions there are more groups, and every node still
   }
 });
 
-test('too few nodes are a defect of the caller', () => {
+test('too few nodes are a caller bug', () => {
   expect(() => defaultGroups(nodes(4), 3, 2)).toThrow(/every position has a node/);
 });

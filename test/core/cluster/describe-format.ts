@@ -25,7 +25,7 @@ export function describeFormat<T>(name: string, { arbitrary, encode, decode }: F
   };
 
   describe(name, () => {
-    test('is decoded as it was encoded', () => {
+    test('round-trips', () => {
       fc.assert(
         fc.property(arbitrary, (value) => {
           expect(decode(encode(value))).toEqual(value);
@@ -52,7 +52,7 @@ export function describeFormat<T>(name: string, { arbitrary, encode, decode }: F
       );
     });
 
-    test('with changed bytes is read as something else or refused as malformed', () => {
+    test('with corrupt bytes decodes differently or is rejected as malformed', () => {
       fc.assert(
         fc.property(arbitrary, fc.nat(), fc.integer({ min: 1, max: 255 }), (value, offset, flipped) => {
           const bytes = Uint8Array.from(encode(value));

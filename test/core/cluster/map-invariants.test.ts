@@ -180,7 +180,7 @@ function expectMonotonic(before: Group, after: Group): void {
   if (isLoss) expect(after.loss).not.toBe('none');
 }
 
-test('whatever the order of commands, groups stay sound and go forwards only', () => {
+test('in any command order, groups stay consistent and advance monotonically', () => {
   fc.assert(
     fc.property(fc.constantFrom(...CODES), fc.array(someStep, { maxLength: 60 }), ([k, m], steps) => {
       const maps = [newMap(k, m)];
@@ -200,7 +200,7 @@ test('whatever the order of commands, groups stay sound and go forwards only', (
   );
 });
 
-test('a command has an effect once: again, it is stale', () => {
+test('a command takes effect once, and is stale when repeated', () => {
   fc.assert(
     fc.property(fc.array(someStep, { maxLength: 40 }), (steps) => {
       let map = newMap(3, 2);

@@ -68,7 +68,7 @@ describe('a cluster is fully redundant', () => {
   });
 });
 
-test('a learner is back when as many vote as may', () => {
+test('a learner counts as recovered if the number of voters is at its maximum', () => {
   const learner = node(8, { role: 'learner', clusterSize: 7 });
   expect(hasRejoined(cluster(undefined), learner, 9)).toBe(true);
 });
@@ -78,7 +78,7 @@ test('a removed node that still has positions is named', () => {
   expect(removedHolders(cluster(undefined))).toEqual([]);
 });
 
-test('what is committed is the largest that any node knows', () => {
+test('the commit index is the highest that any node reports', () => {
   expect(committedIn({ nodes: [{ commit: 3 }, { commit: 8 }] })).toBe(8);
   expect(committedIn(undefined)).toBe(0);
 });

@@ -20,7 +20,7 @@ test('the check value of CRC-16/XMODEM', () => {
   expect(crc16(bytes('123456789'))).toBe(0x31c3);
 });
 
-test('the table gives what the polynomial gives', () => {
+test('the lookup table matches the polynomial', () => {
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 64 }), (input) => {
       expect(crc16(input)).toBe(plainCrc16(input));
@@ -42,15 +42,15 @@ test.each([
   ['{user1000}.followers', 'user1000'],
   ['foo{{bar}}zap', '{bar'],
   ['foo{bar}{zap}', 'bar'],
-])('%s goes where %s goes', (key, tag) => {
+])('%s maps to the same slot as %s', (key, tag) => {
   expect(slotOf(bytes(key))).toBe(slotOf(bytes(tag)));
 });
 
-test.each(['foo{}{bar}', 'foo{bar', 'foo}bar{', '{}'])('%s has no tag: the whole key counts', (key) => {
+test.each(['foo{}{bar}', 'foo{bar', 'foo}bar{', '{}'])('%s has no hash tag: the entire key is hashed', (key) => {
   expect(slotOf(bytes(key))).toBe(plainCrc16(bytes(key)) % SLOT_COUNT);
 });
 
-test('slots are split evenly and in order, and the range of a partition is what is mapped to it', () => {
+test("slots are split evenly and in order, and a partition's range matches the slots mapped to it", () => {
   fc.assert(
     fc.property(fc.integer({ min: 1, max: 30 }), fc.integer({ min: 1, max: 24 }), (groups, k) => {
       let next = 0;

@@ -35,7 +35,7 @@ test('a shortage is described with numbers', () => {
   expect(describeShortage(VIEW)).toBe('1 of 3 nodes up, 2 needed');
 });
 
-test('views are the same when they say the same, in whatever lists', () => {
+test('views with equal content are equal, regardless of list identity', () => {
   expect(sameView(VIEW, { ...VIEW, voters: [1, 2, 3], missing: ['n2', 'n3'] })).toBe(true);
 });
 
@@ -61,6 +61,6 @@ const OTHERS: Required<ClusterView> = {
   redisClusterAddresses: [{ nodeId: 'n2', address: 'h:1' }],
 };
 
-test.each(Object.keys(OTHERS) as (keyof ClusterView)[])('views that differ in %s are not the same', (field) => {
+test.each(Object.keys(OTHERS) as (keyof ClusterView)[])('views that differ in %s are not equal', (field) => {
   expect(sameView(VIEW, { ...VIEW, [field]: OTHERS[field] })).toBe(false);
 });

@@ -23,12 +23,12 @@ const SESSIONS = Array.from({ length: 900 }, (_, user) => session(user));
 describe('a dictionary', () => {
   const dictionary = text(trainDictionary(SESSIONS.map(bytes), 65_535));
 
-  test('has what the values have in common', () => {
+  test('contains the substrings common to the values', () => {
     expect(dictionary).toContain('"cookie":{"originalMaxAge":86400000,"httpOnly":true,"path":"/"},"csrfSecret":"');
     expect(dictionary).toContain('@example.org","role":"editor"');
   });
 
-  test('has no part of what fewer than ten of them have', () => {
+  test('omits substrings found in fewer than ten values', () => {
     for (let user = 0; user < SESSIONS.length; user++) {
       const secrets = ['csrf', 'id', 'mail'].map((kind) => tokenOf(`${kind} ${user}`));
       secrets.push(tokenOf(`company ${Math.floor(user / (MIN_VALUES - 1))}`));
@@ -41,13 +41,13 @@ describe('a dictionary', () => {
     }
   });
 
-  test('is empty where nothing is common, and as long as it may be at most', () => {
+  test('is empty if nothing is common, and never exceeds its maximum length', () => {
     const random = Array.from({ length: 300 }, (_, i) => bytes(tokenOf(`a ${i}`) + tokenOf(`b ${i}`)));
     expect(trainDictionary(random, 65_535)).toHaveLength(0);
     expect(trainDictionary(SESSIONS.map(bytes), 100).length).toBeLessThanOrEqual(100);
   });
 
-  test('is tried on values that it was not made from, each counted once', () => {
+  test('is evaluated on held-out values, each counted once', () => {
     const values = SESSIONS.map(bytes);
     const job = { values, present: undefined, mostBytes: 65_535 };
     const trial = tryDictionary(job);

@@ -25,7 +25,7 @@ const someText = fc
   .map((parts) => bytes(parts.join('')));
 
 describe('a block', () => {
-  test('reads as what was written, with the same dictionary', () => {
+  test('round-trips with the same dictionary', () => {
     fc.assert(
       fc.property(someText, someText, (value, words) => {
         const dictionary = new PreparedDictionary(words);
@@ -35,7 +35,7 @@ describe('a block', () => {
     );
   });
 
-  test('of the format says what LZ4 says', () => {
+  test('decodes as the LZ4 format specifies', () => {
     // This block follows the format description: 8 literals, 20 bytes from 4 back, and the last 5.
     const block = Uint8Array.of(0x8f, ...bytes('abcdefgh'), 4, 0, 1, 0x50, ...bytes('12345'));
     expect(valueOf(block, 33, NO_DICTIONARY)).toEqual(bytes(`abcdefgh${'efgh'.repeat(5)}12345`));
@@ -50,7 +50,7 @@ describe('a block', () => {
     expect(blockOf(value, dictionary).length).toBeLessThan(20);
   });
 
-  test('reaches the whole of the longest dictionary from the first byte on', () => {
+  test('can reference all of the longest dictionary from its first byte', () => {
     const far = bytes('what is far away');
     const dictionary = new PreparedDictionary(Uint8Array.of(...far, ...new Uint8Array(65_535 - far.length).fill(1)));
     const value = bytes('what is far away, and more');

@@ -26,7 +26,7 @@ describe('a value', () => {
     expect(unpacked(packed!)).toEqual(VALUE);
   });
 
-  test('reads as it was, whatever it is', () => {
+  test('round-trips for any content', () => {
     fc.assert(
       fc.property(fc.array(fc.constantFrom(COMMON, 'x', '0123456789'), { minLength: 1, maxLength: 200 }), (parts) => {
         const value = bytes(parts.join(''));
@@ -41,17 +41,17 @@ describe('a value', () => {
     ['is random', randomBytes(1_000)],
     ['is compressed already', gzipSync(bytes(COMMON.repeat(50)))],
     ['is longer than others should wait for', bytes(COMMON.repeat(1_000))],
-  ])('that %s stays as it is', (_, value) => {
+  ])('that %s stays uncompressed', (_, value) => {
     expect(packer.compress(value, Infinity)).toBeUndefined();
   });
 
-  test('stays as it is where it would not fit a record, and without a dictionary', () => {
+  test('stays uncompressed if it would not fit a record, or without a dictionary', () => {
     expect(packer.compress(VALUE, 10)).toBeUndefined();
     packer.take([], 0);
     expect(packer.compress(VALUE, 1_000)).toBeUndefined();
   });
 
-  test('is read with its own dictionary when there is another, until that is forgotten', () => {
+  test('is decoded with its own dictionary after a newer one is added, until its own is dropped', () => {
     const packed = packer.compress(VALUE, 1_000)!;
     packer.take([{ number: 8, bytes: bytes(`${COMMON}another`) }], 8);
     expect(packer.hasClosed).toBe(true);

@@ -11,7 +11,7 @@ import {
 const positions = fc.uniqueArray(fc.nat(29)).map((list) => list.sort((a, b) => a - b));
 
 describe('a position set', () => {
-  it('holds what a set of numbers holds', () => {
+  it('behaves like a set of numbers', () => {
     fc.assert(
       fc.property(positions, fc.nat(29), (list, position) => {
         const set = setOf(list);

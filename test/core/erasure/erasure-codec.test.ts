@@ -96,7 +96,7 @@ describe('rebuild', () => {
 });
 
 describe('fold', () => {
-  it('of every position into zeros is encode', () => {
+  it('of every position into zeros equals encode', () => {
     fc.assert(
       fc.property(codes, smallSizes, fc.nat(), ({ k, m }, sizeBytes, seed) => {
         const codec = codecFor(k, m);
@@ -109,7 +109,7 @@ describe('fold', () => {
     );
   });
 
-  it('twice is no change', () => {
+  it('applied twice is a no-op', () => {
     fc.assert(
       fc.property(codes, smallSizes, fc.nat(), fc.nat(), fc.nat(), ({ k, m }, sizeBytes, seed, d, j) => {
         fc.pre(m > 0);
@@ -128,7 +128,7 @@ describe('fold', () => {
 });
 
 describe('the format', () => {
-  it('codes a shard of more than 256 KiB in bands of 128 KiB, each for itself', () => {
+  it('encodes a shard of more than 256 KiB in independent bands of 128 KiB', () => {
     const band = 2 ** 17;
     const sizes = fc.constantFrom(2 ** 18 + 8, 3 * band, 3 * band + 4096);
     fc.assert(
@@ -146,7 +146,7 @@ describe('the format', () => {
     );
   });
 
-  it('does not depend on where in memory the shards lie', () => {
+  it('does not depend on the memory location of the shards', () => {
     const shift = (shard: Uint8Array, by: number) => {
       const moved = new Uint8Array(new SharedArrayBuffer(shard.length + by), by);
       moved.set(shard);
@@ -164,7 +164,7 @@ describe('the format', () => {
     }
   });
 
-  it('stores a segment as it is where k = n = 1 or m = 0', () => {
+  it('stores a segment unchanged if k = n = 1 or m = 0', () => {
     const [segment] = randomShards(1, 1, 64);
     const data = segment === undefined ? [] : [segment];
     codecFor(1, 0).encode(data, []);
@@ -208,7 +208,7 @@ describe('the boundary refuses with INVALID_ARGUMENT', () => {
     expect(() => codec.determines({ known: 0, parities, wanted: [] })).toThrowError(refused);
   });
 
-  it('contributions that are no data positions, a parity shard twice, and a wanted one without contributions', () => {
+  it('contributions that are not data positions, a duplicate parity shard, and a target without contributions', () => {
     const wanted = [{ type: 'data' as const, position: 0 }];
     const determines = (indexes: number[], contributions: number) => () =>
       codec.determines({ known: 0, parities: indexes.map((index) => ({ index, contributions })), wanted });

@@ -54,7 +54,7 @@ describe('sharing common pairs', () => {
     expect(additions(shareCommonPairs({ inputs: 5, outputs: 3, sums }).ofThree)).toBe(4);
   });
 
-  it('leaves sums without a common pair alone', () => {
+  it('leaves sums without a common pair unchanged', () => {
     const sums = [
       [0, 1],
       [2, 3],
@@ -64,7 +64,7 @@ describe('sharing common pairs', () => {
 });
 
 describe('inlining', () => {
-  it('cancels what comes twice', () => {
+  it('cancels duplicate terms', () => {
     const program = {
       inputs: 3,
       outputs: 1,

@@ -40,7 +40,7 @@ const append = (from: number, term: number, terms: readonly number[], commit = 0
   }) as const;
 
 describe('writing', () => {
-  it('hands out each entry once, while earlier ones are still being written', () => {
+  it('emits each entry once, while earlier ones are still being written', () => {
     const node = asyncNode();
     node.step(append(2, 1, [1, 1]));
     expect(takeAppend(node).entries.map(({ index }) => index)).toEqual([1, 2]);
@@ -59,7 +59,7 @@ describe('writing', () => {
     expect(node.core.log.unstable.hasEntries).toBe(false);
   });
 
-  it('names the hard state only when it has changed', () => {
+  it('includes the hard state only when it has changed', () => {
     const node = asyncNode();
     node.step(append(2, 1, [1]));
     expect(takeAppend(node).hardState).toEqual({ term: 1, vote: 0, commit: 0 });
@@ -101,7 +101,7 @@ describe('applying', () => {
     expect(node.raw.ready().storageApply?.entries.map(({ index }) => index)).toEqual([1, 2]);
   });
 
-  it('hands out no entry twice, and takes note when they are applied', () => {
+  it('emits no entry twice, and records when they are applied', () => {
     const node = asyncNode();
     node.step(append(2, 1, [1, 1], 2));
     write(node, takeAppend(node));
@@ -112,7 +112,7 @@ describe('applying', () => {
     expect(node.core.log.applied).toBe(2);
   });
 
-  it('holds no more bytes at a time than allowed, over all that is handed out', () => {
+  it('limits the total bytes of outstanding entries', () => {
     const node = new TestNode(1, { voters: VOTERS, asyncStorageWrites: true, maxCommittedBytesPerReady: 1 });
     node.step(append(2, 1, [1, 1, 1], 3));
     write(node, takeAppend(node));
@@ -124,7 +124,7 @@ describe('applying', () => {
     expect(node.raw.ready().storageApply?.entries.map(({ index }) => index)).toEqual([2]);
   });
 
-  it('is ended by a snapshot: what was handed out before changes the membership no more', () => {
+  it('is superseded by a snapshot: entries emitted earlier no longer change the membership', () => {
     const node = asyncNode();
     const leader = new TestNode(2, { voters: [2] }).becomeLeader();
     leader.proposeChanges({ type: 'add-voter', id: 1 });
@@ -142,7 +142,7 @@ describe('applying', () => {
 });
 
 describe('a response that arrives when the log has changed', () => {
-  it('does not take replaced entries for stored', () => {
+  it('does not treat replaced entries as stored', () => {
     const node = asyncNode();
     node.step(append(2, 1, [1, 1]));
     const old = takeAppend(node);
@@ -185,8 +185,8 @@ describe('a response that arrives when the log has changed', () => {
   });
 });
 
-describe('the two ways of storage', () => {
-  it('do not mix', () => {
+describe('the two storage modes', () => {
+  it('cannot be mixed', () => {
     const node = asyncNode();
     node.raw.campaign();
     node.raw.ready();

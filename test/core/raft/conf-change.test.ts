@@ -22,7 +22,7 @@ const anyChange = fc.record({
 });
 
 describe('a membership change', () => {
-  it('is read as it was written', () => {
+  it('round-trips', () => {
     fc.assert(
       fc.property(anyChange, (change) => {
         expect(decodeConfChange(encodeConfChange(change))).toEqual(change);
@@ -35,7 +35,7 @@ describe('a membership change', () => {
     expect(decodeConfChange(new Uint8Array())).toEqual(LEAVE_JOINT);
   });
 
-  it('cut short is not taken for another one', () => {
+  it('that is truncated is not decoded as another one', () => {
     fc.assert(
       fc.property(anyChange, (change) => {
         const bytes = encodeConfChange({ ...change, context: new Uint8Array() });
@@ -46,7 +46,7 @@ describe('a membership change', () => {
     );
   });
 
-  it('is never a reason to throw, whatever the bytes', () => {
+  it('never throws on arbitrary bytes', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 40 }), (bytes) => {
         const change = decodeConfChange(bytes);

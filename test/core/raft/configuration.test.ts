@@ -41,13 +41,13 @@ describe('a joint change', () => {
     expect(changed(joint, 'auto')).toEqual({ ...base, voters: [2, 3, 5] });
   });
 
-  it('makes a voter a learner only when it is left: until then it votes', () => {
+  it('demotes a voter to learner only on leaving the joint configuration', () => {
     const joint = changed(base, 'joint-explicit', { type: 'add-learner', id: 3 });
     expect(joint).toMatchObject({ votersOutgoing: [1, 2, 3], learners: [4], learnersNext: [3], autoLeave: false });
     expect(changed(joint, 'auto')).toEqual({ ...base, voters: [1, 2], learners: [3, 4] });
   });
 
-  it('is used for one change if that is asked for', () => {
+  it('is used for a single change on request', () => {
     expect(isJoint(changed(base, 'auto', { type: 'add-voter', id: 5 }))).toBe(false);
     expect(changed(base, 'joint-implicit', { type: 'add-voter', id: 5 }).autoLeave).toBe(true);
   });
@@ -78,7 +78,7 @@ describe('any series of changes', () => {
   });
   const series = fc.array(single, { minLength: 1, maxLength: 8 });
 
-  it('made at once through a joint configuration ends where the changes one by one end', () => {
+  it('applied as one joint change gives the same result as applied sequentially', () => {
     fc.assert(
       fc.property(series, series, (before, changes) => {
         const start = before.reduce((conf, each) => changed(conf, 'auto', each), base);
@@ -88,7 +88,7 @@ describe('any series of changes', () => {
     );
   });
 
-  it('keeps the rules of a configuration at every step', () => {
+  it('preserves the configuration invariants at every step', () => {
     fc.assert(
       fc.property(fc.array(series, { maxLength: 5 }), (rounds) => {
         let conf = base;
@@ -104,7 +104,7 @@ describe('any series of changes', () => {
   });
 });
 
-describe('a configuration from outside', () => {
+describe('an external configuration', () => {
   it.each([
     ['ids out of order', { voters: [2, 1] }],
     ['an id twice', { voters: [1, 1] }],

@@ -27,7 +27,7 @@ describe('check quorum', () => {
     expect(leader.term).toBe(1);
   });
 
-  it('a follower keeps to a leader that it has heard from within the election timeout', () => {
+  it('a follower stays with a leader that it has heard from within the election timeout', () => {
     const node = new TestNode(1, { voters: VOTERS, checkQuorum: true });
     node.receive(heartbeat(2, 1));
     node.tick(ELECTION_TICKS - 1);
@@ -60,7 +60,7 @@ describe('check quorum', () => {
     expect(ticksUntilCampaign()).toBeLessThan(2 * ELECTION_TICKS);
   });
 
-  it('a candidate stuck in a higher term, cut off and back, is freed by an answer to the leader', () => {
+  it('a candidate stuck in a higher term after a partition is freed by its reply to the leader', () => {
     const network = Network.of(3, { checkQuorum: true });
     network.campaign(1);
     network.isolate(3);
@@ -83,7 +83,7 @@ describe('check quorum', () => {
     expect(network.leaders).toHaveLength(1);
   });
 
-  it('without pre-vote a follower that misses heartbeats disrupts, with it it does not', () => {
+  it('a follower that misses heartbeats disrupts the leader only without pre-vote', () => {
     const roleAfterSplit = (preVote: boolean): string => {
       const network = Network.of(3, { checkQuorum: true, preVote });
       network.campaign(1);
@@ -99,7 +99,7 @@ describe('check quorum', () => {
 });
 
 describe('pre-vote', () => {
-  it('does not raise the term before a majority has promised its votes', () => {
+  it('does not increase the term before a majority has granted pre-votes', () => {
     const network = Network.of(3, { preVote: true });
     network.isolate(1);
     network.tick(1, 5 * ELECTION_TICKS);
@@ -107,7 +107,7 @@ describe('pre-vote', () => {
     expect(network.node(1).role).toBe('pre-candidate');
   });
 
-  it('a promise is no vote: the same node may promise to two candidates', () => {
+  it('a pre-vote is not a vote: a node may grant it to two candidates', () => {
     const node = new TestNode(1, { voters: VOTERS, preVote: true });
     for (const from of [2, 3]) {
       const request = { type: 'pre-vote', from, term: 1, lastIndex: 0, lastTerm: 0, transfer: false } as const;
@@ -127,7 +127,7 @@ describe('pre-vote', () => {
     expect(behind.term).toBeGreaterThanOrEqual(5);
   });
 
-  describe('switched on in a running group, one node at a time', () => {
+  describe('enabled in a running group, one node at a time', () => {
     function migrating(): Network {
       const network = new Network(VOTERS.map((id) => new TestNode(id, { voters: VOTERS, preVote: id !== 3 })));
       network.campaign(1);
@@ -162,7 +162,7 @@ describe('pre-vote', () => {
       expect(network.node(3).appliedText).toEqual(['some data']);
     });
 
-    it('a leader with an old term hears of the newer one from the answer to its heartbeat', () => {
+    it('a stale leader learns the newer term from a heartbeat response', () => {
       const network = migrating();
       const before = network.node(1).term;
       network.tick(1, 1);
@@ -173,7 +173,7 @@ describe('pre-vote', () => {
 });
 
 describe('forgetting the leader', () => {
-  it('frees a follower to vote at once', () => {
+  it('lets a follower vote immediately', () => {
     const node = new TestNode(1, { voters: VOTERS, checkQuorum: true });
     node.receive(heartbeat(2, 1));
     node.raw.forgetLeader();
@@ -181,7 +181,7 @@ describe('forgetting the leader', () => {
     expect(node.core.vote).toBe(3);
   });
 
-  it('does nothing where reads rely on the lease, nor on a leader', () => {
+  it('has no effect with lease-based reads, or on a leader', () => {
     const follower = new TestNode(1, { voters: VOTERS, checkQuorum: true, readOnlyMode: 'lease-based' });
     follower.receive(heartbeat(2, 1));
     follower.raw.forgetLeader();

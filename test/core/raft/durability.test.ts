@@ -18,7 +18,7 @@ const append = {
 } as const;
 
 describe('a Ready', () => {
-  it('holds a vote together with the hard state that it rests on, and wants that flushed', () => {
+  it('contains a vote with the hard state that it depends on, and requires a flush', () => {
     const node = new TestNode(1, { voters: VOTERS });
     node.step(voteRequest);
     const ready = node.raw.ready();
@@ -73,7 +73,7 @@ describe("a node's own vote", () => {
     expect(node.core.vote).toBe(2);
   });
 
-  it('binds after a crash once it was durable', () => {
+  it('is binding after a crash once it was durable', () => {
     const node = new TestNode(1, { voters: VOTERS });
     node.raw.campaign();
     node.settle();
@@ -95,7 +95,7 @@ describe("the leader's own copy of an entry", () => {
     expect(leader.committed).toBe(2);
   });
 
-  it('is not needed for a commit that the others make a majority for', () => {
+  it('is not needed for a commit if the followers form a majority', () => {
     const leader = new TestNode(1, { voters: VOTERS }).becomeLeader();
     leader.propose('x');
     leader.raw.ready();
@@ -110,7 +110,7 @@ describe('with asynchronous storage', () => {
   it.each([
     ['a vote', voteRequest, 'vote-response'],
     ['an acknowledgement', append, 'append-response'],
-  ] as const)('%s goes out with the response of the write, not with the Ready', (_, message, type) => {
+  ] as const)('%s is sent with the write response, not with the Ready', (_, message, type) => {
     const node = new TestNode(1, asynchronous);
     node.step(message);
     const ready = node.raw.ready();
@@ -118,7 +118,7 @@ describe('with asynchronous storage', () => {
     expect(ready.storageAppend?.responses.map((response) => response.type)).toContain(type);
   });
 
-  it('a rejection waits as well: it may rest on something that is not durable', () => {
+  it('a rejection also waits, because it may depend on state that is not durable', () => {
     const node = new TestNode(1, asynchronous);
     node.step(voteRequest);
     node.raw.ready();

@@ -25,7 +25,7 @@ describe.each([false, true])('with pre-vote %s', (preVote) => {
     expect(network.node(1).role).toBe(preVote ? 'pre-candidate' : 'candidate');
   });
 
-  it('leadership can go round', () => {
+  it('leadership can rotate', () => {
     const network = Network.of(3, { preVote });
     for (const id of VOTERS) {
       network.campaign(id);
@@ -113,7 +113,7 @@ describe('votes', () => {
     ]);
   });
 
-  it('a voter counts once, and cannot change its mind', () => {
+  it('a voter counts once, and cannot change its vote', () => {
     const node = new TestNode(1, { voters: [1, 2, 3, 4, 5] });
     node.raw.campaign();
     node.settle();
@@ -150,7 +150,7 @@ describe('membership changes and elections', () => {
   const data = encodeConfChange(autoChange({ type: 'add-voter', id: 4 }));
   const entries = [{ ...entry(1, 1), type: 'conf-change-v2', data }] as const;
 
-  it('a committed but unapplied membership change blocks campaigning, by tick, by wish and by transfer', () => {
+  it('a committed but unapplied membership change blocks campaigning by tick, request or transfer', () => {
     const node = new TestNode(1, { voters: VOTERS });
     node.step({ type: 'append', from: 2, term: 1, prevIndex: 0, prevTerm: 0, entries, commit: 1 });
     expect(node.raw.campaign()).toBe('unapplied-conf-change');

@@ -20,7 +20,7 @@ describe('the window of messages in flight', () => {
     expect(progressOf(node, 2)).toMatchObject({ paused: true, inflight: 3, inflightFull: true });
   });
 
-  it('moves on with every acknowledgement, which frees all messages before it', () => {
+  it('advances with every acknowledgement, which frees all earlier messages', () => {
     const node = leader({ maxInflightAppends: 3 });
     for (let i = 0; i < 6; i++) node.propose('x');
     node.settle();
@@ -39,7 +39,7 @@ describe('the window of messages in flight', () => {
     expect(progressOf(node, 2)?.inflightFull).toBe(true);
   });
 
-  it('when all of it was lost, a heartbeat answer brings one empty message, and its answer starts replication again', () => {
+  it('if all are lost, a heartbeat response triggers one empty message, whose response restarts replication', () => {
     const network = Network.of(2, { maxInflightAppends: 2 });
     network.campaign(1);
     network.drop(({ type, to }) => type === 'append' && to === 2);
@@ -99,7 +99,7 @@ describe('a message', () => {
 });
 
 describe('a probe', () => {
-  it('goes alone until it is answered', () => {
+  it('is the only message in flight until it is answered', () => {
     const node = leader();
     node.raw.reportUnreachable(2);
     expect(progressOf(node, 2)?.state).toBe('probe');
@@ -110,7 +110,7 @@ describe('a probe', () => {
     expect(ofType(node.receive(answer), 'append')).toHaveLength(1);
   });
 
-  it('answered, lets the rest follow at once', () => {
+  it('once answered, lets the remaining entries follow immediately', () => {
     const node = leader();
     node.raw.reportUnreachable(2);
     node.propose('a');

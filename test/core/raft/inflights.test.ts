@@ -35,7 +35,7 @@ describe('the window', () => {
     );
   });
 
-  it('is not added to while it is full', () => {
+  it('accepts no additions while it is full', () => {
     const window = new Inflights(1, 1000);
     window.add(1, 1);
     expect(() => window.add(2, 1)).toThrow('a message is sent only while the window is open');

@@ -10,14 +10,14 @@ function group(options = {}): Network {
 }
 
 describe('a transfer of leadership', () => {
-  it('goes to an up-to-date follower at once', () => {
+  it('to an up-to-date follower is immediate', () => {
     const network = group();
     network.node(1).raw.transferLeader(2);
     network.settle();
     expect(network.leaders).toEqual([2]);
   });
 
-  it('gets past the lease and the pre-vote of the others', () => {
+  it('bypasses the lease and pre-vote of the other nodes', () => {
     const network = group({ checkQuorum: true, preVote: true });
     network.node(1).raw.transferLeader(2);
     network.settle();
@@ -48,14 +48,14 @@ describe('a transfer of leadership', () => {
     expect(network.node(3).storage.firstIndex()).toBe(leader.storage.firstIndex());
   });
 
-  it('can be asked for at a follower, which passes it on', () => {
+  it('can be requested at a follower, which forwards it', () => {
     const network = group();
     expect(network.node(2).raw.transferLeader(3)).toBeUndefined();
     network.settle();
     expect(network.leaders).toEqual([3]);
   });
 
-  it('cannot be asked for where no leader is known', () => {
+  it('cannot be requested if no leader is known', () => {
     expect(new TestNode(2, { voters: [1, 2, 3] }).raw.transferLeader(3)).toBe('no-leader');
   });
 
@@ -84,7 +84,7 @@ describe('a transfer of leadership', () => {
     expect(leader.propose('x')).toEqual({ type: 'dropped', reason: 'transfer-in-progress' });
   });
 
-  it('is given up after an election timeout, and the leader takes proposals again', () => {
+  it('is aborted after an election timeout, and the leader accepts proposals again', () => {
     const network = group();
     network.isolate(3);
     const leader = network.node(1);
@@ -156,7 +156,7 @@ describe('a transfer of leadership', () => {
     expect(network.leaders).toEqual([2]);
   });
 
-  it('sends the order to campaign as soon as the last entry is acknowledged', () => {
+  it('sends TimeoutNow as soon as the last entry is acknowledged', () => {
     const leader = new TestNode(1, { voters: [1, 2, 3] }).becomeLeader();
     leader.propose('last');
     leader.settle();
@@ -166,10 +166,10 @@ describe('a transfer of leadership', () => {
   });
 });
 
-describe('an order to campaign', () => {
+describe('a TimeoutNow message', () => {
   const order = { type: 'timeout-now', term: 1 } as const;
 
-  it('is taken from the leader of the term only', () => {
+  it('is accepted only from the leader of the term', () => {
     const node = new TestNode(1, { voters: [1, 2, 3] });
     node.receive({ type: 'heartbeat', from: 2, term: 1, commit: 0, readCounter: 0 });
     expect(node.step({ ...order, from: 3 })).toBe('not-from-leader');
@@ -177,7 +177,7 @@ describe('an order to campaign', () => {
     expect(node.role).toBe('candidate');
   });
 
-  it('is not carried out by a node that could not lead', () => {
+  it('is ignored by a node that cannot become leader', () => {
     const removed = new TestNode(4, { voters: [1, 2, 3] });
     expect(removed.step({ ...order, from: 2 })).toBe('cannot-campaign');
     expect(removed.role).toBe('follower');

@@ -14,7 +14,7 @@ describe('the limit on uncommitted bytes', () => {
   };
   const dropped = { type: 'dropped', reason: 'uncommitted-limit' };
 
-  it('drops what goes beyond it, and takes more once something is applied', () => {
+  it('drops excess proposals, and accepts more once entries are applied', () => {
     const node = full();
     expect(node.propose(payload)).toEqual(dropped);
     node.settle();
@@ -22,13 +22,13 @@ describe('the limit on uncommitted bytes', () => {
     expect(node.propose(payload).type).toBe('appended');
   });
 
-  it('is passed by one proposal of any size while nothing is uncommitted', () => {
+  it('admits one proposal of any size while nothing is uncommitted', () => {
     const node = new TestNode(1, { voters: [1, 2, 3], maxUncommittedBytes: 30 }).becomeLeader();
     expect(node.propose('x'.repeat(1000)).type).toBe('appended');
     expect(node.propose('x')).toEqual(dropped);
   });
 
-  it('is passed by empty proposals and by leaving a joint configuration', () => {
+  it('does not apply to empty proposals or to leaving a joint configuration', () => {
     const node = new TestNode(1, { voters: [1, 2, 3], maxUncommittedBytes: 30 }).becomeLeader();
     node.propose('x'.repeat(1000));
     expect(node.raw.propose(EMPTY_BYTES).type).toBe('appended');
@@ -65,7 +65,7 @@ describe('the limit on committed bytes per Ready', () => {
     { limit: 2 * size, batches: [2, 2, 1] },
     { limit: 2 * size + 1, batches: [2, 2, 1] },
     { limit: 100 * size, batches: [5] },
-  ])('$limit bytes hand out $batches entries', ({ limit, batches }) => {
+  ])('$limit bytes yield $batches entries', ({ limit, batches }) => {
     const node = withCommitted(limit);
     const delivered: number[] = [];
     while (node.raw.hasReady()) delivered.push(node.handleReady().committedEntries.length);
@@ -74,12 +74,12 @@ describe('the limit on committed bytes per Ready', () => {
   });
 });
 
-describe('proposals elsewhere than on the leader', () => {
+describe('proposals on a non-leader', () => {
   it('are dropped where no leader is known', () => {
     expect(new TestNode(1, { voters: [1, 2, 3] }).propose('x')).toEqual({ type: 'dropped', reason: 'no-leader' });
   });
 
-  it('are forwarded to the leader, unless that is switched off', () => {
+  it('are forwarded to the leader, unless forwarding is disabled', () => {
     const heartbeat = { type: 'heartbeat', from: 2, term: 1, commit: 0, readCounter: 0 } as const;
     const forwarding = new TestNode(1, { voters: [1, 2, 3] });
     forwarding.receive(heartbeat);

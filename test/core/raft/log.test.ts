@@ -74,8 +74,8 @@ class Subject {
   }
 }
 
-describe('a log of which a part is being written', () => {
-  it('reads as one list whatever is on disk already', () => {
+describe('a partially persisted log', () => {
+  it('reads as one list, however much is already on disk', () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 40 }), fc.nat(200), (steps, maxBytes) => {
         const subject = new Subject();
@@ -122,7 +122,7 @@ describe('where another log may match', () => {
   }
 });
 
-describe('what is written', () => {
+describe('a written entry', () => {
   it('is released only if it still matches the log', () => {
     const unstable = new Unstable(1);
     unstable.truncateAndAppend([entry(1, 1), entry(2, 1)]);
@@ -134,7 +134,7 @@ describe('what is written', () => {
     expect(unstable.slice(2, 3).map(({ term }) => term)).toEqual([2]);
   });
 
-  it('is handed out again when it is replaced, from there on', () => {
+  it('is emitted again when it is replaced, from that index on', () => {
     const unstable = new Unstable(5);
     unstable.truncateAndAppend([entry(5, 1), entry(6, 1), entry(7, 1)]);
     unstable.acceptInProgress();

@@ -33,7 +33,7 @@ describe('a membership change', () => {
     expect(leader.conf.voters).toEqual([1, 2, 3, 4]);
   });
 
-  it('has an old form of entry for single changes, with the same effect', () => {
+  it('has a legacy entry format for single changes, with the same effect', () => {
     const leader = leaderOf([1]);
     leader.raw.proposeSingleConfChange({ type: 'add-learner', id: 2 }, Buffer.from('address'));
     leader.settle();
@@ -61,14 +61,14 @@ describe('a membership change', () => {
   it.each([
     ['leaving what is not joint', LEAVE_JOINT, 'not-joint'],
     ['removing the last voter', autoChange({ type: 'remove', id: 1 }), 'no-voters-left'],
-  ] as const)('is refused when it is impossible: %s', (_, wanted, reason) => {
+  ] as const)('is rejected if it is invalid: %s', (_, wanted, reason) => {
     const leader = leaderOf([1]);
     expect(leader.raw.proposeConfChange(wanted)).toEqual({ type: 'conf-change-refused', reason });
     leader.settle();
     expect(leader.conf.voters).toEqual([1]);
   });
 
-  it('that is impossible and comes through all the same changes nothing', () => {
+  it('that is invalid but still committed changes nothing', () => {
     const leader = leaderOf([1], { disableConfChangeValidation: true });
     leader.proposeChanges({ type: 'remove', id: 1 });
     leader.settle();
@@ -124,7 +124,7 @@ describe('a joint configuration', () => {
     expect(node.role).toBe('leader');
   });
 
-  it('is left by itself when that was asked for', () => {
+  it('is left automatically if so requested', () => {
     const network = Network.of(3);
     network.campaign(1);
     network.node(1).proposeChanges({ type: 'remove', id: 3 }, { type: 'add-learner', id: 2 });
@@ -149,7 +149,7 @@ describe('a joint configuration', () => {
     expect(network.node(2).conf).toMatchObject({ voters: [1, 2, 3, 4], votersOutgoing: [], learners: [6] });
   });
 
-  it('is left on request when that was asked for, and takes no other change before', () => {
+  it('is left explicitly if so requested, and accepts no other change until then', () => {
     const leader = leaderOf([1]);
     leader.raw.proposeConfChange(change('joint-explicit', { type: 'add-learner', id: 2 }));
     leader.settle();
@@ -164,7 +164,7 @@ describe('a joint configuration', () => {
 });
 
 describe('a new member', () => {
-  it('is sent something at once, and counts as active until it had a chance to answer', () => {
+  it('is contacted immediately, and counts as active until it has had time to respond', () => {
     const leader = leaderOf([1], { checkQuorum: true });
     leader.proposeChanges({ type: 'add-voter', id: 2 });
     const sent = ofType(leader.settle(), 'append');
@@ -173,7 +173,7 @@ describe('a new member', () => {
     expect(leader.role).toBe('leader');
   });
 
-  it('as a learner gets the log and does not count', () => {
+  it('as a learner gets the log and does not count towards the quorum', () => {
     const network = new Network([1, 2, 3].map((id) => new TestNode(id, { voters: [1, 2], learners: [3] })));
     network.campaign(1);
     network.cut(1, 2);
@@ -182,7 +182,7 @@ describe('a new member', () => {
     expect(network.node(3).lastIndex).toBe(network.node(1).lastIndex);
   });
 
-  it('that replaces a node which lost its log joins under a new id; under its old one it is found out', () => {
+  it('that replaces a node which lost its log joins under a new id; reuse of the old id is detected', () => {
     const network = Network.of(3);
     network.campaign(1);
     network.propose(1, 'a');
@@ -203,7 +203,7 @@ describe('a new member', () => {
 });
 
 describe('a member that leaves', () => {
-  it('may take the missing acknowledgement with it: what the smaller group has is committed', () => {
+  it('may unblock a commit: entries on a majority of the smaller group are committed', () => {
     const leader = leaderOf([1, 2]);
     leader.proposeChanges({ type: 'remove', id: 2 });
     leader.propose('x');
@@ -212,14 +212,14 @@ describe('a member that leaves', () => {
     expect(leader.appliedText).toEqual(['x']);
   });
 
-  it('is not heard any more when it answers', () => {
+  it('has its responses ignored', () => {
     const leader = leaderOf([1, 2]);
     leader.proposeChanges({ type: 'remove', id: 2 });
     commitWith(leader, 2);
     expect(leader.step(accepted(2, 1, leader.lastIndex))).toBe('unknown-peer');
   });
 
-  it('as the leader continues without counting itself, and takes no more proposals', () => {
+  it('as the leader continues without counting itself, and accepts no more proposals', () => {
     const leader = leaderOf([1, 2, 3]);
     leader.proposeChanges({ type: 'remove', id: 1 });
     commitWith(leader, 2);

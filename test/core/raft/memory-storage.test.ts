@@ -22,7 +22,7 @@ describe('a log in memory', () => {
     [4, 4],
     [6, 6],
     [7, 'unavailable'],
-  ])('knows the term at %i: %s', (index, term) => {
+  ])('returns the term at %i: %s', (index, term) => {
     expect(storage().term(index)).toBe(term);
   });
 
@@ -52,7 +52,7 @@ describe('a log in memory', () => {
     expect(typeof stored === 'string' ? stored : stored.map(({ term }) => term)).toEqual(terms);
   });
 
-  it('takes no entries that leave a gap', () => {
+  it('rejects entries that leave a gap', () => {
     expect(() => storage().append([entry(9, 9)])).toThrow('entries continue the stored log');
   });
 
@@ -64,7 +64,7 @@ describe('a log in memory', () => {
     expect([memory.firstIndex(), memory.lastIndex(), memory.term(20)]).toEqual([21, 20, 9]);
   });
 
-  it('keeps what it lent out unchanged', () => {
+  it('does not mutate entries that it has returned', () => {
     const memory = storage();
     const borrowed = memory.entries(4, 7, ALL);
     memory.append([entry(5, 9)]);

@@ -6,7 +6,7 @@ import type { PeerMessage } from '../../../src/core/raft/messages.js';
 import { PEER_MESSAGES } from '../../support/peer-message-arbitraries.js';
 
 describe.each(Object.entries<fc.Arbitrary<PeerMessage>>(PEER_MESSAGES))('%s', (_, someMessage) => {
-  test('what was encoded is decoded', () => {
+  test('a message round-trips', () => {
     fc.assert(
       fc.property(someMessage, (message) => {
         expect(decodePeerMessage(encodePeerMessage(message))).toEqual(message);
@@ -28,7 +28,7 @@ describe.each(Object.entries<fc.Arbitrary<PeerMessage>>(PEER_MESSAGES))('%s', (_
   });
 });
 
-test('any bytes at all are a message or refused, never another error', () => {
+test('arbitrary bytes decode or are rejected, without any other error', () => {
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 60 }), (bytes) => {
       try {
@@ -54,7 +54,7 @@ test('a kind of message or entry of a later version is refused', () => {
   expect(() => decodePeerMessage(propose)).toThrow('entry of unknown type');
 });
 
-test('a list that claims more than there are bytes costs no memory', () => {
+test('a list whose count exceeds its bytes allocates no memory', () => {
   const bytes = encodePeerMessage({ type: 'propose', to: 1, from: 2, term: 0, proposals: [] });
   const claiming = Uint8Array.of(...bytes.subarray(0, -1), 0xff, 0xff, 0xff, 0xff, 0x7f);
   expect(() => decodePeerMessage(claiming)).toThrow(/list of \d+ in 0 bytes/);

@@ -168,7 +168,7 @@ describe('any series of messages', () => {
     ['plain', {}],
     ['pre-vote and check quorum', { preVote: true, checkQuorum: true }],
     ['small limits', { maxAppendBytes: 0, maxInflightAppends: 1, maxUncommittedBytes: 1, maxPendingReads: 1 }],
-  ])('(%s) throws nothing, and takes back neither terms nor what is committed', (_, options) => {
+  ])('(%s) never throws, and never decreases the term or the commit index', (_, options) => {
     fc.assert(
       fc.property(fc.array(anyStep, { maxLength: 60 }), (steps) => {
         const node = new TestNode(1, { voters: VOTERS, ...options });

@@ -29,7 +29,7 @@ const probe = (from: number, term: number) =>
   ({ type: 'append', from, term, prevIndex: 0, prevTerm: 0, entries: [], commit: 0 }) as const;
 
 describe('5.1 terms', () => {
-  it.each(['follower', 'candidate', 'leader'] as const)('a %s takes over a newer term and follows', (role) => {
+  it.each(['follower', 'candidate', 'leader'] as const)('a %s adopts a newer term and becomes a follower', (role) => {
     const node = nodeInRole(role);
     node.receive(probe(2, 7));
     expect(node.term).toBe(7);
@@ -175,7 +175,7 @@ describe('5.3 log replication', () => {
     expect(leader.committed).toBe(last);
   });
 
-  it('an entry that a majority has is committed, applied, and named in the next messages', () => {
+  it('an entry on a majority is committed, applied, and announced in the next messages', () => {
     const leader = new TestNode(1, { voters: VOTERS }).becomeLeader();
     leader.propose('some data');
     leader.settle();
@@ -266,7 +266,7 @@ describe('5.3 log replication', () => {
     ['d', [1, 1, 1, 4, 4, 5, 5, 6, 6, 6, 7, 7]],
     ['e', [1, 1, 1, 4, 4, 4, 4]],
     ['f', [1, 1, 1, 2, 2, 2, 3, 3, 3, 3, 3]],
-  ])('figure 7: the leader brings follower (%s) to its own log', (_, log) => {
+  ])('figure 7: the leader makes the log of follower (%s) match its own', (_, log) => {
     const term = 8;
     const leader = new TestNode(1, { voters: VOTERS, log: leaderLog, term });
     const follower = new TestNode(2, { voters: VOTERS, log, term: term - 1 });

@@ -29,7 +29,7 @@ function referenceMajorityVote(voters: readonly number[], vote: (id: number) => 
 }
 
 describe('a majority', () => {
-  it('has the index that the plain count has', () => {
+  it('has the same index as a naive count', () => {
     fc.assert(
       fc.property(ids, indexes, (voters, list) => {
         const index = lookup(list, 0);
@@ -38,7 +38,7 @@ describe('a majority', () => {
     );
   });
 
-  it('has the result that the plain count has', () => {
+  it('has the same result as a naive count', () => {
     fc.assert(
       fc.property(ids, votes, (voters, list) => {
         const vote = lookup(list, undefined);
@@ -49,7 +49,7 @@ describe('a majority', () => {
 });
 
 describe('a joint quorum', () => {
-  it('has what both halves have, in either order', () => {
+  it('commits the index that both halves have, in either order', () => {
     fc.assert(
       fc.property(ids, ids, indexes, (voters, votersOutgoing, list) => {
         const index = lookup(list, 0);
@@ -71,7 +71,7 @@ describe('a joint quorum', () => {
     );
   });
 
-  it('with an empty half is the other half', () => {
+  it('with an empty half equals the other half', () => {
     fc.assert(
       fc.property(ids, indexes, (voters, list) => {
         const index = lookup(list, 0);

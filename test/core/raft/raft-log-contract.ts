@@ -83,7 +83,7 @@ export function describeRaftLog(name: string, newDisk: () => LogDisk): void {
         expect(it.identity()).toBeUndefined();
       }));
 
-    test('everything in a batch is stored after it', async () => {
+    test('everything in a batch is stored once it completes', async () => {
       const hardState = { term: 2, vote: 3, commit: 1 };
       const entries: Entry[] = [
         { ...entry(1, 1), type: 'conf-change' },
@@ -98,13 +98,13 @@ export function describeRaftLog(name: string, newDisk: () => LogDisk): void {
       });
     });
 
-    test('a vote alone is stored after it', async () => {
+    test('a batch with only a vote is stored', async () => {
       log.append(batch({ hardState: { term: 1, vote: 0, commit: 0 } }));
       log.append(batch({ hardState: { term: 1, vote: 2, commit: 0 } }));
       await durably((it) => expect(it.initialState().hardState).toEqual({ term: 1, vote: 2, commit: 0 }));
     });
 
-    test('a commit index alone is seen at once, and durable with the next batch', async () => {
+    test('a commit index alone is visible immediately, and durable with the next batch', async () => {
       log.append(batch({ hardState: { term: 1, vote: 0, commit: 0 }, entries: entriesOf(1, 4, 1) }));
       log.append(batch({ hardState: { term: 1, vote: 0, commit: 2 } }));
       expect(log.initialState().hardState.commit).toBe(2);
@@ -112,7 +112,7 @@ export function describeRaftLog(name: string, newDisk: () => LogDisk): void {
       await durably((it) => expect(it.initialState().hardState.commit).toBe(2));
     });
 
-    test('a commit index that a membership change depends on is durable by itself, and does not go back', async () => {
+    test('a commit index that a membership change depends on is durable by itself, and never decreases', async () => {
       log.append(batch({ hardState: { term: 1, vote: 0, commit: 0 }, entries: entriesOf(1, 4, 1) }));
       log.commitDurably(2);
       await durably((it) => expect(it.initialState().hardState).toEqual({ term: 1, vote: 0, commit: 2 }));
@@ -122,7 +122,7 @@ export function describeRaftLog(name: string, newDisk: () => LogDisk): void {
       expect(() => log.commitDurably(4)).toThrow();
     });
 
-    test('reads are cut by bytes but hold at least one entry', () => {
+    test('reads are limited by bytes but return at least one entry', () => {
       log.append(batch({ hardState: { term: 1, vote: 0, commit: 0 }, entries: entriesOf(1, 6, 1, 100) }));
       expect(plain(log.entries(2, 5, 0))).toEqual(plain(entriesOf(2, 3, 1, 100)));
       expect(plain(log.entries(2, 5, 250))).toEqual(plain(entriesOf(2, 4, 1, 100)));
@@ -140,7 +140,7 @@ export function describeRaftLog(name: string, newDisk: () => LogDisk): void {
       });
     });
 
-    test('what Raft cannot have asked for is refused, and changes nothing', async () => {
+    test('a request that is invalid in Raft is rejected, and changes nothing', async () => {
       const kept = entriesOf(1, 4, 2);
       log.append(batch({ hardState: { term: 2, vote: 0, commit: 2 }, entries: kept }));
       const refused: [RegExp, LogBatch][] = [
@@ -188,7 +188,7 @@ export function describeRaftLog(name: string, newDisk: () => LogDisk): void {
       await durably((it) => expect(it.initialState().hardState.commit).toBe(3));
     });
 
-    test('compaction forgets entries up to the snapshot, keeps the term before the first, and goes no further', async () => {
+    test('compaction discards entries only up to the snapshot, and keeps the term before the first entry', async () => {
       log.append(
         batch({ hardState: { term: 2, vote: 0, commit: 6 }, entries: [...entriesOf(1, 5, 1), ...entriesOf(5, 9, 2)] }),
       );
@@ -206,7 +206,7 @@ export function describeRaftLog(name: string, newDisk: () => LogDisk): void {
       await durably((it) => expect([it.firstIndex(), it.term(6)]).toEqual([7, 2]));
     });
 
-    test('a snapshot cut here names an entry of the log, and none older than before', () => {
+    test('a local snapshot must refer to a log entry, and not an older one than before', () => {
       log.append(batch({ hardState: { term: 2, vote: 0, commit: 5 }, entries: entriesOf(1, 6, 2) }));
       log.recordSnapshot(snapshotAt(4, 2));
       for (const bad of [snapshotAt(3, 2), snapshotAt(5, 1), snapshotAt(9, 2)]) {
@@ -239,7 +239,7 @@ export function describeRaftLog(name: string, newDisk: () => LogDisk): void {
       await durably((it) => expect(it.identity()).toEqual(joined));
     });
 
-    test('an empty log takes the first membership, until it has an identity', async () => {
+    test('an empty log accepts the initial membership until it has an identity', async () => {
       const confState = { ...EMPTY_CONF_STATE, voters: [1, 2, 3], learners: [4] };
       log.bootstrap({ ...EMPTY_CONF_STATE, voters: [1, 2] });
       log.bootstrap(confState);

@@ -8,7 +8,7 @@ import { accepted, entry, TestNode } from './test-node.js';
 const VOTERS = [1, 2, 3];
 
 describe('a restarted node', () => {
-  it('keeps term, vote, log and commit index, and applies what is committed again', () => {
+  it('keeps term, vote, log and commit index, and reapplies committed entries', () => {
     const node = new TestNode(1, { voters: [1] }).becomeLeader();
     node.propose('a');
     node.settle();
@@ -25,12 +25,12 @@ describe('a restarted node', () => {
     expect(node.raw.hasReady()).toBe(false);
   });
 
-  it('continues after what its state machine has applied', () => {
+  it('resumes after the applied index of its state machine', () => {
     const node = new TestNode(1, { voters: VOTERS, log: [1, 1, 1], commit: 3, applied: 2 });
     expect(node.raw.ready().committedEntries.map(({ index }) => index)).toEqual([3]);
   });
 
-  it('takes what was applied for committed, even if the stored commit index is behind', () => {
+  it('treats applied entries as committed, even if the stored commit index is behind', () => {
     const node = new TestNode(1, { voters: VOTERS, log: [1, 1, 1], commit: 1, applied: 2 });
     expect(node.committed).toBe(2);
   });
@@ -43,7 +43,7 @@ describe('a restarted node', () => {
     expect(node.step(request)).toBeUndefined();
   });
 
-  it('and its group serve again after all of it was down', () => {
+  it('and its group serve again after a full outage', () => {
     const node = new TestNode(1, { voters: VOTERS }).becomeLeader();
     node.propose('a');
     node.settle();
@@ -64,7 +64,7 @@ describe('a Ready', () => {
     expect(() => node.raw.advance()).toThrow('only a Ready that was taken is advanced');
   });
 
-  it('brings messages in the order in which they were made, acknowledgements last', () => {
+  it('lists messages in creation order, acknowledgements last', () => {
     const node = new TestNode(1, { voters: [1, 2, 3] }).becomeLeader();
     node.propose('a');
     node.step({ type: 'heartbeat', from: 3, term: 2, commit: 0, readCounter: 0 });
@@ -77,7 +77,7 @@ describe('a Ready', () => {
     ]);
   });
 
-  it('hands out committed entries that are not durable yet together with the write that makes them so', () => {
+  it('delivers committed entries that are not yet durable together with the write that persists them', () => {
     const node = new TestNode(1, { voters: VOTERS });
     node.step({ type: 'append', from: 2, term: 1, prevIndex: 0, prevTerm: 0, entries: [entry(1, 1, 'a')], commit: 1 });
     const ready = node.raw.ready();
@@ -85,13 +85,13 @@ describe('a Ready', () => {
     expect(ready.committedEntries).toEqual([entry(1, 1, 'a')]);
   });
 
-  it('is empty, and not there, when nothing has happened', () => {
+  it('is empty and not pending when nothing has happened', () => {
     const node = new TestNode(1, { voters: VOTERS });
     node.tick();
     expect(node.raw.hasReady()).toBe(false);
   });
 
-  it('stays as it was while messages arrive before it is advanced', () => {
+  it('is unchanged by messages that arrive before it is advanced', () => {
     const node = new TestNode(1, { voters: VOTERS });
     const append = { type: 'append', from: 2, term: 1, prevIndex: 0, prevTerm: 0, commit: 0 } as const;
     node.step({ ...append, entries: [entry(1, 1, 'a'), entry(2, 1, 'b')] });
@@ -106,7 +106,7 @@ describe('a Ready', () => {
   });
 });
 
-describe('a configuration that cannot work', () => {
+describe('an invalid configuration', () => {
   const good = {
     id: 1,
     electionTicks: 10,

@@ -58,7 +58,7 @@ describe('a single voter', () => {
   });
 });
 
-describe('the safe way', () => {
+describe('quorum-confirmed reads', () => {
   function leaderWithRead(): { readonly leader: TestNode; readonly counter: number } {
     const leader = new TestNode(1, { voters: [1, 2, 3, 4, 5] }).becomeLeader();
     leader.raw.readIndex(name('read'));
@@ -68,7 +68,7 @@ describe('the safe way', () => {
   const answer = (from: number, readCounter: number, term = 1) =>
     ({ type: 'heartbeat-response', from, term, readCounter }) as const;
 
-  it('needs a majority, the leader included', () => {
+  it('need a majority, including the leader', () => {
     const { leader, counter } = leaderWithRead();
     leader.receive(answer(2, counter));
     expect(leader.readStates).toEqual([]);
@@ -78,7 +78,7 @@ describe('the safe way', () => {
     expect(named(leader)).toEqual([['read', 1]]);
   });
 
-  it('does not count an answer to a heartbeat from before the read', () => {
+  it('ignore a response to a heartbeat from before the read', () => {
     const { leader, counter } = leaderWithRead();
     leader.raw.readIndex(name('later'));
     leader.settle();
@@ -87,7 +87,7 @@ describe('the safe way', () => {
     expect(named(leader)).toEqual([['read', 1]]);
   });
 
-  it('matches answers by its own counter: reads with the same context do not confirm one another', () => {
+  it('match responses by counter: reads with the same context do not confirm each other', () => {
     const { leader, counter } = leaderWithRead();
     leader.raw.readIndex(name('read'));
     leader.settle();
@@ -97,7 +97,7 @@ describe('the safe way', () => {
     expect(leader.readStates).toHaveLength(2);
   });
 
-  it('never uses a counter twice, not even in a later term', () => {
+  it('never reuse a counter, even in a later term', () => {
     const { leader, counter } = leaderWithRead();
     leader.receive({ type: 'heartbeat', from: 2, term: 2, commit: 0, readCounter: 0 });
     leader.becomeLeader();
@@ -121,7 +121,7 @@ describe('the safe way', () => {
     ]);
   });
 
-  it('refuses an answer to a read that was never asked about', () => {
+  it('reject a response to a read that was never requested', () => {
     const { leader, counter } = leaderWithRead();
     expect(leader.step(answer(2, counter + 1))).toBe('beyond-log');
     expect(leader.step(answer(3, counter + 1))).toBe('beyond-log');
@@ -129,26 +129,26 @@ describe('the safe way', () => {
     expect(leader.readStates).toEqual([]);
   });
 
-  it('repeats the newest counter with every heartbeat, so that a lost one costs a heartbeat interval', () => {
+  it('repeat the latest counter with every heartbeat, so that a lost one costs one interval', () => {
     const { leader, counter } = leaderWithRead();
     leader.tick();
     expect(ofType(leader.settle(), 'heartbeat').map(({ readCounter }) => readCounter)).toEqual(Array(4).fill(counter));
   });
 
-  it('forgets the reads of a leader that is deposed, and their memory', () => {
+  it('are discarded and freed when the leader is deposed', () => {
     const { leader } = leaderWithRead();
     leader.receive({ type: 'heartbeat', from: 2, term: 2, commit: 0, readCounter: 0 });
     expect(leader.core.reads.size).toBe(0);
     expect(leader.readStates).toEqual([]);
   });
 
-  it('keeps no answered read', () => {
+  it('are not retained once answered', () => {
     const { leader, counter } = leaderWithRead();
     for (const from of [2, 3]) leader.receive(answer(from, counter));
     expect(leader.core.reads.size).toBe(0);
   });
 
-  it('a leader cut off from the majority answers nothing', () => {
+  it('a leader partitioned from the majority answers no reads', () => {
     const network = Network.of(3);
     network.campaign(1);
     network.isolate(1);
@@ -159,13 +159,13 @@ describe('the safe way', () => {
     expect(network.node(1).readStates).toEqual([]);
   });
 
-  it('holds no more reads than allowed', () => {
+  it('are limited in number', () => {
     const leader = new TestNode(1, { voters: VOTERS, maxPendingReads: 2 }).becomeLeader();
     const refusals = ['a', 'b', 'c'].map((text) => leader.raw.readIndex(name(text)));
     expect(refusals).toEqual([undefined, undefined, 'too-many-reads']);
   });
 
-  it('counts again when the group shrinks to a quorum that has answered already', () => {
+  it('are recounted when the group shrinks to a quorum that has already responded', () => {
     const leader = new TestNode(1, { voters: [1, 2] }).becomeLeader();
     leader.raw.readIndex(name('r'));
     leader.proposeChanges({ type: 'remove', id: 2 });

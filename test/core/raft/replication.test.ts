@@ -18,7 +18,7 @@ const rejected = (from: number, term: number, index: number, hintIndex: number, 
   ({ type: 'append-response', from, term, index, rejected: true, hintIndex, hintTerm }) as const;
 
 describe('a follower', () => {
-  it('truncates on conflict only: an old message, arriving late, takes away nothing', () => {
+  it('truncates only on conflict: a delayed old message removes nothing', () => {
     const node = new TestNode(1, { voters: VOTERS });
     node.receive(append(0, 0, [5, 5, 5]));
     node.receive(append(0, 0, [5]));
@@ -26,7 +26,7 @@ describe('a follower', () => {
     expect(node.logTerms).toEqual([5, 5, 5]);
   });
 
-  it('acknowledges only what the message matched, not what else its log holds', () => {
+  it('acknowledges only the entries that the message matched, not the rest of its log', () => {
     const node = new TestNode(1, { voters: VOTERS, log: [1, 1, 1, 1] });
     const [response] = ofType(node.receive(append(1, 1, [1])), 'append-response');
     expect(response).toMatchObject({ rejected: false, index: 2 });
@@ -43,7 +43,7 @@ describe('a follower', () => {
     expect(ofType(node.receive(append(0, 0, [1])), 'append-response')).toMatchObject([{ rejected: false, index: 2 }]);
   });
 
-  it('says when a leader lacks what is committed here, and keeps it', () => {
+  it('reports when a leader lacks locally committed entries, and keeps them', () => {
     const node = new TestNode(1, { voters: VOTERS, log: [1, 3, 3], commit: 2 });
     expect(node.step(append(1, 1, [5]))).toBe('contradicts-commit');
     expect(node.step(append(0, 0, [1, 5]))).toBe('contradicts-commit');
@@ -51,7 +51,7 @@ describe('a follower', () => {
     expect(node.committed).toBe(2);
   });
 
-  it('never moves its commit index back', () => {
+  it('never decreases its commit index', () => {
     const node = new TestNode(1, { voters: VOTERS, log: [1, 1, 1], commit: 3 });
     node.receive({ type: 'heartbeat', from: 2, term: 5, commit: 1, readCounter: 0 });
     node.receive(append(3, 1, [], 1));
@@ -65,7 +65,7 @@ describe('a follower', () => {
     expect(response).toMatchObject({ rejected: true, index: 8, hintIndex: 3, hintTerm: 3 });
   });
 
-  it('does not take what a heartbeat says for committed beyond its own log', () => {
+  it('does not advance its commit index beyond its own log on a heartbeat', () => {
     const node = new TestNode(1, { voters: VOTERS, log: [1] });
     expect(node.step({ type: 'heartbeat', from: 2, term: 5, commit: 2, readCounter: 0 })).toBe('beyond-log');
     expect(node.committed).toBe(0);
@@ -82,7 +82,7 @@ describe('a leader', () => {
     expect(sent).toMatchObject([{ prevIndex: 1, prevTerm: 1 }]);
   });
 
-  it('is not led back by a rejection that is older than what it knows', () => {
+  it('does not back up on a stale rejection', () => {
     const leader = new TestNode(1, { voters: VOTERS }).becomeLeader();
     leader.propose('x');
     leader.settle();
@@ -91,7 +91,7 @@ describe('a leader', () => {
     expect(leader.raw.status().peers[1]).toMatchObject({ state: 'replicate', match: 2 });
   });
 
-  it('is not led back by a repeated rejection of a probe that it has moved on from', () => {
+  it('does not back up on a duplicate rejection of an earlier probe', () => {
     const leader = new TestNode(1, { voters: VOTERS, log: [1, 1, 1] }).becomeLeader({ commit: false });
     leader.receive(rejected(2, 2, 3, 1, 1));
     const before = leader.raw.status().peers[1];
@@ -99,7 +99,7 @@ describe('a leader', () => {
     expect(leader.raw.status().peers[1]).toEqual(before);
   });
 
-  it('goes back with every rejected probe, whatever the hint', () => {
+  it('backs up on every rejected probe, regardless of the hint', () => {
     const leader = new TestNode(1, { voters: VOTERS, log: [1, 1, 1] }).becomeLeader({ commit: false });
     const sent = ofType(leader.receive(rejected(2, 2, 3, 99, 0)), 'append');
     expect(sent).toMatchObject([{ prevIndex: 2 }]);
@@ -150,7 +150,7 @@ describe('a leader', () => {
 });
 
 describe('a group', () => {
-  it('replicates through reordering and repetition', () => {
+  it('replicates despite reordering and duplication', () => {
     const network = Network.of(3);
     network.campaign(1);
     const leader = network.node(1);

@@ -31,7 +31,7 @@ describe.each(CONFIGURATIONS)('a group %s', (_, config) => {
     expect(outcome.committed).toBeGreaterThan(0);
   });
 
-  it('does in these runs what they are for', () => {
+  it('exercises the intended scenarios in these runs', () => {
     const runs = SEEDS.slice(0, 6).map((seed) => new Chaos(1000 + seed, config).run(STEPS));
     const total = (of: (run: (typeof runs)[number]) => number): number => runs.reduce((sum, run) => sum + of(run), 0);
     expect(total(({ committed }) => committed)).toBeGreaterThan(50);

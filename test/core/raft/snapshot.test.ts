@@ -44,14 +44,14 @@ describe('a follower', () => {
     expect(node.raw.status()).toMatchObject({ applied: 11, firstIndex: 12 });
   });
 
-  it('ignores one that is not newer than its commit index, and says how far it is', () => {
+  it('ignores one that is not newer than its commit index, and reports that index', () => {
     const node = new TestNode(1, { voters: VOTERS, log: [1, 1, 1], commit: 3 });
     expect(node.step(send(snapshotAt(2, 1)))).toBe('obsolete-snapshot');
     expect(ofType(node.settle(), 'append-response')).toMatchObject([{ index: 3 }]);
     expect(node.logTerms).toEqual([1, 1, 1]);
   });
 
-  it('keeps its log, and only commits, if that has everything already', () => {
+  it('keeps its log, and only commits, if the log already covers the snapshot', () => {
     const node = new TestNode(1, { voters: VOTERS, log: [1, 1, 1, 1], commit: 1 });
     expect(node.step(send(snapshotAt(3, 1)))).toBe('obsolete-snapshot');
     node.settle();
@@ -59,7 +59,7 @@ describe('a follower', () => {
     expect(node.logTerms).toEqual([1, 1, 1, 1]);
   });
 
-  it('throws away a log that contradicts the snapshot', () => {
+  it('discards a log that conflicts with the snapshot', () => {
     const node = new TestNode(1, { voters: VOTERS, log: [1, 2, 2, 2, 2] });
     node.receive(send(snapshotAt(3, 4)));
     expect(node.logTerms).toEqual([]);
@@ -75,7 +75,7 @@ describe('a follower', () => {
     expect(node.appliedText).toEqual(['next']);
   });
 
-  it('does not campaign before it is stored: it may say that this node is no voter', () => {
+  it('does not campaign before it is stored, because this node may not be a voter in it', () => {
     const node = new TestNode(1, { voters: VOTERS });
     node.step(send(snapshotAt(3, 4)));
     expect(node.raw.campaign()).toBe('not-promotable');
@@ -85,7 +85,7 @@ describe('a follower', () => {
     expect(node.raw.campaign()).toBeUndefined();
   });
 
-  it('becomes what the snapshot says: learner, voter in a joint configuration', () => {
+  it('adopts its role from the snapshot: learner, or voter in a joint configuration', () => {
     const node = new TestNode(1, { voters: VOTERS });
     node.receive(send(snapshotAt(3, 4, conf([2, 3], [1]))));
     expect(node.raw.campaign()).toBe('not-promotable');
@@ -94,7 +94,7 @@ describe('a follower', () => {
     expect(node.raw.campaign()).toBeUndefined();
   });
 
-  it('takes one in which it is not a member yet: it may have been added later', () => {
+  it('accepts one in which it is not yet a member, because it may have been added later', () => {
     const node = new TestNode(4);
     node.receive(send(snapshotAt(3, 4)));
     expect(node.lastIndex).toBe(3);
@@ -109,7 +109,7 @@ describe('a follower', () => {
 });
 
 describe('a leader', () => {
-  it('sends a snapshot when the log does not reach back, and nothing else until it has arrived', () => {
+  it('sends a snapshot if the needed entries are compacted, and nothing else until it has arrived', () => {
     const leader = leaderWithSnapshotInFlight();
     expect(follower(leader)).toMatchObject({ state: 'snapshot', pendingSnapshot: 4, next: 5, paused: true });
     leader.propose('more');
@@ -138,7 +138,7 @@ describe('a leader', () => {
     expect(ofType(leader.receive(heartbeatResponse), 'append')).toMatchObject([{ prevIndex: 4 }]);
   });
 
-  it('after a failed transfer, retries from what it knows', () => {
+  it('after a failed transfer, retries from the last known match', () => {
     const leader = leaderWithSnapshotInFlight();
     leader.raw.reportSnapshot(2, false);
     expect(follower(leader)).toMatchObject({ state: 'probe', next: 1, paused: true });
@@ -175,7 +175,7 @@ describe('a leader', () => {
 });
 
 describe('a group', () => {
-  it('brings a member up to date that missed what was compacted', () => {
+  it('catches up a member that missed compacted entries', () => {
     const network = Network.of(3);
     network.campaign(1);
     network.isolate(3);

@@ -58,29 +58,29 @@ function execute(plan: RebuildPlan, wanted: NamedSegment): Uint8Array {
 const FULL = [named(0), named(1), named(2)];
 
 describe('a plan', () => {
-  test('takes the segment itself if a member has it raw', () => {
+  test('uses the raw segment if a member has it', () => {
     const [plan] = plansFor(named(0), { parities: [parity(0, ...FULL)], data: [named(0)] });
     expect(plan).toMatchObject({ type: 'copy' });
   });
 
-  test('takes one parity shard where one is enough', () => {
+  test('uses one parity shard if one is enough', () => {
     const offers = { parities: [parity(0, ...FULL), parity(1, ...FULL)], data: [named(1), named(2)] };
     const [plan] = plansFor(named(0), offers);
     expect(plan).toMatchObject({ type: 'solve', parities: [{ index: 0 }], data: [named(1), named(2)] });
   });
 
-  test('does not count data that is not what was folded', () => {
+  test('ignores data that differs from the folded segment', () => {
     const offers = { parities: [parity(0, ...FULL)], data: [named(1), named(2, 99)] };
     expect(plansFor(named(0), offers)).toEqual([]);
   });
 
-  test('takes a parity shard at its own contributions, fewer or more', () => {
+  test('uses a parity shard with its own contributions, whether fewer or more', () => {
     const offers = { parities: [parity(0, named(0), named(1)), parity(1, ...FULL)], data: [named(2)] };
     const plans = plansFor(named(0), offers);
     expect(plans[0]).toMatchObject({ parities: [{ index: 0 }, { index: 1 }] });
   });
 
-  test('leaves out a parity shard that has folded another segment at a position', () => {
+  test('excludes a parity shard that has folded another segment at a position', () => {
     const offers = {
       parities: [parity(0, ...FULL), parity(1, named(0), named(1, 50), named(2))],
       data: [named(2)],
@@ -88,7 +88,7 @@ describe('a plan', () => {
     expect(plansFor(named(0), offers)).toEqual([]);
   });
 
-  test('is not made from a parity shard that has not folded what is wanted', () => {
+  test('does not use a parity shard that has not folded the target segment', () => {
     const offers = { parities: [parity(0, named(1))], data: [named(1)] };
     expect(plansFor(named(0), offers)).toEqual([]);
   });
@@ -101,7 +101,7 @@ describe('a plan', () => {
     }
   });
 
-  test('follows without each shard in turn, for when one is damaged', () => {
+  test('has a fallback without each shard in turn, in case one is corrupt', () => {
     const offers = { parities: [parity(0, ...FULL), parity(1, ...FULL)], data: [named(1), named(2)] };
     const names = plansFor(named(0), offers).map(({ name }) => name);
     expect(new Set(names).size).toBe(names.length);
@@ -109,7 +109,7 @@ describe('a plan', () => {
   });
 });
 
-test('every plan, whatever the parity shards have folded, gives the segment that is wanted', () => {
+test('every plan yields the target segment, whatever the parity shards have folded', () => {
   const someParity = (index: number): fc.Arbitrary<OfferedParity> =>
     fc
       .tuple(...FULL.map(({ position }) => fc.constantFrom(undefined, named(position), named(position, 70 + position))))

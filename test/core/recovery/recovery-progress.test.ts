@@ -31,7 +31,7 @@ describe('the progress of recovery', () => {
     ]);
   });
 
-  test('does not know how long it takes while nothing comes, and knows when nothing is left', () => {
+  test('has no ETA while nothing arrives, and has one when nothing remains', () => {
     const left = (changed: Partial<Transfer>): number | undefined =>
       recoveryProgress([node('n1', 11, [transfer(changed)])])[0]?.leftMs;
     expect(left({ bytesPerSecond: 0 })).toBeUndefined();

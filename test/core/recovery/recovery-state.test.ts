@@ -18,7 +18,7 @@ function n3(
 }
 
 describe('in ecc mode a node', () => {
-  test('that has everything is back', () => {
+  test('that has all its data is recovered', () => {
     expect(recoveryState(clusterOf(MAP), NO_GOALS).map(({ stage, fraction }) => [stage, fraction])).toEqual([
       ['back', 1],
       ['back', 1],
@@ -26,14 +26,14 @@ describe('in ecc mode a node', () => {
     ]);
   });
 
-  test('that does not answer is down, and one that was removed permanently is shown as removed', () => {
+  test('that does not respond is down, and one that was removed permanently is shown as removed', () => {
     expect(n3(clusterOf(MAP, { 3: DOWN }))).toMatchObject({ stage: 'down', done: 0, total: 3, fraction: 0 });
     const cluster = clusterOf(MAP);
     const rest = { ...cluster, nodes: cluster.nodes.slice(0, 2) };
     expect(n3(rest)).toMatchObject({ stage: 'removed', total: 3 });
   });
 
-  test('that starts says why it does not serve', () => {
+  test('that is starting reports why it does not serve', () => {
     const starting = clusterOf(MAP, { 3: { notServing: 'no lease yet' } });
     expect(n3(starting)).toMatchObject({ stage: 'starting', reason: 'no lease yet' });
   });
@@ -43,7 +43,7 @@ describe('in ecc mode a node', () => {
     expect(n3(restarted)).toMatchObject({ stage: 'waiting', done: 0, total: 3 });
   });
 
-  test('that is sent segments counts the groups it is in sync in, and the part of the others that it has', () => {
+  test('that is resyncing reports its in-sync groups, and its progress in the others', () => {
     const transferring = clusterOf(RESYNCING, { 1: { ecc: eccOf(1, { transfers: [transferTo(3)] }) } });
     expect(n3(transferring)).toMatchObject({
       stage: 'refilling',
@@ -54,7 +54,7 @@ describe('in ecc mode a node', () => {
     });
   });
 
-  test('that has everything is handing back while its partitions have acting primaries', () => {
+  test('that has all its data is in handback while its partitions have acting primaries', () => {
     const cluster = clusterOf(MAP);
     const groups = (cluster.map?.groups ?? []).map((group) => ({
       ...group,
@@ -74,13 +74,13 @@ describe('in ecc mode a node', () => {
 describe('in raft mode a node', () => {
   const goals = new Map([['n3', { from: 100, to: 300 }]]);
 
-  test('catches up from where it was to what was committed when it was first seen', () => {
+  test('catches up from its initial index to the commit index when it was first seen', () => {
     const behind = (applied: number): RecoveringNode | undefined => n3(clusterOf(undefined, { 3: { applied } }), goals);
     expect(behind(150)).toMatchObject({ stage: 'catching-up', done: 150, total: 300, fraction: 0.25 });
     expect(behind(320)).toMatchObject({ stage: 'back', done: 300, fraction: 1 });
   });
 
-  test('that is sent a snapshot is as far as that is', () => {
+  test('that is receiving a snapshot reports the progress of that transfer', () => {
     const snapshots = [{ nodeId: 'n3', totalBytes: 4_000, doneBytes: 1_000, bytesPerSecond: 1_000 }];
     const sent = clusterOf(undefined, { 1: { snapshots }, 3: { role: 'learner', applied: 0 } });
     expect(n3(sent, goals)).toMatchObject({
@@ -90,7 +90,7 @@ describe('in raft mode a node', () => {
     });
   });
 
-  test('that does not vote yet learns, though it has all entries', () => {
+  test('that does not vote yet is a learner, although it has all entries', () => {
     const learner = clusterOf(undefined, { 3: { role: 'learner', applied: 300 } });
     expect(n3(learner, goals)).toMatchObject({ stage: 'learning', fraction: 1 });
   });

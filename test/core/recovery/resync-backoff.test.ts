@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { ResyncBackoff } from '../../../src/core/recovery/resync-backoff.js';
 
-test('pauses grow with every failed attempt up to a minute, and are reset when all is in sync', () => {
+test('the backoff grows with every failed attempt up to a minute, and is reset when all is in sync', () => {
   const pause = new ResyncBackoff();
   let nowMs = 1_000;
   const lengths: number[] = [];

@@ -31,14 +31,14 @@ describe('watching transfers', () => {
     watch = new TransferWatch();
   });
 
-  test('measures how fast they go, over the last two seconds', () => {
+  test('measures their rate over the last two seconds', () => {
     for (let nowMs = 0; nowMs <= 4_000; nowMs += 50) watch.observe([progress(nowMs)], mapWith([0]), nowMs);
     expect(watch.reports[0]?.bytesPerSecond).toBe(1_000);
     for (let nowMs = 4_050; nowMs <= 6_500; nowMs += 50) watch.observe([progress(4_000)], mapWith([0]), nowMs);
     expect(watch.reports[0]?.bytesPerSecond).toBe(0);
   });
 
-  test('begins again with a stream that was begun again', () => {
+  test('resets when a stream restarts', () => {
     for (let nowMs = 0; nowMs <= 1_000; nowMs += 50) watch.observe([progress(5 * nowMs)], mapWith([0]), nowMs);
     watch.observe([progress(100)], mapWith([0]), 1_050);
     watch.observe([progress(200)], mapWith([0]), 1_150);
@@ -56,7 +56,7 @@ describe('watching transfers', () => {
     expect(watch.reports).toEqual([]);
   });
 
-  test('forgets one that has broken', () => {
+  test('drops a broken one', () => {
     watch.observe([progress(9_000)], mapWith([0]), 0);
     watch.observe([], mapWith([0]), 50);
     expect(watch.reports).toEqual([]);

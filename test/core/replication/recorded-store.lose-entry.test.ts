@@ -73,7 +73,7 @@ test('its keys are removed everywhere, and its number is free at the primary onc
   expect([primary.table.maybe(first), member.table.maybe(first)]).toEqual([undefined, undefined]);
 });
 
-test('a member that awaits it in a stream stops waiting', () => {
+test('a member that awaits it in a stream stops waiting for it', () => {
   const { segments, recorder, primary } = scenario();
   const [first = 0] = primary.sealedListings().map(({ number }) => number);
   segments.lose([first]);

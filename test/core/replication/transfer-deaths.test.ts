@@ -92,7 +92,7 @@ function runEach(scenario: Scenario, fault: Fault, stride: number): readonly Gro
 }
 
 describe.each(ONE_DOWN)('a $what that returns with its memory', (scenario) => {
-  it('is sent only what it lacks', () => {
+  it('is sent only the data that it lacks', () => {
     const { sent, keptRaw, keptFolded, sentAgain } = play(scenario, () => undefined, -1).world.counts;
     expect(keptRaw + keptFolded).toBeGreaterThan(sent);
     expect(sentAgain).toBe(0);
@@ -106,7 +106,7 @@ describe.each(ONE_DOWN)('a $what that returns with its memory', (scenario) => {
   });
 });
 
-describe.each(TOLERATES_ONE_MORE)('a $what of a group in which one more may die', (scenario) => {
+describe.each(TOLERATES_ONE_MORE)('a $what of a group that tolerates one more failure', (scenario) => {
   it.each(PRIMARY_CRASHES)('loses nothing when, at any time, %s', (_, fault) => {
     const worlds = runEach(scenario, fault, 3 * STRIDE);
     expect(worlds.some(({ counts }) => counts.failovers + counts.outings > 1)).toBe(true);

@@ -35,7 +35,7 @@ test('of concurrent clients that missed a key, one stores its value', () => {
   expect([isKnown(misses, second), isKnown(misses, first)]).toEqual([true, false]);
 });
 
-describe('a recorded miss ends', () => {
+describe('a recorded miss is invalidated', () => {
   const set = { type: 'set', key, value: key, lifetime: NO_EXPIRY, condition: ALWAYS, returnOld: false } as const;
   const remove = { type: 'delete', key, condition: ALWAYS } as const;
   const writes: WriteRequest[] = [

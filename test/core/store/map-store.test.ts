@@ -64,7 +64,7 @@ describe('set', () => {
 });
 
 describe('delete', () => {
-  test('says whether there was something to delete', () => {
+  test('reports whether the key existed', () => {
     set('a', '1');
     const del = { type: 'delete', key: bytes('a'), condition: ALWAYS } as const;
     expect(store.apply(del)).toEqual({ type: 'delete', deleted: true });
@@ -72,7 +72,7 @@ describe('delete', () => {
     expect(get('a')).toBeUndefined();
   });
 
-  test('leaves a key of another version', () => {
+  test('keeps a key with a different version', () => {
     set('a', '1');
     const del = { type: 'delete', key: bytes('a'), condition: { type: 'version', version: 7 } } as const;
     expect(store.apply(del)).toEqual({ type: 'delete', deleted: false });
@@ -100,7 +100,7 @@ describe('expiry', () => {
     expect(inspect('a', 9_999)).toMatchObject({ found: true, ttlMs: 1 });
   });
 
-  test('time does not go back', () => {
+  test('time is monotonic', () => {
     store.advanceTime(1_000);
     store.advanceTime(10);
     expect(store.timeMs).toBe(1_000);
@@ -126,7 +126,7 @@ describe('expiry', () => {
     });
   });
 
-  test('a change of the lifetime alone keeps the version', () => {
+  test('changing only the TTL keeps the version', () => {
     set('a', '1');
     store.apply({ type: 'expire', key: bytes('a'), lifetime: { type: 'ttl', ttlMs: 900 } });
     expect(inspect('a')).toMatchObject({ version: 1 });
@@ -231,7 +231,7 @@ test('an empty value is a value', () => {
   expect(inspect('a')).toMatchObject({ found: true, valueBytes: 0 });
 });
 
-test('flush removes every key and says how many', () => {
+test('flush removes every key and returns the count', () => {
   set('a', '1', { lifetime: { type: 'ttl', ttlMs: 5 } });
   set('b', '1');
   expect(store.apply({ type: 'flush' })).toEqual({ type: 'flush', removed: 2 });

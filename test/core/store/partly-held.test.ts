@@ -56,7 +56,7 @@ describe('the removal of all keys', () => {
     expect(store.partition.index.size).toBe(0);
   });
 
-  test('names the segments that it needs, and continues with them', () => {
+  test('reports the segments that it needs, and resumes once they are loaded', () => {
     dropSealed();
     let from: number | undefined = FIRST_TAG;
     let removed = 0;

@@ -59,7 +59,7 @@ describe('the memory limit', () => {
     expect(store.stats().keys).toBeLessThan(LIMIT_BYTES / 1_000);
   });
 
-  test('with lru, what the leader reads stays on all replicas once its marks are in the log', () => {
+  test('with lru, keys read on the leader stay on all replicas once their read marks are logged', () => {
     const leader = limited('lru');
     const follower = limited('lru');
     for (let i = 0; i < 2_000; i++) {
@@ -97,7 +97,7 @@ describe('the memory limit', () => {
     expect(has(store, 'hash 1')).toBe(true);
   });
 
-  test('read marks are few: none for what is marked already, each key once, and none without lru', () => {
+  test('read marks are deduplicated: one per key, none for marked keys, and none without lru', () => {
     const store = limited('lru');
     for (let i = 0; i < 100; i++) put(store, `key ${i}`, bytes('v'));
     for (let i = 0; i < 1_000; i++) store.read({ type: 'get', key: bytes(`key ${i % 100}`) }, 0);

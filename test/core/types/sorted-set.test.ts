@@ -102,7 +102,7 @@ test.each([
   ['from the start', 0],
   ['while it is small', 10],
   ['when it is large', 900],
-])('a set that takes the current form %s keeps its order, ranks and scores', (_, upgradedAt) => {
+])('a set that is converted to the current encoding %s keeps its order, ranks and scores', (_, upgradedAt) => {
   const [fields, prng] = [new PlainFields(), new Prng(1 + upgradedAt)];
   const model: ScoredMember[] = [];
   for (let step = 0; step < 3_000; step++) {

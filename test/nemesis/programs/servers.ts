@@ -33,7 +33,10 @@ export async function startDcache(logDir: string, flags: readonly string[]): Pro
   return {
     names: cluster.nodeIds,
     leader: () =>
-      until('a node leads', async () => (await cluster.report())?.nodes.find(({ role }) => role === 'leader')?.nodeId),
+      until(
+        'a leader is elected',
+        async () => (await cluster.report())?.nodes.find(({ role }) => role === 'leader')?.nodeId,
+      ),
     nextPort: () => Promise.resolve(ports[connections++ % ports.length] ?? 0),
     processOf: (name) => cluster.processOf(name),
     start: (name) => cluster.startNode(name),
@@ -61,7 +64,7 @@ export async function startSentinel(logDir: string): Promise<SentinelServers> {
     mkdirSync(own);
     writeFileSync(join(own, 'conf'), ['bind 127.0.0.1', `port ${port}`, `dir "${own}"`, ...lines, ''].join('\n'));
     start(port);
-    await until(`Redis at ${port} says ${isReady}`, async () =>
+    await until(`Redis at ${port} reports ${isReady}`, async () =>
       (await ask(port, 'INFO').catch(String)).includes(isReady),
     );
   };

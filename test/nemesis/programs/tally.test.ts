@@ -11,7 +11,7 @@ const JOB_LOG = {
   firstAfterKills: 2,
 };
 
-test('a job may be worked twice, or without having been acknowledged', () => {
+test('a job may be processed twice, or without having been acknowledged', () => {
   expect(tally(JOB_LOG)).toEqual({ acknowledged: 4, lost: 0, left: 0, repeated: 1, stoppedWorkers: 0 });
   expect(verdictOn(tally(JOB_LOG))).toBe('passed');
 });

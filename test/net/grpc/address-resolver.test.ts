@@ -3,7 +3,7 @@ import { experimental } from '@grpc/grpc-js';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { targetOf } from '../../../src/net/grpc/address-resolver.js';
 
-test('any number of attempts may listen for the end of their channel, and the program is not warned', async () => {
+test('any number of attempts may listen for channel shutdown without a listener warning', async () => {
   const warn = vi.spyOn(process, 'emitWarning');
   onTestFinished(() => warn.mockRestore());
   const target = { scheme: targetOf('').slice(0, -1), path: '127.0.0.1:1' };

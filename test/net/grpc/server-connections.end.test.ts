@@ -34,7 +34,7 @@ async function callInFlight(): Promise<{
   return { server, client, outcome, answer: () => answer(null, Buffer.from('done')) };
 }
 
-test('they are answered within the grace, though both ends want to ping meanwhile', async () => {
+test('they are answered within the grace period, although both ends have pings due', async () => {
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
   const { server, client, outcome, answer } = await callInFlight();
   const closed = closeGrpcServer(server, 60_000);

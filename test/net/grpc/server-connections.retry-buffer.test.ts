@@ -5,7 +5,7 @@ import { bindGrpcServer, closeGrpcServer } from '../../../src/net/grpc/server-co
 const asIs = (bytes: Buffer): Buffer => bytes;
 const PATH = '/test/listen';
 
-test('a stream that is never answered keeps nothing of what has left', async () => {
+test('an unanswered stream does not retain sent messages', async () => {
   const server = createGrpcServer(1024, 'nodes');
   const definition = { path: PATH, requestStream: true, responseStream: false };
   const codec = {

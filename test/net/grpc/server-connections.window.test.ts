@@ -5,7 +5,7 @@ import { bindGrpcServer, closeGrpcServer } from '../../../src/net/grpc/server-co
 
 const MIB = 1024 * 1024;
 
-describe('what a client may send before the server has taken it', () => {
+describe('the flow-control window of a client', () => {
   const server = createGrpcServer(MIB, 'clients');
   let session: ClientHttp2Session;
   let settings: Settings;
@@ -20,7 +20,7 @@ describe('what a client may send before the server has taken it', () => {
     await closeGrpcServer(server, 0);
   });
 
-  test('is a mebibyte on each stream', () => {
+  test('is 1 MiB per stream', () => {
     expect(settings.initialWindowSize).toBe(MIB);
   });
 

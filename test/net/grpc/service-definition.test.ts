@@ -20,7 +20,7 @@ test('methods have the paths and kinds of the proto file', () => {
   expect(serviceDefinition(RaftDefinition).messages).toMatchObject({ requestStream: true, responseStream: false });
 });
 
-test('the serializer lays a Buffer over the encoded array', () => {
+test('the serializer wraps the encoded array in a Buffer', () => {
   const encoded = new Uint8Array(64).subarray(16, 48);
   const codec = { encode: () => ({ finish: () => encoded }), decode: () => ({}) };
   const method = { name: 'M', requestType: codec, requestStream: false, responseType: codec, responseStream: false };
@@ -32,7 +32,7 @@ test('the serializer lays a Buffer over the encoded array', () => {
   }
 });
 
-test('an encoded message is an array of exactly its size, so that nothing else is kept alive by it', () => {
+test('an encoded message is an exactly sized array, so it retains no other memory', () => {
   const serialized = KV.set.requestSerialize(setRequest(VALUE));
   expect(serialized.buffer.byteLength).toBe(serialized.length);
   expect(serialized.length).toBeLessThan(VALUE.length + 20);
@@ -59,7 +59,7 @@ test('bytes deep inside a batch are views of it too, requests and replies alike'
   expect(answer?.$case === 'get' && answer.value.value.buffer === replies.buffer).toBe(true);
 });
 
-test('what is no message is refused with a code of the table', () => {
+test('a malformed message is rejected with a documented error code', () => {
   const attempt = (): unknown => decodeRequest(SetRequest, Uint8Array.of(0xff, 0xff, 0xff, 0xff));
   expect(attempt).toThrow(DcacheError);
   expect(attempt).toThrow(expect.objectContaining({ code: 'INVALID_ARGUMENT' }));

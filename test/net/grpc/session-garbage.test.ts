@@ -66,7 +66,7 @@ const count = (id: number): Buffer => {
   return batch({ requests: [request] });
 };
 
-test('ends that session with INVALID_ARGUMENT, and no other', async () => {
+test('closes only that session, with INVALID_ARGUMENT', async () => {
   const healthy = openSession();
   const broken = openSession();
   healthy.stream.write(count(1));
@@ -80,7 +80,7 @@ test('ends that session with INVALID_ARGUMENT, and no other', async () => {
   healthy.stream.cancel();
 });
 
-test('a request of a kind that this version does not know is answered, and its neighbours too', async () => {
+test('a request of an unknown kind gets a reply, as do the rest of its batch', async () => {
   const { stream, replies } = openSession();
   const unknown = Buffer.from([0x0a, 5, 0x08, 9, 0xfa, 0x01, 0]); // id 9, and the unknown field 31
   stream.write(Buffer.concat([unknown, count(10)]));

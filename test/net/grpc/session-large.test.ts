@@ -63,7 +63,7 @@ test.each([-1, 0, 1, LIMITS.valuePieceBytes, LIMITS.valuePieceBytes + 1])(
   },
 );
 
-test('several at a time do not mix, whatever their lengths', async () => {
+test('concurrent ones are not mixed up, whatever their lengths', async () => {
   const values = [5 * MIB + 7, 2 * MIB, 3 * MIB - 1].map((bytes, seed) => patterned(bytes, seed));
   await Promise.all(values.map((value, i) => ask(set(`k${i}`, value))));
   const replies = await Promise.all(values.map((_, i) => ask({ type: 'get', key: key(`k${i}`) })));
@@ -72,7 +72,7 @@ test('several at a time do not mix, whatever their lengths', async () => {
   });
 });
 
-test('the old value of a set and the only entry of a page come in pieces as well', async () => {
+test('the old value of a set and the only entry of a page are chunked as well', async () => {
   const value = patterned(3 * MIB, 5);
   const entry = { key: key('k'), value, version: 4, ttlMs: null };
   node.answer = (request) =>
@@ -89,7 +89,7 @@ test('the old value of a set and the only entry of a page come in pieces as well
   expect(Buffer.from(openCursor(cursor, '', key('')))).toEqual(Buffer.from('next'));
 });
 
-test('a small request is answered while a large value is on its way, in either direction', async () => {
+test('a small request is answered while a large value is in transit, in either direction', async () => {
   const value = Buffer.alloc(LIMITS.maxValueBytes, 1);
   const order: string[] = [];
   const up = ask(set('k', value)).then(() => order.push('up'));
@@ -132,7 +132,7 @@ describe('a staged batch', () => {
 });
 
 describe('a request that is aborted half-way', () => {
-  test('up: is definitely not done, and its memory is free for others', async () => {
+  test('during upload: is definitely not applied, and its memory is released', async () => {
     const limit = LIMITS.workingMemoryBytes / 2 + 1;
     const controller = new AbortController();
     const first = ask(set('first', Buffer.alloc(limit, 1)), controller.signal);
@@ -144,7 +144,7 @@ describe('a request that is aborted half-way', () => {
     expect(node.received.filter(({ type }) => type === 'set')).toHaveLength(1);
   });
 
-  test('down: the node releases the value', async () => {
+  test('during download: the node releases the value', async () => {
     let released = 0;
     const value = {
       parts: [Buffer.alloc(8 * MIB, 1), Buffer.alloc(8 * MIB, 2)],
@@ -162,17 +162,17 @@ describe('a request that is aborted half-way', () => {
     await waitFor('the other is released', () => released > 1);
   });
 
-  test('because the client dies: nothing of it is done', async () => {
+  test('because the client dies: none of it is applied', async () => {
     const dying = new SessionClient(node.address);
     const lost = dying.execute(set('k', Buffer.alloc(LIMITS.maxValueBytes, 1)), TIMEOUT_MS, false);
     await dying.execute({ type: 'count' }, TIMEOUT_MS, false);
     dying.close();
     await expect(lost).rejects.toMatchObject({ code: 'UNREACHABLE', outcome: 'not-done' });
-    await waitFor('the node has noticed', () => node.sessions === 0);
+    await waitFor('the node has detected the abort', () => node.sessions === 0);
     expect(node.received.map(({ type }) => type)).toEqual(['count']);
   });
 
-  test('because the node dies: the write is definitely not done', async () => {
+  test('because the node dies: the write is definitely not applied', async () => {
     const lost = ask(set('k', Buffer.alloc(LIMITS.maxValueBytes, 1)));
     const refused = expect(lost).rejects.toMatchObject({ outcome: 'not-done' });
     await ask({ type: 'count' });
@@ -181,7 +181,7 @@ describe('a request that is aborted half-way', () => {
   });
 });
 
-test('a node that forwards takes large replies as far as its budget goes', async () => {
+test('a forwarding node accepts large replies up to its memory budget', async () => {
   const budget = new WorkingMemory({ scheduler: eventLoopScheduler, limitBytes: 4 * MIB });
   const forwarder = new SessionClient(node.address, () => undefined, budget);
   const value = patterned(3 * MIB, 1);
@@ -230,7 +230,7 @@ describe('the working memory of a node', () => {
     memory = new WorkingMemory({ scheduler });
   });
 
-  test('a value for which there is no memory in time is refused with OVERLOADED, and nothing is done', async () => {
+  test('a value that gets no memory in time is rejected with OVERLOADED, without effect', async () => {
     const others = [newUploads(), newUploads()];
     others.forEach((uploads, i) => uploads.announce(i, empty, LIMITS.workingMemoryBytes / 2, TIMEOUT_MS, false));
     const uploads = newUploads();

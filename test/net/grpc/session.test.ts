@@ -82,7 +82,7 @@ test('a forwarder reports a port that a request could not connect to, until it i
 });
 
 describe('a session', () => {
-  test('carries requests there and replies back, in whatever order they are ready', async () => {
+  test('carries requests and replies, in any completion order', async () => {
     const replies = [ask(GET), client.execute(SET, 170_000, true)];
     await arrive(2);
     expect(cache.received.map(({ request, timeoutMs, forwarded }) => [request.type, timeoutMs, forwarded])).toEqual([
@@ -96,7 +96,7 @@ describe('a session', () => {
     expect(client.pending).toBe(0);
   });
 
-  test('can be opened ahead of the first request, and a node that is not there is no error until it is asked', async () => {
+  test('can be opened before the first request, and an unreachable node is no error until then', async () => {
     expect(client.isConnected).toBe(false);
     await client.prepare();
     expect(client.isConnected).toBe(true);
@@ -109,14 +109,14 @@ describe('a session', () => {
     unreachable.close();
   });
 
-  test('takes thousands of requests in one iteration', async () => {
+  test('accepts thousands of requests in one iteration', async () => {
     const replies = Array.from({ length: 3_000 }, () => ask(GET));
     await arrive(3_000);
     for (const { resolve } of cache.received) resolve(MISS);
     expect(await Promise.all(replies)).toHaveLength(3_000);
   });
 
-  test('carries more than a batch holds, both ways', async () => {
+  test('carries more than one batch, in both directions', async () => {
     const value = new Uint8Array(600_000).fill(7);
     const replies = Array.from({ length: 6 }, () => ask({ ...SET, value }));
     await arrive(6);
@@ -139,7 +139,7 @@ describe('a session', () => {
     expect(await reply).toEqual(MISS);
   });
 
-  test('brings errors with their code and message', async () => {
+  test('propagates errors with their code and message', async () => {
     const reply = failureOf(ask(SET));
     await arrive(1);
     cache.received[0]?.reject(new DcacheError('NOT_ENOUGH_NODES', '1 of 3 nodes up'));
@@ -186,7 +186,7 @@ describe('when a session breaks', () => {
     expect(failure).not.toBeInstanceOf(UnresponsiveAddress);
   });
 
-  test('by its own closing, a write in flight has an unknown outcome', async () => {
+  test('because it is closed locally, a write in flight has an unknown outcome', async () => {
     const failure = failureOf(ask(SET));
     await arrive(1);
     client.close();
@@ -196,7 +196,7 @@ describe('when a session breaks', () => {
 });
 
 describe('a request that is abandoned', () => {
-  test('after its time, the outcome of a write is unknown', async () => {
+  test('after its timeout, the outcome of a write is unknown', async () => {
     await client.prepare();
     const failures = [failureOf(ask(SET, 50)), failureOf(ask(GET, 50))];
     expect(await failures[0]).toMatchObject({ code: 'DEADLINE_EXCEEDED', outcome: 'unknown' });
@@ -204,7 +204,7 @@ describe('a request that is abandoned', () => {
     expect(String(await failures[1])).toContain('nothing was changed');
   });
 
-  test('before it was sent, is definitely not done', async () => {
+  test('before it was sent, is definitely not applied', async () => {
     const abort = new AbortController();
     abort.abort();
     expect(await failureOf(client.execute(SET, MAX_WAIT_MS, false, abort.signal))).toMatchObject({ code: 'CANCELLED' });
@@ -226,7 +226,7 @@ describe('a request that is abandoned', () => {
 });
 
 describe('a node that stops', () => {
-  test('answers what it has accepted before it ends the session', async () => {
+  test('answers accepted requests before it closes the session', async () => {
     const reply = ask(SET);
     await arrive(1);
     const closed = server.close(30_000);

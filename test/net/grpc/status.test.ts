@@ -49,7 +49,7 @@ test('a change whose connection broke has an unknown outcome, unless the server 
   expect(unknownOutcomeError(arrived(sent), 'n2').code).toBe('NO_LEADER');
 });
 
-test('a code of a later version falls back to what its status means', () => {
+test('an error code of a later version falls back to its gRPC status', () => {
   const metadata = new Metadata();
   metadata.set('dcache-code', 'NOT_INVENTED_YET');
   expect(fromGrpcError(arrived({ code: status.UNAVAILABLE, details: '', metadata }), 'n2').code).toBe('UNREACHABLE');

@@ -40,13 +40,13 @@ describe('a health check', () => {
       });
     });
 
-  test.each(['', 'dcache.v1.Kv'])('of "%s" says whether the node serves', async (service) => {
+  test.each(['', 'dcache.v1.Kv'])('of "%s" reports whether the node is serving', async (service) => {
     expect(await check(service)).toBe(SERVING);
     node.notServingReason = '1 of 3 nodes up, 2 needed';
     expect(await check(service)).toBe(NOT_SERVING);
   });
 
-  test('of the Cluster service says that it answers, whether the cache serves or not', async () => {
+  test('of the Cluster service reports it as serving, whether or not the cache is', async () => {
     node.notServingReason = '1 of 3 nodes up, 2 needed';
     expect(await check('dcache.v1.Cluster')).toBe(SERVING);
   });
@@ -115,7 +115,7 @@ describe.each(['v1', 'v1alpha'])('reflection %s', (version) => {
     expect(messageResponse?.$case).toBe('fileDescriptorResponse');
   });
 
-  test.each(['dcache.v1.Nothing', ''])('says that it does not know "%s"', async (symbol) => {
+  test.each(['dcache.v1.Nothing', ''])('reports "%s" as unknown', async (symbol) => {
     const { messageResponse } = await ask({ $case: 'fileContainingSymbol', value: symbol });
     expect(messageResponse).toMatchObject({ $case: 'errorResponse', value: { errorCode: status.NOT_FOUND } });
   });

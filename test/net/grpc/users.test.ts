@@ -34,7 +34,7 @@ test.each<UserSetting>([
   { name: 'app', prefixes: [PREFIX], password: { type: 'replace', text: 'plüm' } },
   { name: 'app', password: { type: 'add', text: '' } },
   { name: 'default', password: { type: 'none' } },
-])('%j is asked for as it is', async (setting) => {
+])('%j is requested unchanged', async (setting) => {
   await setUser(address, setting, 5_000);
   expect(calls.pop()).toStrictEqual(setting);
 });

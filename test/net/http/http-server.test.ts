@@ -39,7 +39,7 @@ afterEach(async () => {
 const get = (server: HttpServer, path: string, method = 'GET'): Promise<Response> =>
   fetch(`http://127.0.0.1:${server.port}${path}`, { method, headers: { connection: 'close' } });
 
-test('/metrics answers what the node has to show, with its content type', async () => {
+test("/metrics returns the node's metrics, with their content type", async () => {
   const response = await get(await start(), '/metrics');
   expect(response.status).toBe(200);
   expect(response.headers.get('content-type')).toBe('text/plain; version=0.0.4');
@@ -50,13 +50,13 @@ describe.each([
   ['/healthz', 'health'],
   ['/readyz', 'readiness'],
 ] as const)('%s', (path, query) => {
-  test('is 200 while there is no reason against it', async () => {
+  test('is 200 while no problem is reported', async () => {
     const response = await get(await start({ [query]: () => ({ ready: true, details: { role: 'leader' } }) }), path);
     expect(response.status).toBe(200);
     expect(await response.json()).toEqual({ status: 'ready', role: 'leader' });
   });
 
-  test('is 503 with the reason while there is one, and follows the node', async () => {
+  test("is 503 with the reason during a problem, and tracks the node's state", async () => {
     let health: Health = { ready: false, reason: '1 of 3 nodes up, 2 needed' };
     const server = await start({ [query]: () => health });
     const before = await get(server, path);
@@ -78,7 +78,7 @@ test('/livez is 200 also while the node does not serve', async () => {
   expect(response.status).toBe(200);
 });
 
-test('/ is a page that loads and may do nothing but ask for what it shows', async () => {
+test('/ is a page that is restricted to fetching its own data', async () => {
   const response = await get(await start(), '/');
   const page = await response.text();
   expect(response.headers.get('content-type')).toBe('text/html; charset=utf-8');
@@ -89,7 +89,7 @@ test('/ is a page that loads and may do nothing but ask for what it shows', asyn
   expect(page).not.toMatch(/<link(?! rel="icon" href="data:,")|<script src|@import|url\(/);
 });
 
-test('/overview.json returns what is newer than the given time, and refuses an invalid time', async () => {
+test('/overview.json returns data newer than the given time, and rejects an invalid time', async () => {
   const requested: number[] = [];
   const server = await start({
     overview: (sinceMs) => {
@@ -104,7 +104,7 @@ test('/overview.json returns what is newer than the given time, and refuses an i
   expect(requested).toEqual([5_000, 0]);
 });
 
-test('a query string does not matter', async () => {
+test('a query string is ignored', async () => {
   expect((await get(await start(), '/livez?verbose=1')).status).toBe(200);
 });
 
@@ -146,7 +146,7 @@ describe('keys', () => {
     });
   }
 
-  test('are asked for in the body of a request, by JSON alone', async () => {
+  test('are requested only in a JSON request body', async () => {
     const server = await start({ keys, access });
     expect(await ask(server, '/key.json', '{"key": "fruit"}')).toBe('{"key":"fruit"}');
     expect(await ask(server, '/keys.json', '{"prefix": "user:"}')).toBe('{"keys":[],"next":5}');
@@ -166,7 +166,7 @@ describe('keys', () => {
       expect(await as(host)).toBe('{"key":"fruit"}');
   });
 
-  test('are for users only where other machines reach the port in plain text', async () => {
+  test('require authentication where the port is remotely reachable in plaintext', async () => {
     const server = await start({ keys, access, showsKeysToUsersOnly: true });
     expect(await ask(server, '/key.json', '{"key": "fruit"}')).toBe(403);
     const user = { name: 'default', role: 'read', prefixes: [], passwords: [], needsNoPassword: true } as const;
@@ -175,7 +175,7 @@ describe('keys', () => {
     access.setUsers([]);
   });
 
-  test('leave nothing in the log when something fails', async () => {
+  test('are not logged on failure', async () => {
     const server = await start({
       access,
       keys: { ...keys, find: () => Promise.reject(new DcacheError('NO_LEADER', 'x')) },
@@ -202,7 +202,7 @@ describe('an unavailable port', () => {
     });
   });
 
-  test('is CONFIG_INVALID when the host is not of this machine', async () => {
+  test('is CONFIG_INVALID when the host is not a local address', async () => {
     await expect(start({ host: '192.0.2.1' })).rejects.toMatchObject({ code: 'CONFIG_INVALID' });
   });
 });

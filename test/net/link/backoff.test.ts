@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { Reconnector } from '../../../src/net/link/backoff.js';
 import { VirtualScheduler } from '../../support/virtual-scheduler.js';
 
-test('a peer that keeps failing is dialed at a bounded rate, however often it shows itself', async () => {
+test('a peer that keeps failing is dialed at a bounded rate, however often it connects', async () => {
   const time = new VirtualScheduler();
   let dials = 0;
   const reconnector = new Reconnector({ initialDelayMs: 50, maxDelayMs: 1_000 }, time, () => {

@@ -24,7 +24,7 @@ function cut(bytes: Uint8Array, offsets: readonly number[]): Uint8Array[] {
   return ends.map((end, i) => bytes.slice(ends[i - 1] ?? 0, end));
 }
 
-test('frames come out as they went in, wherever they were cut, and lie at multiples of 8', () => {
+test('frames round-trip wherever the stream is split, and are 8-byte aligned', () => {
   const units = fc.array(fc.nat(MAX_PAYLOAD / 8), { minLength: 1, maxLength: 6 });
   fc.assert(
     fc.property(units, fc.array(fc.nat(), { maxLength: 12 }), (sizes, offsets) => {
@@ -65,7 +65,7 @@ test('released memory is reused for frames of its size, and never while it is in
   );
 });
 
-test('one large frame after the other lies in the same memory when it has been given back', () => {
+test('consecutive large frames reuse the same memory once it is released', () => {
   const reader = new FrameReader(MAX_PAYLOAD * 1_000);
   const frame = frameOf(10_000, 3);
   const buffers = [1, 2, 3].map(() => {
@@ -133,7 +133,7 @@ test('any flipped bit is detected as soon as its part has arrived', () => {
   );
 });
 
-test('a length above the bound is refused before memory is taken for it', () => {
+test('a length above the limit is rejected before memory is allocated', () => {
   const reader = new FrameReader(MAX_PAYLOAD);
   expect(() => reader.take(frameOf(MAX_PAYLOAD / 8 + 1, 0).subarray(0, FRAME_HEADER_BYTES))).toThrow(
     /a frame of 1008 bytes, where 1000 are allowed/,
@@ -142,7 +142,7 @@ test('a length above the bound is refused before memory is taken for it', () => 
   expect(new FrameReader(2_000).take(frameOf(MAX_PAYLOAD / 8 + 1, 0))).toHaveLength(1);
 });
 
-test('random bytes are a fault or the beginning of a frame, never another error', () => {
+test('random bytes cause a protocol error or an incomplete frame, never another error', () => {
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 64 }), (bytes) => {
       try {
@@ -165,7 +165,7 @@ test('messages of every kind travel in one frame', () => {
   );
 });
 
-test('frames are cut at their bound, and hold one message at least', () => {
+test('frames are split at their size limit, and hold at least one message', () => {
   const large = new Uint8Array(LIMITS.maxDataFrameBytes + 1);
   const half = new Uint8Array(LIMITS.maxDataFrameBytes / 2);
   const messages = [append(1), append(2, large), append(3), append(4, half), append(5, half), append(6)];

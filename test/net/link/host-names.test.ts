@@ -50,7 +50,7 @@ test('while there is no new answer, the last one is used', async () => {
   expect(await moved).toEqual(at('10.0.0.3'));
 });
 
-test('a name that has never been known is refused with what the system says', async () => {
+test("a name that has never resolved fails with the system's error", async () => {
   const server = nameServer();
   const refused = new HostNames(server.lookUp).resolve('two');
   server.answer(new Error('ENOTFOUND'));

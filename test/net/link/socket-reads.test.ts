@@ -5,7 +5,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { readSocket } from '../../../src/net/link/socket-reads.js';
 import { waitFor } from '../../support/wait-for.js';
 
-test('a socket comes to read into shared memory, in order, never while it is paused, and up to its end', async () => {
+test('a socket switches to reading into shared memory, in order, never while paused, and until EOF', async () => {
   const server = createServer().listen(0, '127.0.0.1');
   onTestFinished(() => void server.close());
   await once(server, 'listening');
@@ -26,7 +26,7 @@ test('a socket comes to read into shared memory, in order, never while it is pau
     sent.push(bytes);
     client.write(bytes);
   };
-  await waitFor('this release of Node has the option where it is looked for', () => {
+  await waitFor('this Node release has the option in the expected place', () => {
     send(randomBytes(10));
     return whilePaused.length > 0;
   });

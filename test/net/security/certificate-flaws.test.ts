@@ -67,7 +67,7 @@ describe('between two nodes, one of which has an expired certificate', () => {
     return reported;
   }
 
-  test('both say which, and why', async () => {
+  test('both report which node, and the reason', async () => {
     const [good, old] = await Promise.all([node('n1', 50), node('n2', -1)]);
     expect(await handshake(old, good)).toMatch(/ it rejects the client certificate, which has expired$/);
     expect(lines).toEqual(['a connection was refused: the certificate of n2 has expired']);

@@ -123,7 +123,7 @@ describe('the Redis port', () => {
   });
 
   test.each(commands.filter(({ flags }) => flags.includes('write')))(
-    '$name is not for readers',
+    '$name is denied to readers',
     async ({ name, arity }) => {
       access.setUsers([ROOT, anonymous('read')]);
       expect(await socket.ask(...words(name, arity))).toMatch(/^-NOPERM/);

@@ -65,7 +65,7 @@ async function clientAt(access: Access): Promise<DcacheClient> {
   return client;
 }
 
-describe('while a node does not know the users yet', () => {
+describe('while a node has not loaded the users yet', () => {
   test('all commands of Redis clients wait', async () => {
     const access = newAccess();
     const port = await redisPort(access);
@@ -84,7 +84,7 @@ describe('while a node does not know the users yet', () => {
   test.each([
     ['there are users', async () => [await shop()]],
     ['there are no users', () => Promise.resolve([])],
-  ])('so does a program that authenticates: %s', async (_, users) => {
+  ])('so does a client that authenticates: %s', async (_, users) => {
     const access = newAccess();
     const pending = (await clientAt(access)).get('a');
     access.setUsers(await users());
@@ -93,7 +93,7 @@ describe('while a node does not know the users yet', () => {
 });
 
 describe('when users change', () => {
-  test('a program that authenticated before there were users continues', async () => {
+  test('a client that authenticated before there were users continues', async () => {
     const access = newAccess([]);
     const program = await clientAt(access);
     await program.set('a', '1');
@@ -101,7 +101,7 @@ describe('when users change', () => {
     await program.set('a', '2');
   });
 
-  test('a program continues if its user is recreated with the same password, but not with another', async () => {
+  test('a client continues if its user is recreated with the same password, but not with another', async () => {
     const access = newAccess([await shop()]);
     const program = await clientAt(access);
     await program.set('a', '1');

@@ -173,7 +173,7 @@ describe('a port with certificates', () => {
     await expect.poll(() => refused).toEqual(['not-a-node', 'not-a-node']);
   });
 
-  test('refuses certificates of another authority, and expired ones', async () => {
+  test('refuses certificates of another CA, and expired ones', async () => {
     await start('clients');
     const ca = authority.caText;
     expect(await ask(client({ ca, ...(await untrustedCa.sign('n1', { isNode: true })) }), port)).toMatch(
@@ -185,7 +185,7 @@ describe('a port with certificates', () => {
     await expect.poll(() => refused).toEqual(['certificate', 'certificate']);
   });
 
-  test('is refused by a client that trusts another authority or expects another name', async () => {
+  test('is refused by a client that trusts another CA or expects another name', async () => {
     await start('clients');
     expect(await ask(client({ ca: untrustedCa.caText }), port)).toMatch(/^error: .*certificate/);
     expect(await ask(client({ ca: authority.caText, serverName: 'cache.example.com' }), port)).toMatch(/altnames/);
@@ -230,7 +230,7 @@ describe('a port with certificates', () => {
     expect(await ask(renewed, port)).toBe('no -');
   });
 
-  test('with their own authority, node certificates need no marker', async () => {
+  test('with their own CA, node certificates need no marker', async () => {
     const files = await untrustedCa.files('n1', { isNode: false, hosts: ['127.0.0.1'] });
     const own = security({
       takesPlain: false,

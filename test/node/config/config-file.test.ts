@@ -29,7 +29,7 @@ test.each(['max-memory', 'max_memory', 'MaxMemory', 'MAX_MEMORY'])('%s is maxMem
   expect(parseConfig('c.yaml', `${name}: 1gb\n`)).toMatchObject({ maxMemory: '1gb' });
 });
 
-test('line ends of an old Mac end lines, and no-break spaces are spaces', () => {
+test('CR line endings are accepted, and no-break spaces count as spaces', () => {
   expect(parseConfig('c.yaml', '# ours\rnodes: 4\rlogLevel:\u00a0warn\u00a0\r')).toMatchObject({
     nodes: 4,
     logLevel: 'warn',
@@ -64,7 +64,7 @@ test.each([
   );
 });
 
-test('a file that cannot be read, or is no configuration at all, is refused', () => {
+test('an unreadable file, or one that is not a configuration, is rejected', () => {
   const folder = mkdtempSync(join(tmpdir(), 'dcache-config-'));
   try {
     const path = join(folder, 'c.yaml');

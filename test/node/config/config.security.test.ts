@@ -12,7 +12,7 @@ test('nothing is protected by default', () => {
   expect(securityOf({ ...OWN, tlsCa: 'ca.pem', tlsMode: 'off' })).toBeUndefined();
 });
 
-test('certificates are for clients and nodes, unless nodes have their own, or a secret', () => {
+test('certificates apply to clients and nodes, unless nodes have their own or a secret', () => {
   const both = { by: 'certificate', files: FILES, hasOwnAuthority: false };
   expect(securityOf({ ...OWN, tlsCa: 'ca.pem' })).toEqual({ takesPlain: false, clients: FILES, nodes: both });
   const nodeTls = { nodeTlsCert: 'n1.pem', nodeTlsKey: 'n1-key.pem', nodeTlsCa: 'ca.pem' };

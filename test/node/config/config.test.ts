@@ -29,7 +29,7 @@ describe('without options', () => {
   });
 });
 
-test('another cluster on the same machine has ports, first members and a data folder of its own', () => {
+test('another cluster on the same machine has its own ports, initial members and data directory', () => {
   const config = resolveConfig({ basePort: 8_100, nodes: 3 }, 2);
   const { clientListen, controlListen, httpListen, ecc, dataFolder, founders } = config;
   const redisListeners = [config.redis, config.redisCluster, config.redisSentinel].map((port) => port?.listen);
@@ -42,16 +42,16 @@ test('another cluster on the same machine has ports, first members and a data fo
   );
 });
 
-test('without a mode it is the default one', () => {
+test('the default mode is used if none is given', () => {
   expect(resolveConfig({}, 1).mode).toBe(DEFAULT_MODE);
 });
 
-test('a node that listens elsewhere is found there by itself', () => {
+test('a node with a custom listen address uses that address for itself', () => {
   const { founders } = resolve({ controlListen: '127.0.0.1:9999', nodes: 2 });
   expect(founders.map(({ controlAddress }) => controlAddress)).toEqual(['127.0.0.1:9999', '127.0.0.1:7202']);
 });
 
-test('a layout of its own is taken as it is given', () => {
+test('a custom layout is used as given', () => {
   const config = resolve({
     id: 'left',
     listen: '10.0.0.1:1',
@@ -106,7 +106,7 @@ test.each<[NodeOptions, RegExp]>([
   );
 });
 
-test('a wrong option from a file is called by file, line and field', () => {
+test('an invalid option from a file is reported with file, line and field', () => {
   const options = { tickMs: 1, origins: { tickMs: 'dcache.yaml, line 3: tickMs' } };
   expect(() => resolve(options)).toThrow('dcache.yaml, line 3: tickMs is "1"; it must be an integer from 5 to 10000');
 });

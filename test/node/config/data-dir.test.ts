@@ -22,7 +22,7 @@ test.each(['~bob/data', '$DATA/n1', '/srv/${NODE}'])(
   },
 );
 
-test('data that an earlier release has put into a folder called ~ are found there', () => {
+test('data that an earlier release wrote to a directory named ~ is found there', () => {
   const folder = mkdtempSync(join(tmpdir(), 'dcache-home-'));
   const before = process.cwd();
   try {

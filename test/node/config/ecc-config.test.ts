@@ -13,7 +13,7 @@ describe('without options', () => {
     expect(ecc).toMatchObject({ k: 3, m: 2, dataListen: '127.0.0.1:7302' });
   });
 
-  test('the lease is shorter than what a silent node is given, and the election is that of Raft', () => {
+  test("the lease is shorter than the failure timeout, and the election timeout is Raft's", () => {
     expect(resolve({ tickMs: 100, electionTicks: 8 }).ecc?.timings).toEqual({
       heartbeatMs: 100,
       leaseMs: 500,
@@ -25,7 +25,7 @@ describe('without options', () => {
   });
 });
 
-test('the zone of a node is its machine, as the others know it, unless one is named', () => {
+test('the zone of a node defaults to its advertised host', () => {
   expect(resolve().ecc?.zone).toBe('127.0.0.1');
   expect(resolve({ advertiseHost: 'cache-3.example' }).ecc?.zone).toBe('cache-3.example');
   expect(resolve({ advertiseHost: 'cache-3.example', zone: 'rack-7' }).ecc?.zone).toBe('rack-7');
@@ -41,18 +41,18 @@ test.each([
   expect(resolve({ nodes }).ecc).toMatchObject({ k, m });
 });
 
-test('a code that is named decides how many nodes there are, unless that is named as well', () => {
+test('an explicit code determines the node count, unless that is given too', () => {
   expect(resolve({ k: 4, m: 2 }).founders).toHaveLength(6);
   expect(resolve({ k: 2, m: 1, nodes: 5 })).toMatchObject({ ecc: { k: 2, m: 1 } });
   expect(resolve({ k: 2, m: 1, nodes: 5 }).founders).toHaveLength(5);
 });
 
-test('what is sent to learners has no limit unless one is given', () => {
+test('traffic to learners is unlimited by default', () => {
   expect(resolve({}).ecc?.recoveryRate).toBe(Infinity);
   expect(resolve({ recoveryRate: '50mb' }).ecc?.recoveryRate).toBe(50 * 1024 * 1024);
 });
 
-test('nodes of a layout of their own are counted for the code', () => {
+test('the code is derived from the node count of a custom layout', () => {
   const peers = ['a=h:1', 'b=h:2', 'c=h:3'];
   expect(resolve({ id: 'a', peers }).ecc).toMatchObject({ k: 2, m: 1 });
 });
@@ -114,6 +114,6 @@ test.each<[NodeOptions, RegExp]>([
   [{ k: 3, m: 2 }, /^--k is "3"; it must be omitted in raft mode: it applies to --mode ecc$/],
   [{ dataListen: '127.0.0.1:1' }, /^--data-listen is/],
   [{ leaseMs: 500 }, /^--lease-ms is "500"/],
-])('%j is refused in raft mode, where it is without effect', (options, message) => {
+])('%j is rejected in raft mode, where it has no effect', (options, message) => {
   expect(() => resolveConfig({ mode: 'raft', ...options }, 1)).toThrow(message);
 });

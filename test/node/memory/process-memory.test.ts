@@ -54,7 +54,7 @@ test('an idle node collects garbage once, and again only after its heap has grow
   expect(run(7, IDLE)).toEqual(['collect at 80']);
 });
 
-test('a busy node collects garbage when large requests have dropped enough memory that others wait for', () => {
+test('a busy node collects garbage when large requests have freed enough memory that others wait for', () => {
   memory.onGarbage(10 * MIB);
   expect(state.calls).toEqual([]);
   memory.onGarbage(10 * MIB);

@@ -40,7 +40,7 @@ test('a node of an earlier release reports none, and a corrupt file is ignored',
   expect(new StartCommands(folder, recordingLogger()).commandOf('n3')).toBe('');
 });
 
-test('each other node is asked until it answers, and again when it has been away', () => {
+test('each peer is queried until it responds, and again after it has been down', () => {
   const queried: string[] = [];
   starts.onView(viewOf('n3'));
   starts.start(({ nodeId }) => Promise.resolve(void queried.push(nodeId)));

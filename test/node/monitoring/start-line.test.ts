@@ -30,7 +30,7 @@ test('all other settings that differ from the defaults are included, with absolu
   );
 });
 
-test('what is in a configuration file stays there, but for paths that depend on the folder', () => {
+test('settings from a configuration file are omitted, except paths that depend on the directory', () => {
   const options = { configFile: 'a.yaml', maxMemory: '2gb', tlsCa: 'ca.crt', tlsCert: '/a.crt', tlsKey: '/a.key' };
   const origins = { maxMemory: 'line 1', tlsCa: 'line 2', tlsCert: 'line 3', tlsKey: 'line 4' };
   const line = lineOf({ ...options, origins, eviction: 'lru' });

@@ -108,7 +108,7 @@ test('a manual failover disconnects the clients once, and an automatic move does
   expect(node.shedAtMs).toEqual([300]);
 });
 
-test('a node that cannot reach a primary gives up its names, its clients and its health at once', () => {
+test('a node that cannot reach a primary immediately drops its master names and clients, and reports unhealthy', () => {
   const node = new TestNode();
   node.run(HEALTHY, 1_000);
   node.failover.onUnreachable(['n3'], 1_000);
@@ -122,7 +122,7 @@ test('a node that cannot reach a primary gives up its names, its clients and its
 });
 
 test.each(['control', 'client'])(
-  'a node that receives from the leader but cannot connect to its %s port is cut off, after the time of an election',
+  'a node that receives from the leader but cannot connect to its %s port counts as partitioned after an election timeout',
   (port) => {
     const node = new TestNode();
     node.run(HEALTHY, 1_000);

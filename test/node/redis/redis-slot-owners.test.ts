@@ -44,7 +44,7 @@ test('in raft mode all slots belong to the leader, as of its term', () => {
   expect([byPartition.map(({ host }) => host), epoch]).toEqual([['h2'], 5]);
 });
 
-test('before anything is known the node owns all itself', () => {
+test('before the topology is known, the node owns all slots', () => {
   const { byPartition, self } = inRaftMode(undefined).current;
   expect(byPartition).toEqual([self]);
 });

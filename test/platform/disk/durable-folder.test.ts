@@ -19,7 +19,7 @@ vi.mock('node:fs', async (original) => {
 });
 
 // Other systems have no /proc that gives the path of a flushed file.
-test('each folder that has a new entry, from the log up to what was there before', NEEDS_LINUX, async () => {
+test('each directory with a new entry, from the log up to the first existing ancestor', NEEDS_LINUX, async () => {
   // Test files of one worker share their modules, and another may have loaded these two with the real node:fs.
   vi.resetModules();
   const { makeDurableDir } = await import('../../../src/platform/disk/durable-folder.js');

@@ -33,7 +33,7 @@ async function readAll(file: SnapshotFile): Promise<Uint8Array> {
   return concatBytes(pieces);
 }
 
-test('a finished file reads as what was written, and is described by length and checksum', async () => {
+test('a finished file reads back intact, and is described by length and checksum', async () => {
   const file = await written();
   expect(file).toEqual({ name: NAME, bytes: CONTENT.length, checksum: crc32c(CONTENT) });
   expect(bytesEqual(await readAll(file), CONTENT)).toBe(true);
@@ -45,7 +45,7 @@ test('an empty snapshot is a file, too', async () => {
   expect(await readAll(file)).toEqual(new Uint8Array(0));
 });
 
-test('a file has its name only when it is finished', async () => {
+test('a file gets its final name only when it is finished', async () => {
   const writer = await files.create(7, 2);
   await writer.write(CONTENT);
   expect(await readdir(folder)).toEqual([expect.stringMatching(/\.unfinished$/)]);
@@ -68,7 +68,7 @@ test('aborting after the end keeps the finished file', async () => {
   expect(bytesEqual(await readAll(file), CONTENT)).toBe(true);
 });
 
-test('what a crash left unfinished is removed at start, finished files stay', async () => {
+test('unfinished files from a crash are removed at startup, and finished files are kept', async () => {
   await written();
   const left = await files.create(9, 2);
   await left.write(CONTENT);
@@ -77,7 +77,7 @@ test('what a crash left unfinished is removed at start, finished files stay', as
   await left.abort();
 });
 
-test('files of one index that are written at the same time do not mix', async () => {
+test('concurrently written files of one index are not mixed up', async () => {
   const left = await files.create(7, 2);
   await left.write(new Uint8Array(900_000).fill(9));
   expect(bytesEqual(await readAll(await written()), CONTENT)).toBe(true);
@@ -96,12 +96,12 @@ test('older files are removed unless they are recorded, and later or unfinished 
   await writer.finish();
 });
 
-test('removing from a folder that is not there yet is no error', async () => {
+test('removing from a directory that does not exist yet is not an error', async () => {
   await expect(files.removeUpTo(7, [])).resolves.toBeUndefined();
   await expect(files.removeTempFiles()).resolves.toBeUndefined();
 });
 
-test('a flipped bit is found when the file is read', async () => {
+test('a flipped bit is detected when the file is read', async () => {
   const file = await written();
   const bytes = await readFile(join(folder, NAME));
   bytes[123_456] = (bytes[123_456] ?? 0) ^ 4;

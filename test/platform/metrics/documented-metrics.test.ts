@@ -7,7 +7,7 @@ import { METRIC_NAMES, METRICS } from '../../../src/base/metrics.js';
 const SOURCE = join(import.meta.dirname, '../../../src');
 
 // Counters are exported as 0 from the start, so a scrape (test/process/metrics.test.ts) does not show whether anything counts them.
-test('every documented metric is fed by some code', () => {
+test('every documented metric is updated by some code', () => {
   const code = readdirSync(SOURCE, { recursive: true, encoding: 'utf8' })
     .filter((path) => path.endsWith('.ts'))
     .map((path) => readFileSync(join(SOURCE, path), 'utf8'))

@@ -9,7 +9,7 @@ afterEach(() => {
   vi.useRealTimers();
 });
 
-test('counts how late each timer fires, in seconds, until it is ended', () => {
+test('records the lag of each timer, in seconds, until it is stopped', () => {
   const observed: number[] = [];
   let measured = 0;
   let nowMs = 1_000;

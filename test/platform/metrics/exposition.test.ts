@@ -73,7 +73,7 @@ test('labels are escaped', () => {
   expect(samples(recorder)).toEqual(['dcache_mailbox_messages{actor="a\\"b\\\\c\\nd"} 0']);
 });
 
-test('two nodes in one process do not mix their numbers', () => {
+test('two nodes in one process have separate metrics', () => {
   const [first, second] = [new MetricsRecorder(), new MetricsRecorder()];
   first.counter('raftProposals', { result: 'refused' }).add();
   expect(samples(second)).toEqual([]);

@@ -33,7 +33,7 @@ function pipe(): { readonly readEnd: number; readonly writeEnd: number } {
   return { readEnd, writeEnd: opened(path, constants.O_WRONLY | constants.O_NONBLOCK) };
 }
 
-test('lines come out whole and in order', async () => {
+test('lines are written intact and in order', async () => {
   const path = join(folder, 'log');
   const writer = new LineWriter(opened(path, 'a'));
   const lines = Array.from({ length: 500 }, (_, i) => `line ${i} äöü\n`);
@@ -42,7 +42,7 @@ test('lines come out whole and in order', async () => {
   expect(readFileSync(path, 'utf8')).toBe(lines.join(''));
 });
 
-test('flushSync writes what waits before it returns', async () => {
+test('flushSync writes pending lines before it returns', async () => {
   const path = join(folder, 'log');
   const writer = new LineWriter(opened(path, 'a'));
   writer.write('under way\n');

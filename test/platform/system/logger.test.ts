@@ -52,7 +52,7 @@ describe('a JSON line', () => {
     expect(parsed(text)).toMatchObject([{ level: 'warn', component: 'raft', term: 3, index: 9, msg: 'conflict' }]);
   });
 
-  test('below the level is not written, and the logger says so beforehand', async () => {
+  test('below the level is not written, and the logger reports the level as disabled', async () => {
     const text = await written({ level: 'warn' }, (logger) => {
       expect([logger.isEnabled('info'), logger.isEnabled('warn')]).toEqual([false, true]);
       logger.debug({}, 'no');
@@ -75,7 +75,7 @@ test('auto is JSON where there is no terminal', async () => {
   expect(parsed(text)).toMatchObject([{ msg: 'hello' }]);
 });
 
-describe('what must not be logged', () => {
+describe('sensitive data', () => {
   test('is omitted by its name', async () => {
     const text = await written({ fields: { token: 'sesame' } }, (logger) =>
       logger.child('kv', { password: 'sesame' }).info({ value: 'sesame' }, 'set'),
@@ -100,7 +100,7 @@ describe('what must not be logged', () => {
   });
 });
 
-describe('the last lines before the end of the process', () => {
+describe('the last lines before the process exits', () => {
   /** Runs `body` in a process of its own with a logger on stdout. */
   const run = (body: string): { readonly status: number | null; readonly lines: unknown[] } => {
     const module = pathToFileURL(join(import.meta.dirname, '../../../dist/platform/system/logger.js')).href;

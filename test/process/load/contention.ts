@@ -41,7 +41,7 @@ export class Contention {
    * @returns The number of successful operations.
    */
   async settle(minimum = 0): Promise<number> {
-    await until(`${minimum} operations are done`, () => this.done >= minimum);
+    await until(`${minimum} operations have completed`, () => this.done >= minimum);
     this.stopped = true;
     await Promise.all(this.lanes);
     const operations = this.recorder.operations();

@@ -26,14 +26,14 @@ describe('a read is refused', () => {
     expect(violationsOfReading(ledger, valueOf('key', 1))).toHaveLength(1);
   });
 
-  test('when it finds a write that was definitely not done', () => {
+  test('when it returns a write that was definitely not applied', () => {
     const ledger = withOneWrite();
     ledger.send('key');
     ledger.onRefused('key', 2);
     expect(violationsOfReading(ledger, valueOf('key', 2))).toHaveLength(1);
   });
 
-  test('when it finds what was never written, or not to this key', () => {
+  test('when it returns a value that was never written to this key', () => {
     expect(violationsOfReading(withOneWrite(), valueOf('key', 2))).toHaveLength(1);
     expect(violationsOfReading(withOneWrite(), valueOf('other', 1))).toHaveLength(1);
   });

@@ -48,7 +48,7 @@ async function startSource(program = 'redis-server'): Promise<Source> {
 
 async function untilPassed(ttlMs: number): Promise<void> {
   const endMs = Date.now() + ttlMs;
-  await until('the short TTLs have ended', () => Date.now() > endMs);
+  await until('the short TTLs have expired', () => Date.now() > endMs);
 }
 
 async function runWorkload({ address }: Source, seed: number, families: readonly Family[]): Promise<void> {
@@ -103,7 +103,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
   }
 
   for (const [name, program, families] of SERVERS) {
-    test(`the AOF of ${name} gives its data`, needsServer(program), async () => {
+    test(`replaying the AOF of ${name} reproduces its data`, needsServer(program), async () => {
       const source = await startSource(program);
       const [, directory = ''] = (await source.client.config('GET', 'dir')) as string[];
       for (let seed = FIRST_SEED; seed <= LAST_SEED; seed++) {
@@ -116,7 +116,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
       }
     });
 
-    test(`following ${name} late gives its data`, needsServer(program), async () => {
+    test(`following ${name} late reproduces its data`, needsServer(program), async () => {
       const source = await startSource(program);
       const child = await follow(source);
       child.signal('SIGSTOP');

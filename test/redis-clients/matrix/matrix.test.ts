@@ -33,7 +33,7 @@ test('every known difference names commands of the matrix', () => {
   expect(KNOWN_DIFFERENCES.flatMap((known) => known.commands ?? []).filter((each) => !commands.has(each))).toEqual([]);
 });
 
-describe('beside a real Redis', () => {
+describe('compared with a real Redis', () => {
   let reference: Observations;
 
   beforeAll(async () => {

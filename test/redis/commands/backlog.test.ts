@@ -83,12 +83,12 @@ describe.each([UNSTAGED_VERSION, NEWEST_CLUSTER_VERSION])('at cluster version %i
       ['set', 'SPOP q 100'],
       ['zset', 'ZPOPMIN q 100'],
       ['stream', 'XREADGROUP GROUP g c STREAMS q >'],
-    ] as const)('2 MB of a %s come at once: %s', async (type, line) => {
+    ] as const)('2 MB of a %s are returned in one reply: %s', async (type, line) => {
       await fill(type, 100, 20_000);
       expect(elementsOf(await run(line)).sort(ascending)).toEqual(numbers(100));
     });
 
-    test('2 MB of pending entries are read again and claimed at once', async () => {
+    test('2 MB of pending entries are reread and claimed in one command', async () => {
       await fill('stream', 100, 20_000);
       await client.ask('XREADGROUP', 'GROUP', 'g', 'c', 'STREAMS', 'q', '>');
       const ids = numbers(100).map((i) => `${i + 1}-1`);
@@ -133,7 +133,7 @@ describe.each([UNSTAGED_VERSION, NEWEST_CLUSTER_VERSION])('at cluster version %i
   );
 });
 
-test('a pop in steps returns what it has taken when a later step is refused', async () => {
+test('a stepwise pop returns the elements popped so far when a later step is refused', async () => {
   useVersion(UNSTAGED_VERSION);
   await fill('set', 1_500, 6_000);
   onRequest = (request) => {

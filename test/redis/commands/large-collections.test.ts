@@ -85,7 +85,7 @@ describe.each([UNSTAGED_VERSION, NEWEST_CLUSTER_VERSION])('at cluster version %i
   });
 });
 
-test('a copy that is evicted while it grows replaces nothing', async () => {
+test('a copy that is evicted while being built does not overwrite the destination', async () => {
   useVersion(UNSTAGED_VERSION);
   await fill('RPUSH a');
   await lines('SET b old');
@@ -105,7 +105,7 @@ test('a transaction does not delete a source that it could not merge', async () 
   expect(replies.at(-1)).toMatch(/^\*3 -ERR .* keeps changing.* -ERR not executed.* :1$/);
 });
 
-test('the key under which it grows is in the slot of its own', () => {
+test('its temporary key is in the same hash slot as its own key', () => {
   for (const key of ['a', 'a{b}', 'open{', '{}x'].map((name) => Buffer.from(name))) {
     expect(slotOf(tempKeyInSlot(key))).toBe(slotOf(key));
   }
@@ -114,7 +114,7 @@ test('the key under which it grows is in the slot of its own', () => {
 describe.each([UNSTAGED_VERSION, NEWEST_CLUSTER_VERSION])('at cluster version %i', (version) => {
   beforeEach(() => useVersion(version));
 
-  test('large results are stored, and what is sent behind a command does not overtake it', async () => {
+  test('large results are stored, and later pipelined commands do not overtake the command', async () => {
     await fill('SADD {k}a');
     const replies = await lines('SUNIONSTORE {k}b {k}a', 'ZUNIONSTORE {k}b 1 {k}b', 'ZRANGE {k}b 0 -1', 'DEL {k}b');
     expect(replies.map((reply) => reply.slice(0, 5))).toEqual([':1500', ':1500', '*1500', ':1']);
@@ -164,7 +164,7 @@ test('time-sliced commands on very many small elements give the right result in 
   expect([members?.slice(0, 7), members?.length]).toEqual(['~30000 ', listed('~30000', bulk).length]);
 });
 
-test('a stream that is trimmed to about a length loses its entries by hundreds', async () => {
+test('approximate trimming of a stream removes entries in hundreds', async () => {
   await lines(...Array.from({ length: 250 }, () => 'XADD k * f v'));
   expect(await lines('XTRIM k MAXLEN ~ 160', 'XTRIM k MAXLEN ~ 60', 'XTRIM k MAXLEN ~ 0')).toEqual([
     ':0',
@@ -238,7 +238,7 @@ describe.each([UNSTAGED_VERSION, NEWEST_CLUSTER_VERSION])('at cluster version %i
       expect(await lines(question)).toEqual([answer]);
     });
 
-    test('what finds its element soon takes one step', async () => {
+    test('a command that finds its element early takes one step', async () => {
       expect(await lines('LREM l 1 twin')).toEqual([':1']);
       expect(cache.pauses).toBe(0);
     });
@@ -277,7 +277,7 @@ describe.each([0, 3])('commands for 5,000 keys of database %i', (database) => {
     expect(await client.ask('DEL', ...keys, 'none')).toBe(':5000\r\n');
   });
 
-  test('above the limit of a transaction, say that some are written if a later one is refused', async () => {
+  test('above the transaction limit, report a partial write if a later one is refused', async () => {
     useVersion(UNSTAGED_VERSION);
     beforeRequest = () => {
       if (requests.length > 2_048) throw new DcacheError('STORE_FULL', 'full');

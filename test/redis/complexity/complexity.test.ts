@@ -61,14 +61,14 @@ test('the command reference lists exactly the exceptions', () => {
   expect(rows).toEqual([namesIn(LINEAR_ACROSS_PARTITIONS), namesIn(LINEAR_UNLIKE_REDIS)]);
 });
 
-describe('the work hardly depends on the size', () => {
+describe('the cost is nearly independent of the size', () => {
   test.each(SUBLINEAR)('%s', (text) => expectGrowth(text, MAX_SUBLINEAR_GROWTH));
   test.each(LINEAR_ACROSS_PARTITIONS)('%s, within a partition', (text) =>
     expectGrowth(text, MAX_SUBLINEAR_GROWTH, ['within']),
   );
 });
 
-describe('the work grows at most with the size', () => {
+describe('the cost is at most linear in the size', () => {
   test.each(LINEAR)('%s', (text) => expectGrowth(text, MAX_LINEAR_GROWTH));
 });
 

@@ -154,7 +154,7 @@ test('a store without memory for staging still pops and deletes, but adds nothin
 test.each([
   "redis.call('DEL','first')return(#redis.call('SMEMBERS',KEYS[1]))",
   "redis.call('DEL','first')local n=0 while(n<1e7)do n=n+1 end",
-])('a script that only a staged batch can run is refused whole without memory for one: %s', async (script) => {
+])('a script that needs a staged batch is rejected entirely without memory for one: %s', async (script) => {
   await client.ask('SADD', 's', ...NAMES.map((name) => name.padEnd(300)));
   await run('SET first 1');
   refusal = 'STORE_FULL';
@@ -167,7 +167,7 @@ test('a bulk load without memory for staging splits its large commands', async (
   expect(await run('MULTI; SET k v; RPUSH l * ~ ~ ~; SADD s *; EXEC')).toEqual(['OK', 5_003, 5_000]);
 });
 
-test('the scripts of a transaction share one copy of what KEYS finds', async () => {
+test('the scripts of a transaction share one copy of the KEYS result', async () => {
   await run('MSET *');
   routes = [];
   const scripts = Array.from({ length: 3 }, (_, i) => `EVAL return(#redis.call('KEYS','a${i + 1}???')) 1 k`);
@@ -177,7 +177,7 @@ test('the scripts of a transaction share one copy of what KEYS finds', async () 
   expect(routes).not.toContain('staged');
 });
 
-test('a client that has not logged in cannot send a request of the largest size', async () => {
+test('an unauthenticated client cannot send a request of the maximum size', async () => {
   access.setUsers([{ name: 'app', role: 'write', needsNoPassword: false, passwords: [], prefixes: [] }]);
   client.send(`*2\r\n$4\r\nECHO\r\n$${LIMITS.maxAtomicBytes}\r\n`);
   client.send(Buffer.alloc(LIMITS.maxClientMessageBytes));

@@ -4,7 +4,7 @@ import { lastReply } from '../../support/redis-replies.js';
 import { EmptyCache } from '../scripts/empty-cache.js';
 
 test.each(['GET a', 'HGETALL h', 'LRANGE l 0 -1', 'MGET a b', 'SUNION s none', 'MULTI; GET a; HGET h f; EXEC'])(
-  'with NO-TOUCH, %s has its usual reply, and does not count as a use',
+  'with NO-TOUCH, %s has its usual reply, and does not count as an access',
   async (commands) => {
     const cache = new EmptyCache();
     const { store } = cache;

@@ -29,7 +29,7 @@ test.each([
   expect(await lastReply(client, ['EVAL', script, '1', 'k'], 'GET k')).toBe('1');
 });
 
-test('a producer that is refused at the memory limit is tried once more, without effect', async () => {
+test('a producer that is refused at the memory limit is retried once, without effect', async () => {
   cache.store.setMemoryRules({
     maxBytes: 1_000_000,
     policy: 'noeviction',

@@ -64,7 +64,7 @@ test.each([
 });
 
 test.each(['zunion 2 y z withscores', 'zinter 2 y s withscores', 'zdiff 2 y missing', 'sintercard 2 s t'])(
-  '%s replies as it does at its keys',
+  '%s replies as it does on the node that owns its keys',
   async (line) => {
     expect(await gathered(line)).toBe(store.line(line));
   },

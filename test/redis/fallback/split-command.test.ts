@@ -30,7 +30,7 @@ test('a refused step is halved, and later steps rarely try a larger size', async
   expect(refusals).toBeLessThan(steps / 10);
 });
 
-test('a failure of the first step is that of the command', async () => {
+test('a failure of the first step fails the command', async () => {
   await expect(split(() => Promise.reject(FULL))).rejects.toBe(FULL);
   expect(await split(() => Promise.resolve(WRONG_TYPE))).toBe(WRONG_TYPE);
   expect(await split(() => Promise.resolve(undefined))).toBeUndefined();

@@ -40,7 +40,7 @@ test.each([
     [MENTIONS_TEMP_KEY, null, '2', '1'],
   ],
   [[3], [MENTIONS_TEMP_KEY, '2', null, '1']],
-])('a swap whose writes %j fail is undone, or says where the value is', async (failing, outcome) => {
+])('a swap whose writes %j fail is rolled back, or reports where the value is', async (failing, outcome) => {
   expect(await swap(failing)).toEqual(outcome);
 });
 

@@ -47,7 +47,7 @@ test.each([
   ["return ('x' .. ('ab'):rep(5e4)):upper():reverse():find('%uX')", 100_000],
   ['table.insert(t, 2, -1) return table.remove(t, 1) .. t[1] .. t[5000] .. #t', '7-105000'],
   ["for i = 1, 2e4 do t['k' .. i], t[-i] = i, i end return t.k1 + t.k20000 + t[-19999]", 40_000],
-])('no slice is long: %s', (text, expected) => {
+])('no time slice is long: %s', (text, expected) => {
   const interpreter = new Interpreter(0, true);
   const slices = interpreter.runTimeSliced(
     interpreter.compile(SUM + LIST + text),

@@ -135,7 +135,7 @@ describe('sets, sorted sets and lists', () => {
   });
 });
 
-test('a damaged dump or one of another type is refused', () => {
+test('a corrupt dump or one of another type is rejected', () => {
   expect(() => decodeDump(dumpOf(7, 1, 0x61))).toThrow('only strings, hashes');
   // The same member twice.
   expect(() => decodeDump(dumpOf(3, 2, 1, 0x61, 1, 0x31, 1, 0x61, 1, 0x32))).toThrow('Bad data format');

@@ -23,7 +23,7 @@ test('a Redis stream is restored with its groups, and round-trips through a dcac
   expect(store.line('xinfo stream copy full')).toBe(store.line('xinfo stream s full'));
 });
 
-test('a dump has the oldest form that loses nothing', () => {
+test('a dump uses the oldest lossless format', () => {
   const store = new CommandFixture();
   const copy = (): readonly [type: number | undefined, version: number] => {
     const reply = store.run(['dump', 's']);

@@ -25,6 +25,6 @@ test.each([
   "return _G['re' .. 'dis'].call('GET', 'x')",
   'return loadstring(ARGV[1])()',
   "redis.call('SELECT', 3)",
-])('%s may use others', (text) => {
+])('%s may use undeclared keys', (text) => {
   expect(isPlain(text)).toBe(false);
 });

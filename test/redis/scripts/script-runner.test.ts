@@ -239,7 +239,7 @@ test('scripts share no state', () => {
   expect(cache.run('return {KEYS.extra or 0, #ARGV}')).toBe('*2\r\n:0\r\n:0\r\n');
 });
 
-test('older nodes do not run the commands of a transaction as a script, and report what to do', () => {
+test('older nodes do not run the commands of a transaction as a script, and report a remedy', () => {
   const program = encodeCommands({ watched: [], commands: [[Buffer.from('PING')]], protocol: 2 });
   // This is how they parse it.
   program[0] = 2;

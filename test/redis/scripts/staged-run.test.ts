@@ -73,7 +73,7 @@ describe('a staged program is stopped without effect', () => {
     expect(new StagedCache().limit({ maxItems: 1 }).list([], [['PING'], ['PING']])).toContain('more than 1 commands');
   });
 
-  test('so that a consumer can ask for less', () => {
+  test('so that a consumer can request less', () => {
     const cache = new StagedCache();
     cache.list(['k'], [['RPUSH', 'k', ...MANY]]);
     expect(cache.limit({ maxBytes: 9_000 }).list(['k'], [['LPOP', 'k', 5_000]])).toBe('tooLarge');
@@ -155,7 +155,7 @@ describe('a command with very many arguments', () => {
     expect(reply).toBe(`*5001\r\n${':1\r\n'.repeat(5_000)}:0\r\n`);
   });
 
-  test('asks for all fields although the first ones have not been fetched', () => {
+  test('requests all fields although the first ones have not been fetched', () => {
     const cache = new StagedCache();
     cache.list(['k'], [['SADD', 'k', 'x']]);
     const { read } = cache;

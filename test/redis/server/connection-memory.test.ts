@@ -37,7 +37,7 @@ async function answer(index: number, reply: KvReply): Promise<void> {
 
 const untilWaiting = (count: number): Promise<void> =>
   waitFor(`${count} requests wait`, () => memory.waitingCount === count);
-const untilFree = (): Promise<void> => waitFor('all claims have ended', () => memory.usedBytes === 0);
+const untilFree = (): Promise<void> => waitFor('all memory reservations are released', () => memory.usedBytes === 0);
 
 /** Returns the function that frees the stage again. */
 function fill(stage: Stage): () => void {
@@ -46,7 +46,7 @@ function fill(stage: Stage): () => void {
   return () => claims.forEach((claim) => memory.release(claim));
 }
 
-test('large arguments wait in the socket while small requests pass, and are claimed until their reply', async () => {
+test('large arguments wait in the socket while small requests pass, and stay reserved until their reply', async () => {
   const free = fill('input');
   client.send(request('SET', 'large', Buffer.alloc(2 * MIB)));
   await untilWaiting(1);
@@ -62,7 +62,7 @@ test('large arguments wait in the socket while small requests pass, and are clai
   expect([await client.reply(), memory.usedBytes]).toEqual(['+OK\r\n', 0]);
 });
 
-test.each(['DISCARD', 'QUIT'])('the claim of an open transaction ends with %s', async (command) => {
+test.each(['DISCARD', 'QUIT'])('the memory reservation of an open transaction is released by %s', async (command) => {
   await client.ask('MULTI');
   await client.ask('SET', 'k', Buffer.alloc(MIB));
   expect(memory.usedBytes).toBeGreaterThan(MIB);

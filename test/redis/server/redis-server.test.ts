@@ -220,7 +220,7 @@ describe('when the node stops', () => {
 });
 
 describe('memory', () => {
-  test('that others have been granted but do not use delays no value', async () => {
+  test('that is granted to others but unused delays no value', async () => {
     const announced = [await port.connect(), await port.connect(), await port.connect()];
     for (const other of announced) {
       other.send('*3\r\n$3\r\nSET\r\n$5\r\nlarge\r\n$67000000\r\nx');

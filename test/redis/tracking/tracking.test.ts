@@ -47,7 +47,7 @@ test('a key that was read is invalidated once, and nothing is tracked for a clie
   expect(port.watch.isEmpty).toBe(true);
 });
 
-test('an invalidation never overtakes the reply with its key, and waits for no other', async () => {
+test('an invalidation never overtakes the reply with its key, and waits for no other reply', async () => {
   await send(reader, 'CLIENT TRACKING ON', 'SET a old', 'GET b');
   duringGet = () => send(writer, 'MSET a new b new');
   expect(await send(reader, 'GET a')).toBe('invalidate b old invalidate a');

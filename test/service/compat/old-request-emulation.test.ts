@@ -67,7 +67,7 @@ function oldValue(reply: KvReply): unknown {
 /** Hash requests are excluded, since such a cluster refuses them. */
 const someOldRequest = someKeyRequest.filter((request) => !isHashRequest(request));
 
-test('each is answered, and changes the store, as the new one', async () => {
+test('each has the same reply and effect on the store as the new request', async () => {
   await fc.assert(
     fc.asyncProperty(fc.array(someOldRequest, { maxLength: 12 }), async (requests) => {
       const [old, now] = [newStore(), newStore()];
@@ -90,7 +90,7 @@ test('each is answered, and changes the store, as the new one', async () => {
 });
 
 describe('with concurrent clients on one key', () => {
-  test('no change of a value is lost', async () => {
+  test('no update is lost', async () => {
     await fc.assert(
       fc.asyncProperty(fc.scheduler(), async (scheduler) => {
         const store = newStore();
@@ -102,7 +102,7 @@ describe('with concurrent clients on one key', () => {
     );
   });
 
-  test('each value is taken away by one, and none twice', async () => {
+  test('each value is removed by exactly one client', async () => {
     await fc.assert(
       fc.asyncProperty(fc.scheduler(), async (scheduler) => {
         const store = newStore();

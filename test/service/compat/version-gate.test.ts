@@ -23,7 +23,7 @@ afterEach(() => {
   vi.useRealTimers();
 });
 
-test('a hash is refused, with what to do about it', async () => {
+test('a hash is rejected with a remedy', async () => {
   const refused = cache.service.executeWithRetry(NODE_AUTH_CONTEXT, HSET);
   const reported = expect(refused).rejects.toMatchObject({
     code: 'INVALID_ARGUMENT',
@@ -34,7 +34,7 @@ test('a hash is refused, with what to do about it', async () => {
   expect(requests).toEqual([]);
 });
 
-test('a large element is refused at once until all nodes support it', async () => {
+test('a large element is rejected immediately until all nodes support it', async () => {
   const fields = [{ name: key, value: Buffer.alloc(2e6) }];
   const ask = (): Promise<unknown> =>
     cache.service.executeWithRetry(NODE_AUTH_CONTEXT, { type: 'change-hash', key, change: { type: 'set', fields } });
@@ -57,7 +57,7 @@ test('databases are available as soon as all nodes support them, and no request 
   expect(service.features.databases).toBe(true);
 });
 
-test('a new cluster, which knows them in a moment, takes it then', async () => {
+test('a new cluster accepts the request as soon as it supports them', async () => {
   const answer = cache.service.executeWithRetry(NODE_AUTH_CONTEXT, HSET);
   await vi.advanceTimersByTimeAsync(500);
   expect(requests).toEqual([]);

@@ -101,7 +101,9 @@ export const COMMIT_SCENARIOS: Record<string, Scenario> = {
     await sim.pass(QUERY_AFTER_MS - 20);
     await lock.release();
     // Requests keep the node from merging its ticks.
-    await sim.until('B asks home', () => sim.exec(`get ${B}other`).then(() => query.requests.length > 0));
+    await sim.until('B queries the home partition', () =>
+      sim.exec(`get ${B}other`).then(() => query.requests.length > 0),
+    );
     await query.release();
     await prepare.release();
   },

@@ -63,7 +63,7 @@ function keyAt(position: number): string {
 export const FILLER = 'x'.repeat(800);
 export const fillerKeys = (key: string): string[] => Array.from({ length: 12 }, (_, i) => `${key}filler${i}`);
 
-export function incarnationByNode({ proc, host }: SimNode): SimProcess {
+export function processOf({ proc, host }: SimNode): SimProcess {
   assert(proc !== undefined, `${host} runs`);
   return proc;
 }
@@ -180,7 +180,7 @@ export class Director {
   // ------------------------------------------------------------------ clients
 
   ask(node: SimNode, request: KvRequest): Promise<KvReply | DcacheError> {
-    return askProcess(incarnationByNode(node), request);
+    return askProcess(processOf(node), request);
   }
 
   /**
@@ -192,7 +192,7 @@ export class Director {
     const transaction = transactions.history.begin(reads, writes);
     const keys = [...new Set([...writes, ...reads])];
     const request = commandsRequest(keys.map(fromLatin1), commandsOf(transaction), writes.length === 0);
-    return transactions.send(transaction, incarnationByNode(node ?? this.primary(keys[0] ?? A)), request);
+    return transactions.send(transaction, processOf(node ?? this.primary(keys[0] ?? A)), request);
   }
 
   /** Works like `transact`, for a write that must succeed. */
@@ -270,7 +270,7 @@ export class Director {
 
   /** Works like `failOver`, but the former primary keeps accepting requests and does not learn of its successor. */
   depose(key: string): Promise<SimNode> {
-    return this.failOver(key, (node) => incarnationByNode(node).controlThread.pause());
+    return this.failOver(key, (node) => processOf(node).controlThread.pause());
   }
 
   async stopAll(): Promise<void> {

@@ -6,7 +6,7 @@ import type { SimNode } from '../node.js';
 import type { EccParameters } from '../scenario/ecc-parameters.js';
 import type { Parameters } from '../scenario/parameters.js';
 import { faultFreeEcc, ECC } from './calm-parameters.js';
-import { type Director, incarnationByNode, type Scenario, setOf } from './director.js';
+import { type Director, processOf, type Scenario, setOf } from './director.js';
 
 const LINK_TIMEOUT_MS = 700;
 const KEYS = Array.from({ length: 60 }, (_, i) => `link:${i}`);
@@ -31,7 +31,7 @@ function partition(linksOf: (followers: readonly SimNode[]) => readonly Link[], 
     const { nodes, network, unreachable } = sim.world;
     const links = linksOf(nodes.filter((node) => node !== sim.leader));
     for (const [from, to] of links) network.cut(from?.host ?? '', to?.host ?? '');
-    for (const node of nodes) incarnationByNode(node).transport.breakSilent();
+    for (const node of nodes) processOf(node).transport.breakSilent();
     const writes = isBusy ? nodes.map((node) => failedWrites(sim, node)) : [];
     const isOut = ({ host }: SimNode): boolean =>
       sim.ecc.map.groups.every(({ inSync, joining }) => ![...inSync, ...joining].some(({ nodeId }) => nodeId === host));
@@ -50,7 +50,7 @@ function partition(linksOf: (followers: readonly SimNode[]) => readonly Link[], 
 
     for (const [from, to] of links) network.restore(from?.host ?? '', to?.host ?? '');
     await sim.untilHealthy();
-    await sim.until('I66: the notice ends with the partition', () => !nodes.some(isNotified));
+    await sim.until('I66: the notice is cleared when the partition heals', () => !nodes.some(isNotified));
   };
 }
 

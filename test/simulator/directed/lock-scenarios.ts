@@ -3,7 +3,7 @@ import { fromLatin1 } from '../../../src/base/bytes.js';
 import type { WaitQueueOwner } from '../../../src/service/waiting/wait-queues.js';
 import { QueueNode } from '../queues/queue-node.js';
 import { commandsRequest } from '../transaction-clients.js';
-import { A, B, C, type Director, type Hold, incarnationByNode, type Scenario } from './director.js';
+import { A, B, C, type Director, type Hold, processOf, type Scenario } from './director.js';
 
 /** Starts a transaction that locks C, and asks for `key` only at the release. It is older than all that follow. */
 async function startOlder(sim: Director, key: string): Promise<Hold> {
@@ -131,7 +131,7 @@ export const LOCK_SCENARIOS: Record<string, Scenario> = {
   },
 
   'the pop of a blocked client is aborted': async (sim) => {
-    const node = new QueueNode(incarnationByNode(sim.primary(A)), () => queues);
+    const node = new QueueNode(processOf(sim.primary(A)), () => queues);
     const queues: WaitQueueOwner = node.lines.open();
     const lock = sim.hold(['lock']);
     await sim.exec(`rpush ${A} job`);

@@ -11,7 +11,7 @@ import { RaftSimPlane } from '../raft-mode.js';
 import { RequestSender } from '../requests.js';
 import { commandsRequest, repliesIn } from '../transaction-clients.js';
 import { FAULT_FREE_RAFT } from './calm-parameters.js';
-import { A, B, type Director, incarnationByNode, type Scenario, setOf } from './director.js';
+import { A, B, type Director, processOf, type Scenario, setOf } from './director.js';
 
 function restartEmpty(node: SimNode): void {
   node.crash();
@@ -21,12 +21,12 @@ function restartEmpty(node: SimNode): void {
 
 function handOver(sim: Director): Promise<SimNode> {
   return sim.failOver(A, (node) =>
-    incarnationByNode(node).controlThread.post(() => incarnationByNode(node).control.handOverLeadership()),
+    processOf(node).controlThread.post(() => processOf(node).control.handOverLeadership()),
   );
 }
 
 async function sendForeignWrite(sim: Director, { clientAddress }: SimNode): Promise<void> {
-  const client = { host: 'client', thread: incarnationByNode(sim.leader).dataThread };
+  const client = { host: 'client', thread: processOf(sim.leader).dataThread };
   const sender = new RequestSender(
     sim.world,
     client,
@@ -68,13 +68,13 @@ export const RAFT_SCENARIOS: Record<string, Scenario> = {
       sim.isolate(leader);
       for (let i = 0; i < 12; i++) {
         replies.push(
-          incarnationByNode(leader)
+          processOf(leader)
             .execute(setOf(`lost${i}`, '1'), 5_000, false)
             .catch(asDcacheError),
         );
         await sim.pass(10);
       }
-      await sim.until('another node leads', () => (sim.world.leader() ?? leader) !== leader);
+      await sim.until('another node becomes leader', () => (sim.world.leader() ?? leader) !== leader);
       for (let i = 0; i < 2; i++) await sim.ask(sim.leader, setOf(A, '1'));
       await handOver(sim);
       sim.world.network.heal();
@@ -93,7 +93,7 @@ export const RAFT_SCENARIOS: Record<string, Scenario> = {
       const former = await sim.depose(A);
       await sim.write(A);
       void sim.transact([A], [], former);
-      incarnationByNode(former).resume();
+      processOf(former).resume();
       await sim.pass();
     },
   ],
@@ -129,11 +129,11 @@ export const RAFT_SCENARIOS: Record<string, Scenario> = {
       assert(peer !== undefined, 'there is a third node');
       // The handshake of the moved node is lost, and the peer learns the address from the log before it is repeated.
       sim.world.network.cut(node.host, peer.host);
-      incarnationByNode(peer).controlThread.pause();
+      processOf(peer).controlThread.pause();
       node.start();
       await sim.pass(300);
       sim.world.network.heal();
-      incarnationByNode(peer).resume();
+      processOf(peer).resume();
       await sim.pass(200);
       await sim.failOver(A);
     },
@@ -150,7 +150,7 @@ export const RAFT_SCENARIOS: Record<string, Scenario> = {
   'dictionaries change while writes are in flight': [
     { ...FAULT_FREE_RAFT, compresses: true, network: { ...FAULT_FREE_RAFT.network, minDelayMs: 30, maxDelayMs: 30 } },
     async (sim) => {
-      const { plane } = incarnationByNode(sim.leader);
+      const { plane } = processOf(sim.leader);
       const store = plane instanceof RaftSimPlane && plane.stateMachine.store;
       assert(store instanceof SegmentKvStore, 'the leader has a segment store');
       for (let i = 0; i < 300; i++) {
@@ -186,9 +186,7 @@ export const RAFT_SCENARIOS: Record<string, Scenario> = {
       const script = { ...request.script, program: asLongProgram(request.script.program) };
       for (let i = 0; i < 20; i++) {
         await sim.ask(sim.leader, setOf(B, 'old'));
-        const scripted = sim
-          .pass(1)
-          .then(() => incarnationByNode(sim.leader).execute({ ...request, script }, 1_000, false));
+        const scripted = sim.pass(1).then(() => processOf(sim.leader).execute({ ...request, script }, 1_000, false));
         await sim.pass(i / 8);
         await sim.ask(sim.leader, setOf(B, 'new'));
         const taken = repliesIn(await scripted)?.[1];

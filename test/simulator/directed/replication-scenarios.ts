@@ -7,7 +7,7 @@ import type { SimNode } from '../node.js';
 import { Trace } from '../trace.js';
 import { World } from '../world.js';
 import { faultFreeEcc, ECC, withJournals } from './calm-parameters.js';
-import { A, B, C, type Director, FILLER, fillerKeys, incarnationByNode, type Scenario, setOf } from './director.js';
+import { A, B, C, type Director, FILLER, fillerKeys, processOf, type Scenario, setOf } from './director.js';
 
 /** Gives a copy of A to a near cache that answers no recall and has the slowest allowed clock. Returns when it expires. */
 function leaseCopy(sim: Director): number {
@@ -48,14 +48,14 @@ export const REPLICATION_SCENARIOS: Record<string, Scenario> = {
   'a primary is paused together with its clock': [
     faultFreeEcc({ clocksPause: true }),
     async (sim) => {
-      const { machine, dataThread } = incarnationByNode(sim.primary(A));
+      const { machine, dataThread } = processOf(sim.primary(A));
       machine.stop();
       dataThread.pause();
       sim.isolate(sim.primary(A));
       const former = await sim.depose(A);
       await sim.write(A);
       void sim.transact([A], [], former);
-      incarnationByNode(former).resume();
+      processOf(former).resume();
       await sim.pass();
     },
   ],
@@ -67,7 +67,7 @@ export const REPLICATION_SCENARIOS: Record<string, Scenario> = {
     sim.stallReplication(C, [learner]);
     learner.start();
     await sim.pass(2_000);
-    for (const key of [A, B]) incarnationByNode(sim.primary(key)).dataThread.pause();
+    for (const key of [A, B]) processOf(sim.primary(key)).dataThread.pause();
     learner.crash();
     sim.ecc.net.heal();
     learner.start();
@@ -99,7 +99,7 @@ export const REPLICATION_SCENARIOS: Record<string, Scenario> = {
 
   'a write with an event is not committed': async (sim) => {
     let events = 0;
-    incarnationByNode(sim.primary(A)).watch.listen('$', () => void events++);
+    processOf(sim.primary(A)).watch.listen('$', () => void events++);
     sim.stallReplication(A);
     const write = sim.ask(sim.primary(A), setOf(A, '1'));
     await sim.pass();
@@ -143,7 +143,7 @@ export const REPLICATION_SCENARIOS: Record<string, Scenario> = {
       const { disk } = sim.plane(sim.parityHolder(0));
       disk.hungImages.add(0);
       await sim.fill(A);
-      await sim.until('the first image is begun', () => disk.isBusyWithImage(0));
+      await sim.until('the first image write has started', () => disk.isBusyWithImage(0));
       await sim.fill(B);
       disk.hungImages.clear();
       await sim.until('the image is written', () => !disk.isBusyWithImage(0));

@@ -7,7 +7,7 @@ import { asStaged } from '../as-staged.js';
 import type { SimNode } from '../node.js';
 import { QueueNode } from '../queues/queue-node.js';
 import { commandsRequest, repliesIn } from '../transaction-clients.js';
-import { A, B, C, type Director, inBothModes, incarnationByNode, programOf, type Scenario } from './director.js';
+import { A, B, C, type Director, inBothModes, processOf, programOf, type Scenario } from './director.js';
 
 const KEY = fromLatin1(A);
 const LENGTH = commandsRequest([KEY], [['llen', A]], true);
@@ -33,7 +33,7 @@ async function finds(sim: Director, node: SimNode, request: KvRequest): Promise<
 
 /** Returns a function that blocks a client on the key, which takes `delayMs` to react to an element. */
 function clientsOf(sim: Director, key: string, delayMs = 20): (command: string) => Promise<unknown> {
-  const node = new QueueNode(incarnationByNode(sim.primary(key)), () => queues);
+  const node = new QueueNode(processOf(sim.primary(key)), () => queues);
   const queues: WaitQueueOwner = node.lines.open();
   return (command) =>
     node.waits.begin({

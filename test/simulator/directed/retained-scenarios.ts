@@ -71,7 +71,7 @@ function salvageAfter(paused: readonly number[], ...crashed: readonly number[]):
       // Otherwise a node that lacks no segment may be in sync before the crash is noticed.
       await sim.pass(2_000);
       resume();
-      await sim.until('I61: the group needs no operator', () => groupOf(sim).inSync.length === 5);
+      await sim.until('I61: the group needs no operator intervention', () => groupOf(sim).inSync.length === 5);
       await decide(sim, 'accept');
       await expectValues(sim, 'I61: a salvage loses nothing', ['new', 'new', 'new']);
       sim.expect('I61: no loss is declared', groupOf(sim).lossGeneration, 0);
@@ -245,7 +245,7 @@ export const RETAINED_SCENARIOS: Record<string, Scenario> = {
       await sim.pass(1_000);
       restartEmpty(sim, 0);
       resume();
-      await sim.until('the nodes learn', () => groupOf(sim).joining.length === 2);
+      await sim.until('the nodes are resyncing', () => groupOf(sim).joining.length === 2);
       sim.ecc.net.heal();
       await decide(sim, 'roll back');
       await sim.untilHealthy();

@@ -8,7 +8,7 @@ import { atLeader } from '../administrator.js';
 import type { SimNode } from '../node.js';
 import type { Parameters } from '../scenario/parameters.js';
 import { faultFreeEcc, ECC, withJournals } from './calm-parameters.js';
-import { A, B, C, type Director, FILLER, fillerKeys, incarnationByNode, setOf } from './director.js';
+import { A, B, C, type Director, FILLER, fillerKeys, processOf, setOf } from './director.js';
 
 export const BEYOND_M = faultFreeEcc({ loss: 'person' });
 /** The parity positions of group 0. A, B and C are at positions 0, 1 and 2. */
@@ -63,13 +63,12 @@ export async function expectValues(
 /** Pauses the holders until they are removed, and returns the function that resumes them. */
 export async function pauseUntilRemoved(sim: Director, ...positions: readonly number[]): Promise<() => void> {
   const nodes = positions.map((position) => holder(sim, position));
-  for (const proc of nodes.map(incarnationByNode))
-    for (const thread of [proc.controlThread, proc.dataThread]) thread.pause();
+  for (const proc of nodes.map(processOf)) for (const thread of [proc.controlThread, proc.dataThread]) thread.pause();
   const isOut = ({ host }: SimNode): boolean =>
     sim.ecc.map.groups.every((group) => inSyncMember(group, host) === undefined);
   await sim.until('paused nodes are removed', () => nodes.every(isOut));
   await sim.pass(2 * ECC.timings.heartbeatMs);
-  return () => nodes.forEach((node) => incarnationByNode(node).resume());
+  return () => nodes.forEach((node) => processOf(node).resume());
 }
 
 export function restartEmpty(sim: Director, position: number): void {

@@ -79,7 +79,7 @@ function lowerWithEviction(maxBytes: number, dataBytes: number, minLeft = 5): (s
     await whileReading(sim, lasting, async () => {
       await configure(sim, 0, maxBytes, 'volatile-lru');
       cached.push(...(await expectWrites(sim, 'lowered', 5)));
-      await sim.until('I48: the limit in force reaches the target', () => isWithin(sim, maxBytes));
+      await sim.until('I48: the effective limit reaches the target', () => isWithin(sim, maxBytes));
       const left = await countPresent(sim, cached);
       sim.expect(`I48: some keys are evicted, not ${cached.length - left}`, left >= minLeft && left < cached.length);
       await configure(sim, 1, 0, 'volatile-lru');
@@ -100,7 +100,7 @@ function resyncUnder(maxBytes: number | ''): (sim: Director) => Promise<void> {
     await configure(sim, 1, maxBytes, 'noeviction');
     sim.expect('I48: growth is refused', await write(sim, 'later', 1), []);
     (await sim.failOver(A)).start();
-    await sim.until('I48: redundancy returns', () => sim.ecc.map.groups.every(({ inSync }) => inSync.length === 5));
+    await sim.until('I48: redundancy is restored', () => sim.ecc.map.groups.every(({ inSync }) => inSync.length === 5));
     await sim.ask(sim.primary(A), { type: 'flush' });
   };
 }

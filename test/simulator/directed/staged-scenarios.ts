@@ -12,7 +12,7 @@ import { RaftSimPlane } from '../raft-mode.js';
 import type { Parameters } from '../scenario/parameters.js';
 import { repliesIn } from '../transaction-clients.js';
 import { FAULT_FREE_RAFT, faultFreeEcc, ECC, withJournals } from './calm-parameters.js';
-import { A, B, C, type Director, inBothModes, incarnationByNode, programOf, type Scenario, setOf } from './director.js';
+import { A, B, C, type Director, inBothModes, processOf, programOf, type Scenario, setOf } from './director.js';
 
 /** It is shorter than any round trip, so that no entry goes unnoticed. */
 const TICK_MS = 0.1;
@@ -72,7 +72,7 @@ async function generationOf(sim: Director, keys: readonly string[]): Promise<num
 }
 
 function storeOf(node: SimNode): RaftSimPlane['stateMachine'] {
-  const { plane } = incarnationByNode(node);
+  const { plane } = processOf(node);
   assert(plane instanceof RaftSimPlane, 'the scenario runs in raft mode');
   return plane.stateMachine;
 }
@@ -150,7 +150,7 @@ async function failDisk<Fault extends string>(
 
 /** Sends a request as the Redis port does, whose clients have no deadline of their own. */
 function askWithoutDeadline(node: SimNode, request: KvRequest, timeoutMs: number): Promise<string> {
-  const { dataThread, plane } = incarnationByNode(node);
+  const { dataThread, plane } = processOf(node);
   return new Promise((resolve) => {
     const caller: Caller = {
       onReply: ({ type }) => resolve(type),

@@ -42,7 +42,7 @@ async function loseMachine(sim: Director): Promise<void> {
 /** The zones are n1 n4 n7, n2 n5 n8, and n3 n6. While n8 votes for n3, they have three, three and one votes. */
 async function returnToZone(sim: Director): Promise<void> {
   sim.world.nodes[2]?.crash();
-  await sim.until('I16: a learner replaces a silent voter', () => voters(sim).includes('n8'));
+  await sim.until('I16: a learner replaces an unresponsive voter', () => voters(sim).includes('n8'));
   sim.startAll();
   await sim.until('I49: the votes spread over the zones again', () => voters(sim).includes('n3'));
   await sim.pass(500);

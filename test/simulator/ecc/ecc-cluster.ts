@@ -24,20 +24,18 @@ export interface EccCluster {
   fail(invariant: string, details: string): void;
 }
 
-export function incarnationByNode({ incarnations }: EccCluster, member: GroupMember): EccProcess | undefined {
+export function processOf({ incarnations }: EccCluster, member: GroupMember): EccProcess | undefined {
   return incarnations.find(({ self }) => sameMember(self, member));
 }
 
 /** Returns the in-sync members that run, or have all their data on disk. */
 export function survivorsOf(cluster: EccCluster, group: Group): readonly GroupMember[] {
-  return group.inSync.filter(
-    (member) => incarnationByNode(cluster, member) !== undefined || cluster.isOnDisk(group, member),
-  );
+  return group.inSync.filter((member) => processOf(cluster, member) !== undefined || cluster.isOnDisk(group, member));
 }
 
 /** Members that have handed over, and that still run or have left everything on their disks (I35). */
 export function departedSurvivorsOf(cluster: EccCluster, group: Group): readonly GroupMember[] {
   return departedMembers(group).filter(
-    (member) => incarnationByNode(cluster, member) !== undefined || cluster.isOnDisk(group, member),
+    (member) => processOf(cluster, member) !== undefined || cluster.isOnDisk(group, member),
   );
 }

@@ -24,7 +24,7 @@ import type { PlaneDeps, PlaneSetup, SimMode } from '../sim-mode.js';
 import type { World } from '../world.js';
 import { DataNet } from './data-net.js';
 import { DeclaredLosses, rolledBackBy } from './declared-losses.js';
-import { incarnationByNode, type EccCluster } from './ecc-cluster.js';
+import { processOf, type EccCluster } from './ecc-cluster.js';
 import { eccFaults } from './ecc-faults.js';
 import { EccSimPlane } from './ecc-plane.js';
 import type { EccProcess } from './ecc-process.js';
@@ -455,7 +455,7 @@ export class EccMode implements SimMode, EccCluster {
     for (const nodeId of group.holders) {
       const member = group.inSync.find((other) => other.nodeId === nodeId);
       if (member === undefined) return `${nodeId} is not in sync`;
-      const proc = incarnationByNode(this, member);
+      const proc = processOf(this, member);
       if (proc === undefined || !sameMember(proc.self, member)) return `${nodeId} is in sync in an earlier life`;
       if (proc.replicas.get(group.id)?.epoch !== group.epoch) return `${nodeId} has another epoch`;
     }

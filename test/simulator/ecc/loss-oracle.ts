@@ -6,7 +6,7 @@
 import type { Group } from '../../../src/core/cluster/map/cluster-map.js';
 import type { SimNode } from '../node.js';
 import type { World } from '../world.js';
-import { departedSurvivorsOf, incarnationByNode, survivorsOf, type EccCluster } from './ecc-cluster.js';
+import { departedSurvivorsOf, processOf, survivorsOf, type EccCluster } from './ecc-cluster.js';
 import { mapCommandOf } from './invariants/map-checker.js';
 
 /** A disturbance of heartbeats and links may have effects for this long after it ends. */
@@ -141,7 +141,7 @@ export class LossOracle {
       return (
         this.isDamaged(member.nodeId) ||
         this.crashing.has(member.nodeId) ||
-        incarnationByNode(this.cluster, member) === undefined
+        processOf(this.cluster, member) === undefined
       );
     });
     return new Set(dead.map(({ nodeId }) => nodeId));

@@ -28,7 +28,7 @@ import type { Fault, FaultContext } from '../fault-kinds.js';
 import type { SimNode } from '../node.js';
 import type { EccParameters } from '../scenario/ecc-parameters.js';
 import type { World } from '../world.js';
-import { type EccCluster, incarnationByNode } from './ecc-cluster.js';
+import { type EccCluster, processOf } from './ecc-cluster.js';
 import type { EccSimPlane } from './ecc-plane.js';
 import type { EccProcess } from './ecc-process.js';
 import type { LogChecker } from './invariants/log-checker.js';
@@ -188,7 +188,7 @@ export class PowerCuts {
     if (command.type === 'undo') this.onUndo(earlier, group, after.k);
     const { settings = [] } = world.parameters.ecc?.journals ?? {};
     if (command.type !== 'promote' || settings.length !== 1 || settings[0]?.persist !== 'always') return;
-    const plane = incarnationByNode(cluster, command.member) && this.deps.plane(command.member.nodeId);
+    const plane = processOf(cluster, command.member) && this.deps.plane(command.member.nodeId);
     if (plane?.persist !== 'always' || plane.checkpoints.of(group.id).firstFile !== undefined) return;
     cluster.fail('I31: a learner is on its disk before it is in sync', `${command.member.nodeId} in group ${group.id}`);
   }
@@ -230,7 +230,7 @@ export class PowerCuts {
   private onUndo(before: Group, after: Group, k: number): void {
     const { cluster, folders, logs } = this.deps;
     const left = before.inSync.filter(
-      (member) => incarnationByNode(cluster, member) !== undefined || folders.has(before, member),
+      (member) => processOf(cluster, member) !== undefined || folders.has(before, member),
     );
     if (left.length >= neededMembers(before, k) || after.lossGeneration !== before.lossGeneration + 1) {
       cluster.fail(
@@ -270,7 +270,7 @@ export class PowerCuts {
     const { cluster, folders, oracle, world } = this.deps;
     const persist = world.parameters.ecc?.journals?.settings.at(-1)?.persist;
     const isSaved = (group: Group, member: GroupMember): boolean => {
-      const plane = incarnationByNode(cluster, member) && this.deps.plane(member.nodeId);
+      const plane = processOf(cluster, member) && this.deps.plane(member.nodeId);
       if (plane === undefined)
         return this.counts(group, member) || folders.imageOf(group, member)?.journal?.partial.length === 0;
       const { checkpoints } = plane;

@@ -33,7 +33,7 @@ test('steps that do not contribute to a failure are removed, and the rest fails 
 });
 
 test.each(['{}', '{"salt":"a"}', '{"salt":0,"seeds":1}', '{"salt":0,"schedule":["a"]}', '[]', '1'])(
-  'a cut that no search has produced is refused: %s',
+  'a cut that no search has produced is rejected: %s',
   (text) => {
     expect(() => parseReduction(text)).toThrow(TypeError);
   },

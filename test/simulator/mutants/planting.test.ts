@@ -7,7 +7,7 @@ import { editsOf, sourceWithBug } from './planting.mjs';
 
 const ALL = [...MUTATIONS, ...ECC_MUTATIONS];
 
-describe('the planted bugs', () => {
+describe('the injected bugs', () => {
   test.each(ALL)('$name applies to the current sources', async (mutation) => {
     for (const edit of editsOf(mutation)) {
       const source = sourceWithBug(mutation.name, edit);
@@ -25,7 +25,7 @@ describe('the planted bugs', () => {
     expect(new Set(names).size).toBe(names.length);
   });
 
-  test('one whose text is missing reports it, with the file', () => {
+  test('one whose source text is missing is reported, with the file', () => {
     const edit = { file: 'src/base/assert.ts', find: 'no such text', put: '' };
     expect(() => sourceWithBug('a-bug', edit)).toThrow(
       'a-bug does not apply: its text occurs 0 times in src/base/assert.ts.',

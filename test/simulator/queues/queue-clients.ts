@@ -91,14 +91,14 @@ export class QueueClients {
     const { world, waiting } = this;
     this.isStopped = true;
     if (this.workers === 0) return;
-    await this.until('clients of the queue wait for an answer', () => this.activeCount === waiting.size);
+    await this.until('queue clients are waiting for a reply', () => this.activeCount === waiting.size);
     await this.until('the cluster is not fully redundant', () => world.mode.divergence() === undefined);
     while (waiting.size > 0) {
       await this.until('I24: a blocked client is not queued at the primary of its key', () => this.areAllQueued());
       await this.untilPopped();
       await this.serveOne();
     }
-    await this.until('the queue does not get empty', async (node) => {
+    await this.until('the queue does not drain', async (node) => {
       return (await this.perform('the last', node, { type: 'pop' })) === null;
     });
     const { verdict } = checkLinearizability(queueModel, this.history.operations(), {

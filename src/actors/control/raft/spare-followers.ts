@@ -4,7 +4,7 @@
  * followers are sent one entry or read-index request. The first to reply that form a quorum keep getting every message
  * immediately; the others get the next few milliseconds of traffic as one message. Then all are probed again.
  *
- * Invariant: a follower is sent only what the core has produced, and all of it within SPELL_MS. Consecutive Appends are
+ * Invariant: a follower is sent only what the core has produced, and all of it within HOLD_INTERVAL_MS. Consecutive Appends are
  * merged, and only the newest heartbeat is kept. Raft tolerates late and lost messages, so this does not affect safety.
  * If a fast follower fails, requests wait for the end of one batching period.
  */

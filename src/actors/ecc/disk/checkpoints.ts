@@ -25,8 +25,8 @@ import { PersistedGroup, type NextImage } from './persisted-group.js';
 import type { DiskRules, ValueDisk } from './value-disk.js';
 
 /**
- * The polling intervals while an image waits for primaries to quiesce (RESTING_MS) or for other nodes' disks
- * (WAITING_MS).
+ * The polling intervals while an image waits for primaries to quiesce (QUIESCE_POLL_MS) or for other nodes' disks
+ * (WAIT_POLL_MS).
  */
 const QUIESCE_POLL_MS = 1;
 const WAIT_POLL_MS = 50;

@@ -7,7 +7,7 @@ import { type FieldName, fieldOf, NotTextError, RecordError } from './fields.js'
 const MAX_SHOWN = 60;
 
 /**
- * Runs `work` and extends any NoText error with how to quote the value.
+ * Runs `work` and extends any NotTextError error with how to quote the value.
  * @param text The source text of the object.
  */
 export function withExcerpt<T>(text: string, work: () => T): T {

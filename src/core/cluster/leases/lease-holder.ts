@@ -21,7 +21,7 @@ const MAX_TRACKED_HEARTBEATS = 64;
 
 export class LeaseHolder {
   private readonly incarnation: Incarnation;
-  /** The send time of each of the newest MAX_REMEMBERED heartbeats, by sequence number. */
+  /** The send time of each of the newest MAX_TRACKED_HEARTBEATS heartbeats, by sequence number. */
   private readonly sentMs = new Map<number, number>();
   private lastSequence = 0;
   private current: LeaseGrant = { leaseEndMs: Number.NEGATIVE_INFINITY, mapIndex: 0, exceptGroups: [] };

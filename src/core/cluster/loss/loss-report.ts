@@ -10,7 +10,7 @@ export interface GroupLossReport extends GroupEpoch {
   readonly over: readonly string[];
   readonly silent: readonly string[];
   readonly survivors: readonly string[];
-  /** The PositionFate of each data position. */
+  /** The PositionOutcome of each data position. */
   readonly fates: readonly string[];
   /** The nodes that are down and must be up before the loss can be declared. */
   readonly missing: readonly string[];

@@ -61,7 +61,7 @@ const KINDS = {
 } as const satisfies Readonly<Record<DataMessage['type'], number>>;
 /** A prefix that adds the durable or flushed index to the following message. */
 const WITH_DISK = 26;
-/** The kind of a TransferFacts that is followed by its line sums. */
+/** The kind of a TransferMetadata that is followed by its line sums. */
 const METADATA_WITH_SUMS = 31;
 const TYPES = new Map(
   (Object.keys(KINDS) as readonly DataMessage['type'][]).map((type) => [KINDS[type] as number, type]),

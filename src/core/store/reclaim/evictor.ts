@@ -16,7 +16,7 @@
  * `segmentToFetch` names it, and `evictFrom` empties it once it has been fetched.
  *
  * At an acting primary, a release frees memory only if no other segment remains in its parity shard
- * (`MemoryCap.frees`). Other segments are still emptied, but one at a time: the next segment reuses the stripe and adds
+ * (`MemoryLimiter.frees`). Other segments are still emptied, but one at a time: the next segment reuses the stripe and adds
  * no shard. While there is such a stripe, other partitions have to free memory. If they cannot (`isLastResort`), the
  * oldest segment whose release does free memory is chosen.
  *
@@ -144,7 +144,7 @@ export class Evictor {
         spared.skipped = undefined;
         continue;
       }
-      // Memory is coming free, and this segment may need more moves than are left: the next step takes it.
+      // A release is pending, and this segment may need more moves than are left: the next step takes it.
       if (this.limiter.isReleasing && this.offset === 0 && segment.liveBytes > maxTouched - spared.touched) return 0;
       // Under a node-wide limit, one call moves no more than the log's reserve allows (memory-reserve.ts). The next
       // call continues.

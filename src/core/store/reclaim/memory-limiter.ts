@@ -111,7 +111,7 @@ export interface SharedMemory {
 export class MemoryLimiter {
   /** See `MemoryRules.keepsLarge`. */
   keepsLarge = false;
-  /** See `MemoryRules.knowsCollections`. */
+  /** See `MemoryRules.supportsCollections`. */
   supportsCollections = false;
   /** See `MemoryRules.hasSmallRecords`. */
   hasSmallRecords = false;

@@ -7,7 +7,7 @@
  *
  * An acting primary has dropped the bytes of the segments that it has folded. The segment that it would process next is
  * fetched for it: `segmentToFetch` names it, and `stepIn` does the work. That is worth its cost only if the release
- * frees memory at this very node (`MemoryCap.frees`).
+ * frees memory at this very node (`MemoryLimiter.frees`).
  */
 import { assertNever } from '../../../base/assert.js';
 import type { Cleaner } from './cleaner.js';

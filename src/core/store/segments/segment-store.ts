@@ -463,7 +463,7 @@ export class SegmentStore {
     return this.limiter.policy === 'lru' ? this.evictor.persistent.coldestAt : 0;
   }
 
-  /** Runs `Reclaim.wantedElsewhere`, which changes nothing. */
+  /** Runs `Reclaim.segmentToFetch`, which changes nothing. */
   segmentToReclaim(nowMs: number, isLastResort: boolean, mayEmpty = true): NeededSegment | undefined {
     return this.reclaim.segmentToFetch(this.clockAt(nowMs), isLastResort, mayEmpty);
   }

@@ -51,12 +51,14 @@ test('a silent node loses its lease before the others remove it', async () => {
   if (lost === undefined || other === undefined) throw new Error('three nodes have two followers');
   const lastLeaseEndMs = (): number => lost.grant.leaseEndMs;
   silence(lost);
-  await cluster.until('it is removed', () => !isInSync(other, lost));
+  await cluster.until('the node is removed', () => !isInSync(other, lost));
   expect(lost.holdsLease).toBe(false);
   expect(cluster.scheduler.nowMs()).toBeGreaterThan(
     lastLeaseEndMs() + withDrift(DEFAULT_ECC_TIMINGS, leaseMs) - leaseMs,
   );
-  await cluster.until('from all groups', () => other.map.groups.every(({ inSync }) => inSync.length === 2));
+  await cluster.until('the node is removed from all groups', () =>
+    other.map.groups.every(({ inSync }) => inSync.length === 2),
+  );
   expect(other.map.groups.map(({ epoch }) => epoch)).toEqual([2, 2, 2]);
   expect(other.holdsLease).toBe(true);
 });
@@ -76,17 +78,17 @@ test('a node that is down for too long loses its vote until it returns (I16)', a
   cluster.silent.clear();
   // This transport has no handshakes.
   for (const { control } of lost) leader.control.admitPeer(control.nodeIdentity());
-  await cluster.until('all vote again', () => leader.view?.voters.length === 5);
+  await cluster.until('all nodes are voters again', () => leader.view?.voters.length === 5);
   await cluster.scheduler.advance(2 * waitMs);
   expect(leader.view?.voters).toEqual([1, 2, 3, 4, 5]);
 });
 
-test('a node that comes back joins as a learner, and is promoted when the primaries declare it', async () => {
+test('a returning node joins as a learner, and is promoted when the primaries declare it complete', async () => {
   await cluster.settle();
   const lost = cluster.followers[0] as EccNode;
   silence(lost);
   const leader = cluster.leader;
-  await cluster.until('it is removed', () => leader.map.groups.every(({ inSync }) => inSync.length === 2));
+  await cluster.until('the node is removed', () => leader.map.groups.every(({ inSync }) => inSync.length === 2));
   cluster.silent.clear();
   const restarted = await cluster.restart(lost);
   await cluster.until('it joins', () => leader.map.groups.every(({ joining }) => joining.length === 1));
@@ -103,11 +105,13 @@ test('a node that comes back joins as a learner, and is promoted when the primar
     );
     node.setReport({ declarations });
   }
-  await cluster.until('it is in sync again', () => restarted.map.groups.every(({ inSync }) => inSync.length === 3));
+  await cluster.until('the node is in sync again', () =>
+    restarted.map.groups.every(({ inSync }) => inSync.length === 3),
+  );
   expect(restarted.map.groups.every((group) => isMember(group, restarted))).toBe(true);
 });
 
-test('a leader cut off from the quorum grants no more leases, not even to itself', async () => {
+test('a leader partitioned from the quorum grants no more leases, not even to itself', async () => {
   await cluster.settle();
   const { leader } = cluster;
   const partitionedAtMs = cluster.scheduler.nowMs();
@@ -120,7 +124,7 @@ test('after the leader dies, the next one grants leases immediately and removes 
   await cluster.settle();
   const dead = cluster.leader;
   silence(dead);
-  await cluster.until('another one leads', () =>
+  await cluster.until('another node is leader', () =>
     cluster.nodes.some((node) => node !== dead && node.view?.role === 'leader'),
   );
   const next = cluster.nodes.find((node) => node !== dead && node.view?.role === 'leader') as EccNode;
@@ -131,7 +135,7 @@ test('after the leader dies, the next one grants leases immediately and removes 
   );
   expect(cluster.scheduler.nowMs() - leaderSinceMs).toBeLessThanOrEqual(2 * heartbeatMs);
 
-  await cluster.until('it is out of every group', () => !isInSync(next, dead));
+  await cluster.until('the node has left every group', () => !isInSync(next, dead));
   expect(cluster.scheduler.nowMs() - leaderSinceMs).toBeGreaterThanOrEqual(
     quietAfterElectionMs(DEFAULT_ECC_TIMINGS) - 10,
   );
@@ -142,7 +146,7 @@ test('a node whose main thread hangs is removed although its control thread runs
   await cluster.scheduler.advance(quietAfterElectionMs(DEFAULT_ECC_TIMINGS));
   const [hung, other] = cluster.followers as [EccNode, EccNode];
   hung.mainHangs = true;
-  await cluster.until('it is removed', () => !isInSync(other, hung));
+  await cluster.until('the node is removed', () => !isInSync(other, hung));
   expect(hung.holdsLease).toBe(false);
 });
 
@@ -152,12 +156,12 @@ test('a primary with broken links is asked to release its group, and then leaves
   const [faulty] = cluster.followers as [EccNode];
   const peers = cluster.nodes.filter((other) => other !== faulty);
   faulty.setReport({ unacknowledged: peers.map(({ self }) => ({ nodeId: self.nodeId, ageMs: linkTimeoutMs + 1 })) });
-  await cluster.until('it is asked', () => faulty.letGo.length > 0);
+  await cluster.until('the request is made', () => faulty.letGo.length > 0);
   const request = faulty.letGo[0] as GroupEpoch;
   const isOut = (): boolean => !isMember(cluster.leader.map.groups[request.group], faulty);
   expect(isOut()).toBe(false);
   faulty.setReport({ letGo: [request] });
-  await cluster.until('it is out of the group', isOut);
+  await cluster.until('the node has left the group', isOut);
   expect(cluster.leader.map.groups[request.group]?.epoch).toBe(request.epoch + 1);
 });
 
@@ -167,11 +171,11 @@ test('a primary that does not release its group gets no more leases for it', asy
   const [faulty] = cluster.followers as [EccNode];
   const peers = cluster.nodes.filter((other) => other !== faulty);
   faulty.setReport({ unacknowledged: peers.map(({ self }) => ({ nodeId: self.nodeId, ageMs: linkTimeoutMs + 1 })) });
-  await cluster.until('it is asked', () => faulty.letGo.length > 0);
+  await cluster.until('the request is made', () => faulty.letGo.length > 0);
   const { group } = faulty.letGo[0] as GroupEpoch;
-  await cluster.until('its lease leaves the group out', () => faulty.grant.exceptGroups.includes(group));
+  await cluster.until('its lease excludes the group', () => faulty.grant.exceptGroups.includes(group));
   expect(isMember(cluster.leader.map.groups[group], faulty)).toBe(true);
-  await cluster.until('it is out of the group', () => !isMember(cluster.leader.map.groups[group], faulty));
+  await cluster.until('the node has left the group', () => !isMember(cluster.leader.map.groups[group], faulty));
 });
 
 test('a restarted node has the map as soon as it has read its log', async () => {
@@ -181,7 +185,7 @@ test('a restarted node has the map as soon as it has read its log', async () => 
   silence(node);
   const restarted = await cluster.restart(node);
   cluster.silent.clear();
-  await cluster.until('it knows the groups', () => restarted.map.groups.length > 0);
+  await cluster.until('the node knows the groups', () => restarted.map.groups.length > 0);
   expect(restarted.map.k).toBe(map.k);
   expect(restarted.view).toMatchObject({ size: 3, needed: 2 });
 });
@@ -222,9 +226,9 @@ describe('a node that is removed from the cluster', () => {
     await cluster.scheduler.advance(quietAfterElectionMs(DEFAULT_ECC_TIMINGS));
     const [node, other] = cluster.followers as [EccNode, EccNode];
     const removal = removing(node);
-    await cluster.until('it is out of all groups', () => !isInSync(cluster.leader, node));
+    await cluster.until('the node has left all groups', () => !isInSync(cluster.leader, node));
     expect(node.handedOver).toHaveLength(2); // it leads two of the six partitions, in different groups
-    await cluster.until('it is out of the cluster', () => removal.outcome !== '');
+    await cluster.until('the node has left the cluster', () => removal.outcome !== '');
     expect(removal.outcome).toBe('removed');
     expect([knows(cluster.leader, node), knows(other, node)]).toEqual([false, false]);
     await cluster.scheduler.advance(2_000);
@@ -236,19 +240,19 @@ describe('a node that is removed from the cluster', () => {
     await cluster.settle();
     const [node] = cluster.followers as [EccNode];
     silence(node);
-    await cluster.until('it is out of all groups', () => !isInSync(cluster.leader, node));
+    await cluster.until('the node has left all groups', () => !isInSync(cluster.leader, node));
     const removal = removing(node);
-    await cluster.until('it is out of the cluster', () => removal.outcome !== '');
+    await cluster.until('the node has left the cluster', () => removal.outcome !== '');
     expect([removal.outcome, node.handedOver]).toEqual(['removed', []]);
   });
 
-  test('stays if fewer than k would be left', async () => {
+  test('stays if fewer than k nodes would remain', async () => {
     await cluster.settle();
     const [node, other] = cluster.followers as [EccNode, EccNode];
     silence(other);
-    await cluster.until('the other one is out', () => !isInSync(cluster.leader, other));
+    await cluster.until('the other node is removed', () => !isInSync(cluster.leader, other));
     const removal = removing(node);
-    await cluster.until('that is refused', () => removal.outcome !== '');
+    await cluster.until('the request is refused', () => removal.outcome !== '');
     expect(removal.outcome).toBe('NOT_ENOUGH_NODES');
     await cluster.scheduler.advance(2_000);
     expect([isInSync(cluster.leader, node), knows(cluster.leader, node)]).toEqual([true, true]);
@@ -260,7 +264,9 @@ describe('a node that is removed from the cluster', () => {
     const [node] = cluster.followers as [EccNode];
     node.handsOver = false;
     const removal = removing(node);
-    await cluster.until('it has left a group', () => cluster.leader.map.groups.some((group) => !isMember(group, node)));
+    await cluster.until('the node has left a group', () =>
+      cluster.leader.map.groups.some((group) => !isMember(group, node)),
+    );
     cluster.leader.control.handOverLeadership();
     await cluster.until('that is reported', () => removal.outcome !== '');
     expect(removal.outcome).toBe('NO_LEADER');

@@ -141,7 +141,7 @@ test('a reply without a grant is confirmed immediately, once per term', () => {
   expect(lastSent().answeredIn).toBe(5);
 });
 
-test('a reply to an earlier incarnation proves nothing about this one', () => {
+test('a reply to an earlier incarnation is ignored', () => {
   const before = sent.length;
   const earlier = (SELF.incarnation + 1) as Incarnation;
   sender.onReply(replyTo(lastSent(), { incarnation: earlier, leaseMs: 0, term: 5 }));

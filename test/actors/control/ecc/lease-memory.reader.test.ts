@@ -16,7 +16,7 @@ test('without a grant there is no lease', () => {
   expect(lease.leftMs).toBe(0);
 });
 
-test('a grant holds up to its end', () => {
+test('a grant is valid until it expires', () => {
   grant = { leaseEndMs: 1_500, leaseMapIndex: 0, exceptGroups: [] };
   expect(lease.leftMs).toBe(500);
   nowMs = 1_499;
@@ -25,7 +25,7 @@ test('a grant holds up to its end', () => {
   expect(lease.isHeldFor(0)).toBe(false);
 });
 
-test('a grant counts once the map is applied up to its index', () => {
+test('a grant takes effect once the map is applied up to its index', () => {
   grant = { leaseEndMs: 1_500, leaseMapIndex: 7, exceptGroups: [] };
   lease.onMapApplied(6);
   expect(lease.isHeldFor(0)).toBe(false);
@@ -33,7 +33,7 @@ test('a grant counts once the map is applied up to its index', () => {
   expect(lease.isHeldFor(0)).toBe(true);
 });
 
-test('a grant that does not count yet does not end an earlier one', () => {
+test('a pending grant does not revoke an earlier one', () => {
   grant = { leaseEndMs: 1_500, leaseMapIndex: 0, exceptGroups: [] };
   expect(lease.isHeldFor(0)).toBe(true);
   grant = { leaseEndMs: 1_900, leaseMapIndex: 3, exceptGroups: [] };

@@ -48,7 +48,7 @@ test('the founding entry alone binds no node, because it may be overwritten', ()
   expect(identity.clusterId).toBe(OTHER_CLUSTER);
 });
 
-test('the first entry after it binds permanently, before it is durable', () => {
+test('the next entry binds the node permanently, before it is durable', () => {
   enrollAsFounder();
   identity.beforeAppend({ entries: [opening(1), founding(2), opening(3)], snapshot: undefined });
   expect(identity.clusterId).toBeUndefined();
@@ -56,13 +56,13 @@ test('the first entry after it binds permanently, before it is durable', () => {
   expect(log.identity()?.clusterId).toBe(CLUSTER);
 });
 
-test('of two foundings in one log the first counts', () => {
+test('the first of two founding entries in a log wins', () => {
   enrollAsFounder();
   identity.beforeAppend({ entries: [founding(1), founding(2, OTHER_CLUSTER), command(3)], snapshot: undefined });
   expect(identity.clusterId).toBe(CLUSTER);
 });
 
-test('a committed founding binds', () => {
+test('a committed founding entry binds the node', () => {
   enrollAsFounder();
   identity.beforeAppend({ entries: [founding(1)], snapshot: undefined });
   identity.commitClusterId(CLUSTER);

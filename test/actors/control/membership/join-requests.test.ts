@@ -66,7 +66,7 @@ describe('a joining node', () => {
     expect(admitted).toEqual([]);
   });
 
-  test('learns which node owns the address that it claims', async () => {
+  test('is told which node owns the address that it claims', async () => {
     const answer = joinRequests.ask(asking, false);
     hellos[0]?.answer(nodeIdentity('n2', { controlAddress: asking.controlAddress, raftId: 2 }));
     await expect(answer).rejects.toMatchObject({
@@ -75,7 +75,7 @@ describe('a joining node', () => {
     });
   });
 
-  test('learns what to check if it is unreachable', async () => {
+  test('gets troubleshooting advice if it is unreachable', async () => {
     const answer = joinRequests.ask(asking, false);
     hellos[0]?.fail(new DcacheError('DEADLINE_EXCEEDED', '10.0.0.4:7204 did not answer within 1000 ms'));
     await expect(answer).rejects.toMatchObject({
@@ -108,7 +108,7 @@ describe('concurrent requests', () => {
     expect(admitted).toHaveLength(1);
   });
 
-  test('nodes of different names do not wait for each other, unless they are more than a cluster has', async () => {
+  test('nodes with different names do not block each other, up to the maximum cluster size', async () => {
     const answers = Array.from({ length: LIMITS.maxNodes }, (_, i) => joinRequests.ask(nodeIdentity(`a${i}`), false));
     await expect(joinRequests.ask(asking, false)).rejects.toMatchObject({
       code: 'OVERLOADED',

@@ -27,7 +27,7 @@ describe('the version of the cluster', () => {
     await node.scheduler.settle();
   };
 
-  test('rises once every member has announced a release that supports the next version', async () => {
+  test('is raised once every member has announced a release that supports the next version', async () => {
     node = new SingleNodeLeader();
     await node.lead([member(1), member(2)]);
     node.membership.onPeerIdentity(nodeIdentity('n1', { raftId: 1 }));
@@ -39,7 +39,7 @@ describe('the version of the cluster', () => {
     expect(node.members.version).toBe(NEWEST_CLUSTER_VERSION);
   });
 
-  test('does not rise while an older node is being admitted, and no older node is admitted once the rise is proposed', async () => {
+  test('is not raised while an older node is being admitted, and no older node is admitted once the upgrade is proposed', async () => {
     node.membership.onPeerIdentity(nodeIdentity('n1', { raftId: 1 }));
     await settled(node.membership.expect('n4'));
     const old = { ...joiner, newestVersion: 1 };
@@ -124,7 +124,7 @@ describe('a joining node', () => {
     expect(node.members.byNodeId('n4')).toMatchObject({ ...reported, admittedIncarnation: joiner.incarnation });
   });
 
-  test('comes back from another address without its data only if it is to replace the one on record', async () => {
+  test('rejoins empty from another address only as a replacement for the registered node', async () => {
     await settled(node.membership.expect('n4'));
     await settled(node.membership.admit(joiner, false));
     const atOtherAddress = { ...joiner, incarnation: joiner.incarnation + 1, controlAddress: '127.0.0.1:7904' };

@@ -78,7 +78,7 @@ test('once there is a cluster, a founder that comes back empty may ask to join',
   expect(() => gate.admit(self, nodeIdentity('n1', { incarnation: 8 }))).not.toThrow();
 });
 
-test('a peer of another cluster, mode or protocol learns why it is rejected', () => {
+test('a peer of another cluster, mode or protocol is rejected with the reason', () => {
   const self = nodeIdentity('n2', { raftId: 2, clusterId: CLUSTER });
   const other = CLUSTER.replaceAll('0', 'f');
   expect(() => gate.admit(self, nodeIdentity('n1', { raftId: 1, clusterId: other }))).toThrow(/belongs to cluster/);

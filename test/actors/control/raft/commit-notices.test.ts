@@ -49,7 +49,7 @@ test('any other message to the peer follows the deferred one', () => {
   expect(notices.take([heartbeat(2)])).toEqual([heartbeat(2)]);
 });
 
-test('nothing is sent any more once it is stopped', async () => {
+test('nothing is sent after it is stopped', async () => {
   notices.take([append(2, 7)]);
   notices.stop();
   await scheduler.advance(LONG_MS);

@@ -64,7 +64,7 @@ test('a new role reschedules the timer', async () => {
 test.each([
   { role: 'follower', count: 2, why: 'others may have said something that it has not seen' },
   { role: 'leader', count: 3, why: 'its heartbeat is late as it is' },
-])('time in which the thread did not run is no tick; then a $role takes $count of 3: $why', async ({ role, count }) => {
+])('a thread stall does not count as ticks; then a $role takes $count of 3: $why', async ({ role, count }) => {
   isLeader = role === 'leader';
   due = 3;
   clock.start();

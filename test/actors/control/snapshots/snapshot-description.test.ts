@@ -18,11 +18,11 @@ const description = {
   dictionaries: NO_DICTIONARIES,
 };
 
-test('a description reads as it was written', () => {
+test('a description round-trips', () => {
   expect(decodeDescription(encodeDescription(description))).toEqual(description);
 });
 
-test('without users a description has the form that 0.1.0 reads and has written', () => {
+test('without users a description uses the 0.1.0 format', () => {
   const bytes = encodeDescription({ ...description, users: NO_USERS });
   expect([bytes[0], encodeDescription(description)[0]]).toEqual([2, 3]);
   expect(decodeDescription(bytes)).toEqual({ ...description, users: NO_USERS });
@@ -38,7 +38,7 @@ test('dictionaries select a format of their own', () => {
   expect(decodeDescription(encodeDescription(dropped))).toEqual(dropped);
 });
 
-test('a description from before there were maps reads as one with an empty map', () => {
+test('a description that predates maps decodes with an empty map', () => {
   // The bytes are the same, apart from the length and the empty map at the end.
   const bytes = encodeDescription({ ...description, map: EMPTY_MAP, users: NO_USERS });
   bytes[0] = 1;

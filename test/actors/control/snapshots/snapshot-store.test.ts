@@ -67,7 +67,7 @@ test('a snapshot is due when the log has grown by the configured bytes, and aske
   expect(commit(11, 30)).toBe(false);
 });
 
-test('a large state is cut less often: twice its size has to be logged first', async () => {
+test('a large state is snapshotted less often: twice its size must be logged first', async () => {
   commit(1, 10);
   keeper.onWritten({ index: 10, term: 1, file: await cut(10, 5000) });
   expect(commit(11, 80)).toBe(false);

@@ -98,7 +98,7 @@ describe('with always', () => {
     expect(await valueOf(cluster)).toBe('l'.repeat(3_000));
   });
 
-  test('a process that replays old maps drops nothing for incarnations that the journal has forgotten', async () => {
+  test('replaying old maps drops no data for incarnations that the journal no longer records', async () => {
     const cluster = await clusterWith('always');
     cluster.diskRules.fileBytes = 1;
     await cutPower(cluster, 'resume');
@@ -130,7 +130,7 @@ describe('with always', () => {
     expect(await valueOf(cluster)).toBe('under way');
   });
 
-  test.each([1, 4])('n%i exits and disowns its disk if that has lost committed entries', async (number) => {
+  test.each([1, 4])('n%i exits and invalidates its disk state if committed entries were lost', async (number) => {
     const cluster = await clusterWith('always');
     const dataDirs: ValueFiles[] = [];
     dataDirs[number] = new ValueFiles(cluster.node(number).values);
@@ -161,7 +161,7 @@ describe('with always', () => {
 });
 
 describe('with everysec', () => {
-  test('a power cut undoes the last second and no more, and no version is given twice', async () => {
+  test('a power failure loses at most the last second, and no version is reused', async () => {
     const cluster = await clusterWith('everysec');
     await cluster.execute(1, write('flushed'), 1_000 + 2 * cluster.flushMs);
     const undone = versionOf(await cluster.execute(1, write('undone'), 4));
@@ -307,7 +307,7 @@ describe('a disk that hangs', () => {
   });
 });
 
-test('the space that journal files take in advance counts towards the bound of the journal', async () => {
+test('preallocated journal space counts towards the journal size limit', async () => {
   const cluster = await clusterWith('always');
   Object.assign(cluster.diskRules, { preallocatedBytes: 1_000_000, minJournalBytes: 3_500_000 });
   for (let start = 0; start < 8; start++) {

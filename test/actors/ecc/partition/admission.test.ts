@@ -135,7 +135,7 @@ test('a refusal names only remedies that apply', () => {
   expect(refusal(SET)).toMatch(/, or delete keys$/);
 });
 
-test('a large value waits longer for memory that is coming free than a small one', () => {
+test('a large value waits longer than a small one for memory being reclaimed', () => {
   admission = new Admission({
     primary,
     largestWriteBytes: () => Infinity,

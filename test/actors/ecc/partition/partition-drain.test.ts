@@ -22,7 +22,7 @@ describe('before a planned hand-over', () => {
     expect(served.service.isDrained).toBe(true);
   });
 
-  test('it is drained when all that was accepted is committed and answered', () => {
+  test('it is drained when all accepted requests are committed and answered', () => {
     const write = served.execute(set('1'));
     served.service.drain();
     expect(served.service.isDrained).toBe(false);

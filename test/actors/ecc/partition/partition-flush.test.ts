@@ -72,7 +72,7 @@ test('of one database keeps the others, which the next primary still counts', as
   ]);
 });
 
-describe('where other members do not know that entry, a flush', () => {
+describe('if other members do not support that entry, a flush', () => {
   beforeEach(() => {
     served.deletesKeysAtomically = false;
   });
@@ -89,7 +89,7 @@ describe('where other members do not know that entry, a flush', () => {
     expect(flush.outcome).toEqual({ type: 'flush', removed: 1_200 });
   });
 
-  test('stops while too much is uncommitted', async () => {
+  test('pauses while the uncommitted backlog is too large', async () => {
     const flush = served.execute({ type: 'flush' });
     served.primary.isFull = true;
     await served.scheduler.settle();

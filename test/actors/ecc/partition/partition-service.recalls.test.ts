@@ -58,7 +58,7 @@ test('a clock that jumps ahead expires the key for no client before the near cac
   expect(await answeredEarly(GET)).toEqual([false]);
 });
 
-test('a flush waits likewise', async () => {
+test('a flush also waits', async () => {
   expect(await answeredEarly({ type: 'flush' }, GET)).toEqual([false, false]);
 });
 

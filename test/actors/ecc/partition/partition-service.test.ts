@@ -21,7 +21,7 @@ describe('a write', () => {
     expect(write.outcome).toMatchObject({ type: 'set', applied: true, version: 1 });
   });
 
-  test('of a primary that is alone is answered under the lease', () => {
+  test('on a primary without replicas is answered under the lease', () => {
     served.primary.isSoleMember = true;
     served.lease.isHeld = false;
     const write = served.execute(set('1'));
@@ -44,7 +44,7 @@ describe('a write', () => {
     expect(second.outcome).toMatchObject({ type: 'set', applied: false });
   });
 
-  test('waits outside the log while too much is uncommitted', () => {
+  test('waits outside the log while the uncommitted backlog is too large', () => {
     served.primary.isFull = true;
     const write = served.execute(set('1'));
     expect(served.primary.lastIndex).toBe(0);
@@ -147,7 +147,7 @@ describe('a fast-path read', () => {
     expect(fastSet()).toEqual({ type: 'get', value: null, version: 0 });
   });
 
-  test('leaves a key alone whose newest write is not committed', () => {
+  test('skips a key whose latest write is uncommitted', () => {
     served.committed(set('1'));
     served.committed(set('1', { key: bytes('other') }));
     served.execute(set('2'));
@@ -211,7 +211,7 @@ describe('a request that needs remote segments', () => {
     expect(write.outcome).toMatchObject({ code: 'ECC_UNDECODABLE', outcome: 'not-done' });
   });
 
-  test('asks for what a scan cannot read', async () => {
+  test('requests the segments that a scan cannot read', async () => {
     served.committed(set('1'));
     const { table } = served.primary.store.partition;
     const segmentBytes = table.get(1).bytes.slice(0, table.get(1).length);
@@ -226,7 +226,7 @@ describe('a request that needs remote segments', () => {
 });
 
 describe('scan and count', () => {
-  test('wait for everything that is in the log', () => {
+  test('wait for all logged entries', () => {
     served.execute(set('1'));
     const [scan, count] = [served.execute(SCAN), served.execute({ type: 'count' })];
     expect(scan.outcome ?? count.outcome).toBeUndefined();

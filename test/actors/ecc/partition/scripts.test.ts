@@ -20,7 +20,7 @@ const reported = ({ outcome }: Tracked): string => {
   return replyOf(outcome);
 };
 
-test('decide on the newest state, one after the other, and are answered when that is committed', () => {
+test('run serially on the latest state, and are answered after it commits', () => {
   served.execute(set('5'));
   const scripts = [served.execute(scripted(INCR, K)), served.execute(scripted(INCR, K))];
   expect(scripts.map(reported)).toEqual(['undefined', 'undefined']);
@@ -59,7 +59,7 @@ test('that run for too long have no effect', () => {
   expect(served.primary.lastIndex).toBe(lastIndex);
 });
 
-test('that change more than fits into a lease are refused as a whole', async () => {
+test('whose changes cannot complete within a lease are rejected entirely', async () => {
   const { lastIndex } = served.primary;
   // A script is given time for the elements that it reads.
   const text = `redis.call('RPUSH', KEYS[1], string.rep('x', 5000):byte(1, -1)) redis.call('LRANGE', KEYS[1], 0, -1)

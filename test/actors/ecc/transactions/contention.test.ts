@@ -88,7 +88,7 @@ test('transactions share attempts if they overlap without a common key', async (
   expect(balances.reduce((sum: number, each) => sum + Number(each), 0)).toBe(3 * CLIENTS);
 });
 
-test('readers of hot keys see whole transactions, and share their retries', async () => {
+test('readers of hot keys see transactions atomically, and share their retries', async () => {
   const replies = await repliesTo(eachClient((i) => (i % 2 === 0 ? increments : reads)([`own:${i}`, ...HOT_KEYS])));
   for (const reply of replies) expect(new Set(reply?.slice(1)).size).toBe(1);
   // Each reader first tries alone, without locks.

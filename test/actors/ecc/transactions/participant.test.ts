@@ -33,7 +33,7 @@ const prepare = (id: string, grant: Tracked, write = WRITE as KeyRequest): Track
     requestWith({ type: 'prepare', id, token: tokenIn(grant), effects: { ...NO_EFFECTS, writes: [write] } }, key),
   );
 
-test('an older transaction takes the lock of a younger one, whose token stays invalid', () => {
+test('an older transaction preempts the lock of a younger one, whose token stays invalid', () => {
   const younger = lock('young', 2);
   expect(verdictOn(lock('old', 1))).toBe('yes');
   send('abort', 'old');
@@ -72,7 +72,7 @@ test('a vote waits for the commit of its intent', () => {
   expect(verdictOn(vote)).toBe('yes');
 });
 
-test('a read-only vote waits for the commit of what was read, and needs the lease', () => {
+test('a read-only vote waits until the data read is committed, and needs the lease', () => {
   served.execute(set('uncommitted'));
   const vote = send('validate', 't', lock('t'));
   expect(vote.outcome).toBeUndefined();
@@ -92,7 +92,7 @@ test.each([
   expect(verdictOn(sent)).toBe(verdict);
 });
 
-test('a mark on a missing key breaks if the key is created and deleted', () => {
+test('a watch on a missing key is invalidated if the key is created and deleted', () => {
   const mark = lock('t', 1, 'mark');
   served.committed(set('brief'));
   served.committed({ type: 'delete', key, condition: ALWAYS });
@@ -133,7 +133,7 @@ test('a count and a flush wait for an intent, which therefore restores no key', 
   ]);
 });
 
-test('a flush ends an unprepared lock', () => {
+test('a flush releases an unprepared lock', () => {
   const grant = lock('t');
   served.committed({ type: 'flush' });
   expect(verdictOn(prepare('t', grant))).toBe('no');

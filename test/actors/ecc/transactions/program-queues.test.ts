@@ -51,7 +51,7 @@ test('a key whose queue has ended opens a new one', async () => {
   expect([...running.keys()]).toEqual(['xy', 'y']);
 });
 
-test('nothing is kept of finished programs', async () => {
+test('finished programs leave no state behind', async () => {
   add('aab', 'b');
   await finish('aab');
   expect([queues.has('a'), queues.has('b')]).toEqual([false, true]);

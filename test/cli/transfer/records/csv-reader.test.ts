@@ -22,7 +22,7 @@ test.each([
   expect(rowsOf([text]).map(({ fields }) => fields)).toEqual(expected);
 });
 
-test('a row knows the line on which it begins', () => {
+test('a row records its starting line', () => {
   const rows = rowsOf(['a,b\n"x\ny",c\n\nd,e\n']);
   expect(rows.map(({ line }) => line)).toEqual([1, 2, 5]);
 });
@@ -34,7 +34,7 @@ test.each([
   expect(() => rowsOf([text])).toThrow(expect.objectContaining({ line }));
 });
 
-test('what is written as RFC 4180 says is read back, wherever it is cut', () => {
+test('RFC 4180 input round-trips, wherever it is split', () => {
   const field = fc.string({ unit: fc.constantFrom('a', ',', '"', '\n', ' ', 'ß') });
   const rows = fc.array(fc.array(field, { minLength: 2, maxLength: 4 }), { maxLength: 6 });
   fc.assert(

@@ -194,7 +194,7 @@ test.each([
   ['2 days', 172_800_000],
   ['-1', undefined],
   ['', undefined],
-])('a ttl of "%s" is read as people mean it', async (text, ttlMs) => {
+])('a ttl of "%s" is parsed as intended', async (text, ttlMs) => {
   expect((await read(`key,value,ttl\na,1,${text}\n`)).records).toMatchObject([{ ttlMs }]);
 });
 

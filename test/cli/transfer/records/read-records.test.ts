@@ -21,7 +21,7 @@ test('a JSON line is a key and a value, as text or as base64, with a time to liv
   ]);
 });
 
-test('what dump writes load reads', async () => {
+test('load reads the output of dump', async () => {
   const items = [
     { key: Buffer.from('k'), value: Buffer.from('two\nlines'), version: 1, ttlMs: null },
     { key: Buffer.from([0, 255]), value: Buffer.from([128]), version: 2, ttlMs: 7 },
@@ -150,14 +150,14 @@ test.each(['', 'key,value\n', '[]'])('%j is reported as having no keys', async (
   expect(await read(text)).toEqual({ records: [], notes: [expect.stringMatching(/is empty|has no keys/)] });
 });
 
-test('other columns are named and left out', async () => {
+test('other columns are reported and ignored', async () => {
   expect(await read('key,value,remark\na,1,x\n')).toMatchObject({
     records: [{ key: Buffer.from('a') }],
     notes: ['columns that are not loaded: remark'],
   });
 });
 
-test('lines of redis-dump are read, and what dcache does not hold is counted', async () => {
+test('redis-dump lines are read, and unsupported entries are counted', async () => {
   const lines = [
     '{"db":0,"key":"fruit","ttl":-1,"type":"string","value":"cherry","size":6}',
     '{"db":0,"key":"cart","ttl":-1,"type":"hash","value":{"apple":"2"},"size":6}',
@@ -186,7 +186,7 @@ test.each([
   ['SET fruit "cherry"\n', 'a list of Redis commands'],
   ['fruit\ndessert\nuser:1\n', 'perhaps of keys as `redis-cli --scan` writes them'],
   ['<!DOCTYPE html><html>', 'a web page'],
-])('the format of %j is named', async (text, name) => {
+])('the format of %j is identified', async (text, name) => {
   for (const format of [undefined, 'csv', 'jsonl'] as const) {
     await expect(read(Buffer.from(text, 'latin1'), format)).rejects.toMatchObject({
       code: 'INVALID_ARGUMENT',
@@ -238,7 +238,7 @@ test.each<[RecordFormat, string, string]>([
   });
 });
 
-test('a file that is not there is named', async () => {
+test('a missing file is reported by name', async () => {
   await expect(openInput('/nowhere/fruit')).rejects.toMatchObject({
     code: 'INVALID_ARGUMENT',
     message: expect.stringContaining('/nowhere/fruit cannot be read') as string,

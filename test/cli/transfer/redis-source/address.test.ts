@@ -16,7 +16,7 @@ test.each([
   expect(parseRedisAddress(text)).toEqual(expected);
 });
 
-test('a password from elsewhere is for addresses without one', () => {
+test('a separately supplied password applies to addresses without one', () => {
   expect(parseRedisAddress('redis://me@cache', 'other')).toMatchObject({ user: 'me', password: 'other' });
   expect(parseRedisAddress('redis://:own@cache', 'other')).toMatchObject({ password: 'own' });
 });
@@ -32,7 +32,7 @@ test.each([
   ['redis://:secret%@cache', /write % itself as %25/],
   ['redis://secret@cache', /a user and no password/],
   ['postgres://me:secret@cache/db', /^postgres:\/\/ is not supported; give a file, .* redis:/],
-])('%s is refused with what to write, and without any part of a password', (text, expected) => {
+])('%s is rejected with the correct syntax, and without leaking the password', (text, expected) => {
   const refused = expect.objectContaining({
     code: 'INVALID_ARGUMENT',
     message: expect.stringMatching(expected) as string,

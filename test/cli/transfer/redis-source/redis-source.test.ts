@@ -114,7 +114,7 @@ test('sets, sorted sets and lists are read completely, and damaged ones are name
   expect(source.leftOut.lines()).toContain('  broken: ERR DUMP payload version or checksum are wrong');
 });
 
-test('a value over the limit is never asked for', async () => {
+test('a value over the limit is never requested', async () => {
   const redis = await redisWith({ large: { value: 'x'.repeat(5_000) } });
   redis.answer = (name) => (name === 'STRLEN' ? ':70000000\r\n' : name === 'GET' ? 'hang up' : undefined);
   const { source } = await load(redis);
@@ -148,13 +148,13 @@ test.each([
   ['GETRANGE', 'MOVED 1 127.0.0.1:1', 'WRONG_NODE', /load again/],
   ['PTTL', 'BUSY Redis is busy running a script', 'UNREACHABLE', /is temporarily unavailable/],
   ['SCAN', 'ERR unknown command', 'INVALID_ARGUMENT', /rejected the read/],
-])('%s answered by %s is %s, with what to do', async (command, reply, code, expected) => {
+])('%s answered by %s is %s, with a remedy', async (command, reply, code, expected) => {
   const redis = await redisWith({ a: { value: 'v' } });
   redis.answer = (name) => (name === command ? `-${reply}\r\n` : undefined);
   await expect(load(redis)).rejects.toMatchObject({ code, message: expect.stringMatching(expected) as string });
 });
 
-test('a server without passwords is read with one', async () => {
+test('a server without authentication is read even if a password is given', async () => {
   const redis = await redisWith({ a: { value: 'v' } });
   redis.answer = (name) => (name === 'AUTH' ? '-ERR Client sent AUTH, but no password is set\r\n' : undefined);
   expect(textsOf(await load(redis))).toEqual({ a: 'v' });
@@ -208,7 +208,7 @@ test('slots that move meanwhile are reported, because keys may have been missed'
   await expect(load(first)).rejects.toMatchObject({ code: 'WRONG_NODE' });
 });
 
-test('all databases are read, each key with its own, and with a number that one alone', async () => {
+test("all databases are read, preserving each key's database, or only the specified one", async () => {
   const redis = await redisWith({ a: { value: '0' } });
   const others = { 3: { a: { value: '3' } }, 9: { ['k'.repeat(65_535)]: { value: '9' } } };
   redis.answer = (name, [index = '']) => {
@@ -232,7 +232,7 @@ test('all databases are read, each key with its own, and with a number that one 
   expect(batches.map(({ key }) => String(key))).toEqual(['a']);
 });
 
-test('without INFO the databases are probed, and what the user may not list is reported', async () => {
+test('without INFO the databases are probed, and denied listings are reported', async () => {
   const redis = await redisWith({ a: { value: 'v' } });
   redis.answer = (name, [index]) => {
     if (name === 'INFO') return '-ERR unknown command\r\n';

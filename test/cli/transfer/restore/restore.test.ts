@@ -352,7 +352,7 @@ test('a key from a pipe that turns out to be damaged near its end is deleted', a
   expect(await target.exists('l')).toBe(0);
 });
 
-test('an element over the limit leaves the existing key as it is', async () => {
+test('an element over the limit leaves the existing key unchanged', async () => {
   await target.set('l', 'old');
   const out = new RdbWriter().begin(TYPE.list, Buffer.from('l')).count(41);
   for (let i = 0; i <= 40; i++) out.string(Buffer.alloc(i === 40 ? LIMITS.maxFieldBytes : 30_000));
@@ -390,7 +390,7 @@ test('keys that are evicted meanwhile are counted and named, and fail unless tha
   expect(await expectExit(0, ['kv', 'load', '-', '--strict', '--allow', 'eviction'], input())).toContain('(eviction)');
 });
 
-test('a restore survives the death of a node', async () => {
+test('a restore survives a node failure', async () => {
   const keys = 10_000;
   const sets = Array.from({ length: keys }, (_, i) => `\x02\x05${keys + i}\x01\x01m`);
   const restoring = expectExit(0, ['restore', fileOf(rdbOf(sets))]);

@@ -32,7 +32,7 @@ test('the age of an unacknowledged Append is rounded up', () => {
   expect(decodeHeartbeat(encodeHeartbeat(heartbeat)).unacknowledged[0]?.ageMs).toBe(1501);
 });
 
-test('release 0.1.0, which knows no exceptions, is granted nothing while there are some', () => {
+test('release 0.1.0, which does not support exceptions, gets no grant while there are any', () => {
   fc.assert(
     fc.property(someHeartbeatReply, (reply) => {
       const reported = decodeHeartbeatReply(encodeHeartbeatReply({ ...reply, leaseMs: 500, exceptGroups: [3] }));

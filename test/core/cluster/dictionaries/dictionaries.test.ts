@@ -16,13 +16,13 @@ const after = (...commands: readonly DictionaryCommand[]): Dictionaries =>
   commands.reduce(applyDictionaryCommand, NO_DICTIONARIES);
 
 describe('dictionaries', () => {
-  test('are opened one after the other, and the one before is closed', () => {
+  test('are opened sequentially, closing the previous one', () => {
     const { list, ...rest } = after(open(1), open(2));
     expect(list.map(({ number }) => number)).toEqual([1, 2]);
     expect(rest).toEqual({ open: 2, next: 3 });
   });
 
-  test('never get a number that another one had', () => {
+  test('never reuse a number', () => {
     const dropped = after(open(1), open(2), { type: 'drop-dictionary', number: 1 });
     expect(applyDictionaryCommand(dropped, open(1))).toBe(dropped);
     expect(after(open(1), { type: 'close-dictionary', number: 1 }, { type: 'drop-dictionary', number: 1 })).toEqual({
@@ -37,7 +37,7 @@ describe('dictionaries', () => {
     expect(applyDictionaryCommand(used, { type: 'drop-dictionary', number: 1 })).toBe(used);
   });
 
-  test('are few', () => {
+  test('are limited in number', () => {
     const full = after(...Array.from({ length: LIMITS.maxDictionaries }, (_, i) => open(i + 1)));
     expect(applyDictionaryCommand(full, open(LIMITS.maxDictionaries + 1))).toBe(full);
   });

@@ -202,7 +202,7 @@ describe('in ecc mode', () => {
     expect(cluster.view(3).disconnected).toEqual([]);
   });
 
-  test('a name that is used at one node is known as used at all', () => {
+  test('use of a name at one node is propagated to all nodes', () => {
     const cluster = new Cluster(false);
     cluster.report(2, { ...reportOf(2), usedNames: [2] });
     cluster.run(2);

@@ -7,7 +7,7 @@ import {
   type EccTimings,
 } from '../../../../src/core/cluster/leases/ecc-timings.js';
 
-test('the defaults can be used', () => {
+test('the defaults are valid', () => {
   expect(checkEccTimings(DEFAULT_ECC_TIMINGS)).toBeUndefined();
 });
 
@@ -19,7 +19,7 @@ test.each<[Partial<EccTimings>, RegExp]>([
   [{ minElectionTimeoutMs: 199 }, /election timeout \(199 ms\) must be at least two heartbeats/],
   [{ heartbeatTimeoutMs: 550 }, /heartbeatTimeoutMs \(550\) must be above leaseMs with drift \(550 ms\)/],
   [{ linkTimeoutMs: 700 }, /linkTimeoutMs \(700\) must be above heartbeatTimeoutMs/],
-])('%o is refused with the relation that it breaks', (changed, reason) => {
+])('%o is rejected with the violated constraint', (changed, reason) => {
   const refusal = checkEccTimings({ ...DEFAULT_ECC_TIMINGS, ...changed });
   expect(refusal?.code).toBe('CONFIG_INVALID');
   expect(refusal?.message).toMatch(reason);

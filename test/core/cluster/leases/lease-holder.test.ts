@@ -48,14 +48,14 @@ test.each<[string, HeartbeatReply]>([
   ['to another incarnation', reply(1, { incarnation: 8 as Incarnation })],
   ['to a heartbeat that was never sent', reply(2)],
   ['without a lease', reply(1, { leaseMs: 0 })],
-])('a reply %s gives nothing', (_, given) => {
+])('a reply %s grants no lease', (_, given) => {
   const holder = new LeaseHolder(SELF);
   holder.begin(0);
   expect(holder.onReply(given)).toBeUndefined();
   expect(holder.grant.leaseEndMs).toBe(Number.NEGATIVE_INFINITY);
 });
 
-test('a reply to a heartbeat of long ago gives nothing', () => {
+test('a reply to a very old heartbeat grants no lease', () => {
   const holder = new LeaseHolder(SELF);
   for (let i = 0; i < 65; i++) holder.begin(i);
   expect(holder.onReply(reply(1))).toBeUndefined();

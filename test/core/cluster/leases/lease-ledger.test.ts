@@ -53,11 +53,11 @@ describe('granting', () => {
     expect(ledger.leases(NOW)).toEqual([]);
   });
 
-  test('is not for nodes that hold nothing', () => {
+  test('is refused for nodes without positions', () => {
     expect(new LeaseLedger(TIMINGS).answer(heartbeatOf(incarnationOf(6)), at(NOW, { held: [] })).leaseMs).toBe(0);
   });
 
-  test('continues with contact one millisecond younger, and with k holders', () => {
+  test('continues if the contact is one millisecond more recent, and with k holders', () => {
     const changed = { quorumContactMs: NOW - 299, aliveNodes: new Set(nodes(3)) };
     expect(new LeaseLedger(TIMINGS).answer(heartbeatOf(incarnationOf(1)), at(NOW, changed)).leaseMs).toBe(500);
   });
@@ -89,7 +89,7 @@ describe('groups with other holders', () => {
     expect(lease && leaseEndMs(lease, 2)).toBe(0);
   });
 
-  test('that come back are in the next lease', () => {
+  test('that return are included in the next lease', () => {
     const ledger = new LeaseLedger(TIMINGS);
     ledger.answer(heartbeatOf(incarnationOf(1)), at(NOW, heldBy(1)));
     const aliveNodes = new Set(nodes(9));
@@ -143,7 +143,7 @@ describe('a release request to a primary', () => {
     expect(ledger.overdue).toEqual([]);
   });
 
-  test('counts from the first time without a break', () => {
+  test('is timed from the start of an uninterrupted request', () => {
     const ledger = asking();
     ledger.ask([], MAP, NOW + 300);
     expect(ledger.answer(heartbeatOf(incarnationOf(1)), at(NOW + 300)).letGo).toEqual([]);

@@ -96,7 +96,7 @@ describe('a loss', () => {
     expect(planMapChange(MAP, observed)).toMatchObject({ survivors: [incarnationOf(5)] });
   });
 
-  test('is declared by itself under --on-loss reset, after silent members have been waited for', () => {
+  test('is declared automatically under --on-loss reset, after waiting for silent members', () => {
     const reset = { lossPolicy: 'reset' } as const;
     expect(planMapChange(MAP, observe(MAP, 5, three, reset))?.type).toBe('accept-loss');
     const waited = (heardMsAgo: number) => ({ ...three, 3: { heardMsAgo, leased: false } });
@@ -158,7 +158,7 @@ describe('a group that is damaged', () => {
     expect(previewLosses(after, observe(after, 5, { 4: reported() }))).toEqual([]);
   });
 
-  test('is left alone while a member is down: that is to be settled first', () => {
+  test('is skipped while a member is down, which must be resolved first', () => {
     const observed = observe(MAP, 5, { 1: SILENT, 4: reported() }, accepted);
     expect(previewLosses(MAP, observed)).toEqual([]);
     expect(planMapChange(MAP, observed)?.type).toBe('remove');

@@ -24,7 +24,7 @@ describe('groups that begin empty', () => {
     expect(groupsWithLoss('began-empty', afterColdStart, afterColdStart, incarnationOf(1, 2))).toEqual([]);
   });
 
-  test('are none when the groups are created', () => {
+  test('are not reported when the groups are created', () => {
     expect(groupsWithLoss('began-empty', EMPTY_MAP, first, incarnationOf(1))).toEqual([]);
   });
 
@@ -32,7 +32,7 @@ describe('groups that begin empty', () => {
     expect(groupsWithLoss('began-empty', first, afterColdStart, incarnationOf(1, 3))).toEqual([]);
   });
 
-  test('are others than those of a declared loss', () => {
+  test('are distinct from those of a declared loss', () => {
     expect(groupsWithLoss('declared', first, afterColdStart, incarnationOf(1, 2))).toEqual([]);
     const survivors = [incarnationOf(2)];
     const emptyMembers = [incarnationOf(1, 2)];

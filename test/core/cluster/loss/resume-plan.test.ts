@@ -92,7 +92,7 @@ test('an incarnation is resumed once, and only while it is in sync', () => {
   expect(applyMapCommand(resumed, resume(2), 20)).toBe(resumed);
 });
 
-test('after a stop that was cut short, only the groups that too few have written begin empty', () => {
+test('after an interrupted shutdown, only groups with too few saved images start empty', () => {
   const map = newMap(3, 2);
   const command: MapCommand = { type: 'cold-start', epochs: [SKIPPED_EPOCH, 1, 1, 1, 1], members: incarnations(5, 2) };
   const changes = { ...successors([1, 2, 3]), 4: EMPTY, 5: EMPTY };
@@ -108,7 +108,7 @@ test('the first of several nodes that stop together is not removed', () => {
   expect(plan({ 1: SILENT, 2: halting, 3: halting })).toBeUndefined();
 });
 
-describe('journals that lack the last moments', () => {
+describe('journals that lack the latest writes', () => {
   const undo = (...numbers: number[]): MapCommand => ({
     type: 'undo',
     group: 0,
@@ -116,7 +116,7 @@ describe('journals that lack the last moments', () => {
     successions: successionsOf(numbers),
   });
 
-  test('count for nothing while enough members live', () => {
+  test('are ignored while enough members are alive', () => {
     expect(plan(successors([1, 5], {}, PARTIAL))?.type).toBe('remove');
   });
 
@@ -142,7 +142,7 @@ describe('journals that lack the last moments', () => {
     expect(plan({ ...changes, 1: letGo, 2: letGo })).toEqual(undo(3, 4, 5));
   });
 
-  test('are not mixed with what was written at a stop, which may be ahead of them', () => {
+  test('are not mixed with shutdown images, which may be newer', () => {
     const changes = { ...successors([1, 2, 3], {}, PARTIAL), ...successors([4]), 5: EMPTY };
     expect(plan(changes)).toEqual(undo(1, 2, 3));
     expect(applyMapCommand(MAP, undo(1, 2), 20)).toBe(MAP);

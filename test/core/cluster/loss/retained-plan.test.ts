@@ -87,7 +87,7 @@ test.each([
   expect(loss?.sources.map(({ member }) => member)).toEqual([incarnationOf(chosen)]);
 });
 
-test('a newer parity holder that a crashed one may block gives way to the data holder', () => {
+test('a newer parity holder that a crashed one may block is passed over for the data holder', () => {
   const map = without(3, 2, 1, 4);
   const [loss] = previewLosses(map, observe(map, 5, { 1: retaining(5), 4: retaining(6), 5: RESTARTED }));
   expect(loss?.sources.map(({ member }) => member)).toEqual([incarnationOf(1)]);

@@ -87,7 +87,7 @@ describe('remove', () => {
     expect(group.acting).toEqual([node(5), node(4), null]);
   });
 
-  test('of an acting node gives its roles to another; those of others stay', () => {
+  test('of an acting node reassigns its roles and preserves those of others', () => {
     const group = groupOf(applyAll(MAP, [remove(1, 1), remove(4, 2)]));
     expect(group.acting).toEqual([node(5), null, null]);
   });
@@ -119,7 +119,7 @@ describe('renew', () => {
 describe('join', () => {
   const without1 = applyAll(MAP, [remove(1, 1)]);
 
-  test('names the attempt by its Raft index and begins no epoch', () => {
+  test('identifies the attempt by its Raft index and starts no epoch', () => {
     const group = groupOf(applyMapCommand(without1, join(1, 2), 77));
     expect(group.joining).toEqual([{ ...incarnationOf(1, 2), joinIndex: 77 }]);
     expect(group.epoch).toBe(2);
@@ -187,7 +187,7 @@ describe('promote', () => {
     expect(group.acting).toEqual([null, null, null]);
   });
 
-  test('of a parity holder takes the declarations of all primaries', () => {
+  test('of a parity holder requires the declarations of all primaries', () => {
     const group = groupOf(applyMapCommand(parity, promoteParity, 78));
     expect(group.inSync).toEqual([
       incarnationOf(1),
@@ -235,7 +235,7 @@ describe('raise-floor', () => {
     expect(groupOf(after, 2)).toEqual({ ...groupOf(MAP, 2), versionFloor: 2 * FLOOR_STEP });
   });
 
-  test('has no effect when it does not raise, or raises beyond what a version can be', () => {
+  test('has no effect if it does not raise the floor, or exceeds the maximum version', () => {
     expectNoEffect(MAP, { type: 'raise-floor', group: 2, versionFloor: FLOOR_STEP });
     expectNoEffect(MAP, { type: 'raise-floor', group: 2, versionFloor: MAX_VERSION_FLOOR + 1 });
   });
@@ -255,7 +255,7 @@ describe('cold-start', () => {
     }
   });
 
-  test('starts without a node that was out of sync and is not there', () => {
+  test('starts without an absent node that was out of sync', () => {
     const epoch2 = [2, ...epochs.slice(1)];
     const only = (id: number): ClusterMap => ({ ...MAP, groups: [groupOf(applyAll(MAP, [remove(id, 1)]))] });
     const map = applyMapCommand(
@@ -303,7 +303,7 @@ describe('accept-loss', () => {
     expect(after.versionFloor).toBe(2 * FLOOR_STEP);
   });
 
-  test('ends every attempt to join', () => {
+  test('aborts every join attempt', () => {
     const learning = applyAll(MAP, [
       remove(5, 1),
       { type: 'join', group: 0, epoch: 2, member: incarnationOf(5, 2), replaces: 0 },
@@ -382,12 +382,12 @@ describe('acknowledge-loss', () => {
     { type: 'accept-loss', group: 0, epoch: 1, survivors: [incarnationOf(5)], emptyMembers: [] },
   ]);
 
-  test('ends the notice, and nothing else', () => {
+  test('clears only the notice', () => {
     const after = applyAll(lost, [{ type: 'acknowledge-loss', group: 0, lossGeneration: 1 }]);
     expect(groupOf(after)).toEqual({ ...groupOf(lost), loss: 'none' });
   });
 
-  test('has no effect for another loss than the last, or where nothing was lost', () => {
+  test('has no effect for any loss but the latest, or if nothing was lost', () => {
     expectNoEffect(lost, { type: 'acknowledge-loss', group: 0, lossGeneration: 0 });
     expectNoEffect(lost, { type: 'acknowledge-loss', group: 1, lossGeneration: 0 });
   });

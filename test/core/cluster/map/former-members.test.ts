@@ -69,7 +69,7 @@ describe('a departed member', () => {
     expect(plan(WITHOUT_N1, { 1: SILENT, 2: SILENT, 3: WAITS })).toBeUndefined();
   });
 
-  test('learns if the group can do without it', () => {
+  test('is notified if the group no longer needs it', () => {
     const after = groupOf(applyPlan(WITHOUT_N1, { 1: restartedWithImage(1) }));
     expect([after.former, after.joining]).toMatchObject([undefined, [incarnationOf(1, 2)]]);
   });

@@ -42,7 +42,7 @@ test('between two primaries the one that does not answer leaves', () => {
   expect(linkVictim(twoOut, groupOf(twoOut), observed)).toEqual({ type: 'member', member: incarnationOf(4) });
 });
 
-test('a learner goes before a member, wherever the other end is', () => {
+test('a learner is removed before a member, wherever the other end is', () => {
   const joining = applyAll(MAP, [
     { type: 'remove', group: 0, epoch: 1, member: incarnationOf(5) },
     { type: 'join', group: 0, epoch: 2, member: incarnationOf(5, 2), replaces: 0 },
@@ -83,7 +83,7 @@ test('an isolated node stays the victim when the other end has a second late lin
   expect(map.groups.flatMap((group) => linkVictim(map, group, observed) ?? [])).toEqual([]);
 });
 
-test('a connection that has been missing briefly, or to an earlier process, is no broken link', () => {
+test('a briefly missing connection, or one to an earlier process, is not a broken link', () => {
   for (const observed of [disconnected(1.9), disconnected(9, 2)])
     expect(MAP.groups.flatMap((group) => linkVictim(MAP, group, observed) ?? [])).toEqual([]);
 });

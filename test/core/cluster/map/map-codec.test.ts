@@ -13,11 +13,11 @@ import { applyAll, incarnationOf, newMap, someMap, someMapCommand } from '../som
 describeFormat('a cluster map', { arbitrary: someMap, encode: encodeMap, decode: decodeMap });
 describeFormat('a map command', { arbitrary: someMapCommand, encode: encodeMapCommand, decode: decodeMapCommand });
 
-test('the map before the first command can be written and read', () => {
+test('the initial map round-trips', () => {
   expect(decodeMap(encodeMap(EMPTY_MAP))).toEqual(EMPTY_MAP);
 });
 
-test('an acting node that holds nothing is refused', () => {
+test('an acting node without a position is rejected', () => {
   const bytes = encodeMap(newMap(2, 1));
   // These fields follow the `acting` of the last group: lossGeneration, loss, logStarts (1 + 2 bytes), versionFloor (4
   // bytes).

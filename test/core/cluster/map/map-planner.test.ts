@@ -17,12 +17,12 @@ const DEAD = { heardMsAgo: TIMINGS.heartbeatTimeoutMs, leased: false };
 
 const remove = (number: number, epoch = 1) => ({ type: 'remove', group: 0, epoch, member: incarnationOf(number) });
 
-test('while all is well nothing is planned', () => {
+test('nothing is planned for a healthy cluster', () => {
   expect(planMapChange(MAP, observe(MAP, 5))).toBeUndefined();
   expect(planReleases(MAP, observe(MAP, 5))).toEqual([]);
 });
 
-test('a group that is about to change is left alone', () => {
+test('a group with a pending change is skipped', () => {
   const map = newMap(3, 2);
   const observed = observe(map, 5, { 1: DEAD });
   const planned = (...inProgress: number[]): unknown => planMapChange(map, observed, new Set(inProgress));
@@ -49,7 +49,7 @@ describe('creation of the groups', () => {
     expect(planMapChange(EMPTY_MAP, observe(EMPTY_MAP, 5, { 3: DEAD }))).toBeUndefined();
   });
 
-  test('is the same that applying it makes of the default layout', () => {
+  test('matches the result of applying the default layout', () => {
     const command = planMapChange(EMPTY_MAP, observe(EMPTY_MAP, 5));
     expect(command).toBeDefined();
     expect(command && applyAll(EMPTY_MAP, [command])).toEqual(newMap(3, 2));
@@ -81,7 +81,7 @@ describe('creation of the groups', () => {
     expect(command).toMatchObject({ groups: defaultGroups(nodes(7), 3, 2) });
   });
 
-  test('waits for founders that have not come, as long as others do, and then a little', () => {
+  test('waits for absent founders while others keep arriving, plus a grace period', () => {
     const maxWaitMs = 10 * TIMINGS.heartbeatTimeoutMs;
     const planned = (joinedMsAgo: number, changed: Partial<Observations> = {}) =>
       planMapChange(EMPTY_MAP, observe(EMPTY_MAP, 6, { 6: { joinedMsAgo } }, { members: nodes(7), ...changed }));
@@ -106,12 +106,12 @@ describe('removal', () => {
     expect(planMapChange(MAP, observe(MAP, 5, { 4: { ...DEAD, leased: true } }))).toEqual(remove(4));
   });
 
-  test('does not come before the heartbeat timeout', () => {
+  test('does not happen before the heartbeat timeout', () => {
     const late = { heardMsAgo: TIMINGS.heartbeatTimeoutMs - 1, leased: false };
     expect(planMapChange(MAP, observe(MAP, 5, { 1: late, 4: late }))).toBeUndefined();
   });
 
-  test('of a primary waits until its lease has run out by the count of the leader', () => {
+  test("of a primary waits until its lease has expired on the leader's clock", () => {
     expect(planMapChange(MAP, observe(MAP, 5, { 1: { ...DEAD, leased: true } }))).toBeUndefined();
     expect(planMapChange(MAP, observe(MAP, 5, { 1: DEAD }))).toEqual(remove(1));
   });
@@ -180,7 +180,7 @@ describe('broken links', () => {
     expect(planMapChange(MAP, letGo)).toEqual(remove(1));
   });
 
-  test('do not count while the epoch is young', () => {
+  test('are ignored early in an epoch', () => {
     const young = { epochsSinceMs: [NOW - TIMINGS.linkTimeoutMs + 1] };
     expect(planMapChange(MAP, observe(MAP, 5, { 1: { report: waitingFor(4) } }, young))).toBeUndefined();
   });
@@ -309,7 +309,7 @@ describe('promotion', () => {
     expect(command && groupOf(applyAll(JOINING_1, [command])).acting).toEqual([null, null, null]);
   });
 
-  test('of a parity holder takes the declarations of all k primaries', () => {
+  test('of a parity holder requires the declarations of all k primaries', () => {
     const reports = (count: number) =>
       Object.fromEntries(
         byPosition.slice(0, count).map((declaration, i) => [i + 1, { report: { declarations: [declaration] } }]),
@@ -374,7 +374,7 @@ describe('cold start', () => {
     });
   });
 
-  test('begins without nodes that were out of sync and are not there', () => {
+  test('starts without absent nodes that were out of sync', () => {
     expect(planMapChange(WITHOUT_1, observe(WITHOUT_1, 5, { ...all, 1: DEAD }))).toMatchObject({
       type: 'cold-start',
       members: incarnations(5, 2).slice(1),
@@ -385,7 +385,7 @@ describe('cold start', () => {
     ['one incarnation is still running', { ...all, 3: {} }],
     ['one incarnation may return', { ...all, 3: { incarnation: 0, leased: false } }],
     ['a lease of an earlier incarnation may be running', { ...all, 3: { incarnation: 2 } }],
-  ])('does not come when %s', (_, changes) => {
+  ])('does not happen when %s', (_, changes) => {
     expect(planMapChange(MAP, observe(MAP, 5, changes))?.type).not.toBe('cold-start');
   });
 
@@ -393,7 +393,7 @@ describe('cold start', () => {
     expect(planMapChange(MAP, observe(MAP, 5, all, { leaderSinceMs: NOW - 879 }))).toBeUndefined();
   });
 
-  test('of one node alone', () => {
+  test('of a single node', () => {
     const single = newMap(1, 0);
     const command = planMapChange(single, observe(single, 1, { 1: restarted }));
     expect(command).toMatchObject({ type: 'cold-start', members: [incarnationOf(1, 2)] });

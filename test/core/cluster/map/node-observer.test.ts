@@ -196,14 +196,14 @@ test('an incarnation that is unconfirmed in this term replaces no other, because
   expect(listening.plan(NOW)[0]).toMatchObject({ type: 'remove', member: incarnationOf(1) });
 });
 
-test('a heartbeat that a later one has overtaken is answered, but what it reports is old', () => {
+test('a reordered heartbeat is answered, but its report is stale', () => {
   const listening = monitor();
   receive(listening, incarnationOf(1), NOW, 5, { freeBytes: 5 });
   expect(receive(listening, incarnationOf(1), NOW + 50, 4, { freeBytes: 4 })?.sequence).toBe(4);
   expect(listening.observations(NOW).nodes.get(incarnationOf(1).nodeId)?.heartbeat.freeBytes).toBe(5);
 });
 
-test('a primary with broken links is asked, then goes without leases for these groups, then leaves', () => {
+test('a primary with broken links is asked to release, then loses its leases for these groups, then leaves', () => {
   const listening = monitor();
   const reports = { 1: waitingFor(2, 3, 4, 5) };
   const first = TIMINGS.linkTimeoutMs;
@@ -226,7 +226,7 @@ test('a primary with broken links is asked, then goes without leases for these g
   expect(listening.plan(last + 550)[0]).toEqual({ type: 'remove', group: 0, epoch: 1, member: incarnationOf(1) });
 });
 
-test('a new epoch is observed afresh', () => {
+test('a new epoch resets the observations', () => {
   const listening = monitor();
   listening.onMap(applyAll(MAP, [{ type: 'renew', group: 2, epoch: 1 }]), NOW + 400, 12);
   expect(listening.observations(NOW + 500).epochsSinceMs).toEqual([NOW, NOW, NOW + 400, NOW, NOW]);

@@ -8,7 +8,7 @@ const answer = (other: NodeIdentity, address = `${other.nodeId}:7200`): PeerAnsw
   nodeIdentity: other,
 });
 
-test('alone, a first member waits and knows who is missing', () => {
+test('a lone founder waits and reports the missing nodes', () => {
   expect(decideAdmission(nodeIdentity('n2'), THREE, [])).toEqual({
     type: 'wait',
     up: 1,
@@ -30,7 +30,7 @@ test('a cluster of one is founded by its only member', () => {
   expect(decideAdmission(nodeIdentity('n1'), founders('n1'), [])).toEqual({ type: 'found', raftId: 1 });
 });
 
-test('half of four is no majority', () => {
+test('two of four is not a majority', () => {
   const four = founders('n1', 'n2', 'n3', 'n4');
   expect(decideAdmission(nodeIdentity('n1'), four, [answer(nodeIdentity('n2'))])).toMatchObject({
     type: 'wait',
@@ -39,13 +39,13 @@ test('half of four is no majority', () => {
   });
 });
 
-test('as soon as one peer belongs to a cluster, that is joined: an empty folder may be one that was lost', () => {
+test('an existing cluster of any peer is joined, because an empty directory may mean lost data', () => {
   const existing = nodeIdentity('n2', { clusterId: CLUSTER, raftId: 2 });
   const answers = [answer(nodeIdentity('n1')), answer(existing, 'there:1')];
   expect(decideAdmission(nodeIdentity('n3'), THREE, answers)).toEqual({ type: 'join', via: ['there:1'] });
 });
 
-test('a node that is not among the first members does not found, but may join', () => {
+test('a node that is not an initial member cannot found the cluster, but may join', () => {
   const joiner = nodeIdentity('n4');
   const all = ['n1', 'n2', 'n3'].map((nodeId) => answer(nodeIdentity(nodeId)));
   expect(decideAdmission(joiner, THREE, all)).toMatchObject({ type: 'wait', up: 3, missing: [] });
@@ -59,7 +59,7 @@ test('a second node of the same name is refused, with the address of the first',
   if (admission.type === 'refused') expect(admission.refusal.message).toContain('10.0.0.1:7201');
 });
 
-test('its own answer, by way of another address, is not a second node', () => {
+test('its own reply via another address is not a second node', () => {
   const self = nodeIdentity('n1');
   expect(decideAdmission(self, THREE, [answer({ ...self })])).toMatchObject({ type: 'wait', up: 1 });
 });
@@ -70,7 +70,7 @@ test('a peer that must be rejected ends the search', () => {
   expect(admission).toMatchObject({ type: 'refused', refusal: { code: 'WRONG_CLUSTER' } });
 });
 
-test('an additional worker never founds, and joins only a cluster whose leaders know workers', () => {
+test('an additional worker never founds, and joins only a cluster whose leaders support workers', () => {
   const worker = { ...nodeIdentity('n3'), machine: 'n1', workers: 2, newestVersion: 9 };
   const memberAt = (clusterVersion: number) => [answer({ ...nodeIdentity('n1'), clusterId: CLUSTER, clusterVersion })];
   expect(decideAdmission(worker, THREE, [answer(nodeIdentity('n1'))]).type).toBe('wait');

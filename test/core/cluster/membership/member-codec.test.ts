@@ -48,11 +48,11 @@ function format<T>(some: fc.Arbitrary<T>, encode: (value: T) => Uint8Array, deco
 }
 
 describe.each(Object.entries(FORMATS))('%s', (_, { roundTrip, cutShort }) => {
-  test('is decoded as it was encoded', roundTrip);
+  test('round-trips', roundTrip);
   test('is refused when it is truncated or has trailing bytes', cutShort);
 });
 
-test('the list before the first entry can be written and read', () => {
+test('the initial list round-trips', () => {
   expect(decodeMembers(encodeMembers(NO_MEMBERS))).toEqual(NO_MEMBERS);
 });
 
@@ -60,7 +60,7 @@ test('an empty context adds no member', () => {
   expect(decodeAddedMembers(new Uint8Array(0))).toEqual([]);
 });
 
-test('names, raft ids and cluster ids that cannot be are refused', () => {
+test('invalid names, raft ids and cluster ids are rejected', () => {
   const update = encodeMemberCommand({ type: 'update', member: member(1) });
   const withRaftId0 = update.slice();
   withRaftId0[3] = 0;
@@ -70,7 +70,7 @@ test('names, raft ids and cluster ids that cannot be are refused', () => {
   expect(() => decodeMemberCommand(withSpaceInName)).toThrow('not a node id');
 });
 
-test('which events of keys are published outlives the log, in a format that is written only then', () => {
+test('the keyspace event setting survives log compaction, in a format used only when it is set', () => {
   const before = { ...NO_MEMBERS, version: 5 };
   const command = decodeMemberCommand(encodeMemberCommand({ type: 'key-events', letters: 'xE' }));
   const after = encodeMembers(applyMemberCommand(before, command));
@@ -82,7 +82,7 @@ test('a later format is refused by number', () => {
   expect(() => decodeMembers(Uint8Array.of(9))).toThrow('list of nodes of format 9, this version reads 1 to 8');
 });
 
-test('the list keeps the format of the first release until the cluster version rises', () => {
+test('the list keeps the format of the first release until the cluster version is raised', () => {
   const format = (version: number): number | undefined => encodeMembers({ ...NO_MEMBERS, version })[0];
   expect([format(1), format(2)]).toEqual([3, 4]);
 });
@@ -91,7 +91,7 @@ test('the list keeps the format of the first release until the cluster version r
 test.each([
   ['incarnations', 2, 1],
   ['data addresses', 1, 2],
-])('what was written before there were %s is still read', (_, format, missing) => {
+])('data that predates %s is still readable', (_, format, missing) => {
   const command = encodeMemberCommand({ type: 'update', member: member(1) });
   command[1] = format;
   expect(decodeMemberCommand(command.subarray(0, -missing))).toEqual({ type: 'update', member: member(1) });

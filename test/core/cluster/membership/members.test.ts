@@ -39,7 +39,7 @@ test('a member announces new addresses, and an unlisted or misnamed Raft id chan
   expect(applyMemberCommand(FOUNDED, { type: 'update', member: member(2, 'n7') })).toBe(FOUNDED);
 });
 
-test('expected names are kept once, in order, until they are taken back or join', () => {
+test('expected names are unique and ordered, and kept until they are withdrawn or join', () => {
   const expecting = ['n5', 'n4', 'n5'].reduce(
     (members, nodeId) => applyMemberCommand(members, { type: 'expect', nodeId: nodeId as NodeId }),
     FOUNDED,
@@ -50,24 +50,24 @@ test('expected names are kept once, in order, until they are taken back or join'
   expect(applyMembershipChange(without, [member(4)], []).expected).toEqual([]);
 });
 
-test('a membership change lists those it adds, drops those it removes, and moves the next raft id on', () => {
+test('a membership change adds and removes members, and advances the next raft id', () => {
   const replaced = applyMembershipChange(FOUNDED, [member(4, 'n2')], [2]);
   expect(idsOf(replaced)).toEqual([1, 3, 4]);
   expect(replaced.nextRaftId).toBe(5);
 });
 
-test('a raft id that was removed is never given out again', () => {
+test('a removed raft id is never reused', () => {
   const removed = applyMembershipChange(applyMembershipChange(FOUNDED, [member(4)], []), [], [4]);
   expect(idsOf(removed)).toEqual([1, 2, 3]);
   expect(removed.nextRaftId).toBe(5);
 });
 
-test('of two members with one name the newer is meant', () => {
+test('a name shared by two members resolves to the newer', () => {
   const both = membersOf([member(1), member(2), member(3), member(4, 'n2')]);
   expect(memberByNodeId(both, 'n2')?.raftId).toBe(4);
 });
 
-test('members are the same when every field is', () => {
+test('members are equal if all fields are', () => {
   expect(sameMember(member(1), member(1))).toBe(true);
   for (const field of ['nodeId', 'controlAddress', 'clientAddress', 'httpAddress', 'dataAddress'] as const) {
     expect(sameMember(member(1), { ...member(1), [field]: 'other' }), field).toBe(false);

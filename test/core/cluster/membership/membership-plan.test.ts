@@ -31,11 +31,11 @@ const observed = (changed: Partial<MembershipObservation> = {}): MembershipObser
 const four = membersOf([member(1), member(2), member(3), member(4)]);
 
 describe('promotion', () => {
-  test('makes a voter of a learner that has caught up', () => {
+  test('promotes a learner that has caught up', () => {
     expect(planPromotion(four, observed())).toEqual({ changes: [{ type: 'add-voter', id: 4 }], added: [] });
   });
 
-  test('takes out the raft ids that the node had before in the same change', () => {
+  test("removes the node's previous raft ids in the same change", () => {
     const replacing = membersOf([member(1), member(2), member(3), member(4, 'n2')]);
     expect(planPromotion(replacing, observed())?.changes).toEqual([
       { type: 'add-voter', id: 4 },
@@ -57,7 +57,7 @@ describe('promotion', () => {
     expect(planPromotion(four, observed(changed))).toBeUndefined();
   });
 
-  test('takes the next learner when the first cannot be promoted', () => {
+  test('picks the next learner if the first cannot be promoted', () => {
     const five = membersOf([...four.list, member(5)]);
     const progress = [caughtUp(4, { recentlyActive: false }), caughtUp(5)];
     expect(planPromotion(five, observed({ learners: [4, 5], progress }))?.changes).toEqual([
@@ -118,7 +118,7 @@ describe('a voter that is down for too long (I16)', () => {
     expect(changesOf(5, at(5, [3], { joint: true }))).toBeUndefined();
   });
 
-  test('keeps it where fewer than three would vote', () => {
+  test('keeps its vote if fewer than three voters would remain', () => {
     expect(changesOf(3, at(3, [3]))).toBeUndefined();
     expect(changesOf(4, at(4, [3, 4]))).toEqual([{ type: 'add-learner', id: 3 }]);
   });
@@ -133,7 +133,7 @@ describe('a voter that is down for too long (I16)', () => {
     ]);
   });
 
-  test('gets it again when it is back, also where more than seven have founded the cluster', () => {
+  test('regains its vote on return, even with more than seven founders', () => {
     const voters = votersOf(9).filter((id) => id !== 3);
     const nine = membersOf(list(9).list, { founders: votersOf(9) });
     const rejoined = observed({ voters, learners: [3], progress: [caughtUp(3)] });
@@ -151,12 +151,12 @@ describe('admission', () => {
     });
   });
 
-  test('leaves the voter that it will replace, so that the number of voters does not fall', () => {
+  test('keeps the voter that it will replace, so that the number of voters does not decrease', () => {
     const three = membersOf([member(1), member(2), member(3)]);
     expect(planAdmission(three, [], member(4, 'n2')).changes).toEqual([{ type: 'add-learner', id: 4 }]);
   });
 
-  test('takes out learners that were admitted under the name and never came', () => {
+  test('removes learners with the same name that were admitted but never joined', () => {
     const waiting = membersOf([member(1), member(2), member(3), member(4, 'n2'), member(5, 'n7')]);
     expect(planAdmission(waiting, [4, 5], member(6, 'n2')).changes).toEqual([
       { type: 'add-learner', id: 6 },
@@ -166,7 +166,7 @@ describe('admission', () => {
 });
 
 describe('removal', () => {
-  test('takes out every raft id of the name', () => {
+  test('removes every raft id of the name', () => {
     const replacing = membersOf([member(1), member(2), member(3), member(4, 'n2')]);
     expect(planRemoval(replacing, [1, 2, 3], 'n2')?.changes).toEqual([
       { type: 'remove', id: 2 },
@@ -174,7 +174,7 @@ describe('removal', () => {
     ]);
   });
 
-  test('leaves the last voter', () => {
+  test('keeps the last voter', () => {
     expect(planRemoval(membersOf([member(1), member(2)]), [1], 'n1')).toBeUndefined();
     expect(planRemoval(membersOf([member(1), member(2)]), [1], 'n2')?.changes).toEqual([{ type: 'remove', id: 2 }]);
   });

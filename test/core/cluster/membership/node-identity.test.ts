@@ -7,7 +7,7 @@ import {
 } from '../../../../src/core/cluster/membership/node-identity.js';
 import { CLUSTER, founders, OTHER_CLUSTER, nodeIdentity, THREE } from '../some-members.js';
 
-test('the digest of the first members depends on their names, not on order or addresses', () => {
+test('the digest of the initial members depends on their names, not on order or addresses', () => {
   const otherAddresses = founders('n3', 'n1', 'n2').map((founder) => ({ ...founder, controlAddress: '10.0.0.1:1' }));
   expect(foundersDigest(otherAddresses)).toBe(foundersDigest(THREE));
   expect(foundersDigest(founders('n1', 'n2'))).not.toBe(foundersDigest(THREE));
@@ -17,13 +17,13 @@ test('nodes that found a cluster together accept each other', () => {
   expect(refusePeer(nodeIdentity('n1'), nodeIdentity('n2'))).toBeUndefined();
 });
 
-test('another version of the protocol is refused, with what to do', () => {
+test('another protocol version is rejected with a remedy', () => {
   const refusal = refusePeer(nodeIdentity('n1'), nodeIdentity('n2', { protocol: PEER_PROTOCOL + 1 }));
   expect(refusal?.code).toBe('CONFIG_INVALID');
   expect(refusal?.message).toContain('run the same version of dcache on both');
 });
 
-test('a release that does not know the version of the cluster is refused from either side, with the release that does', () => {
+test('a release that does not support the cluster version is rejected by either side, with the required release', () => {
   const [upgraded, old] = [nodeIdentity('n1', { clusterVersion: 2 }), nodeIdentity('n2', { newestVersion: 1 })];
   for (const refusal of [refusePeer(upgraded, old), refusePeer(old, upgraded)]) {
     expect(refusal?.code).toBe('CONFIG_INVALID');
@@ -40,7 +40,7 @@ test('another mode is refused, with the flag', () => {
   );
 });
 
-test('another code is refused, with both', () => {
+test('a different erasure code is rejected, and both codes are reported', () => {
   const ecc = (nodeId: string, k: number, m: number): NodeIdentity => nodeIdentity(nodeId, { mode: 'ecc', k, m });
   expect(refusePeer(ecc('n1', 3, 2), ecc('n2', 3, 2))).toBeUndefined();
   for (const other of [ecc('n2', 3, 1), ecc('n2', 2, 2)]) {
@@ -57,12 +57,12 @@ test('a node of another cluster is refused, with both names', () => {
   expect(refusePeer(ours, theirs)?.message).toContain(OTHER_CLUSTER);
 });
 
-test('different lists of first members are refused while a cluster is founded', () => {
+test('different initial member lists are rejected during cluster bootstrap', () => {
   const other = foundersDigest(founders('n1', 'n2'));
   expect(refusePeer(nodeIdentity('n1'), nodeIdentity('n2', { founders: other }))?.code).toBe('CONFIG_INVALID');
 });
 
-test('once one of both belongs to a cluster, what it was founded from does not matter', () => {
+test('the initial members are ignored once either node belongs to a cluster', () => {
   const other = foundersDigest(founders('n1', 'n2', 'n3', 'n4'));
   const joining = nodeIdentity('n4', { founders: other });
   expect(refusePeer(nodeIdentity('n1', { clusterId: CLUSTER }), joining)).toBeUndefined();

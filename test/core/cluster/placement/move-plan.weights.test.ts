@@ -30,13 +30,13 @@ const UNIFORM = [
   [1, 1, 1],
 ];
 
-describe('a position counts', () => {
-  test('one while it takes about as much memory as the others, or hardly any', () => {
+describe('the weight of a position is', () => {
+  test('one if it uses about as much memory as the others, or hardly any', () => {
     expect(weightsOf({ bytes: 10 * MIB, processor: 0 }, { bytes: 13 * MIB }, { bytes: 7 * MIB })).toEqual(UNIFORM);
     expect(weightsOf({ bytes: 10_000, processor: 0 }, { bytes: 500_000 })).toEqual(UNIFORM);
   });
 
-  test('as many times as it takes more memory than usual, and half if it takes far less', () => {
+  test('its multiple of the typical memory use, and a half if it uses far less', () => {
     const defaultLoad = { bytes: 10 * MIB, processor: 0 };
     // 120 MiB in nine positions.
     const [first, ...rest] = weightsOf(defaultLoad, { bytes: 59 * MIB }, { bytes: 1 * MIB }, { bytes: 0 });
@@ -44,7 +44,7 @@ describe('a position counts', () => {
     expect(rest).toEqual(UNIFORM.slice(1));
   });
 
-  test('more if it takes most of the CPU time, within a limit, and as usual if the others are idle', () => {
+  test('higher if it uses most of the CPU time, up to a limit, and normal if the others are idle', () => {
     const [first, ...rest] = weightsOf({ bytes: 10 * MIB, processor: 1_000 }, { processor: 900_000 });
     expect(first).toEqual([4, 1, 1]);
     expect(rest).toEqual(UNIFORM.slice(1));

@@ -47,7 +47,7 @@ describe('a node that is leaving', () => {
     expect(planMapChange(ONE, done)).toEqual({ type: 'remove', group: 0, epoch: 1, member: incarnationOf(1) });
   });
 
-  test('releases nothing while the leader is new, and serves again what it had released', () => {
+  test('releases nothing while the leader is new, and resumes serving released partitions', () => {
     const isNew = { leaderSinceMs: NOW - 879 };
     expect(planHandOver(ONE, observe(ONE, 5, { 1: LEAVING }, isNew), incarnationOf(1))).toEqual([]);
     const done = observe(ONE, 5, { 1: { report: { leaving: true, ...letGo(1) } } }, isNew);
@@ -96,7 +96,7 @@ describe('a node that is leaving', () => {
     expect(planHandOver(ONE, observe(ONE, 5, { 1: { incarnation: 2, ...LEAVING } }), incarnationOf(1))).toEqual([]);
   });
 
-  test('does not join, and gives up learning', () => {
+  test('does not join, and aborts its resync', () => {
     const returning = { incarnation: 2, ...LEAVING };
     expect(planMapChange(WITHOUT_1, observe(WITHOUT_1, 5, { 1: returning }))).toBeUndefined();
     const command = planMapChange(JOINING_1, observe(JOINING_1, 5, { 1: returning }));
@@ -104,7 +104,7 @@ describe('a node that is leaving', () => {
   });
 });
 
-describe('a holder that is back', () => {
+describe('a returning holder', () => {
   const declarations = [declared(JOINING_1, 0, 0, incarnationOf(1, 2), 10)];
   const reports = (report: object) =>
     observe(JOINING_1, 5, { 1: { incarnation: 2 }, 4: { report: { declarations, ...report } } });
@@ -151,7 +151,7 @@ describe('a holder that is back', () => {
     // A handover has just been requested for a group other than the first.
     const requested = (msAgo: number, epoch = 2) => ({
       ...observed,
-      requested: { groups: [{ group: 3, epoch }], sinceMs: NOW - msAgo },
+      handOverRequest: { groups: [{ group: 3, epoch }], sinceMs: NOW - msAgo },
     });
     expect(planHandOver(map, requested(STABLE_MS - 1), incarnationOf(4))).toEqual([]);
     expect(planHandOver(map, requested(STABLE_MS - 1), incarnationOf(2))).toEqual([{ group: 3, epoch: 2 }]);

@@ -60,14 +60,14 @@ describe('another node gets the position of a holder', () => {
     expect(planMapChange(OUT, observe(OUT, 6, DOWN, { members: without(6, 3) }))).toEqual(replaced(0, 6));
   });
 
-  test('not of one that is only down for now, nor while the list of nodes is not known', () => {
+  test('not of one that is only temporarily down, nor while the node list is unknown', () => {
     expect(plan(OUT, 0, 6, DOWN, [])).toBeUndefined();
     expect(plan(OUT, 0, 6, { 3: silentFor(MINUTES_10 - 1) }, [], MINUTES_10)).toBeUndefined();
     expect(plan(OUT, 0, 6, { 3: silentFor(50) }, [], MINUTES_10)).toBeUndefined();
     expect(planReplacement(OUT, groupOf(OUT), observe(OUT, 6, DOWN))).toBeUndefined();
   });
 
-  test('that is silent for as long as nodes are waited for (I15)', () => {
+  test('that is silent for the replacement delay (I15)', () => {
     expect(plan(OUT, 0, 6, { 3: silentFor(MINUTES_10) }, [], MINUTES_10)).toEqual(replaced(0, 6));
     expect(plan(OUT, 0, 6, { 3: silentFor(MINUTES_10) }, [])).toBeUndefined();
   });
@@ -80,7 +80,7 @@ describe('another node gets the position of a holder', () => {
     expect(planned(NOW - MINUTES_10)).toEqual(replaced(0, 6));
   });
 
-  test('not of one whose heartbeats may still wait for a leader that was held up itself', () => {
+  test('not of one whose heartbeats may still be queued at a stalled leader', () => {
     const held = (awakeSinceMs: number) => ({ members: nodes(6), replaceAfterMs: MINUTES_10, awakeSinceMs });
     const planned = (awakeSinceMs: number) =>
       planReplacement(OUT, groupOf(OUT), observe(OUT, 6, { 3: silentFor(MINUTES_10) }, held(awakeSinceMs)));
@@ -94,7 +94,7 @@ describe('another node gets the position of a holder', () => {
     expect(plan(OUT, 0, 6, { 3: silentFor(TIMINGS.heartbeatTimeoutMs) }, [], 1)).toEqual(replaced(0, 6));
   });
 
-  test('once that one is out of the group: in sync or joining it leaves first', () => {
+  test('once the holder has left the group: an in-sync or joining one leaves first', () => {
     const dead = { heardMsAgo: TIMINGS.heartbeatTimeoutMs, leased: false };
     const members = without(6, 3);
     expect(plan(MAP, 0, 6, { 3: dead }, [3])).toBeUndefined();
@@ -180,7 +180,7 @@ describe('the positions of a node that is gone', () => {
     expect(map.groups.every(({ holders }) => !holders.includes(node(3)))).toBe(true);
   });
 
-  test('come to the same nodes whether groups are planned at once or one after the other', () => {
+  test('go to the same nodes whether groups are planned together or sequentially', () => {
     let map = without3(WIDE);
     for (const { id } of WIDE.groups) {
       const command = plan(map, id, 7, DOWN, [3]);

@@ -20,7 +20,7 @@ test('an invalid field is refused by name', () => {
   expect(() => decodeUserCommand(bytes.with(7, 3))).toThrow('not a role');
 });
 
-test('what was read keeps nothing of the message that it came in', () => {
+test('decoded values do not retain the message buffer', () => {
   const message = new Uint8Array(10_000);
   const bytes = encodeUsers([user('ann', { prefixes: [Uint8Array.of(1)] })]);
   message.set(bytes, 5_000);

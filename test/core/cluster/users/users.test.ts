@@ -21,7 +21,7 @@ const removed = (users: Users, name: string): Users => applyUserCommand(users, p
 
 const ANN = user('ann');
 
-test('roles contain each other, and prefixes say which keys are meant', () => {
+test('roles are nested, and prefixes restrict keys', () => {
   const writer = user('app', { role: 'write', prefixes: [bytes('cart:'), bytes('u')] });
   expect(['read', 'write', 'admin'].map((role) => hasRole(writer, role as 'read'))).toEqual([true, true, false]);
   const keys = ['cart:7', 'cart:', 'cart', 'u', 'xu', ''];
@@ -47,7 +47,7 @@ describe('there is always an admin', () => {
     ]);
   });
 
-  test('so the last admin stays, unless it is the last user at all', () => {
+  test('so the last admin cannot be removed, unless it is the only user', () => {
     const users = changed([ANN], { name: 'app', role: 'write', password: replace });
     const refused = 'make another user an admin with a password first';
     expect(() => removed(users, 'ann')).toThrow(refused);
@@ -56,14 +56,14 @@ describe('there is always an admin', () => {
     expect(removed(removed(users, 'app'), 'ann')).toEqual([]);
   });
 
-  test('even where a command that was planned from other users is applied', () => {
+  test('even if a command planned from a different user list is applied', () => {
     const users = [ANN, user('app', { role: 'read' })];
     expect(applyUserCommand(users, { type: 'remove-user', name: 'ann' })).toBe(users);
   });
 });
 
 describe('a change', () => {
-  test('leaves what it does not name', () => {
+  test('preserves unspecified fields', () => {
     const before = user('app', { role: 'read', prefixes: [bytes('a')], passwords: [somePassword(5)] });
     const users = [ANN, before];
     expect(changed(users, { name: 'app', role: 'write' })[1]).toEqual({ ...before, role: 'write' });
@@ -73,7 +73,7 @@ describe('a change', () => {
     expect(changed(users, added)[1]?.passwords).toEqual([somePassword(5), replace.hash]);
   });
 
-  test('requires authentication for `default` with its first password, and only it can be without any', () => {
+  test('requires authentication for `default` once it has a password, and only it may have none', () => {
     const open = [ANN, user('default', { passwords: [], needsNoPassword: true })];
     expect(changed(open, { name: 'default', password: replace })[1]).toMatchObject({ needsNoPassword: false });
     expect(changed([ANN], { name: 'bob', role: 'read', password: none })[1]).toMatchObject({ needsNoPassword: false });
@@ -94,12 +94,12 @@ describe('a change', () => {
     const passwords = Array.from({ length: LIMITS.maxUserPasswords }, () => somePassword());
     const add: UserChange = { name: 'ann', password: { ...replace, type: 'add' } };
     expect(() => changed([user('ann', { passwords })], add)).toThrow('set one that replaces them');
-    const maxUsers = Array.from({ length: LIMITS.maxUsers }, (_, i) => user(`u${i}`));
-    expect(() => changed(maxUsers, { name: 'ann', role: 'read' })).toThrow('remove one first');
-    expect(changed(maxUsers, { name: 'u7', role: 'read' })).toHaveLength(LIMITS.maxUsers);
+    const allUsers = Array.from({ length: LIMITS.maxUsers }, (_, i) => user(`u${i}`));
+    expect(() => changed(allUsers, { name: 'ann', role: 'read' })).toThrow('remove one first');
+    expect(changed(allUsers, { name: 'u7', role: 'read' })).toHaveLength(LIMITS.maxUsers);
   });
 });
 
-test('a user who is not there cannot be removed', () => {
+test('an unknown user cannot be removed', () => {
   expect(() => removed([ANN], 'bob')).toThrow(expect.objectContaining({ code: 'NOT_FOUND' }) as Error);
 });

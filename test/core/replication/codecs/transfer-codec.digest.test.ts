@@ -7,7 +7,7 @@ const LISTINGS = [
   { number: 9, checksum: 0 },
 ];
 
-it('a digest says whether two lists name the same segments, in whatever order', () => {
+it('a digest shows whether two lists contain the same segments, in any order', () => {
   const digest = digestOfListings(LISTINGS);
   expect(digestOfListings([...LISTINGS].reverse())).toBe(digest);
   expect(digestOfListings(LISTINGS.slice(1))).not.toBe(digest);

@@ -135,7 +135,7 @@ describe('shards that a parity holder has kept', () => {
     expect(decided).toEqual([`0: ${listOf(0).length}`, `1: ${listOf(1).length}`]);
   });
 
-  it('are kept whole or not at all', () => {
+  it('are kept completely or not at all', () => {
     const released = firstOf(listOf(1)).number;
     const decided: (readonly number[])[] = [];
     kept.at(0).onList(listOf(0), (numbers) => decided.push(numbers));

@@ -94,7 +94,7 @@ class Collection {
   }
 }
 
-test.each(['whole', 'degraded'])('a %s collection keeps its fields in every layout, and leaves nothing', (state) => {
+test.each(['whole', 'degraded'])('a %s collection keeps its fields in every layout, and leaks nothing', (state) => {
   const layouts = new Set<string>();
   for (let seed = 1; seed <= runs(8); seed++) {
     const [collection, prng] = [new Collection(), new Prng(seed)];

@@ -42,7 +42,7 @@ const written = (work: () => unknown): number => {
 };
 
 describe('a change', () => {
-  test('of one field among ten thousand writes about what it writes among ten', () => {
+  test('of one field writes about as much with ten thousand fields as with ten', () => {
     fill(0, 10);
     const few = written(() => change({ type: 'set', fields: [fieldNamed(3, 'another value')] }));
     fill(10, 10_000);
@@ -96,14 +96,14 @@ describe('a transaction', () => {
   });
 });
 
-test('a hash that has lost most of its fields takes little memory, and is one record in the end', () => {
+test('a hash with most of its fields deleted uses little memory, and eventually is one record', () => {
   fill(0, 5_000);
   for (let i = 5; i < 5_000; i++) change({ type: 'remove', names: [fieldNamed(i).name] });
   expect(store.segmentStore.partition.index.size).toBe(1);
   expect([0, 1, 2, 3, 4, 5].map(get)).toEqual([0, 1, 2, 3, 4].map((i) => `value of ${i}`).concat([undefined as never]));
 });
 
-test('a delete or an overwrite leaves nothing of the largest hash', () => {
+test('a delete or an overwrite frees even the largest hash completely', () => {
   fill(0, 20_000);
   store.apply({ type: 'delete', key: KEY, condition: ALWAYS });
   expect(store.stats().bytesFor.live).toBe(0);

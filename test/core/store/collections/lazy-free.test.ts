@@ -142,7 +142,7 @@ describe('a large collection', () => {
     expect(records()).toBe(0);
   });
 
-  test('that is deleted frees memory at once in a full store', () => {
+  test('that is deleted frees memory immediately in a full store', () => {
     applyRules({ maxBytes: 4_000_000, policy: 'noeviction' });
     expect(() => fill('h', 10_000)).toThrow('no free memory');
     store.apply(deleting('h'));
@@ -173,7 +173,7 @@ describe('eviction', () => {
     settle();
   });
 
-  test('evicts those too when nothing else is left, each as a whole', () => {
+  test('evicts those too when nothing else is left, each in its entirety', () => {
     for (let i = 0; i < 100; i++) fill(`h${i}`, 100);
     const left = Array.from({ length: 100 }, (_, i) => countIntactFields(`h${i}`));
     expect(new Set(left)).toEqual(new Set([0, 100]));

@@ -51,45 +51,48 @@ const tagKinds: Record<string, (prng: Prng) => number> = {
 };
 
 describe('the hash index', () => {
-  it.each(Object.keys(tagKinds))('is the sorted list of its entries through growth and shrinking: %s tags', (kind) => {
-    fc.assert(
-      fc.property(fc.nat(), fc.integer({ min: 1, max: 3000 }), (seed, count) => {
-        const prng = new Prng(seed);
-        const index = new HashIndex();
-        const list = new ListIndex();
-        let nextLocation = 1;
-        const addOne = (): void => {
-          const tag = tagKinds[kind]?.(prng) ?? 0;
-          // Locations are any non-zero 32 bits, the sign bit included.
-          const location = Math.imul(nextLocation++, 0x9e3779b1);
-          index.insert(tag, location);
-          list.insert(tag, location);
-        };
-        for (let i = 0; i < count; i++) {
-          const draw = prng.below(10);
-          const victim = list.entries[prng.below(Math.max(1, list.entries.length))];
-          if (victim === undefined || draw < 7) addOne();
-          else if (draw < 9) {
-            index.remove(victim[0], victim[1]);
-            list.remove(victim[0], victim[1]);
-          } else {
-            const moved = Math.imul(nextLocation++, 0x9e3779b1);
-            index.replace(victim[0], victim[1], moved);
-            list.remove(victim[0], victim[1]);
-            list.insert(victim[0], moved);
+  it.each(Object.keys(tagKinds))(
+    'matches a sorted list of its entries while growing and shrinking: %s tags',
+    (kind) => {
+      fc.assert(
+        fc.property(fc.nat(), fc.integer({ min: 1, max: 3000 }), (seed, count) => {
+          const prng = new Prng(seed);
+          const index = new HashIndex();
+          const list = new ListIndex();
+          let nextLocation = 1;
+          const addOne = (): void => {
+            const tag = tagKinds[kind]?.(prng) ?? 0;
+            // Locations are any non-zero 32 bits, the sign bit included.
+            const location = Math.imul(nextLocation++, 0x9e3779b1);
+            index.insert(tag, location);
+            list.insert(tag, location);
+          };
+          for (let i = 0; i < count; i++) {
+            const draw = prng.below(10);
+            const victim = list.entries[prng.below(Math.max(1, list.entries.length))];
+            if (victim === undefined || draw < 7) addOne();
+            else if (draw < 9) {
+              index.remove(victim[0], victim[1]);
+              list.remove(victim[0], victim[1]);
+            } else {
+              const moved = Math.imul(nextLocation++, 0x9e3779b1);
+              index.replace(victim[0], victim[1], moved);
+              list.remove(victim[0], victim[1]);
+              list.insert(victim[0], moved);
+            }
           }
-        }
-        expect(listOf(index)).toEqual(list.sorted());
-        expect(index.size).toBe(list.entries.length);
-        for (const [tag] of list.entries.slice(0, 20)) {
-          const expected = list.entries.filter((entry) => entry[0] === tag).map((entry) => entry[1]);
-          expect(locationsOf(index, tag)).toEqual(expected.sort((a, b) => (a >>> 0) - (b >>> 0)));
-        }
-        expect(locationsOf(index, 0x55555555)).toEqual([]);
-      }),
-      { numRuns: runs(kind === 'uniform' ? 60 : 25) },
-    );
-  });
+          expect(listOf(index)).toEqual(list.sorted());
+          expect(index.size).toBe(list.entries.length);
+          for (const [tag] of list.entries.slice(0, 20)) {
+            const expected = list.entries.filter((entry) => entry[0] === tag).map((entry) => entry[1]);
+            expect(locationsOf(index, tag)).toEqual(expected.sort((a, b) => (a >>> 0) - (b >>> 0)));
+          }
+          expect(locationsOf(index, 0x55555555)).toEqual([]);
+        }),
+        { numRuns: runs(kind === 'uniform' ? 60 : 25) },
+      );
+    },
+  );
 
   it('seeks to the first entry at or after a tag', () => {
     fc.assert(

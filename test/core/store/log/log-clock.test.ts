@@ -94,7 +94,7 @@ describe('a store with a clock offset', () => {
     expect(store.read({ type: 'get', key }, store.timeMs)).toMatchObject({ value: null });
   });
 
-  test('deletes a key that gets a time in the past', () => {
+  test('deletes a key whose expiry time is set in the past', () => {
     expect(store.apply(set({ type: 'until', atMs: START_MS }))).toMatchObject({ applied: true, version: 0 });
   });
 

@@ -107,7 +107,7 @@ describe.each(stores)('a large value in a %s', (_, newStore) => {
     expect(valueOf(store, 'k')?.equals(Buffer.concat([Buffer.from('first'), value]))).toBe(true);
   });
 
-  test('that is dropped, by its leader or by the end of its term, leaves nothing, and cannot be finished', () => {
+  test('that is aborted, by its leader or by a term change, leaves no data and cannot be finished', () => {
     const store = newStore();
     for (const end of [(): unknown => store.apply({ type: 'drop', upload: 1 }), (): void => store.dropUploads()]) {
       store.apply(piece(1, 'k', value, 0, 400 * KIB));

@@ -76,7 +76,7 @@ describe('with lru, a step', () => {
     return store;
   }
 
-  it('spares what was read, though it fills the first segments, which are small', () => {
+  it('retains recently read values, although they fill the small first segments', () => {
     const store = filled((partition) => new Mirror(partition));
     const hot = Array.from({ length: 20 }, (_, i) => i);
     for (const i of hot) store.touch(key(i));

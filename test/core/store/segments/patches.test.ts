@@ -90,7 +90,7 @@ test('an append rewrites the whole string before cluster version 10, and then on
   expect(bytesEqual(read(keys, rangeOf(MIB - 1, -1)), bytes('\0xxx'))).toBe(true);
 });
 
-test('patched appends stay in force across a snapshot', () => {
+test('patched appends survive a snapshot', () => {
   const [[store], [restored]] = [setUp(), setUp()];
   store.limiter.hasSmallRecords = store.limiter.patchesAppends = true;
   restoreDecisionState(restored, decisionStateOf(store));
@@ -126,7 +126,7 @@ test('a transaction that would divide too many fragments is refused without effe
 });
 
 test.each(['noeviction', 'lru'] as const)(
-  'a string that outgrows the memory is never half written with %s',
+  'a string that exceeds the memory limit is never partially written with %s',
   (policy) => {
     const [store, keys] = setUp({ maxBytes: 200_000, policy });
     let model: Uint8Array = EMPTY_BYTES;

@@ -249,7 +249,7 @@ function countExpiring(store: SegmentStore): number {
   return refs.totalBytes();
 }
 
-describe('the segment store answers like a Map', () => {
+describe('the segment store behaves like a Map', () => {
   it('over random changes, expiry, a clock that jumps and ticks at any point', () => {
     check(() => smallStore(), 400);
   });

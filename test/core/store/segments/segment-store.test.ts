@@ -92,7 +92,7 @@ describe('keys and values at their limits', () => {
     expect(setting).toThrow(expect.objectContaining({ code: 'KEY_TOO_LARGE' }) as Error);
   });
 
-  it('a value of 64 MiB is read back whole, also in pinned parts', () => {
+  it('a value of 64 MiB is read back intact, also in pinned parts', () => {
     const store = standardStore();
     const value = patterned(LIMITS.maxValueBytes, 5);
     store.set(bytes('large'), value, 1, 0);
@@ -109,7 +109,7 @@ describe('keys and values at their limits', () => {
 });
 
 describe('time', () => {
-  it('does not run backwards: what has expired once stays expired', () => {
+  it('is monotonic: an expired key stays expired', () => {
     const store = smallStore();
     store.set(bytes('k'), bytes('v'), 1, 1000, 1500);
     expect(store.lookUp(bytes('k'), 1499)).toBe('hit');
@@ -142,7 +142,7 @@ describe('the memory limit', () => {
     }
   });
 
-  it('refuses a large value without a trace when it does not fit beside the others', () => {
+  it('rejects a large value that does not fit, without side effects', () => {
     const store = smallStore({ maxBytes: 200_000 });
     for (let i = 0; i < 100; i++) store.set(bytes(`key-${i}`), patterned(1000, i), i, 0);
     const live = store.partition.table.liveBytes;

@@ -71,7 +71,7 @@ describe('the slab pool', () => {
     expect(() => new SlabPool().allocate(size)).toThrow('a block size');
   });
 
-  it.each([4, 16, 64])('holds little more than is in use when that is little, in blocks of %i KiB', (sizeKib) => {
+  it.each([4, 16, 64])('has little overhead at low usage, with blocks of %i KiB', (sizeKib) => {
     const pool = new SlabPool();
     const blocks: Block[] = [];
     let maxTotalIdle = 0;

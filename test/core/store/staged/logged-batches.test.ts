@@ -75,7 +75,7 @@ test('a batch has the effect of one step, although keys expire and snapshots are
   }
 });
 
-test('a key that is evicted between two entries is whole or missing', async () => {
+test('a key that is evicted between two entries is either complete or missing', async () => {
   for (const seed of SEEDS) {
     const { prng, model, cache, pieces } = await prepare(seed);
     for (const write of cache.entriesOf(pieces)) {

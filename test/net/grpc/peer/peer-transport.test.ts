@@ -256,11 +256,11 @@ describe.each([
     expect(two.control.map(({ message }) => message)).toEqual(messages);
   });
 
-  test.each([1, 2])('in cluster version %i a heartbeat that cannot be read ends the connection', async (version) => {
+  test.each([1, 2])('in cluster version %i a malformed heartbeat closes the connection', async (version) => {
     const { one, two } = await connectedPair();
     one.clusterVersion = version;
     one.transport.sendControl(2, { type: 'heartbeat', heartbeat: { ...FULL_HEARTBEAT, nodeId: 'no id' as NodeId } });
-    await waitFor('it has ended', () => one.unreachable.includes(2));
+    await waitFor('the connection has closed', () => one.unreachable.includes(2));
     // Only the receiving end of a link logs the reason.
     expect(one.refusals).toEqual(newestVersion < 5 ? ['n2: unreadable message: not a node id'] : []);
     expect(two.control).toEqual([]);
@@ -279,7 +279,7 @@ describe.each([
     const [one, two] = [new Peer(1), new Peer(2)];
     two.refuses = new DcacheError('WRONG_CLUSTER', 'n1 belongs elsewhere');
     one.transport.setPeers([await two.listen()]);
-    await waitFor('it was tried three times', () => one.unreachable.length >= 3);
+    await waitFor('three attempts were made', () => one.unreachable.length >= 3);
     expect(one.refusals).toEqual(['n2: n1 belongs elsewhere']);
     expect(one.transport.connected().size).toBe(0);
 
@@ -287,7 +287,7 @@ describe.each([
     await connected(one);
   });
 
-  test('a peer that is no longer accepted learns that with its next message', async () => {
+  test('a peer that is no longer accepted is notified on its next message', async () => {
     const { one, two } = await connectedPair();
     one.transport.send([heartbeat(1)]);
     await waitFor('the first message has arrived', () => two.received.length === 1);
@@ -301,7 +301,7 @@ describe.each([
   test('a broken connection is reported, and restored when the peer is back', async () => {
     const { one, two, address } = await connectedPair();
     await two.stopListening();
-    await waitFor('it is noticed', () => one.unreachable.includes(2));
+    await waitFor('the disconnection is detected', () => one.unreachable.includes(2));
     expect(one.transport.connected().size).toBe(0);
 
     await two.listen(address.controlAddress);
@@ -328,7 +328,7 @@ describe.each([
     await connected(one);
   });
 
-  test('the handshakes of one incarnation cut only one backoff short', async () => {
+  test('the handshakes of one incarnation reset the backoff only once', async () => {
     const { one, two, local } = await connectedPeers();
     for (let i = 0; i < 5; i++) await two.transport.hello(local, 5_000);
     await waitFor('another attempt has failed', () => one.unreachable.length >= 2);
@@ -336,7 +336,7 @@ describe.each([
     expect(one.unreachable).toEqual([2, 2]);
   });
 
-  test('a refused handshake does not cut the backoff short', async () => {
+  test('a refused handshake does not reset the backoff', async () => {
     const { one, two, local, remote } = await connectedPeers();
     one.refuses = new DcacheError('NOT_A_MEMBER', 'n2 was removed');
     await two.listen(remote);
@@ -344,7 +344,7 @@ describe.each([
     expect([one.connections, one.unreachable.length]).toEqual([0, 1]);
   });
 
-  test('a peer that is taken off the list is not talked to any more', async () => {
+  test('a peer that is removed from the list is no longer contacted', async () => {
     const { one, two } = await connectedPair();
     one.transport.setPeers([]);
     one.transport.send([heartbeat(1)]);
@@ -353,7 +353,7 @@ describe.each([
     expect(one.unreachable).toEqual([]);
   });
 
-  test('a peer that has moved is connected to where it is now', async () => {
+  test('a peer that has moved is reconnected at its new address', async () => {
     const { one, address } = await connectedPair();
     const moved = new Peer(2);
     const now = await moved.listen();
@@ -361,7 +361,7 @@ describe.each([
     one.transport.setPeers([now]);
     await connected(one);
     one.transport.send([heartbeat(1)]);
-    await waitFor('it arrives there', () => moved.received.length === 1);
+    await waitFor('the message arrives at the new address', () => moved.received.length === 1);
   });
 
   test("a handshake returns the peer's identity", async () => {
@@ -385,7 +385,7 @@ describe.each([
     await expect(one.transport.hello(controlAddress, 2_000)).rejects.toMatchObject({ code: 'UNREACHABLE' });
   });
 
-  test('a join request is answered with where the leader is', async () => {
+  test("a join request returns the leader's address", async () => {
     const [one, two] = [new Peer(1), new Peer(2)];
     two.joinAnswer = { type: 'ask-leader', controlAddress: '10.0.0.1:7201' };
     const { controlAddress } = await two.listen();
@@ -394,7 +394,7 @@ describe.each([
     expect(two.joinsToReplace).toEqual([false, true]);
   });
 
-  test('a port in use is named, with the flag', async () => {
+  test('a port in use is reported, with its flag', async () => {
     const [one, two] = [new Peer(1), new Peer(2)];
     const { controlAddress } = await two.listen();
     await expect(one.listen(controlAddress)).rejects.toMatchObject({
@@ -404,7 +404,7 @@ describe.each([
   });
 });
 
-test.each([true, false])('links are used where they get through (%s), else streams', async (passesLinks) => {
+test.each([true, false])('links are used where they can connect (%s), otherwise streams', async (passesLinks) => {
   newestVersion = 5;
   const [one, two] = [new Peer(1, { initialDelayMs: 1, maxDelayMs: 4 }), new Peer(2)];
   const address = await two.listen();

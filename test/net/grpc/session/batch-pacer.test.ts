@@ -21,7 +21,7 @@ test('the first request is sent immediately, and so is one of another iteration 
   expect(pacer.maySend(1)).toBe(true);
 });
 
-test('fewer than are unanswered wait until as many are answered', () => {
+test('a batch smaller than the in-flight count waits for as many replies', () => {
   const batch = send(4);
   expect(pacer.maySend(2)).toBe(false);
   for (const number of batch.slice(0, 2)) pacer.onSettled(number);

@@ -27,7 +27,7 @@ test.each(['count', 'flush'] as const)('a %s of one partition round-trips, also 
   }
 });
 
-test('a page of one partition is asked for with the cursor of its store', () => {
+test('a page of one partition is requested with the cursor of its store', () => {
   const page = { prefix: Uint8Array.of(1), cursor: Uint8Array.of(2), limit: 5, withValues: true, partition: 3 };
   const bytes = KvRequest.encode({ ...ENVELOPE, request: writeRequest({ type: 'scan', ...page }) }).finish();
   expect(readRequest(KvRequest.decode(bytes).request)).toEqual({ type: 'scan', ...page });
@@ -66,7 +66,7 @@ test('a set cannot both keep and replace its time to live', () => {
   expect(() => readRequest({ $case: 'set', value })).toThrow('ttl_ms, ends_at_ms and keep_ttl are mutually exclusive');
 });
 
-test('a condition that is spelled out as false asks for nothing', () => {
+test('a condition that is explicitly false is ignored', () => {
   const key = Uint8Array.of(1);
   for (const $case of ['absent', 'present'] as const) {
     const value = { key, condition: { condition: { $case, value: false } } };

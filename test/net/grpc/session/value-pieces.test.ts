@@ -2,7 +2,7 @@ import { expect, test, vi } from 'vitest';
 import { LIMITS } from '../../../../src/base/limits.js';
 import { IncomingValues, OutgoingValues } from '../../../../src/net/grpc/session/value-pieces.js';
 
-test('a value arrives whole though some of its parts are empty, as buckets of a collection may be', () => {
+test('a value arrives intact although some parts are empty, as collection buckets may be', () => {
   const [outgoing, incoming, release] = [new OutgoingValues(), new IncomingValues(), vi.fn()];
   const parts = [[], [1, 2], [], [3], []].map((bytes) => Uint8Array.from(bytes));
   outgoing.announce(7, { parts, bytes: 3, release });

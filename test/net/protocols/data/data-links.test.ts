@@ -47,7 +47,7 @@ test('messages arrive once and in order', async () => {
   expect(b.received[499]).toEqual(append(500));
 });
 
-test('an entry arrives intact although its log has given its buffer back before the link has sent it', async () => {
+test('an entry arrives intact although the log released its buffer before it was sent', async () => {
   const { a, b } = await linkedPair();
   const bytes = a.buffers.take(5_000).fill(7);
   a.links.send(b.self.nodeId, append(1, bytes));
@@ -100,7 +100,7 @@ test('fast input leaves time in every event-loop iteration for other work', asyn
   expect(Math.max(...perIteration)).toBeLessThanOrEqual(2);
 });
 
-test('both directions between two nodes are connections of their own', async () => {
+test('each direction between two nodes has its own connection', async () => {
   const { a, b } = await linkedPair();
   a.links.setPeers([b.address]);
   await waitFor('n1 receives from n2', () => b.links.connectedTo(a.self.nodeId) === 11);
@@ -114,7 +114,7 @@ test('a peer that restarts is reached again under its new incarnation', async ()
   const { a, b } = await linkedPair();
   const { nodeId: id } = b.self;
   await b.links.close();
-  await waitFor('the loss is noticed', () => a.events.includes('disconnected n2/22'));
+  await waitFor('the disconnection is detected', () => a.events.includes('disconnected n2/22'));
   expect(a.links.connectedTo(id)).toBeUndefined();
   a.links.send(id, append(1));
   const restarted = await LinkPeer.open(linkSelf('n2', 23));
@@ -137,7 +137,7 @@ test('a peer that connects is dialled immediately, whatever the backoff', async 
   await waitFor('n1 receives from n2', () => b.links.connectedTo(a.self.nodeId) === 11);
 });
 
-test('a backoff is cut short once per incarnation, so that failing ends do not trigger each other', async () => {
+test('a backoff is reset once per incarnation, so that failing peers do not trigger each other', async () => {
   const [dead = 0] = await freePorts(1);
   // An attempt starts as the handshake is accepted, but fails later, so only the number of starts is exact.
   const dial = vi.spyOn(Link, 'dial');
@@ -153,7 +153,7 @@ test('a backoff is cut short once per incarnation, so that failing ends do not t
     b.links.setPeers([a.address]);
     await waitFor('n2 has sent its handshake', () => a.events.length > before);
     await b.links.close();
-    await waitFor('n2 is gone', () => a.events.length > before + 1);
+    await waitFor('n2 has disconnected', () => a.events.length > before + 1);
   };
   await handshake(22);
   expect(attempts()).toBe(2);
@@ -168,7 +168,7 @@ test('the reconnection of a restarted peer is reported, like its disconnection',
   const { a, b } = await linkedPair();
   const { dataAddress } = a.address;
   await a.links.close();
-  await waitFor('the loss is noticed', () => b.events.length === 2);
+  await waitFor('the disconnection is detected', () => b.events.length === 2);
   await LinkPeer.open(linkSelf('n1', 12), FAST, dataAddress);
   await waitFor('the new incarnation is connected', () => b.events.length === 3);
   expect(b.events).toEqual(['incoming n1/11', 'incoming n1/11', 'incoming n1/12']);
@@ -180,13 +180,13 @@ test('a second connection of a node replaces the first', async () => {
   a.links.send(b.self.nodeId, append(1));
   await waitFor('the message has arrived', () => b.received.length === 1);
   duplicate.links.setPeers([a.address]);
-  await waitFor('the first is gone', () => b.events.length === 3);
+  await waitFor('the first connection is closed', () => b.events.length === 3);
   b.links.setPeers([]);
   expect(a.events.slice(0, 3)).toEqual(['connected n2/22', 'disconnected n2/22', 'connected n2/23']);
   expect(b.events).toEqual(['incoming n1/11', 'messages n1/11', 'incoming n1/11']);
 });
 
-test('a peer that is not wanted any more is disconnected either way, others are not', async () => {
+test('a removed peer is disconnected in both directions, and others are not', async () => {
   const { a, b } = await linkedPair();
   const c = await LinkPeer.open(linkSelf('n3', 33));
   c.links.setPeers([a.address]);
@@ -210,7 +210,7 @@ test('a peer is reached at its new address', async () => {
   expect(b.events).toEqual(['incoming n1/11', 'incoming n1/11', 'incoming n1/12']);
 });
 
-test('what is sent without a connection is dropped', async () => {
+test('messages sent without a connection are dropped', async () => {
   const { a, b } = await linkedPair();
   const stranger = nodeId('n9');
   a.links.send(stranger, append(1));
@@ -251,7 +251,7 @@ test('after close the handler gets no calls, and the port is free', async () => 
   expect(next.links.port).toBe(port);
 });
 
-test('a port that is taken, or no address, is an error that says what to do', async () => {
+test('a port in use or an invalid address is an error with a remedy', async () => {
   const [port = 0] = await freePorts(1);
   const listen = `127.0.0.1:${port}`;
   await LinkPeer.open(linkSelf('n1'), FAST, listen);

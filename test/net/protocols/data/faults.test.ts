@@ -57,7 +57,7 @@ async function identified(a: LinkPeer): Promise<RawConnection> {
   return connection;
 }
 
-describe('wrong bytes', () => {
+describe('corrupt input', () => {
   test.each<[string, Uint8Array | string, string]>([
     ['of a port scanner', 'GET / HTTP/1.1\r\nHost: localhost\r\n\r\n', 'garbage'],
     ['of a frame larger than a handshake', frameOf(append(1, new Uint8Array(5_000))), 'oversize'],
@@ -67,32 +67,32 @@ describe('wrong bytes', () => {
     const a = await LinkPeer.open(linkSelf('n1'));
     const connection = RawConnection.dial(a.address);
     connection.socket.write(bytes);
-    await waitFor('the connection ends', () => connection.closed);
+    await waitFor('the connection closes', () => connection.closed);
     expect(a.counted('dataLinkFaults')).toEqual({ [reason]: 1 });
     expect(a.warnings).toHaveLength(1);
     expect(a.events).toEqual([]);
   });
 
-  test('every flipped bit of a frame is noticed, and nothing of the frame is handed on', async () => {
+  test('every flipped bit of a frame is detected, and none of the frame is delivered', async () => {
     const a = await LinkPeer.open(linkSelf('n1'), { ...FAST, maxDelayMs: FAST.initialDelayMs });
     const nodeIdentity = await FakeSender.open(a);
     const bits = frameOf(append(1)).length * 8;
     for (let bit = 0; bit < bits; bit += 13) {
       const connection = await nodeIdentity.next();
       connection.socket.write(withFlippedBit(frameOf(append(1)), bit));
-      await waitFor(`the connection ends for bit ${bit}`, () => connection.closed);
+      await waitFor(`the connection closes for bit ${bit}`, () => connection.closed);
     }
     expect(a.received).toEqual([]);
   });
 
-  test('frames before the corrupt one count, and the peer reconnects', async () => {
+  test('frames before the corrupt one are delivered, and the peer reconnects', async () => {
     const a = await LinkPeer.open(linkSelf('n1'));
     const nodeIdentity = await FakeSender.open(a);
     const connection = await nodeIdentity.next();
     connection.socket.write(frameOf(append(1)));
     await waitFor('it has arrived', () => a.received.length === 1);
     connection.socket.write(withFlippedBit(frameOf(append(2)), 200));
-    await waitFor('the connection ends', () => connection.closed);
+    await waitFor('the connection closes', () => connection.closed);
     const again = await nodeIdentity.next();
     again.socket.write(frameOf(append(3)));
     await waitFor('it has arrived', () => a.received.length === 2);
@@ -106,13 +106,13 @@ describe('wrong bytes', () => {
     ]);
   });
 
-  test('a second handshake, and a frame whose messages cannot be read, are faults', async () => {
+  test('a second handshake and a frame with malformed messages are protocol errors', async () => {
     const a = await LinkPeer.open(linkSelf('n1'));
     const nodeIdentity = await FakeSender.open(a);
     for (const frame of [handshakeFrame(linkSelf('n2', 22), N1), emptyFrame('messages')]) {
       const connection = await nodeIdentity.next();
       connection.socket.write(frame);
-      await waitFor('the connection ends', () => connection.closed);
+      await waitFor('the connection closes', () => connection.closed);
     }
     expect(a.counted('dataLinkFaults')).toEqual({ malformed: 2 });
   });
@@ -122,7 +122,7 @@ describe('wrong bytes', () => {
     for (const frame of [handshakeFrame(linkSelf('n2', 22), N1), frameOf(append(1))]) {
       const connection = await identified(a);
       connection.socket.write(frame);
-      await waitFor('the connection ends', () => connection.closed);
+      await waitFor('the connection closes', () => connection.closed);
     }
     expect(a.counted('dataLinkFaults')).toEqual({ malformed: 2 });
     expect(a.received).toEqual([]);
@@ -133,20 +133,20 @@ describe('wrong bytes', () => {
     for (let i = 0; i < 5; i++) {
       const connection = RawConnection.dial(a.address);
       connection.socket.write('not a frame, but long enough for one');
-      await waitFor('the connection ends', () => connection.closed);
+      await waitFor('the connection closes', () => connection.closed);
     }
     expect(a.counted('dataLinkFaults')).toEqual({ garbage: 5 });
     expect(a.warnings).toEqual(['a data link was dropped: the received data is not a data link frame']);
   });
 });
 
-describe('silence', () => {
+describe('unresponsive peers', () => {
   const QUICK = { ...FAST, keepaliveMs: 10 };
 
   test('an unknown peer that sends nothing is disconnected', async () => {
     const a = await LinkPeer.open(linkSelf('n1'), { ...QUICK, handshakeMs: 60 });
     const connection = RawConnection.dial(a.address);
-    await waitFor('the connection ends', () => connection.closed);
+    await waitFor('the connection closes', () => connection.closed);
     expect(a.counted('dataLinkFaults')).toEqual({ silent: 1 });
   });
 
@@ -189,11 +189,11 @@ describe('silence', () => {
     const a = await LinkPeer.open(linkSelf('n1'), QUICK);
     const b = await LinkPeer.open(linkSelf('n2', 22), QUICK);
     a.links.setPeers([b.address]);
-    await waitFor('they are linked', () => a.events.length > 0);
+    await waitFor('the link is established', () => a.events.length > 0);
     const probe = await identifiedProbe(b);
-    await waitFor('a silent connection was closed meanwhile, and another after it', () => probe.closed);
+    await waitFor('two idle connections were closed in succession', () => probe.closed);
     const second = await identifiedProbe(b);
-    await waitFor('the second as well', () => second.closed);
+    await waitFor('the second connection is closed as well', () => second.closed);
     expect(a.events).toEqual(['incoming n2/22']);
   });
 
@@ -227,7 +227,7 @@ describe('a peer that does not read', () => {
     return largest;
   }
 
-  test('what waits for it is counted and bounded; then the connection is reset, and may be made again', async () => {
+  test('its backlog is counted and bounded; then the connection is reset, and may reconnect', async () => {
     const a = await LinkPeer.open(linkSelf('n1'));
     await stalledPeer(a);
     const largest = await sendUntilDropped(a);
@@ -240,7 +240,7 @@ describe('a peer that does not read', () => {
     expect(a.counted('dataLinkFaults')).toEqual({ backlog: 1 });
   });
 
-  test('it does not hold up other peers', async () => {
+  test('it does not block other peers', async () => {
     const a = await LinkPeer.open(linkSelf('n1'));
     const c = await LinkPeer.open(linkSelf('n3', 33));
     await stalledPeer(a);
@@ -262,7 +262,7 @@ describe('a peer that does not read', () => {
     b.socket.resume();
     await waitFor('nothing waits', () => a.links.backlogBytes(N2) === 0);
     const bytes = () => b.frames.reduce((sum, { payload }) => sum + payload.length, 0);
-    await waitFor('all has arrived', () => bytes() >= 30 * PIECE.length);
+    await waitFor('all data has arrived', () => bytes() >= 30 * PIECE.length);
     expect(a.events).toEqual(['connected n2/22']);
   });
 });

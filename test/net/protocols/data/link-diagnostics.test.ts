@@ -23,13 +23,13 @@ test('a subject is logged once a minute, and the next line has the number of sup
   ]);
 });
 
-test('one subject does not silence another', () => {
+test('one subject does not suppress another', () => {
   const { logger, record } = recordAt({ nowMs: 0 });
   for (const subject of ['n1', 'n2', 'n1']) record.warn(subject, { subject }, 'bad');
   expect(logger.records.map(({ fields }) => fields['subject'])).toEqual(['n1', 'n2']);
 });
 
-test('ever new subjects cost a bounded number of lines', () => {
+test('unlimited distinct subjects produce a bounded number of lines', () => {
   const { logger, record } = recordAt({ nowMs: 0 });
   for (let i = 0; i < 10_000; i++) record.warn(`stranger ${i}`, {}, 'bad');
   expect(logger.records.length).toBeLessThanOrEqual(2 * LIMITS.maxNodes + 1);

@@ -12,11 +12,11 @@ test.each<[string, LinkSelf, string, RegExp]>([
   ['of another cluster', linkSelf('n2', 1, { clusterId: 'd2'.repeat(16) }), 'cluster', /n1 to cluster c1/],
   ['of another code', linkSelf('n2', 1, { k: 2 }), 'code', /n2 uses the code 2\+2, n1 3\+2/],
   ['that is another node', linkSelf('n3'), 'node', /n1 expects n2, but this is n3/],
-])('a node %s refuses, and both ends say why, once', async (_, self, reason, message) => {
+])('a node %s refuses, and both ends log the reason once', async (_, self, reason, message) => {
   const a = await LinkPeer.open(linkSelf('n1'));
   const b = await LinkPeer.open(self);
   a.links.setPeers([{ ...b.address, nodeId: nodeId('n2') }]);
-  await waitFor('it is tried again and again', () => (a.counted('dataLinkRefusals')[reason] ?? 0) >= 3);
+  await waitFor('the connection is retried repeatedly', () => (a.counted('dataLinkRefusals')[reason] ?? 0) >= 3);
   expect(b.counted('dataLinkRefusals')[reason]).toBeGreaterThanOrEqual(3);
   for (const { warnings, events } of [a, b]) {
     expect(warnings).toEqual([expect.stringMatching(message)]);
@@ -30,7 +30,7 @@ test('a refusal does not disturb other links', async () => {
   const stranger = await LinkPeer.open(linkSelf('n3', 1, { clusterId: 'd2'.repeat(16) }));
   a.links.setPeers([b.address, stranger.address]);
   stranger.links.setPeers([a.address, b.address]);
-  await waitFor('the stranger was refused often', () => (b.counted('dataLinkRefusals')['cluster'] ?? 0) >= 5);
+  await waitFor('the unknown peer was refused repeatedly', () => (b.counted('dataLinkRefusals')['cluster'] ?? 0) >= 5);
   expect(b.links.connectedTo(a.self.nodeId)).toBe(1);
   expect(a.events).toEqual(['incoming n2/22']);
   expect(b.events).toEqual(['connected n1/1']);
@@ -43,7 +43,7 @@ test('a node without a cluster refuses silently, and links once it is founded', 
   a.links.setPeers([b.address]);
   await waitFor('it is refused twice', () => (a.counted('dataLinkRefusals')['not-founded'] ?? 0) >= 2);
   clusterId = CLUSTER;
-  await waitFor('they are linked', () => b.links.connectedTo(a.self.nodeId) === 1);
+  await waitFor('the link is established', () => b.links.connectedTo(a.self.nodeId) === 1);
   expect([...a.warnings, ...b.warnings]).toEqual([]);
 });
 
@@ -63,7 +63,7 @@ function withNextVersion(frame: Uint8Array): Uint8Array {
   return frame;
 }
 
-test('a node with another protocol version gets a refusal that says so', async () => {
+test('a node with another protocol version is refused with that reason', async () => {
   const a = await LinkPeer.open(linkSelf('n1'));
   const later = RawConnection.dial(a.address);
   later.socket.write(withNextVersion(handshakeFrame(linkSelf('n2'), nodeId('n1'))));
@@ -85,16 +85,16 @@ test('a refusal by another version is understood', async () => {
   const refusal = { reason: 'version', message: 'n2 speaks version 3' } as const;
   const later = await RawServer.open((connection) => connection.socket.write(withNextVersion(refusalFrame(refusal))));
   a.links.setPeers([later.peer('n2')]);
-  await waitFor('it is noted', () => a.counted('dataLinkRefusals')['version'] !== undefined);
+  await waitFor('the fault is recorded', () => a.counted('dataLinkRefusals')['version'] !== undefined);
   expect(a.warnings).toEqual(['a data link was refused: n2 speaks version 3']);
 });
 
-test('an invalid handshake is a fault', async () => {
+test('an invalid handshake is a protocol error', async () => {
   const a = await LinkPeer.open(linkSelf('n1'));
   const connection = RawConnection.dial(a.address);
   const frame = new Uint8Array(16 + 8);
   sealFrame('greeting', frame);
   connection.socket.write(frame);
-  await waitFor('the connection ends', () => connection.closed);
+  await waitFor('the connection closes', () => connection.closed);
   expect(a.counted('dataLinkFaults')).toEqual({ malformed: 1 });
 });

@@ -56,7 +56,7 @@ async function dial(credentials: ClientCredentials = {}, clusterId = CLUSTER): P
     askBySession: () => expect.unreachable(),
     onOver: (how) => (end = how),
   });
-  await waitFor('it is open, or has closed', () => link?.isReady === true || end !== undefined);
+  await waitFor('the link is open or has closed', () => link?.isReady === true || end !== undefined);
   return end ?? link ?? expect.unreachable();
 }
 
@@ -83,7 +83,7 @@ test('a user logs in only with its password, and must reconnect when that is rem
   await expect(ask(link, GET)).rejects.toMatchObject({ code: 'SHUTTING_DOWN' });
 });
 
-test('a client of another cluster gets a refusal that says so', async () => {
+test('a client of another cluster is refused with that reason', async () => {
   expect(await dial({}, 'd'.repeat(32))).toMatchObject({ type: 'refused' });
 });
 

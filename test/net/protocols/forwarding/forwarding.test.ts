@@ -57,7 +57,7 @@ async function linked(): Promise<{
 }
 
 describe('a forwarding link', () => {
-  test('carries requests there in order, and replies back in whatever order they are ready', async () => {
+  test('carries requests in order, and replies in any completion order', async () => {
     const { node, ask } = await linked();
     const replies = Array.from({ length: 3_000 }, (_, index) => ask(setTo(index % 256), 7_000));
     await arrive(node, 3_000);
@@ -69,7 +69,7 @@ describe('a forwarding link', () => {
     expect(await Promise.all(replies)).toEqual(replies.map((_, index) => ({ ...DONE, version: index + 1 })));
   });
 
-  test('leaves values of answers as they are, whatever is answered later', async () => {
+  test('does not let later replies overwrite the values of earlier ones', async () => {
     const { node, ask } = await linked();
     const value = (index: number): Uint8Array => Buffer.alloc(20, 65 + index).subarray();
     const requests: KvRequest = { type: 'transaction', key, unchanged: [], requests: [GET] };
@@ -126,8 +126,8 @@ describe('a forwarding link', () => {
   });
 });
 
-describe('a request whose time runs out', () => {
-  test('is unknown if it is a write, and its late answer is not taken for another', async () => {
+describe('a request that times out', () => {
+  test('has an unknown outcome if it is a write, and its late reply is not mistaken for another', async () => {
     const { sender, node, ask } = await linked();
     const failure = failureOf(ask(SET));
     await arrive(node, 1);
@@ -142,7 +142,7 @@ describe('a request whose time runs out', () => {
 });
 
 describe('when the link breaks', () => {
-  test('a write that was written is unknown, a read and what has not been written are not done', async () => {
+  test('a sent write has an unknown outcome; reads and unsent writes are not applied', async () => {
     const { node, ask } = await linked();
     const replies = Array.from({ length: LIMITS.maxForwardsInFlight + 5 }, (_, index) =>
       failureOf(ask(index === 0 ? GET : SET)),
@@ -156,7 +156,7 @@ describe('when the link breaks', () => {
     expect(node.received).toHaveLength(LIMITS.maxForwardsInFlight);
   });
 
-  test('requests go over the session, and after a while over a link again', async () => {
+  test('requests fall back to the session, and later return to a link', async () => {
     const { sender, node } = await linked();
     node.answer = () => DONE;
     const before = [sender.by('session'), sender.by('link')] as const;
@@ -170,7 +170,7 @@ describe('when the link breaks', () => {
     for (const reply of await Promise.all(replies)) expect(reply).toEqual(DONE);
   });
 
-  test('by its own closing, what has not been written is definitely not done', async () => {
+  test('because it is closed locally, unsent requests are definitely not applied', async () => {
     const { sender, ask } = await linked();
     const failure = failureOf(ask(SET));
     sender.forwarder.close();
@@ -178,7 +178,7 @@ describe('when the link breaks', () => {
   });
 });
 
-describe('no link is made', () => {
+describe('no link is established', () => {
   test('to a node that does not announce support for it, like older ones', async () => {
     const node = await TargetNode.open(linkSelf('n2'), 'nothing');
     node.answer = () => DONE;
@@ -208,7 +208,7 @@ describe('no link is made', () => {
 });
 
 describe('a node that stops', () => {
-  test('answers what it has accepted, and says of the rest that it is definitely not done', async () => {
+  test('answers accepted requests, and reports the rest as definitely not applied', async () => {
     const { sender, node } = await linked();
     const outcomes: Promise<unknown>[] = [];
     const isOver = { ofLink: false };
@@ -232,13 +232,13 @@ describe('a node that stops', () => {
     expect(results.filter((result) => (result as { version?: number }).version === 2)).toHaveLength(accepted);
   });
 
-  test('does not wait for links on which nothing is asked', async () => {
+  test('does not wait for idle links', async () => {
     const { node } = await linked();
     await beforeTimeout('the server has closed', node.forwardingServer.close(LONG_TIMEOUT_MS));
   });
 });
 
-describe('a misbehaving end', () => {
+describe('a misbehaving peer', () => {
   /** Completes the handshake as n2, and then stays silent. */
   async function stalledNode(): Promise<{ raw: RawServer; node: TargetNode }> {
     const raw = await RawServer.open((connection) => {
@@ -250,7 +250,7 @@ describe('a misbehaving end', () => {
     return { raw, node };
   }
 
-  test('is noticed when it is silent', async () => {
+  test('is detected when it is unresponsive', async () => {
     const { node } = await stalledNode();
     const sender = new ForwardingNode(linkSelf('n1'), 20);
     const failures: Promise<unknown>[] = [];
@@ -265,7 +265,7 @@ describe('a misbehaving end', () => {
     });
   });
 
-  test('has requests refused as not done when too many bytes wait for it', async () => {
+  test('has requests rejected as not applied when its backlog is too large', async () => {
     const { node } = await stalledNode();
     const sender = new ForwardingNode(linkSelf('n1'), 60_000);
     await waitFor('a request has gone over the link', () => {

@@ -20,7 +20,7 @@ function roundTrip(requests: readonly FramedRequest[]): FramedRequest[] {
   return requestsIn(frames.take().subarray(FRAME_HEADER_BYTES));
 }
 
-test('requests of all kinds come out of a frame as they went in', () => {
+test('requests of all kinds round-trip through a frame', () => {
   fc.assert(
     fc.property(fc.array(someAskedRequest, { maxLength: 5 }), (requests) => {
       expect(roundTrip(requests)).toEqual(requests);
@@ -28,7 +28,7 @@ test('requests of all kinds come out of a frame as they went in', () => {
   );
 });
 
-test('answers of all kinds, errors included, come out of a frame as they went in', () => {
+test('replies of all kinds, including errors, round-trip through a frame', () => {
   fc.assert(
     fc.property(fc.array(someAnswer, { maxLength: 5 }), (answers) => {
       const frames = new FrameWriter('answers');
@@ -39,13 +39,13 @@ test('answers of all kinds, errors included, come out of a frame as they went in
   );
 });
 
-test('an answer that holds bytes says so, or the memory under them would be used again', () => {
+test('a reply that references bytes is flagged, so that their buffer is not reused', () => {
   const holdsBytes = (part: unknown): boolean =>
     part instanceof Uint8Array || (typeof part === 'object' && part !== null && Object.values(part).some(holdsBytes));
   fc.assert(fc.property(someAnswer, (answer) => hasBytes(answer) || !holdsBytes(answer)));
 });
 
-test('an error brings its code and message', () => {
+test('an error keeps its code and message', () => {
   const frames = new FrameWriter('answers');
   const error = new DcacheError('STORE_FULL', 'the memory cap is reached: größer');
   frames.addAnswer(7, { type: 'failed', error });
@@ -56,7 +56,7 @@ test('an error brings its code and message', () => {
   ]);
 });
 
-test('one writer makes frame after frame, and none changes an earlier one', () => {
+test('one writer produces successive frames without modifying earlier ones', () => {
   const frames = new FrameWriter('answers');
   const values = [10, 100_000, 20, 3_000].map((bytes, index) => new Uint8Array(bytes).fill(index));
   const made = values.map((value) => {
@@ -67,7 +67,7 @@ test('one writer makes frame after frame, and none changes an earlier one', () =
   expect(read).toEqual(values.map((value): Answer => ({ type: 'get', value, version: 1 })));
 });
 
-test('the largest requests and answers that go over a link fit a frame that has nearly been full', () => {
+test('the largest requests and replies of a link fit into a nearly full frame', () => {
   const key = new Uint8Array(LIMITS.maxKeyBytes);
   const value = new Uint8Array(LIMITS.largeValueBytes);
   const frames = new FrameWriter('answers');
@@ -80,13 +80,13 @@ test('the largest requests and answers that go over a link fit a frame that has 
   expect(frames.take().length).toBeLessThanOrEqual(KV_LINK_LIMITS.maxPayloadBytes);
 });
 
-describe('a frame that no node would have written', () => {
+describe('a malformed frame', () => {
   test.each<[string, number[]]>([
     ['an unknown kind', [1, 5, 99, 0]],
     ['unknown flags', [1, 5, 2, 128, 1, 1, 1, 1]],
     ['bytes behind its end', [0, 0, 0, 0, 0, 0, 0, 1]],
     ['no end', [1, 5, 1, 1, 7]],
-  ])('is a fault: %s', (_, bytes) => {
+  ])('is a protocol error: %s', (_, bytes) => {
     expect(() => requestsIn(Uint8Array.from(bytes))).toThrow(LinkFault);
   });
 });

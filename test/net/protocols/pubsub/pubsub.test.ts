@@ -70,7 +70,7 @@ async function listen(node: FakeNode, subject: Subject = 'channel', name = CHANN
   return received;
 }
 
-test('a subscriber at any node receives what is published at any other, in order, and is counted', async () => {
+test('a subscriber on any node receives messages published on any other, in order, and is counted', async () => {
   const { start } = await cluster(3);
   const [a, b, c] = [await start(0), await start(1), await start(2)];
   const named = await listen(b);
@@ -126,7 +126,7 @@ test('a client that has unsubscribed receives nothing more', async () => {
   expect(received.texts).toEqual(['1']);
 });
 
-test('a message of many megabytes arrives whole', async () => {
+test('a message of many megabytes arrives intact', async () => {
   const { start } = await cluster(2);
   const [a, b] = [await start(0), await start(1)];
   let bytes = 0;

@@ -94,7 +94,7 @@ describe('a database file', () => {
     expect(message).toContain('remove it so that this node rejoins');
   });
 
-  test('with any page or bit damaged is refused or still intact, and never kills the process', async () => {
+  test('with any page or bit corrupted is rejected or still intact, and never crashes the process', async () => {
     const { stdout } = await promisify(execFile)(process.execPath, [fuzz, folder, '150', '1']);
     const outcomes = stdout.trim().split('\n');
     expect(outcomes).toHaveLength(150);
@@ -166,7 +166,7 @@ describe('a database', () => {
   });
 });
 
-describe('a folder', () => {
+describe('a directory', () => {
   test('that is already open in this process is refused', async () => {
     const { close } = await openRaftLog({ folder, maxTailBytes, journalBytes });
     await expect(openRaftLog({ folder, maxTailBytes, journalBytes })).rejects.toMatchObject({ code: 'NODE_ID_IN_USE' });
@@ -181,7 +181,7 @@ describe('a folder', () => {
     await expect(openRaftLog({ folder, maxTailBytes, journalBytes })).rejects.toMatchObject({ code: 'CONFIG_INVALID' });
   });
 
-  test('loses what was left of a creation that was cut short', async () => {
+  test('is cleared of the remains of an interrupted creation', async () => {
     mkdirSync(join(folder, 'log-unfinished-abc'));
     const { close } = await openRaftLog({ folder, maxTailBytes, journalBytes });
     await close();

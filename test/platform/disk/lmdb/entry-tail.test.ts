@@ -52,7 +52,7 @@ test('holds the newest entries that fit its bound, whatever is appended, replace
   );
 });
 
-test('keeps its last entry even when that alone passes the bound', () => {
+test('keeps its last entry even if that alone exceeds the bound', () => {
   const tail = new EntryTail(10);
   const large = entry(1, 1, 1_000);
   tail.push(large);

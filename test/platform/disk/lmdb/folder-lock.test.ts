@@ -45,7 +45,7 @@ test('the claims of dead processes, and of another one with the same pid, are re
   expect(readdirSync(folder)).toEqual([]);
 });
 
-test('a folder is refused while a live process holds it, whatever the order of the nonces', async () => {
+test('a directory is refused while a live process holds it, whatever the order of the nonces', async () => {
   for (const nonce of [first, last]) {
     const name = claimOf(process.ppid, nonce, 'holds');
     await expect(lockDir(folder)).rejects.toMatchObject({
@@ -57,7 +57,7 @@ test('a folder is refused while a live process holds it, whatever the order of t
   }
 });
 
-test('of two that have just put their claims, the first by nonce gets the folder when the other has withdrawn', async () => {
+test('of two simultaneous claims, the first by nonce gets the directory once the other is withdrawn', async () => {
   claimOf(process.ppid, first);
   await expect(lockDir(folder)).rejects.toMatchObject({ code: 'NODE_ID_IN_USE' });
   rmSync(join(folder, readdirSync(folder)[0] ?? ''));
@@ -71,7 +71,7 @@ test('of two that have just put their claims, the first by nonce gets the folder
   (await claim)();
 });
 
-test('nothing in a folder that is held is opened: that alone may damage what its process writes', async () => {
+test("no file in a locked directory is opened, since that alone may corrupt its owner's writes", async () => {
   claimOf(process.ppid, first, 'holds');
   mkdirSync(join(folder, 'log'));
   writeFileSync(join(folder, 'log', 'data.mdb'), 'not a database');
@@ -80,7 +80,7 @@ test('nothing in a folder that is held is opened: that alone may damage what its
   expect(readdirSync(join(folder, 'log'))).toEqual(['data.mdb']);
 });
 
-test('a claim that cannot be taken back is a typed error of closing, and does not keep this thread out', async () => {
+test('a claim that cannot be released is a typed error on close, and does not lock this thread out', async () => {
   const options = { folder, maxTailBytes: 0, journalBytes: 4_096 };
   const { close } = await openRaftLog(options);
   const claim = join(folder, readdirSync(folder).find((name) => name.startsWith('claim-')) ?? '');
@@ -104,10 +104,10 @@ test('two claims of one process are distinguished', async () => {
 });
 
 // Other systems have no thread IDs that another process can look up.
-test('what another thread of this process holds is refused until that thread is dead', NEEDS_LINUX, async () => {
+test('a directory held by another thread of this process is refused until that thread exits', NEEDS_LINUX, async () => {
   requireBuild();
   const module = new URL('../../../../dist/platform/disk/lmdb/folder-lock.js', import.meta.url).href;
-  const source = `import('${module}').then(({ claimFolder }) => claimFolder(${JSON.stringify(folder)}))
+  const source = `import('${module}').then(({ lockDir }) => lockDir(${JSON.stringify(folder)}))
       .then(() => require('node:worker_threads').parentPort.on('message', () => {}).postMessage('holds'))`;
   const other = new Worker(source, { eval: true });
   expect(await once(other, 'message')).toEqual(['holds']);

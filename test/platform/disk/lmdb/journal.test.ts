@@ -65,7 +65,7 @@ test('appended entries survive although they never reached the database', async 
   await close();
 });
 
-test('entries that were replaced do not come back', async () => {
+test('replaced entries do not reappear', async () => {
   append(running.log, 1, 9);
   running.log.append(batch({ hardState: { term: 3, vote: 0, commit: 0 }, entries: entriesOf(3, 5, 3, 10) }));
   const { log, close } = await reopen('died');
@@ -74,7 +74,7 @@ test('entries that were replaced do not come back', async () => {
   await close();
 });
 
-test('entries of the database that the journal replaces do not come back', async () => {
+test('database entries that the journal replaces do not reappear', async () => {
   append(running.log, 1, 9);
   running.log.compact(0);
   append(running.log, 9, 12);
@@ -88,14 +88,14 @@ test('entries of the database that the journal replaces do not come back', async
   await close();
 });
 
-test('a full journal goes into the database, and a batch too large for it goes there at once', async () => {
+test('a full journal is flushed to the database, and an oversized batch is written there directly', async () => {
   for (let index = 1; index < 100; index++) append(running.log, index, index + 1);
   append(running.log, 100, 101, 0, 50_000);
   append(running.log, 101, 103);
   expect(await lastAfter('died')).toBe(102);
 });
 
-describe('a frame that was being written when the machine died', () => {
+describe('a frame that was torn by a machine crash', () => {
   test('is dropped, whatever part of it had reached the disk; those before it stay', async () => {
     append(running.log, 1, 3);
     const first = readFileSync(journalOf(pathOf('running')));
@@ -112,7 +112,7 @@ describe('a frame that was being written when the machine died', () => {
     }
   });
 
-  test('leaves nothing behind for the frames of the next process', async () => {
+  test('leaves no remains that affect the frames of the next process', async () => {
     append(running.log, 1, 8);
     const { log, close } = await reopen('died', (journal) => journal.fill(0, 40, 60));
     expect(log.lastIndex()).toBe(0);
@@ -124,7 +124,7 @@ describe('a frame that was being written when the machine died', () => {
   });
 });
 
-test('frames of an ended round count for nothing', async () => {
+test('frames of a finished round are ignored', async () => {
   append(running.log, 1, 8);
   copyFileSync(journalOf(pathOf('running')), pathOf('old-journal'));
   running.log.append(batch({ hardState: { term: 5, vote: 0, commit: 0 }, entries: entriesOf(2, 3, 5, 50_000) }));
@@ -132,14 +132,14 @@ test('frames of an ended round count for nothing', async () => {
   expect(await lastAfter('died', (journal) => journal.set(old))).toBe(2);
 });
 
-describe('a folder is refused', () => {
+describe('a directory is refused', () => {
   const refusal = async (name: string, change?: (journal: Buffer) => void): Promise<unknown> =>
     reopen(name, change).then(
       ({ close }) => close(),
       (error: unknown) => error,
     );
 
-  test('when a frame is damaged before one that was written later', async () => {
+  test('when a corrupt frame precedes one that was written later', async () => {
     append(running.log, 1, 3);
     append(running.log, 3, 5);
     append(running.log, 5, 6);
@@ -149,7 +149,7 @@ describe('a folder is refused', () => {
     }
   });
 
-  test('when it has no journal, or only a part of it', async () => {
+  test('when its journal is missing or truncated', async () => {
     await running.close();
     const folder = pathOf('running');
     const refused = async (why: string): Promise<void> =>

@@ -42,14 +42,14 @@ async function lastIndexOnDisk(): Promise<number> {
   return last;
 }
 
-test('a clean stop hands the folder back', async () => {
+test('a clean stop releases the directory', async () => {
   const actor = await start();
   await expect(actor.ref.append(10)).resolves.toBe(10);
   await actor.stop();
   await expect(lastIndexOnDisk()).resolves.toBe(10);
 });
 
-test('an actor finds what one that has failed before it made durable', async () => {
+test('an actor recovers the durable writes of its failed predecessor', async () => {
   for (const last of [10, 20, 30]) {
     const actor = await start();
     await expect(actor.ref.append(10)).resolves.toBe(last);
@@ -59,7 +59,7 @@ test('an actor finds what one that has failed before it made durable', async () 
   await expect(lastIndexOnDisk()).resolves.toBe(30);
 });
 
-test('a corrupt folder is reported by the start, with its code', async () => {
+test('a corrupt directory is reported at startup, with its code', async () => {
   await (await start()).stop();
   writeFileSync(join(folder, 'log', 'data.mdb'), 'not a database');
   await expect(start()).rejects.toMatchObject({ code: 'DATA_CORRUPT' });

@@ -63,7 +63,7 @@ test('everything that was reported durable survives repeated kill -9 in the midd
   }
 });
 
-test('a folder held by a live process is refused, with its pid, and free once that process is dead', async () => {
+test('a directory held by a live process is refused, with its pid, and released when that process dies', async () => {
   const { child, lines } = run(process.execPath, [appender, folder]);
   for await (const line of lines) {
     if (line.startsWith('durable')) break;
@@ -80,7 +80,7 @@ test('a folder held by a live process is refused, with its pid, and free once th
   await open.close();
 });
 
-test('a folder is in use, not damaged, while its owner writes as fast as it can', async () => {
+test('a directory is reported as in use, not corrupt, while its owner writes at full speed', async () => {
   const { lines } = run(process.execPath, [appender, folder]);
   for await (const line of lines) {
     if (line.startsWith('durable')) break;
@@ -94,7 +94,7 @@ test('a folder is in use, not damaged, while its owner writes as fast as it can'
   expect([...codes]).toEqual(['NODE_ID_IN_USE']);
 });
 
-test('of several processes that open a new folder at once, one gets it', async () => {
+test('of several processes that open a new directory concurrently, one gets it', async () => {
   const outcomes = await Promise.all(
     [1, 2, 3].map(async () => {
       const { child, lines } = run(process.execPath, [appender, folder]);

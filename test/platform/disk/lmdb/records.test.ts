@@ -42,7 +42,7 @@ const snapshot = fc.record({
   data: fc.uint8Array({ maxLength: 30 }),
 });
 
-describe('what is encoded is decoded', () => {
+describe('records round-trip', () => {
   test('of entries', () => {
     fc.assert(
       fc.property(entry, (it) => {
@@ -53,7 +53,7 @@ describe('what is encoded is decoded', () => {
     );
   });
 
-  test('of hard state and beginning', () => {
+  test('of hard state and log start', () => {
     fc.assert(
       fc.property(integer, integer, integer, (term, vote, commit) => {
         expect(decodeHardState(encodeHardState({ term, vote, commit }))).toEqual({ term, vote, commit });
@@ -94,7 +94,7 @@ test('keys sort by index, all entries between their bounds and nothing else', ()
   }
 });
 
-test('any flipped bit, missing byte or foreign key of an entry is found', () => {
+test('any flipped bit, missing byte or wrong key of an entry is detected', () => {
   fc.assert(
     fc.property(entry, fc.nat(), fc.nat(7), (it, position, bit) => {
       const key = entryKey(it.index);

@@ -116,7 +116,7 @@ describe('against @ronomon/reed-solomon', () => {
     }
   });
 
-  it('the two layouts are the same for every segment size of RS(3,2), and for no other reason than size', () => {
+  it('the two layouts match for every segment size of RS(3,2), and only because of the size', () => {
     const isSame = (k: number, m: number, shardBytes: number) => {
       const code = erasureCode(k, m);
       return addonPacketBytes(code, shardBytes) === shardBytes / code.packetsPerShard;

@@ -35,7 +35,7 @@ describe('the addon kernel', () => {
   });
 });
 
-describe('without a working addon the loop is chosen, and the reason kept for the log', () => {
+describe('without a working addon the loop is used, and the reason is kept for the log', () => {
   it.each([
     [
       'is not installed',

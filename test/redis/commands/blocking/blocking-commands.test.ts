@@ -41,7 +41,7 @@ async function untilWaiting(count: number): Promise<void> {
   while (!(await other.ask('INFO', 'clients')).includes(`blocked_clients:${count}\r\n`));
 }
 
-test('a client waits for the first of its lists that has something', async () => {
+test('a client blocks until one of its lists is non-empty, and pops from the first', async () => {
   const taken = worker.ask('BLPOP', 'a', 'b', '0');
   await untilWaiting(1);
   expect(await other.ask('RPUSH', 'b', '1', '2')).toBe(':2\r\n');
@@ -60,7 +60,7 @@ test('a client waits for members of sorted sets', async () => {
   expect(await several).toBe(`*2\r\n${bulk('c')}*1\r\n*2\r\n${bulk('y')}${bulk('2')}`);
 });
 
-test('a client that waits longest is served first, and each element goes to one client', async () => {
+test('the longest-waiting client is served first, and each element goes to one client', async () => {
   const last = await port.connect();
   const first = worker.ask('BRPOP', 'jobs', '0');
   await untilWaiting(1);
@@ -71,7 +71,7 @@ test('a client that waits longest is served first, and each element goes to one 
   expect(await other.ask('EXISTS', 'jobs')).toBe(':0\r\n');
 });
 
-test('one element is taken where two lists get some at once', async () => {
+test('only one element is popped when two lists are pushed to simultaneously', async () => {
   const taken = worker.ask('BLPOP', 'a', 'b', '0');
   await untilWaiting(1);
   await other.ask('MULTI');
@@ -82,7 +82,7 @@ test('one element is taken where two lists get some at once', async () => {
   expect(await other.ask('LLEN', 'b')).toBe(':1\r\n');
 });
 
-test('scripts, moves and names that change bring elements too', async () => {
+test('scripts, moves and renames also wake blocked clients', async () => {
   const pushes = [
     ['EVAL', "return redis.call('RPUSH', KEYS[1], 'x')", '1', 'a'],
     ['EVAL', "return redis.call('RPUSH', string.char(97), 'x')", '0'],
@@ -100,7 +100,7 @@ test('scripts, moves and names that change bring elements too', async () => {
   expect(await other.ask('LLEN', 'done')).toBe(':4\r\n');
 });
 
-test('nothing is taken for a client that has gone', async () => {
+test('nothing is popped for a disconnected client', async () => {
   worker.send('*3\r\n$5\r\nBLPOP\r\n$1\r\na\r\n$1\r\n0\r\n');
   await untilWaiting(1);
   worker.close();
@@ -143,7 +143,7 @@ test('every reader of a stream gets an entry, but only one consumer of a group',
   expect(await last).toBe("-NOGROUP No such key 's' or consumer group 'g' in XREADGROUP with GROUP option\r\n");
 });
 
-test('what is sent behind it is done afterwards, and in a transaction nothing waits', async () => {
+test('commands pipelined after it run afterwards, and it never blocks in a transaction', async () => {
   worker.send('*3\r\n$5\r\nBLPOP\r\n$1\r\na\r\n$1\r\n0\r\n*2\r\n$4\r\nLLEN\r\n$1\r\na\r\n');
   await untilWaiting(1);
   await other.ask('RPUSH', 'a', '1', '2');
@@ -154,7 +154,7 @@ test('what is sent behind it is done afterwards, and in a transaction nothing wa
   expect(await other.ask('EXEC')).toBe(`*2\r\n*-1\r\n${popped('a', '2')}`);
 });
 
-test('a key of another type has nothing, also where its type has such commands too', async () => {
+test('a key of another type counts as empty, even if that type has blocking commands too', async () => {
   const taken = worker.ask('BLPOP', 'jobs', '0');
   await untilWaiting(1);
   await other.ask('ZADD', 'jobs', '1', 'member');
@@ -203,7 +203,7 @@ test('a later client leaves the elements that waiting clients need, and takes th
   expect(await second).toBe(popped('jobs', '3'));
 });
 
-test('a wait begins although its key cannot be asked, and does not end as if there were nothing', async () => {
+test('a client blocks although its key is unavailable, and does not get a false empty reply', async () => {
   await other.ask('RPUSH', 'jobs', '1');
   intercept = () => Promise.reject(new DcacheError('SHUTTING_DOWN', 'it stops'));
   expect(await worker.ask('BLPOP', 'jobs', '0.001')).toBe('-TRYAGAIN it stops\r\n');
@@ -218,7 +218,7 @@ test('a pop with an unknown outcome closes its connection', async () => {
   await expect(worker.ask('BLPOP', 'jobs', '0')).rejects.toThrow('the connection ended');
 });
 
-test('a blocked client receives what is published meanwhile', async () => {
+test('a blocked client still receives published messages', async () => {
   await worker.ask('HELLO', '3');
   await worker.ask('SUBSCRIBE', 'news');
   worker.send('BLPOP jobs 0\r\n');

@@ -70,14 +70,14 @@ test('the copy exists before the source is deleted', async () => {
   expect(await values()).toBe('*2\r\n$-1\r\n$1\r\n1\r\n');
 });
 
-test.each(['RENAME', 'RENAMENX'])('%s copies again what has changed since it was copied', async (command) => {
+test.each(['RENAME', 'RENAMENX'])('%s recopies a source that changed after it was copied', async (command) => {
   await client.ask('SET', 'a', 'old');
   beforeDelete = () => store.apply(set('a', 'new'));
   expect(await client.ask(command, 'a', 'b')).toBe(command === 'RENAME' ? '+OK\r\n' : ':1\r\n');
   expect(await values()).toBe('*2\r\n$-1\r\n$3\r\nnew\r\n');
 });
 
-test('RENAMENX replaces nothing that another client has set', async () => {
+test('RENAMENX does not overwrite a key that another client has set', async () => {
   await client.ask('SET', 'a', '1');
   beforeDelete = () => {
     store.apply(set('a', '2'));
@@ -87,7 +87,7 @@ test('RENAMENX replaces nothing that another client has set', async () => {
   expect(await values()).toBe('*2\r\n$1\r\n2\r\n$6\r\ntheirs\r\n');
 });
 
-test('a hash goes with its time to live, whatever kind of value was there', async () => {
+test('a hash moves with its TTL, whatever the type of the destination', async () => {
   // Later versions swap the keys in a transaction (test/redis-clients/cross-partition.test.ts).
   port.cache.clusterVersion = FEATURE_VERSIONS.crossPartition - 1;
   await client.ask('HSET', 'a', 'f', '1');
@@ -113,14 +113,14 @@ test('large strings are copied, and large hashes are refused where nodes cannot 
   expect(await client.ask('DBSIZE')).toBe(':3\r\n');
 });
 
-test('what is sent behind it waits until it is done', async () => {
+test('commands pipelined after it wait until it completes', async () => {
   await client.ask('SET', 'a', '1');
   client.send(Buffer.concat([request('RENAME', 'a', 'b'), request('STRLEN', 'b'), request('SET', 'a', '2')]));
   expect([await client.reply(), await client.reply(), await client.reply()]).toEqual(['+OK\r\n', ':1\r\n', '+OK\r\n']);
   expect(await values()).toBe('*2\r\n$1\r\n2\r\n$1\r\n1\r\n');
 });
 
-test('a user renames and copies keys of its own only', async () => {
+test('a user can rename and copy only its own keys', async () => {
   const user: User = {
     name: 'default',
     role: 'write',

@@ -75,7 +75,7 @@ describe('a script', () => {
     expect(await client.reply()).toBe('-ERR outcome unknown: the connection broke\r\n');
   });
 
-  test('without keys runs at once', async () => {
+  test('without keys runs immediately', async () => {
     expect(await client.ask('EVAL', 'return {1, ARGV[1]}', '0', 'x')).toBe('*2\r\n:1\r\n$1\r\nx\r\n');
     expect(received).toEqual([]);
   });
@@ -155,7 +155,7 @@ describe('a script that is known by its digest only', () => {
       return new Promise((resolve) => (find = resolve));
     };
     send(`EVALSHA ${SHA1} 1 k`, 'GET k');
-    await waitFor('it is looked for', () => find !== undefined);
+    await waitFor('the script is looked up', () => find !== undefined);
     expect(received).toEqual([]);
     find?.(Buffer.from('return 1'));
     await arrived(1);

@@ -23,7 +23,7 @@ async function open(access?: Access, answer = (): Promise<KvReply> => Promise.re
 
 const bulk = (text: string): string => `$${text.length}\r\n${text}\r\n`;
 
-test('the older protocol has arrays, and takes nothing else meanwhile', async () => {
+test('RESP2 uses arrays, and accepts no other commands while subscribed', async () => {
   const port = await open();
   const [listener, other] = [await port.connect(), await port.connect()];
   expect(await listener.ask('SUBSCRIBE', 'a', 'b')).toBe(`*3\r\n${bulk('subscribe')}${bulk('a')}:1\r\n`);

@@ -41,7 +41,7 @@ test.each([0, 100_001, BOUNDARY])('a write crosses into the larger pages of a st
   expect(staged(cache, `GETRANGE k ${BOUNDARY - 9_001} -1`).split('\r\n')[1]).toBe(`\0${text}${text}`);
 });
 
-test('every whole read is refused with a hint, and changes nothing', () => {
+test('every full read is refused with a hint, and changes nothing', () => {
   const cache = new StagedCache();
   staged(cache, `SETRANGE k ${BOUNDARY} x`);
   const requests: readonly KvRequest[] = [

@@ -30,7 +30,7 @@ test('a rank comes with its score, as since Redis 7.2', () => {
   expect(store.line('zrank z b withscores')).toBe('-ERR syntax error');
 });
 
-test('members at random are different ones, unless they may come several times', () => {
+test('random members are distinct, unless repeats are allowed', () => {
   const store = new CommandFixture();
   const members = Array.from({ length: 500 }, (_, i) => `m${i}`);
   store.run(['zadd', 'z', ...members.flatMap((member, i) => [`${i}`, member])]);
@@ -44,7 +44,7 @@ test('members at random are different ones, unless they may come several times',
   expect(members).toContain(taken(1)[0]);
 });
 
-test('ZSCAN gives each member once, and nothing of what keeps the order', () => {
+test('ZSCAN returns each member once, and no internal ordering data', () => {
   const store = new CommandFixture();
   const members = Array.from({ length: 2_000 }, (_, i) => `p${i}`);
   store.run(['zadd', 'z', ...members.flatMap((member, i) => [`${i}`, member])]);
@@ -61,7 +61,7 @@ test('ZSCAN gives each member once, and nothing of what keeps the order', () => 
   expect(found.sort()).toEqual(members.sort());
 });
 
-test('what is too large for one step is refused, and a large sorted set is still deleted', () => {
+test('a command too large for one step is refused, but a large sorted set can still be deleted', () => {
   const store = new CommandFixture();
   const padding = 'x'.repeat(300);
   for (let from = 0; from < 4_000; from += 200) {

@@ -49,7 +49,7 @@ describe('latencies', () => {
 });
 
 describe('hot keys', () => {
-  test('are found among a hundred thousand others, with about the right count', () => {
+  test('are found among a hundred thousand others, with an approximate count', () => {
     const random = new Prng(1);
     const keys = new HotKeys(() => random.below(2 ** 20) / 2 ** 20);
     for (let i = 0; i < 100_000; i++) keys.onRequest({ type: 'get', key: bytes(i % 10 === 0 ? 'hot' : `key-${i}`) });

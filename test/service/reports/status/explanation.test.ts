@@ -19,7 +19,7 @@ describe('an explanation', () => {
     );
   });
 
-  test('of a node that is down names the acting primary, and how to start the node', () => {
+  test("of a node that is down names the acting primary and the node's start command", () => {
     const reported = explained(clusterOf(OUT, { 1: { ...DOWN }, 2: { role: 'leader' } }));
     expect(reported.missing).toEqual([
       'n1 is unreachable',
@@ -35,13 +35,13 @@ describe('an explanation', () => {
     expect(text).toMatch(/In which order, and why\n {2}1\. Client requests have priority:/);
   });
 
-  test('of a node that is down says which node gets its positions, if any', () => {
+  test('of a node that is down reports which node gets its positions, if any', () => {
     const cluster = clusterOf(OUT, { 1: DOWN });
     const reported = explained({ ...cluster, nodes: [...cluster.nodes, reportOf(4, 'ecc')], up: 3 });
     expect(reported.toDo).toContainEqual(expect.stringMatching(/^or wait: n4 gets its shard positions when n1 /));
   });
 
-  test('of a dead node says that its positions wait while no node has memory for them', () => {
+  test('of a dead node reports that its positions wait while no node has memory for them', () => {
     const cluster = clusterOf(OUT, { 1: DOWN });
     const full = reportOf(4, 'ecc', { ecc: eccOf(4, { mostPlaces: 1 }) });
     const reported = explained({ ...cluster, clusterVersion: 2, nodes: [...cluster.nodes, full], up: 3 });
@@ -50,7 +50,7 @@ describe('an explanation', () => {
     );
   });
 
-  test('of many partitions says how many, and who leads them', () => {
+  test('of many partitions reports their count and their primaries', () => {
     const withNodeDown = applyAll(
       newMap(2, 1, 2),
       [0, 1, 2, 3, 4, 5].map((group) => ({ type: 'remove', group, epoch: 1, member: incarnationOf(1) })),
@@ -60,7 +60,7 @@ describe('an explanation', () => {
     ]);
   });
 
-  test('of nodes that only wait for others says that once, and what to do about the others', () => {
+  test('of nodes that only wait for others reports that once, with a remedy for the others', () => {
     const waits = { notServing: '1 of 3 nodes up, 2 needed', reachable: 1, role: 'follower' };
     const reported = explained(clusterOf(MAP, { 1: DOWN, 2: DOWN, 3: waits }));
     expect(reported.missing.slice(0, 3)).toEqual([
@@ -75,7 +75,7 @@ describe('an explanation', () => {
     ]);
   });
 
-  test('of several that are unavailable for the same reason gives it once', () => {
+  test('of several that are unavailable for the same reason reports it once', () => {
     const waits = { notServing: 'group 0 waits for n3' };
     expect(explained(clusterOf(MAP, { 1: waits, 2: waits, 3: DOWN })).missing.slice(0, 2)).toEqual([
       'n3 is unreachable',
@@ -83,7 +83,7 @@ describe('an explanation', () => {
     ]);
   });
 
-  test('of a removed node whose data is lost says that a node with its name must join first', () => {
+  test('of a removed node whose data is lost reports that a node with its name must join first', () => {
     const cluster = clusterOf(MAP, { 2: { ecc: eccOf(2, { lostGroups: [0] }) } });
     const reported = explained({ ...cluster, nodes: cluster.nodes.slice(1), up: 2 });
     expect(reported.toDo).toEqual([
@@ -92,18 +92,18 @@ describe('an explanation', () => {
     ]);
   });
 
-  test('says that there is no acting primary while too few nodes are up', () => {
+  test('reports that there is no acting primary while too few nodes are up', () => {
     expect(explained(clusterOf(OUT, { 1: DOWN, 2: DOWN })).underWay).toEqual([]);
   });
 
-  test('of a node whose memory limit is too low says that it needs a higher one', () => {
+  test('of a node whose memory limit is too low reports that it needs a higher one', () => {
     const reported = explained(clusterOf(WITH_LEARNER, { 1: { ecc: eccOf(1, { refillPauseMs: 900 }) } }));
     expect(reported.toDo).toEqual([
       expect.stringMatching(/^the share of n1 does not fit.* cluster config maxmemory SIZE$/),
     ]);
   });
 
-  test('of a node that is resyncing names the source, and says that no action is needed', () => {
+  test('of a resyncing node names the source, and reports that no action is needed', () => {
     const source = { ecc: eccOf(3, { transfers: [transferTo(1)] }) };
     const reported = explained(clusterOf(WITH_LEARNER, { 3: source }));
     expect(reported.missing[0]).toBe('n1 is up, but its data is stale or lost: it is in sync in 2 of its 3 groups');
@@ -113,7 +113,7 @@ describe('an explanation', () => {
     expect(describeExplanation(reported)).toContain('What you can do\n  - nothing: recovery is automatic');
   });
 
-  test('of a permanently removed node says how to reassign its positions', () => {
+  test('of a permanently removed node explains how to reassign its positions', () => {
     const cluster = clusterOf(OUT);
     const reported = explained({ ...cluster, nodes: cluster.nodes.slice(1), up: 2 });
     expect(reported.missing[0]).toBe('n1 was removed from the cluster, and its shard positions in 3 groups are vacant');

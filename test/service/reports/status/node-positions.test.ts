@@ -6,7 +6,7 @@ import { applyAll, incarnationOf, newMap } from '../../../core/cluster/some-maps
 
 const MAP = newMap(2, 1);
 
-test('a node that is up leads its data positions and holds a position in every group', () => {
+test('a node that is up is primary for its data positions and holds a position in every group', () => {
   expect(assignmentOf(clusterOf(MAP), 'n2')).toEqual({ primaryCount: 2, held: 3 });
 });
 

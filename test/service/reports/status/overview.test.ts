@@ -47,7 +47,7 @@ describe('an overview', () => {
     expect(overview.groups[0]?.positions[0]).toMatchObject({ role: 'data', state: 'in-sync' });
   });
 
-  test('names a node that is down, and says how to start it', () => {
+  test('reports a node that is down, with its start command', () => {
     const { findings, nodes } = overviewOf(clusterOf(MAP, { 3: DOWN }), ALL.slice(0, 2), NOW_MS);
     expect(findings[0]?.text).toContain('n3 is unreachable');
     expect(findings[0]?.toDo[0]).toMatch(/: dcache node start --id n3 /);
@@ -76,7 +76,7 @@ describe('an overview', () => {
     expect(finding?.toDo[1]).toContain('dcache cluster restart n3');
   });
 
-  test('advises to restart no node while another one is down', () => {
+  test('advises against restarting a node while another one is down', () => {
     const report = clusterOf(MAP, { 1: DOWN, 2: { leastAnswerMs: 5 }, 3: { leastAnswerMs: 300 } });
     const { findings } = overviewOf(report, ALL, NOW_MS);
     expect(findings[1]?.text).toContain('n3 has been slow');
@@ -91,7 +91,7 @@ describe('an overview', () => {
     expect(overview.busiest[0]?.key).toBe('gnp\\u202eexe');
   });
 
-  test('sums up the nodes, and the clients of all', () => {
+  test('aggregates the nodes and all their clients', () => {
     const full = { keys: 10, bytes: 60, capBytes: 100, freeBytes: 40 };
     const client = { from: '10.0.0.9', protocol: 'Redis', user: '' };
     const activity = ALL.map((node, i) => ({
@@ -123,7 +123,7 @@ describe('an overview', () => {
   });
 });
 
-test('a page merges new samples, downsamples the earlier hours, and drops what is older than a day', () => {
+test('the dashboard merges new samples, downsamples earlier hours, and drops samples older than a day', () => {
   const timeline = (times: readonly number[], reads: number) =>
     overviewOf(
       clusterOf(MAP),

@@ -9,7 +9,7 @@ import type { ErasureCodec, ParityShard } from '../../../../src/core/erasure/era
 import type { SegmentListing } from '../../../../src/core/replication/messages.js';
 import { hashBytes } from '../../../../src/core/store/segments/byte-hash.js';
 import type { SegmentLayout } from '../../../../src/core/store/segments/layout.js';
-import { incarnationByNode, type EccCluster } from '../ecc-cluster.js';
+import { processOf, type EccCluster } from '../ecc-cluster.js';
 import type { EccProcess } from '../ecc-process.js';
 import type { Flips } from '../flips.js';
 import type { SegmentFlips } from '../segment-flips.js';
@@ -96,7 +96,7 @@ export class DecodabilityChecker {
   }
 
   private liveMembers({ inSync }: Group): readonly EccProcess[] {
-    return inSync.map((member) => incarnationByNode(this.cluster, member)).filter((proc) => proc !== undefined);
+    return inSync.map((member) => processOf(this.cluster, member)).filter((proc) => proc !== undefined);
   }
 
   private checkSurvivors(group: Group, survivors: readonly EccProcess[]): void {

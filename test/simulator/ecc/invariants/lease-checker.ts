@@ -3,7 +3,7 @@
  * removed from its group can no longer serve them.
  */
 import { primaryOf, sameMember } from '../../../../src/core/cluster/map/cluster-map.js';
-import { incarnationByNode, type EccCluster } from '../ecc-cluster.js';
+import { processOf, type EccCluster } from '../ecc-cluster.js';
 import type { EccProcess, PartitionView } from '../ecc-process.js';
 import type { MapChange } from './map-checker.js';
 
@@ -81,7 +81,7 @@ export class LeaseChecker {
       for (let position = 0; position < after.k; position++) {
         const primary = primaryOf(earlier, position);
         if (primary === undefined || group.inSync.some((member) => sameMember(member, primary))) continue;
-        const proc = incarnationByNode(this.cluster, primary);
+        const proc = processOf(this.cluster, primary);
         if (proc?.leaseHeldFor(group.id) !== true || proc.replicas.get(group.id)?.primary(position)?.serving !== true)
           continue;
         const conflict = `${proc.host} leaves group ${group.id} as primary of ${position}`;

@@ -8,7 +8,7 @@ import { inSyncMember, membersOf, sameMember, type GroupMember } from '../../../
 import type { PartitionImage } from '../../../../src/core/replication/group-image.js';
 import type { DataMessage, LogEntry } from '../../../../src/core/replication/messages.js';
 import type { PartitionState } from '../../../../src/core/replication/partition-state.js';
-import { incarnationByNode, type EccCluster } from '../ecc-cluster.js';
+import { processOf, type EccCluster } from '../ecc-cluster.js';
 import type { EccProcess, PartitionView } from '../ecc-process.js';
 
 interface Seen {
@@ -214,7 +214,7 @@ export class LogChecker {
   }
 
   private lastIndexOf(member: GroupMember, group: number, position: number, name: string): number | undefined {
-    const proc = incarnationByNode(this.cluster, member);
+    const proc = processOf(this.cluster, member);
     if (proc === undefined) return this.finalIndexes.get(wordsOf(member, name));
     return proc.state(group, position)?.log.lastIndex;
   }

@@ -6,7 +6,7 @@
 import { inSyncMember, membersOf, sameMember } from '../../../../src/core/cluster/map/cluster-map.js';
 import { visitEntry } from '../../../../src/core/replication/codecs/entry-codec.js';
 import type { PartitionState } from '../../../../src/core/replication/partition-state.js';
-import { incarnationByNode, type EccCluster } from '../ecc-cluster.js';
+import { processOf, type EccCluster } from '../ecc-cluster.js';
 import type { EccProcess, PartitionView } from '../ecc-process.js';
 
 interface Releasing {
@@ -67,7 +67,7 @@ export class ReleaseChecker {
       if (sameMember(member, proc.self)) continue;
       // A removed or dead member holds nothing that may be used.
       if (inSyncMember(newest, member.nodeId)?.incarnation !== member.incarnation) continue;
-      const applied = incarnationByNode(this.cluster, member)?.state(id, position)?.appliedIndex;
+      const applied = processOf(this.cluster, member)?.state(id, position)?.appliedIndex;
       if (applied === undefined || applied >= index) continue;
       const what = `${proc.host} has freed segment ${number} of partition ${name}, released at ${index}`;
       this.cluster.fail('I9: freed when every member has applied it', `${what}; ${member.nodeId} is at ${applied}`);
