@@ -79,7 +79,7 @@ export class RpcServer {
    */
   publishedVersion = 0;
   /** Why the network keeps this node from serving, if it does. The node sets it (redis/client-failover.ts). */
-  disconnect: Isolation | undefined;
+  isolation: Isolation | undefined;
   private readonly outcomes = new Outcomes(this);
   private readonly gate: VersionGate = new VersionGate({
     features: () => this.features,
@@ -105,7 +105,7 @@ export class RpcServer {
   /** The reason why the node is not serving now, or undefined if it is. */
   get notServing(): string | undefined {
     return (
-      this.plane.notServing ?? (this.isCaughtUp ? this.disconnect?.reason : 'the node is catching up with its cluster')
+      this.plane.notServing ?? (this.isCaughtUp ? this.isolation?.reason : 'the node is catching up with its cluster')
     );
   }
 

@@ -77,17 +77,17 @@ export class Requester {
       if (signal?.aborted === true) throw abortError({ request, mayHaveApplied: false });
       const startedAtMs = nowMs();
       const onReply = (reply: KvReply): void => {
-        onClose?.();
-        this.onClose();
+        onComplete?.();
+        this.onRequestDone();
         if (answers(request, reply)) resolve(reply);
         else reject(new DcacheError('OUTCOME_UNKNOWN', 'the reply does not match the request'));
       };
       const onFailed = (error: DcacheError): void => {
-        onClose?.();
-        this.onClose();
+        onComplete?.();
+        this.onRequestDone();
         reject(error);
       };
-      const onClose = this.onRequest(request);
+      const onComplete = this.onRequest(request);
       this.inProgress++;
       if (this.order.mustEnter(request)) {
         this.sendInOrder({ request, timeoutMs, startedAtMs, signal }).then(onReply, onFailed);
@@ -112,7 +112,7 @@ export class Requester {
     this.connections.close();
   }
 
-  private onClose(): void {
+  private onRequestDone(): void {
     if (--this.inProgress === 0) this.onIdle();
   }
 
@@ -215,13 +215,13 @@ interface LockWaiter {
  */
 class KeyOrder {
   /** The queue for each key: the current owner, then the waiters in order. No queue is empty. */
-  private readonly turns = new Map<string, LockWaiter[]>();
+  private readonly queues = new Map<string, LockWaiter[]>();
 
   /** Returns whether a request must call `enter` before it is sent. */
   mustEnter(request: KvRequest): boolean {
-    if (this.turns.size === 0 && largeValueOf(request) === undefined) return false;
+    if (this.queues.size === 0 && largeValueOf(request) === undefined) return false;
     const key = keyOf(request);
-    return key !== undefined && (largeValueOf(request) !== undefined || this.turns.has(key));
+    return key !== undefined && (largeValueOf(request) !== undefined || this.queues.has(key));
   }
 
   /**
@@ -243,24 +243,24 @@ class KeyOrder {
         end();
       };
       const waiter = { begin: () => end(leave) };
-      const others = this.turns.get(key);
+      const others = this.queues.get(key);
       const timer = others && setTimeout(giveUp, withinMs);
       const removeAbortListener = others && signal && onAbort(signal, giveUp);
       if (others !== undefined) others.push(waiter);
       else {
-        this.turns.set(key, [waiter]);
+        this.queues.set(key, [waiter]);
         waiter.begin();
       }
     });
   }
 
   private leave(key: string, waiter: LockWaiter): void {
-    const turns = this.turns.get(key) ?? [];
-    const at = turns.indexOf(waiter);
+    const queue = this.queues.get(key) ?? [];
+    const at = queue.indexOf(waiter);
     if (at === -1) return;
-    turns.splice(at, 1);
-    if (turns.length === 0) this.turns.delete(key);
-    else if (at === 0) turns[0]?.begin();
+    queue.splice(at, 1);
+    if (queue.length === 0) this.queues.delete(key);
+    else if (at === 0) queue[0]?.begin();
   }
 }
 
@@ -270,7 +270,7 @@ function keyOf(request: KvRequest): string | undefined {
 
 /**
  * Returns how many nodes the failing node could see. A node that misses many others may be partitioned or removed, so
- * the one that sees the most is believed.
+ * the error of the node that reaches the most peers is preferred.
  */
 function nodesSeen({ code, message }: DcacheError): number {
   const count = code === 'NOT_ENOUGH_NODES' ? /^(\d+) of \d+ nodes up/.exec(message)?.[1] : undefined;

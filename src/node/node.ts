@@ -275,7 +275,7 @@ export class Node {
       hasStarted: () => service.isCaughtUp && !this.plane.loader.isReading,
       outage: () => this.logHealth.problem ?? store.shortage?.message,
       cannotForwardTo: (address) => this.plane.cannotForwardTo?.(address) === true,
-      setIsolation: (cutOff) => (service.disconnect = cutOff),
+      setIsolation: (isolation) => (service.isolation = isolation),
       report: (report) => this.control?.tell('reportNode', report),
       disconnectSubscribers: () => this.pubSub.disconnectSubscribers(),
     });
@@ -424,8 +424,8 @@ export class Node {
 
   private fail(error: unknown): void {
     if (this.stopping !== undefined) {
-      const refusedToWork = asDcacheError(error).code === 'SHUTTING_DOWN';
-      if (!refusedToWork) this.logger.error(errorFields(error), 'an error occurred while the node was stopping');
+      const isShutdownError = asDcacheError(error).code === 'SHUTTING_DOWN';
+      if (!isShutdownError) this.logger.error(errorFields(error), 'an error occurred while the node was stopping');
       return;
     }
     this.logger.fatal(errorFields(error), 'the node failed');

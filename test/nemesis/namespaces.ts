@@ -45,7 +45,7 @@ interface NodeInterface {
 
 export class NamespaceNetwork implements ClusterNetwork {
   private readonly logDir: string;
-  private readonly interfaces = new Map<string, NodeInterface>();
+  private readonly nodes = new Map<string, NodeInterface>();
 
   /** @param logDir The log directory of the processes that keep the namespaces alive. */
   constructor(logDir: string) {
@@ -56,14 +56,14 @@ export class NamespaceNetwork implements ClusterNetwork {
     return { host: addressOf(number), advertisedHost: addressOf(number) };
   }
 
-  async open(interfaces: readonly NodeAddresses[]): Promise<void> {
+  async open(nodes: readonly NodeAddresses[]): Promise<void> {
     await ip('link', 'set', 'lo', 'up');
     await ip('link', 'add', SWITCH, 'type', 'bridge');
     await ip('addr', 'add', SWITCH_ADDRESS, 'dev', SWITCH);
     await ip('link', 'set', SWITCH, 'up');
-    for (const [i, { nodeId, host }] of interfaces.entries()) await this.attach(nodeId, host, i + 1);
-    for (const [from] of this.interfaces) {
-      for (const [to, { mac }] of this.interfaces) if (from !== to) await this.setNeighbor(from, to, mac);
+    for (const [i, { nodeId, host }] of nodes.entries()) await this.attach(nodeId, host, i + 1);
+    for (const [from] of this.nodes) {
+      for (const [to, { mac }] of this.nodes) if (from !== to) await this.setNeighbor(from, to, mac);
     }
   }
 
@@ -82,15 +82,15 @@ export class NamespaceNetwork implements ClusterNetwork {
   }
 
   async close(): Promise<void> {
-    await Promise.all([...this.interfaces.values()].map(({ holder }) => holder.kill()));
-    if (this.interfaces.size > 0) await ip('link', 'del', SWITCH);
+    await Promise.all([...this.nodes.values()].map(({ holder }) => holder.kill()));
+    if (this.nodes.size > 0) await ip('link', 'del', SWITCH);
   }
 
   private async attach(nodeId: string, address: string, number: number): Promise<void> {
     const mac = `02:00:00:00:00:${number.toString(16).padStart(2, '0')}`;
     const logFile = join(this.logDir, 'namespaces.log');
     const holder = new NodeProcess(`namespace of ${nodeId}`, ['unshare', '--net', 'sleep', 'infinity'], logFile);
-    this.interfaces.set(nodeId, { address, mac, holder });
+    this.nodes.set(nodeId, { address, mac, holder });
     const veth = `to-${nodeId}`;
     await ip('link', 'add', veth, 'type', 'veth', 'peer', 'name', 'eth0');
     await ip('link', 'set', veth, 'master', SWITCH, 'up');
@@ -121,8 +121,8 @@ export class NamespaceNetwork implements ClusterNetwork {
   }
 
   private interfaceOf(nodeId: string): NodeInterface {
-    const nic = this.interfaces.get(nodeId);
-    if (nic === undefined) throw new RangeError(`${nodeId} has no place in this network`);
+    const nic = this.nodes.get(nodeId);
+    if (nic === undefined) throw new RangeError(`${nodeId} has no interface in this network`);
     return nic;
   }
 }

@@ -52,7 +52,7 @@ const EAGER_BYTES_PER_SECOND = 64 * 1024 * 1024;
 const BUSY_PAUSE_MS = 50;
 /**
  * Up to MAX_RECHECKS stripes that could not be checked are retried at the end of a pass, after a delay, for up to
- * LOOKS attempts. Stripes that changed during their check have settled by then. A larger number means that something is
+ * MAX_CHECKS attempts. Stripes that changed during their check have settled by then. A larger number means that something is
  * missing that will not return soon.
  */
 const MAX_RECHECKS = 64;
@@ -135,13 +135,13 @@ export class Scrubber {
     const work = [...this.deps.groups()].flatMap((group) =>
       group.stripes().map((stripe) => ({ group, stripe, mended: 0 })),
     );
-    const done = Promise.resolve().then(() => this.driveHandler(pass, work));
+    const done = Promise.resolve().then(() => this.runPass(pass, work));
     const pass: Pass = { bytesPerSecond, progress: { ...NOTHING, stripes: work.length }, done };
     this.pass = pass;
     return pass;
   }
 
-  private async driveHandler(pass: Pass, work: readonly StripeToCheck[]): Promise<ScrubProgress> {
+  private async runPass(pass: Pass, work: readonly StripeToCheck[]): Promise<ScrubProgress> {
     try {
       let left = work;
       for (let attempt = 1; left.length > 0 && !this.stopped; attempt++) {

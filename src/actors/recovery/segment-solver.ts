@@ -76,16 +76,16 @@ export class SegmentSolver {
    * @param tried The plans that have failed, to which new failures are added. A plan on which the codec itself failed
    *   is retried in the next call.
    */
-  async solve(view: ShardSet, wanted: NeededSegment, tried: TriedPlans): Promise<Uint8Array | undefined> {
+  async solve(shards: ShardSet, wanted: NeededSegment, tried: TriedPlans): Promise<Uint8Array | undefined> {
     const { code, group, logger } = this.deps;
     const { position, number, length, checksum } = wanted;
-    for (const plan of planRebuilds(wanted, view.offers, (pattern) => code.determines(pattern))) {
+    for (const plan of planRebuilds(wanted, shards.offers, (pattern) => code.determines(pattern))) {
       if (tried.wrong.has(plan.name)) continue;
-      const found = plan.type === 'copy' ? copyOf(view, wanted) : await this.compute(view, plan, wanted, tried);
+      const found = plan.type === 'copy' ? copyOf(shards, wanted) : await this.compute(shards, plan, wanted, tried);
       if (found === undefined) continue;
       if (found.checksum === checksum) return found.target.subarray(0, length);
       tried.wrong.add(plan.name);
-      const donors = view.donorsOf(plan, wanted);
+      const donors = shards.donorsOf(plan, wanted);
       logger.warn(
         { group, position, stripe: number, plan: plan.name, givers: donors.join(' ') },
         'a rebuilt segment failed its checksum: a shard is corrupt',
@@ -96,12 +96,12 @@ export class SegmentSolver {
   }
 
   private async compute(
-    view: ShardSet,
+    shards: ShardSet,
     plan: Extract<RebuildPlan, { type: 'solve' }>,
     wanted: NeededSegment,
     tried: TriedPlans,
   ): Promise<Computed | undefined> {
-    const job = view.job(plan, wanted, this.deps.k);
+    const job = shards.job(plan, wanted, this.deps.k);
     try {
       return { target: job.target, checksum: await this.deps.pool.run(job, tried.priority) };
     } catch (error) {
@@ -112,7 +112,7 @@ export class SegmentSolver {
   }
 }
 
-function copyOf(view: ShardSet, wanted: NeededSegment): Computed | undefined {
-  const target = view.bytesOf(wanted);
+function copyOf(shards: ShardSet, wanted: NeededSegment): Computed | undefined {
+  const target = shards.bytesOf(wanted);
   return target && { target, checksum: hashBytes(target, wanted.length, 0) };
 }

@@ -97,7 +97,7 @@ function topicsNear(word: string, topics: ReadonlySet<string | undefined>): bool
 function nearest(typed: string, names: readonly string[]): string | undefined {
   const [best] = names
     .filter((name) => !DESTRUCTIVE_COMMANDS.includes(name))
-    .map((name) => ({ name, far: distance(name, typed) }))
-    .sort((a, b) => a.far - b.far);
-  return best !== undefined && best.far <= MAX_DISTANCE ? best.name : undefined;
+    .map((name) => ({ name, editDistance: distance(name, typed) }))
+    .sort((a, b) => a.editDistance - b.editDistance);
+  return best !== undefined && best.editDistance <= MAX_DISTANCE ? best.name : undefined;
 }

@@ -13,7 +13,7 @@ import {
   ACKNOWLEDGE_LOSS_HINT,
   describeRollback,
   describeVersion,
-  waitingSlots,
+  describeUnassigned,
 } from '../../service/reports/status/sentences.js';
 import { describeExpiryPause, RESUME_EXPIRY, settingLines } from '../../service/reports/status/settings.js';
 import { guaranteeLines } from '../../service/reports/status/write-guarantee.js';
@@ -49,7 +49,7 @@ export function statusTable(report: ClusterReport, maxColumns = Infinity): strin
   const lines = [
     ...notServingReasons(report),
     ...recoveryLines(nodes),
-    ...waitingSlots(report),
+    ...describeUnassigned(report),
     ...disks,
     ...guaranteeLines(report),
   ];

@@ -68,7 +68,7 @@ export class RedisPorts {
     const { config, plane, sentinel, service } = this.deps;
     const { redis, redisCluster, redisSentinel } = config;
     await this.deps.backups.start();
-    const isIsolated = (): boolean => service.disconnect !== undefined && plane.store.shortage === undefined;
+    const isIsolated = (): boolean => service.isolation !== undefined && plane.store.shortage === undefined;
     const owners = new SlotOwnersOfNode(config.nodeId, redisCluster?.address ?? '', plane.store, isIsolated);
     await this.openPort(redis, { serverMode: 'standalone' }, { flag: '--redis-listen' });
     await this.openPort(

@@ -27,13 +27,13 @@ const listIdOf = ({ database, pattern }: KeyListRequest): string => `${database}
 /** The key lists of one run of a script. */
 export class KeyLists {
   private readonly scope: ScriptScope;
-  private readonly draft: TransactionOverlay;
+  private readonly overlay: TransactionOverlay;
   private readonly lists: ReadonlyMap<string, KeyList>;
   private readonly wanted = new Set<string>();
 
-  constructor(scope: ScriptScope, draft: TransactionOverlay) {
+  constructor(scope: ScriptScope, overlay: TransactionOverlay) {
     this.scope = scope;
-    this.draft = draft;
+    this.overlay = overlay;
     this.lists = new Map(scope.lists?.map((list) => [listIdOf(list), list]));
   }
 
@@ -52,10 +52,10 @@ export class KeyLists {
       if (this.wanted.size < MAX_PATTERNS) this.wanted.add(listIdOf(request));
       return [];
     }
-    onWork(list.names.length + this.draft.keyCount);
+    onWork(list.names.length + this.overlay.keyCount);
     const names = new LargeMap<Uint8Array | undefined>();
     yield* forEachPaced(list.names, (name) => names.set(textOf(name), name));
-    yield* forEachPaced(this.draft.knownKeys(), ({ key, exists }) => {
+    yield* forEachPaced(this.overlay.knownKeys(), ({ key, exists }) => {
       const name = nameOf(key);
       if (databaseOf(key) !== list.database || !matchesGlob(list.pattern, name)) return;
       names.set(textOf(name), exists && mayUseKey(this.scope, name) ? name : undefined);

@@ -56,7 +56,7 @@ export interface WaitQueueOwner {
  * The timeout for a wake-up. A node that takes longer may be hung, and its clients are skipped until it sends
  * something.
  */
-const SLICE_MS = 1_000;
+const WAKE_TIMEOUT_MS = 1_000;
 /** The time within which all nodes learn of a failover. */
 const FAILOVER_GRACE_MS = 100;
 
@@ -174,7 +174,7 @@ class WaitQueue implements KeyWatcher {
    */
   private hold: { readonly entry: QueueEntry | undefined; readonly cancel: () => void } | undefined;
   /** The number of wake-ups so far. */
-  private turns = 0;
+  private wakeCount = 0;
   private readonly pushes = new Set<HeldPush>();
 
   constructor(scheduler: Scheduler, takes: boolean, onAdvanced: () => void, onEmpty: () => void) {
@@ -219,18 +219,20 @@ class WaitQueue implements KeyWatcher {
 
   /** Resolves when the key has been emptied, or each of the present waiters has been woken. */
   holdPush(): Promise<void> | undefined {
-    const { turns, entries, pushes } = this;
+    const { wakeCount, entries, pushes } = this;
     if (pushes.size === MAX_HELD_PUSHES) return undefined;
     // A cross-partition transaction may be answered before it changes the key, but has made its state unknown.
     this.wakeSoon();
-    return new Promise((release) => pushes.add({ firstWake: turns + 1, lastWake: turns + entries.length, release }));
+    return new Promise((release) =>
+      pushes.add({ firstWake: wakeCount + 1, lastWake: wakeCount + entries.length, release }),
+    );
   }
 
   onFoundNothing(entry: QueueEntry): void {
     if (this.hold?.entry === entry) {
       this.releaseHold();
       if (!this.isDue) this.state = 'absent';
-      this.releasePushes(({ firstWake }) => firstWake <= this.turns);
+      this.releasePushes(({ firstWake }) => firstWake <= this.wakeCount);
     }
     this.advance();
   }
@@ -257,9 +259,9 @@ class WaitQueue implements KeyWatcher {
     // The consumers of a stream are also woken when it is deleted.
     if (entry === undefined || (this.state === 'absent' && entry.reserves !== undefined))
       return this.releasePushes(() => true);
-    this.turns++;
+    this.wakeCount++;
     this.isDue = false;
-    this.holdFor(entry, SLICE_MS);
+    this.holdFor(entry, WAKE_TIMEOUT_MS);
     entry.wake?.(this.state === 'present' ? 'present' : 'unknown');
     entry.wake = undefined;
   }
@@ -275,7 +277,7 @@ class WaitQueue implements KeyWatcher {
   /** Wakes the next waiter, since no waiter has reported that the key is empty. */
   private wakeNext(): void {
     this.releaseHold();
-    this.releasePushes(({ lastWake }) => lastWake <= this.turns);
+    this.releasePushes(({ lastWake }) => lastWake <= this.wakeCount);
     this.wakeSoon();
   }
 

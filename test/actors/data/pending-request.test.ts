@@ -13,7 +13,7 @@ const TOO_LATE = new DcacheError('DEADLINE_EXCEEDED', 'too late');
 let scheduler: VirtualScheduler;
 let requests: PendingRequests;
 let routed: PendingRequest[];
-/** Whether another node forwarded the request. */
+/** The requests that another node has refused. */
 let refused: PendingRequest[];
 beforeEach(() => {
   scheduler = new VirtualScheduler();

@@ -18,7 +18,7 @@ class TestNode {
   outage: string | undefined;
   missing: string[] = [];
   isBlocked = false;
-  disconnect: Isolation | undefined;
+  isolation: Isolation | undefined;
   readonly reports: NodeReport[] = [];
   readonly failover: ClientFailover;
   /** The times at which the clients were disconnected. */
@@ -43,7 +43,7 @@ class TestNode {
       hasStarted: () => true,
       outage: () => this.outage,
       cannotForwardTo: () => this.isBlocked,
-      setIsolation: (cutOff) => (this.disconnect = cutOff),
+      setIsolation: (isolation) => (this.isolation = isolation),
       report: (report) => this.reports.push(report),
       disconnectSubscribers: () => 0,
     });
@@ -115,10 +115,10 @@ test('a node that cannot reach a primary immediately drops its master names and 
   node.run(HEALTHY, 2_000);
   expect(node.reports.at(-1)?.isAccepting).toBe(false);
   expect(node.shedAtMs).toEqual([1_000]);
-  expect(node.disconnect).toEqual({ reason: 'the node cannot reach n3; check the network', isMapStale: false });
+  expect(node.isolation).toEqual({ reason: 'the node cannot reach n3; check the network', isMapStale: false });
   node.failover.onUnreachable([], 2_000);
   node.run(HEALTHY, 9_000);
-  expect([node.reports.at(-1)?.isAccepting, node.shedAtMs, node.disconnect]).toEqual([true, [1_000], undefined]);
+  expect([node.reports.at(-1)?.isAccepting, node.shedAtMs, node.isolation]).toEqual([true, [1_000], undefined]);
 });
 
 test.each(['control', 'client'])(
@@ -129,9 +129,9 @@ test.each(['control', 'client'])(
     if (port === 'control') node.missing = ['n2'];
     else node.isBlocked = true;
     node.run(HEALTHY, 2_000);
-    expect(node.disconnect).toBeUndefined();
+    expect(node.isolation).toBeUndefined();
     node.run(HEALTHY, 5_000);
-    expect([node.disconnect?.isMapStale, node.shedAtMs]).toEqual([true, [4_000]]);
+    expect([node.isolation?.isMapStale, node.shedAtMs]).toEqual([true, [4_000]]);
     expect(node.reports.at(-1)?.isAccepting).toBe(false);
   },
 );

@@ -53,9 +53,9 @@ export function drawFaults(draw: Draw, kinds: readonly FaultKind[]): FaultParame
 
 /** Includes each of `kinds` in that percentage of the runs. At least one is included, and at least one is omitted. */
 export function drawKinds(draw: Draw, kinds: readonly FaultKind[], percent: number): WeightedFault[] {
-  const remainingWeight = (fault: FaultKind): number => draw.stream(`mishap: ${fault}`).below(10_000);
-  const shuffled = [...kinds].sort((a, b) => remainingWeight(a) - randomRank(b));
-  const wanted = shuffled.filter((fault) => remainingWeight(fault) < percent * 100).length;
+  const randomRank = (fault: FaultKind): number => draw.stream(`mishap: ${fault}`).below(10_000);
+  const shuffled = [...kinds].sort((a, b) => randomRank(a) - randomRank(b));
+  const wanted = shuffled.filter((fault) => randomRank(fault) < percent * 100).length;
   const count = Math.max(1, Math.min(wanted, shuffled.length - 1));
   return shuffled.slice(0, count).map((fault) => ({ fault, weight: draw.one(`share: ${fault}`, 1, 2, 4) }));
 }

@@ -98,10 +98,10 @@ function cluster(client: RedisClient, args: readonly Buffer[]): Reply | Promise<
   if (args.length !== (ARITY.get(subcommand) ?? args.length)) {
     throw new CommandError(`ERR wrong number of arguments for 'cluster|${subcommand}' command`);
   }
-  const { disconnect } = client.node.service;
+  const { isolation } = client.node.service;
   // Clients then ask another node, instead of adopting a map that this one cannot update.
-  if (disconnect?.isMapStale === true && (subcommand === 'slots' || subcommand === 'shards'))
-    throw new CommandError(`CLUSTERDOWN ${disconnect.reason}`);
+  if (isolation?.isMapStale === true && (subcommand === 'slots' || subcommand === 'shards'))
+    throw new CommandError(`CLUSTERDOWN ${isolation.reason}`);
   switch (subcommand) {
     case 'slots':
       return slots(owners);

@@ -10,7 +10,7 @@ import { lostGroups, reportsLoss } from './cluster-state.js';
 import { additionalWorkers, machinesUp } from './machines.js';
 import { successorsOf } from './node-positions.js';
 import { describeProgress, progressEvent } from './recovery-events.js';
-import { summary, waitingSlots } from './sentences.js';
+import { summary, describeUnassigned } from './sentences.js';
 import { hostPlaceholderNote, joinCommand, replaceCommand } from './start-command.js';
 import { mayRollBack, ROLLBACK_HINT } from './write-guarantee.js';
 
@@ -51,7 +51,7 @@ export function explain(
       ...(waiting.length === 0
         ? []
         : [`${waiting.join(', ')} ${waiting.length === 1 ? 'is' : 'are'} up, and cannot serve without more nodes`]),
-      ...(map === undefined ? [] : [...waitingSlots(report), ...leastRedundantGroup(report, map)]),
+      ...(map === undefined ? [] : [...describeUnassigned(report), ...leastRedundantGroup(report, map)]),
     ],
     underWay: missing.flatMap((node) => workInProgress(node, report)),
     order: missing.length === 0 ? [] : map === undefined ? RAFT_ORDER : ECC_ORDER,

@@ -25,7 +25,7 @@ import { totalResidentBytes } from '../resident.js';
 import { findingsOf, type Finding } from './findings.js';
 import { healthOf, isServing, type HealthState } from './health.js';
 import { assignmentOf } from './node-positions.js';
-import { recoveryLines, summary, waitingSlots } from './sentences.js';
+import { recoveryLines, summary, describeUnassigned } from './sentences.js';
 
 export interface Overview {
   /** The time of the overview, in ms since the Unix epoch. */
@@ -176,7 +176,7 @@ export function overviewOf(
       ...finding,
       toDo: finding.toDo.map((sentence) => whole(sentence)),
     })),
-    recovery: [...recoveryLines(report.nodes), ...waitingSlots(report)].map((line) => whole(line)),
+    recovery: [...recoveryLines(report.nodes), ...describeUnassigned(report)].map((line) => whole(line)),
     now,
     total: totalOf(report),
     nodes,

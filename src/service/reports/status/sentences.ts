@@ -112,7 +112,7 @@ export function describeRollback({ map }: ClusterReport): string | undefined {
  * Returns messages such as "2 shard positions of n3 are unassigned: no other node has free memory ...", one for each
  * node that was removed or would be if it stayed down.
  */
-export function waitingSlots(report: ClusterReport): readonly string[] {
+export function describeUnassigned(report: ClusterReport): readonly string[] {
   const down = report.nodes.filter(({ up }) => !up).map(({ nodeId }) => nodeId);
   return [...down, ...removedHolders(report)].flatMap((nodeId) => {
     const { withoutCapacity } = successorsOf(report, nodeId);

@@ -22,7 +22,7 @@ async function settled<T>(change: Promise<T>): Promise<T | { readonly code: stri
 const joiner = nodeIdentity('n4', { controlAddress: '127.0.0.1:7204', clientAddress: '127.0.0.1:7104' });
 
 describe('the version of the cluster', () => {
-  const backoff = async (): Promise<void> => {
+  const runTicks = async (): Promise<void> => {
     for (let tick = 0; tick < 5; tick++) node.membership.onTick();
     await node.scheduler.settle();
   };
@@ -32,10 +32,10 @@ describe('the version of the cluster', () => {
     await node.lead([member(1), member(2)]);
     node.membership.onPeerIdentity(nodeIdentity('n1', { raftId: 1 }));
     node.membership.onPeerIdentity(nodeIdentity('n2', { raftId: 2, newestVersion: 1 }));
-    await backoff();
+    await runTicks();
     expect(node.members.version).toBe(1);
     node.membership.onPeerIdentity(nodeIdentity('n2', { raftId: 2 }));
-    await backoff();
+    await runTicks();
     expect(node.members.version).toBe(NEWEST_CLUSTER_VERSION);
   });
 
@@ -44,7 +44,7 @@ describe('the version of the cluster', () => {
     await settled(node.membership.expect('n4'));
     const old = { ...joiner, newestVersion: 1 };
     const admission = node.membership.admit(old, false);
-    await backoff();
+    await runTicks();
     expect(await admission).toMatchObject({ type: 'admitted' });
     expect(node.members.version).toBe(1);
 

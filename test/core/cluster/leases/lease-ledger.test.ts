@@ -45,7 +45,7 @@ describe('granting', () => {
   test.each<[string, Partial<GrantContext>]>([
     ['the quorum contact is as old as the minimum election timeout', { quorumContactMs: NOW - 300 }],
     ['fewer than k holders heartbeat', { aliveNodes: new Set(nodes(2)) }],
-    ['only spares make up the number', { aliveNodes: new Set([...nodes(2), incarnationOf(6).nodeId]) }],
+    ['k is reached only by counting spares', { aliveNodes: new Set([...nodes(2), incarnationOf(6).nodeId]) }],
     ['there are no groups', { map: { ...MAP, groups: [] } }],
   ])('is refused when %s', (_, changed) => {
     const ledger = new LeaseLedger(TIMINGS);
@@ -67,7 +67,7 @@ describe('groups with other holders', () => {
   /** Groups 0 and 1 are held by n1 to n5, group 2 by n1, n6, n7, n8 and n9. */
   const [first, second, third] = MAP.groups;
   const otherNodes = [1, 6, 7, 8, 9].map((number) => incarnationOf(number).nodeId);
-  if (first === undefined || second === undefined || third === undefined) throw new Error('there are five');
+  if (first === undefined || second === undefined || third === undefined) throw new Error('expected more groups');
   const map = { ...MAP, groups: [first, second, { ...third, holders: otherNodes }] };
 
   const heldBy = (number: number): Partial<GrantContext> => {
@@ -131,7 +131,7 @@ describe('a release request to a primary', () => {
       exceptGroups: [0],
     });
     const [lease] = ledger.leases(NOW + 700);
-    if (lease === undefined) throw new Error('the others continue');
+    if (lease === undefined) throw new Error('expected a lease for the other groups');
     // This follows from the grant at 499.
     expect([0, 1].map((group) => leaseEndMs(lease, group))).toEqual([NOW + 1_049, NOW + 1_250]);
   });
