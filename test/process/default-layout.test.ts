@@ -207,6 +207,10 @@ describe.sequential('the default layout', () => {
         JSON.parse((await scenario.cli([...args, ...own, '--json'])).stdout) as Output;
 
       const { nodes } = await reported<{ nodes: { pid: number }[] }>('cluster', 'status');
+      // Nodes fetch each other's start commands shortly after they have started.
+      const files = ['n1', 'n2'].map((id) => join(scenario.folder, '.dcache/8100/ecc', id, 'start-commands.json'));
+      const hasCommand = (file: string): boolean => existsSync(file) && readFileSync(file, 'utf8').includes('"n3"');
+      await scenario.until('n1 and n2 have the start command of n3', () => Promise.resolve(files.every(hasCommand)));
       process.kill(nodes[2]?.pid ?? 0, 'SIGKILL');
       await second.waitForOutput('n3 was killed by SIGKILL');
       const command = `${DCACHE} node start --id n3 --mode ecc --nodes 3 --k 2 --m 1 --data-dir ${join(scenario.folder, '.dcache/8100/ecc/n3')} --base-port 8100`;
