@@ -215,7 +215,7 @@ async function costs(): Promise<void> {
 
 /** Returns the growth of all stores per member, once it is stable. */
 async function memoryOf(kind: Kind, keys: number, size: number): Promise<number> {
-  const cluster = await ProcessCluster.start(eccShape(RS_3_2), RELAXED_TIMEOUTS.ecc);
+  const cluster = await ProcessCluster.start(eccShape(RS_3_2), { ...RELAXED_TIMEOUTS.ecc, compression: 'off' });
   const clients = cluster.founders.map((id) => new Redis(`redis://${cluster.planOf(id).redis}`));
   const held = async (): Promise<number> => {
     const texts = await Promise.all(clients.map((client) => client.info('memory')));

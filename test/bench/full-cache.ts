@@ -37,7 +37,7 @@ const minutes = Number(flags.minutes);
 if (!(minutes >= 1)) throw new RangeError(`--minutes is "${flags.minutes}"; it must be at least 1`);
 
 const cluster = new ProcessCluster({ mode, nodes: 3 });
-await cluster.startAll({ 'max-memory': flags['max-memory'], eviction: 'lru' });
+await cluster.startAll({ 'max-memory': flags['max-memory'], eviction: 'lru', compression: 'off' });
 const plans = [...cluster.plans.values()];
 const load = new FullCacheLoad(
   plans.map(({ redis }) => redis),

@@ -179,7 +179,7 @@ interface Observed {
 
 const reported: Record<string, Record<string, number | string>> = {};
 try {
-  await cluster.startAll();
+  await cluster.startAll({ compression: 'off' });
   const redis = clientOf('n1');
   const others = new Worker(join(process.cwd(), 'test/bench/turns/other-clients.mjs'), {
     workerData: Array.from({ length: Number(options.clients) }, (_, i) => redisOf(`n${1 + ((i + 2) % nodes)}`)),

@@ -12,10 +12,8 @@ export interface EntrySize {
 export const KEY_PREFIX = 'bench:';
 /** The length of a key: the prefix plus ten digits. */
 export const KEY_BYTES = 16;
-/** Values are windows into incompressible random bytes. This many bytes are generated once. */
-const NOISE_BYTES = 64 * 1024;
-/** The offset between the windows of consecutive values. It is prime, so that neighbouring values differ. */
-const STRIDE = 61;
+/** Values are windows into this many random bytes, which is far more than a compression dictionary holds. */
+const NOISE_BYTES = 4 * 1024 * 1024;
 
 /**
  * Validates a value size. Throws VALUE_TOO_LARGE.
@@ -38,13 +36,16 @@ export function keyOf(n: number): Buffer {
   return Buffer.from(KEY_PREFIX + String(n).padStart(KEY_BYTES - KEY_PREFIX.length, '0'));
 }
 
-/** Generates values of a fixed length. */
+/** Generates incompressible values of a fixed length. */
 export class Values {
   private readonly noise: Buffer;
   private readonly valueBytes: number;
+  /** The offset between consecutive windows. They do not overlap, and an odd stride reaches every offset. */
+  private readonly stride: number;
 
   constructor(valueBytes: number) {
     this.valueBytes = valueBytes;
+    this.stride = (valueBytes | 1) % NOISE_BYTES;
     this.noise = Buffer.alloc(NOISE_BYTES + valueBytes);
     const prng = new Prng(valueBytes);
     for (let i = 0; i + 4 <= this.noise.length; i += 4) this.noise.writeUInt32LE(prng.uint32(), i);
@@ -52,7 +53,7 @@ export class Values {
 
   /** Returns value number `n`. Its bytes are shared with other values and never change. */
   of(n: number): Buffer {
-    const from = (n * STRIDE) % NOISE_BYTES;
+    const from = ((n % NOISE_BYTES) * this.stride) % NOISE_BYTES;
     return this.noise.subarray(from, from + this.valueBytes);
   }
 }

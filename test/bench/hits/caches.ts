@@ -26,7 +26,8 @@ export async function startDcache(size: EntrySize, maxMemoryBytes: number, progr
   const cluster = new ProcessCluster(eccShape(RS_3_2));
   if (program !== undefined) cluster.programOf = () => program;
   try {
-    await cluster.startAll({ 'max-memory': String(maxMemoryBytes), eviction: 'lru' });
+    // All keys get the same value.
+    await cluster.startAll({ 'max-memory': String(maxMemoryBytes), eviction: 'lru', compression: 'off' });
     const plans = [...cluster.plans.values()];
     // The plain Redis port forwards a key whose primary has changed, so this routing only saves time.
     const ports = plans.map(({ redis }) => portOf(redis));

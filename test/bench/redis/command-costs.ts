@@ -40,7 +40,7 @@ async function fill(client: Redis): Promise<void> {
 
 /** @param depth The number of commands that each connection has in flight. */
 export async function costsInCluster(rounds: number, depth: number): Promise<Record<string, Record<string, number>>> {
-  const cluster = await ProcessCluster.start(eccShape(RS_2_1), RELAXED_TIMEOUTS.ecc);
+  const cluster = await ProcessCluster.start(eccShape(RS_2_1), { ...RELAXED_TIMEOUTS.ecc, compression: 'off' });
   const addresses = cluster.founders.map((id) => `redis://${cluster.planOf(id).redis}`);
   const clients = Array.from({ length: CONNECTIONS }, (_, i) => new Redis(addresses[i % addresses.length] ?? ''));
   const samples = new Map(Object.keys(COMMANDS).map((name) => [name, [] as number[]]));

@@ -2,7 +2,8 @@
  * Holds the encoded requests that a connection sends as one batch. They are encoded once; only the digits of the keys
  * change between batches.
  */
-import { KEY_BYTES, KEY_PREFIX, keyOf, Values } from '../../../src/bench/workload/entries.js';
+import { KEY_BYTES, KEY_PREFIX, keyOf } from '../../../src/bench/workload/entries.js';
+import { valueOf } from '../ecc/entries.js';
 
 export type Operation = 'set' | 'get';
 
@@ -26,8 +27,8 @@ export class RequestBatch {
 
   /** @param depth requests in the batch, 1 or more */
   constructor(shape: RequestShape, depth: number) {
-    const values = new Values(shape.valueBytes);
-    const requests = Array.from({ length: depth }, (_, i) => requestOf(shape, values.of(i)));
+    const size = { keyBytes: KEY_BYTES, valueBytes: shape.valueBytes };
+    const requests = Array.from({ length: depth }, (_, i) => requestOf(shape, valueOf(size, i)));
     this.bytes = Buffer.concat(requests);
     this.requestBytes = this.bytes.length / depth;
     this.firstDigit = this.bytes.indexOf(KEY_PREFIX) + KEY_PREFIX.length;

@@ -40,6 +40,7 @@ export interface DcacheSystem extends System {
 }
 
 /**
+ * Starts a cluster without compression, because its benchmarks send the same few values over and over.
  * @param program The `bin/dcache` of another build.
  * @param more Further flags for all nodes.
  */
@@ -61,7 +62,7 @@ export async function startDcache(
     const tlsFlags: NodeFlags = tls === undefined ? {} : { 'tls-cert': tls.cert, 'tls-key': tls.key, 'tls-ca': tls.ca };
     if (tls !== undefined) cluster.credentials = { tls: { ca: readFileSync(tls.ca) } };
     const start = (id: string, i: number) =>
-      cluster.start(id, { 'redis-listen': `127.0.0.1:${ports[i]}`, ...tlsFlags, ...more });
+      cluster.start(id, { 'redis-listen': `127.0.0.1:${ports[i]}`, compression: 'off', ...tlsFlags, ...more });
     await Promise.all(cluster.founders.map(start));
     await cluster.untilServing();
   } catch (error) {
