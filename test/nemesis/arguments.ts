@@ -22,7 +22,7 @@ of all requests is judged by the checker of linearizability.
   --protocol HOW      by which clients work: grpc, the default; near, the same with near caches; redis; or redis-cluster, which asks the node that leads a key
   --channels          a publisher and a subscriber at each node as well: messages come in order, once, behind their writes, and
                       all of them unless the way between their two nodes is disturbed
-  --seed S            1 by default
+  --seed S            1 by default; even seeds run without compression
   --round R           begins with round R, 1 by default: what was drawn for it is drawn again, though the cluster is a new one
   --minutes M         how long, 1 by default; fractions too
   --only KIND,KIND    only these kinds of faults: ${FAULT_KINDS.slice(0, 6).join(', ')},

@@ -80,7 +80,11 @@ class Run {
     const network = args.network === 'proxies' ? new LinkProxies() : new NamespaceNetwork(folder);
     const cluster = await SpawnedCluster.start(shape, {
       network,
-      flags: shape.mode === 'ecc' && kinds.includes('crash-all') ? ['--persist', 'always'] : [],
+      flags: [
+        ...(shape.mode === 'ecc' && kinds.includes('crash-all') ? ['--persist', 'always'] : []),
+        // The values compress so well that only runs without compression fill segments and store fragments.
+        ...(seed % 2 === 0 ? ['--compression', 'off'] : []),
+      ],
       supervised: true,
       logDir: folder,
       logLevel: 'info',

@@ -14,6 +14,7 @@ import { needsServer, NEWER_SERVERS } from '../redis-clients/newer-servers.js';
 import { SHAPES, startRelaxed } from '../redis-clients/redis-cluster.js';
 import { Child } from '../support/child.js';
 import { stringsIn } from '../support/memory-spool.js';
+import { noise } from '../support/noise.js';
 import { DCACHE, type ProcessCluster } from '../support/process-cluster.js';
 import { RedisSocket } from '../support/redis-socket.js';
 import { needs } from '../support/requirements.js';
@@ -210,7 +211,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
     test('a backup is complete although a node is killed while it is read', async () => {
       // Every node then needs several reads.
       await redis.select(1);
-      for (let i = 0; i < 40; i++) await redis.set(`filler${i}`, Buffer.alloc(150_000, i));
+      for (let i = 0; i < 40; i++) await redis.set(`filler${i}`, noise(i, 150_000));
       redis.disconnect();
       const victim = cluster.node(await cluster.leader());
       const captured = await capture(() => victim.signal('SIGKILL'));

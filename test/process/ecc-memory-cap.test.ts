@@ -46,7 +46,7 @@ async function status(scenario: Scenario): Promise<ClusterReport> {
 eccScenario(
   'a cluster that many writers fill completely keeps reading and deleting, and is usable again after deletes',
   async (scenario) => {
-    await scenario.startAll({ 'max-memory': '16mb' });
+    await scenario.startAll({ compression: 'off', 'max-memory': '16mb' });
     await untilRedundant(scenario);
     const client = scenario.client();
     const written = (await Promise.all(Array.from({ length: 16 }, (_, i) => fillUp(client, i, 1_000)))).flat();
@@ -93,7 +93,7 @@ eccScenario(
 eccScenario(
   'with lru, a full cluster keeps accepting values, and keys that are read stay',
   async (scenario) => {
-    await scenario.startAll({ 'max-memory': '16mb', eviction: 'lru' });
+    await scenario.startAll({ compression: 'off', 'max-memory': '16mb', eviction: 'lru' });
     await untilRedundant(scenario);
     const client = scenario.client();
     await setText(client, 'hot', VALUE);

@@ -53,7 +53,7 @@ async function restartAll(scenario: Scenario): Promise<void> {
 eccScenario(
   'all nodes are stopped by signals, then by a command with a disk that fails, then with damage: every value is back',
   async (scenario) => {
-    await scenario.startAll();
+    await scenario.startAll({ compression: 'off' });
     await fill(scenario);
     for (const id of scenario.founders) scenario.node(id).signal('SIGTERM');
     expect(await exitCodes(scenario)).toEqual([0, 0, 0]);

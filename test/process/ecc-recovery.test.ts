@@ -53,7 +53,7 @@ async function positionCountsByNode(scenario: Scenario): Promise<ReadonlyMap<str
 
 eccScenario('a node that dies during its resync starts it again, and nothing is missing', async (scenario) => {
   // An unthrottled resync can begin and end between two status requests.
-  await scenario.startAll({ 'recovery-rate': '1mb' });
+  await scenario.startAll({ 'recovery-rate': '1mb', compression: 'off' });
   await untilRedundant(scenario);
   const client = scenario.client();
   await fill(scenario, client, 1);
@@ -155,7 +155,7 @@ eccScenario(
 eccScenario(
   'values that are written over again and again take no more memory, and those that are deleted none',
   async (scenario) => {
-    await scenario.startAll();
+    await scenario.startAll({ compression: 'off' });
     await untilRedundant(scenario);
     const client = scenario.client();
     const keys = KEYS / 2;

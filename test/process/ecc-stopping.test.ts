@@ -51,7 +51,7 @@ eccScenario(
   'each node that is stopped as soon as the previous one serves again waits until that is in sync, so no value is lost',
   async (scenario) => {
     // The rate is so low that the others would be stopped long before it finishes.
-    await scenario.startAll({ 'recovery-rate': '2mb' });
+    await scenario.startAll({ 'recovery-rate': '2mb', compression: 'off' });
     await untilRedundant(scenario);
     const client = scenario.client();
     const keys = Array.from({ length: 400 }, (_, i) => `value:${i}`);

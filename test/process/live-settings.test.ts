@@ -3,13 +3,14 @@ import { Redis } from 'ioredis';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { RELAXED_TIMEOUTS } from '../kv-conformance/processes.js';
 import { SHAPES, startRelaxed } from '../redis-clients/redis-cluster.js';
+import { noise } from '../support/noise.js';
 import type { ProcessCluster } from '../support/process-cluster.js';
 import { RedisSocket } from '../support/redis-socket.js';
 import { runInProcess } from '../support/run-in-process.js';
 import { until } from '../support/until.js';
 
 const MIB = 1024 ** 2;
-const VALUE = 'v'.repeat(16_000);
+const VALUE_BYTES = 16_000;
 const PERSISTENT_KEYS = Array.from({ length: 40 }, (_, i) => `lasting${i}`);
 
 describe.each(SHAPES)('in %s', (_, shape) => {
@@ -37,7 +38,9 @@ describe.each(SHAPES)('in %s', (_, shape) => {
 
   async function write(count: number): Promise<void> {
     for (let done = 0; done < count; done += 20)
-      await Promise.all(Array.from({ length: 20 }, () => redis.set(`cached${written++}`, VALUE, 'EX', 3_600)));
+      await Promise.all(
+        Array.from({ length: 20 }, () => redis.set(`cached${written}`, noise(written++, VALUE_BYTES), 'EX', 3_600)),
+      );
   }
 
   const connect = (): Promise<RedisSocket> => RedisSocket.open(cluster.planOf('n3').redis);

@@ -1,6 +1,5 @@
 /** Tests nodes under an open-file limit and under a cgroup memory limit. */
 import { spawnSync } from 'node:child_process';
-import { randomBytes } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
 import { join } from 'node:path';
@@ -8,6 +7,7 @@ import { describe, expect, test } from 'vitest';
 import { parseAddress } from '../../src/base/address.js';
 import { planConnections } from '../../src/net/security/connection-limits.js';
 import type { Child, ChildOptions } from '../support/child.js';
+import { noise } from '../support/noise.js';
 import { DCACHE, type ClusterShape } from '../support/process-cluster.js';
 import { RedisSocket } from '../support/redis-socket.js';
 import { NEEDS_LINUX, needs } from '../support/requirements.js';
@@ -41,7 +41,7 @@ async function withScenario(shape: ClusterShape, run: (scenario: LimitedScenario
   }
 }
 
-async function ask(address: string, ...command: string[]): Promise<string> {
+async function ask(address: string, ...command: (string | Uint8Array)[]): Promise<string> {
   const socket = await RedisSocket.open(address);
   try {
     return await socket.ask(...command);
@@ -84,8 +84,8 @@ test.each([
       await expect(scenario.client(full).count({ timeoutMs: 2_000 })).rejects.toThrow('max number of clients reached');
 
       // The other node forwards these over connections that it has yet to make, and they fill several journal files or snapshots.
-      const value = randomBytes(150_000).toString('hex');
       for (let i = 0; i < 100; i++) {
+        const value = noise(i, 300_000);
         await scenario.until(
           'a write succeeds',
           async () => (await ask(scenario.planOf(other).redis, 'SET', `key ${i}`, value)) === '+OK\r\n',
@@ -113,7 +113,7 @@ describe('under a cgroup limit', needs('root, for a mount namespace', MAY_MOUNT)
   test('nodes derive their memory limit, show it, and refuse writes at it', () =>
     withScenario(ECC, async (scenario) => {
       scenario.script = underCgroup(260);
-      await scenario.startAll();
+      await scenario.startAll({ compression: 'off' });
       await scenario.node('n1').waitForOutput('the memory limit is 44.0 MiB, derived from the cgroup limit of 260');
       expect(await ask(scenario.planOf('n1').redis, 'INFO', 'memory')).toContain(`maxmemory:${44 * MIB}\r`);
       expect((await scenario.cli(['cluster', 'status'])).stdout).toContain('memory limit: 44.0 MiB at n1, n2, n3');
@@ -141,7 +141,7 @@ describe('under a cgroup limit', needs('root, for a mount namespace', MAY_MOUNT)
     withScenario(shape, async (scenario) => {
       const untilFullyRedundant = (): Promise<unknown> =>
         shape.mode === 'ecc' ? untilRedundant(scenario) : scenario.untilServing();
-      await scenario.startAll({ 'max-memory': 'off' });
+      await scenario.startAll({ 'max-memory': 'off', compression: 'off' });
       const client = scenario.client();
       for (const key of KEYS) await retryTransient(() => client.set(key, valueOf(key)));
       await untilFullyRedundant();

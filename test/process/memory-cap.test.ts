@@ -36,7 +36,7 @@ async function bytesOf(scenario: Scenario): Promise<number[]> {
 }
 
 scenario('a full cluster refuses writes with STORE_FULL, and keeps reading and deleting', async (scenario) => {
-  await scenario.startAll({ 'max-memory': '1mb' });
+  await scenario.startAll({ 'max-memory': '1mb', compression: 'off' });
   const client = scenario.client();
   // The memory limit is logged shortly after the election, and earlier writes count towards it.
   const count = await fill(client, 200);
@@ -53,7 +53,7 @@ scenario('a full cluster refuses writes with STORE_FULL, and keeps reading and d
 });
 
 scenario('with lru, a full cluster drops what is cold, the same on all nodes', async (scenario) => {
-  await scenario.startAll({ 'max-memory': '2mb', eviction: 'lru' });
+  await scenario.startAll({ 'max-memory': '2mb', eviction: 'lru', compression: 'off' });
   const client = scenario.client();
   expect(await fill(client, 300)).toBe(300);
   await expectOversizedRefused(client, '2097152');
@@ -63,7 +63,7 @@ scenario('with lru, a full cluster drops what is cold, the same on all nodes', a
 });
 
 scenario('a leader with a lower memory limit shrinks the store to it', async (scenario) => {
-  await scenario.startAll();
+  await scenario.startAll({ compression: 'off' });
   await fill(scenario.client(), 300);
   const ids = ['n1', 'n2', 'n3'];
   for (const id of ids) {

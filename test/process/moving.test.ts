@@ -19,7 +19,7 @@ const valueOf = (key: string): string => key.padEnd(50_000, '.');
 function moveScenario(run: (scenario: Scenario) => Promise<void>): Promise<void> {
   return runScenario(
     async (scenario) => {
-      await scenario.startAll({ 'recovery-rate': RATE });
+      await scenario.startAll({ 'recovery-rate': RATE, compression: 'off' });
       await untilRedundant(scenario);
       const client = scenario.client(...scenario.founders);
       for (let first = 0; first < KEYS.length; first += BATCH) {

@@ -1,6 +1,7 @@
 /** Tests that real nodes return the memory of deleted values to the operating system. */
 import { expect, test } from 'vitest';
 import { residentBytesOf } from '../../src/bench/measure/proc.js';
+import { noise } from '../support/noise.js';
 import type { ClusterShape } from '../support/process-cluster.js';
 import { RedisSocket } from '../support/redis-socket.js';
 import { NEEDS_LINUX } from '../support/requirements.js';
@@ -19,8 +20,8 @@ test.each(SHAPES)('nodes of $mode mode shrink when their values are deleted', NE
     await scenario.startAll();
     await scenario.untilServing();
     const socket = await RedisSocket.open(scenario.planOf('n1').redis);
-    const value = 'x'.repeat(MIB);
     for (let i = 0; i < VALUES; i++) {
+      const value = noise(i, MIB);
       await scenario.until('a value is written', async () => (await socket.ask('SET', `key${i}`, value)) === '+OK\r\n');
     }
     // RS(2,1) holds each value one and a half times.

@@ -18,6 +18,8 @@ describe.each(SHAPES)('in %s', (_, shape) => {
   beforeAll(async () => {
     cluster = await ProcessCluster.start(shape, {
       ...RELAXED_TIMEOUTS[shape.mode],
+      // A compressed batch would have too few log entries to be interrupted.
+      compression: 'off',
       ...(shape.mode === 'ecc' && { persist: 'always' }),
     });
     expect(await writeNext()).toBe(true);

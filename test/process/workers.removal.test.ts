@@ -28,7 +28,7 @@ eccScenario(
   'a machine whose removal a leader change interrupts stays a member, and leaves with its workers at the next request',
   async (scenario) => {
     // The rate limit keeps the removal in progress for many seconds, however fast the machine is.
-    await scenario.startAll({ ...RELAXED_TIMEOUTS.ecc, 'recovery-rate': '64kb' });
+    await scenario.startAll({ ...RELAXED_TIMEOUTS.ecc, 'recovery-rate': '64kb', compression: 'off' });
     await untilSpread(scenario, scenario.founders);
     await setAll(
       scenario,

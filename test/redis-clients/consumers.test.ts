@@ -17,7 +17,11 @@ describe.each(SHAPES)('in %s', (_, shape) => {
   let client: RedisSocket;
 
   beforeAll(async () => {
-    cluster = await ProcessCluster.start(shape, { ...RELAXED_TIMEOUTS[shape.mode], 'max-memory': '48mb' });
+    cluster = await ProcessCluster.start(shape, {
+      ...RELAXED_TIMEOUTS[shape.mode],
+      'max-memory': '48mb',
+      compression: 'off',
+    });
     clients = await Promise.all(cluster.founders.map((id) => RedisSocket.open(cluster.planOf(id).redis)));
     client = await RedisSocket.open(cluster.planOf('n1').redis);
     for (const each of [client, ...clients]) expect(await lastReply(each, 'SELECT 8')).toBe('OK');

@@ -28,7 +28,9 @@ async function startInstalled(
   useDefaultLayout(scenario, 5);
   const installed = new Installation(join(scenario.folder, 'lib/dcache'));
   await installed.install(source);
-  const cluster = scenario.spawn('cluster start', ['cluster', 'start'], {}, installed.program);
+  // Compressed values would not fill any segment. Earlier releases do not compress by default.
+  const flags = source === undefined ? ['--compression', 'off'] : [];
+  const cluster = scenario.spawn('cluster start', ['cluster', 'start', ...flags], {}, installed.program);
   // This part of the startup message is the same in every release.
   await cluster.waitForOutput('Logs: ');
   await scenario.client().mset(KEYS.map((key, i) => [key, VALUES[i] ?? '']));

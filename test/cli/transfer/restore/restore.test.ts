@@ -21,6 +21,7 @@ import { ENTRIES, rdbOf } from '../../../redis/rdb/rdb-samples.js';
 import { NEWER_SERVERS, needsServer } from '../../../redis-clients/newer-servers.js';
 import { startRelaxed } from '../../../redis-clients/redis-cluster.js';
 import { Child } from '../../../support/child.js';
+import { noise } from '../../../support/noise.js';
 import { DCACHE, ProcessCluster } from '../../../support/process-cluster.js';
 import { request } from '../../../support/redis-socket.js';
 import { runInProcess, type CommandResult } from '../../../support/run-in-process.js';
@@ -377,7 +378,9 @@ async function* evictAfterWrites(rdb: Buffer, keys: number): AsyncGenerator<Buff
 test('keys that are evicted meanwhile are counted and named, and fail unless that is allowed', async () => {
   onTestFinished(async () => void (await run(target, ['config set maxmemory 0 maxmemory-policy noeviction'])));
   const keys = 1_500;
-  const rdb = rdbOf(Array.from({ length: keys }, (_, i) => `\0\x04${keys + i}\x7f\xff${'v'.repeat(16_383)}`));
+  const rdb = rdbOf(
+    Array.from({ length: keys }, (_, i) => `\0\x04${keys + i}\x7f\xff${noise(i, 16_383).toString('latin1')}`),
+  );
   const input = (): Readable => Readable.from(evictAfterWrites(rdb, keys));
   const { omissions } = JSON.parse(await expectExit(6, ['restore', '-', '--json'], input())) as {
     omissions: [{ kind: string; count: number; named: { key: string }[] }];
