@@ -89,6 +89,10 @@ export const FEATURE_VERSIONS = {
   liveSettings: 9,
   /** Every leader chooses voters by machine and zone (cluster/membership/machines.ts). */
   workers: 9,
+  /** The founding entry may state the cluster's version (cluster/membership/members.ts). */
+  foundingVersion: 10,
+  /** Compression is on by default. This depends on the version at which the cluster was founded. */
+  compressionByDefault: 10,
   /** Large programs run as staged batches (docs/internals/staged-batches.md). */
   stagedBatches: 10,
   /** Holders serve ranges of their shards, and resyncs carry line sums (actors/recovery/range-reads.ts). */

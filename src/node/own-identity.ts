@@ -32,6 +32,7 @@ export function newNodeIdentity(config: NodeConfig): NodeIdentity {
     newestVersion: NEWEST_CLUSTER_VERSION,
     clusterVersion: FIRST_CLUSTER_VERSION,
     redisClusterAddress: '',
+    isPersistOff: config.ecc?.persist === 'off',
     machine: config.machine?.id ?? '',
     workers: config.machine?.workers ?? 0,
     zone: config.ecc?.zone ?? '',

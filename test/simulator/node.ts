@@ -90,6 +90,7 @@ export class SimNode {
         newestVersion: NEWEST_CLUSTER_VERSION,
         clusterVersion: 1,
         redisClusterAddress: '',
+        isPersistOff: false,
         controlAddress: this.controlAddress,
         clientAddress: this.clientAddress,
         httpAddress: '',

@@ -8,11 +8,11 @@
  */
 import { MAX_TIMEOUT_FACTOR } from '../../base/adaptive-timeout.js';
 import { DcacheError } from '../../base/errors.js';
+import type { ClusterId } from '../../base/ids.js';
 import type { Prng } from '../../base/prng.js';
 import type { VersionUpgradeState } from '../../core/cluster/cluster-version.js';
 import type { DataReport } from '../../core/cluster/leases/heartbeat.js';
 import type { WorkerLocations } from '../../core/cluster/membership/machines.js';
-import { foundersAsMembers } from '../../core/cluster/membership/members.js';
 import type { NodeIdentity } from '../../core/cluster/membership/node-identity.js';
 import type { Users } from '../../core/cluster/users/users.js';
 import type { ClusterView } from '../../core/cluster/view.js';
@@ -307,20 +307,12 @@ export class Participant {
     if (!this.isLeader) {
       this.membership.onLeadershipLost();
       this.userAdmin.onLeadershipLost();
-    } else if (this.deps.state.members.clusterId === undefined) this.proposeFounding();
+    } else if (this.deps.state.members.clusterId === undefined) {
+      this.membership.proposeFounding(this.deps.newClusterId() as ClusterId, this.deps.options.founders);
+    }
     if (this.leader !== 0) this.catchUp.onLeader();
     this.ecc?.onSoftState(softState);
     this.deps.onSoftState();
-  }
-
-  /**
-   * Proposes the first leader's bootstrap entry. A later leader finds it in its log or proposes another; only the first
-   * counts.
-   */
-  private proposeFounding(): void {
-    const { options, identity, newClusterId } = this.deps;
-    const members = foundersAsMembers(options.founders, options.nodeIdentity);
-    this.raft.propose(identity.foundingEntry(newClusterId(), members));
   }
 
   private onCommitted(entries: readonly Entry[]): void {

@@ -90,6 +90,7 @@ export function buildView(deps: ViewDeps): ClusterView {
     members: members.list,
     voters: confState.voters,
     clusterVersion: members.version,
+    foundingVersion: members.foundingVersion,
     keyEvents: members.keyEvents,
     registry: members.registry,
     persist: members.persist,

@@ -3,8 +3,9 @@
  * messages to each other. A reader decides by the bytes, and a writer by the version that it has applied, so releases
  * can be mixed during a rolling upgrade.
  *
- * The version rises automatically once every member was last seen running a release that supports the next one, and it
- * never falls. From then on, a release that does not support it is refused, both as a peer and on the data directories.
+ * A cluster starts at the version that its founding entry states, or else at the first. The version rises automatically
+ * once every member was last seen running a release that supports the next one, and it never falls. From then on, a
+ * release that does not support it is refused, both as a peer and on the data directories.
  */
 import type { NodeId } from '../../base/ids.js';
 
@@ -70,6 +71,7 @@ export const CLUSTER_VERSIONS = [
     version: 10,
     release: '0.5.0',
     enables:
+      'a founding entry that states the version; ' +
       'staged batches, which make large commands, transactions and scripts atomic; ' +
       'degraded reads of single records; recovery from the copies of removed nodes; min-replicas-to-write; pause-expiry; ' +
       'appends that do not rewrite a large string',

@@ -47,6 +47,8 @@ export interface ClusterView {
   readonly missing: readonly string[];
   /** The version of the formats that the cluster writes; see cluster-version.ts. */
   readonly clusterVersion: number;
+  /** See `Members.foundingVersion`. It is set together with `clusterId`, and never changes. */
+  readonly foundingVersion?: number | undefined;
   /** The keyspace events that are published (members.ts). */
   readonly keyEvents?: string | undefined;
   readonly registry?: Registry | undefined;
@@ -80,6 +82,7 @@ export function sameView(a: ClusterView, b: ClusterView): boolean {
     a.needed === b.needed &&
     a.up === b.up &&
     a.clusterVersion === b.clusterVersion &&
+    a.foundingVersion === b.foundingVersion &&
     a.keyEvents === b.keyEvents &&
     a.registry === b.registry &&
     a.persist === b.persist &&

@@ -26,6 +26,7 @@ const SELF: NodeIdentity = {
   newestVersion: NEWEST_CLUSTER_VERSION,
   clusterVersion: 1,
   redisClusterAddress: '',
+  isPersistOff: false,
   machine: '',
   workers: 0,
   zone: '',

@@ -53,6 +53,7 @@ export function nodeIdentity(nodeId: string, changed: Partial<NodeIdentity> = {}
     newestVersion: NEWEST_CLUSTER_VERSION,
     clusterVersion: 1,
     redisClusterAddress: '',
+    isPersistOff: false,
     machine: '',
     workers: 0,
     zone: '',

@@ -43,6 +43,7 @@ test('views with equal content are equal, regardless of list identity', () => {
 const OTHERS: Required<ClusterView> = {
   keyEvents: 'AK',
   persist: 'off',
+  foundingVersion: 10,
   registry: { revision: 1, changeId: '', entries: [] },
   nodeId: 'n2' as NodeId,
   raftId: 2,

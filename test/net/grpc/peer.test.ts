@@ -23,6 +23,7 @@ const nodeIdentity = (raftId: number): NodeIdentity => ({
   newestVersion: NEWEST_CLUSTER_VERSION,
   clusterVersion: 1,
   redisClusterAddress: '',
+  isPersistOff: false,
   machine: '',
   workers: 0,
   zone: '',

@@ -8,8 +8,8 @@
  */
 import { ENTRY_KIND } from '../../../base/entry-kind.js';
 import type { ClusterId, RaftId } from '../../../base/ids.js';
-import { decodeMemberCommand, encodeMemberCommand } from '../../../core/cluster/membership/member-codec.js';
-import type { Member, MemberCommand } from '../../../core/cluster/membership/members.js';
+import { decodeMemberCommand } from '../../../core/cluster/membership/member-codec.js';
+import type { MemberCommand } from '../../../core/cluster/membership/members.js';
 import type { NodeIdentity } from '../../../core/cluster/membership/node-identity.js';
 import type { LogBatch, RaftLog } from '../../../core/raft/log-store.js';
 import { EMPTY_CONF_STATE, type ConfState, type Entry } from '../../../core/raft/types.js';
@@ -66,10 +66,6 @@ export class ClusterIdentity {
     this.log.setIdentity({ nodeId, mode, raftId: enrollment.raftId, clusterId });
   }
 
-  foundingEntry(clusterId: string, founders: readonly Member[]): Uint8Array {
-    return encodeMemberCommand({ type: 'found', clusterId: clusterId as ClusterId, founders });
-  }
-
   /**
    * Raises the log's version before `entries` and the snapshot become durable, so that an older release never opens
    * data that it cannot read.
@@ -78,7 +74,8 @@ export class ClusterIdentity {
     if (snapshot !== undefined) this.log.raiseVersion(decodeDescription(snapshot.data).members.version);
     for (const entry of entries) {
       const command = memberCommandIn(entry);
-      if (command?.type === 'raise-version') this.log.raiseVersion(command.version);
+      const version = command?.type === 'raise-version' || command?.type === 'found' ? command.version : undefined;
+      if (version !== undefined) this.log.raiseVersion(version);
     }
     this.onAppend(entries);
   }

@@ -56,6 +56,10 @@ export class MemberTable {
     return this.members.version;
   }
 
+  get foundingVersion(): number | undefined {
+    return this.members.foundingVersion;
+  }
+
   get nextRaftId(): number {
     return this.members.nextRaftId;
   }

@@ -4,7 +4,7 @@
  * cluster/membership/membership-plan.ts and take effect only through the Raft log.
  */
 import { DcacheError } from '../../../base/errors.js';
-import { isNodeId, type NodeId, type RaftId } from '../../../base/ids.js';
+import { type ClusterId, isNodeId, type NodeId, type RaftId } from '../../../base/ids.js';
 import { LIMITS } from '../../../base/limits.js';
 import type { Scheduler } from '../../../base/scheduling/scheduler.js';
 import {
@@ -20,7 +20,14 @@ import {
   workersOf,
 } from '../../../core/cluster/membership/machines.js';
 import { encodeAddedMembers, encodeMemberCommand } from '../../../core/cluster/membership/member-codec.js';
-import { sameMember, type Member, type MemberCommand, type Persist } from '../../../core/cluster/membership/members.js';
+import {
+  planFounding,
+  reportedBy,
+  sameMember,
+  type Member,
+  type MemberCommand,
+  type Persist,
+} from '../../../core/cluster/membership/members.js';
 import {
   planAdmission,
   planDemotion,
@@ -30,7 +37,7 @@ import {
   type MembershipChange,
   type MembershipObservation,
 } from '../../../core/cluster/membership/membership-plan.js';
-import type { NodeIdentity } from '../../../core/cluster/membership/node-identity.js';
+import type { Founder, NodeIdentity } from '../../../core/cluster/membership/node-identity.js';
 import {
   applyRegistryChange,
   EMPTY_REGISTRY,
@@ -116,6 +123,14 @@ export class Membership {
       this.peerIdentities.set(nodeIdentity.raftId, nodeIdentity);
   }
 
+  /**
+   * Proposes the first leader's bootstrap entry. A later leader finds it in its log or proposes another; only the first
+   * counts.
+   */
+  proposeFounding(clusterId: ClusterId, founders: readonly Founder[]): void {
+    this.proposeCommand(planFounding(clusterId, founders, (raftId) => this.peerIdentities.get(raftId)));
+  }
+
   onTick(): void {
     this.countSilentTicks();
     if (++this.ticks % TICKS_BETWEEN_CHECKS !== 0) return;
@@ -126,7 +141,7 @@ export class Membership {
       planDemotion(members, observed, this.deps.replaceAfterMs) ??
       planExchange(members, observed, this.deps.raft.status().id);
     if (change !== undefined) this.proposeChange(change);
-    for (const member of this.staleAddresses()) this.proposeCommand({ type: 'update', member });
+    for (const member of this.staleMembers()) this.proposeCommand({ type: 'update', member });
     this.maybeRaiseVersion();
   }
 
@@ -212,7 +227,7 @@ export class Membership {
 
   private async assignPosition(nodeIdentity: NodeIdentity, replaces: boolean): Promise<JoinAnswer> {
     const { members } = this.deps;
-    const { nodeId, controlAddress, clientAddress, httpAddress, dataAddress, incarnation } = nodeIdentity;
+    const { nodeId, controlAddress, incarnation } = nodeIdentity;
     const { clusterId } = members;
     if (clusterId === undefined) throw new DcacheError('NO_LEADER', 'the cluster is bootstrapping; try again');
     const sameNameMembers = members.list.filter((member) => member.nodeId === nodeId);
@@ -242,9 +257,9 @@ export class Membership {
     // The limit may be exceeded by one while a node that lost its disk is replaced.
     if (sameNameMembers.length === 0 && members.list.length >= LIMITS.maxNodes) throw tooManyNodes();
     const raftId = members.nextRaftId as RaftId;
-    const addresses = { controlAddress, clientAddress, httpAddress, dataAddress };
+    const reported = reportedBy(nodeIdentity, members.foundingVersion);
     const machine = isAdditionalWorker(nodeId, nodeIdentity) && { workerOf: nodeIdentity.machine };
-    const member: Member = { raftId, nodeId, ...addresses, ...machine, admittedIncarnation: incarnation };
+    const member: Member = { raftId, nodeId, ...reported, ...machine, admittedIncarnation: incarnation };
     this.proposeChangeOrThrow(planAdmission(members.snapshot(), this.deps.confState().learners, member));
     await this.waiters.until(() => members.byRaftId(raftId)?.nodeId === nodeId);
     return { type: 'admitted', raftId, clusterId, founders: members.founders };
@@ -405,14 +420,14 @@ export class Membership {
     };
   }
 
-  /** Returns the members whose self-reported addresses differ from the member list, with the reported addresses. */
-  private staleAddresses(): readonly Member[] {
+  /** Returns the members whose own reports differ from the member list, with what they have reported. */
+  private staleMembers(): readonly Member[] {
     const stale: Member[] = [];
     for (const member of this.deps.members.list) {
       const nodeIdentity = this.peerIdentities.get(member.raftId);
       if (nodeIdentity === undefined || nodeIdentity.nodeId !== member.nodeId) continue;
-      const { controlAddress, clientAddress, httpAddress, dataAddress } = nodeIdentity;
-      const current: Member = { ...member, controlAddress, clientAddress, httpAddress, dataAddress };
+      const { isPersistOff: _recorded, ...kept } = member;
+      const current: Member = { ...kept, ...reportedBy(nodeIdentity, this.deps.members.foundingVersion) };
       if (!sameMember(member, current)) stale.push(current);
     }
     return stale;

@@ -3,7 +3,7 @@
  * The bytes are stored on disk and sent on the wire, so any change needs a new format number.
  *
  *   member  := raftId nodeId controlAddress clientAddress httpAddress dataAddress admittedIncarnation workerOf
- *                                                                          (numbers: varint; strings: length and UTF-8)
+ *              isPersistOff(1 byte)                                        (numbers: varint; strings: length and UTF-8)
  *   command := ENTRY_KIND.members format(1 byte) kind(1 byte) fields
  *   members := format(1 byte) clusterId nextRaftId count expected* count founder* count member* version keyEvents persist
  *                                                                          (clusterId empty: none)
@@ -11,9 +11,12 @@
  * Format 5 adds keyEvents to format 4, and is written once keyEvents has been set. Format 6 adds persist (its index in
  * PERSISTS, 1 byte), and is written once persist has been set. Format 7 adds the registry (registry.ts), once that has
  * been changed. Format 8 adds workerOf, and a byte that tells whether a registry follows. It is written only where a
- * member is an additional worker, which requires cluster version 9. Older formats are still read: format 3 has no version,
- * format 2 also lacks admittedIncarnation, and format 1 also lacks dataAddress. Format 3 is written until the cluster
- * version rises above the first, and afterwards for commands whose encoding has not changed.
+ * member is an additional worker, which requires cluster version 9. Format 9 adds isPersistOff, and ends the founding
+ * command and the members with the founding version (0: none). It is written only in a cluster that has one.
+ *
+ * Older formats are still read: format 3 has no version, format 2 also lacks admittedIncarnation, and format 1 also
+ * lacks dataAddress. Format 3 is written until the cluster version rises above the first, and afterwards for commands
+ * whose encoding has not changed.
  */
 import { ByteReader, MalformedBytes } from '../../../base/byte-reader.js';
 import { ByteWriter } from '../../../base/byte-writer.js';
@@ -24,7 +27,8 @@ import { readNodeId, readText, writeText, readFormat } from '../field-codec.js';
 import { type Member, type MemberCommand, type Members, type Persist, PERSISTS } from './members.js';
 import { readRegistry, writeRegistry } from './registry.js';
 
-const FORMAT = 8;
+const FORMAT = 9;
+const WITHOUT_FOUNDING_VERSION = 8;
 const WITHOUT_WORKERS = 7;
 const WITHOUT_REGISTRY = 6;
 /** Stands for an unset `persist` from format 7 on. */
@@ -53,16 +57,23 @@ const FORMAT_OF: Readonly<Partial<Record<MemberCommand['type'], number>>> = {
 };
 
 function formatFor(members: readonly Member[], withoutWorkers = WITHOUT_VERSION): number {
-  return members.some(({ workerOf }) => workerOf !== undefined) ? FORMAT : withoutWorkers;
+  if (members.some(({ isPersistOff }) => isPersistOff)) return FORMAT;
+  return members.some(({ workerOf }) => workerOf !== undefined) ? WITHOUT_FOUNDING_VERSION : withoutWorkers;
+}
+
+function formatOfCommand(command: MemberCommand): number {
+  if (command.type === 'found' && command.version !== undefined) return FORMAT;
+  return formatFor(command.type === 'update' ? [command.member] : [], FORMAT_OF[command.type]);
 }
 
 export function encodeMemberCommand(command: MemberCommand): Uint8Array<ArrayBuffer> {
-  const format = formatFor(command.type === 'update' ? [command.member] : [], FORMAT_OF[command.type]);
+  const format = formatOfCommand(command);
   const writer = new ByteWriter().uint8(ENTRY_KIND.members).uint8(format).uint8(KIND[command.type]);
   switch (command.type) {
     case 'found':
       writeText(writer, command.clusterId);
       writeMembers(writer, command.founders, format);
+      if (command.version !== undefined) writer.varint(command.version);
       return writer.finish();
     case 'update':
       writeMember(writer, command.member, format);
@@ -98,7 +109,9 @@ function readCommand(reader: ByteReader, format: number): MemberCommand {
     case KIND.found: {
       const clusterId = readText(reader);
       if (!isClusterId(clusterId)) throw new MalformedBytes('not a cluster id');
-      return { type: 'found', clusterId, founders: readMembers(reader, format) };
+      const founders = readMembers(reader, format);
+      const version = readFoundingVersion(reader, format);
+      return { type: 'found', clusterId, founders, ...(version !== 0 && { version }) };
     }
     case KIND.update:
       return { type: 'update', member: readMember(reader, format) };
@@ -139,10 +152,11 @@ export function decodeAddedMembers(context: Uint8Array): readonly Member[] {
 }
 
 export function encodeMembers(members: Members): Uint8Array<ArrayBuffer> {
-  const { version, keyEvents, persist, registry } = members;
+  const { version, foundingVersion, keyEvents, persist, registry } = members;
   const earlier = version > FIRST_CLUSTER_VERSION ? WITHOUT_KEY_EVENTS : WITHOUT_VERSION;
   const withSettings = persist !== undefined ? WITHOUT_REGISTRY : keyEvents !== undefined ? WITHOUT_PERSIST : earlier;
-  const format = formatFor(members.list, registry === undefined ? withSettings : WITHOUT_WORKERS);
+  const withRegistry = registry === undefined ? withSettings : WITHOUT_WORKERS;
+  const format = foundingVersion === undefined ? formatFor(members.list, withRegistry) : FORMAT;
   const writer = new ByteWriter().uint8(format);
   writeText(writer, members.clusterId ?? '');
   writer.varint(members.nextRaftId).varint(members.expected.length);
@@ -155,6 +169,7 @@ export function encodeMembers(members: Members): Uint8Array<ArrayBuffer> {
   if (format > WITHOUT_PERSIST) writer.uint8(persist === undefined ? NO_PERSIST : PERSISTS.indexOf(persist));
   if (format > WITHOUT_WORKERS) writer.uint8(registry === undefined ? 0 : 1);
   if (registry !== undefined) writeRegistry(writer, registry);
+  if (format > WITHOUT_FOUNDING_VERSION) writer.varint(foundingVersion ?? 0);
   return writer.finish();
 }
 
@@ -179,8 +194,14 @@ export function decodeMembers(bytes: Uint8Array): Members {
     ...(format > WITHOUT_PERSIST && readOptionalPersist(reader)),
     ...(readHasRegistry(reader, format) && { registry: readRegistry(reader) }),
   };
+  const foundingVersion = readFoundingVersion(reader, format);
   reader.end();
-  return { clusterId, nextRaftId, expected, founders, list, version, ...settings };
+  const members = { clusterId, nextRaftId, expected, founders, list, version, ...settings };
+  return foundingVersion === 0 ? members : { ...members, foundingVersion };
+}
+
+function readFoundingVersion(reader: ByteReader, format: number): number {
+  return format > WITHOUT_FOUNDING_VERSION ? reader.varint() : 0;
 }
 
 function readHasRegistry(reader: ByteReader, format: number): boolean {
@@ -205,6 +226,7 @@ function writeMember(writer: ByteWriter, member: Member, format: number): void {
   for (const text of [nodeId, controlAddress, clientAddress, httpAddress, dataAddress]) writeText(writer, text);
   writer.varint(admittedIncarnation);
   if (format > WITHOUT_WORKERS) writeText(writer, member.workerOf ?? '');
+  if (format > WITHOUT_FOUNDING_VERSION) writer.uint8(member.isPersistOff === true ? 1 : 0);
 }
 
 function readMember(reader: ByteReader, format: number): Member {
@@ -218,7 +240,8 @@ function readMember(reader: ByteReader, format: number): Member {
   const admittedIncarnation = format < FIRST_WITH_INCARNATION ? 0 : reader.varint();
   const member = { raftId, nodeId, controlAddress, clientAddress, httpAddress, dataAddress, admittedIncarnation };
   const workerOf = format > WITHOUT_WORKERS ? readText(reader) : '';
-  return workerOf === '' ? member : { ...member, workerOf };
+  const isPersistOff = format > WITHOUT_FOUNDING_VERSION && reader.uint8() !== 0;
+  return { ...member, ...(workerOf !== '' && { workerOf }), ...(isPersistOff && { isPersistOff }) };
 }
 
 function readOptionalPersist(reader: ByteReader): Pick<Members, 'persist'> {

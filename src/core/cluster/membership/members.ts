@@ -7,7 +7,9 @@
  * Invariants: each Raft id is assigned once and is below `nextRaftId`. The cluster id never changes once it is set. Two
  * members may share a node id only while one replaces the other, and the larger Raft id is the newer one.
  */
+import { featuresOf } from '../../../base/features.js';
 import type { ClusterId, NodeId, RaftId } from '../../../base/ids.js';
+import { NEWEST_CLUSTER_VERSION } from '../cluster-version.js';
 import { sortedFounders, type Founder, type NodeIdentity } from './node-identity.js';
 import { applyRegistryChange, EMPTY_REGISTRY, type Registry, type RegistryChange } from './registry.js';
 
@@ -31,6 +33,8 @@ export interface Member {
   readonly admittedIncarnation: number;
   /** The machine of an additional worker (machines.ts), from version 9 on. It is omitted for every other node. */
   readonly workerOf?: string;
+  /** Set if the node last ran with `--persist off`. It is recorded only in a cluster that has a `foundingVersion`. */
+  readonly isPersistOff?: true;
 }
 
 /**
@@ -63,6 +67,11 @@ export interface Members {
   /** The version of the formats that are written; see cluster-version.ts. It never decreases. */
   readonly version: number;
   /**
+   * The version at which the cluster was founded, which selects the defaults that an upgrade must not change. It is
+   * omitted if a founder had a release before version 10; such a cluster started at the first version.
+   */
+  readonly foundingVersion?: number;
+  /**
    * The keyspace events that are published, as Redis flag letters. It is omitted if none ever were, and is used from
    * version 5 on.
    */
@@ -86,7 +95,13 @@ export const NO_MEMBERS: Members = {
 
 export type MemberCommand =
   /** The first entry of a cluster. It has no effect if a cluster id is already set. */
-  | { readonly type: 'found'; readonly clusterId: ClusterId; readonly founders: readonly Member[] }
+  | {
+      readonly type: 'found';
+      readonly clusterId: ClusterId;
+      readonly founders: readonly Member[];
+      /** See `Members.foundingVersion`. */
+      readonly version?: number;
+    }
   /** Updates a member's addresses. Has no effect for a raft id that is not listed. */
   | { readonly type: 'update'; readonly member: Member }
   /** Allows a node with this id to join. */
@@ -105,7 +120,9 @@ export function applyMemberCommand(members: Members, command: MemberCommand): Me
       if (members.clusterId !== undefined) return members;
       const list = [...command.founders].sort((a, b) => a.raftId - b.raftId);
       const founders = list.map((member) => member.raftId);
-      return { ...members, clusterId: command.clusterId, list, founders, nextRaftId: Math.max(0, ...founders) + 1 };
+      const { clusterId, version } = command;
+      const versions = version !== undefined && { version, foundingVersion: version };
+      return { ...members, clusterId, list, founders, nextRaftId: Math.max(0, ...founders) + 1, ...versions };
     }
     case 'update': {
       const { member } = command;
@@ -143,19 +160,35 @@ function without(names: readonly string[], gone: string): readonly string[] {
 }
 
 /**
- * Returns the initial members of a cluster. The founding node knows all its own addresses, but only the control
- * addresses of the others.
+ * Returns the first entry of a cluster. The cluster starts at the newest version that the known founders support, unless
+ * one of them could not read such an entry.
+ * @param identityOf Returns what a founder has reported, by Raft id. Of the others only the control address is known.
  */
-export function foundersAsMembers(founders: readonly Founder[], self: NodeIdentity): readonly Member[] {
-  return sortedFounders(founders).map(({ nodeId, controlAddress }, index): Member => ({
-    raftId: (index + 1) as RaftId,
-    nodeId,
-    controlAddress,
-    clientAddress: nodeId === self.nodeId ? self.clientAddress : '',
-    httpAddress: nodeId === self.nodeId ? self.httpAddress : '',
-    dataAddress: nodeId === self.nodeId ? self.dataAddress : '',
-    admittedIncarnation: 0,
-  }));
+export function planFounding(
+  clusterId: ClusterId,
+  founders: readonly Founder[],
+  identityOf: (raftId: number) => NodeIdentity | undefined,
+): MemberCommand {
+  const sorted = sortedFounders(founders);
+  const identities = sorted.map((_, index) => identityOf(index + 1));
+  const newest = Math.min(...identities.map((identity) => identity?.newestVersion ?? NEWEST_CLUSTER_VERSION));
+  const version = featuresOf(newest).foundingVersion ? newest : undefined;
+  const list = sorted.map(({ nodeId, controlAddress }, index): Member => {
+    const identity = identities[index];
+    const unknown = { controlAddress, clientAddress: '', httpAddress: '', dataAddress: '' };
+    const reported = identity?.nodeId === nodeId ? { ...reportedBy(identity, version), controlAddress } : unknown;
+    return { raftId: (index + 1) as RaftId, nodeId, ...reported, admittedIncarnation: 0 };
+  });
+  return { type: 'found', clusterId, founders: list, ...(version !== undefined && { version }) };
+}
+
+/** Returns the fields of a member that follow what the node reports about itself. */
+export function reportedBy(
+  { controlAddress, clientAddress, httpAddress, dataAddress, isPersistOff }: NodeIdentity,
+  foundingVersion: number | undefined,
+): Pick<Member, 'controlAddress' | 'clientAddress' | 'httpAddress' | 'dataAddress' | 'isPersistOff'> {
+  const persist = isPersistOff && foundingVersion !== undefined && { isPersistOff };
+  return { controlAddress, clientAddress, httpAddress, dataAddress, ...persist };
 }
 
 export function memberByRaftId(members: Members, raftId: number): Member | undefined {
@@ -176,6 +209,7 @@ export function sameMember(a: Member, b: Member): boolean {
     a.httpAddress === b.httpAddress &&
     a.dataAddress === b.dataAddress &&
     a.admittedIncarnation === b.admittedIncarnation &&
-    a.workerOf === b.workerOf
+    a.workerOf === b.workerOf &&
+    a.isPersistOff === b.isPersistOff
   );
 }

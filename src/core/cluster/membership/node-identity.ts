@@ -42,6 +42,8 @@ export interface NodeIdentity extends Location {
   readonly clusterVersion: number;
   /** The address for Redis Cluster clients, or empty if they cannot reach the node. */
   readonly redisClusterAddress: string;
+  /** Whether the node was started with `--persist off`. */
+  readonly isPersistOff: boolean;
 }
 
 /** One of the nodes that found a cluster together, as specified at startup. */

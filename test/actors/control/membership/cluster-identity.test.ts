@@ -77,3 +77,10 @@ test('the log of an earlier incarnation is remembered', () => {
   again.beforeAppend({ entries: [command(2)], snapshot: undefined });
   expect(again.clusterId).toBe(CLUSTER);
 });
+
+test('a founding entry that states a version closes the log to earlier releases', () => {
+  enrollAsFounder();
+  const data = encodeMemberCommand({ type: 'found', clusterId: CLUSTER, founders: [member(1)], version: 10 });
+  identity.beforeAppend({ entries: [{ ...founding(1), data }], snapshot: undefined });
+  expect(log.stored().clusterVersion).toBe(10);
+});

@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, test } from 'vitest';
 import { NEWEST_CLUSTER_VERSION } from '../../../../src/core/cluster/cluster-version.js';
 import type { NodeIdentity } from '../../../../src/core/cluster/membership/node-identity.js';
-import { CLUSTER, member, nodeIdentity } from '../../../core/cluster/some-members.js';
+import { CLUSTER, founders, member, nodeIdentity } from '../../../core/cluster/some-members.js';
 import { SingleNodeLeader } from '../single-node-leader.js';
 
 let node: SingleNodeLeader;
@@ -201,6 +201,26 @@ test('an address that a member announces is logged once', async () => {
   const entries = node.log.lastIndex();
   await tick();
   expect(node.log.lastIndex()).toBe(entries);
+});
+
+test.each([
+  { cluster: 'a new cluster records', newestVersion: NEWEST_CLUSTER_VERSION, recorded: true },
+  { cluster: 'the cluster of an earlier release does not record', newestVersion: 9, recorded: undefined },
+])('$cluster which members run with --persist off', async ({ newestVersion, recorded }) => {
+  node = new SingleNodeLeader();
+  await node.elect();
+  node.membership.onPeerIdentity(nodeIdentity('n1', { raftId: 1, newestVersion }));
+  node.membership.proposeFounding(CLUSTER, founders('n1'));
+  await node.scheduler.settle();
+  await settled(node.membership.expect('n4'));
+  await settled(node.membership.admit({ ...joiner, isPersistOff: true }, false));
+  expect(node.members.byNodeId('n4')?.isPersistOff).toBe(recorded);
+  for (const isPersistOff of [false, true]) {
+    node.membership.onPeerIdentity({ ...joiner, raftId: 2, isPersistOff });
+    for (let i = 0; i < 5; i++) node.membership.onTick();
+    await node.scheduler.settle();
+    expect(node.members.byNodeId('n4')?.isPersistOff).toBe(isPersistOff ? recorded : undefined);
+  }
 });
 
 test('addresses that several members announce are logged together', async () => {

@@ -19,6 +19,7 @@ function nodeIdentity(nodeId: string, changed: Partial<NodeIdentity> = {}): Node
     newestVersion: NEWEST_CLUSTER_VERSION,
     clusterVersion: 1,
     redisClusterAddress: '',
+    isPersistOff: false,
     machine: '',
     workers: 0,
     zone: '',

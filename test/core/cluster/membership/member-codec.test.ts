@@ -11,7 +11,7 @@ import {
 } from '../../../../src/core/cluster/membership/member-codec.js';
 import { applyMemberCommand, NO_MEMBERS } from '../../../../src/core/cluster/membership/members.js';
 import { EMPTY_REGISTRY } from '../../../../src/core/cluster/membership/registry.js';
-import { member, someCommand, someMember, someMembers } from '../some-members.js';
+import { CLUSTER, member, someCommand, someMember, someMembers } from '../some-members.js';
 
 /** Each format, with a generator of its values, its encoder and its decoder. */
 const FORMATS = {
@@ -79,7 +79,7 @@ test('the keyspace event setting survives log compaction, in a format used only 
 });
 
 test('a later format is refused by number', () => {
-  expect(() => decodeMembers(Uint8Array.of(9))).toThrow('list of nodes of format 9, this version reads 1 to 8');
+  expect(() => decodeMembers(Uint8Array.of(10))).toThrow('list of nodes of format 10, this version reads 1 to 9');
 });
 
 test('the list keeps the format of the first release until the cluster version is raised', () => {
@@ -121,5 +121,23 @@ test('the machine of a worker is kept, in a format that is written only for work
     expect(decodeMembers(encodeMembers(members))).toEqual(members);
   }
   expect(encodeAddedMembers([member(1)])[0]).toBe(3);
+  expect(encodeAddedMembers(list)[0]).toBe(8);
   expect(encodeMembers({ ...NO_MEMBERS, registry: EMPTY_REGISTRY })[0]).toBe(7);
+});
+
+test('the founding version and --persist off are in the log and in snapshots', () => {
+  const memoryOnly = { ...member(2), isPersistOff: true } as const;
+  const list = [member(1), memoryOnly];
+  const found = { type: 'found', clusterId: CLUSTER, founders: list, version: 10 } as const;
+  for (const command of [found, { type: 'update', member: memoryOnly } as const])
+    expect(decodeMemberCommand(encodeMemberCommand(command))).toEqual(command);
+  expect(decodeAddedMembers(encodeAddedMembers(list))).toEqual(list);
+  for (const settings of [{}, { registry: EMPTY_REGISTRY }]) {
+    const members = { ...NO_MEMBERS, list, version: 11, foundingVersion: 10, keyEvents: '', ...settings };
+    expect(decodeMembers(encodeMembers(members))).toEqual(members);
+  }
+});
+
+test('a founding without a version keeps the format of the first release', () => {
+  expect(encodeMemberCommand({ type: 'found', clusterId: CLUSTER, founders: [member(1)] })[1]).toBe(3);
 });

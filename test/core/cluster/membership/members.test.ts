@@ -1,16 +1,18 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import type { NodeId } from '../../../../src/base/ids.js';
+import { NEWEST_CLUSTER_VERSION, planClusterVersion } from '../../../../src/core/cluster/cluster-version.js';
 import {
   applyMemberCommand,
   applyMembershipChange,
   memberByNodeId,
   memberByRaftId,
   NO_MEMBERS,
+  planFounding,
   sameMember,
   type Members,
 } from '../../../../src/core/cluster/membership/members.js';
-import { CLUSTER, member, membersOf, OTHER_CLUSTER, someCommand } from '../some-members.js';
+import { CLUSTER, member, membersOf, nodeIdentity, OTHER_CLUSTER, someCommand, THREE } from '../some-members.js';
 
 const FOUNDED = applyMemberCommand(NO_MEMBERS, {
   type: 'found',
@@ -24,6 +26,33 @@ test('the first founding gives the cluster its id, members and raft ids', () => 
   expect(idsOf(FOUNDED)).toEqual([1, 2, 3]);
   expect(FOUNDED.founders).toEqual([1, 2, 3]);
   expect(FOUNDED.nextRaftId).toBe(4);
+});
+
+/** Founds a cluster whose leader has heard from n2, which has --persist off, but not from n3. */
+function foundedWith(newestVersion: number): Members {
+  const heard = [nodeIdentity('n1'), nodeIdentity('n2', { newestVersion, isPersistOff: true })];
+  return applyMemberCommand(
+    NO_MEMBERS,
+    planFounding(CLUSTER, THREE, (raftId) => heard[raftId - 1]),
+  );
+}
+
+test('founders of this release start at its version, with what they have reported', () => {
+  const { version, foundingVersion, list } = foundedWith(NEWEST_CLUSTER_VERSION);
+  expect([version, foundingVersion]).toEqual([NEWEST_CLUSTER_VERSION, NEWEST_CLUSTER_VERSION]);
+  expect(list.map(({ clientAddress, isPersistOff }) => [clientAddress !== '', isPersistOff])).toEqual([
+    [true, undefined],
+    [true, true],
+    [false, undefined],
+  ]);
+});
+
+test('a founder of an earlier release holds the version back, and the cluster never gets a founding version', () => {
+  const members = foundedWith(9);
+  expect(members.list.some(({ isPersistOff }) => isPersistOff)).toBe(false);
+  expect(planClusterVersion(members, (raftId) => (raftId === 2 ? 9 : NEWEST_CLUSTER_VERSION)).version).toBe(9);
+  const upgraded = applyMemberCommand(members, { type: 'raise-version', version: NEWEST_CLUSTER_VERSION });
+  expect([members.version, upgraded.foundingVersion]).toEqual([1, undefined]);
 });
 
 test('a later founding has no effect', () => {

@@ -46,6 +46,8 @@ export interface Speaker {
   workers: number;
   /** The node's zone; empty in raft mode. */
   zone: string;
+  /** Whether the node was started with --persist off. */
+  isPersistOff: boolean;
 }
 
 export interface HelloRequest {
@@ -319,6 +321,7 @@ function createBaseSpeaker(): Speaker {
     machine: "",
     workers: 0,
     zone: "",
+    isPersistOff: false,
   };
 }
 
@@ -380,6 +383,9 @@ export const Speaker: MessageFns<Speaker> = {
     }
     if (message.zone !== "") {
       writer.uint32(154).string(message.zone);
+    }
+    if (message.isPersistOff !== false) {
+      writer.uint32(160).bool(message.isPersistOff);
     }
     return writer;
   },
@@ -547,6 +553,14 @@ export const Speaker: MessageFns<Speaker> = {
             }
 
             message.zone = reader.string();
+            continue;
+          }
+          case 20: {
+            if (tag !== 160) {
+              break;
+            }
+
+            message.isPersistOff = reader.bool();
             continue;
           }
         }
