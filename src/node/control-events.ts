@@ -55,7 +55,7 @@ export class ControlEvents {
   }
 
   onEvents(events: readonly ControlEvent[]): void {
-    for (const event of events) if (event.type === 'view') this.deps.settings.onRegistry(event.view.registry?.entries);
+    for (const event of events) if (event.type === 'view') this.deps.settings.onView(event.view);
     this.deps.store.onEvents(events);
     this.maybePublishTopology();
     for (const event of events) {

@@ -111,6 +111,8 @@ async function upgrade(scenario: ReleaseScenario, old: Release, { mode }: Cluste
     const { clusterVersion, heldBackBy } = await versionOf(scenario, 'n1');
     return clusterVersion === NEWEST_CLUSTER_VERSION && heldBackBy.length === 0;
   });
+  const { nodes: upgraded } = await scenario.untilServing();
+  expect(upgraded.map(({ settings }) => settings?.values['compression'])).toEqual(founders.map(() => 'off'));
   await agreedMaster(scenario, founders);
   if (!old.knowsNewestVersion) await expectRefusal(scenario, 'n2', old);
   await useNewCommands(scenario, 'n1', false);

@@ -36,6 +36,11 @@ import { address, invalid, InvalidOption, parseBytes, whole } from './option-che
 import { type RedisPortsConfig, resolveRedisPorts } from './redis-port-config.js';
 import { SETTING_NAMES, settingOf, SETTINGS } from './settings.js';
 
+interface CompressionConfig extends Omit<CompressionRules, 'isOn'> {
+  /** Undefined if the node follows the cluster's default (node-settings.ts). */
+  readonly isOn: boolean | undefined;
+}
+
 export interface NodeConfig extends RedisPortsConfig {
   readonly mode: Mode;
   readonly nodeId: NodeId;
@@ -60,7 +65,7 @@ export interface NodeConfig extends RedisPortsConfig {
   /** The node's cgroup, or undefined if it does not limit memory. */
   readonly cgroup: Cgroup | undefined;
   readonly connections: ConnectionBudget;
-  readonly compression: CompressionRules;
+  readonly compression: CompressionConfig;
   /** Undefined if connections are plaintext and every caller is trusted. */
   readonly security: SecurityOptions | undefined;
   /** Whether remote Redis clients are served in plaintext without authentication. */
@@ -282,11 +287,12 @@ function resolveMemoryRules(options: NodeOptions, nodes: number, cgroup: Cgroup 
   return { maxBytes, policy };
 }
 
-function resolveCompression({ compression, compressionExcept = [] }: NodeOptions): CompressionRules {
-  const word = compression ?? SETTINGS.compression.default;
-  if (word !== 'on' && word !== 'off') throw invalid('compression', word, 'on or off');
+function resolveCompression({ compression, compressionExcept = [] }: NodeOptions): CompressionConfig {
+  if (compression !== undefined && compression !== 'on' && compression !== 'off')
+    throw invalid('compression', compression, 'on or off');
   if (compressionExcept.includes('')) throw invalid('compressionExcept', '', 'key prefixes, like session: or csrf:');
-  return { isOn: word === 'on', exceptPrefixes: compressionExcept.map((prefix) => new TextEncoder().encode(prefix)) };
+  const exceptPrefixes = compressionExcept.map((prefix) => new TextEncoder().encode(prefix));
+  return { isOn: compression === undefined ? undefined : compression === 'on', exceptPrefixes };
 }
 
 function isLogFormat(text: string): text is LogFormat {

@@ -4,7 +4,9 @@
  */
 import type { CompressionRules } from '../../actors/compression/compressed-writes.js';
 import { DcacheError } from '../../base/errors.js';
+import { featuresOf } from '../../base/features.js';
 import type { RegistryEntry } from '../../core/cluster/membership/registry.js';
+import type { ClusterView } from '../../core/cluster/view.js';
 import {
   type EvictionPolicy,
   nearestPolicyHint,
@@ -32,6 +34,7 @@ const KIB = 1024;
 const MIB = 1024 ** 2;
 
 type OwnSettings = Pick<NodeConfig, 'memoryRules' | 'compression' | 'cgroup' | 'ecc' | 'machine'>;
+type SettingsView = Pick<ClusterView, 'registry' | 'foundingVersion' | 'persist' | 'members'>;
 type Propose = (entries: readonly RegistryEntry[]) => Promise<void>;
 /** A value in its stored form, or why there is none. */
 type Parsed = string | { readonly problem: string };
@@ -62,6 +65,7 @@ export class NodeSettings implements LiveSettings {
   pausedSinceMs: number | undefined;
   private readonly memory: LiveMemoryRules;
   private readonly compressionRules: CompressionRules & { isOn: boolean };
+  private isCompressionDefault = false;
   private readonly own: OwnSettings;
   private readonly propose: Propose;
   private readonly listeners = new Set<() => void>();
@@ -70,7 +74,7 @@ export class NodeSettings implements LiveSettings {
     this.own = own;
     this.propose = propose;
     this.memory = new LiveMemoryRules(own.memoryRules);
-    this.compressionRules = { ...own.compression };
+    this.compressionRules = { ...own.compression, isOn: this.isCompressing };
   }
 
   /** The object changes in place. */
@@ -111,7 +115,13 @@ export class NodeSettings implements LiveSettings {
     };
   }
 
-  /** Adopts the registry's entries. Call it before the store receives the events that follow them in the log. */
+  /** Adopts the cluster's defaults and overrides. Call it before the store receives the events that follow in the log. */
+  onView(view: SettingsView): void {
+    this.isCompressionDefault = compressesByDefault(view, this.own.ecc?.persist === 'off');
+    this.compressionRules.isOn = this.isCompressing;
+    this.onRegistry(view.registry?.entries);
+  }
+
   onRegistry(entries: readonly RegistryEntry[] = []): void {
     const overrides: Partial<Record<LiveSetting, string>> = {};
     for (const [key, value] of entries) {
@@ -125,12 +135,12 @@ export class NodeSettings implements LiveSettings {
     this.minReplicas = Number(overrides['min-replicas-to-write'] ?? 0);
     this.pausedSinceMs = overrides['pause-expiry'] === undefined ? undefined : Number(overrides['pause-expiry']);
     const { memory, own, ceilingBytes } = this;
-    const { maxmemory, compression, 'maxmemory-policy': policy = '' } = overrides;
+    const { maxmemory, 'maxmemory-policy': policy = '' } = overrides;
     memory.ceilingBytes = wasLimitSet ? ceilingBytes : undefined;
     if (maxmemory === undefined) memory.overrideBytes = undefined;
     else memory.overrideBytes = maxmemory === '0' ? Infinity : Math.min(this.shareOf(Number(maxmemory)), ceilingBytes);
     memory.policy = policyNamed(policy) ?? own.memoryRules.policy;
-    this.compressionRules.isOn = compression === undefined ? own.compression.isOn : compression === 'on';
+    this.compressionRules.isOn = this.isCompressing;
     for (const listener of this.listeners) listener();
   }
 
@@ -155,6 +165,11 @@ export class NodeSettings implements LiveSettings {
     });
     if ((changes.maxmemory ?? '') !== '') entries.push([LIMIT_WAS_SET, 'yes']);
     await this.propose(entries);
+  }
+
+  private get isCompressing(): boolean {
+    const { compression } = this.overrides;
+    return compression === undefined ? (this.own.compression.isOn ?? this.isCompressionDefault) : compression === 'on';
   }
 
   private get workers(): number {
@@ -232,6 +247,16 @@ export class NodeSettings implements LiveSettings {
       return { problem: `this node's cgroup allows at most ${Math.floor(ceilingBytes / MIB)}mb` };
     return String(bytes);
   }
+}
+
+/**
+ * An upgrade does not change the default. Dictionaries hold fragments of values and reach the Raft log of every node, so
+ * one member that keeps its values off the disk turns the default off for all, even while it is down.
+ */
+function compressesByDefault({ foundingVersion, persist, members }: SettingsView, isOwnPersistOff: boolean): boolean {
+  if (foundingVersion === undefined || !featuresOf(foundingVersion).compressionByDefault) return false;
+  if (persist !== undefined) return persist !== 'off';
+  return !isOwnPersistOff && !members.some(({ isPersistOff }) => isPersistOff);
 }
 
 function parsePolicy(text: string): Parsed {

@@ -2,6 +2,7 @@ import { expect, test } from 'vitest';
 import { resolveConfig } from '../../../src/node/config/config.js';
 import { NO_LIMITS } from '../../../src/platform/system/machine-limits.js';
 import { nearRules } from '../../../src/service/near/near-holds.js';
+import { member } from '../../core/cluster/some-members.js';
 import { fakeSettings } from '../../support/fake-settings.js';
 
 const MIB = 1024 ** 2;
@@ -13,6 +14,32 @@ test('a value of the cluster overrides the flag until it is reset', async () => 
   expect([memoryRules.maxBytes, memoryRules.policy, compression.isOn]).toEqual([Infinity, 'ttl', true]);
   await settings.change({ maxmemory: '', 'maxmemory-policy': '', compression: '' });
   expect([memoryRules.maxBytes, memoryRules.policy, compression.isOn]).toEqual([64 * MIB, 'lru', false]);
+});
+
+const NEW = { foundingVersion: 10, members: [member(1)] };
+const UPGRADED = { members: [member(1)] };
+const WITH_PERSIST_OFF = { ...NEW, members: [member(1), { ...member(2), isPersistOff: true }] } as const;
+
+test.each([
+  ['on', 'in a new ecc cluster', {}, NEW],
+  ['on', 'in a new raft cluster', { mode: 'raft' }, NEW],
+  ['off', 'in a new cluster with the flag', { compression: 'off' }, NEW],
+  ['off', 'in an upgraded cluster', {}, UPGRADED],
+  ['on', 'in an upgraded cluster with the flag', { compression: 'on' }, UPGRADED],
+  ['off', 'with --persist off', { persist: 'off' }, NEW],
+  ['on', 'with --persist off and the flag', { persist: 'off', compression: 'on' }, WITH_PERSIST_OFF],
+  ['off', 'if another member has --persist off', {}, WITH_PERSIST_OFF],
+  ['off', 'after `cluster persist off`', {}, { ...NEW, persist: 'off' }],
+  ['on', 'if `cluster persist` overrides --persist off', { persist: 'off' }, { ...WITH_PERSIST_OFF, persist: 'stop' }],
+] as const)('compression is %s %s, unless the live setting overrides it', async (value, _, options, view) => {
+  const settings = fakeSettings(resolveConfig(options, 1));
+  const { compression } = settings;
+  settings.onView(view);
+  expect([settings.values.compression, compression.isOn, settings.overrides]).toEqual([value, value === 'on', {}]);
+  await settings.change({ compression: value === 'on' ? 'off' : 'on' });
+  expect(compression.isOn).toBe(value !== 'on');
+  await settings.change({ compression: '' });
+  expect(compression.isOn).toBe(value === 'on');
 });
 
 test.each([
