@@ -44,6 +44,7 @@ const MEDIUM = [
 /** Plain `npm test` leaves these out: most tests with clusters of processes, large data or many simulated runs. */
 export const LONG = [
   ...MEDIUM,
+  'actors/ecc/address-space',
   'actors/ecc/memory-cap',
   'actors/ecc/memory-reclaim',
   'bench/report/screenshots',

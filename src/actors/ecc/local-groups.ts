@@ -83,6 +83,12 @@ export class LocalGroups {
       nowMs: () => deps.scheduler.nowMs(),
       trimCaches: () => this.groups.forEach((group) => group.trimCache()),
       reportPressure: () => this.groups.forEach(({ replica }) => replica.maybeReportPressure()),
+      onPartitionFull: () =>
+        logger.warn(
+          { policy: memory.rules.policy },
+          'a partition has filled its address space, and evicts keys or refuses writes although memory may be free: ' +
+            'spread the data over more hash tags, or move it to a new cluster with more nodes or --workers',
+        ),
     });
     this.slices = new Slices(scheduler);
     this.steps = new GroupSteps({

@@ -14,8 +14,11 @@
  * A node with enough memory also reclaims for members that are full: one group's parity may fill a node that is primary
  * of nothing, while the primaries still have plenty of memory. If the nodes that a full node asks for help free nothing
  * for a while, it notifies all nodes.
+ *
+ * A partition that is short of address space (memory/address-space.ts) reclaims by itself, whatever memory is free.
  */
 import type { NodeMemory } from '../../core/replication/memory/node-memory.js';
+import type { ReclaimOptions } from '../../core/store/reclaim/reclaim.js';
 import { LAST_RANK } from '../../core/store/reclaim/persistent-segments.js';
 import type { PartitionMaintenance } from './partition/partition-maintenance.js';
 import { RemoteCleaning } from './remote-cleaning.js';
@@ -27,6 +30,7 @@ const MAX_STEPS = 6;
 const MAX_WAIT_MS = 500;
 /** The fraction of written bytes that may be dead without being worth cleaning (store/reclaim/reclaim.ts). */
 const TOLERATED_DEAD_SHARE = 1 / 8;
+const FOR_NUMBERS: ReclaimOptions = { isLastResort: true, isForNumbers: true };
 
 /** The part of PartitionService that this module uses. */
 interface PrimaryService {
@@ -42,6 +46,8 @@ export interface MemoryReclaimDeps {
   readonly trimCaches: () => void;
   /** Reports the shortage to the primaries that have not heard of it. */
   readonly reportPressure: () => void;
+  /** Called the first time that each primary is short of address space. */
+  readonly onPartitionFull: () => void;
 }
 
 export class MemoryReclaim {
@@ -50,6 +56,8 @@ export class MemoryReclaim {
   /** The round-robin position among the partitions. */
   private cursor = 0;
   private isReclaimingForPeers = false;
+  private isReclaimingNumbers = false;
+  private readonly reportedFull = new WeakSet<PrimaryPartition>();
   /** While the node is full, the parity bytes that it holds and the time since which they have not decreased. */
   private parity: { readonly bytes: number; readonly sinceMs: number } | undefined;
 
@@ -58,16 +66,17 @@ export class MemoryReclaim {
     this.remoteCleaning = new RemoteCleaning(deps.memory);
   }
 
-  /** Whether each commit should trigger a step, because this node is short of memory or is reclaiming for others. */
+  /** Whether each commit should trigger a step, because this node is short of memory or is reclaiming anyway. */
   get isInProgress(): boolean {
-    return this.isReclaimingForPeers || this.deps.memory.isShort;
+    return this.isReclaimingForPeers || this.isReclaimingNumbers || this.deps.memory.isShort;
   }
 
   /** Does one step of reclamation. Call it every few milliseconds and after commits. */
   step(): void {
     const { memory } = this.deps;
     const services = [...this.deps.services()];
-    this.isReclaimingForPeers = false;
+    this.isReclaimingForPeers = this.isReclaimingNumbers = false;
+    for (const service of services) this.relieveAddressSpace(service);
     for (const { maintenance } of services)
       if (maintenance.cleanForMembers(memory.unitBytes / 2)) this.isReclaimingForPeers = true;
     if (memory.isShort) this.deps.trimCaches();
@@ -81,6 +90,16 @@ export class MemoryReclaim {
       this.isReclaimingForPeers ||= service.primary.memory.isReclaimRequested;
       service.maintenance.relieveMembers(memory.unitBytes / 2);
     }
+  }
+
+  private relieveAddressSpace({ primary, maintenance }: PrimaryService): void {
+    const { addressSpace } = primary.memory;
+    if (!addressSpace.isShort || !primary.serving) return addressSpace.onReclaim(true);
+    if (!this.reportedFull.has(primary)) this.deps.onPartitionFull();
+    this.reportedFull.add(primary);
+    const hasFreed = maintenance.relieve(this.deps.memory.unitBytes, FOR_NUMBERS);
+    addressSpace.onReclaim(hasFreed);
+    this.isReclaimingNumbers ||= hasFreed;
   }
 
   private relieve(services: readonly PrimaryService[]): void {

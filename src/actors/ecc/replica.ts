@@ -10,6 +10,7 @@ import type { ErasureCodec } from '../../core/erasure/erasure-codec.js';
 import type { GroupHoldings } from '../../core/replication/group-image.js';
 import type { GroupJournal } from '../../core/replication/group-journal.js';
 import { GroupReplica } from '../../core/replication/group-replica.js';
+import type { AddressSpace } from '../../core/replication/memory/address-space.js';
 import type { NodeMemory, Pressure } from '../../core/replication/memory/node-memory.js';
 import type { GroupPort } from '../../core/replication/messages.js';
 import type { Note, Notes } from '../../core/replication/notes.js';
@@ -64,10 +65,11 @@ export interface PrimaryPartition {
 
 /** The memory available to a partition's writes across all of its members (memory/primary-memory.ts). */
 export interface PartitionMemory {
-  /** The maximum cost of a change now. Infinity if no member has a memory limit. */
+  /** The maximum cost of a change now. Infinity if no member has a memory limit and address space is ample. */
   readonly allowanceBytes: number;
-  /** The highest memory pressure among the members. */
+  /** The highest memory pressure among the members and the address space. */
   readonly pressure: Pressure;
+  readonly addressSpace: Pick<AddressSpace, 'isShort' | 'pressure' | 'onReclaim'>;
   /** By how much consumers may make the partition grow while other writes are refused. */
   readonly consumerReserveBytes: number;
   /** Returns whether values may grow through a change of this cost. */

@@ -127,6 +127,7 @@ export class Primary {
       folds,
       isPrimaryOf,
       recorder: () => this.newest?.recorder,
+      noteCostBytes: () => this.notes.costBytes,
     });
     this.openEpoch([]);
   }

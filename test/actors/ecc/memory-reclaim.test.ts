@@ -142,6 +142,7 @@ test('a node that is low on memory skips a partition that it is still taking ove
     nowMs: () => 0,
     trimCaches: () => undefined,
     reportPressure: () => undefined,
+    onPartitionFull: () => undefined,
   }).step();
   expect(memory.pressure).toBe('full');
 });

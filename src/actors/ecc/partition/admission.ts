@@ -6,6 +6,7 @@
  * A refusal is based only on fresh reports from every member; a write that finds stale reports requests new ones. A
  * member that has not reported yet does not count as full: the write waits for it as it would for an acknowledgement.
  */
+import { formatBytes } from '../../../base/amounts.js';
 import { DcacheError } from '../../../base/errors.js';
 import type { KeyWrite } from '../../../core/store/requests.js';
 import { costOfWrite, type WriteCost } from '../../../core/store/write-cost.js';
@@ -87,10 +88,13 @@ export class Admission {
     }
     memory.ask(bytes, nowMs);
     this.deps.onWaiting();
-    if (this.isFull(cost, sinceMs, firstWaitAtMs, nowMs)) return this.refuse(bytes, 'and no memory can be reclaimed');
-    if (this.hasWaitedTooLong(bytes, sinceMs, timeoutMs, nowMs))
-      return this.refuse(bytes, 'and not enough memory was reclaimed in time');
-    return cost;
+    const isFull = this.isFull(cost, sinceMs, firstWaitAtMs, nowMs);
+    if (!isFull && !this.hasWaitedTooLong(bytes, sinceMs, timeoutMs, nowMs)) return cost;
+    if (memory.addressSpace.isShort) return this.refuseForAddressSpace();
+    return this.refuse(
+      bytes,
+      isFull ? 'and no memory can be reclaimed' : 'and not enough memory was reclaimed in time',
+    );
   }
 
   /**
@@ -151,6 +155,16 @@ export class Admission {
       'STORE_FULL',
       `a node that would hold the value has no free memory under its --max-memory for the ${bytes} bytes that ` +
         `it may need, ${reason}: raise the limit (dcache cluster config maxmemory SIZE), or ${other}`,
+    );
+  }
+
+  private refuseForAddressSpace(): DcacheError {
+    const { addressBytes } = this.deps.primary.store.partition.table.layout;
+    this.deps.onRefused();
+    return new DcacheError(
+      'STORE_FULL',
+      `the partition of this key has filled its address space of ${formatBytes(addressBytes)}, which --max-memory ` +
+        `does not raise: spread the data over more hash tags, or ${this.remedy}`,
     );
   }
 

@@ -1,7 +1,7 @@
 /**
  * Tracks memory for a partition's primary. It computes the allowance for a change, which is the minimum of this node's
- * free memory and the other members' grants. It also tracks the highest memory pressure among the members, and whether
- * cleaning may proceed (store/reclaim/memory-limiter.ts).
+ * free memory, the other members' grants and the partition's free address space. It also tracks the highest memory
+ * pressure among these, and whether cleaning may proceed (store/reclaim/memory-limiter.ts).
  *
  * Writes stay within the allowance. Operations that free memory (deletes, moves, releases) may use the reserves of all
  * members, so they proceed in small steps while memory is scarce: one target segment for moves, and one release in
@@ -19,6 +19,7 @@ import type { ParityFolds } from '../parity-shards.js';
 import type { PartitionState } from '../partition-state.js';
 import type { PeerProgress } from '../peers.js';
 import type { EntryRecorder } from '../recorded-store.js';
+import { AddressSpace } from './address-space.js';
 import { type NodeMemory, type Pressure, PRESSURES } from './node-memory.js';
 
 /** The minimum interval between memory requests to a member. */
@@ -44,6 +45,8 @@ export interface PrimaryMemoryDeps {
   readonly minAppliedIndex: () => number;
   /** Returns the recorder, which holds the changes that are not yet in a log entry. */
   readonly recorder: () => Pick<EntryRecorder, 'openBytes' | 'costBytes'> | undefined;
+  /** Returns the memory that the newest notes hold or reserve. */
+  readonly noteCostBytes: () => number;
   /** Set on an acting primary, which has the parity of the segments instead of their bytes. */
   readonly folds: ParityFolds | undefined;
   /** Returns whether this node is also primary of that other position of the group. */
@@ -51,6 +54,7 @@ export interface PrimaryMemoryDeps {
 }
 
 export class PrimaryMemory implements SharedMemory {
+  readonly addressSpace: AddressSpace;
   private readonly deps: PrimaryMemoryDeps;
   private denied = 0;
   /** Whether the last attempt to free memory for full members was of any use. */
@@ -60,22 +64,23 @@ export class PrimaryMemory implements SharedMemory {
 
   constructor(deps: PrimaryMemoryDeps) {
     this.deps = deps;
+    this.addressSpace = new AddressSpace(deps.state.store.table, deps.noteCostBytes);
   }
 
-  /** The maximum cost of a change now. Infinity if no member has a memory limit. */
+  /** The maximum cost of a change now. Infinity if no member has a memory limit and address space is ample. */
   get allowanceBytes(): number {
     const { memory, state, peers, recorder } = this.deps;
-    let bytes = memory.freeBytes;
+    let bytes = Math.min(memory.freeBytes, this.addressSpace.allowanceBytes);
     const { log } = state;
     const openCostBytes = recorder()?.costBytes ?? 0;
     for (const peer of peers()) bytes = Math.min(bytes, peer.grantedBytes(log) - openCostBytes);
     return bytes;
   }
 
-  /** The highest memory pressure among the members. */
+  /** The highest memory pressure among the members and the address space. */
   get pressure(): Pressure {
     const { memory, peers } = this.deps;
-    let worst = PRESSURES.indexOf(memory.pressure);
+    let worst = Math.max(PRESSURES.indexOf(memory.pressure), PRESSURES.indexOf(this.addressSpace.pressure));
     for (const { pressure } of peers()) {
       const isPeerReclaiming = pressure === 'full' && memory.rules.policy !== 'noeviction' && this.canReclaimForPeers;
       worst = Math.max(worst, PRESSURES.indexOf(isPeerReclaiming ? 'relieving' : pressure));
@@ -85,7 +90,9 @@ export class PrimaryMemory implements SharedMemory {
 
   /** This node's consumer reserve, which stands in for that of all members. */
   get consumerReserveBytes(): number {
-    return this.deps.memory.consumerReserveBytes;
+    const { isLimited, consumerReserveBytes } = this.deps.memory;
+    if (!this.addressSpace.isShort) return consumerReserveBytes;
+    return Math.min(isLimited ? consumerReserveBytes : Infinity, this.addressSpace.slackBytes / 2);
   }
 
   /** Returns whether values may grow through a change of this cost. */
@@ -130,6 +137,7 @@ export class PrimaryMemory implements SharedMemory {
   onRulesChanged(isLowered: boolean, nowMs: number): void {
     this.rulesKnownAtMs = nowMs + RULES_LAG_MS;
     this.canReclaimForPeers = true;
+    this.addressSpace.onReclaim(true);
     if (isLowered) for (const peer of this.deps.peers()) peer.revokeGrant();
   }
 
@@ -232,11 +240,11 @@ export class PrimaryMemory implements SharedMemory {
   /**
    * Returns whether releasing the segment frees memory on this node. A data holder has the bytes themselves. An acting
    * primary has only a contribution to a shard, which stays while it contains another primary's segment. Any segment
-   * counts while a learner waits for evictions.
+   * counts while a learner waits for evictions, or segment numbers are short.
    */
   frees(number: number): boolean {
     const { folds, isPrimaryOf, pausedLearners } = this.deps;
-    if (folds === undefined || folds.holdsOnly(number, isPrimaryOf)) return true;
+    if (folds === undefined || folds.holdsOnly(number, isPrimaryOf) || this.addressSpace.isShort) return true;
     return pausedLearners().some(({ pressure }) => pressure === 'full');
   }
 
@@ -246,7 +254,7 @@ export class PrimaryMemory implements SharedMemory {
 
   private get hasAmpleAllowance(): boolean {
     const { memory } = this.deps;
-    return !memory.isLimited || this.allowanceBytes >= AMPLE_UNITS * memory.unitBytes;
+    return (memory.isLimited ? this : this.addressSpace).allowanceBytes >= AMPLE_UNITS * memory.unitBytes;
   }
 
   private get unappliedBytes(): number {

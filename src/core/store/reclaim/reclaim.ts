@@ -47,6 +47,8 @@ export interface ReclaimOptions {
   readonly isForMembers?: boolean;
   /** Whether eviction is ruled out, because other values must go first or enough bytes are dead. */
   readonly onlyCleans?: boolean;
+  /** Whether the store lacks segment numbers rather than memory, so that moving records to other numbers gains nothing. */
+  readonly isForNumbers?: boolean;
 }
 
 export interface ReclaimDeps {
@@ -68,7 +70,7 @@ export class Reclaim {
   step(
     nowMs: number,
     budgetBytes: number,
-    { isLastResort = false, isForMembers = false, onlyCleans = false }: ReclaimOptions,
+    { isLastResort = false, isForMembers = false, onlyCleans = false, isForNumbers = false }: ReclaimOptions,
   ): boolean {
     const { limiter, cleaner, expirer, allocator } = this.deps;
     if (expirer.step(nowMs, budgetBytes) > 0) return true;
@@ -76,7 +78,7 @@ export class Reclaim {
     if (onlyCleans) return false;
     if (isForMembers && cleaner.compact(budgetBytes)) return true;
     if (allocator.evictBytes(budgetBytes, isLastResort) > 0 || limiter.isReleasing) return true;
-    return cleaner.compact(budgetBytes) || cleaner.vacateOpen(budgetBytes);
+    return !isForNumbers && (cleaner.compact(budgetBytes) || cleaner.vacateOpen(budgetBytes));
   }
 
   /**

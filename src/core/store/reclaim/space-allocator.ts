@@ -3,7 +3,7 @@
  * segments, and evicts values as far as the policy allows. Otherwise the write is refused before anything has changed.
  */
 import { DcacheError } from '../../../base/errors.js';
-import { MAX_SEGMENTS, PAGE_BYTES } from '../segments/layout.js';
+import { PAGE_BYTES } from '../segments/layout.js';
 import type { PartitionStore } from '../segments/partition-store.js';
 import type { Placement } from '../segments/placement.js';
 import type { Values } from '../segments/values.js';
@@ -154,17 +154,20 @@ export class SpaceAllocator {
    */
   makeSpaceForAll(bytes: number, largestBytes: number): void {
     const { partition, placement, limiter } = this.deps;
-    const segmentBytes = partition.table.layout.largestBytes;
+    const { table } = partition;
+    const { largestBytes: segmentBytes, maxSegments } = table.layout;
     // A single segment for all records might be much larger than the reservation.
-    if (this.isReserved && limiter.isLimited && partition.table.limit + bytes / PAGE_BYTES < MAX_SEGMENTS) return;
+    if (this.isReserved && limiter.isLimited && table.limit + bytes / PAGE_BYTES < maxSegments) return;
     if (bytes <= segmentBytes) {
       this.makeSpace(bytes);
       return void placement.place('write', bytes);
     }
     // Each segment may waste almost one record at its end.
     const segments = Math.ceil(bytes / (segmentBytes - largestBytes)) + 1;
-    const canPlaceAll = (): boolean =>
-      partition.table.limit + segments <= MAX_SEGMENTS && limiter.mayOpen(segments * segmentBytes, false);
+    // Raft mode ignores the free numbers below the highest one, because its replicas must agree with earlier releases.
+    const hasNumbers = (): boolean =>
+      limiter.usesNodeLimit ? segments * segmentBytes <= table.freeAddressBytes : table.limit + segments <= maxSegments;
+    const canPlaceAll = (): boolean => hasNumbers() && limiter.mayOpen(segments * segmentBytes, false);
     let cleanings = 0;
     while (!canPlaceAll()) {
       if (cleanings++ < MAX_CLEANINGS && this.deps.cleaner.cleanOne()) continue;
@@ -204,9 +207,12 @@ export class SpaceAllocator {
   }
 
   private fullError(neededBytes: number): DcacheError {
-    const { limiter } = this.deps;
+    const { limiter, partition } = this.deps;
     if (!limiter.isLimited)
-      return new DcacheError('STORE_FULL', `all ${MAX_SEGMENTS} segments of the store are in use`);
+      return new DcacheError(
+        'STORE_FULL',
+        `all ${partition.table.layout.maxSegments} segments of the store are in use`,
+      );
     return new DcacheError(
       'STORE_FULL',
       `the store has no free memory for ${neededBytes} more bytes under its limit of ${limiter.maxBytes} bytes ` +

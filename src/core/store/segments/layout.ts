@@ -21,6 +21,8 @@ export const SPAN_BYTES = 16;
 export const PAGE_BYTES = 4096;
 export const MAX_SEGMENTS = 0xffff;
 const MAX_SEGMENT_BYTES = UNIT_BYTES << 16;
+/** The range of locations, which bounds the memory of one store. */
+export const MAX_STORE_BYTES = (MAX_SEGMENTS + 1) * MAX_SEGMENT_BYTES;
 
 /** The address of a record. It is opaque outside the store and never 0. */
 export type Location = number;
@@ -52,14 +54,19 @@ export class SegmentLayout {
    * gap.
    */
   readonly fragmentAboveBytes: number;
+  /** The highest segment number. */
+  readonly maxSegments: number;
+  /** The total size of the segments of the largest size, which is nearly all that a store can address. */
+  readonly addressBytes: number;
   private readonly firstNumbers: readonly number[];
   private readonly sizes: readonly number[];
 
   /**
    * @param steps The size steps. Sizes are ascending powers of two from 4 KiB to 256 KiB, and every step but the last
    *   has a count.
+   * @param maxSegments Tests lower it to reach the end of the address space.
    */
-  constructor(steps: readonly SizeStep[]) {
+  constructor(steps: readonly SizeStep[], maxSegments = MAX_SEGMENTS) {
     let number = 1;
     const firstNumbers: number[] = [];
     for (const step of steps) {
@@ -73,6 +80,9 @@ export class SegmentLayout {
     this.largestBytes = this.sizes.at(-1) ?? PAGE_BYTES;
     assert(Math.max(...this.sizes) === this.largestBytes, 'segment sizes ascend');
     this.fragmentAboveBytes = this.largestBytes / 16;
+    assert(maxSegments <= MAX_SEGMENTS, 'a segment number fits a location');
+    this.maxSegments = maxSegments;
+    this.addressBytes = (maxSegments + 1 - this.firstOfSize(this.largestBytes)) * this.largestBytes;
   }
 
   /** Returns the size of segment `number`, which is in 1..MAX_SEGMENTS. */

@@ -4,15 +4,7 @@
  */
 import { assert } from '../../../base/assert.js';
 import { hashBytes } from './byte-hash.js';
-import {
-  type Location,
-  MAX_SEGMENTS,
-  offsetOf,
-  PAGE_BYTES,
-  type SegmentLayout,
-  segmentOf,
-  SPAN_BYTES,
-} from './layout.js';
+import { type Location, offsetOf, PAGE_BYTES, type SegmentLayout, segmentOf, SPAN_BYTES } from './layout.js';
 import { lineSumsOf } from './line-sums.js';
 import { type Head, NO_STRIPE, Segment, SEGMENT_OBJECT_BYTES } from './segment.js';
 import type { SlabPool } from './slab-pool.js';
@@ -59,6 +51,8 @@ export class SegmentTable {
   private droppedTotal = 0;
   private bitTotal = 0;
   private segmentCount = 0;
+  /** The number of segments of the largest size. */
+  private largestCount = 0;
   private readonly openSegments = new Set<Segment>();
   /** The last known coldest sealed segment of each head. */
   private readonly coldestKnown: Record<Head, Segment | undefined> = { write: undefined, move: undefined };
@@ -108,6 +102,11 @@ export class SegmentTable {
   /** The number of segments in use. */
   get count(): number {
     return this.segmentCount;
+  }
+
+  /** The total size of the segments of the largest size whose numbers are free. */
+  get freeAddressBytes(): number {
+    return this.layout.addressBytes - this.largestCount * this.layout.largestBytes;
   }
 
   /** The number of segments ever opened, which is the largest serial. */
@@ -161,7 +160,8 @@ export class SegmentTable {
   /** Returns the lowest free number for a segment of at least `sizeBytes`, or 0 if all are in use. */
   lowestFree(sizeBytes: number): number {
     while (this.segments[this.usedBelow] !== undefined) this.usedBelow++;
-    for (let number = Math.max(this.usedBelow, this.layout.firstOfSize(sizeBytes)); number <= MAX_SEGMENTS; number++) {
+    const { layout } = this;
+    for (let number = Math.max(this.usedBelow, layout.firstOfSize(sizeBytes)); number <= layout.maxSegments; number++) {
       if (this.segments[number] === undefined) return number;
     }
     return 0;
@@ -352,7 +352,7 @@ export class SegmentTable {
     this.segments.length = 1;
     this.usedBelow = 1;
     this.openSegments.clear();
-    this.bitTotal = this.segmentCount = 0;
+    this.bitTotal = this.segmentCount = this.largestCount = 0;
     this.liveTotal = this.chargedTotal = this.writtenTotal = this.openCount = this.droppedTotal = 0;
   }
 
@@ -435,12 +435,13 @@ export class SegmentTable {
 
   private put(segment: Segment): void {
     const { number } = segment;
-    assert(number >= 1 && number <= MAX_SEGMENTS, 'a segment number is in range');
+    assert(number >= 1 && number <= this.layout.maxSegments, 'a segment number is in range');
     assert(this.segments[number] === undefined, 'an opened segment was free');
     while (this.segments.length <= number) this.segments.push(undefined);
     this.segments[number] = segment;
     this.bitTotal += segment.bitBytes;
     this.segmentCount++;
+    if (segment.sizeBytes === this.layout.largestBytes) this.largestCount++;
     if (segment.state === 'open') this.openSegments.add(segment);
     this.trackColdest(segment);
   }
@@ -448,6 +449,7 @@ export class SegmentTable {
   private remove(segment: Segment): void {
     this.bitTotal -= segment.bitBytes;
     this.segmentCount--;
+    if (segment.sizeBytes === this.layout.largestBytes) this.largestCount--;
     this.openSegments.delete(segment);
     segment.dropBytes();
     this.segments[segment.number] = undefined;

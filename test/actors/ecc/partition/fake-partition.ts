@@ -20,6 +20,7 @@ export class FakePartition implements PrimaryPartition {
     allowanceBytes: Infinity,
     pressure: 'none' as Pressure,
     hasSpaceFor: (bytes: number): boolean => bytes <= this.memory.allowanceBytes && this.memory.pressure === 'none',
+    addressSpace: { isShort: false, pressure: 'none' as Pressure, onReclaim: (): void => undefined },
     isReleasing: false,
     releasingBytes: 0,
     deniedBytes: 0,
