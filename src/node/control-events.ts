@@ -1,4 +1,5 @@
 /** Distributes the events of the control thread to the components of the main thread, and logs changes of the cluster. */
+import { getHeapStatistics } from 'node:v8';
 import type { ControlEvent } from '../actors/control/events.js';
 import type { DataPlane } from '../actors/data/data-plane.js';
 import type { RpcServer } from '../actors/rpc-server.js';
@@ -15,6 +16,7 @@ import type { TopologyUpdates } from '../service/topology.js';
 import type { NodeAdmin } from './cluster-admin.js';
 import type { NodeConfig } from './config/config.js';
 import type { NodeSettings } from './config/node-settings.js';
+import { unusableMemoryWarning } from './memory/usable-memory.js';
 import type { ActivityWatch } from './monitoring/activity-watch.js';
 import type { StartCommands } from './monitoring/start-commands.js';
 import type { NodeListener } from './node-listener.js';
@@ -42,6 +44,7 @@ export class ControlEvents {
   private readonly proposals: { readonly accepted: Counter; readonly refused: Counter };
   /** The cluster view as last logged. A view also changes with addresses, which would only repeat the line. */
   private loggedView = '';
+  private memoryWarning: string | undefined;
   private publishedMap: ClusterMap | undefined;
   /** The view and the map from which the topology was last derived. */
   private lastPublished: readonly [ClusterView | undefined, ClusterMap | undefined] = [undefined, undefined];
@@ -52,6 +55,7 @@ export class ControlEvents {
       accepted: deps.metrics.counter('raftProposals', { result: 'accepted' }),
       refused: deps.metrics.counter('raftProposals', { result: 'refused' }),
     };
+    deps.settings.subscribe(() => this.maybeWarnOfUnusableMemory());
   }
 
   onEvents(events: readonly ControlEvent[]): void {
@@ -124,6 +128,18 @@ export class ControlEvents {
     this.deps.activity.events.onMap(ecc.map, Date.now());
     const epochs = ecc.map.groups.map(({ epoch }) => epoch).join(' ');
     this.deps.logger.info({ mapIndex: ecc.mapIndex, epochs }, 'cluster map changed');
+    this.maybeWarnOfUnusableMemory();
     this.deps.listener.onView(currentView, ecc);
+  }
+
+  private maybeWarnOfUnusableMemory(): void {
+    if (this.publishedMap === undefined) return;
+    const { config, settings, logger } = this.deps;
+    const { maxBytes } = settings.memoryRules;
+    const heapLimitBytes = getHeapStatistics().heap_size_limit;
+    const node = { nodeId: config.nodeId, maxBytes, workers: config.machine?.workers ?? 1, heapLimitBytes };
+    const warning = unusableMemoryWarning(node, this.publishedMap);
+    if (warning !== undefined && warning !== this.memoryWarning) logger.warn({ maxBytes }, warning);
+    this.memoryWarning = warning;
   }
 }

@@ -6,9 +6,9 @@ import type { Logger } from '../base/log.js';
 import { nodeNumberOf } from '../core/cluster/default-layout.js';
 import { openLogger } from '../platform/system/logger.js';
 import { readMachineLimits } from '../platform/system/machine-limits.js';
-import { isExposed, nodesOf, resolveConfig, type NodeConfig } from './config/config.js';
+import { isExposed, nodesOf, resolveConfig, type NodeConfig, RAFT_LIMIT_REASON } from './config/config.js';
 import type { NodeOptions } from './config/node-options.js';
-import { DerivedMemoryRules, mayExceed } from './memory/memory-limit.js';
+import { derivedLimitBytes, DerivedMemoryRules, mayExceed } from './memory/memory-limit.js';
 import { invocationOf, type Invocation } from './monitoring/start-line.js';
 import { Node } from './node.js';
 import type { NodeListener } from './node-listener.js';
@@ -71,7 +71,7 @@ function warnIfExposed(config: NodeConfig, logger: Logger): void {
   );
 }
 
-function logLimits({ memoryRules, cgroup, connections }: NodeConfig, logger: Logger): void {
+export function logLimits({ mode, memoryRules, cgroup, connections }: NodeConfig, logger: Logger): void {
   if (connections.clients < LIMITS.maxRedisConnections) {
     const message = `at most ${connections.clients} client connections fit the limit of open files; raise that (ulimit -n) for more`;
     logger.info({ maxClients: connections.clients }, message);
@@ -85,6 +85,11 @@ function logLimits({ memoryRules, cgroup, connections }: NodeConfig, logger: Log
       fields,
       `the memory limit is ${formatBytes(maxBytes)}, derived from ${cgroupLimit}; --max-memory overrides it`,
     );
+    const derivedBytes = derivedLimitBytes(cgroup);
+    if (mode === 'raft' && derivedBytes > maxBytes) {
+      const usable = `${formatBytes(maxBytes)} of the ${formatBytes(derivedBytes)} that its cgroup allows`;
+      logger.warn(fields, `this node can use only ${usable}: ${RAFT_LIMIT_REASON}`);
+    }
   }
   if (mayExceed(cgroup, maxBytes)) {
     logger.warn(fields, `a full node may exceed ${cgroupLimit} and be killed: raise that limit, or lower --max-memory`);

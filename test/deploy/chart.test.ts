@@ -197,13 +197,15 @@ describe('the chart', needs('Helm', HAS_HELM), () => {
       '30, k: 24, m: 6',
       '30, k: 8, m: 7',
     ].map((shape) => [`founders: ${shape}`, '']),
-    ...['persist: stop', 'eviction: ttl', 'max-memory: 1mb', 'tick-ms: 5'].map((each) => ['mode: raft', each]),
+    ...['persist: stop', 'eviction: ttl', 'max-memory: 1mb', 'max-memory: 16gb', 'max-memory: 17gb', 'tick-ms: 5'].map(
+      (each) => ['mode: raft', each],
+    ),
     ...`colour: red; eviction: allkeys-lru; eviction: lfu; log-level: loud; persist: sometimes; reads: confirmed
       max-memory: lots; max-memory: 1mb; max-memory: 1.5GB; max-memory: 17gb; max-memory: off, eviction: lru
       tick-ms: 4; tick-ms: 100; tick-ms: fast; election-ticks: 3; hang-ms: 500; hang-ms: 600; lease-ms: 5000
       heartbeat-ms: 1000; link-timeout-ms: 10; drift-percent: 51; kept-entries: 0; snapshot-bytes: 134217728
       rebuild-delay: 30; rebuild-delay: 1m30s; recovery-rate: 1kb; recovery-rate: 50mb; tls-key: x
-      workers: 0; workers: 12; workers: 13`
+      max-memory: 16385gb; workers: 0; workers: 12; workers: 13`
       .split(/\s*[;\n]\s*/)
       .map((each) => ['founders: 5', each]),
   ])('renders { %s } with { %s } only if a node accepts it', (shape, settings) => {

@@ -73,7 +73,8 @@
 {{- $workers := get $numbers "workers" -}}
 {{- $code := $values.k | empty | ternary (toString $values.founders) (printf "%v+%v" $values.k $values.m) -}}
 {{- $least := eq $values.mode "ecc" | ternary (get $file.leastMib $code) 1 | mul $workers -}}
-{{- $_ := set $rules (printf "max-memory must be from %dmb to %dgb" $least (mul 16 $workers)) (and (ge $mib (float64 $least)) (le $mib (mulf 16384 $workers))) -}}
+{{- $mostGib := eq $values.mode "ecc" | ternary 16384 16 | mul $workers -}}
+{{- $_ := set $rules (printf "max-memory must be from %dmb to %dgb in %s mode" $least $mostGib $values.mode) (and (ge $mib (float64 $least)) (le $mib (mulf 1024 $mostGib))) -}}
 {{- end -}}
 {{- $rate := get .settings "recovery-rate" | default "off" | toString -}}
 {{- $_ := set $rules "recovery-rate must be at least 64kb" (or (eq $rate "off") (ge (include "dcache.bytes" ($rate | replace "off" "0") | int64) 65536)) -}}

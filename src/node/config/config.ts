@@ -21,6 +21,7 @@ import {
 import type { Founder } from '../../core/cluster/membership/node-identity.js';
 import { nearestPolicyHint, POLICIES, policyNamed } from '../../core/store/reclaim/eviction-policy.js';
 import type { MemoryRules } from '../../core/store/reclaim/memory-limiter.js';
+import { MAX_STORE_BYTES } from '../../core/store/segments/layout.js';
 import type { CertificateFiles } from '../../net/security/certificates.js';
 import { type ConnectionBudget, planConnections } from '../../net/security/connection-limits.js';
 import type { NodeAuth, SecurityOptions } from '../../net/security/node-security.js';
@@ -78,8 +79,10 @@ export interface NodeConfig extends RedisPortsConfig {
 const MAX_BASE_PORT = 64_900;
 /** Below this limit, the fixed overhead of a store leaves almost no memory for values. */
 export const MIN_MAX_MEMORY_BYTES = 1024 ** 2;
-/** The most memory that one store can address. */
-export const MAX_MAX_MEMORY_BYTES = 16 * 1024 ** 3;
+/** The bound in ecc mode. It exceeds what any node can use, and keeps the figures derived from a limit safe integers. */
+export const MAX_MAX_MEMORY_BYTES = 1024 * MAX_STORE_BYTES;
+/** Why raft mode accepts no limit above MAX_STORE_BYTES, and the remedy. */
+export const RAFT_LIMIT_REASON = 'raft mode keeps all data in one store, and only --mode ecc can use more';
 
 /**
  * Validates the options and applies defaults. Throws CONFIG_INVALID.
@@ -264,22 +267,21 @@ function resolveMemoryRules(options: NodeOptions, nodes: number, cgroup: Cgroup 
   const policy = policyNamed(eviction);
   if (policy === undefined) throw invalid('eviction', eviction, POLICIES.join(', ') + nearestPolicyHint(eviction));
   const text = String(options.maxMemory ?? SETTINGS.maxMemory.default);
+  const isRaft = resolveMode(options.mode) === 'raft';
   if (text === 'auto' && cgroup !== undefined) {
     const derived = derivedLimitBytes(cgroup);
-    const maxBytes =
-      resolveMode(options.mode) === 'raft'
-        ? Math.min(derived, MAX_MAX_MEMORY_BYTES)
-        : Math.max(derived, minMemoryBytes(resolveCode(options, nodes)));
+    const maxBytes = isRaft
+      ? Math.min(derived, MAX_STORE_BYTES)
+      : Math.max(derived, minMemoryBytes(resolveCode(options, nodes)));
     return new DerivedMemoryRules({ maxBytes, policy }, cgroup);
   }
   const isOff = text === 'off' || text === 'auto';
   const maxBytes = isOff ? Infinity : Math.floor((parseBytes(text) ?? 0) / workers);
-  if (maxBytes < MIN_MAX_MEMORY_BYTES || (!isOff && maxBytes > MAX_MAX_MEMORY_BYTES)) {
-    throw invalid(
-      'maxMemory',
-      text,
-      `bytes from ${workers}mb to ${16 * workers}gb, like 512mb, 2gb or 1073741824, or off, or auto`,
-    );
+  const highestBytes = isRaft ? MAX_STORE_BYTES : MAX_MAX_MEMORY_BYTES;
+  if (maxBytes < MIN_MAX_MEMORY_BYTES || (!isOff && maxBytes > highestBytes)) {
+    const range = `from ${workers}mb to ${(highestBytes * workers) / 1024 ** 3}gb`;
+    const reason = isRaft && maxBytes > highestBytes ? `: ${RAFT_LIMIT_REASON}` : '';
+    throw invalid('maxMemory', text, `bytes ${range}, like 512mb, 2gb or 1073741824, or off, or auto${reason}`);
   }
   if (maxBytes === Infinity && policy !== 'noeviction') {
     throw invalid('eviction', eviction, 'noeviction unless --max-memory sets a limit: nothing would ever be evicted');

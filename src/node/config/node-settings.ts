@@ -14,6 +14,7 @@ import {
   REDIS_POLICY_NAMES,
 } from '../../core/store/reclaim/eviction-policy.js';
 import type { MemoryRules } from '../../core/store/reclaim/memory-limiter.js';
+import { MAX_STORE_BYTES } from '../../core/store/segments/layout.js';
 import {
   isLiveSetting,
   LIVE_SETTINGS,
@@ -23,7 +24,7 @@ import {
 } from '../../service/live-settings.js';
 import { SLOW_MS } from '../../service/reports/activity/slow-requests.js';
 import { derivedLimitBytes, BASE_OVERHEAD_BYTES } from '../memory/memory-limit.js';
-import { MAX_MAX_MEMORY_BYTES, MIN_MAX_MEMORY_BYTES, type NodeConfig } from './config.js';
+import { MAX_MAX_MEMORY_BYTES, MIN_MAX_MEMORY_BYTES, type NodeConfig, RAFT_LIMIT_REASON } from './config.js';
 import { minMemoryBytes } from './ecc-config.js';
 import { parseBytes } from './option-checks.js';
 
@@ -186,11 +187,15 @@ export class NodeSettings implements LiveSettings {
 
   /** Returns this node's part of a machine's limit. A machine with another number of workers may have validated it. */
   private shareOf(bytes: number): number {
-    return Math.min(Math.max(Math.floor(bytes / this.workers), this.minBytes), MAX_MAX_MEMORY_BYTES);
+    return Math.min(Math.max(Math.floor(bytes / this.workers), this.minBytes), this.maxBytes);
   }
 
   private get minBytes(): number {
     return this.own.ecc === undefined ? MIN_MAX_MEMORY_BYTES : minMemoryBytes(this.own.ecc);
+  }
+
+  private get maxBytes(): number {
+    return this.own.ecc === undefined ? MAX_STORE_BYTES : MAX_MAX_MEMORY_BYTES;
   }
 
   /** The highest limit that fits the cgroup, or that the operator has accepted for this node anyway. */
@@ -239,10 +244,12 @@ export class NodeSettings implements LiveSettings {
     const bytes = text === 'off' ? 0 : (parseBytes(text) ?? NaN);
     const { workers } = this;
     const [minBytes, ceilingBytes] = [this.minBytes * workers, this.ceilingBytes * workers];
-    if (bytes !== 0 && !(bytes >= minBytes && bytes <= MAX_MAX_MEMORY_BYTES * workers))
-      return {
-        problem: `argument must be a memory value from ${minBytes / MIB}mb to ${16 * workers}gb, or 0 for no limit`,
-      };
+    const maxBytes = this.maxBytes * workers;
+    if (bytes !== 0 && !(bytes >= minBytes && bytes <= maxBytes)) {
+      const range = `from ${minBytes / MIB}mb to ${maxBytes / 1024 ** 3}gb`;
+      const reason = this.own.ecc === undefined && bytes > maxBytes ? `: ${RAFT_LIMIT_REASON}` : '';
+      return { problem: `argument must be a memory value ${range}, or 0 for no limit${reason}` };
+    }
     if (bytes > ceilingBytes)
       return { problem: `this node's cgroup allows at most ${Math.floor(ceilingBytes / MIB)}mb` };
     return String(bytes);

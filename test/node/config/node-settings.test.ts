@@ -43,7 +43,7 @@ test.each([
 });
 
 test.each([
-  ['maxmemory', '17gb', 'from 1mb to 16gb'],
+  ['maxmemory', '17gb', 'from 1mb to 16gb, or 0 for no limit: raft mode'],
   ['maxmemory-policy', 'volatile-lfu', 'the nearest to volatile-lfu is volatile-lru'],
   ['timeout', '-1', 'at least 0'],
   ['min-replicas-to-write', '1', 'must be 0 in raft mode'],
@@ -95,5 +95,12 @@ test('workers share the limit, and report that of their machine', async () => {
   expect(settings.values.maxmemory).toBe(String(1024 * MIB));
   await settings.change({ maxmemory: '30gb' });
   expect([settings.memoryRules.maxBytes, settings.values.maxmemory]).toEqual([10_240 * MIB, String(30_720 * MIB)]);
-  await expect(settings.change({ maxmemory: '20mb' })).rejects.toThrow('from 45mb to 48gb');
+  await expect(settings.change({ maxmemory: '20mb' })).rejects.toThrow('from 45mb to 49152gb');
+});
+
+test('in ecc mode the limit may exceed the address space of one store', async () => {
+  const settings = fakeSettings(resolveConfig({ maxMemory: '64gb' }, 1));
+  expect(settings.memoryRules.maxBytes).toBe(2 ** 36);
+  await settings.change({ maxmemory: String(2 ** 40 + 1) });
+  expect([settings.memoryRules.maxBytes, settings.values.maxmemory]).toEqual([2 ** 40 + 1, String(2 ** 40 + 1)]);
 });

@@ -1,7 +1,9 @@
 import { describe, expect, test } from 'vitest';
+import { NULL_LOGGER } from '../../../src/base/log.js';
 import { resolveConfig } from '../../../src/node/config/config.js';
 import type { NodeOptions } from '../../../src/node/config/node-options.js';
 import { DerivedMemoryRules } from '../../../src/node/memory/memory-limit.js';
+import { logLimits } from '../../../src/node/start-node.js';
 import { cgroupMemoryBytes } from '../../../src/platform/system/machine-limits.js';
 
 const MIB = 1024 ** 2;
@@ -9,6 +11,13 @@ const PEERS = ['n1=10.0.0.1:7201', 'n2=10.0.0.2:7201', 'n3=10.0.0.3:7201'];
 
 function limitMib(cgroupMib: number, options: NodeOptions = { peers: PEERS }): number {
   return resolveConfig(options, 1, { memoryBytes: cgroupMib * MIB, openFiles: Infinity }).memoryRules.maxBytes / MIB;
+}
+
+function warningsIn(cgroupMib: number, options: NodeOptions): string[] {
+  const warnings: string[] = [];
+  const config = resolveConfig({ peers: PEERS, ...options }, 1, { memoryBytes: cgroupMib * MIB, openFiles: Infinity });
+  logLimits(config, { ...NULL_LOGGER, warn: (_, message) => void warnings.push(message) });
+  return warnings;
 }
 
 describe('the memory limit of a cgroup', () => {
@@ -72,4 +81,14 @@ describe('without --max-memory', () => {
 
 test('--max-memory overrides the cgroup, also to have no limit', () => {
   expect(['400mb', 'off'].map((maxMemory) => limitMib(512, { maxMemory }))).toEqual([400, Infinity]);
+});
+
+test('only raft mode is limited to 16 GiB, and says so', () => {
+  expect([limitMib(100_000), warningsIn(100_000, {})]).toEqual([89_700, []]);
+  expect(warningsIn(100_000, { mode: 'raft' })).toEqual([
+    expect.stringMatching(/16.0 GiB of the 87.6 GiB .* --mode ecc/),
+  ]);
+  expect(warningsIn(16_000, { mode: 'raft' })).toEqual([]);
+  expect(limitMib(Infinity, { mode: 'raft', maxMemory: '16gb' })).toBe(16_384);
+  expect(() => limitMib(Infinity, { mode: 'raft', maxMemory: '17gb' })).toThrow(/to 16gb, .* --mode ecc/);
 });

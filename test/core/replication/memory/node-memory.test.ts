@@ -75,3 +75,20 @@ test('a reset to a limit that is too low for the shard positions leaves memory f
   memory.join(user(4 * MIB));
   expect(memory.isShort).toBe(false);
 });
+
+test.each([32, 34, 36, 40].map((bits) => 2 ** bits + MIB))(
+  'a limit of %i bytes is accounted for exactly',
+  (maxBytes) => {
+    const shape = { k: 3, m: 2, layout: STANDARD_LAYOUT, shardCounts: { data: 12, parity: 8 } };
+    const memory = new NodeMemory(new SlabPool(), { maxBytes, policy: 'noeviction' }, shape);
+    const { reserveBytes, slackBytes } = memory;
+    expect(slackBytes).toBe(Math.floor((maxBytes - reserveBytes) / 10));
+    const heldBytes = maxBytes - reserveBytes - slackBytes;
+    memory.join(user(heldBytes));
+    expect(memory).toMatchObject({ heldBytes, freeBytes: slackBytes, pressure: 'none', exceedsLimit: false });
+    expect(memory.grantableBytes(maxBytes, 0)).toBe(slackBytes);
+    memory.onShortageEnded();
+    memory.join(user(1));
+    expect(memory).toMatchObject({ missingBytes: 1, pressure: 'relieving' });
+  },
+);
