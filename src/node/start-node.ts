@@ -8,7 +8,7 @@ import { openLogger } from '../platform/system/logger.js';
 import { readMachineLimits } from '../platform/system/machine-limits.js';
 import { isExposed, nodesOf, resolveConfig, type NodeConfig, RAFT_LIMIT_REASON } from './config/config.js';
 import type { NodeOptions } from './config/node-options.js';
-import { derivedLimitBytes, DerivedMemoryRules, mayExceed } from './memory/memory-limit.js';
+import { derivedLimitBytes, DerivedMemoryRules, mayExceed, PEAK_OVERHEAD_BYTES } from './memory/memory-limit.js';
 import { invocationOf, type Invocation } from './monitoring/start-line.js';
 import { Node } from './node.js';
 import type { NodeListener } from './node-listener.js';
@@ -92,7 +92,8 @@ export function logLimits({ mode, memoryRules, cgroup, connections }: NodeConfig
     }
   }
   if (mayExceed(cgroup, maxBytes)) {
-    logger.warn(fields, `a full node may exceed ${cgroupLimit} and be killed: raise that limit, or lower --max-memory`);
+    const remedy = `raise that limit, or lower --max-memory, to leave ${formatBytes(PEAK_OVERHEAD_BYTES)} per node`;
+    logger.warn(fields, `a full node may exceed ${cgroupLimit} and be killed: ${remedy}`);
   }
 }
 

@@ -11,7 +11,7 @@ import { parseAddress } from '../../base/address.js';
 import { formatBytes } from '../../base/amounts.js';
 import { defaultNode } from '../../core/cluster/default-layout.js';
 import { planConnections } from '../../net/security/connection-limits.js';
-import { derivedLimitBytes, mayExceed } from '../../node/memory/memory-limit.js';
+import { derivedLimitBytes, mayExceed, PEAK_OVERHEAD_BYTES } from '../../node/memory/memory-limit.js';
 import { loadAllocator } from '../../platform/system/allocator.js';
 import type { MachineLimits } from '../../platform/system/machine-limits.js';
 import { chooseKernel } from '../../platform/threads/codec-pool/xor-kernels.js';
@@ -46,7 +46,7 @@ export function checkLimits({ memoryBytes, openFiles }: MachineLimits): Finding[
     const cgroup = { limitBytes: memoryBytes, nodes: 1 };
     const maxBytes = derivedLimitBytes(cgroup);
     const message = `this cgroup has ${formatBytes(memoryBytes)}; without --max-memory a single node in it holds up to ${formatBytes(maxBytes)}`;
-    const fix = 'give the container or service 512 MiB or more, since a node needs about 200 MiB beside its data';
+    const fix = `give the container or service 512 MiB or more, since a node needs up to ${formatBytes(PEAK_OVERHEAD_BYTES)} beside its data`;
     findings.push(mayExceed(cgroup, maxBytes) ? warning('memory limit', message, fix) : ok('memory limit', message));
   }
   const { clients } = planConnections(openFiles);

@@ -9,10 +9,10 @@ import type { EvictionPolicy } from '../../core/store/reclaim/eviction-policy.js
 import type { MemoryRules } from '../../core/store/reclaim/memory-limiter.js';
 
 const MIB = 1024 ** 2;
-/** The memory that a process usually needs in addition to its data. */
+/** The memory that a process needs beside its data while large requests are in flight. All advice uses this figure. */
+export const PEAK_OVERHEAD_BYTES = 300 * MIB;
+/** The overhead without large requests. It is what a raised or live limit must still leave in its cgroup. */
 export const BASE_OVERHEAD_BYTES = 200 * MIB;
-/** The overhead while large values are in flight. */
-const PEAK_OVERHEAD_BYTES = 300 * MIB;
 /**
  * The share of memory that data may use. The rest is for what grows with the data or the clients: buffers, snapshots
  * and fragmentation.
@@ -37,7 +37,7 @@ export function derivedLimitBytes({ limitBytes, nodes }: Cgroup): number {
 
 /** Returns whether nodes that are filled to `maxBytes` risk being OOM-killed in their cgroup. */
 export function mayExceed({ limitBytes, nodes }: Cgroup, maxBytes: number): boolean {
-  return nodes * (maxBytes + BASE_OVERHEAD_BYTES) > limitBytes;
+  return nodes * (maxBytes + PEAK_OVERHEAD_BYTES) > limitBytes;
 }
 
 export class DerivedMemoryRules implements MemoryRules {

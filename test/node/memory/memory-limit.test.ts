@@ -92,3 +92,8 @@ test('only raft mode is limited to 16 GiB, and says so', () => {
   expect(limitMib(Infinity, { mode: 'raft', maxMemory: '16gb' })).toBe(16_384);
   expect(() => limitMib(Infinity, { mode: 'raft', maxMemory: '17gb' })).toThrow(/to 16gb, .* --mode ecc/);
 });
+
+test('a node warns if its limit leaves less of the cgroup than docs/operations/sizing.md advises', () => {
+  expect(warningsIn(1_024, { maxMemory: '724mb' })).toEqual([]);
+  expect(warningsIn(1_024, { maxMemory: '725mb' })).toEqual([expect.stringContaining('leave 300.0 MiB per node')]);
+});

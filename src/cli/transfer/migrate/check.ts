@@ -6,6 +6,7 @@ import { COLLECTIONS } from '../../../core/store/collection.js';
 import { fieldBytes } from '../../../core/store/collections/fields.js';
 import { DATABASES } from '../../../core/store/databases.js';
 import { compacted } from '../../../core/types/elements.js';
+import { PEAK_OVERHEAD_BYTES } from '../../../node/memory/memory-limit.js';
 import { COMMANDS } from '../../../redis/commands/command-table.js';
 import { unsupportedReason } from '../../../redis/commands/unsupported-commands.js';
 import { decodeDump, DumpError } from '../../../redis/rdb/dump-format.js';
@@ -216,7 +217,7 @@ export function checkLines(result: CheckResult, shape: Shape): readonly string[]
     `The source has ${result.keys} keys${types.length > 0 ? ` (${types.join(', ')})` : ''} and uses ${formatBytes(result.sourceBytes)}, without replicas.`,
     ...(shape === DEFAULT_SHAPE ? ['No dcache cluster is reachable, so the estimate is for the default one.'] : []),
     `On ${layout} they take about ${formatBytes(result.estimatedBytes)} in all, before compression.`,
-    `Each node needs a memory limit of at least ${formatBytes(result.maxMemoryBytesPerNode)}, and 300 MiB beyond it.`,
+    `Each node needs a memory limit of at least ${formatBytes(result.maxMemoryBytesPerNode)}, and ${formatBytes(PEAK_OVERHEAD_BYTES)} beyond it.`,
     ...result.notes.map((note) => `note: ${note}`),
     ...result.problems.map((problem) => `problem: ${problem}`),
     ...(result.problems.length === 0 ? ['No problems were found.'] : []),
