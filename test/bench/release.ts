@@ -8,7 +8,7 @@
  *   --pairs=8 --windows=16 --ms=150 --warm-up-ms=2000
  *   --mode=raft          instead of ecc mode with RS(2,1)
  */
-import { readdirSync, readFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { listReleases, prepareRelease, releaseFolder } from '../../bin/tooling/releases.mjs';
@@ -36,17 +36,29 @@ type Load = Pick<Lap, 'shape' | 'connections' | 'depth'>;
 /** The microseconds of CPU time per request, of this build and of the other. */
 type Micros = readonly [own: number, other: number];
 
+function refuse(message: string): never {
+  process.stderr.write(`${message}\n`);
+  process.exit(2);
+}
+
 function loadOf(operation: 'set' | 'get', form: string): Load {
   const [, connections, depth] = /^([1-9]\d*)x([1-9]\d*)$/.exec(form) ?? [];
-  if (depth === undefined) throw new Error(`the load "${form}" is not of the form 50x16`);
+  if (depth === undefined)
+    refuse(`--loads has "${form}"; each load must be CONNECTIONSxDEPTH with numbers above 0, like 1x1,50x16`);
   const shape = { operation, valueBytes: VALUE_BYTES, replicas: 0 };
   return { shape, connections: Number(connections), depth: Number(depth) };
 }
 
 async function programOf(name: string): Promise<string> {
-  const release = listReleases().find((each) => each.release === name);
+  const releases = listReleases();
+  const release = releases.find((each) => each.release === name);
   if (release !== undefined) await prepareRelease(release);
-  return join(release === undefined ? resolve(name) : releaseFolder(release), 'bin/dcache');
+  const program = join(release === undefined ? resolve(name) : releaseFolder(release), 'bin/dcache');
+  if (existsSync(program)) return program;
+  const names = releases.map((each) => each.release).join(', ');
+  refuse(
+    `--against is "${name}"; it must be one of the releases ${names}, or the folder of a built clone with bin/dcache`,
+  );
 }
 
 /** The clock ticks of /proc/PID/stat are too coarse for a short window. */
