@@ -28,6 +28,7 @@ const mayImport = {
   'service/compat': [...core, 'service'],
   actors: [...core, 'service/reports', 'service', 'service/compat'],
   ...Object.fromEntries(platform.map((name) => [name, inner])),
+  'platform/threads': [...inner, 'platform/system'],
   'net/security': inner,
   'net/link': [...inner, 'platform/system', 'net/security'],
   'net/protocols': [...inner, 'platform/system', 'net/security', 'net/link'],

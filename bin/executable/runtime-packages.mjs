@@ -4,7 +4,17 @@ import { join } from 'node:path';
 import { ROOT } from '../tooling/files.mjs';
 
 /** The packages that are loaded by name at run time (bundle-dcache.mjs), without development dependencies. */
-const NEEDED = ['lmdb', 'piscina', '@ronomon/reed-solomon', 'koffi', 'pino-pretty', 'ioredis', '@node-rs/xxhash'];
+const NEEDED = [
+  'lmdb',
+  'piscina',
+  '@ronomon/reed-solomon',
+  'koffi',
+  '@cloudpss/zstd',
+  'zstd-codec',
+  'pino-pretty',
+  'ioredis',
+  '@node-rs/xxhash',
+];
 
 /** Packages have one binary package per platform, of which only one is needed. */
 function isFor({ os, cpu, libc }, arch) {

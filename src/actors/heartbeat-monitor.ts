@@ -17,7 +17,11 @@ import type { NodeId } from '../base/ids.js';
 import type { LogFields, Logger } from '../base/log.js';
 import type { Scheduler } from '../base/scheduling/scheduler.js';
 import { GROUPS_PER_NODE } from '../core/cluster/default-layout.js';
-import { planDictionaryDrop, type Dictionaries } from '../core/cluster/dictionaries/dictionaries.js';
+import {
+  closedDictionaries,
+  planDictionaryDrop,
+  type Dictionaries,
+} from '../core/cluster/dictionaries/dictionaries.js';
 import { encodeDictionaryCommand } from '../core/cluster/dictionaries/dictionary-codec.js';
 import type { Heartbeat, HeartbeatReply } from '../core/cluster/leases/heartbeat.js';
 import type { ClusterMap } from '../core/cluster/map/cluster-map.js';
@@ -130,7 +134,7 @@ export class HeartbeatMonitor {
   /** Proposes dropping an unused dictionary. Repeating a proposal that is in flight has no effect. */
   private maybeDropDictionary(): void {
     const { raft, scheduler, dictionaries, map, isCaughtUp } = this.deps;
-    if (dictionaries().list.length < 2 || !isCaughtUp()) return;
+    if (closedDictionaries(dictionaries()).length === 0 || !isCaughtUp()) return;
     const observed = this.observer.observations(scheduler.nowMs());
     const command = planDictionaryDrop(dictionaries(), map(), observed, this.firstIndex);
     if (command !== undefined) raft.propose(encodeDictionaryCommand(command));

@@ -36,6 +36,7 @@ import {
   LONGEST_PAUSE_MS,
 } from './data/request-retries.js';
 import { WorkingMemory } from './data/working-memory.js';
+import { afterRetirement, retiresDictionaries } from '../service/dictionary-retirement.js';
 
 /** The executor of requests: the shard store, or its counterpart in raft mode. */
 export interface KvPlane extends Pick<
@@ -80,6 +81,8 @@ export class RpcServer {
   publishedVersion = 0;
   /** Why the network keeps this node from serving, if it does. The node sets it (redis/client-failover.ts). */
   isolation: Isolation | undefined;
+  /** Retires the compression dictionaries. The node sets it (service/dictionary-retirement.ts). */
+  retireDictionaries: (() => Promise<unknown>) | undefined;
   private readonly outcomes = new Outcomes(this);
   private readonly gate: VersionGate = new VersionGate({
     features: () => this.features,
@@ -192,7 +195,12 @@ export class RpcServer {
     }
     if (this.rejectIfInvalid(authContext, request, caller)) return;
     const current = this.normalize(request);
-    const pending = this.outcomes.begin(current, caller, forwarded ? undefined : authContext.slowLogAddress, 0);
+    const pending = this.outcomes.begin(
+      current,
+      forwarded ? caller : this.callerFor(request, caller),
+      forwarded ? undefined : authContext.slowLogAddress,
+      0,
+    );
     // Cursors between nodes are not sealed.
     if (request.type === 'scan' && !forwarded) this.scan(request, requestTimeout(timeoutMs), pending, authContext);
     else this.plane.ask(current, requestTimeout(timeoutMs), forwarded, pending);
@@ -223,8 +231,18 @@ export class RpcServer {
       !this.areColocated(request.requests.map(({ key }) => key))
     )
       this.activity.spanningKeys.onRequest(request);
-    const pending = this.outcomes.begin(current, caller, authContext.slowLogAddress, FIRST_PAUSE_MS);
+    const pending = this.outcomes.begin(
+      current,
+      this.callerFor(request, caller),
+      authContext.slowLogAddress,
+      FIRST_PAUSE_MS,
+    );
     this.plane.ask(current, retryWindowOf(current), false, pending);
+  }
+
+  private callerFor(request: KvRequest, caller: Caller<KvAnswer>): Caller<KvAnswer> {
+    const retire = this.retireDictionaries;
+    return retire !== undefined && retiresDictionaries(request) ? afterRetirement(caller, retire) : caller;
   }
 
   private normalize(request: KvRequest): KvRequest {

@@ -132,7 +132,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
     });
     this.captures = new Captures({
       scheduler,
-      packer: this.compression.packer,
+      compressor: this.compression.compressor,
       registry: () => this.currentView?.registry,
       partitions: () => {
         const parts = { k: this.map.k, routes: this.router, guarded: this.guarded.bind(this) };
@@ -327,6 +327,10 @@ export class ShardStore implements DataPlane, DataLinkHandler {
 
   get packed(): CompressionTotals {
     return this.compression.writes.totals;
+  }
+
+  get hasDictionaries(): boolean {
+    return this.compression.compressor.known.length > 0;
   }
 
   get map(): ClusterMap {

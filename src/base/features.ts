@@ -111,6 +111,8 @@ export const FEATURE_VERSIONS = {
   expiryPause: 10,
   /** An append to a large string is a patch (store/segments/patches.ts). */
   patchedAppends: 10,
+  /** Dictionaries are for Zstandard and may be retired, and any record may be compressed (store/compression/). */
+  zstandard: 10,
 } as const;
 
 export type Feature = keyof typeof FEATURE_VERSIONS;

@@ -87,10 +87,10 @@ export const LIMITS = {
   maxScriptTextBytes: 32 * MIB,
   /** A value above this size is transferred in pieces: on a Session, between nodes, and in the logs of both modes. */
   largeValueBytes: 1 * MIB,
-  /** The maximum size of a compression dictionary. A match at the first byte of a value can reach this far back. */
+  /** The maximum size of a compression dictionary. A larger one compressed no better in measurements. */
   maxDictionaryBytes: 64 * KIB - 1,
   /** The maximum compressed size, which fits in one store record. A value that would be larger stays uncompressed. */
-  maxPackedBytes: 16 * KIB,
+  maxCompressedBytes: 16 * KIB,
   /**
    * The maximum number of dictionaries. Old ones stay until no value is compressed with them. Every Raft snapshot
    * contains all of them.

@@ -120,7 +120,7 @@ export class EccPlane implements NodePlane {
       forwarder: this.forwarder,
       readGrant: leaseReader(lease),
       cpuTimeMs,
-      compression: compressionOf(deps.settings.compression),
+      compression: compressionOf(deps.settings.compression, deps.zstandard),
       scripts,
       driftPercent: settings.timings.driftPercent,
       watch: deps.watch,

@@ -9,6 +9,7 @@ import type { Logger } from '../base/log.js';
 import type { Metrics } from '../base/metrics.js';
 import type { DataReport } from '../core/cluster/leases/heartbeat.js';
 import type { NodeIdentity } from '../core/cluster/membership/node-identity.js';
+import type { Zstandard } from '../core/compression/zstandard.js';
 import type { ScriptEngine } from '../core/store/scripts.js';
 import type { KeyWatch } from '../core/store/watch/key-watch.js';
 import type { Security } from '../net/security/node-security.js';
@@ -52,6 +53,7 @@ export interface NodePlaneDeps {
   readonly watch: KeyWatch;
   readonly memory: Pick<ProcessMemory, 'pool' | 'buffers'>;
   readonly workingMemory: WorkingMemory;
+  readonly zstandard: Zstandard;
   /** The lease that the control thread publishes (actors/control/ecc/lease-memory.ts). */
   readonly lease: SharedArrayBuffer;
   /** Returns the control actor, or undefined until the control thread is up. */

@@ -65,6 +65,9 @@ import { servesUsersOnly } from './redis/redis-node.js';
 import { RedisPorts } from './redis/redis-ports.js';
 import { startControl } from './start-control.js';
 import { checkWorkerCount } from './workers/worker-count.js';
+import type { Zstandard } from '../core/compression/zstandard.js';
+import { sharedZstandard } from '../platform/system/zstandard.js';
+import { countFlush } from '../service/dictionary-retirement.js';
 
 /** How long a stopping node keeps serving the requests that it has accepted. */
 const DRAIN_MS = 5_000;
@@ -118,7 +121,13 @@ export class Node {
   private stopping: Promise<void> | undefined;
   private hasSaved = false;
 
-  private constructor(config: NodeConfig, logger: Logger, listener: NodeListener, invocation: Invocation) {
+  private constructor(
+    config: NodeConfig,
+    logger: Logger,
+    listener: NodeListener,
+    invocation: Invocation,
+    zstandard: Zstandard,
+  ) {
     this.config = config;
     this.logger = logger;
     this.listener = listener;
@@ -157,6 +166,7 @@ export class Node {
       watch,
       memory: this.memory,
       workingMemory,
+      zstandard,
       control: () => this.control?.ref,
       submit: (requests, onHandled) => this.control?.tell('submit', markForTransfer(requests), onHandled),
       report: (report) => this.control?.tell('report', report),
@@ -220,6 +230,10 @@ export class Node {
       stop: listener.onStopAsked,
       persistence: this.plane.persistence,
     });
+    service.retireDictionaries = async () => {
+      const mayHaveAny = settings.compression.isOn || store.hasDictionaries;
+      if (mayHaveAny && service.features.zstandard) await countFlush(this.admin.registry);
+    };
     this.overviews = new Overviews(this.admin, invocation.connectionArguments);
     const linkPeer = config.ecc === undefined ? undefined : nodeIdentity;
     this.pubSub = new PubSub({
@@ -308,7 +322,13 @@ export class Node {
     listener: NodeListener,
     invocation: Invocation,
   ): Promise<Node> {
-    const node = new Node(config, logger, listener, invocation);
+    const zstandard = await sharedZstandard();
+    if (zstandard.nativeProblem !== undefined)
+      logger.warn(
+        { problem: zstandard.nativeProblem },
+        'compression is slower on this node; `dcache doctor` has details',
+      );
+    const node = new Node(config, logger, listener, invocation, zstandard);
     try {
       node.starting = node.start();
       await node.starting;

@@ -46,6 +46,7 @@ export class RaftPlane implements NodePlane, DataPlane {
     watch,
     memory,
     workingMemory,
+    zstandard,
     onFailure,
   }: NodePlaneDeps) {
     this.forwarder = new LinkForwarder({
@@ -56,7 +57,7 @@ export class RaftPlane implements NodePlane, DataPlane {
       memory: workingMemory,
     });
     const compression: Compression = new Compression({
-      options: compressionOf(settings.compression),
+      options: compressionOf(settings.compression, zstandard),
       scheduler: eventLoopScheduler,
       logger: logger.child('compression'),
       metrics,
@@ -66,7 +67,11 @@ export class RaftPlane implements NodePlane, DataPlane {
     });
     this.compression = compression;
     const keyEvents = new KeyEventBuffer(watch);
-    const store: SegmentKvStore = new SegmentKvStore({ packer: compression.packer, keyEvents, pool: memory.pool });
+    const store: SegmentKvStore = new SegmentKvStore({
+      compressor: compression.compressor,
+      keyEvents,
+      pool: memory.pool,
+    });
     this.kvStore = store;
     const stateMachine = new StateMachine(store);
     this.router = new Router({
@@ -99,7 +104,7 @@ export class RaftPlane implements NodePlane, DataPlane {
     });
     this.captures = new Captures({
       scheduler: eventLoopScheduler,
-      packer: compression.packer,
+      compressor: compression.compressor,
       registry: () => this.currentView?.registry,
       partitions: () => this.partitionsToCut(),
     });
@@ -209,6 +214,10 @@ export class RaftPlane implements NodePlane, DataPlane {
 
   get packed(): CompressionTotals {
     return this.compression.writes.totals;
+  }
+
+  get hasDictionaries(): boolean {
+    return this.compression.compressor.known.length > 0;
   }
 
   get currentView(): ClusterView | undefined {

@@ -13,6 +13,8 @@ export interface CaptureRequest {
   readonly step: CaptureStep;
   /** How long writes may be paused. */
   readonly pauseMs: number;
+  /** False for release 0.4.0, which would take compressed records for plain ones. */
+  readonly readsZstandard: boolean;
 }
 
 export interface NodeCut {

@@ -197,6 +197,6 @@ class Attempt {
   }
 
   private send(link: CaptureLink, step: CaptureStep): Promise<CaptureReply> {
-    return link.send({ id: this.id, step, pauseMs: this.pauseMs });
+    return link.send({ id: this.id, step, pauseMs: this.pauseMs, readsZstandard: true });
   }
 }

@@ -66,11 +66,16 @@ export class NodeRegistry {
 
   /** @param plan Returns the entries to change, given the current ones. It may throw, and is called again after a conflict. */
   update(plan: () => readonly RegistryEntry[]): Promise<void> {
+    return this.commit(plan).then(this.deps.untilReplicated);
+  }
+
+  /** Works like `update`, but does not wait for other nodes to apply the change. Resolves with the new revision. */
+  commit(plan: () => readonly RegistryEntry[]): Promise<number> {
     // The changes of one node would only conflict with each other.
     const run = (): Promise<number> => this.updateNow(plan);
     const update = this.lastUpdate.then(run, run);
     this.lastUpdate = update;
-    return update.then(this.deps.untilReplicated);
+    return update;
   }
 
   /** Resolves with the new revision. */

@@ -43,10 +43,11 @@ function findBroken(links: readonly Link[]): string[] {
 
 /** Returns the links that leave a package which consists of these files and directories. */
 function linksLeaving(contents: readonly string[]): string[] {
-  const isPacked = (path: string): boolean => contents.some((entry) => path === entry || path.startsWith(`${entry}/`));
-  return PAGES.filter(isPacked)
+  const isCompressed = (path: string): boolean =>
+    contents.some((entry) => path === entry || path.startsWith(`${entry}/`));
+  return PAGES.filter(isCompressed)
     .flatMap(linksOf)
-    .filter(({ path }) => !isPacked(path))
+    .filter(({ path }) => !isCompressed(path))
     .map(({ text }) => text);
 }
 

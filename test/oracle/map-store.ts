@@ -115,6 +115,7 @@ export class MapStore implements KvStore {
         this.uploads.delete(write.upload);
         return undefined;
       case 'repack':
+      case 'rewrite':
         return undefined;
       case 'set':
         return this.set(write);

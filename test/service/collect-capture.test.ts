@@ -3,7 +3,6 @@ import { Captures } from '../../src/actors/data/capture.js';
 import { fromLatin1 } from '../../src/base/bytes.js';
 import { OmissionReport } from '../../src/base/omission-report.js';
 import { eventLoopScheduler } from '../../src/base/scheduling/scheduler.js';
-import { ValueCompressor } from '../../src/core/compression/value-compressor.js';
 import { recordsUnder } from '../../src/core/store/collections/bucket-records.js';
 import { seedOfCluster, SipKeyHash } from '../../src/core/store/index/key-hash.js';
 import { SegmentStore } from '../../src/core/store/segments/segment-store.js';
@@ -11,15 +10,16 @@ import { SpooledCapture } from '../../src/redis/backup/spooled-capture.js';
 import type { CaptureStep } from '../../src/service/capture-messages.js';
 import { collectCapture } from '../../src/service/collect-capture.js';
 import { memorySpool, stringsIn } from '../support/memory-spool.js';
+import { newCompressor, openDictionary, ZSTANDARD } from '../support/compression.js';
 
 const NOW_MS = 5_000;
 
 class OneNode {
-  readonly packer = new ValueCompressor();
-  readonly store = new SegmentStore({ hash: new SipKeyHash(seedOfCluster('c')), packer: this.packer });
+  readonly compressor = newCompressor();
+  readonly store = new SegmentStore({ hash: new SipKeyHash(seedOfCluster('c')), compressor: this.compressor });
   readonly captures = new Captures({
     scheduler: eventLoopScheduler,
-    packer: this.packer,
+    compressor: this.compressor,
     registry: () => undefined,
     partitions: () => Promise.resolve([{ number: 0, settled: () => ({ store: this.store, timeMs: NOW_MS }) }]),
   });
@@ -45,7 +45,7 @@ class OneNode {
       random: Math.random,
       onProgress: () => undefined,
     });
-    return new SpooledCapture(collected, spool);
+    return new SpooledCapture(collected, spool, ZSTANDARD);
   }
 }
 
@@ -84,17 +84,17 @@ test('a partly evicted value is skipped and reported', async () => {
 test('a compressed value outlives its dictionary', async () => {
   const node = new OneNode();
   const text = 'The quick brown fox jumps over the lazy dog. '.repeat(3);
-  node.packer.take([{ number: 7, bytes: fromLatin1(text) }], 7);
+  node.compressor.take([{ number: 7, bytes: fromLatin1(text), isZstandard: true }], 7);
   node.store.set(
     fromLatin1('k'),
-    node.packer.compress(fromLatin1(text), 1_000) ?? expect.unreachable(),
+    node.compressor.compress(fromLatin1(text), 1_000) ?? expect.unreachable(),
     1,
     0,
     0,
     undefined,
     true,
   );
-  const capture = await node.capture((step) => step === 'resume' && node.packer.retainOnly(new Set()));
+  const capture = await node.capture((step) => step === 'resume' && node.compressor.retainOnly(new Set()));
   expect(await stringsIn(capture)).toEqual({ k: text });
 });
 
@@ -125,7 +125,8 @@ test('concurrent collectors run one at a time', async () => {
 
 test('late steps of an earlier attempt do not affect the next one', async () => {
   const { captures } = new OneNode();
-  const send = (id: string, step: CaptureStep): Promise<unknown> => captures.step({ id, step, pauseMs: 800 });
+  const send = (id: string, step: CaptureStep): Promise<unknown> =>
+    captures.step({ id, step, pauseMs: 800, readsZstandard: true });
   await send('old', 'open');
   await send('old', 'release');
   await expect(send('old', 'gate')).rejects.toThrow('released');
@@ -136,4 +137,15 @@ test('late steps of an earlier attempt do not affect the next one', async () => 
   expect(captures.gate.isClosed).toBe(true);
   await expect(send('new', 'read')).rejects.toThrow('out of order');
   expect(captures.gate.isClosed).toBe(false);
+});
+
+test('a collector of release 0.4.0 is refused once there is a Zstandard dictionary', async () => {
+  const { captures, compressor } = new OneNode();
+  const cut = async (id: string): Promise<void> => {
+    for (const step of ['open', 'gate', 'settle', 'cut', 'release'] as const)
+      await captures.step({ id, step, pauseMs: 800, readsZstandard: false });
+  };
+  await cut('first');
+  openDictionary(compressor, 1, 'common');
+  await expect(cut('second')).rejects.toMatchObject({ code: 'INVALID_ARGUMENT', message: /use that of the nodes/ });
 });

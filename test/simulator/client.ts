@@ -5,7 +5,6 @@
  */
 import { assert } from '../../src/base/assert.js';
 import { asDcacheError, DcacheError } from '../../src/base/errors.js';
-import { featuresOf } from '../../src/base/features.js';
 import type { Prng } from '../../src/base/prng.js';
 import { isWrite, type KvReply, type KvRequest } from '../../src/core/store/requests.js';
 import { isLongScript, isScripted } from '../../src/core/store/scripts.js';
@@ -172,10 +171,6 @@ export class SimClient {
   /** Corrects all clocks, and then writes a key with an absolute expiry time. To be called when everything is healed. */
   async checkAbsoluteTime(maxRetries: number): Promise<void> {
     const { expiry, time, nodes, reach } = this.world;
-    // A cluster that bootstrapped only after the faults were healed logs no clock offsets until its version has risen.
-    const isTooOld = ({ proc }: SimNode): boolean =>
-      proc?.view?.role === 'leader' && !featuresOf(proc.view.clusterVersion).clockOffset;
-    while (nodes.some(isTooOld)) await this.pause(LONGEST_PAUSE_MS);
     // Few runs would otherwise end with a large offset in the log of this very key.
     if (this.variantPrng.chance(1, 2)) {
       for (const { clock } of nodes) clock.jump(2 * ABSOLUTE_TTL_MS);

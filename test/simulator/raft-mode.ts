@@ -26,7 +26,7 @@ import { RAFT_FAULTS } from './fault-counts.js';
 import { FAULTS } from './fault-kinds.js';
 import type { Invariants } from './invariants.js';
 import type { SimNode } from './node.js';
-import { packedWith } from './packed-with.js';
+import { countByDictionary } from './compressed-records.js';
 import { SIM_PIECES } from './piece-sizes.js';
 import { RequestSender } from './requests.js';
 import type { StoreKind } from './scenario/parameters.js';
@@ -60,14 +60,14 @@ class CheckedStateMachine extends StateMachine {
 
   private onDropped({ type, number }: DictionaryCommand): void {
     if (type !== 'drop-dictionary' || !(this.store instanceof SegmentKvStore)) return;
-    if (!packedWith(this.store.segmentStore.partition).has(number)) return;
+    if (!countByDictionary(this.store.segmentStore.partition).has(number)) return;
     this.invariants.fail('I22: a dictionary goes when nothing needs it', `${this.host} has values that need ${number}`);
   }
 }
 
 /** Both stores give the same guarantees, so a failure with only one of them is a bug in that store. */
-function newStore(kind: StoreKind, packer: ValueCompressor, keyEvents: KeyEventBuffer): KvStore {
-  return kind === 'map' ? new MapStore() : new SegmentKvStore({ packer, keyEvents });
+function newStore(kind: StoreKind, compressor: ValueCompressor, keyEvents: KeyEventBuffer): KvStore {
+  return kind === 'map' ? new MapStore() : new SegmentKvStore({ compressor, keyEvents });
 }
 
 /** It is wired as in src/node/raft-plane.ts. */
@@ -80,7 +80,8 @@ export class RaftSimPlane implements SimPlane {
 
   constructor(world: World, { host, thread, prng, clock, disk, memoryRules, ...parts }: PlaneDeps) {
     const submit = (requests: ControlRequests, onHandled: () => void): void => parts.submit(requests, onHandled);
-    const isQuiet = (): boolean => world.time.nowMs > world.parameters.safetyMs + DICTIONARIES_AFTER_HEALING_MS;
+    const isQuiet = (): boolean =>
+      world.isTrainingStopped || world.time.nowMs > world.parameters.safetyMs + DICTIONARIES_AFTER_HEALING_MS;
     const compression: Compression = new Compression({
       options: world.parameters.compresses ? simCompression(thread, prng.fork(), isQuiet) : undefined,
       scheduler: thread,
@@ -92,7 +93,7 @@ export class RaftSimPlane implements SimPlane {
     });
     this.compression = compression;
     const keyEvents = new KeyEventBuffer(parts.watch);
-    const store = newStore(world.parameters.store, compression.packer, keyEvents);
+    const store = newStore(world.parameters.store, compression.compressor, keyEvents);
     this.stateMachine = new CheckedStateMachine(host, world.invariants, store);
     this.router = new Router({
       stateMachine: this.stateMachine,

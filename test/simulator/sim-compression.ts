@@ -4,6 +4,7 @@
 import type { CompressionOptions } from '../../src/actors/compression/compression.js';
 import type { Prng } from '../../src/base/prng.js';
 import { tryDictionary } from '../../src/core/compression/dictionary-trial.js';
+import { loadZstandard } from '../../src/platform/system/zstandard.js';
 import type { SimThread } from './thread.js';
 
 const TIMINGS = {
@@ -15,20 +16,27 @@ const TIMINGS = {
   sampleBytes: 20_000,
 };
 const MAX_TRIAL_MS = 40;
+/** These compress a value to different bytes, as different versions of the library may (I69). */
+const LIBRARIES = await Promise.all([-20, 3].map((level) => loadZstandard({ level })));
 
-/** @param isStopped Whether trials have stopped returning, so that no further dictionaries are added. */
-export function simCompression(thread: SimThread, prng: Prng, isStopped = (): boolean => false): CompressionOptions {
+/** @param isStopped Whether trials have stopped finding gains, so that no further dictionaries are added. */
+export function simCompression(thread: SimThread, prng: Prng, isStopped: () => boolean): CompressionOptions {
+  const zstandard = prng.pick(LIBRARIES);
   return {
     rules: { isOn: true, exceptPrefixes: [] },
+    zstandard,
     timings: TIMINGS,
     // This lets the leader change in between, although the stores are small.
     visitsPerStep: prng.pick([2, 256]),
     random: () => prng.below(1_000_000) / 1_000_000,
     tryDictionary: (job) =>
       new Promise((resolve) => {
-        if (isStopped()) return;
         // Each dictionary is better than the previous one, as if the cached data had changed.
-        const trial = { ...tryDictionary({ ...job, mostBytes: 2_000 }), share: 0.5, presentShare: 1 };
+        const trial = {
+          ...tryDictionary({ ...job, maxBytes: 2_000 }, zstandard),
+          share: isStopped() ? 1 : 0.5,
+          presentShare: 1,
+        };
         thread.after(prng.between(1, MAX_TRIAL_MS), () => resolve(trial));
       }),
   };

@@ -90,6 +90,8 @@ export class World implements ProcessWorld {
   /** Clients start no operations while this is set. */
   areClientsIdle = false;
   holdRequest: ProcessWorld['holdRequest'];
+  /** Set by a scenario that wants no further compression dictionaries. */
+  isTrainingStopped = false;
   /** By host, the primaries that the leader last reported as unreachable from it. */
   readonly unreachable = new Map<string, readonly string[]>();
   private diskCount = 0;

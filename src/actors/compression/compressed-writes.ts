@@ -1,9 +1,11 @@
 /**
- * Compresses the values of set requests on the node that executes them. This happens before they are logged, so that
- * all later stages handle fewer bytes.
+ * Compresses values on the node that executes their writes, by this node's settings. For set requests this happens
+ * before they are logged, so that all later stages handle fewer bytes.
  */
 import type { Counter, Metrics } from '../../base/metrics.js';
+import { isWorthCompressing } from '../../core/compression/compressibility.js';
 import type { ValueCompressor } from '../../core/compression/value-compressor.js';
+import { nameOf } from '../../core/store/databases.js';
 import type { KeyWrite } from '../../core/store/requests.js';
 
 type SetRequest = Extract<KeyWrite, { readonly type: 'set' }>;
@@ -11,7 +13,7 @@ type SetRequest = Extract<KeyWrite, { readonly type: 'set' }>;
 /** This node's compression settings. */
 export interface CompressionRules {
   readonly isOn: boolean;
-  /** Values of keys with one of these prefixes are never compressed. */
+  /** Values of keys with one of these prefixes are never compressed, in any database. */
   readonly exceptPrefixes: readonly Uint8Array[];
 }
 
@@ -25,7 +27,7 @@ export interface CompressionTotals {
 export const NO_COMPRESSION: CompressionRules = { isOn: false, exceptPrefixes: [] };
 
 export interface CompressedWritesDeps {
-  readonly packer: ValueCompressor;
+  readonly compressor: ValueCompressor;
   readonly rules: CompressionRules;
   /** The largest value that fits in one record. */
   readonly maxBytes: number;
@@ -55,37 +57,45 @@ export class CompressedWrites {
   }
 
   of(write: KeyWrite): KeyWrite {
-    const { packer, rules } = this.deps;
-    if (!rules.isOn || packer.number === 0) return write;
-    if (write.type === 'set') return this.packed(write);
+    if (!this.isActive) return write;
+    if (write.type === 'set') return this.compressed(write);
     if (write.type !== 'transaction' || !write.requests.some(({ type }) => type === 'set')) return write;
-    return { ...write, requests: write.requests.map((part) => (part.type === 'set' ? this.packed(part) : part)) };
+    return { ...write, requests: write.requests.map((part) => (part.type === 'set' ? this.compressed(part) : part)) };
+  }
+
+  isWantedFor(key: Uint8Array): boolean {
+    return this.isActive && !this.isExcluded(key);
+  }
+
+  isExcluded(key: Uint8Array): boolean {
+    const { exceptPrefixes } = this.deps.rules;
+    if (exceptPrefixes.length === 0) return false;
+    const name = nameOf(key);
+    return exceptPrefixes.some((prefix) => prefix.every((byte, i) => name[i] === byte));
   }
 
   /** Returns the compressed value, or undefined if the value is to be stored unchanged. */
-  pack(key: Uint8Array, value: Uint8Array): Uint8Array | undefined {
-    const { packer, rules, maxBytes } = this.deps;
-    if (!rules.isOn || packer.number === 0 || this.isExcluded(key)) return undefined;
+  compress(value: Uint8Array): Uint8Array | undefined {
+    if (!isWorthCompressing(value)) return undefined;
     const startMs = performance.now();
-    const packed = packer.compress(value, maxBytes);
+    const compressed = this.deps.compressor.compress(value, this.deps.maxBytes);
     const ms = performance.now() - startMs;
     this.ms += ms;
     this.seconds.add(ms / 1000);
-    if (packed === undefined) return undefined;
+    if (compressed === undefined) return undefined;
     this.rawBytes += value.length;
-    this.storedBytes += packed.length;
+    this.storedBytes += compressed.length;
     this.before.add(value.length);
-    this.after.add(packed.length);
-    return packed;
+    this.after.add(compressed.length);
+    return compressed;
   }
 
-  private packed(set: SetRequest): SetRequest {
-    const value = this.pack(set.key, set.value);
-    return value === undefined ? set : { ...set, value, isPacked: true };
+  private get isActive(): boolean {
+    return this.deps.compressor.number !== 0 && this.deps.rules.isOn;
   }
 
-  private isExcluded(key: Uint8Array): boolean {
-    const { exceptPrefixes } = this.deps.rules;
-    return exceptPrefixes.some((prefix) => prefix.every((byte, i) => key[i] === byte));
+  private compressed(set: SetRequest): SetRequest {
+    const value = this.isExcluded(set.key) ? undefined : this.compress(set.value);
+    return value === undefined ? set : { ...set, value, isCompressed: true };
   }
 }

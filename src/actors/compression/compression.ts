@@ -1,30 +1,30 @@
 /**
- * Wires up value compression on a node, in both modes: the cluster's dictionaries, the packer that uses them, and the
+ * Wires up value compression on a node, in both modes: the cluster's dictionaries, the compressor that uses them, and the
  * maker of new dictionaries.
  */
-import { assert } from '../../base/assert.js';
-import { featuresOf } from '../../base/features.js';
+import { appliedVersion, featuresOf } from '../../base/features.js';
 import { LIMITS } from '../../base/limits.js';
 import type { Logger } from '../../base/log.js';
 import type { Metrics } from '../../base/metrics.js';
 import type { Scheduler } from '../../base/scheduling/scheduler.js';
 import {
-  closedDictionaries,
   type Dictionaries,
   type DictionaryCommand,
   droppedDictionaryCount,
+  FLUSH_COUNT,
   NO_DICTIONARIES,
 } from '../../core/cluster/dictionaries/dictionaries.js';
 import { encodeDictionaryCommand } from '../../core/cluster/dictionaries/dictionary-codec.js';
 import type { ClusterView } from '../../core/cluster/view.js';
 import type { Trial, TrialJob } from '../../core/compression/dictionary-trial.js';
 import { ValueCompressor } from '../../core/compression/value-compressor.js';
-import type { LoggedWrite } from '../../core/store/log/logged-writes.js';
-import { recompressed, Recompression } from '../../core/store/segments/recompression.js';
+import type { Zstandard } from '../../core/compression/zstandard.js';
+import { Recompression } from '../../core/store/compression/recompression.js';
 import type { SegmentStore } from '../../core/store/segments/segment-store.js';
 import type { ControlRequests } from '../control/control-options.js';
 import { type CompressionRules, NO_COMPRESSION, CompressedWrites } from './compressed-writes.js';
 import { DICTIONARY_TIMINGS, DictionaryTrainer, type DictionaryTimings } from './dictionary-trainer.js';
+import { LoggedRecompression } from './logged-recompression.js';
 
 /** The ticket of a proposal whose outcome no caller waits for. */
 const NO_TICKET = 0;
@@ -32,6 +32,7 @@ const NO_TICKET = 0;
 /** The compression options that a node is started with. */
 export interface CompressionOptions {
   readonly rules: CompressionRules;
+  readonly zstandard: Zstandard;
   /** Returns a random number in [0, 1). */
   random(): number;
   /** Runs a dictionary trial on another thread. */
@@ -42,7 +43,7 @@ export interface CompressionOptions {
 }
 
 export interface CompressionDeps {
-  /** If undefined, values can be read but are never compressed or recompressed. */
+  /** If undefined, the cluster must never have a Zstandard dictionary. */
   readonly options: CompressionOptions | undefined;
   readonly scheduler: Scheduler;
   readonly logger: Logger;
@@ -56,31 +57,27 @@ export interface CompressionDeps {
 }
 
 export class Compression {
-  readonly packer = new ValueCompressor();
+  readonly compressor: ValueCompressor;
   readonly writes: CompressedWrites;
-  private readonly registry = new DictionaryRegistry(this.packer);
+  private readonly registry: DictionaryRegistry;
   private readonly trainer: DictionaryTrainer | undefined;
   /** Drives recompression in raft mode. */
-  readonly repacking: LoggedRecompression;
+  readonly recompression: LoggedRecompression;
   private readonly visitsPerStep: number | undefined;
 
   constructor({ options, scheduler, logger, metrics, maxBytes, view, stores, submit }: CompressionDeps) {
-    const { packer, registry } = this;
+    const compressor = (this.compressor = new ValueCompressor(options?.zstandard));
+    const registry = (this.registry = new DictionaryRegistry(compressor));
     const rules = options?.rules ?? NO_COMPRESSION;
     this.visitsPerStep = options?.visitsPerStep;
-    this.writes = new CompressedWrites({ packer, rules, maxBytes: maxBytes ?? LIMITS.maxPackedBytes, metrics });
+    this.writes = new CompressedWrites({ compressor, rules, maxBytes: maxBytes ?? LIMITS.maxCompressedBytes, metrics });
     const propose = (command: DictionaryCommand): void => {
       const proposals = [{ ticket: NO_TICKET, data: encodeDictionaryCommand(command) }];
       submit({ proposals, reads: [], applied: 0 }, () => undefined);
     };
-    this.repacking = new LoggedRecompression({
-      newRecompression: () => this.newRecompression(),
-      writes: this.writes,
-      store: () => {
-        const [store] = stores();
-        assert(store !== undefined, 'in raft mode every node has a store');
-        return store;
-      },
+    this.recompression = new LoggedRecompression({
+      newRecompression: () => this.newRecompression(false),
+      store: () => stores()[0],
       dictionaries: () => registry.current,
       propose,
     });
@@ -95,18 +92,34 @@ export class Compression {
       stores,
       random: () => options.random(),
       tryDictionary: (job) => options.tryDictionary(job),
+      isExcluded: (key) => this.writes.isExcluded(key),
       isLeader: () => {
         const now = view();
-        return now !== undefined && now.leader === now.raftId && featuresOf(now.clusterVersion).compression;
+        return now !== undefined && now.leader === now.raftId;
       },
+      mayTrain: () => featuresOf(appliedVersion(view())).zstandard,
+      flushCount: () => Number(view()?.registry?.entries.find(([name]) => name === FLUSH_COUNT)?.[1] ?? 0),
       dictionaries: () => registry.current,
       propose,
     });
   }
 
-  /** Creates the recompression state for a store of which this node has just become primary or leader. */
-  newRecompression(): Recompression {
-    return new Recompression(this.packer, this.visitsPerStep);
+  /**
+   * Creates the recompression state for a store of which this node has just become primary or leader.
+   * @param isImmediate See `RecordCompression`.
+   */
+  newRecompression(isImmediate: boolean): Recompression {
+    const { compressor, writes, registry } = this;
+    return new Recompression({
+      compressor,
+      isImmediate,
+      isWantedFor: (key) => writes.isWantedFor(key),
+      compress: (value) => writes.compress(value),
+      // Without a dictionary to move them to, records stay compressed, unless they use a retired one.
+      obsoleteBelow: () => compressor.number || registry.current.retiredBelow,
+      retiredBelow: () => registry.current.retiredBelow,
+      maxVisits: this.visitsPerStep,
+    });
   }
 
   get droppedDictionaries(): number {
@@ -131,80 +144,19 @@ export class Compression {
   }
 }
 
-interface LoggedRecompressionDeps {
-  newRecompression(): Recompression;
-  readonly writes: Pick<CompressedWrites, 'pack'>;
-  /** Returns the store with the state that this node has applied. */
-  store(): SegmentStore;
-  dictionaries(): Dictionaries;
-  propose(command: DictionaryCommand): void;
-}
-
 /**
- * Recompression (store/segments/recompression.ts) in raft mode. Replicas hold identical bytes, so the leader proposes the
- * re-encoded values through the log, a few at a time. It proposes to drop an earlier dictionary once no value needs it.
- */
-export class LoggedRecompression {
-  private readonly deps: LoggedRecompressionDeps;
-  /** Set only while this node is the leader, because another leader may have changed anything before. */
-  private repacking: Recompression | undefined;
-
-  constructor(deps: LoggedRecompressionDeps) {
-    this.deps = deps;
-  }
-
-  onBecameFollower(): void {
-    this.repacking = undefined;
-  }
-
-  /**
-   * Returns the next writes to log, if any. Call it while this node is leader, after the previous result has been
-   * applied. After proposing to drop a dictionary it returns an empty list: once that list is applied, so is the drop,
-   * which avoids repeating the proposal while the log lags.
-   */
-  next(): readonly LoggedWrite[] | undefined {
-    const { writes: packed } = this.deps;
-    this.repacking ??= this.deps.newRecompression();
-    if (!this.repacking.isDue) return this.dropUnneeded(this.repacking.clearedBelow) ? [] : undefined;
-    const store = this.deps.store();
-    const writes: LoggedWrite[] = [];
-    this.repacking.step(store, (key) => {
-      const value = recompressed(store, key, (plain) => packed.pack(key, plain));
-      if (value !== undefined) writes.push({ type: 'repack', key, ...value });
-    });
-    return writes.length === 0 ? undefined : writes;
-  }
-
-  /** Returns the writes that compress values which were stored uncompressed. */
-  writesFor(keys: readonly Uint8Array[]): readonly LoggedWrite[] {
-    const store = this.deps.store();
-    return keys.flatMap((key): LoggedWrite | [] => {
-      const value = recompressed(store, key, (plain) => this.deps.writes.pack(key, plain));
-      return value === undefined ? [] : { type: 'repack', key, ...value };
-    });
-  }
-
-  private dropUnneeded(clearedBelow: number): boolean {
-    const number = closedDictionaries(this.deps.dictionaries()).find((closed) => closed < clearedBelow);
-    if (number === undefined) return false;
-    this.deps.propose({ type: 'drop-dictionary', number });
-    return true;
-  }
-}
-
-/**
- * Passes the cluster's dictionaries to this node's packer. A dropped dictionary is kept until all earlier log entries
+ * Passes the cluster's dictionaries to this node's compressor. A dropped dictionary is kept until all earlier log entries
  * are applied, because they may be compressed with it (I22).
  */
 class DictionaryRegistry {
-  private readonly packer: ValueCompressor;
+  private readonly compressor: ValueCompressor;
   private latest: Dictionaries = NO_DICTIONARIES;
   /** The log index from which `latest` is in effect. */
   private index = 0;
   private isPruned = true;
 
-  constructor(packer: ValueCompressor) {
-    this.packer = packer;
+  constructor(compressor: ValueCompressor) {
+    this.compressor = compressor;
   }
 
   get current(): Dictionaries {
@@ -215,13 +167,13 @@ class DictionaryRegistry {
     this.latest = dictionaries;
     this.index = index;
     this.isPruned = false;
-    this.packer.take(dictionaries.list, dictionaries.open);
+    this.compressor.take(dictionaries.list, dictionaries.open);
   }
 
   /** Called when all entries up to `index` have been applied on this node. */
   onApplied(index: number): void {
     if (this.isPruned || index < this.index) return;
     this.isPruned = true;
-    this.packer.retainOnly(new Set(this.latest.list.map(({ number }) => number)));
+    this.compressor.retainOnly(new Set(this.latest.list.map(({ number }) => number)));
   }
 }

@@ -1,14 +1,15 @@
 /**
  * Keeps the cluster's compression dictionary suited to its values. While this node is Raft leader, it trains a
  * dictionary on local values and proposes it if it saves enough space. It retrains periodically, because the cached
- * data changes.
+ * data changes, and retires all dictionaries after a flush (I70).
  */
 import { LIMITS } from '../../base/limits.js';
 import { errorFields, type Logger } from '../../base/log.js';
 import type { Scheduler } from '../../base/scheduling/scheduler.js';
 import type { Dictionaries, DictionaryCommand } from '../../core/cluster/dictionaries/dictionaries.js';
+import type { Sample } from '../../core/compression/dictionary-trainer.js';
 import type { Trial, TrialJob } from '../../core/compression/dictionary-trial.js';
-import { sampleValues } from '../../core/store/segments/sample-values.js';
+import { sampleValues } from '../../core/store/compression/sample-values.js';
 import type { SegmentStore } from '../../core/store/segments/segment-store.js';
 
 export interface DictionaryTimings {
@@ -53,8 +54,13 @@ export interface DictionaryTrainerDeps {
   readonly timings: DictionaryTimings;
   readonly scheduler: Scheduler;
   readonly logger: Logger;
-  /** Returns whether this node is Raft leader and all nodes of the cluster support dictionaries. */
   readonly isLeader: () => boolean;
+  /** Returns whether all nodes of the cluster support Zstandard. */
+  readonly mayTrain: () => boolean;
+  /** Returns the registry entry FLUSH_COUNT. */
+  readonly flushCount: () => number;
+  /** Returns whether a key's values are never compressed. They are not trained on either. */
+  readonly isExcluded: (key: Uint8Array) => boolean;
   readonly dictionaries: () => Dictionaries;
   /** Returns the stores that this node may read. */
   readonly stores: () => readonly SegmentStore[];
@@ -100,12 +106,13 @@ export class DictionaryTrainer {
 
   private check(): void {
     const { isOn, scheduler, timings, stores, isLeader } = this.deps;
-    if (this.isTrialRunning || !isLeader()) return;
+    if (this.isTrialRunning || !isLeader() || this.tryRetire()) return;
     const { open, list } = this.deps.dictionaries();
     if (!isOn) {
       if (open !== 0) this.deps.propose({ type: 'close-dictionary', number: open });
       return;
     }
+    if (!this.deps.mayTrain()) return;
     const nowMs = scheduler.nowMs();
     if (nowMs < Math.min(this.nextTrialMs, this.nextIfChangedMs) || list.length >= LIMITS.maxDictionaries) return;
     const sampled = stores();
@@ -122,22 +129,34 @@ export class DictionaryTrainer {
     this.nextTrialMs = nowMs + timings.retryMs;
     this.nextIfChangedMs = nowMs + this.pauseMs;
     this.pauseMs = Math.min(2 * this.pauseMs, timings.retryMs);
-    const values = sampleValues(sampled, timings.sampleBytes, this.deps.random);
-    void this.runTrial(values);
+    const samples = sampleValues(sampled, timings.sampleBytes, this.deps);
+    if (samples.length > 0) void this.runTrial(samples);
   }
 
-  private async runTrial(values: readonly Uint8Array[]): Promise<void> {
+  /** Proposes to retire the dictionaries if the data has been flushed, and starts over. */
+  private tryRetire(): boolean {
+    const number = this.deps.flushCount();
+    if (number <= this.deps.dictionaries().flushCount) return false;
+    this.deps.propose({ type: 'retire-dictionaries', number });
+    this.nextTrialMs = this.nextIfChangedMs = -Infinity;
+    this.pauseMs = this.deps.timings.changedMs;
+    return true;
+  }
+
+  private async runTrial(samples: readonly Sample[]): Promise<void> {
     const { logger, scheduler, timings } = this.deps;
-    const { list, open } = this.deps.dictionaries();
-    const present = list.find(({ number }) => number === open)?.bytes;
+    const { list, open, flushCount } = this.deps.dictionaries();
+    const present = list.find(({ number, isZstandard }) => number === open && isZstandard)?.bytes;
     this.isTrialRunning = true;
     try {
-      const trial = await this.deps.tryDictionary({ values, present, mostBytes: LIMITS.maxDictionaryBytes });
+      const trial = await this.deps.tryDictionary({ samples, present, maxBytes: LIMITS.maxDictionaryBytes });
       const { dictionary, share, presentShare } = trial;
       const now = this.deps.dictionaries();
       if (this.stopped || now.open !== open || !this.deps.isLeader()) return;
+      // The samples may have been flushed meanwhile.
+      if (this.deps.flushCount() !== flushCount) return;
       const isBetter = share <= presentShare * MAX_REPLACEMENT_RATIO;
-      const logFields = { values: values.length, keptPercent: Math.round(share * 100) };
+      const logFields = { values: samples.length, keptPercent: Math.round(share * 100) };
       logger.info(
         { ...logFields, bytes: dictionary.length },
         isBetter ? 'trained a new compression dictionary' : 'keeping the current compression dictionary',
@@ -145,7 +164,7 @@ export class DictionaryTrainer {
       if (!isBetter) return;
       this.nextTrialMs = scheduler.nowMs() + timings.renewMs;
       this.pauseMs = timings.changedMs;
-      this.deps.propose({ type: 'open-dictionary', number: now.next, bytes: dictionary });
+      this.deps.propose({ type: 'open-dictionary', number: now.next, bytes: dictionary, isZstandard: true });
     } catch (error) {
       // Values stay uncompressed until the next attempt.
       logger.warn(errorFields(error), 'training a compression dictionary failed');

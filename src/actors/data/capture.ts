@@ -42,7 +42,7 @@ export interface PartitionToCut {
 
 export interface CapturesDeps {
   readonly scheduler: Scheduler;
-  readonly packer: ValueCompressor;
+  readonly compressor: ValueCompressor;
   registry(): Registry | undefined;
   /** Resolves with partitions that have all writes acknowledged so far. */
   partitions(): Promise<readonly PartitionToCut[]>;
@@ -99,6 +99,7 @@ export class Captures {
 class NodeCapture {
   readonly id: string;
   private readonly pauseMs: number;
+  private readonly readsZstandard: boolean;
   private readonly deps: CapturesDeps;
   private readonly gate: TransactionGate;
   private readonly segments = new CutSegments(() => this.onOverflow());
@@ -116,9 +117,10 @@ class NodeCapture {
   /** Set while writes are paused. */
   private cancelPause: (() => void) | undefined;
 
-  constructor({ id, pauseMs }: CaptureRequest, deps: CapturesDeps, gate: TransactionGate) {
+  constructor({ id, pauseMs, readsZstandard }: CaptureRequest, deps: CapturesDeps, gate: TransactionGate) {
     this.id = id;
     this.pauseMs = Math.min(pauseMs, LIMITS.maxCapturePauseMs);
+    this.readsZstandard = readsZstandard;
     this.deps = deps;
     this.gate = gate;
   }
@@ -172,7 +174,7 @@ class NodeCapture {
   }
 
   private async cut(): Promise<void> {
-    const { scheduler, packer } = this.deps;
+    const { scheduler, compressor } = this.deps;
     this.cancelPause = scheduler.after(this.pauseMs, () => this.unpause());
     for (const { primary } of this.partitions) primary?.setPaused(true);
     for (const partition of this.partitions) {
@@ -184,7 +186,11 @@ class NodeCapture {
       const { liveFrom } = records;
       this.cuts.push({ partition: partition.number, sizeBytes, timeMs: state.timeMs, clockOffsetMs, liveFrom });
       this.cutIndexes.push(partition.primary?.lastIndex());
-      for (const dictionary of packer.known) this.dictionaries.set(dictionary.number, dictionary);
+      for (const dictionary of compressor.known) this.dictionaries.set(dictionary.number, dictionary);
+      if (!this.readsZstandard && compressor.known.some(({ isZstandard }) => isZstandard)) {
+        const message = 'this release of `dcache backup` cannot read the compressed values; use that of the nodes';
+        throw new DcacheError('INVALID_ARGUMENT', message);
+      }
       await new Promise<void>((resolve) => scheduler.nextIteration(resolve));
     }
   }

@@ -71,6 +71,8 @@ export interface DataPlane {
   readonly appliedIndex: number;
   readonly storeStats: DataStats;
   readonly packed: CompressionTotals;
+  /** Whether the cluster has compression dictionaries. */
+  readonly hasDictionaries: boolean;
   /** The stores that this node may read. In ecc mode each key is in exactly one such store cluster-wide. */
   readonly stores: readonly SegmentStore[];
   /** Undefined until the control side has published a view. */

@@ -6,7 +6,7 @@ import type { Scheduler } from '../../base/scheduling/scheduler.js';
 import type { Slices } from '../../base/scheduling/slices.js';
 import type { KeyWrite } from '../../core/store/requests.js';
 import type { ScriptEngine } from '../../core/store/scripts.js';
-import type { Recompression } from '../../core/store/segments/recompression.js';
+import type { Recompression } from '../../core/store/compression/recompression.js';
 import type { KeyWatch } from '../../core/store/watch/key-watch.js';
 import type { NearRules } from '../../service/near/near-holds.js';
 import type { PendingRequest } from '../data/pending-request.js';
@@ -33,8 +33,6 @@ export interface NodeDeps {
   readonly confirmsReads: boolean;
   /** Compresses a write's values before they are stored. */
   readonly pack: (write: KeyWrite) => KeyWrite;
-  /** Returns the compressed value for `key`, or undefined if it is to be stored unchanged. */
-  compressValue(key: Uint8Array, value: Uint8Array): Uint8Array | undefined;
   /** Creates the recompression state for a partition of which this node has just become primary. */
   newRecompression(): Recompression;
   /** If undefined, scripts are refused. */

@@ -58,10 +58,9 @@ export function openGroups(
   const pace = new TransferPace({ bytesPerSecond: deps.recoveryRate, backlogBytes });
   const groups = new LocalGroups({
     ...passed,
-    spec: { self, k, m, clusterId, codec, memory, packer: compression.packer, pace },
+    spec: { self, k, m, clusterId, codec, memory, compressor: compression.compressor, pace },
     pack: (write) => compression.writes.of(write),
-    compressValue: (key, value) => compression.writes.pack(key, value),
-    newRecompression: () => compression.newRecompression(),
+    newRecompression: () => compression.newRecompression(true),
     scripts: deps.scripts,
     watch: deps.watch,
     ...(newReplica === undefined ? {} : { newReplica }),

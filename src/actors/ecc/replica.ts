@@ -117,8 +117,8 @@ export interface ReplicaSpec {
   /** The codec for (k, m). */
   readonly codec: ErasureCodec;
   readonly memory: NodeMemory;
-  /** The packer, which knows the compression dictionaries. */
-  readonly packer: ValueCompressor;
+  /** The compressor, which knows the compression dictionaries. */
+  readonly compressor: ValueCompressor;
   /** The rate limiter for transfers to learners. */
   readonly pace: TransferPace;
   /** Specific to one replica: the data that an earlier incarnation left for its shard position. */

@@ -53,8 +53,8 @@ export interface StagedPathDeps {
   readTimeMs(): number;
   /** Returns whether a backup is waiting for a moment without batches. */
   defersBatches(): boolean;
-  /** Returns the writes that compress the values of these keys. */
-  repack(keys: readonly Uint8Array[]): readonly LoggedWrite[];
+  /** Has the value of this key compressed soon. */
+  compressLater(key: Uint8Array): void;
   route(pending: PendingRequest): void;
   flushLater(): void;
 }
@@ -247,7 +247,6 @@ export class StagedPath {
   /** Applies a batch, after aborting it unless it has an outcome. Never rejects. */
   private async finish(id: string, term: number): Promise<void> {
     const { deps } = this;
-    let recompressed: readonly LoggedWrite[] = [];
     this.applying.add(id);
     for (
       let batch = deps.store.batches.all.get(id);
@@ -260,15 +259,14 @@ export class StagedPath {
         : { type: 'resolve', batch: id, commits: false };
       const keys = piece && decodePiece(piece).keys;
       for (const key of keys ?? []) deps.reserved.maybeAnnounce(key);
-      const outcome = await this.log([write, ...recompressed]);
+      const outcome = await this.log([write]);
       if (typeof outcome === 'string') await this.sleep(RETRY_MS);
       else if (outcome?.type === 'rejected')
         deps.logger.error({ reason: outcome.message }, 'a key of a staged batch was dropped');
       else if (piece !== undefined) deps.metrics.counter('stagedEntries', { phase: 'apply' }).add();
       // Pieces are not compressed, because their dictionary could be dropped before they are applied.
-      recompressed = keys === undefined || deps.term() !== term ? [] : deps.repack(keys);
+      for (const key of keys ?? []) deps.compressLater(key);
     }
-    if (recompressed.length > 0) void this.log(recompressed);
     this.applying.delete(id);
     this.releaseWaiters();
   }

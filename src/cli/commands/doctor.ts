@@ -13,7 +13,14 @@ import { BaseCommand, connectionFlags, parseDuration, splitEndpoints } from '../
 import { checkOwnCertificate, fetchCertificate } from '../doctor/certificate-checks.js';
 import { checkCluster, type ClusterProbe } from '../doctor/cluster-checks.js';
 import { formatFindings } from '../doctor/finding.js';
-import { checkAddons, checkDataDir, checkLimits, checkNode, checkPorts } from '../doctor/machine-checks.js';
+import {
+  checkAddons,
+  checkDataDir,
+  checkLimits,
+  checkNode,
+  checkPorts,
+  checkZstandard,
+} from '../doctor/machine-checks.js';
 import { credentialsOf } from '../flags/credentials.js';
 
 export default class Doctor extends BaseCommand {
@@ -59,6 +66,7 @@ export default class Doctor extends BaseCommand {
     const findings = [
       checkNode(),
       ...checkAddons(),
+      await checkZstandard(),
       ...checkLimits(readMachineLimits()),
       dataDir,
       ...ports,

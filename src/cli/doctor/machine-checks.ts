@@ -16,6 +16,7 @@ import { loadAllocator } from '../../platform/system/allocator.js';
 import type { MachineLimits } from '../../platform/system/machine-limits.js';
 import { chooseKernel } from '../../platform/threads/codec-pool/xor-kernels.js';
 import { ok, problem, warning, type Finding } from './finding.js';
+import { loadZstandard } from '../../platform/system/zstandard.js';
 
 const require = createRequire(import.meta.url);
 /** Less free space than this on the log's disk causes a warning. */
@@ -87,6 +88,16 @@ function checkAllocator(load: (name: string) => unknown): Finding {
   return warning(
     'koffi',
     `nodes stay at their peak memory, and cannot return it to the operating system: ${reason}`,
+    'on Linux or macOS, install dcache with its optional dependencies (npm install --include=optional)',
+  );
+}
+
+export async function checkZstandard(load?: (name: string) => unknown): Promise<Finding> {
+  const { nativeProblem } = await loadZstandard(load && { load });
+  if (nativeProblem === undefined) return ok('zstandard', 'the native library loads');
+  return warning(
+    'zstandard',
+    `WebAssembly replaces the native library, takes several times as long, and compresses less: ${nativeProblem}`,
     'on Linux or macOS, install dcache with its optional dependencies (npm install --include=optional)',
   );
 }

@@ -1,6 +1,6 @@
 /**
  * This module trains a dictionary from the content that many values share. It includes nothing that occurs in fewer
- * than {@link MIN_VALUES} different values. It examines 8 bytes at a time, so the dictionary cannot contain one user's
+ * than {@link MIN_VALUES} different values, where all parts of one key count as one. It examines 8 bytes at a time, so the dictionary cannot contain one user's
  * token, address or name, whole or in parts of that length.
  *
  * As in COVER (Liao, Petri, Moffat, Wirth, "Effective construction of relative Lempel-Ziv dictionaries", WWW 2016),
@@ -22,12 +22,21 @@ interface Piece {
   readonly end: number;
 }
 
+/** A value, or a part of a collection or large string. */
+export interface Sample {
+  readonly bytes: Uint8Array;
+  /** A 32-bit number that is the same for all samples of a key. */
+  readonly owner: number;
+}
+
 /**
- * Returns a dictionary with the most likely bytes last. It is empty if the values have nothing in common.
- * @param values Distinct values; duplicates would each be counted.
+ * Returns the content of a dictionary, with the most likely bytes last. It is empty if the samples have nothing in
+ * common.
+ * @param samples Distinct samples; duplicates under different keys would each be counted.
  */
-export function trainDictionary(values: readonly Uint8Array[], maxBytes: number): Uint8Array<ArrayBuffer> {
-  const grams = commonGrams(values);
+export function trainDictionary(samples: readonly Sample[], maxBytes: number): Uint8Array<ArrayBuffer> {
+  const values = samples.map(({ bytes }) => bytes);
+  const grams = commonGrams(samples);
   const chosen = choose(piecesOf(values, grams), grams, maxBytes);
   const dictionary = new Uint8Array(chosen.reduce((sum, { from, end }) => sum + end - from, 0));
   let at = dictionary.length;
@@ -35,15 +44,17 @@ export function trainDictionary(values: readonly Uint8Array[], maxBytes: number)
   return dictionary;
 }
 
-function commonGrams(values: readonly Uint8Array[]): GramTable {
-  const sieve = new Sieve(values.reduce((sum, { length }) => sum + length, 0));
-  values.forEach((value, number) => eachGram(value, (low, high) => sieve.add(low, high, number)));
+function commonGrams(samples: readonly Sample[]): GramTable {
+  // The tables count a gram once for consecutive samples of one owner.
+  const byOwner = samples.toSorted((a, b) => a.owner - b.owner);
+  const sieve = new Sieve(samples.reduce((sum, { bytes }) => sum + bytes.length, 0));
+  for (const { bytes, owner } of byOwner) eachGram(bytes, (low, high) => sieve.add(low, high, owner));
   const table = new GramTable(sieve.common);
-  values.forEach((value, number) =>
-    eachGram(value, (low, high) => {
-      if (sieve.mayBeCommon(low, high)) table.add(low, high, number);
-    }),
-  );
+  for (const { bytes, owner } of byOwner) {
+    eachGram(bytes, (low, high) => {
+      if (sieve.mayBeCommon(low, high)) table.add(low, high, owner);
+    });
+  }
   return table;
 }
 

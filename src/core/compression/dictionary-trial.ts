@@ -1,47 +1,56 @@
 /**
- * This module evaluates whether a new dictionary is worthwhile. It trains the dictionary on one half of a sample and
- * tests it on the other.
+ * This module evaluates whether a new dictionary is worthwhile. It trains the dictionary on three quarters of a sample
+ * and tests it on the rest.
  */
-import { trainDictionary } from './dictionary-trainer.js';
+import { toLatin1 } from '../../base/bytes.js';
+import { type Sample, trainDictionary } from './dictionary-trainer.js';
 import { ValueCompressor } from './value-compressor.js';
+import type { Zstandard } from './zstandard.js';
+
+/** The space that a dictionary leaves for its entropy tables, which take about 150 bytes. */
+const TABLE_BYTES = 512;
+const TESTED_ONE_IN = 4;
 
 export interface TrialJob {
   /** A random sample of the cluster's values. */
-  readonly values: readonly Uint8Array[];
-  /** The dictionary in use, or undefined if there is none. */
+  readonly samples: readonly Sample[];
+  /** The Zstandard dictionary in use, or undefined if there is none. */
   readonly present: Uint8Array | undefined;
-  /** Running nodes of earlier releases send this name, also after their package has been replaced. */
-  readonly mostBytes: number;
+  readonly maxBytes: number;
 }
 
 export interface Trial {
-  readonly dictionary: Uint8Array<ArrayBuffer>;
+  readonly dictionary: Uint8Array;
   /** The compressed size as a share of the original, with the new dictionary and with the current one. */
   readonly share: number;
   readonly presentShare: number;
 }
 
-export function tryDictionary({ values, present, mostBytes: maxBytes }: TrialJob): Trial {
-  const distinct = [...new Map(values.map((value) => [Buffer.from(value).toString('latin1'), value])).values()];
-  const dictionary = trainDictionary(
-    distinct.filter((_, i) => i % 2 === 0),
-    maxBytes,
+export function tryDictionary({ samples, present, maxBytes }: TrialJob, zstandard: Zstandard): Trial {
+  const distinct = [...new Map(samples.map((sample) => [toLatin1(sample.bytes), sample])).values()];
+  const isTested = (i: number): boolean => i % TESTED_ONE_IN === 1;
+  const trained = distinct.filter((_, i) => !isTested(i));
+  const tested = distinct.filter((_, i) => isTested(i));
+  const content = trainDictionary(trained, maxBytes - TABLE_BYTES);
+  const withTables = zstandard.addEntropyTables(
+    content,
+    trained.map(({ bytes }) => bytes),
   );
-  const others = distinct.filter((_, i) => i % 2 === 1);
+  const dictionary = withTables.length <= maxBytes ? withTables : content;
   return {
     dictionary,
-    share: ratioWith(dictionary, others),
-    presentShare: present === undefined ? 1 : ratioWith(present, others),
+    share: ratioWith(zstandard, dictionary, tested),
+    presentShare: present === undefined ? 1 : ratioWith(zstandard, present, tested),
   };
 }
 
-function ratioWith(dictionary: Uint8Array, values: readonly Uint8Array[]): number {
-  const packer = new ValueCompressor();
-  packer.take([{ number: 1, bytes: dictionary }], 1);
+function ratioWith(zstandard: Zstandard, dictionary: Uint8Array, samples: readonly Sample[]): number {
+  const compressor = new ValueCompressor(zstandard);
+  compressor.take([{ number: 1, bytes: dictionary, isZstandard: true }], 1);
   let [before, after] = [0, 0];
-  for (const value of values) {
-    before += value.length;
-    after += packer.compress(value, Infinity)?.length ?? value.length;
+  for (const { bytes } of samples) {
+    before += bytes.length;
+    after += compressor.compress(bytes, Infinity)?.length ?? bytes.length;
   }
   return before === 0 ? 1 : after / before;
 }

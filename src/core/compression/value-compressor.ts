@@ -1,105 +1,142 @@
 /**
  * This module compresses values that have much in common with others. The stored form is:
  *
- *   packed := number of the dictionary, length of the value   (varints)   block (lz-block.ts)
+ *   compressed := number of the dictionary, length of the value   (varints)   block
  *
- * A value that would gain little stays uncompressed. Reading needs every dictionary that some value is compressed with;
+ * The dictionary determines the format of the block: Zstandard (zstandard.ts) from cluster version 10 on, and LZ4
+ * (lz4-block.ts) before, which is only read. Reading needs every dictionary that some value is compressed with;
  * docs/internals/replication.md (I20 to I22) specifies when a node may drop one.
  */
-import { InvariantViolation } from '../../base/assert.js';
+import { assert, InvariantViolation } from '../../base/assert.js';
 import { MalformedBytes } from '../../base/byte-reader.js';
-import { maxBlockBytes, PreparedDictionary, readBlock, writeBlock } from './lz-block.js';
-
-/** The minimum length to compress. For shorter values the gain is negligible next to the record overhead. */
-const MIN_BYTES = 64;
-/** The maximum length to compress. Longer values would delay other requests. */
-export const MAX_COMPRESSIBLE_BYTES = 64 * 1024;
-/** A value stays uncompressed if its compressed form exceeds this share of its length. */
-const MAX_RATIO = 0.9;
-const HEADER_BYTES = 8;
+import { ByteSlab } from '../../base/bytes.js';
+import { isWorthCompressing, MAX_RATIO } from './compressibility.js';
+import { readLz4Block } from './lz4-block.js';
+import { blockOf, frameOf, MAX_BLOCK_CONTENT_BYTES, type Zstandard } from './zstandard.js';
 
 /** A dictionary with its number, which is never reused. */
 export interface NumberedDictionary {
   readonly number: number;
   readonly bytes: Uint8Array;
+  readonly isZstandard: boolean;
 }
 
+/** Bytes that are decompressed only when they are needed. */
+export interface CompressedPart {
+  /** The uncompressed length. */
+  readonly length: number;
+  /** Returns the uncompressed bytes, which the caller owns. */
+  decompress(): Uint8Array;
+}
+
+/** The allocator for compressed values, which are soon copied to a log or a segment. */
+const SLAB = new ByteSlab();
+
 export class ValueCompressor {
-  private readonly dictionaries = new Map<number, PreparedDictionary>();
-  private openNumber = 0;
-  private scratch = new Uint8Array(4096);
+  private readonly zstandard: Zstandard | undefined;
+  private readonly dictionaries = new Map<number, NumberedDictionary>();
+  private open: NumberedDictionary | undefined;
+
+  /** @param zstandard It may be omitted if there will be no Zstandard dictionary. */
+  constructor(zstandard?: Zstandard) {
+    this.zstandard = zstandard;
+  }
 
   /** The number of the dictionary that values are currently compressed with, or 0 if there is none. */
   get number(): number {
-    return this.openNumber;
+    return this.open?.number ?? 0;
   }
 
   /** All dictionaries that values may be compressed with. */
   get known(): readonly NumberedDictionary[] {
-    return [...this.dictionaries].map(([number, { bytes }]) => ({ number, bytes }));
-  }
-
-  /** Whether there are closed dictionaries, which some values may still be compressed with. */
-  get hasClosed(): boolean {
-    return this.dictionaries.size > (this.openNumber === 0 ? 0 : 1);
+    return [...this.dictionaries.values()];
   }
 
   /**
    * Adds these dictionaries to the known ones.
-   * @param open The number of the dictionary to compress with, or 0 for none.
+   * @param open The number of the dictionary to compress with, or 0 for none. An LZ4 dictionary counts as none.
    */
   take(dictionaries: readonly NumberedDictionary[], open: number): void {
-    for (const { number, bytes } of dictionaries) {
-      if (!this.dictionaries.has(number)) this.dictionaries.set(number, new PreparedDictionary(bytes));
-    }
-    this.openNumber = open;
+    for (const dictionary of dictionaries)
+      if (!this.dictionaries.has(dictionary.number)) this.dictionaries.set(dictionary.number, dictionary);
+    const dictionary = this.dictionaries.get(open);
+    this.open = dictionary?.isZstandard === true ? dictionary : undefined;
   }
 
   /**
    * Drops all other dictionaries. The caller guarantees that nothing that will be read here is compressed with them.
    */
   retainOnly(numbers: ReadonlySet<number>): void {
-    for (const number of this.dictionaries.keys()) if (!numbers.has(number)) this.dictionaries.delete(number);
+    for (const { number, bytes } of this.dictionaries.values()) {
+      if (numbers.has(number)) continue;
+      this.dictionaries.delete(number);
+      this.zstandard?.forget(bytes);
+    }
   }
 
   /**
-   * Returns the compressed value in its own memory, or undefined if the value is better left uncompressed.
+   * Returns the compressed value, which the caller owns, or undefined if the value is better left uncompressed.
    * @param maxBytes The maximum compressed size, which is what fits in a record.
    */
   compress(value: Uint8Array, maxBytes: number): Uint8Array | undefined {
-    const dictionary = this.dictionaries.get(this.openNumber);
-    const { length } = value;
-    if (dictionary === undefined || !isWorthCompressing(length) || isAlreadyCompressed(value)) return undefined;
-    const max = HEADER_BYTES + maxBlockBytes(length);
-    if (this.scratch.length < max) this.scratch = new Uint8Array(2 * max);
-    const { scratch } = this;
-    const end = writeBlock(
-      value,
-      dictionary,
-      scratch,
-      writeVarint(scratch, writeVarint(scratch, 0, this.openNumber), length),
-    );
-    return end > Math.min(maxBytes, length * MAX_RATIO) ? undefined : scratch.slice(0, end);
+    const { open } = this;
+    if (open === undefined || !isWorthCompressing(value)) return undefined;
+    const frame = this.library.compress(open.bytes, value);
+    const block = frame && blockOf(frame);
+    if (block === undefined) return undefined;
+    const bytes = varintBytes(open.number) + varintBytes(value.length) + block.length;
+    if (bytes > Math.min(maxBytes, value.length * MAX_RATIO)) return undefined;
+    const compressed = SLAB.take(bytes);
+    compressed.set(block, writeVarint(compressed, writeVarint(compressed, 0, open.number), value.length));
+    return compressed;
   }
 
   /**
-   * Decompresses the value in `bytes` from `start` to `end` into its own memory. Throws MalformedBytes on invalid
-   * input.
+   * Decompresses the value in `bytes` from `start` to `end` into memory that the caller owns. For a short-lived value,
+   * pass a `slab` to allocate from. Throws MalformedBytes on invalid input, and allocates at most 64 KiB for it.
    */
-  decompress(bytes: Uint8Array, start: number, end: number): Uint8Array<ArrayBuffer> {
-    const dictionary = this.dictionaries.get(readVarint(bytes, start));
-    if (dictionary === undefined) {
-      throw new InvariantViolation(`dictionary ${readVarint(bytes, start)} exists while values are compressed with it`);
-    }
-    const value = new Uint8Array(compressedLength(bytes, start));
-    readBlock(bytes, skipVarint(bytes, skipVarint(bytes, start)), end, dictionary, value);
+  decompress(bytes: Uint8Array, start: number, end: number, slab?: ByteSlab): Uint8Array<ArrayBuffer> {
+    return this.decompressWith(this.dictionaryAt(bytes, start), bytes, start, end, slab);
+  }
+
+  /** Defers `decompress`. The bytes must not change meanwhile, but their dictionary may be dropped. */
+  decompressLater(bytes: Uint8Array, start: number, end: number): CompressedPart {
+    const dictionary = this.dictionaryAt(bytes, start);
+    return {
+      length: uncompressedLength(bytes, start),
+      decompress: () => this.decompressWith(dictionary, bytes, start, end, undefined),
+    };
+  }
+
+  private get library(): Zstandard {
+    assert(this.zstandard !== undefined, 'a compressor with Zstandard dictionaries has the library');
+    return this.zstandard;
+  }
+
+  private dictionaryAt(bytes: Uint8Array, start: number): NumberedDictionary {
+    const number = dictionaryOf(bytes, start);
+    const dictionary = this.dictionaries.get(number);
+    if (dictionary !== undefined) return dictionary;
+    throw new InvariantViolation(`dictionary ${number} exists while values are compressed with it`);
+  }
+
+  private decompressWith(
+    dictionary: NumberedDictionary,
+    bytes: Uint8Array,
+    start: number,
+    end: number,
+    slab: ByteSlab | undefined,
+  ): Uint8Array<ArrayBuffer> {
+    const length = uncompressedLength(bytes, start);
+    const value = slab?.take(length) ?? new Uint8Array(length);
+    const from = skipVarint(bytes, skipVarint(bytes, start));
+    const isValid = dictionary.isZstandard
+      ? end - from < length &&
+        this.library.decompress(dictionary.bytes, frameOf(bytes.subarray(from, end), length), value)
+      : readLz4Block(bytes, from, end, dictionary.bytes, value);
+    if (!isValid) throw new MalformedBytes('the compressed value is malformed');
     return value;
   }
-}
-
-/** Returns whether a value is worth compressing, judging by its length alone. */
-export function isWorthCompressing(valueBytes: number): boolean {
-  return valueBytes >= MIN_BYTES && valueBytes <= MAX_COMPRESSIBLE_BYTES;
 }
 
 /** Returns the dictionary number of the compressed value at `start`. */
@@ -111,31 +148,14 @@ export function dictionaryOf(bytes: Uint8Array, start: number): number {
  * Returns the uncompressed length of the value at `start`. Throws MalformedBytes if it exceeds the maximum that is ever
  * compressed.
  */
-export function compressedLength(bytes: Uint8Array, start: number): number {
+export function uncompressedLength(bytes: Uint8Array, start: number): number {
   const length = readVarint(bytes, skipVarint(bytes, start));
-  if (length > MAX_COMPRESSIBLE_BYTES) throw new MalformedBytes(`a compressed value of ${length} bytes`);
+  if (length > MAX_BLOCK_CONTENT_BYTES) throw new MalformedBytes(`a compressed value of ${length} bytes`);
   return length;
 }
 
-/** The magic numbers of already compressed formats: gzip, zlib, zstd, LZ4, PNG, JPEG, ZIP, GIF, WebP and other RIFF. */
-const COMPRESSED_MAGICS: readonly (readonly number[])[] = [
-  [0x1f, 0x8b],
-  [0x78, 0x01],
-  [0x78, 0x5e],
-  [0x78, 0x9c],
-  [0x78, 0xda],
-  [0x28, 0xb5, 0x2f, 0xfd],
-  [0x04, 0x22, 0x4d, 0x18],
-  [0x89, 0x50, 0x4e, 0x47],
-  [0xff, 0xd8, 0xff],
-  [0x50, 0x4b, 0x03, 0x04],
-  [0x47, 0x49, 0x46, 0x38],
-  [0x52, 0x49, 0x46, 0x46],
-];
-
-function isAlreadyCompressed(value: Uint8Array): boolean {
-  const first = value[0];
-  return COMPRESSED_MAGICS.some((magic) => magic[0] === first && magic.every((byte, i) => value[i] === byte));
+function varintBytes(value: number): number {
+  return value < 0x80 ? 1 : 1 + varintBytes(value >>> 7);
 }
 
 function writeVarint(target: Uint8Array, at: number, value: number): number {

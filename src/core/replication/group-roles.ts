@@ -58,8 +58,8 @@ export interface GroupRolesDeps {
   readonly maxKeyBytes?: number;
   /** The node's memory accounting: what it holds and may still allocate. */
   readonly memory: NodeMemory;
-  /** The packer, which knows the compression dictionaries. By default no value is compressed. */
-  readonly packer?: ValueCompressor;
+  /** The compressor, which knows the compression dictionaries. By default no value is compressed. */
+  readonly compressor?: ValueCompressor;
   /** The transfer rate limiter shared by all groups of this node. Unlimited by default. */
   readonly pace?: TransferPace;
   /** The data that an earlier incarnation left for this shard position. Ownership of its memory is taken over. */

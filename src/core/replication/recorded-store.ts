@@ -27,7 +27,7 @@ import type { PartitionState } from './partition-state.js';
 
 interface RecordedStoreOptions {
   readonly maxKeyBytes?: number | undefined;
-  readonly packer?: ValueCompressor | undefined;
+  readonly compressor?: ValueCompressor | undefined;
 }
 
 export class RecordedStore {
@@ -43,7 +43,7 @@ export class RecordedStore {
    */
   constructor(
     state: PartitionState,
-    { maxKeyBytes = LIMITS.maxKeyBytes, packer = new ValueCompressor() }: RecordedStoreOptions = {},
+    { maxKeyBytes = LIMITS.maxKeyBytes, compressor = new ValueCompressor() }: RecordedStoreOptions = {},
   ) {
     const { store, header } = state;
     this.state = state;
@@ -54,7 +54,7 @@ export class RecordedStore {
       hash: store.hash,
       partition: store,
       maxKeyBytes,
-      packer,
+      compressor,
       cleansWhenIdle: true,
       state: { ...header, clockMs: header.timeMs },
       intercept: () => this.recorder,

@@ -224,9 +224,9 @@ export class KvDecisions implements StoreKeys {
   }
 
   /** Stores a value and returns its version. */
-  put(key: Uint8Array, value: Uint8Array, expiresAtMs: number, isPacked = false): number {
+  put(key: Uint8Array, value: Uint8Array, expiresAtMs: number, isCompressed = false): number {
     const version = this.deps.nextVersion(key);
-    this.segments.set(key, value, version, this.timeMs, storedExpiry(expiresAtMs), undefined, isPacked);
+    this.segments.set(key, value, version, this.timeMs, storedExpiry(expiresAtMs), undefined, isCompressed);
     this.deps.onWritten?.(version);
     return version;
   }

@@ -74,8 +74,7 @@ function neededForRange(store: SegmentStore, request: KeyRequest, timeMs: () => 
   const head = new RecordView();
   partition.readAt(entry.location, head);
   const { version, valueBytes } = decodeHeadValue(head);
-  const mayExpire = head.expiresAtMs > 0 && head.expiresAtMs < timeMs() + EXPIRY_MARGIN_MS;
-  const extents = !mayExpire || values.isWhole(head) ? Extents.of(partition, head) : undefined;
+  const extents = !mayExpire(head, timeMs) || values.isWhole(head) ? Extents.of(partition, head) : undefined;
   if (extents === undefined) return undefined;
   const [from, end] = partOf(valueBytes, range);
   const needed = new Set<Location>();
@@ -87,6 +86,10 @@ function neededForRange(store: SegmentStore, request: KeyRequest, timeMs: () => 
     if (needed.size === 0) return undefined;
   }
   return needed;
+}
+
+function mayExpire({ expiresAtMs }: RecordView, timeMs: () => number): boolean {
+  return expiresAtMs > 0 && expiresAtMs < timeMs() + EXPIRY_MARGIN_MS;
 }
 
 /** Returns the only bytes of a string that a request reads, or undefined if it may read all. */
@@ -107,6 +110,8 @@ function neededForPart(store: SegmentStore, request: KeyRequest, timeMs: () => n
   }
   if (request.type === 'get' && request.hash !== undefined)
     return neededForQuery(partition, request.key, isOnlyDescribed(store, request) ? NO_FIELDS : request.hash);
+  const isDescribed = request.type === 'get' && isOnlyDescribed(store, request) && store.entry.mayHaveCompressedPages;
+  if (isDescribed && !mayExpire(partition.found, timeMs)) return NONE;
   return neededFor(partition, request.key, request.type !== 'inspect');
 }
 

@@ -4,6 +4,7 @@
  * and must not modify them afterwards; the buffers in a reply belong to the receiver.
  */
 import { DcacheError } from '../../base/errors.js';
+import type { CompressedPart } from '../compression/value-compressor.js';
 import type { Collection } from './collection.js';
 import { type Field, hasExpiry } from './collections/fields.js';
 import type { MarkedCounts } from './databases.js';
@@ -137,7 +138,7 @@ export type WriteRequest =
        * The value has been compressed by compression/value-compressor.ts. This occurs only at the deciding node and in
        * logs, never from clients or between nodes.
        */
-      readonly isPacked?: true;
+      readonly isCompressed?: true;
       readonly lifetime: Lifetime;
       readonly condition: Condition;
       readonly returnOld: boolean;
@@ -339,10 +340,16 @@ export interface ScanEntry {
   readonly of?: Collection;
 }
 
+export type ValuePart = Uint8Array | CompressedPart;
+
+export function bytesOf(part: ValuePart): Uint8Array {
+  return part instanceof Uint8Array ? part : part.decompress();
+}
+
 /** A value that is referenced without copying, to be sent piece by piece. */
 export interface PinnedValue {
   /** The parts of the value. They stay unchanged until `release`, whatever is written meanwhile. */
-  readonly parts: readonly Uint8Array[];
+  readonly parts: readonly ValuePart[];
   readonly bytes: number;
   /** Releases the parts once they are no longer needed. It is idempotent. */
   release(): void;

@@ -14,6 +14,9 @@ import { assert } from '../../base/assert.js';
 import { Fnv32 } from '../../base/fnv.js';
 import { LIMITS } from '../../base/limits.js';
 import { dictionaryOf, type ValueCompressor } from '../compression/value-compressor.js';
+import { usesOnly } from './compression/recompression.js';
+import type { Rewrite } from './compression/record-compression.js';
+import { applyRewrite } from './compression/rewrite.js';
 import { ALL_DATABASES } from './databases.js';
 import { FIRST_TAG } from './index/hash-index.js';
 import { type HashSeed, seedOfCluster, SipKeyHash } from './index/key-hash.js';
@@ -26,7 +29,6 @@ import { type MemoryRules, sameRules } from './reclaim/memory-limiter.js';
 import { removeKeys } from './remove-keys.js';
 import type { KeyWrite, ReadReply, ReadRequest, Rejection, WriteReply, WriteRequest } from './requests.js';
 import type { SegmentLayout } from './segments/layout.js';
-import { storeRecompressed } from './segments/recompression.js';
 import { SEGMENT_OBJECT_BYTES } from './segments/segment.js';
 import { SegmentStore } from './segments/segment-store.js';
 import { SlabPool } from './segments/slab-pool.js';
@@ -45,7 +47,7 @@ export interface SegmentKvStoreOptions {
   readonly layout?: SegmentLayout;
   readonly maxKeyBytes?: number;
   /** The compressor, which knows the dictionaries. */
-  readonly packer?: ValueCompressor;
+  readonly compressor?: ValueCompressor;
   readonly keyEvents?: KeyEventBuffer;
   readonly pool?: SlabPool;
 }
@@ -86,7 +88,7 @@ export class SegmentKvStore implements KvStore {
   constructor(options: SegmentKvStoreOptions = {}) {
     this.options = options;
     this.pool = options.pool ?? new SlabPool();
-    this.compression = new LoggedCompression(options.packer);
+    this.compression = new LoggedCompression(options.compressor);
     this.segments = this.newStore(UNFOUNDED);
   }
 
@@ -195,7 +197,12 @@ export class SegmentKvStore implements KvStore {
         this.uploads.drop(this.segments, write.upload);
         return undefined;
       case 'repack':
-        if (this.compression.accepts(write)) storeRecompressed(this.segments, write.key, write);
+        if (this.compression.accepts(write)) this.repack(write);
+        return undefined;
+      case 'rewrite':
+        // A staged batch has reserved memory for the present form of its keys.
+        if (this.batches.isLocked(write.key)) this.segments.values.compression?.onRefused();
+        else if (this.compression.acceptsRewrite(write)) applyRewrite(this.segments, write);
         return undefined;
       case 'set':
       case 'transaction': {
@@ -205,6 +212,15 @@ export class SegmentKvStore implements KvStore {
       default:
         return this.batches.refusalOf(write) ?? this.decisions.write(write);
     }
+  }
+
+  private repack({ key, version, value, isCompressed }: Extract<LoggedWrite, { readonly type: 'repack' }>): void {
+    const store = this.segments;
+    if (store.lookUp(key, store.clockMs) !== 'hit' || store.entry.version !== version) return;
+    // If there is no space, the value stays as it is.
+    this.decisions.attempt(() =>
+      store.set(key, value, version, store.clockMs, store.entry.expiresAtMs, undefined, isCompressed),
+    );
   }
 
   /** Flushes in one step, unless other databases have keys that must stay. */
@@ -305,6 +321,7 @@ export class SegmentKvStore implements KvStore {
     this.segments.tick(before.clockMs, 0);
     this.clockOffsetMs = before.clockOffsetMs;
     this.expiryPause = before.expiryPause;
+    this.segments.values.compression = before.values.compression;
     before.dispose();
     this.options.keyEvents?.watch.onAllChanged();
   }
@@ -405,17 +422,17 @@ const DICTIONARY_DROPPED: Rejection = {
  * replicas agree (I22).
  */
 class LoggedCompression {
-  private readonly packer: ValueCompressor | undefined;
+  private readonly compressor: ValueCompressor | undefined;
   /** The number of the dictionary that values are compressed with from this log position on, or 0 if none. */
   private open = 0;
   /**
-   * The dictionaries not yet dropped at this log position. The packer may know more, or forget them at a different time
+   * The dictionaries not yet dropped at this log position. The compressor may know more, or forget them at a different time
    * than other nodes.
    */
   private known: ReadonlySet<number> = new Set();
 
-  constructor(packer: ValueCompressor | undefined) {
-    this.packer = packer;
+  constructor(compressor: ValueCompressor | undefined) {
+    this.compressor = compressor;
   }
 
   setDictionaries(open: number, known: ReadonlySet<number>): void {
@@ -430,7 +447,7 @@ class LoggedCompression {
   asDecided(write: CompressibleWrite): KeyWrite | Rejection {
     const sets = write.type === 'set' ? [write] : write.requests.filter((part) => part.type === 'set');
     const dictionaryNumbers = sets
-      .filter(({ isPacked }) => isPacked === true)
+      .filter(({ isCompressed }) => isCompressed === true)
       .map(({ value }) => dictionaryOf(value, 0));
     if (dictionaryNumbers.every((number) => number === this.open)) return write;
     if (!dictionaryNumbers.every((number) => this.known.has(number))) return DICTIONARY_DROPPED;
@@ -439,14 +456,21 @@ class LoggedCompression {
   }
 
   /** Returns whether a value may be repacked in this form. */
-  accepts({ isPacked, value }: Extract<LoggedWrite, { readonly type: 'repack' }>): boolean {
-    return !isPacked || dictionaryOf(value, 0) === this.open;
+  accepts({ isCompressed, value }: Extract<LoggedWrite, { readonly type: 'repack' }>): boolean {
+    return !isCompressed || dictionaryOf(value, 0) === this.open;
+  }
+
+  acceptsRewrite(rewrite: Rewrite): boolean {
+    return usesOnly(rewrite, this.open);
   }
 
   private asStored(set: SetRequest): SetRequest {
-    const { packer } = this;
-    if (set.isPacked !== true || packer === undefined || dictionaryOf(set.value, 0) === this.open) return set;
-    const { isPacked: _packed, ...plain } = { ...set, value: packer.decompress(set.value, 0, set.value.length) };
+    const { compressor } = this;
+    if (set.isCompressed !== true || compressor === undefined || dictionaryOf(set.value, 0) === this.open) return set;
+    const { isCompressed: _packed, ...plain } = {
+      ...set,
+      value: compressor.decompress(set.value, 0, set.value.length),
+    };
     return plain;
   }
 }

@@ -61,7 +61,12 @@ export function costOfWrite(store: SegmentStore, request: KeyWrite, nowMs: numbe
   const valueBytes = command.writtenBytes(request, oldBytes);
   const isInPieces = request.type === 'set' && valueBytes > LIMITS.largeValueBytes;
   const bytes = placed(store, request.key.length, valueBytes, isInPieces ? LOGGED_PIECES_BYTES : Infinity);
-  return { bytes, grows: !exists || valueBytes > oldBytes };
+  return { bytes, grows: !exists || valueBytes > oldBytes || mayOutgrowCompressed(store, valueBytes) };
+}
+
+/** Returns whether a new value may take more memory than the one in `store.entry`, although it is no longer. */
+function mayOutgrowCompressed({ entry, partition }: SegmentStore, valueBytes: number): boolean {
+  return (partition.found.isCompressed || entry.mayHaveCompressedPages) && valueBytes > entry.storedBytes;
 }
 
 /** Returns the cost of a TTL change. For a large value only the head is rewritten. */
@@ -104,6 +109,7 @@ function costOfTransaction(store: SegmentStore, requests: readonly KeyRequest[],
     bytes += FIXED_BYTES;
     recordsBytes += recordBytes(RECORD_VALUE, request.key.length, written, true);
     grows ||= written > (before ?? -1);
+    grows ||= request.type === 'set' && bytesOf(request.key) !== undefined && mayOutgrowCompressed(store, written);
   }
   const keyBytes = requests.reduce((max, { key }) => Math.max(max, key.length), 0);
   const runs = costOfRuns(store, requests);

@@ -6,6 +6,7 @@ import { releaseOf } from '../../core/cluster/cluster-version.js';
 import { openCaptureLink } from '../../net/grpc/capture-client.js';
 import type { Dialer } from '../../net/security/dialer.js';
 import { SpoolFile } from '../../platform/disk/spool-file.js';
+import { sharedZstandard } from '../../platform/system/zstandard.js';
 import { SpooledCapture } from '../../redis/backup/spooled-capture.js';
 import { type CapturePlan, collectCapture } from '../../service/collect-capture.js';
 import type { ClusterReport } from '../../service/reports/cluster-report.js';
@@ -36,7 +37,7 @@ export async function takeCapture({ dialer, tempDir, report, onProgress }: TakeC
       random: Math.random,
       onProgress,
     });
-    return new SpooledCapture(collected, spool);
+    return new SpooledCapture(collected, spool, await sharedZstandard());
   } catch (error) {
     await spool.close();
     throw error;

@@ -36,6 +36,7 @@ import type { NodeOptions } from './node-options.js';
 import { address, invalid, InvalidOption, parseBytes, whole } from './option-checks.js';
 import { type RedisPortsConfig, resolveRedisPorts } from './redis-port-config.js';
 import { SETTING_NAMES, settingOf, SETTINGS } from './settings.js';
+import type { Zstandard } from '../../core/compression/zstandard.js';
 
 interface CompressionConfig extends Omit<CompressionRules, 'isOn'> {
   /** Undefined if the node follows the cluster's default (node-settings.ts). */
@@ -365,6 +366,6 @@ function nodeAuthOf(
 }
 
 /** Returns this node's compression options for the configured rules. */
-export function compressionOf(rules: CompressionRules): CompressionOptions {
-  return { rules, random: Math.random, tryDictionary: tryDictionaryInWorker };
+export function compressionOf(rules: CompressionRules, zstandard: Zstandard): CompressionOptions {
+  return { rules, zstandard, random: Math.random, tryDictionary: tryDictionaryInWorker };
 }

@@ -2,10 +2,12 @@
 import { toLatin1 } from '../../base/bytes.js';
 import { OmissionReport } from '../../base/omission-report.js';
 import { ValueCompressor } from '../../core/compression/value-compressor.js';
+import type { Zstandard } from '../../core/compression/zstandard.js';
+import { RecordContents } from '../../core/store/compression/record-contents.js';
 import { databaseOf, nameOf, displayName } from '../../core/store/databases.js';
 import { seedOfCluster, SipKeyHash } from '../../core/store/index/key-hash.js';
 import { type SegmentLayout, STANDARD_LAYOUT } from '../../core/store/segments/layout.js';
-import { isHead, RECORD_HEAD, RECORD_PACKED, RECORD_VALUE, type RecordView } from '../../core/store/segments/record.js';
+import { isHead, RECORD_HEAD, RECORD_VALUE, type RecordView } from '../../core/store/segments/record.js';
 import {
   isKeyAt,
   LiveRecords,
@@ -30,10 +32,10 @@ export class SpooledCapture implements RdbSource {
   private readonly collected: Collected;
   private readonly spool: Spool;
   private readonly layout: SegmentLayout;
-  private readonly packer = new ValueCompressor();
+  private readonly contents: RecordContents;
 
   /** Takes ownership of the spool. */
-  constructor(collected: Collected, spool: Spool, layout = STANDARD_LAYOUT) {
+  constructor(collected: Collected, spool: Spool, zstandard: Zstandard, layout = STANDARD_LAYOUT) {
     this.collected = collected;
     this.spool = spool;
     this.layout = layout;
@@ -42,7 +44,9 @@ export class SpooledCapture implements RdbSource {
     this.keyCount = collected.keyCount;
     this.libraries = librarySourcesOf(collected.registry.entries);
     this.groupsWithLoss = collected.plan.groupsWithLoss;
-    this.packer.take(collected.dictionaries, 0);
+    const compressor = new ValueCompressor(zstandard);
+    compressor.take(collected.dictionaries, 0);
+    this.contents = new RecordContents(compressor);
   }
 
   async *keys(omissions = new OmissionReport()): AsyncGenerator<CapturedKey> {
@@ -50,10 +54,10 @@ export class SpooledCapture implements RdbSource {
   }
 
   async *batches(omissions: OmissionReport): AsyncGenerator<Iterable<CapturedKey | undefined>> {
-    const { collected, spool, layout } = this;
+    const { collected, spool, layout, contents } = this;
     const hash = new SipKeyHash(seedOfCluster(collected.plan.clusterId));
     for (const cut of collected.partitions) {
-      const partition = new SpooledPartition(cut, { hash, layout, spool });
+      const partition = new SpooledPartition(cut, { hash, layout, contents, spool });
       for (const [number, segment] of cut.segments)
         if (segment.hasNumbered) partition.indexSegment(number, await this.read(segment));
       for (const segment of cut.segments.values()) yield this.keysIn(partition, await this.read(segment), omissions);
@@ -93,8 +97,7 @@ export class SpooledCapture implements RdbSource {
   }
 
   private valueOf(partition: SpooledPartition, record: RecordView): ValueSource {
-    if (record.kind === RECORD_VALUE) return record.value();
-    if (record.kind === RECORD_PACKED) return this.packer.decompress(record.bytes, record.keyEnd, record.valueEnd);
+    if (record.kind === RECORD_VALUE) return this.contents.of(record);
     return record.kind === RECORD_HEAD ? largeString(partition, record) : new SpooledCollection(partition, record);
   }
 }

@@ -12,6 +12,7 @@ import type { CollectionFields } from '../../core/store/keyspace.js';
 import { visitRange } from '../../core/store/segments/extents.js';
 import { decodeHeadValue, hasExtents } from '../../core/store/segments/fragments.js';
 import { RECORD_HEAD, type RecordView } from '../../core/store/segments/record.js';
+import { bytesOf } from '../../core/store/requests.js';
 import type { SpooledPartition } from '../../core/store/snapshot/spooled-partition.js';
 import { SortedSet } from '../../core/types/sorted-set.js';
 import type { CollectionSource, StringSource } from '../rdb/write-values.js';
@@ -36,12 +37,12 @@ export function largeString(partition: SpooledPartition, head: RecordView): Stri
   function* fragments(): Generator<Uint8Array> {
     const records = recordsUnder(partition, head);
     for (let number = 0; number < count; number++)
-      yield present(records.find(number) === 0 ? undefined : partition.found).value();
+      yield partition.contents.of(present(records.find(number) === 0 ? undefined : partition.found));
   }
   function* pages(): Generator<Uint8Array> {
     for (let from = 0; from < valueBytes; from += RANGE_BYTES) {
       const parts: Uint8Array[] = [];
-      visitRange(partition, head, from, from + RANGE_BYTES, (part) => parts.push(part));
+      visitRange(partition, head, from, from + RANGE_BYTES, (part) => parts.push(bytesOf(part)));
       yield* parts;
     }
   }

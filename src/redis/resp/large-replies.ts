@@ -4,7 +4,7 @@
  */
 import { finished, forEachPaced, ITEMS_PER_SLICE, type Paced } from '../../base/paced.js';
 import { FieldCursor } from '../../core/store/collections/fields.js';
-import type { PinnedValue } from '../../core/store/requests.js';
+import { bytesOf, type PinnedValue } from '../../core/store/requests.js';
 import {
   isList,
   MAX_FRAMING_BYTES,
@@ -82,12 +82,28 @@ export function fieldsReply(
   };
 }
 
+/** Returns the reply for a large string. Its compressed parts are decompressed a piece at a time. */
+export function stringReply(value: PinnedValue): Reply {
+  if (!isCompressed(value)) return { type: 'pinned', value };
+  return {
+    type: 'large',
+    whole: () => finished(joined(value)),
+    inPieces: () => joined(value),
+    release: () => value.release(),
+  };
+}
+
+export function isCompressed({ parts }: PinnedValue): boolean {
+  return parts.some((part) => !(part instanceof Uint8Array));
+}
+
 /** Copies a pinned value into its own memory a piece at a time, and releases the original. */
 export function* joined(value: PinnedValue): Paced<Uint8Array> {
   const whole = new Uint8Array(value.bytes);
   let at = 0;
   let copiedBytes = 0;
-  for (const part of value.parts) {
+  for (const stored of value.parts) {
+    const part = bytesOf(stored);
     for (let from = 0; from < part.length; from += COPIED_BYTES_PER_PIECE) {
       const piece = part.length > COPIED_BYTES_PER_PIECE ? part.subarray(from, from + COPIED_BYTES_PER_PIECE) : part;
       whole.set(piece, at);

@@ -6,7 +6,7 @@ import type { Socket } from 'node:net';
 import { assertNever } from '../../base/assert.js';
 import type { Paced } from '../../base/paced.js';
 import type { PackedStrings, Span } from '../../base/packed-strings.js';
-import type { PinnedValue } from '../../core/store/requests.js';
+import { bytesOf, type PinnedValue } from '../../core/store/requests.js';
 import { doubleText } from './doubles.js';
 
 export type Protocol = 2 | 3;
@@ -61,6 +61,8 @@ export type Reply =
       readonly type: 'large';
       readonly whole: () => Reply;
       readonly inPieces: () => Pieces;
+      /** Releases what the reply holds, if it is never built. */
+      readonly release?: () => void;
       /** Set for an aggregate of strings, which `strings` decodes on demand. */
       readonly listing?: { readonly of: 'map' | 'set' | 'array'; strings(): Paced<Iterable<Uint8Array>> };
     };
@@ -94,6 +96,12 @@ const MAX_PREFIX_BYTES = 64;
 /** Returns the start of an encoded error, after its type byte. */
 function errorTextStart(bytes: Uint8Array): string {
   return Buffer.from(bytes.subarray(1, 1 + MAX_PREFIX_BYTES)).toString('latin1');
+}
+
+export type PinnedReply = Extract<Reply, { readonly type: 'pinned' }>;
+
+export function isPinned(reply: Reply): reply is PinnedReply {
+  return typeof reply === 'object' && reply !== null && 'type' in reply && reply.type === 'pinned';
 }
 
 export function isLarge(reply: Reply): reply is Extract<Reply, { readonly type: 'large' }> {
@@ -239,7 +247,7 @@ class BlockSink implements ReplySink {
   }
 
   pinned({ parts }: PinnedValue): void {
-    for (const part of parts) this.bytes(part);
+    for (const part of parts) this.bytes(bytesOf(part));
   }
 
   /** Discards what a failed encoding has left. */
@@ -357,6 +365,7 @@ export function releaseRedisReply(reply: Reply): void {
   if (typeof reply !== 'object' || reply === null || reply instanceof Uint8Array) return;
   if (isList(reply)) reply.forEach(releaseRedisReply);
   else if (reply.type === 'pinned') reply.value.release();
+  else if (reply.type === 'large') reply.release?.();
   else if (reply.type === 'parts') for (const part of reply.parts) if (!(part instanceof Uint8Array)) part.release();
 }
 
@@ -457,6 +466,6 @@ export class ReplyBuffer implements ReplySink {
 
 function writePinned(socket: Socket, value: PinnedValue): void {
   const { parts } = value;
-  parts.forEach((part, i) => socket.write(part, i === parts.length - 1 ? () => value.release() : undefined));
+  parts.forEach((part, i) => socket.write(bytesOf(part), i === parts.length - 1 ? () => value.release() : undefined));
   if (parts.length === 0) value.release();
 }

@@ -4,6 +4,7 @@ import { LuaTable, type Value } from '../lua/values.js';
 import { doubleText } from '../resp/doubles.js';
 import { isList, type Protocol, type Reply } from '../resp/replies.js';
 import { textOf } from './program.js';
+import { bytesOf } from '../../core/store/requests.js';
 
 /** Copying this many bytes counts as one item. */
 const ITEM_BYTES = 1024;
@@ -54,7 +55,7 @@ function compositeValue(reply: Exclude<Extract<Reply, object>, Uint8Array>, scri
         : LuaTable.of({ verbatim_string: LuaTable.of({ string: text, format: 'txt' }) });
     }
     case 'pinned': {
-      const text = reply.value.parts.map(textOf).join('');
+      const text = reply.value.parts.map((part) => textOf(bytesOf(part))).join('');
       reply.value.release();
       return text;
     }

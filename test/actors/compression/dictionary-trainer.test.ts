@@ -10,6 +10,7 @@ import type { Trial, TrialJob } from '../../../src/core/compression/dictionary-t
 import { SegmentStore } from '../../../src/core/store/segments/segment-store.js';
 import { bytes, smallStore } from '../../core/store/store-fixture.js';
 import { VirtualScheduler } from '../../support/virtual-scheduler.js';
+import { noise } from '../../support/noise.js';
 
 const TIMINGS = {
   checkIntervalMs: 10,
@@ -43,6 +44,9 @@ function start(changed: Partial<DictionaryTrainerDeps> = {}): DictionaryTrainer 
     scheduler,
     logger: NULL_LOGGER,
     isLeader: () => isLeader,
+    mayTrain: () => true,
+    flushCount: () => 0,
+    isExcluded: () => false,
     dictionaries: () => dictionaries,
     stores: () => [store],
     random: () => (seed = (seed + 0.617) % 1),
@@ -64,9 +68,9 @@ test('a dictionary is trained on local values and proposed', async () => {
   start();
   await scheduler.advance(15);
   expect(jobs).toHaveLength(1);
-  expect(jobs[0]!.values.length).toBeGreaterThan(30);
-  for (const value of jobs[0]!.values) expect(new TextDecoder().decode(value)).toMatch(/^(\d+ )\1{29}$/);
-  expect(commands).toEqual([{ type: 'open-dictionary', number: 1, bytes: Uint8Array.of(1, 2) }]);
+  expect(jobs[0]!.samples.length).toBeGreaterThan(30);
+  for (const { bytes: value } of jobs[0]!.samples) expect(new TextDecoder().decode(value)).toMatch(/^(\d+ )\1{29}$/);
+  expect(commands).toEqual([{ type: 'open-dictionary', number: 1, bytes: Uint8Array.of(1, 2), isZstandard: true }]);
 });
 
 test('a new dictionary is proposed later if it saves a tenth more', async () => {
@@ -124,7 +128,12 @@ test('only the leader trains, and only if a dictionary saves memory', async () =
 });
 
 test('a leader with compression off closes the dictionary, so that no node keeps using it', async () => {
-  dictionaries = applyDictionaryCommand(dictionaries, { type: 'open-dictionary', number: 1, bytes: Uint8Array.of(1) });
+  dictionaries = applyDictionaryCommand(dictionaries, {
+    type: 'open-dictionary',
+    number: 1,
+    bytes: Uint8Array.of(1),
+    isZstandard: true,
+  });
   start({ isOn: false });
   await scheduler.advance(50);
   expect(commands).toEqual([{ type: 'close-dictionary', number: 1 }]);
@@ -137,4 +146,52 @@ test('a failed trial leaves values uncompressed, and is repeated', async () => {
   start();
   await scheduler.advance(50);
   expect(commands).toHaveLength(1);
+});
+
+test('incompressible and excluded values start no trial', async () => {
+  const random = smallStore();
+  for (let i = 0; i < 60; i++) random.set(bytes(`k${i}`), noise(i, 300), i + 1, 0);
+  start({ stores: () => [random] });
+  start({ isExcluded: () => true });
+  await scheduler.advance(50);
+  expect(jobs).toEqual([]);
+});
+
+test('an LZ4 dictionary is replaced, but only once all nodes read Zstandard', async () => {
+  dictionaries = applyDictionaryCommand(dictionaries, {
+    type: 'open-dictionary',
+    number: 1,
+    bytes: Uint8Array.of(1),
+    isZstandard: false,
+  });
+  let mayTrain = false;
+  start({ mayTrain: () => mayTrain });
+  await scheduler.advance(50);
+  expect(jobs).toEqual([]);
+  mayTrain = true;
+  await scheduler.advance(15);
+  expect(jobs).toMatchObject([{ present: undefined }]);
+  expect(dictionaries.open).toBe(2);
+});
+
+test('a flush retires the dictionaries, and training starts over at once (I70)', async () => {
+  let flushCount = 0;
+  start({ flushCount: () => flushCount });
+  await scheduler.advance(15);
+  flushCount++;
+  await scheduler.advance(10);
+  expect(dictionaries).toMatchObject({ open: 0, retiredBelow: 2 });
+  await scheduler.advance(10);
+  expect(dictionaries).toMatchObject({ open: 2, retiredBelow: 2 });
+});
+
+test('a dictionary whose samples were flushed during its trial is not proposed (I70)', async () => {
+  let flushCount = 0;
+  const tryDictionary = (): Promise<Trial> => {
+    flushCount++;
+    return Promise.resolve({ ...trial, dictionary: Uint8Array.of(1) });
+  };
+  start({ flushCount: () => flushCount, tryDictionary });
+  await scheduler.advance(15);
+  expect([flushCount, commands]).toEqual([1, []]);
 });

@@ -1,7 +1,7 @@
 /** Tests the Raft mode router with a fake control side and a fake peer. */
 import { beforeEach, describe, expect, test } from 'vitest';
 import { CompressedWrites } from '../../../src/actors/compression/compressed-writes.js';
-import { LoggedRecompression } from '../../../src/actors/compression/compression.js';
+import { LoggedRecompression } from '../../../src/actors/compression/logged-recompression.js';
 import type { ControlRequests } from '../../../src/actors/control/control-options.js';
 import { WorkingMemory } from '../../../src/actors/data/working-memory.js';
 import { Router } from '../../../src/actors/raft-mode/raft-router.js';
@@ -13,17 +13,17 @@ import { NULL_LOGGER } from '../../../src/base/log.js';
 import { NULL_METRICS } from '../../../src/base/metrics.js';
 import { NO_DICTIONARIES } from '../../../src/core/cluster/dictionaries/dictionaries.js';
 import type { ClusterView } from '../../../src/core/cluster/view.js';
-import { ValueCompressor } from '../../../src/core/compression/value-compressor.js';
+import type { ValueCompressor } from '../../../src/core/compression/value-compressor.js';
 import { decodeWriteBatch } from '../../../src/core/store/log/write-batch.js';
 import { NO_LIMIT, type MemoryRules } from '../../../src/core/store/reclaim/memory-limiter.js';
 import { ALWAYS, NO_EXPIRY, type KvReply, type KvRequest } from '../../../src/core/store/requests.js';
 import { SegmentKvStore } from '../../../src/core/store/segment-kv-store.js';
-import { Recompression } from '../../../src/core/store/segments/recompression.js';
 import { CLUSTER, member } from '../../core/cluster/some-members.js';
 import { MapStore } from '../../oracle/map-store.js';
 import { headerAt } from '../../support/batch-header.js';
 import { VirtualScheduler } from '../../support/virtual-scheduler.js';
 import { firstEntryOf } from './first-entry.js';
+import { newCompressor, recompressionFor } from '../../support/compression.js';
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 const set = (value: string, changed: object = {}): KvRequest => {
@@ -75,7 +75,7 @@ let wallMs: number;
 let applied: number;
 let memoryRules: MemoryRules;
 /** It has no dictionary unless a test adds one. */
-let packer: ValueCompressor;
+let compressor: ValueCompressor;
 
 beforeEach(() => {
   scheduler = new VirtualScheduler();
@@ -84,18 +84,17 @@ beforeEach(() => {
   wallMs = 1_000_000;
   applied = 0;
   memoryRules = NO_LIMIT;
-  packer = new ValueCompressor();
+  compressor = newCompressor();
   const rules = { isOn: true, exceptPrefixes: [] };
-  const writes = new CompressedWrites({ packer, rules, maxBytes: 1_000, metrics: NULL_METRICS });
-  const repacking = new LoggedRecompression({
-    writes,
+  const writes = new CompressedWrites({ compressor, rules, maxBytes: 1_000, metrics: NULL_METRICS });
+  const recompression = new LoggedRecompression({
     dictionaries: () => NO_DICTIONARIES,
     propose: () => undefined,
-    newRecompression: () => new Recompression(new ValueCompressor()),
+    newRecompression: () => recompressionFor(newCompressor()),
     store: () => new SegmentKvStore().segmentStore,
   });
   router = new Router({
-    compression: { writes, repacking, onApplied: () => undefined },
+    compression: { writes, recompression, onApplied: () => undefined },
     stateMachine: new StateMachine(new MapStore()),
     forwarder: {
       forward: (address, request, timeoutMs, caller) =>
@@ -171,14 +170,14 @@ describe('a leader', () => {
   beforeEach(() => lead());
 
   test('proposes and compresses only after applying the entries of earlier leaders (I22, I34)', async () => {
-    packer.take([{ number: 1, bytes: bytes('a-'.repeat(40)) }], 1);
+    compressor.take([{ number: 1, bytes: bytes('a-'.repeat(40)), isZstandard: true }], 1);
     router.onEvent({ type: 'view', view: { ...LEADING, term: 3 } });
     execute(set('a-'.repeat(60)));
     await scheduler.advance(200);
     expect((await iteration()).proposals).toEqual([]);
     router.onEvent({ type: 'committed', entries: [firstEntryOf(3, ++applied)] });
     const [proposal] = (await iteration()).proposals;
-    expect(decodeWriteBatch(proposal?.data ?? new Uint8Array()).writes).toMatchObject([{ isPacked: true }]);
+    expect(decodeWriteBatch(proposal?.data ?? new Uint8Array()).writes).toMatchObject([{ isCompressed: true }]);
   });
 
   test('logs a clock offset only if the cluster version supports it (I34)', async () => {

@@ -4,8 +4,8 @@
  */
 import { LIMITS } from '../../../src/base/limits.js';
 import { median } from '../../../src/bench/measure/statistics.js';
-import { trainDictionary } from '../../../src/core/compression/dictionary-trainer.js';
-import { ValueCompressor } from '../../../src/core/compression/value-compressor.js';
+import { tryDictionary } from '../../../src/core/compression/dictionary-trial.js';
+import { newCompressor, ZSTANDARD } from '../../support/compression.js';
 
 export interface CostRow {
   readonly valueBytes: number;
@@ -21,12 +21,14 @@ const VALUES_PER_ROUND = 20_000;
  * it.
  */
 export function measureCost(values: readonly Uint8Array[], rounds: number): CostRow {
-  const packer = new ValueCompressor();
+  const compressor = newCompressor();
   const [known, others] = [0, 1].map((half) => values.filter((_, i) => i % 2 === half));
-  packer.take([{ number: 1, bytes: trainDictionary(known ?? [], LIMITS.maxDictionaryBytes) }], 1);
+  const samples = (known ?? []).map((bytes, owner) => ({ bytes, owner }));
+  const { dictionary } = tryDictionary({ samples, present: undefined, maxBytes: LIMITS.maxDictionaryBytes }, ZSTANDARD);
+  compressor.take([{ number: 1, bytes: dictionary, isZstandard: true }], 1);
   const pairs = (others ?? []).flatMap((value) => {
-    const packed = packer.compress(value, LIMITS.maxPackedBytes);
-    return packed === undefined ? [] : [{ value, packed }];
+    const compressed = compressor.compress(value, LIMITS.maxCompressedBytes);
+    return compressed === undefined ? [] : [{ value, compressed }];
   });
   const microseconds = (work: (pair: (typeof pairs)[number]) => void): number => {
     const times = Array.from({ length: rounds }, () => {
@@ -42,10 +44,10 @@ export function measureCost(values: readonly Uint8Array[], rounds: number): Cost
   };
   return {
     valueBytes: pairs.reduce((sum, { value }) => sum + value.length, 0) / pairs.length,
-    set: microseconds(({ value }) => packer.compress(value, LIMITS.maxPackedBytes)),
+    set: microseconds(({ value }) => compressor.compress(value, LIMITS.maxCompressedBytes)),
     // Reading an uncompressed value makes a copy too.
     get:
-      microseconds(({ packed }) => packer.decompress(packed, 0, packed.length)) -
+      microseconds(({ compressed }) => compressor.decompress(compressed, 0, compressed.length)) -
       microseconds(({ value }) => value.slice()),
   };
 }

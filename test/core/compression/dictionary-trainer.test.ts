@@ -1,7 +1,8 @@
 import { createHash } from 'node:crypto';
 import { describe, expect, test } from 'vitest';
-import { MIN_VALUES, trainDictionary } from '../../../src/core/compression/dictionary-trainer.js';
+import { MIN_VALUES, type Sample, trainDictionary } from '../../../src/core/compression/dictionary-trainer.js';
 import { tryDictionary } from '../../../src/core/compression/dictionary-trial.js';
+import { ZSTANDARD } from '../../support/compression.js';
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 const text = (value: Uint8Array): string => new TextDecoder('latin1').decode(value);
@@ -20,8 +21,11 @@ const session = (user: number): string =>
 
 const SESSIONS = Array.from({ length: 900 }, (_, user) => session(user));
 
+const samplesOf = (values: readonly string[]): Sample[] =>
+  values.map((value, owner) => ({ bytes: bytes(value), owner }));
+
 describe('a dictionary', () => {
-  const dictionary = text(trainDictionary(SESSIONS.map(bytes), 65_535));
+  const dictionary = text(trainDictionary(samplesOf(SESSIONS), 65_535));
 
   test('contains the substrings common to the values', () => {
     expect(dictionary).toContain('"cookie":{"originalMaxAge":86400000,"httpOnly":true,"path":"/"},"csrfSecret":"');
@@ -41,21 +45,30 @@ describe('a dictionary', () => {
     }
   });
 
+  test('omits what only the parts of one collection or large string share', () => {
+    const entries = Array.from({ length: 100 }, (_, i) => ({
+      bytes: bytes(`${i} ${tokenOf('owner')} ${i}`),
+      owner: i % (MIN_VALUES - 1),
+    }));
+    expect(trainDictionary(entries, 65_535)).toHaveLength(0);
+  });
+
   test('is empty if nothing is common, and never exceeds its maximum length', () => {
-    const random = Array.from({ length: 300 }, (_, i) => bytes(tokenOf(`a ${i}`) + tokenOf(`b ${i}`)));
-    expect(trainDictionary(random, 65_535)).toHaveLength(0);
-    expect(trainDictionary(SESSIONS.map(bytes), 100).length).toBeLessThanOrEqual(100);
+    const random = Array.from({ length: 300 }, (_, i) => tokenOf(`a ${i}`) + tokenOf(`b ${i}`));
+    expect(trainDictionary(samplesOf(random), 65_535)).toHaveLength(0);
+    expect(trainDictionary(samplesOf(SESSIONS), 100).length).toBeLessThanOrEqual(100);
   });
 
   test('is evaluated on held-out values, each counted once', () => {
-    const values = SESSIONS.map(bytes);
-    const job = { values, present: undefined, mostBytes: 65_535 };
-    const trial = tryDictionary(job);
+    const job = { samples: samplesOf(SESSIONS), present: undefined, maxBytes: 65_535 };
+    const trial = tryDictionary(job, ZSTANDARD);
     expect(trial.share).toBeLessThan(0.7);
     expect(trial.presentShare).toBe(1);
-    expect(tryDictionary({ ...job, present: trial.dictionary }).presentShare).toBeCloseTo(trial.share);
+    expect(tryDictionary({ ...job, present: trial.dictionary }, ZSTANDARD).presentShare).toBeCloseTo(trial.share);
     // Twenty keys with the same value count as one value.
-    const copies = Array.from({ length: 20 }, () => bytes(session(1)));
-    expect(tryDictionary({ ...job, values: copies }).dictionary).toHaveLength(0);
+    const copies = Array.from({ length: 20 }, () => session(1));
+    expect(text(tryDictionary({ ...job, samples: samplesOf(copies) }, ZSTANDARD).dictionary)).not.toContain(
+      'csrfSecret',
+    );
   });
 });

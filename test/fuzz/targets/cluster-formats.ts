@@ -48,13 +48,23 @@ const someChange = fc.record({
 const someNumber = fc.integer({ min: 1, max: 2 ** 40 });
 const someDictionary = fc.uint8Array({ maxLength: 40 });
 const someDictionaries = fc.record({
-  list: fc.array(fc.record({ number: someNumber, bytes: someDictionary }), { maxLength: 3 }),
+  list: fc.array(fc.record({ number: someNumber, bytes: someDictionary, isZstandard: fc.boolean() }), { maxLength: 3 }),
   open: someNumber,
   next: someNumber,
+  retiredBelow: fc.nat(),
+  flushCount: fc.nat(2),
 });
 const someDictionaryCommand = fc.oneof<fc.Arbitrary<DictionaryCommand>[]>(
-  fc.record({ type: fc.constant('open-dictionary'), number: someNumber, bytes: someDictionary }),
-  fc.record({ type: fc.constantFrom('close-dictionary', 'drop-dictionary'), number: someNumber }),
+  fc.record({
+    type: fc.constant('open-dictionary'),
+    number: someNumber,
+    bytes: someDictionary,
+    isZstandard: fc.boolean(),
+  }),
+  fc.record({
+    type: fc.constantFrom('close-dictionary', 'drop-dictionary', 'retire-dictionaries'),
+    number: someNumber,
+  }),
 );
 
 const someDescription = fc.record({

@@ -15,6 +15,7 @@ import {
   framesIn as journalFramesIn,
   recordsIn,
 } from '../../../src/core/replication/codecs/journal-codec.js';
+import { uncompressedLength } from '../../../src/core/compression/value-compressor.js';
 import { NONE_MARKED } from '../../../src/core/store/databases.js';
 import { SipKeyHash } from '../../../src/core/store/index/key-hash.js';
 import type { LoggedWrite } from '../../../src/core/store/log/logged-writes.js';
@@ -44,6 +45,7 @@ import { fileOf, imageIn } from '../../support/images.js';
 import { someKey, someValue, someWrite } from '../../support/request-arbitraries.js';
 import type { Target } from '../target.js';
 import { formatTarget, isError, isMalformed } from './formats.js';
+import { newCompressor, openDictionary } from '../../support/compression.js';
 
 /** The journal reader never throws, but reports how much is intact. */
 const TORN = new Error('torn');
@@ -51,10 +53,19 @@ const HASH = new SipKeyHash(SEED);
 
 const upload = fc.nat();
 const totalBytes = fc.nat();
+const someRewrittenRecord = fc.record({
+  number: fc.option(fc.integer(), { nil: undefined }),
+  forms: fc.array(fc.record({ bytes: someValue, isCompressed: fc.boolean() }), { minLength: 1, maxLength: 3 }),
+});
 const someLoggedWrite: fc.Arbitrary<LoggedWrite> = fc.oneof(
   someWrite,
   fc.record({ type: fc.constant('piece' as const), upload, totalBytes, at: fc.nat(), key: someKey, bytes: someValue }),
   fc.record({ type: fc.constant('drop' as const), upload }),
+  fc.record({
+    type: fc.constant('rewrite' as const),
+    key: someKey,
+    records: fc.array(someRewrittenRecord, { maxLength: 3 }),
+  }),
   fc
     .tuple(upload, totalBytes, someKey, someValue)
     .map(([name, total, key, value]): LoggedWrite => ({ type: 'finish', upload: name, totalBytes: total, write: { type: 'append', key, value } })), // prettier-ignore
@@ -187,7 +198,27 @@ function recordTarget<T>(
 const index = fc.nat();
 const ENTRY_KEY = records.entryKey(9);
 
+const COMPRESSOR = newCompressor();
+const DICTIONARY = 'what the values have in common';
+COMPRESSOR.take([{ number: 1, bytes: Buffer.from(DICTIONARY), isZstandard: false }], 1);
+openDictionary(COMPRESSOR, 2, DICTIONARY);
+
+/** The input lacks the dictionary number, because an unknown one violates an invariant. */
+function compressedValueTarget(name: string, dictionary: number, corpus: fc.Arbitrary<Uint8Array>): Target {
+  const read = (input: Uint8Array): void => {
+    const stored = concatBytes([Uint8Array.of(dictionary), input]);
+    assert.equal(COMPRESSOR.decompress(stored, 0, stored.length).length, uncompressedLength(stored, 0));
+  };
+  return { name, group: 'store', corpus, read, isRefusal: isMalformed };
+}
+
+const someZstandardValue = fc
+  .lorem({ maxCount: 300 })
+  .map((text) => COMPRESSOR.compress(Buffer.from(`${DICTIONARY} ${text} `.repeat(4)), Infinity)!.subarray(1));
+
 export const STORE_TARGETS: readonly Target[] = [
+  compressedValueTarget('LZ4 value', 1, fc.constant(Uint8Array.of(15, 0x24, 120, 121, 8, 0, 0x50, 1, 2, 3, 4, 5))),
+  compressedValueTarget('Zstandard value', 2, someZstandardValue),
   formatTarget({
     name: 'write batch',
     group: 'store',

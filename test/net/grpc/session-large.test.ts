@@ -7,7 +7,7 @@ import { DcacheError } from '../../../src/base/errors.js';
 import { LIMITS } from '../../../src/base/limits.js';
 import { eventLoopScheduler } from '../../../src/base/scheduling/scheduler.js';
 import { requestBytes } from '../../../src/core/store/request-sizes.js';
-import { ALWAYS, NO_EXPIRY, type KvReply, type KvRequest } from '../../../src/core/store/requests.js';
+import { bytesOf, ALWAYS, NO_EXPIRY, type KvReply, type KvRequest } from '../../../src/core/store/requests.js';
 import { isScripted, type ScriptedTransaction } from '../../../src/core/store/scripts.js';
 import { STAGED_TAG } from '../../../src/core/store/staged/staged-program.js';
 import { SessionClient } from '../../../src/net/grpc/session/session-client.js';
@@ -188,7 +188,7 @@ test('a forwarding node accepts large replies up to its memory budget', async ()
   await ask(set('k', value));
   const get = (): Promise<KvReply> => forwarder.execute({ type: 'get', key: key('k'), pin: true }, TIMEOUT_MS, true);
   const first = await get();
-  expect(first.type === 'pinned' && Buffer.compare(Buffer.concat(first.value.parts), value)).toBe(0);
+  expect(first.type === 'pinned' && Buffer.compare(Buffer.concat(first.value.parts.map(bytesOf)), value)).toBe(0);
   let exists = false;
   const second = get().then((reply) => {
     exists = true;

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import type { PinnedValue } from '../../../src/core/store/requests.js';
+import { bytesOf, type PinnedValue } from '../../../src/core/store/requests.js';
 import {
   errorReply,
   OK,
@@ -17,7 +17,7 @@ function written(reply: Reply, protocol: Protocol): string {
     bytes: (bytes) => void parts.push(bytes),
     bulk: (bytes, from = 0, to = bytes.length) =>
       void parts.push(Buffer.from(`$${to - from}\r\n`), bytes.subarray(from, to), Buffer.from('\r\n')),
-    pinned: (value) => void parts.push(...value.parts),
+    pinned: (value) => void parts.push(...value.parts.map(bytesOf)),
   };
   writeReply(sink, reply, protocol);
   return Buffer.concat(parts).toString();

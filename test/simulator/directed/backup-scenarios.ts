@@ -7,6 +7,7 @@ import { collectCapture } from '../../../src/service/collect-capture.js';
 import { memorySpool, stringsIn } from '../../support/memory-spool.js';
 import { ECC } from './calm-parameters.js';
 import { A, B, type Director, FILLER, fillerKeys, type Scenario } from './director.js';
+import { ZSTANDARD } from '../../support/compression.js';
 
 interface Backup {
   readonly moment: string;
@@ -39,7 +40,10 @@ async function backUp(sim: Director, before?: (request: CaptureRequest) => Promi
     random: () => prng.uint32() / 2 ** 32,
     onProgress: () => undefined,
   });
-  return { moment: collected.moment, values: await stringsIn(new SpooledCapture(collected, spool, ECC.layout)) };
+  return {
+    moment: collected.moment,
+    values: await stringsIn(new SpooledCapture(collected, spool, ZSTANDARD, ECC.layout)),
+  };
 }
 
 const FILLED = Object.fromEntries(fillerKeys(B).map((key) => [key, FILLER]));

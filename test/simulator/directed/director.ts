@@ -31,7 +31,7 @@ const TIMEOUT_MS = 10_000;
 /** Many round trips, but less than any timeout. */
 const SETTLE_MS = 30;
 
-type Steps = (director: Director) => Promise<void>;
+export type Steps = (director: Director) => Promise<void>;
 /** Without parameters, a scenario runs on five nodes in ecc mode. */
 export type Scenario = Steps | readonly [Parameters, Steps];
 
@@ -104,7 +104,7 @@ export class Director {
     for (const { clock } of world.nodes) clock.jump(trueWallMs(world.time) - clock.nowMs());
     await this.announceJoiners();
     await this.untilHealthy();
-    // Leases are granted and the cluster version rises meanwhile.
+    // Leases are granted meanwhile.
     await this.pass(500);
     await steps(this);
     world.holdRequest = undefined;

@@ -6,7 +6,7 @@ import { asLongProgram } from '../../../src/core/store/scripts.js';
 import { SegmentKvStore } from '../../../src/core/store/segment-kv-store.js';
 import { pinTo } from '../../../src/net/grpc/cluster-pin.js';
 import type { SimNode } from '../node.js';
-import { packedWith } from '../packed-with.js';
+import { countByDictionary } from '../compressed-records.js';
 import { RaftSimPlane } from '../raft-mode.js';
 import { RequestSender } from '../requests.js';
 import { commandsRequest, repliesIn } from '../transaction-clients.js';
@@ -154,10 +154,10 @@ export const RAFT_SCENARIOS: Record<string, Scenario> = {
       const store = plane instanceof RaftSimPlane && plane.stateMachine.store;
       assert(store instanceof SegmentKvStore, 'the leader has a segment store');
       for (let i = 0; i < 300; i++) {
-        const [open, before] = [store['compression']['open'], packedWith(store.segmentStore.partition)];
+        const [open, before] = [store['compression']['open'], countByDictionary(store.segmentStore.partition)];
         void sim.ask(sim.leader, setOf(`user${i}`, `{"id":${i},"name":"somebody","roles":["reader"]}`.repeat(3)));
         await sim.pass(5);
-        for (const [number, count] of packedWith(store.segmentStore.partition))
+        for (const [number, count] of countByDictionary(store.segmentStore.partition))
           sim.expect(
             'I22: a closed dictionary gets no new values',
             number >= open || count <= (before.get(number) ?? 0),

@@ -1,6 +1,7 @@
 /** Lists the directed scenarios by name. */
 import { BACKUP_SCENARIOS } from './backup-scenarios.js';
 import { COMMIT_SCENARIOS } from './commit-scenarios.js';
+import { COMPRESSION_SCENARIOS } from './compression-scenarios.js';
 import type { Scenario } from './director.js';
 import { LEASE_SCENARIOS } from './lease-scenarios.js';
 import { LINK_SCENARIOS } from './link-scenarios.js';
@@ -30,6 +31,7 @@ export const SCENARIOS: ReadonlyMap<string, Scenario> = new Map(
     ...SAVED_COPY_SCENARIOS,
     ...BACKUP_SCENARIOS,
     ...SETTING_SCENARIOS,
+    ...COMPRESSION_SCENARIOS,
     ...VOTER_SCENARIOS,
   }),
 );

@@ -148,7 +148,9 @@ export class EccSimPlane implements SimPlane {
       forwarder: new RequestSender(world, { host, thread }, prng.fork(), pinTo(deps.clusterId)),
       readGrant: leaseReader(memory),
       cpuTimeMs: () => thread.nowMs() * ecc.positionLoads.cpus,
-      compression: world.parameters.compresses ? simCompression(thread, prng.fork()) : undefined,
+      compression: world.parameters.compresses
+        ? simCompression(thread, prng.fork(), () => world.isTrainingStopped)
+        : undefined,
       scripts: scriptsOf(deps.watch),
       watch: deps.watch,
       files: new SimSnapshotFiles(disk.folder, thread, world.parameters.disk.maxFileStepMs, prng.fork()),
@@ -242,6 +244,10 @@ export class EccSimPlane implements SimPlane {
 
   holdable(key: Uint8Array): Holdable | undefined {
     return this.side.holdable(key);
+  }
+
+  get stores(): ShardStore['stores'] {
+    return this.side.stores;
   }
 
   get persist(): Persist {

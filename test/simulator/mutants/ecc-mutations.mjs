@@ -501,7 +501,7 @@ export const ECC_MUTATIONS = [
     name: 'dictionary-dropped-before-the-last-use-is-gone-everywhere',
     rare: true,
     breaks: 'I21: a primary is through when what has replaced the old values is committed',
-    file: 'src/actors/ecc/partition/partition-maintenance.ts',
+    file: 'src/actors/ecc/partition/primary-recompression.ts',
     find: 'this.deps.primary.durableIndex >= this.scannedIndex ?',
     put: 'this.scannedIndex >= 0 ?',
   },

@@ -13,7 +13,13 @@ import { LIMITS } from '../../../base/limits.js';
 import type { Scheduler } from '../../../base/scheduling/scheduler.js';
 import type { PartitionClock } from '../../../core/store/log/log-clock.js';
 import type { ValueWrite } from '../../../core/store/log/logged-writes.js';
-import type { KeyWrite, KvRequest, PinnedValue, WriteReply } from '../../../core/store/requests.js';
+import {
+  bytesOf,
+  type KeyWrite,
+  type KvRequest,
+  type PinnedValue,
+  type WriteReply,
+} from '../../../core/store/requests.js';
 import { patchOf } from '../../../core/store/segments/patches.js';
 import type { FragmentRun } from '../../../core/store/segments/values.js';
 import type { PendingRequest } from '../../data/pending-request.js';
@@ -53,7 +59,7 @@ class ChangedValue {
     const { target, old, change } = this;
     const start = this.filledBytes;
     for (let part = old.parts[this.nextPart]; part !== undefined && this.filledBytes < end;) {
-      target.set(part, this.filledBytes);
+      target.set(bytesOf(part), this.filledBytes);
       this.filledBytes += part.length;
       part = old.parts[++this.nextPart];
     }

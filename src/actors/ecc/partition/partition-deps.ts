@@ -10,7 +10,7 @@ import type { Slices } from '../../../base/scheduling/slices.js';
 import type { PartitionClock } from '../../../core/store/log/log-clock.js';
 import type { KeyWrite, KvReply } from '../../../core/store/requests.js';
 import type { ScriptEngine } from '../../../core/store/scripts.js';
-import type { Recompression } from '../../../core/store/segments/recompression.js';
+import type { Recompression } from '../../../core/store/compression/recompression.js';
 import type { KeyEventBuffer } from '../../../core/store/watch/key-event-buffer.js';
 import type { KeyWatch } from '../../../core/store/watch/key-watch.js';
 import type { NearHolds } from '../../../service/near/near-holds.js';
@@ -30,8 +30,7 @@ export interface PartitionServiceDeps {
   readonly transactions: TransactionDeps;
   /** Compresses a write's values before they are stored. */
   pack(write: KeyWrite): KeyWrite;
-  compressValue(key: Uint8Array, value: Uint8Array): Uint8Array | undefined;
-  readonly repacking: Recompression;
+  readonly recompression: Recompression;
   readonly scripts?: ScriptEngine | undefined;
   readonly watch?: KeyWatch | undefined;
   readonly holds?: NearHolds | undefined;

@@ -5,6 +5,7 @@
  */
 import { errorFields, type Logger } from '../../../base/log.js';
 import type { Scheduler } from '../../../base/scheduling/scheduler.js';
+import type { Recompression } from '../../../core/store/compression/recompression.js';
 import type { PartitionClock } from '../../../core/store/log/log-clock.js';
 import {
   COMPACTED_GAP_SHARE,
@@ -12,17 +13,15 @@ import {
   toleratedDeadShare,
   type NeededSegment,
 } from '../../../core/store/reclaim/reclaim.js';
-import { recompressed, type Recompression, storeRecompressed } from '../../../core/store/segments/recompression.js';
 import type { SegmentRebuilder } from '../ports.js';
 import type { PrimaryPartition } from '../replica.js';
+import { PrimaryRecompression } from './primary-recompression.js';
 import { StripeCompaction } from './stripe-compaction.js';
 
 /**
  * The budget of one step of expiry, cleaning or eviction after a lowered memory limit. It takes about a millisecond.
  */
 const STEP_BYTES = 64 * 1024;
-/** The budget of one recompression step. */
-const RECOMPRESSION_BYTES = 512 * 1024;
 /** How long cleaning waits for a reply from the members that it has asked for memory. */
 const REPLY_TIMEOUT_MS = 50;
 /** The interval at which members that are short of memory are polled while nothing is written. */
@@ -32,9 +31,9 @@ const SEARCH_PAUSE_MS = 50;
 const FOR_MEMBERS: ReclaimOptions = { isLastResort: true, isForMembers: true };
 
 export interface PartitionMaintenanceDeps extends Omit<RemoteMaintenanceDeps, 'mayChange'> {
-  readonly repacking: Recompression;
-  /** Returns the compressed value for `key`, or undefined if it is to be stored unchanged. */
-  compressValue(key: Uint8Array, value: Uint8Array): Uint8Array | undefined;
+  readonly recompression: Recompression;
+  /** See `PrimaryRecompressionDeps`. */
+  isLocked(key: Uint8Array): boolean;
   /** Reports that cleaning has rewritten `movedBytes` and that `evictions` values were evicted to free memory. */
   onMemoryFreed(movedBytes: number, evictions: number): void;
   /** Returns whether this node has ceased to be the primary. */
@@ -52,11 +51,7 @@ export class PartitionMaintenance {
   private readonly remote: RemoteMaintenance;
   private readonly rest: IdleShrinker;
   private readonly compaction: StripeCompaction;
-  /**
-   * The last log index when the repacking pass finished. If a failover happens before it commits, the new primary may
-   * find older values.
-   */
-  private scannedIndex = 0;
+  private readonly recompression: PrimaryRecompression;
   /** The number of bytes moved to free memory that have already been reported. */
   private reportedMoved = 0;
   private reportedEvicted = 0;
@@ -68,6 +63,7 @@ export class PartitionMaintenance {
     this.deps = deps;
     this.rest = new IdleShrinker(deps.primary, deps.scheduler);
     this.compaction = new StripeCompaction(deps);
+    this.recompression = new PrimaryRecompression(deps);
     this.remote = new RemoteMaintenance({ ...deps, mayChange: () => this.mayChange });
   }
 
@@ -77,12 +73,9 @@ export class PartitionMaintenance {
     return !this.deps.hasEnded() && !this.deps.isDraining() && primary.serving && !primary.isFull;
   }
 
-  /**
-   * No value here needs a dictionary numbered lower than this, and no later primary will find one that does (I21). 0
-   * means unknown.
-   */
+  /** See `PrimaryRecompression.clearedBelow`. */
   get packedFrom(): number {
-    return this.deps.primary.durableIndex >= this.scannedIndex ? this.deps.repacking.clearedBelow : 0;
+    return this.recompression.clearedBelow;
   }
 
   /** Does one step of maintenance, and returns whether more urgent work remains. Call it often. */
@@ -90,15 +83,17 @@ export class PartitionMaintenance {
     if (!this.mayChange) return false;
     this.reportFreedMemory();
     this.remote.step();
-    this.recompress();
+    const isRecompressing = this.recompression.step();
     if (this.rest.poll()) this.rest.onShrunk(this.deps.change(() => this.rest.shrink()).index);
     const { store } = this.deps.primary;
     this.compaction.step();
     if (store.hasCleaningDebt) this.deps.change(() => store.catchUp(STEP_BYTES));
     const nowMs = this.deps.clock.timeMs();
     if (this.deps.clock.maybeLogTime(nowMs)) this.deps.onChanged();
-    if (!store.expirer.isDueAt(store.clockAt(nowMs)) && !store.mustEvict) return store.hasCleaningDebt;
-    return this.deps.change(() => store.tick(nowMs, STEP_BYTES)).index > 0 || store.hasCleaningDebt;
+    if (!store.expirer.isDueAt(store.clockAt(nowMs)) && !store.mustEvict)
+      return isRecompressing || store.hasCleaningDebt;
+    const hasChanged = this.deps.change(() => store.tick(nowMs, STEP_BYTES)).index > 0;
+    return hasChanged || isRecompressing || store.hasCleaningDebt;
   }
 
   private reportFreedMemory(): void {
@@ -108,21 +103,6 @@ export class PartitionMaintenance {
     this.deps.onMemoryFreed(movedBytes - this.reportedMoved, evicted - this.reportedEvicted);
     this.reportedMoved = movedBytes;
     this.reportedEvicted = evicted;
-  }
-
-  /** Recompresses values only when memory is plentiful, because doing so uses memory before it saves any. */
-  private recompress(): void {
-    const { primary, repacking } = this.deps;
-    const { memory, store } = primary;
-    if (!repacking.isDue || memory.pressure !== 'none' || memory.allowanceBytes < RECOMPRESSION_BYTES) return;
-    this.deps.change(() => repacking.step(store, (key) => this.recompressValue(key)));
-    if (!repacking.isDue) this.scannedIndex = primary.lastIndex;
-  }
-
-  private recompressValue(key: Uint8Array): void {
-    const { store } = this.deps.primary;
-    const value = recompressed(store, key, (plain) => this.deps.compressValue(key, plain));
-    if (value !== undefined) storeRecompressed(store, key, value);
   }
 
   /** Frees memory with about `budgetBytes` of work. Returns false if nothing can be gained in this partition. */

@@ -50,7 +50,8 @@ export class SlowPath {
   private readonly memoryWaitSinceMs = new WeakMap<PendingRequest, number>();
 
   constructor(deps: PartitionServiceDeps, service: Serving) {
-    const { position, primary, repacking, decisions, rebuilder, scheduler, logger, clock, largestWriteBytes } = deps;
+    const { position, primary, recompression, decisions, rebuilder, scheduler, logger, clock, largestWriteBytes } =
+      deps;
     this.deps = deps;
     this.service = service;
     const locks = (this.locks = new PartitionLocks(deps, this));
@@ -81,12 +82,12 @@ export class SlowPath {
     this.maintenance = new PartitionMaintenance({
       position,
       primary,
-      repacking,
+      recompression,
       rebuilder,
       scheduler,
       logger,
       clock,
-      compressValue: (key, value) => deps.compressValue(key, value),
+      isLocked: (key) => locks.blocks(key, false),
       onMemoryFreed: (movedBytes, evictions) => deps.onMemoryFreed(movedBytes, evictions),
       hasEnded: () => service.hasEnded,
       isDraining: () => service.isDraining,

@@ -14,6 +14,8 @@ export interface Dictionary {
   readonly number: number;
   /** The content that values have in common. It is confidential and must not be logged, returned or displayed. */
   readonly bytes: Uint8Array;
+  /** False for the LZ4 dictionaries from before cluster version 10. */
+  readonly isZstandard: boolean;
 }
 
 export interface Dictionaries {
@@ -23,33 +25,47 @@ export interface Dictionaries {
   readonly open: number;
   /** The next dictionary number, which is larger than every number ever assigned. */
   readonly next: number;
+  /** Lower-numbered dictionaries were trained on flushed data. They are dropped even if no other one is open (I70). */
+  readonly retiredBelow: number;
+  /** The value of the registry entry FLUSH_COUNT for which dictionaries were last retired. */
+  readonly flushCount: number;
 }
 
-export const NO_DICTIONARIES: Dictionaries = { list: [], open: 0, next: 1 };
+/** The registry entry that counts flushes (service/dictionary-retirement.ts). */
+export const FLUSH_COUNT = 'compression:flushes';
+
+export const NO_DICTIONARIES: Dictionaries = { list: [], open: 0, next: 1, retiredBelow: 0, flushCount: 0 };
 
 export type DictionaryCommand =
   /**
    * Makes this the only dictionary that values are compressed with from now on. It has no effect if there are too many
    * dictionaries or `number` is not the next number.
    */
-  | { readonly type: 'open-dictionary'; readonly number: number; readonly bytes: Uint8Array }
+  | ({ readonly type: 'open-dictionary' } & Dictionary)
   /** Values are no longer compressed with this dictionary. */
   | { readonly type: 'close-dictionary'; readonly number: number }
   /** No value is compressed with the dictionary any more. Has no effect if the dictionary is still open. */
-  | { readonly type: 'drop-dictionary'; readonly number: number };
+  | { readonly type: 'drop-dictionary'; readonly number: number }
+  /** Closes and retires all dictionaries, unless that has been done for the flush with this `number`. */
+  | { readonly type: 'retire-dictionaries'; readonly number: number };
 
 export function applyDictionaryCommand(dictionaries: Dictionaries, command: DictionaryCommand): Dictionaries {
   const { list, open, next } = dictionaries;
   const { number } = command;
   switch (command.type) {
-    case 'open-dictionary':
+    case 'open-dictionary': {
       if (number !== next || list.length >= LIMITS.maxDictionaries) return dictionaries;
-      return { list: [...list, { number, bytes: command.bytes }], open: number, next: next + 1 };
+      const { bytes, isZstandard } = command;
+      return { ...dictionaries, list: [...list, { number, bytes, isZstandard }], open: number, next: next + 1 };
+    }
     case 'close-dictionary':
-      return number === open ? { list, open: 0, next } : dictionaries;
+      return number === open ? { ...dictionaries, open: 0 } : dictionaries;
     case 'drop-dictionary':
       if (number === open || !list.some((known) => known.number === number)) return dictionaries;
-      return { list: list.filter((known) => known.number !== number), open, next };
+      return { ...dictionaries, list: list.filter((known) => known.number !== number) };
+    case 'retire-dictionaries':
+      if (number <= dictionaries.flushCount) return dictionaries;
+      return { ...dictionaries, open: 0, retiredBelow: next, flushCount: number };
   }
 }
 

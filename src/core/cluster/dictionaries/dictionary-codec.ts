@@ -3,7 +3,10 @@
  * and sent on the wire, so any change needs a new format number.
  *
  *   command      := ENTRY_KIND.dictionaries format(1 byte) kind(1 byte) number [bytes]
- *   dictionaries := format(1 byte) open next count (number bytes)*        (numbers: varint; bytes: length-prefixed)
+ *   dictionaries := 1(1 byte) open next count (number bytes)*             (numbers: varint; bytes: length-prefixed)
+ *                 | 2(1 byte) open next retiredBelow flushCount count (number bytes isZstandard(1 byte))*
+ *
+ * The second form and the kinds 4 and 5 are written only from cluster version 10 on.
  */
 import { ByteReader, MalformedBytes } from '../../../base/byte-reader.js';
 import { ByteWriter } from '../../../base/byte-writer.js';
@@ -14,11 +17,18 @@ import { readFormat, readList, writeList } from '../field-codec.js';
 import type { Dictionaries, DictionaryCommand } from './dictionaries.js';
 
 const FORMAT = 1;
-const KIND = { 'open-dictionary': 1, 'close-dictionary': 2, 'drop-dictionary': 3 } as const;
+const ZSTANDARD_LIST_FORMAT = 2;
+const KIND = {
+  'open-lz4': 1,
+  'close-dictionary': 2,
+  'drop-dictionary': 3,
+  'open-dictionary': 4,
+  'retire-dictionaries': 5,
+} as const;
 
 export function encodeDictionaryCommand(command: DictionaryCommand): Uint8Array<ArrayBuffer> {
-  const writer = new ByteWriter().uint8(ENTRY_KIND.dictionaries).uint8(FORMAT).uint8(KIND[command.type]);
-  writer.varint(command.number);
+  const kind = KIND[command.type === 'open-dictionary' && !command.isZstandard ? 'open-lz4' : command.type];
+  const writer = new ByteWriter().uint8(ENTRY_KIND.dictionaries).uint8(FORMAT).uint8(kind).varint(command.number);
   if (command.type === 'open-dictionary') writer.lengthAndBytes(command.bytes);
   return writer.finish();
 }
@@ -37,32 +47,55 @@ function readCommand(reader: ByteReader): DictionaryCommand {
   const kind = reader.uint8();
   const number = readNumber(reader);
   switch (kind) {
+    case KIND['open-lz4']:
     case KIND['open-dictionary']:
-      return { type: 'open-dictionary', number, bytes: readDictionary(reader) };
+      return { type: 'open-dictionary', number, bytes: readDictionary(reader), isZstandard: kind !== KIND['open-lz4'] };
     case KIND['close-dictionary']:
       return { type: 'close-dictionary', number };
     case KIND['drop-dictionary']:
       return { type: 'drop-dictionary', number };
+    case KIND['retire-dictionaries']:
+      return { type: 'retire-dictionaries', number };
     default:
       throw new MalformedBytes(`dictionary command of unknown kind ${kind}`);
   }
 }
 
-export function encodeDictionaries({ list, open, next }: Dictionaries): Uint8Array<ArrayBuffer> {
-  const writer = new ByteWriter().uint8(FORMAT).varint(open).varint(next);
-  writeList(writer, list, ({ number, bytes }) => writer.varint(number).lengthAndBytes(bytes));
+export function encodeDictionaries({
+  list,
+  open,
+  next,
+  retiredBelow,
+  flushCount,
+}: Dictionaries): Uint8Array<ArrayBuffer> {
+  const isNewForm = flushCount > 0 || list.some(({ isZstandard }) => isZstandard);
+  const writer = new ByteWriter()
+    .uint8(isNewForm ? ZSTANDARD_LIST_FORMAT : FORMAT)
+    .varint(open)
+    .varint(next);
+  if (isNewForm) writer.varint(retiredBelow).varint(flushCount);
+  writeList(writer, list, ({ number, bytes, isZstandard }) => {
+    writer.varint(number).lengthAndBytes(bytes);
+    if (isNewForm) writer.uint8(Number(isZstandard));
+  });
   return writer.finish();
 }
 
 /** Decodes the dictionaries of a snapshot. Throws MalformedBytes on invalid input. */
 export function decodeDictionaries(bytes: Uint8Array): Dictionaries {
   const reader = new ByteReader(bytes);
-  readFormat(reader, 'list of dictionaries', FORMAT);
+  const isNewForm = reader.peek() === ZSTANDARD_LIST_FORMAT;
+  readFormat(reader, 'list of dictionaries', isNewForm ? ZSTANDARD_LIST_FORMAT : FORMAT);
   const open = reader.varint();
   const next = readNumber(reader);
-  const list = readList(reader, () => ({ number: readNumber(reader), bytes: readDictionary(reader) }));
+  const [retiredBelow, flushCount] = isNewForm ? [reader.varint(), reader.varint()] : [0, 0];
+  const list = readList(reader, () => ({
+    number: readNumber(reader),
+    bytes: readDictionary(reader),
+    isZstandard: isNewForm && reader.uint8() === 1,
+  }));
   reader.end();
-  return { list, open, next };
+  return { list, open, next, retiredBelow, flushCount };
 }
 
 function readNumber(reader: ByteReader): number {

@@ -11,6 +11,7 @@
  */
 import { assert } from '../../../base/assert.js';
 import { concatBytes, EMPTY_BYTES } from '../../../base/bytes.js';
+import type { ValuePart } from '../requests.js';
 import { decodeHeadValue } from '../segments/fragments.js';
 import type { Location } from '../segments/layout.js';
 import type { PartitionStore, RecordSource } from '../segments/partition-store.js';
@@ -49,16 +50,16 @@ export function pieceCountIn({ bytes, keyEnd, valueEnd }: RecordView): number {
 }
 
 /** Returns whether an intact record is a bucket with stubs, or a piece of a bucket, which cannot be parsed alone. */
-export function mayHoldStubs(view: RecordView): boolean {
+export function mayHoldStubs(partition: RecordSource, view: RecordView): boolean {
   const number = view.number | 0;
   if (number === KEY_POINTER || (number >= 0 && number < 2 * OVERFLOW_NUMBERS && number >= LISTED_STEP)) return false;
   if (((number >>> (number < 0 ? 24 : 23)) & 0x7f) > 0) return true;
-  for (const cursor = new FieldCursor(view.value()); cursor.next();) if (cursor.isStub) return true;
+  for (const cursor = new FieldCursor(partition.contents.of(view)); cursor.next();) if (cursor.isStub) return true;
   return false;
 }
 
 /** @param location The record that holds the bytes, or undefined for the head. */
-export type VisitContent = (bytes: Uint8Array, location: Location | undefined) => void;
+export type VisitContent = (part: ValuePart, location: Location | undefined) => void;
 
 /**
  * The fragments of one large value, or the records of one collection. Any lookup of them overwrites `partition.found`.
@@ -96,7 +97,7 @@ export class NumberedRecords {
 
   protected visitFound(location: Location, visit: VisitContent): void {
     assert(location !== 0, 'every fragment of a value is in the index');
-    visit(this.partition.found.value(), location);
+    visit(this.partition.contents.partOf(this.partition.found), location);
   }
 
   all(): readonly number[] {
@@ -147,7 +148,7 @@ export class BucketRecords extends NumberedRecords {
     const own = this.find(numberOf(bucket));
     if (own === 0 || (verifies && !partition.isVerified(own, found.sizeBytes))) return undefined;
     const isListed = this.listed.size > 0 && this.listed.has(bucket);
-    if (pieceCountIn(found) === 0 && !isListed) return found.value();
+    if (pieceCountIn(found) === 0 && !isListed) return partition.contents.of(found);
     const pieces = this.valuesOf(this.recordsOfBucket(bucket).slice(isListed ? 0 : 1), verifies);
     return pieces && concatBytes(pieces);
   }
@@ -159,7 +160,7 @@ export class BucketRecords extends NumberedRecords {
     for (const number of numbers) {
       const location = this.find(number);
       if (location === 0 || (verifies && !partition.isVerified(location))) return undefined;
-      values.push(partition.found.value());
+      values.push(partition.contents.of(partition.found));
     }
     return values;
   }

@@ -8,7 +8,9 @@ import { assert } from '../../../base/assert.js';
 import { copyBytes } from '../../../base/bytes.js';
 import { DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
+import { looksCompressible } from '../../compression/compressibility.js';
 import { type Collection, collectionNumber, EXPIRING_HASH } from '../collection.js';
+import { mayBeCompressed, type StoredForm } from '../compression/record-compression.js';
 import type { MemoryLimiter } from '../reclaim/memory-limiter.js';
 import type { SpaceAllocator } from '../reclaim/space-allocator.js';
 import { HEAD_VALUE_BYTES } from '../segments/fragments.js';
@@ -21,9 +23,11 @@ import {
   RECORD_HASH,
   RECORD_HASH_HEAD,
   recordBytes,
+  type RecordKind,
   RecordRefs,
   RecordView,
 } from '../segments/record.js';
+import type { Head } from '../segments/segment.js';
 import type { Values } from '../segments/values.js';
 import {
   BucketRecords,
@@ -60,6 +64,9 @@ export interface HashStoreDeps {
   /** See `BucketRules`. */
   readonly earliestExpiryMs: () => number;
 }
+
+/** A change that writes more than this is compressed afterwards, in steps, so that it does not delay other requests. */
+const MAX_COMPRESSED_CHANGE_BYTES = 256 * 1024;
 
 /** An overflow record leaves this much for its header, so that sixteen of them fill a segment. */
 const RECORD_HEADER_BYTES = 24;
@@ -109,6 +116,8 @@ export class HashStore {
   private readonly refs = new RecordRefs();
   private readonly superseded = new RecordRefs();
   private changesInRequest = 1;
+  /** When the records of the change that is being written are compressed. */
+  private timing: 'now' | 'later' | 'never' = 'never';
 
   constructor(deps: HashStoreDeps) {
     this.deps = deps;
@@ -169,7 +178,7 @@ export class HashStore {
 
   /** Returns the most that `rename` writes for the collection whose first record is `partition.found`. */
   renamingBytes(from: Uint8Array, to: Uint8Array): number {
-    const { valueBytes } = this.deps.partition.found;
+    const valueBytes = this.deps.partition.found.contentBytes;
     const { records, head } = this.found(from);
     if (records === undefined || head === undefined) return recordBytes(RECORD_HASH, to.length, valueBytes, true);
     const homeBytes = records.home.length;
@@ -184,25 +193,74 @@ export class HashStore {
    * @param bytes The result of `renamingBytes`. There must be space for that many bytes.
    */
   rename(location: Location, key: Uint8Array, version: number, bytes: number): void {
-    const { partition, commands, placement, values } = this.deps;
+    const { partition, commands, values } = this.deps;
     const view = new RecordView();
     partition.readAt(location, view);
     const { kind, expiresAtMs, number } = view;
     const from = view.key().slice();
     const { head, records } = new StoredHash(partition, from, view);
     const root = head?.root?.slice();
-    let value: Uint8Array = view.value().slice();
+    // A compressed value is not copied as it is, because recompression may have passed the new key (I21).
+    let value: Uint8Array = partition.contents.copyOf(view);
+    this.timing = this.timingOf(key, bytes);
     commands.atomically(bytes, () => {
       values.removeFirst(partition.keyTag(from), location, view, 'delete');
       let storedBytes = 0;
       if (head !== undefined && records !== undefined) {
-        storedBytes = head.storedBytes + this.putPiece(records, KEY_POINTER, key);
+        storedBytes = head.storedBytes + this.putRecord(records, KEY_POINTER, { bytes: key, isCompressed: false });
         value = encodeHashHead({ ...head, root, storedBytes, home: records.home });
       }
-      const size = recordBytes(kind, key.length, value.length, expiresAtMs > 0);
-      const to = partition.append(placement.place('write', size), kind, key, value, version, expiresAtMs, number, size);
+      const [to, size] = this.appendFirst(kind, key, value, version, expiresAtMs, number);
       values.replace(key, to, partition.keyTag(key), expiresAtMs > 0 ? size + storedBytes : 0);
     });
+  }
+
+  /** Replaces bucket records by other forms of their values, and returns the new value of the head, which is borrowed. */
+  replaceForms(
+    hash: StoredHash,
+    forms: ReadonlyMap<number, StoredForm>,
+    target: Head,
+  ): { value: Uint8Array; growthBytes: number } {
+    const { head, records } = hash;
+    assert(head !== undefined && records !== undefined, 'only a large collection has buckets');
+    // An append may move the open segment, in which the head may be.
+    const root = head.root?.slice();
+    let growthBytes = 0;
+    for (const [number, form] of forms)
+      growthBytes += this.putRecord(records, number, form, records.find(number), target);
+    return { value: encodeHashHead({ ...head, root, storedBytes: head.storedBytes + growthBytes }), growthBytes };
+  }
+
+  private timingOf(key: Uint8Array, bytes: number): HashStore['timing'] {
+    const { compression } = this.deps.values;
+    if (compression?.isWantedFor(key) !== true) return 'never';
+    return compression.isImmediate && bytes <= MAX_COMPRESSED_CHANGE_BYTES ? 'now' : 'later';
+  }
+
+  /** Returns the form in which the current change stores the value of the record with this tag. */
+  private formOf(tag: number, value: Uint8Array): StoredForm {
+    const { compression } = this.deps.values;
+    if (this.timing === 'later' && looksCompressible(value)) compression?.defer(tag, value.length);
+    const compressed = this.timing === 'now' ? compression?.compress(value) : undefined;
+    return { bytes: compressed ?? value, isCompressed: compressed !== undefined };
+  }
+
+  /** Appends the first record of a collection, and returns its location and size. */
+  private appendFirst(
+    kind: RecordKind,
+    key: Uint8Array,
+    value: Uint8Array,
+    version: number,
+    expiresAtMs: number,
+    number: number,
+  ): readonly [Location, number] {
+    const { partition, placement } = this.deps;
+    const { bytes, isCompressed } = mayBeCompressed(kind, number)
+      ? this.formOf(partition.keyTag(key), value)
+      : { bytes: value, isCompressed: false };
+    const size = recordBytes(kind, key.length, bytes.length, expiresAtMs > 0);
+    const segment = placement.place('write', size);
+    return [partition.append(segment, kind, key, bytes, version, expiresAtMs, number, size, isCompressed), size];
   }
 
   /** Returns whether a draft may be written without `makeSpace`. */
@@ -245,6 +303,7 @@ export class HashStore {
     of: Collection,
   ): void {
     const { commands } = this.deps;
+    this.timing = this.timingOf(key, plan.bytes);
     commands.atomically(plan.bytes, () => {
       const only = plan.isSmall ? plan.buckets[0]?.fields : undefined;
       const expires = draft.sweep !== undefined && (only === undefined || soonestExpiryIn(only) < Infinity);
@@ -336,11 +395,25 @@ export class HashStore {
    * @param old The record to replace, which the last lookup has found.
    */
   private putPiece(records: BucketRecords, number: number, value: Uint8Array, old = records.find(number)): number {
+    if (this.timing === 'never') return this.putRecord(records, number, { bytes: value, isCompressed: false }, old);
+    return this.putRecord(records, number, this.formOf(records.tagOf(number), value), old);
+  }
+
+  /** Works like `putPiece`, for a value in its stored form. */
+  private putRecord(
+    records: BucketRecords,
+    number: number,
+    form: StoredForm,
+    old = records.find(number),
+    target: Head = 'write',
+  ): number {
     const { partition, commands, placement } = this.deps;
+    const { bytes, isCompressed } = form;
     const { home, run } = records;
     const oldBytes = old === 0 ? 0 : partition.found.sizeBytes;
-    const size = recordBytes(RECORD_BUCKET, home.length, value.length, false);
-    const to = partition.append(placement.place('write', size), RECORD_BUCKET, home, value, run, 0, number, size);
+    const size = recordBytes(RECORD_BUCKET, home.length, bytes.length, false);
+    const segment = placement.place(target, size);
+    const to = partition.append(segment, RECORD_BUCKET, home, bytes, run, 0, number, size, isCompressed);
     const tag = records.tagOf(number);
     this.refs.clear();
     if (old !== 0) this.refs.add(tag, old, oldBytes);
@@ -376,12 +449,10 @@ export class HashStore {
     storedBytes: number,
     collection: number,
   ): void {
-    const { partition, placement, values } = this.deps;
+    const { partition, values } = this.deps;
     const expiresAtMs = before?.expiresAtMs ?? 0;
     const tag = partition.keyTag(key);
-    const size = recordBytes(kind, key.length, value.length, expiresAtMs > 0);
-    const segment = placement.place('write', size);
-    const to = partition.append(segment, kind, key, value, version, expiresAtMs, collection, size);
+    const [to, size] = this.appendFirst(kind, key, value, version, expiresAtMs, collection);
     this.refs.clear();
     let oldBytes = 0;
     if (before !== undefined) {

@@ -195,7 +195,7 @@ export class LazyFree {
       view.read(segment.bytes, offset);
       const belongsToRun = view.kind === RECORD_BUCKET && view.version === job.run;
       if (!belongsToRun || !segment.isLive(offset) || pieceCountIn(view) > 0) continue;
-      if (job.records?.hasOverflow !== false && mayHoldStubs(view)) continue;
+      if (job.records?.hasOverflow !== false && mayHoldStubs(store, view)) continue;
       this.refs.add(store.tagOf(view), locationAt(segment.number, offset), view.sizeBytes);
     }
     this.removeListed();

@@ -77,7 +77,7 @@ export class StoredHash implements BucketSource, FieldReader {
       this.sweep = head.sweep;
       return;
     }
-    this.fields = view.value();
+    this.fields = partition.contents.of(view);
     this.valueBytes = this.fields.length;
     if (view.hasExpiringFields) this.sweep = scheduleWith(undefined, soonestExpiryIn(this.fields), 1);
     const largeBytes = largeBytesFor(partition.table.layout, key);

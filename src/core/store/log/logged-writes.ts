@@ -13,6 +13,7 @@
  * an entry of a later term is applied, unfinished uploads are dropped, because none of them can continue. A leader that
  * abandons an upload logs a `drop`.
  */
+import type { Rewrite } from '../compression/record-compression.js';
 import type { Rejection, WriteRequest } from '../requests.js';
 import type { PlannedPiece } from '../staged/pieces.js';
 
@@ -44,16 +45,19 @@ export type LoggedWrite =
   | { readonly type: 'finish'; readonly upload: number; readonly totalBytes: number; readonly write: ValueWrite }
   | { readonly type: 'execute'; readonly upload: number }
   | { readonly type: 'drop'; readonly upload: number }
-  /**
-   * Replaces the stored form of the key's value if it still has that version. Only memory usage changes (recompression.ts).
-   */
+  /** From cluster version 10 on (compression/rewrite.ts). */
+  | ({ readonly type: 'rewrite' } & Rewrite)
+  /** The predecessor of `rewrite`, in the logs of earlier releases. It applies if the string still has that version. */
   | {
       readonly type: 'repack';
       readonly key: Uint8Array;
       readonly version: number;
       readonly value: Uint8Array;
-      readonly isPacked: boolean;
+      readonly isCompressed: boolean;
     };
+
+/** The most that the encoding of a rewrite adds to one form. */
+const FORM_OVERHEAD_BYTES = 12;
 
 /** Returns the bytes of key and value, counted as requestBytes does. */
 export function loggedKeyAndValueBytes(write: Exclude<LoggedWrite, WriteRequest>): number {
@@ -64,6 +68,11 @@ export function loggedKeyAndValueBytes(write: Exclude<LoggedWrite, WriteRequest>
       return write.write.key.length;
     case 'repack':
       return write.key.length + write.value.length;
+    case 'rewrite':
+      return write.records.reduce(
+        (sum, { forms }) => forms.reduce((total, { bytes }) => total + bytes.length + FORM_OVERHEAD_BYTES, sum),
+        write.key.length,
+      );
     case 'stage':
       return write.piece.bytes.length;
     case 'resolve':

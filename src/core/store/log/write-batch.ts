@@ -17,6 +17,7 @@ import { ByteReader, MalformedBytes } from '../../../base/byte-reader.js';
 import { ByteWriter } from '../../../base/byte-writer.js';
 import { fromLatin1, toLatin1 } from '../../../base/bytes.js';
 import { ENTRY_KIND } from '../../../base/entry-kind.js';
+import { decodeRewrite, encodeRewrite } from '../compression/rewrite-codec.js';
 import { decodeWrite, encodeWrite, requiresVersion2 } from '../operations/commands.js';
 import type { EvictionPolicy } from '../reclaim/eviction-policy.js';
 import type { MemoryRules } from '../reclaim/memory-limiter.js';
@@ -40,7 +41,17 @@ const BEFORE_VERSION_2 = 3;
 const OLDEST_FORMAT = 2;
 
 /** The write kinds in addition to those of the commands (commands/). */
-const KIND = { piece: 7, finish: 8, drop: 9, repack: 18, execute: 31, stage: 32, resolve: 33, step: 34 } as const;
+const KIND = {
+  piece: 7,
+  finish: 8,
+  drop: 9,
+  repack: 18,
+  execute: 31,
+  stage: 32,
+  resolve: 33,
+  step: 34,
+  rewrite: 35,
+} as const;
 const POLICY = { noeviction: 0, lru: 1, ttl: 2, 'volatile-lru': 4 } as const;
 /** The policy number of `lru` that keeps large values in use, from cluster version 4 on. */
 const LRU_KEEPS_LARGE = 3;
@@ -132,6 +143,7 @@ function loggedBytes(write: LoggedWrite): number {
     case 'execute':
     case 'drop':
     case 'repack':
+    case 'rewrite':
     case 'stage':
     case 'resolve':
     case 'step':
@@ -148,6 +160,7 @@ function needsFormat4(write: LoggedWrite): boolean {
       return false;
     case 'execute':
     case 'repack':
+    case 'rewrite':
     case 'stage':
     case 'resolve':
     case 'step':
@@ -174,8 +187,10 @@ function encodeLogged(writer: ByteWriter, write: LoggedWrite): void {
       return;
     case 'repack':
       writer.uint8(KIND.repack).lengthAndBytes(write.key).varint(write.version);
-      writer.lengthAndBytes(write.value).uint8(write.isPacked ? 1 : 0);
+      writer.lengthAndBytes(write.value).uint8(write.isCompressed ? 1 : 0);
       return;
+    case 'rewrite':
+      return encodeRewrite(writer.uint8(KIND.rewrite), write);
     case 'stage':
     case 'resolve':
     case 'step':
@@ -211,8 +226,11 @@ function decodeLogged(reader: ByteReader): LoggedWrite {
       reader.uint8();
       const key = reader.lengthAndBytes();
       const version = reader.varint();
-      return { type: 'repack', key, version, value: reader.lengthAndBytes(), isPacked: reader.uint8() === 1 };
+      return { type: 'repack', key, version, value: reader.lengthAndBytes(), isCompressed: reader.uint8() === 1 };
     }
+    case KIND.rewrite:
+      reader.uint8();
+      return { type: 'rewrite', ...decodeRewrite(reader) };
     case KIND.stage:
     case KIND.resolve:
     case KIND.step: {

@@ -115,9 +115,9 @@ export interface ValueKeys {
   findString(key: Uint8Array): CurrentValue | undefined;
   /**
    * Stores a value and returns its version.
-   * @param isPacked Whether the value is already compressed, as in a set request.
+   * @param isCompressed Whether the value is already compressed, as in a set request.
    */
-  put(key: Uint8Array, value: Uint8Array, expiresAtMs: number, isPacked?: boolean): number;
+  put(key: Uint8Array, value: Uint8Array, expiresAtMs: number, isCompressed?: boolean): number;
   /** Writes a part of a string without rewriting the rest. Returns undefined, without effect, if it cannot. */
   tryPatch(request: RequestOf<'append' | 'overwrite'>): WriteReply | undefined;
   /** Like `put`, for a value that has been written in fragments. */

@@ -65,7 +65,8 @@ export const get = {
       const message = `the collection has ${entry.valueBytes} bytes, and at most ${LIMITS.maxValueBytes} can be read in one request`;
       return rejected('VALUE_TOO_LARGE', `${message}: read it in parts, with HSCAN or LRANGE`);
     }
-    if (hash?.type === 'all' && ifLarge === 'describe' && entry.valueBytes > LIMITS.largeValueBytes)
+    const takesMemory = hash === undefined ? entry.mayHaveCompressedPages : hash.type === 'all';
+    if (takesMemory && ifLarge === 'describe' && entry.valueBytes > LIMITS.largeValueBytes)
       return { type: 'inspect', found: true, version, valueBytes: entry.valueBytes, ttlMs: null, expiresAtMs: null };
     if (isNoTouch !== true) keys.onHit();
     const wallMs = keys.segments.clockAt(nowMs) - keys.clockOffsetMs;

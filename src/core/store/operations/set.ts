@@ -1,4 +1,4 @@
-import { compressedLength } from '../../compression/value-compressor.js';
+import { uncompressedLength } from '../../compression/value-compressor.js';
 import { checkKey, checkValueBytes } from '../request-checks.js';
 import type { FragmentRun } from '../segments/values.js';
 import type { ValueWriteCommand } from './command.js';
@@ -24,11 +24,11 @@ export const set = {
     checkCondition(condition);
     checkLifetime(lifetime);
   },
-  requiresVersion2: ({ lifetime, isPacked }) => lifetime.type === 'until' || isPacked === true,
-  writtenBytes: ({ value, isPacked }) => (isPacked === true ? compressedLength(value, 0) : value.length),
+  requiresVersion2: ({ lifetime, isCompressed }) => lifetime.type === 'until' || isCompressed === true,
+  writtenBytes: ({ value, isCompressed }) => (isCompressed === true ? uncompressedLength(value, 0) : value.length),
   replyBytes: ({ returnOld }, before) => (returnOld ? before : 0),
   /** @param run The value, if it has been written in fragments. */
-  decide(keys, { key, value, isPacked, condition, lifetime, returnOld }, run?: FragmentRun) {
+  decide(keys, { key, value, isCompressed, condition, lifetime, returnOld }, run?: FragmentRun) {
     const needsBefore = returnOld || condition.type !== 'always' || lifetime.type === 'keep';
     const before = returnOld ? keys.findString(key) : needsBefore ? keys.find(key) : undefined;
     const old = returnOld && before !== undefined ? keys.segments.entry.copyOfValue() : null;
@@ -40,12 +40,12 @@ export const set = {
       keys.segments.delete(key, timeMs);
       return { type: 'set', applied: true, version: 0, old };
     }
-    const version = run === undefined ? keys.put(key, value, expiresAtMs, isPacked) : keys.putRun(run, expiresAtMs);
+    const version = run === undefined ? keys.put(key, value, expiresAtMs, isCompressed) : keys.putRun(run, expiresAtMs);
     return { type: 'set', applied: true, version, old };
   },
-  encode(writer, { key, value, isPacked, returnOld, lifetime, condition }) {
+  encode(writer, { key, value, isCompressed, returnOld, lifetime, condition }) {
     writer
-      .uint8(isPacked === true ? KIND.packed : KIND.set)
+      .uint8(isCompressed === true ? KIND.packed : KIND.set)
       .lengthAndBytes(key)
       .lengthAndBytes(value)
       .uint8(returnOld ? 1 : 0);
@@ -59,6 +59,6 @@ export const set = {
     const lifetime = decodeLifetime(reader);
     const condition = decodeCondition(reader);
     const set = { type: 'set', key, value, returnOld, lifetime, condition } as const;
-    return kind === KIND.packed ? { ...set, isPacked: true } : set;
+    return kind === KIND.packed ? { ...set, isCompressed: true } : set;
   },
 } satisfies ValueWriteCommand<'set'>;

@@ -119,6 +119,16 @@ export class Extents {
     return spans;
   }
 
+  /** Returns the range of a fragment that is longer than a page, or undefined for any other number. */
+  undividedSpan(number: number): Span | undefined {
+    let offset = 0;
+    for (const { first, bytes, isPaged } of this.list) {
+      if (first === number && !isPaged) return bytes > pageBytesOf(this.layout) ? { number, offset, bytes } : undefined;
+      offset += bytes;
+    }
+    return undefined;
+  }
+
   /** Divides a fragment that is longer than a page into pages. The first one keeps its number. */
   split({ number, bytes }: Span): void {
     const { list } = this;
@@ -172,7 +182,8 @@ export function visitRange(
     const location = records.find(number);
     assert(location !== 0, 'every fragment of a value is in the index');
     const [start, stop] = [Math.max(0, from - offset), Math.min(bytes, end - offset)];
-    const stored = partition.found.value().subarray(start, stop);
+    const { found, contents } = partition;
+    const stored = start === 0 && stop === bytes ? contents.partOf(found) : contents.of(found).subarray(start, stop);
     if (stored.length > 0) visit(stored, location);
     if (stored.length < stop - start) visit(ZEROS.subarray(0, stop - start - stored.length), undefined);
   }

@@ -9,6 +9,8 @@
  */
 import { assert } from '../../../base/assert.js';
 import { EMPTY_BYTES } from '../../../base/bytes.js';
+import { ValueCompressor } from '../../compression/value-compressor.js';
+import { RecordContents } from '../compression/record-contents.js';
 import { sweepDueMs } from '../collections/hash-head.js';
 import { FIRST_TAG, HashIndex, IndexCursor } from '../index/hash-index.js';
 import type { KeyHash } from '../index/key-hash.js';
@@ -44,7 +46,7 @@ export interface TransferStart {
 export interface RecordSource extends Readonly<
   Pick<
     PartitionStore,
-    'hash' | 'index' | 'found' | 'unsettled' | 'keyTag' | 'findFragment' | 'isVerified' | 'isReadable'
+    'hash' | 'index' | 'found' | 'contents' | 'unsettled' | 'keyTag' | 'findFragment' | 'isVerified' | 'isReadable'
   >
 > {
   readonly table: Pick<SegmentTable, 'layout'>;
@@ -63,6 +65,8 @@ export class PartitionStore implements LocationCommands {
   nothingDueBeforeMs = 0;
   /** The record that the last lookup found. It is valid until the next lookup or change. */
   readonly found = new RecordView();
+  /** Decompresses records. The SegmentStore that decides for this store provides it, since replicas never read values. */
+  contents = new RecordContents(new ValueCompressor());
   /** After a failed lookup, the location of a non-local record with the same tag, or 0 if there is none. */
   unsettled: Location = 0;
   /**
@@ -79,6 +83,8 @@ export class PartitionStore implements LocationCommands {
   verifiesBytes = false;
   /** Called when a segment has failed verification and its bytes have been dropped. */
   onDamaged: (number: number) => void = () => undefined;
+  /** Called when a fragment or bucket of the value with this version is found not to exist. */
+  onFragmentMissing: (version: number) => void = () => undefined;
   private readonly scratch = new RecordView();
   private lastKey: Uint8Array = EMPTY_BYTES;
   private lastTag = 0;
@@ -131,6 +137,7 @@ export class PartitionStore implements LocationCommands {
       if (!this.tryReadAt(location, found)) this.unsettled = location;
       else if (found.isPartOf(key, version, number)) return location;
     }
+    if (this.unsettled === 0) this.onFragmentMissing(version);
     return 0;
   }
 
@@ -185,10 +192,11 @@ export class PartitionStore implements LocationCommands {
     expiresAtMs: number,
     fragment: number,
     sizeBytes: number,
+    isCompressed = false,
   ): Location {
     const segment = this.table.get(segmentNumber);
     const at = this.table.grow(segment, sizeBytes);
-    const written = writeRecord(segment.bytes, at, kind, key, value, version, expiresAtMs, fragment);
+    const written = writeRecord(segment.bytes, at, kind, key, value, version, expiresAtMs, fragment, isCompressed);
     assert(written === sizeBytes, 'a record takes the size that was planned');
     return locationAt(segmentNumber, at);
   }

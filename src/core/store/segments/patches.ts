@@ -10,7 +10,7 @@ import type { KvRequest } from '../requests.js';
 import { Extents, pageBytesAt, pageBytesOf } from './extents.js';
 import { decodeHeadValue, hasExtents } from './fragments.js';
 import type { SegmentLayout } from './layout.js';
-import { RECORD_FRAGMENT, RECORD_HEAD, recordBytes, RecordRefs } from './record.js';
+import { RECORD_FRAGMENT, RECORD_HEAD, recordBytes, RecordRefs, type RecordView } from './record.js';
 import type { SegmentStore } from './segment-store.js';
 
 export interface Patch {
@@ -29,6 +29,12 @@ export function longestPatchedKey(layout: SegmentLayout): number {
   return pageBytesOf(layout) / 4;
 }
 
+/** Returns whether the fragments under a head may be divided into pages, which the head must then list. */
+export function mayHavePages(layout: SegmentLayout, head: RecordView): boolean {
+  if (head.keyEnd - head.keyStart > longestPatchedKey(layout)) return false;
+  return hasExtents(head) || decodeHeadValue(head).count * HEAD_BYTES_PER_FRAGMENT <= layout.largestBytes / 4;
+}
+
 /** Returns whether an overwrite is executed as a patch. It looks up the key. */
 function isPatch(store: SegmentStore, { key, offset, value }: Patch): boolean {
   const { found, table } = store.partition;
@@ -37,7 +43,7 @@ function isPatch(store: SegmentStore, { key, offset, value }: Patch): boolean {
     return false;
   if (store.lookUp(key, store.clockMs) !== 'hit') return offset > table.layout.fragmentAboveBytes;
   if (found.kind !== RECORD_HEAD) return !store.entry.isHash && offset + value.length > table.layout.fragmentAboveBytes;
-  return hasExtents(found) || decodeHeadValue(found).count * HEAD_BYTES_PER_FRAGMENT <= table.layout.largestBytes / 4;
+  return mayHavePages(table.layout, found);
 }
 
 /** Returns the patch as which a request is executed, or undefined if it is not one. It looks up the key. */
@@ -57,8 +63,12 @@ interface PatchPlan {
   readonly run: number | undefined;
   readonly expiresAtMs: number;
   readonly extents: Extents;
+  /** The number of fragments before the patch. */
+  readonly oldCount: number;
   /** The new content of pages, by number. */
   readonly pages: ReadonlyMap<number, Uint8Array>;
+  /** The pages whose last byte the patch writes. Others are likely to change again, and are not compressed. */
+  readonly completed: ReadonlySet<number>;
   /** The size of the records that are superseded. */
   readonly replacedBytes: number;
 }
@@ -131,11 +141,14 @@ function planPatch(store: SegmentStore, { key, offset: requestedOffset, value, i
     assert(location !== 0, 'every fragment of a value is in the index');
     replacedBytes += found.sizeBytes;
     if (span.bytes > pageBytesAt(table.layout, span.offset)) extents.split(span);
-    copyIn(span.offset, found.value());
+    copyIn(span.offset, partition.contents.of(found));
   }
   copyIn(offset, value);
   for (let number = oldCount; number < extents.count; number++) if (!pages.has(number)) pages.set(number, EMPTY_BYTES);
-  return { baseVersion, run, expiresAtMs, extents, pages, replacedBytes };
+  const completed = new Set<number>();
+  for (const span of extents.spans(offset, end))
+    if (span.offset + pageBytesAt(table.layout, span.offset) <= end) completed.add(span.number);
+  return { baseVersion, run, expiresAtMs, extents, oldCount, pages, completed, replacedBytes };
 }
 
 function write(store: SegmentStore, key: Uint8Array, plan: PatchPlan, version: number, bytes: number): void {
@@ -145,12 +158,14 @@ function write(store: SegmentStore, key: Uint8Array, plan: PatchPlan, version: n
   const superseded = new RecordRefs();
   for (const [number, page] of plan.pages) {
     const pageTag = partition.hash.fragmentTag(tag, run, number);
-    const old = partition.findFragment(key, tag, run, number);
+    const old = number < plan.oldCount ? partition.findFragment(key, tag, run, number) : 0;
     if (old !== 0) superseded.add(pageTag, old, partition.found.sizeBytes);
     const size = recordBytes(RECORD_FRAGMENT, key.length, page.length, false);
     const to = partition.append(placement.place('write', size), RECORD_FRAGMENT, key, page, run, 0, number, size);
     store.commands.put(to, pageTag, superseded);
     superseded.clear();
+    if (plan.completed.has(number) && values.compression?.isWantedFor(key) === true)
+      values.compression.defer(pageTag, page.length);
   }
   const head = plan.extents.encode(run);
   const expires = expiresAtMs > 0;

@@ -3,25 +3,25 @@
  *
  *   flags 1 | key length varint | value length varint | version 6 | [expiry 6] | [fragment number 4] | key | value | zeros
  *
- * In the first record of a collection, the highest three bits of the flags give its kind (collection.ts). Integers are
+ * In the first record of a collection, the highest three bits of the flags give its kind (collection.ts). One flag
+ * marks a value that is compressed (compression/value-compressor.ts), which that of a head never is. Integers are
  * little-endian. Without an expiry, the header takes at most 12 bytes for keys below 16 KiB and values below 2 MiB. A
  * record takes a multiple of 4 bytes, and at least 16. Flags are never 0, so the zeros after the last record read as
  * the end. Records are never changed in place, because sealed segments are checksummed and erasure-coded.
  */
 import { assert } from '../../../base/assert.js';
 import { EMPTY_BYTES } from '../../../base/bytes.js';
+import { uncompressedLength } from '../../compression/value-compressor.js';
 import { EXPIRING_HASH } from '../collection.js';
 import { SPAN_BYTES, UNIT_BYTES } from './layout.js';
 
 /**
  * The record kinds for strings. `value` holds a key and its value, `head` a key and the description of its fragments,
- * and `fragment` one piece of a large value. `packed` holds a key and its value as compressed by
- * compression/value-compressor.ts.
+ * and `fragment` one piece of a large value.
  */
 export const RECORD_VALUE = 1;
 export const RECORD_HEAD = 2;
 export const RECORD_FRAGMENT = 3;
-export const RECORD_PACKED = 9;
 /**
  * The record kinds for hashes (hashes/). `hash` holds a key and all its fields, `hash head` a key and the description
  * of its buckets, and `bucket` some of the fields or a piece of them. A lazy-free record holds the contents of a
@@ -32,17 +32,18 @@ export const RECORD_HASH_HEAD = 18;
 export const RECORD_BUCKET = 19;
 export const RECORD_LAZY_FREE = 27;
 /** The kinds that the first record of a key can have. */
-export type KeyRecordKind =
-  | typeof RECORD_VALUE
-  | typeof RECORD_HEAD
-  | typeof RECORD_PACKED
-  | typeof RECORD_HASH
-  | typeof RECORD_HASH_HEAD;
+export type KeyRecordKind = typeof RECORD_VALUE | typeof RECORD_HEAD | typeof RECORD_HASH | typeof RECORD_HASH_HEAD;
 export type RecordKind = KeyRecordKind | typeof RECORD_FRAGMENT | typeof RECORD_BUCKET | typeof RECORD_LAZY_FREE;
 
 const KIND_MASK = 27;
 const HAS_EXPIRY = 4;
 const COLLECTION_SHIFT = 5;
+/**
+ * The flags for a compressed value in the first record of a key, and in a numbered record. Before cluster version 10,
+ * only `value` records are compressed.
+ */
+const KEY_COMPRESSED = 8;
+const NUMBERED_COMPRESSED = 32;
 const TWO_16 = 2 ** 16;
 const TWO_32 = 2 ** 32;
 /** The maximum version or time. Both have 48 bits, which is 89 centuries of milliseconds. */
@@ -100,13 +101,15 @@ export function writeRecord(
   version: number,
   expiresAtMs: number,
   number: number,
+  isCompressed = false,
 ): number {
   const keyBytes = key.length;
   const valueBytes = value.length;
   const expires = expiresAtMs > 0;
   const size = recordBytes(kind, keyBytes, valueBytes, expires);
   assert(at + size <= target.length, 'a record fits its segment');
-  target[at] = kind | (expires ? HAS_EXPIRY : 0) | (isNumbered(kind) ? 0 : number << COLLECTION_SHIFT);
+  const compressed = !isCompressed ? 0 : isNumbered(kind) ? NUMBERED_COMPRESSED : KEY_COMPRESSED;
+  target[at] = kind | compressed | (expires ? HAS_EXPIRY : 0) | (isNumbered(kind) ? 0 : number << COLLECTION_SHIFT);
   let cursor = writeVarint(target, at + 1, keyBytes);
   cursor = writeVarint(target, cursor, valueBytes);
   cursor = write48(target, cursor, version);
@@ -141,9 +144,16 @@ export class RecordView {
   expiresAtMs = 0;
   /** The number of a fragment or bucket, the collection kind in the first record of a collection, and otherwise 0. */
   number = 0;
+  isCompressed = false;
 
+  /** The length of the value as it is stored. */
   get valueBytes(): number {
     return this.valueEnd - this.keyEnd;
+  }
+
+  /** The uncompressed length of the value. */
+  get contentBytes(): number {
+    return this.isCompressed ? uncompressedLength(this.bytes, this.keyEnd) : this.valueBytes;
   }
 
   /** Whether this is the first record of a hash that may have expiring fields (collections/field-expiry.ts). */
@@ -155,7 +165,8 @@ export class RecordView {
   read(bytes: Uint8Array, at: number): void {
     this.bytes = bytes;
     const flags = bytes[at] ?? 0;
-    const kind = (flags & KIND_MASK) as RecordKind;
+    this.isCompressed = (flags & 11) === (KEY_COMPRESSED | RECORD_VALUE);
+    const kind = (flags & (this.isCompressed ? KIND_MASK - KEY_COMPRESSED : KIND_MASK)) as RecordKind;
     this.kind = kind;
     let cursor = at + 1;
     let byte = bytes[cursor++] ?? 0;
@@ -179,6 +190,7 @@ export class RecordView {
     }
     this.number = flags >>> COLLECTION_SHIFT;
     if (isNumbered(kind)) {
+      this.isCompressed = (flags & NUMBERED_COMPRESSED) !== 0;
       this.number =
         (bytes[cursor] ?? 0) |
         ((bytes[cursor + 1] ?? 0) << 8) |
@@ -220,7 +232,7 @@ export class RecordView {
     return this.bytes.subarray(this.keyStart, this.keyEnd);
   }
 
-  /** Returns the value, which is borrowed until the next change to the store. */
+  /** Returns the value as it is stored, which is borrowed until the next change to the store. */
   value(): Uint8Array {
     return this.bytes.subarray(this.keyEnd, this.valueEnd);
   }

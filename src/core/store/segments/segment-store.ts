@@ -12,6 +12,7 @@ import { DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import { ValueCompressor } from '../../compression/value-compressor.js';
 import { HashStore } from '../collections/hash-store.js';
+import { RecordContents } from '../compression/record-contents.js';
 import { NONE_MARKED } from '../databases.js';
 import { earliestExpiry, type ExpiryPause } from '../log/expiry-pause.js';
 import { Cleaner } from '../reclaim/cleaner.js';
@@ -31,7 +32,6 @@ import {
   type KeyRecordKind,
   MAX_48_BITS,
   RECORD_HEAD,
-  RECORD_PACKED,
   RECORD_VALUE,
   recordBytes,
   RecordRefs,
@@ -128,7 +128,8 @@ export class SegmentStore {
       evictor: this.evictor,
       allocator: this.allocator,
     });
-    this.entry = new StoredEntry(this.partition, this.values, options.packer ?? new ValueCompressor());
+    partition.contents = new RecordContents(options.compressor ?? new ValueCompressor());
+    this.entry = new StoredEntry(this.partition, this.values);
     this.adopt(options.state);
   }
 
@@ -175,8 +176,7 @@ export class SegmentStore {
     entry.tag = tag;
     // Another key may have the same tag, or this key may be corrupt.
     if (location === 0) return partition.index.first(tag) === 0 ? 'miss' : 'unsure';
-    const { kind } = partition.found;
-    if ((kind !== RECORD_VALUE && kind !== RECORD_PACKED) || !partition.isReadable(location)) return 'unsure';
+    if (partition.found.kind !== RECORD_VALUE || !partition.isReadable(location)) return 'unsure';
     entry.location = location;
     return 'hit';
   }
@@ -184,7 +184,7 @@ export class SegmentStore {
   /**
    * Sets the value of `key`. It copies both, and neither may be a view into this store. `version` and `expiresAtMs` are
    * in 0..2^48-1, and an expiry of 0 means never. Returns false and changes nothing if `condition` does not hold.
-   * @param isPacked Whether the value has been compressed by compression/value-compressor.ts.
+   * @param isCompressed Whether the value has been compressed by compression/value-compressor.ts.
    * @throws DcacheError KEY_TOO_LARGE, VALUE_TOO_LARGE or STORE_FULL.
    */
   set(
@@ -194,7 +194,7 @@ export class SegmentStore {
     nowMs: number,
     expiresAtMs = 0,
     condition?: Condition,
-    isPacked = false,
+    isCompressed = false,
   ): boolean {
     this.checkSizes(key, value.length);
     assert(version >= 0 && version <= MAX_48_BITS && expiresAtMs <= MAX_48_BITS, 'versions and times have 48 bits');
@@ -207,8 +207,8 @@ export class SegmentStore {
     }
     const expires = expiresAtMs > 0;
     const isLarge = value.length > partition.table.layout.fragmentAboveBytes;
-    assert(!isLarge || !isPacked, 'a packed value fits a record');
-    const kind = isLarge ? RECORD_HEAD : isPacked ? RECORD_PACKED : RECORD_VALUE;
+    assert(!isLarge || !isCompressed, 'a compressed value fits a record');
+    const kind = isLarge ? RECORD_HEAD : RECORD_VALUE;
     const size = recordBytes(kind, key.length, isLarge ? HEAD_VALUE_BYTES : value.length, expires);
     const totalBytes = isLarge ? this.largeBytes(key, value.length) : size;
     this.allocator.admit(totalBytes, tag, key, this.clock);
@@ -222,9 +222,10 @@ export class SegmentStore {
         throw error;
       }
       this.putRecord(kind, key, this.values.headOf(run), version, expiresAtMs, tag, size, size + run.fragmentBytes);
+      this.values.deferFragments(run);
     } else {
       this.allocator.makeSpace(size);
-      this.putRecord(kind, key, value, version, expiresAtMs, tag, size, size);
+      this.putRecord(kind, key, value, version, expiresAtMs, tag, size, size, isCompressed);
     }
     this.maintain(totalBytes);
     return true;
@@ -247,18 +248,18 @@ export class SegmentStore {
   }
 
   /** Like `set` at the store's time. It must follow `canSetFast`, whose lookup it reuses. */
-  setFast(key: Uint8Array, value: Uint8Array, version: number, expiresAtMs: number, isPacked: boolean): void {
+  setFast(key: Uint8Array, value: Uint8Array, version: number, expiresAtMs: number, isCompressed: boolean): void {
     const { partition, refs } = this;
     const { tag, location } = this.entry;
-    const kind = isPacked ? RECORD_PACKED : RECORD_VALUE;
-    const size = recordBytes(kind, key.length, value.length, expiresAtMs > 0);
+    const size = recordBytes(RECORD_VALUE, key.length, value.length, expiresAtMs > 0);
     let expiringBytes = expiresAtMs > 0 ? size : 0;
     refs.clear();
     if (location !== 0) {
       refs.add(tag, location, partition.found.sizeBytes);
       if (partition.found.expiresAtMs > 0) expiringBytes -= partition.found.sizeBytes;
     }
-    const to = partition.append(this.placement.headOf('write'), kind, key, value, version, expiresAtMs, 0, size);
+    const segment = this.placement.headOf('write');
+    const to = partition.append(segment, RECORD_VALUE, key, value, version, expiresAtMs, 0, size, isCompressed);
     this.values.put(key, to, tag, refs, expiringBytes);
     this.maintain(size);
   }
@@ -306,6 +307,7 @@ export class SegmentStore {
     const size = recordBytes(RECORD_HEAD, key.length, HEAD_VALUE_BYTES, expiresAtMs > 0);
     this.allocator.makeSpace(size);
     this.putRecord(RECORD_HEAD, key, this.values.headOf(run), version, expiresAtMs, tag, size, size + fragmentBytes);
+    this.values.deferFragments(run);
     this.maintain(size);
   }
 
@@ -353,7 +355,7 @@ export class SegmentStore {
     }
     // Reclaiming memory may free the segment that holds the value.
     const content = partition.found.value().slice();
-    const { kind, number } = partition.found;
+    const { kind, number, isCompressed } = partition.found;
     assert(isKeyRecord(kind), 'a key was found by its first record');
     const size = recordBytes(kind, key.length, content.length, expiresAtMs > 0);
     this.allocator.makeSpace(size);
@@ -366,7 +368,7 @@ export class SegmentStore {
     this.refs.add(tag, old, oldSize);
     const expiringBytes = (expiresAtMs > 0 ? valueBytes - oldSize + size : 0) - (oldExpires ? valueBytes : 0);
     const segment = this.placement.place('write', size);
-    const to = partition.append(segment, kind, key, content, version, expiresAtMs, number, size);
+    const to = partition.append(segment, kind, key, content, version, expiresAtMs, number, size, isCompressed);
     this.values.put(key, to, tag, this.refs, expiringBytes);
     this.maintain(size);
     return true;
@@ -558,9 +560,10 @@ export class SegmentStore {
     tag: number,
     size: number,
     totalBytes: number,
+    isCompressed = false,
   ): void {
     const segment = this.placement.place('write', size);
-    const to = this.partition.append(segment, kind, key, content, version, expiresAtMs, 0, size);
+    const to = this.partition.append(segment, kind, key, content, version, expiresAtMs, 0, size, isCompressed);
     this.values.replace(key, to, tag, expiresAtMs > 0 ? totalBytes : 0, this.clock);
   }
 

@@ -41,14 +41,6 @@ export interface StoreCounters {
   readonly marked: MarkedCounts;
 }
 
-/** The new stored form of a value that was stored in another form. */
-export interface RecompressedValue {
-  readonly version: number;
-  readonly value: Uint8Array;
-  /** Whether the value has been compressed by compression/value-compressor.ts. */
-  readonly isPacked: boolean;
-}
-
 export interface SegmentStoreOptions {
   readonly hash: KeyHash;
   /** The pool that the stores of a node share. The default is a private pool. */
@@ -66,7 +58,7 @@ export interface SegmentStoreOptions {
   /** Whether cleaning is finished once writes pause (`Cleaner.stepInOne`), so that it may do less until then. */
   readonly cleansWhenIdle?: boolean;
   /** The compressor, which knows the dictionaries. By default no value is compressed. */
-  readonly packer?: ValueCompressor;
+  readonly compressor?: ValueCompressor;
   readonly maxKeyBytes?: number;
   readonly maxValueBytes?: number;
   /** Intercepts the commands between the decisions and the store that executes them, to observe or log them. */

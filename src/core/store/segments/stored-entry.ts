@@ -4,16 +4,15 @@
  */
 import type { ByteSlab } from '../../../base/bytes.js';
 import { LIMITS } from '../../../base/limits.js';
-import type { ValueCompressor } from '../../compression/value-compressor.js';
 import { type Collection, collectionOf } from '../collection.js';
 import { tooLongToRead } from '../request-checks.js';
-import type { PinnedValue } from '../requests.js';
+import { bytesOf, type PinnedValue, type ValuePart } from '../requests.js';
 import { visitRange } from './extents.js';
 import { hasExtents } from './fragments.js';
 import { offsetOf, segmentOf } from './layout.js';
 import type { PartitionStore } from './partition-store.js';
 import type { RecordView } from './record.js';
-import { isHead, RECORD_HASH, RECORD_HASH_HEAD, RECORD_PACKED, RECORD_VALUE } from './record.js';
+import { isHead, RECORD_HASH, RECORD_HASH_HEAD } from './record.js';
 import type { Values } from './values.js';
 
 export class StoredEntry {
@@ -24,12 +23,10 @@ export class StoredEntry {
   prepared: Uint8Array | undefined;
   private readonly store: PartitionStore;
   private readonly values: Values;
-  private readonly packer: ValueCompressor;
 
-  constructor(store: PartitionStore, values: Values, packer: ValueCompressor) {
+  constructor(store: PartitionStore, values: Values) {
     this.store = store;
     this.values = values;
-    this.packer = packer;
   }
 
   private get record(): RecordView {
@@ -76,20 +73,23 @@ export class StoredEntry {
     return hasExtents(this.record) && this.valueBytes > LIMITS.maxValueBytes;
   }
 
+  /** Whether the value is a string with pages, in a cluster that has dictionaries. */
+  get mayHaveCompressedPages(): boolean {
+    return hasExtents(this.record) && this.store.contents.hasDictionaries;
+  }
+
   /** The value bytes in the first record, which are all the stored bytes unless the value is large. */
   get storedBytes(): number {
     return this.record.valueBytes;
   }
 
   /**
-   * Returns the value. An uncompressed single-record value is a view into the store, borrowed until the next lookup or
-   * change. A large or compressed value is assembled in new memory, which the caller owns.
+   * Returns the value. A single-record value is borrowed until the next lookup or change. A large value is assembled in new memory, which the caller owns.
    * @throws DcacheError VALUE_TOO_LARGE for a long string.
    */
   value(): Uint8Array {
     const { record } = this;
-    if (record.kind === RECORD_VALUE || record.kind === RECORD_HASH) return record.value();
-    if (record.kind === RECORD_PACKED) return this.packer.decompress(record.bytes, record.keyEnd, record.valueEnd);
+    if (!isHead(record.kind)) return this.store.contents.of(record);
     if (this.isLongString) throw tooLongToRead(this.valueBytes);
     const joined = new Uint8Array(this.valueBytes);
     this.copyValue(joined, 0);
@@ -101,12 +101,7 @@ export class StoredEntry {
     const { prepared } = this;
     this.prepared = undefined;
     if (prepared !== undefined) return prepared;
-    const value = this.value();
-    if (this.record.kind !== RECORD_VALUE && this.record.kind !== RECORD_HASH) return value;
-    if (slab === undefined) return new Uint8Array(value);
-    const copy = slab.take(value.length);
-    copy.set(value);
-    return copy;
+    return isHead(this.record.kind) ? this.value() : this.store.contents.copyOf(this.record, slab);
   }
 
   /**
@@ -121,10 +116,10 @@ export class StoredEntry {
   ): Uint8Array {
     const isPatched = hasExtents(this.record);
     let at = isPatched ? from : 0;
-    const take = (bytes: Uint8Array): void => {
-      if (at < end && at + bytes.length > from)
-        target.set(bytes.subarray(Math.max(0, from - at), end - at), Math.max(0, at - from));
-      at += bytes.length;
+    const take = (part: ValuePart): void => {
+      if (at < end && at + part.length > from)
+        target.set(bytesOf(part).subarray(Math.max(0, from - at), end - at), Math.max(0, at - from));
+      at += part.length;
     };
     if (isPatched) visitRange(this.store, this.record, from, end, take);
     else if (!isHead(this.record.kind)) take(this.value());
@@ -143,18 +138,14 @@ export class StoredEntry {
 
   /** Returns the value's bytes without a copy, pinned until the caller releases them. */
   pin(): PinnedValue {
-    if (this.record.kind === RECORD_PACKED) {
-      const value = this.value();
-      return { parts: [value], bytes: value.length, release: () => undefined };
-    }
-    const parts: Uint8Array[] = [];
+    const parts: ValuePart[] = [];
     const segments = new Set<number>();
-    const keep = (bytes: Uint8Array, location = this.location): void => {
-      parts.push(bytes);
+    const keep = (part: ValuePart, location = this.location): void => {
+      parts.push(part);
       segments.add(segmentOf(location));
     };
     if (isHead(this.record.kind)) this.values.eachFragment(this.record, keep);
-    else keep(this.record.value());
+    else keep(this.store.contents.partOf(this.record));
     const unpins = Array.from(segments, (number) => this.store.table.get(number).pin());
     this.reread();
     const { valueBytes: bytes } = this;

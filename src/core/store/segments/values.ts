@@ -4,11 +4,12 @@
  * remove.
  */
 import { assert } from '../../../base/assert.js';
-import { compressedLength } from '../../compression/value-compressor.js';
 import { recordsUnder, type VisitContent } from '../collections/bucket-records.js';
 import { decodeHashHead } from '../collections/hash-head.js';
 import { LazyFree } from '../collections/lazy-free.js';
 import { adjustCounts, MARK_BYTE, type MarkedCounts, NONE_MARKED } from '../databases.js';
+import type { RecordCompression } from '../compression/record-compression.js';
+import { bytesOf } from '../requests.js';
 import type { MemoryLimiter } from '../reclaim/memory-limiter.js';
 import type { KeyEventBuffer } from '../watch/key-event-buffer.js';
 import { visitRange } from './extents.js';
@@ -25,7 +26,6 @@ import {
   RECORD_FRAGMENT,
   RECORD_HASH_HEAD,
   RECORD_HEAD,
-  RECORD_PACKED,
   recordBytes,
   RecordRefs,
   RecordView,
@@ -63,6 +63,8 @@ export interface FragmentRun {
 export class Values {
   /** The buffer that is notified of each key that changes or is removed. It is not part of the state. */
   keyEvents: KeyEventBuffer | undefined;
+  /** Set while this node compresses the store's records, as its primary or leader. It is not part of the state. */
+  compression: RecordCompression | undefined;
   readonly lazyFree: LazyFree;
   private readonly limiter: MemoryLimiter;
   private readonly head = new RecordView();
@@ -72,7 +74,8 @@ export class Values {
   private readonly refs = new RecordRefs();
   /**
    * The fragment versions of patched strings that are known to have all their pages, which are too many to check at each
-   * lookup. It is cleared whenever a fragment is removed without its head, and is not part of the state.
+   * lookup. It is cleared whenever a fragment is removed without its head, and is not part of the state. A page that is
+   * not local is presumed to exist if its tag does, until a lookup shows otherwise.
    */
   private readonly completeRuns = new Set<number>();
   private expiringBytesTotal = 0;
@@ -89,6 +92,7 @@ export class Values {
     this.store = store;
     this.commands = commands;
     this.placement = placement;
+    store.onFragmentMissing = (version) => void this.completeRuns.delete(version);
   }
 
   /** The bytes of the live values that have a TTL. */
@@ -143,12 +147,9 @@ export class Values {
     const { version, count } = decodeHeadValue(view);
     if (this.completeRuns.has(version)) return false;
     const key = view.key().slice();
-    let isCacheable = hasExtents(view);
-    for (let number = 0; number < count; number++) {
-      if (this.store.findFragment(key, tag, version, number) !== 0) continue;
-      if (this.store.unsettled === 0) return true;
-      isCacheable = false;
-    }
+    const isCacheable = hasExtents(view);
+    for (let number = 0; number < count; number++)
+      if (this.store.findFragment(key, tag, version, number) === 0 && this.store.unsettled === 0) return true;
     if (this.completeRuns.size === MAX_COMPLETE_RUNS) this.completeRuns.clear();
     if (isCacheable) this.completeRuns.add(version);
     return false;
@@ -190,6 +191,12 @@ export class Values {
       this.keyTotal++;
       if (key[0] === MARK_BYTE) this.markedKeys = adjustCounts(this.markedKeys, key, 1);
     }
+    this.expiringBytesTotal += expiringBytes;
+  }
+
+  /** Like `put`, for another stored form of the key's current value. Watchers of the key are not notified. */
+  putEquivalent(to: Location, tag: number, supersedes: RecordRefs, expiringBytes: number): void {
+    this.commands.put(to, tag, supersedes);
     this.expiringBytesTotal += expiringBytes;
   }
 
@@ -358,6 +365,14 @@ export class Values {
     }
   }
 
+  /** Offers the fragments of a run that has got its head for compression. */
+  deferFragments({ key, tag, version, count, valueBytes }: FragmentRun): void {
+    const { compression, store } = this;
+    if (compression?.isWantedFor(key) !== true) return;
+    for (let number = 0; number < count; number++)
+      compression.defer(store.hash.fragmentTag(tag, version, number), valueBytes / count);
+  }
+
   /** Returns the head value for the fragments of a run. */
   headOf({ version, count, valueBytes }: FragmentRun): Uint8Array {
     return encodeHeadValue({ version, count, valueBytes });
@@ -395,15 +410,14 @@ export class Values {
 
   /** Returns the length of the value in `view`. */
   valueBytes(view: RecordView): number {
-    if (isHead(view.kind)) return decodeHeadValue(view).valueBytes;
-    return view.kind === RECORD_PACKED ? compressedLength(view.bytes, view.keyEnd) : view.valueBytes;
+    return isHead(view.kind) ? decodeHeadValue(view).valueBytes : view.contentBytes;
   }
 
   /** Copies the large value whose head is `view` to `target` at `at`. */
   copyFragments(view: RecordView, target: Uint8Array, at: number): void {
     let cursor = at;
     this.eachFragment(view, (piece) => {
-      copyBytes(piece, target, cursor);
+      copyBytes(bytesOf(piece), target, cursor);
       cursor += piece.length;
     });
   }

@@ -3,6 +3,7 @@
  * because keys are read in the order of their segments.
  */
 import { assert } from '../../../base/assert.js';
+import type { RecordContents } from '../compression/record-contents.js';
 import { HashIndex } from '../index/hash-index.js';
 import type { KeyHash } from '../index/key-hash.js';
 import { type Location, locationAt, offsetOf, type SegmentLayout, segmentOf } from '../segments/layout.js';
@@ -80,6 +81,7 @@ const FIRST_READ_BYTES = 4096;
 export interface SpooledPartitionDeps {
   readonly hash: KeyHash;
   readonly layout: SegmentLayout;
+  readonly contents: RecordContents;
   readonly spool: { readSync(target: Uint8Array, at: number): void };
 }
 
@@ -90,6 +92,7 @@ export class SpooledPartition implements RecordSource {
   readonly table: RecordSource['table'];
   readonly index = new HashIndex();
   readonly found = new RecordView();
+  readonly contents: RecordContents;
   /** All segments are present, and were verified when they arrived. */
   readonly unsettled = 0;
   readonly isVerified = (): boolean => true;
@@ -97,10 +100,11 @@ export class SpooledPartition implements RecordSource {
   private readonly spool: SpooledPartitionDeps['spool'];
   private readonly scratch = new Uint8Array(FIRST_READ_BYTES);
 
-  constructor(cut: SpooledCut, { hash, layout, spool }: SpooledPartitionDeps) {
+  constructor(cut: SpooledCut, { hash, layout, contents, spool }: SpooledPartitionDeps) {
     this.cut = cut;
     this.hash = hash;
     this.table = { layout };
+    this.contents = contents;
     this.spool = spool;
   }
 

@@ -9,7 +9,7 @@
 import { concatBytes } from '../../../base/bytes.js';
 import { DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
-import type { PinnedValue } from '../../../core/store/requests.js';
+import { bytesOf, type PinnedValue } from '../../../core/store/requests.js';
 
 const MIN_PIECE_BYTES = LIMITS.valuePieceBytes / 2;
 
@@ -18,6 +18,8 @@ interface Outgoing {
   /** The part to continue with, and how much of it has been sent. */
   part: number;
   at: number;
+  /** The bytes of that part, once it has been started. */
+  bytes?: Uint8Array | undefined;
 }
 
 export interface OutgoingPiece {
@@ -29,12 +31,13 @@ export interface OutgoingPiece {
 
 /** Returns the next bytes of the current part, and moves on. */
 function takeBytes(outgoing: Outgoing, maxBytes: number): Uint8Array {
-  const part = outgoing.value.parts[outgoing.part] ?? new Uint8Array();
+  const part = (outgoing.bytes ??= bytesOf(outgoing.value.parts[outgoing.part] ?? new Uint8Array()));
   const data = part.subarray(outgoing.at, outgoing.at + maxBytes);
   outgoing.at += data.length;
   if (outgoing.at === part.length) {
     outgoing.part++;
     outgoing.at = 0;
+    outgoing.bytes = undefined;
   }
   return data;
 }

@@ -4,7 +4,14 @@ import { LIMITS } from '../../../base/limits.js';
 import { finished, ITEMS_PER_SLICE, type Paced } from '../../../base/paced.js';
 import type { Collection } from '../../../core/store/collection.js';
 import { decodeAny } from '../../../core/store/collections/hash-answers.js';
-import { ALWAYS, NO_EXPIRY, type Lifetime, type PinnedValue, type SeenKey } from '../../../core/store/requests.js';
+import {
+  ALWAYS,
+  bytesOf,
+  NO_EXPIRY,
+  type Lifetime,
+  type PinnedValue,
+  type SeenKey,
+} from '../../../core/store/requests.js';
 import { compacted } from '../../../core/types/elements.js';
 import {
   arg,
@@ -30,7 +37,7 @@ import {
   encodeCollectionDump,
   encodeDump,
 } from '../../rdb/dump-format.js';
-import { joined } from '../../resp/large-replies.js';
+import { isCompressed, joined } from '../../resp/large-replies.js';
 import { OK, type Pieces, type Reply } from '../../resp/replies.js';
 import type { RedisClient } from '../../server/redis-client.js';
 
@@ -64,6 +71,11 @@ function dumpInPlace(client: RedisClient, args: readonly Buffer[]): Promise<Repl
   return client.requests.change(key, 'read', async (askNow) => {
     try {
       const answer = await askNow({ type: 'get', key, pin: true });
+      if (answer.type === 'pinned' && isCompressed(answer.value)) {
+        const { value } = answer;
+        const bytes = await client.memory.forReply(value.bytes, true, () => new TimeSlicer().run(joined(value)));
+        return pinnedDump({ parts: [bytes], bytes: bytes.length, release: () => undefined });
+      }
       if (answer.type === 'pinned') return pinnedDump(answer.value);
       return answer.type === 'get' && answer.value !== null ? dumpOf(undefined, answer.value) : null;
     } catch (error) {
@@ -86,7 +98,7 @@ function largeDump(of: Collection, value: PinnedValue): Reply {
 
 function pinnedDump(value: PinnedValue): Reply {
   function* inPieces(): Pieces {
-    const parts = yield* dumpOfParts(value.parts);
+    const parts = yield* dumpOfParts(value.parts.map(bytesOf));
     const bytes = parts.reduce((sum, { length }) => sum + length, 0);
     return { type: 'pinned', value: { parts, bytes, release: () => value.release() } };
   }

@@ -31,12 +31,14 @@ import { type CommandContext, type Handler, mapRequests } from '../../exec/defin
 import type { RequestSender } from '../../exec/direct-command.js';
 import { forEachKey } from '../../exec/multi-key.js';
 import { runMultiKey } from '../../exec/multi-key-command.js';
+import { TimeSlicer } from '../../exec/pacing.js';
 import { runHandler } from '../../exec/run-command.js';
-import { OK, releaseRedisReply, type Reply } from '../../resp/replies.js';
+import { isList, isPinned, OK, type PinnedReply, releaseRedisReply, type Reply } from '../../resp/replies.js';
 import type { RedisClient } from '../../server/redis-client.js';
 import { compareAndSet, comparesDigest, comparisonIndex } from './conditional-commands.js';
 import { lifetimeOf, NO_OPTIONS, setOptions, TIME_OPTIONS } from './set-options.js';
 import { maxStringBytes } from './string-access.js';
+import { isCompressed, joined, stringReply } from '../../resp/large-replies.js';
 
 const READ: readonly CommandFlag[] = ['readonly', 'fast'];
 const WRITE: readonly CommandFlag[] = ['write', 'denyoom', 'fast'];
@@ -44,9 +46,13 @@ const WRITE: readonly CommandFlag[] = ['write', 'denyoom', 'fast'];
 /** A large value is pinned and sent without copying. */
 const getRequest = (args: readonly Buffer[]): RequestOfType<'get'> => ({ type: 'get', key: arg(args, 0), pin: true });
 
-const get: Handler = ({ keyspace }, args) => valueOf(keyspace.ask(getRequest(args)));
+const get: Handler = ({ keyspace }, args) => getReply(keyspace.ask(getRequest(args)));
 
-function valueOf(answer: KvAnswer): null | Uint8Array | Extract<Reply, { readonly type: 'pinned' }> {
+function getReply(answer: KvAnswer): Reply {
+  return answer.type === 'pinned' ? stringReply(answer.value) : valueOf(answer);
+}
+
+function valueOf(answer: KvAnswer): null | Uint8Array | PinnedReply {
   if (answer.type === 'pinned') return { type: 'pinned', value: answer.value };
   return answer.type === 'get' ? answer.value : null;
 }
@@ -177,6 +183,23 @@ function getEach(sender: RequestSender, keys: readonly Buffer[]): Promise<Reply>
   return forEachKey(keys, getOne, releaseRedisReply);
 }
 
+/** Decompresses the large values among the replies, a piece at a time and within the working memory. */
+async function withDecompressed({ memory }: RedisClient, replies: Reply): Promise<Reply> {
+  if (!isList(replies)) return replies;
+  const pinned = replies.filter(isPinned);
+  const compressed = pinned.filter(({ value }) => isCompressed(value));
+  if (compressed.length === 0) return replies;
+  const bytes = compressed.reduce((sum, { value }) => sum + value.bytes, 0);
+  // A value from another node holds a claim of a later stage, so its request must not wait (I68 b).
+  return memory.forReply(bytes, compressed.length === pinned.length, async () => {
+    const pace = new TimeSlicer();
+    const plain: Reply[] = [];
+    for (const reply of replies)
+      plain.push(isPinned(reply) && isCompressed(reply.value) ? await pace.run(joined(reply.value)) : reply);
+    return plain;
+  });
+}
+
 function checkPairs(command: string, args: readonly Buffer[]): void {
   if (args.length % 2 !== 0) throw new CommandError(`ERR wrong number of arguments for '${command}' command`);
   // A bad key refuses the whole command, before any other is set.
@@ -224,7 +247,8 @@ const MGET: Command = toCommand('string', {
   since: '1.0.0',
   usage: 'key [key ...]',
   summary: 'Returns the values of several keys',
-  run: (client, keys) => runMultiKey(client, MGET, keys, (sender) => getEach(sender, keys)),
+  run: async (client, keys) =>
+    withDecompressed(client, await runMultiKey(client, MGET, keys, (sender) => getEach(sender, keys))),
   isDirect: true,
   handler: getMany,
 });
@@ -290,7 +314,7 @@ const ROWS: readonly CommandRow[] = [
     summary: 'Returns the value of a key',
     isDirect: true,
     handler: get,
-    fastPath: { requestOf: getRequest, replyTo: valueOf },
+    fastPath: { requestOf: getRequest, replyTo: getReply },
   },
   {
     ...SET_SPEC,

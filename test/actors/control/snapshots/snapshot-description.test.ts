@@ -29,12 +29,17 @@ test('without users a description uses the 0.1.0 format', () => {
 });
 
 test('dictionaries select a format of their own', () => {
-  const dictionaries = { list: [{ number: 2, bytes: Uint8Array.of(1, 2, 3) }], open: 2, next: 3 };
+  const dictionaries = {
+    ...NO_DICTIONARIES,
+    list: [{ number: 2, bytes: Uint8Array.of(1, 2, 3), isZstandard: false }],
+    open: 2,
+    next: 3,
+  };
   const bytes = encodeDescription({ ...description, dictionaries });
   expect(bytes[0]).toBe(4);
   expect(decodeDescription(bytes)).toEqual({ ...description, dictionaries });
   // The IDs of removed members are never reused.
-  const dropped = { ...description, dictionaries: { list: [], open: 0, next: 3 } };
+  const dropped = { ...description, dictionaries: { ...NO_DICTIONARIES, next: 3 } };
   expect(decodeDescription(encodeDescription(dropped))).toEqual(dropped);
 });
 

@@ -43,9 +43,9 @@ export class FakePartition implements PrimaryPartition {
   private touched: number[] = [];
   private flushedAt = 0;
 
-  constructor(packer = new ValueCompressor()) {
+  constructor(compressor = new ValueCompressor()) {
     this.store = new SegmentStore({
-      packer,
+      compressor,
       cleansWhenIdle: true,
       hash: new SipKeyHash(seedOfCluster('0'.repeat(32))),
       intercept: (partition) => this.watch(partition),

@@ -58,19 +58,23 @@ test('remote segments that cleaning needs are rebuilt one at a time', async () =
   expect(table.liveBytes / table.writtenBytes).toBeGreaterThan(0.85);
 });
 
-test('an old dictionary is needed until the log is committed up to where its last value was recompressed (I21)', () => {
-  const { packer, primary, service } = served;
+test('an old dictionary is needed until the log is committed up to where its last value was recompressed (I21)', async () => {
+  const { compressor, primary, service } = served;
   const [one, two] = [1, 2].map((number) => ({
     number,
     bytes: new TextEncoder().encode(`${number} ${'a-'.repeat(40)}`),
+    isZstandard: true,
   }));
-  packer.take([one!], 1);
+  compressor.take([one!], 1);
   const value = new TextEncoder().encode('a-'.repeat(60));
-  served.committed(set('', { value: packer.compress(value, 1_000), isPacked: true }));
-  packer.take([two!], 2);
+  served.committed(set('', { value: compressor.compress(value, 1_000), isCompressed: true }));
+  compressor.take([two!], 2);
   // A primary that takes over without this entry finds the previous value.
   served.execute(set('x'));
-  service.maintenance.step();
+  for (let step = 0; step < 2; step++) {
+    await served.scheduler.advance(10);
+    service.maintenance.step();
+  }
   expect(primary.lastIndex).toBe(2);
   expect(service.maintenance.packedFrom).toBeLessThan(2);
   served.commit();

@@ -25,7 +25,6 @@ import { SipKeyHash } from '../../../../src/core/store/index/key-hash.js';
 import { ALWAYS, NO_EXPIRY, type KvRequest } from '../../../../src/core/store/requests.js';
 import { STANDARD_LAYOUT } from '../../../../src/core/store/segments/layout.js';
 import { PartitionStore } from '../../../../src/core/store/segments/partition-store.js';
-import { Recompression } from '../../../../src/core/store/segments/recompression.js';
 import { SlabPool } from '../../../../src/core/store/segments/slab-pool.js';
 import { type Effect, recordingPort } from '../../../core/replication/recording-port.js';
 import { pendingRequest } from '../../../support/callers.js';
@@ -33,6 +32,7 @@ import { runs } from '../../../support/effort.js';
 import { unlimitedMemory } from '../../../support/unlimited-memory.js';
 import { VirtualScheduler } from '../../../support/virtual-scheduler.js';
 import { bytes, set } from './served-partition.js';
+import { recompressionFor } from '../../../support/compression.js';
 
 const REPLICA = { nodeId: 'b' as NodeId, incarnation: 1 as Incarnation };
 
@@ -57,7 +57,7 @@ class Led {
       header: EMPTY_HEADER,
       notes: new Notes(),
     });
-    const packer = new ValueCompressor();
+    const compressor = new ValueCompressor();
     const primary = (this.primary = new Primary(
       {
         name: { group: 0, position: 0 },
@@ -67,7 +67,7 @@ class Led {
         memory: unlimitedMemory(),
         pace: new TransferPace(),
         port: recordingPort(this.effects),
-        newStore: () => new RecordedStore(state, { packer }),
+        newStore: () => new RecordedStore(state, { compressor }),
         sums: new MemorySumsCache(() => ({ heldBytes: 0, reservedBytes: 0 })),
       },
       { epoch: 1, replicas: [REPLICA], learners: [], holder: 'a' as NodeId, versionFloor: 1_000_000 },
@@ -79,12 +79,11 @@ class Led {
       primary,
       decisions: new Decisions(primary, 1),
       transactions: ONLY_PARTITION,
-      repacking: new Recompression(packer),
+      recompression: recompressionFor(compressor),
       scheduler,
       slices: new Slices(scheduler),
       logger: NULL_LOGGER,
       lease: { isHeld: true },
-      compressValue: ignore,
       onMemoryFreed: ignore,
       onRefused: ignore,
       onChanged: ignore,

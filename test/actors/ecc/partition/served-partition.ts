@@ -11,10 +11,8 @@ import { NULL_LOGGER } from '../../../../src/base/log.js';
 import { NULL_METRICS } from '../../../../src/base/metrics.js';
 import { Slices } from '../../../../src/base/scheduling/slices.js';
 import { NEWEST_CLUSTER_VERSION } from '../../../../src/core/cluster/cluster-version.js';
-import { ValueCompressor } from '../../../../src/core/compression/value-compressor.js';
 import { ALWAYS, NO_EXPIRY, type KvReply, type KvRequest } from '../../../../src/core/store/requests.js';
 import { locationAt, segmentOf } from '../../../../src/core/store/segments/layout.js';
-import { Recompression } from '../../../../src/core/store/segments/recompression.js';
 import { NO_STRIPE } from '../../../../src/core/store/segments/segment.js';
 import { KeyWatch } from '../../../../src/core/store/watch/key-watch.js';
 import { NodeScripts } from '../../../../src/redis/scripts/node-scripts.js';
@@ -22,6 +20,7 @@ import { NearHolds, nearRules } from '../../../../src/service/near/near-holds.js
 import { pendingRequest } from '../../../support/callers.js';
 import { VirtualScheduler } from '../../../support/virtual-scheduler.js';
 import { FakePartition } from './fake-partition.js';
+import { newCompressor, recompressionFor } from '../../../support/compression.js';
 
 export const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 /** The request is for the key `k` unless `changed` overrides it. */
@@ -64,8 +63,8 @@ export const ONLY_PARTITION: TransactionDeps = {
 
 export class ServedPartition {
   clusterVersion = NEWEST_CLUSTER_VERSION;
-  readonly packer = new ValueCompressor();
-  readonly primary = new FakePartition(this.packer);
+  readonly compressor = newCompressor();
+  readonly primary = new FakePartition(this.compressor);
   readonly decisions: Decisions;
   readonly scheduler = new VirtualScheduler();
   readonly lease = { isHeld: true };
@@ -103,9 +102,8 @@ export class ServedPartition {
       decisions: this.decisions,
       logger: NULL_LOGGER,
       transactions: ONLY_PARTITION,
-      repacking: new Recompression(this.packer),
+      recompression: recompressionFor(this.compressor),
       pack: (write) => write,
-      compressValue: (_key, value) => this.packer.compress(value, 16_384),
       scripts: new NodeScripts(NULL_LOGGER, this.watch).engine,
       watch: this.watch,
       holds: new NearHolds({

@@ -7,11 +7,21 @@ import {
   type Dictionaries,
   type DictionaryCommand,
 } from '../../../../src/core/cluster/dictionaries/dictionaries.js';
+import {
+  decodeDictionaries,
+  encodeDictionaries,
+  encodeDictionaryCommand,
+} from '../../../../src/core/cluster/dictionaries/dictionary-codec.js';
 import type { ClusterMap } from '../../../../src/core/cluster/map/cluster-map.js';
 import { applyAll, incarnationOf, newMap } from '../some-maps.js';
 import { observe } from '../some-observations.js';
 
-const open = (number: number): DictionaryCommand => ({ type: 'open-dictionary', number, bytes: Uint8Array.of(number) });
+const open = (number: number): DictionaryCommand => ({
+  type: 'open-dictionary',
+  number,
+  bytes: Uint8Array.of(number),
+  isZstandard: true,
+});
 const after = (...commands: readonly DictionaryCommand[]): Dictionaries =>
   commands.reduce(applyDictionaryCommand, NO_DICTIONARIES);
 
@@ -19,15 +29,14 @@ describe('dictionaries', () => {
   test('are opened sequentially, closing the previous one', () => {
     const { list, ...rest } = after(open(1), open(2));
     expect(list.map(({ number }) => number)).toEqual([1, 2]);
-    expect(rest).toEqual({ open: 2, next: 3 });
+    expect(rest).toMatchObject({ open: 2, next: 3 });
   });
 
   test('never reuse a number', () => {
     const dropped = after(open(1), open(2), { type: 'drop-dictionary', number: 1 });
     expect(applyDictionaryCommand(dropped, open(1))).toBe(dropped);
     expect(after(open(1), { type: 'close-dictionary', number: 1 }, { type: 'drop-dictionary', number: 1 })).toEqual({
-      list: [],
-      open: 0,
+      ...NO_DICTIONARIES,
       next: 2,
     });
   });
@@ -35,6 +44,19 @@ describe('dictionaries', () => {
   test('are not dropped while values are compressed with them', () => {
     const used = after(open(1));
     expect(applyDictionaryCommand(used, { type: 'drop-dictionary', number: 1 })).toBe(used);
+  });
+
+  test('are retired once for each flush (I70)', () => {
+    const retire = { type: 'retire-dictionaries', number: 1 } as const;
+    expect(after(open(1), retire)).toMatchObject({ open: 0, retiredBelow: 2, flushCount: 1 });
+    expect(after(open(1), retire, open(2), retire)).toMatchObject({ open: 2, retiredBelow: 2 });
+  });
+
+  test('keep the encoding of earlier releases until they need more', () => {
+    const lz4 = { type: 'open-dictionary', number: 1, bytes: Uint8Array.of(9), isZstandard: false } as const;
+    expect([...encodeDictionaryCommand(lz4).subarray(1)]).toEqual([1, 1, 1, 1, 9]);
+    expect([...encodeDictionaries(after(lz4))]).toEqual([1, 1, 2, 1, 1, 1, 9]);
+    expect(decodeDictionaries(encodeDictionaries(after(lz4, open(2))))).toEqual(after(lz4, open(2)));
   });
 
   test('are limited in number', () => {

@@ -34,7 +34,7 @@ test.each<[string, WriteRequest, string]>([
   ],
   [
     'set of a packed value',
-    { type: 'set', key, value, isPacked: true, lifetime: NO_EXPIRY, condition: ALWAYS, returnOld: false },
+    { type: 'set', key, value, isCompressed: true, lifetime: NO_EXPIRY, condition: ALWAYS, returnOld: false },
     '110161026263000000',
   ],
   ['delete', { type: 'delete', key, condition: { type: 'present' } }, '02016102'],

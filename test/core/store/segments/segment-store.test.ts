@@ -11,6 +11,7 @@ import { SegmentStore } from '../../../../src/core/store/segments/segment-store.
 import type { SegmentStoreOptions } from '../../../../src/core/store/segments/store-options.js';
 import { hashOfStore } from '../../../../src/core/store/snapshot/state-hash.js';
 import { collidingHash, SEED, bytes, patterned, smallStore } from '../store-fixture.js';
+import { bytesOf } from '../../../../src/core/store/requests.js';
 
 const MIB = 1024 * 1024;
 const full = expect.objectContaining({ code: 'STORE_FULL' }) as Error;
@@ -101,7 +102,7 @@ describe('keys and values at their limits', () => {
     store.delete(bytes('large'), 0);
     for (let i = 0; i < 50; i++) store.set(bytes(`other-${i}`), patterned(200_000, i), i + 2, 0);
     store.tick(0, 1e9);
-    expect(Buffer.compare(Buffer.concat(pinned.parts), value)).toBe(0);
+    expect(Buffer.compare(Buffer.concat(pinned.parts.map(bytesOf)), value)).toBe(0);
     expect(accountOf(store).lingeringBytes).toBeGreaterThan(60 * MIB);
     pinned.release();
     expect(accountOf(store).lingeringBytes).toBe(0);

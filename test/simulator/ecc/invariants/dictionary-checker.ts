@@ -8,7 +8,7 @@ import {
   type Dictionaries,
 } from '../../../../src/core/cluster/dictionaries/dictionaries.js';
 import { sameMember } from '../../../../src/core/cluster/map/cluster-map.js';
-import { packedWith } from '../../packed-with.js';
+import { countByDictionary } from '../../compressed-records.js';
 import type { EccCluster } from '../ecc-cluster.js';
 import type { EccProcess } from '../ecc-process.js';
 
@@ -44,7 +44,7 @@ export class DictionaryChecker {
       if (!isMember || proc.group(group)?.epoch !== now.epoch) continue;
       const isWhole = replica.primary(position)?.serving === true || state.appliedIndex === state.log.lastIndex;
       if (!isWhole) continue;
-      for (const number of packedWith(state.store).keys()) {
+      for (const number of countByDictionary(state.store).keys()) {
         if (number >= next || list.some((dictionary) => dictionary.number === number)) continue;
         this.cluster.fail(
           'I21: a dictionary goes when nothing needs it',

@@ -640,6 +640,8 @@ export interface CaptureRequest {
   step: string;
   /** How long writes may be paused. */
   pauseMs: number;
+  /** Whether the caller reads records that are compressed with Zstandard. Otherwise a node that may have any refuses. */
+  readsZstandard: boolean;
 }
 
 export interface CaptureResponse {
@@ -673,6 +675,8 @@ export interface PartitionCut {
 export interface CutDictionary {
   number: number;
   bytes: Uint8Array;
+  /** False for the LZ4 dictionaries of earlier releases. */
+  isZstandard: boolean;
 }
 
 function createBaseFindScriptRequest(): FindScriptRequest {
@@ -5739,7 +5743,7 @@ export const UserStatus: MessageFns<UserStatus> = {
 };
 
 function createBaseCaptureRequest(): CaptureRequest {
-  return { id: "", step: "", pauseMs: 0 };
+  return { id: "", step: "", pauseMs: 0, readsZstandard: false };
 }
 
 export const CaptureRequest: MessageFns<CaptureRequest> = {
@@ -5752,6 +5756,9 @@ export const CaptureRequest: MessageFns<CaptureRequest> = {
     }
     if (message.pauseMs !== 0) {
       writer.uint32(24).uint32(message.pauseMs);
+    }
+    if (message.readsZstandard !== false) {
+      writer.uint32(32).bool(message.readsZstandard);
     }
     return writer;
   },
@@ -5791,6 +5798,14 @@ export const CaptureRequest: MessageFns<CaptureRequest> = {
             }
 
             message.pauseMs = reader.uint32();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.readsZstandard = reader.bool();
             continue;
           }
         }
@@ -6033,7 +6048,7 @@ export const PartitionCut: MessageFns<PartitionCut> = {
 };
 
 function createBaseCutDictionary(): CutDictionary {
-  return { number: 0, bytes: NO_BYTES };
+  return { number: 0, bytes: NO_BYTES, isZstandard: false };
 }
 
 export const CutDictionary: MessageFns<CutDictionary> = {
@@ -6043,6 +6058,9 @@ export const CutDictionary: MessageFns<CutDictionary> = {
     }
     if (message.bytes.length !== 0) {
       writer.uint32(18).bytes(message.bytes);
+    }
+    if (message.isZstandard !== false) {
+      writer.uint32(24).bool(message.isZstandard);
     }
     return writer;
   },
@@ -6074,6 +6092,14 @@ export const CutDictionary: MessageFns<CutDictionary> = {
             }
 
             message.bytes = reader.bytes();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.isZstandard = reader.bool();
             continue;
           }
         }

@@ -1,13 +1,13 @@
-/** Counts a store's compressed values by dictionary, for the values whose bytes are held locally. */
+/** Counts a store's compressed records by dictionary, for those whose bytes are held locally. */
 import { dictionaryOf } from '../../src/core/compression/value-compressor.js';
 import { IndexCursor } from '../../src/core/store/index/hash-index.js';
 import { offsetOf, segmentOf } from '../../src/core/store/segments/layout.js';
 import type { PartitionStore } from '../../src/core/store/segments/partition-store.js';
-import { RECORD_PACKED, RecordView } from '../../src/core/store/segments/record.js';
+import { RecordView } from '../../src/core/store/segments/record.js';
 
 const LOWEST_TAG = -(2 ** 31);
 
-export function packedWith({ index, table, verifiesBytes }: PartitionStore): ReadonlyMap<number, number> {
+export function countByDictionary({ index, table, verifiesBytes }: PartitionStore): ReadonlyMap<number, number> {
   const counts = new Map<number, number>();
   const view = new RecordView();
   const cursor = new IndexCursor();
@@ -16,7 +16,7 @@ export function packedWith({ index, table, verifiesBytes }: PartitionStore): Rea
     if (segment === undefined || !segment.isRaw) continue;
     const offset = offsetOf(cursor.location);
     view.read(segment.bytes, offset);
-    if (view.kind !== RECORD_PACKED) continue;
+    if (!view.isCompressed) continue;
     // A flipped bit could change the number.
     if (verifiesBytes && segment.state === 'sealed' && !segment.matchesSums(offset, view.sizeBytes)) continue;
     const number = dictionaryOf(view.bytes, view.keyEnd);

@@ -3,32 +3,32 @@
  * position.
  */
 import { beforeEach, expect, test } from 'vitest';
-import { dictionaryOf, ValueCompressor } from '../../../src/core/compression/value-compressor.js';
+import { dictionaryOf } from '../../../src/core/compression/value-compressor.js';
 import type { KeyWrite } from '../../../src/core/store/requests.js';
 import { SegmentKvStore } from '../../../src/core/store/segment-kv-store.js';
-import { RECORD_PACKED, RECORD_VALUE } from '../../../src/core/store/segments/record.js';
 import { bytes } from './store-fixture.js';
+import { newCompressor } from '../../support/compression.js';
 
 const COMMON = '{"cookie":{"originalMaxAge":86400000,"httpOnly":true,"path":"/","sameSite":"lax"},"user":"';
 const KEY = bytes('k');
 const VALUE = bytes(`${COMMON}7"}`);
-const DICTIONARIES = [1, 2].map((number) => ({ number, bytes: bytes(`${number}${COMMON}`) }));
+const DICTIONARIES = [1, 2].map((number) => ({ number, bytes: bytes(`${number}${COMMON}`), isZstandard: true }));
 
-let packer = new ValueCompressor();
+let compressor = newCompressor();
 let store = new SegmentKvStore();
 
 beforeEach(() => {
-  packer = new ValueCompressor();
-  store = new SegmentKvStore({ packer });
+  compressor = newCompressor();
+  store = new SegmentKvStore({ compressor });
 });
 
-function packedSet(dictionary: number): Extract<KeyWrite, { type: 'set' }> {
-  const leader = new ValueCompressor();
+function compressedSet(dictionary: number): Extract<KeyWrite, { type: 'set' }> {
+  const leader = newCompressor();
   leader.take(DICTIONARIES, dictionary);
   const value = leader.compress(VALUE, 500)!;
   expect(dictionaryOf(value, 0)).toBe(dictionary);
   const plain = { lifetime: { type: 'forever' }, condition: { type: 'always' }, returnOld: false } as const;
-  return { type: 'set', key: KEY, value, isPacked: true, ...plain };
+  return { type: 'set', key: KEY, value, isCompressed: true, ...plain };
 }
 
 const FORMS = [
@@ -39,41 +39,52 @@ const FORMS = [
   ],
 ] as const;
 
-function kindOfStored(): number {
+function isStoredCompressed(): boolean {
   const { segmentStore } = store;
   expect(segmentStore.lookUp(KEY, store.timeMs)).toBe('hit');
   expect(segmentStore.entry.value()).toEqual(VALUE);
   segmentStore.lookUp(KEY, store.timeMs);
-  return segmentStore.partition.found.kind;
+  return segmentStore.partition.found.isCompressed;
 }
 
 test.each(FORMS)('%s that is compressed with the open dictionary is stored compressed', (_name, formOf) => {
-  packer.take(DICTIONARIES, 2);
+  compressor.take(DICTIONARIES, 2);
   store.setDictionaries(2, new Set([1, 2]));
-  store.apply(formOf(packedSet(2)));
-  expect(kindOfStored()).toBe(RECORD_PACKED);
+  store.apply(formOf(compressedSet(2)));
+  expect(isStoredCompressed()).toBe(true);
 });
 
 test.each(FORMS)(
   '%s that is compressed with a closed dictionary is stored uncompressed, since that may be dropped',
   (_name, formOf) => {
-    packer.take(DICTIONARIES, 2);
+    compressor.take(DICTIONARIES, 2);
     store.setDictionaries(2, new Set([1, 2]));
-    store.apply(formOf(packedSet(1)));
-    packer.retainOnly(new Set([2]));
-    expect(kindOfStored()).toBe(RECORD_VALUE);
+    store.apply(formOf(compressedSet(1)));
+    compressor.retainOnly(new Set([2]));
+    expect(isStoredCompressed()).toBe(false);
   },
 );
 
 test.each(FORMS)(
   '%s that is compressed with a dropped dictionary is refused, whether or not this node still has it',
   (_name, formOf) => {
-    packer.take(DICTIONARIES, 2);
+    compressor.take(DICTIONARIES, 2);
     store.setDictionaries(2, new Set([2]));
     const before = store.stateHash();
-    expect(store.apply(formOf(packedSet(1)))).toMatchObject({ type: 'rejected', code: 'OVERLOADED' });
-    packer.retainOnly(new Set([2]));
-    expect(store.apply(formOf(packedSet(1)))).toMatchObject({ type: 'rejected', code: 'OVERLOADED' });
+    expect(store.apply(formOf(compressedSet(1)))).toMatchObject({ type: 'rejected', code: 'OVERLOADED' });
+    compressor.retainOnly(new Set([2]));
+    expect(store.apply(formOf(compressedSet(1)))).toMatchObject({ type: 'rejected', code: 'OVERLOADED' });
     expect(store.stateHash()).toBe(before);
   },
 );
+
+test('the repack entry of an earlier release applies to the version that it names', () => {
+  compressor.take(DICTIONARIES, 2);
+  store.setDictionaries(2, new Set([1, 2]));
+  store.apply(compressedSet(1));
+  const repack = { type: 'repack', key: KEY, value: compressedSet(2).value, isCompressed: true } as const;
+  store.apply({ ...repack, version: 2 });
+  expect(isStoredCompressed()).toBe(false);
+  store.apply({ ...repack, version: 1 });
+  expect(isStoredCompressed()).toBe(true);
+});

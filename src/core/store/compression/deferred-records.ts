@@ -1,0 +1,63 @@
+/**
+ * This module queues the records that were written uncompressed, by their index tags, which survive cleaning. A record
+ * waits for about a second, so that one which is overwritten or deleted sooner is never compressed.
+ */
+
+const DELAY_MS = 1_000;
+/** Once the waiting records have this many bytes they are all due, which bounds the memory that they take. */
+const MAX_WAITING_BYTES = 256 * 1024;
+/** Beyond this, records are left to a pass over the whole store. */
+const MAX_RECORDS = 50_000;
+
+export class DeferredRecords {
+  /** Whether there are uncompressed records that are not in the queue. The caller resets it. */
+  isIncomplete = false;
+  /** The sizes of the records by tag, in two generations. */
+  private waiting = new Map<number, number>();
+  private due = new Map<number, number>();
+  private waitingBytes = 0;
+  private dueBytesTotal = 0;
+  private waitingSinceMs = Infinity;
+
+  get dueBytes(): number {
+    return this.dueBytesTotal;
+  }
+
+  get isEmpty(): boolean {
+    return this.waiting.size + this.due.size === 0;
+  }
+
+  /** Whether records are due, or would be at any time. */
+  get isUrgent(): boolean {
+    return this.due.size > 0 || this.waitingBytes >= MAX_WAITING_BYTES;
+  }
+
+  add(tag: number, bytes: number): void {
+    if (this.waiting.has(tag) || this.due.has(tag)) return;
+    if (this.waiting.size + this.due.size >= MAX_RECORDS) return void (this.isIncomplete = true);
+    this.waiting.set(tag, bytes);
+    this.waitingBytes += bytes;
+  }
+
+  /** Makes the waiting records due if their time has come. */
+  advance(nowMs: number, mayWait: boolean): void {
+    if (this.waiting.size === 0) return;
+    this.waitingSinceMs = Math.min(this.waitingSinceMs, nowMs);
+    if (mayWait && nowMs - this.waitingSinceMs < DELAY_MS && this.waitingBytes < MAX_WAITING_BYTES) return;
+    if (this.due.size === 0) [this.due, this.waiting] = [this.waiting, this.due];
+    else for (const [tag, bytes] of this.waiting) this.due.set(tag, bytes);
+    this.waiting.clear();
+    this.dueBytesTotal += this.waitingBytes;
+    this.waitingBytes = 0;
+    this.waitingSinceMs = Infinity;
+  }
+
+  /** Removes and yields the tags of the due records, oldest first. */
+  *takeDue(): Generator<number> {
+    for (const [tag, bytes] of this.due) {
+      this.due.delete(tag);
+      this.dueBytesTotal = this.due.size === 0 ? 0 : this.dueBytesTotal - bytes;
+      yield tag;
+    }
+  }
+}

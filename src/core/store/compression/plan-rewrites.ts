@@ -1,0 +1,121 @@
+/** This module computes the stored forms that records should have now. It changes nothing. */
+import { bytesEqual } from '../../../base/bytes.js';
+import { looksCompressible, MAX_RATIO } from '../../compression/compressibility.js';
+import { findHead, KEY_POINTER } from '../collections/bucket-records.js';
+import { Extents, pageBytesOf } from '../segments/extents.js';
+import type { Location } from '../segments/layout.js';
+import { mayHavePages } from '../segments/patches.js';
+import { isNumbered, RECORD_BUCKET, RECORD_FRAGMENT, recordBytes, RecordView } from '../segments/record.js';
+import type { SegmentStore } from '../segments/segment-store.js';
+import {
+  mayBeCompressed,
+  type RecordCompression,
+  type RewrittenRecord,
+  type StoredForm,
+} from './record-compression.js';
+
+/** The memory of an index entry, which each new page adds. */
+const INDEX_ENTRY_BYTES = 12;
+/** The rewritten records of a key share one new head, up to this many bytes of their values. */
+const MAX_REWRITE_BYTES = 64 * 1024;
+
+/** Returns whether an uncompressed record is worth an attempt. The record need not have been verified. */
+export function isCandidate(record: RecordView): boolean {
+  const { kind, number } = record;
+  const mayCompress = isNumbered(kind) ? number !== KEY_POINTER : mayBeCompressed(kind, number);
+  return mayCompress && looksCompressible(record.bytes, record.keyEnd, record.valueEnd);
+}
+
+/** Reads the first record of the key that a readable record belongs to. Returns false if that key no longer exists. */
+export function readKeyOf(store: SegmentStore, location: Location, record: RecordView, first: RecordView): boolean {
+  const { partition } = store;
+  const firstAt = isNumbered(record.kind) ? findHead(partition, record) : location;
+  if (firstAt === 0 || !partition.isVerified(firstAt)) return false;
+  partition.readAt(firstAt, first);
+  return !partition.isFlushed(first) && (first.expiresAtMs === 0 || first.expiresAtMs > store.clockMs);
+}
+
+export class RewritePlanner {
+  readonly rewrites: { readonly key: Uint8Array; readonly records: RewrittenRecord[] }[] = [];
+  /** The uncompressed size of the keys and values that have been tried. */
+  triedBytes = 0;
+  private readonly store: SegmentStore;
+  private readonly compression: RecordCompression;
+  private readonly record = new RecordView();
+  private readonly first = new RecordView();
+  private triedAtLastRewrite = 0;
+
+  constructor(store: SegmentStore, compression: RecordCompression) {
+    this.store = store;
+    this.compression = compression;
+  }
+
+  /** Plans the rewrite of a readable record, unless it gains nothing or belongs to no key. */
+  add(location: Location): void {
+    const { record, first } = this;
+    const { partition } = this.store;
+    partition.readAt(location, record);
+    if (!readKeyOf(this.store, location, record, first)) return;
+    const isWanted = this.compression.isWantedFor(first.key());
+    if (!isWanted && !record.isCompressed) return;
+    const forms = this.formsOf(isWanted);
+    const number = isNumbered(record.kind) ? record.number : undefined;
+    if (forms !== undefined && this.hasSpaceFor(forms)) this.push(first.key(), { number, forms });
+    this.triedBytes += record.contentBytes + first.keyEnd - first.keyStart;
+  }
+
+  /** Returns false for a record that would grow in a store that must refuse that, which is pointless to log. */
+  private hasSpaceFor([form]: readonly StoredForm[]): boolean {
+    const { limiter, partition } = this.store;
+    if (!limiter.isLimited || limiter.policy !== 'noeviction') return true;
+    const growthBytes = (form?.bytes.length ?? 0) - this.record.valueBytes;
+    return growthBytes <= 0 || partition.table.liveBytes + growthBytes <= limiter.liveLimitBytes;
+  }
+
+  private formsOf(isWanted: boolean): readonly StoredForm[] | undefined {
+    const { record, first } = this;
+    const { partition } = this.store;
+    const { layout } = partition.table;
+    if (record.kind === RECORD_FRAGMENT && !record.isCompressed) {
+      const extents = mayHavePages(layout, first) ? Extents.of(partition, first) : undefined;
+      if (extents === undefined) return undefined;
+      if (extents.undividedSpan(record.number) !== undefined) return this.pagesOf(record.value());
+    }
+    const content = partition.contents.copyOf(record);
+    const form = this.formOf(content, isWanted);
+    const fits = record.kind === RECORD_BUCKET || form.bytes.length <= layout.fragmentAboveBytes;
+    if (form.isCompressed && fits) return [form];
+    return record.isCompressed ? [{ bytes: content, isCompressed: false }] : undefined;
+  }
+
+  /** Returns the pages of a fragment, or undefined if they would not be much smaller with their overhead. */
+  private pagesOf(content: Uint8Array): readonly StoredForm[] | undefined {
+    const { keyStart, keyEnd, sizeBytes } = this.record;
+    const pageBytes = pageBytesOf(this.store.partition.table.layout);
+    const pages: StoredForm[] = [];
+    let bytes = 0;
+    for (let at = 0; at < content.length; at += pageBytes) {
+      const form = this.formOf(content.subarray(at, at + pageBytes), true);
+      pages.push(form.isCompressed ? form : { bytes: form.bytes.slice(), isCompressed: false });
+      bytes += recordBytes(RECORD_FRAGMENT, keyEnd - keyStart, form.bytes.length, false) + INDEX_ENTRY_BYTES;
+    }
+    return bytes <= sizeBytes * MAX_RATIO ? pages : undefined;
+  }
+
+  private formOf(content: Uint8Array, isWanted: boolean): StoredForm {
+    const compressed = isWanted ? this.compression.compress(content) : undefined;
+    return { bytes: compressed ?? content, isCompressed: compressed !== undefined };
+  }
+
+  private push(key: Uint8Array, record: RewrittenRecord): void {
+    const last = this.rewrites.at(-1);
+    const hasSpace = this.triedBytes - this.triedAtLastRewrite < MAX_REWRITE_BYTES;
+    if (last !== undefined && hasSpace && bytesEqual(last.key, key)) {
+      // Records whose tags collide are offered once for each of them.
+      if (last.records.every(({ number }) => number !== record.number)) last.records.push(record);
+      return;
+    }
+    this.rewrites.push({ key: key.slice(), records: [record] });
+    this.triedAtLastRewrite = this.triedBytes;
+  }
+}

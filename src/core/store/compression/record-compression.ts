@@ -1,0 +1,46 @@
+/**
+ * This module defines how a store has its records compressed (docs/internals/storage.md). Only the primary or leader
+ * compresses, and the other nodes receive the result through the log (I69).
+ */
+import { EXPIRING_HASH } from '../collection.js';
+import { RECORD_HASH, RECORD_VALUE, type RecordKind } from '../segments/record.js';
+
+/** The value of a record as it is stored. */
+export interface StoredForm {
+  readonly bytes: Uint8Array;
+  readonly isCompressed: boolean;
+}
+
+export interface RewrittenRecord {
+  /** The number of a fragment or bucket, or undefined for the only record of a key. */
+  readonly number: number | undefined;
+  /** One form, or one for each page if a fragment is divided (segments/extents.ts). */
+  readonly forms: readonly StoredForm[];
+}
+
+/** The new forms of some records of one key. */
+export interface Rewrite {
+  readonly key: Uint8Array;
+  readonly records: readonly RewrittenRecord[];
+}
+
+export interface RecordCompression {
+  /** Whether `compress` may be used while a request is executed. In raft mode every replica executes it, so it may not. */
+  readonly isImmediate: boolean;
+  /** Returns whether the records of this key are to be compressed. */
+  isWantedFor(key: Uint8Array): boolean;
+  /** Returns the compressed value, or undefined if it is better left uncompressed. */
+  compress(value: Uint8Array): Uint8Array | undefined;
+  /** Has the record with this index tag compressed soon. It changes nothing in the store. */
+  defer(tag: number, bytes: number): void;
+  /** Reports that there was no space for a rewrite, so that its records are found again. */
+  onRefused(): void;
+}
+
+/**
+ * Returns whether the first record of a key may be compressed. Heads and the expiry times of fields are read by
+ * replicas, which need no dictionaries.
+ */
+export function mayBeCompressed(kind: RecordKind, collectionNumber: number): boolean {
+  return kind === RECORD_VALUE || (kind === RECORD_HASH && collectionNumber !== EXPIRING_HASH);
+}

@@ -1,0 +1,60 @@
+/**
+ * This module samples the compressible records of stores. Records are ordered by their hashes, so the record next to a
+ * random tag is a random one.
+ */
+import { looksCompressible } from '../../compression/compressibility.js';
+import type { Sample } from '../../compression/dictionary-trainer.js';
+import { IndexCursor } from '../index/hash-index.js';
+import { pageBytesOf } from '../segments/extents.js';
+import { RECORD_FRAGMENT, RecordView } from '../segments/record.js';
+import type { SegmentStore } from '../segments/segment-store.js';
+import { isCandidate, readKeyOf } from './plan-rewrites.js';
+
+/** The maximum number of failed draws, which hit small, incompressible or non-local records. */
+const MAX_MISSES = 2_000;
+const MAX_SAMPLES = 10_000;
+/** With fewer hits per miss, the data counts as incompressible. Some random values pass for compressible by chance. */
+const MIN_HITS_PER_MISS = 0.01;
+
+export interface SamplingDeps {
+  /** Returns a number from 0 up to but excluding 1. */
+  random(): number;
+  isExcluded(key: Uint8Array): boolean;
+}
+
+/** Returns copies of random values until they total about `maxBytes`. It returns none if hardly any is compressible. */
+export function sampleValues(stores: readonly SegmentStore[], maxBytes: number, deps: SamplingDeps): readonly Sample[] {
+  const samples: Sample[] = [];
+  let [bytes, misses] = [0, 0];
+  while (bytes < maxBytes && samples.length < MAX_SAMPLES && misses < MAX_MISSES + 2 * samples.length) {
+    const store = stores[Math.floor(deps.random() * stores.length)];
+    const sample = store && sampleNear(store, Math.floor(deps.random() * 2 ** 32) - 2 ** 31, deps);
+    if (sample === undefined) misses++;
+    else {
+      bytes += sample.bytes.length;
+      samples.push(sample);
+    }
+  }
+  return samples.length < MIN_HITS_PER_MISS * misses ? [] : samples;
+}
+
+const RECORD = new RecordView();
+const FIRST = new RecordView();
+
+function sampleNear(store: SegmentStore, tag: number, deps: SamplingDeps): Sample | undefined {
+  const { partition } = store;
+  const cursor = new IndexCursor();
+  if (!partition.index.seek(cursor, tag) || !partition.tryReadAt(cursor.location, RECORD)) return undefined;
+  if (!RECORD.endsWithin(RECORD.bytes.length) || (!RECORD.isCompressed && !isCandidate(RECORD))) return undefined;
+  // Flushed records stay in the index for a while (I70).
+  if (!partition.isReadable(cursor.location) || !readKeyOf(store, cursor.location, RECORD, FIRST)) return undefined;
+  if (deps.isExcluded(FIRST.key())) return undefined;
+  const owner = partition.hash.keyTag(RECORD.bytes, RECORD.keyStart, RECORD.keyEnd);
+  if (RECORD.kind !== RECORD_FRAGMENT || RECORD.isCompressed)
+    return { bytes: partition.contents.copyOf(RECORD), owner };
+  // A large string is compressed in pages.
+  const pageBytes = pageBytesOf(partition.table.layout);
+  const from = pageBytes * Math.floor((deps.random() * RECORD.valueBytes) / pageBytes);
+  const bytes = RECORD.value().slice(from, from + pageBytes);
+  return looksCompressible(bytes) ? { bytes, owner } : undefined;
+}

@@ -1,0 +1,134 @@
+/** Provides a store whose records are compressed as in either mode, with a replica that applies the same writes. */
+import { expect } from 'vitest';
+import { dictionaryOf } from '../../../../src/core/compression/value-compressor.js';
+import type { Recompression, RecompressionDeps } from '../../../../src/core/store/compression/recompression.js';
+import { FIRST_TAG, IndexCursor } from '../../../../src/core/store/index/hash-index.js';
+import type { LoggedWrite } from '../../../../src/core/store/log/logged-writes.js';
+import { decodeWriteBatch, encodeWriteBatch } from '../../../../src/core/store/log/write-batch.js';
+import type { MemoryRules } from '../../../../src/core/store/reclaim/memory-limiter.js';
+import {
+  ALWAYS,
+  type GetRequest,
+  type Lifetime,
+  NO_EXPIRY,
+  type WriteReply,
+} from '../../../../src/core/store/requests.js';
+import { SegmentKvStore } from '../../../../src/core/store/segment-kv-store.js';
+import type { SegmentLayout } from '../../../../src/core/store/segments/layout.js';
+import { RecordView } from '../../../../src/core/store/segments/record.js';
+import type { SegmentStore } from '../../../../src/core/store/segments/segment-store.js';
+import { newCompressor, openDictionary, recompressionFor } from '../../../support/compression.js';
+import { bytes } from '../store-fixture.js';
+
+export const COMMON = '{"cookie":{"originalMaxAge":86400000,"httpOnly":true,"path":"/","sameSite":"lax"},"user":';
+const FORMATS = {
+  supportsCollections: true,
+  hasSmallRecords: true,
+  hasLargeElements: true,
+  patchesAppends: true,
+} as const;
+
+/** Returns compressible text that differs by seed and position. */
+export function textOf(length: number, seed = 0): Uint8Array {
+  let text = '';
+  for (let i = 0; text.length < length; i++) text += `${COMMON}${seed * 7_919 + i}}`;
+  return bytes(text.slice(0, length));
+}
+
+export class CompressedStore {
+  readonly compressor = newCompressor();
+  readonly recompression: Recompression;
+  readonly leader: SegmentKvStore;
+  /** It is updated only in raft mode, where compression is not immediate. */
+  readonly follower: SegmentKvStore;
+  private nowMs = 0;
+
+  constructor(options: Partial<RecompressionDeps> & { readonly layout?: SegmentLayout } = {}) {
+    const { layout, ...changed } = options;
+    const { compressor } = this;
+    const compress = (value: Uint8Array): Uint8Array | undefined => compressor.compress(value, this.maxBytes);
+    this.recompression = recompressionFor(compressor, { compress, ...changed });
+    const newStore = (): SegmentKvStore =>
+      new SegmentKvStore({ compressor, ...(layout && { layout, maxKeyBytes: 100 }) });
+    [this.leader, this.follower] = [newStore(), newStore()];
+    this.limit({ maxBytes: Infinity, policy: 'noeviction' });
+    this.segments.values.compression = this.recompression;
+  }
+
+  get segments(): SegmentStore {
+    return this.leader.segmentStore;
+  }
+
+  get liveBytes(): number {
+    return this.segments.partition.table.liveBytes;
+  }
+
+  private get maxBytes(): number {
+    return this.segments.partition.table.layout.fragmentAboveBytes;
+  }
+
+  limit(rules: MemoryRules): void {
+    for (const store of [this.leader, this.follower]) store.setMemoryRules({ ...rules, ...FORMATS });
+  }
+
+  /** Opens the next dictionary. */
+  open(text = COMMON): void {
+    const number = (this.compressor.known.at(-1)?.number ?? 0) + 1;
+    openDictionary(this.compressor, number, `${number}${text}`);
+    const known = new Set(this.compressor.known.map((dictionary) => dictionary.number));
+    for (const store of [this.leader, this.follower]) store.setDictionaries(number, known);
+  }
+
+  apply(write: LoggedWrite): WriteReply | undefined {
+    if (!this.recompression.isImmediate) {
+      const entry = encodeWriteBatch({ timeMs: 0, memoryRules: undefined, readMarks: [], writes: [write] });
+      for (const logged of decodeWriteBatch(entry).writes) this.follower.apply(logged);
+    }
+    return this.leader.apply(write);
+  }
+
+  set(key: string, value: Uint8Array, lifetime: Lifetime = NO_EXPIRY): WriteReply | undefined {
+    const compressed = this.compressor.compress(value, this.maxBytes);
+    const form = compressed === undefined ? { value } : ({ value: compressed, isCompressed: true } as const);
+    return this.apply({ type: 'set', key: bytes(key), ...form, lifetime, condition: ALWAYS, returnOld: false });
+  }
+
+  setFields(key: string, fields: Readonly<Record<string, Uint8Array>>): WriteReply | undefined {
+    const list = Object.entries(fields).map(([name, value]) => ({ name: bytes(name), value }));
+    return this.apply({ type: 'change-hash', key: bytes(key), change: { type: 'set', fields: list } });
+  }
+
+  get(key: string, options: Partial<GetRequest> = {}): Uint8Array | null {
+    const reply = this.leader.read({ type: 'get', key: bytes(key), ...options }, 0);
+    return reply.type === 'get' ? reply.value : expect.unreachable(`a get was answered with ${reply.type}`);
+  }
+
+  /** Returns the writes of the next step of recompression, which is two seconds after the previous one. */
+  plan(): readonly LoggedWrite[] {
+    const rewrites = this.recompression.step(this.segments, (this.nowMs += 2_000));
+    return rewrites.map((rewrite) => ({ type: 'rewrite', ...rewrite }));
+  }
+
+  /** Recompresses until twenty steps in a row plan nothing, and returns the number of rewrites. */
+  settle(): number {
+    let count = 0;
+    for (let idleSteps = 0; idleSteps < 20 && count < 100_000;) {
+      const writes = this.plan();
+      idleSteps = writes.length === 0 ? idleSteps + 1 : 0;
+      for (const write of writes) this.apply(write);
+      count += writes.length;
+    }
+    return count;
+  }
+
+  /** Returns the numbers of the dictionaries that records are compressed with. */
+  dictionariesInUse(): readonly number[] {
+    const { partition } = this.segments;
+    const [cursor, record, numbers] = [new IndexCursor(), new RecordView(), new Set<number>()];
+    for (let more = partition.index.seek(cursor, FIRST_TAG); more; more = partition.index.advance(cursor)) {
+      partition.readAt(cursor.location, record);
+      if (record.isCompressed) numbers.add(dictionaryOf(record.bytes, record.keyEnd));
+    }
+    return [...numbers].sort((a, b) => a - b);
+  }
+}

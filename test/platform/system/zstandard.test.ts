@@ -1,0 +1,81 @@
+import { createRequire } from 'node:module';
+import fc from 'fast-check';
+import { describe, expect, test } from 'vitest';
+import { MalformedBytes } from '../../../src/base/byte-reader.js';
+import { tryDictionary } from '../../../src/core/compression/dictionary-trial.js';
+import { ValueCompressor } from '../../../src/core/compression/value-compressor.js';
+import type { Zstandard } from '../../../src/core/compression/zstandard.js';
+import { loadZstandard } from '../../../src/platform/system/zstandard.js';
+import { noise } from '../../support/noise.js';
+
+const require = createRequire(import.meta.url);
+const withoutKoffi = (name: string): unknown => require(name === 'koffi' ? 'koffi-is-missing' : name);
+const NATIVE = await loadZstandard();
+const WASM = await loadZstandard({ load: withoutKoffi });
+const LIBRARIES = [
+  ['the native library', NATIVE],
+  ['WebAssembly', WASM],
+] as const;
+
+const valueOf = (i: number): Uint8Array =>
+  new TextEncoder().encode(JSON.stringify({ id: i, token: noise(i, 24).toString('hex'), roles: ['reader', 'editor'] }));
+const samples = Array.from({ length: 400 }, (_, owner) => ({ bytes: valueOf(owner), owner }));
+const JOB = { samples, present: undefined, maxBytes: 65_535 };
+
+function compressorOf(library: Zstandard, dictionary: Uint8Array): ValueCompressor {
+  const compressor = new ValueCompressor(library);
+  compressor.take([{ number: 1, bytes: dictionary, isZstandard: true }], 1);
+  return compressor;
+}
+
+test('the native library loads here, and WebAssembly names the reason why it replaces it', () => {
+  expect(NATIVE.nativeProblem).toBeUndefined();
+  expect(WASM.nativeProblem).toContain('koffi-is-missing');
+});
+
+test('entropy tables make a dictionary compress better', () => {
+  expect(tryDictionary(JOB, NATIVE).share).toBeLessThan(0.9 * tryDictionary(JOB, WASM).share);
+});
+
+describe.each(LIBRARIES)('%s', (_, library) => {
+  test.each(LIBRARIES)('reads what %s has written, with a dictionary of either', (_name, writer) => {
+    for (const [, trainer] of LIBRARIES) {
+      const { dictionary } = tryDictionary(JOB, trainer);
+      const stored = compressorOf(writer, dictionary).compress(valueOf(1_000), Infinity)!;
+      expect(compressorOf(library, dictionary).decompress(stored, 0, stored.length)).toEqual(valueOf(1_000));
+    }
+  });
+
+  test('refuses a corrupt block, or decodes it to the stated length', () => {
+    const compressor = compressorOf(library, tryDictionary(JOB, NATIVE).dictionary);
+    const stored = compressor.compress(valueOf(1_000), Infinity)!;
+    let refused = 0;
+    fc.assert(
+      fc.property(fc.integer({ min: 2, max: stored.length - 1 }), fc.nat(255), (at, byte) => {
+        const corrupt = stored.with(at, byte);
+        try {
+          return compressor.decompress(corrupt, 0, corrupt.length).length === valueOf(1_000).length;
+        } catch (error) {
+          refused++;
+          return error instanceof MalformedBytes;
+        }
+      }),
+      { numRuns: 500 },
+    );
+    expect(refused).toBeGreaterThan(0);
+  });
+
+  test('works with more dictionaries than it keeps prepared, and after its memory is freed', () => {
+    const value = new Uint8Array(1_000).fill(7);
+    for (let seed = 0; seed < 300; seed++) {
+      const compressor = compressorOf(library, noise(seed, 65_000));
+      const stored = compressor.compress(value, Infinity)!;
+      if (seed === 100) library.freeMemory();
+      expect(Buffer.compare(compressor.decompress(stored, 0, stored.length), value)).toBe(0);
+    }
+  });
+
+  test('compresses with an empty dictionary', () => {
+    expect(compressorOf(library, new Uint8Array()).compress(new Uint8Array(500), Infinity)?.length).toBeLessThan(20);
+  });
+});

@@ -1,0 +1,86 @@
+/** Forces changes to collections and large strings while they are recompressed, and flushes that retire dictionaries. */
+import { toLatin1 } from '../../../src/base/bytes.js';
+import { DcacheError } from '../../../src/base/errors.js';
+import { FLUSH_COUNT } from '../../../src/core/cluster/dictionaries/dictionaries.js';
+import type { PartitionStore } from '../../../src/core/store/segments/partition-store.js';
+import { SegmentKvStore } from '../../../src/core/store/segment-kv-store.js';
+import { atLeader } from '../administrator.js';
+import { countByDictionary } from '../compressed-records.js';
+import { RaftSimPlane } from '../raft-mode.js';
+import type { Parameters } from '../scenario/parameters.js';
+import { FAULT_FREE_RAFT, faultFreeEcc } from './calm-parameters.js';
+import { A, type Director, processOf, type Scenario, setOf, type Steps } from './director.js';
+
+const textOf = (seed: number, copies = 4): string =>
+  `"id":${seed},"name":"somebody","roles":["reader"];`.repeat(copies);
+const [SMALL, LARGE, PAGED, RENAMED] = [`${A}small`, `${A}large`, `${A}paged`, `${A}renamed`];
+
+/** The delay lets writes overtake the rewrites that were planned before them. */
+const slow = (parameters: Parameters): Parameters => ({
+  ...parameters,
+  compresses: true,
+  network: { ...parameters.network, minDelayMs: 10, maxDelayMs: 10 },
+});
+
+function inBothModes(name: string, steps: Steps): Record<string, Scenario> {
+  return {
+    [`${name} in ecc mode`]: [slow(faultFreeEcc()), steps],
+    [`${name} in raft mode`]: [slow(FAULT_FREE_RAFT), steps],
+  };
+}
+
+function storeOf(sim: Director): PartitionStore {
+  const node = sim.primary(A);
+  const { plane } = processOf(node);
+  if (plane instanceof RaftSimPlane && plane.stateMachine.store instanceof SegmentKvStore)
+    return plane.stateMachine.store.segmentStore.partition;
+  const key = Buffer.from(PAGED);
+  const holds = ({ partition }: { partition: PartitionStore }): boolean =>
+    partition.find(partition.keyTag(key), key, 0, key.length) !== 0;
+  return sim.plane(node).stores.find(holds)!.partition;
+}
+
+async function load(sim: Director): Promise<void> {
+  await sim.exec(...Array.from({ length: 40 }, (_, i) => `hset ${LARGE} f${i} ${textOf(i)}`));
+  await sim.ask(sim.primary(A), setOf(PAGED, textOf(0, 900)));
+  await sim.until('the records are compressed', () => Math.max(0, ...countByDictionary(storeOf(sim)).values()) > 15);
+}
+
+export const COMPRESSION_SCENARIOS: Record<string, Scenario> = {
+  ...inBothModes('records change while they are recompressed', async (sim) => {
+    await load(sim);
+    for (let round = 0; round < 80; round++) {
+      const [before, text] = [textOf(99 + round), textOf(100 + round)];
+      const replies = await sim.exec(
+        `hget ${RENAMED} f`,
+        `hget ${LARGE} f0`,
+        `getrange ${PAGED} 5000 ${4999 + before.length}`,
+        `hset ${SMALL} f ${text}`,
+        `hset ${LARGE} f0 ${text}`,
+        `setrange ${PAGED} 5000 ${text}`,
+        `rename ${SMALL} ${RENAMED}`,
+      );
+      if (round > 0) sim.expect('I69: a rewrite changes no value', replies?.slice(0, 3), [before, before, before]);
+      await sim.pass(round % 7 === 0 ? 1_000 + 10 * (round % 9) : 5 * (round % 9));
+    }
+  }),
+
+  ...inBothModes('a flush retires the dictionaries', async (sim) => {
+    await load(sim);
+    sim.world.isTrainingStopped = true;
+    await sim.pass(200);
+    await atLeader(sim.world, async (control) => {
+      const change = { revision: 0, changeId: '0', entries: [[FLUSH_COUNT, '1'] as const] };
+      sim.expect('a change commits', await control.changeRegistry(change));
+    });
+    // The keys stand for those that were written between the flush and the retirement.
+    const hasNone = (): boolean => {
+      const counts = sim.world.mode.counts();
+      return counts['dictionaries made'] === counts['dictionaries that nothing needed any more'];
+    };
+    await sim.until('I70: retired dictionaries are dropped although no other is open', hasNone);
+    const reply = await sim.ask(sim.primary(A), { type: 'get', key: Buffer.from(PAGED) });
+    const value = reply instanceof DcacheError || reply.type !== 'get' ? undefined : reply.value;
+    sim.expect('their values remain', value && toLatin1(value), textOf(0, 900));
+  }),
+};
