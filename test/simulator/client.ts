@@ -16,7 +16,6 @@ import { asScript } from './as-script.js';
 import { maybeStaged } from './as-staged.js';
 import { trueWallMs } from './clock.js';
 import type { HashWork } from './hashes.js';
-import type { SimNode } from './node.js';
 import { maybeInTransaction, maybeScripted, pickVariant, type RequestVariant } from './rephrase.js';
 import { RequestSender } from './requests.js';
 import { SimThread } from './thread.js';
