@@ -33,7 +33,7 @@ export function simCompression(thread: SimThread, prng: Prng, isStopped: () => b
       new Promise((resolve) => {
         // Each dictionary is better than the previous one, as if the cached data had changed.
         const trial = {
-          ...tryDictionary({ ...job, maxBytes: 2_000 }, zstandard),
+          ...tryDictionary({ ...job, maxBytes: 2_000, fruitlessShare: undefined }, zstandard),
           share: isStopped() ? 1 : 0.5,
           presentShare: 1,
         };

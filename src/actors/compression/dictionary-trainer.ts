@@ -82,6 +82,8 @@ export class DictionaryTrainer {
   private openedBefore = 0;
   /** The number of live bytes at the last trial. */
   private storedBefore = 0;
+  /** The result of the last trial that trained a dictionary and found no gain, while that is recent. */
+  private fruitless: { readonly share: number; readonly untilMs: number } | undefined;
   private isTrialRunning = false;
   private stopped = false;
 
@@ -147,9 +149,11 @@ export class DictionaryTrainer {
     const { logger, scheduler, timings } = this.deps;
     const { list, open, flushCount } = this.deps.dictionaries();
     const present = list.find(({ number, isZstandard }) => number === open && isZstandard)?.bytes;
+    if (scheduler.nowMs() >= (this.fruitless?.untilMs ?? Infinity)) this.fruitless = undefined;
+    const job = { samples, present, maxBytes: LIMITS.maxDictionaryBytes, fruitlessShare: this.fruitless?.share };
     this.isTrialRunning = true;
     try {
-      const trial = await this.deps.tryDictionary({ samples, present, maxBytes: LIMITS.maxDictionaryBytes });
+      const trial = await this.deps.tryDictionary(job);
       const { dictionary, share, presentShare } = trial;
       const now = this.deps.dictionaries();
       if (this.stopped || now.open !== open || !this.deps.isLeader()) return;
@@ -161,7 +165,11 @@ export class DictionaryTrainer {
         { ...logFields, bytes: dictionary.length },
         isBetter ? 'trained a new compression dictionary' : 'keeping the current compression dictionary',
       );
+      // A trial that has skipped training returns equal shares.
+      if (!isBetter && share !== presentShare)
+        this.fruitless = { share: presentShare, untilMs: scheduler.nowMs() + timings.renewMs };
       if (!isBetter) return;
+      this.fruitless = undefined;
       this.nextTrialMs = scheduler.nowMs() + timings.renewMs;
       this.pauseMs = timings.changedMs;
       this.deps.propose({ type: 'open-dictionary', number: now.next, bytes: dictionary, isZstandard: true });

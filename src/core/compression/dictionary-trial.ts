@@ -10,6 +10,8 @@ import type { Zstandard } from './zstandard.js';
 /** The space that a dictionary leaves for its entropy tables, which take about 150 bytes. */
 const TABLE_BYTES = 512;
 const TESTED_ONE_IN = 4;
+/** Shares that differ by less than this fraction count as equal. Sampling alone varies them by about a third of it. */
+const SHARE_TOLERANCE = 0.05;
 
 export interface TrialJob {
   /** A random sample of the cluster's values. */
@@ -17,6 +19,8 @@ export interface TrialJob {
   /** The Zstandard dictionary in use, or undefined if there is none. */
   readonly present: Uint8Array | undefined;
   readonly maxBytes: number;
+  /** The `presentShare` of a recent trial that found no gain. If it is still about the same, training is skipped. */
+  readonly fruitlessShare?: number | undefined;
 }
 
 export interface Trial {
@@ -26,11 +30,15 @@ export interface Trial {
   readonly presentShare: number;
 }
 
-export function tryDictionary({ samples, present, maxBytes }: TrialJob, zstandard: Zstandard): Trial {
+export function tryDictionary(job: TrialJob, zstandard: Zstandard): Trial {
+  const { samples, present, maxBytes, fruitlessShare = Infinity } = job;
   const distinct = [...new Map(samples.map((sample) => [toLatin1(sample.bytes), sample])).values()];
   const isTested = (i: number): boolean => i % TESTED_ONE_IN === 1;
   const trained = distinct.filter((_, i) => !isTested(i));
   const tested = distinct.filter((_, i) => isTested(i));
+  const presentShare = present === undefined ? 1 : ratioWith(zstandard, present, tested);
+  if (present !== undefined && Math.abs(presentShare - fruitlessShare) < SHARE_TOLERANCE * presentShare)
+    return { dictionary: present, share: presentShare, presentShare };
   const content = trainDictionary(trained, maxBytes - TABLE_BYTES);
   const withTables = zstandard.addEntropyTables(
     content,
@@ -40,7 +48,7 @@ export function tryDictionary({ samples, present, maxBytes }: TrialJob, zstandar
   return {
     dictionary,
     share: ratioWith(zstandard, dictionary, tested),
-    presentShare: present === undefined ? 1 : ratioWith(zstandard, present, tested),
+    presentShare,
   };
 }
 

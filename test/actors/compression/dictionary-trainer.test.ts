@@ -83,6 +83,7 @@ test('a new dictionary is proposed later if it saves a tenth more', async () => 
   expect(commands).toHaveLength(1);
   trial = { share: 0.3, presentShare: 0.4 };
   await scheduler.advance(200);
+  expect(jobs.slice(0, 3).map(({ fruitlessShare }) => fruitlessShare)).toEqual([undefined, undefined, 0.4]);
   expect(commands[1]).toMatchObject({ type: 'open-dictionary', number: 2 });
 });
 

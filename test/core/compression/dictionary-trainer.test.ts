@@ -65,6 +65,11 @@ describe('a dictionary', () => {
     expect(trial.share).toBeLessThan(0.7);
     expect(trial.presentShare).toBe(1);
     expect(tryDictionary({ ...job, present: trial.dictionary }, ZSTANDARD).presentShare).toBeCloseTo(trial.share);
+    const same = { ...job, present: trial.dictionary, fruitlessShare: trial.share };
+    expect(tryDictionary(same, ZSTANDARD).dictionary).toBe(trial.dictionary);
+    expect(tryDictionary({ ...same, fruitlessShare: trial.share / 2 }, ZSTANDARD).dictionary).not.toBe(
+      trial.dictionary,
+    );
     // Twenty keys with the same value count as one value.
     const copies = Array.from({ length: 20 }, () => session(1));
     expect(text(tryDictionary({ ...job, samples: samplesOf(copies) }, ZSTANDARD).dictionary)).not.toContain(

@@ -10,7 +10,7 @@ import { DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import { looksCompressible } from '../../compression/compressibility.js';
 import { type Collection, collectionNumber, EXPIRING_HASH } from '../collection.js';
-import { mayBeCompressed, type StoredForm } from '../compression/record-compression.js';
+import { mayBeCompressed, minCompressedBucketBytes, type StoredForm } from '../compression/record-compression.js';
 import type { MemoryLimiter } from '../reclaim/memory-limiter.js';
 import type { SpaceAllocator } from '../reclaim/space-allocator.js';
 import { HEAD_VALUE_BYTES } from '../segments/fragments.js';
@@ -395,7 +395,8 @@ export class HashStore {
    * @param old The record to replace, which the last lookup has found.
    */
   private putPiece(records: BucketRecords, number: number, value: Uint8Array, old = records.find(number)): number {
-    if (this.timing === 'never') return this.putRecord(records, number, { bytes: value, isCompressed: false }, old);
+    if (this.timing === 'never' || value.length < minCompressedBucketBytes(this.deps.partition.table.layout))
+      return this.putRecord(records, number, { bytes: value, isCompressed: false }, old);
     return this.putRecord(records, number, this.formOf(records.tagOf(number), value), old);
   }
 

@@ -3,12 +3,13 @@ import { bytesEqual } from '../../../base/bytes.js';
 import { looksCompressible, MAX_RATIO } from '../../compression/compressibility.js';
 import { findHead, KEY_POINTER } from '../collections/bucket-records.js';
 import { Extents, pageBytesOf } from '../segments/extents.js';
-import type { Location } from '../segments/layout.js';
+import type { Location, SegmentLayout } from '../segments/layout.js';
 import { mayHavePages } from '../segments/patches.js';
 import { isNumbered, RECORD_BUCKET, RECORD_FRAGMENT, recordBytes, RecordView } from '../segments/record.js';
 import type { SegmentStore } from '../segments/segment-store.js';
 import {
   mayBeCompressed,
+  minCompressedBucketBytes,
   type RecordCompression,
   type RewrittenRecord,
   type StoredForm,
@@ -20,8 +21,9 @@ const INDEX_ENTRY_BYTES = 12;
 const MAX_REWRITE_BYTES = 64 * 1024;
 
 /** Returns whether an uncompressed record is worth an attempt. The record need not have been verified. */
-export function isCandidate(record: RecordView): boolean {
+export function isCandidate(record: RecordView, layout: SegmentLayout): boolean {
   const { kind, number } = record;
+  if (kind === RECORD_BUCKET && record.valueBytes < minCompressedBucketBytes(layout)) return false;
   const mayCompress = isNumbered(kind) ? number !== KEY_POINTER : mayBeCompressed(kind, number);
   return mayCompress && looksCompressible(record.bytes, record.keyEnd, record.valueEnd);
 }

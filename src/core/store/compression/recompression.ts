@@ -130,7 +130,11 @@ export class Recompression implements RecordCompression {
   private isUncompressedCandidate({ partition }: SegmentStore, location: Location): boolean {
     const { record } = this;
     if (!partition.tryReadAt(location, record) || record.isCompressed) return false;
-    return record.endsWithin(record.bytes.length) && isCandidate(record) && partition.isReadable(location);
+    return (
+      record.endsWithin(record.bytes.length) &&
+      isCandidate(record, partition.table.layout) &&
+      partition.isReadable(location)
+    );
   }
 
   /** Returns the pass to continue, and begins one if that is due. */
@@ -185,7 +189,7 @@ export class Recompression implements RecordCompression {
       return false;
     }
     partition.readAt(location, record);
-    if (!record.isCompressed) return pass.includesUncompressed && isCandidate(record);
+    if (!record.isCompressed) return pass.includesUncompressed && isCandidate(record, partition.table.layout);
     const isObsolete = dictionaryOf(record.bytes, record.keyEnd) < pass.floor;
     if (isObsolete) pass.hasLeftovers = true;
     return isObsolete;

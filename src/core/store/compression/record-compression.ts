@@ -3,6 +3,7 @@
  * compresses, and the other nodes receive the result through the log (I69).
  */
 import { EXPIRING_HASH } from '../collection.js';
+import type { SegmentLayout } from '../segments/layout.js';
 import { RECORD_HASH, RECORD_VALUE, type RecordKind } from '../segments/record.js';
 
 /** The value of a record as it is stored. */
@@ -35,6 +36,14 @@ export interface RecordCompression {
   defer(tag: number, bytes: number): void;
   /** Reports that there was no space for a rewrite, so that its records are found again. */
   onRefused(): void;
+}
+
+/**
+ * Returns the minimum size of a bucket to compress, which is 352 bytes in the standard layout. It excludes the pages of
+ * sorted sets and the buckets of small fields. A command uses several of those, and would take 40% more CPU time.
+ */
+export function minCompressedBucketBytes({ fragmentAboveBytes }: SegmentLayout): number {
+  return (fragmentAboveBytes * 11) / 512;
 }
 
 /**

@@ -45,7 +45,8 @@ function sampleNear(store: SegmentStore, tag: number, deps: SamplingDeps): Sampl
   const { partition } = store;
   const cursor = new IndexCursor();
   if (!partition.index.seek(cursor, tag) || !partition.tryReadAt(cursor.location, RECORD)) return undefined;
-  if (!RECORD.endsWithin(RECORD.bytes.length) || (!RECORD.isCompressed && !isCandidate(RECORD))) return undefined;
+  if (!RECORD.endsWithin(RECORD.bytes.length) || (!RECORD.isCompressed && !isCandidate(RECORD, partition.table.layout)))
+    return undefined;
   // Flushed records stay in the index for a while (I70).
   if (!partition.isReadable(cursor.location) || !readKeyOf(store, cursor.location, RECORD, FIRST)) return undefined;
   if (deps.isExcluded(FIRST.key())) return undefined;
