@@ -1,84 +1,75 @@
 /**
- * `npm run bench -- compression` measures the memory that compression saves a cluster, compared with Redis with enough
- * copies to tolerate two failures, and the cost per request. The sessions, REST responses and HTML are synthetic.
- * Options:
+ * `npm run bench -- compression` measures the CPU time that compression costs: for one value in the codec, and for
+ * commands in two clusters of three nodes, of which one compresses. The values are generated sessions. It needs Linux.
+ * `npm run bench -- resident` measures the memory that compression saves. Options:
  *
- *   --from=64mb --to=128mb     how much of values there is, before and after
- *   --values=FILE              a JSON list of texts instead: each counts as often as it takes
- *   --only=memory|cost
- *   --rounds=5                 for the cost
- *
- * The cluster has five nodes with RS(3,2). The benchmark requires Linux and redis-server.
+ *   --only=codec|commands
+ *   --mode=ecc|raft
+ *   --match=TEXT      only the commands whose description contains the text
+ *   --pipeline=64     commands that each of eight connections sends at a time
+ *   --rounds=5
  */
 import { parseArgs } from 'node:util';
 import { describeMachine } from '../../src/bench/run/machine.js';
 import { untilStopped } from '../../src/bench/run/stop-signals.js';
 import { plainTable } from '../../src/cli/tables/tables.js';
-import { parseBytes } from '../../src/node/config/option-checks.js';
-import { measureCost, type CostRow } from './compression/cost.js';
-import { measureMemory, type MemoryRow } from './compression/memory.js';
+import { type CommandPlan, measureCommands } from './compression/commands.js';
+import { measureCost } from './compression/cost.js';
 import { SyntheticValues } from './compression/synthetic-values.js';
-import { valueSources } from './compression/value-sources.js';
+import { runBenchmark } from './redis/generator.js';
 
-const { values: flags } = parseArgs({
-  options: {
-    from: { type: 'string', default: '64mb' },
-    to: { type: 'string', default: '128mb' },
-    values: { type: 'string' },
-    only: { type: 'string' },
-    rounds: { type: 'string', default: '5' },
-  },
-});
-const print = (line: string): void => void process.stderr.write(`${line}\n`);
-
-function bytesOf(flag: 'from' | 'to'): number {
-  const bytes = parseBytes(flags[flag]);
-  if (bytes === undefined) throw new RangeError(`--${flag} takes bytes like 64mb, not "${flags[flag]}"`);
-  return bytes;
+interface Plan extends CommandPlan {
+  readonly only: string | undefined;
 }
 
-/** Measures the cost of sessions of several lengths. */
-function costs(rounds: number): readonly CostRow[] {
+function readPlan(): Plan {
+  const { values: flags } = parseArgs({
+    options: {
+      only: { type: 'string' },
+      mode: { type: 'string', default: 'ecc' },
+      match: { type: 'string', default: '' },
+      pipeline: { type: 'string', default: '64' },
+      rounds: { type: 'string', default: '5' },
+    },
+  });
+  const { only, mode, match } = flags;
+  if (mode !== 'ecc' && mode !== 'raft') throw new RangeError(`--mode takes ecc or raft, but not "${mode}"`);
+  if (only !== undefined && only !== 'codec' && only !== 'commands')
+    throw new RangeError(`--only takes codec or commands, but not "${only}"`);
+  const count = (flag: 'pipeline' | 'rounds'): number => {
+    if (/^[1-9]\d*$/.test(flags[flag])) return Number(flags[flag]);
+    throw new RangeError(`--${flag} is "${flags[flag]}"; it must be a whole number above 0`);
+  };
+  return { only, mode, match, pipeline: count('pipeline'), rounds: count('rounds') };
+}
+
+function codecTable(rounds: number): string {
   const made = new SyntheticValues(2);
   const sessions = Array.from({ length: 20_000 }, () => new TextEncoder().encode(made.next('sessions')));
-  return [300, 1_000].map((length) => {
+  const cells = [300, 1_000].map((length) => {
     const near = sessions.filter((value) => value.length > length * 0.8 && value.length < length * 1.2);
-    return measureCost(near, rounds);
+    const { valueBytes, set, get } = measureCost(near, rounds);
+    return [Math.round(valueBytes), set.toFixed(1), get.toFixed(1)];
   });
+  return plainTable(['Bytes', 'Compress, µs', 'Decompress, µs'], cells);
 }
 
-function memoryTable(rows: readonly MemoryRow[]): string {
-  const head = ['values', 'bytes each', 'dcache', 'Redis', 'ratio', 'processes: dcache', 'Redis', 'ratio'];
-  const cells = rows.map((row) => [
-    ...[row.family, Math.round(row.valueBytes), row.cluster.toFixed(2), row.redis.toFixed(2)],
-    (row.cluster / row.redis).toFixed(2),
-    ...[row.clusterResident.toFixed(2), row.redisResident.toFixed(2)],
-    (row.clusterResident / row.redisResident).toFixed(2),
+async function commandTable(plan: Plan, signal: AbortSignal): Promise<string> {
+  const cells = (await measureCommands(plan, signal)).map(({ name, off, on, ratio }) => [
+    name,
+    off.toFixed(1),
+    on.toFixed(1),
+    ratio.toFixed(2),
   ]);
-  return `Memory for each further byte of values\n\n${plainTable(head, cells)}`;
+  return plainTable(['CPU time of all nodes', 'Off, µs', 'On, µs', 'Median ratio'], cells);
 }
 
-function costTable(rows: readonly CostRow[]): string {
-  const cells = rows.map(({ valueBytes, set, get }) => [Math.round(valueBytes), set.toFixed(1), get.toFixed(1)]);
-  return `Processor time that each value takes more, microseconds\n\n${plainTable(['bytes', 'set', 'get'], cells)}`;
-}
-
-await untilStopped(async (signal) => {
-  const { cpus, cpuModel, node, loadAverage } = describeMachine(true);
-  const tables = [`${cpus} cores (${cpuModel}), load ${loadAverage.toFixed(1)}, Node ${node}`];
-  if (flags.only !== 'cost') {
-    const rows: MemoryRow[] = [];
-    for (const { name: family, begin } of valueSources(flags.values)) {
-      print(`${family}: up to ${flags.to}`);
-      rows.push(
-        await measureMemory(family, () => begin(1), { fromBytes: bytesOf('from'), toBytes: bytesOf('to') }, signal),
-      );
-    }
-    tables.push(memoryTable(rows));
-  }
-  if (flags.only !== 'memory') {
-    print('what a value costs');
-    tables.push(costTable(costs(Number(flags.rounds))));
-  }
-  process.stdout.write(`${tables.join('\n\n')}\n`);
-});
+await runBenchmark(readPlan, (plan) =>
+  untilStopped(async (signal) => {
+    const { cpus, cpuModel, node, loadAverage } = describeMachine(true);
+    const tables = [`${cpus} cores (${cpuModel}), load ${loadAverage.toFixed(1)}, Node ${node}`];
+    if (plan.only !== 'commands') tables.push(codecTable(plan.rounds));
+    if (plan.only !== 'codec') tables.push(await commandTable(plan, signal));
+    process.stdout.write(`${tables.join('\n\n')}\n`);
+  }),
+);

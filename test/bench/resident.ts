@@ -3,12 +3,14 @@
  * new cluster whose nodes are started by plain `dcache node start`. One Valkey process receives the same commands and is counted two and
  * three times. That favours Valkey, because a real primary also has a replication backlog. Linux only. Options:
  *
- *   --only=kib,small,hashes    the workloads; with --compression they are sessions,rest (and html on request)
+ *   --only=kib,small,hashes    the workloads; sessions, rest and html have generated, compressible values
  *   --phases=N                 runs only the first N phases of each workload
  *   --scale=1                  multiplies the number of keys
  *   --code=3+2                 RS(k,m) on k + m nodes
- *   --compression              starts the nodes with compression, and writes generated JSON values
+ *   --compression=on|off       passes that flag to the nodes
  *   --values=FILE              writes the strings of a JSON array instead, repeated as often as needed
+ *   --as-hashes                writes each compressible value, which must be a JSON object, as a hash
+ *   --client-gzip              adds a Valkey whose client compresses the values of SET with gzip
  *   --soak=MINUTES --rate=N    loads, then overwrites N random keys per second (10,000) and prints a line every minute
  *   --failures                 loads, kills m nodes, overwrites a tenth of the keys, and restarts the nodes
  *   --rest=20                  seconds between the last write and the measurement
@@ -33,10 +35,10 @@ import { runBenchmark } from './redis/generator.js';
 import { MeasuredCluster, type ClusterPlan } from './resident/measured-cluster.js';
 import { measureFailures, measurePhases, measureSoak, type Measurement, type Run } from './resident/scenarios.js';
 import { cpuTable, errorLines, failureTable, breakdownTable, progressLine, residentTable } from './resident/tables.js';
-import { sampleWorkload, standardWorkloads, type Workload } from './resident/workloads.js';
+import { hashWorkload, sampleWorkload, standardWorkloads, type Workload } from './resident/workloads.js';
 
 type Scenario =
-  | { readonly type: 'phases'; readonly valkey: string | undefined }
+  | { readonly type: 'phases'; readonly valkey: string | undefined; readonly clientGzip: boolean }
   | { readonly type: 'soak'; readonly minutes: number; readonly rate: number }
   | { readonly type: 'failures' };
 
@@ -58,7 +60,9 @@ function readPlan(): Plan {
       phases: { type: 'string' },
       scale: { type: 'string', default: '1' },
       code: { type: 'string', default: '3+2' },
-      compression: { type: 'boolean', default: false },
+      compression: { type: 'string' },
+      'as-hashes': { type: 'boolean', default: false },
+      'client-gzip': { type: 'boolean', default: false },
       values: { type: 'string' },
       soak: { type: 'string' },
       rate: { type: 'string' },
@@ -76,9 +80,10 @@ function readPlan(): Plan {
   if (flags.soak === undefined && flags.rate !== undefined) throw new RangeError('--rate applies to --soak only');
   const scale = positive('scale', flags.scale);
   const standard = standardWorkloads(scale);
-  const samples = valueSources(flags.values).map((source) => sampleWorkload(source, scale));
-  const generatedJson = samples.filter(({ name }) => name !== 'html');
-  const byDefault = flags.values !== undefined ? samples : flags.compression ? generatedJson : standard;
+  const samples = valueSources(flags.values).map((source) =>
+    (flags['as-hashes'] ? hashWorkload : sampleWorkload)(source, scale),
+  );
+  const byDefault = flags.values !== undefined ? samples : standard;
   const chosen = flags.only === undefined ? byDefault : choose(flags.only, [...standard, ...samples]);
   const phases = flags.phases === undefined ? Infinity : Math.ceil(positive('phases', flags.phases));
   const workloads = chosen.map((workload) => ({ ...workload, changes: workload.changes.slice(0, phases - 1) }));
@@ -87,11 +92,11 @@ function readPlan(): Plan {
       ? { type: 'soak', minutes: positive('soak', flags.soak), rate: positive('rate', flags.rate ?? '10000') }
       : flags.failures
         ? { type: 'failures' }
-        : { type: 'phases', valkey: findValkey(flags.valkey) };
+        : { type: 'phases', valkey: findValkey(flags.valkey), clientGzip: flags['client-gzip'] };
   return {
     cluster: {
       code: parseCode(flags.code),
-      flags: flags.compression ? { compression: 'on' } : {},
+      flags: flags.compression === undefined ? {} : { compression: flags.compression },
       program: flags.program === undefined ? undefined : resolve(flags.program),
       spread: flags.spread,
     },
@@ -136,11 +141,11 @@ function measurementsOf(
   { scenario, cluster }: Plan,
   run: Run,
   workload: Workload,
-  valkey: RedisServers | undefined,
+  [valkey, gzipValkey]: readonly RedisServers[],
 ): AsyncGenerator<Measurement> {
   switch (scenario.type) {
     case 'phases':
-      return measurePhases(run, workload, valkey);
+      return measurePhases(run, workload, valkey, gzipValkey);
     case 'soak':
       return measureSoak(run, workload, scenario.minutes, scenario.rate);
     case 'failures':
@@ -152,12 +157,14 @@ async function runWorkload(plan: Plan, workload: Workload, signal: AbortSignal):
   const { scenario, restMs, pipeline } = plan;
   const cluster = new MeasuredCluster(plan.cluster);
   const rows: Measurement[] = [];
-  let valkey: RedisServers | undefined;
+  const valkeys: RedisServers[] = [];
   try {
     await cluster.start(signal);
-    if (scenario.type === 'phases' && scenario.valkey !== undefined)
-      valkey = await startRedisServers(0, signal, undefined, [], scenario.valkey);
-    for await (const row of measurementsOf(plan, { cluster, restMs, pipeline, signal }, workload, valkey)) {
+    if (scenario.type === 'phases' && scenario.valkey !== undefined) {
+      while (valkeys.length < (scenario.clientGzip ? 2 : 1))
+        valkeys.push(await startRedisServers(0, signal, undefined, [], scenario.valkey));
+    }
+    for await (const row of measurementsOf(plan, { cluster, restMs, pipeline, signal }, workload, valkeys)) {
       for (const line of [progressLine(row), ...errorLines(row)]) print(line);
       rows.push(row);
     }
@@ -166,7 +173,7 @@ async function runWorkload(plan: Plan, workload: Workload, signal: AbortSignal):
     signal.throwIfAborted(); // Ctrl-C also stops the nodes, so their errors are not the cause.
     throw error;
   } finally {
-    await Promise.all([cluster.processes.stop(), valkey?.stop()]);
+    await Promise.all([cluster.processes.stop(), ...valkeys.map((valkey) => valkey.stop())]);
   }
 }
 
@@ -174,7 +181,7 @@ function describeRun({ cluster, scenario, restMs }: Plan): string {
   const { cpus, cpuModel, node, loadAverage } = describeMachine(true);
   const valkey = scenario.type === 'phases' && scenario.valkey !== undefined ? versionOf(scenario.valkey) : undefined;
   return [
-    `${nameOf(eccShape(cluster.code))}, compression ${cluster.flags['compression'] ?? 'off'}, ${restMs / 1000} s of rest.`,
+    `${nameOf(eccShape(cluster.code))}, compression ${cluster.flags['compression'] ?? 'by default'}, ${restMs / 1000} s of rest.`,
     `${cpus} cores (${cpuModel}), load ${loadAverage.toFixed(1)}, Node ${node}.`,
     ...(valkey === undefined ? [] : [`${valkey.replace(/ sha=\S+| bits=.*/g, '')}.`]),
   ].join(' ');

@@ -4,7 +4,7 @@ import type { RedisServers } from '../../../src/bench/rivals/redis.js';
 import { pause } from '../../../src/bench/run/stop-signals.js';
 import { withPeak, type MeasuredCluster, type NodeMemory } from './measured-cluster.js';
 import { send, type Sent } from './send.js';
-import type { Phase, Workload } from './workloads.js';
+import { type Commands, type Phase, withGzip, type Workload } from './workloads.js';
 
 const MINUTE_MS = 60_000;
 const VALKEY_CONNECTIONS = 4;
@@ -30,6 +30,8 @@ export interface Measurement {
   readonly restCpuSeconds: number;
   /** The figures of one Valkey process that received the same commands. */
   readonly valkey?: { readonly sent: Sent; readonly residentBytes: number; readonly peakBytes: number };
+  /** The resident memory of another, whose client compresses the values. */
+  readonly gzipValkeyBytes?: number | undefined;
 }
 
 /** The systems take turns, so that they do not compete for the cores. Valkey goes first and therefore rests longer. */
@@ -37,21 +39,32 @@ export async function* measurePhases(
   run: Run,
   workload: Workload,
   valkey: RedisServers | undefined,
+  gzipValkey: RedisServers | undefined,
 ): AsyncGenerator<Measurement> {
   for (const phase of [workload.load, ...workload.changes]) {
     if (valkey === undefined) {
       yield await measurePhase(run, phase);
       continue;
     }
-    const addresses = Array.from({ length: VALKEY_CONNECTIONS }, () => `127.0.0.1:${valkey.ports[0]}`);
+    const sendTo = ({ ports }: RedisServers, commands: Commands): Promise<Sent> => {
+      const addresses = Array.from({ length: VALKEY_CONNECTIONS }, () => `127.0.0.1:${ports[0]}`);
+      return send(addresses, commands, { pipeline: run.pipeline, count: phase.count }, run.signal);
+    };
+    const { firstError } = gzipValkey === undefined ? {} : await sendTo(gzipValkey, withGzip(phase.begin()));
+    if (firstError !== undefined) throw new Error(`Valkey refused a compressed value: ${firstError}`);
     const [sent, peakBytes] = await withPeak(
       () => valkey.pids,
-      () => send(addresses, phase.begin(), { pipeline: run.pipeline, count: phase.count }, run.signal),
+      () => sendTo(valkey, phase.begin()),
     );
     const measurement = await measurePhase(run, phase);
     const residentBytes = residentBytesOf(valkey.pids);
     if (residentBytes === 0) throw new Error('Valkey has exited');
-    yield { ...measurement, valkey: { sent, residentBytes, peakBytes: Math.max(peakBytes, residentBytes) } };
+    const gzipValkeyBytes = gzipValkey && residentBytesOf(gzipValkey.pids);
+    yield {
+      ...measurement,
+      gzipValkeyBytes,
+      valkey: { sent, residentBytes, peakBytes: Math.max(peakBytes, residentBytes) },
+    };
   }
 }
 

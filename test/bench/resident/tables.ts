@@ -20,6 +20,7 @@ export function residentTable(rows: readonly Measurement[]): string {
     'peak',
     ...COPIES.flatMap((copies) => [`Valkey x ${copies}`, 'ratio']),
     'peak ratio x 3',
+    'with gzip x 3',
   ];
   const cells = rows.map((row) => {
     const { valkey, peakBytes } = row;
@@ -28,8 +29,9 @@ export function residentTable(rows: readonly Measurement[]): string {
         ? ['-', '-']
         : [mib(copies * valkey.residentBytes), (residentOf(row) / (copies * valkey.residentBytes)).toFixed(2)],
     );
+    const gzip = row.gzipValkeyBytes === undefined ? '-' : mib(3 * row.gzipValkeyBytes);
     const peakRatio = valkey === undefined ? '-' : (peakBytes / (3 * valkey.peakBytes)).toFixed(2);
-    return [row.name, mib(residentOf(row)), mib(peakBytes), ...valkeyColumns, peakRatio];
+    return [row.name, mib(residentOf(row)), mib(peakBytes), ...valkeyColumns, peakRatio, gzip];
   });
   return plainTable(head, cells);
 }

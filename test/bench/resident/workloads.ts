@@ -1,4 +1,5 @@
 /** The workloads of the resident memory benchmark. They are deterministic, so that dcache and Valkey receive the same commands. */
+import { gzipSync } from 'node:zlib';
 import { Prng } from '../../../src/base/prng.js';
 import { keyOf, Values } from '../../../src/bench/workload/entries.js';
 import type { ValueSource } from '../compression/value-sources.js';
@@ -60,14 +61,46 @@ export function standardWorkloads(scale: number): readonly Workload[] {
   ];
 }
 
-/** A million sample values, loaded and then overwritten twice. */
+/** A million sample values, loaded and then overwritten once. */
 export function sampleWorkload({ name, begin }: ValueSource, scale: number): Workload {
   const keys = keyCount(1, scale);
   const workload = loadOnly(name, `${countOf(keys)} values (${name})`, keys, (seed) => {
     const next = begin(seed);
     return (key) => ['SET', keyOf(key), next()];
   });
-  return { ...workload, changes: [overwritten(workload, 2)] };
+  return { ...workload, changes: [overwritten(workload, 1)] };
+}
+
+/** A million sample values as hashes, with a field for each property of the JSON object. */
+export function hashWorkload({ name, begin }: ValueSource, scale: number): Workload {
+  const keys = keyCount(1, scale);
+  const textOf = (value: unknown): string => (typeof value === 'string' ? value : JSON.stringify(value));
+  return loadOnly(name, `${countOf(keys)} hashes (${name})`, keys, (seed) => {
+    const next = begin(seed);
+    return (key) => [
+      'HSET',
+      keyOf(key),
+      ...Object.entries(JSON.parse(next()) as object)
+        .flat()
+        .map(textOf),
+    ];
+  });
+}
+
+/** The compressed values are cached up to this number, because those of a file repeat. */
+const MAX_CACHED_VALUES = 100_000;
+
+/** Returns the commands of a client that compresses each text that it sets. */
+export function withGzip(next: Commands): Commands {
+  const cache = new Map<string, Buffer>();
+  return () => {
+    const command = next();
+    const [name, , value] = command;
+    if (name !== 'SET' || typeof value !== 'string') return command;
+    const compressed = cache.get(value) ?? Buffer.from(gzipSync(value, { chunkSize: 1024 }));
+    if (cache.size < MAX_CACHED_VALUES) cache.set(value, compressed);
+    return command.with(2, compressed);
+  };
 }
 
 function loadOnly(name: string, title: string, keys: number, writer: Writer): Workload {
