@@ -6,19 +6,22 @@ import { ByteSlab, EMPTY_BYTES, toLatin1 } from '../../base/bytes.js';
 import { groupsOf } from '../../base/groups.js';
 import { finished, ITEMS_PER_SLICE, type Paced } from '../../base/paced.js';
 import type { Collection } from '../../core/store/collection.js';
-import type { Field } from '../../core/store/collections/fields.js';
+import { type Field, fieldBytes } from '../../core/store/collections/fields.js';
 import { FieldQueue, type PacedFields } from '../../core/types/fields.js';
 import { List } from '../../core/types/list.js';
 import { scoreBytes, SortedSet } from '../../core/types/sorted-set.js';
+import type { Entry } from '../../core/types/stream.js';
 import { ExternalSort } from '../scratch/external-sort.js';
 import type { ScratchSpace } from '../scratch/scratch.js';
 import { isExpiringHash, readExpiringHash } from './dump-expiring-hashes.js';
-import { type DecodeOptions, readStream, STREAM_TYPES } from './dump-streams.js';
+import { type DecodeOptions, fieldsOfEntries, readEntries, readStream, STREAM_TYPES } from './dump-streams.js';
 import { badFormat, DumpError, type DumpReader, decodePackedList, parseScore } from './dump-strings.js';
 import { itemsOfIntset, itemsOfListpack, itemsOfZiplist, itemsOfZipmap } from './packed-lists.js';
 import { TYPE } from './rdb-types.js';
 
 const BYTES_PER_PIECE = 256 * 1024;
+/** Decoding an element takes about as long as decoding this many more bytes. */
+const ELEMENT_COST_BYTES = 16;
 const SLAB = new ByteSlab();
 
 /** Reads the strings of a value: elements, or names or members that are each followed by their value or score. */
@@ -83,6 +86,53 @@ export function decodeFields(type: number, body: DumpReader, options: DecodeOpti
   if (isExpiringHash(type)) return readExpiringHash(body, type);
   const items = itemsOf(type, body);
   return of === 'list' ? listFields(items) : of === 'set' ? setFields(items) : hashFields(items);
+}
+
+/** The first elements of a collection, as the fields of a collection of their own. */
+export interface CollectionHead {
+  readonly fields: readonly Field[];
+  /** Their share of the encoded value, from 0 to 1. */
+  readonly share: number;
+}
+
+/**
+ * Decodes elements until they have about `maxBytes`, so that the cost does not depend on the collection's size.
+ * @throws DumpError if they are invalid.
+ */
+export function decodeHead(
+  type: number,
+  open: () => DumpReader,
+  options: DecodeOptions,
+  maxBytes: number,
+): CollectionHead {
+  const body = open();
+  const totalBytes = body.remaining;
+  let share = 1;
+  /** A packed list is read at once, so the share is known only where the reader moves on to the next. */
+  function* head<Item>(items: Iterable<Item>, bytesOf: (item: Item) => number): Generator<Item, void> {
+    let [bytes, remaining] = [0, totalBytes];
+    for (const item of items) {
+      if (bytes >= maxBytes && body.remaining < remaining) return void (share = 1 - remaining / totalBytes);
+      bytes += bytesOf(item) + ELEMENT_COST_BYTES;
+      remaining = body.remaining;
+      yield item;
+    }
+  }
+  const decode = (): Iterable<Field | undefined> => {
+    const of = collectionOfType(type);
+    if (of === 'list') return listFields(head(itemsOf(type, body), ({ length }) => length));
+    if (of === 'stream') {
+      const bytesOf = ({ content }: Entry): number => content.reduce((sum, { length }) => sum + length, 0);
+      const entries = [...head(readEntries(body, body.length()), bytesOf)];
+      // A short stream is decoded again, with its consumer groups.
+      return share < 1 ? fieldsOfEntries(entries) : readStream(open(), type, options);
+    }
+    if (of !== 'zset') return head(decodeFields(type, body, options), (field) => (field ? fieldBytes(field) : 0));
+    const members = head(membersOf(type, body), ([member]) => member.length);
+    return sortedSetFields(members, options.scratch);
+  };
+  const fields = [...decode()].filter((field) => field !== undefined);
+  return { fields, share };
 }
 
 /** Throws what `decodeFields` would for a list or sorted set, without building its tree. */

@@ -11,6 +11,7 @@
  */
 import { EMPTY_BYTES, fromLatin1, toLatin1 } from '../../base/bytes.js';
 import { forEachPaced, ITEMS_PER_SLICE, type Paced } from '../../base/paced.js';
+import type { Field } from '../../core/store/collections/fields.js';
 import { FieldQueue, type PacedFields } from '../../core/types/fields.js';
 import { type Entry, Stream } from '../../core/types/stream.js';
 import { type Consumer, consumerKey, consumerNumberIn } from '../../core/types/stream-consumers.js';
@@ -59,13 +60,11 @@ export function* readStream(
   const fields = new FieldQueue();
   const stream = new Stream(fields, { indexesGroups, random: Math.random });
   const nodeCount = body.length();
-  for (let nodes = nodeCount; nodes > 0; nodes--) {
-    for (const entry of decodeEntries(body.string(), decodePackedList(body.string(), itemsOfListpack))) {
-      if (entry.id <= stream.lastId) throw badFormat();
-      stream.add(entry);
-      if (stream.length % ITEMS_PER_SLICE === 0) yield;
-      if (fields.hasReady) yield* fields.takeReady();
-    }
+  for (const entry of readEntries(body, nodeCount)) {
+    if (entry.id <= stream.lastId) throw badFormat();
+    stream.add(entry);
+    if (stream.length % ITEMS_PER_SLICE === 0) yield;
+    if (fields.hasReady) yield* fields.takeReady();
   }
   const [length, lastId] = [body.length(), readName(body)];
   // Some servers have saved a wrong length. Like Valkey, this accepts it unless all entries are missing.
@@ -88,6 +87,21 @@ export function* readStream(
   body.expectEnd();
   stream.save();
   yield* fields.takeAll();
+}
+
+/** Reads the entries that follow the count of nodes. */
+export function* readEntries(body: DumpReader, nodeCount: number): Generator<Entry> {
+  for (let nodes = nodeCount; nodes > 0; nodes--)
+    yield* decodeEntries(body.string(), decodePackedList(body.string(), itemsOfListpack));
+}
+
+/** Returns the fields of a stream that has these entries, and no consumer groups. */
+export function fieldsOfEntries(entries: readonly Entry[]): Field[] {
+  const fields = new FieldQueue();
+  const stream = new Stream(fields, { indexesGroups: true, random: Math.random });
+  for (const entry of entries) stream.add(entry);
+  stream.save();
+  return fields.takeAll();
 }
 
 /** Skips the state of idempotent producers, and returns the number of its records. */

@@ -143,7 +143,8 @@ export class DumpReader {
     return this.bytes.subarray(this.at, (this.at += length));
   }
 
-  private get remaining(): number {
+  /** The number of bytes that have not been read. */
+  get remaining(): number {
     return (this.file ?? this.bytes).length - this.base - this.at;
   }
 

@@ -4,7 +4,13 @@ import type { Collection } from '../../core/store/collection.js';
 import { MAX_48_BITS } from '../../core/store/segments/record.js';
 import type { PacedFields } from '../../core/types/fields.js';
 import type { Scratch } from '../scratch/scratch.js';
-import { collectionOfType, decodeFields, validateElements } from './decode-collections.js';
+import {
+  type CollectionHead,
+  collectionOfType,
+  decodeFields,
+  decodeHead,
+  validateElements,
+} from './decode-collections.js';
 import type { DecodeOptions } from './dump-streams.js';
 import { badFormat, DumpReader } from './dump-strings.js';
 import { TYPE } from './rdb-types.js';
@@ -75,6 +81,15 @@ export class EncodedValue {
       yield* fieldExpiry === undefined ? fields : withExpiry(fields, new DumpReader(fieldExpiry, Infinity));
     } catch (error) {
       throw explain(error);
+    }
+  }
+
+  /** Decodes about `maxBytes` of a collection. The field TTLs of a backup are left out. */
+  head(maxBytes: number): CollectionHead {
+    try {
+      return decodeHead(this.deps.type, () => this.open(), this.options, maxBytes);
+    } catch (error) {
+      throw this.deps.explain(error);
     }
   }
 
