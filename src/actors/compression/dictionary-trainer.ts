@@ -48,6 +48,9 @@ const CHANGED_FRACTION = 1 / 4;
  */
 const MAX_REPLACEMENT_RATIO = 0.9;
 
+export const isWorthAdopting = ({ share, presentShare }: Trial): boolean =>
+  share <= presentShare * MAX_REPLACEMENT_RATIO;
+
 export interface DictionaryTrainerDeps {
   /** Whether this node compresses values. */
   readonly isOn: boolean;
@@ -159,7 +162,7 @@ export class DictionaryTrainer {
       if (this.stopped || now.open !== open || !this.deps.isLeader()) return;
       // The samples may have been flushed meanwhile.
       if (this.deps.flushCount() !== flushCount) return;
-      const isBetter = share <= presentShare * MAX_REPLACEMENT_RATIO;
+      const isBetter = isWorthAdopting(trial);
       const logFields = { values: samples.length, keptPercent: Math.round(share * 100) };
       logger.info(
         { ...logFields, bytes: dictionary.length },

@@ -6,7 +6,7 @@ import { allowFlag } from '../flags/allow-flag.js';
 import { scratchOf, tempDirFlag } from '../flags/temp-dir-flag.js';
 import { isUrl } from '../transfer/redis-source/address.js';
 import { watchEvictions } from '../transfer/restore/evictions.js';
-import { openInput } from '../transfer/restore/redis-files.js';
+import { openRedisInput } from '../transfer/restore/redis-files.js';
 import { restoreFiles } from '../transfer/restore/restore-files.js';
 
 export default class Restore extends BaseCommand {
@@ -45,15 +45,7 @@ export default class Restore extends BaseCommand {
         'INVALID_ARGUMENT',
         'restore reads a file or stdin; dcache migrate --from copies a running Redis',
       );
-    const input = await openInput(args.file);
-    if (input.files[0]?.head === '' && !input.isRedisSource)
-      throw new DcacheError('DATA_CORRUPT', `${input.name} is empty`);
-    if (!input.isRedisSource) {
-      throw new DcacheError(
-        'INVALID_ARGUMENT',
-        `${input.name} is not an RDB or AOF file. Decompress it if it is compressed other than with gzip; dcache kv load reads JSON lines and tables`,
-      );
-    }
+    const input = await openRedisInput(args.file);
     const startedAtMs = performance.now();
     const leftOut = new OmissionReport();
     const mode = flags.replace ? 'replace' : flags.merge ? 'merge' : 'empty';

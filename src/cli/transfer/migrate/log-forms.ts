@@ -67,3 +67,8 @@ function withEffectiveOptions(args: readonly Buffer[]): readonly Buffer[] {
   for (const option of dropped) options.delete(option);
   return args.slice(0, 2).concat(...options.values(), args.slice(end));
 }
+
+const FRAMING: ReadonlySet<string> = new Set(['select', 'multi', 'exec']);
+
+/** Returns whether a command only says where or how the following ones run. */
+export const isFraming = (args: readonly Buffer[]): boolean => FRAMING.has(wordAt(args, 0));

@@ -28,6 +28,11 @@ export interface ContentOptions {
 
 export type Content = Pick<KvRecord, 'value' | 'fields' | 'of' | 'large'>;
 
+/** Returns false if the value is within all size limits, which it finds out without decoding. */
+export function mayExceedLimit(value: EncodedValue, key: Uint8Array): boolean {
+  return key.length > LIMITS.maxKeyBytes || STRINGS_PER_FIELD * value.maxStringBytes > maxFieldBytes(key);
+}
+
 export function* contentOf(value: EncodedValue, options: ContentOptions): Paced<Content | undefined> {
   const { key, name, features, leftOut } = options;
   const refuse = (what: string, bytes: number, max: number): undefined =>
@@ -47,7 +52,7 @@ export function* contentOf(value: EncodedValue, options: ContentOptions): Paced<
   const refusesExpiry = value.of === 'hash' && !features.valkey9Commands;
   const decoded: Field[] | undefined = value.encodedBytes <= EAGER_DECODE_BYTES ? [] : undefined;
   // A large value takes this extra pass only if it may be refused, which must leave an existing key as it is.
-  if (decoded !== undefined || refusesExpiry || STRINGS_PER_FIELD * value.maxStringBytes > max) {
+  if (decoded !== undefined || refusesExpiry || mayExceedLimit(value, key)) {
     let count = 0;
     for (const field of fieldsOf(value, options)) {
       if (++count % ITEMS_PER_SLICE === 0) yield;

@@ -8,6 +8,7 @@ import { requestsOf } from '../../../client/hashes.js';
 import { fieldBytes } from '../../../core/store/collections/fields.js';
 import { ALL_DATABASES, DATABASES, keyIn } from '../../../core/store/databases.js';
 import { TimeSlicer } from '../../../redis/exec/pacing.js';
+import type { EncodedValue } from '../../../redis/rdb/encoded-value.js';
 import { type RdbKey, RdbReader } from '../../../redis/rdb/read-rdb.js';
 import type { ScratchSpace } from '../../../redis/scratch/scratch.js';
 import { type Connection, withClient } from '../../base-command.js';
@@ -131,18 +132,33 @@ export async function loadLibraries(
   }
 }
 
-/** Returns undefined for a key that is not loaded, and reports it unless `onlyDatabase` excludes it. */
-function* recordOf(entry: RdbKey, features: Features, options: LoadOptions): Paced<KvRecord | undefined> {
-  const { leftOut, onlyDatabase, mapExpiry } = options;
-  const { name, value, expiresAtMs } = entry;
+/**
+ * Returns the key in the store's form, with its value. Returns undefined if the cluster has no place for it, whatever
+ * its size, and reports that unless `onlyDatabase` excludes it.
+ */
+export function storableOf(
+  entry: RdbKey,
+  features: Features,
+  { leftOut, onlyDatabase }: Pick<LoadOptions, 'leftOut' | 'onlyDatabase'>,
+): { readonly key: Buffer; readonly value: EncodedValue } | undefined {
+  const { name, value } = entry;
   if (onlyDatabase !== undefined && entry.database !== onlyDatabase) return undefined;
   const database = onlyDatabase === undefined ? entry.database : 0;
   if (database >= (features.databases ? DATABASES : 1))
     return void leftOut.add('database', name, `the cluster has no database ${database}`);
   if (value === 'array') return void leftOut.add('type', name, 'dcache has no arrays');
   if (typeof value === 'string') return void leftOut.addTolerated('type', name, `it has the module type ${value}`);
-  const key = asBuffer(keyIn(database, name));
   if (name.length === 0) return void leftOut.addRefused(name, 'the key is empty');
+  return { key: asBuffer(keyIn(database, name)), value };
+}
+
+/** Returns undefined for a key that is not loaded, and reports it unless `onlyDatabase` excludes it. */
+function* recordOf(entry: RdbKey, features: Features, options: LoadOptions): Paced<KvRecord | undefined> {
+  const { leftOut, mapExpiry } = options;
+  const { name, expiresAtMs } = entry;
+  const storable = storableOf(entry, features, options);
+  if (storable === undefined) return undefined;
+  const { key, value } = storable;
   const mapFieldExpiry = mapExpiry && ((atMs: number): number => mapExpiry(atMs, true));
   const content = yield* contentOf(value, { key, name, features, leftOut, mapFieldExpiry });
   if (content === undefined) return undefined;

@@ -62,6 +62,17 @@ export async function openInput(path: string): Promise<Input> {
   }
 }
 
+/** Works like `openInput`, and rejects anything but the files of Redis. */
+export async function openRedisInput(path: string): Promise<Input> {
+  const input = await openInput(path);
+  if (input.isRedisSource) return input;
+  if (input.files[0]?.head === '') throw new DcacheError('DATA_CORRUPT', `${input.name} is empty`);
+  throw new DcacheError(
+    'INVALID_ARGUMENT',
+    `${input.name} is not an RDB or AOF file. Decompress it if it is compressed other than with gzip; dcache kv load reads JSON lines and tables`,
+  );
+}
+
 export async function isPipe(path: string): Promise<boolean> {
   try {
     return path === '-' || (await stat(path)).isFIFO();

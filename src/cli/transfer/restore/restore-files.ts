@@ -14,7 +14,7 @@ import { type RdbEntry, RdbReader } from '../../../redis/rdb/read-rdb.js';
 import type { ScratchSpace } from '../../../redis/scratch/scratch.js';
 import { type Connection, withClient } from '../../base-command.js';
 import { startProgress } from '../../output/progress.js';
-import { wordAt } from '../migrate/log-forms.js';
+import { isFraming, wordAt } from '../migrate/log-forms.js';
 import { type ReplayExpiry, suspendExpiry } from '../migrate/replay-expiry.js';
 import { keysOf, Replayer } from '../migrate/replayer.js';
 import { Target } from '../migrate/target.js';
@@ -25,7 +25,6 @@ import { type Input, isAof, sizeOf, visitFiles, type Visitor } from './redis-fil
 
 const MAX_REPLAYS = 3;
 const DATABASE_COMMANDS: ReadonlySet<string> = new Set(['flushall', 'flushdb', 'swapdb']);
-const FRAMING: ReadonlySet<string> = new Set(['select', 'multi', 'exec']);
 
 export interface RestoreOptions {
   readonly connection: Connection;
@@ -192,7 +191,7 @@ async function load(
       },
       onCommands: async (commands, position) => {
         await replayer?.apply(commands.flatMap((command) => ofFile.confine(command)));
-        restored.commands += commands.filter(({ args }) => !FRAMING.has(wordAt(args, 0))).length;
+        restored.commands += commands.filter(({ args }) => !isFraming(args)).length;
         progress.update(position, `${restored.commands} commands`);
       },
       onTruncated: ({ name }) =>
