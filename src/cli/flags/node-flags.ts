@@ -32,6 +32,11 @@ export const shapeFlags = {
   ...codeFlags,
 };
 
+export const compressionFlags = {
+  compression: Flags.string(helpOf('compression')),
+  'compression-except': Flags.string(helpOf('compressionExcept')),
+};
+
 function flagFor(name: SettingName) {
   switch (settingOf(name).kind) {
     case 'whole number':

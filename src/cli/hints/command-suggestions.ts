@@ -23,6 +23,7 @@ const SYNONYMS: ReadonlyMap<string, string> = new Map(
     'kv exists': 'has',
     'kv dump': 'export',
     'kv load': 'import copy',
+    estimate: 'sizing savings',
     migrate: 'replicaof slaveof sync replicate',
     'cluster status': 'info stats state health ping nodes members ps top count size dbsize',
     'cluster status --watch': 'monitor watch',

@@ -16,7 +16,7 @@ import { type SentinelOptions, Topology } from './topology.js';
 export class RedisSource {
   readonly leftOut = new OmissionReport();
   readonly primaries: Primaries;
-  private readonly keyspaces: readonly Keyspace[];
+  readonly keyspaces: readonly Keyspace[];
 
   private constructor(primaries: Primaries, keyspaces: readonly Keyspace[]) {
     this.primaries = primaries;

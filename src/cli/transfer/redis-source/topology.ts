@@ -101,7 +101,10 @@ export class Topology {
     const name = masterName ?? (names.length === 1 ? names[0] : undefined);
     if (name === undefined || !names.includes(name)) {
       const monitored = `the Sentinel ${connection.name} monitors ${names.join(', ') || 'nothing'}`;
-      throw new DcacheError('INVALID_ARGUMENT', `${monitored}; choose one with \`dcache migrate --master-name\``);
+      throw new DcacheError(
+        'INVALID_ARGUMENT',
+        `${monitored}; choose one with --master-name, which \`dcache migrate\` and \`dcache estimate\` have`,
+      );
     }
     const [host, port] = (await connection.sendOne(['call', 'SENTINEL', 'GET-MASTER-ADDR-BY-NAME', name])) as [
       string,
