@@ -2,19 +2,20 @@ import { Flags, type Interfaces } from '@oclif/core';
 import { tmpdir } from 'node:os';
 import { asDcacheError, DcacheError, EXIT_NEGATIVE } from '../../base/errors.js';
 import { counted, OmissionReport } from '../../base/omission-report.js';
-import { BaseCommand, connectionFlags, parseDuration } from '../base-command.js';
+import { BaseCommand, connectionFlags } from '../base-command.js';
 import { allowFlag } from '../flags/allow-flag.js';
+import { masterNameFlag, openRedis } from '../flags/redis-flags.js';
 import { scratchOf } from '../flags/temp-dir-flag.js';
 import { type Progress, startProgress } from '../output/progress.js';
 import { fetchReport } from '../report-source.js';
 import { openCapture } from '../transfer/backup/open-capture.js';
-import { checkLines, DEFAULT_SHAPE, shapeOf, SourceCheck } from '../transfer/migrate/check.js';
+import { checkLines, DEFAULT_DESTINATION, destinationOf, SourceCheck } from '../transfer/migrate/check.js';
 import { copyFromRedis } from '../transfer/migrate/from-redis.js';
 import { Target } from '../transfer/migrate/target.js';
 import { clearRedis, copyToRedis } from '../transfer/migrate/to-redis.js';
 import { verdictLines, Verifier } from '../transfer/migrate/verify.js';
-import { isUrl, parseRedisAddress, REDIS_ADDRESS_FORM } from '../transfer/redis-source/address.js';
-import { RedisSource } from '../transfer/redis-source/redis-source.js';
+import { isUrl, REDIS_ADDRESS_FORM } from '../transfer/redis-source/address.js';
+import type { RedisSource } from '../transfer/redis-source/redis-source.js';
 import { watchEvictions } from '../transfer/restore/evictions.js';
 
 type MigrateFlags = Interfaces.InferredFlags<typeof Migrate.flags>;
@@ -49,10 +50,7 @@ export default class Migrate extends BaseCommand {
       exclusive: ['replace'],
     }),
     replace: Flags.boolean({ description: "delete the destination's keys first" }),
-    'master-name': Flags.string({
-      description: 'the primary to use, if the Sentinel monitors several',
-      helpValue: 'NAME',
-    }),
+    ...masterNameFlag,
     'temp-dir': Flags.string({
       description: 'directory for the data in transit',
       env: 'DCACHE_TEMP_DIR',
@@ -64,9 +62,7 @@ export default class Migrate extends BaseCommand {
 
   async run(): Promise<object> {
     const { flags } = await this.parse(Migrate);
-    const address = parseRedisAddress(urlOf(flags), process.env.REDISCLI_AUTH);
-    const sentinel = { masterName: flags['master-name'], password: process.env.DCACHE_SENTINEL_PASSWORD };
-    const redis = await RedisSource.open(address, parseDuration('timeout', flags.timeout), sentinel);
+    const redis = await openRedis(urlOf(flags), flags);
     try {
       if (flags.check) return await this.check(redis, flags);
       if ((await fetchReport(flags)).clusterId === (await redis.dcacheCluster()))
@@ -79,14 +75,14 @@ export default class Migrate extends BaseCommand {
   }
 
   private async check(redis: RedisSource, flags: MigrateFlags): Promise<object> {
-    const shape = await fetchReport(flags).then(shapeOf, (error: unknown) => {
+    const destination = await fetchReport(flags).then(destinationOf, (error: unknown) => {
       if (asDcacheError(error).code !== 'UNREACHABLE') throw error;
-      return DEFAULT_SHAPE;
+      return DEFAULT_DESTINATION;
     });
     const result = await this.withProgress(redis.count(), (progress) =>
-      new SourceCheck().run(redis.primaries, shape, progress),
+      new SourceCheck().run(redis, destination, progress),
     );
-    for (const line of checkLines(result, shape)) this.log(line);
+    for (const line of checkLines(result, destination)) this.log(line);
     if (result.problems.length > 0) process.exitCode = EXIT_NEGATIVE;
     return result;
   }

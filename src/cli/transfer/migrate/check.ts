@@ -2,54 +2,51 @@
 import { formatBytes } from '../../../base/amounts.js';
 import { formatLine } from '../../../base/bytes.js';
 import { LIMITS } from '../../../base/limits.js';
-import { COLLECTIONS } from '../../../core/store/collection.js';
-import { fieldBytes } from '../../../core/store/collections/fields.js';
 import { DATABASES } from '../../../core/store/databases.js';
-import { compacted } from '../../../core/types/elements.js';
 import { PEAK_OVERHEAD_BYTES } from '../../../node/memory/memory-limit.js';
 import { COMMANDS } from '../../../redis/commands/command-table.js';
 import { unsupportedReason } from '../../../redis/commands/unsupported-commands.js';
-import { decodeDump, DumpError } from '../../../redis/rdb/dump-format.js';
 import { LIBRARY_PREFIX } from '../../../redis/scripts/functions/library.js';
 import type { ClusterReport } from '../../../service/reports/cluster-report.js';
 import type { Progress } from '../../output/progress.js';
-import type { RedisCall, RedisConnection } from '../redis-source/connection.js';
-import { type Primaries, scanKeys } from '../redis-source/primaries.js';
-import { replyProblem } from '../redis-source/problems.js';
+import { memoryOn, type Shape } from '../estimate/cluster-memory.js';
+import { isSupportedType, type SizedKey } from '../estimate/key-scan.js';
+import { measure } from '../estimate/measure.js';
+import { sampleServer } from '../estimate/server-sample.js';
+import type { RedisConnection } from '../redis-source/connection.js';
 import { problemOf } from '../redis-source/read-strings.js';
+import type { RedisSource } from '../redis-source/redis-source.js';
 import { fieldIn } from '../redis-source/topology.js';
 import { followProblem } from './follow-probe.js';
 
-/** The constants of docs/operations/sizing.md. */
-const KEY_OVERHEAD_BYTES = 28;
-const ECC_OVERHEAD = 1.12;
-const USABLE_SHARE = 0.8;
-/** A collection above this size has buckets, whose records add this share. */
-const ONE_RECORD_BYTES = 2_048;
-const BUCKET_OVERHEAD = 1.2;
-/** This many collections of each type and order of magnitude are fetched, to relate their sizes in Redis and dcache. */
-const SAMPLES = 20;
-const MAX_SAMPLE_BYTES = 4 * 1024 * 1024;
 const MAX_NAMED = 20;
 /** Replicas, Sentinels and operators send these, not applications. */
 const ADMINISTRATIVE = new Set(
   'psync replicaof slaveof failover bgrewriteaof restore-asking shutdown debug'.split(' '),
 );
 
-export interface Shape {
-  readonly nodes: number;
-  /** The erasure code, or undefined in raft mode. */
-  readonly code: { readonly k: number; readonly m: number } | undefined;
+export interface Destination extends Shape {
   /** The lowest memory limit of a node. */
   readonly limitBytes: number;
+  readonly compresses: boolean;
 }
 
-export const DEFAULT_SHAPE: Shape = { nodes: 5, code: { k: 3, m: 2 }, limitBytes: Infinity };
+export const DEFAULT_DESTINATION: Destination = {
+  nodes: 5,
+  code: { k: 3, m: 2 },
+  limitBytes: Infinity,
+  compresses: true,
+};
 
-export function shapeOf({ nodes }: ClusterReport): Shape {
+export function destinationOf({ nodes }: ClusterReport): Destination {
   const ecc = nodes.find((node) => node.ecc !== undefined)?.ecc;
-  const limitBytes = Math.min(...nodes.map(({ capBytes }) => capBytes || Infinity));
-  return { nodes: nodes.length, code: ecc && { k: ecc.k, m: ecc.m }, limitBytes };
+  return {
+    // Nodes that have been removed must be replaced.
+    nodes: Math.max(nodes.length, ecc === undefined ? 0 : ecc.k + ecc.m),
+    code: ecc && { k: ecc.k, m: ecc.m },
+    limitBytes: Math.min(...nodes.map(({ capBytes }) => capBytes || Infinity)),
+    compresses: nodes.some(({ settings }) => settings?.values['compression'] === 'on'),
+  };
 }
 
 export interface CheckResult {
@@ -63,26 +60,19 @@ export interface CheckResult {
   readonly notes: readonly string[];
 }
 
-interface SizeClass {
-  redisBytes: number;
-  samples: number;
-  sampledRedisBytes: number;
-  sampledBytes: number;
-}
-
 export class SourceCheck {
   private readonly problems = new Set<string>();
   private readonly notes = new Set<string>();
   private readonly types = new Map<string, number>();
   private readonly calls = new Map<string, number>();
-  private readonly classes = new Map<string, SizeClass>();
   private keys = 0;
   private refusedKeys = 0;
-  private bytes = 0;
   private sourceBytes = 0;
 
-  async run(redis: Primaries, { nodes, code, limitBytes }: Shape, progress: Progress): Promise<CheckResult> {
+  async run(source: RedisSource, destination: Destination, progress: Progress): Promise<CheckResult> {
     const { problems, notes } = this;
+    const { limitBytes, compresses } = destination;
+    const redis = source.primaries;
     for (const connection of redis.connections) await this.checkServer(connection);
     for (const [name, calls] of this.calls)
       problems.add(
@@ -93,37 +83,29 @@ export class SourceCheck {
       libraryBytes += LIBRARY_PREFIX.length + name.length + length;
     if (libraryBytes > LIMITS.maxRegistryBytes)
       problems.add(`the function libraries together have more than ${formatBytes(LIMITS.maxRegistryBytes)}`);
-    for (const { connection, database } of await redis.keyspaces()) {
+    for (const { database } of source.keyspaces)
       if (database >= DATABASES && redis.topology.address.database === undefined)
         problems.add(`database ${database} has keys, and dcache has databases 0 to ${DATABASES - 1}`);
-      await connection.select(database);
-      for await (const keys of scanKeys((redisCall) => connection.sendOne(redisCall))) {
-        await this.measure(connection, keys);
-        progress.update(this.keys, `${this.keys} keys`);
-      }
-    }
+    const sample = await sampleServer(source, { scansAll: true, progress, onKey: (key) => this.checkKey(key) });
+    for (const problem of sample.unreadableEncodings) problems.add(problem);
+    for (const note of sample.notes) notes.add(note);
     for (const [type, count] of this.types)
-      if (!isSupported(type)) problems.add(`${count} keys have the unsupported type ${type}`);
+      if (!isSupportedType(type)) problems.add(`${count} keys have the unsupported type ${type}`);
     if (this.refusedKeys > MAX_NAMED) problems.add(`${this.refusedKeys - MAX_NAMED} more keys exceed a limit`);
     for (const problem of redis.hidden.values()) problems.add(problem);
-    let { bytes } = this;
-    for (const each of this.classes.values())
-      bytes += each.redisBytes * (each.samples === 0 ? 1 : each.sampledBytes / each.sampledRedisBytes);
-    const estimatedBytes = Math.ceil(
-      bytes * (code === undefined ? nodes : (ECC_OVERHEAD * (code.k + code.m)) / code.k),
-    );
-    const maxMemoryBytesPerNode = Math.ceil(estimatedBytes / nodes / USABLE_SHARE);
+    const size = await measure(sample, { isOn: compresses, exceptPrefixes: [] });
+    const { dataBytes: estimatedBytes, maxMemoryBytes: maxMemoryBytesPerNode, problem } = memoryOn(destination, size);
+    if (problem !== undefined) problems.add(problem);
     if (maxMemoryBytesPerNode > limitBytes)
       problems.add(`the memory limit of a node is only ${formatBytes(limitBytes)}`);
-    const { keys, sourceBytes } = this;
     return {
-      keys,
+      keys: this.keys,
       types: Object.fromEntries(this.types),
-      sourceBytes,
+      sourceBytes: sample.redisBytes ?? this.sourceBytes,
       estimatedBytes,
       maxMemoryBytesPerNode,
       problems: [...problems],
-      notes: [...notes],
+      notes: [...notes].filter((note) => !problems.has(note)),
     };
   }
 
@@ -154,69 +136,25 @@ export class SourceCheck {
     if (problem !== undefined) this.problems.add(problem);
   }
 
-  private async measure(connection: RedisConnection, keys: readonly Buffer[]): Promise<void> {
-    const types = await connection.sendAll(keys.map((key) => ['type', key]));
-    const sizes = await connection.sendAll(
-      keys.map((key, i): RedisCall => (types[i] === 'string' ? ['strlen', key] : ['memory', 'USAGE', key])),
-    );
-    for (const [i, key] of keys.entries()) {
-      const [reply, size] = [types[i], sizes[i]];
-      if (reply instanceof Error) throw replyProblem(connection.name, reply);
-      const type = String(reply);
-      if (type === 'none') continue;
-      this.keys++;
-      this.types.set(type, (this.types.get(type) ?? 0) + 1);
-      if (size instanceof Error)
-        this.notes.add(`the estimate lacks keys of the type ${type}, whose size could not be read`);
-      if (typeof size !== 'number' || !isSupported(type)) continue;
-      const problem = problemOf(key, type === 'string' ? size : 0);
-      if (problem !== undefined && ++this.refusedKeys <= MAX_NAMED)
-        this.problems.add(`"${formatLine(key.subarray(0, 60))}": ${problem}`);
-      this.bytes += key.length + KEY_OVERHEAD_BYTES + (type === 'string' ? size : 0);
-      if (type !== 'string') await this.measureCollection(connection, key, type, size);
-    }
-  }
-
-  private async measureCollection(
-    connection: RedisConnection,
-    key: Buffer,
-    type: string,
-    redisBytes: number,
-  ): Promise<void> {
-    const name = `${type} ${Math.min(5, Math.floor(Math.log10(redisBytes)))}`;
-    const sizes = this.classes.get(name) ?? { redisBytes: 0, samples: 0, sampledRedisBytes: 0, sampledBytes: 0 };
-    this.classes.set(name, sizes);
-    sizes.redisBytes += redisBytes;
-    if (sizes.samples === SAMPLES || redisBytes > MAX_SAMPLE_BYTES) return;
-    const [dump] = await connection.sendAll([['dumpBuffer', key]]);
-    if (!Buffer.isBuffer(dump)) return;
-    try {
-      const value = decodeDump(dump);
-      if (value.of === undefined) return;
-      const bytes = (value.of === 'zset' ? compacted(value.fields) : value.fields).reduce(
-        (sum, field) => sum + fieldBytes(field),
-        0,
-      );
-      sizes.samples++;
-      sizes.sampledRedisBytes += redisBytes;
-      sizes.sampledBytes += bytes > ONE_RECORD_BYTES ? bytes * BUCKET_OVERHEAD : bytes;
-    } catch (error) {
-      if (!(error instanceof DumpError)) throw error;
-      this.problems.add(`the encoding of a ${type} cannot be read: ${error.message}`);
-    }
+  private checkKey({ name, type, stringBytes = 0 }: SizedKey): void {
+    this.keys++;
+    this.types.set(type, (this.types.get(type) ?? 0) + 1);
+    const problem = isSupportedType(type) ? problemOf(name, stringBytes) : undefined;
+    if (problem !== undefined && ++this.refusedKeys <= MAX_NAMED)
+      this.problems.add(`"${formatLine(name.subarray(0, 60))}": ${problem}`);
   }
 }
 
-const isSupported = (type: string): boolean => type === 'string' || COLLECTIONS.some((known) => known === type);
-
-export function checkLines(result: CheckResult, shape: Shape): readonly string[] {
-  const { nodes, code } = shape;
+export function checkLines(result: CheckResult, destination: Destination): readonly string[] {
+  const { nodes, code, compresses } = destination;
   const types = Object.entries(result.types).map(([type, count]) => `${type} ${count}`);
   const layout = `${nodes} ${nodes === 1 ? 'node' : 'nodes'} ${code === undefined ? 'in raft mode' : `with RS(${code.k},${code.m})`}`;
   return [
     `The source has ${result.keys} keys${types.length > 0 ? ` (${types.join(', ')})` : ''} and uses ${formatBytes(result.sourceBytes)}, without replicas.`,
-    ...(shape === DEFAULT_SHAPE ? ['No dcache cluster is reachable, so the estimate is for the default one.'] : []),
-    `On ${layout} they take about ${formatBytes(result.estimatedBytes)} in all, before compression.`,
+    ...(destination === DEFAULT_DESTINATION
+      ? ['No dcache cluster is reachable, so the estimate is for the default one.']
+      : []),
+    `On ${layout} they take about ${formatBytes(result.estimatedBytes)} in all, ${compresses ? 'with' : 'without'} compression.`,
     `Each node needs a memory limit of at least ${formatBytes(result.maxMemoryBytesPerNode)}, and ${formatBytes(PEAK_OVERHEAD_BYTES)} beyond it.`,
     ...result.notes.map((note) => `note: ${note}`),
     ...result.problems.map((problem) => `problem: ${problem}`),
