@@ -442,6 +442,12 @@ export const METRICS = {
     help: 'Time that the main thread spent compressing values.',
     labels: [],
   },
+  compressionDictionaries: {
+    type: 'gauge',
+    name: 'dcache_compression_dictionaries',
+    help: 'Compression dictionaries that this node holds: the current one, and earlier ones that values still need.',
+    labels: [],
+  },
   mailboxMessages: {
     type: 'gauge',
     name: 'dcache_mailbox_messages',

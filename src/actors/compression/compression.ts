@@ -71,6 +71,7 @@ export class Compression {
     const rules = options?.rules ?? NO_COMPRESSION;
     this.visitsPerStep = options?.visitsPerStep;
     this.writes = new CompressedWrites({ compressor, rules, maxBytes: maxBytes ?? LIMITS.maxCompressedBytes, metrics });
+    metrics.gauge('compressionDictionaries', {}, () => compressor.known.length);
     const propose = (command: DictionaryCommand): void => {
       const proposals = [{ ticket: NO_TICKET, data: encodeDictionaryCommand(command) }];
       submit({ proposals, reads: [], applied: 0 }, () => undefined);
