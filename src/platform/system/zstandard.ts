@@ -155,13 +155,21 @@ function bindLibrary(koffi: typeof Koffi): CLibrary {
   };
 }
 
-/** Linux has a binary for each C library, and macOS has only one. */
+/**
+ * Linux has a binary for each C library, and macOS has only one.
+ *
+ * From release 22.15 on, Node exports another version of libzstd. Linux would bind the binary's calls to its own
+ * functions to those of Node, whose structures differ, and the process would crash. RTLD_DEEPBIND prevents that, but
+ * musl lacks it.
+ */
 function loadBinary(koffi: typeof Koffi): ReturnType<typeof Koffi.load> {
   const root = dirname(require.resolve('@cloudpss/zstd/package.json'));
   const directory = join(root, 'prebuilds', `${process.platform}-${process.arch}`);
   const libc = MUSL_LOADER.test(readProcessMaps()) ? 'musl' : 'glibc';
+  if (libc === 'musl' && 'zstd' in process.versions)
+    throw new Error("with musl, the library conflicts with Node's own copy of it, so use a Node for glibc");
   const names = readdirSync(directory);
-  return koffi.load(join(directory, names.find((name) => name.includes(libc)) ?? names[0] ?? ''));
+  return koffi.load(join(directory, names.find((name) => name.includes(libc)) ?? names[0] ?? ''), { deep: true });
 }
 
 const MUSL_LOADER = /\/ld-musl-/;
