@@ -25,8 +25,8 @@ export interface NumberedDictionary {
 export interface CompressedPart {
   /** The uncompressed length. */
   readonly length: number;
-  /** Returns the uncompressed bytes, which the caller owns. */
-  decompress(): Uint8Array;
+  /** Returns the uncompressed bytes in `target`, which must have their length, or in memory that the caller owns. */
+  decompress(target?: Uint8Array): Uint8Array;
 }
 
 /** The allocator for compressed values, which are soon copied to a log or a segment. */
@@ -96,15 +96,18 @@ export class ValueCompressor {
    * pass a `slab` to allocate from. Throws MalformedBytes on invalid input, and allocates at most 64 KiB for it.
    */
   decompress(bytes: Uint8Array, start: number, end: number, slab?: ByteSlab): Uint8Array<ArrayBuffer> {
-    return this.decompressWith(this.dictionaryAt(bytes, start), bytes, start, end, slab);
+    const dictionary = this.dictionaryAt(bytes, start);
+    const length = uncompressedLength(bytes, start);
+    return this.decompressWith(dictionary, bytes, start, end, slab?.take(length) ?? new Uint8Array(length));
   }
 
   /** Defers `decompress`. The bytes must not change meanwhile, but their dictionary may be dropped. */
   decompressLater(bytes: Uint8Array, start: number, end: number): CompressedPart {
     const dictionary = this.dictionaryAt(bytes, start);
+    const length = uncompressedLength(bytes, start);
     return {
-      length: uncompressedLength(bytes, start),
-      decompress: () => this.decompressWith(dictionary, bytes, start, end, undefined),
+      length,
+      decompress: (target = new Uint8Array(length)) => this.decompressWith(dictionary, bytes, start, end, target),
     };
   }
 
@@ -120,15 +123,14 @@ export class ValueCompressor {
     throw new InvariantViolation(`dictionary ${number} exists while values are compressed with it`);
   }
 
-  private decompressWith(
+  private decompressWith<Target extends Uint8Array>(
     dictionary: NumberedDictionary,
     bytes: Uint8Array,
     start: number,
     end: number,
-    slab: ByteSlab | undefined,
-  ): Uint8Array<ArrayBuffer> {
-    const length = uncompressedLength(bytes, start);
-    const value = slab?.take(length) ?? new Uint8Array(length);
+    value: Target,
+  ): Target {
+    const { length } = value;
     const from = skipVarint(bytes, skipVarint(bytes, start));
     const isValid = dictionary.isZstandard
       ? end - from < length &&

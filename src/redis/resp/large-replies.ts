@@ -4,7 +4,7 @@
  */
 import { finished, forEachPaced, ITEMS_PER_SLICE, type Paced } from '../../base/paced.js';
 import { FieldCursor } from '../../core/store/collections/fields.js';
-import { bytesOf, type PinnedValue } from '../../core/store/requests.js';
+import type { PinnedValue } from '../../core/store/requests.js';
 import {
   isList,
   MAX_FRAMING_BYTES,
@@ -28,6 +28,8 @@ const MAX_BLOCK_BYTES = 1024 * 1024;
 /** The size of a piece: a few milliseconds of work, even before the code is JIT-compiled. */
 const STRINGS_PER_PIECE = 10_000;
 const COPIED_BYTES_PER_PIECE = 4 * 1024 * 1024;
+/** Decompressing a byte takes about as long as copying this many. */
+const DECOMPRESSION_COST = 8;
 
 /**
  * Builds a list of strings of unknown length. Each is encoded as it arrives, because millions of small objects would
@@ -102,13 +104,18 @@ export function* joined(value: PinnedValue): Paced<Uint8Array> {
   const whole = new Uint8Array(value.bytes);
   let at = 0;
   let copiedBytes = 0;
-  for (const stored of value.parts) {
-    const part = bytesOf(stored);
+  for (const part of value.parts) {
     for (let from = 0; from < part.length; from += COPIED_BYTES_PER_PIECE) {
-      const piece = part.length > COPIED_BYTES_PER_PIECE ? part.subarray(from, from + COPIED_BYTES_PER_PIECE) : part;
-      whole.set(piece, at);
-      at += piece.length;
-      copiedBytes += piece.length;
+      const length = Math.min(part.length - from, COPIED_BYTES_PER_PIECE);
+      if (part instanceof Uint8Array) {
+        whole.set(length < part.length ? part.subarray(from, from + length) : part, at);
+        copiedBytes += length;
+      } else {
+        // A compressed part is far smaller than a piece.
+        part.decompress(whole.subarray(at, at + length));
+        copiedBytes += DECOMPRESSION_COST * length;
+      }
+      at += length;
       if (copiedBytes < COPIED_BYTES_PER_PIECE) continue;
       copiedBytes = 0;
       yield;

@@ -3,12 +3,15 @@
  * a single pass.
  */
 import { expect, test } from 'vitest';
+import { finished } from '../../../src/base/paced.js';
 import { encodeFields } from '../../../src/core/store/collections/fields.js';
 import { encodeAny } from '../../../src/core/store/collections/hash-answers.js';
 import { COMMANDS } from '../../../src/redis/commands/command-table.js';
 import { replyFrom } from '../../../src/redis/exec/direct-command.js';
-import { StringList } from '../../../src/redis/resp/large-replies.js';
+import { joined, StringList } from '../../../src/redis/resp/large-replies.js';
 import { isLarge, type Protocol, type Reply, toEncodedReply } from '../../../src/redis/resp/replies.js';
+import { newCompressor, openDictionary } from '../../support/compression.js';
+import { documents } from '../../support/documents.js';
 
 const FIELDS = encodeFields(
   Array.from({ length: 50_000 }, (_, i) => ({ name: Buffer.from(`f${i}`), value: Buffer.alloc(i % 30, 'v') })),
@@ -46,4 +49,19 @@ test('a list of names is encoded correctly at any length', () => {
     for (const name of names) list.add(name);
     expect(Buffer.compare(sent(list.reply, 2), sent(names, 2))).toBe(0);
   }
+});
+
+test('compressed pages are joined in pieces of at most 512 KiB', () => {
+  const compressor = newCompressor();
+  openDictionary(compressor, 1, documents(0, 4_096));
+  const pages = Array.from({ length: 512 }, (_, i) => Buffer.from(documents(i, 4_096)));
+  const parts = pages.map((page) => {
+    const stored = compressor.compress(page, page.length)!;
+    return compressor.decompressLater(stored, 0, stored.length);
+  });
+  const head = Buffer.from('not compressed');
+  const expected = Buffer.concat([head, ...pages]);
+  const value = { parts: [head, ...parts], bytes: expected.length, release: () => undefined };
+  expect(expected.equals(finished(joined(value)))).toBe(true);
+  expect([...joined(value)]).toHaveLength(4);
 });
