@@ -12,6 +12,16 @@ const USED = /\.(?:[cm]?js|json|node)$|\/(?:LICEN[CS]E|NOTICE)[^/]*$/i;
 const UNUSED = /\/(?:dependencies|src|test|tests|benchmark|bench|examples?)\/|\.config\.js$|\.min\.js$/;
 /** The entry point of koffi lies among its sources. */
 const USED_SOURCES = /^\/src\/koffi\/.*\.cjs$/;
+/** These packages also have builds for other platforms, or JavaScript that src/platform/system/zstandard.ts never loads. */
+const USED_OF_PACKAGE = {
+  '@cloudpss/zstd': (arch) => new RegExp(`^/(?:package\\.json|LICENSE|prebuilds/linux-${arch}/.*glibc.*\\.node)$`),
+  'zstd-codec': () => /^\/(?:package\.json|index\.js|lib\/(?!zstd-codec-binding\.js|zstd-stream\.js).*)$/,
+};
+
+function isUsed(name, path, arch) {
+  if (name in USED_OF_PACKAGE) return USED_OF_PACKAGE[name](arch).test(path);
+  return USED_SOURCES.test(path) || (USED.test(path) && !UNUSED.test(path));
+}
 
 /**
  * @param {string} arch
@@ -24,9 +34,9 @@ export function packProgram(arch, folders, version) {
     ...['package.json', 'oclif.manifest.json', 'LICENSE', 'bin/dcache', 'bin/node-version.mjs', 'bin/package.json'],
     ...filesUnder('bundle', (path) => !path.endsWith('.map') && !path.startsWith('bundle/commonjs/')),
   ].map((path) => ({ path, from: join(ROOT, path) }));
-  const ofPackages = runtimePackages(arch).flatMap(({ path }) =>
+  const ofPackages = runtimePackages(arch).flatMap(({ path, name }) =>
     filesOf(folders.get(path) ?? join(ROOT, path))
-      .filter((file) => USED_SOURCES.test(file.path) || (USED.test(file.path) && !UNUSED.test(file.path)))
+      .filter((file) => isUsed(name, file.path, arch))
       .map((file) => ({ path: `${path}${file.path}`, from: file.from })),
   );
   const files = [...own, ...ofPackages].map(({ path, from }) => ({ path, content: readFileSync(from) }));

@@ -16,6 +16,9 @@ const NEEDED = [
   '@node-rs/xxhash',
 ];
 
+/** Only a binary of this package is loaded, so it needs none of its dependencies. */
+const BINARY_ONLY = '@cloudpss/zstd';
+
 /** Packages have one binary package per platform, of which only one is needed. */
 function isFor({ os, cpu, libc }, arch) {
   return (os ?? ['linux']).includes('linux') && (cpu ?? [arch]).includes(arch) && (libc ?? ['glibc']).includes('glibc');
@@ -41,6 +44,7 @@ export function runtimePackages(arch) {
     const entry = packages[path];
     if (entry === undefined || found.has(path) || !isFor(entry, arch)) return;
     found.set(path, { path, name, version: entry.version });
+    if (name === BINARY_ONLY) return;
     const { dependencies, optionalDependencies } = entry;
     for (const needed of Object.keys({ ...dependencies, ...optionalDependencies })) add(needed, path);
   };
