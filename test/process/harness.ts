@@ -68,6 +68,15 @@ export class Scenario extends ProcessCluster {
     });
   }
 
+  /** Waits until every node holds this many compression dictionaries. */
+  async untilDictionaries(count: number): Promise<void> {
+    for (const { id, http } of this.plans.values()) {
+      await this.until(`${id} has ${count} dictionaries`, async () =>
+        (await (await fetch(`http://${http}/metrics`)).text()).includes(`\ndcache_compression_dictionaries ${count}\n`),
+      );
+    }
+  }
+
   /** Kills all processes at once, including paused ones. */
   async close(): Promise<void> {
     const closed = this.clients.map((client) => client.close());
