@@ -1,5 +1,8 @@
 /** Writes the contents of the data directory tests, and compares them before and after an upgrade. */
 import { expect } from 'vitest';
+import { setAll } from '../process/ecc-scenario.js';
+import { readAll } from '../process/harness.js';
+import { documents } from '../support/documents.js';
 import { RedisSocket } from '../support/redis-socket.js';
 import type { ReleaseScenario } from './release-scenario.js';
 
@@ -69,6 +72,41 @@ export async function fill(scenario: ReleaseScenario): Promise<void> {
   await client.append('counter', '0').catch(() => undefined);
   await client.set(Buffer.from([0, 255, 10]), 'under a key that is no text');
   await client.set('empty', '');
+}
+
+/**
+ * Writes values until an earlier release has trained a dictionary, and then others, which it must compress. Returns a
+ * function that checks all of them.
+ */
+export async function fillCompressed(scenario: ReleaseScenario): Promise<() => Promise<void>> {
+  const client = scenario.client();
+  // Earlier releases leave the large values uncompressed, so any leader stores enough to train another dictionary.
+  const entries = Array.from(
+    { length: 2_000 },
+    (_, i) => [`document ${i}`, documents(i, i < 60 ? 100_000 : 2_000)] as const,
+  );
+  const write = async (from: number, end: number): Promise<void> => {
+    for (let at = from; at < end; at += 100) await setAll(scenario, client, entries.slice(at, at + 100));
+  };
+  const compressedBytes = async (): Promise<number> =>
+    (await scenario.untilServing()).nodes.reduce((sum, { packedRawBytes }) => sum + packedRawBytes, 0);
+  await write(0, 1_000);
+  await scenario.until('the earlier release compresses', async () => (await compressedBytes()) > 0);
+  await write(1_000, 2_000);
+  await scenario.until('it has compressed 1,000 values', async () => (await compressedBytes()) >= 1_000 * 2_000);
+  return async () => {
+    const keys = entries.map(([key]) => key);
+    const values = await readAll(scenario, client, keys);
+    expect(keys.filter((_, i) => values[i] !== entries[i]?.[1])).toEqual([]);
+  };
+}
+
+/** Waits until the LZ4 dictionary is dropped. This build compresses only once it has a Zstandard dictionary. */
+export async function untilConverted(scenario: ReleaseScenario): Promise<void> {
+  await scenario.until('this build compresses', async () =>
+    (await scenario.untilServing()).nodes.some(({ packedRawBytes }) => packedRawBytes > 0),
+  );
+  await scenario.untilDictionaries(1);
 }
 
 /** Data types and databases that release 0.3.0 has added, each as a command that writes it and one that reads it. */

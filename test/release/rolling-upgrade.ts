@@ -7,6 +7,7 @@ import { Transactions } from '../process/load/transactions.js';
 import type { ClusterShape } from '../support/process-cluster.js';
 import { RedisSocket } from '../support/redis-socket.js';
 import { agreedMaster, masterAt } from '../support/sentinel-queries.js';
+import { fillCompressed, untilConverted } from './contents.js';
 import { withRelease, type Program, type ReleaseScenario } from './release-scenario.js';
 import { isAtLeast, type Release } from './releases.js';
 
@@ -75,11 +76,17 @@ async function useNewCommands(scenario: ReleaseScenario, id: string, isMixed: bo
  * Nodes are named in the order of their replacement. The second to last is rolled back once, while the last one still
  * allows that.
  */
-async function upgrade(scenario: ReleaseScenario, old: Release, { mode }: ClusterShape): Promise<void> {
+async function upgrade(
+  scenario: ReleaseScenario,
+  old: Release,
+  { mode }: ClusterShape,
+  isCompressed: boolean,
+): Promise<void> {
   const { founders } = scenario;
   const [beforeLast = '', last = ''] = founders.slice(-2);
-  await scenario.startAll();
+  await scenario.startAll(isCompressed ? { compression: 'on' } : {});
   await scenario.untilFullyRedundant();
+  const expectIntact = isCompressed ? await fillCompressed(scenario) : undefined;
   const load = new Load(scenario.client(), scenario.client(last));
   await load.untilWritten(300);
   // Raft mode has only one partition.
@@ -93,6 +100,7 @@ async function upgrade(scenario: ReleaseScenario, old: Release, { mode }: Cluste
     await (program === 'this build' ? scenario.untilReady(id) : scenario.untilFullyRedundant());
     await load.untilWritten(300);
     await contention.settle();
+    await expectIntact?.();
     // Both programs coordinate transactions in which the other one participates.
     await transactions?.untilCoordinatedBy(...founders);
   };
@@ -112,20 +120,28 @@ async function upgrade(scenario: ReleaseScenario, old: Release, { mode }: Cluste
     return clusterVersion === NEWEST_CLUSTER_VERSION && heldBackBy.length === 0;
   });
   const { nodes: upgraded } = await scenario.untilServing();
-  expect(upgraded.map(({ settings }) => settings?.values['compression'])).toEqual(founders.map(() => 'off'));
+  expect(upgraded.map(({ settings }) => settings?.values['compression'])).toEqual(
+    founders.map(() => (isCompressed ? 'on' : 'off')),
+  );
+  if (isCompressed) await untilConverted(scenario);
   await agreedMaster(scenario, founders);
   if (!old.knowsNewestVersion) await expectRefusal(scenario, 'n2', old);
   await useNewCommands(scenario, 'n1', false);
   await load.untilWritten(300);
   await load.settle(scenario.client());
   await transactions?.settle();
+  await expectIntact?.();
 }
 
 /** Declares the tests of the upgrade from each of these releases. replaced-package.test.ts upgrades five nodes. */
-export function describeUpgrades(releases: readonly Release[], shapes: readonly ClusterShape[]): void {
+export function describeUpgrades(
+  releases: readonly Release[],
+  shapes: readonly ClusterShape[],
+  { isCompressed = false } = {},
+): void {
   describe.each(releases)('from $release', (old) => {
     test.each(shapes)('three nodes in $mode mode, under load', (shape) =>
-      withRelease(old, shape, (scenario) => upgrade(scenario, old, shape)),
+      withRelease(old, shape, (scenario) => upgrade(scenario, old, shape, isCompressed)),
     );
   });
 }
