@@ -64,7 +64,8 @@ export function transactions({ library }: KvContext): void {
     const tooLarge = library().transaction().set(a, half).set(b, half).execute();
     expect(await failure(tooLarge)).toMatchObject({ code: 'VALUE_TOO_LARGE', outcome: 'not-done' });
     await library().set(b, half);
-    const grown = library().transaction().set(a, 'v').append(b, half).execute();
+    // A single append would count only with the pages that it writes.
+    const grown = library().transaction().set(a, 'v').append(b, 'v').append(b, 'v').execute();
     expect(await failure(grown)).toMatchObject({ code: 'VALUE_TOO_LARGE', outcome: 'not-done' });
     expect(await library().get(a)).toBeUndefined();
   });
