@@ -23,8 +23,8 @@ import { CommandFixture } from '../../commands/commands-on-a-store.js';
 
 const SEED = 40;
 const MAX_COMMANDS = 40;
-/** A connection that has been silent for this many event-loop iterations is stuck. */
-const MAX_IDLE_ITERATIONS = 2_000;
+/** A connection that has been silent for this long is stuck. Retries wait for timers, so iterations cannot tell. */
+const MAX_IDLE_MS = 20_000;
 /** With three partitions, at least two of these tags share one. */
 const TAGS = ['a', 'b', 'c', 'd'];
 
@@ -199,11 +199,12 @@ async function runPipelined(
     // The replies of a stuck connection are missed below.
     reading.catch(() => undefined);
     const unsent = commands.map(({ words }) => request(...words));
-    for (let idle = 0; replies.length < commands.length && idle < MAX_IDLE_ITERATIONS; idle++) {
+    let lastStepMs = performance.now();
+    while (replies.length < commands.length && performance.now() - lastStepMs < MAX_IDLE_MS) {
       if (unsent.length > 0 && prng.below(3) === 0) client.send(Buffer.concat(unsent.splice(0, 1 + prng.below(16))));
       await nextIteration();
       if (prng.below(3) === 0 || !plane.step()) continue;
-      idle = 0;
+      lastStepMs = performance.now();
       onStep(plane.store);
     }
   } finally {
