@@ -24,7 +24,7 @@ import {
 } from '../core/cluster/dictionaries/dictionaries.js';
 import { encodeDictionaryCommand } from '../core/cluster/dictionaries/dictionary-codec.js';
 import type { Heartbeat, HeartbeatReply } from '../core/cluster/leases/heartbeat.js';
-import type { ClusterMap } from '../core/cluster/map/cluster-map.js';
+import { type ClusterMap, groupOf } from '../core/cluster/map/cluster-map.js';
 import { encodeMapCommand } from '../core/cluster/map/map-codec.js';
 import type { MapCommand } from '../core/cluster/map/map-commands.js';
 import { NodeObserver } from '../core/cluster/map/node-observer.js';
@@ -181,7 +181,7 @@ export class HeartbeatMonitor {
     const done = this.proposed.filter((proposed) => proposed.index <= index);
     this.proposed = this.proposed.filter((proposed) => proposed.index > index);
     const idle = done.filter(({ group, map: before }) =>
-      group === undefined ? map === before : map.groups[group] === before.groups[group],
+      group === undefined ? map === before : groupOf(map, group) === groupOf(before, group),
     );
     for (const { type: command, index: at } of idle) {
       // The planner has a defect and would repeat the command, so it waits for the next tick.
@@ -254,6 +254,16 @@ function summarize(command: MapCommand): LogFields {
       };
     case 'replace-holder':
       return { change: command.type, group: command.group, holder: command.holder, member: command.by };
+    case 'begin-reshape':
+      return { change: command.type, k: command.k, m: command.m, groups: command.holders.length };
+    case 'cancel-reshape':
+      return { change: command.type };
+    case 'advance-migration':
+      return { change: command.type, group: command.target, phase: command.phase };
+    case 'begin-migration':
+    case 'abort-migration':
+    case 'switch-slots':
+      return { change: command.type, group: command.target };
     case 'renew':
     case 'salvage':
     case 'forget-former':

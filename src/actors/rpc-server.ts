@@ -11,8 +11,8 @@ import { appliedVersion, type Feature, type Features, featuresOf } from '../base
 import { LIMITS } from '../base/limits.js';
 import type { Metrics } from '../base/metrics.js';
 import { eventLoopScheduler } from '../base/scheduling/scheduler.js';
-import { slotOf } from '../core/cluster/slots.js';
-import { type MarkedCounts, NONE_MARKED, sumOfCounts } from '../core/store/databases.js';
+import { slotOf, type SlotRange } from '../core/cluster/slots.js';
+import { type MarkedCounts, NONE_MARKED } from '../core/store/databases.js';
 import { checkRequest } from '../core/store/operations/commands.js';
 import { checkValueBytes } from '../core/store/request-checks.js';
 import type { Caller, GetReply, GetRequest, KvRequest, ScanEntry } from '../core/store/requests.js';
@@ -22,11 +22,11 @@ import { Access, notCaughtUp, type AuthContext } from '../service/access.js';
 import { awaitReply, type KvAnswer } from '../service/ask.js';
 import { fromPortable, toPortable } from '../service/compat/portable-collections.js';
 import { VersionGate } from '../service/compat/version-gate.js';
-import { type NumberedPage, numberedScan, numberedScanOf } from '../service/numbered-scan.js';
+import { type NumberedPage, numberedScan } from '../service/numbered-scan.js';
 import { Activity } from '../service/reports/activity/activity.js';
 import { RequestCounts } from '../service/reports/activity/request-counts.js';
 import { openCursor, sealCursor } from '../service/sealed-cursor.js';
-import type { TopologyUpdates } from '../service/topology.js';
+import { slotsOf, type TopologyUpdates } from '../service/topology.js';
 import type { DataPlane } from './data/data-plane.js';
 import {
   FIRST_PAUSE_MS,
@@ -256,46 +256,42 @@ export class RpcServer {
   /**
    * Returns a page of the keys with `prefix` (numbered-scan.ts). It retries like `executeWithRetry`.
    * @param from 0 for the first page.
-   * @param partitions Restricts the scan to these partitions, in ascending order.
+   * @param within Restricts the scan to the partitions with these slots.
    */
   async scanFrom(
     authContext: AuthContext,
     from: number,
     prefix: Uint8Array,
     limit: number,
-    partitions?: readonly number[],
+    within?: readonly SlotRange[],
   ): Promise<NumberedPage> {
-    const { mode, primaries } = this.topology.current;
-    const isPartitioned = mode === 'ecc';
+    if (within?.length === 0) return { entries: [], next: 0 };
+    const topology = this.topology.current;
+    const slots = topology.mode === 'ecc' ? slotsOf(topology) : undefined;
     const request = { type: 'scan', prefix, limit, withValues: false, withHashes: true } as const;
     const scan = async (pending: ScanRequest): Promise<ScanReply> => {
       const answer = await this.executeWithRetry(authContext, pending);
       if (answer.type !== 'scan') throw new DcacheError('INTERNAL', `a scan was answered by ${answer.type}`);
       return answer;
     };
-    const page = await (partitions === undefined
-      ? numberedScan(from, { isPartitioned, partitions: primaries.length }, request, scan)
-      : numberedScanOf(partitions, from, isPartitioned, request, scan));
+    const page = await numberedScan(from, slots, { ...request, ...(slots && within && { within }) }, scan);
     return { ...page, entries: authContext.visible(page.entries) };
   }
 
   /**
    * Counts the keys. It retries like `executeWithRetry`.
-   * @param partitions Restricts the count to these partitions.
+   * @param within Restricts the count to the partitions with these slots.
    */
-  async countKeys(authContext: AuthContext, partitions?: readonly number[], onlyExpiring = false): Promise<KeyCounts> {
-    const count = { type: 'count', ...(onlyExpiring && { onlyExpiring }) } as const;
-    const isWhole = partitions === undefined || this.topology.current.mode !== 'ecc';
-    let [keys, marked] = [0, NONE_MARKED];
-    if (isWhole && partitions?.length === 0) return { keys, marked };
-    const requests: KvRequest[] = isWhole ? [count] : partitions.map((partition) => ({ ...count, partition }));
-    const answers = await Promise.all(requests.map((request) => this.executeWithRetry(authContext, request)));
-    for (const answer of answers) {
-      if (answer.type !== 'count') throw new DcacheError('INTERNAL', `a count was answered by ${answer.type}`);
-      keys += answer.keys;
-      marked = sumOfCounts(marked, answer.marked ?? NONE_MARKED);
-    }
-    return { keys, marked };
+  async countKeys(authContext: AuthContext, within?: readonly SlotRange[], onlyExpiring = false): Promise<KeyCounts> {
+    if (within?.length === 0) return { keys: 0, marked: NONE_MARKED };
+    const some = within !== undefined && this.topology.current.mode === 'ecc' && { within };
+    const answer = await this.executeWithRetry(authContext, {
+      type: 'count',
+      ...(onlyExpiring && { onlyExpiring }),
+      ...some,
+    });
+    if (answer.type !== 'count') throw new DcacheError('INTERNAL', `a count was answered by ${answer.type}`);
+    return { keys: answer.keys, marked: answer.marked ?? NONE_MARKED };
   }
 
   /** Whether the users, the settings and the cluster version are known (I65). They arrive together. */

@@ -15,14 +15,17 @@ import { asDcacheError, DcacheError } from '../base/errors.js';
 import { appliedVersion, featuresOf } from '../base/features.js';
 import { guardedScheduler } from '../base/scheduling/scheduler.js';
 import {
-  EMPTY_MAP,
-  shardPositionOf,
-  sameMember,
   type ClusterMap,
+  codeOf,
+  EMPTY_MAP,
   type GroupMember,
+  groupOf,
   type PartitionName,
+  sameMember,
+  shardPositionOf,
 } from '../core/cluster/map/cluster-map.js';
 import { shardCountsOf } from '../core/cluster/placement/shard-counts.js';
+import { widestCodeOf } from '../core/cluster/reshape/reshape.js';
 import type { ClusterView } from '../core/cluster/view.js';
 import type { GroupImage } from '../core/replication/group-image.js';
 import type { ImageHistory } from '../core/replication/image-history.js';
@@ -54,7 +57,7 @@ import { MapLog } from './ecc/map-log.js';
 import { freeBytesOf, statsOf, underLimit } from './ecc/memory-stats.js';
 import { openGroups, type OpenGroupsDeps } from './ecc/open-groups.js';
 import type { PartitionService } from './ecc/partition/partition-service.js';
-import { partitionsToCut } from './ecc/partition/partitions-to-cut.js';
+import { numberingOf, partitionsToCut } from './ecc/partition/partitions-to-cut.js';
 import type { DataLinkHandler, DataLinks, ShardStoreDeps } from './ecc/ports.js';
 import { RestoredImages } from './ecc/restored-images.js';
 import { ResyncWatch } from './ecc/resync-watch.js';
@@ -134,8 +137,9 @@ export class ShardStore implements DataPlane, DataLinkHandler {
       scheduler,
       compressor: this.compression.compressor,
       registry: () => this.currentView?.registry,
+      numbering: () => numberingOf(this.map),
       partitions: () => {
-        const parts = { k: this.map.k, routes: this.router, guarded: this.guarded.bind(this) };
+        const parts = { map: this.map, routes: this.router, guarded: this.guarded.bind(this) };
         return Promise.resolve(
           [...(this.groups?.groups.values() ?? [])].flatMap((group) => partitionsToCut(group, parts)),
         );
@@ -261,9 +265,9 @@ export class ShardStore implements DataPlane, DataLinkHandler {
     if (groups === undefined) {
       throw new DcacheError('NO_LEADER', `${this.notServing ?? 'the node is starting'}; try again in a moment`);
     }
-    if (map.m === 0) {
+    if (map.groups.every((group) => codeOf(group).m === 0)) {
       const reason = 'this cluster has no parity (m = 0): values cannot be verified or repaired';
-      throw new DcacheError('INVALID_ARGUMENT', `${reason}; create a cluster with --m 1 or more`);
+      throw new DcacheError('INVALID_ARGUMENT', `${reason}; add parity with \`dcache cluster reshape --m 1\``);
     }
     return groups.scrubber.run();
   }
@@ -318,7 +322,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
   }
 
   get storeStats(): DataStats {
-    return statsOf(this.groups?.replicas() ?? [], this.map.k, this.memory);
+    return statsOf(this.groups?.groups.values() ?? [], this.memory);
   }
 
   get stores(): readonly SegmentStore[] {
@@ -443,7 +447,9 @@ export class ShardStore implements DataPlane, DataLinkHandler {
     this.checkpoints?.applySetting();
     this.troubles.onMap(map);
     if (hasChanged) {
-      this.memory?.onPositions(shardCountsOf(map, this.deps.self.nodeId));
+      this.router.onSlots(map);
+      this.checkpoints?.onFence(map.reshape?.migration?.phase === 'fenced');
+      this.memory?.onPositions(shardCountsOf(map, this.deps.self.nodeId), widestCodeOf(map));
       this.maybeOpenGroups();
     }
     if (hasChanged || !this.restoredImages.isSettled) this.groups?.onMap(map, index);
@@ -476,6 +482,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
       lease,
       troubles,
       gate: this.captures.gate,
+      isCapturing: () => this.captures.isInUse,
       scheduler: guardedScheduler(this.deps.scheduler, (task) => this.guarded(task)),
       historyOf: (group) => this.historyOf(group),
       onOldDisk: (group) => this.onStaleDisk(group),
@@ -515,7 +522,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
 
   private historyOf(group: number): ImageHistory {
     return {
-      lossGeneration: this.map.groups[group]?.lossGeneration ?? 0,
+      lossGeneration: groupOf(this.map, group)?.lossGeneration ?? 0,
       droppedDictionaries: this.droppedDictionaries,
     };
   }
@@ -539,7 +546,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
   /** Whether no work may need to continue within a few milliseconds. */
   private get isIdle(): boolean {
     const isBusy = this.groups?.isWaiting === true || this.leaving.isLeaving || this.memory?.isShort === true;
-    return !isBusy && !this.hasLearner;
+    return !isBusy && !this.hasLearner && this.map.reshape?.migration === undefined;
   }
 
   /** Whether any of this node's groups has a learner. */
@@ -593,6 +600,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
       resumes: this.restoredImages.incarnations,
     };
     const disconnected = this.peers.disconnected(this.currentView);
+    const migration = this.groups?.migrations.report;
     const node = {
       mapIndex,
       packedFrom,
@@ -602,6 +610,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
       refillPaused,
       damaged,
       disconnected,
+      ...(migration && { migration }),
       ...lifecycle,
     };
     this.reporter.onReport(reportOf(this.groups?.reporting ?? [], node, nowMs), nowMs);

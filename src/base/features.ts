@@ -113,6 +113,8 @@ export const FEATURE_VERSIONS = {
   patchedAppends: 10,
   /** Dictionaries are for Zstandard and may be retired, and any record may be compressed (store/compression/). */
   zstandard: 10,
+  /** The code and the number of groups can be changed (docs/internals/reshaping.md). */
+  reshapes: 10,
 } as const;
 
 export type Feature = keyof typeof FEATURE_VERSIONS;

@@ -202,6 +202,12 @@ export const METRICS = {
     help: 'Undecodable segments that this node discarded after a declared data loss.',
     labels: [],
   },
+  migratedBytes: {
+    type: 'counter',
+    name: 'dcache_migrated_bytes_total',
+    help: 'Bytes of records that this node has sent to the new groups of a reshape.',
+    labels: [],
+  },
   transferBytes: {
     type: 'counter',
     name: 'dcache_transfer_bytes_total',

@@ -55,7 +55,8 @@ export class EccPlane implements NodePlane {
   private forwardingServer: ForwardingServer | undefined;
   private readonly marker: LimitMarker;
   private links: DataLinks | undefined;
-  private codecPool: CodecPool | undefined;
+  /** One pool per code. An idle pool has no threads. */
+  private readonly codecPools: CodecPool[] = [];
 
   constructor(deps: NodePlaneDeps, settings: EccConfig) {
     const { config, logger, metrics, nodeIdentity, lease, security, scripts, control, onFailure } = deps;
@@ -193,7 +194,12 @@ export class EccPlane implements NodePlane {
 
   async close(): Promise<void> {
     await this.forwardingServer?.close(FORWARDING_GRACE_MS);
-    await Promise.all([this.links?.close(), this.codecPool?.close(), this.persistence.stop(), this.marker.saved]);
+    await Promise.all([
+      this.links?.close(),
+      ...this.codecPools.map((pool) => pool.close()),
+      this.persistence.stop(),
+      this.marker.saved,
+    ]);
     await this.persistence.folder.close();
   }
 
@@ -222,8 +228,9 @@ export class EccPlane implements NodePlane {
       );
     const codec = new ErasureCodec(erasureCode(k, Math.max(1, m)), kernel);
     const threads = Math.max(1, Math.min(MAX_CODEC_THREADS, availableParallelism() - 1));
-    this.codecPool = new CodecPool({ codec, threads, metrics });
-    return { codec, pool: this.codecPool };
+    const pool = new CodecPool({ codec, threads, metrics });
+    this.codecPools.push(pool);
+    return { codec, pool };
   }
 }
 

@@ -13,7 +13,7 @@ export interface CaptureRequest {
   readonly step: CaptureStep;
   /** How long writes may be paused. */
   readonly pauseMs: number;
-  /** False for release 0.4.0, which would take compressed records for plain ones. */
+  /** False for release 0.4.0, which would take compressed records for plain ones, and moved keys for present ones. */
   readonly readsZstandard: boolean;
 }
 
@@ -24,6 +24,14 @@ export interface NodeCut {
   readonly dictionaries: NumberedDictionary[];
   /** The encoded registry, which holds the function libraries. */
   readonly registry: Uint8Array;
+  readonly numbering: CutNumbering | undefined;
+}
+
+/** The partitions of a cluster that has been reshaped, which may have changed since the collector's plan (I76 c). */
+export interface CutNumbering {
+  /** See `ReshapeHistory`. */
+  readonly version: number;
+  readonly partitions: number;
 }
 
 export interface CaptureReply {

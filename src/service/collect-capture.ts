@@ -137,7 +137,11 @@ class Attempt {
     const partitions = cuts
       .flatMap((cut) => cut.partitions.map((each): GrowingCut => ({ ...each, segments: new Map() })))
       .sort((a, b) => a.partition - b.partition);
-    if (partitions.length !== plan.partitionCount || partitions.some(({ partition }, i) => partition !== i))
+    const numbering = cuts[0]?.numbering;
+    if (cuts.some((cut) => cut.numbering?.version !== numbering?.version))
+      throw interrupted('a reshape has moved hash slots');
+    const count = numbering?.partitions ?? plan.partitionCount;
+    if (partitions.length !== count || partitions.some(({ partition }, i) => partition !== i))
       throw interrupted('a partition has moved to another node');
 
     const totalBytes = partitions.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);

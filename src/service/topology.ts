@@ -1,9 +1,13 @@
 /** This module derives the topology for clients from what this node's data plane knows. */
 import type { Mode } from '../base/ids.js';
-import { type ClusterMap, EMPTY_MAP, primaryOf } from '../core/cluster/map/cluster-map.js';
+import { type ClusterMap, EMPTY_MAP } from '../core/cluster/map/cluster-map.js';
 import { reportMap, type MapReport } from '../core/cluster/map/map-report.js';
-import { partitionOfSlot, slotOf } from '../core/cluster/slots.js';
+import { evenSlotTable, primariesOf, type SlotTable, slotTableOf } from '../core/cluster/map/slot-table.js';
+import { evenRange, slotOf, type SlotRange } from '../core/cluster/slots.js';
 import type { ClusterView } from '../core/cluster/view.js';
+
+const DIVISIONS_PER_PARTITION = 8;
+const MAX_DIVISIONS = 4_096;
 
 /** The cluster state that a data plane has applied. */
 export interface AppliedState {
@@ -22,14 +26,16 @@ export interface Topology {
    * In ecc mode, the number of data positions in a group. It is 0 in raft mode and until the groups have been created.
    */
   readonly k: number;
-  /** In ecc mode, the primary of each partition, k per group. An entry is empty while its primary is unknown. */
+  /** In ecc mode, the primary of each partition, in slot order. An entry is empty while its primary is unknown. */
   readonly primaries: readonly string[];
+  /** The slots of those partitions, once the cluster has been reshaped. Until then they share the slots evenly. */
+  readonly slots?: SlotTable;
   /**
    * The Raft index of the map that this topology reflects. Of two nodes' topologies, the one with the larger index is
    * newer.
    */
   readonly mapIndex: number;
-  /** In ecc mode, the number of data losses that each group has had. */
+  /** In ecc mode, the number of data losses that each group has had, by group ID. */
   readonly lossGenerations: readonly number[];
   /** The cluster id, which is empty until the cluster is founded. */
   readonly clusterId: string;
@@ -43,13 +49,10 @@ export function mapOf({ map, appliedIndex }: AppliedState): MapReport {
 export function topologyOf(mode: Mode, { currentView, map, appliedIndex }: AppliedState): Topology {
   const members = currentView?.members ?? [];
   const addresses = new Map(members.map(({ nodeId, clientAddress }) => [nodeId, clientAddress]));
-  const { k, groups } = map ?? EMPTY_MAP;
-  const primaries = groups.flatMap((group) =>
-    Array.from({ length: k }, (_, position) => {
-      const primary = primaryOf(group, position);
-      return primary === undefined ? '' : (addresses.get(primary.nodeId) ?? '');
-    }),
-  );
+  const known = map ?? EMPTY_MAP;
+  const { k } = known;
+  const slots = slotTableOf(known);
+  const primaries = primariesOf(known).map((nodeId) => (nodeId && addresses.get(nodeId)) ?? '');
   const leader = members.find(({ raftId }) => raftId === currentView?.leader)?.clientAddress ?? '';
   return {
     nodes: [...addresses.values()].filter((address) => address !== ''),
@@ -58,16 +61,42 @@ export function topologyOf(mode: Mode, { currentView, map, appliedIndex }: Appli
     k,
     primaries,
     mapIndex: map === undefined ? 0 : appliedIndex,
-    lossGenerations: groups.map(({ lossGeneration }) => lossGeneration),
+    ...(slots.version > 0 && { slots }),
+    lossGenerations: lossGenerationsOf(known),
     clusterId: currentView?.clusterId ?? '',
   };
 }
 
+function lossGenerationsOf({ groups, history }: ClusterMap): readonly number[] {
+  const generations = new Array<number>(history?.nextGroupId ?? groups.length).fill(0);
+  for (const { group, lossGeneration } of history?.droppedLosses ?? []) generations[group] = lossGeneration;
+  for (const { id, lossGeneration } of groups) generations[id] = lossGeneration;
+  return generations;
+}
+
+/** In raft mode there is one partition. */
+export function slotsOf({ slots, primaries, mode }: Topology): SlotTable {
+  return slots ?? evenSlotTable(mode === 'raft' ? 1 : primaries.length);
+}
+
 /** Returns the client address of the node that decides writes to `key`, or an empty string while none is known. */
-export function primaryOfKey({ leader, k, primaries }: Topology, key: Uint8Array): string {
+export function primaryOfKey(topology: Topology, key: Uint8Array): string {
+  const { leader, k, primaries } = topology;
   if (k === 0 || primaries.length === 0) return leader;
-  const { group, position } = partitionOfSlot(slotOf(key), primaries.length / k, k);
-  return primaries[group * k + position] ?? '';
+  return primaries[slotsOf(topology).indexOf(slotOf(key))] ?? '';
+}
+
+/**
+ * Returns `k` and `primaries` for clients, which divide the slots evenly. During a reshape they get finer divisions, of
+ * which some span two partitions. A request that reaches the wrong node is forwarded.
+ */
+export function evenPrimaries({ k, primaries, slots }: Topology): { k: number; primaries: string[] } {
+  const isEven = slots?.ranges.every(({ first }, i) => first === evenRange(i, primaries.length).first) ?? true;
+  if (slots === undefined || (isEven && primaries.length % k === 0)) return { k, primaries: [...primaries] };
+  const count = Math.min(MAX_DIVISIONS, DIVISIONS_PER_PARTITION * primaries.length);
+  const middleOf = ({ first, last }: SlotRange): number => (first + last) >> 1;
+  const primaryOfDivision = (i: number): string => primaries[slots.indexOf(middleOf(evenRange(i, count)))] ?? '';
+  return { k: 1, primaries: Array.from({ length: count }, (_, i) => primaryOfDivision(i)) };
 }
 
 /** Notifies listeners whenever the topology changes. */
@@ -75,6 +104,8 @@ export class TopologyUpdates {
   private readonly read: () => Topology;
   private readonly listeners = new Set<() => void>();
   private published = '';
+  /** The version of the newest published `slots`, which is cheaper to read than `current`. */
+  slotsVersion = 0;
 
   constructor(read: () => Topology) {
     this.read = read;
@@ -92,10 +123,11 @@ export class TopologyUpdates {
 
   /** Notifies the listeners if the topology has changed. Call it whenever the topology's inputs change. */
   maybePublish(): void {
-    const { leader, nodes, k, primaries, lossGenerations, clusterId } = this.read();
-    const published = [clusterId, leader, ...nodes, k, ...primaries, ...lossGenerations].join(' ');
+    const { leader, nodes, k, primaries, lossGenerations, clusterId, slots } = this.read();
+    const published = [clusterId, leader, ...nodes, k, slots?.version, ...primaries, ...lossGenerations].join(' ');
     if (published === this.published) return;
     this.published = published;
+    this.slotsVersion = slots?.version ?? 0;
     for (const listener of this.listeners) listener();
   }
 }

@@ -1,10 +1,12 @@
 /** Tests scans with numeric cursors over partitions whose keys are added and removed between pages. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { scanAll } from '../../src/actors/ecc/ecc-router.js';
+import { scanAll } from '../../src/actors/ecc/all-partitions.js';
+import { evenSlotTable, type SlotTable } from '../../src/core/cluster/map/slot-table.js';
+import type { KvRequest } from '../../src/core/store/requests.js';
 import { decodePosition, encodePosition } from '../../src/core/store/scan/scan-cursor.js';
 import type { ScanReply, ScanRequest } from '../../src/core/store/scan/scan-page.js';
-import { numberedScan, type NumberedPage, type ScanSpace } from '../../src/service/numbered-scan.js';
+import { numberedScan, type NumberedPage } from '../../src/service/numbered-scan.js';
 
 const NO_BYTES = new Uint8Array();
 
@@ -35,21 +37,22 @@ function pageOf(keys: readonly Key[], { cursor, limit }: ScanRequest): ScanReply
 
 class Cache {
   readonly partitions: Key[][];
-  readonly space: ScanSpace;
+  readonly space: SlotTable | undefined;
 
   constructor(partitions: number) {
     this.partitions = Array.from({ length: Math.max(1, partitions) }, () => []);
-    this.space = { isPartitioned: partitions > 0, partitions };
+    this.space = partitions > 0 ? evenSlotTable(partitions) : undefined;
   }
 
   page(from: number, limit: number, space = this.space): Promise<NumberedPage> {
     const request = { type: 'scan', prefix: NO_BYTES, limit, withValues: false } as const;
     return numberedScan(from, space, request, (scanRequest) => {
-      if (!space.isPartitioned) return Promise.resolve(pageOf(this.partitions[0] ?? [], scanRequest));
-      return scanAll(this.partitions.length, scanRequest, (one) => {
+      if (space === undefined) return Promise.resolve(pageOf(this.partitions[0] ?? [], scanRequest));
+      const ask = (one: KvRequest): Promise<ScanReply> => {
         if (one.type !== 'scan') throw new Error('only scans are asked for');
         return Promise.resolve(pageOf(this.partitions[one.partition ?? 0] ?? [], one));
-      });
+      };
+      return scanAll({ slots: () => evenSlotTable(this.partitions.length), ask, tagOf: () => 0 }, scanRequest);
     });
   }
 }
@@ -111,6 +114,6 @@ describe.each([
 test('a node that does not know the partitions yet does not report a scan as complete', async () => {
   const cache = new Cache(2);
   cache.partitions[1]?.push({ tag: 5, name: 'a' });
-  const { entries } = await cache.page(1 + 2 ** 32, 10, { isPartitioned: true, partitions: 0 });
+  const { entries } = await cache.page(1 + 2 ** 32, 10, evenSlotTable(0));
   expect(entries).toHaveLength(1);
 });

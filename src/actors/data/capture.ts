@@ -17,6 +17,7 @@ import {
   type CaptureReply,
   type CaptureRequest,
   type CaptureStep,
+  type CutNumbering,
   interrupted,
   type NodeCut,
 } from '../../service/capture-messages.js';
@@ -44,6 +45,7 @@ export interface CapturesDeps {
   readonly scheduler: Scheduler;
   readonly compressor: ValueCompressor;
   registry(): Registry | undefined;
+  numbering?(): CutNumbering | undefined;
   /** Resolves with partitions that have all writes acknowledged so far. */
   partitions(): Promise<readonly PartitionToCut[]>;
 }
@@ -69,6 +71,11 @@ export class Captures {
 
   constructor(deps: CapturesDeps) {
     this.deps = deps;
+  }
+
+  /** Whether a capture is open, or its collector is about to try again. */
+  get isInUse(): boolean {
+    return this.latest?.isActive === true || this.gate.defersBatches(this.deps.scheduler.nowMs());
   }
 
   /** Rejects with OVERLOADED if `open` meets another capture. Any other failure ends the capture of that id. */
@@ -107,6 +114,7 @@ class NodeCapture {
   private readonly cutIndexes: (number | undefined)[] = [];
   private readonly dictionaries = new Map<number, NumberedDictionary>();
   private partitions: readonly PartitionToCut[] = [];
+  private numbering: CutNumbering | undefined;
   private batch = new ByteWriter();
   /** Undefined while a step runs. */
   private expected: CaptureStep | undefined = 'open';
@@ -159,6 +167,7 @@ class NodeCapture {
   private async open(): Promise<void> {
     this.expectCollector();
     this.gate.batchesWaitUntilMs = this.deps.scheduler.nowMs() + DEFER_BATCHES_MS;
+    this.numbering = this.deps.numbering?.();
     this.partitions = await this.deps.partitions();
   }
 
@@ -183,12 +192,23 @@ class NodeCapture {
       this.check();
       const { partition: records, clockOffsetMs } = state.store;
       const sizeBytes = this.segments.add(partition.number, records);
-      const { liveFrom } = records;
-      this.cuts.push({ partition: partition.number, sizeBytes, timeMs: state.timeMs, clockOffsetMs, liveFrom });
+      const { liveFrom, movedBelow } = records;
+      this.cuts.push({
+        partition: partition.number,
+        sizeBytes,
+        timeMs: state.timeMs,
+        clockOffsetMs,
+        liveFrom,
+        movedBelow,
+      });
       this.cutIndexes.push(partition.primary?.lastIndex());
       for (const dictionary of compressor.known) this.dictionaries.set(dictionary.number, dictionary);
       if (!this.readsZstandard && compressor.known.some(({ isZstandard }) => isZstandard)) {
         const message = 'this release of `dcache backup` cannot read the compressed values; use that of the nodes';
+        throw new DcacheError('INVALID_ARGUMENT', message);
+      }
+      if (!this.readsZstandard && movedBelow > 0) {
+        const message = 'this release of `dcache backup` cannot run during a reshape; use that of the nodes';
         throw new DcacheError('INVALID_ARGUMENT', message);
       }
       await new Promise<void>((resolve) => scheduler.nextIteration(resolve));
@@ -206,7 +226,8 @@ class NodeCapture {
     this.gate.open();
     this.unpause();
     await Promise.all(this.partitions.flatMap(({ primary }) => primary?.confirm() ?? []));
-    return { partitions: this.cuts, wasStill, dictionaries: [...this.dictionaries.values()], registry };
+    const { cuts: partitions, numbering } = this;
+    return { partitions, wasStill, dictionaries: [...this.dictionaries.values()], registry, numbering };
   }
 
   private async read(): Promise<Uint8Array> {

@@ -1,24 +1,31 @@
 /**
  * Routes this node's client requests in ecc mode to the primary of their partition: the local service, or the node that
- * the map names. Requests that concern all partitions are sent to each.
+ * the map names. Requests that concern all partitions are sent to each (all-partitions.ts).
  *
  * Another node's map may be older or newer. A node that is not the primary of the requested partition refuses with
  * WRONG_NODE, and the sender reroutes. While a partition has no primary, requests wait for a map change, unless too few
  * nodes are up.
  */
-import { concatBytes, EMPTY_BYTES } from '../../base/bytes.js';
 import { asDcacheError, DcacheError, type ErrorCode } from '../../base/errors.js';
 import type { NodeId } from '../../base/ids.js';
-import { type ClusterMap, EMPTY_MAP, type PartitionName, primaryOf } from '../../core/cluster/map/cluster-map.js';
-import { partitionNumber, slotOf } from '../../core/cluster/slots.js';
+import {
+  type ClusterMap,
+  EMPTY_MAP,
+  groupOf,
+  type PartitionName,
+  primaryOf,
+} from '../../core/cluster/map/cluster-map.js';
+import { rangeCode, type SlotTable, slotTableOf } from '../../core/cluster/map/slot-table.js';
+import { targetOf } from '../../core/cluster/reshape/reshape.js';
+import { slotOf } from '../../core/cluster/slots.js';
 import type { ClusterView } from '../../core/cluster/view.js';
-import { NONE_MARKED, sumOfCounts } from '../../core/store/databases.js';
-import { isWrite, type KvReply, type KvRequest, type ScanEntry } from '../../core/store/requests.js';
-import type { ScanReply, ScanRequest } from '../../core/store/scan/scan-page.js';
+import { type KeyHash, seedOfCluster, SipKeyHash } from '../../core/store/index/key-hash.js';
+import { type Caller, isWrite, type KvReply, type KvRequest } from '../../core/store/requests.js';
 import { isMessage } from '../../core/store/scripts.js';
 import type { PendingRequest } from '../data/pending-request.js';
 import { lacksNodes, noLeaderError, RequestRouter, type RequestRouterDeps } from '../data/request-router.js';
-import { isIdempotent } from './transactions/messages.js';
+import { countAll, flushAll, type Partitions, scanAll } from './all-partitions.js';
+import { importTargetOf, isIdempotent } from './transactions/messages.js';
 import type { UnavailableGroups } from './unavailable-groups.js';
 
 /** The maximum backoff of a request that another node has refused. */
@@ -52,8 +59,15 @@ export class EccRouter extends RequestRouter<EccRouterDeps> {
    */
   isImpaired = false;
   private map: ClusterMap = EMPTY_MAP;
-  /** The routes by partition number. Empty until groups exist. */
+  /** This field and the next are read-only for other classes. */
+  slots = slotTableOf(EMPTY_MAP);
+  numberOf = numberingOf(this.slots);
+  /** The routes in the order of `slots`. Empty until groups exist, and while they adopt a switch. */
   private routes: readonly Route[] = [];
+  /** The routes to the target of a migration. */
+  private importRoutes: readonly Route[] = [];
+  private hash: KeyHash | undefined;
+  private isUnparkDue = false;
 
   constructor(deps: EccRouterDeps) {
     super(deps, RECHECK_MS);
@@ -86,7 +100,17 @@ export class EccRouter extends RequestRouter<EccRouterDeps> {
     return noPrimaryError(this.routingState, undefined);
   }
 
+  /** Call it before the groups see a map. After a switch, requests wait for `onMap`, or old owners would get them. */
+  onSlots(map: ClusterMap): void {
+    const slots = slotTableOf(map);
+    if (slots.version === this.slots.version && slots.ranges.length === this.slots.ranges.length) return;
+    this.slots = slots;
+    this.numberOf = numberingOf(slots);
+    this.routes = [];
+  }
+
   onMap(map: ClusterMap): void {
+    this.onSlots(map);
     this.map = map;
     this.planRoutes();
     this.rerouteReads();
@@ -125,6 +149,13 @@ export class EccRouter extends RequestRouter<EccRouterDeps> {
   /** Takes back a request from a service that can no longer answer it. */
   release(pending: PendingRequest): void {
     this.park(pending);
+    // The map that ended the service may have been applied long ago, and no other may follow.
+    if (this.isUnparkDue) return;
+    this.isUnparkDue = true;
+    this.deps.scheduler.after(RECHECK_MS, () => {
+      this.isUnparkDue = false;
+      this.unpark();
+    });
   }
 
   private get routingState(): { view: ClusterView | undefined; map: ClusterMap; obstacle: string | undefined } {
@@ -138,7 +169,7 @@ export class EccRouter extends RequestRouter<EccRouterDeps> {
 
   /** Returns the partition of the key, or undefined while no requests are accepted. */
   partitionOf(key: Uint8Array): PartitionName | undefined {
-    return this.draining ? undefined : this.routes[this.numberOf(key)]?.name;
+    return this.draining ? undefined : this.routes[this.slots.indexOf(slotOf(key))]?.name;
   }
 
   /**
@@ -160,33 +191,52 @@ export class EccRouter extends RequestRouter<EccRouterDeps> {
     });
   }
 
-  numberOf(key: Uint8Array): number {
-    return partitionNumber(slotOf(key), this.routes.length);
+  override ask(request: KvRequest, timeoutMs: number, forwarded: boolean, caller: Caller): void {
+    // A client names a partition by its index, whatever the history of the cluster.
+    const range = forwarded || 'key' in request ? undefined : this.slots.ranges[request.partition ?? -1];
+    const addressed = range && ({ ...request, partition: this.slots.addressOf(range) } as KvRequest);
+    super.ask(addressed ?? request, timeoutMs, forwarded, caller);
+  }
+
+  get defersBatches(): boolean {
+    return (this.map.reshape?.migration?.phase ?? 'copying') !== 'copying';
   }
 
   protected route(pending: PendingRequest): void {
     const { request } = pending;
     if (this.routes.length === 0) return this.park(pending);
-    const number = 'key' in request ? this.numberOf(request.key) : request.partition;
-    if (number === undefined) return void this.routeToAll(pending);
-    const route = this.routes[number];
+    if (!('key' in request) && request.partition === undefined) return void this.routeToAll(pending);
+    const route = this.routeOf(request);
     if (route !== undefined) this.take(pending, route);
+    else if (this.slots.version > 0 || pending.forwarded)
+      pending.failed(new DcacheError('WRONG_NODE', 'a reshape has replaced the partition that the request names'));
     else pending.failed(new DcacheError('INVALID_ARGUMENT', `there are ${this.routes.length} partitions`));
+  }
+
+  /** Returns undefined if the request names a partition that this node's map does not have. */
+  private routeOf(request: KvRequest): Route | undefined {
+    if (!('key' in request)) return this.routes[this.slots.at(request.partition ?? -1)?.index ?? -1];
+    const target = request.type === 'transaction' ? importTargetOf(request) : undefined;
+    if (target === undefined) return this.routes[this.slots.indexOf(slotOf(request.key))];
+    return this.importRoutes.find(({ name }) => name.group === target.group && name.position === target.position);
   }
 
   /** Sends the request to every partition. Never rejects. */
   private async routeToAll(pending: PendingRequest): Promise<void> {
     const { request } = pending;
-    const { length: partitions } = this.routes;
-    const ask: RouteRequest = (part) =>
-      this.send(part, Math.max(1, pending.deadlineMs - this.deps.scheduler.nowMs()), pending);
+    const partitions: Partitions = {
+      slots: () => this.slots,
+      ask: (part) => this.send(part, Math.max(1, pending.deadlineMs - this.deps.scheduler.nowMs()), pending),
+      tagOf: (key) =>
+        (this.hash ??= new SipKeyHash(seedOfCluster(this.view?.clusterId ?? ''))).keyTag(key, 0, key.length),
+    };
     const isLate = (): boolean => this.deps.scheduler.nowMs() >= pending.deadlineMs - pending.timeoutMs / 2;
     try {
-      if (request.type === 'count') pending.done(await countAll(partitions, ask, request));
-      else if (request.type === 'scan') pending.done(await scanAll(partitions, request, ask, isLate));
+      if (request.type === 'count') pending.done(await countAll(partitions, request));
+      else if (request.type === 'scan') pending.done(await scanAll(partitions, request, isLate));
       else if (request.type === 'flush') {
         pending.mayHaveApplied = true;
-        pending.done(await flushAll(partitions, request, ask));
+        pending.done(await flushAll(partitions, request));
       }
     } catch (error) {
       pending.failed(asDcacheError(error));
@@ -227,21 +277,27 @@ export class EccRouter extends RequestRouter<EccRouterDeps> {
     for (const pending of [...this.pending.all]) {
       const { request, forwardedTo } = pending;
       if (forwardedTo === '' || (isWrite(request) && !isIdempotent(request))) continue;
-      const number = 'key' in request ? this.numberOf(request.key) : request.partition;
-      if (number !== undefined && this.routes[number]?.primary !== forwardedTo) this.route(this.pending.renew(pending));
+      if (this.routeOf(request)?.primary !== forwardedTo) this.route(this.pending.renew(pending));
     }
   }
 
   private planRoutes(): void {
-    const { groups, k } = this.map;
+    const { map } = this;
     const addresses = new Map(this.view?.members.map(({ nodeId, clientAddress }) => [nodeId, clientAddress]));
-    this.routes = groups.flatMap((group) =>
-      Array.from({ length: k }, (_, position) => {
-        const primary = primaryOf(group, position)?.nodeId;
-        return { name: { group: group.id, position }, primary, address: (primary && addresses.get(primary)) ?? '' };
-      }),
-    );
+    const routeTo = ({ group: id, position }: PartitionName): Route => {
+      const group = groupOf(map, id);
+      const primary = group && primaryOf(group, position)?.nodeId;
+      return { name: { group: id, position }, primary, address: (primary && addresses.get(primary)) ?? '' };
+    };
+    const target = targetOf(map);
+    this.routes = this.slots.ranges.map(routeTo);
+    this.importRoutes = target?.acting.map((_, position) => routeTo({ group: target.id, position })) ?? [];
   }
+}
+
+function numberingOf(slots: SlotTable): (key: Uint8Array) => number {
+  const codes = slots.ranges.map(rangeCode);
+  return (key) => codes[slots.indexOf(slotOf(key))] ?? 0;
 }
 
 /** What this node knows of the cluster. */
@@ -266,102 +322,4 @@ export function noPrimaryError(routingState: RoutingState, partition: PartitionN
   }
   const what = partition === undefined ? 'a partition' : `partition ${partition.group}.${partition.position}`;
   return new DcacheError('NO_LEADER', `${what} has no active primary; try again in a moment`);
-}
-
-const NUMBER_BYTES = 2;
-
-/** Routes a request that names its partition. */
-export type RouteRequest = (request: KvRequest) => Promise<KvReply>;
-
-/**
- * Splits requests that concern all partitions into one request per partition. Count and flush query all partitions
- * concurrently; a scan page visits them one at a time, in order.
- *
- *   scan cursor := partition number(2 bytes, big-endian) cursor of its store      empty: start from the beginning
- */
-export async function countAll(
-  partitions: number,
-  ask: RouteRequest,
-  request: Extract<KvRequest, { type: 'count' }> = { type: 'count' },
-): Promise<KvReply> {
-  const replies = await Promise.all(eachPartition(partitions, (partition) => ask({ ...request, partition })));
-  let keys = 0;
-  let marked = NONE_MARKED;
-  for (const reply of replies) {
-    if (reply.type !== 'count') throw new DcacheError('INTERNAL', `a count was answered by ${reply.type}`);
-    keys += reply.keys;
-    marked = sumOfCounts(marked, reply.marked ?? NONE_MARKED);
-  }
-  return { type: 'count', keys, ...(marked.length === 0 ? {} : { marked }) };
-}
-
-/** Flushes all partitions. Rejects with OUTCOME_UNKNOWN if some are now empty and others may not be. */
-export async function flushAll(
-  partitions: number,
-  request: Extract<KvRequest, { readonly type: 'flush' }>,
-  ask: RouteRequest,
-): Promise<KvReply> {
-  const results = await Promise.allSettled(eachPartition(partitions, (partition) => ask({ ...request, partition })));
-  const failures = results.flatMap((result) => (result.status === 'rejected' ? [asDcacheError(result.reason)] : []));
-  const [failure] = failures;
-  if (failure !== undefined) {
-    if (failures.length === partitions && failures.every(({ outcome }) => outcome === 'not-done')) throw failure;
-    const detail = `${failures.length} of ${partitions} partitions may not be flushed (${failure.message}); flush again`;
-    throw new DcacheError('OUTCOME_UNKNOWN', detail, { cause: failure });
-  }
-  const removed = results.reduce((sum, result) => {
-    return sum + (result.status === 'fulfilled' && 'removed' in result.value ? result.value.removed : 0);
-  }, 0);
-  return { type: 'flush', removed };
-}
-
-/**
- * Returns one page of a scan. It continues into the next partition while the page has space. With values it does so
- * only while the page is empty, because values already make a page large enough.
- * @param isLate Returns whether the page must end, even if it is empty, because the request would otherwise time out.
- * @throws DcacheError INVALID_ARGUMENT for a cursor from another cluster.
- */
-export async function scanAll(
-  partitions: number,
-  request: ScanRequest,
-  ask: RouteRequest,
-  isLate = (): boolean => false,
-): Promise<ScanReply> {
-  const entries: ScanEntry[] = [];
-  let { partition, cursor } = decodeCursor(request.cursor, partitions);
-  for (;;) {
-    const limit = request.limit - entries.length;
-    const reply = await ask({ ...request, partition, cursor, limit });
-    if (reply.type === 'rejected') throw new DcacheError(reply.code, reply.message);
-    if (reply.type !== 'scan') throw new DcacheError('INTERNAL', `a scan was answered by ${reply.type}`);
-    for (const entry of reply.entries) entries.push(entry);
-    cursor = reply.cursor;
-    if (cursor.length === 0) partition++;
-    if (partition >= partitions) return { type: 'scan', entries, cursor: EMPTY_BYTES };
-    const isFull = entries.length >= request.limit || (cursor.length > 0 && entries.length > 0);
-    if (isFull || isLate() || (request.withValues && entries.length > 0)) {
-      return { type: 'scan', entries, cursor: concatBytes([numberBytes(partition), cursor]) };
-    }
-  }
-}
-
-function decodeCursor(position: Uint8Array, partitions: number): { partition: number; cursor: Uint8Array } {
-  if (position.length === 0) return { partition: 0, cursor: EMPTY_BYTES };
-  const [high = 0, low = 0] = position;
-  const partition = high * 256 + low;
-  if (position.length < NUMBER_BYTES || partition >= partitions) {
-    throw new DcacheError(
-      'INVALID_ARGUMENT',
-      'the cursor does not belong to this cluster; restart the scan with an empty cursor',
-    );
-  }
-  return { partition, cursor: position.subarray(NUMBER_BYTES) };
-}
-
-function numberBytes(partition: number): Uint8Array {
-  return Uint8Array.of(partition >> 8, partition & 0xff);
-}
-
-function eachPartition<T>(partitions: number, act: (partition: number) => T): T[] {
-  return Array.from({ length: partitions }, (_, partition) => act(partition));
 }

@@ -24,8 +24,9 @@ import type { UnavailableGroups } from './unavailable-groups.js';
 
 /** The dependencies that the node provides to its groups. */
 export interface NodeDeps {
-  readonly spec: ReplicaSpec;
-  readonly pool: RebuildPool;
+  readonly spec: Omit<ReplicaSpec, 'k' | 'm' | 'codec'>;
+  /** See ShardStoreDeps. */
+  readonly recoveryRate: number;
   readonly links: Pick<DataLinks, 'send'>;
   readonly lease: { isHeldFor(group: number): boolean; remainingMsFor(group: number): number };
   readonly nearRules: NearRules;
@@ -72,6 +73,8 @@ export interface NodeDeps {
 
 /** The dependencies that LocalGroups adds for each of its groups. */
 export interface GroupDeps extends NodeDeps {
+  readonly spec: ReplicaSpec;
+  readonly pool: RebuildPool;
   readonly buffers: ShardBuffers;
   /** Time slices for maintenance, which can be deferred. */
   readonly slices: Slices;

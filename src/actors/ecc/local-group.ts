@@ -6,10 +6,21 @@
 import { assert } from '../../base/assert.js';
 import { featuresOf } from '../../base/features.js';
 import type { NodeId } from '../../base/ids.js';
-import { departedMembers, type Group, type GroupMember } from '../../core/cluster/map/cluster-map.js';
+import { LIMITS } from '../../base/limits.js';
+import {
+  type ClusterMap,
+  departedMembers,
+  type Group,
+  type GroupMember,
+  shardPositionOf,
+} from '../../core/cluster/map/cluster-map.js';
+import { ownedSlots, rangeCode, shareOfSlots } from '../../core/cluster/map/slot-table.js';
+import type { SlotRange } from '../../core/cluster/slots.js';
+import { positionReserveBytes } from '../../core/replication/memory/memory-reserve.js';
 import type { DataMessage, GroupPort, ShardRequest } from '../../core/replication/messages.js';
 import { PartitionClock } from '../../core/store/log/log-clock.js';
 import { tracksReads } from '../../core/store/reclaim/eviction-policy.js';
+import type { PartitionStore } from '../../core/store/segments/partition-store.js';
 import { NearHolds } from '../../service/near/near-holds.js';
 import { Recovery } from '../recovery.js';
 import type { GroupDeps } from './group-deps.js';
@@ -38,6 +49,12 @@ export class LocalGroup implements GroupPort {
   private readonly confirmation: ReadConfirmation | undefined;
   private readonly deps: GroupDeps;
   private group: Group;
+  /** The slots of each partition, or undefined for one that has none. */
+  private slots: readonly (SlotRange | undefined)[] = [];
+  /** The stores of the partitions, as `duplicateBytes` has found them since the last map. */
+  private stores: readonly PartitionStore[] | undefined;
+  /** Whether the group is the target of a migration. Read-only for other classes. */
+  isImporting = false;
   /** The near-cache holds of every partition for which this node has ever been primary, by position. */
   private readonly holds = new Map<number, NearHolds>();
   /** Set while the core is sending. Events that it emits meanwhile are handled in the same step. */
@@ -166,6 +183,37 @@ export class LocalGroup implements GroupPort {
     return { group, bytes, requests };
   }
 
+  /** Call it before `onMap`, and before the first step. A partition whose slots change gets a new service (I71 e). */
+  onSlots(map: ClusterMap, group: Group): void {
+    const before = this.slots;
+    this.stores = undefined;
+    this.slots = group.acting.map((_, position) => ownedSlots(map, group, position));
+    this.isImporting = group.id === map.reshape?.migration?.target;
+    for (const [position, slots] of this.slots.entries()) {
+      const service = this.services[position];
+      if (service === undefined || slots?.first === before[position]?.first) continue;
+      this.services[position] = undefined;
+      this.rolesChanged = true;
+      service.end();
+    }
+  }
+
+  /** About how much of this node's memory the group takes for slots that it does not own. */
+  duplicateBytes(map: ClusterMap): number {
+    const { group, replica } = this;
+    if (!this.isImporting && group.movedBelow === undefined) return 0;
+    const position = replica.parity === undefined ? shardPositionOf(group, this.deps.spec.self.nodeId) : undefined;
+    const { first, last } = shareOfSlots(map, group, position);
+    const movedShare = Math.min(1, Math.max(0, ((group.movedBelow ?? Infinity) - first) / (last + 1 - first)));
+    // It is called for every write to a full node, and `state` would invalidate the replica's cached sums.
+    this.stores ??= group.acting.flatMap((_, each) => replica.state(each)?.store ?? []);
+    let bytes =
+      (replica.parity?.heldBytes ?? 0) + positionReserveBytes(this.stores.length, this.deps.spec.memory.unitBytes);
+    for (const { table, index } of this.stores)
+      bytes += index.heldBytes + (position === undefined ? 0 : table.chargedBytes);
+    return movedShare * bytes;
+  }
+
   onMap(group: Group): void {
     this.group = group;
     this.recovery.onMap(group);
@@ -181,13 +229,14 @@ export class LocalGroup implements GroupPort {
 
   /** Whether even a memory shortage must not outdate retained copies (I64 c). A resync or a staged batch may need memory. */
   get defersReclaim(): boolean {
+    if (this.isImporting) return true;
     if (!this.lacksReplicas || this.replica.transfers().length > 0) return false;
     return [...this.primaryServices()].every(({ primary }) => primary.notes.batchBytes === 0);
   }
 
   /** Whether expiry and cleaning wait, because their entries would outdate the copy of a node that has left (I35 b, I64 c). */
   get defersMaintenance(): boolean {
-    if (this.lacksReplicas) return true;
+    if (this.lacksReplicas || this.isImporting) return true;
     if (this.departedSinceMs === undefined) return false;
     const { scheduler, spec } = this.deps;
     return !spec.memory.isShort && scheduler.nowMs() - this.departedSinceMs < DEFERRED_MAINTENANCE_MS;
@@ -269,6 +318,7 @@ export class LocalGroup implements GroupPort {
   private newService(position: number, primary: PrimaryPartition): PartitionService {
     const { id } = this;
     const { spec, lease: leases, scheduler, slices, logger, metrics, pieceSizes, routes, gate, wallMs } = this.deps;
+    const slots = this.slots[position];
     const lease = new GroupLease(leases, id);
     const clock = new PartitionClock(primary, {
       wallMs,
@@ -281,6 +331,7 @@ export class LocalGroup implements GroupPort {
     if (store !== undefined) store.onDamaged = (stripe) => this.onDamaged(position, stripe);
     return new PartitionService({
       position,
+      isImporting: this.isImporting,
       primary,
       lease,
       scheduler,
@@ -298,7 +349,7 @@ export class LocalGroup implements GroupPort {
       confirmation: this.confirmation,
       decisions: new Decisions(primary, this.replica.epoch, () => clock.timeMs()),
       transactions: {
-        partition: id * spec.k + position,
+        partition: slots === undefined ? -1 : rangeCode(slots),
         epoch: this.replica.epoch,
         routes,
         gate,
@@ -327,9 +378,10 @@ export class LocalGroup implements GroupPort {
 
   private newHolds(position: number): NearHolds {
     const { id, services } = this;
-    const { spec, nearRules: rules, scheduler, lease } = this.deps;
+    const { nearRules: rules, scheduler, lease } = this.deps;
     const holds = new NearHolds({
-      partition: id * spec.k + position,
+      // Groups with different codes must not share a number, or clients would confuse their leases.
+      partition: id * LIMITS.maxDataPositions + position,
       rules,
       scheduler,
       tagOf: (key) => {

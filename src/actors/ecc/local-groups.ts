@@ -3,14 +3,18 @@
  * handles their shared concerns: ticks, memory, scrubbing and transfers. It is not on the request path.
  */
 import { featuresOf } from '../../base/features.js';
+import type { NodeId } from '../../base/ids.js';
 import { Slices } from '../../base/scheduling/slices.js';
+import type { Code } from '../../core/cluster/code-layout.js';
 import type { GroupEpoch } from '../../core/cluster/leases/heartbeat.js';
 import {
-  EMPTY_MAP,
-  shardPositionOf,
   type ClusterMap,
+  codeOf,
+  EMPTY_MAP,
   type Group,
   type GroupMember,
+  groupOf,
+  shardPositionOf,
 } from '../../core/cluster/map/cluster-map.js';
 import { TransferWatch, type TransferReport } from '../../core/recovery/transfer-watch.js';
 import { type GroupImage, heldBytesOf } from '../../core/replication/group-image.js';
@@ -28,13 +32,18 @@ import type { MeteredPosition } from './load-meter.js';
 import { LocalGroup } from './local-group.js';
 import { MemoryReclaim } from './memory-reclaim.js';
 import type { PartitionService } from './partition/partition-service.js';
+import type { Coding } from './ports.js';
 import { newGroupReplica, type Replica } from './replica.js';
+import { Migrations, type MigrationsDeps } from './reshape/migrations.js';
 import type { RestoredImages } from './restored-images.js';
 
 /** The maintenance rounds between searches for evictable raw segments, each of which scans all segments. */
 const ROUNDS_PER_ADOPTION = 20;
+/** No node has this ID. */
+const NO_NODE = '' as NodeId;
 
-export interface LocalGroupsDeps extends NodeDeps {
+export interface LocalGroupsDeps extends NodeDeps, Pick<MigrationsDeps, 'isCapturing' | 'hasUnsavedGroups'> {
+  codingOf(code: Code): Coding;
   /** Substitutes another core, for tests. */
   readonly newReplica?: typeof newGroupReplica;
   readonly restoredImages: RestoredImages;
@@ -62,7 +71,8 @@ export class LocalGroups {
   private maintenanceRounds = 0;
   private policy: EvictionPolicy;
   private readonly reclaim: MemoryReclaim;
-  private readonly groupDeps: GroupDeps;
+  private readonly groupDeps: Omit<GroupDeps, 'spec' | 'pool'>;
+  readonly migrations: Migrations;
   private readonly slices: Slices;
   /** The services whose maintenance is queued for a time slice. */
   private readonly maintenanceQueued = new Set<PartitionService>();
@@ -74,7 +84,7 @@ export class LocalGroups {
 
   constructor(deps: LocalGroupsDeps) {
     const { scheduler, logger, metrics, scrubIntervalMs: intervalMs } = deps;
-    const { memory, k, m } = deps.spec;
+    const { memory } = deps.spec;
     this.deps = deps;
     this.policy = memory.rules.policy;
     this.reclaim = new MemoryReclaim({
@@ -87,7 +97,7 @@ export class LocalGroups {
         logger.warn(
           { policy: memory.rules.policy },
           'a partition has filled its address space, and evicts keys or refuses writes although memory may be free: ' +
-            'spread the data over more hash tags, or move it to a new cluster with more nodes or --workers',
+            'spread the data over more hash tags, or add nodes or --workers and run `dcache cluster reshape`',
         ),
     });
     this.slices = new Slices(scheduler);
@@ -105,11 +115,15 @@ export class LocalGroups {
       steps: this.steps,
       slices: this.slices,
       buffers: new ShardBuffers(),
-      turns: new RebuildScheduler(memory, k + m),
+      turns: new RebuildScheduler(memory, () => memory.groupNodes),
       suspect: (group, stripe) => this.scrubber.suspect(group, stripe),
       pump: () => this.pump(),
       pumpLater: (group) => this.pumpLater(this.groups.get(group)),
     };
+    this.migrations = new Migrations({
+      ...deps,
+      serviceOf: ({ group, position }) => this.groups.get(group)?.services[position],
+    });
     this.scrubber = new Scrubber({ scheduler, logger, metrics, intervalMs, groups: () => this.scrubbedGroups() });
     metrics.gauge('owedSegments', {}, () => this.missingSegments);
   }
@@ -125,7 +139,7 @@ export class LocalGroups {
   }
 
   private get reclaimable(): readonly PartitionService[] {
-    if (this.deps.minReplicas() === 0) return this.services;
+    if (this.deps.minReplicas() === 0 && this.map.reshape === undefined) return this.services;
     return [...this.groups.values()].flatMap((group) => (group.defersReclaim ? [] : [...group.primaryServices()]));
   }
 
@@ -156,7 +170,14 @@ export class LocalGroups {
 
   /** The stores that this node may read. */
   get stores(): readonly SegmentStore[] {
-    return this.services.flatMap(({ primary }) => (primary.serving ? primary.store : []));
+    return this.owning.flatMap((group) =>
+      [...group.primaryServices()].flatMap(({ primary }) => (primary.serving ? primary.store : [])),
+    );
+  }
+
+  /** The groups except the target of a migration. */
+  private get owning(): readonly LocalGroup[] {
+    return [...this.groups.values()].filter(({ isImporting }) => !isImporting);
   }
 
   get transfers(): readonly TransferReport[] {
@@ -187,27 +208,32 @@ export class LocalGroups {
       spec.clusterId,
       map,
       mapIndex,
-      (image) => checkpoints?.tryAdopt(image) === true,
+      (image, group) => checkpoints?.tryAdopt(image, group) === true,
     );
-    for (const group of map.groups) this.leaveOldPosition(group);
+    for (const old of this.map.groups) this.leaveOldPosition(old, groupOf(map, old.id));
     this.map = map;
+    spec.memory.duplicateBytes = map.reshape && (() => this.duplicateBytes);
     for (const group of map.groups) {
       const known = this.groups.get(group.id);
       if (known !== undefined) {
         checkpoints?.of(group.id).onMap(group);
         // This comes first, because the map may make the replica use the states.
         this.maybeDropRetainedImage(known);
+        known.onSlots(map, group);
         known.onMap(group);
       } else if (shardPositionOf(group, spec.self.nodeId) >= 0 && !restoredImages.isOpen(group.id)) {
         const journal = checkpoints?.of(group.id);
         journal?.onMap(group);
         const inherited = images.get(group.id);
         const newReplica = this.deps.newReplica ?? newGroupReplica;
-        const local = new LocalGroup(
-          group,
-          (port) => newReplica(group, { ...spec, inherited, journal }, port),
-          this.groupDeps,
-        );
+        const { codec, pool } = this.deps.codingOf(codeOf(group));
+        const ofGroup = { ...spec, ...codeOf(group), codec };
+        const local = new LocalGroup(group, (port) => newReplica(group, { ...ofGroup, inherited, journal }, port), {
+          ...this.groupDeps,
+          spec: ofGroup,
+          pool,
+        });
+        local.onSlots(map, group);
         if (journal !== undefined)
           journal.isIncomplete = (inherited?.damaged ?? 0) > 0 || this.mustReplaceAdopted(journal);
         this.hasMissingRestored ||= inherited !== undefined;
@@ -216,8 +242,16 @@ export class LocalGroups {
         this.maybeDropRetainedImage(local);
       }
     }
+    this.migrations.closeEnded(map);
     this.pump();
     this.closeDeparted();
+    this.migrations.onMap(map);
+  }
+
+  private get duplicateBytes(): number {
+    let bytes = 0;
+    for (const group of this.groups.values()) bytes += group.duplicateBytes(this.map);
+    return bytes;
   }
 
   /** I60: a state from disk may be much older than the node's removal, for example in a restored directory. */
@@ -249,22 +283,21 @@ export class LocalGroups {
    */
   private closeDeparted(): void {
     for (const id of this.groups.keys()) {
-      const group = this.map.groups[id];
+      const group = groupOf(this.map, id);
       if (group === undefined || shardPositionOf(group, this.deps.spec.self.nodeId) < 0) this.close(id);
     }
   }
 
   /**
    * A snapshot may skip the maps between two shard positions of this node. The replica then releases the old position
-   * as if it had seen one of those maps.
+   * as if it had seen one of those maps. It does the same for a group that a reshape has dropped.
    */
-  private leaveOldPosition(group: Group): void {
+  private leaveOldPosition(old: Group, group: Group | undefined): void {
     const { nodeId } = this.deps.spec.self;
-    const { id } = group;
-    const old = this.map.groups[id];
-    const position = old === undefined ? -1 : shardPositionOf(old, nodeId);
-    const successor = group.holders[position];
-    if (old === undefined || successor === undefined || [position, -1].includes(shardPositionOf(group, nodeId))) return;
+    const { id } = old;
+    const position = shardPositionOf(old, nodeId);
+    if (position < 0 || (group !== undefined && [position, -1].includes(shardPositionOf(group, nodeId)))) return;
+    const successor = group?.holders[position] ?? NO_NODE;
     const isOther = (member: GroupMember): boolean => member.nodeId !== nodeId;
     this.groups.get(id)?.replica.onMap({
       ...old,
@@ -274,7 +307,7 @@ export class LocalGroups {
       former: [],
       acting: old.acting.map((acting) => (acting === nodeId ? null : acting)),
     });
-    this.pump();
+    this.steps.now([this.groups.get(id) ?? []].flat());
     this.close(id);
   }
 
@@ -332,6 +365,7 @@ export class LocalGroups {
     for (const group of active) group.maybeMarkIdle(nowMs);
     this.reclaim.step();
     for (const service of this.services) service.onProgress();
+    this.migrations.tick();
     if (!this.stopped) this.scrubber.tick();
   }
 
@@ -392,6 +426,7 @@ export class LocalGroups {
 
   stop(): void {
     this.stopped = this.steps.stopped = true;
+    this.migrations.stop();
     this.scrubber.stop();
     for (const { recovery } of this.groups.values()) recovery.stop();
   }

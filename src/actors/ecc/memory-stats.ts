@@ -2,21 +2,25 @@
  * Reports a node's memory use by category (data-plane.ts, ECC_BYTES) and against its memory limit. The figures are
  * exact, because segments and shards come from one pool.
  */
+import { LIMITS } from '../../base/limits.js';
 import type { NodeMemory } from '../../core/replication/memory/node-memory.js';
 import type { DataStats, EccBytes, EccMemory } from '../data/data-plane.js';
-import type { Replica } from './replica.js';
+import type { LocalGroup } from './local-group.js';
 
 /** @param k The number of data positions in a group. */
-export function statsOf(replicas: Iterable<Replica>, k: number, memory: NodeMemory | undefined): DataStats {
+export function statsOf(
+  groups: Iterable<Pick<LocalGroup, 'replica' | 'isImporting'>>,
+  memory: NodeMemory | undefined,
+): DataStats {
   const bytesFor = { live: 0, dead: 0, index: 0, parity: 0, tail: 0, other: 0 };
   let keys = 0;
-  for (const replica of replicas) {
+  for (const { replica, isImporting } of groups) {
     bytesFor.parity += replica.parity?.heldBytes ?? 0;
-    for (let position = 0; position < k; position++) {
+    for (let position = 0; position < LIMITS.maxDataPositions; position++) {
       const state = replica.state(position);
       if (state === undefined) continue;
       const primary = replica.primary(position);
-      if (primary?.serving === true) keys += primary.store.values.keyCount;
+      if (primary?.serving === true && !isImporting) keys += primary.store.values.keyCount;
       bytesFor.index += state.store.index.heldBytes;
       bytesFor.tail += state.log.heldBytes;
       for (const segment of state.store.table.all()) {

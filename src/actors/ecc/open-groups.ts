@@ -1,9 +1,10 @@
-/** Assembles a node's groups, once the cluster id that seeds the key hash and the erasure code are known. */
+/** Assembles a node's groups, once the cluster id that seeds the key hash and the first map are known. */
 import { appliedVersion } from '../../base/features.js';
 import type { ClusterId, NodeId } from '../../base/ids.js';
 import { DEFAULT_ECC_TIMINGS } from '../../core/cluster/leases/ecc-timings.js';
 import type { ClusterMap } from '../../core/cluster/map/cluster-map.js';
 import { shardCountsOf } from '../../core/cluster/placement/shard-counts.js';
+import { widestCodeOf } from '../../core/cluster/reshape/reshape.js';
 import { NodeMemory } from '../../core/replication/memory/node-memory.js';
 import { TransferPace } from '../../core/replication/resync/transfer-pace.js';
 import { STANDARD_LAYOUT } from '../../core/store/segments/layout.js';
@@ -13,7 +14,7 @@ import type { DataPeers } from './data-peers.js';
 import type { Checkpoints } from './disk/checkpoints.js';
 import type { EccRouter } from './ecc-router.js';
 import { LocalGroups, type LocalGroupsDeps } from './local-groups.js';
-import type { ShardStoreDeps } from './ports.js';
+import type { Coding, ShardStoreDeps } from './ports.js';
 import { CoordinatorState } from './transactions/transaction-deps.js';
 
 type ForwardedDeps =
@@ -24,6 +25,7 @@ type ForwardedDeps =
   | 'scheduler'
   | 'troubles'
   | 'gate'
+  | 'isCapturing'
   | 'onReportDue';
 
 /** The parts of the shard store that its groups use. */
@@ -49,8 +51,8 @@ export function openGroups(
   const { self, wallMs, memoryRules, scrubIntervalMs, rebuildDelayMs, logger, metrics, newReplica } = deps;
   const { compression, peers, router, ...passed } = parts;
   const { checkpoints } = parts;
-  const { k, m } = map;
-  const { codec, pool } = deps.openCoding(k, m);
+  const { k, m } = widestCodeOf(map);
+  const codings = new Map<string, Coding>();
   checkpoints?.applySetting();
   const shape = { k, m, layout: deps.layout ?? STANDARD_LAYOUT, shardCounts: shardCountsOf(map, self.nodeId) };
   const memory = new NodeMemory(parts.restoredImages.pool, memoryRules, shape, deps.buffers);
@@ -58,7 +60,7 @@ export function openGroups(
   const pace = new TransferPace({ bytesPerSecond: deps.recoveryRate, backlogBytes });
   const groups = new LocalGroups({
     ...passed,
-    spec: { self, k, m, clusterId, codec, memory, compressor: compression.compressor, pace },
+    spec: { self, clusterId, memory, compressor: compression.compressor, pace },
     pack: (write) => compression.writes.of(write),
     newRecompression: () => compression.newRecompression(true),
     scripts: deps.scripts,
@@ -66,7 +68,14 @@ export function openGroups(
     ...(newReplica === undefined ? {} : { newReplica }),
     diskProblem: () => checkpoints?.refusal,
     isDiskStuck: () => checkpoints?.isStuck === true,
-    pool,
+    codingOf: (code) => {
+      const name = `${code.k} ${code.m}`;
+      const coding = codings.get(name) ?? deps.openCoding(code.k, code.m);
+      codings.set(name, coding);
+      return coding;
+    },
+    recoveryRate: deps.recoveryRate,
+    hasUnsavedGroups: () => (checkpoints?.unsavedGroups ?? 0) > 0,
     links: { send: (to, message) => peers.links?.send(to, message) },
     nearRules: nearRules(deps.driftPercent ?? DEFAULT_ECC_TIMINGS.driftPercent, memoryRules),
     minReplicas: deps.minReplicas ?? (() => 0),

@@ -16,6 +16,7 @@ import type { GroupPort } from '../../core/replication/messages.js';
 import type { Note, Notes } from '../../core/replication/notes.js';
 import type { TransferPace } from '../../core/replication/resync/transfer-pace.js';
 import { seedOfCluster, SipKeyHash } from '../../core/store/index/key-hash.js';
+import type { RecordObserver } from '../../core/store/segments/location-commands.js';
 import type { SegmentStore } from '../../core/store/segments/segment-store.js';
 
 /** A partition as seen by its primary. */
@@ -60,6 +61,9 @@ export interface PrimaryPartition {
   readonly delaysResync: boolean;
   /** Sets or removes a note, inside `change`. It is logged even if it changes nothing. */
   setNote(name: string, note: Note | undefined): void;
+  /** See the methods of `Primary`. */
+  observe(observer: RecordObserver | undefined): void;
+  setFenced(isFenced: boolean): void;
   readonly memory: PartitionMemory;
 }
 

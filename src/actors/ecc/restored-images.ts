@@ -5,7 +5,13 @@
  */
 import type { ClusterId } from '../../base/ids.js';
 import type { SavedIncarnation } from '../../core/cluster/leases/heartbeat.js';
-import { type ClusterMap, type GroupMember, inSyncMember } from '../../core/cluster/map/cluster-map.js';
+import {
+  type ClusterMap,
+  type Group,
+  type GroupMember,
+  groupOf,
+  inSyncMember,
+} from '../../core/cluster/map/cluster-map.js';
 import type { ReadImage } from '../../core/replication/codecs/image-codec.js';
 import {
   discard,
@@ -83,7 +89,7 @@ export class RestoredImages {
     clusterId: ClusterId,
     map: ClusterMap,
     mapIndex: number,
-    tryAdopt: (image: ReadImage) => boolean,
+    tryAdopt: (image: ReadImage, group: Group) => boolean,
   ): ReadonlyMap<number, ReadImage> {
     const { self, listener } = this;
     const useful = new Map<number, ReadImage>();
@@ -92,10 +98,14 @@ export class RestoredImages {
     this.hasUnreadFiles = false;
     for (const [id, image] of this.images) {
       const isOwn = image.clusterId === clusterId && image.nodeId === self.nodeId;
-      const group = isOwn ? map.groups[id] : undefined;
-      if (group !== undefined && isUndecided(image, group, mapIndex, self)) continue;
+      const group = isOwn ? groupOf(map, id) : undefined;
+      // A reshape creates groups that the maps at the start of a replay do not have.
+      const isAhead = isOwn && mapIndex < image.mapIndex;
+      if (group === undefined ? isAhead : isUndecided(image, group, mapIndex, self)) continue;
       this.images.delete(id);
-      if (group === undefined) listener?.onIrreplaceable('they belong to another cluster or node');
+      const isDropped = isOwn && group === undefined && id < (map.history?.nextGroupId ?? 0);
+      if (isDropped) this.unused.delete(id);
+      else if (group === undefined) listener?.onIrreplaceable('they belong to another cluster or node');
       else if (hasRestartedEmpty(image, group)) listener?.onIrreplaceable(`group ${id} has started empty without them`);
       const fits = group !== undefined && fitsPosition(image, group);
       if (fits) useful.set(id, image);
@@ -103,7 +113,7 @@ export class RestoredImages {
       const isResumed = fits && inSyncMember(group, self.nodeId)?.incarnation === self.incarnation;
       if (isResumed) this.unused.delete(id);
       // An image with a journal is adopted by the code that replays the journal.
-      if (image.journal === undefined && !(isResumed && tryAdopt(image))) listener?.onObsolete(id);
+      if (image.journal === undefined && !(isResumed && tryAdopt(image, group))) listener?.onObsolete(id);
     }
     this.watchForLosses(map, mapIndex);
     return useful;
@@ -114,9 +124,9 @@ export class RestoredImages {
     this.listener?.onIrreplaceable(reason);
   }
 
-  private watchForLosses({ groups }: ClusterMap, mapIndex: number): void {
+  private watchForLosses(map: ClusterMap, mapIndex: number): void {
     for (const [id, copy] of this.unused) {
-      const group = groups[id];
+      const group = groupOf(map, id);
       if (group === undefined || mapIndex < copy.mapIndex) continue;
       copy.lossGeneration ??= group.lossGeneration;
       const hasLost = group.lossGeneration > copy.lossGeneration;

@@ -8,13 +8,15 @@
 import { DcacheError } from '../../base/errors.js';
 import type { UnavailableGroup } from '../../core/cluster/leases/heartbeat.js';
 import {
-  EMPTY_MAP,
-  membersOf,
-  primaryOf,
   type ClusterMap,
+  EMPTY_MAP,
   type Group,
   type GroupMember,
+  groupOf,
+  kOf,
+  membersOf,
   type PartitionName,
+  primaryOf,
 } from '../../core/cluster/map/cluster-map.js';
 
 export class UnavailableGroups {
@@ -56,7 +58,7 @@ export class UnavailableGroups {
 
   /** Returns the error if writes to the partition cannot commit because a member is down. */
   withoutMember({ group, position }: PartitionName): DcacheError | undefined {
-    return this.ofGroup(group, (known) => membersOf(known, this.map.k, position));
+    return this.ofGroup(group, (known) => membersOf(known, kOf(known), position));
   }
 
   /** Returns the error if the group's segments cannot be rebuilt now. */
@@ -65,12 +67,12 @@ export class UnavailableGroups {
   }
 
   private get current(): readonly UnavailableGroup[] {
-    return this.reported.filter(({ group, epoch }) => this.map.groups[group]?.epoch === epoch);
+    return this.reported.filter(({ group, epoch }) => groupOf(this.map, group)?.epoch === epoch);
   }
 
   private ofGroup(id: number, affected: (group: Group) => readonly GroupMember[]): DcacheError | undefined {
     if (this.reported.length === 0) return undefined; // This runs for every request.
-    const group = this.map.groups[id];
+    const group = groupOf(this.map, id);
     const unavailable = this.current.find((reported) => reported.group === id);
     if (group === undefined || unavailable === undefined) return undefined;
     const down = new Set([...unavailable.over, ...unavailable.silent]);

@@ -30,13 +30,13 @@ interface Waiting {
 
 export class RebuildScheduler {
   private readonly memory: Pick<NodeMemory, 'unitBytes' | 'hasSpace'>;
-  private readonly nodes: number;
+  private readonly nodes: () => number;
   /** The waiting rebuilds in arrival order. */
   private waiting: Waiting[] = [];
   private readonly running = { urgent: 0, background: 0 };
 
-  /** @param nodes The number of nodes in a group, each of which may contribute a shard to a rebuild. */
-  constructor(memory: Pick<NodeMemory, 'unitBytes' | 'hasSpace'>, nodes: number) {
+  /** @param nodes Returns the number of nodes in the widest group, each of which may contribute a shard to a rebuild. */
+  constructor(memory: Pick<NodeMemory, 'unitBytes' | 'hasSpace'>, nodes: () => number) {
     this.memory = memory;
     this.nodes = nodes;
   }
@@ -82,7 +82,7 @@ export class RebuildScheduler {
   /** Returns the first waiting rebuild that may start now. */
   private nextOf(priority: RebuildPriority): Waiting | undefined {
     const inProgress = this.running.urgent + this.running.background;
-    const bytesPerRebuild = this.memory.unitBytes * (this.nodes + 2);
+    const bytesPerRebuild = this.memory.unitBytes * (this.nodes() + 2);
     // Rebuilds that began in this iteration have not allocated their buffers yet.
     const hasSpace =
       this.running[priority] < MAX_IN_FLIGHT[priority] && this.memory.hasSpace(bytesPerRebuild * (inProgress + 1));

@@ -53,13 +53,22 @@ export function partitionOfSlot(slot: number, groups: number, k: number): Partit
   return { group: Math.floor(partition / k), position: partition % k };
 }
 
-/** Returns the inclusive slot range of a partition; the inverse of {@link partitionOfSlot}. */
-export function slotRange(
-  partition: PartitionName,
-  groups: number,
-  k: number,
-): { readonly first: number; readonly last: number } {
-  const number = partition.group * k + partition.position;
-  const firstOf = (index: number): number => Math.ceil((index * SLOT_COUNT) / (groups * k));
+/** An inclusive range of slots. */
+export interface SlotRange {
+  readonly first: number;
+  readonly last: number;
+}
+
+export const ALL_SLOTS: SlotRange = { first: 0, last: SLOT_COUNT - 1 };
+
+/** Returns the slots that both ranges have, or undefined if there are none. */
+export function overlap(a: SlotRange, b: SlotRange): SlotRange | undefined {
+  const [first, last] = [Math.max(a.first, b.first), Math.min(a.last, b.last)];
+  return first <= last ? { first, last } : undefined;
+}
+
+/** Returns the slots of a partition; the inverse of {@link partitionNumber}. */
+export function evenRange(number: number, partitions: number): SlotRange {
+  const firstOf = (index: number): number => Math.ceil((index * SLOT_COUNT) / partitions);
   return { first: firstOf(number), last: firstOf(number + 1) - 1 };
 }

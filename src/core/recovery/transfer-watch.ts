@@ -5,7 +5,13 @@
  *
  * It is pure: time is an argument.
  */
-import { sameMember, type ClusterMap, type GroupMember, type PartitionName } from '../cluster/map/cluster-map.js';
+import {
+  type ClusterMap,
+  type GroupMember,
+  groupOf,
+  type PartitionName,
+  sameMember,
+} from '../cluster/map/cluster-map.js';
 
 /** The bytes of one partition's sealed segments for one learner; kept <= done <= total. */
 export interface TransferProgress extends PartitionName, GroupMember {
@@ -63,7 +69,7 @@ export class TransferWatch {
 
   private end(name: string, entry: TrackedTransfer, map: ClusterMap): void {
     const { progress } = entry;
-    const isInSync = map.groups[progress.group]?.inSync.some((member) => sameMember(member, progress)) === true;
+    const isInSync = groupOf(map, progress.group)?.inSync.some((member) => sameMember(member, progress)) === true;
     const isStillLearner = map.groups.some(({ joining }) => joining.some((member) => sameMember(member, progress)));
     if (!isInSync || !isStillLearner) this.watched.delete(name);
     else this.watched.set(name, { progress: { ...progress, doneBytes: progress.totalBytes }, points: [] });

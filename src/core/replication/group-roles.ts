@@ -20,6 +20,7 @@ import {
   type Group,
   type GroupMember,
 } from '../cluster/map/cluster-map.js';
+import { movedBelowIn } from '../cluster/map/slot-table.js';
 import type { ValueCompressor } from '../compression/value-compressor.js';
 import type { ErasureCodec } from '../erasure/erasure-codec.js';
 import type { KeyHash } from '../store/index/key-hash.js';
@@ -457,6 +458,7 @@ export class GroupRoles {
       versionFloor: group.versionFloor,
       undone: group.undone,
       hasFormerMembers: group.former !== undefined,
+      movedBelow: movedBelowIn(group, position),
     };
   }
 

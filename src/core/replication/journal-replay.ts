@@ -54,6 +54,8 @@ export class JournalReplay {
   private incarnations: readonly JournalIncarnation[] = [];
   private mapIndex = 0;
   private m = 0;
+  /** The m of the groups that have another than the file's head. */
+  private readonly otherM = new Map<number, number>();
 
   /** Takes ownership of the images. */
   constructor(images: readonly ReadImage[], deps: ReplayDeps) {
@@ -126,6 +128,8 @@ export class JournalReplay {
       }
       case 'history':
         return this.coveredGroup(record.group)?.setHistory(record.history);
+      case 'code':
+        return void this.otherM.set(record.group, record.m);
       case 'revoke':
         return void this.firstFiles.delete(record.group);
       default:
@@ -145,7 +149,7 @@ export class JournalReplay {
   private begin(file: number, image: ReadImage): void {
     const before = this.groups.get(image.group);
     if (before !== undefined) discard(before.finish(undefined), this.deps.pool);
-    this.groups.set(image.group, new ReplayedGroup(image, this.m, this.deps));
+    this.groups.set(image.group, new ReplayedGroup(image, this.otherM.get(image.group) ?? this.m, this.deps));
     this.firstFiles.set(image.group, file);
   }
 

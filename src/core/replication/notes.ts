@@ -21,6 +21,14 @@ export function isBatchNote(name: string): boolean {
   return name.includes(BATCH_NOTE_TAG);
 }
 
+/** The name of the note that moved-keys.ts defines. */
+export const MOVED_KEYS_NOTE = 'moved';
+
+/** Returns whether the note is an intent or a commit record. */
+export function isTransactionNote(name: string): boolean {
+  return !isBatchNote(name) && name !== MOVED_KEYS_NOTE;
+}
+
 /** An upper bound on the encoding of a change, beyond its name and bytes. */
 const FRAMING_BYTES = 24;
 

@@ -24,13 +24,16 @@ import {
   UNDONE_VERSIONS,
 } from '../cluster/map/cluster-map.js';
 import type { Declaration } from '../cluster/map/map-commands.js';
+import { subtractTotals } from '../store/migration/key-totals.js';
+import type { RecordObserver } from '../store/segments/location-commands.js';
 import type { SegmentStore } from '../store/segments/segment-store.js';
 import { decodeHeader, encodeHeader, type EntryHeader } from './codecs/entry-codec.js';
 import type { GroupJournal } from './group-journal.js';
 import type { NodeMemory } from './memory/node-memory.js';
 import { PrimaryMemory, ReleaseQueue } from './memory/primary-memory.js';
 import type { AppendReply, GroupPort, TransferRetained, TransferAck } from './messages.js';
-import type { Note, Notes } from './notes.js';
+import { movedKeysIn } from './moved-keys.js';
+import { MOVED_KEYS_NOTE, type Note, type Notes } from './notes.js';
 import type { ParityFolds } from './parity-shards.js';
 import {
   advance,
@@ -67,6 +70,8 @@ export interface PartitionConfiguration {
   readonly undone?: number | undefined;
   /** Whether the map lists former members of the group, in which case nothing new may be committed (I35). */
   readonly hasFormerMembers?: boolean;
+  /** See `PartitionStore.movedBelow`. Defaults to 0. */
+  readonly movedBelow?: number;
 }
 
 export interface PrimaryDeps {
@@ -107,6 +112,7 @@ export class Primary {
   private newest: RecordedStore | undefined;
   /** The primary serves nothing in epochs up to and including this one. */
   private releasedEpoch = 0;
+  private isFenced = false;
 
   constructor(deps: PrimaryDeps, configuration: PartitionConfiguration) {
     const { state, name, folds, isPrimaryOf, pace, port } = deps;
@@ -154,9 +160,9 @@ export class Primary {
     return this.deps.state.log.durableIndex;
   }
 
-  /** Whether this primary has taken over and has not released the partition. Its replies still need a lease. */
+  /** Whether this primary has taken over and has neither released nor fenced the partition. Its replies still need a lease. */
   get serving(): boolean {
-    return this.newest !== undefined && this.releasedEpoch < this.epoch;
+    return this.newest !== undefined && this.releasedEpoch < this.epoch && !this.isFenced;
   }
 
   /** Whether its store has uncommitted changes. */
@@ -191,7 +197,8 @@ export class Primary {
       log.lastIndex + LIMITS.maxEntriesPerChange >= this.configuration.versionFloor ||
       log.lastIndex - log.durableIndex >= UNDONE_VERSIONS / 2 ||
       this.deps.journal?.quiescingSinceMs !== undefined ||
-      this.memory.isBehind
+      this.memory.isBehind ||
+      this.newest?.recorder.observer?.isBehind === true
     );
   }
 
@@ -246,6 +253,7 @@ export class Primary {
     this.deps.sums.begin();
     this.append(newest.recorder.takeEntry());
     const index = this.deps.state.log.lastIndex + 1;
+    newest.recorder.observer?.onAllChanged('the keys were flushed');
     const removed = newest.segments.flush(this.versionAt(index));
     this.append([encodeHeader(newest.header())]);
     this.changes.addAll(index);
@@ -330,6 +338,37 @@ export class Primary {
     if (isNewEpoch) this.openEpoch(this.replicas);
     else this.learners.onJoining(configuration);
     this.maybeCommit();
+    this.adoptSlots();
+  }
+
+  /** Sets or removes the observer of a migration. Set one only while serving. */
+  observe(observer: RecordObserver | undefined): void {
+    if (this.newest !== undefined) this.newest.recorder.observer = observer;
+  }
+
+  /** Stops or resumes serving, for the switch of a migration (I71 b). */
+  setFenced(isFenced: boolean): void {
+    this.isFenced = isFenced;
+    this.adoptSlots();
+  }
+
+  /** I75: forgets the keys that a switch has given to other partitions, before anything is served. */
+  private adoptSlots(): void {
+    const { newest } = this;
+    if (!this.serving || newest === undefined || newest.recorder.observer !== undefined) return;
+    const { movedBelow = 0 } = this.configuration;
+    const note = newest.notes.all.get(MOVED_KEYS_NOTE);
+    if (note === undefined && movedBelow === newest.segments.partition.movedBelow) return;
+    const { store } = this;
+    const moved = note && movedKeysIn(note, movedBelow);
+    this.change(() => {
+      if (moved !== undefined) subtractTotals(store.values, moved);
+      if (note !== undefined) this.setNote(MOVED_KEYS_NOTE, undefined);
+    });
+    if (movedBelow === store.partition.movedBelow) return;
+    store.onSlotsMoved(movedBelow);
+    // The uploads of the service before the switch have no owner.
+    this.change(() => store.dropHeadless());
   }
 
   /** Stops serving in epochs up to `epoch`. */
@@ -514,6 +553,8 @@ export class Primary {
     this.newest.segments.limiter.share(this.memory);
     // The previous primary may have left incomplete large values.
     if (this.deps.state.store.headless.count > 0) this.change(() => this.store.dropHeadless());
+    this.deps.state.store.movedBelow = 0;
+    this.adoptSlots();
     port.onRolesChanged();
   }
 

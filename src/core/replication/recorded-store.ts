@@ -8,7 +8,7 @@ import { LIMITS } from '../../base/limits.js';
 import { ValueCompressor } from '../compression/value-compressor.js';
 import { decodeHeadValue } from '../store/segments/fragments.js';
 import { type Location, offsetOf, segmentOf, STANDARD_LAYOUT } from '../store/segments/layout.js';
-import type { LocationCommands, RemoveReason } from '../store/segments/location-commands.js';
+import type { LocationCommands, RecordObserver, RemoveReason } from '../store/segments/location-commands.js';
 import type { PartitionStore } from '../store/segments/partition-store.js';
 import { isNumbered, RECORD_FRAGMENT, RECORD_HEAD, RecordRefs, RecordView } from '../store/segments/record.js';
 import { type Head, segmentCharge } from '../store/segments/segment.js';
@@ -127,6 +127,8 @@ export class EntryRecorder implements LocationCommands {
   private noteBytes = 0;
   /** The memory that members may need for the commands so far, in addition to their bytes (entry-codec.ts). */
   private openCost = 0;
+  /** Set while the partition is the source of a migration. */
+  observer: RecordObserver | undefined;
   /** Whether splitting is forbidden, because the current changes must form one entry. */
   isWhole = false;
   /**
@@ -246,6 +248,7 @@ export class EntryRecorder implements LocationCommands {
     const { record } = this;
     this.store.readAt(to, record);
     this.makeSpace(record.sizeBytes);
+    this.observer?.onPut(to, tag, supersedes);
     const headless = record.kind === RECORD_HEAD ? this.store.headless.list() : [];
     this.store.put(to, tag, supersedes);
     this.adopted.clear();
@@ -267,6 +270,7 @@ export class EntryRecorder implements LocationCommands {
   remove(records: RecordRefs, reason: RemoveReason): void {
     if (records.count === 0) return;
     this.makeSpace(0);
+    this.observer?.onRemove(records);
     const fragmentsOf = this.store.headless.get(records.location(0))?.version ?? 0;
     if (fragmentsOf === 0) this.changedTags.push(this.keyTagOf(records));
     this.store.remove(records);
@@ -291,6 +295,7 @@ export class EntryRecorder implements LocationCommands {
   lose(number: number, records: RecordRefs): void {
     const { checksum } = this.store.table.get(number);
     this.makeSpace(records.count * LOST_RECORD_BYTES);
+    this.observer?.onAllChanged('a segment was lost');
     const liveBytes = this.store.beginLoss(number, records);
     this.releasedNumbers.push(number);
     this.writer.lose(number, checksum, liveBytes, records);

@@ -4,6 +4,7 @@
  * and must not modify them afterwards; the buffers in a reply belong to the receiver.
  */
 import { DcacheError } from '../../base/errors.js';
+import type { SlotRange } from '../cluster/slots.js';
 import type { CompressedPart } from '../compression/value-compressor.js';
 import type { Collection } from './collection.js';
 import { type Field, hasExpiry } from './collections/fields.js';
@@ -237,10 +238,18 @@ export type ReadRequest =
       readonly withHashes?: true;
       /** Requests that the fields of hashes keep their expiry times. */
       readonly withFieldExpiry?: true;
-      /** Restricts the scan to this partition. The cursor is then that of its store (ecc-router.ts). */
+      /** Restricts the scan to this partition. The cursor is then that of its store (all-partitions.ts). */
       readonly partition?: number;
+      /** In ecc mode, skips the partitions that have none of these slots. It is never sent to another node. */
+      readonly within?: readonly SlotRange[];
     }
-  | { readonly type: 'count'; readonly partition?: number; readonly onlyExpiring?: true };
+  | {
+      readonly type: 'count';
+      readonly partition?: number;
+      readonly onlyExpiring?: true;
+      /** In ecc mode, counts only the partitions whose first slot is one of these. It is never sent to another node. */
+      readonly within?: readonly SlotRange[];
+    };
 
 export type KvRequest = ReadRequest | WriteRequest;
 

@@ -97,6 +97,14 @@ export function costOfBuckets(store: SegmentStore, keyBytes: number, { bytes, re
   return { bytes: FIXED_BYTES + bytes + records * FRAGMENT_BYTES + openings, grows };
 }
 
+/** Returns the cost of a batch of a migration. Its records may leave up to half of a segment unused. */
+export function costOfImport(store: SegmentStore, batchBytes: number): WriteCost {
+  const { largestBytes } = store.partition.table.layout;
+  const openings =
+    (1 + Math.floor((2 * batchBytes) / largestBytes)) * opening(store, Math.min(batchBytes, largestBytes));
+  return { bytes: FIXED_BYTES + 2 * batchBytes + openings, grows: true };
+}
+
 function costOfTransaction(store: SegmentStore, requests: readonly KeyRequest[], nowMs: number): WriteCost {
   const { largestBytes } = store.partition.table.layout;
   let [bytes, recordsBytes, grows] = [0, 0, false];

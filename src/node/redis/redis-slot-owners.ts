@@ -2,7 +2,9 @@
 import { createHash } from 'node:crypto';
 import type { DataPlane } from '../../actors/data/data-plane.js';
 import { parseAddress } from '../../base/address.js';
-import { EMPTY_MAP, primaryOf, type ClusterMap } from '../../core/cluster/map/cluster-map.js';
+import { EMPTY_MAP, type ClusterMap } from '../../core/cluster/map/cluster-map.js';
+import { primariesOf, slotTableOf } from '../../core/cluster/map/slot-table.js';
+import { slotsInBothShapes } from '../../core/cluster/reshape/reshape.js';
 import type { ClusterView } from '../../core/cluster/view.js';
 import type { SlotOwner, SlotOwners } from '../../redis/server/slot-owners.js';
 
@@ -51,9 +53,7 @@ export class SlotOwnersOfNode {
 
   private make(view: ClusterView | undefined, map: ClusterMap, epoch: number, down: readonly string[]): SlotOwners {
     const self = this.ownerAt(this.nodeId, this.ownAddress, view);
-    const leaders = map.groups.flatMap((group) =>
-      Array.from({ length: map.k }, (_, position) => primaryOf(group, position)?.nodeId),
-    );
+    const leaders = [...primariesOf(map)];
     if (leaders.length === 0) leaders.push(view?.members.find(({ raftId }) => raftId === view.leader)?.nodeId);
     const byPartition = leaders.map((nodeId) => {
       const address = view?.redisClusterAddresses.find((known) => known.nodeId === nodeId)?.address;
@@ -61,7 +61,8 @@ export class SlotOwnersOfNode {
       const isUp = nodeId !== undefined && nodeId !== this.nodeId && !down.includes(nodeId);
       return isUp && address !== undefined ? this.ownerAt(nodeId, address, view) : self;
     });
-    return { self, byPartition, epoch };
+    if (map.history === undefined) return { self, byPartition, epoch };
+    return { self, byPartition, epoch, slots: slotTableOf(map), reshapedSlots: slotsInBothShapes(map, this.nodeId) };
   }
 
   private ownerAt(nodeId: string, address: string, view: ClusterView | undefined): SlotOwner {

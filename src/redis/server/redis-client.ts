@@ -28,7 +28,7 @@ import { splitWokenKeys } from '../scripts/woken-keys.js';
 import type { ClientPause } from './client-pause.js';
 import type { CommandStats } from './command-stats.js';
 import { ConnectionMemory } from './connection-memory.js';
-import { ownParts, type SlotOwners } from './slot-owners.js';
+import { ownSlots, scannedSlots, type SlotOwners } from './slot-owners.js';
 import { type Broker, Subscriptions } from './subscriptions.js';
 
 /** Ends a blocked command without a reply. The connection is closed, so that the client retries elsewhere. */
@@ -207,15 +207,17 @@ export class RedisClient {
    * the connection may select another one before the command runs.
    */
   async scanFrom(database: number, from: number, prefix: Uint8Array, limit: number): Promise<NumberedPage> {
-    const { node, authContext, partitions } = this;
-    const page = await node.service.scanFrom(authContext, from, keyIn(database, prefix), limit, partitions);
+    const { node, authContext } = this;
+    const within = node.owners && scannedSlots(node.owners);
+    const page = await node.service.scanFrom(authContext, from, keyIn(database, prefix), limit, within);
     if (database === 0) return page;
     return { ...page, entries: page.entries.map((entry) => ({ ...entry, key: nameOf(entry.key) })) };
   }
 
   /** Returns the number of keys in each database, indexed by database number. */
   async countKeys(onlyExpiring = false): Promise<readonly number[]> {
-    const { keys, marked } = await this.node.service.countKeys(this.authContext, this.partitions, onlyExpiring);
+    const { service, owners } = this.node;
+    const { keys, marked } = await service.countKeys(this.authContext, owners && ownSlots(owners), onlyExpiring);
     return [keys, ...marked];
   }
 
@@ -231,11 +233,6 @@ export class RedisClient {
       from = next;
       await nextIteration();
     } while (from !== 0);
-  }
-
-  private get partitions(): readonly number[] | undefined {
-    const { owners } = this.node;
-    return owners && ownParts(owners);
   }
 
   get listening(): Subscriptions {

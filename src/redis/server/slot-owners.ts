@@ -1,5 +1,6 @@
 /** Describes slot ownership as reported to Redis Cluster clients: each partition's slots belong to its primary. */
-import { partitionOfSlot, slotRange } from '../../core/cluster/slots.js';
+import { evenSlotTable, type SlotTable } from '../../core/cluster/map/slot-table.js';
+import type { SlotRange as Slots } from '../../core/cluster/slots.js';
 
 export interface SlotOwner {
   /** The node's id, as 40 hexadecimal digits. */
@@ -13,29 +14,35 @@ export interface SlotOwners {
   /** The replying node. */
   readonly self: SlotOwner;
   /**
-   * The owners among which the slots are split evenly, in order: one per partition in ecc mode, and only the leader in
+   * The owners in slot order: one per partition in ecc mode, and only the leader in
    * raft mode. If there is no primary, or clients could not reach it, the owner is `self`, which forwards requests.
    */
   readonly byPartition: readonly SlotOwner[];
+  /** The slots of each of them. By default they are split evenly. */
+  readonly slots?: SlotTable;
+  /** During a reshape, the slots that `self` holds in the old or the new shape. */
+  readonly reshapedSlots?: readonly Slots[];
   /** When two nodes disagree, the assignment with the larger epoch is newer. */
   readonly epoch: number;
 }
 
-export interface SlotRange {
-  readonly first: number;
-  readonly last: number;
+export interface SlotRange extends Slots {
   readonly owner: SlotOwner;
 }
 
-export function ownerOf({ byPartition, self }: SlotOwners, slot: number): SlotOwner {
-  return byPartition[partitionOfSlot(slot, byPartition.length, 1).group] ?? self;
+export function ownerOf(owners: SlotOwners, slot: number): SlotOwner {
+  return owners.byPartition[tableOf(owners).indexOf(slot)] ?? owners.self;
+}
+
+function tableOf({ slots, byPartition }: SlotOwners): SlotTable {
+  return slots ?? evenSlotTable(byPartition.length);
 }
 
 /** Returns ranges that cover each slot once, in order. */
-export function slotRanges({ byPartition }: SlotOwners): readonly SlotRange[] {
+export function slotRanges(owners: SlotOwners): readonly SlotRange[] {
   const runs: SlotRange[] = [];
-  byPartition.forEach((owner, part) => {
-    const { first, last } = slotRange({ group: part, position: 0 }, byPartition.length, 1);
+  tableOf(owners).ranges.forEach(({ first, last }, part) => {
+    const owner = owners.byPartition[part] ?? owners.self;
     const before = runs.at(-1);
     if (before?.owner.id === owner.id) runs[runs.length - 1] = { ...before, last };
     else runs.push({ first, last, owner });
@@ -43,7 +50,15 @@ export function slotRanges({ byPartition }: SlotOwners): readonly SlotRange[] {
   return runs;
 }
 
-/** Returns the indexes of the parts that the replying node owns. */
-export function ownParts({ byPartition, self }: SlotOwners): readonly number[] {
-  return byPartition.flatMap(({ id }, part) => (id === self.id ? [part] : []));
+/** Returns the slots that the replying node owns. */
+export function ownSlots(owners: SlotOwners): readonly Slots[] {
+  return slotRanges(owners).flatMap(({ first, last, owner }) => (owner.id === owners.self.id ? { first, last } : []));
+}
+
+/**
+ * Returns the slots that the node's SCAN covers. A client scans one node after another, so a slot that moves in between
+ * is covered by both its old and its new holder.
+ */
+export function scannedSlots(owners: SlotOwners): readonly Slots[] {
+  return [...ownSlots(owners), ...(owners.reshapedSlots ?? [])];
 }

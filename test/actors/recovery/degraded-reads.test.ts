@@ -135,7 +135,7 @@ function newReads(cacheBytes?: number): DegradedReads {
     scheduler,
     memory,
     buffers,
-    turns: new RebuildScheduler(memory, 4),
+    turns: new RebuildScheduler(memory, () => 4),
     ...(cacheBytes === undefined ? {} : { cacheBytes: () => cacheBytes }),
   });
 }

@@ -12,7 +12,7 @@ let finishers: Map<string, (error?: Error) => void>;
 
 beforeEach(() => {
   hasSpace = true;
-  turns = new RebuildScheduler({ unitBytes: UNIT_BYTES, hasSpace: () => hasSpace }, NODES);
+  turns = new RebuildScheduler({ unitBytes: UNIT_BYTES, hasSpace: () => hasSpace }, () => NODES);
   started = [];
   finishers = new Map();
 });
@@ -49,7 +49,10 @@ test('four background and sixteen urgent rebuilds run at a time, in order of arr
 
 test('concurrency is limited by the memory for their combined buffers', async () => {
   const bytesPerRebuild = UNIT_BYTES * (NODES + 2);
-  turns = new RebuildScheduler({ unitBytes: UNIT_BYTES, hasSpace: (bytes) => bytes <= 3 * bytesPerRebuild }, NODES);
+  turns = new RebuildScheduler(
+    { unitBytes: UNIT_BYTES, hasSpace: (bytes) => bytes <= 3 * bytesPerRebuild },
+    () => NODES,
+  );
   for (let i = 0; i < 6; i++) run(`u${i}`, 'urgent');
   await settle();
   expect(started).toEqual(['u0', 'u1', 'u2']);

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { crc16, partitionOfSlot, SLOT_COUNT, slotOf, slotRange } from '../../../src/core/cluster/slots.js';
+import { crc16, evenRange, partitionOfSlot, SLOT_COUNT, slotOf } from '../../../src/core/cluster/slots.js';
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 
@@ -56,7 +56,7 @@ test("slots are split evenly and in order, and a partition's range matches the s
       let next = 0;
       for (let group = 0; group < groups; group++) {
         for (let position = 0; position < k; position++) {
-          const { first, last } = slotRange({ group, position }, groups, k);
+          const { first, last } = evenRange(group * k + position, groups * k);
           expect(first).toBe(next);
           expect(Math.abs(last - first + 1 - SLOT_COUNT / (groups * k))).toBeLessThan(1);
           expect(partitionOfSlot(first, groups, k)).toEqual({ group, position });

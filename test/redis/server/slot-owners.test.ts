@@ -4,7 +4,7 @@ import { COMMANDS } from '../../../src/redis/commands/command-table.js';
 import { arg, type Command } from '../../../src/redis/exec/definition/command.js';
 import { extractKeys } from '../../../src/redis/exec/definition/key-arguments.js';
 import { redirection } from '../../../src/redis/server/redirection.js';
-import { ownerOf, ownParts, slotRanges, type SlotOwners } from '../../../src/redis/server/slot-owners.js';
+import { ownerOf, ownSlots, slotRanges, type SlotOwners } from '../../../src/redis/server/slot-owners.js';
 
 const [a, b, c] = ['a', 'b', 'c'].map((id, i) => ({ id, host: '10.0.0.1', port: 7601 + i })) as [Owner, Owner, Owner];
 type Owner = SlotOwners['self'];
@@ -29,7 +29,10 @@ test('every slot is listed once, in order, in ranges with one owner', () => {
   for (const { first, last, owner } of runs) {
     expect([ownerOf(OWNERS, first), ownerOf(OWNERS, last)]).toEqual([owner, owner]);
   }
-  expect(ownParts(OWNERS)).toEqual([0, 1, 4]);
+  expect(ownSlots(OWNERS)).toEqual([
+    { first: 0, last: 5_461 },
+    { first: 10_923, last: 13_653 },
+  ]);
 });
 
 test('keys are found at their positions in the command', () => {

@@ -5,7 +5,7 @@
 import { DcacheError } from '../../../base/errors.js';
 import type { Scheduler } from '../../../base/scheduling/scheduler.js';
 import { type LossPreview, withRollBack } from '../../../core/cluster/loss/loss-plan.js';
-import type { ClusterMap, Group } from '../../../core/cluster/map/cluster-map.js';
+import { type ClusterMap, type Group, groupOf } from '../../../core/cluster/map/cluster-map.js';
 import type { NodeObserver } from '../../../core/cluster/map/node-observer.js';
 import type { AcceptedLoss } from '../../../core/cluster/map/observations.js';
 import { AppliedWaiters } from '../raft/applied-waiters.js';
@@ -83,6 +83,6 @@ export class DataLosses {
   }
 
   private group(id: number): Group | undefined {
-    return this.deps.map().groups[id];
+    return groupOf(this.deps.map(), id);
   }
 }

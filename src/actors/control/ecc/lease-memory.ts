@@ -3,15 +3,12 @@
  * reply (I4(e)).
  */
 import type { LeaseGrant } from '../../../core/cluster/leases/lease-holder.js';
+import { GROUP_ID_MODULUS } from '../../../core/cluster/reshape/reshape.js';
 import { newPublishedNumbers, type Numbers, NumbersReader, NumbersWriter } from '../../runtime/published-numbers.js';
 
-/**
- * The size of the bitmap of groups excluded from a grant. A grant that excludes a group beyond this range is not
- * published.
- */
-const MAX_GROUPS = 1_024;
 const WORD_BITS = 32;
-const EXCEPTIONS = Array.from({ length: MAX_GROUPS / WORD_BITS }, (_, word) => `except${word}` as const);
+/** The bitmap of the groups that a grant excludes, by their IDs modulo its size. */
+const EXCEPTIONS = Array.from({ length: GROUP_ID_MODULUS / WORD_BITS }, (_, word) => `except${word}` as const);
 const NAMES = ['leaseEndMs', 'leaseMapIndex', ...EXCEPTIONS] as const;
 
 type LeaseNumbers = Numbers<(typeof NAMES)[number]>;
@@ -36,9 +33,8 @@ export function newLeaseMemory(): SharedArrayBuffer {
 export function leasePublisher(memory: SharedArrayBuffer): (grant: LeaseGrant) => void {
   const writer = new NumbersWriter(memory, NAMES);
   return ({ leaseEndMs, mapIndex, exceptGroups }) => {
-    if (exceptGroups.some((group) => group >= MAX_GROUPS)) return;
     const words: Record<string, number> = Object.fromEntries(EXCEPTIONS.map((name) => [name, 0]));
-    for (const group of exceptGroups) {
+    for (const group of new Set(exceptGroups.map((id) => id % GROUP_ID_MODULUS))) {
       const name = `except${Math.floor(group / WORD_BITS)}`;
       words[name] = (words[name] ?? 0) + 2 ** (group % WORD_BITS);
     }
@@ -141,6 +137,6 @@ export class LeaseReader {
   }
 
   private expiryOf(group: number): number {
-    return this.earlierExpiriesMs.get(group) ?? this.endMs;
+    return this.earlierExpiriesMs.get(group % GROUP_ID_MODULUS) ?? this.endMs;
   }
 }

@@ -170,12 +170,18 @@ export class Checkpoints {
    * Makes the shutdown image that this incarnation resumes from the base of the journal. Returns false if there is no
    * journal.
    */
-  tryAdopt(image: GroupImage): boolean {
+  tryAdopt(image: GroupImage, group: Group): boolean {
     const { journal } = this;
     const enrollment = this.deps.enrollment();
     if (journal === undefined || enrollment === undefined || this.state === 'ending') return false;
-    this.of(image.group).adopt(journal, image, enrollment.mapIndex);
+    this.of(group.id).onMap(group);
+    this.of(group.id).adopt(journal, image, enrollment.mapIndex);
     return true;
+  }
+
+  /** A fence waits for the disks (I73), and its clients with it. */
+  onFence(isFenced: boolean): void {
+    this.journal?.setExpedited(isFenced);
   }
 
   get journalBytes(): number {
@@ -355,7 +361,7 @@ export class Checkpoints {
     });
     const cut = cutImage({ ...head, ...deps.enrollment(), history: deps.historyOf(id) }, name, holdings);
     const { file } = journal;
-    const recorded = journal.mark({ type: 'cut', group: id, name });
+    const recorded = journal.markBase({ type: 'cut', group: id, name }, id, group.m);
     const next: NextImage = { cut, file, recorded, indexes, state: 'writing' };
     group.next = next;
     this.isWriting = true;

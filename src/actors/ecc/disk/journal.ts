@@ -93,6 +93,7 @@ export class Journal {
   private inProgress: Flush | undefined;
   private cancelTimer: (() => void) | undefined;
   private isDue = false;
+  private isExpedited = false;
   /** Set during the pause between two flushes. */
   private isPaused = false;
   /** The duration of the fastest recent flush, which estimates the latency of the disk itself. */
@@ -195,6 +196,18 @@ export class Journal {
     return this.recorded;
   }
 
+  /** Works like `mark`, for a record from which a group with `m` parity positions is replayed. */
+  markBase(record: JournalRecord, group: number, m: number): number {
+    if (m !== this.deps.m) this.write({ type: 'code', group, m });
+    return this.mark(record);
+  }
+
+  /** While this is set, entries are flushed without waiting for the interval. */
+  setExpedited(isExpedited: boolean): void {
+    this.isExpedited = isExpedited;
+    if (isExpedited && this.writer.length > 0) this.flushSoon();
+  }
+
   onEntry(log: JournaledLog, entry: LogEntry): void {
     this.write({ type: 'entry', group: log.group, position: log.position, entry });
     this.touched.add(log);
@@ -265,7 +278,7 @@ export class Journal {
 
   private planFlush(): void {
     const { rules, scheduler } = this.deps;
-    if (this.mayMarkComplete || this.writer.length >= rules.frameBytes) return this.flushSoon();
+    if (this.mayMarkComplete || this.isExpedited || this.writer.length >= rules.frameBytes) return this.flushSoon();
     if (this.cancelTimer !== undefined || this.state === 'over') return;
     this.cancelTimer = scheduler.after(rules.flushIntervalMs, () => {
       this.cancelTimer = undefined;

@@ -1,5 +1,5 @@
 /** Tracks what the disk holds of one group: from which file on the journal covers it, and the image that is being written. */
-import type { Group } from '../../../core/cluster/map/cluster-map.js';
+import { codeOf, type Group } from '../../../core/cluster/map/cluster-map.js';
 import type { ImageCut } from '../../../core/replication/codecs/image-codec.js';
 import { type GroupImage, type ImageHead, nameOf } from '../../../core/replication/group-image.js';
 import type { GroupJournal } from '../../../core/replication/group-journal.js';
@@ -36,6 +36,8 @@ export class PersistedGroup implements GroupJournal {
   next: NextImage | undefined;
   /** The image header according to the latest map. */
   head: ImageHead | undefined;
+  /** The number of the group's parity positions, once there is a head. */
+  m = 0;
   /**
    * Whether another image must be taken as soon as the replica has all its blocks, for example because the current
    * image lacks some.
@@ -69,7 +71,7 @@ export class PersistedGroup implements GroupJournal {
   adopt(journal: Journal, image: GroupImage, mapIndex: number): void {
     journal.ignoreMapsBefore(mapIndex);
     this.firstFile = journal.file;
-    this.startedAt = journal.mark({ type: 'cut', group: this.id, name: nameOf(image) });
+    this.startedAt = journal.markBase({ type: 'cut', group: this.id, name: nameOf(image) }, this.id, this.m);
     this.adopted = new Map(image.partitions.map(({ position, appliedIndex }) => [position, appliedIndex]));
   }
 
@@ -88,6 +90,7 @@ export class PersistedGroup implements GroupJournal {
   /** Takes a new map, before the group's replica sees it. */
   onMap(group: Group): void {
     this.head = this.deps.headOf(group);
+    this.m = codeOf(group).m;
   }
 
   onLog(position: number, log: PartitionLog, isInherited: boolean): void {
@@ -96,7 +99,7 @@ export class PersistedGroup implements GroupJournal {
     if (journal === undefined || head === undefined || (isInherited && this.firstFile === undefined)) return;
     if (!isInherited && this.logs.length === 0) {
       this.firstFile = journal.file;
-      this.startedAt = journal.mark({ type: 'begin', head });
+      this.startedAt = journal.markBase({ type: 'begin', head }, this.id, this.m);
     }
     this.attach(position, log);
   }

@@ -25,6 +25,8 @@ import type { RequestRecords } from './request-records.js';
 
 export interface PartitionServiceDeps {
   readonly position: number;
+  /** Whether the partition is the target of a migration, so that only its sources change it (I71 a). */
+  readonly isImporting?: boolean;
   readonly primary: PrimaryPartition;
   readonly decisions: Decisions;
   readonly transactions: TransactionDeps;
@@ -71,12 +73,16 @@ export interface PartitionServiceDeps {
   release(pending: PendingRequest): void;
 }
 
+/** How far a source is with its fence (reshape/migration-source.ts). */
+export type MigrationStage = 'open' | 'closing' | 'draining';
+
 /** The interface of a partition's service for the modules that execute its requests. */
 export interface Serving {
   /** Whether this node has ceased to be the primary. */
   readonly hasEnded: boolean;
-  /** Whether new changes are blocked because the partition is paused or about to be handed over. */
+  /** Whether new changes are blocked because the partition is paused, or about to be handed over or fenced. */
   readonly isDraining: boolean;
+  readonly migrationStage: MigrationStage;
   /** Whether a backup is being cut, for which even a flush in progress waits. */
   readonly isPaused: boolean;
   readonly keyEvents: KeyEventBuffer;

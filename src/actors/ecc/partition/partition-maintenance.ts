@@ -38,7 +38,7 @@ export interface PartitionMaintenanceDeps extends Omit<RemoteMaintenanceDeps, 'm
   onMemoryFreed(movedBytes: number, evictions: number): void;
   /** Returns whether this node has ceased to be the primary. */
   hasEnded(): boolean;
-  /** Returns whether the partition is being handed over and must not be changed. */
+  /** Returns whether the partition is being handed over, fenced or imported, and must not be changed. */
   isDraining(): boolean;
   /** Lets `work` change the partition. `index` is 0 if nothing changed. */
   change<Result>(work: () => Result): { readonly result: Result; readonly index: number };

@@ -12,11 +12,12 @@ import { pageNeeds } from '../../../core/store/scan/page-needs.js';
 import type { ScanRequest } from '../../../core/store/scan/scan-page.js';
 import { isMessage, isScripted, type ScriptedTransaction } from '../../../core/store/scripts.js';
 import type { WriteCost } from '../../../core/store/write-cost.js';
-import type { PendingRequest } from '../../data/pending-request.js';
+import { keyLocked, type PendingRequest } from '../../data/pending-request.js';
 import { PIECE_SIZES } from '../../data/piece-sizes.js';
 import { ReservationWaits } from '../../data/reservation-waits.js';
 import { BatchReads } from '../transactions/batch-reads.js';
 import { Coordinator } from '../transactions/coordinator.js';
+import { messageTypeOf } from '../transactions/messages.js';
 import { Participant } from '../transactions/participant.js';
 import { PartitionLocks } from '../transactions/partition-locks.js';
 import { Resolver } from '../transactions/resolver.js';
@@ -90,7 +91,7 @@ export class SlowPath {
       isLocked: (key) => locks.blocks(key, false),
       onMemoryFreed: (movedBytes, evictions) => deps.onMemoryFreed(movedBytes, evictions),
       hasEnded: () => service.hasEnded,
-      isDraining: () => service.isDraining,
+      isDraining: () => service.isDraining || deps.isImporting === true,
       change: (work) => service.change(work),
       onChanged: () => deps.onChanged(),
     });
@@ -127,6 +128,7 @@ export class SlowPath {
     if (pending.settled) return;
     if (this.service.hasEnded) return this.deps.release(pending);
     const { request: original } = pending;
+    if (this.wouldDelayFence(original)) return pending.failed(keyLocked());
     if (isScripted(original) && original.script.readsOnly && primary.serving && this.tryTransaction(pending, original))
       return;
     const request = this.scripts.withKeysNeeded(pending);
@@ -152,6 +154,14 @@ export class SlowPath {
       default:
         return this.decide(pending, request);
     }
+  }
+
+  /** I74 a: a message that waited here might keep its transaction prepared at another source. */
+  private wouldDelayFence(request: KvRequest): boolean {
+    const { migrationStage } = this.service;
+    const type = migrationStage === 'open' ? undefined : messageTypeOf(request);
+    if (type === undefined || type === 'commit' || type === 'abort' || type === 'query') return false;
+    return type !== 'decide' || migrationStage === 'draining';
   }
 
   /** Returns false unless the request is a cross-partition transaction or one of its messages. */

@@ -80,9 +80,12 @@ export class Attempt<Deps extends AttemptDeps = AttemptDeps> {
   protected readonly parts = new Map<number, Part>();
   protected readonly home: Part;
   private fetchedBytes = 0;
+  /** The division of the slots at the start of the attempt (I74 c). */
+  protected readonly numberOf: PartitionRoutes['numberOf'];
 
   constructor(deps: Deps) {
     this.deps = deps;
+    this.numberOf = deps.routes.numberOf;
     this.home = this.partOf(deps.homeKey);
   }
 
@@ -161,11 +164,11 @@ export class Attempt<Deps extends AttemptDeps = AttemptDeps> {
   }
 
   areColocated(a: Uint8Array, b: Uint8Array): boolean {
-    return this.deps.routes.numberOf(a) === this.deps.routes.numberOf(b);
+    return this.numberOf(a) === this.numberOf(b);
   }
 
   skewOf(key: Uint8Array): number {
-    return this.parts.get(this.deps.routes.numberOf(key))?.skewMs ?? 0;
+    return this.parts.get(this.numberOf(key))?.skewMs ?? 0;
   }
 
   /** Returns whether the last run stands. Before another, other requests are served, even if all partitions are local. */
@@ -244,7 +247,8 @@ export class Attempt<Deps extends AttemptDeps = AttemptDeps> {
     const { id, mode, ageMs, homeKey, wallMs } = this.deps;
     const sentAtMs = wallMs();
     part.isOpen = true;
-    const message = { type: 'lock', id, token: part.token, mode, ageMs, homeKey } as const;
+    const known = part.token === NO_TOKEN ? { epoch: 0, serial: this.numberOf(part.key) } : part.token;
+    const message = { type: 'lock', id, token: known, mode, ageMs, homeKey } as const;
     const { token, body } = await this.ask(part, horizonMs === undefined ? message : { ...message, horizonMs }, reads);
     const ownerMs = body.varint();
     const skewMs = ownerMs - Math.min(Math.max(ownerMs, sentAtMs), wallMs());
@@ -286,7 +290,7 @@ export class Attempt<Deps extends AttemptDeps = AttemptDeps> {
   }
 
   protected partOf(key: Uint8Array): Part {
-    const number = this.deps.routes.numberOf(key);
+    const number = this.numberOf(key);
     let part = this.parts.get(number);
     if (part === undefined) {
       part = { key, token: NO_TOKEN, skewMs: 0, isOpen: false, writes: [], events: [], mayUseReserve: false };

@@ -8,6 +8,7 @@ import { toLatin1 } from '../../../base/bytes.js';
 import { asDcacheError, type DcacheError, type ErrorCode } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import { errorFields } from '../../../base/log.js';
+import { SLOT_COUNT } from '../../../core/cluster/slots.js';
 import { isLongScript, isStaged, noScripts, type ScriptedTransaction } from '../../../core/store/scripts.js';
 import { KeyReserved } from '../../../core/store/watch/reservations.js';
 import type { PendingRequest } from '../../data/pending-request.js';
@@ -121,10 +122,11 @@ export class Coordinator {
     for (let tries = 0; ; tries++) {
       if (transactions.gate.isClosed && first.mode === 'write') await transactions.gate.untilOpen();
       if (lane.freeSlots-- <= 0) await new Promise<void>((resolve) => lane.waitingForSlot.push(resolve));
-      if (claim !== undefined) await claim.acquire();
+      if (claim !== undefined) await this.untilBatchMayRun(all, claim);
       const batch = all.filter(({ pending }) => !pending.settled);
       const startMs = scheduler.nowMs();
       const next = await this.attempt({ ...first, ageMs }, batch, timeouts, copyHorizonMs(failedMs), claim);
+      if (claim !== undefined) transactions.shared.runningBatches--;
       claim?.release();
       failedMs = Math.max(failedMs ?? 0, scheduler.nowMs() - startMs);
       lane.freeSlots++;
@@ -150,6 +152,14 @@ export class Coordinator {
         else scheduler.after(BACKOFF_MS, resolve);
       });
     }
+  }
+
+  private async untilBatchMayRun(programs: readonly QueuedProgram[], claim: ExecutionClaim): Promise<void> {
+    const { routes, shared } = this.deps.transactions;
+    await claim.acquire();
+    while (routes.defersBatches === true && programs.some(({ pending }) => !pending.settled))
+      await this.waitForLocks(programs);
+    shared.runningBatches++;
   }
 
   /** Many waiting programs ask less often, so that they leave the CPU to the holder of the locks. */
@@ -190,7 +200,7 @@ export class Coordinator {
       ageMs,
       mode,
       homeKey: request.key,
-      seed: (ageMs + partition * 2 ** 24) * 1024 + (this.lastSerial % 1024),
+      seed: (ageMs + (partition % SLOT_COUNT) * 2 ** 24) * 1024 + (this.lastSerial % 1024),
       lockTimeoutMs: Math.min(FIRST_LOCK_TIMEOUT_MS * 2 ** timeouts, LIMITS.defaultRequestTimeoutMs),
       waitedMs: waitedMsOf(first.pending, scheduler),
       routes,

@@ -5,6 +5,7 @@
 import { ByteReader } from '../../../base/byte-reader.js';
 import { ByteWriter } from '../../../base/byte-writer.js';
 import { ByteSlab, fromLatin1, toLatin1 } from '../../../base/bytes.js';
+import type { PartitionName } from '../../../core/cluster/map/cluster-map.js';
 import {
   type Effects,
   readEffects,
@@ -30,7 +31,10 @@ export interface Token {
 export const NO_TOKEN: Token = { epoch: 0, serial: 0 };
 
 export type Message = { readonly id: string; readonly token: Token } &
-  /** Locks the keys of the request's inspects and describes them, and answers its gets. */
+  /**
+   * Locks the keys of the request's inspects and describes them, and answers its gets. The token of the first one has
+   * epoch 0, and as its serial the number of the partition that the sender expects, or 0 from earlier releases (I74 c).
+   */
   (
     | {
         readonly type: 'lock';
@@ -49,15 +53,32 @@ export type Message = { readonly id: string; readonly token: Token } &
     | { readonly type: 'commit' }
     | { readonly type: 'abort' }
     | { readonly type: 'query' }
-    /** The last three belong to staged batches. This one asks for the next part of the last value that was read. */
+    /** The next three belong to staged batches. This one asks for the next part of the last value that was read. */
     | { readonly type: 'rest'; readonly offset: number }
     | { readonly type: 'admit' }
     | { readonly type: 'stage'; readonly piece: PlannedPiece }
+    /**
+     * A batch of a migration (store/migration/record-batch.ts), which is routed to `target` and not by its key. The id
+     * names the source, and the token's serial numbers its batches.
+     */
+    | { readonly type: 'import'; readonly target: PartitionName; readonly batch: Uint8Array }
   );
 
 export type MessageOf<Type extends Message['type']> = Extract<Message, { readonly type: Type }>;
 
-const TYPES = ['lock', 'validate', 'prepare', 'decide', 'commit', 'abort', 'query', 'rest', 'admit', 'stage'] as const;
+const TYPES = [
+  'lock',
+  'validate',
+  'prepare',
+  'decide',
+  'commit',
+  'abort',
+  'query',
+  'rest',
+  'admit',
+  'stage',
+  'import',
+] as const;
 /** `pending` answers a query for an undecided transaction, and a commit whose entry is not durable yet. */
 const VERDICTS = ['no', 'yes', 'pending'] as const;
 export type Verdict = (typeof VERDICTS)[number];
@@ -74,7 +95,19 @@ const INITIAL_BYTES = 192;
 
 /** Returns whether the request is a message that may be sent again although it may have been executed. */
 export function isIdempotent(request: KvRequest): boolean {
-  return isMessage(request) && isScripted(request) && TYPES[request.script.program[1] ?? 0] !== 'decide';
+  return isMessage(request) && messageTypeOf(request) !== 'decide';
+}
+
+/** Returns undefined for a request that is no message. */
+export function messageTypeOf(request: KvRequest): Message['type'] | undefined {
+  return isMessage(request) && isScripted(request) ? TYPES[request.script.program[1] ?? 0] : undefined;
+}
+
+/** Returns the partition to which a batch of a migration goes, or undefined for any other request. */
+export function importTargetOf(request: KvRequest): PartitionName | undefined {
+  if (!isScripted(request) || messageTypeOf(request) !== 'import') return undefined;
+  const message = decodeMessage(request.script.program);
+  return message.type === 'import' ? message.target : undefined;
 }
 
 /** @param reads The inspects and gets of a lock message. The first is for `key`. */
@@ -86,6 +119,7 @@ export function requestWith(message: Message, key: Uint8Array, reads?: readonly 
   if (type === 'lock' && message.horizonMs !== undefined) writer.varint(message.horizonMs);
   if (type === 'rest') writer.varint(message.offset);
   if (type === 'stage') writePlannedPiece(writer, message.piece);
+  if (type === 'import') writer.varint(message.target.group).varint(message.target.position).raw(message.batch);
   if (type === 'prepare' || type === 'decide') writeEffects(writer, message.effects);
   if (type === 'decide') writeKeys(writer, message.participants);
   const script = { program: writer.written(), readsOnly: type === 'lock' || type === 'validate' || type === 'rest' };
@@ -114,6 +148,10 @@ export function decodeMessage(program: Uint8Array): Message {
     };
   if (type === 'rest') return { type, id, token, offset: reader.varint() };
   if (type === 'stage') return { type, id, token, piece: readPlannedPiece(reader) };
+  if (type === 'import') {
+    const target = { group: reader.varint(), position: reader.varint() };
+    return { type, id, token, target, batch: reader.raw(reader.remaining) };
+  }
   if (type === 'prepare') return { type, id, token, effects: readEffects(reader) };
   if (type === 'decide') return { type, id, token, effects: readEffects(reader), participants: readKeys(reader) };
   return { type, id, token };

@@ -16,11 +16,20 @@ import { costOfWrite } from '../../../core/store/write-cost.js';
 import { tooLarge } from '../../data/fetched-keys.js';
 import { snapshotOf, trySnapshotOfString, writeSnapshot } from '../../data/key-snapshots.js';
 import type { PendingRequest } from '../../data/pending-request.js';
+import { MigrationTarget } from '../reshape/migration-target.js';
 import type { BatchReads } from './batch-reads.js';
 import { BatchWrites } from './batch-writes.js';
 import type { Grant, GrantedKey } from './lock-table.js';
 import { beginResponse, decodeMessage, type Message, type MessageOf } from './messages.js';
-import { asWrite, type ParticipantDeps, refuse, reply, respondAfter, PREFETCH_BYTES } from './participation.js';
+import {
+  asWrite,
+  NO_NOTE,
+  type ParticipantDeps,
+  refuse,
+  reply,
+  respondAfter,
+  PREFETCH_BYTES,
+} from './participation.js';
 import { effectsOfCommit, encodeRecord, type Intent, planIntent } from './records.js';
 import { onBatchProgress, QUERY_AFTER_MS } from './resolver.js';
 
@@ -31,11 +40,13 @@ export class Participant {
   private readonly deps: ParticipantDeps;
   private readonly batchReads: BatchReads;
   private readonly batchWrites: BatchWrites;
+  private readonly target: MigrationTarget;
 
   constructor(deps: ParticipantDeps, batchReads: BatchReads) {
     this.deps = deps;
     this.batchReads = batchReads;
     this.batchWrites = new BatchWrites(deps);
+    this.target = new MigrationTarget(deps);
   }
 
   /** Continues the inherited batches whose outcome is known. Call it periodically while the partition may be changed. */
@@ -51,16 +62,24 @@ export class Participant {
       if (!(error instanceof MalformedBytes)) throw error;
       return pending.failed(new DcacheError('INVALID_ARGUMENT', error.message, { cause: error }));
     }
+    if (message.type === 'import') return this.target.onImport(pending, request.key, message);
     this.dispatch(pending, request, message, this.deps.partition.clock.timeMs());
     this.deps.locks.table.wake();
   }
 
-  private dispatch(pending: PendingRequest, request: ScriptedTransaction, message: Message, nowMs: number): void {
+  private dispatch(
+    pending: PendingRequest,
+    request: ScriptedTransaction,
+    message: Exclude<Message, { type: 'import' }>,
+    nowMs: number,
+  ): void {
     const { locks, partition, steps } = this.deps;
     const { type, id, token } = message;
     const grant = locks.table.grants.get(id);
     if (type === 'query') return this.onQuery(pending, id);
     if (type === 'commit' || type === 'abort') return this.onOutcome(pending, request, message, grant, nowMs);
+    const isForOtherSlots = token.epoch === 0 && ![0, partition.transactions.partition].includes(token.serial);
+    if (isForOtherSlots) return refuse(pending);
     if (type === 'lock' && token.epoch === 0 && grant?.intent === undefined)
       return this.onLock(pending, request, message, grant, nowMs);
     const hasToken = token.epoch === partition.transactions.epoch && token.serial === grant?.serial;
@@ -297,9 +316,6 @@ export class Participant {
 }
 
 type Write = RequestOf<'transaction'>;
-
-/** No transaction has this id, so removing its note logs an entry without any effect. */
-const NO_NOTE = '';
 
 function keysNeededBy({ writes }: Effects, { keys }: Grant): readonly GrantedKey[] {
   return writes.flatMap((write) => {

@@ -1,7 +1,7 @@
 /** Decides which requests of a partition wait for the locks of cross-partition transactions, and which take them away. */
 import { LIMITS } from '../../../base/limits.js';
 import type { Paced } from '../../../base/paced.js';
-import { isBatchNote } from '../../../core/replication/notes.js';
+import { isTransactionNote } from '../../../core/replication/notes.js';
 import { ALL_DATABASES, databaseOf } from '../../../core/store/databases.js';
 import { isWrite, type KeyRequest, type KvRequest } from '../../../core/store/requests.js';
 import { isScripted } from '../../../core/store/scripts.js';
@@ -177,7 +177,7 @@ export class PartitionLocks {
   private restore(): LockTable {
     const table = new LockTable();
     for (const [id, { bytes }] of this.deps.primary.notes.all) {
-      if (isBatchNote(id)) continue;
+      if (!isTransactionNote(id)) continue;
       const intent = decodeRecord(bytes);
       if (intent.type !== 'intent') continue;
       const grant = table.open({ id, ageMs: 0, mode: 'write', homeKey: intent.homeKey });

@@ -3,7 +3,7 @@
  * participant has made it durable. As a participant, it asks the home partition about each grant that has been idle.
  */
 import { DcacheError } from '../../../base/errors.js';
-import { isBatchNote } from '../../../core/replication/notes.js';
+import { isTransactionNote } from '../../../core/replication/notes.js';
 import type { PartitionServiceDeps, Serving } from '../partition/partition-deps.js';
 import type { Grant } from './lock-table.js';
 import { NO_TOKEN, requestWith, type Response, type Token } from './messages.js';
@@ -54,7 +54,7 @@ export class Resolver {
     if (this.restored !== undefined) return this.restored;
     this.restored = new Map();
     for (const [id, { bytes }] of this.deps.primary.notes.all) {
-      if (isBatchNote(id)) continue;
+      if (!isTransactionNote(id)) continue;
       const record = decodeRecord(bytes);
       if (record.type === 'commit') this.onRecord(id, record.participants, 0);
     }

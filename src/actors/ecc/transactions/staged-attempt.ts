@@ -42,7 +42,7 @@ export interface StagedAttemptDeps extends AttemptDeps {
 
 export class StagedAttempt extends Attempt<StagedAttemptDeps> implements KeySource {
   private readonly pieces = new Map<Part, Iterable<PlannedPiece>>();
-  private readonly homeNumber = this.deps.routes.numberOf(this.deps.homeKey);
+  private readonly homeNumber = this.numberOf(this.deps.homeKey);
 
   override async execute([request]: readonly ScriptedTransaction[]): Promise<readonly ScriptReply[]> {
     assert(request !== undefined, 'an attempt has a program');
@@ -117,7 +117,7 @@ export class StagedAttempt extends Attempt<StagedAttemptDeps> implements KeySour
   }
 
   private isHome(key: Uint8Array): boolean {
-    return this.deps.routes.numberOf(key) === this.homeNumber;
+    return this.numberOf(key) === this.homeNumber;
   }
 
   /** A response answers as many of the first reads as fit (batch-reads.ts). */

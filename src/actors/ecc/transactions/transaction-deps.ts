@@ -13,7 +13,10 @@ import { ProgramQueues } from './program-queues.js';
 
 /** The node's access to all partitions (ecc-router.ts). */
 export interface PartitionRoutes {
-  numberOf(key: Uint8Array): number;
+  /** Returns the number of the key's partition. A switch replaces the function, so one that is kept stays consistent. */
+  readonly numberOf: (key: Uint8Array) => number;
+  /** Whether a migration is about to switch, which would abort a staged batch. */
+  readonly defersBatches?: boolean;
   /** Routes a request of this node itself, even while the node accepts no more from clients. */
   send(request: KvRequest, timeoutMs: number): Promise<KvReply>;
 }
@@ -42,10 +45,15 @@ export class CoordinatorState {
     staged: new ProgramQueues<QueuedProgram>(),
   };
   readonly derivedKeys = new DerivedKeys();
+  /** The number of attempts of staged batches in progress. */
+  runningBatches = 0;
 }
 
 export interface TransactionDeps {
-  /** The partition's number, and the epoch in which this node became its primary. No other primary has the same pair. */
+  /**
+   * The partition's number, which is the code of its slots (cluster/map/slot-table.ts), and the epoch in which this node
+   * became its primary. No other primary has the same pair.
+   */
   readonly partition: number;
   readonly epoch: number;
   readonly routes: PartitionRoutes;

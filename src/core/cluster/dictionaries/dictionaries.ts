@@ -90,12 +90,13 @@ export function droppedDictionaryCount({ list, next }: Dictionaries): number {
  */
 export function planDictionaryDrop(
   dictionaries: Dictionaries,
-  { groups }: ClusterMap,
+  { groups, reshape }: ClusterMap,
   observed: Observations,
   sinceIndex: number,
 ): DictionaryCommand | undefined {
   const [closed] = closedDictionaries(dictionaries);
-  if (closed === undefined) return undefined;
+  // A migration copies compressed records behind the scan of the new primary (I72 e).
+  if (closed === undefined || reshape !== undefined) return undefined;
   const isWhole = groups.every(
     ({ holders, inSync, joining }) => inSync.length === holders.length && joining.length === 0,
   );

@@ -72,6 +72,28 @@ export interface RetainedPartition extends Pick<SavedLog, 'position' | 'lastInde
   readonly lostRecords: number;
 }
 
+/**
+ * How far a node is with a migration (docs/internals/reshaping.md). It reports the first state that applies to it or to
+ * any source of which it is primary.
+ *
+ * - `failed`: the copy cannot be completed (I72 c).
+ * - `memory`: the target has no memory for the next batch.
+ * - `disk`: the node's journal does not cover all its groups (I73).
+ * - `capture`: a backup is reading the node.
+ * - `copying`: much is still to be sent, or the fence is not complete.
+ * - `batch`: a staged batch is running, which a switch would abort.
+ * - `ready`: a fence would be short.
+ * - `fenced`: see I71 b.
+ */
+export const MIGRATION_STATES = ['failed', 'memory', 'disk', 'capture', 'copying', 'batch', 'ready', 'fenced'] as const;
+export type MigrationState = (typeof MIGRATION_STATES)[number];
+
+export interface MigrationReport {
+  readonly target: number;
+  readonly step: number;
+  readonly state: MigrationState;
+}
+
 /** The main thread's part of a heartbeat. It is refreshed every few milliseconds and whenever it changes. */
 export interface DataReport {
   /** The Raft index up to which the main thread has applied the map. */
@@ -124,6 +146,8 @@ export interface DataReport {
    * The groups in which this node is primary for data that no in-sync member can decode, although no member is gone.
    */
   readonly damaged: readonly GroupEpoch[];
+  /** Set while the applied map has a migration. */
+  readonly migration?: MigrationReport | undefined;
 }
 
 export const EMPTY_REPORT: DataReport = {
@@ -221,6 +245,7 @@ function requestsOf(report: DataReport): readonly (boolean | readonly unknown[])
     refillPaused,
     damaged,
     report.retained,
+    report.migration === undefined ? false : [report.migration],
     ...formerMemberFields,
   ];
 }

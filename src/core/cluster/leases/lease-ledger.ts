@@ -9,7 +9,7 @@
  * group until the group has a new epoch, and its leases for other groups continue.
  */
 import type { NodeId } from '../../../base/ids.js';
-import { sameMember, type ClusterMap, type Group, type GroupMember } from '../map/cluster-map.js';
+import { type ClusterMap, type Group, type GroupMember, groupOf, kOf, sameMember } from '../map/cluster-map.js';
 import { withDrift, type EccTimings } from './ecc-timings.js';
 import type { Heartbeat, HeartbeatReply } from './heartbeat.js';
 
@@ -88,7 +88,7 @@ export class LeaseLedger {
    * dropped unless they are overdue. Requests for an epoch other than the map's are settled.
    */
   ask(requests: readonly ReleaseRequest[], map: ClusterMap, nowMs: number): void {
-    const isOpen = ({ group, epoch }: ReleaseRequest): boolean => map.groups[group]?.epoch === epoch;
+    const isOpen = ({ group, epoch }: ReleaseRequest): boolean => groupOf(map, group)?.epoch === epoch;
     const kept = this.pending.filter(
       ({ request, overdue }) => isOpen(request) && (overdue || requests.some((other) => sameRequest(request, other))),
     );
@@ -141,12 +141,9 @@ export class LeaseLedger {
  * group, because a node that holds nothing needs no lease.
  * @param overdue The groups that the sender has not relinquished in time.
  */
-function exceptionsFor(
-  { aliveNodes, map, held }: GrantContext,
-  overdue: readonly number[],
-): readonly number[] | undefined {
+function exceptionsFor({ aliveNodes, held }: GrantContext, overdue: readonly number[]): readonly number[] | undefined {
   const alive = (holders: readonly NodeId[]): number => holders.filter((holder) => aliveNodes.has(holder)).length;
-  const isExcluded = ({ id, holders }: Group): boolean => alive(holders) < map.k || overdue.includes(id);
+  const isExcluded = (group: Group): boolean => alive(group.holders) < kOf(group) || overdue.includes(group.id);
   if (held.every(isExcluded)) return undefined;
   const omissions = held.filter(isExcluded).map(({ id }) => id);
   return [...new Set([...omissions, ...overdue])].sort((a, b) => a - b);

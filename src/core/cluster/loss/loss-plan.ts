@@ -22,12 +22,13 @@
 import type { NodeId } from '../../../base/ids.js';
 import type { UnavailableGroup } from '../leases/heartbeat.js';
 import {
-  departedMembers,
-  neededMembers,
-  sameMember,
   type ClusterMap,
+  departedMembers,
   type Group,
   type GroupMember,
+  kOf,
+  neededMembers,
+  sameMember,
 } from '../map/cluster-map.js';
 import { departedThatMayReturn, mayReturn } from '../map/former-members.js';
 import type { MapCommand } from '../map/map-commands.js';
@@ -66,11 +67,12 @@ const RESET_WAIT_TIMEOUTS = 10;
 
 /** @param groups The groups to examine. */
 export function unavailableGroupsOf(
-  { k, groups: all }: ClusterMap,
+  { groups: all }: ClusterMap,
   observed: Observations,
   groups: readonly Group[] = all,
 ): readonly UnavailableGroup[] {
   return groups.flatMap((group) => {
+    const k = kOf(group);
     const unavailable = unavailabilityOf(group, k, observed);
     // A salvage is a failover, for which requests wait.
     return unavailable === undefined || isSalvageable(group, k, unavailable, observed) ? [] : unavailable;
@@ -121,8 +123,8 @@ function lossOf(group: Group, k: number, observed: Observations): UnavailableGro
 /** Returns what declaring the loss of each lost group would do. */
 export function previewLosses(map: ClusterMap, observed: Observations): readonly LossPreview[] {
   return map.groups.flatMap((group) => {
-    const unavailable = lossOf(group, map.k, observed);
-    return unavailable === undefined ? [] : [previewLoss(group, map.k, unavailable, observed)];
+    const unavailable = lossOf(group, kOf(group), observed);
+    return unavailable === undefined ? [] : [previewLoss(group, kOf(group), unavailable, observed)];
   });
 }
 
@@ -158,7 +160,8 @@ export function withRollBack(loss: LossPreview, joinIndexes: readonly number[] =
 }
 
 /** Returns the command by which a lost group continues without a loss, if it can (I61). */
-export function planAvoidLoss({ k }: ClusterMap, group: Group, observed: Observations): MapCommand | undefined {
+export function planAvoidLoss(group: Group, observed: Observations): MapCommand | undefined {
+  const k = kOf(group);
   const unavailable = unavailabilityOf(group, k, observed);
   return unavailable !== undefined && isSalvageable(group, k, unavailable, observed)
     ? planSalvage(group, unavailable, observed)
@@ -170,18 +173,18 @@ export function planAvoidLoss({ k }: ClusterMap, group: Group, observed: Observa
  * all preconditions hold.
  */
 export function planAcceptLoss(map: ClusterMap, group: Group, observed: Observations): MapCommand | undefined {
-  const unavailable = lossOf(group, map.k, observed);
+  const unavailable = lossOf(group, kOf(group), observed);
   if (unavailable === undefined) return undefined;
   const accepted = observed.acceptedLosses.find(({ group: id, epoch }) => id === group.id && epoch === group.epoch);
-  if (accepted === undefined && !isResetDue(group, map.k, unavailable, observed)) return undefined;
-  const decided = withRollBack(previewLoss(group, map.k, unavailable, observed), accepted?.rollBackTo);
+  if (accepted === undefined && !isResetDue(group, kOf(group), unavailable, observed)) return undefined;
+  const decided = withRollBack(previewLoss(group, kOf(group), unavailable, observed), accepted?.rollBackTo);
   if (decided === undefined) return undefined;
   const { survivors, fates, missing, sources } = decided;
   const hasSilentSurvivor = survivors.some((member) => !incarnations(observed, member));
   const leaving = group.inSync.filter((member) => !survivors.some((other) => sameMember(other, member)));
   const hasActiveLeases = leaving.some((member) => !hasLeaseExpired(observed, group, member));
   if (hasSilentSurvivor || hasActiveLeases || missing.length > 0) return undefined;
-  const emptyMembers = group.holders.slice(0, map.k).flatMap((nodeId, position) => {
+  const emptyMembers = group.holders.slice(0, kOf(group)).flatMap((nodeId, position) => {
     const incarnation = observed.nodes.get(nodeId)?.incarnation;
     return fates[position] === 'emptied' && incarnation !== undefined ? [{ nodeId, incarnation }] : [];
   });

@@ -3,7 +3,7 @@
  * miss. It is pure.
  */
 import type { NodeId } from '../../../base/ids.js';
-import { type ClusterMap, inSyncMember, type LossNotice } from '../map/cluster-map.js';
+import { type ClusterMap, groupOf, inSyncMember, type LossNotice } from '../map/cluster-map.js';
 
 /** A node's own id and incarnation. */
 interface NodeIncarnation {
@@ -22,7 +22,7 @@ export function groupsWithLoss(
   self: NodeIncarnation,
 ): number[] {
   const affected = after.groups.filter((group) => {
-    const earlier = before?.groups[group.id]?.lossGeneration ?? 0;
+    const earlier = (before && groupOf(before, group.id))?.lossGeneration ?? 0;
     const isOwn = inSyncMember(group, self.nodeId)?.incarnation === self.incarnation;
     return isOwn && group.lossGeneration > earlier && group.loss === notice;
   });

@@ -14,9 +14,10 @@ import {
   departedMembers,
   type Group,
   type GroupMember,
+  kOf,
   neededMembers,
-  shardPositionOf,
   primaryOf,
+  shardPositionOf,
 } from '../map/cluster-map.js';
 import { hasEnoughInSync, departedThatMayReturn, formerAfter } from '../map/former-members.js';
 import { isUndoDue, unavailabilityOf } from './loss-plan.js';
@@ -42,13 +43,13 @@ export function planResume(map: ClusterMap, group: Group, observed: Observations
   const successions = dueSuccessions(map, group, observed);
   if (successions.length === 0) return undefined;
   // A stale member leaves first: successors that have resumed no longer report the copies that show it to be stale.
-  const [stale] = group.inSync.length > map.k ? staleMembers(observed, group) : [];
+  const [stale] = group.inSync.length > kOf(group) ? staleMembers(observed, group) : [];
   if (stale !== undefined) {
-    const canLeave = mayLeave(observed, group, map.k, stale);
+    const canLeave = mayLeave(observed, group, kOf(group), stale);
     return canLeave ? { type: 'remove', group: group.id, epoch: group.epoch, member: stale } : undefined;
   }
-  const mayStillServe = displacedBy(successions, group, map.k).some(
-    (acting) => !mayLeave(observed, group, map.k, acting),
+  const mayStillServe = displacedBy(successions, group, kOf(group)).some(
+    (acting) => !mayLeave(observed, group, kOf(group), acting),
   );
   if (mayStillServe) return undefined;
   const former = formerAfter(group, observed, successions);
@@ -61,11 +62,12 @@ export function planResume(map: ClusterMap, group: Group, observed: Observations
  * d).
  */
 export function primariesToDisplace(map: ClusterMap, group: Group, observed: Observations): readonly GroupMember[] {
-  return group.former === undefined ? [] : displacedBy(dueSuccessions(map, group, observed), group, map.k);
+  return group.former === undefined ? [] : displacedBy(dueSuccessions(map, group, observed), group, kOf(group));
 }
 
 /** Plans the rollback of a group for which `isUndoDue` holds. */
-export function planUndo({ k }: ClusterMap, group: Group, observed: Observations): MapCommand | undefined {
+export function planUndo(group: Group, observed: Observations): MapCommand | undefined {
+  const k = kOf(group);
   const successions = journalsToRollBackTo(observed, group, k).flatMap((member) => {
     const successor = runningIncarnationOf(observed, member);
     return successor === undefined ? [] : [{ member, successor }];
@@ -82,7 +84,7 @@ export function mayResumeFromDisks(group: Group, k: number, observed: Observatio
 }
 
 function dueSuccessions(map: ClusterMap, group: Group, observed: Observations): readonly Succession[] {
-  const hasEnoughMembers = hasEnoughInSync(group, map.k, observed);
+  const hasEnoughMembers = hasEnoughInSync(group, kOf(group), observed);
   // A departed node that the group does not need resyncs instead, so that no primary loses its partition in
   // mid-request.
   const successions = successionsOf(
@@ -96,7 +98,7 @@ function dueSuccessions(map: ClusterMap, group: Group, observed: Observations): 
   if (hasEnoughMembers) return successions;
   if (mayMoreArrive(successions, observed)) return [];
   const liveCount = group.inSync.filter((member) => incarnations(observed, member)).length;
-  const areTooFew = liveCount + successions.length < neededMembers(group, map.k);
+  const areTooFew = liveCount + successions.length < neededMembers(group, kOf(group));
   return areTooFew && !areSurvivors(map, group, observed) ? [] : successions;
 }
 
@@ -126,8 +128,8 @@ function mayMoreArrive(successions: readonly Succession[], observed: Observation
  * Returns whether the group is lost and will not be emptied by a cold start. Declaring the loss then keeps the
  * successors' data.
  */
-function areSurvivors({ groups, k }: ClusterMap, group: Group, observed: Observations): boolean {
-  if (unavailabilityOf(group, k, observed)?.isLost !== true) return false;
+function areSurvivors({ groups }: ClusterMap, group: Group, observed: Observations): boolean {
+  if (unavailabilityOf(group, kOf(group), observed)?.isLost !== true) return false;
   const isNeverSucceeded = (member: GroupMember): boolean =>
     incarnations(observed, member) || (isRemoved(observed, member.nodeId) && !isSucceededBy(observed, member));
   return groups.some(({ inSync }) => inSync.some(isNeverSucceeded));

@@ -6,18 +6,22 @@
  * guard has no effect, which callers detect by getting the same map object back. Every new epoch comes from
  * {@link reconfigure}, which also chooses the acting primaries and checks the group.
  */
-import { assert, assertNever } from '../../../base/assert.js';
+import { assert } from '../../../base/assert.js';
 import type { NodeId } from '../../../base/ids.js';
 import { checkCode } from '../code-layout.js';
+import { applyReshapeCommand, withoutDisturbedMigration } from '../reshape/apply-reshape.js';
 import {
   type ClusterMap,
   departedMembers,
+  FLOOR_STEP,
+  groupOf,
+  kOf,
+  moreSevere,
   type Group,
   type GroupMember,
   inSyncMember,
   isFormer,
   type JoiningMember,
-  type LossNotice,
   membersOf,
   neededMembers,
   shardPositionOf,
@@ -27,8 +31,6 @@ import {
 } from './cluster-map.js';
 import { type AttributedDeclaration, type MapCommand, SKIPPED_EPOCH } from './map-commands.js';
 
-/** The amount by which a version floor is raised at a time: 16 million writes to one partition. */
-export const FLOOR_STEP = 2 ** 24;
 /** The largest version floor. A version takes six bytes in a record. */
 export const MAX_VERSION_FLOOR = 2 ** 48 - 1;
 
@@ -44,46 +46,48 @@ export function applyMapCommand(map: ClusterMap, command: MapCommand, raftIndex:
     case 'create-groups':
       return createGroups(map, command);
     case 'cold-start':
-      return coldStart(map, command);
+      return withoutDisturbedMigration(map, coldStart(map, command));
     case 'remove':
-      return changeGroup(map, command, (group) => remove(group, command, map.k));
+      return changeGroup(map, command, (group) => remove(group, command, kOf(group)));
     case 'renew':
-      return changeGroup(map, command, (group) => renew(group, command, map.k));
+      return changeGroup(map, command, (group) => renew(group, command, kOf(group)));
     case 'resume':
-      return changeGroup(map, command, (group) => resume(group, command, map.k));
+      return changeGroup(map, command, (group) => resume(group, command, kOf(group)));
     case 'forget-former':
       return changeGroup(map, command, (group) => removeFormer(group, command));
     case 'undo':
-      return changeGroup(map, command, (group) => undo(group, command, map.k));
+      return changeGroup(map, command, (group) => undo(group, command, kOf(group)));
     case 'join':
       return changeGroup(map, command, (group) => join(group, command, raftIndex));
     case 'begin-move':
-      return changeGroup(map, command, (group) => beginMove(group, command, map.k, raftIndex));
+      if (map.reshape !== undefined) return map;
+      return changeGroup(map, command, (group) => beginMove(group, command, kOf(group), raftIndex));
     case 'stop-joining':
       return changeGroup(map, command, (group) => stopJoining(group, command));
     case 'promote':
-      return changeGroup(map, command, (group) => promote(group, command, map.k));
+      return changeGroup(map, command, (group) => promote(group, command, kOf(group)));
     case 'raise-floor':
       return changeGroup(map, command, (group) => raiseFloor(group, command));
     case 'accept-loss':
-      return changeGroup(map, command, (group) => acceptLoss(group, command, map.k));
+      return changeGroup(map, command, (group) => acceptLoss(group, command, kOf(group)));
     case 'salvage':
-      return changeGroup(map, command, (group) => salvage(group, command, map.k));
+      return changeGroup(map, command, (group) => salvage(group, command, kOf(group)));
     case 'replace-holder':
-      return changeGroup(map, command, (group) => replaceHolder(group, command, map.k));
+      return changeGroup(map, command, (group) => replaceHolder(group, command, kOf(group)));
     case 'acknowledge-loss':
       return changeGroup(map, command, (group) => acknowledgeLoss(group, command));
     default:
-      return assertNever(command, 'map command');
+      return applyReshapeCommand(map, command);
   }
 }
 
 function changeGroup(map: ClusterMap, { group: id }: { readonly group: number }, change: (group: Group) => Group) {
-  const group = map.groups[id];
+  const group = groupOf(map, id);
   const isUnknownGroup = group === undefined;
   if (isUnknownGroup) return map;
   const changed = change(group);
-  return changed === group ? map : { ...map, groups: map.groups.with(id, changed) };
+  if (changed === group) return map;
+  return withoutDisturbedMigration(map, { ...map, groups: map.groups.with(map.groups.indexOf(group), changed) });
 }
 
 function createGroups(map: ClusterMap, { k, m, groups, members }: CommandOf<'create-groups'>): ClusterMap {
@@ -296,27 +300,30 @@ function raiseFloor(group: Group, { versionFloor }: CommandOf<'raise-floor'>): G
 }
 
 function coldStart(map: ClusterMap, { epochs, members }: CommandOf<'cold-start'>): ClusterMap {
-  const { k, groups } = map;
-  const emptied = groups.filter(({ id }) => epochs[id] !== SKIPPED_EPOCH);
-  const hasEpochMismatch = epochs.length !== groups.length || emptied.some(({ id, epoch }) => epochs[id] !== epoch);
+  const { groups } = map;
+  const emptied = groups.filter((_, i) => epochs[i] !== SKIPPED_EPOCH);
+  const hasEpochMismatch =
+    epochs.length !== groups.length || groups.some(({ epoch }, i) => ![epoch, SKIPPED_EPOCH].includes(epochs[i] ?? -1));
   if (hasEpochMismatch) return map;
   const hasDuplicateNode = hasDuplicates(members.map(({ nodeId }) => nodeId));
   if (hasDuplicateNode) return map;
   const memberMayReturn = !groups.every((group) => isSucceeded(group, members));
   if (memberMayReturn) return map;
-  const startsWithTooFew = emptied.some(({ holders }) => holders.filter((id) => includesNode(members, id)).length < k);
+  const startsWithTooFew = emptied.some(
+    (group) => group.holders.filter((id) => includesNode(members, id)).length < kOf(group),
+  );
   if (startsWithTooFew) return map;
   return {
     ...map,
-    groups: groups.map((group) =>
-      epochs[group.id] === SKIPPED_EPOCH
+    groups: groups.map((group, i) =>
+      epochs[i] === SKIPPED_EPOCH
         ? group
-        : reconfigure(withFormer(group, []), k, {
+        : reconfigure(withFormer(group, []), kOf(group), {
             inSync: members,
             joining: [],
             lossGeneration: group.lossGeneration + 1,
             loss: moreSevere(group.loss, 'began-empty'),
-            logStarts: filled(k, group.versionFloor),
+            logStarts: filled(kOf(group), group.versionFloor),
             versionFloor: Math.min(group.versionFloor + FLOOR_STEP, MAX_VERSION_FLOOR),
           }),
     ),
@@ -423,11 +430,6 @@ function acknowledgeLoss(group: Group, { lossGeneration }: CommandOf<'acknowledg
   const isOtherLoss = lossGeneration !== group.lossGeneration;
   if (isOtherLoss || group.loss === 'none') return group;
   return { ...group, loss: 'none' };
-}
-
-function moreSevere(a: LossNotice, b: LossNotice): LossNotice {
-  const ascending: readonly LossNotice[] = ['none', 'undone', 'began-empty', 'declared'];
-  return ascending.indexOf(a) > ascending.indexOf(b) ? a : b;
 }
 
 function filled(k: number, index: number): readonly number[] {

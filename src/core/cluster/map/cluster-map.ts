@@ -25,7 +25,7 @@ export interface JoiningMember extends GroupMember {
 }
 
 export interface Group {
-  /** The group's index in `ClusterMap.groups`. */
+  /** It is never reused. Until the first reshape, it is the group's index in `ClusterMap.groups`. */
   readonly id: number;
   /**
    * The n nodes, by position. A position changes its holder through a move (move-plan.ts), or when the holder is
@@ -63,7 +63,10 @@ export interface Group {
    * exceeds all logStarts.
    */
   readonly versionFloor: number;
-  /** The steps of 2^24 by which rollbacks have raised the group's versions (I32, I63). It is omitted if there are none. */
+  /**
+   * The steps of 2^24 by which rollbacks and reshapes have raised the group's versions (I32, I63, I72 d). It is omitted
+   * if there are none.
+   */
   readonly undone?: number;
   /**
    * The incarnations that are no longer in sync but whose disks still have every committed entry. No primary commits
@@ -73,6 +76,10 @@ export interface Group {
   readonly former?: readonly GroupMember[];
   /** Set while fewer than k members are in sync although no loss has been declared for that (I61). */
   readonly isSalvaging?: true;
+  /** The group's place among the `count` groups of its shape. All groups have it from the first reshape on. */
+  readonly share?: { readonly layout: number; readonly index: number; readonly count: number };
+  /** The slots below this one have moved to other groups. It is omitted if none has. */
+  readonly movedBelow?: number;
 }
 
 /**
@@ -87,6 +94,14 @@ export interface Group {
 export const LOSS_NOTICES = ['none', 'began-empty', 'declared', 'undone'] as const;
 export type LossNotice = (typeof LOSS_NOTICES)[number];
 
+export function moreSevere(a: LossNotice, b: LossNotice): LossNotice {
+  const ascending: readonly LossNotice[] = ['none', 'undone', 'began-empty', 'declared'];
+  return ascending.indexOf(a) > ascending.indexOf(b) ? a : b;
+}
+
+/** The amount by which a version floor is raised at a time: 16 million writes to one partition. */
+export const FLOOR_STEP = 2 ** 24;
+
 /**
  * The amount by which versions are raised each time that entries are undone. At most half as many entries can be
  * undone, so no version is assigned twice (I32).
@@ -94,14 +109,81 @@ export type LossNotice = (typeof LOSS_NOTICES)[number];
 export const UNDONE_VERSIONS = 2 ** 24;
 
 export interface ClusterMap {
-  /** The numbers of data and parity positions in a group; 0 until the groups are created. */
+  /**
+   * The cluster's code, which is 0 until the groups are created. During a reshape it is that of the new shape, so code
+   * that concerns one group uses `codeOf`.
+   */
   readonly k: number;
   readonly m: number;
-  /** The groups. The list is empty until they are created, and its length never changes afterwards. */
+  /** The groups in the order of their slots, followed by the target of a migration. Empty until they are created. */
   readonly groups: readonly Group[];
+  /** The reshape in progress, if any (docs/internals/reshaping.md). */
+  readonly reshape?: Reshape;
+  /** Set from the first reshape on. */
+  readonly history?: ReshapeHistory;
+}
+
+export interface Shape {
+  /** The number of reshapes that had begun when this shape was planned, including its own. */
+  readonly layout: number;
+  readonly k: number;
+  readonly m: number;
+  /** The holders of each group, in slot order. */
+  readonly holders: readonly (readonly NodeId[])[];
+}
+
+export interface Reshape {
+  readonly from: Shape;
+  readonly to: Shape;
+  /** Whether `to` is the shape that the cluster had before. */
+  readonly isCancelled: boolean;
+  /** The number of migrations that were aborted since the last switch. */
+  readonly aborts: number;
+  readonly migration?: Migration;
+}
+
+/** Their indexes in this list are stored on disk. */
+export const MIGRATION_PHASES = ['copying', 'settling', 'fenced'] as const;
+
+export interface Migration {
+  /** The ID of the group that receives the slots. */
+  readonly target: number;
+  readonly phase: (typeof MIGRATION_PHASES)[number];
+  /** It increases with each change of phase, so that a report counts only for the fence that it names (I71 c). */
+  readonly step: number;
+  /** The number of fences so far. */
+  readonly fences: number;
+}
+
+export interface ReshapeHistory {
+  /** It increases when a reshape begins, and with each switch. */
+  readonly version: number;
+  readonly nextGroupId: number;
+  /** The number of partitions of every shape so far, by `Shape.layout`. Scan cursors refer to them (I76 b). */
+  readonly partitionCounts: readonly number[];
+  /** The loss generations of dropped groups, which keep the totals that clients watch from decreasing. */
+  readonly droppedLosses: readonly { readonly group: number; readonly lossGeneration: number }[];
 }
 
 export const EMPTY_MAP: ClusterMap = { k: 0, m: 0, groups: [] };
+
+const groupsById = new WeakMap<readonly Group[], ReadonlyMap<number, Group>>();
+
+export function groupOf({ groups }: Pick<ClusterMap, 'groups'>, id: number): Group | undefined {
+  if (groups[id]?.id === id) return groups[id];
+  let byId = groupsById.get(groups);
+  if (byId === undefined) groupsById.set(groups, (byId = new Map(groups.map((group) => [group.id, group]))));
+  return byId.get(id);
+}
+
+/** Returns the number of the group's data positions. */
+export function kOf({ acting }: Pick<Group, 'acting'>): number {
+  return acting.length;
+}
+
+export function codeOf(group: Pick<Group, 'acting' | 'holders'>): { readonly k: number; readonly m: number } {
+  return { k: kOf(group), m: group.holders.length - kOf(group) };
+}
 
 /** A partition: the slots of one data position of one group. */
 export interface PartitionName {

@@ -7,7 +7,7 @@
  * and neither could rejoin.
  */
 import type { NodeId } from '../../../base/ids.js';
-import { inSyncMember, learnersOf, membersOf, primaryOf, type ClusterMap, type Group } from './cluster-map.js';
+import { type ClusterMap, type Group, inSyncMember, kOf, learnersOf, membersOf, primaryOf } from './cluster-map.js';
 import type { GroupMember, JoiningMember } from './cluster-map.js';
 import { isAlive, incarnations, type Observations } from './observations.js';
 
@@ -48,8 +48,9 @@ export function linkVictim(map: ClusterMap, group: Group, observed: Observations
   const { broken, victims, isolated } = linkPlan(map, observed);
   if (broken.length === 0) return undefined;
   const isNewEpoch =
-    observed.nowMs - (observed.epochsSinceMs[group.id] ?? observed.nowMs) < observed.timings.linkTimeoutMs;
-  const ends = isNewEpoch ? [] : linksOf(group, map.k).flatMap((link) => (includesLink(broken, link) ? link : []));
+    observed.nowMs - (observed.epochsSinceMs[map.groups.indexOf(group)] ?? observed.nowMs) <
+    observed.timings.linkTimeoutMs;
+  const ends = isNewEpoch ? [] : linksOf(group, kOf(group)).flatMap((link) => (includesLink(broken, link) ? link : []));
   const learner = group.joining.find((joining) => ends.includes(joining.nodeId) && incarnations(observed, joining));
   if (learner !== undefined) return { type: 'learner', learner };
   const [member] = [...victims]
@@ -71,7 +72,7 @@ export function hasBrokenLink(group: Group, k: number, observed: Observations, n
 /** Returns, for each isolated node, the primaries that it cannot reach. It must send its clients elsewhere. */
 export function unreachablePrimaries(map: ClusterMap, observed: Observations): ReadonlyMap<NodeId, readonly NodeId[]> {
   const { broken, isolated } = linkPlan(map, observed);
-  const primaries = new Set(isolated.size === 0 ? [] : map.groups.flatMap((group) => primariesOf(group, map.k)));
+  const primaries = new Set(isolated.size === 0 ? [] : map.groups.flatMap((group) => primariesOf(group, kOf(group))));
   const isUnreachable = (link: Link): boolean => includesLink(broken, link) && isDisconnected(observed, link, 0);
   const unreachableFrom = (nodeId: NodeId): NodeId[] =>
     [...primaries].filter((peer) => peer !== nodeId && isUnreachable([nodeId, peer]));

@@ -13,11 +13,11 @@
  * releases read no other format. Format 3, from version 5 on, is format 2 with `undone` after each group, and is
  * written once any group has it. Format 4, from version 7 on, is format 3 followed in each group by the list of former
  * members, and is written while there are any. Format 5, from version 10 on, adds to each group `isSalvaging` (1 byte)
- * and the orphans of each learner, and is written while a group has either.
+ * and the orphans of each learner, and is written while a group has either. Format 6, also from version 10 on, is
+ * format 5 followed by the state of reshapes (reshape-codec.ts), and is written from the first reshape on.
  *
  *   command := ENTRY_KIND.map format(1 byte) kind(1 byte) fields in the order of map-commands.ts
  */
-import { assertNever } from '../../../base/assert.js';
 import { ByteReader, MalformedBytes } from '../../../base/byte-reader.js';
 import { ByteWriter } from '../../../base/byte-writer.js';
 import { ENTRY_KIND } from '../../../base/entry-kind.js';
@@ -33,6 +33,13 @@ import {
   writeNodeId,
 } from '../field-codec.js';
 import {
+  readReshapeCommand,
+  readReshapes,
+  RESHAPE_KINDS,
+  writeReshapeCommand,
+  writeReshapes,
+} from '../reshape/reshape-codec.js';
+import {
   LOSS_NOTICES,
   type ClusterMap,
   type Group,
@@ -47,6 +54,7 @@ const FORMAT_WITH_MOVES = 2;
 const FORMAT_WITH_UNDONE = 3;
 const FORMAT_WITH_FORMER = 4;
 const FORMAT_WITH_RETAINED = 5;
+const FORMAT_WITH_RESHAPES = 6;
 const KIND = {
   'create-groups': 1,
   remove: 2,
@@ -64,6 +72,7 @@ const KIND = {
   undo: 29,
   'forget-former': 30,
   salvage: 33,
+  ...RESHAPE_KINDS,
 } as const;
 /** Commands with an optional field that a later cluster version added have kinds of their own. */
 const REMOVE_KEEPING_COPY = 31;
@@ -81,10 +90,12 @@ export function encodeMap(map: ClusterMap): Uint8Array<ArrayBuffer> {
     if (format >= FORMAT_WITH_FORMER) writeMembers(writer, group.former ?? []);
     if (format >= FORMAT_WITH_RETAINED) writeRetained(writer, group);
   });
+  if (map.history !== undefined) writeReshapes(writer, map, map.history);
   return writer.finish();
 }
 
-function oldestFormatOf({ groups }: ClusterMap): number {
+function oldestFormatOf({ groups, history }: ClusterMap): number {
+  if (history !== undefined) return FORMAT_WITH_RESHAPES;
   if (groups.some(usesRetained)) return FORMAT_WITH_RETAINED;
   if (groups.some(({ former }) => former !== undefined)) return FORMAT_WITH_FORMER;
   if (groups.some(({ undone }) => undone !== undefined)) return FORMAT_WITH_UNDONE;
@@ -95,7 +106,7 @@ function oldestFormatOf({ groups }: ClusterMap): number {
 /** Decodes a cluster map. Throws MalformedBytes on invalid input. */
 export function decodeMap(bytes: Uint8Array): ClusterMap {
   const reader = new ByteReader(bytes);
-  const format = readFormat(reader, 'cluster map', FORMAT, FORMAT_WITH_RETAINED);
+  const format = readFormat(reader, 'cluster map', FORMAT, FORMAT_WITH_RESHAPES);
   const k = reader.varint();
   const m = reader.varint();
   let id = 0;
@@ -106,8 +117,9 @@ export function decodeMap(bytes: Uint8Array): ClusterMap {
     const retained = format >= FORMAT_WITH_RETAINED ? readRetained(reader, group) : {};
     return { ...group, ...retained, ...(undone > 0 && { undone }), ...(former.length > 0 && { former }) };
   });
+  const map = format >= FORMAT_WITH_RESHAPES ? readReshapes(reader, { k, m, groups }) : { k, m, groups };
   reader.end();
-  return { k, m, groups };
+  return map;
 }
 
 export function encodeMapCommand(command: MapCommand): Uint8Array<ArrayBuffer> {
@@ -273,7 +285,7 @@ function writeCommand(writer: ByteWriter, command: MapCommand): void {
       writer.varint(command.group).varint(command.lossGeneration);
       return;
     default:
-      return assertNever(command, 'map command');
+      return writeReshapeCommand(writer, command);
   }
 }
 
@@ -370,7 +382,7 @@ function readCommand(reader: ByteReader): MapCommand {
     case KIND['acknowledge-loss']:
       return { type: 'acknowledge-loss', group: group(), lossGeneration: reader.varint() };
     default:
-      throw new MalformedBytes(`map command of unknown kind ${kind}`);
+      return readReshapeCommand(reader, kind);
   }
 }
 

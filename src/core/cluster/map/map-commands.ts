@@ -6,7 +6,7 @@
  * when it is applied, and if any differs, the command has no effect.
  */
 import type { Incarnation, NodeId } from '../../../base/ids.js';
-import type { GroupMember } from './cluster-map.js';
+import type { GroupMember, Migration } from './cluster-map.js';
 
 /**
  * A statement by the primary of `position` in `epoch` (`by`, once attributed) that a learner is complete
@@ -44,7 +44,39 @@ export interface RollBack {
   readonly declarations: readonly AttributedDeclaration[];
 }
 
+/** The commands of a reshape (docs/internals/reshaping.md). They require cluster version 10. */
+export type ReshapeCommand =
+  /** Applies only to the map with that `ReshapeHistory.version`, and while no other reshape is in progress. */
+  | {
+      readonly type: 'begin-reshape';
+      readonly version: number;
+      readonly k: number;
+      readonly m: number;
+      /** The n holders of each new group. */
+      readonly holders: readonly (readonly NodeId[])[];
+    }
+  /** Exchanges the two shapes of the reshape that leads to `layout`. */
+  | { readonly type: 'cancel-reshape'; readonly layout: number }
+  /** Creates the next group of that shape, empty and with these members in position order. */
+  | {
+      readonly type: 'begin-migration';
+      readonly target: number;
+      readonly layout: number;
+      readonly members: readonly GroupMember[];
+    }
+  | {
+      readonly type: 'advance-migration';
+      readonly target: number;
+      readonly step: number;
+      readonly phase: Migration['phase'];
+    }
+  /** Drops the target. */
+  | { readonly type: 'abort-migration'; readonly target: number }
+  /** Gives the target its slots. The primary of every source has reported the fence of that step. */
+  | { readonly type: 'switch-slots'; readonly target: number; readonly step: number };
+
 export type MapCommand =
+  | ReshapeCommand
   /**
    * The first command of a cluster. It creates the groups in epoch 1 with all members in sync, and has no effect if
    * groups exist.

@@ -34,15 +34,18 @@ import {
 } from '../placement/planned-hand-over.js';
 import { planReplacement } from '../placement/replacement-plan.js';
 import { inZoneOrder } from '../placement/zones.js';
-import { applyMapCommand, FLOOR_STEP, isSucceeded, MAX_VERSION_FLOOR } from './apply-map-command.js';
+import { planReshapeStep } from '../reshape/migration-plan.js';
+import { applyMapCommand, isSucceeded, MAX_VERSION_FLOOR } from './apply-map-command.js';
 import {
-  formerMember,
-  inSyncMember,
-  sameMember,
   type ClusterMap,
+  FLOOR_STEP,
+  formerMember,
   type Group,
   type GroupMember,
+  inSyncMember,
   type JoiningMember,
+  kOf,
+  sameMember,
 } from './cluster-map.js';
 import { completeLearners, isBroken } from './complete-learners.js';
 import { hasEnoughInSync, planDeparture, planFormerRemoval } from './former-members.js';
@@ -91,6 +94,8 @@ const NONE: ReadonlySet<number> = new Set();
  */
 export function planMapChanges(map: ClusterMap, observed: Observations, inProgress = NONE): readonly MapCommand[] {
   if (map.groups.length === 0) return listOf(planCreation(observed));
+  const reshapeStep = inProgress.size === 0 ? planReshapeStep(map, observed) : undefined;
+  if (reshapeStep !== undefined) return [reshapeStep];
   const coldStart = planColdStart(map, observed);
   if (coldStart !== undefined) return inProgress.size === 0 && !hasActiveLeases(map, observed) ? [coldStart] : [];
   const indexes = largestIndexes(observed);
@@ -99,7 +104,7 @@ export function planMapChanges(map: ClusterMap, observed: Observations, inProgre
   const urgent = settled.flatMap((group) => listOf(planGroupChange(map, group, observed, indexes)));
   const isBusy = inProgress.size > 0 || groupsToRelease(map, observed).length > 0;
   if (urgent.length > 0 || isBusy || !isQuiescent(observed)) return urgent;
-  const promotions = settled.flatMap((group) => listOf(planPromotion(map, group, observed)));
+  const promotions = settled.flatMap((group) => listOf(planPromotion(group, observed)));
   return promotions.length > 0 ? promotions.slice(0, maxConcurrentGroups(map)) : planMoves(map, observed);
 }
 
@@ -108,6 +113,8 @@ export function planMapChanges(map: ClusterMap, observed: Observations, inProgre
  * with them.
  */
 function planMoves(map: ClusterMap, observed: Observations): readonly MapCommand[] {
+  // A reshape places all groups anew.
+  if (map.reshape !== undefined) return [];
   const moves: MapCommand[] = [];
   for (let next = map; moves.length < maxConcurrentGroups(map);) {
     const move = planMove(next, observed);
@@ -127,14 +134,14 @@ export function planReleases(
   unsettled = unsettledGroups(map, observed),
 ): readonly ReleaseRequest[] {
   return unsettled.flatMap((group) => {
-    const leaving = isUndoDue(group, map.k, observed)
+    const leaving = isUndoDue(group, kOf(group), observed)
       ? group.inSync.filter((member) => incarnations(observed, member))
       : [
           ...listOf(linkFailureVictim(map, group, observed)),
           ...primariesToDisplace(map, group, observed).filter((member) => incarnations(observed, member)),
         ];
     return leaving
-      .filter((member) => primaryRoles(group, map.k, member) > 0)
+      .filter((member) => primaryRoles(group, kOf(group), member) > 0)
       .map((member) => ({ member, group: group.id, epoch: group.epoch }));
   });
 }
@@ -177,7 +184,7 @@ function mayMoreArrive(observed: Observations): boolean {
     return isAlive(observed, nodeId) && (nodes.get(nodeId)?.heartbeat.mostPlaces ?? 0) > 0;
   };
   if (members.every(hasArrived) && !lacksWorkers(observed.workers)) return false;
-  // The number of groups is permanent, so the planner waits for nodes whose main thread has not reported yet.
+  // Only a reshape changes the number of groups, so the planner waits for nodes whose main thread has not reported yet.
   const isAboutToReport = [...nodes].some(
     ([nodeId, { heartbeat }]) => isAlive(observed, nodeId) && heartbeat.freeBytes === 0 && heartbeat.mostPlaces === 0,
   );
@@ -186,14 +193,14 @@ function mayMoreArrive(observed: Observations): boolean {
   return nowMs - lastArrivalMs < FOUNDING_WAIT_TIMEOUTS * timings.heartbeatTimeoutMs;
 }
 
-function planColdStart({ groups, k }: ClusterMap, observed: Observations): MapCommand | undefined {
+function planColdStart({ groups }: ClusterMap, observed: Observations): MapCommand | undefined {
   // The first group usually has a member that has not restarted.
   if (groups[0]?.inSync.some((member) => !isSucceededBy(observed, member)) === true) return undefined;
   const holders = new Set(groups.flatMap((group) => group.holders));
   const members = liveMembers(observed, sortedNodeIds([...holders]));
   const memberMayReturn = !groups.every((group) => isSucceeded(group, members));
   if (memberMayReturn) return undefined;
-  const epochs = groups.map((group) => (mayResumeFromDisks(group, k, observed) ? SKIPPED_EPOCH : group.epoch));
+  const epochs = groups.map((group) => (mayResumeFromDisks(group, kOf(group), observed) ? SKIPPED_EPOCH : group.epoch));
   return epochs.every((epoch) => epoch === SKIPPED_EPOCH) ? undefined : { type: 'cold-start', epochs, members };
 }
 
@@ -207,14 +214,14 @@ function planGroupChange(
   observed: Observations,
   indexes: ReadonlyMap<number, number>,
 ): MapCommand | undefined {
-  if (isUndoDue(group, map.k, observed)) return planUndo(map, group, observed);
+  if (isUndoDue(group, kOf(group), observed)) return planUndo(group, observed);
   return (
     planResume(map, group, observed) ??
-    planAvoidLoss(map, group, observed) ??
+    planAvoidLoss(group, observed) ??
     planAcceptLoss(map, group, observed) ??
-    planRemoval(map, group, observed) ??
+    planRemoval(group, observed) ??
     planWaitingRemoval(map, group, observed) ??
-    planFormerRemoval(group, map.k, observed) ??
+    planFormerRemoval(group, kOf(group), observed) ??
     planLinkRepair(map, group, observed) ??
     planLeave(map, group, observed) ??
     planStop(map, group, observed) ??
@@ -229,7 +236,8 @@ function planGroupChange(
  * Plans the removal of a member that has sent no heartbeat for too long, or has been superseded by a newer incarnation
  * of its node.
  */
-function planRemoval({ k }: ClusterMap, group: Group, observed: Observations): MapCommand | undefined {
+function planRemoval(group: Group, observed: Observations): MapCommand | undefined {
+  const k = kOf(group);
   const remain = group.inSync.filter((member) => remains(observed, member));
   // With fewer than k members alive nothing can be served. All stay, so that returning ones need no resync.
   const isSpare = (member: GroupMember): boolean =>
@@ -257,11 +265,11 @@ function planWaitingRemoval(map: ClusterMap, group: Group, observed: Observation
   const linkVictimMember = linkFailureVictim(map, group, observed);
   const isLinkVictim = linkVictimMember !== undefined && sameMember(linkVictimMember, waiting);
   const leaves = isLinkVictim || leavingMembers(map, group, observed).some((member) => sameMember(member, waiting));
-  if (leaves && mayLeave(observed, group, map.k, waiting)) return planDeparture(group, observed, waiting);
+  if (leaves && mayLeave(observed, group, kOf(group), waiting)) return planDeparture(group, observed, waiting);
   // A new epoch would void its release while another acting primary has yet to release for the same resume.
   const isDisplaced = primariesToDisplace(map, group, observed).some((member) => sameMember(member, waiting));
   if (isLinkVictim || isDisplaced) return undefined;
-  return planPromotion(map, group, observed) ?? { type: 'renew', group: id, epoch };
+  return planPromotion(group, observed) ?? { type: 'renew', group: id, epoch };
 }
 
 function isOverdue({ overdue }: Observations, group: Group, member: GroupMember): boolean {
@@ -274,7 +282,7 @@ function planLinkRepair(map: ClusterMap, group: Group, observed: Observations): 
   const victim = linkVictim(map, group, observed);
   if (victim?.type === 'learner') return stopJoining(group, victim.learner);
   const member = linkFailureVictim(map, group, observed);
-  if (member === undefined || !mayLeave(observed, group, map.k, member)) return undefined;
+  if (member === undefined || !mayLeave(observed, group, kOf(group), member)) return undefined;
   return { type: 'remove', group: group.id, epoch: group.epoch, member };
 }
 
@@ -283,7 +291,7 @@ function planLinkRepair(map: ClusterMap, group: Group, observed: Observations): 
  * {@link planWaitingRemoval} handles.
  */
 function planLeave(map: ClusterMap, group: Group, observed: Observations): MapCommand | undefined {
-  const member = leavingMembers(map, group, observed).find((other) => primaryRoles(group, map.k, other) === 0);
+  const member = leavingMembers(map, group, observed).find((other) => primaryRoles(group, kOf(group), other) === 0);
   return member === undefined ? undefined : planDeparture(group, observed, member);
 }
 
@@ -295,14 +303,15 @@ function linkFailureVictim(map: ClusterMap, group: Group, observed: Observations
   const remain = group.inSync.filter(
     (other) => !sameMember(other, victim.member) && remains(observed, other) && !requestsLeave(observed, other),
   );
-  return remain.length >= map.k ? victim.member : undefined;
+  return remain.length >= kOf(group) ? victim.member : undefined;
 }
 
 /**
  * Plans the promotion of a learner once every relevant primary has declared it complete in this epoch, it still sends
  * heartbeats, and the primary that acts for it has relinquished the partition.
  */
-function planPromotion({ k }: ClusterMap, group: Group, observed: Observations): MapCommand | undefined {
+function planPromotion(group: Group, observed: Observations): MapCommand | undefined {
+  const k = kOf(group);
   const complete = completeLearners(group, k, observed);
   const found = complete.find(({ learner }) => isHandedOver(group, k, observed, learner));
   if (found === undefined) return undefined;
@@ -372,7 +381,7 @@ function planFloor(group: Group, indexes: ReadonlyMap<number, number>): MapComma
  * and would be dropped for broken links, and each such change would keep it behind for longer.
  */
 function planJoin(map: ClusterMap, group: Group, observed: Observations): MapCommand | undefined {
-  const { k } = map;
+  const k = kOf(group);
   return firstOf(group.holders, (nodeId) => {
     const incarnation = observed.nodes.get(nodeId)?.incarnation;
     if (incarnation === undefined || !isAlive(observed, nodeId)) return undefined;

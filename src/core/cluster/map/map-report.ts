@@ -2,7 +2,8 @@
  * This module renders the cluster map for operators and clients, with the role and state of each position spelled out.
  * It is pure.
  */
-import { inSyncMember, primaryOf, type ClusterMap, type Group } from './cluster-map.js';
+import { owningGroups } from '../reshape/reshape.js';
+import { type ClusterMap, type Group, inSyncMember, kOf, primaryOf } from './cluster-map.js';
 
 export interface MapReport {
   /** The numbers of data and parity positions in a group; 0 until the groups have been created. */
@@ -36,8 +37,11 @@ export interface PositionReport {
   readonly primary: string;
 }
 
-export function reportMap({ k, m, groups }: ClusterMap, mapIndex: number): MapReport {
-  return { k, m, mapIndex, groups: groups.map((group) => reportGroup(group, k)) };
+/** The target of a migration is omitted, because no data depends on it yet. */
+export function reportMap(map: ClusterMap, mapIndex: number): MapReport {
+  const { k, m } = map;
+  const groups = owningGroups(map).map((group) => reportGroup(group, kOf(group)));
+  return { k, m, mapIndex, groups };
 }
 
 function reportGroup(group: Group, k: number): GroupReport {

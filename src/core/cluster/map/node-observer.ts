@@ -22,7 +22,7 @@ import {
   unsettledGroups,
 } from '../placement/planned-hand-over.js';
 import { groupsByNode } from '../placement/shard-counts.js';
-import { type ClusterMap, EMPTY_MAP, type Group } from './cluster-map.js';
+import { type ClusterMap, EMPTY_MAP, type Group, groupOf } from './cluster-map.js';
 import { disconnectionsOf } from './disconnections.js';
 import { unreachablePrimaries } from './link-failures.js';
 import type { MapCommand } from './map-commands.js';
@@ -101,6 +101,7 @@ export class NodeObserver {
   private held: ReadonlyMap<NodeId, readonly Group[]> = new Map();
   private mapIndex = 0;
   private epochsSinceMs: readonly number[] = [];
+  private reshapeStepSinceMs: number | undefined;
   private handOverRequest: HandOverRequest | undefined;
   /** The cached outlook; undefined after a change. */
   private cachedPlan: CachedPlan | undefined;
@@ -135,9 +136,11 @@ export class NodeObserver {
       this.mapIndex = index;
       this.held = groupsByNode(map);
     }
+    const sinceMs = new Map(this.map.groups.map(({ id }, i) => [id, this.epochsSinceMs[i]]));
     this.epochsSinceMs = map.groups.map(({ id, epoch }) =>
-      this.map.groups[id]?.epoch === epoch ? (this.epochsSinceMs[id] ?? nowMs) : nowMs,
+      groupOf(this.map, id)?.epoch === epoch ? (sinceMs.get(id) ?? nowMs) : nowMs,
     );
+    if (reshapeStepOf(map) !== reshapeStepOf(this.map)) this.reshapeStepSinceMs = nowMs;
     this.moves.onMap(this.map, map, nowMs);
     this.map = map;
     this.cachedPlan = undefined;
@@ -334,6 +337,7 @@ export class NodeObserver {
       firstSilenceLimitMs: this.firstSilenceLimitMs,
       nodes: this.nodes,
       epochsSinceMs: this.epochsSinceMs,
+      reshapeStepSinceMs: this.reshapeStepSinceMs,
       mapIndex: this.mapIndex,
       leases: this.ledger.leases(nowMs),
       overdue: this.ledger.overdue,
@@ -353,6 +357,10 @@ export class NodeObserver {
       acknowledgedLosses: this.acknowledgedLosses,
     };
   }
+}
+
+function reshapeStepOf({ reshape }: ClusterMap): string {
+  return [reshape?.to.layout, reshape?.migration?.target, reshape?.migration?.step].join();
 }
 
 interface CachedPlan {
@@ -400,7 +408,7 @@ export class MoveAttempts {
 
   onMap(before: ClusterMap, after: ClusterMap, nowMs: number): void {
     for (const group of after.groups) {
-      const old = before.groups[group.id];
+      const old = groupOf(before, group.id);
       if (old === undefined || old === group) continue;
       for (const { nodeId, takes, joinIndex } of old.joining) {
         if (takes === undefined || group.joining.some((learner) => learner.joinIndex === joinIndex)) continue;

@@ -59,8 +59,10 @@ export interface Observations {
   readonly firstSilenceLimitMs: number;
   /** The nodes that have sent a heartbeat to this leader. */
   readonly nodes: ReadonlyMap<NodeId, NodeObservation>;
-  /** For each group, when this leader first saw it in its current epoch. */
+  /** For each group in the order of the map, when this leader first saw it in its current epoch. */
   readonly epochsSinceMs: readonly number[];
+  /** When this leader first saw the reshape at its current step. */
+  readonly reshapeStepSinceMs?: number | undefined;
   /** The Raft index of the last map change, or 0 if this leader has seen none. */
   readonly mapIndex: number;
   readonly leases: readonly Lease[];

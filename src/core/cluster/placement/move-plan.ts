@@ -12,7 +12,7 @@
 import { featuresOf } from '../../../base/features.js';
 import type { NodeId } from '../../../base/ids.js';
 import { sortedNodeIds } from '../default-layout.js';
-import { type ClusterMap, type Group, shardPositionOf } from '../map/cluster-map.js';
+import { type ClusterMap, type Group, groupOf, shardPositionOf } from '../map/cluster-map.js';
 import type { MapCommand } from '../map/map-commands.js';
 import { isAlive, isInGracePeriod, type Observations } from '../map/observations.js';
 import { machinesOf } from '../membership/machines.js';
@@ -105,7 +105,7 @@ export function moveReason(
   observed: Observations,
   { group: id, position, member: { nodeId: to } }: Extract<MapCommand, { readonly type: 'begin-move' }>,
 ): string {
-  const holders = map.groups[id]?.holders ?? [];
+  const holders = groupOf(map, id)?.holders ?? [];
   const from = holders[position];
   if (from === undefined) return 'its holder is down';
   if (observed.draining.has(from)) return `${from} is to be removed`;
@@ -375,18 +375,19 @@ export function positionWeights(
   const isLarge = meanBytes >= MIN_POSITION_BYTES;
   const isBusy = processor / nodes.size >= MIN_NODE_CPU;
   if (!isLarge && !isBusy) return UNIFORM_WEIGHT;
-  const weights = groups.map(({ holders }) => holders.map(() => 1));
+  const holdersOf = new Map(groups.map(({ id, holders }) => [id, holders]));
+  const weights = new Map(groups.map(({ id, holders }) => [id, holders.map(() => 1)]));
   for (const [nodeId, { heartbeat }] of nodes) {
     for (const load of heartbeat.loads) {
-      const position = groups[load.group]?.holders.indexOf(nodeId) ?? -1;
-      const ofGroup = weights[load.group];
+      const position = holdersOf.get(load.group)?.indexOf(nodeId) ?? -1;
+      const ofGroup = weights.get(load.group);
       if (position < 0 || ofGroup === undefined) continue;
       const byMemory = isLarge ? load.bytes / meanBytes : 1;
       const byCpu = isBusy ? Math.min(load.processor / meanCpu, MAX_CPU_FACTOR) : 0;
       ofGroup[position] = rounded(Math.max(byMemory, byCpu));
     }
   }
-  return (group, position) => weights[group]?.[position] ?? 1;
+  return (group, position) => weights.get(group)?.[position] ?? 1;
 }
 
 function rounded(weight: number): number {

@@ -16,11 +16,13 @@ import {
   type ClusterMap,
   type Group,
   type GroupMember,
+  groupOf,
   inSyncMember,
   type JoiningMember,
-  shardPositionOf,
+  kOf,
   primaryOf,
   sameMember,
+  shardPositionOf,
 } from '../map/cluster-map.js';
 import { completeLearners } from '../map/complete-learners.js';
 import {
@@ -49,7 +51,7 @@ export function isLeaving(observed: Observations, member: GroupMember): boolean 
 export function leavingMembers(map: ClusterMap, group: Group, observed: Observations): readonly GroupMember[] {
   const leaving = group.inSync.filter((member) => isLeaving(observed, member) && !isGone(observed, member));
   if (leaving.length === 0) return leaving;
-  return staying(group, observed).length >= map.k ? leaving : [];
+  return staying(group, observed).length >= kOf(group) ? leaving : [];
 }
 
 /**
@@ -125,7 +127,7 @@ function requestedWithin(
 ): readonly Group[] {
   if (handOverRequest === undefined || nowMs - handOverRequest.sinceMs >= ms) return [];
   return handOverRequest.groups.flatMap(({ group, epoch }) => {
-    const found = groups[group];
+    const found = groupOf({ groups }, group);
     return found?.epoch === epoch ? [found] : [];
   });
 }
@@ -140,12 +142,12 @@ export interface Failback {
  * a few at a time for the whole cluster.
  */
 export function nextFailbacks(map: ClusterMap, observed: Observations): readonly Failback[] {
-  const { k } = map;
   const started = groupsToRelease(map, observed);
   if (started.length === 0 && !isQuiescent(observed)) return [];
   const returns: Failback[] = [];
   for (const group of started.length === 0 ? map.groups : started) {
     if (returns.length === maxConcurrentGroups(map)) break;
+    const k = kOf(group);
     const acting = completeLearners(group, k, observed)
       .map(({ learner }) => actingFor(group, k, learner))
       .find((found) => found !== undefined);
@@ -161,7 +163,7 @@ function nextToLeave(map: ClusterMap, observed: Observations, member: GroupMembe
     leavingMembers(map, group, observed).some((other) => sameMember(other, member)),
   );
   // The node first leaves the groups in which it is a replica, so that clients do not wait for that too.
-  const isStillReplica = left.some((group) => primaryRoles(group, map.k, member) === 0);
+  const isStillReplica = left.some((group) => primaryRoles(group, kOf(group), member) === 0);
   return isStillReplica ? [] : left.slice(0, maxConcurrentGroups(map));
 }
 
@@ -175,7 +177,7 @@ export function isLeaveRefused(map: ClusterMap, observed: Observations, member: 
     const isIn = group.inSync.some((other) => sameMember(other, member));
     const joining = group.joining.filter((learner) => incarnations(observed, learner) && !isLeaving(observed, learner));
     const returning = group.holders.filter((nodeId) => isReturning(group, observed, nodeId));
-    return isIn && staying(group, observed).length + joining.length + returning.length < map.k;
+    return isIn && staying(group, observed).length + joining.length + returning.length < kOf(group);
   });
 }
 

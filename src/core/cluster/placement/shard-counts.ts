@@ -1,6 +1,6 @@
 /** This module counts the shard positions that nodes hold in groups. It is pure. */
 import type { NodeId } from '../../../base/ids.js';
-import { type ClusterMap, type Group, shardPositionOf } from '../map/cluster-map.js';
+import { type ClusterMap, type Group, kOf, shardPositionOf } from '../map/cluster-map.js';
 import { isAlive, isPresumedDead, type Observations } from '../map/observations.js';
 import { isLeaving } from './planned-hand-over.js';
 
@@ -8,13 +8,17 @@ import { isLeaving } from './planned-hand-over.js';
 export interface ShardCounts {
   readonly data: number;
   readonly parity: number;
+  /** The partitions held in any role. It is set during a reshape, when it does not follow from one code. */
+  readonly partitions?: number;
 }
 
 /** Counts a node's shard positions, including those that it is taking as a newcomer. */
-export function shardCountsOf({ k, groups }: ClusterMap, nodeId: NodeId): ShardCounts {
-  const positions = groups.map((group) => shardPositionOf(group, nodeId)).filter((position) => position >= 0);
-  const data = positions.filter((position) => position < k).length;
-  return { data, parity: positions.length - data };
+export function shardCountsOf({ groups, reshape }: ClusterMap, nodeId: NodeId): ShardCounts {
+  const held = groups.filter((group) => shardPositionOf(group, nodeId) >= 0);
+  const ofParity = held.filter((group) => shardPositionOf(group, nodeId) >= kOf(group));
+  const counts = { data: held.length - ofParity.length, parity: ofParity.length };
+  if (reshape === undefined) return counts;
+  return { ...counts, partitions: ofParity.reduce((sum, group) => sum + kOf(group), counts.data) };
 }
 
 /** Counts the shard positions held by each node. Nodes with none are omitted. */

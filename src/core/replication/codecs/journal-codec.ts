@@ -13,6 +13,7 @@
  *   cut     := 6 group incarnation serial                        the group now equals the image of that name (group-image.ts, nameOf)
  *   revoke  := 7 group                                           the journal does not cover the group from here on
  *   history := 8 group lossGeneration droppedDictionaries        the group has outlasted these (image-history.ts); from cluster version 10
+ *   code    := 9 group m                                         precedes begin and cut if m is not that of the head; from cluster version 10
  *
  * A frame is written only after the previous one is flushed. An invalid frame is therefore the torn end of the file,
  * unless a valid one follows it.
@@ -32,7 +33,17 @@ import { readList } from './transfer-codec.js';
 const FORMAT = 1;
 export const FRAME_HEAD_BYTES = 12;
 const WORD_BYTES = 4;
-const KINDS = { head: 1, incarnations: 2, entry: 3, durable: 4, begin: 5, cut: 6, revoke: 7, history: 8 } as const;
+const KINDS = {
+  head: 1,
+  incarnations: 2,
+  entry: 3,
+  durable: 4,
+  begin: 5,
+  cut: 6,
+  revoke: 7,
+  history: 8,
+  code: 9,
+} as const;
 
 export interface JournalIncarnation {
   readonly incarnation: Incarnation;
@@ -48,7 +59,8 @@ export type JournalRecord =
   | { readonly type: 'begin'; readonly head: ImageHead }
   | { readonly type: 'cut'; readonly group: number; readonly name: CutName }
   | { readonly type: 'revoke'; readonly group: number }
-  | { readonly type: 'history'; readonly group: number; readonly history: ImageHistory };
+  | { readonly type: 'history'; readonly group: number; readonly history: ImageHistory }
+  | { readonly type: 'code'; readonly group: number; readonly m: number };
 
 export function writeRecord(writer: ByteWriter, record: JournalRecord): void {
   writer.uint8(KINDS[record.type]);
@@ -74,6 +86,8 @@ export function writeRecord(writer: ByteWriter, record: JournalRecord): void {
       return void writer.varint(record.group);
     case 'history':
       return writeHistory(writer.varint(record.group), record.history);
+    case 'code':
+      return void writer.varint(record.group).varint(record.m);
     default:
       assertNever(record, 'record of a journal');
   }
@@ -117,6 +131,8 @@ function readRecord(reader: ByteReader): JournalRecord {
       return { type: 'revoke', group: reader.varint() };
     case KINDS.history:
       return { type: 'history', group: reader.varint(), history: readHistory(reader) };
+    case KINDS.code:
+      return { type: 'code', group: reader.varint(), m: reader.varint() };
     default:
       throw new MalformedBytes(`record of a journal of unknown kind ${kind}`);
   }

@@ -28,6 +28,8 @@ const LIMIT_STEP_BYTES = 256 * 1024;
  * expensive.
  */
 const SLACK_SHARE = 0.1;
+/** The fraction of that slack which a reshape may borrow. */
+export const RESHAPE_SLACK_SHARE = 0.75;
 /**
  * The approximate fraction of the memory limit that is granted to primaries at a time, divided among all partitions.
  */
@@ -58,8 +60,8 @@ function shardCountsOf({ k, m, shardCounts }: HeldShape): ShardCounts {
  * it holds.
  */
 export function partitionsHeld(shape: HeldShape): number {
-  const { data, parity } = shardCountsOf(shape);
-  return data + shape.k * parity;
+  const { data, parity, partitions } = shardCountsOf(shape);
+  return partitions ?? data + shape.k * parity;
 }
 
 /**
@@ -76,6 +78,11 @@ export function reserveBytes(limitBytes: number, shape: NodeShape): number {
   const { parity } = shardCountsOf(shape);
   const units = partitionsHeld(shape) * UNITS_PER_PARTITION + parity * UNITS_PER_PARITY + (k + m + 1) + TRANSIENT_UNITS;
   return Math.ceil(units * unitBytes(limitBytes, shape)) + SPARE_REGIONS * REGION_BYTES;
+}
+
+/** Returns about how much memory is reserved and granted for a shard position that holds this many partitions. */
+export function positionReserveBytes(partitions: number, unit: number): number {
+  return (partitions * (UNITS_PER_PARTITION + 1) + UNITS_PER_PARITY) * unit;
 }
 
 /** Returns the bytes above the reserve that growing writes leave free. */

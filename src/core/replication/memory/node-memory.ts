@@ -13,7 +13,7 @@
  * never granted. The pool's idle memory does not count as held: it was used within the limit before, and is reused
  * first (store/segments/slab-pool.ts).
  *
- * I59: decoded data, logs and transfer buffers are *transient*. They are held, but never count as a shortage, so no
+ * I59: decoded data, logs, transfer buffers and the duplicates of a reshape are *transient*. They are held, but never count as a shortage, so no
  * value is evicted or refused for them. In a full node they borrow the slack.
  *
  * A limit that is lowered below the usage is a target (I48 d). The node then descends: it reclaims memory continuously,
@@ -21,6 +21,7 @@
  */
 import { type BufferPool, withoutRecycling } from '../../../base/buffer-pool.js';
 import { LIMITS } from '../../../base/limits.js';
+import type { Code } from '../../cluster/code-layout.js';
 import type { ShardCounts } from '../../cluster/placement/shard-counts.js';
 import { type MemoryRules } from '../../store/reclaim/memory-limiter.js';
 import type { SlabPool } from '../../store/segments/slab-pool.js';
@@ -33,6 +34,7 @@ import {
   mostPlaces,
   partitionsHeld,
   reserveBytes,
+  RESHAPE_SLACK_SHARE,
   slackBytes,
   sufficientLimitBytes,
   unitBytes,
@@ -134,6 +136,8 @@ export class NodeMemory {
    * nothing by LRU.
    */
   evictedAt = 0;
+  /** Set during a reshape. It returns about how much memory is held or reserved for slots that are stored twice. */
+  duplicateBytes: (() => number) | undefined;
 
   constructor(pool: SlabPool, rules: MemoryRules, shape: NodeShape, entryBuffers = withoutRecycling()) {
     this.pool = pool;
@@ -145,11 +149,13 @@ export class NodeMemory {
     this.share = budgetOf(rules.maxBytes, shape);
   }
 
-  /** Sets the shard positions that the node holds. */
-  onPositions(shardCounts: ShardCounts): void {
-    const { data, parity } = this.shape.shardCounts ?? {};
-    if (shardCounts.data === data && shardCounts.parity === parity) return;
-    this.shape = { ...this.shape, shardCounts };
+  /** Sets the shard positions that the node holds, and the widest code of any group. */
+  onPositions(shardCounts: ShardCounts, { k, m }: Code = this.shape): void {
+    const { shape } = this;
+    const { data, parity, partitions } = shape.shardCounts ?? {};
+    const isSame = shardCounts.data === data && shardCounts.parity === parity && shardCounts.partitions === partitions;
+    if (isSame && k === shape.k && m === shape.m) return;
+    this.shape = { ...shape, k, m, shardCounts };
     this.setLimit(this.limitBytes);
   }
 
@@ -239,6 +245,11 @@ export class NodeMemory {
   /** The memory that is never granted and never used by writes. 0 without a memory limit. */
   get reserveBytes(): number {
     return this.share.reserveBytes;
+  }
+
+  /** The number of nodes in the widest group. */
+  get groupNodes(): number {
+    return this.shape.k + this.shape.m;
   }
 
   /** The size of the segments that partitions use under this memory limit. */
@@ -439,7 +450,8 @@ export class NodeMemory {
   }
 
   private get transientBytes(): number {
-    let bytes = this.cached + this.buffers;
+    let bytes =
+      this.cached + this.buffers + Math.min(this.duplicateBytes?.() ?? 0, RESHAPE_SLACK_SHARE * this.slackBytes);
     for (const { sums } of this.users) bytes += (sums.cached ?? sums.now).transientBytes ?? 0;
     return bytes;
   }

@@ -36,6 +36,13 @@ export function numberOf(bucket: number, piece = 0): number {
   return piece === 0 && bucket < LISTED_STEP ? bucket : (1 << 31) | (piece << 24) | bucket;
 }
 
+/** Returns the bucket to which a record belongs, or undefined for an overflow record or the signpost. */
+export function bucketOfNumber(number: number): number | undefined {
+  if (number < 0) return number === KEY_POINTER ? undefined : number & (2 ** 24 - 1);
+  if (number >= 2 * OVERFLOW_NUMBERS) return ROOT_BUCKET + (number & (2 ** 23 - 1));
+  return number >= OVERFLOW_NUMBERS ? undefined : number % LISTED_STEP;
+}
+
 /**
  * Encodes the value of a bucket that is split into pieces. It starts with a length of 0 in two bytes, which no field
  * does.

@@ -32,3 +32,12 @@ export function decodePosition(cursor: Uint8Array): ScanPosition {
   const tag = new DataView(cursor.buffer, cursor.byteOffset, TAG_BYTES).getInt32(0);
   return { tag, after: cursor.subarray(TAG_BYTES) };
 }
+
+export function compareKeys(a: Uint8Array, b: Uint8Array): number {
+  const shared = Math.min(a.length, b.length);
+  for (let i = 0; i < shared; i++) {
+    const difference = (a[i] ?? 0) - (b[i] ?? 0);
+    if (difference !== 0) return difference;
+  }
+  return a.length - b.length;
+}

@@ -20,7 +20,7 @@ import type { ReadReply, ReadRequest, ScanEntry } from '../requests.js';
 import type { Location } from '../segments/layout.js';
 import { isKeyRecord, RECORD_HASH_HEAD, RECORD_HEAD, RecordView } from '../segments/record.js';
 import type { SegmentStore } from '../segments/segment-store.js';
-import { decodePosition, encodePosition, type ScanPosition } from './scan-cursor.js';
+import { compareKeys, decodePosition, encodePosition, type ScanPosition } from './scan-cursor.js';
 
 export type ScanRequest = Extract<ReadRequest, { type: 'scan' }>;
 export type ScanReply = Extract<ReadReply, { type: 'scan' }>;
@@ -55,7 +55,7 @@ export function scanPage(store: SegmentStore, request: ScanRequest, nowMs: numbe
         isHere &&= neededForValue(store, request, location, record).size === 0;
       }
     }
-    if (keys.length > 1) keys.sort((a, b) => compareBytes(a.key, b.key));
+    if (keys.length > 1) keys.sort((a, b) => compareKeys(a.key, b.key));
     if (!isHere) {
       assert(!isFirst, 'the records for the first tag of a page have been fetched');
       return page.reply({ tag, after });
@@ -63,7 +63,7 @@ export function scanPage(store: SegmentStore, request: ScanRequest, nowMs: numbe
     isFirst = false;
     let last = after;
     for (const { key, location } of keys) {
-      if (compareBytes(key, last) <= 0) continue;
+      if (compareKeys(key, last) <= 0) continue;
       if (!page.add(key, tag, location)) return page.reply({ tag, after: last });
       last = key;
     }
@@ -151,13 +151,4 @@ export function isWanted(store: SegmentStore, record: RecordView, prefix: Uint8A
   if (record.keyEnd - record.keyStart < prefix.length) return false;
   for (let i = 0; i < prefix.length; i++) if (record.bytes[record.keyStart + i] !== prefix[i]) return false;
   return record.bytes[record.keyStart] !== MARK_BYTE || databaseOf(prefix) > 0 || databaseOf(record.key()) === 0;
-}
-
-function compareBytes(a: Uint8Array, b: Uint8Array): number {
-  const shared = Math.min(a.length, b.length);
-  for (let i = 0; i < shared; i++) {
-    const difference = (a[i] ?? 0) - (b[i] ?? 0);
-    if (difference !== 0) return difference;
-  }
-  return a.length - b.length;
 }

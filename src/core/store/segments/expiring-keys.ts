@@ -7,15 +7,15 @@ import type { SegmentStore } from './segment-store.js';
 const BYTES_PER_CALL = 1024 * 1024;
 
 /** Brings some tallies up to date. Returns false if there are more. */
-export function advanceTallies({ partition: { table, liveFrom }, values }: SegmentStore): boolean {
+export function advanceTallies({ partition, values }: SegmentStore): boolean {
   if (values.expiringBytes === 0) return true;
   let left = BYTES_PER_CALL;
-  for (const segment of table.all()) {
+  for (const segment of partition.table.all()) {
     const { expiryTally: known, length } = segment;
-    const isValid = known?.liveFrom === liveFrom;
+    const isValid = known?.holdsFor(partition) === true;
     if (!segment.isRaw || (isValid && known.end === length)) continue;
     if (left <= 0) return false;
-    const tally = (segment.expiryTally = isValid ? known : new ExpiryTally(liveFrom));
+    const tally = (segment.expiryTally = isValid ? known : new ExpiryTally(partition));
     left -= length - tally.end;
     tally.extend(segment);
   }
@@ -30,7 +30,7 @@ export function countExpiring(store: SegmentStore): readonly number[] {
   let [talliedBytes, allBytes] = [0, 0];
   for (const { expiryTally: tally, length, liveBytes } of store.partition.table.all()) {
     allBytes += liveBytes;
-    if (tally?.liveFrom !== store.partition.liveFrom || tally.end !== length) continue;
+    if (tally?.holdsFor(store.partition) !== true || tally.end !== length) continue;
     talliedBytes += liveBytes;
     for (const [database, count] of tally.counts.entries()) counts[database] = (counts[database] ?? 0) + count;
   }

@@ -3,7 +3,7 @@
  * It is created when it is first needed, and then reads each record once, and once more when the record dies.
  */
 import { databaseOf, MARK_BYTE } from '../databases.js';
-import { isKeyRecord, RecordView } from './record.js';
+import { type DeadKeys, isDeadKey, isKeyRecord, RecordView } from './record.js';
 
 interface Records {
   readonly bytes: Uint8Array;
@@ -14,14 +14,17 @@ interface Records {
 const RECORD = new RecordView();
 
 export class ExpiryTally {
-  /** The partition's `liveFrom` for which the counts hold. */
-  readonly liveFrom: number;
+  private readonly dead: DeadKeys;
   /** The counts cover the live records before `end`. Trailing databases without such keys are left out. */
   readonly counts: number[] = [];
   end = 0;
 
-  constructor(liveFrom: number) {
-    this.liveFrom = liveFrom;
+  constructor({ liveFrom, movedBelow }: DeadKeys) {
+    this.dead = { liveFrom, movedBelow };
+  }
+
+  holdsFor({ liveFrom, movedBelow }: DeadKeys): boolean {
+    return this.dead.liveFrom === liveFrom && this.dead.movedBelow === movedBelow;
   }
 
   /** Adds the records that have been appended since the last call. */
@@ -42,7 +45,7 @@ export class ExpiryTally {
   }
 
   private count(change: 1 | -1): void {
-    if (RECORD.expiresAtMs === 0 || !isKeyRecord(RECORD.kind) || RECORD.version < this.liveFrom) return;
+    if (RECORD.expiresAtMs === 0 || !isKeyRecord(RECORD.kind) || isDeadKey(this.dead, RECORD)) return;
     const database = RECORD.bytes[RECORD.keyStart] === MARK_BYTE ? databaseOf(RECORD.key()) : 0;
     while (this.counts.length <= database) this.counts.push(0);
     this.counts[database] = (this.counts[database] ?? 0) + change;

@@ -9,6 +9,16 @@ import type { Head } from './segment.js';
 
 export type RemoveReason = 'delete' | 'expire' | 'evict';
 
+/** Sees the commands that change a store's values, before they are executed. The lists are borrowed. */
+export interface RecordObserver {
+  /** Whether it needs writes to wait. */
+  readonly isBehind: boolean;
+  onPut(to: Location, tag: number, supersedes: RecordRefs): void;
+  onRemove(records: RecordRefs): void;
+  /** Called when values change without a command that lists their records. */
+  onAllChanged(reason: string): void;
+}
+
 export interface LocationCommands {
   /**
    * Makes the commands that `work` issues one atomic step for replicas. Their records total at most `bytes`, for which

@@ -19,6 +19,7 @@ import { decodeHeadValue, hasExtents, type HeadlessFragment, HeadlessFragments }
 import { type Location, type SegmentLayout, locationAt, offsetOf, segmentOf } from './layout.js';
 import type { LocationCommands } from './location-commands.js';
 import {
+  isDeadKey,
   isKeyRecord,
   copyWords,
   isNumbered,
@@ -74,6 +75,8 @@ export class PartitionStore implements LocationCommands {
    * records stay until the expirer reaches them.
    */
   liveFrom = 0;
+  /** Keys in lower slots have moved to another partition, and are treated as flushed (I75). A primary sets it. */
+  movedBelow = 0;
   /** The numbers of the segments that may hold flushed records. */
   readonly flushedIn = new Set<number>();
   /**
@@ -539,14 +542,22 @@ export class PartitionStore implements LocationCommands {
 
   /** Returns whether the record is the first record of a flushed key. */
   isFlushed(record: RecordView): boolean {
-    return record.version < this.liveFrom && isKeyRecord(record.kind);
+    return isDeadKey(this, record);
   }
 
   /** Flushes all keys whose value has a version below `liveFrom`. 0 means that no flushed record remains. */
   flush(liveFrom: number): void {
     this.liveFrom = liveFrom;
     this.flushedIn.clear();
-    if (liveFrom === 0) return;
+    if (liveFrom > 0) this.markAllFlushed();
+  }
+
+  onSlotsMoved(movedBelow: number): void {
+    this.movedBelow = movedBelow;
+    if (movedBelow > 0) this.markAllFlushed();
+  }
+
+  private markAllFlushed(): void {
     for (const { number } of this.table.all()) this.flushedIn.add(number);
     this.nothingDueBeforeMs = 0;
   }

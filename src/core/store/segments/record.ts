@@ -11,6 +11,7 @@
  */
 import { assert } from '../../../base/assert.js';
 import { EMPTY_BYTES } from '../../../base/bytes.js';
+import { slotOf } from '../../cluster/slots.js';
 import { uncompressedLength } from '../../compression/value-compressor.js';
 import { EXPIRING_HASH } from '../collection.js';
 import { SPAN_BYTES, UNIT_BYTES } from './layout.js';
@@ -236,6 +237,20 @@ export class RecordView {
   value(): Uint8Array {
     return this.bytes.subarray(this.keyEnd, this.valueEnd);
   }
+}
+
+/** The keys that a store still has records of, but that no longer exist there. */
+export interface DeadKeys {
+  /** Keys whose value has a lower version have been flushed. */
+  readonly liveFrom: number;
+  /** Keys in lower slots have moved to another partition (I75). */
+  readonly movedBelow: number;
+}
+
+/** Returns whether the record is the first record of such a key. */
+export function isDeadKey({ liveFrom, movedBelow }: DeadKeys, record: RecordView): boolean {
+  if (record.version < liveFrom) return isKeyRecord(record.kind);
+  return movedBelow > 0 && isKeyRecord(record.kind) && slotOf(record.key()) < movedBelow;
 }
 
 /** Below this length, a loop copies faster than a call into the engine. */

@@ -386,6 +386,12 @@ export class SegmentStore {
     return keyCount;
   }
 
+  /** Treats the keys in lower slots as flushed. The caller corrects the counters (I75). */
+  onSlotsMoved(movedBelow: number): void {
+    this.partition.onSlotsMoved(movedBelow);
+    this.expirer.restartScan();
+  }
+
   /**
    * Removes the fragments whose head was never written. A primary that takes over from another does this first, in its
    * own epoch.

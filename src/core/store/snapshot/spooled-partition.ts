@@ -8,19 +8,17 @@ import { HashIndex } from '../index/hash-index.js';
 import type { KeyHash } from '../index/key-hash.js';
 import { type Location, locationAt, offsetOf, type SegmentLayout, segmentOf } from '../segments/layout.js';
 import type { RecordSource } from '../segments/partition-store.js';
-import { isKeyRecord, isNumbered, RecordView } from '../segments/record.js';
+import { type DeadKeys, isDeadKey, isKeyRecord, isNumbered, RecordView } from '../segments/record.js';
 import { bitAt } from '../segments/segment.js';
 import { type CutSegment, damagedSegment } from './cut-segments.js';
 
 /** The state of a partition at its cut, apart from its segments. */
-export interface PartitionCut {
+export interface PartitionCut extends DeadKeys {
   readonly partition: number;
   readonly sizeBytes: number;
   /** The log time, and how far it is ahead of the wall clock (log/log-clock.ts). */
   readonly timeMs: number;
   readonly clockOffsetMs: number;
-  /** Keys with a lower version have been flushed. */
-  readonly liveFrom: number;
 }
 
 /** The positions of a segment in the spool. Its live bitmap precedes its records. */
@@ -58,8 +56,9 @@ export class LiveRecords {
 }
 
 /** Returns whether a live record begins a key that was neither flushed nor expired at the cut. */
-export function isKeyAt({ liveFrom, timeMs }: PartitionCut, { kind, version, expiresAtMs }: RecordView): boolean {
-  return isKeyRecord(kind) && version >= liveFrom && (expiresAtMs === 0 || expiresAtMs > timeMs);
+export function isKeyAt(cut: PartitionCut, record: RecordView): boolean {
+  const { kind, expiresAtMs } = record;
+  return isKeyRecord(kind) && !isDeadKey(cut, record) && (expiresAtMs === 0 || expiresAtMs > cut.timeMs);
 }
 
 /** @throws DcacheError CHECKSUM_MISMATCH if the live bitmap does not match the records. */

@@ -8,7 +8,13 @@ import { MalformedBytes } from '../../../base/byte-reader.js';
 import { isIncarnation, isNodeId, type Incarnation, type NodeId } from '../../../base/ids.js';
 import { LIMITS } from '../../../base/limits.js';
 import type { Directory, NodeEndpoints } from '../../../core/cluster/discovery/directory.js';
-import type { UnavailableGroup, Heartbeat, HeartbeatReply } from '../../../core/cluster/leases/heartbeat.js';
+import {
+  type Heartbeat,
+  type HeartbeatReply,
+  MIGRATION_STATES,
+  type MigrationReport,
+  type UnavailableGroup,
+} from '../../../core/cluster/leases/heartbeat.js';
 import type { GroupMember } from '../../../core/cluster/map/cluster-map.js';
 import type { Declaration } from '../../../core/cluster/map/map-commands.js';
 import type * as wire from '../generated/dcache/v1/raft.js';
@@ -91,6 +97,7 @@ function checkEndpoints({ runId, redisAddress, sentinelAddress }: NodeEndpoints)
 function writeHeartbeat(heartbeat: Heartbeat): wire.Heartbeat {
   return {
     ...heartbeat,
+    migration: heartbeat.migration,
     letGo: [...heartbeat.letGo],
     declarations: [...heartbeat.declarations],
     brokenJoins: [...heartbeat.brokenJoins],
@@ -114,7 +121,13 @@ function readHeartbeat(heartbeat: wire.Heartbeat): Heartbeat {
     declarations: heartbeat.declarations.map(readDeclaration),
     unacknowledged: heartbeat.unacknowledged.map(({ nodeId, ageMs }) => ({ nodeId: readNodeId(nodeId), ageMs })),
     disconnected: heartbeat.disconnected.map(readNodeId),
+    migration: heartbeat.migration && readMigration(heartbeat.migration),
   };
+}
+
+function readMigration(report: wire.MigrationReport): MigrationReport {
+  // A state of a later release is no reason to fence or to switch.
+  return { ...report, state: MIGRATION_STATES.find((state) => state === report.state) ?? 'copying' };
 }
 
 function writeReply(reply: HeartbeatReply): wire.HeartbeatReply {

@@ -19,6 +19,7 @@ import { type KvRequest, withPin, releaseReply } from '../../../core/store/reque
 import { isStaged } from '../../../core/store/scripts.js';
 import { type AuthContext, NODE_AUTH_CONTEXT } from '../../../service/access.js';
 import type { KvAnswer } from '../../../service/ask.js';
+import { evenPrimaries } from '../../../service/topology.js';
 import { type KvRequest as WireKvRequest, SessionRequest, type SessionResponse } from '../generated/dcache/v1/kv.js';
 import { decodeRequest } from '../service-definition.js';
 import { toGrpcStatus } from '../status.js';
@@ -245,7 +246,7 @@ export class SessionServer {
     return {
       ...topology,
       nodes: [...topology.nodes],
-      primaries: [...topology.primaries],
+      ...evenPrimaries(topology),
       lossGenerations: [...topology.lossGenerations],
     };
   }

@@ -2,10 +2,12 @@
 import { EMPTY_BYTES } from '../../../base/bytes.js';
 import { literalPrefix, matchesGlob } from '../../../base/glob.js';
 import { LIMITS } from '../../../base/limits.js';
-import { partitionNumber, slotOf } from '../../../core/cluster/slots.js';
+import { SLOT_COUNT, slotOf } from '../../../core/cluster/slots.js';
 import { COLLECTIONS } from '../../../core/store/collection.js';
 import { ALL_DATABASES, FIRST_SINGLE_SLOT, markOf } from '../../../core/store/databases.js';
 import { ALWAYS, NO_EXPIRY, type Lifetime, type LifetimeCondition } from '../../../core/store/requests.js';
+import { numberAt } from '../../../service/numbered-scan.js';
+import { slotsOf } from '../../../service/topology.js';
 import {
   ALL_KEYS,
   arg,
@@ -142,13 +144,11 @@ function keys(client: RedisClient, args: readonly Buffer[]): Promise<Reply> {
 function randomKey(client: RedisClient): Promise<Reply> {
   const { database, node } = client;
   const { service } = node;
-  const partitions = Math.max(1, service.topology.current.primaries.length);
-  // In a database with one partition, a random partition number would always lead to its first key.
-  const isSingleSlot = database >= FIRST_SINGLE_SLOT;
-  const first = isSingleSlot ? partitionNumber(slotOf(markOf(database)), partitions) : 0;
-  const index = (first + Math.random() * (isSingleSlot ? 1 : partitions)) * 2 ** 32;
+  // In a database with one partition, a random slot would always lead to its first key.
+  const slot = database >= FIRST_SINGLE_SLOT ? slotOf(markOf(database)) : Math.floor(Math.random() * SLOT_COUNT);
+  const random = numberAt(slotsOf(service.topology.current), slot, Math.random());
   return client.requests.runAsBarrier(async () => {
-    for (const start of [1 + Math.floor(index), 0]) {
+    for (const start of [random, 0]) {
       let from = start;
       do {
         const { entries, next } = await client.scanFrom(database, from, EMPTY_BYTES, 1);

@@ -6,7 +6,8 @@
 import { PendingRequest } from '../../../actors/data/pending-request.js';
 import type { RpcServer } from '../../../actors/rpc-server.js';
 import { asDcacheError, DcacheError } from '../../../base/errors.js';
-import { partitionNumber, slotOf } from '../../../core/cluster/slots.js';
+import { rangeCode, type SlotTable } from '../../../core/cluster/map/slot-table.js';
+import { slotOf } from '../../../core/cluster/slots.js';
 import { isStorableKey } from '../../../core/store/request-checks.js';
 import { requestBytes } from '../../../core/store/request-sizes.js';
 import { isWrite, type KeyRequest, type KvRequest } from '../../../core/store/requests.js';
@@ -14,6 +15,7 @@ import { type FastRequest, isScripted, type ScriptedTransaction } from '../../..
 import { isSmall } from '../../../net/protocols/forwarding/kv-frames.js';
 import type { AuthContext } from '../../../service/access.js';
 import type { Ask, KvAnswer } from '../../../service/ask.js';
+import { slotsOf } from '../../../service/topology.js';
 import { resultForUnstorable } from '../unstorable-keys.js';
 import { keyHash, KeyOrder, type AccessMode } from './key-order.js';
 import { type AccessKind, type Gated, type Generation, WriteOrder } from './write-order.js';
@@ -138,8 +140,9 @@ export class OrderedRequests {
   private openBarrier: Batch | undefined;
   /** The jobs that a caller on the stack is starting. Each may release the next, so recursion could overflow the stack. */
   private readonly starting: Job[] = [];
-  /** The number of partitions, 1 in raft mode, or 0 while it is unknown. It never changes afterwards. */
+  /** The number of partitions, 1 in raft mode, or 0 while it is unknown. */
   private lanes = 0;
+  private slots: SlotTable | undefined;
 
   /** @param untilServed See `RedisClient`. */
   constructor(service: RpcServer, authContext: AuthContext, untilServed?: OrderedRequests['untilServed']) {
@@ -374,11 +377,14 @@ export class OrderedRequests {
   };
 
   private laneOf(key: Uint8Array): number {
-    if (this.lanes === 0) {
-      const { mode, primaries } = this.service.topology.current;
-      this.lanes = mode === 'raft' ? 1 : primaries.length;
+    const { topology } = this.service;
+    if (this.lanes === 0 || (this.slots?.version ?? 0) < topology.slotsVersion) {
+      this.slots = slotsOf(topology.current);
+      this.lanes = this.slots.ranges.length;
     }
-    return this.lanes <= 1 ? 0 : partitionNumber(slotOf(key), this.lanes);
+    // A partition whose slots change is another lane, so a push waits for the writes from before the switch.
+    const owner = this.lanes <= 1 ? undefined : this.slots?.ownerOf(slotOf(key));
+    return owner === undefined ? 0 : rangeCode(owner);
   }
 
   /** Sends a request of work that has already passed the ordering. */

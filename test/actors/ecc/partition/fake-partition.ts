@@ -11,6 +11,8 @@ import { SegmentStore } from '../../../../src/core/store/segments/segment-store.
 export class FakePartition implements PrimaryPartition {
   readonly delaysResync = false;
   readonly notes = new Notes();
+  readonly observe = (): void => undefined;
+  readonly setFenced = (): void => undefined;
   readonly store: SegmentStore;
   serving = true;
   isSoleMember = false;

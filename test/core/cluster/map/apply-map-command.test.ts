@@ -1,11 +1,12 @@
 import { describe, expect, test } from 'vitest';
 import { defaultGroups } from '../../../../src/core/cluster/default-layout.js';
-import { applyMapCommand, FLOOR_STEP, MAX_VERSION_FLOOR } from '../../../../src/core/cluster/map/apply-map-command.js';
+import { applyMapCommand, MAX_VERSION_FLOOR } from '../../../../src/core/cluster/map/apply-map-command.js';
 import {
-  EMPTY_MAP,
-  learnersOf,
   type ClusterMap,
+  EMPTY_MAP,
+  FLOOR_STEP,
   type GroupMember,
+  learnersOf,
 } from '../../../../src/core/cluster/map/cluster-map.js';
 import type { MapCommand } from '../../../../src/core/cluster/map/map-commands.js';
 import { applyAll, declared, groupOf, incarnationOf, incarnations, newMap, node, nodes } from '../some-maps.js';

@@ -1,7 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { defaultGroups } from '../../../../src/core/cluster/default-layout.js';
-import { FLOOR_STEP } from '../../../../src/core/cluster/map/apply-map-command.js';
-import { EMPTY_MAP, type ClusterMap, type Group } from '../../../../src/core/cluster/map/cluster-map.js';
+import { type ClusterMap, EMPTY_MAP, FLOOR_STEP, type Group } from '../../../../src/core/cluster/map/cluster-map.js';
 import { planReleases } from '../../../../src/core/cluster/map/map-planner.js';
 import type { Observations } from '../../../../src/core/cluster/map/observations.js';
 import { applyAll, declared, groupOf, incarnationOf, incarnations, newMap, node, nodes } from '../some-maps.js';

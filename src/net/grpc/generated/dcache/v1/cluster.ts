@@ -660,6 +660,14 @@ export interface NodeCut {
   dictionaries: CutDictionary[];
   /** The encoded registry, which holds the function libraries. */
   registry: Uint8Array;
+  /** Set once the cluster has been reshaped. */
+  numbering: CutNumbering | undefined;
+}
+
+/** The division of the hash slots by which a node has numbered its cuts. */
+export interface CutNumbering {
+  version: number;
+  partitions: number;
 }
 
 export interface PartitionCut {
@@ -670,6 +678,8 @@ export interface PartitionCut {
   clockOffsetMs: number;
   /** Keys with a lower version have been flushed. */
   liveFrom: number;
+  /** Keys in lower hash slots have moved to another partition. */
+  movedBelow: number;
 }
 
 export interface CutDictionary {
@@ -5879,7 +5889,7 @@ export const CaptureResponse: MessageFns<CaptureResponse> = {
 };
 
 function createBaseNodeCut(): NodeCut {
-  return { partitions: [], wasStill: false, dictionaries: [], registry: NO_BYTES };
+  return { partitions: [], wasStill: false, dictionaries: [], registry: NO_BYTES, numbering: undefined };
 }
 
 export const NodeCut: MessageFns<NodeCut> = {
@@ -5895,6 +5905,9 @@ export const NodeCut: MessageFns<NodeCut> = {
     }
     if (message.registry.length !== 0) {
       writer.uint32(34).bytes(message.registry);
+    }
+    if (message.numbering !== undefined) {
+      CutNumbering.encode(message.numbering, writer.uint32(42).fork()).join();
     }
     return writer;
   },
@@ -5944,6 +5957,71 @@ export const NodeCut: MessageFns<NodeCut> = {
             message.registry = reader.bytes();
             continue;
           }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.numbering = CutNumbering.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseCutNumbering(): CutNumbering {
+  return { version: 0, partitions: 0 };
+}
+
+export const CutNumbering: MessageFns<CutNumbering> = {
+  encode(message: CutNumbering, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.version !== 0) {
+      writer.uint32(8).uint32(message.version);
+    }
+    if (message.partitions !== 0) {
+      writer.uint32(16).uint32(message.partitions);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): CutNumbering {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseCutNumbering();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.version = reader.uint32();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.partitions = reader.uint32();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -5958,7 +6036,7 @@ export const NodeCut: MessageFns<NodeCut> = {
 };
 
 function createBasePartitionCut(): PartitionCut {
-  return { partition: 0, sizeBytes: 0, timeMs: 0, clockOffsetMs: 0, liveFrom: 0 };
+  return { partition: 0, sizeBytes: 0, timeMs: 0, clockOffsetMs: 0, liveFrom: 0, movedBelow: 0 };
 }
 
 export const PartitionCut: MessageFns<PartitionCut> = {
@@ -5977,6 +6055,9 @@ export const PartitionCut: MessageFns<PartitionCut> = {
     }
     if (message.liveFrom !== 0) {
       writer.uint32(40).uint64(message.liveFrom);
+    }
+    if (message.movedBelow !== 0) {
+      writer.uint32(48).uint32(message.movedBelow);
     }
     return writer;
   },
@@ -6032,6 +6113,14 @@ export const PartitionCut: MessageFns<PartitionCut> = {
             }
 
             message.liveFrom = longToNumber(reader.uint64());
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.movedBelow = reader.uint32();
             continue;
           }
         }

@@ -179,6 +179,15 @@ export interface Heartbeat {
   retained: RetainedCopy[];
   /** The members to which the node has no connection, although it should have one. */
   disconnected: string[];
+  /** Set while the node's map has a migration of hash slots. */
+  migration: MigrationReport | undefined;
+}
+
+export interface MigrationReport {
+  target: number;
+  step: number;
+  /** One of MIGRATION_STATES in src/core/cluster/leases/heartbeat.ts. */
+  state: string;
 }
 
 /** What a node that is out of sync has retained of a group. */
@@ -1450,6 +1459,7 @@ function createBaseHeartbeat(): Heartbeat {
     adopting: [],
     retained: [],
     disconnected: [],
+    migration: undefined,
   };
 }
 
@@ -1537,6 +1547,9 @@ export const Heartbeat: MessageFns<Heartbeat> = {
     }
     for (const v of message.disconnected) {
       writer.uint32(202).string(v!);
+    }
+    if (message.migration !== undefined) {
+      MigrationReport.encode(message.migration, writer.uint32(210).fork()).join();
     }
     return writer;
   },
@@ -1772,6 +1785,82 @@ export const Heartbeat: MessageFns<Heartbeat> = {
             }
 
             message.disconnected.push(reader.string());
+            continue;
+          }
+          case 26: {
+            if (tag !== 210) {
+              break;
+            }
+
+            message.migration = MigrationReport.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseMigrationReport(): MigrationReport {
+  return { target: 0, step: 0, state: "" };
+}
+
+export const MigrationReport: MessageFns<MigrationReport> = {
+  encode(message: MigrationReport, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.target !== 0) {
+      writer.uint32(8).uint32(message.target);
+    }
+    if (message.step !== 0) {
+      writer.uint32(16).uint32(message.step);
+    }
+    if (message.state !== "") {
+      writer.uint32(26).string(message.state);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): MigrationReport {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseMigrationReport();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.target = reader.uint32();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.step = reader.uint32();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.state = reader.string();
             continue;
           }
         }

@@ -1,11 +1,20 @@
 /** Tests requests that span all partitions, using fake partitions. */
 import { describe, expect, test } from 'vitest';
-import { countAll, flushAll, scanAll, type RouteRequest } from '../../../src/actors/ecc/ecc-router.js';
+import { countAll, flushAll, type Partitions, scanAll } from '../../../src/actors/ecc/all-partitions.js';
 import { DcacheError } from '../../../src/base/errors.js';
+import { evenSlotTable } from '../../../src/core/cluster/map/slot-table.js';
 import type { ScanRequest } from '../../../src/core/store/scan/scan-page.js';
 
 const bytes = (...values: number[]): Uint8Array => Uint8Array.from(values);
 const REQUEST: ScanRequest = { type: 'scan', prefix: bytes(), cursor: bytes(), limit: 4, withValues: false };
+
+type RouteRequest = Partitions['ask'];
+
+const even = (count: number, ask: RouteRequest): Partitions => ({
+  slots: () => evenSlotTable(count),
+  ask,
+  tagOf: () => 0,
+});
 
 /** Partition p has `keys[p]` keys: [p, 1], [p, 2], ... Its cursor is the number of keys that were walked. */
 function partitionsOf(keys: readonly number[]): { ask: RouteRequest; queried: number[] } {
@@ -29,7 +38,7 @@ async function walk(keys: readonly number[], request: ScanRequest): Promise<numb
   const pages: number[][][] = [];
   let cursor = bytes();
   do {
-    const page = await scanAll(keys.length, { ...request, cursor }, ask);
+    const page = await scanAll(even(keys.length, ask), { ...request, cursor });
     pages.push(page.entries.map(({ key }) => [...key]));
     cursor = page.cursor.slice();
   } while (cursor.length > 0);
@@ -65,13 +74,13 @@ describe('a scan', () => {
 
   test('of an empty keyspace returns one empty page', async () => {
     const { ask, queried } = partitionsOf([0, 0, 0]);
-    expect(await scanAll(3, REQUEST, ask)).toEqual({ type: 'scan', entries: [], cursor: bytes() });
+    expect(await scanAll(even(3, ask), REQUEST)).toEqual({ type: 'scan', entries: [], cursor: bytes() });
     expect(queried).toEqual([0, 1, 2]);
   });
 
   test('refuses a cursor behind the last partition', async () => {
     const { ask } = partitionsOf([1]);
-    const attempt = scanAll(1, { ...REQUEST, cursor: bytes(0, 1, 5) }, ask);
+    const attempt = scanAll(even(1, ask), { ...REQUEST, cursor: bytes(0, 1, 5) });
     await expect(attempt).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
   });
 });
@@ -81,7 +90,7 @@ test('count sums over the partitions', async () => {
     const keys = 'partition' in request ? (request.partition ?? 0) + 1 : 0;
     return Promise.resolve({ type: 'count', keys });
   };
-  expect(await countAll(3, ask)).toEqual({ type: 'count', keys: 6 });
+  expect(await countAll(even(3, ask), { type: 'count' })).toEqual({ type: 'count', keys: 6 });
 });
 
 const FLUSH = { type: 'flush', database: 3 } as const;
@@ -96,27 +105,25 @@ describe('flush', () => {
   };
 
   test('sums the keys removed by all partitions', async () => {
-    expect(await flushAll(3, FLUSH, flushing([]))).toEqual({ type: 'flush', removed: 30 });
+    expect(await flushAll(even(3, flushing([])), FLUSH)).toEqual({ type: 'flush', removed: 30 });
   });
 
   test('that fails in all partitions is not applied', async () => {
-    await expect(flushAll(3, FLUSH, flushing([0, 1, 2]))).rejects.toMatchObject({ code: 'NO_LEADER' });
+    await expect(flushAll(even(3, flushing([0, 1, 2])), FLUSH)).rejects.toMatchObject({ code: 'NO_LEADER' });
   });
 
   test('that succeeds in some partitions has an unknown outcome', async () => {
-    await expect(flushAll(3, FLUSH, flushing([1]))).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN' });
+    await expect(flushAll(even(3, flushing([1])), FLUSH)).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN' });
   });
 });
 
 test('a scan without matches returns its cursor before the request times out', async () => {
   let queried = 0;
-  const ask: Parameters<typeof scanAll>[2] = () =>
-    Promise.resolve({ type: 'scan', entries: [], cursor: Uint8Array.of(++queried) });
+  const ask: RouteRequest = () => Promise.resolve({ type: 'scan', entries: [], cursor: Uint8Array.of(++queried) });
   const none = new Uint8Array(0);
   const page = await scanAll(
-    3,
+    even(3, ask),
     { type: 'scan', prefix: none, cursor: none, limit: 10, withValues: false },
-    ask,
     () => queried === 5,
   );
   expect(page).toEqual({ type: 'scan', entries: [], cursor: Uint8Array.of(0, 0, 5) });

@@ -1,0 +1,248 @@
+/**
+ * Sends the slots of one partition to the target of a migration, while this node is its primary
+ * (docs/internals/reshaping.md). One round of batches is in flight at a time. During a fence it passes these stages:
+ *
+ * 1. `closing`: the service refuses to prepare transactions, and finishes the prepared ones.
+ * 2. `draining`: writes wait. The last changes and the commit records are sent, and become durable.
+ * 3. `noting`: the totals of the moved keys are logged, and become durable.
+ * 4. `fenced`: reads wait too.
+ */
+import { EMPTY_BYTES } from '../../../base/bytes.js';
+import { DcacheError } from '../../../base/errors.js';
+import { LIMITS } from '../../../base/limits.js';
+import type { Logger } from '../../../base/log.js';
+import type { Metrics } from '../../../base/metrics.js';
+import type { Scheduler } from '../../../base/scheduling/scheduler.js';
+import type { MigrationState } from '../../../core/cluster/leases/heartbeat.js';
+import type { Migration, PartitionName } from '../../../core/cluster/map/cluster-map.js';
+import { movedKeysNote } from '../../../core/replication/moved-keys.js';
+import { isTransactionNote, MOVED_KEYS_NOTE, type Note } from '../../../core/replication/notes.js';
+import { type KeyTotals, NO_KEYS, readTotals, sumOfTotals } from '../../../core/store/migration/key-totals.js';
+import { type ExportOptions, RecordExport } from '../../../core/store/migration/record-export.js';
+import type { PartitionService } from '../partition/partition-service.js';
+import { requestWith } from '../transactions/messages.js';
+import { exchange, type PartitionRoutes } from '../transactions/transaction-deps.js';
+
+/** A fence is short if at most this many rounds are due. The source stays ready up to the second number. */
+const READY_ROUNDS = 4;
+const UNREADY_ROUNDS = 16;
+/** Writes wait for the copy only while its rounds are acknowledged within this time. */
+const MAX_THROTTLING_ROUND_MS = 100;
+/** The pause between rounds that only follow the changes, which lets those to one key coalesce. */
+const FOLLOW_MS = 10;
+const POLL_MS = 1;
+const RETRY_MS = 100;
+const MEMORY_RETRY_MS = 1_000;
+/** Messages are routed by the partition that they name, but every request has a key. */
+const ANY_KEY = Uint8Array.of(0);
+
+export interface MigrationSourceDeps extends ExportOptions {
+  /** The partition that receives each of `ranges`. */
+  readonly targets: readonly PartitionName[];
+  readonly service: PartitionService;
+  readonly routes: PartitionRoutes;
+  readonly scheduler: Scheduler;
+  readonly logger: Logger;
+  readonly metrics: Metrics;
+  /** The most bytes per second, which may be Infinity. */
+  readonly bytesPerSecond: number;
+  /** Called when `state` may have changed. */
+  onProgress(): void;
+}
+
+/** The batches for one partition of the target. */
+interface Stream {
+  readonly target: PartitionName;
+  serial: number;
+  totals: KeyTotals;
+  isDurable: boolean;
+}
+
+export class MigrationSource {
+  private readonly deps: MigrationSourceDeps;
+  private readonly streams: readonly Stream[];
+  private records: RecordExport | undefined;
+  private stage: 'copying' | 'closing' | 'draining' | 'noting' | 'fenced' = 'copying';
+  private step = 0;
+  /** The commit records that this fence has yet to send, or undefined before the partition is drained. */
+  private notes: (readonly [string, Note])[] | undefined;
+  /** Set while a round is in flight. */
+  private sentAtMs: number | undefined;
+  private cancelTimer: (() => void) | undefined;
+  private requestsBefore = 0;
+  private isReady = false;
+  private lacksMemory = false;
+  private hasFailed = false;
+  private isClosed = false;
+
+  constructor(deps: MigrationSourceDeps) {
+    this.deps = deps;
+    this.streams = deps.targets.map((target) => ({ target, serial: 0, totals: NO_KEYS, isDurable: false }));
+  }
+
+  get state(): MigrationState {
+    if (this.hasFailed) return 'failed';
+    if (this.stage === 'fenced') return this.deps.service.hasHolds ? 'copying' : 'fenced';
+    if (this.lacksMemory) return 'memory';
+    if (!this.isReady || this.stage !== 'copying') return 'copying';
+    return this.deps.service.hasBatches ? 'batch' : 'ready';
+  }
+
+  onMigration({ phase, step }: Migration): void {
+    if (step === this.step) return;
+    this.step = step;
+    this.liftFence();
+    if (phase === 'fenced') {
+      this.stage = 'closing';
+      this.deps.service.setMigrationStage('closing');
+    }
+    this.schedule(0);
+  }
+
+  /** Call it every few milliseconds. */
+  tick(): void {
+    const { records, sentAtMs } = this;
+    if (records !== undefined && this.deps.scheduler.nowMs() - (sentAtMs ?? Infinity) > MAX_THROTTLING_ROUND_MS)
+      records.mayThrottle = false;
+  }
+
+  /** Call it once the map that has ended the migration is applied to the groups. */
+  close(): void {
+    this.stop();
+    this.deps.service.primary.observe(undefined);
+    this.liftFence();
+  }
+
+  /** Leaves a fence in place, because the switch may still follow. */
+  stop(): void {
+    this.isClosed = true;
+    this.cancelTimer?.();
+  }
+
+  private liftFence(): void {
+    const { service } = this.deps;
+    this.stage = 'copying';
+    this.notes = undefined;
+    service.primary.setFenced(false);
+    service.setMigrationStage('open');
+  }
+
+  private schedule(delayMs: number): void {
+    if (this.sentAtMs !== undefined || this.isClosed || this.hasFailed) return;
+    this.cancelTimer?.();
+    this.cancelTimer = this.deps.scheduler.after(delayMs, () => {
+      this.advance();
+      this.deps.onProgress();
+    });
+  }
+
+  private advance(): void {
+    const { service } = this.deps;
+    const { primary } = service;
+    if (service.hasEnded || this.stage === 'fenced') return;
+    if (!primary.serving) return this.schedule(FOLLOW_MS);
+    if (this.records === undefined) primary.observe((this.records = new RecordExport(primary.store, this.deps)));
+    const { records } = this;
+    if (this.stage === 'closing' && !service.hasIntents) {
+      this.stage = 'draining';
+      service.setMigrationStage('draining');
+    }
+    records.mayThrottle = this.stage === 'copying' && !this.lacksMemory;
+    records.writeRound();
+    if (records.failure !== undefined) return this.fail(records.failure);
+    const { backlogBytes } = records;
+    this.isReady = backlogBytes <= this.deps.roundBytes * (this.isReady ? UNREADY_ROUNDS : READY_ROUNDS);
+    if (this.stage === 'noting' && records.batches.some(({ isEmpty }) => !isEmpty)) this.stage = 'draining';
+    const isComplete = this.stage !== 'copying' && this.stage !== 'closing' && backlogBytes === 0 && service.isDrained;
+    if (isComplete) this.writeNotes(records);
+    const sends = this.streams.flatMap((stream, i) => {
+      const batch = records.batches[i]?.take() ?? EMPTY_BYTES;
+      if (batch.length > 0 || stream.serial === 0) return { stream, batch, serial: ++stream.serial };
+      return isComplete && !stream.isDurable ? { stream, batch, serial: stream.serial } : [];
+    });
+    if (sends.length > 0) return void this.sendRound(sends);
+    if (isComplete && this.notes?.length === 0) this.finishFence();
+    this.schedule(backlogBytes > 0 || this.stage !== 'copying' ? POLL_MS : FOLLOW_MS);
+  }
+
+  /** I74 b. The target also adopts the time, so that no hash field that has expired here reappears. */
+  private writeNotes({ batches }: RecordExport): void {
+    const { primary, timeMs } = this.deps.service;
+    if (this.notes === undefined) {
+      this.notes = [...primary.notes.all].filter(([name]) => isTransactionNote(name));
+      for (const batch of batches) batch.clock(primary.store.clockAt(timeMs) - primary.store.clockOffsetMs);
+    }
+    for (let left = this.deps.roundBytes; left > 0;) {
+      const [name, note] = this.notes.pop() ?? [];
+      if (name === undefined || note === undefined) return;
+      for (const batch of batches) batch.note(name, note.bytes);
+      left -= name.length + note.bytes.length;
+    }
+  }
+
+  /** Takes the last steps of a fence. The target has everything, durably. */
+  private finishFence(): void {
+    const { service, ranges } = this.deps;
+    const { primary } = service;
+    if (this.stage === 'draining') {
+      if (primary.isFull) return;
+      const totals = this.streams.map((stream) => stream.totals).reduce(sumOfTotals);
+      const note = movedKeysNote((ranges.at(-1)?.last ?? 0) + 1, totals);
+      service.change(() => primary.setNote(MOVED_KEYS_NOTE, note));
+      this.stage = 'noting';
+    } else if (primary.durableIndex >= primary.lastIndex) {
+      primary.setFenced(true);
+      this.stage = 'fenced';
+    }
+  }
+
+  /** Never rejects. */
+  private async sendRound(sends: readonly { stream: Stream; batch: Uint8Array; serial: number }[]): Promise<void> {
+    const { scheduler, service, metrics, bytesPerSecond, roundBytes } = this.deps;
+    const sentAtMs = (this.sentAtMs = scheduler.nowMs());
+    const bytes = sends.reduce((sum, { batch }) => sum + batch.length, 0);
+    await Promise.all(sends.map(({ stream, batch, serial }) => this.send(stream, batch, serial)));
+    this.sentAtMs = undefined;
+    this.lacksMemory = false;
+    metrics.counter('migratedBytes', {}).add(bytes);
+    const tookMs = scheduler.nowMs() - sentAtMs;
+    const hasClients = service.requests > this.requestsBefore;
+    this.requestsBefore = service.requests;
+    if (this.stage !== 'copying') return this.schedule(bytes > 0 ? 0 : POLL_MS);
+    const backlogBytes = this.records?.backlogBytes ?? 0;
+    // The traversal leaves at least half of the time to clients. Catching up does not, or it might never end.
+    const yieldMs = backlogBytes === Infinity && hasClients ? Math.min(tookMs, MAX_THROTTLING_ROUND_MS) : 0;
+    const paceMs = backlogBytes === Infinity ? (1_000 * bytes) / bytesPerSecond - tookMs : 0;
+    this.schedule(backlogBytes < roundBytes ? FOLLOW_MS : Math.max(yieldMs, paceMs));
+  }
+
+  /** Repeats the batch until it is answered. The target applies it only once. */
+  private async send(stream: Stream, batch: Uint8Array, serial: number): Promise<void> {
+    const { routes, scheduler, source } = this.deps;
+    const message = { type: 'import', id: `${source}`, token: { epoch: 0, serial }, batch } as const;
+    const request = requestWith({ ...message, target: stream.target }, ANY_KEY);
+    stream.isDurable = false;
+    while (!this.isClosed) {
+      const response = await exchange(routes, request, LIMITS.defaultRequestTimeoutMs);
+      if (this.isClosed) return;
+      if (!(response instanceof DcacheError)) {
+        if (response.verdict === 'no') return this.fail('a segment of the target is corrupt');
+        stream.totals = readTotals(response.body);
+        stream.isDurable = response.verdict === 'yes';
+        return;
+      }
+      this.lacksMemory ||= response.code === 'STORE_FULL';
+      this.deps.onProgress();
+      await new Promise<void>((resolve) => scheduler.after(this.lacksMemory ? MEMORY_RETRY_MS : RETRY_MS, resolve));
+    }
+  }
+
+  /** No fence is reported from now on, so the partition may serve again at once. */
+  private fail(reason: string): void {
+    this.hasFailed = true;
+    this.deps.logger.warn({ reason }, 'a slot migration starts again');
+    this.deps.service.primary.observe(undefined);
+    this.liftFence();
+    this.deps.onProgress();
+  }
+}

@@ -1,0 +1,113 @@
+/**
+ * This module plans the next step of a reshape from the nodes' heartbeats (docs/internals/reshaping.md). It is pure. A
+ * step concerns several groups, so it is proposed alone.
+ */
+import type { NodeId } from '../../../base/ids.js';
+import type { MigrationState } from '../leases/heartbeat.js';
+import type { ClusterMap, GroupMember, Migration, Reshape } from '../map/cluster-map.js';
+import { isIsolated } from '../map/link-failures.js';
+import type { ReshapeCommand } from '../map/map-commands.js';
+import {
+  incarnations,
+  isPresumedDead,
+  isRemoved,
+  type Observations,
+  remains,
+  requestsLeave,
+} from '../map/observations.js';
+import { machinesOf } from '../membership/machines.js';
+import { assignPositions } from '../placement/position-assignment.js';
+import { mayTakeShards, shardCapacity } from '../placement/shard-counts.js';
+import { zonesOf } from '../placement/zones.js';
+import { isWhole, migratingGroups, nextGroupId, nextIndexOf } from './reshape.js';
+
+/** The limit of the first fence of a migration. It doubles with each further one. */
+const FIRST_FENCE_MS = 300;
+const MAX_FENCE_MS = 2_400;
+/** Clients are served for at least this long between two fences of the same slots. */
+const FENCE_GAP_MS = 1_000;
+/** New staged batches wait at most this long for a running one. */
+const MAX_SETTLING_MS = 60_000;
+/** The pause after an aborted migration. It doubles with each further one in a row. */
+const FIRST_BACKOFF_MS = 250;
+const MAX_BACKOFF_MS = 16_000;
+
+export function planReshapeStep(map: ClusterMap, observed: Observations): ReshapeCommand | undefined {
+  const { reshape } = map;
+  if (reshape === undefined) return undefined;
+  const waitedMs = observed.nowMs - (observed.reshapeStepSinceMs ?? observed.nowMs);
+  if (reshape.migration !== undefined) return planMigrationStep(map, reshape.migration, observed, waitedMs);
+  const backoffMs = reshape.aborts === 0 ? 0 : Math.min(FIRST_BACKOFF_MS * 2 ** (reshape.aborts - 1), MAX_BACKOFF_MS);
+  return waitedMs < backoffMs ? undefined : planMigration(map, reshape, observed);
+}
+
+function planMigration(map: ClusterMap, { to }: Reshape, observed: Observations): ReshapeCommand | undefined {
+  const members = nextHolders(map, observed).flatMap((nodeId) => {
+    const incarnation = observed.nodes.get(nodeId)?.incarnation;
+    return incarnation === undefined ? [] : { nodeId, incarnation };
+  });
+  if (members.length !== to.k + to.m || !map.groups.every(isWhole)) return undefined;
+  const isReady = (member: GroupMember): boolean => {
+    const { mapIndex = 0, damaged = [] } = observed.nodes.get(member.nodeId)?.heartbeat ?? {};
+    // A node that has applied the last switch has freed the groups that it dropped.
+    const isCurrent = incarnations(observed, member) && mapIndex >= observed.mapIndex;
+    return isCurrent && stays(observed, member) && damaged.length === 0;
+  };
+  if (!members.every(isReady) || !map.groups.every(({ inSync }) => inSync.every(isReady))) return undefined;
+  if (members.some(({ nodeId }) => isIsolated(map, observed, nodeId))) return undefined;
+  return { type: 'begin-migration', target: nextGroupId(map), layout: to.layout, members };
+}
+
+function stays(observed: Observations, member: GroupMember): boolean {
+  return remains(observed, member) && !requestsLeave(observed, member);
+}
+
+/** Returns the holders of the next group. Other nodes take the positions of those that are permanently gone (I15). */
+function nextHolders(map: ClusterMap, observed: Observations): readonly NodeId[] {
+  const shape = map.reshape?.to;
+  let holders = shape?.holders[nextIndexOf(map, shape) ?? 0] ?? [];
+  const isGone = (nodeId: NodeId): boolean => isRemoved(observed, nodeId) || isPresumedDead(observed, nodeId);
+  const candidates = observed.members.filter((nodeId) => mayTakeShards(observed, nodeId));
+  const recipients = new Map(candidates.map((nodeId) => [nodeId, shardCapacity(observed, nodeId)]));
+  while (holders.some(isGone)) {
+    const next = { id: -1, holders };
+    const [assignment] = assignPositions(
+      [next, ...map.groups],
+      (group, holder) => group === next && isGone(holder),
+      recipients,
+      zonesOf(observed),
+      machinesOf(observed.workers),
+    );
+    if (assignment?.by === undefined) return [];
+    holders = holders.with(holders.indexOf(assignment.holder), assignment.by);
+  }
+  return holders;
+}
+
+function planMigrationStep(
+  map: ClusterMap,
+  { target, phase, step, fences }: Migration,
+  observed: Observations,
+  waitedMs: number,
+): ReshapeCommand | undefined {
+  const stateOf = (nodeId: NodeId): MigrationState | undefined => {
+    const report = observed.nodes.get(nodeId)?.heartbeat.migration;
+    return report && report.target === target && report.step === step ? report.state : undefined;
+  };
+  const members = migratingGroups(map).flatMap(({ inSync }) => inSync);
+  const states = members.map(({ nodeId }) => stateOf(nodeId));
+  if (!members.every((member) => stays(observed, member)) || states.includes('failed'))
+    return { type: 'abort-migration', target };
+  const advance = (to: Migration['phase']): ReshapeCommand => ({ type: 'advance-migration', target, step, phase: to });
+  if (phase === 'fenced') {
+    if (states.every((state) => state === 'fenced')) return { type: 'switch-slots', target, step };
+    return waitedMs >= Math.min(FIRST_FENCE_MS * 2 ** (fences - 1), MAX_FENCE_MS) ? advance('copying') : undefined;
+  }
+  const all = observed.members.filter((nodeId) => mayTakeShards(observed, nodeId)).map(stateOf);
+  const isHeldUp = states.includes('memory') || states.includes('disk') || all.includes('capture');
+  if (phase === 'settling' && (isHeldUp || waitedMs >= MAX_SETTLING_MS)) return advance('copying');
+  const isCopied = states.every((state) => state === 'ready' || state === 'batch');
+  if (!isCopied || isHeldUp || (phase === 'copying' && step > 1 && waitedMs < FENCE_GAP_MS)) return undefined;
+  if (!all.includes('batch')) return advance('fenced');
+  return phase === 'copying' ? advance('settling') : undefined;
+}

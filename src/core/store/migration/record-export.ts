@@ -1,0 +1,289 @@
+/**
+ * This module copies the records of some slots out of a store that goes on changing (docs/internals/reshaping.md, I72).
+ * It traverses the index once, and notes the keys that change behind its position. Each *round* then writes the next
+ * records into one batch per partition of the target.
+ */
+import { fromLatin1, toLatin1 } from '../../../base/bytes.js';
+import { slotOf, type SlotRange } from '../../cluster/slots.js';
+import { type NumberedRecords, recordsUnder } from '../collections/bucket-records.js';
+import { FIRST_TAG, IndexCursor } from '../index/hash-index.js';
+import { decodeHeadValue } from '../segments/fragments.js';
+import { type Location, offsetOf } from '../segments/layout.js';
+import type { RecordObserver } from '../segments/location-commands.js';
+import { isHead, isKeyRecord, isNumbered, RECORD_BUCKET, type RecordRefs, RecordView } from '../segments/record.js';
+import type { SegmentStore } from '../segments/segment-store.js';
+import { BatchWriter } from './record-batch.js';
+import { RunCopy } from './run-copy.js';
+
+/** The work for one record besides copying its bytes, in the unit of budgets. */
+const RECORD_COST_BYTES = 128;
+/** The work for an index entry that is not copied. */
+const VISIT_COST_BYTES = 32;
+const PARTS_PER_DROP = 256;
+/** Changed keys wait for the end of the traversal, which saves sending them twice, unless there are more than this. */
+const MAX_DEFERRED_KEYS = 4_096;
+/** The migration fails beyond this, which only a target that accepts nothing allows. */
+const MAX_CHANGED_KEYS = 2 ** 20;
+/** Writes slow down while more than this many rounds of changes are due. */
+const THROTTLE_ROUNDS = 2;
+
+export interface ExportOptions {
+  /** The slots that each partition of the target receives from this store, in ascending order. */
+  readonly ranges: readonly SlotRange[];
+  /** This store's index among all sources, and their number, which keep their runs distinct in the target. */
+  readonly source: number;
+  readonly sources: number;
+  /** The budget of a round. It may be exceeded by one record. */
+  readonly roundBytes: number;
+}
+
+export class RecordExport implements RecordObserver {
+  /** Why the copy cannot be completed, if it cannot (I72 c). */
+  failure: string | undefined;
+  /** Set while rounds are being acknowledged. Writes must not wait for a target that accepts nothing. */
+  mayThrottle = false;
+  /** The changes for each range since the caller last took them. */
+  readonly batches: readonly BatchWriter[];
+  private readonly store: SegmentStore;
+  private readonly options: ExportOptions;
+  private readonly clockOffsetMs: number;
+  /** The traversal has visited all lower tags. It is Infinity at the end. */
+  private nextTag = FIRST_TAG;
+  /** The large values that the traversal has found, which are sent before it continues. */
+  private found: Uint8Array[] = [];
+  /** The keys that have changed since they were sent, in Latin-1, with the estimated work for each. */
+  private readonly changed = new Map<string, number>();
+  private changedBytes = 0;
+  /** The work that writes have caused beyond half of what rounds have done since. */
+  private debtBytes = 0;
+  /** The large values that have been begun, by their run in this store. */
+  private readonly copies = new Map<number, RunCopy>();
+  private copyCount = 0;
+  /** The large values whose records the target must remove. */
+  private readonly abandoned: RunCopy[] = [];
+  private readonly record = new RecordView();
+  private readonly observed = new RecordView();
+  private budget = 0;
+
+  constructor(store: SegmentStore, options: ExportOptions) {
+    this.store = store;
+    this.options = options;
+    this.clockOffsetMs = store.clockOffsetMs;
+    this.batches = options.ranges.map(() => new BatchWriter());
+  }
+
+  /** The estimated work that is left. It is Infinity during the traversal. */
+  get backlogBytes(): number {
+    if (this.isTraversing) return Infinity;
+    return this.changedBytes + this.abandoned.length * RECORD_COST_BYTES;
+  }
+
+  get isBehind(): boolean {
+    const limitBytes = THROTTLE_ROUNDS * this.options.roundBytes;
+    if (!this.mayThrottle || this.debtBytes <= limitBytes) return false;
+    return this.isTraversing ? this.changed.size > MAX_CHANGED_KEYS / 8 : this.changedBytes > limitBytes;
+  }
+
+  private get isTraversing(): boolean {
+    return this.nextTag < Infinity || this.found.length > 0;
+  }
+
+  /** Fails if the store has changed in a way that no record shows. */
+  check(): void {
+    if (this.store.clockOffsetMs !== this.clockOffsetMs) this.failure ??= 'the clock of a node was corrected';
+    if (this.store.partition.table.droppedCount > 0) this.onUnreadable();
+  }
+
+  /** Adds the next round to the batches. It changes no record. */
+  writeRound(): void {
+    const { roundBytes } = this.options;
+    this.check();
+    this.budget = roundBytes;
+    this.dropAbandoned();
+    if (this.isTraversing && this.changed.size > MAX_DEFERRED_KEYS) {
+      this.budget -= roundBytes / 2;
+      this.sendChanged();
+      this.budget += roundBytes / 2;
+    }
+    while (this.isTraversing && this.hasBudget) this.traverse();
+    this.sendChanged();
+    this.debtBytes = Math.max(0, this.debtBytes - (roundBytes - this.budget) / 2);
+  }
+
+  onPut(to: Location, tag: number, supersedes: RecordRefs): void {
+    const { observed } = this;
+    this.store.partition.readAt(to, observed);
+    const run = isKeyRecord(observed.kind) && isHead(observed.kind) ? decodeHeadValue(observed).version : 0;
+    this.onChanged(tag, run === 0 || this.copies.has(run) ? 0 : decodeHeadValue(observed).valueBytes);
+    this.onRemove(supersedes, run);
+  }
+
+  /** @param keptRun The run of the head that replaces the records, if there is one. */
+  onRemove(records: RecordRefs, keptRun = 0): void {
+    const { observed } = this;
+    for (let i = 0; i < records.count; i++) {
+      if (!this.store.partition.tryReadAt(records.location(i), observed)) return this.onUnreadable();
+      const run = isKeyRecord(observed.kind) && isHead(observed.kind) ? decodeHeadValue(observed).version : 0;
+      if (run !== 0 && run !== keptRun) this.abandon(run);
+      this.onChanged(records.tag(i), 0);
+    }
+  }
+
+  onAllChanged(reason: string): void {
+    this.failure ??= reason;
+  }
+
+  private onUnreadable(): void {
+    this.failure ??= 'a segment is corrupt';
+  }
+
+  private get hasBudget(): boolean {
+    return this.budget > 0 && this.failure === undefined;
+  }
+
+  /** Notes the record in `observed`. */
+  private onChanged(tag: number, extraBytes: number): void {
+    const { observed: record } = this;
+    const bytes = RECORD_COST_BYTES + record.sizeBytes;
+    if (isNumbered(record.kind)) {
+      const copy = this.copies.get(record.version);
+      // The head follows, because it makes new fragments part of the value.
+      if (copy?.onChanged(record.number, record.kind === RECORD_BUCKET) === true)
+        this.addChange(toLatin1(copy.name.key ?? record.key()), bytes);
+    } else if (isKeyRecord(record.kind) && tag < this.nextTag && this.streamOf(record.key()) >= 0) {
+      const name = toLatin1(record.key());
+      if (extraBytes > 0 || !this.changed.has(name)) this.addChange(name, bytes + extraBytes);
+    }
+  }
+
+  private addChange(name: string, bytes: number): void {
+    if (this.changed.size >= MAX_CHANGED_KEYS) return this.onAllChanged('the target has fallen too far behind');
+    this.changed.set(name, (this.changed.get(name) ?? 0) + bytes);
+    this.changedBytes += bytes;
+    this.debtBytes = Math.min(this.debtBytes + bytes, 4 * THROTTLE_ROUNDS * this.options.roundBytes);
+  }
+
+  private abandon(run: number): void {
+    const copy = this.copies.get(run);
+    if (copy === undefined) return;
+    this.copies.delete(run);
+    this.abandoned.push(copy);
+  }
+
+  /** Returns the index of the key's range, or -1 if it stays. */
+  private streamOf(key: Uint8Array): number {
+    const slot = slotOf(key);
+    return this.options.ranges.findIndex(({ first, last }) => slot >= first && slot <= last);
+  }
+
+  private dropAbandoned(): void {
+    for (let copy = this.abandoned.at(-1); copy !== undefined && this.hasBudget; copy = this.abandoned.at(-1)) {
+      const batch = this.batches[copy.name.stream];
+      const numbers = copy.sent.take(PARTS_PER_DROP);
+      if (numbers === undefined) {
+        batch?.expiring(-copy.expiringBytes);
+        this.abandoned.pop();
+      } else batch?.drop({ ...copy.name, ...numbers });
+      this.budget -= RECORD_COST_BYTES * (numbers?.count ?? 1);
+    }
+  }
+
+  /** Continues until the budget is spent, or up to the next large value. */
+  private traverse(): void {
+    const { record } = this;
+    const { partition } = this.store;
+    this.found = this.found.filter((key) => !this.hasBudget || !this.sendKey(key));
+    if (this.found.length > 0 || this.nextTag === Infinity) return;
+    const cursor = new IndexCursor();
+    let last = this.nextTag;
+    for (let more = partition.index.seek(cursor, last); more; more = partition.index.advance(cursor)) {
+      const { tag, location } = cursor;
+      // The position is a tag, so the entries of one tag are visited together.
+      if (tag !== last && (!this.hasBudget || this.found.length > 0)) return void (this.nextTag = tag);
+      last = tag;
+      this.budget -= VISIT_COST_BYTES;
+      // A flipped bit in its key or kind would hide a record.
+      if (!partition.isReadable(location)) return this.onUnreadable();
+      partition.readAt(location, record);
+      const stream = isKeyRecord(record.kind) && !partition.isFlushed(record) ? this.streamOf(record.key()) : -1;
+      if (stream < 0) continue;
+      if (isHead(record.kind)) this.found.push(record.key().slice());
+      else this.put(stream, record, location, 0);
+    }
+    this.nextTag = Infinity;
+  }
+
+  private sendChanged(): void {
+    for (const [name, bytes] of this.changed) {
+      if (!this.hasBudget || !this.sendKey(fromLatin1(name))) return;
+      this.changed.delete(name);
+      this.changedBytes -= bytes;
+    }
+  }
+
+  /** Sends the newest state of the key. Returns false if it needs another round. */
+  private sendKey(key: Uint8Array): boolean {
+    const { record } = this;
+    const { partition, values } = this.store;
+    const stream = this.streamOf(key);
+    const tag = partition.keyTag(key);
+    if (!this.isTagReadable(tag)) return false;
+    const location = partition.find(tag, key, 0, key.length);
+    if (location === 0) {
+      this.batches[stream]?.delete(key);
+      this.budget -= RECORD_COST_BYTES + key.length;
+      return true;
+    }
+    partition.readAt(location, record);
+    if (!isHead(record.kind)) {
+      this.put(stream, record, location, 0);
+      return true;
+    }
+    const records = recordsUnder(partition, record);
+    const copy = this.copies.get(records.run) ?? this.beginCopy(stream, key, records);
+    const verify = (number: number): boolean => this.isTagReadable(records.tagOf(number));
+    if (!copy.drain(records, (number) => this.sendPart(copy, records, number), verify)) return false;
+    const expiringBytes = record.expiresAtMs > 0 ? values.storedBytes(tag, location, record) - record.sizeBytes : 0;
+    this.batches[stream]?.expiring(expiringBytes - copy.expiringBytes);
+    copy.expiringBytes = expiringBytes;
+    this.put(stream, record, location, copy.name.run);
+    return true;
+  }
+
+  private beginCopy(stream: number, key: Uint8Array, { run, home }: NumberedRecords): RunCopy {
+    const { source, sources } = this.options;
+    const homeTag = this.store.partition.hash.keyTag(home, 0, home.length);
+    const isRenamed = toLatin1(home) !== toLatin1(key);
+    const name = { stream, run: 1 + source + sources * this.copyCount++, homeTag, key: isRenamed ? key : undefined };
+    const copy = new RunCopy(name);
+    this.copies.set(run, copy);
+    return copy;
+  }
+
+  /** Returns whether the round goes on. */
+  private sendPart({ name, sent }: RunCopy, records: NumberedRecords, number: number): boolean {
+    if (!this.isTagReadable(records.tagOf(number))) return false;
+    const location = records.find(number);
+    if (location !== 0) {
+      this.put(name.stream, this.store.partition.found, location, name.run);
+      sent.add(number);
+    } else if (sent.has(number)) {
+      this.batches[name.stream]?.drop({ ...name, from: number, count: 1 });
+      this.budget -= RECORD_COST_BYTES;
+    }
+    return this.hasBudget;
+  }
+
+  /** A record with a flipped bit in its key would not be found, and so count as deleted. */
+  private isTagReadable(tag: number): boolean {
+    const { partition } = this.store;
+    for (let location = partition.index.first(tag); location !== 0; location = partition.index.next(tag))
+      if (!partition.isReadable(location)) this.onUnreadable();
+    return this.failure === undefined;
+  }
+
+  private put(stream: number, record: RecordView, location: Location, run: number): void {
+    this.batches[stream]?.put(record, offsetOf(location), run, this.clockOffsetMs);
+    this.budget -= RECORD_COST_BYTES + record.sizeBytes;
+  }
+}
