@@ -17,7 +17,7 @@ import {
 } from '../../core/cluster/map/cluster-map.js';
 import { rangeCode, type SlotTable, slotTableOf } from '../../core/cluster/map/slot-table.js';
 import { targetOf } from '../../core/cluster/reshape/reshape.js';
-import { slotOf } from '../../core/cluster/slots.js';
+import { SLOT_COUNT, slotOf } from '../../core/cluster/slots.js';
 import type { ClusterView } from '../../core/cluster/view.js';
 import { type KeyHash, seedOfCluster, SipKeyHash } from '../../core/store/index/key-hash.js';
 import { type Caller, isWrite, type KvReply, type KvRequest } from '../../core/store/requests.js';
@@ -208,7 +208,7 @@ export class EccRouter extends RequestRouter<EccRouterDeps> {
     if (!('key' in request) && request.partition === undefined) return void this.routeToAll(pending);
     const route = this.routeOf(request);
     if (route !== undefined) this.take(pending, route);
-    else if (this.slots.version > 0 || pending.forwarded)
+    else if (this.slots.version > 0 || 'key' in request || (request.partition ?? 0) >= SLOT_COUNT)
       pending.failed(new DcacheError('WRONG_NODE', 'a reshape has replaced the partition that the request names'));
     else pending.failed(new DcacheError('INVALID_ARGUMENT', `there are ${this.routes.length} partitions`));
   }

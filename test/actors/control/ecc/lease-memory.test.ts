@@ -1,5 +1,10 @@
 import { expect, test } from 'vitest';
-import { leasePublisher, leaseReader, newLeaseMemory } from '../../../../src/actors/control/ecc/lease-memory.js';
+import {
+  leasePublisher,
+  LeaseReader,
+  leaseReader,
+  newLeaseMemory,
+} from '../../../../src/actors/control/ecc/lease-memory.js';
 
 test('there is no lease before one is published; then the latest is read, end, index and exceptions together', () => {
   const memory = newLeaseMemory();
@@ -12,9 +17,9 @@ test('there is no lease before one is published; then the latest is read, end, i
   expect(read()).toBe(read());
 });
 
-test('a grant that cannot be encoded is not published', () => {
+test('a grant excludes a group whose ID exceeds the bitmap, as those of a reshaped cluster may', () => {
   const memory = newLeaseMemory();
-  const read = leaseReader(memory);
-  leasePublisher(memory)({ leaseEndMs: 1234.5, mapIndex: 17, exceptGroups: [1_024] });
-  expect(read().leaseEndMs).toBe(0);
+  const lease = new LeaseReader({ readGrant: leaseReader(memory), nowMs: () => 0 });
+  leasePublisher(memory)({ leaseEndMs: 1234.5, mapIndex: 0, exceptGroups: [5_000] });
+  expect([lease.isHeldFor(5_000), lease.isHeldFor(5_001)]).toEqual([false, true]);
 });
