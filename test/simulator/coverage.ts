@@ -30,6 +30,10 @@ const ECC_POINTS = [
   'near reads put off',
   'departed members put back in sync',
   'shutdown images adopted by a journal',
+  'targets compared with their sources',
+  'migrations aborted',
+  'fences lifted',
+  'reshapes finished',
 ] as const;
 
 export type CoveragePoint = (typeof COMMON_POINTS)[number] | (typeof ECC_POINTS)[number];

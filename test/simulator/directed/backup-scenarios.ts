@@ -15,7 +15,7 @@ interface Backup {
 }
 
 /** @param before Delays a step on its way to the primary of B. */
-async function backUp(sim: Director, before?: (request: CaptureRequest) => Promise<void>): Promise<Backup> {
+export async function backUp(sim: Director, before?: (request: CaptureRequest) => Promise<void>): Promise<Backup> {
   const spool = memorySpool();
   const prng = new Prng(1);
   const collected = await collectCapture({

@@ -7,7 +7,7 @@ import { decodeMessage, type Message } from '../../../src/actors/ecc/transaction
 import { assert } from '../../../src/base/assert.js';
 import { fromLatin1, toLatin1 } from '../../../src/base/bytes.js';
 import { DcacheError } from '../../../src/base/errors.js';
-import { primaryOf } from '../../../src/core/cluster/map/cluster-map.js';
+import { primariesOf, slotTableOf } from '../../../src/core/cluster/map/slot-table.js';
 import { partitionOfSlot, slotOf } from '../../../src/core/cluster/slots.js';
 import { ALWAYS, NO_EXPIRY, type KvReply, type KvRequest } from '../../../src/core/store/requests.js';
 import { isMessage, isScripted, type ScriptedTransaction } from '../../../src/core/store/scripts.js';
@@ -46,7 +46,16 @@ export function inBothModes(scenarios: Record<string, Steps>): Record<string, Sc
 
 export function runScenario(scenario: Scenario, seed: number, options: RunOptions = {}): Promise<RunReport> {
   const [parameters, steps] = typeof scenario === 'function' ? [faultFreeEcc(), scenario] : scenario;
-  return runWith(seed, parameters, { ...options, direct: (world) => new Director(world).run(steps) });
+  let director: Director | undefined;
+  const check = (world: World): void => {
+    director?.onEvent();
+    options.check?.(world);
+  };
+  return runWith(seed, parameters, {
+    ...options,
+    check,
+    direct: (world) => (director = new Director(world)).run(steps),
+  });
 }
 
 /** Keys of the three partitions of group 0. They have different primaries, and the same two parity holders. */
@@ -93,6 +102,7 @@ export interface Hold {
 
 export class Director {
   readonly world: World;
+  private readonly watchers = new Set<() => void>();
 
   constructor(world: World) {
     this.world = world;
@@ -103,7 +113,8 @@ export class Director {
     // The age of a transaction comes from its coordinator's clock.
     for (const { clock } of world.nodes) clock.jump(trueWallMs(world.time) - clock.nowMs());
     await this.announceJoiners();
-    await this.untilHealthy();
+    // A cluster with clients is never quiescent.
+    await (world.parameters.workload.clients === 0 ? this.untilHealthy() : this.untilServing());
     // Leases are granted meanwhile.
     await this.pass(500);
     await steps(this);
@@ -130,8 +141,33 @@ export class Director {
       if (this.world.time.nowMs > deadlineMs) this.world.invariants.fail(claim, `not within ${TIMEOUT_MS} ms`);
   }
 
+  /** Works like `until`, but calls `act` right after the first event that makes the claim hold. */
+  when(claim: string, holds: () => boolean, act = (): void => undefined): Promise<void> {
+    const deadlineMs = this.world.time.nowMs + TIMEOUT_MS;
+    return new Promise((resolve) => {
+      const watch = (): void => {
+        if (this.world.time.nowMs > deadlineMs) this.world.invariants.fail(claim, `not within ${TIMEOUT_MS} ms`);
+        if (!holds()) return;
+        this.watchers.delete(watch);
+        act();
+        resolve();
+      };
+      this.watchers.add(watch);
+    });
+  }
+
+  onEvent(): void {
+    for (const watch of this.watchers) watch();
+  }
+
   untilHealthy(): Promise<void> {
     return this.until('the cluster converges', () => this.world.mode.divergence() === undefined);
+  }
+
+  untilServing(): Promise<void> {
+    const serves = ({ host, proc }: SimNode): boolean =>
+      proc !== undefined && this.ecc.plane(host)?.notServing === undefined;
+    return this.until('all nodes serve', () => this.world.nodes.every(serves));
   }
 
   expect(claim: string, actual: unknown, expected: unknown = true): void {
@@ -157,8 +193,8 @@ export class Director {
   /** Returns the key's primary, which in raft mode is the leader. */
   primary(key: string): SimNode {
     if (this.world.parameters.mode === 'raft') return this.leader;
-    const [group] = this.ecc.map.groups;
-    return this.node(group && primaryOf(group, partitionOf(key).position)?.nodeId);
+    const { map } = this.ecc;
+    return this.node(primariesOf(map)[slotTableOf(map).indexOf(slotOf(fromLatin1(key)))]);
   }
 
   parityHolder(number: 0 | 1): SimNode {
@@ -171,7 +207,7 @@ export class Director {
     return plane;
   }
 
-  private node(host: string | undefined): SimNode {
+  node(host: string | undefined): SimNode {
     const node = this.world.nodes.find((each) => each.host === host);
     assert(node !== undefined, 'some node has the role');
     return node;

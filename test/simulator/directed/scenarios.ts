@@ -9,6 +9,8 @@ import { LOCK_SCENARIOS } from './lock-scenarios.js';
 import { RAFT_SCENARIOS } from './raft-scenarios.js';
 import { RANGE_SCENARIOS } from './range-scenarios.js';
 import { REPLICATION_SCENARIOS } from './replication-scenarios.js';
+import { RESHAPE_FAULT_SCENARIOS } from './reshape-fault-scenarios.js';
+import { RESHAPE_SCENARIOS } from './reshape-scenarios.js';
 import { RETAINED_SCENARIOS } from './retained-scenarios.js';
 import { RESERVATION_SCENARIOS } from './reservation-scenarios.js';
 import { SAVED_COPY_SCENARIOS } from './saved-copy-scenarios.js';
@@ -33,5 +35,7 @@ export const SCENARIOS: ReadonlyMap<string, Scenario> = new Map(
     ...SETTING_SCENARIOS,
     ...COMPRESSION_SCENARIOS,
     ...VOTER_SCENARIOS,
+    ...RESHAPE_SCENARIOS,
+    ...RESHAPE_FAULT_SCENARIOS,
   }),
 );

@@ -9,8 +9,16 @@
  * - Once the group is fully redundant, every sealed segment can again be rebuilt from any k members
  *   (decodability-checker.ts). Until then some may be missing.
  */
-import { neededMembers, sameMember, type ClusterMap, type Group } from '../../../src/core/cluster/map/cluster-map.js';
-import { partitionOfSlot, slotOf } from '../../../src/core/cluster/slots.js';
+import {
+  type ClusterMap,
+  type Group,
+  groupOf,
+  kOf,
+  neededMembers,
+  sameMember,
+} from '../../../src/core/cluster/map/cluster-map.js';
+import { slotTableOf } from '../../../src/core/cluster/map/slot-table.js';
+import { slotOf } from '../../../src/core/cluster/slots.js';
 import type { KvResult } from '../../checker/kv-model.js';
 import type { OperationHandle } from '../../checker/recorder.js';
 import { atLeader, pause, reportDefect } from '../administrator.js';
@@ -40,7 +48,7 @@ export class DeclaredLosses {
   onMapChange({ command, before, after }: MapChange): void {
     if (command.type !== 'accept-loss' && command.type !== 'cold-start') return;
     for (const group of after.groups) {
-      const earlier = before.groups[group.id];
+      const earlier = groupOf(before, group.id);
       if (earlier !== undefined && earlier.epoch !== group.epoch) this.onDeclared(earlier, group, after);
     }
   }
@@ -86,7 +94,7 @@ export class DeclaredLosses {
     const what = `group ${after.id}, epoch ${after.epoch}`;
     this.declared++;
     const living = survivorsOf(this.cluster, before).length;
-    if (living >= (before.isSalvaging === true ? map.k : neededMembers(before, map.k))) {
+    if (living >= (before.isSalvaging === true ? kOf(before) : neededMembers(before, kOf(before)))) {
       this.cluster.fail('only what is lost is declared lost', `${what}: ${living} members live`);
     }
     if (after.lossGeneration !== before.lossGeneration + 1) {
@@ -100,8 +108,8 @@ export class DeclaredLosses {
       );
     const { nowMs } = this.world.time;
     const lost = [...this.keys, ...HASH_KEYS].filter((key) => {
-      const name = partitionOfSlot(slotOf(Buffer.from(key, 'latin1')), map.groups.length, map.k);
-      return name.group === after.id && !isKept(name.position);
+      const name = slotTableOf(map).ownerOf(slotOf(Buffer.from(key, 'latin1')));
+      return name?.group === after.id && !isKept(name.position);
     });
     const lose = (key: string): OperationHandle<KvResult> =>
       this.world.history.invoke('loss', { key, input: { type: 'lose' } }, nowMs);
@@ -115,7 +123,7 @@ export class DeclaredLosses {
 /** Returns the names of the partitions that the change rolls back to retained copies. */
 export function rolledBackBy({ command, before }: MapChange): readonly string[] {
   if (command.type !== 'accept-loss') return [];
-  const promoted = before.groups[command.group]?.joining.filter(
+  const promoted = groupOf(before, command.group)?.joining.filter(
     ({ joinIndex }) => command.rollBack?.joinIndexes.includes(joinIndex) === true,
   );
   return (promoted ?? []).flatMap(({ orphans = [] }) => orphans.map((position) => `${command.group}.${position}`));

@@ -5,15 +5,14 @@ import type { ControlEvent } from '../../../src/actors/control/events.js';
 import type { Prng } from '../../../src/base/prng.js';
 import type { Heartbeat } from '../../../src/core/cluster/leases/heartbeat.js';
 import {
-  sameMember,
   type ClusterMap,
   type Group,
   type GroupMember,
+  groupOf,
+  kOf,
+  sameMember,
 } from '../../../src/core/cluster/map/cluster-map.js';
-import { erasureCode } from '../../../src/core/erasure/erasure-code.js';
-import { ErasureCodec } from '../../../src/core/erasure/erasure-codec.js';
 import type { PeerMessage } from '../../../src/core/raft/messages.js';
-import { chooseKernel } from '../../../src/platform/threads/codec-pool/xor-kernels.js';
 import { findLeaks } from '../../support/leftovers.js';
 import { DictionaryCounts } from '../dictionary-counts.js';
 import { ECC_FAULTS } from '../fault-counts.js';
@@ -39,6 +38,7 @@ import { LimitChecker } from './invariants/limit-checker.js';
 import { LogChecker } from './invariants/log-checker.js';
 import { MapChecker } from './invariants/map-checker.js';
 import { MemoryChecker } from './invariants/memory-checker.js';
+import { MigrationChecker } from './invariants/migration-checker.js';
 import { checkMove } from './invariants/move-checker.js';
 import { ParityChecker } from './invariants/parity-checker.js';
 import { ReleaseChecker } from './invariants/release-checker.js';
@@ -48,6 +48,7 @@ import { checkSuccessor, checkShares } from './invariants/share-checker.js';
 import { StateChecker } from './invariants/state-checker.js';
 import { LossOracle } from './loss-oracle.js';
 import { PowerCuts } from './power-cuts.js';
+import { Reshapes } from './reshapes.js';
 import { SegmentFlips } from './segment-flips.js';
 import { locationOf, spareRoleOf } from './sim-locations.js';
 import { unevenZones } from './sim-zones.js';
@@ -74,9 +75,10 @@ const COUNTED_COMMANDS = [
   'undo',
   'forget-former',
   'salvage',
+  'begin-reshape',
+  'cancel-reshape',
+  'switch-slots',
 ] as const;
-
-const { kernel } = chooseKernel();
 
 export class EccMode implements SimMode, EccCluster {
   readonly faults = ECC_FAULTS;
@@ -91,13 +93,14 @@ export class EccMode implements SimMode, EccCluster {
   private readonly world: World;
   private readonly ecc: EccParameters;
   private readonly prng: Prng;
-  private readonly codec: ErasureCodec;
   /** The running incarnation's state, by host. */
   private readonly planes = new Map<string, EccSimPlane>();
   private running: readonly EccProcess[] = [];
   readonly folders: ValueDirs;
   private readonly maps: MapChecker;
   private readonly leases: LeaseChecker;
+  private readonly migrations: MigrationChecker;
+  readonly reshapes: Reshapes;
   private readonly absences: AbsenceChecker;
   private readonly entryCounts = new EntryCounts(this);
   private readonly logs: LogChecker;
@@ -125,8 +128,6 @@ export class EccMode implements SimMode, EccCluster {
     this.world = world;
     this.ecc = ecc;
     this.prng = world.prng.fork();
-    const { k, m } = ecc.code;
-    this.codec = new ErasureCodec(erasureCode(k, m), kernel);
     this.net = new DataNet({
       time: world.time,
       network: world.network,
@@ -136,8 +137,15 @@ export class EccMode implements SimMode, EccCluster {
       hostAt: (address) => world.hostAt(address),
       fail: (invariant, details) => this.fail(invariant, details),
     });
-    this.folders = new ValueDirs(world, ecc, this.codec, this.prng.fork());
+    this.folders = new ValueDirs(world, ecc, this.prng.fork());
     this.leases = new LeaseChecker(this, !ecc.clocksPause);
+    this.reshapes = new Reshapes(world, this);
+    this.migrations = new MigrationChecker({
+      cluster: this,
+      reach: world.reach,
+      areLeasesReliable: !ecc.clocksPause,
+      mayBeCorrupt: () => world.faults.of('bit flipped in a segment') > 0 || this.losses.hasDeclared,
+    });
     const isRemoved = (host: string): boolean => world.nodes.some((node) => node.host === host && node.hasBeenRemoved);
     const fail = (invariant: string, details: string): void => this.fail(invariant, details);
     this.absences = new AbsenceChecker({
@@ -184,6 +192,7 @@ export class EccMode implements SimMode, EccCluster {
         const machineOf = (host: string): string => locationOf(host, world.parameters).machine || host;
         if (ecc.positionLoads.times === 1) checkMove(change, { zones: ecc.zones, machineOf, isRemoved, fail });
         this.leases.onMapChange(change);
+        this.migrations.onMapChange(change);
         this.absences.onMapChange(change);
         this.losses.onMapChange(change);
         this.powerCuts.onMapChange(change);
@@ -194,7 +203,7 @@ export class EccMode implements SimMode, EccCluster {
         if (
           change.after.groups.some(
             ({ id, inSync }) =>
-              command.type === 'resume' && inSync.length > (change.before.groups[id]?.inSync.length ?? 0),
+              command.type === 'resume' && inSync.length > (groupOf(change.before, id)?.inSync.length ?? 0),
           )
         ) {
           world.reach.count('departed members put back in sync');
@@ -209,11 +218,10 @@ export class EccMode implements SimMode, EccCluster {
     });
     const { layout } = ecc;
     const { flips, segmentFlips } = this;
-    this.parity = new ParityChecker({ cluster: this, sealed: this.sealed, codec: this.codec, layout, flips });
+    this.parity = new ParityChecker({ cluster: this, sealed: this.sealed, layout, flips });
     const isStrict = (group: Group): boolean => this.losses.isOver(group);
     this.decodability = new DecodabilityChecker({
       cluster: this,
-      codec: this.codec,
       layout,
       flips,
       segmentFlips,
@@ -258,10 +266,10 @@ export class EccMode implements SimMode, EccCluster {
   }
 
   newPlane(deps: PlaneDeps): PlaneSetup {
-    const { world, ecc, net, codec, logs, shards, folders } = this;
+    const { world, ecc, net, logs, shards, folders } = this;
     const onRebuild = (): void => void this.rebuilds++;
     const known = { newestMap: () => this.map, persistAt: this.powerCuts.persistAt.bind(this.powerCuts) };
-    const plane = new EccSimPlane({ world, ecc, net, codec, logs, shards, folders, onRebuild, ...known }, deps);
+    const plane = new EccSimPlane({ world, ecc, net, logs, shards, folders, onRebuild, ...known }, deps);
     this.planes.set(deps.host, plane);
     this.onProcesses();
     return plane.setup;
@@ -341,14 +349,17 @@ export class EccMode implements SimMode, EccCluster {
       this.states.check(proc);
       this.parity.check(proc);
       this.segmentFlips.check(proc);
+      if (this.map.history !== undefined) this.flips.pruneDropped(proc);
       this.limits.readSums(proc);
     }
     this.leases.check();
+    this.migrations.checkOwners();
     if (this.nowMs < this.rebuildAtMs) return;
     this.rebuildAtMs = this.nowMs + REBUILD_EVERY_MS;
     for (const proc of this.running) {
       this.memory.check(proc);
       this.dictionaries.check(proc);
+      this.migrations.checkCounts(proc);
     }
     // All sets are checked if there are few, and otherwise a random one.
     for (const group of this.map.groups) this.checkRedundancy(group);
@@ -370,6 +381,7 @@ export class EccMode implements SimMode, EccCluster {
       if (notServing !== undefined) return `${node.host} does not serve: ${notServing}`;
     }
     if (map.groups.length === 0) return 'there are no groups';
+    if (map.reshape !== undefined) return `the reshape is at ${JSON.stringify(map.reshape.migration)}`;
     const flip = this.flips.any;
     if (flip !== undefined) return `a bit of ${flip.host} in a shard of stripe ${flip.number} is still wrong`;
     const { any } = this.segmentFlips;
@@ -380,6 +392,7 @@ export class EccMode implements SimMode, EccCluster {
       if (problem !== undefined) return `group ${group.id} in epoch ${group.epoch}: ${problem}`;
     }
     for (const proc of this.running) {
+      if (proc.map.history?.version !== map.history?.version) return `${proc.host} has not applied the last switch`;
       for (const { name, state } of proc.states())
         for (const id of state.notes.all.keys()) return `I45: ${proc.host} keeps transaction ${id} in ${name}`;
     }
@@ -405,6 +418,7 @@ export class EccMode implements SimMode, EccCluster {
       this.states.checkAll(proc);
       this.memory.check(proc);
       this.dictionaries.check(proc);
+      this.migrations.checkCounts(proc);
     }
     this.decodability.check((sets) => sets);
   }
@@ -459,7 +473,7 @@ export class EccMode implements SimMode, EccCluster {
       if (proc === undefined || !sameMember(proc.self, member)) return `${nodeId} is in sync in an earlier life`;
       if (proc.replicas.get(group.id)?.epoch !== group.epoch) return `${nodeId} has another epoch`;
     }
-    for (let position = 0; position < this.map.k; position++) {
+    for (let position = 0; position < kOf(group); position++) {
       const holder = this.running.find(({ host }) => host === group.holders[position]);
       if (holder?.replicas.get(group.id)?.primary(position)?.serving !== true)
         return `position ${position} is not served`;

@@ -6,6 +6,7 @@ import { leasePublisher, leaseReader, newLeaseMemory } from '../../../src/actors
 import type { ControlEvent } from '../../../src/actors/control/events.js';
 import { WorkingMemory } from '../../../src/actors/data/working-memory.js';
 import type { Checkpoints } from '../../../src/actors/ecc/disk/checkpoints.js';
+import type { MigrationSource } from '../../../src/actors/ecc/reshape/migration-source.js';
 import type { RebuildPool } from '../../../src/actors/recovery/segment-solver.js';
 import { ShardStore } from '../../../src/actors/shard-store.js';
 import { assert } from '../../../src/base/assert.js';
@@ -36,6 +37,7 @@ import type { PlaneDeps, PlaneSetup, SimPlane } from '../sim-mode.js';
 import { SimSnapshotFiles } from '../snapshot-files.js';
 import type { SimThread } from '../thread.js';
 import type { World } from '../world.js';
+import { codecOf } from './codecs.js';
 import { SimDataLinks } from './data-links.js';
 import type { DataNet } from './data-net.js';
 import { EccProcess } from './ecc-process.js';
@@ -88,7 +90,6 @@ export interface EccPlaneDeps {
   readonly world: World;
   readonly ecc: EccParameters;
   readonly net: DataNet;
-  readonly codec: ErasureCodec;
   readonly logs: LogChecker;
   readonly shards: ShardChecker;
   readonly folders: ValueDirs;
@@ -114,7 +115,7 @@ export class EccSimPlane implements SimPlane {
   private isStopped = false;
 
   constructor(shared: EccPlaneDeps, deps: PlaneDeps) {
-    const { world, ecc, net, codec, logs, shards, folders, newestMap, onRebuild } = shared;
+    const { world, ecc, net, logs, shards, folders, newestMap, onRebuild } = shared;
     const { host, nodeIdentity, thread, prng, clock, disk } = deps;
     const memoryRules = folders.memoryRulesFor(disk, deps.memoryRules);
     const { nodeId, incarnation } = nodeIdentity;
@@ -165,9 +166,9 @@ export class EccSimPlane implements SimPlane {
       confirmsReads: ecc.clocksPause,
       metrics: NULL_METRICS,
       logger: world.logger.child(`${host} data`),
-      openCoding: () => ({
-        codec,
-        pool: new SimRebuildPool(codec, thread, ecc.maxRebuildMs, prng.fork(), onRebuild),
+      openCoding: (k, m) => ({
+        codec: codecOf(k, m),
+        pool: new SimRebuildPool(codecOf(k, m), thread, ecc.maxRebuildMs, prng.fork(), onRebuild),
       }),
       newReplica: (group, { clusterId, ...spec }, port) => {
         const hash = new SipKeyHash(seedOfCluster(clusterId));
@@ -295,6 +296,11 @@ export class EccSimPlane implements SimPlane {
   /** The backoff before it tries again to hold a share that exceeded its memory limit, or 0 if it is not waiting. */
   get refillPauseMs(): number {
     return this.side.ecc.refillPauseMs;
+  }
+
+  /** How far each partition that this node sends to a target is with its fence. */
+  get migrationStages(): readonly MigrationSource['stage'][] {
+    return this.side['groups']?.migrations['sources'].flatMap((source) => source?.['stage'] ?? []) ?? [];
   }
 
   /** Why the node does not serve; undefined when it does. */

@@ -4,7 +4,16 @@
  */
 import { LeaseReader, type LeaseReaderDeps } from '../../../src/actors/control/ecc/lease-memory.js';
 import type { RestoredImages } from '../../../src/actors/ecc/restored-images.js';
-import { EMPTY_MAP, type ClusterMap, type Group, type GroupMember } from '../../../src/core/cluster/map/cluster-map.js';
+import { LIMITS } from '../../../src/base/limits.js';
+import type { Code } from '../../../src/core/cluster/code-layout.js';
+import {
+  type ClusterMap,
+  codeOf,
+  EMPTY_MAP,
+  type Group,
+  type GroupMember,
+  groupOf,
+} from '../../../src/core/cluster/map/cluster-map.js';
 import type { GroupReplica } from '../../../src/core/replication/group-replica.js';
 import type { NodeMemory } from '../../../src/core/replication/memory/node-memory.js';
 import type { PartitionState } from '../../../src/core/replication/partition-state.js';
@@ -26,7 +35,7 @@ export class EccProcess {
   readonly self: GroupMember;
   readonly thread: SimThread;
   readonly restoredImages: RestoredImages;
-  /** The replicas by group. */
+  /** The replicas by group, except those that a reshape has dropped. */
   readonly replicas = new Map<number, GroupReplica>();
   /** The node's memory. It is undefined until the node has a position in a group. */
   memory: NodeMemory | undefined;
@@ -68,11 +77,21 @@ export class EccProcess {
 
   onMapApplied(index: number, map: ClusterMap): void {
     this.map = map;
+    for (const id of this.replicas.keys()) if (groupOf(map, id) === undefined) this.replicas.delete(id);
     this.lease.onMapApplied(index);
   }
 
   group(id: number): Group | undefined {
-    return this.map.groups[id];
+    return groupOf(this.map, id);
+  }
+
+  codeOf(id: number): Code {
+    const group = this.group(id);
+    return group === undefined ? { k: 0, m: 0 } : codeOf(group);
+  }
+
+  kOf(id: number): number {
+    return this.group(id)?.acting.length ?? 0;
   }
 
   state(group: number, position: number): PartitionState | undefined {
@@ -82,18 +101,20 @@ export class EccProcess {
   /** Returns all its partition states, in any role. */
   states(): readonly PartitionView[] {
     const found: PartitionView[] = [];
-    const newest = this.newestMap().groups;
+    const newestMap = this.newestMap();
     for (const [group, replica] of this.replicas) {
       // It survived, and has not yet learned that the others have rolled back to their disks.
-      if (this.map.groups[group]?.undone !== newest[group]?.undone) continue;
-      for (let position = 0; position < this.map.k; position++) {
+      const newest = groupOf(newestMap, group);
+      if (newest !== undefined && this.group(group)?.undone !== newest.undone) continue;
+      const k = this.kOf(group);
+      for (let position = 0; position < k; position++) {
         const state = replica.state(position);
         if (state === undefined) continue;
-        const known = this.seen[group * this.map.k + position];
+        const known = this.seen[group * LIMITS.maxDataPositions + position];
         if (known?.state === state && known.replica === replica) found.push(known);
         else {
           const partition = { name: `${group}.${position}`, group, position, replica, state };
-          this.seen[group * this.map.k + position] = partition;
+          this.seen[group * LIMITS.maxDataPositions + position] = partition;
           found.push(partition);
         }
       }

@@ -2,6 +2,7 @@
  * Counts the committed entries of partitions by kind, to show whether a run reached the situations that it was meant to
  * reach.
  */
+import { groupOf } from '../../../src/core/cluster/map/cluster-map.js';
 import { visitEntry } from '../../../src/core/replication/codecs/entry-codec.js';
 import type { EccCluster } from './ecc-cluster.js';
 
@@ -32,7 +33,7 @@ export class EntryCounts {
   /** Called when the first node considers the entry committed. */
   onCommitted(groupId: number, entry: Uint8Array): void {
     const { known } = this;
-    const group = this.cluster.map.groups[groupId];
+    const group = groupOf(this.cluster.map, groupId);
     const isDegraded = group !== undefined && group.inSync.length < group.holders.length;
     if (isDegraded) known['entries committed while a member was out']++;
     if (group !== undefined && group.joining.length > 0) known['entries committed while a node learned']++;

@@ -25,11 +25,12 @@ export class Flips {
   }
 
   /** Flips a bit in some shard of a node. Undefined if it has none. */
-  flipSome({ host, replicas, map }: EccProcess, prng: Prng): Flip | undefined {
+  flipSome(proc: EccProcess, prng: Prng): Flip | undefined {
+    const { host, replicas } = proc;
     const shards: { readonly parity: ParityShards; readonly number: number }[] = [];
-    for (const { parity } of replicas.values()) {
+    for (const [group, { parity }] of replicas) {
       if (parity === undefined) continue;
-      for (let position = 0; position < map.k; position++) {
+      for (let position = 0; position < proc.kOf(group); position++) {
         for (const { number } of parity.listings(position)) {
           if (this.of(parity, number) === undefined) shards.push({ parity, number });
         }
@@ -74,6 +75,14 @@ export class Flips {
   pruneRemoved(parity: ParityShards): void {
     for (const flip of this.flips) {
       if (flip.parity === parity && parity.shard(flip.number) === undefined) this.flips.delete(flip);
+    }
+  }
+
+  /** Forgets the flips in the groups that a reshape has dropped. */
+  pruneDropped({ host, replicas }: EccProcess): void {
+    for (const flip of this.flips) {
+      if (flip.host === host && ![...replicas.values()].some(({ parity }) => parity === flip.parity))
+        this.flips.delete(flip);
     }
   }
 

@@ -3,7 +3,8 @@
  * their memory or were removed and have not rejoined. It determines which faults are allowed now so that the run stays
  * within that bound whatever follows, and detects when the bound was exceeded.
  */
-import type { Group } from '../../../src/core/cluster/map/cluster-map.js';
+import { type Group, kOf } from '../../../src/core/cluster/map/cluster-map.js';
+import { owningGroups } from '../../../src/core/cluster/reshape/reshape.js';
 import type { SimNode } from '../node.js';
 import type { World } from '../world.js';
 import { departedSurvivorsOf, processOf, survivorsOf, type EccCluster } from './ecc-cluster.js';
@@ -109,9 +110,9 @@ export class LossOracle {
   /** Runs after a change of the map or the end of an incarnation. */
   check(): void {
     if (this.isPlanned) return;
-    for (const group of this.cluster.map.groups) {
+    for (const group of owningGroups(this.cluster.map)) {
       const living = survivorsOf(this.cluster, group).length + departedSurvivorsOf(this.cluster, group).length;
-      if (living < this.cluster.map.k) this.exceededReason ??= `${living} members of group ${group.id} are left`;
+      if (living < kOf(group)) this.exceededReason ??= `${living} members of group ${group.id} are left`;
     }
   }
 
@@ -125,7 +126,7 @@ export class LossOracle {
       }
     }
     const staying = group.inSync.filter(({ nodeId }) => !leaving.has(nodeId)).length;
-    return staying - this.cluster.map.k;
+    return staying - kOf(group);
   }
 
   /** Returns the in-sync members that are lost, will be lost, or may be removed. */

@@ -13,14 +13,19 @@ import type { Checkpoints } from '../../../src/actors/ecc/disk/checkpoints.js';
 import type { DiskRules } from '../../../src/actors/ecc/disk/value-disk.js';
 import { overdueFlushMs } from '../../../src/core/cluster/leases/ecc-timings.js';
 import {
+  type ClusterMap,
+  codeOf,
   type Group,
   type GroupMember,
+  groupOf,
+  kOf,
   membersOf,
   neededMembers,
   sameMember,
 } from '../../../src/core/cluster/map/cluster-map.js';
+import { ownedSlots } from '../../../src/core/cluster/map/slot-table.js';
 import type { Persist } from '../../../src/core/cluster/membership/members.js';
-import { partitionOfSlot, slotOf } from '../../../src/core/cluster/slots.js';
+import { slotOf, type SlotRange } from '../../../src/core/cluster/slots.js';
 import type { KvInput, KvResult } from '../../checker/kv-model.js';
 import { type HistoryEvent } from '../../checker/recorder.js';
 import { DISK_FULL, DISK_HUNG, POWER_CUT } from '../fault-counts.js';
@@ -75,7 +80,7 @@ export class PowerCuts {
    * For each partition, the largest version that a primary could have assigned, and the number of rollbacks by then.
    */
   private readonly versions = new Map<string, { readonly version: number; readonly undone: number }>();
-  private readonly undone: { readonly name: string; readonly fromMs: number; readonly untilMs: number }[] = [];
+  private readonly undone: (SlotRange & { readonly fromMs: number; readonly untilMs: number })[] = [];
   /** The time from which nodes start with journals, in runs that enable them after a stop. */
   private switchedOnAtMs = Infinity;
 
@@ -182,10 +187,10 @@ export class PowerCuts {
 
   onMapChange({ command, before, after }: MapChange): void {
     const { cluster, world } = this.deps;
-    const group = 'group' in command ? after.groups[command.group] : undefined;
-    const earlier = before.groups[group?.id ?? -1];
+    const group = 'group' in command ? groupOf(after, command.group) : undefined;
+    const earlier = groupOf(before, group?.id ?? -1);
     if (group === undefined || earlier === undefined) return;
-    if (command.type === 'undo') this.onUndo(earlier, group, after.k);
+    if (command.type === 'undo') this.onUndo(earlier, group, after);
     const { settings = [] } = world.parameters.ecc?.journals ?? {};
     if (command.type !== 'promote' || settings.length !== 1 || settings[0]?.persist !== 'always') return;
     const plane = processOf(cluster, command.member) && this.deps.plane(command.member.nodeId);
@@ -195,13 +200,12 @@ export class PowerCuts {
 
   /** Returns the history with unknown outcomes for the operations that may have been undone. */
   adjustHistory(events: readonly HistoryEvent<KvInput, KvResult>[]): readonly HistoryEvent<KvInput, KvResult>[] {
-    const { groups, k } = this.deps.cluster.map;
     const openFromMs = new Map<number, number>();
     return events.map((event) => {
       if (event.type === 'invoke' && this.undone.length > 0) {
-        const { group, position } = partitionOfSlot(slotOf(Buffer.from(event.key, 'latin1')), groups.length, k);
+        const slot = slotOf(Buffer.from(event.key, 'latin1'));
         const later = this.undone.filter(
-          ({ name, untilMs }) => name === `${group}.${position}` && event.timeMs <= untilMs,
+          ({ first, last, untilMs }) => slot >= first && slot <= last && event.timeMs <= untilMs,
         );
         openFromMs.set(event.id, Math.min(...later.map(({ fromMs }) => fromMs)));
       }
@@ -227,7 +231,8 @@ export class PowerCuts {
     return faults.of(DISK_FULL) + faults.of(DISK_HUNG) > 0;
   }
 
-  private onUndo(before: Group, after: Group, k: number): void {
+  private onUndo(before: Group, after: Group, map: ClusterMap): void {
+    const k = kOf(after);
     const { cluster, folders, logs } = this.deps;
     const left = before.inSync.filter(
       (member) => processOf(cluster, member) !== undefined || folders.has(before, member),
@@ -248,7 +253,8 @@ export class PowerCuts {
       const index = Math.min(...kept);
       const fromMs = logs.undoAfter(name, index);
       this.deps.onUndone(name, index);
-      if (fromMs !== undefined) this.undone.push({ name, fromMs, untilMs: cluster.nowMs });
+      const slots = ownedSlots(map, after, position);
+      if (fromMs !== undefined && slots !== undefined) this.undone.push({ ...slots, fromMs, untilMs: cluster.nowMs });
     }
   }
 
@@ -287,12 +293,13 @@ export class PowerCuts {
 
   private cut({ world, prng }: FaultContext): void {
     const { cluster, folders, oracle } = this.deps;
-    const { groups, k } = cluster.map;
+    const { groups } = cluster.map;
+    const hasParity = groups.every((group) => codeOf(group).m > 0);
     const live = world.nodes.filter(({ proc }) => proc !== undefined);
     const isFullyRedundant =
       oracle.isComplete && groups.every(({ inSync, holders }) => inSync.length === holders.length);
     // One node may keep its power, or lose its data, since k others remain for each group.
-    const outlier = isFullyRedundant && cluster.map.m > 0 && k > 1 && prng.chance(1, 2) ? prng.pick(live) : undefined;
+    const outlier = isFullyRedundant && hasParity && prng.chance(1, 2) ? prng.pick(live) : undefined;
     const survives = outlier !== undefined && prng.chance(1, 2);
     const victims = live.filter((node) => !survives || node !== outlier);
     if (victims.length === 0) return;

@@ -7,7 +7,6 @@ import type { Checkpoints } from '../../../src/actors/ecc/disk/checkpoints.js';
 import { RestoredImages } from '../../../src/actors/ecc/restored-images.js';
 import type { Prng } from '../../../src/base/prng.js';
 import { formerMember, type Group, type GroupMember } from '../../../src/core/cluster/map/cluster-map.js';
-import type { ErasureCodec } from '../../../src/core/erasure/erasure-codec.js';
 import type { ReadImage } from '../../../src/core/replication/codecs/image-codec.js';
 import type { GroupImage } from '../../../src/core/replication/group-image.js';
 import type { ReadJournal, ReplayDeps } from '../../../src/core/replication/journal-replay.js';
@@ -19,6 +18,7 @@ import type { SimDisk } from '../disk.js';
 import type { EccParameters } from '../scenario/ecc-parameters.js';
 import type { SimThread } from '../thread.js';
 import type { World } from '../world.js';
+import { codecOf } from './codecs.js';
 
 interface ValueDir {
   files: ValueFiles;
@@ -38,14 +38,12 @@ export interface OpenValueDir {
 export class ValueDirs {
   private readonly world: World;
   private readonly ecc: EccParameters;
-  private readonly codec: ErasureCodec;
   private readonly prng: Prng;
   private readonly folders = new WeakMap<SimDisk, ValueDir>();
 
-  constructor(world: World, ecc: EccParameters, codec: ErasureCodec, prng: Prng) {
+  constructor(world: World, ecc: EccParameters, prng: Prng) {
     this.world = world;
     this.ecc = ecc;
-    this.codec = codec;
     this.prng = prng;
   }
 
@@ -142,7 +140,7 @@ export class ValueDirs {
   }
 
   private replayDeps(pool: SlabPool): ReplayDeps {
-    return { pool, layout: this.ecc.layout, codecOf: () => this.codec };
+    return { pool, layout: this.ecc.layout, codecOf };
   }
 
   private of(disk: SimDisk): ValueDir {

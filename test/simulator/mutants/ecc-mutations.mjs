@@ -13,6 +13,7 @@ import { RANGE_MUTATIONS } from './range-mutations.mjs';
 import { TRANSACTION_MUTATIONS } from './transaction-mutations.mjs';
 import { RETAINED_MUTATIONS } from './retained-mutations.mjs';
 import { RESERVATION_MUTATIONS } from './reservation-mutations.mjs';
+import { RESHAPE_MUTATIONS } from './reshape-mutations.mjs';
 import { SETTING_MUTATIONS } from './setting-mutations.mjs';
 import { STAGED_MUTATIONS } from './staged-mutations.mjs';
 import { VOTER_MUTATIONS } from './voter-mutations.mjs';
@@ -273,8 +274,8 @@ export const ECC_MUTATIONS = [
     name: 'answers-after-letting-go',
     breaks: 'I4(c): a primary that has stepped down answers nothing until a newer epoch',
     file: 'src/core/replication/primary.ts',
-    find: 'return this.newest !== undefined && this.releasedEpoch < this.epoch;',
-    put: 'return this.newest !== undefined;',
+    find: 'this.newest !== undefined && this.releasedEpoch < this.epoch &&',
+    put: 'this.newest !== undefined &&',
   },
   {
     name: 'served-before-the-tail-is-committed',
@@ -574,4 +575,5 @@ export const ECC_MUTATIONS = [
   ...SETTING_MUTATIONS,
   ...VOTER_MUTATIONS,
   ...JOURNAL_MUTATIONS,
+  ...RESHAPE_MUTATIONS,
 ];

@@ -83,7 +83,7 @@ export const JOURNAL_MUTATIONS = [
     scenario: 'power fails before the first image of a new journal',
     breaks: 'I36: a journal starts from the shutdown image',
     file: 'src/actors/ecc/restored-images.ts',
-    find: '!(isResumed && tryAdopt(image))',
+    find: '!(isResumed && tryAdopt(image, group))',
     put: 'true',
   },
   {

@@ -49,7 +49,17 @@ export interface JournalParameters {
   readonly fileBytes: number;
 }
 
+/** A reshape that an operator asks for during the safety phase. */
+export interface ReshapeParameters {
+  readonly atMs: number;
+  readonly code: Code;
+  readonly groups: number;
+  /** The delay before each request to go back. */
+  readonly cancelsAfterMs: readonly number[];
+}
+
 export interface EccParameters {
+  readonly reshape?: ReshapeParameters | undefined;
   /** If it is undefined, data is written only at a stop. */
   readonly journals?: JournalParameters | undefined;
   readonly code: Code;
@@ -115,6 +125,9 @@ export function drawEccParameters(draw: Draw): Parameters {
     eviction === undefined
       ? drawEccWorkload(draw, code, nodes * groupsPerNode)
       : drawOversizedWorkload(draw, eviction, code, nodes * groupsPerNode);
+  const memoryRules = eviction?.memoryRules ?? drawMemoryRules(draw, code, layout);
+  // With a limit, an operator's request might be refused for lack of memory.
+  const reshapes = memoryRules.every(({ maxBytes }) => maxBytes === Infinity) && draw.percent('reshape', 45);
   return {
     mode: 'ecc',
     salt: 0,
@@ -141,10 +154,11 @@ export function drawEccParameters(draw: Draw): Parameters {
       ...(hasZones ? drawZoneLosses(draw, nodes, faultFreeMs, safetyMs) : []),
     ],
     maxHopMs: drawHopMs(draw),
-    memoryRules: eviction?.memoryRules ?? drawMemoryRules(draw, code, layout),
+    memoryRules,
     store: 'segments',
     compresses: draw.percent('compression', 40),
     ecc: {
+      reshape: reshapes ? drawReshape(draw, nodes, safetyMs) : undefined,
       journals,
       code,
       timings: drawTimings(draw, tickMs * electionTicks),
@@ -313,12 +327,25 @@ function drawKeyNames(draw: Draw, { k }: Code, groups: number, count: number): r
 function drawCode(draw: Draw, nodes: number): Code {
   if (draw.percent('usual code', 67)) return defaultCode(nodes);
   // Without parity no failure is tolerated, so few are injected.
-  const minParity = nodes > 2 && draw.percent('parity', 90) ? 1 : 0;
+  return draw.one('code', ...codesFor(nodes, nodes > 2 && draw.percent('parity', 90) ? 1 : 0));
+}
+
+function codesFor(nodes: number, minParity: number): readonly Code[] {
   const codes: Code[] = [];
   for (let k = 1; k <= nodes; k++) {
     for (let m = minParity; m <= 3; m++) if (checkCode(k, m, nodes) === undefined) codes.push({ k, m });
   }
-  return draw.one('code', ...codes);
+  return codes;
+}
+
+function drawReshape(draw: Draw, nodes: number, safetyMs: number): ReshapeParameters {
+  const prng = draw.stream('shape');
+  return {
+    atMs: prng.between(500, safetyMs - 500),
+    code: prng.pick(codesFor(Math.min(nodes, 7), nodes > 2 ? 1 : 0)),
+    groups: prng.pick([1, 2, nodes, nodes]),
+    cancelsAfterMs: Array.from({ length: prng.pick([0, 0, 1, 2]) }, () => prng.between(1, 800)),
+  };
 }
 
 /**

@@ -3,12 +3,13 @@
  * It inspects only quiescent groups, since a rebuild may have to wait for work in flight, and tries all sets of k
  * members by brute force.
  */
-import { primaryOf, sameMember, type Group } from '../../../../src/core/cluster/map/cluster-map.js';
+import { codeOf, type Group, kOf, primaryOf, sameMember } from '../../../../src/core/cluster/map/cluster-map.js';
 import { setOf } from '../../../../src/core/erasure/erasure-code.js';
-import type { ErasureCodec, ParityShard } from '../../../../src/core/erasure/erasure-codec.js';
+import type { ParityShard } from '../../../../src/core/erasure/erasure-codec.js';
 import type { SegmentListing } from '../../../../src/core/replication/messages.js';
 import { hashBytes } from '../../../../src/core/store/segments/byte-hash.js';
 import type { SegmentLayout } from '../../../../src/core/store/segments/layout.js';
+import { codecOf } from '../codecs.js';
 import { processOf, type EccCluster } from '../ecc-cluster.js';
 import type { EccProcess } from '../ecc-process.js';
 import type { Flips } from '../flips.js';
@@ -16,7 +17,6 @@ import type { SegmentFlips } from '../segment-flips.js';
 
 export interface DecodabilityCheckerDeps {
   readonly cluster: EccCluster;
-  readonly codec: ErasureCodec;
   readonly layout: SegmentLayout;
   readonly flips: Flips;
   readonly segmentFlips: SegmentFlips;
@@ -26,7 +26,6 @@ export interface DecodabilityCheckerDeps {
 
 export class DecodabilityChecker {
   private readonly cluster: EccCluster;
-  private readonly codec: ErasureCodec;
   private readonly layout: SegmentLayout;
   private readonly flips: Flips;
   private readonly segmentFlips: SegmentFlips;
@@ -35,12 +34,11 @@ export class DecodabilityChecker {
   /** Receives the findings. If it is undefined, a finding is a violation. */
   private onGap: ((what: string) => void) | undefined;
 
-  constructor({ cluster, codec, layout, flips, segmentFlips, isStrict }: DecodabilityCheckerDeps) {
+  constructor({ cluster, layout, flips, segmentFlips, isStrict }: DecodabilityCheckerDeps) {
     this.isStrict = isStrict;
     this.cluster = cluster;
     this.flips = flips;
     this.segmentFlips = segmentFlips;
-    this.codec = codec;
     this.layout = layout;
   }
 
@@ -53,9 +51,8 @@ export class DecodabilityChecker {
   check(pick: (sets: readonly (readonly EccProcess[])[]) => readonly (readonly EccProcess[])[]): void {
     for (const group of this.cluster.map.groups) {
       const members = this.liveMembers(group);
-      if (!this.isStrict(group) || members.length < this.cluster.map.k || this.pendingWork(group) !== undefined)
-        continue;
-      for (const survivors of pick(subsets(members, this.cluster.map.k))) this.checkSurvivors(group, survivors);
+      if (!this.isStrict(group) || members.length < kOf(group) || this.pendingWork(group) !== undefined) continue;
+      for (const survivors of pick(subsets(members, kOf(group)))) this.checkSurvivors(group, survivors);
     }
   }
 
@@ -64,7 +61,7 @@ export class DecodabilityChecker {
     let found: string | undefined;
     this.onGap = (what) => (found ??= what);
     try {
-      for (const survivors of subsets(this.liveMembers(group), this.cluster.map.k)) {
+      for (const survivors of subsets(this.liveMembers(group), kOf(group))) {
         if (found === undefined) this.checkSurvivors(group, survivors);
       }
     } finally {
@@ -82,7 +79,7 @@ export class DecodabilityChecker {
     const members = this.liveMembers(group);
     const behind = members.find(({ replicas }) => replicas.get(id)?.epoch !== epoch);
     if (behind !== undefined) return `${behind.host} has not applied epoch ${epoch}`;
-    for (let position = 0; position < this.cluster.map.k; position++) {
+    for (let position = 0; position < kOf(group); position++) {
       const primary = primaryOf(group, position);
       const leading = members.find(({ self }) => primary !== undefined && sameMember(self, primary));
       const index = leading?.replicas.get(id)?.primary(position)?.lastIndex;
@@ -100,7 +97,7 @@ export class DecodabilityChecker {
   }
 
   private checkSurvivors(group: Group, survivors: readonly EccProcess[]): void {
-    for (let position = 0; position < this.cluster.map.k; position++) {
+    for (let position = 0; position < kOf(group); position++) {
       const witness = survivors.find((proc) => proc.state(group.id, position) !== undefined);
       if (witness === undefined) {
         this.fail(group, survivors, `no node holds anything of position ${position}`);
@@ -117,7 +114,8 @@ export class DecodabilityChecker {
     position: number,
     { number, checksum }: SegmentListing,
   ): void {
-    const { k } = this.cluster.map;
+    const { k, m } = codeOf(group);
+    const codec = codecOf(k, m);
     if (survivors.some((proc) => this.hasFlip(proc, group.id, number))) return; // counts against m until it is repaired
     const sizeBytes = this.layout.sizeBytes(number);
     const data = Array.from({ length: k }, (_, d) => this.rawSegment(group.id, survivors, d, number, sizeBytes));
@@ -129,11 +127,11 @@ export class DecodabilityChecker {
       const wanted = [{ shard: { type: 'data', position }, target }] as const;
       const contents = parities.map(({ index, contributions }) => ({ index, contributions }));
       const known = setOf(data.flatMap((bytes, d) => (bytes === null ? [] : [d])));
-      if (!this.codec.determines({ known, parities: contents, wanted: [{ type: 'data', position }] })) {
+      if (!codec.determines({ known, parities: contents, wanted: [{ type: 'data', position }] })) {
         this.fail(group, survivors, `segment ${number} of position ${position} is not determined`);
         return;
       }
-      this.codec.rebuild({ data, parities, wanted });
+      codec.rebuild({ data, parities, wanted });
     }
     const length = this.lengthOf(group.id, survivors, position, number);
     if (hashBytes(target, length, 0) !== checksum) {

@@ -7,7 +7,7 @@ import {
   NO_DICTIONARIES,
   type Dictionaries,
 } from '../../../../src/core/cluster/dictionaries/dictionaries.js';
-import { sameMember } from '../../../../src/core/cluster/map/cluster-map.js';
+import { groupOf, sameMember } from '../../../../src/core/cluster/map/cluster-map.js';
 import { countByDictionary } from '../../compressed-records.js';
 import type { EccCluster } from '../ecc-cluster.js';
 import type { EccProcess } from '../ecc-process.js';
@@ -39,7 +39,7 @@ export class DictionaryChecker {
     const { next, list } = this.newest;
     if (next - 1 === list.length) return;
     for (const { name, group, position, replica, state } of proc.states()) {
-      const now = this.cluster.map.groups[group];
+      const now = groupOf(this.cluster.map, group);
       const isMember = now?.inSync.some((member) => sameMember(member, proc.self)) === true;
       if (!isMember || proc.group(group)?.epoch !== now.epoch) continue;
       const isWhole = replica.primary(position)?.serving === true || state.appliedIndex === state.log.lastIndex;

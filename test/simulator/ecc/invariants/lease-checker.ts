@@ -2,7 +2,7 @@
  * Checks I4: at any instant in true time, at most one node can serve reads for a partition, and a primary that is
  * removed from its group can no longer serve them.
  */
-import { primaryOf, sameMember } from '../../../../src/core/cluster/map/cluster-map.js';
+import { groupOf, kOf, primaryOf, sameMember } from '../../../../src/core/cluster/map/cluster-map.js';
 import { processOf, type EccCluster } from '../ecc-cluster.js';
 import type { EccProcess, PartitionView } from '../ecc-process.js';
 import type { MapChange } from './map-checker.js';
@@ -76,9 +76,9 @@ export class LeaseChecker {
   onMapChange({ before, after }: MapChange): void {
     if (!this.areReliable) return;
     for (const group of after.groups) {
-      const earlier = before.groups[group.id];
+      const earlier = groupOf(before, group.id);
       if (earlier === undefined || earlier.epoch === group.epoch) continue;
-      for (let position = 0; position < after.k; position++) {
+      for (let position = 0; position < kOf(group); position++) {
         const primary = primaryOf(earlier, position);
         if (primary === undefined || group.inSync.some((member) => sameMember(member, primary))) continue;
         const proc = processOf(this.cluster, primary);

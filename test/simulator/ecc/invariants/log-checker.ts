@@ -4,7 +4,14 @@
  * applied in the iteration in which they arrive.
  */
 import { crc32 } from 'node:zlib';
-import { inSyncMember, membersOf, sameMember, type GroupMember } from '../../../../src/core/cluster/map/cluster-map.js';
+import {
+  type GroupMember,
+  groupOf,
+  inSyncMember,
+  kOf,
+  membersOf,
+  sameMember,
+} from '../../../../src/core/cluster/map/cluster-map.js';
 import type { PartitionImage } from '../../../../src/core/replication/group-image.js';
 import type { DataMessage, LogEntry } from '../../../../src/core/replication/messages.js';
 import type { PartitionState } from '../../../../src/core/replication/partition-state.js';
@@ -157,7 +164,7 @@ export class LogChecker {
 
   /** A member that is in sync has everything that is committed: applied, or in its log as it was committed. */
   private checkHolds(proc: EccProcess, { group: id, name, state }: PartitionView, { seen }: PartitionHistory): void {
-    const group = this.cluster.map.groups[id];
+    const group = groupOf(this.cluster.map, id);
     const entries = this.committed.get(name);
     if (group === undefined || entries === undefined) return;
     if (inSyncMember(group, proc.self.nodeId)?.incarnation !== proc.self.incarnation) return;
@@ -190,9 +197,9 @@ export class LogChecker {
 
   private checkMembers(proc: EccProcess, { group: id, position, name, state }: PartitionView): void {
     const group = proc.group(id);
-    const newest = this.cluster.map.groups[id];
+    const newest = groupOf(this.cluster.map, id);
     if (group === undefined || newest === undefined) return;
-    for (const member of membersOf(group, proc.map.k, position)) {
+    for (const member of membersOf(group, kOf(group), position)) {
       // A member that has been removed since may have dropped everything.
       const isMember = inSyncMember(newest, member.nodeId)?.incarnation === member.incarnation;
       if (sameMember(member, proc.self) || !isMember) continue;
@@ -204,7 +211,7 @@ export class LogChecker {
   }
 
   private checkFormerMembers(proc: EccProcess, { group: id, position, name, state }: PartitionView): void {
-    for (const member of this.cluster.map.groups[id]?.former ?? []) {
+    for (const member of groupOf(this.cluster.map, id)?.former ?? []) {
       // A former member of another partition of the group has no log of this one.
       const last = this.lastIndexOf(member, id, position, name) ?? Infinity;
       if (last >= state.appliedIndex) continue;

@@ -6,7 +6,14 @@
  */
 import { ENTRY_KIND } from '../../../../src/base/entry-kind.js';
 import { applyMapCommand } from '../../../../src/core/cluster/map/apply-map-command.js';
-import { EMPTY_MAP, sameMember, type ClusterMap, type Group } from '../../../../src/core/cluster/map/cluster-map.js';
+import {
+  type ClusterMap,
+  EMPTY_MAP,
+  type Group,
+  groupOf,
+  kOf,
+  sameMember,
+} from '../../../../src/core/cluster/map/cluster-map.js';
 import { decodeMapCommand, encodeMap } from '../../../../src/core/cluster/map/map-codec.js';
 import type { MapCommand } from '../../../../src/core/cluster/map/map-commands.js';
 import type { Entry } from '../../../../src/core/raft/types.js';
@@ -72,7 +79,7 @@ export class MapChecker {
       const after = applyMapCommand(before, command, entry.index);
       if (after === before) continue;
       this.history.push({ from: entry.index, map: after });
-      for (const group of after.groups) this.checkGroup(command, before.groups[group.id], group, after.k);
+      for (const group of after.groups) this.checkGroup(command, groupOf(before, group.id), group, kOf(group));
       this.onChange({ index: entry.index, term: entry.term, command, before, after });
     }
   }
@@ -88,8 +95,8 @@ export class MapChecker {
 
   /** Returns the group as it was in `epoch`, or undefined if that epoch is not committed or no longer kept. */
   inEpoch(group: number, epoch: number): Group | undefined {
-    const known = this.history.findLast(({ map }) => map.groups[group]?.epoch === epoch);
-    return known?.map.groups[group];
+    const known = this.history.findLast(({ map }) => groupOf(map, group)?.epoch === epoch);
+    return known && groupOf(known.map, group);
   }
 
   /**
@@ -123,7 +130,9 @@ export class MapChecker {
     const changed = (part: (group: Group) => unknown): boolean =>
       JSON.stringify(part(before)) !== JSON.stringify(part(after));
     const isNewEpoch = after.epoch !== before.epoch;
-    if (isNewEpoch && after.epoch !== before.epoch + 1) this.fail('I3: epochs grow by one', what);
+    // A target's epoch rises above those of its sources (I72 d).
+    const isRaised = command.type === 'switch-slots' && command.target === after.id && after.epoch > before.epoch;
+    if (isNewEpoch && after.epoch !== before.epoch + 1 && !isRaised) this.fail('I3: epochs grow by one', what);
     if (!isNewEpoch && changed(({ inSync, acting, lossGeneration }) => [inSync, acting, lossGeneration])) {
       this.fail('I3: a configuration changes with its epoch', what);
     }

@@ -31,7 +31,7 @@ export class MemoryChecker {
     let blockBytes = 0;
     for (const { parity } of proc.replicas.values()) blockBytes += parity?.heldBytes ?? 0;
     const held = [...proc.replicas].flatMap(([group, replica]) => [
-      ...Array.from({ length: proc.map.k }, (_, position) => ({
+      ...Array.from({ length: proc.kOf(group) }, (_, position) => ({
         name: `${group}.${position}`,
         state: replica.state(position),
       })),

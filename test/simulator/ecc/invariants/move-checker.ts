@@ -4,6 +4,7 @@
  * recomputes this from the map alone.
  */
 import type { NodeId } from '../../../../src/base/ids.js';
+import { groupOf } from '../../../../src/core/cluster/map/cluster-map.js';
 import { shardCountsOf, type ShardCounts } from '../../../../src/core/cluster/placement/shard-counts.js';
 import { zoneOfHost } from '../sim-zones.js';
 import type { MapChange } from './map-checker.js';
@@ -19,7 +20,7 @@ export interface MoveRules {
 export function checkMove({ command, before }: MapChange, { zones, machineOf, isRemoved, fail }: MoveRules): void {
   if (command.type !== 'begin-move') return;
   const { position, member } = command;
-  const holders = before.groups[command.group]?.holders ?? [];
+  const holders = groupOf(before, command.group)?.holders ?? [];
   const from = holders[position];
   if (from === undefined || isRemoved(from)) return;
   const machinesBefore = countBy(holders, machineOf);

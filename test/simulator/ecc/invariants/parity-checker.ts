@@ -2,9 +2,9 @@
  * Checks I8: every parity shard is, byte for byte, the encoding of exactly the segments that it records, where a
  * missing segment counts as zeros. A shard with an injected bit flip may differ in that bit until it is repaired.
  */
-import type { ErasureCodec } from '../../../../src/core/erasure/erasure-codec.js';
 import type { ParityShards } from '../../../../src/core/replication/parity-shards.js';
 import type { SegmentLayout } from '../../../../src/core/store/segments/layout.js';
+import { codecOf } from '../codecs.js';
 import type { EccCluster } from '../ecc-cluster.js';
 import type { EccProcess } from '../ecc-process.js';
 import type { Flips } from '../flips.js';
@@ -23,7 +23,6 @@ interface LastCheck {
 export class ParityChecker {
   private readonly cluster: EccCluster;
   private readonly sealed: SealedSegments;
-  private readonly codec: ErasureCodec;
   private readonly layout: SegmentLayout;
   private readonly flips: Flips;
   private readonly lastChecks = new WeakMap<ParityShards, LastCheck>();
@@ -32,13 +31,11 @@ export class ParityChecker {
   constructor(parts: {
     readonly cluster: EccCluster;
     readonly sealed: SealedSegments;
-    readonly codec: ErasureCodec;
     readonly layout: SegmentLayout;
     readonly flips: Flips;
   }) {
     this.cluster = parts.cluster;
     this.sealed = parts.sealed;
-    this.codec = parts.codec;
     this.layout = parts.layout;
     this.flips = parts.flips;
   }
@@ -59,7 +56,7 @@ export class ParityChecker {
       if (!isDue && progress === lastChecks.progress) continue;
       lastChecks.progress = progress;
       if (isDue) lastChecks.atMs = this.cluster.nowMs;
-      for (const number of stripesOf(parity, proc.map.k)) {
+      for (const number of stripesOf(parity, proc.kOf(group))) {
         const contributions = JSON.stringify(parity.contributions(number));
         if (!isDue && lastChecks.contributions.get(number) === contributions) continue;
         lastChecks.contributions.set(number, contributions);
@@ -69,10 +66,12 @@ export class ParityChecker {
     }
   }
 
-  private checkShard({ host, map }: EccProcess, group: number, parity: ParityShards, number: number): void {
+  private checkShard(proc: EccProcess, group: number, parity: ParityShards, number: number): void {
+    const { host } = proc;
+    const { k, m } = proc.codeOf(group);
     const sizeBytes = this.layout.sizeBytes(number);
     const blank = (): Uint8Array => new Uint8Array(sizeBytes);
-    const data = Array.from({ length: map.k }, blank);
+    const data = Array.from({ length: k }, blank);
     for (const { position, checksum } of parity.contributions(number)) {
       const segment = this.sealed.find(`${group}.${position}`, number, checksum);
       if (segment === undefined) {
@@ -82,8 +81,8 @@ export class ParityChecker {
       }
       data[position]?.set(segment);
     }
-    const shards = Array.from({ length: map.m }, blank);
-    this.codec.encode(data, shards);
+    const shards = Array.from({ length: m }, blank);
+    codecOf(k, m).encode(data, shards);
     this.shards++;
     const shard = parity.shard(number);
     const expected = shards[parity.parityIndex];
@@ -103,7 +102,7 @@ export class ParityChecker {
 }
 
 function progressOf(proc: EccProcess, group: number, parity: ParityShards): string {
-  const applied = Array.from({ length: proc.map.k }, (_, position) => proc.state(group, position)?.appliedIndex);
+  const applied = Array.from({ length: proc.kOf(group) }, (_, position) => proc.state(group, position)?.appliedIndex);
   return `${applied.join()} ${parity.owed().length}`;
 }
 

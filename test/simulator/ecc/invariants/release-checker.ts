@@ -3,7 +3,7 @@
  * release. It inspects every primary after every event-loop iteration of its node. A segment whose release had begun
  * and that is now gone was freed in that iteration.
  */
-import { inSyncMember, membersOf, sameMember } from '../../../../src/core/cluster/map/cluster-map.js';
+import { groupOf, inSyncMember, kOf, membersOf, sameMember } from '../../../../src/core/cluster/map/cluster-map.js';
 import { visitEntry } from '../../../../src/core/replication/codecs/entry-codec.js';
 import type { PartitionState } from '../../../../src/core/replication/partition-state.js';
 import { processOf, type EccCluster } from '../ecc-cluster.js';
@@ -61,9 +61,9 @@ export class ReleaseChecker {
   private onFreed(proc: EccProcess, { group: id, position, name }: PartitionView, number: number, index: number): void {
     this.freed++;
     const group = proc.group(id);
-    const newest = this.cluster.map.groups[id];
+    const newest = groupOf(this.cluster.map, id);
     if (group === undefined || newest === undefined) return;
-    for (const member of membersOf(group, proc.map.k, position)) {
+    for (const member of membersOf(group, kOf(group), position)) {
       if (sameMember(member, proc.self)) continue;
       // A removed or dead member holds nothing that may be used.
       if (inSyncMember(newest, member.nodeId)?.incarnation !== member.incarnation) continue;

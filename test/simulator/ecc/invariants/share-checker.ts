@@ -3,7 +3,7 @@
  * (src/core/cluster/default-layout.ts), and that a vacant shard position goes to a node that has none in the group
  * (src/core/cluster/placement/position-assignment.ts).
  */
-import type { ClusterMap } from '../../../../src/core/cluster/map/cluster-map.js';
+import { type ClusterMap, groupOf } from '../../../../src/core/cluster/map/cluster-map.js';
 import { shardCountsOf } from '../../../../src/core/cluster/placement/shard-counts.js';
 import type { Entry } from '../../../../src/core/raft/types.js';
 import { mapCommandOf, type MapChange } from './map-checker.js';
@@ -30,7 +30,7 @@ export function checkSuccessor(
   const command = mapCommandOf(entry);
   if (command?.type !== 'replace-holder') return;
   const { group: id, epoch, holder, by } = command;
-  const group = map.groups[id];
+  const group = groupOf(map, id);
   if (group?.epoch !== epoch || !group.holders.includes(holder) || !group.holders.includes(by)) return;
   fail('a vacant position goes to a node without one', `${by} has one in group ${id}, and is to get that of ${holder}`);
 }

@@ -3,6 +3,7 @@
  * parity holders the contributions. This covers I12: a learner that has come in sync is compared like any other member,
  * at every index for as long as its group has a learner.
  */
+import { groupOf } from '../../../../src/core/cluster/map/cluster-map.js';
 import type { PartitionState } from '../../../../src/core/replication/partition-state.js';
 import { hashOfPartition } from '../../../../src/core/store/snapshot/state-hash.js';
 import type { EccCluster } from '../ecc-cluster.js';
@@ -84,7 +85,7 @@ export class StateChecker {
 
   private isWatched(id: number): boolean {
     const { map, nowMs } = this.cluster;
-    if ((map.groups[id]?.joining.length ?? 0) > 0) this.fullCheckUntilMs.set(id, nowMs + FULL_CHECK_MS);
+    if ((groupOf(map, id)?.joining.length ?? 0) > 0) this.fullCheckUntilMs.set(id, nowMs + FULL_CHECK_MS);
     return nowMs <= (this.fullCheckUntilMs.get(id) ?? 0);
   }
 }

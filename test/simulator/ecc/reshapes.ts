@@ -1,0 +1,66 @@
+/** Acts as an operator who reshapes the cluster. It proposes the map commands itself, and so skips the admission checks. */
+import { featuresOf } from '../../../src/base/features.js';
+import type { NodeId } from '../../../src/base/ids.js';
+import type { Code } from '../../../src/core/cluster/code-layout.js';
+import { defaultGroups } from '../../../src/core/cluster/default-layout.js';
+import { encodeMapCommand } from '../../../src/core/cluster/map/map-codec.js';
+import type { MapCommand } from '../../../src/core/cluster/map/map-commands.js';
+import { pause } from '../administrator.js';
+import type { ReshapeParameters } from '../scenario/ecc-parameters.js';
+import type { World } from '../world.js';
+import type { EccCluster } from './ecc-cluster.js';
+
+const RETRY_MS = 20;
+
+export class Reshapes {
+  private readonly world: World;
+  private readonly cluster: EccCluster;
+
+  constructor(world: World, cluster: EccCluster) {
+    this.world = world;
+    this.cluster = cluster;
+    const planned = world.parameters.ecc?.reshape;
+    if (planned !== undefined) world.time.at(planned.atMs, () => void this.run(planned));
+  }
+
+  /** Resolves once the reshape has begun, or the safety phase is over. */
+  async begin({ k, m }: Code, groups: number): Promise<void> {
+    const version = this.version;
+    const hosts = this.world.nodes.map(({ host }) => host as NodeId);
+    const holders = defaultGroups(hosts, k, m, Math.ceil(groups / hosts.length)).slice(0, groups);
+    await this.proposeUntil({ type: 'begin-reshape', version, k, m, holders }, () => this.version !== version);
+  }
+
+  /** Resolves once the reshape in progress has turned round or ended. */
+  async cancel(): Promise<void> {
+    const layoutNow = (): number | undefined => this.cluster.map.reshape?.to.layout;
+    const layout = layoutNow();
+    if (layout !== undefined) await this.proposeUntil({ type: 'cancel-reshape', layout }, () => layoutNow() !== layout);
+  }
+
+  private get version(): number {
+    return this.cluster.map.history?.version ?? 0;
+  }
+
+  private async run({ code, groups, cancelsAfterMs }: ReshapeParameters): Promise<void> {
+    await this.begin(code, groups);
+    for (const delayMs of cancelsAfterMs) {
+      await pause(this.world, delayMs);
+      await this.cancel();
+    }
+  }
+
+  private async proposeUntil(command: MapCommand, isApplied: () => boolean): Promise<void> {
+    const { world } = this;
+    while (!isApplied() && world.time.nowMs < world.parameters.safetyMs) {
+      const proc = world.leader()?.proc;
+      if (
+        proc?.view !== undefined &&
+        featuresOf(proc.view.clusterVersion).reshapes &&
+        this.cluster.map.groups.length > 0
+      )
+        proc.controlThread.post(() => void proc.control['participant']?.['raft'].propose(encodeMapCommand(command)));
+      await pause(world, RETRY_MS);
+    }
+  }
+}

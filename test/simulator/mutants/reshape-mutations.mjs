@@ -1,0 +1,2 @@
+/** @type {readonly import('./mutations.mjs').Mutation[]} */
+export const RESHAPE_MUTATIONS = [];
