@@ -205,7 +205,8 @@ export class Journal {
   /** While this is set, entries are flushed without waiting for the interval. */
   setExpedited(isExpedited: boolean): void {
     this.isExpedited = isExpedited;
-    if (isExpedited && this.writer.length > 0) this.flushSoon();
+    // A frame without records would be read as damage.
+    if (isExpedited && this.writer.length > FRAME_HEAD_BYTES) this.flushSoon();
   }
 
   onEntry(log: JournaledLog, entry: LogEntry): void {
