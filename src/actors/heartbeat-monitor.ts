@@ -32,6 +32,7 @@ import type { WorkerLocations } from '../core/cluster/membership/machines.js';
 import type { ReadState } from '../core/raft/ready.js';
 import type { EccOptions } from './control/control-options.js';
 import { DataLosses } from './control/ecc/data-losses.js';
+import { ReshapeRequests } from './control/ecc/reshape-requests.js';
 import { NodeDrains } from './control/membership/node-drains.js';
 import { PiggybackTimer } from './control/piggyback-timer.js';
 import { encodeContactContext, sequenceOfContactContext } from './control/raft/read-context.js';
@@ -74,6 +75,7 @@ export class HeartbeatMonitor {
   private readonly deps: HeartbeatMonitorDeps;
   readonly losses: DataLosses;
   readonly drains: NodeDrains;
+  readonly reshapes: ReshapeRequests;
   private readonly observer: NodeObserver;
   /** The pending quorum checks, oldest first. Raft steps down long before many accumulate. */
   private confirmations: { readonly sequence: number; readonly requestedAtMs: number }[] = [];
@@ -111,6 +113,7 @@ export class HeartbeatMonitor {
     const shared = { monitor: this.observer, scheduler, map: deps.map, onRequest: () => this.maybePropose() };
     this.losses = new DataLosses(shared);
     this.drains = new NodeDrains(shared);
+    this.reshapes = new ReshapeRequests(shared);
     this.firstIndex = deps.raft.status().lastIndex;
     this.observer.onMap(deps.map(), nowMs, 0);
   }
@@ -145,6 +148,7 @@ export class HeartbeatMonitor {
     this.timer.stop();
     this.losses.stop();
     this.drains.stop();
+    this.reshapes.stop();
   }
 
   /**
@@ -177,6 +181,7 @@ export class HeartbeatMonitor {
     const map = this.deps.map();
     this.observer.onMap(map, this.deps.scheduler.nowMs(), index);
     this.losses.onApplied();
+    this.reshapes.onApplied();
     this.drains.check();
     const done = this.proposed.filter((proposed) => proposed.index <= index);
     this.proposed = this.proposed.filter((proposed) => proposed.index > index);
@@ -216,7 +221,8 @@ export class HeartbeatMonitor {
   private maybePropose(): void {
     const { raft, scheduler, logger, isCaughtUp } = this.deps;
     if (!isCaughtUp() || this.proposed.some(({ group }) => group === undefined)) return;
-    for (const command of this.observer.plan(scheduler.nowMs(), this.groupsInProgress)) {
+    const requested = this.proposed.length === 0 ? this.reshapes.due : undefined;
+    for (const command of requested ? [requested] : this.observer.plan(scheduler.nowMs(), this.groupsInProgress)) {
       const result = raft.propose(encodeMapCommand(command));
       if (result.type !== 'appended') return; // Leadership is being transferred. The next tick plans again.
       const group = 'group' in command ? command.group : undefined;

@@ -351,7 +351,8 @@ export class ShardStore implements DataPlane, DataLinkHandler {
     const memory = underLimit(this.memory, this.deps.memoryRules.maxBytes);
     const refillPauseMs = this.resyncWatch.backoff.leftMs(this.deps.scheduler.nowMs());
     const sums = { partitionsLed, candidateBytes, refillPauseMs, mostPlaces: this.mostPlaces };
-    return { map, mapIndex, incarnation, leaseLeftMs, lostGroups, transfers, memory, ...sums };
+    const migration = this.groups?.migrations.report?.state;
+    return { map, mapIndex, incarnation, leaseLeftMs, lostGroups, transfers, memory, migration, ...sums };
   }
 
   // ------------------------------------------------------------------ data links
@@ -583,7 +584,8 @@ export class ShardStore implements DataPlane, DataLinkHandler {
     if (this.checkpoints?.isRecorded === false) return;
     const nowMs = this.deps.scheduler.nowMs();
     const { appliedIndex: mapIndex, mostPlaces } = this;
-    const freeBytes = freeBytesOf(this.memory, this.deps.memoryRules.maxBytes);
+    const { maxBytes } = this.deps.memoryRules;
+    const freeBytes = freeBytesOf(this.memory, maxBytes);
     this.resyncWatch.check([...(this.groups?.replicas() ?? [])], this.memory, nowMs);
     const refillPaused = this.resyncWatch.backoff.isPaused(nowMs);
     const damaged = this.groups?.damaged ?? [];
@@ -605,6 +607,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
       mapIndex,
       packedFrom,
       freeBytes,
+      ...(maxBytes !== Infinity && { limitBytes: maxBytes }),
       mostPlaces,
       loads,
       refillPaused,

@@ -14,6 +14,7 @@ import type { MapReport } from '../core/cluster/map/map-report.js';
 import type { AcceptedLoss } from '../core/cluster/map/observations.js';
 import { isPersist, PERSIST_CHOICE } from '../core/cluster/membership/members.js';
 import type { RegistryChange, RegistryEntry } from '../core/cluster/membership/registry.js';
+import { describeOldVersion, type ReshapePlan, type ReshapeRequest } from '../core/cluster/reshape/shape-plan.js';
 import { requireUsers, type UserChange, type Users } from '../core/cluster/users/users.js';
 import type { ScriptKind } from '../core/store/scripts.js';
 import {
@@ -24,6 +25,7 @@ import {
   listUsers,
   removeNode,
   removeUser,
+  reshape,
   restartNode,
   setPersist,
   awaitRegistry,
@@ -189,6 +191,23 @@ export class NodeAdmin implements ClusterAdmin {
     await this.atLeader(
       (control) => control.acknowledgeLosses(),
       (address) => acknowledgeLosses(address, CHANGE_TIMEOUT_MS, this.deps.dialer),
+    );
+  }
+
+  async reshape(request: ReshapeRequest): Promise<ReshapePlan> {
+    const { config, plane, service, settings, dialer } = this.deps;
+    if (config.ecc === undefined)
+      throw new DcacheError(
+        'INVALID_ARGUMENT',
+        'raft mode has no erasure code to change: every node holds every value',
+      );
+    // A leader of an earlier release could only report an unknown request.
+    const { heldBackBy = [] } = plane.currentView ?? {};
+    if (service.isCaughtUp && !service.features.reshapes && heldBackBy.length > 0)
+      throw new DcacheError('INVALID_ARGUMENT', describeOldVersion(service.appliedVersion, heldBackBy));
+    return this.atLeader(
+      (control) => control.reshape({ ...request, minReplicas: settings.minReplicas, heldBackBy }),
+      (address) => reshape(address, request, CHANGE_TIMEOUT_MS, dialer),
     );
   }
 

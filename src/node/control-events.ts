@@ -11,6 +11,7 @@ import type { Users } from '../core/cluster/users/users.js';
 import type { ClusterView } from '../core/cluster/view.js';
 import type { PubSub } from '../net/protocols/pubsub/pubsub.js';
 import { protectsNodes } from '../net/security/node-security.js';
+import { describeShapeChange } from '../service/reports/status/reshape-status.js';
 import { ROLLBACK_NOTICE } from '../service/reports/status/sentences.js';
 import type { TopologyUpdates } from '../service/topology.js';
 import type { NodeAdmin } from './cluster-admin.js';
@@ -124,12 +125,25 @@ export class ControlEvents {
     if (empty !== '') {
       this.deps.logger.warn({ groups: empty }, 'all nodes have restarted without their data: the cluster starts empty');
     }
+    this.logShape(this.publishedMap, ecc.map);
     this.publishedMap = ecc.map;
     this.deps.activity.events.onMap(ecc.map, Date.now());
     const epochs = ecc.map.groups.map(({ epoch }) => epoch).join(' ');
     this.deps.logger.info({ mapIndex: ecc.mapIndex, epochs }, 'cluster map changed');
     this.maybeWarnOfUnusableMemory();
     this.deps.listener.onView(currentView, ecc);
+  }
+
+  private logShape(before: ClusterMap | undefined, map: ClusterMap): void {
+    const { config, logger } = this.deps;
+    const change = before && describeShapeChange(before, map);
+    if (change !== undefined) logger.info({ k: map.k, m: map.m }, change);
+    const isFirst = (before?.groups.length ?? 0) === 0 && map.groups.length > 0;
+    if (!isFirst || config.ecc === undefined || (config.ecc.k === map.k && config.ecc.m === map.m)) return;
+    logger.info(
+      { k: map.k, m: map.m },
+      `the cluster uses RS(${map.k},${map.m}); --k and --m apply only to a new cluster, and \`dcache cluster reshape\` changes the code`,
+    );
   }
 
   private maybeWarnOfUnusableMemory(): void {

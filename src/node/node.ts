@@ -146,7 +146,11 @@ export class Node {
     this.scripts = new NodeScripts(logger.child('scripts'), watch);
     this.scripts.engine.clusterVersion = () => this.service.appliedVersion;
     this.scripts.engine.isExpiryPaused = () => this.settings.pausedSinceMs !== undefined;
-    const settings = new NodeSettings(config, (entries) => this.admin.proposeSettings(entries));
+    const settings = new NodeSettings(
+      config,
+      (entries) => this.admin.proposeSettings(entries),
+      () => this.plane.store.map,
+    );
     this.settings = settings;
     const workingMemory = new WorkingMemory({
       scheduler: eventLoopScheduler,

@@ -3,6 +3,7 @@ import type { GroupLossReport } from '../core/cluster/loss/loss-report.js';
 import type { MapReport } from '../core/cluster/map/map-report.js';
 import type { AcceptedLoss } from '../core/cluster/map/observations.js';
 import type { RegistryChange } from '../core/cluster/membership/registry.js';
+import type { ReshapePlan, ReshapeRequest } from '../core/cluster/reshape/shape-plan.js';
 import type { User, UserChange } from '../core/cluster/users/users.js';
 import type { ScriptKind } from '../core/store/scripts.js';
 import type { CaptureReply, CaptureRequest } from './capture-messages.js';
@@ -47,6 +48,8 @@ export interface ClusterAdmin {
   /** Declares the losses of these groups, as previewed. */
   acceptLosses(losses: readonly AcceptedLoss[]): Promise<void>;
   acknowledgeLosses(): Promise<void>;
+  /** Plans a reshape and, unless it is a dry run, resolves when it has begun. */
+  reshape(request: ReshapeRequest): Promise<ReshapePlan>;
   /** Changes a user, or adds one. */
   setUser(setting: UserSetting): Promise<void>;
   removeUser(name: string): Promise<void>;

@@ -73,6 +73,7 @@ export class FakeCache {
 const unexpectedCall = (): Promise<never> => Promise.reject(new Error('not part of this test'));
 
 export const NO_ADMIN: ClusterAdmin = {
+  reshape: () => Promise.reject(new Error('this cache has no groups')),
   nodeActivity: () => ({
     nodeId: '',
     nowMs: 0,

@@ -17,6 +17,7 @@ import type { AcceptedLoss } from '../../core/cluster/map/observations.js';
 import type { Persist } from '../../core/cluster/membership/members.js';
 import type { NodeIdentity } from '../../core/cluster/membership/node-identity.js';
 import type { RegistryChange } from '../../core/cluster/membership/registry.js';
+import type { ReshapeContext, ReshapePlan, ReshapeRequest } from '../../core/cluster/reshape/shape-plan.js';
 import type { UserChange, Users } from '../../core/cluster/users/users.js';
 import type { PeerMessage, SnapshotMessage } from '../../core/raft/messages.js';
 import type { NodeStatus } from '../../core/raft/status.js';
@@ -283,6 +284,11 @@ export class ControlActor implements PeerHandler {
     await this.placed().requireDataLosses().acknowledge();
   }
 
+  /** Plans a reshape and begins it (ecc mode). Settles like ReshapeRequests.request. */
+  async reshape(request: ReshapeRequest & ReshapeContext): Promise<ReshapePlan> {
+    return this.placed().requireReshapes().request(request);
+  }
+
   /** Transfers leadership to the best other voter, if this node is leader. Returns false if there is no candidate. */
   handOverLeadership(): boolean {
     return this.participant?.handOverLeadership() ?? false;
@@ -304,7 +310,7 @@ export class ControlActor implements PeerHandler {
   }
 
   admitPeer(nodeIdentity: NodeIdentity): void {
-    this.gate.admit(this.identity.nodeIdentity(), nodeIdentity);
+    this.gate.admit(this.identity.nodeIdentity(), nodeIdentity, this.state.map.current.groups.length > 0);
     this.registerPeer(nodeIdentity);
   }
 

@@ -30,6 +30,7 @@ import { type ControlOptions, type ControlDeps, type ControlRequests, DEFAULT_FL
 import { DiscoveryDriver } from './discovery-driver.js';
 import type { DataLosses } from './ecc/data-losses.js';
 import { EccControl } from './ecc/ecc-control.js';
+import type { ReshapeRequests } from './ecc/reshape-requests.js';
 import type { ControlEvent } from './events.js';
 import type { ClusterIdentity } from './membership/cluster-identity.js';
 import type { LeaderState } from './membership/join-requests.js';
@@ -92,6 +93,7 @@ export class Participant {
       hasAppliedOwnTerm: () => this.hasAppliedOwnTerm,
       connected: () => transport.connected(),
       handOverLeadership: () => this.handOverLeadership(),
+      toleratedFailures: () => state.map.current.m,
       whenDrained: (nodeId, remove, workers) => this.ecc?.drains?.drain(nodeId, remove, workers) ?? remove(),
     });
     const { raft } = this;
@@ -234,6 +236,14 @@ export class Participant {
     if (this.ecc !== undefined) throw leaderNotReadyError();
     const message = 'data loss can be declared only in ecc mode; in raft mode a majority of the disks decides';
     throw new DcacheError('INVALID_ARGUMENT', message);
+  }
+
+  /** Returns the leader's reshape service in ecc mode. Throws NO_LEADER. */
+  requireReshapes(): ReshapeRequests {
+    this.leading();
+    const reshapes = this.ecc?.reshapes;
+    if (reshapes === undefined) throw leaderNotReadyError();
+    return reshapes;
   }
 
   /** Transfers leadership to the best other voter, if this node is leader. Returns false if there is no candidate. */

@@ -2,6 +2,7 @@
  * Publishes the ClusterView to the main thread whenever it changes. Callers invoke `publish` when something may have
  * changed, and the view's inputs are read at that point.
  */
+import { kOf } from '../../core/cluster/map/cluster-map.js';
 import { isAdditionalWorker } from '../../core/cluster/membership/machines.js';
 import type { Founder, NodeIdentity } from '../../core/cluster/membership/node-identity.js';
 import { type ClusterView, majorityOf, type NodeRole, sameView } from '../../core/cluster/view.js';
@@ -53,7 +54,7 @@ export class ViewPublisher {
       connected: this.deps.connected(),
       peerReports,
       founding,
-      ecc,
+      ecc: ecc && { k: Math.max(0, ...state.map.current.groups.map(kOf)) || ecc.k },
     });
     if (this.published !== undefined && sameView(view, this.published)) return;
     this.published = view;
@@ -73,8 +74,8 @@ interface ViewDeps {
   readonly peerReports: PeerReports | undefined;
   /** Set until the node has enrolled in a cluster. */
   readonly founding: Founding | undefined;
-  /** Set only in ecc mode. */
-  readonly ecc: EccOptions | undefined;
+  /** Set only in ecc mode: the largest k of any group or, until there are groups, that of the node's flags. */
+  readonly ecc: Pick<EccOptions, 'k'> | undefined;
 }
 
 /** Assembles the control actor's state into the ClusterView for the main thread. */
@@ -135,7 +136,7 @@ function availabilityOf(raftIds: readonly number[], needed: number, deps: ViewDe
 }
 
 /** Returns the number of nodes needed: a majority to found the cluster, and in ecc mode also k to serve. */
-function neededOf(voters: number, ecc: EccOptions | undefined): number {
+function neededOf(voters: number, ecc: ViewDeps['ecc']): number {
   return Math.max(majorityOf(voters), ecc?.k ?? 0);
 }
 

@@ -3,6 +3,7 @@
  * port and the metrics are independent of the mode. Raft mode is in node/raft-plane.ts, and ecc mode in actors/ecc/.
  */
 import type { DcacheError } from '../../base/errors.js';
+import type { MigrationState } from '../../core/cluster/leases/heartbeat.js';
 import type { ClusterMap } from '../../core/cluster/map/cluster-map.js';
 import type { ClusterView } from '../../core/cluster/view.js';
 import type { TransferReport } from '../../core/recovery/transfer-watch.js';
@@ -117,6 +118,8 @@ export interface EccMemory {
 
 /** An ecc-mode node's view of the cluster map and of its own lease. */
 export interface EccReport {
+  /** Set while the map has a migration. */
+  readonly migration?: MigrationState | undefined;
   /** The map as applied by the main thread. It has no groups until they have been created. */
   readonly map: ClusterMap;
   /** The Raft index up to which the map has been applied. */

@@ -12,6 +12,7 @@ const AVERAGE_MS = 600_000;
 export interface MeteredPosition {
   readonly group: number;
   readonly bytes: number;
+  readonly indexBytes?: number;
   /** The requests served there so far. The count restarts each time this node becomes primary. */
   readonly requests: number;
 }
@@ -60,9 +61,10 @@ export class LoadMeter {
     this.known = next;
     this.sampledAtMs = nowMs;
     this.cpuTimeBefore = cpuTimeMs;
-    this.latest = answered.map(({ group, bytes }) => ({
+    this.latest = answered.map(({ group, bytes, indexBytes }) => ({
       group,
       bytes,
+      indexBytes,
       processor: Math.round(next.get(group)?.processor ?? 0),
     }));
   }

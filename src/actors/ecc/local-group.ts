@@ -175,12 +175,14 @@ export class LocalGroup implements GroupPort {
   get load(): MeteredPosition {
     const { id: group, replica } = this;
     let bytes = replica.parity?.heldBytes ?? 0;
-    let requests = 0;
+    let [indexBytes, requests] = [0, 0];
     for (let position = 0; position < this.deps.spec.k; position++) {
-      if (replica.parity === undefined) bytes += replica.state(position)?.store.table.chargedBytes ?? 0;
+      const store = replica.state(position)?.store;
+      if (replica.parity === undefined) bytes += store?.table.chargedBytes ?? 0;
+      indexBytes += store?.index.heldBytes ?? 0;
       requests += this.services[position]?.requests ?? 0;
     }
-    return { group, bytes, requests };
+    return { group, bytes, indexBytes, requests };
   }
 
   /** Call it before `onMap`, and before the first step. A partition whose slots change gets a new service (I71 e). */

@@ -215,6 +215,6 @@ function describeStarted(report: ClusterReport, running: readonly SupervisedNode
     const node = report.nodes.find(({ nodeId }) => nodeId === child.nodeId);
     return node === undefined ? [] : [{ ...node, logFile: child.logFile }];
   });
-  const { mode, basePort, code } = shape;
-  return { mode, basePort, toleratedFailures: code?.m ?? Math.floor((nodes.length - 1) / 2), nodes };
+  const { mode, basePort } = shape;
+  return { mode, basePort, toleratedFailures: report.map?.m ?? Math.floor((nodes.length - 1) / 2), nodes };
 }

@@ -2,6 +2,7 @@
 import { formatBytes, formatDuration } from '../../base/amounts.js';
 import type { ClusterReport, NodeReport } from '../../service/reports/cluster-report.js';
 import { presentResident } from '../../service/reports/resident.js';
+import { describeReshape, suggestReshape } from '../../service/reports/status/reshape-status.js';
 import {
   notServingReasons,
   describeMemoryLimits,
@@ -57,6 +58,9 @@ export function statusTable(report: ClusterReport, maxColumns = Infinity): strin
   if (paused !== undefined) lines.push(`${paused}; if that was killed, repeat it, or run: ${RESUME_EXPIRY}`);
   const undone = describeRollback(report);
   if (undone !== undefined) lines.push(`${undone}; ${ACKNOWLEDGE_LOSS_HINT}`);
+  const reshape = describeReshape(report);
+  if (reshape !== undefined) lines.push(reshape);
+  const suggestion = suggestReshape(report);
   const paragraphs = [
     table,
     [describeMemoryLimits(report), ...settingLines(report)].join('\n').trim(),
@@ -64,6 +68,7 @@ export function statusTable(report: ClusterReport, maxColumns = Infinity): strin
     summary(report),
     describeCompression(report),
     describeVersion(report),
+    suggestion === undefined ? '' : `${suggestion.reason}: ${suggestion.command}`,
   ];
   return paragraphs.filter((paragraph) => paragraph !== '').join('\n\n');
 }

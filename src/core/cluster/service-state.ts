@@ -5,7 +5,7 @@
  */
 import { assertNever } from '../../base/assert.js';
 import { LOSS_NOTICES } from './map/cluster-map.js';
-import type { GroupReport, MapReport } from './map/map-report.js';
+import { dataPositionsOf, type GroupReport, type MapReport } from './map/map-report.js';
 
 export interface Liveness {
   /** The number of nodes that the cluster has or expects, and how many of them are up. */
@@ -60,8 +60,9 @@ export interface UnacknowledgedLoss {
  */
 export function serviceState(map: MapReport, n: number, hasLeader: boolean, liveness: Liveness): ServiceState {
   const { nodes, up, votersUp, votersNeeded } = liveness;
+  const k = Math.max(0, ...map.groups.map(dataPositionsOf));
   if (votersUp < votersNeeded) {
-    return { type: 'too-few-nodes', nodes, up, needed: Math.max(votersNeeded, map.k) };
+    return { type: 'too-few-nodes', nodes, up, needed: Math.max(votersNeeded, k) };
   }
   if (!hasLeader) return { type: 'no-leader', nodes, up };
   if (map.groups.length === 0) return { type: 'founding', nodes, up, needed: n };
@@ -70,9 +71,9 @@ export function serviceState(map: MapReport, n: number, hasLeader: boolean, live
   let toleratedFailures = votersUp - votersNeeded;
   for (const group of map.groups) {
     const inSync = inSyncAndUp(group, liveness);
-    const needed = neededPositions(group, map.k);
+    const needed = neededPositions(group, dataPositionsOf(group));
     if (inSync < needed) {
-      if (up < map.k) return { type: 'too-few-nodes', nodes, up, needed: map.k };
+      if (up < k) return { type: 'too-few-nodes', nodes, up, needed: k };
       return { type: 'out-of-sync', group: group.id, inSync, needed };
     }
     toleratedFailures = Math.min(toleratedFailures, inSync - needed);

@@ -48,6 +48,7 @@ import {
   type NodeStatusResponse,
   type RemoveNodeRequest,
   type RemoveUserRequest,
+  type ReshapeRequest,
   type RestartNodeRequest,
   type AwaitRegistryRequest,
   type ChangeRegistryRequest,
@@ -231,6 +232,10 @@ export class ClientServer {
         await admin.acknowledgeLosses();
         return {};
       }),
+      reshape: cluster('reshape', 'admin', async (request: ReshapeRequest) => {
+        const plan = await admin.reshape(request);
+        return { ...plan, nodes: [...plan.nodes], refusal: plan.refusal };
+      }),
       setUser: cluster('set-user', 'admin', async (request: SetUserRequest) => {
         await admin.setUser(readUserSetting(request));
         return {};
@@ -381,7 +386,7 @@ function writeLoss(loss: GroupLossReport): GroupLoss {
 }
 
 function writeMap(map: MapReport): MapResponse {
-  return { ...map, groups: map.groups.map(writeGroup) };
+  return { ...map, groups: map.groups.map(writeGroup), reshape: map.reshape };
 }
 
 function writeGroup(group: MapReport['groups'][number]): MapResponse['groups'][number] {

@@ -7,6 +7,7 @@ import { LIMITS } from '../../base/limits.js';
 import type { GroupLossReport } from '../../core/cluster/loss/loss-report.js';
 import type { MapReport } from '../../core/cluster/map/map-report.js';
 import type { AcceptedLoss } from '../../core/cluster/map/observations.js';
+import type { ReshapePlan, ReshapeRequest } from '../../core/cluster/reshape/shape-plan.js';
 import type { ScriptKind } from '../../core/store/scripts.js';
 import type { UserReport, UserSetting } from '../../service/cluster-admin.js';
 import type { SettingChanges } from '../../service/live-settings.js';
@@ -14,7 +15,13 @@ import type { NodeActivity } from '../../service/reports/activity/node-activity.
 import type { ClusterReport, NodeReport } from '../../service/reports/cluster-report.js';
 import type { Dialer } from '../security/dialer.js';
 import { openChannel, waitUntilReady, unsafeErrorOf } from './channel.js';
-import { ClusterDefinition } from './generated/dcache/v1/cluster.js';
+import {
+  ClusterDefinition,
+  type MapResponse,
+  type ReshapeResponse,
+  type ReshapeStatus,
+  type Shape,
+} from './generated/dcache/v1/cluster.js';
 import { serviceDefinition } from './service-definition.js';
 import { callUnary } from './unary.js';
 import { readUserReport, writeUserSetting } from './user-messages.js';
@@ -30,8 +37,11 @@ const CONNECT_TIMEOUT_MS = 2_000;
  * Fetches the cluster report. All functions here reject with a DcacheError and take the host:port of a client port.
  * Without a dialer, connections are plaintext.
  */
-export function fetchClusterReport(address: string, timeoutMs: number, dialer?: Dialer): Promise<ClusterReport> {
-  return withChannel(address, dialer, (client) => callUnary(client, METHODS.status, {}, { peer: address, timeoutMs }));
+export async function fetchClusterReport(address: string, timeoutMs: number, dialer?: Dialer): Promise<ClusterReport> {
+  const report = await withChannel(address, dialer, (client) =>
+    callUnary(client, METHODS.status, {}, { peer: address, timeoutMs }),
+  );
+  return { ...report, map: report.map && readMap(report.map) };
 }
 
 export function fetchNodeReport(address: string, timeoutMs: number, dialer?: Dialer): Promise<NodeReport> {
@@ -65,8 +75,31 @@ export function fetchNodeActivity(
   );
 }
 
-export function fetchMap(address: string, timeoutMs: number, dialer?: Dialer): Promise<MapReport> {
-  return withChannel(address, dialer, (client) => callUnary(client, METHODS.map, {}, { peer: address, timeoutMs }));
+export async function fetchMap(address: string, timeoutMs: number, dialer?: Dialer): Promise<MapReport> {
+  return readMap(
+    await withChannel(address, dialer, (client) => callUnary(client, METHODS.map, {}, { peer: address, timeoutMs })),
+  );
+}
+
+function readMap({ reshape: running, ...map }: MapResponse): MapReport {
+  return running === undefined ? map : { ...map, reshape: withShapes(running) };
+}
+
+function withShapes<Message extends ReshapeStatus | ReshapeResponse>(
+  message: Message,
+): Message & Record<'from' | 'to', Shape> {
+  const { from, to } = message;
+  if (from === undefined || to === undefined) throw new DcacheError('INTERNAL', 'a reshape lacks its shapes');
+  return { ...message, from, to };
+}
+
+export async function reshape(
+  address: string,
+  request: ReshapeRequest,
+  timeoutMs: number,
+  dialer?: Dialer,
+): Promise<ReshapePlan> {
+  return withShapes(await change(address, METHODS.reshape, request, timeoutMs, dialer));
 }
 
 export async function addNode(address: string, nodeId: string, timeoutMs: number, dialer?: Dialer): Promise<void> {

@@ -2,7 +2,7 @@
  * This module defines the handshake, the first frame in each direction. It identifies the sender, and its type gives
  * the purpose of the connection: data messages (`greeting`) or client requests (`forwarding`). A mismatched peer
  * receives a refusal with the reason, and the connection is closed. The handshake detects configuration mistakes (wrong
- * cluster, node or code); it is no defence against forgery.
+ * cluster or node); it is no defence against forgery.
  */
 import type { DataPeer } from '../../actors/ecc/ports.js';
 import { MalformedBytes } from '../../base/byte-reader.js';
@@ -27,7 +27,7 @@ const MAX_REASON_LENGTH = 500;
 export interface LinkSelf extends GroupMember {
   /** Returns the cluster id, or an empty string until this node permanently belongs to a cluster. */
   clusterId(): string;
-  /** The numbers of data and parity positions in a group. */
+  /** The code of the node's flags. Only releases up to 0.4.0 compare it. */
   readonly k: number;
   readonly m: number;
 }
@@ -67,12 +67,6 @@ export function refuseHandshake(self: LinkSelf, other: Handshake): Refusal | und
   if (other.to !== self.nodeId || other.nodeId === self.nodeId) {
     const message = `${other.nodeId} expects ${other.to}, but this is ${self.nodeId}: the data address of one of them is wrong`;
     return { reason: 'node', message };
-  }
-  if (other.k !== self.k || other.m !== self.m) {
-    const message =
-      `${self.nodeId} uses the code ${self.k}+${self.m}, ${other.nodeId} ${other.k}+${other.m}: start all ` +
-      'nodes of a cluster with the same k and m';
-    return { reason: 'code', message };
   }
   return undefined;
 }

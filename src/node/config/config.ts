@@ -30,7 +30,7 @@ import { type MachineLimits, NO_LIMITS } from '../../platform/system/machine-lim
 import { tryDictionaryInWorker } from '../../platform/threads/dictionary-trainer/dictionary-trainer.js';
 import { type Cgroup, derivedLimitBytes, DerivedMemoryRules } from '../memory/memory-limit.js';
 import { defaultPortStep, type MachineConfig, planWorker, resolveWorkers } from '../workers/worker-options.js';
-import { resolveDataDir } from './data-dir.js';
+import { isUsedDataDir, resolveDataDir } from './data-dir.js';
 import { type EccConfig, minMemoryBytes, refuseEccOptions, resolveCode, resolveEcc } from './ecc-config.js';
 import type { NodeOptions } from './node-options.js';
 import { address, invalid, InvalidOption, parseBytes, whole } from './option-checks.js';
@@ -144,6 +144,10 @@ function resolve(options: NodeOptions, layoutIndex: number, limits: MachineLimit
   const memoryRules = resolveMemoryRules(options, founders.length, cgroup);
   const withZone = { ...options, zone: options.zone ?? advertiseHost };
   if (mode === 'raft') refuseEccOptions(options);
+  const dataFolder =
+    options.dataDir === undefined ? defaultDataDir(mode, nodeId, basePort) : resolveDataDir(options.dataDir);
+  const isRestart = (options.id ?? options.dataDir) !== undefined && isUsedDataDir(dataFolder);
+  const mayFound = founders.some((founder) => founder.nodeId === nodeId) && options.replace !== true && !isRestart;
   return {
     mode,
     nodeId,
@@ -153,8 +157,7 @@ function resolve(options: NodeOptions, layoutIndex: number, limits: MachineLimit
     httpListen,
     ...resolveRedisPorts(options, defaults, advertiseHost),
     advertiseHost,
-    dataFolder:
-      options.dataDir === undefined ? defaultDataDir(mode, nodeId, basePort) : resolveDataDir(options.dataDir),
+    dataFolder,
     replaces: options.replace ?? false,
     logLevel,
     logFormat,
@@ -170,7 +173,16 @@ function resolve(options: NodeOptions, layoutIndex: number, limits: MachineLimit
     security: resolveSecurity(options),
     redisHangsUp: options.redisHangUp ?? false,
     isInsecure: options.insecure ?? false,
-    ecc: mode === 'raft' ? undefined : resolveEcc(withZone, founders.length, defaults.dataListen, timings, memoryRules),
+    ecc:
+      mode === 'raft'
+        ? undefined
+        : resolveEcc(
+            withZone,
+            resolveCode(options, founders.length, mayFound),
+            defaults.dataListen,
+            timings,
+            memoryRules,
+          ),
   };
 }
 
@@ -273,7 +285,7 @@ function resolveMemoryRules(options: NodeOptions, nodes: number, cgroup: Cgroup 
     const derived = derivedLimitBytes(cgroup);
     const maxBytes = isRaft
       ? Math.min(derived, MAX_STORE_BYTES)
-      : Math.max(derived, minMemoryBytes(resolveCode(options, nodes)));
+      : Math.max(derived, minMemoryBytes(resolveCode(options, nodes, false)));
     return new DerivedMemoryRules({ maxBytes, policy }, cgroup);
   }
   const isOff = text === 'off' || text === 'auto';

@@ -16,3 +16,8 @@ export function resolveDataDir(path: string, home = homedir()): string {
   if (begin !== undefined) return join(home, path.slice(begin.length));
   throw invalid('dataDir', path, 'a literal path: only a leading ~ or $HOME is expanded');
 }
+
+/** Returns whether a node, or a machine with workers, has run in the directory. */
+export function isUsedDataDir(path: string): boolean {
+  return ['log', 'workers'].some((name) => existsSync(join(path, name)));
+}

@@ -40,17 +40,15 @@ const MAX_SCRUB_INTERVAL_MS = 366 * 86_400_000;
 
 /**
  * Resolves the ecc settings. Throws CONFIG_INVALID.
- * @param nodes The number of founding nodes.
  * @param dataListen The default if the options have none.
  */
 export function resolveEcc(
   options: NodeOptions,
-  nodes: number,
+  code: Code,
   dataListen: string,
   timings: ControlTimings,
   memoryRules: MemoryRules,
 ): EccConfig {
-  const code = resolveCode(options, nodes);
   checkMemoryLimit(memoryRules, code, options.workers ?? 1);
   return {
     ...code,
@@ -121,14 +119,16 @@ export function refuseEccOptions(options: NodeOptions): void {
 /**
  * Returns the RS(k, m) code, derived from the number of nodes unless both k and m are given. Throws CONFIG_INVALID,
  * naming the violated constraint.
+ * @param nodes The number of founding nodes.
+ * @param mayFound False for a node of an existing cluster, whose code a reshape may have widened beyond its founders.
  */
-export function resolveCode({ k, m }: Pick<NodeOptions, 'k' | 'm'>, nodes: number): Code {
+export function resolveCode({ k, m }: Pick<NodeOptions, 'k' | 'm'>, nodes: number, mayFound = true): Code {
   if (k === undefined && m === undefined) return defaultCode(nodes);
   if (k === undefined)
     throw invalid('m', String(m), 'given together with --k: the two define the erasure code RS(k, m)');
   if (m === undefined)
     throw invalid('k', String(k), 'given together with --m: the two define the erasure code RS(k, m)');
-  const problem = checkCode(k, m, nodes);
+  const problem = checkCode(k, m, mayFound ? nodes : k + m);
   if (problem !== undefined) throw problem;
   return { k, m };
 }

@@ -5,6 +5,8 @@
 import type { CompressionRules } from '../../actors/compression/compressed-writes.js';
 import { DcacheError } from '../../base/errors.js';
 import { featuresOf } from '../../base/features.js';
+import type { Code } from '../../core/cluster/code-layout.js';
+import type { ClusterMap } from '../../core/cluster/map/cluster-map.js';
 import type { RegistryEntry } from '../../core/cluster/membership/registry.js';
 import type { ClusterView } from '../../core/cluster/view.js';
 import {
@@ -69,10 +71,12 @@ export class NodeSettings implements LiveSettings {
   private isCompressionDefault = false;
   private readonly own: OwnSettings;
   private readonly propose: Propose;
+  private readonly map: () => ClusterMap | undefined;
   private readonly listeners = new Set<() => void>();
 
-  constructor(own: OwnSettings, propose: Propose) {
+  constructor(own: OwnSettings, propose: Propose, map: () => ClusterMap | undefined = () => undefined) {
     this.own = own;
+    this.map = map;
     this.propose = propose;
     this.memory = new LiveMemoryRules(own.memoryRules);
     this.compressionRules = { ...own.compression, isOn: this.isCompressing };
@@ -191,7 +195,15 @@ export class NodeSettings implements LiveSettings {
   }
 
   private get minBytes(): number {
-    return this.own.ecc === undefined ? MIN_MAX_MEMORY_BYTES : minMemoryBytes(this.own.ecc);
+    const { codes } = this;
+    return codes.length === 0 ? MIN_MAX_MEMORY_BYTES : Math.max(...codes.map(minMemoryBytes));
+  }
+
+  /** The codes in use: two during a reshape, that of the flags until there are groups, and none in raft mode. */
+  private get codes(): readonly Code[] {
+    const map = this.map();
+    if (map === undefined || map.groups.length === 0) return this.own.ecc === undefined ? [] : [this.own.ecc];
+    return map.reshape === undefined ? [map] : [map.reshape.from, map.reshape.to];
   }
 
   private get maxBytes(): number {
@@ -235,9 +247,10 @@ export class NodeSettings implements LiveSettings {
 
   private parseMinReplicas(text: string): Parsed {
     const { ecc } = this.own;
-    if (/^\d{1,3}$/.test(text) && Number(text) <= (ecc?.m ?? 0)) return String(Number(text));
+    const max = ecc === undefined ? 0 : Math.min(...this.codes.map(({ m }) => m));
+    if (/^\d{1,3}$/.test(text) && Number(text) <= max) return String(Number(text));
     if (ecc === undefined) return { problem: 'argument must be 0 in raft mode, where every write reaches a majority' };
-    return { problem: `argument must be an integer from 0 to ${ecc.m}, the number of parity shards` };
+    return { problem: `argument must be an integer from 0 to ${max}, the number of parity shards` };
   }
 
   private parseLimit(text: string): Parsed {

@@ -5,6 +5,7 @@ import { workerCountOf } from '../../core/cluster/membership/machines.js';
 import type { Member } from '../../core/cluster/membership/members.js';
 import type { RegistryEntry } from '../../core/cluster/membership/registry.js';
 import { shardCountsOf } from '../../core/cluster/placement/shard-counts.js';
+import { widestCodeOf } from '../../core/cluster/reshape/reshape.js';
 import { sufficientLimitBytes } from '../../core/replication/memory/memory-reserve.js';
 import { STANDARD_LAYOUT } from '../../core/store/segments/layout.js';
 import { minMemoryBytes } from '../config/ecc-config.js';
@@ -16,7 +17,8 @@ export function checkLimitSuffices(
   members: readonly Member[] = [],
 ): void {
   const bytes = Number(new Map(settings).get('config:maxmemory')) || Infinity;
-  const { k, m, groups } = map;
+  const { groups } = map;
+  const { k, m } = widestCodeOf(map);
   const unmetMib = [...new Set(groups.flatMap(({ holders }) => holders))].flatMap((nodeId) => {
     const workers = workerCountOf(members, members.find((member) => member.nodeId === nodeId)?.workerOf ?? nodeId);
     const share = Math.floor(bytes / workers);

@@ -220,7 +220,7 @@ function eccReport(report: EccReport, { k, m, zone }: EccConfig): EccNodeReport 
   const { incarnation, mapIndex, lostGroups, transfers, candidateBytes, refillPauseMs, mostPlaces } = report;
   const leaseLeftMs = Math.max(0, Math.floor(report.leaseLeftMs));
   const numbers = { incarnation, mapIndex, leaseLeftMs, k, m, candidateBytes, refillPauseMs, mostPlaces };
-  return { ...numbers, lostGroups, transfers, zone };
+  return { ...numbers, lostGroups, transfers, zone, migration: report.migration };
 }
 
 function indexOf({ ecc }: NodeReport): number {

@@ -91,7 +91,7 @@ export interface EccNodeReport {
   readonly mapIndex: number;
   /** The time left on the node's lease, or 0 if it has none. */
   readonly leaseLeftMs: number;
-  /** The numbers of data and parity positions per group with which the node was started. */
+  /** The numbers of data and parity positions per group with which the node was started. The map has the cluster's. */
   readonly k: number;
   readonly m: number;
   /** The groups that have lost more nodes than the code tolerates, as the leader last reported to this node. */
@@ -110,6 +110,8 @@ export interface EccNodeReport {
   readonly zone: string;
   /** Undefined from a node of a release before 0.3.0, which persists nothing. */
   readonly persistence?: PersistenceReport | undefined;
+  /** The node's part in the running migration of a reshape, if there is one: one of MIGRATION_STATES. */
+  readonly migration?: string | undefined;
 }
 
 export interface PersistenceReport {

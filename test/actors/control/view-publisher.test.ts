@@ -31,7 +31,7 @@ function liveness({ voters, learners = [], up, k }: Cluster): Partial<ClusterVie
     connected: new Map(up.map((raftId) => [raftId, 'somewhere'])),
     peerReports: undefined,
     founding: undefined,
-    ecc: k === undefined ? undefined : { k, m: 2, timings: DEFAULT_ECC_TIMINGS },
+    ecc: k === undefined ? undefined : { k },
   });
   return { size, needed, up: present, missing };
 }

@@ -20,6 +20,7 @@ import type { NodeDrains } from '../membership/node-drains.js';
 import type { ControlSender } from '../ports.js';
 import type { DataLosses } from './data-losses.js';
 import { HeartbeatSender } from './heartbeat-sender.js';
+import type { ReshapeRequests } from './reshape-requests.js';
 
 export interface EccControlDeps extends Pick<
   ControlDeps,
@@ -119,6 +120,11 @@ export class EccControl {
   /** Undefined unless this node is leader. */
   get drains(): NodeDrains | undefined {
     return this.monitor?.drains;
+  }
+
+  /** Undefined unless this node is leader. */
+  get reshapes(): ReshapeRequests | undefined {
+    return this.monitor?.reshapes;
   }
 
   onControl(from: ControlSender, message: HeartbeatMessage): void {

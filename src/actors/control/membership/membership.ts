@@ -72,6 +72,8 @@ export interface MembershipDeps {
   readonly connected: () => ReadonlyMap<number, string>;
   /** Transfers leadership. Returns false if there is no candidate. */
   readonly handOverLeadership: () => boolean;
+  /** Returns the m of the cluster's code, or 0 if it has none. */
+  readonly toleratedFailures?: () => number;
   /** Calls `remove` once nothing depends on the node or its additional workers, which may be immediately. */
   readonly whenDrained: (nodeId: NodeId, remove: () => Promise<void>, workers: readonly NodeId[]) => Promise<void>;
 }
@@ -417,6 +419,7 @@ export class Membership {
       commit: status.hardState.commit,
       progress,
       locationOf,
+      toleratedFailures: this.deps.toleratedFailures?.(),
     };
   }
 

@@ -91,7 +91,12 @@ export class NodeDrains {
   }
 
   private async remove(nodeId: NodeId, leaving: readonly NodeId[], remove: () => Promise<void>): Promise<void> {
-    const { monitor } = this.deps;
+    const { monitor, scheduler, map } = this.deps;
+    // A node that is down may go, because the reshape waits until it returns or its positions are reassigned.
+    if (map().reshape !== undefined && leaving.some((id) => monitor.mayBeUp(id, scheduler.nowMs()))) {
+      const message = `${nodeId} cannot be removed during a reshape: wait for its end with \`dcache cluster reshape\``;
+      throw new DcacheError('INVALID_ARGUMENT', message);
+    }
     for (const id of leaving) monitor.beginDrain(id);
     try {
       this.requireCapacity(nodeId, leaving);

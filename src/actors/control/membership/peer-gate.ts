@@ -34,8 +34,8 @@ export class PeerGate {
   }
 
   /** Throws the DcacheError to return to `other` if it is refused. */
-  admit(self: NodeIdentity, other: NodeIdentity): void {
-    const refusal = refusePeer(self, other);
+  admit(self: NodeIdentity, other: NodeIdentity, hasGroups = false): void {
+    const refusal = refusePeer(self, other, hasGroups);
     if (refusal !== undefined) throw new DcacheError(refusal.code, refusal.message);
     if (this.members.wasRemoved(other.raftId)) {
       throw new DcacheError(

@@ -27,6 +27,8 @@ export interface PositionLoad {
   readonly group: number;
   /** The memory that the position uses. */
   readonly bytes: number;
+  /** The memory of its indexes, in addition. Releases up to 0.4.0 omit it. */
+  readonly indexBytes?: number | undefined;
   /** The average CPU time of the partition whose primary is at this position, in millionths of a core. */
   readonly processor: number;
 }
@@ -121,6 +123,8 @@ export interface DataReport {
    */
   readonly packedFrom: number;
   readonly freeBytes: number;
+  /** The node's memory limit. It is omitted if there is none, and by releases up to 0.4.0. */
+  readonly limitBytes?: number | undefined;
   /** The number of shard positions that fit under the node's memory limit, including those that it holds. */
   readonly mostPlaces: number;
   readonly loads: readonly PositionLoad[];

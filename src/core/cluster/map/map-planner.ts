@@ -15,14 +15,15 @@
  * I4(c): a primary is removed only once its lease has expired or it has relinquished the group; see {@link mayLeave}.
  */
 import type { Incarnation, NodeId } from '../../../base/ids.js';
-import { defaultGroups, sortedNodeIds } from '../default-layout.js';
+import { sortedNodeIds } from '../default-layout.js';
 import type { ReleaseRequest } from '../leases/lease-ledger.js';
 import { isUndoDue, planAcceptLoss, planAcknowledgement, planAvoidLoss } from '../loss/loss-plan.js';
 import { mayResumeFromDisks, planResume, planUndo, primariesToDisplace } from '../loss/resume-plan.js';
 import { orphansFor } from '../loss/retained-plan.js';
 import { successorOf } from '../loss/saved-copies.js';
 import { lacksWorkers, machinesOf } from '../membership/machines.js';
-import { planMove, applyMoves } from '../placement/move-plan.js';
+import { planMove } from '../placement/move-plan.js';
+import { groupsPerNode, placeGroups } from '../placement/new-groups.js';
 import {
   maxConcurrentGroups,
   groupsToRelease,
@@ -33,7 +34,6 @@ import {
   unsettledGroups,
 } from '../placement/planned-hand-over.js';
 import { planReplacement } from '../placement/replacement-plan.js';
-import { inZoneOrder } from '../placement/zones.js';
 import { planReshapeStep } from '../reshape/migration-plan.js';
 import { applyMapCommand, isSucceeded, MAX_VERSION_FLOOR } from './apply-map-command.js';
 import {
@@ -79,12 +79,6 @@ const FLOOR_MARGIN = 2 ** 20;
  * heartbeat timeout.
  */
 const FOUNDING_WAIT_TIMEOUTS = 10;
-
-/**
- * A node must have capacity for this many times its initial number of shard positions. Less than a twentieth of its
- * memory limit is then reserved for them.
- */
-const RESERVES_PER_POSITION = 16;
 
 const NONE: ReadonlySet<number> = new Set();
 
@@ -155,23 +149,14 @@ function planCreation(observed: Observations): MapCommand | undefined {
   const nodeIds = sortedNodeIds([...observed.nodes.keys()].filter((nodeId) => isAlive(observed, nodeId)));
   const machines = new Set(nodeIds.map(machinesOf(observed.workers)));
   if (machines.size < k + m || mayMoreArrive(observed)) return undefined;
-  const perNode = groupsPerNode(observed, nodeIds, k + m);
+  const perNode = groupsPerNode(observed, nodeIds, { k, m });
   return {
     type: 'create-groups',
     k,
     m,
-    groups: applyMoves(defaultGroups(inZoneOrder(nodeIds, observed), k, m, perNode), k, observed),
+    groups: placeGroups(observed, nodeIds, { k, m }, perNode),
     members: liveMembers(observed, nodeIds),
   };
-}
-
-/**
- * Returns the number of groups per node. Each shard position reserves memory, so under small limits fewer positions
- * leave more for values.
- */
-function groupsPerNode({ nodes, groupsPerNode: max }: Observations, nodeIds: readonly NodeId[], n: number): number {
-  const capacity = Math.min(...nodeIds.map((nodeId) => nodes.get(nodeId)?.heartbeat.mostPlaces ?? 0));
-  return Math.max(1, Math.min(max, Math.floor(capacity / (RESERVES_PER_POSITION * n))));
 }
 
 /**

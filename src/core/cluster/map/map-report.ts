@@ -2,16 +2,36 @@
  * This module renders the cluster map for operators and clients, with the role and state of each position spelled out.
  * It is pure.
  */
-import { owningGroups } from '../reshape/reshape.js';
-import { type ClusterMap, type Group, inSyncMember, kOf, primaryOf } from './cluster-map.js';
+import { finishedSlots, owningGroups } from '../reshape/reshape.js';
+import { type ClusterMap, type Group, inSyncMember, kOf, primaryOf, type Shape } from './cluster-map.js';
 
 export interface MapReport {
-  /** The numbers of data and parity positions in a group; 0 until the groups have been created. */
+  /** The numbers of data and parity positions in a group; 0 until the groups have been created. During a reshape they are those of the new shape, and a group may have others. */
   readonly k: number;
   readonly m: number;
   /** The Raft index up to which the map has been applied. */
   readonly mapIndex: number;
+  /** In the order of their slots. An ID is not an index once the cluster has been reshaped. */
   readonly groups: readonly GroupReport[];
+  /** The reshape in progress, if any. */
+  readonly reshape?: ReshapeReport | undefined;
+}
+
+export interface ShapeReport {
+  readonly k: number;
+  readonly m: number;
+  readonly groups: number;
+}
+
+export interface ReshapeReport {
+  readonly from: ShapeReport;
+  readonly to: ShapeReport;
+  /** Whether `to` is the shape that the cluster had before. */
+  readonly isCancelled: boolean;
+  /** The hash slots that are in groups of the new shape. */
+  readonly finishedSlots: number;
+  /** The number of migrations that were aborted since the last one succeeded. */
+  readonly aborts: number;
 }
 
 export interface GroupReport {
@@ -41,7 +61,19 @@ export interface PositionReport {
 export function reportMap(map: ClusterMap, mapIndex: number): MapReport {
   const { k, m } = map;
   const groups = owningGroups(map).map((group) => reportGroup(group, kOf(group)));
-  return { k, m, mapIndex, groups };
+  if (map.reshape === undefined) return { k, m, mapIndex, groups };
+  const { from, to, isCancelled, aborts } = map.reshape;
+  const shapes = { from: reportShape(from), to: reportShape(to) };
+  return { k, m, mapIndex, groups, reshape: { ...shapes, isCancelled, finishedSlots: finishedSlots(map), aborts } };
+}
+
+export function reportShape({ k, m, holders }: Shape): ShapeReport {
+  return { k, m, groups: holders.length };
+}
+
+/** Returns the k of the group's own code. */
+export function dataPositionsOf({ positions }: GroupReport): number {
+  return positions.filter(({ role }) => role === 'data').length;
 }
 
 function reportGroup(group: Group, k: number): GroupReport {

@@ -48,7 +48,12 @@ export function decideAdmission(
       const message = `a node named ${self.nodeId} is already running at ${address}: stop it, or give this one another --id`;
       return { type: 'refused', refusal: { code: 'NODE_ID_IN_USE', message } };
     }
-    const refusal = refusePeer(self, nodeIdentity);
+    // Once there is a cluster, its members decide whether the code of this node matters.
+    const refusal = refusePeer(
+      self,
+      nodeIdentity,
+      others.some((other) => other.nodeIdentity.clusterId !== ''),
+    );
     if (refusal !== undefined) return { type: 'refused', refusal };
   }
   const members = others.filter(({ nodeIdentity }) => nodeIdentity.clusterId !== '');

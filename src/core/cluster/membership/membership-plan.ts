@@ -37,6 +37,8 @@ export interface MembershipObservation {
   readonly progress: readonly PeerProgress[];
   /** Returns where a member runs, or undefined if the leader has not seen its handshake. */
   readonly locationOf: (raftId: number) => Location | undefined;
+  /** The number of failures that the erasure code tolerates, if there is one. */
+  readonly toleratedFailures?: number | undefined;
 }
 
 export interface MembershipChange {
@@ -139,10 +141,10 @@ function zoneOf({ locationOf }: MembershipObservation, raftId: number): string {
 
 /**
  * Returns the maximum number of voters. All founders vote, however many there are, and replacing a voter does not
- * increase the count.
+ * increase the count. The voters tolerate as many failures as the code does, which a reshape may have raised.
  */
-function maxVoters({ founders }: Members, { voters }: MembershipObservation): number {
-  return Math.max(MAX_VOTERS, founders.length, voters.length);
+function maxVoters({ founders }: Members, { voters, toleratedFailures = 0 }: MembershipObservation): number {
+  return Math.max(MAX_VOTERS, founders.length, voters.length, 2 * toleratedFailures + 1);
 }
 
 function caughtUpLearners({ list }: Members, observed: MembershipObservation): readonly Member[] {

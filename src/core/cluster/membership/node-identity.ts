@@ -6,6 +6,7 @@
  * (actors/control/membership/cluster-identity.ts). Until then it may be founding a cluster, and talks to the other
  * nodes that were started with the same list of founders.
  */
+import { featuresOf } from '../../../base/features.js';
 import { Fnv32 } from '../../../base/fnv.js';
 import type { Mode, NodeId } from '../../../base/ids.js';
 import { releaseOf } from '../cluster-version.js';
@@ -72,8 +73,11 @@ export interface PeerRefusal {
   readonly message: string;
 }
 
-/** Returns why `self` must not accept messages from `other`, or undefined if it may. */
-export function refusePeer(self: NodeIdentity, other: NodeIdentity): PeerRefusal | undefined {
+/**
+ * Returns why `self` must not accept messages from `other`, or undefined if it may.
+ * @param hasGroups Whether the cluster of `self` has created its groups, and so has a code of its own.
+ */
+export function refusePeer(self: NodeIdentity, other: NodeIdentity, hasGroups = false): PeerRefusal | undefined {
   if (other.protocol !== PEER_PROTOCOL) {
     return {
       code: 'CONFIG_INVALID',
@@ -90,7 +94,11 @@ export function refusePeer(self: NodeIdentity, other: NodeIdentity): PeerRefusal
       message: `${self.nodeId} runs in ${self.mode} mode, ${other.nodeId} in ${other.mode} mode: start all nodes of a cluster with the same --mode`,
     };
   }
-  if (other.k !== self.k || other.m !== self.m) {
+  // The flags decide only the code of a new cluster, except in releases that cannot reshape one.
+  const needsSameCode =
+    (other.clusterId === '' && !hasGroups) ||
+    [self, other].some(({ newestVersion }) => !featuresOf(newestVersion).reshapes);
+  if (needsSameCode && (other.k !== self.k || other.m !== self.m)) {
     return {
       code: 'CONFIG_INVALID',
       message: `${self.nodeId} runs with RS(${self.k},${self.m}), ${other.nodeId} with RS(${other.k},${other.m}): start all nodes of a cluster with the same k and m`,

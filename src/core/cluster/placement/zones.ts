@@ -4,7 +4,7 @@
  * as possible. The module is pure.
  */
 import type { NodeId } from '../../../base/ids.js';
-import type { GroupReport, MapReport } from '../map/map-report.js';
+import { dataPositionsOf, type GroupReport, type MapReport } from '../map/map-report.js';
 import { isAlive, type Observations } from '../map/observations.js';
 import { machinesOf } from '../membership/machines.js';
 
@@ -63,6 +63,12 @@ export function countInZone<Id extends string>(
   return count;
 }
 
+/** Returns whether the zones of all nodes tell more than the nodes do, which they do not if each node has its own. */
+export function areZonesInformative(zones: readonly string[]): boolean {
+  const names = new Set(zones);
+  return names.size > 1 && names.size < zones.length && !names.has('');
+}
+
 /** The node reports from which a pure function derives how many entire zones may fail in a serving cluster. */
 interface ZoneLiveness {
   /** Returns the zone of a node that is up and reports one. */
@@ -75,18 +81,22 @@ interface ZoneLiveness {
 }
 
 /** Returns how many zones may fail, whichever they are, with all their nodes at the same time. */
-export function zonesMayFail({ groups, k }: MapReport, liveness: ZoneLiveness): number {
+export function zonesMayFail({ groups }: MapReport, liveness: ZoneLiveness): number {
   const { zoneOf, voters, votersNeeded, isUp } = liveness;
   const inSync = ({ positions }: GroupReport): readonly string[] =>
     positions
       .filter(({ state, holder, incarnation }) => state === 'in-sync' && isUp(holder, incarnation))
       .map(({ holder }) => holder);
-  const tolerated = groups.map((group) => zoneTolerance(inSync(group), k, zoneOf));
+  const tolerated = groups.map((group) => zoneTolerance(inSync(group), dataPositionsOf(group), zoneOf));
   return Math.max(0, Math.min(zoneTolerance(voters, votersNeeded, zoneOf), ...tolerated));
 }
 
 /** Returns how many zones can fail, largest first, while `needed` nodes remain. */
-function zoneTolerance(nodeIds: readonly string[], needed: number, zoneOf: ZoneLiveness['zoneOf']): number {
+export function zoneTolerance<Id extends string>(
+  nodeIds: readonly Id[],
+  needed: number,
+  zoneOf: (nodeId: Id) => string | undefined,
+): number {
   const counts = new Map<string | undefined, number>();
   for (const nodeId of nodeIds) counts.set(zoneOf(nodeId), (counts.get(zoneOf(nodeId)) ?? 0) + 1);
   let left = nodeIds.length;

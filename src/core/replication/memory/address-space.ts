@@ -14,7 +14,7 @@ import type { Pressure } from './node-memory.js';
 const RESERVE_SHARE = 1 / 256;
 const MIN_RESERVE_SEGMENTS = 4;
 /** The share that growing writes leave free, including the reserve. The rest of it exceeds the cost of any write. */
-const HEADROOM_SHARE = 1 / 16;
+export const HEADROOM_SHARE = 1 / 16;
 /** While more than this share is free, writes are spared the computation of their cost. */
 const AMPLE_SHARE = 1 / 2;
 

@@ -3,7 +3,7 @@
  * Pure.
  */
 import type { MapReport } from '../../../core/cluster/map/map-report.js';
-import { zonesMayFail } from '../../../core/cluster/placement/zones.js';
+import { areZonesInformative, zonesMayFail } from '../../../core/cluster/placement/zones.js';
 import { serviceState, type ServiceState } from '../../../core/cluster/service-state.js';
 import type { ClusterReport } from '../cluster-report.js';
 import { machinesUp } from './machines.js';
@@ -53,9 +53,6 @@ export function stateOf(report: ClusterReport, map: MapReport, n: number): Servi
   const isUp = (nodeId: string, incarnation: number): boolean =>
     nodes.some((node) => node.nodeId === nodeId && node.ecc?.incarnation === incarnation);
   const zones = new Map(nodes.flatMap(({ nodeId, ecc }) => (ecc === undefined ? [] : [[nodeId, ecc.zone]])));
-  const names = new Set(zones.values());
-  // If each node has a zone of its own, the zones add no information.
-  const isInformative = names.size > 1 && names.size < zones.size && !names.has('');
   const voters = nodes.filter(({ role }) => role === 'leader' || role === 'follower').map(({ nodeId }) => nodeId);
   const zoned = { zoneOf: (nodeId: string) => zones.get(nodeId), voters, votersNeeded: needed, isUp };
   return serviceState(map, n, leader !== undefined, {
@@ -66,6 +63,6 @@ export function stateOf(report: ClusterReport, map: MapReport, n: number): Servi
     votersNeeded: needed,
     lostGroups: lostGroups(report),
     isUp,
-    zonesMayFail: isInformative ? zonesMayFail(map, zoned) : undefined,
+    zonesMayFail: areZonesInformative([...zones.values()]) ? zonesMayFail(map, zoned) : undefined,
   });
 }

@@ -10,7 +10,6 @@ afterEach(closeAll);
 
 test.each<[string, LinkSelf, string, RegExp]>([
   ['of another cluster', linkSelf('n2', 1, { clusterId: 'd2'.repeat(16) }), 'cluster', /n1 to cluster c1/],
-  ['of another code', linkSelf('n2', 1, { k: 2 }), 'code', /n2 uses the code 2\+2, n1 3\+2/],
   ['that is another node', linkSelf('n3'), 'node', /n1 expects n2, but this is n3/],
 ])('a node %s refuses, and both ends log the reason once', async (_, self, reason, message) => {
   const a = await LinkPeer.open(linkSelf('n1'));

@@ -211,7 +211,14 @@ export interface EccStatus {
   /** The node's failure domain: the value of --zone, or else its machine. Empty from release 0.1.0. */
   zone: string;
   /** Absent from releases before 0.3.0, which do not persist values. */
-  persistence: PersistenceStatus | undefined;
+  persistence:
+    | PersistenceStatus
+    | undefined;
+  /**
+   * The node's part in the running migration of a reshape, if there is one. The states "memory", "disk", "capture" and
+   * "batch" hold it up.
+   */
+  migration?: string | undefined;
 }
 
 export interface PersistenceStatus {
@@ -374,13 +381,85 @@ export interface MapRequest {
 }
 
 export interface MapResponse {
-  /** The numbers of data and parity positions per group; 0 until the groups have been created. */
+  /**
+   * The numbers of data and parity positions per group; 0 until the groups have been created. During a reshape they are
+   * those of the new shape, and a group may have others.
+   */
   k: number;
   m: number;
   /** The Raft index up to which the map has been applied. */
   mapIndex: number;
   /** Empty in raft mode, and until the groups have been created. */
   groups: MapGroup[];
+  /** Absent unless a reshape is running. */
+  reshape: ReshapeStatus | undefined;
+}
+
+export interface Shape {
+  k: number;
+  m: number;
+  groups: number;
+  /** How many whole zones may fail. Set only in a plan, and only if some but not all nodes share a zone. */
+  zonesMayFail?: number | undefined;
+}
+
+export interface ReshapeStatus {
+  from: Shape | undefined;
+  to:
+    | Shape
+    | undefined;
+  /** Whether `to` is the shape that the cluster had before. */
+  isCancelled: boolean;
+  /** How many of the 16,384 hash slots are in groups of the new shape. */
+  finishedSlots: number;
+  /** The number of migrations that were aborted since the last one succeeded. */
+  aborts: number;
+}
+
+export interface ReshapeRequest {
+  /** The new code. An absent number keeps its value. */
+  k?: number | undefined;
+  m?:
+    | number
+    | undefined;
+  /** Returns to the shape that the cluster had before the running reshape. */
+  cancel: boolean;
+  /** If set, only returns the plan. */
+  dryRun: boolean;
+}
+
+export interface ReshapeResponse {
+  /** One of "begin", "cancel", "follow" (the cluster is already on its way to `to`) and "none" (it is there). */
+  action: string;
+  from: Shape | undefined;
+  to:
+    | Shape
+    | undefined;
+  /** Unless the request is a dry run, a map of at least this index has the reshape or its result. */
+  mapIndex: number;
+  /** The memory of each node, the highest sum over all nodes, and the size of the records that are copied. */
+  nodes: NodeForecast[];
+  peakBytes: number;
+  movedBytes: number;
+  /** In a dry run, the error with which the request would fail. */
+  refusal: ReshapeRefusal | undefined;
+}
+
+/** The memory of one node for values, parity and indexes. */
+export interface NodeForecast {
+  nodeId: string;
+  beforeBytes: number;
+  peakBytes: number;
+  afterBytes: number;
+  /** The node's memory limit, or 0 for none. */
+  limitBytes: number;
+  /** About the lowest limit that suffices, or 0 if the present one does. */
+  neededLimitBytes: number;
+}
+
+export interface ReshapeRefusal {
+  code: string;
+  message: string;
 }
 
 export interface MapGroup {
@@ -2061,6 +2140,7 @@ function createBaseEccStatus(): EccStatus {
     mostPlaces: 0,
     zone: "",
     persistence: undefined,
+    migration: undefined,
   };
 }
 
@@ -2105,6 +2185,9 @@ export const EccStatus: MessageFns<EccStatus> = {
     }
     if (message.persistence !== undefined) {
       PersistenceStatus.encode(message.persistence, writer.uint32(154).fork()).join();
+    }
+    if (message.migration !== undefined) {
+      writer.uint32(162).string(message.migration);
     }
     return writer;
   },
@@ -2226,6 +2309,14 @@ export const EccStatus: MessageFns<EccStatus> = {
             }
 
             message.persistence = PersistenceStatus.decode(reader, reader.uint32());
+            continue;
+          }
+          case 20: {
+            if (tag !== 162) {
+              break;
+            }
+
+            message.migration = reader.string();
             continue;
           }
         }
@@ -3509,7 +3600,7 @@ export const MapRequest: MessageFns<MapRequest> = {
 };
 
 function createBaseMapResponse(): MapResponse {
-  return { k: 0, m: 0, mapIndex: 0, groups: [] };
+  return { k: 0, m: 0, mapIndex: 0, groups: [], reshape: undefined };
 }
 
 export const MapResponse: MessageFns<MapResponse> = {
@@ -3525,6 +3616,9 @@ export const MapResponse: MessageFns<MapResponse> = {
     }
     for (const v of message.groups) {
       MapGroup.encode(v!, writer.uint32(34).fork()).join();
+    }
+    if (message.reshape !== undefined) {
+      ReshapeStatus.encode(message.reshape, writer.uint32(42).fork()).join();
     }
     return writer;
   },
@@ -3572,6 +3666,552 @@ export const MapResponse: MessageFns<MapResponse> = {
             }
 
             message.groups.push(MapGroup.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.reshape = ReshapeStatus.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseShape(): Shape {
+  return { k: 0, m: 0, groups: 0, zonesMayFail: undefined };
+}
+
+export const Shape: MessageFns<Shape> = {
+  encode(message: Shape, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.k !== 0) {
+      writer.uint32(8).uint32(message.k);
+    }
+    if (message.m !== 0) {
+      writer.uint32(16).uint32(message.m);
+    }
+    if (message.groups !== 0) {
+      writer.uint32(24).uint32(message.groups);
+    }
+    if (message.zonesMayFail !== undefined) {
+      writer.uint32(32).uint32(message.zonesMayFail);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Shape {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseShape();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.k = reader.uint32();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.m = reader.uint32();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.groups = reader.uint32();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.zonesMayFail = reader.uint32();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseReshapeStatus(): ReshapeStatus {
+  return { from: undefined, to: undefined, isCancelled: false, finishedSlots: 0, aborts: 0 };
+}
+
+export const ReshapeStatus: MessageFns<ReshapeStatus> = {
+  encode(message: ReshapeStatus, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.from !== undefined) {
+      Shape.encode(message.from, writer.uint32(10).fork()).join();
+    }
+    if (message.to !== undefined) {
+      Shape.encode(message.to, writer.uint32(18).fork()).join();
+    }
+    if (message.isCancelled !== false) {
+      writer.uint32(24).bool(message.isCancelled);
+    }
+    if (message.finishedSlots !== 0) {
+      writer.uint32(32).uint32(message.finishedSlots);
+    }
+    if (message.aborts !== 0) {
+      writer.uint32(40).uint32(message.aborts);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ReshapeStatus {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseReshapeStatus();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.from = Shape.decode(reader, reader.uint32());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.to = Shape.decode(reader, reader.uint32());
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.isCancelled = reader.bool();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.finishedSlots = reader.uint32();
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.aborts = reader.uint32();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseReshapeRequest(): ReshapeRequest {
+  return { k: undefined, m: undefined, cancel: false, dryRun: false };
+}
+
+export const ReshapeRequest: MessageFns<ReshapeRequest> = {
+  encode(message: ReshapeRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.k !== undefined) {
+      writer.uint32(8).uint32(message.k);
+    }
+    if (message.m !== undefined) {
+      writer.uint32(16).uint32(message.m);
+    }
+    if (message.cancel !== false) {
+      writer.uint32(24).bool(message.cancel);
+    }
+    if (message.dryRun !== false) {
+      writer.uint32(32).bool(message.dryRun);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ReshapeRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseReshapeRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.k = reader.uint32();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.m = reader.uint32();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.cancel = reader.bool();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.dryRun = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseReshapeResponse(): ReshapeResponse {
+  return {
+    action: "",
+    from: undefined,
+    to: undefined,
+    mapIndex: 0,
+    nodes: [],
+    peakBytes: 0,
+    movedBytes: 0,
+    refusal: undefined,
+  };
+}
+
+export const ReshapeResponse: MessageFns<ReshapeResponse> = {
+  encode(message: ReshapeResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.action !== "") {
+      writer.uint32(10).string(message.action);
+    }
+    if (message.from !== undefined) {
+      Shape.encode(message.from, writer.uint32(18).fork()).join();
+    }
+    if (message.to !== undefined) {
+      Shape.encode(message.to, writer.uint32(26).fork()).join();
+    }
+    if (message.mapIndex !== 0) {
+      writer.uint32(32).uint64(message.mapIndex);
+    }
+    for (const v of message.nodes) {
+      NodeForecast.encode(v!, writer.uint32(42).fork()).join();
+    }
+    if (message.peakBytes !== 0) {
+      writer.uint32(48).uint64(message.peakBytes);
+    }
+    if (message.movedBytes !== 0) {
+      writer.uint32(56).uint64(message.movedBytes);
+    }
+    if (message.refusal !== undefined) {
+      ReshapeRefusal.encode(message.refusal, writer.uint32(66).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ReshapeResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseReshapeResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.action = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.from = Shape.decode(reader, reader.uint32());
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.to = Shape.decode(reader, reader.uint32());
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.mapIndex = longToNumber(reader.uint64());
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.nodes.push(NodeForecast.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.peakBytes = longToNumber(reader.uint64());
+            continue;
+          }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.movedBytes = longToNumber(reader.uint64());
+            continue;
+          }
+          case 8: {
+            if (tag !== 66) {
+              break;
+            }
+
+            message.refusal = ReshapeRefusal.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseNodeForecast(): NodeForecast {
+  return { nodeId: "", beforeBytes: 0, peakBytes: 0, afterBytes: 0, limitBytes: 0, neededLimitBytes: 0 };
+}
+
+export const NodeForecast: MessageFns<NodeForecast> = {
+  encode(message: NodeForecast, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.nodeId !== "") {
+      writer.uint32(10).string(message.nodeId);
+    }
+    if (message.beforeBytes !== 0) {
+      writer.uint32(16).uint64(message.beforeBytes);
+    }
+    if (message.peakBytes !== 0) {
+      writer.uint32(24).uint64(message.peakBytes);
+    }
+    if (message.afterBytes !== 0) {
+      writer.uint32(32).uint64(message.afterBytes);
+    }
+    if (message.limitBytes !== 0) {
+      writer.uint32(40).uint64(message.limitBytes);
+    }
+    if (message.neededLimitBytes !== 0) {
+      writer.uint32(48).uint64(message.neededLimitBytes);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): NodeForecast {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseNodeForecast();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.nodeId = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.beforeBytes = longToNumber(reader.uint64());
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.peakBytes = longToNumber(reader.uint64());
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.afterBytes = longToNumber(reader.uint64());
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.limitBytes = longToNumber(reader.uint64());
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.neededLimitBytes = longToNumber(reader.uint64());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseReshapeRefusal(): ReshapeRefusal {
+  return { code: "", message: "" };
+}
+
+export const ReshapeRefusal: MessageFns<ReshapeRefusal> = {
+  encode(message: ReshapeRefusal, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.code !== "") {
+      writer.uint32(10).string(message.code);
+    }
+    if (message.message !== "") {
+      writer.uint32(18).string(message.message);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ReshapeRefusal {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseReshapeRefusal();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.code = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.message = reader.string();
             continue;
           }
         }
@@ -6353,6 +6993,18 @@ export const ClusterDefinition = {
       requestType: AcknowledgeLossRequest as typeof AcknowledgeLossRequest,
       requestStream: false,
       responseType: AcknowledgeLossResponse as typeof AcknowledgeLossResponse,
+      responseStream: false,
+      options: {},
+    },
+    /**
+     * In ecc mode, plans a change of the erasure code or the number of groups and, unless it is a dry run, begins it. The
+     * map shows its progress. Any node forwards the request to the leader, and repeating it has no further effect.
+     */
+    reshape: {
+      name: "Reshape",
+      requestType: ReshapeRequest as typeof ReshapeRequest,
+      requestStream: false,
+      responseType: ReshapeResponse as typeof ReshapeResponse,
       responseStream: false,
       options: {},
     },

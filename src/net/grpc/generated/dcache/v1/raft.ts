@@ -180,7 +180,11 @@ export interface Heartbeat {
   /** The members to which the node has no connection, although it should have one. */
   disconnected: string[];
   /** Set while the node's map has a migration of hash slots. */
-  migration: MigrationReport | undefined;
+  migration:
+    | MigrationReport
+    | undefined;
+  /** The node's memory limit; absent if there is none. */
+  limitBytes?: number | undefined;
 }
 
 export interface MigrationReport {
@@ -234,6 +238,8 @@ export interface PlaceLoad {
   bytes: number;
   /** The average CPU usage, in millionths of a core. */
   processor: number;
+  /** The memory of the position's indexes, in addition to `bytes`. */
+  indexBytes?: number | undefined;
 }
 
 export interface HeartbeatReply {
@@ -1460,6 +1466,7 @@ function createBaseHeartbeat(): Heartbeat {
     retained: [],
     disconnected: [],
     migration: undefined,
+    limitBytes: undefined,
   };
 }
 
@@ -1550,6 +1557,9 @@ export const Heartbeat: MessageFns<Heartbeat> = {
     }
     if (message.migration !== undefined) {
       MigrationReport.encode(message.migration, writer.uint32(210).fork()).join();
+    }
+    if (message.limitBytes !== undefined) {
+      writer.uint32(216).uint64(message.limitBytes);
     }
     return writer;
   },
@@ -1793,6 +1803,14 @@ export const Heartbeat: MessageFns<Heartbeat> = {
             }
 
             message.migration = MigrationReport.decode(reader, reader.uint32());
+            continue;
+          }
+          case 27: {
+            if (tag !== 216) {
+              break;
+            }
+
+            message.limitBytes = longToNumber(reader.uint64());
             continue;
           }
         }
@@ -2215,7 +2233,7 @@ export const SavedLog: MessageFns<SavedLog> = {
 };
 
 function createBasePlaceLoad(): PlaceLoad {
-  return { group: 0, bytes: 0, processor: 0 };
+  return { group: 0, bytes: 0, processor: 0, indexBytes: undefined };
 }
 
 export const PlaceLoad: MessageFns<PlaceLoad> = {
@@ -2228,6 +2246,9 @@ export const PlaceLoad: MessageFns<PlaceLoad> = {
     }
     if (message.processor !== 0) {
       writer.uint32(24).uint32(message.processor);
+    }
+    if (message.indexBytes !== undefined) {
+      writer.uint32(32).uint64(message.indexBytes);
     }
     return writer;
   },
@@ -2267,6 +2288,14 @@ export const PlaceLoad: MessageFns<PlaceLoad> = {
             }
 
             message.processor = reader.uint32();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.indexBytes = longToNumber(reader.uint64());
             continue;
           }
         }
