@@ -209,8 +209,11 @@ export class LocalGroup implements GroupPort {
     const movedShare = Math.min(1, Math.max(0, ((group.movedBelow ?? Infinity) - first) / (last + 1 - first)));
     // It is called for every write to a full node, and `state` would invalidate the replica's cached sums.
     this.stores ??= group.acting.flatMap((_, each) => replica.state(each)?.store ?? []);
-    let bytes =
-      (replica.parity?.heldBytes ?? 0) + positionReserveBytes(this.stores.length, this.deps.spec.memory.unitBytes);
+    const { unitBytes, defaultGrantBytes } = this.deps.spec.memory;
+    let bytes = positionReserveBytes(this.stores.length, unitBytes);
+    // That estimate has one unit for each grant, which is its minimum.
+    if (replica.parity !== undefined)
+      bytes += replica.parity.heldBytes + this.stores.length * (defaultGrantBytes - unitBytes);
     for (const { table, index } of this.stores)
       bytes += index.heldBytes + (position === undefined ? 0 : table.chargedBytes);
     return movedShare * bytes;

@@ -257,6 +257,11 @@ export class NodeMemory {
     return this.share.unitBytes;
   }
 
+  /** The memory that a remote primary is granted unless it asks for more. */
+  get defaultGrantBytes(): number {
+    return this.share.defaultGrantBytes;
+  }
+
   /** The free bytes above which values may grow. 0 without a memory limit. */
   get slackBytes(): number {
     return this.share.slackBytes;
