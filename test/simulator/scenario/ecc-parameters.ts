@@ -158,7 +158,7 @@ export function drawEccParameters(draw: Draw): Parameters {
     store: 'segments',
     compresses: draw.percent('compression', 40),
     ecc: {
-      reshape: reshapes ? drawReshape(draw, nodes, safetyMs) : undefined,
+      reshape: reshapes ? drawReshape(draw, nodes, faultFreeMs) : undefined,
       journals,
       code,
       timings: drawTimings(draw, tickMs * electionTicks),
@@ -338,10 +338,11 @@ function codesFor(nodes: number, minParity: number): readonly Code[] {
   return codes;
 }
 
-function drawReshape(draw: Draw, nodes: number, safetyMs: number): ReshapeParameters {
+/** It begins early, because no migration begins while a group lacks a member. */
+function drawReshape(draw: Draw, nodes: number, faultFreeMs: number): ReshapeParameters {
   const prng = draw.stream('shape');
   return {
-    atMs: prng.between(500, safetyMs - 500),
+    atMs: prng.between(Math.max(0, faultFreeMs - 300), faultFreeMs + 1_000),
     code: prng.pick(codesFor(Math.min(nodes, 7), nodes > 2 ? 1 : 0)),
     groups: prng.pick([1, 2, nodes, nodes]),
     cancelsAfterMs: Array.from({ length: prng.pick([0, 0, 1, 2]) }, () => prng.between(1, 800)),
