@@ -2,8 +2,9 @@
 import { describe, expect, test } from 'vitest';
 import { countAll, flushAll, type Partitions, scanAll } from '../../../src/actors/ecc/all-partitions.js';
 import { DcacheError } from '../../../src/base/errors.js';
-import { evenSlotTable } from '../../../src/core/cluster/map/slot-table.js';
+import { evenSlotTable, type OwnedRange, slotTableOf } from '../../../src/core/cluster/map/slot-table.js';
 import type { ScanRequest } from '../../../src/core/store/scan/scan-page.js';
+import { begun, migrated } from '../../core/cluster/some-reshapes.js';
 
 const bytes = (...values: number[]): Uint8Array => Uint8Array.from(values);
 const REQUEST: ScanRequest = { type: 'scan', prefix: bytes(), cursor: bytes(), limit: 4, withValues: false };
@@ -127,4 +128,32 @@ test('a scan without matches returns its cursor before the request times out', a
     () => queried === 5,
   );
   expect(page).toEqual({ type: 'scan', entries: [], cursor: Uint8Array.of(0, 0, 5) });
+});
+
+describe('a switch during a request', () => {
+  /** The first request finds that the two lowest partitions have been divided. Each partition has one key. */
+  function switching(): Partitions & { readonly served: OwnedRange[] } {
+    const [before, after] = [slotTableOf(begun()), slotTableOf(migrated())];
+    const served: OwnedRange[] = [];
+    let table = before;
+    const ask: RouteRequest = async (request) => {
+      await Promise.resolve();
+      table = after;
+      const range = 'key' in request ? undefined : after.at(request.partition ?? -1);
+      if (range === undefined) throw new DcacheError('WRONG_NODE', 'no partition has those slots');
+      served.push(range);
+      return request.type === 'count' ? { type: 'count', keys: 1 } : { type: 'flush', removed: 1 };
+    };
+    return { slots: () => table, ask, tagOf: () => 0, served };
+  }
+
+  test('starts a count again', async () => {
+    expect(await countAll(switching(), { type: 'count' })).toEqual({ type: 'count', keys: 8 });
+  });
+
+  test('repeats a flush only for the new owners', async () => {
+    const partitions = switching();
+    expect(await flushAll(partitions, { type: 'flush' })).toEqual({ type: 'flush', removed: 8 });
+    expect(partitions.served.toSorted((a, b) => a.first - b.first)).toEqual(partitions.slots().ranges);
+  });
 });

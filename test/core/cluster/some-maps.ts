@@ -7,6 +7,7 @@ import { applyMapCommand } from '../../../src/core/cluster/map/apply-map-command
 import {
   EMPTY_MAP,
   LOSS_NOTICES,
+  MIGRATION_PHASES,
   primaryOf,
   type ClusterMap,
   type Group,
@@ -63,6 +64,9 @@ const declarationFields = {
 };
 const some = <T>(item: fc.Arbitrary<T>): fc.Arbitrary<T[]> => fc.array(item, { maxLength: 4 });
 const someEpochs = some(fc.record({ group: someNumber, epoch: someNumber }));
+const shapeFields = { k: someNumber, m: someNumber, holders: some(some(someNodeId)) };
+const stepFields = { target: someNumber, step: someNumber };
+const somePhase = fc.constantFrom(...MIGRATION_PHASES);
 
 export const someMapCommand: fc.Arbitrary<MapCommand> = fc.oneof(
   fc.record({
@@ -161,10 +165,20 @@ export const someMapCommand: fc.Arbitrary<MapCommand> = fc.oneof(
     by: someNodeId,
   }),
   fc.record({ type: fc.constant('acknowledge-loss' as const), group: someNumber, lossGeneration: someNumber }),
+  fc.record({ type: fc.constant('begin-reshape' as const), version: someNumber, ...shapeFields }),
+  fc.record({ type: fc.constant('cancel-reshape' as const), layout: someNumber }),
+  fc.record({
+    type: fc.constant('begin-migration' as const),
+    target: someNumber,
+    layout: someNumber,
+    members: some(someGroupMember),
+  }),
+  fc.record({ type: fc.constant('advance-migration' as const), ...stepFields, phase: somePhase }),
+  fc.record({ type: fc.constant('abort-migration' as const), target: someNumber }),
+  fc.record({ type: fc.constant('switch-slots' as const), ...stepFields }),
 );
 
-/** Generates any encodable field values, including inconsistent ones. */
-export const someMap: fc.Arbitrary<ClusterMap> = fc
+const someFirstMap: fc.Arbitrary<ClusterMap> = fc
   .record({
     k: someNumber,
     m: someNumber,
@@ -195,6 +209,49 @@ export const someMap: fc.Arbitrary<ClusterMap> = fc
     ),
   })
   .map((map) => ({ ...map, groups: map.groups.map((group, id) => ({ ...group, id })) }));
+
+const someShape = fc.record({ layout: someNumber, ...shapeFields });
+const someReshapes = fc.record(
+  {
+    history: fc.record({
+      version: someNumber,
+      nextGroupId: someNumber,
+      partitionCounts: some(someNumber),
+      droppedLosses: some(fc.record({ group: someNumber, lossGeneration: someNumber })),
+    }),
+    reshape: fc.record(
+      {
+        from: someShape,
+        to: someShape,
+        isCancelled: fc.boolean(),
+        aborts: someNumber,
+        migration: fc.record({ ...stepFields, phase: somePhase, fences: someNumber }),
+      },
+      { requiredKeys: ['from', 'to', 'isCancelled', 'aborts'] },
+    ),
+  },
+  { requiredKeys: ['history'] },
+);
+const someShare = fc.record(
+  {
+    id: someNumber,
+    share: fc.record({ layout: someNumber, index: someNumber, count: someNumber }),
+    movedBelow: fc.integer({ min: 1, max: 16_384 }),
+  },
+  { requiredKeys: ['id', 'share'] },
+);
+
+/** Generates any encodable field values, including inconsistent ones. */
+export const someMap: fc.Arbitrary<ClusterMap> = fc.oneof(
+  someFirstMap,
+  fc
+    .tuple(someFirstMap, someReshapes, fc.array(someShare, { minLength: 4, maxLength: 4 }))
+    .map(([map, reshapes, shares]) => ({
+      ...map,
+      ...reshapes,
+      groups: map.groups.map((group, i) => ({ ...group, ...shares[i] })),
+    })),
+);
 
 export const someHeartbeat = fc.record({
   nodeId: someNodeId,
