@@ -9,9 +9,12 @@ image:
   pullPolicy: IfNotPresent
   pullSecrets: []
 
-# These four values are permanent. With 0, k and m follow from the founders: 2 + 1 for three, and 3 + 2 for five.
+# These two values are permanent.
 mode: ecc
 founders: 5
+
+# The code of a new cluster. With 0, it follows from the founders: 2 + 1 for three, and 3 + 2 for five.
+# Only `dcache cluster reshape` changes it later. These values may then stay, or follow it.
 k: 0
 m: 0
 

@@ -202,6 +202,12 @@ export const METRICS = {
     help: 'Undecodable segments that this node discarded after a declared data loss.',
     labels: [],
   },
+  reshapeSlotsLeft: {
+    type: 'gauge',
+    name: 'dcache_reshape_slots_left',
+    help: 'Hash slots, of 16,384, that the running reshape has yet to move; 0 without one. ecc mode.',
+    labels: [],
+  },
   migratedBytes: {
     type: 'counter',
     name: 'dcache_migrated_bytes_total',

@@ -24,6 +24,7 @@ const parts = {
   recovery: new Panel(element('ul'), (lines: readonly string[]) => lines.map((line) => element('li', {}, line))),
   nodes: new Panel(element('div'), sections.nodes),
   legend: new Panel(element('ul', { class: 'legend', 'aria-label': 'Memory by use' }), sections.memoryLegend),
+  reshape: new Panel(element('div'), sections.reshape),
   groups: new Panel(element('div'), sections.groups),
   busiest: new Panel(element('div'), sections.hotKeys),
   spanning: new Panel(element('div'), sections.spanning),
@@ -63,6 +64,7 @@ span.addEventListener('change', () => shown && timeline && showCharts(shown, tim
 const groups = folded('Shard placement', parts.groups.node);
 const spanning = section('Keys that would gain from a hash tag', parts.spanning.node);
 spanning.hidden = true;
+const reshape = section('Reshape', parts.reshape.node);
 const recovery = section('Recovery', parts.recovery.node);
 document.body.append(
   element(
@@ -71,6 +73,7 @@ document.body.append(
     element('header', {}, element('h1', {}, 'dcache'), state, asOf),
     section('Problems', parts.findings.node),
     recovery,
+    reshape,
     section('Nodes', parts.nodes.node, parts.legend.node, groups),
     section(
       'History',
@@ -101,6 +104,8 @@ function show(overview: Overview): void {
   parts.findings.show(overview.findings);
   recovery.hidden = overview.recovery.length === 0;
   parts.recovery.show(overview.recovery);
+  reshape.hidden = overview.reshape === undefined;
+  parts.reshape.show(overview.reshape);
   const { nodes, mode, total, now, busiest, largest, slow, events, clients } = overview;
   parts.nodes.show({ nodes, mode, total, now });
   parts.legend.show({ nodes });

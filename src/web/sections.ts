@@ -281,10 +281,21 @@ export function clients({ clients: all }: Pick<Overview, 'clients'>): readonly C
   return [table('Clients', head, rows, head.slice(3), WITH_DEFINITIONS)];
 }
 
-/** Explains the erasure code's notation, such as "RS(3,2)". */
-export function code({ groups: [first] }: Pick<Overview, 'groups'>): string {
-  if (first === undefined) return '';
-  const m = first.positions.filter(({ role }) => role === 'parity').length;
-  const k = first.positions.length - m;
-  return `RS(${k},${m}): any ${m} of the ${k + m} nodes of a group may fail.`;
+/** Explains the shape and its notation, such as "RS(3,2)". During a reshape the groups have two codes. */
+export function code({ groups: all }: Pick<Overview, 'groups'>): string {
+  const counts = new Map<string, number>();
+  for (const { positions } of all) {
+    const m = positions.filter(({ role }) => role === 'parity').length;
+    const text = `RS(${positions.length - m},${m}): any ${m} of the ${positions.length} nodes of a group may fail.`;
+    counts.set(text, (counts.get(text) ?? 0) + 1);
+  }
+  return [...counts].map(([text, count]) => `${count} ${count === 1 ? 'group' : 'groups'} of ${text}`).join(' ');
+}
+
+export function reshape(running: Overview['reshape']): readonly Child[] {
+  if (running === undefined) return [];
+  return [
+    element('progress', { max: '100', value: String(running.percent), 'aria-label': 'Hash slots in the new shape' }),
+    element('p', {}, ...withCommand(running.text)),
+  ];
 }

@@ -236,6 +236,14 @@ describe('the chart', needs('Helm', HAS_HELM), () => {
       expect(await renderSubchart(installed(SHAPE))).not.toContain('shop-dcache');
     });
 
+    it('accepts the code of a reshape, but neither other founders nor that code for a new cluster', async () => {
+      const widened = 'dcache.addedNodes=5,dcache.k=8,dcache.m=2';
+      expect(await renderSubchart(installed(SHAPE), widened)).not.toContain('DCACHE_K');
+      expect(await renderSubchart(installed(SHAPE), 'dcache.k=4,dcache.m=1')).toContain('DCACHE_K');
+      await expect(renderSubchart({}, widened)).rejects.toThrow('must not exceed founders in a new cluster');
+      await expect(renderSubchart(installed(SHAPE), 'dcache.founders=7')).rejects.toThrow('cannot change');
+    });
+
     it('is upgraded unless its disk requirement grows beyond its volume claims', async () => {
       const more = 'dcache.resources.limits.memory=8Gi';
       const before = installed({ ...SHAPE, 'dcache/disk-mib': '1140' });

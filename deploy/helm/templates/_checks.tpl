@@ -10,7 +10,7 @@
 {{- if or $k $m -}}
 {{- if ne .Values.mode "ecc" }}{{ fail "k and m apply only to ecc mode; remove them" }}{{ end -}}
 {{- if not (and $k $m) }}{{ fail "k and m must be set together" }}{{ end -}}
-{{- if gt (add $k $m) (int .Values.founders) }}{{ fail "k + m must not exceed founders" }}{{ end -}}
+{{- if gt (add $k $m) (add .Values.founders .Values.addedNodes) }}{{ fail "k + m must not exceed founders + addedNodes" }}{{ end -}}
 {{- if ge $m $k }}{{ fail "m must be below k, so that k nodes are a majority" }}{{ end -}}
 {{- if or (gt $k (int $limits.k)) (gt $m (int $limits.m)) -}}
 {{- fail (printf "k is at most %v, and m at most %v" $limits.k $limits.m) -}}

@@ -6,8 +6,14 @@
 {{- $shape := printf "mode=%s,founders=%d,k=%d,m=%d" .Values.mode (int .Values.founders) (int .Values.k) (int .Values.m) -}}
 {{- $annotations := lookup "apps/v1" "StatefulSet" .Release.Namespace $name | dig "metadata" "annotations" dict -}}
 {{- $installed := get $annotations "dcache/shape" | default $shape -}}
-{{- if ne $installed $shape -}}
-{{- fail (printf "the cluster was founded with %s, which cannot change; use addedNodes to scale out" $installed) -}}
+{{- $founding := regexReplaceAll ",k=.*" $installed "" -}}
+{{- if ne $founding (regexReplaceAll ",k=.*" $shape "") -}}
+{{- fail (printf "the cluster was founded with %s, which cannot change; use addedNodes to scale out" $founding) -}}
+{{- end -}}
+{{- /* Only a reshape gives a cluster a code that is wider than its founders. Its nodes then take the code from it. */ -}}
+{{- $isWidened := gt (add .Values.k .Values.m) (int .Values.founders) -}}
+{{- if and $isWidened (not (hasKey $annotations "dcache/shape")) -}}
+{{- fail "k + m must not exceed founders in a new cluster" -}}
 {{- end -}}
 
 {{- $peers := list -}}
@@ -32,8 +38,7 @@
   "sentinel-master-advertise" $clientHost
 -}}
 {{- if $isEcc }}{{ $_ := set $settings "data-listen" "0.0.0.0:7301" }}{{ end -}}
-{{- with .Values.k }}{{ $_ := set $settings "k" . }}{{ end -}}
-{{- with .Values.m }}{{ $_ := set $settings "m" . }}{{ end -}}
+{{- if and .Values.k (not $isWidened) }}{{ $settings = merge $settings (dict "k" .Values.k "m" .Values.m) }}{{ end -}}
 {{- if .Values.tls.existingSecret -}}
 {{- $settings = merge $settings (dict "tls-cert" "/tls/tls.crt" "tls-key" "/tls/tls.key") -}}
 {{- end -}}

@@ -5,6 +5,7 @@
  * workers stands for all of them: its supervisor restarts them together.
  */
 import { asDcacheError, DcacheError } from '../../base/errors.js';
+import { dataPositionsOf } from '../../core/cluster/map/map-report.js';
 import { hasRejoined, rejoinProgress } from '../../core/cluster/redundancy.js';
 import { restartNode } from '../../net/grpc/cluster-client.js';
 import type { Dialer } from '../../net/security/dialer.js';
@@ -186,17 +187,21 @@ export function absenceProblem(
 
 /** Checks that the cluster serves without all workers of one machine, given that all other nodes are in sync. */
 function machineProblem(report: ClusterReport, workers: readonly string[]): ReturnType<typeof absenceProblem> {
-  const { k = 0, groups = [] } = report.map ?? {};
+  const { groups = [] } = report.map ?? {};
   const voters = report.nodes.filter(({ role }) => role === 'leader' || role === 'follower');
   if (2 * voters.filter(({ nodeId }) => !workers.includes(nodeId)).length <= voters.length)
     return { reason: 'the other machines are not a majority of the voters', isFinal: true };
   const short = groups.filter(
-    ({ positions }) =>
-      positions.filter(({ holder, state }) => state === 'in-sync' && !workers.includes(holder)).length < k,
+    (group) =>
+      group.positions.filter(({ holder, state }) => state === 'in-sync' && !workers.includes(holder)).length <
+      dataPositionsOf(group),
   );
   if (short.length === 0) return undefined;
+  const k = Math.max(...short.map(dataPositionsOf));
   // With enough machines, the shard positions are still moving apart.
-  const isFinal = new Set(report.nodes.map(machineOf)).size <= k || report.map?.m === 0;
+  const isFinal =
+    new Set(report.nodes.map(machineOf)).size <= k ||
+    short.some((group) => group.positions.length === dataPositionsOf(group));
   return { reason: `${short.length} groups have fewer than ${k} shards on other machines`, isFinal };
 }
 

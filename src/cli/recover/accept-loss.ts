@@ -6,7 +6,7 @@ import { createInterface } from 'node:readline/promises';
 import { setTimeout as delay } from 'node:timers/promises';
 import { asDcacheError, DcacheError } from '../../base/errors.js';
 import type { GroupLossReport } from '../../core/cluster/loss/loss-report.js';
-import type { MapReport } from '../../core/cluster/map/map-report.js';
+import { countPartitions, type MapReport } from '../../core/cluster/map/map-report.js';
 import type { AcceptedLoss } from '../../core/cluster/map/observations.js';
 import { recoveryState } from '../../core/recovery/recovery-state.js';
 import { acceptLosses, fetchLosses } from '../../net/grpc/cluster-client.js';
@@ -168,7 +168,8 @@ const OUTCOMES: Readonly<Record<string, string>> = {
  * totals for the cluster.
  */
 export function describeLoss(losses: readonly GroupLossReport[], map: MapReport): string {
-  const partitions = Array.from({ length: map.k }, (_, position) => `partition ${position}`);
+  const k = Math.max(0, ...losses.map(({ fates }) => fates.length));
+  const partitions = Array.from({ length: k }, (_, position) => `partition ${position}`);
   const table = plainTable(
     ['group', 'lost', 'unreachable', 'intact', ...partitions],
     losses.map(({ group, over, silent, survivors, fates }) => [
@@ -177,24 +178,25 @@ export function describeLoss(losses: readonly GroupLossReport[], map: MapReport)
       names(silent),
       names(survivors),
       ...fates.map((fate) => OUTCOMES[fate] ?? fate),
+      ...new Array<string>(k - fates.length).fill('-'),
     ]),
   );
   return [table, '', ...sentences(losses, map)].join('\n');
 }
 
 function sentences(losses: readonly GroupLossReport[], map: MapReport): string[] {
-  const total = map.groups.length * map.k;
+  const total = countPartitions(map.groups);
   const silent = [...new Set(losses.flatMap((loss) => loss.silent))].sort();
   const damaged = losses.filter(({ over, silent: quiet }) => over.length + quiet.length === 0);
   return [
-    ...damaged.map(({ group, survivors }) =>
-      survivors.length < map.k
+    ...damaged.map(({ group, survivors, fates }) =>
+      survivors.length < fates.length
         ? `In group ${group} the shards of out-of-sync nodes could not replace all that is lost: the keys in ` +
           'undecodable segments are lost.'
         : `In group ${group} no node is lost, but more shards are corrupt than its parity tolerates: the keys in ` +
           'undecodable segments are lost.',
     ),
-    `Of the ${total} partitions of the cluster, each with ${share(1, total)} of the slots:`,
+    `Of the ${total} partitions of the cluster, ${map.reshape === undefined ? `each with ${share(1, total)} of the slots` : 'which differ in size during the reshape'}:`,
     counted(losses, 'emptied', total, 'restart empty: none of their data survives'),
     counted(
       losses,

@@ -1,13 +1,13 @@
 /** Describes the older states to which `cluster recover --roll-back` returns partitions. */
 import { formatDuration } from '../../base/amounts.js';
 import type { GroupLossReport } from '../../core/cluster/loss/loss-report.js';
-import type { MapReport } from '../../core/cluster/map/map-report.js';
+import { groupWithId, type MapReport } from '../../core/cluster/map/map-report.js';
 import { plainTable } from '../tables/tables.js';
 
 /** Returns the effect of declaring the loss with a rollback to its copies. */
 export function rolledBack(loss: GroupLossReport, map: MapReport): GroupLossReport {
   const restored = loss.copies.map(({ position }) => position);
-  const holders = restored.map((position) => map.groups[loss.group]?.positions[position]?.holder);
+  const holders = restored.map((position) => groupWithId(map, loss.group)?.positions[position]?.holder);
   return {
     ...loss,
     fates: loss.fates.map((fate, position) => (restored.includes(position) ? 'rolled-back' : fate)),

@@ -1,5 +1,10 @@
 /** Formats the cluster map for display, with one row per group and one column per position. */
-import type { PositionReport } from '../../core/cluster/map/map-report.js';
+import {
+  countPartitions,
+  dataPositionsOf,
+  type GroupReport,
+  type PositionReport,
+} from '../../core/cluster/map/map-report.js';
 import type { ClusterReport } from '../../service/reports/cluster-report.js';
 import { plainTable } from './tables.js';
 
@@ -9,20 +14,31 @@ export function mapTable({ map, nodes }: ClusterReport): string {
   if (map.groups.length === 0)
     return 'the groups have not been created yet; `dcache cluster status` shows what is missing';
   const down = new Set(nodes.filter(({ up }) => !up).map(({ nodeId }) => nodeId));
-  const roles =
-    map.groups[0]?.positions.map(({ role, position }) => (role === 'data' ? `data ${position}` : role)) ?? [];
-  const rows = map.groups.map(({ id, epoch, positions }) => [
+  // During a reshape the groups have two codes, and so two sets of columns.
+  const byCode = new Map<string, GroupReport[]>();
+  for (const group of map.groups) {
+    const k = dataPositionsOf(group);
+    const code = `RS(${k},${group.positions.length - k})`;
+    byCode.set(code, [...(byCode.get(code) ?? []), group]);
+  }
+  const tables = [...byCode.values()].map((groups) => groupTable(groups, down));
+  const totals = [...byCode].map(
+    ([code, groups]) => `${code}: ${groups.length} groups, ${countPartitions(groups)} partitions`,
+  );
+  return (
+    `${tables.join('\n\n')}\n\nEach cell names the node that holds the shard. It is also the primary, unless a ` +
+    `second name follows.\n${totals.join('; ')}; map index ${map.mapIndex}`
+  );
+}
+
+function groupTable(groups: readonly GroupReport[], down: ReadonlySet<string>): string {
+  const roles = groups[0]?.positions.map(({ role, position }) => (role === 'data' ? `data ${position}` : role)) ?? [];
+  const rows = groups.map(({ id, epoch, positions }) => [
     id,
     epoch,
     ...positions.map((position) => cell(position, down)),
   ]);
-  const table = plainTable(['group', 'epoch', ...roles], rows);
-  const partitions = map.groups.length * map.k;
-  return (
-    `${table}\n\nEach cell names the node that holds the shard. It is also the primary, unless a second name ` +
-    `follows.\nRS(${map.k},${map.m}): ${map.groups.length} groups, ${partitions} partitions; map index ` +
-    `${map.mapIndex}`
-  );
+  return plainTable(['group', 'epoch', ...roles], rows);
 }
 
 const STATES: Readonly<Record<string, string>> = { 'in-sync': '', joining: ' resyncing', out: ' out of sync' };

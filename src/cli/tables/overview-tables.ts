@@ -43,7 +43,8 @@ const MAX_KEY_LENGTH = 40;
  * @param lines The number of lines available.
  */
 export function overviewTables(overview: Overview, maxColumns: number, lines: number): string {
-  const { nodes, findings, recovery, busiest, slow, largest, now, summary } = overview;
+  const { nodes, findings, reshape, busiest, slow, largest, now, summary } = overview;
+  const recovery = [...overview.recovery, ...(reshape === undefined ? [] : [reshape.text])];
   const findingLines = findings.flatMap(({ severity, text, toDo }) => [
     `${severity === 'problem' ? '!' : '-'} ${text}`,
     ...toDo.map((sentence) => `    ${sentence}`),

@@ -74,7 +74,7 @@ export const CLUSTER_VERSIONS = [
       'a founding entry that states the version; ' +
       'staged batches, which make large commands, transactions and scripts atomic; ' +
       'degraded reads of single records; recovery from the copies of removed nodes; min-replicas-to-write; pause-expiry; ' +
-      'appends that do not rewrite a large string; Zstandard, also for collections and large strings',
+      'appends that do not rewrite a large string; Zstandard, also for collections and large strings; reshapes',
   },
 ] as const satisfies readonly ClusterVersion[];
 

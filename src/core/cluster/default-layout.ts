@@ -93,7 +93,7 @@ export function defaultDataDir(mode: Mode, nodeId: string, basePort = BASE_PORT)
 }
 
 /**
- * The number of groups per node in a new cluster. The number of groups is fixed for the life of the cluster, and a
+ * The number of groups per node in a new cluster. Only a reshape changes the number of groups, and a
  * shard position is the unit that moves to an added node. With this many, the cluster can grow tenfold before a node is
  * down to two positions. Each group costs its holders some memory, and requests that arrive together are encoded and
  * sent in one part per group.

@@ -63,14 +63,14 @@ export const SETTINGS = {
   /** The number of data positions in a group. It must be given together with m. */
   k: {
     kind: 'whole number',
-    description: 'data shards: the number of nodes needed to serve',
+    description: 'data shards of a new cluster: the number of nodes needed to serve',
     default: 'depends on the number of nodes, 3 of 5',
     onlyIn: 'ecc',
   },
   /** The number of parity positions in a group. It must be given together with k. */
   m: {
     kind: 'whole number',
-    description: 'parity shards: the number of node failures tolerated',
+    description: 'parity shards of a new cluster: the number of node failures tolerated',
     default: 'depends on the number of nodes, 2 of 5',
     onlyIn: 'ecc',
   },

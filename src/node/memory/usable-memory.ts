@@ -34,20 +34,21 @@ export function unusableMemoryWarning(node: NodeCapacity, map: ClusterMap): stri
   const addressableBytes = positions * MAX_STORE_BYTES;
   const heapBoundBytes = heapBoundOf(heapLimitBytes, map);
   if (maxBytes <= Math.min(addressableBytes, heapBoundBytes)) return undefined;
-  // A cluster never gains partitions, so more workers add address space only in a new one.
+  // Only a reshape adds partitions, and so address space.
   const perNewWorkerBytes = Math.min(GROUPS_PER_NODE * (k + m) * MAX_STORE_BYTES, heapBoundBytes);
-  const workersFlag = `--workers ${Math.ceil((maxBytes * workers) / perNewWorkerBytes)}`;
+  const neededWorkers = Math.ceil((maxBytes * workers) / perNewWorkerBytes);
+  const remedy = `${neededWorkers > workers ? `--workers ${neededWorkers} and then ` : ''}\`dcache cluster reshape\``;
   const limit = `its memory limit of ${formatBytes(maxBytes)}`;
   if (addressableBytes <= heapBoundBytes) {
     return (
       `this node can use only ${formatBytes(addressableBytes)} of ${limit}, because its ${positions} shard positions ` +
-      `address ${formatBytes(MAX_STORE_BYTES)} each: a new cluster with ${workersFlag} would use all of it`
+      `address ${formatBytes(MAX_STORE_BYTES)} each: ${remedy} would use all of it`
     );
   }
   return (
     `this node may run out of its JavaScript heap of ${formatBytes(heapLimitBytes)} once it holds more than ` +
     `${formatBytes(heapBoundBytes)} of ${limit}: lower the limit, raise --max-old-space-size in NODE_OPTIONS, ` +
-    `or create the cluster with ${workersFlag}`
+    `or use ${remedy}`
   );
 }
 

@@ -4,7 +4,9 @@ import type { DataPlane, EccReport } from '../../actors/data/data-plane.js';
 import type { ActorRef } from '../../actors/runtime/actor.js';
 import { errorFields, type Logger } from '../../base/log.js';
 import type { Metrics } from '../../base/metrics.js';
-import { LOSS_NOTICES } from '../../core/cluster/map/cluster-map.js';
+import { EMPTY_MAP, LOSS_NOTICES } from '../../core/cluster/map/cluster-map.js';
+import { finishedSlots } from '../../core/cluster/reshape/reshape.js';
+import { SLOT_COUNT } from '../../core/cluster/slots.js';
 import { ownResidentBytes } from '../../platform/system/resident-memory.js';
 
 export function registerGauges(
@@ -62,9 +64,10 @@ function registerEccGauges(metrics: Metrics, report: () => EccReport | undefined
   metrics.gauge('memory', { of: 'reserve' }, () => report()?.memory.reserveBytes ?? 0);
   metrics.gauge('partitionsLed', {}, () => report()?.partitionsLed ?? 0);
   metrics.gauge('lostGroups', {}, () => report()?.lostGroups.length ?? 0);
-  metrics.gauge('lossGeneration', {}, () =>
-    (report()?.map.groups ?? []).reduce((sum, { lossGeneration }) => sum + lossGeneration, 0),
-  );
+  metrics.gauge('lossGeneration', {}, () => {
+    const { groups, history } = report()?.map ?? EMPTY_MAP;
+    return [...groups, ...(history?.droppedLosses ?? [])].reduce((sum, { lossGeneration }) => sum + lossGeneration, 0);
+  });
   for (const loss of LOSS_NOTICES) {
     if (loss === 'none') continue;
     metrics.gauge('lossUnacknowledged', { loss }, () => {
@@ -76,6 +79,7 @@ function registerEccGauges(metrics: Metrics, report: () => EccReport | undefined
   );
   metrics.gauge('candidateBytes', {}, () => report()?.candidateBytes ?? 0);
   metrics.gauge('groups', {}, () => report()?.map.groups.length ?? 0);
+  metrics.gauge('reshapeSlotsLeft', {}, () => SLOT_COUNT - finishedSlots(report()?.map ?? EMPTY_MAP));
   metrics.gauge('groupsInSync', {}, () => {
     const groups = report()?.map.groups ?? [];
     return groups.filter(({ holders, inSync }) => inSync.length === holders.length).length;

@@ -74,8 +74,10 @@ export function describeNode(deps: RedisNodeDeps, listen: string, role: PortRole
     nodeId: config.nodeId,
     mode: config.mode,
     get copies() {
+      const { map } = plane;
+      if (map !== undefined) return Math.min(map.m, map.reshape?.from.m ?? map.m);
       // In raft mode an acknowledged write is on a majority.
-      return plane.map?.m ?? Math.floor(((plane.currentView?.members.length ?? 1) - 1) / 2);
+      return Math.floor(((plane.currentView?.members.length ?? 1) - 1) / 2);
     },
     settings: deps.settings,
     get isMaxMemoryDerived() {

@@ -1,7 +1,6 @@
 import { expect, test } from 'vitest';
 import { MemberTable } from '../../../src/actors/control/membership/member-table.js';
 import { buildView } from '../../../src/actors/control/view-publisher.js';
-import { DEFAULT_ECC_TIMINGS } from '../../../src/core/cluster/leases/ecc-timings.js';
 import type { ClusterView } from '../../../src/core/cluster/view.js';
 import { EMPTY_CONF_STATE } from '../../../src/core/raft/types.js';
 import { founders, nodeIdentity } from '../../core/cluster/some-members.js';

@@ -36,7 +36,7 @@ test.each([
 test('the warning names the bound and the number of workers for the whole machine', () => {
   expect(warningAt(200, mapOf(2, 1), { workers: 4 })).toBe(
     'this node can use only 192.0 GiB of its memory limit of 200.0 GiB, because its 12 shard positions address ' +
-      '16.0 GiB each: a new cluster with --workers 5 would use all of it',
+      '16.0 GiB each: --workers 5 and then `dcache cluster reshape` would use all of it',
   );
 });
 
@@ -47,7 +47,7 @@ test('a larger heap helps up to the address space of the shard positions', () =>
 });
 
 test('a cluster that was created with few groups needs no workers to use more', () => {
-  expect(warningAt(64, mapOf(2, 1, 1))).toMatch(/only 48.0 GiB .* a new cluster with --workers 1 /);
+  expect(warningAt(64, mapOf(2, 1, 1))).toMatch(/only 48.0 GiB .* each: `dcache cluster reshape` would/);
 });
 
 test('a joining node counts the positions that it will get', () => {

@@ -38,8 +38,9 @@ export const DEFAULT_DESTINATION: Destination = {
   compresses: true,
 };
 
-export function destinationOf({ nodes }: ClusterReport): Destination {
-  const ecc = nodes.find((node) => node.ecc !== undefined)?.ecc;
+export function destinationOf({ nodes, map }: ClusterReport): Destination {
+  // The flags of the nodes have the code only until the groups exist.
+  const ecc = map !== undefined && map.groups.length > 0 ? map : nodes.find((node) => node.ecc !== undefined)?.ecc;
   return {
     // Nodes that have been removed must be replaced.
     nodes: Math.max(nodes.length, ecc === undefined ? 0 : ecc.k + ecc.m),

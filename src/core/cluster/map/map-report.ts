@@ -71,6 +71,14 @@ export function reportShape({ k, m, holders }: Shape): ShapeReport {
   return { k, m, groups: holders.length };
 }
 
+export function groupWithId(map: MapReport | undefined, id: number): GroupReport | undefined {
+  return map?.groups.find((group) => group.id === id);
+}
+
+export function countPartitions(groups: readonly GroupReport[]): number {
+  return groups.reduce((sum, group) => sum + dataPositionsOf(group), 0);
+}
+
 /** Returns the k of the group's own code. */
 export function dataPositionsOf({ positions }: GroupReport): number {
   return positions.filter(({ role }) => role === 'data').length;

@@ -1,9 +1,10 @@
 /**
- * Records recent cluster events as one node saw them: failures, joins, departures, leader changes and moves of shard
- * positions. Pure.
+ * Records recent cluster events as one node saw them: failures, joins, departures, leader changes, reshapes and moves
+ * of shard positions. Pure.
  */
-import type { ClusterMap } from '../../../core/cluster/map/cluster-map.js';
+import { type ClusterMap, groupOf } from '../../../core/cluster/map/cluster-map.js';
 import type { ClusterView } from '../../../core/cluster/view.js';
+import { describeShapeChange } from '../status/reshape-status.js';
 
 export interface ClusterEvent {
   /** The time in ms since the Unix epoch. */
@@ -64,8 +65,10 @@ export class ClusterEvents {
   onMap(map: ClusterMap, atMs: number): void {
     const before = this.map;
     this.map = map;
+    const text = before && describeShapeChange(before, map);
+    if (text !== undefined) this.add({ atMs, text });
     for (const { id, holders } of map.groups) {
-      const held = before?.groups[id]?.holders ?? holders;
+      const held = (before && groupOf(before, id))?.holders ?? holders;
       for (const [position, holder] of holders.entries()) {
         if (held[position] !== holder) this.addMove(`${holder} took over shards of ${held[position]}`, atMs);
       }

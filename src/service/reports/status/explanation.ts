@@ -3,7 +3,7 @@
  * order and why. Pure.
  */
 import { assertNever } from '../../../base/assert.js';
-import type { MapReport } from '../../../core/cluster/map/map-report.js';
+import { dataPositionsOf, type MapReport } from '../../../core/cluster/map/map-report.js';
 import type { RecoveringNode } from '../../../core/recovery/recovery-state.js';
 import type { ClusterReport, NodeReport } from '../cluster-report.js';
 import { lostGroups, reportsLoss } from './cluster-state.js';
@@ -269,20 +269,21 @@ function decisions(report: ClusterReport): readonly string[] {
 }
 
 /** Describes how close the least redundant group is to failing. */
-function leastRedundantGroup({ nodes }: ClusterReport, { k, groups }: MapReport): readonly string[] {
+function leastRedundantGroup({ nodes }: ClusterReport, { groups }: MapReport): readonly string[] {
   const incarnations = new Map(nodes.map(({ nodeId, ecc }) => [nodeId, ecc?.incarnation]));
-  const counts = groups.map(({ id, positions }) => ({
-    id,
-    size: positions.length,
-    inSync: positions.filter(
+  const counts = groups.map((group) => ({
+    id: group.id,
+    k: dataPositionsOf(group),
+    size: group.positions.length,
+    inSync: group.positions.filter(
       ({ state, holder, incarnation }) => state === 'in-sync' && incarnations.get(holder) === incarnation,
     ).length,
   }));
-  const worst = counts.toSorted((a, b) => a.inSync - b.inSync)[0];
-  if (worst === undefined || worst.inSync === worst.size) return [];
+  const [worst] = counts.filter(({ inSync, size }) => inSync < size).sort((a, b) => a.inSync - a.k - (b.inSync - b.k));
+  if (worst === undefined) return [];
   return [
     `group ${worst.id} has the least redundancy: ${worst.inSync} of its ${worst.size} nodes are up and in ` +
-      `sync, and ${k} are required`,
+      `sync, and ${worst.k} are required`,
   ];
 }
 

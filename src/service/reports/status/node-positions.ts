@@ -31,9 +31,9 @@ export function positionsLeft(report: ClusterReport, ...nodeIds: readonly string
 
 /** Returns the nodes that now hold the shard positions that this node held before. */
 export function recipientsOf(before: ClusterReport, after: ClusterReport, nodeId: string): readonly string[] {
-  const now = positionsOfGroups(after);
+  const now = holdersById(positionsOfGroups(after));
   return positionsOfGroups(before).flatMap(({ id, holders }) => {
-    const recipient = now[id]?.holders[holders.indexOf(nodeId)];
+    const recipient = now.get(id)?.[holders.indexOf(nodeId)];
     return recipient === undefined || recipient === nodeId ? [] : recipient;
   });
 }
@@ -63,14 +63,19 @@ export function successorsOf(report: ClusterReport, ...nodeIds: readonly string[
     eligibleRecipients(others, report),
     zoneOf,
   );
+  const holders = holdersById(groups);
   const hasOutsideNode = ({ group }: { readonly group: number }): boolean =>
-    others.some((other) => groups[group]?.holders.includes(other.nodeId) === false);
+    others.some((other) => holders.get(group)?.includes(other.nodeId) === false);
   const waiting = countsPositions(report) ? assigned.filter(({ by }) => by === undefined).filter(hasOutsideNode) : [];
   return { nodes: [...new Set(assigned.flatMap(({ by }) => by ?? []))], withoutCapacity: waiting.length };
 }
 
 function positionsOfGroups({ map }: ClusterReport): readonly GroupPositions<string>[] {
   return (map?.groups ?? []).map(({ id, positions }) => ({ id, holders: positions.map(({ holder }) => holder) }));
+}
+
+function holdersById(groups: readonly GroupPositions<string>[]): ReadonlyMap<number, readonly string[]> {
+  return new Map(groups.map(({ id, holders }) => [id, holders]));
 }
 
 function countsPositions({ clusterVersion }: ClusterReport): boolean {

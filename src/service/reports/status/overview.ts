@@ -25,6 +25,7 @@ import { totalResidentBytes } from '../resident.js';
 import { findingsOf, type Finding } from './findings.js';
 import { healthOf, isServing, type HealthState } from './health.js';
 import { assignmentOf } from './node-positions.js';
+import { describeReshape, reshapePercent } from './reshape-status.js';
 import { recoveryLines, summary, describeUnassigned } from './sentences.js';
 
 export interface Overview {
@@ -37,6 +38,8 @@ export interface Overview {
   /** The problems, worst first, with the commands that address them. */
   readonly findings: readonly Finding[];
   readonly recovery: readonly string[];
+  /** The running reshape, if any. */
+  readonly reshape?: { readonly text: string; readonly percent: number } | undefined;
   readonly now: DataPoint;
   /** The totals over all nodes. */
   readonly total: Total;
@@ -177,6 +180,10 @@ export function overviewOf(
       toDo: finding.toDo.map((sentence) => whole(sentence)),
     })),
     recovery: [...recoveryLines(report.nodes), ...describeUnassigned(report)].map((line) => whole(line)),
+    reshape: report.map?.reshape && {
+      text: whole(describeReshape(report) ?? ''),
+      percent: reshapePercent(report.map.reshape),
+    },
     now,
     total: totalOf(report),
     nodes,

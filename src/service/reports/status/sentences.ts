@@ -44,7 +44,9 @@ export function notServingReasons(report: ClusterReport): readonly string[] {
 function eccSummary(report: ClusterReport, map: MapReport): string {
   const { ecc } = report.nodes.find((node) => node.ecc !== undefined) ?? {};
   const { k, m } = map.groups.length > 0 ? map : (ecc ?? map);
-  return `, RS(${k},${m}): ${describeService(stateOf(report, map, k + m))}`;
+  const { from } = map.reshape ?? {};
+  const earlier = from === undefined || (from.k === k && from.m === m) ? '' : `RS(${from.k},${from.m}) to `;
+  return `, ${earlier}RS(${k},${m}): ${describeService(stateOf(report, map, k + m))}`;
 }
 
 /**

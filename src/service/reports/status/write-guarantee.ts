@@ -1,4 +1,5 @@
 /** Says in `cluster status` what happens to writes while groups lack redundancy. Pure. */
+import { dataPositionsOf, groupWithId } from '../../../core/cluster/map/map-report.js';
 import type { ClusterReport } from '../cluster-report.js';
 import { lostGroups } from './cluster-state.js';
 
@@ -13,7 +14,7 @@ export const ROLLBACK_HINT =
 export function mayRollBack(report: ClusterReport): boolean {
   const running = new Set(report.nodes.map(({ ecc }) => ecc?.incarnation));
   return lostGroups(report).some((id) => {
-    const positions = report.map?.groups[id]?.positions ?? [];
+    const positions = groupWithId(report.map, id)?.positions ?? [];
     const hasIndexes = positions.some(
       ({ role, state, incarnation }) => role === 'parity' && state === 'in-sync' && running.has(incarnation),
     );
@@ -24,15 +25,17 @@ export function mayRollBack(report: ClusterReport): boolean {
 export function guaranteeLines(report: ClusterReport): readonly string[] {
   if (mayRollBack(report)) return [ROLLBACK_HINT];
   const { map, nodes } = report;
-  if (map === undefined || map.m === 0) return [];
+  if (map === undefined) return [];
   const minReplicas = Math.max(
     0,
     ...nodes.map(({ settings }) => Number(settings?.values['min-replicas-to-write'] ?? 0)),
   );
-  const spares = map.groups.map(({ positions }) => positions.filter(({ state }) => state === 'in-sync').length - map.k);
+  const spares = map.groups
+    .filter((group) => group.positions.length > dataPositionsOf(group))
+    .map((group) => group.positions.filter(({ state }) => state === 'in-sync').length - dataPositionsOf(group));
   const count = spares.filter((spare) => spare < Math.max(1, minReplicas)).length;
   if (count === 0) return [];
-  const groups = `${count} of ${spares.length} groups`;
+  const groups = `${count} of ${map.groups.length} groups`;
   if (minReplicas > 0)
     return [`writes are refused in ${groups} until more nodes are in sync (min-replicas-to-write ${minReplicas})`];
   return [
