@@ -46,7 +46,8 @@ export function applyReduction(parameters: Parameters, cut: Reduction): Paramete
       cut.quietNetwork === true
         ? { ...network, lossPerMille: 0, duplicatePerMille: 0, stragglePerMille: 0, callLossPerMille: 0 }
         : network,
-    ecc: ecc === undefined || nodes === parameters.nodes ? ecc : { ...ecc, code: defaultCode(nodes) },
+    ecc:
+      ecc === undefined || nodes === parameters.nodes ? ecc : { ...ecc, code: defaultCode(nodes), reshape: undefined },
   };
 }
 

@@ -6,7 +6,7 @@
  * readers), `scripts` (raft mode with scripts that write nothing), `transactions`, `memory` (only working memory) or the name of a
  * directed scenario. The last line of the output is the outcome as JSON.
  */
-import { isMode } from '../../../src/base/ids.js';
+import { isMode, type Mode } from '../../../src/base/ids.js';
 import { WorkingMemorySimulation } from '../../actors/data/working-memory-simulation.js';
 import { LeaseSimulation } from '../../core/cluster/lease-simulation.js';
 import { runDelayedAck } from '../../core/replication/delayed-ack.js';
@@ -15,7 +15,7 @@ import { runScenario } from '../directed/director.js';
 import { SCENARIOS } from '../directed/scenarios.js';
 import { type RunReport, runWith } from '../run.js';
 import { Draw } from '../scenario/draw.js';
-import { drawParameters } from '../scenario/parameters.js';
+import { drawParameters, type Parameters } from '../scenario/parameters.js';
 import { drawRaftParameters } from '../scenario/raft-parameters.js';
 
 export interface MutantOutcome {
@@ -61,20 +61,26 @@ function runCluster(mode: string, seed: number): Promise<RunReport> {
   if (mode === 'transactions') return runTransactions(seed);
   if (mode === 'scripts') return runWith(seed, drawRaftParameters(new Draw(seed), true));
   if (!isMode(mode)) throw new Error(`${mode} is no mode`);
-  const drawn = drawParameters(seed, mode);
+  const drawn = drawWithoutReshape(seed, mode);
   return runWith(seed, { ...drawn, workload: { ...drawn.workload, transactionClients: 0 } });
+}
+
+/** The bugs in reshapes have directed scenarios, and a reshape would only make the search for the others slower. */
+function drawWithoutReshape(seed: number, mode: Mode): Parameters {
+  const drawn = drawParameters(seed, mode);
+  return { ...drawn, ecc: drawn.ecc && { ...drawn.ecc, reshape: undefined } };
 }
 
 /** Runs many transactions and little else. */
 function runTransactions(seed: number): Promise<RunReport> {
-  const drawn = drawParameters(seed, 'ecc');
+  const drawn = drawWithoutReshape(seed, 'ecc');
   const quiet = { clients: 2, maxOperations: 5, nearReaders: 0, queueWorkers: 0 };
   return runWith(seed, { ...drawn, workload: { ...drawn.workload, ...quiet, transactionClients: 8 } });
 }
 
 /** Uses few keys, which are all cached, and written seldom enough for their copies to survive faults. */
 function runNear(seed: number): Promise<RunReport> {
-  const drawn = drawParameters(seed, 'ecc');
+  const drawn = drawWithoutReshape(seed, 'ecc');
   const keys = Math.min(drawn.workload.keys, 12);
   const few = { keys, keyNames: drawn.workload.keyNames.slice(0, keys), maxThinkMs: 60, maxValueBytes: 20 };
   const workload = {

@@ -276,8 +276,8 @@ export const MUTATIONS = [
     scenario: 'one of eight founders loses its disk',
     breaks: 'a founder that has lost its disk votes again, however many have founded the cluster',
     file: 'src/core/cluster/membership/membership-plan.ts',
-    find: 'return Math.max(MAX_VOTERS, founders.length, voters.length);',
-    put: 'return MAX_VOTERS + 0 * founders.length * voters.length;',
+    find: 'MAX_VOTERS, founders.length, voters.length,',
+    put: 'MAX_VOTERS,',
   },
   {
     name: 'addresses-of-the-log-alone',
