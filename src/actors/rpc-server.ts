@@ -11,7 +11,7 @@ import { appliedVersion, type Feature, type Features, featuresOf } from '../base
 import { LIMITS } from '../base/limits.js';
 import type { Metrics } from '../base/metrics.js';
 import { eventLoopScheduler } from '../base/scheduling/scheduler.js';
-import { slotOf, type SlotRange } from '../core/cluster/slots.js';
+import { slotOf, type SlotRange } from '../base/slots.js';
 import { type MarkedCounts, NONE_MARKED } from '../core/store/databases.js';
 import { checkRequest } from '../core/store/operations/commands.js';
 import { checkValueBytes } from '../core/store/request-checks.js';

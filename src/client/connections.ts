@@ -13,7 +13,7 @@
  * over once it is connected.
  */
 import { parseAddress } from '../base/address.js';
-import { partitionOfSlot, slotOf } from '../core/cluster/slots.js';
+import { partitionOfSlot, slotOf } from '../base/slots.js';
 import type { KvRequest } from '../core/store/requests.js';
 import { FirstClusterPin } from '../net/grpc/cluster-pin.js';
 import type { Dialer } from '../net/security/dialer.js';

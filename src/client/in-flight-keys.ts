@@ -2,7 +2,7 @@
  * Tracks the keys of the requests in flight on one path to a node, enough to decide quickly whether another request may
  * take the other path.
  */
-import { slotOf } from '../core/cluster/slots.js';
+import { slotOf } from '../base/slots.js';
 import type { KvRequest } from '../core/store/requests.js';
 
 /**

@@ -1,9 +1,9 @@
 /** This module derives the topology for clients from what this node's data plane knows. */
 import type { Mode } from '../base/ids.js';
+import { evenRange, slotOf, type SlotRange } from '../base/slots.js';
 import { type ClusterMap, EMPTY_MAP } from '../core/cluster/map/cluster-map.js';
 import { reportMap, type MapReport } from '../core/cluster/map/map-report.js';
 import { evenSlotTable, primariesOf, type SlotTable, slotTableOf } from '../core/cluster/map/slot-table.js';
-import { evenRange, slotOf, type SlotRange } from '../core/cluster/slots.js';
 import type { ClusterView } from '../core/cluster/view.js';
 
 const DIVISIONS_PER_PARTITION = 8;

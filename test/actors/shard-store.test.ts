@@ -1,8 +1,8 @@
 /** Tests the data sides of three nodes with RS(2,1), using real cores and stores in virtual time. */
 import { beforeEach, describe, expect, test } from 'vitest';
 import { DcacheError } from '../../src/base/errors.js';
+import { partitionOfSlot, slotOf } from '../../src/base/slots.js';
 import type { ClusterMap } from '../../src/core/cluster/map/cluster-map.js';
-import { partitionOfSlot, slotOf } from '../../src/core/cluster/slots.js';
 import { ALWAYS, NO_EXPIRY, type KvRequest } from '../../src/core/store/requests.js';
 import { applyAll, declared, groupOf, incarnationOf, newMap } from '../core/cluster/some-maps.js';
 import { execute } from '../support/callers.js';

@@ -1,8 +1,8 @@
 /** Tests client routing in ecc mode, where each node is primary for a part of the slots. */
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { DcacheError } from '../../src/base/errors.js';
+import { partitionOfSlot, slotOf } from '../../src/base/slots.js';
 import { DcacheClient } from '../../src/client/client.js';
-import { partitionOfSlot, slotOf } from '../../src/core/cluster/slots.js';
 import { FakeNode, mapAnswers } from '../support/fake-node.js';
 import { eccTopology } from '../support/topology.js';
 import { waitFor } from '../support/wait-for.js';

@@ -1,10 +1,10 @@
 /** Helpers for integration tests in ecc mode. The default is five nodes with RS(3,2). */
 import { test } from 'vitest';
 import { DcacheError } from '../../src/base/errors.js';
+import { partitionOfSlot, slotOf } from '../../src/base/slots.js';
 import type { DcacheClient } from '../../src/client/client.js';
 import type { PartitionName } from '../../src/core/cluster/map/cluster-map.js';
 import { shardPositionsHeld } from '../../src/core/cluster/placement/shard-counts.js';
-import { partitionOfSlot, slotOf } from '../../src/core/cluster/slots.js';
 import type { ClusterReport } from '../../src/service/reports/cluster-report.js';
 import { isRedundant, type ClusterShape } from '../support/process-cluster.js';
 import { runScenario, SCENARIO_TIMEOUT_MS, type Scenario } from './harness.js';

@@ -5,8 +5,8 @@
 import { assertNever } from '../../src/base/assert.js';
 import { DcacheError } from '../../src/base/errors.js';
 import { LIMITS } from '../../src/base/limits.js';
+import { slotOf } from '../../src/base/slots.js';
 import type { CallOptions } from '../../src/client/options.js';
-import { slotOf } from '../../src/core/cluster/slots.js';
 import type { KvInput, KvResult } from '../checker/kv-model.js';
 import type { ProtocolClient } from './recorded-requests.js';
 import { errorOfReply } from './redis-errors.js';

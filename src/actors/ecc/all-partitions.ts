@@ -4,9 +4,9 @@
  */
 import { EMPTY_BYTES } from '../../base/bytes.js';
 import { asDcacheError, DcacheError } from '../../base/errors.js';
+import { ALL_SLOTS, overlap, SLOT_COUNT, slotOf, type SlotRange } from '../../base/slots.js';
 import { joinCursor, rangeNumberAt, rangeOfNumber, splitCursor } from '../../core/cluster/map/scan-ranges.js';
 import type { OwnedRange, SlotTable } from '../../core/cluster/map/slot-table.js';
-import { ALL_SLOTS, overlap, SLOT_COUNT, slotOf, type SlotRange } from '../../core/cluster/slots.js';
 import { NONE_MARKED, sumOfCounts } from '../../core/store/databases.js';
 import type { KvReply, KvRequest, ScanEntry } from '../../core/store/requests.js';
 import { mergePages } from '../../core/store/scan/merge-pages.js';

@@ -8,6 +8,7 @@
  */
 import { asDcacheError, DcacheError, type ErrorCode } from '../../base/errors.js';
 import type { NodeId } from '../../base/ids.js';
+import { SLOT_COUNT, slotOf } from '../../base/slots.js';
 import {
   type ClusterMap,
   EMPTY_MAP,
@@ -17,7 +18,6 @@ import {
 } from '../../core/cluster/map/cluster-map.js';
 import { rangeCode, type SlotTable, slotTableOf } from '../../core/cluster/map/slot-table.js';
 import { targetOf } from '../../core/cluster/reshape/reshape.js';
-import { SLOT_COUNT, slotOf } from '../../core/cluster/slots.js';
 import type { ClusterView } from '../../core/cluster/view.js';
 import { type KeyHash, seedOfCluster, SipKeyHash } from '../../core/store/index/key-hash.js';
 import { type Caller, isWrite, type KvReply, type KvRequest } from '../../core/store/requests.js';

@@ -7,6 +7,7 @@ import { assert } from '../../base/assert.js';
 import { featuresOf } from '../../base/features.js';
 import type { NodeId } from '../../base/ids.js';
 import { LIMITS } from '../../base/limits.js';
+import type { SlotRange } from '../../base/slots.js';
 import {
   type ClusterMap,
   departedMembers,
@@ -15,7 +16,6 @@ import {
   shardPositionOf,
 } from '../../core/cluster/map/cluster-map.js';
 import { ownedSlots, rangeCode, shareOfSlots } from '../../core/cluster/map/slot-table.js';
-import type { SlotRange } from '../../core/cluster/slots.js';
 import { positionReserveBytes } from '../../core/replication/memory/memory-reserve.js';
 import type { DataMessage, GroupPort, ShardRequest } from '../../core/replication/messages.js';
 import { PartitionClock } from '../../core/store/log/log-clock.js';

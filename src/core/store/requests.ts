@@ -4,7 +4,7 @@
  * and must not modify them afterwards; the buffers in a reply belong to the receiver.
  */
 import { DcacheError } from '../../base/errors.js';
-import type { SlotRange } from '../cluster/slots.js';
+import type { SlotRange } from '../../base/slots.js';
 import type { CompressedPart } from '../compression/value-compressor.js';
 import type { Collection } from './collection.js';
 import { type Field, hasExpiry } from './collections/fields.js';

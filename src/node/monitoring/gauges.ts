@@ -4,9 +4,9 @@ import type { DataPlane, EccReport } from '../../actors/data/data-plane.js';
 import type { ActorRef } from '../../actors/runtime/actor.js';
 import { errorFields, type Logger } from '../../base/log.js';
 import type { Metrics } from '../../base/metrics.js';
+import { SLOT_COUNT } from '../../base/slots.js';
 import { EMPTY_MAP, LOSS_NOTICES } from '../../core/cluster/map/cluster-map.js';
 import { finishedSlots } from '../../core/cluster/reshape/reshape.js';
-import { SLOT_COUNT } from '../../core/cluster/slots.js';
 import { ownResidentBytes } from '../../platform/system/resident-memory.js';
 
 export function registerGauges(

@@ -1,6 +1,6 @@
 /** Names temporary keys in the hash slot of another key. */
 import { randomBytes } from 'node:crypto';
-import { crc16, SLOT_COUNT, slotOf } from '../../core/cluster/slots.js';
+import { crc16, SLOT_COUNT, slotOf } from '../../base/slots.js';
 import { TEMP_KEY_MARKER } from '../../service/whole-collections.js';
 
 /**

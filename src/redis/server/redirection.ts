@@ -1,5 +1,5 @@
 /** Redirects a Redis Cluster client whose request belongs to another node. */
-import { slotOf } from '../../core/cluster/slots.js';
+import { slotOf } from '../../base/slots.js';
 import type { Command } from '../exec/definition/command.js';
 import { extractKeys } from '../exec/definition/key-arguments.js';
 import { ownerOf, type SlotOwners } from './slot-owners.js';

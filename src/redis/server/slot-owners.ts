@@ -1,6 +1,6 @@
 /** Describes slot ownership as reported to Redis Cluster clients: each partition's slots belong to its primary. */
+import type { SlotRange as Slots } from '../../base/slots.js';
 import { evenSlotTable, type SlotTable } from '../../core/cluster/map/slot-table.js';
-import type { SlotRange as Slots } from '../../core/cluster/slots.js';
 
 export interface SlotOwner {
   /** The node's id, as 40 hexadecimal digits. */

@@ -5,11 +5,11 @@
 import { afterEach, describe, expect, test } from 'vitest';
 import { DcacheError } from '../../../src/base/errors.js';
 import { Prng } from '../../../src/base/prng.js';
+import { partitionOfSlot, slotOf } from '../../../src/base/slots.js';
 import { NEWEST_CLUSTER_VERSION } from '../../../src/core/cluster/cluster-version.js';
 import type { DataReport } from '../../../src/core/cluster/leases/heartbeat.js';
 import { applyMapCommand } from '../../../src/core/cluster/map/apply-map-command.js';
 import type { GroupMember } from '../../../src/core/cluster/map/cluster-map.js';
-import { partitionOfSlot, slotOf } from '../../../src/core/cluster/slots.js';
 import { NO_LIMIT, type MemoryRules } from '../../../src/core/store/reclaim/memory-limiter.js';
 import { ALWAYS, NO_EXPIRY, type KvRequest, type Lifetime } from '../../../src/core/store/requests.js';
 import { applyAll, incarnationOf } from '../../core/cluster/some-maps.js';

@@ -6,7 +6,7 @@ import { afterEach, expect, test } from 'vitest';
 import { DcacheError } from '../../../src/base/errors.js';
 import { FEATURE_VERSIONS } from '../../../src/base/features.js';
 import { Prng } from '../../../src/base/prng.js';
-import { partitionOfSlot, slotOf } from '../../../src/core/cluster/slots.js';
+import { partitionOfSlot, slotOf } from '../../../src/base/slots.js';
 import { fieldsIn } from '../../../src/core/store/collections/fields.js';
 import type { EvictionPolicy } from '../../../src/core/store/reclaim/eviction-policy.js';
 import { ALWAYS, NO_EXPIRY, type KvRequest, type Lifetime } from '../../../src/core/store/requests.js';

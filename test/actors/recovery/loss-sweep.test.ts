@@ -3,8 +3,8 @@
  * stores in virtual time.
  */
 import { expect, test } from 'vitest';
+import { partitionOfSlot, slotOf } from '../../../src/base/slots.js';
 import type { ClusterMap } from '../../../src/core/cluster/map/cluster-map.js';
-import { partitionOfSlot, slotOf } from '../../../src/core/cluster/slots.js';
 import { ALWAYS, NO_EXPIRY, type KvRequest } from '../../../src/core/store/requests.js';
 import { applyAll, incarnationOf, newMap } from '../../core/cluster/some-maps.js';
 import { VirtualNodes } from '../ecc/virtual-nodes.js';

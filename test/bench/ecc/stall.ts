@@ -3,9 +3,9 @@
  * and one of sequential gets use two keys of the measured partition, while other clients keep the cluster busy. The
  * gets read a key that is never written, because a read that sees an uncommitted write has to wait for it.
  */
+import { partitionOfSlot, slotOf } from '../../../src/base/slots.js';
 import { median } from '../../../src/bench/measure/statistics.js';
 import { isFullyRedundant } from '../../../src/core/cluster/redundancy.js';
-import { partitionOfSlot, slotOf } from '../../../src/core/cluster/slots.js';
 import { bufferCodec, DcacheClient } from '../../../src/index.js';
 import type { ClusterReport } from '../../../src/service/reports/cluster-report.js';
 import { ProcessCluster } from '../../support/process-cluster.js';

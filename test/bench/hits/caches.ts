@@ -1,10 +1,10 @@
 /** The caches that are compared, started on free loopback ports. */
 import { Redis } from 'ioredis';
 import { parseAddress } from '../../../src/base/address.js';
+import { slotOf } from '../../../src/base/slots.js';
 import { residentBytesOf } from '../../../src/bench/measure/proc.js';
 import { startRedisServers } from '../../../src/bench/rivals/redis.js';
 import type { EntrySize } from '../../../src/bench/workload/entries.js';
-import { slotOf } from '../../../src/core/cluster/slots.js';
 import { ProcessCluster } from '../../support/process-cluster.js';
 import { eccShape, RS_3_2 } from '../ecc/shapes.js';
 import { FillingClient } from './filling-client.js';

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { bytesEqual } from '../../../src/base/bytes.js';
-import { partitionNumber, slotOf } from '../../../src/core/cluster/slots.js';
+import { partitionNumber, slotOf } from '../../../src/base/slots.js';
 import {
   adjustCounts,
   databaseOf,

@@ -4,8 +4,8 @@
  */
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { DcacheError } from '../../../src/base/errors.js';
+import { slotOf } from '../../../src/base/slots.js';
 import { NEWEST_CLUSTER_VERSION } from '../../../src/core/cluster/cluster-version.js';
-import { slotOf } from '../../../src/core/cluster/slots.js';
 import { requestBytes } from '../../../src/core/store/request-sizes.js';
 import type { KvRequest } from '../../../src/core/store/requests.js';
 import { tempKeyInSlot } from '../../../src/redis/exec/temporary-key.js';

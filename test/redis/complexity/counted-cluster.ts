@@ -2,8 +2,8 @@
 import { setImmediate as nextIteration } from 'node:timers/promises';
 import { ByteWriter } from '../../../src/base/byte-writer.js';
 import { NULL_LOGGER } from '../../../src/base/log.js';
+import { partitionOfSlot, slotOf } from '../../../src/base/slots.js';
 import { NEWEST_CLUSTER_VERSION } from '../../../src/core/cluster/cluster-version.js';
-import { partitionOfSlot, slotOf } from '../../../src/core/cluster/slots.js';
 import { LazyFree } from '../../../src/core/store/collections/lazy-free.js';
 import { Cleaner } from '../../../src/core/store/reclaim/cleaner.js';
 import { requestBytes } from '../../../src/core/store/request-sizes.js';

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { slotOf } from '../../../src/core/cluster/slots.js';
+import { slotOf } from '../../../src/base/slots.js';
 import { COMMANDS } from '../../../src/redis/commands/command-table.js';
 import { arg, type Command } from '../../../src/redis/exec/definition/command.js';
 import { extractKeys } from '../../../src/redis/exec/definition/key-arguments.js';

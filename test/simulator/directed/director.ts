@@ -7,8 +7,8 @@ import { decodeMessage, type Message } from '../../../src/actors/ecc/transaction
 import { assert } from '../../../src/base/assert.js';
 import { fromLatin1, toLatin1 } from '../../../src/base/bytes.js';
 import { DcacheError } from '../../../src/base/errors.js';
+import { partitionOfSlot, slotOf } from '../../../src/base/slots.js';
 import { primariesOf, slotTableOf } from '../../../src/core/cluster/map/slot-table.js';
-import { partitionOfSlot, slotOf } from '../../../src/core/cluster/slots.js';
 import { ALWAYS, NO_EXPIRY, type KvReply, type KvRequest } from '../../../src/core/store/requests.js';
 import { isMessage, isScripted, type ScriptedTransaction } from '../../../src/core/store/scripts.js';
 import { commandsOf } from '../../checker/append-history.js';

@@ -1,7 +1,7 @@
 /** Directs partial partitions, in which every node still reaches the Raft leader (docs/internals/replication.md, I66). */
 import { fromLatin1 } from '../../../src/base/bytes.js';
 import { DcacheError } from '../../../src/base/errors.js';
-import { partitionNumber, slotOf } from '../../../src/core/cluster/slots.js';
+import { partitionNumber, slotOf } from '../../../src/base/slots.js';
 import type { SimNode } from '../node.js';
 import type { EccParameters } from '../scenario/ecc-parameters.js';
 import type { Parameters } from '../scenario/parameters.js';

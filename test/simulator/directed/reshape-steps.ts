@@ -1,8 +1,8 @@
 /** Provides the clusters and steps that the scenarios of a reshape share (docs/internals/reshaping.md). */
 import { EMPTY_BYTES, fromLatin1, toLatin1 } from '../../../src/base/bytes.js';
 import { DcacheError } from '../../../src/base/errors.js';
+import { slotOf } from '../../../src/base/slots.js';
 import type { Code } from '../../../src/core/cluster/code-layout.js';
-import { slotOf } from '../../../src/core/cluster/slots.js';
 import type { KvReply, KvRequest } from '../../../src/core/store/requests.js';
 import type { EccSimPlane } from '../ecc/ecc-plane.js';
 import { mapCommandOf } from '../ecc/invariants/map-checker.js';

@@ -9,6 +9,7 @@
  * - Once the group is fully redundant, every sealed segment can again be rebuilt from any k members
  *   (decodability-checker.ts). Until then some may be missing.
  */
+import { slotOf } from '../../../src/base/slots.js';
 import {
   type ClusterMap,
   type Group,
@@ -18,7 +19,6 @@ import {
   sameMember,
 } from '../../../src/core/cluster/map/cluster-map.js';
 import { slotTableOf } from '../../../src/core/cluster/map/slot-table.js';
-import { slotOf } from '../../../src/core/cluster/slots.js';
 import type { KvResult } from '../../checker/kv-model.js';
 import type { OperationHandle } from '../../checker/recorder.js';
 import { atLeader, pause, reportDefect } from '../administrator.js';

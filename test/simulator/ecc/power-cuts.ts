@@ -11,6 +11,7 @@
  */
 import type { Checkpoints } from '../../../src/actors/ecc/disk/checkpoints.js';
 import type { DiskRules } from '../../../src/actors/ecc/disk/value-disk.js';
+import { slotOf, type SlotRange } from '../../../src/base/slots.js';
 import { overdueFlushMs } from '../../../src/core/cluster/leases/ecc-timings.js';
 import {
   type ClusterMap,
@@ -25,7 +26,6 @@ import {
 } from '../../../src/core/cluster/map/cluster-map.js';
 import { ownedSlots } from '../../../src/core/cluster/map/slot-table.js';
 import type { Persist } from '../../../src/core/cluster/membership/members.js';
-import { slotOf, type SlotRange } from '../../../src/core/cluster/slots.js';
 import type { KvInput, KvResult } from '../../checker/kv-model.js';
 import { type HistoryEvent } from '../../checker/recorder.js';
 import { DISK_FULL, DISK_HUNG, POWER_CUT } from '../fault-counts.js';

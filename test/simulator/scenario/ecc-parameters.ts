@@ -1,9 +1,9 @@
 /** Draws the parameters that ecc mode adds to the common ones: erasure codes, leases, segment sizes and data links. */
 import { LIMITS } from '../../../src/base/limits.js';
+import { partitionOfSlot, slotOf } from '../../../src/base/slots.js';
 import { checkCode, defaultCode, type Code } from '../../../src/core/cluster/code-layout.js';
 import type { EccTimings } from '../../../src/core/cluster/leases/ecc-timings.js';
 import { type Persist, PERSISTS } from '../../../src/core/cluster/membership/members.js';
-import { partitionOfSlot, slotOf } from '../../../src/core/cluster/slots.js';
 import { minMemoryLimitBytes } from '../../../src/core/replication/memory/memory-reserve.js';
 import type { EvictionPolicy } from '../../../src/core/store/reclaim/eviction-policy.js';
 import { NO_LIMIT, type MemoryRules } from '../../../src/core/store/reclaim/memory-limiter.js';

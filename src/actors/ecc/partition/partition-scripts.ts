@@ -3,7 +3,7 @@
  * same event-loop iteration (docs/internals/replication.md, I27).
  */
 import { bytesEqual } from '../../../base/bytes.js';
-import { slotOf } from '../../../core/cluster/slots.js';
+import { slotOf } from '../../../base/slots.js';
 import type { ReadKey } from '../../../core/store/overlay/transaction-overlay.js';
 import { requestBytes } from '../../../core/store/request-sizes.js';
 import type { KeyRequest, KeyWrite, KvReply, KvRequest } from '../../../core/store/requests.js';

@@ -1,9 +1,9 @@
 /** Follows the migration in the map: it runs this node's sources, and reports their progress (docs/internals/reshaping.md). */
+import { overlap } from '../../../base/slots.js';
 import { MIGRATION_STATES, type MigrationReport, type MigrationState } from '../../../core/cluster/leases/heartbeat.js';
 import { type ClusterMap, EMPTY_MAP, type Group, groupOf, kOf, roleIn } from '../../../core/cluster/map/cluster-map.js';
 import { type OwnedRange, shareOfSlots } from '../../../core/cluster/map/slot-table.js';
 import { sourcesOf, targetOf } from '../../../core/cluster/reshape/reshape.js';
-import { overlap } from '../../../core/cluster/slots.js';
 import { PIECE_SIZES } from '../../data/piece-sizes.js';
 import type { NodeDeps } from '../group-deps.js';
 import type { PartitionService } from '../partition/partition-service.js';

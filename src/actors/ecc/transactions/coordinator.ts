@@ -8,7 +8,7 @@ import { toLatin1 } from '../../../base/bytes.js';
 import { asDcacheError, type DcacheError, type ErrorCode } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import { errorFields } from '../../../base/log.js';
-import { SLOT_COUNT } from '../../../core/cluster/slots.js';
+import { SLOT_COUNT } from '../../../base/slots.js';
 import { isLongScript, isStaged, noScripts, type ScriptedTransaction } from '../../../core/store/scripts.js';
 import { KeyReserved } from '../../../core/store/watch/reservations.js';
 import type { PendingRequest } from '../../data/pending-request.js';

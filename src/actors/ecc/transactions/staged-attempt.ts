@@ -10,7 +10,7 @@ import { groupsOf } from '../../../base/groups.js';
 import { LIMITS } from '../../../base/limits.js';
 import { forEachPaced, type Paced } from '../../../base/paced.js';
 import type { Slices } from '../../../base/scheduling/slices.js';
-import { slotOf } from '../../../core/cluster/slots.js';
+import { slotOf } from '../../../base/slots.js';
 import { NO_EFFECTS } from '../../../core/store/log/effects.js';
 import { requestBytes } from '../../../core/store/request-sizes.js';
 import type { GetRequest, KeyRequest, ReadReply } from '../../../core/store/requests.js';

@@ -6,9 +6,9 @@
  * group's largest partition has data, so a large key or hash tag costs more than the same bytes spread evenly.
  */
 import { formatBytes } from '../../../base/amounts.js';
+import { partitionNumber } from '../../../base/slots.js';
 import type { Code } from '../../../core/cluster/code-layout.js';
 import { defaultGroups, defaultNode, GROUPS_PER_NODE } from '../../../core/cluster/default-layout.js';
-import { partitionNumber } from '../../../core/cluster/slots.js';
 import { reserveBytes } from '../../../core/replication/memory/memory-reserve.js';
 import { MAX_STORE_BYTES, STANDARD_LAYOUT } from '../../../core/store/segments/layout.js';
 import { segmentCharge } from '../../../core/store/segments/segment.js';

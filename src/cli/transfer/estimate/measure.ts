@@ -8,7 +8,7 @@ import { DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import { NULL_METRICS } from '../../../base/metrics.js';
 import { Prng } from '../../../base/prng.js';
-import { slotOf } from '../../../core/cluster/slots.js';
+import { slotOf } from '../../../base/slots.js';
 import { tryDictionary } from '../../../core/compression/dictionary-trial.js';
 import { ValueCompressor } from '../../../core/compression/value-compressor.js';
 import type { Zstandard } from '../../../core/compression/zstandard.js';

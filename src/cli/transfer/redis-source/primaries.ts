@@ -1,7 +1,7 @@
 /** Holds a connection to each of the servers that together have all keys of a Redis or Valkey. */
 import { assert } from '../../../base/assert.js';
 import { DcacheError } from '../../../base/errors.js';
-import { SLOT_COUNT, slotOf } from '../../../core/cluster/slots.js';
+import { SLOT_COUNT, slotOf } from '../../../base/slots.js';
 import { DATABASES } from '../../../core/store/databases.js';
 import { nameOf } from './address.js';
 import type { RedisCall, RedisConnection } from './connection.js';

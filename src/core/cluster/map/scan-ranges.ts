@@ -7,7 +7,7 @@
  *   cursor := (number(2 bytes) | 2^23 + number(3 bytes)) cursor of a store        big-endian; empty: the beginning
  */
 import { concatBytes } from '../../../base/bytes.js';
-import { evenRange, partitionNumber, SLOT_COUNT, type SlotRange } from '../slots.js';
+import { evenRange, partitionNumber, SLOT_COUNT, type SlotRange } from '../../../base/slots.js';
 import type { SlotTable } from './slot-table.js';
 
 const LAYOUTS = 127;

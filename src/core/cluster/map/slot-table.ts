@@ -3,7 +3,7 @@
  * reshape the owners belong to several shapes, and some have lost their lowest slots (docs/internals/reshaping.md).
  */
 import type { NodeId } from '../../../base/ids.js';
-import { evenRange, SLOT_COUNT, type SlotRange } from '../slots.js';
+import { evenRange, SLOT_COUNT, type SlotRange } from '../../../base/slots.js';
 import { type ClusterMap, type Group, groupOf, kOf, type PartitionName, primaryOf } from './cluster-map.js';
 
 export interface OwnedRange extends SlotRange, PartitionName {

@@ -4,6 +4,7 @@
  */
 import { assert, assertNever } from '../../../base/assert.js';
 import type { NodeId } from '../../../base/ids.js';
+import { SLOT_COUNT } from '../../../base/slots.js';
 import { checkCode } from '../code-layout.js';
 import {
   type ClusterMap,
@@ -17,7 +18,6 @@ import {
 } from '../map/cluster-map.js';
 import type { ReshapeCommand } from '../map/map-commands.js';
 import { shareOfSlots } from '../map/slot-table.js';
-import { SLOT_COUNT } from '../slots.js';
 import {
   GROUP_ID_MODULUS,
   isWhole,

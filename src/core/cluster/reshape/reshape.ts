@@ -1,8 +1,8 @@
 /** This module derives the state of a reshape from the cluster map (docs/internals/reshaping.md). It is pure. */
+import { evenRange, SLOT_COUNT, type SlotRange } from '../../../base/slots.js';
 import type { Code } from '../code-layout.js';
 import { type ClusterMap, codeOf, type Group, groupOf, type Shape } from '../map/cluster-map.js';
 import { type OwnedRange, shareOfSlots, slotTableOf } from '../map/slot-table.js';
-import { evenRange, SLOT_COUNT, type SlotRange } from '../slots.js';
 
 /** Leases name groups by their IDs modulo this number, so no two groups of a map may have the same remainder. */
 export const GROUP_ID_MODULUS = 1_024;

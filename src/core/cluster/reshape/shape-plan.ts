@@ -6,6 +6,7 @@ import { formatBytes } from '../../../base/amounts.js';
 import { DcacheError, type ErrorCode, isErrorCode } from '../../../base/errors.js';
 import { FEATURE_VERSIONS, featuresOf } from '../../../base/features.js';
 import type { NodeId } from '../../../base/ids.js';
+import { SLOT_COUNT } from '../../../base/slots.js';
 import { releaseOf } from '../cluster-version.js';
 import { checkCode, type Code } from '../code-layout.js';
 import { sortedNodeIds } from '../default-layout.js';
@@ -17,7 +18,6 @@ import { lacksWorkers, machinesOf } from '../membership/machines.js';
 import { groupsPerNode, placeGroups } from '../placement/new-groups.js';
 import { mayTakeShards } from '../placement/shard-counts.js';
 import { areZonesInformative, zonesOf, zoneTolerance } from '../placement/zones.js';
-import { SLOT_COUNT } from '../slots.js';
 import { GROUP_ID_MODULUS, shapeOf } from './reshape.js';
 
 export interface ReshapeRequest {

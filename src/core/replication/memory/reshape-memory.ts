@@ -6,6 +6,7 @@
  * indexes of a source are freed only with its last slot. Dead bytes count as data, although they are not copied.
  */
 import type { NodeId } from '../../../base/ids.js';
+import { evenRange, SLOT_COUNT, type SlotRange } from '../../../base/slots.js';
 import type { Code } from '../../cluster/code-layout.js';
 import type { PositionLoad } from '../../cluster/leases/heartbeat.js';
 import { type ClusterMap, groupOf, kOf, type Shape } from '../../cluster/map/cluster-map.js';
@@ -14,7 +15,6 @@ import { shareOfSlots, slotTableOf } from '../../cluster/map/slot-table.js';
 import { sortedNodeIds } from '../../cluster/default-layout.js';
 import { finishedGroups, owningGroups, widestCodeOf } from '../../cluster/reshape/reshape.js';
 import type { MemoryForecast, MemoryModel, NodeForecast } from '../../cluster/reshape/shape-plan.js';
-import { evenRange, SLOT_COUNT, type SlotRange } from '../../cluster/slots.js';
 import type { SegmentLayout } from '../../store/segments/layout.js';
 import { HEADROOM_SHARE } from './address-space.js';
 import {

@@ -4,7 +4,7 @@
  * records into one batch per partition of the target.
  */
 import { fromLatin1, toLatin1 } from '../../../base/bytes.js';
-import { slotOf, type SlotRange } from '../../cluster/slots.js';
+import { slotOf, type SlotRange } from '../../../base/slots.js';
 import { type NumberedRecords, recordsUnder } from '../collections/bucket-records.js';
 import { FIRST_TAG, IndexCursor } from '../index/hash-index.js';
 import { decodeHeadValue } from '../segments/fragments.js';

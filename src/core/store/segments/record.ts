@@ -11,7 +11,7 @@
  */
 import { assert } from '../../../base/assert.js';
 import { EMPTY_BYTES } from '../../../base/bytes.js';
-import { slotOf } from '../../cluster/slots.js';
+import { slotOf } from '../../../base/slots.js';
 import { uncompressedLength } from '../../compression/value-compressor.js';
 import { EXPIRING_HASH } from '../collection.js';
 import { SPAN_BYTES, UNIT_BYTES } from './layout.js';

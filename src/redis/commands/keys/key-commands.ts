@@ -2,7 +2,7 @@
 import { EMPTY_BYTES } from '../../../base/bytes.js';
 import { literalPrefix, matchesGlob } from '../../../base/glob.js';
 import { LIMITS } from '../../../base/limits.js';
-import { SLOT_COUNT, slotOf } from '../../../core/cluster/slots.js';
+import { SLOT_COUNT, slotOf } from '../../../base/slots.js';
 import { COLLECTIONS } from '../../../core/store/collection.js';
 import { ALL_DATABASES, FIRST_SINGLE_SLOT, markOf } from '../../../core/store/databases.js';
 import { ALWAYS, NO_EXPIRY, type Lifetime, type LifetimeCondition } from '../../../core/store/requests.js';

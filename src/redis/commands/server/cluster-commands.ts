@@ -2,7 +2,7 @@
  * Implements CLUSTER for Redis Cluster clients, on their dedicated port. On the standalone port the whole cluster looks
  * like one server.
  */
-import { slotOf, SLOT_COUNT } from '../../../core/cluster/slots.js';
+import { slotOf, SLOT_COUNT } from '../../../base/slots.js';
 import { arg, CommandError, integer, NO_KEYS, word, type Command } from '../../exec/definition/command.js';
 import type { Reply } from '../../resp/replies.js';
 import type { RedisClient } from '../../server/redis-client.js';

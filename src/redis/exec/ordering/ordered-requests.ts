@@ -6,8 +6,8 @@
 import { PendingRequest } from '../../../actors/data/pending-request.js';
 import type { RpcServer } from '../../../actors/rpc-server.js';
 import { asDcacheError, DcacheError } from '../../../base/errors.js';
+import { slotOf } from '../../../base/slots.js';
 import { rangeCode, type SlotTable } from '../../../core/cluster/map/slot-table.js';
-import { slotOf } from '../../../core/cluster/slots.js';
 import { isStorableKey } from '../../../core/store/request-checks.js';
 import { requestBytes } from '../../../core/store/request-sizes.js';
 import { isWrite, type KeyRequest, type KvRequest } from '../../../core/store/requests.js';

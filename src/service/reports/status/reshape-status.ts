@@ -1,12 +1,12 @@
 /** Describes a running reshape, and suggests one that has become possible. Pure. */
 import { featuresOf } from '../../../base/features.js';
+import { SLOT_COUNT } from '../../../base/slots.js';
 import { type Code, defaultCode } from '../../../core/cluster/code-layout.js';
 import { GROUPS_PER_NODE } from '../../../core/cluster/default-layout.js';
 import type { ClusterMap } from '../../../core/cluster/map/cluster-map.js';
 import { reportShape, type ReshapeReport, type ShapeReport } from '../../../core/cluster/map/map-report.js';
 import { isFullyRedundant } from '../../../core/cluster/redundancy.js';
 import { shapeOf } from '../../../core/cluster/reshape/reshape.js';
-import { SLOT_COUNT } from '../../../core/cluster/slots.js';
 import type { ClusterReport } from '../cluster-report.js';
 import { faultToleranceOf } from './cluster-state.js';
 import { machineOf } from './machines.js';

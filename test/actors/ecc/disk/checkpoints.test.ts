@@ -3,10 +3,10 @@
  */
 import { describe, expect, test, vi } from 'vitest';
 import { DcacheError } from '../../../../src/base/errors.js';
+import { partitionOfSlot, slotOf } from '../../../../src/base/slots.js';
 import { NEWEST_CLUSTER_VERSION } from '../../../../src/core/cluster/cluster-version.js';
 import type { ClusterMap } from '../../../../src/core/cluster/map/cluster-map.js';
 import type { Persist } from '../../../../src/core/cluster/membership/members.js';
-import { partitionOfSlot, slotOf } from '../../../../src/core/cluster/slots.js';
 import type { KvRequest } from '../../../../src/core/store/requests.js';
 import { applyAll, groupOf, newMap } from '../../../core/cluster/some-maps.js';
 import { fileOf } from '../../../support/images.js';

@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { SLOT_COUNT } from '../../../../src/base/slots.js';
 import {
   joinCursor,
   MAX_RANGE_NUMBER,
@@ -7,7 +8,6 @@ import {
   splitCursor,
 } from '../../../../src/core/cluster/map/scan-ranges.js';
 import { slotTableOf } from '../../../../src/core/cluster/map/slot-table.js';
-import { SLOT_COUNT } from '../../../../src/core/cluster/slots.js';
 import { begun, finished, FIRST_MAP, migrated } from '../some-reshapes.js';
 
 const FIRST = slotTableOf(FIRST_MAP);

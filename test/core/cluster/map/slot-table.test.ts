@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
+import { partitionOfSlot, SLOT_COUNT } from '../../../../src/base/slots.js';
 import { movedBelowIn, primariesOf, rangeCode, slotTableOf } from '../../../../src/core/cluster/map/slot-table.js';
-import { partitionOfSlot, SLOT_COUNT } from '../../../../src/core/cluster/slots.js';
 import { groupOf } from '../some-maps.js';
 import { copying, FIRST_MAP, migrated } from '../some-reshapes.js';
 

@@ -1,5 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
+import { SLOT_COUNT } from '../../../../src/base/slots.js';
 import { applyMapCommand } from '../../../../src/core/cluster/map/apply-map-command.js';
 import { type ClusterMap, codeOf, UNDONE_VERSIONS } from '../../../../src/core/cluster/map/cluster-map.js';
 import { decodeMap, encodeMap } from '../../../../src/core/cluster/map/map-codec.js';
@@ -11,7 +12,6 @@ import {
   nextGroupId,
   targetOf,
 } from '../../../../src/core/cluster/reshape/reshape.js';
-import { SLOT_COUNT } from '../../../../src/core/cluster/slots.js';
 import { runs } from '../../../support/effort.js';
 import { applyAll, groupOf, incarnationOf, incarnations, node } from '../some-maps.js';
 import {

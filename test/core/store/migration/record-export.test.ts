@@ -1,7 +1,7 @@
 /** Copies slots out of stores that keep changing, and compares the result with them (docs/internals/reshaping.md, I72). */
 import { describe, expect, test } from 'vitest';
 import { Prng } from '../../../../src/base/prng.js';
-import { ALL_SLOTS, slotOf, type SlotRange } from '../../../../src/core/cluster/slots.js';
+import { ALL_SLOTS, slotOf, type SlotRange } from '../../../../src/base/slots.js';
 import { headerOf } from '../../../../src/core/replication/codecs/entry-codec.js';
 import { EntryRecorder } from '../../../../src/core/replication/recorded-store.js';
 import { keyIn } from '../../../../src/core/store/databases.js';

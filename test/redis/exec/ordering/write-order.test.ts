@@ -7,7 +7,7 @@ import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { DcacheError } from '../../../../src/base/errors.js';
 import { Prng } from '../../../../src/base/prng.js';
-import { partitionNumber, slotOf } from '../../../../src/core/cluster/slots.js';
+import { partitionNumber, slotOf } from '../../../../src/base/slots.js';
 import { requestBytes } from '../../../../src/core/store/request-sizes.js';
 import { isWrite, type KvReply, type KvRequest } from '../../../../src/core/store/requests.js';
 import { isScripted } from '../../../../src/core/store/scripts.js';

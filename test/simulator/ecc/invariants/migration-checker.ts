@@ -10,6 +10,7 @@
 import { crc32 } from 'node:zlib';
 import { decodeRecord } from '../../../../src/actors/ecc/transactions/records.js';
 import { toLatin1 } from '../../../../src/base/bytes.js';
+import { overlap, slotOf, type SlotRange } from '../../../../src/base/slots.js';
 import {
   type ClusterMap,
   groupOf,
@@ -18,7 +19,6 @@ import {
 } from '../../../../src/core/cluster/map/cluster-map.js';
 import { ownedSlots, shareOfSlots } from '../../../../src/core/cluster/map/slot-table.js';
 import { isWhole, sourcesOf, targetOf } from '../../../../src/core/cluster/reshape/reshape.js';
-import { overlap, slotOf, type SlotRange } from '../../../../src/core/cluster/slots.js';
 import { isTransactionNote } from '../../../../src/core/replication/notes.js';
 import type { Primary } from '../../../../src/core/replication/primary.js';
 import { FIRST_TAG, IndexCursor } from '../../../../src/core/store/index/hash-index.js';

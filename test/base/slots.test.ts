@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { crc16, evenRange, partitionOfSlot, SLOT_COUNT, slotOf } from '../../../src/core/cluster/slots.js';
+import { crc16, evenRange, partitionOfSlot, SLOT_COUNT, slotOf } from '../../src/base/slots.js';
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 

@@ -2,7 +2,6 @@
  * This module maps keys to hash slots exactly as Redis Cluster does (cluster specification, "Key distribution model"
  * and "Hash tags"). Keys with the same {tag} are therefore in the same hash slot, and users can predict where a key is.
  */
-import type { PartitionName } from './map/cluster-map.js';
 
 export const SLOT_COUNT = 16_384;
 
@@ -48,7 +47,7 @@ export function partitionNumber(slot: number, partitions: number): number {
  * @param groups The number of groups, at least 1.
  * @param k The number of data positions in a group, at least 1.
  */
-export function partitionOfSlot(slot: number, groups: number, k: number): PartitionName {
+export function partitionOfSlot(slot: number, groups: number, k: number): { group: number; position: number } {
   const partition = partitionNumber(slot, groups * k);
   return { group: Math.floor(partition / k), position: partition % k };
 }
