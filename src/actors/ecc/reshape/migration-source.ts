@@ -24,8 +24,8 @@ import { requestWith } from '../transactions/messages.js';
 import { exchange, type PartitionRoutes } from '../transactions/transaction-deps.js';
 
 /** A fence is short if at most this many rounds are due. The source stays ready up to the second number. */
-const READY_ROUNDS = 4;
-const UNREADY_ROUNDS = 16;
+const READY_ROUNDS = 1;
+const UNREADY_ROUNDS = 4;
 /** Writes wait for the copy only while its rounds are acknowledged within this time. */
 const MAX_THROTTLING_ROUND_MS = 100;
 /** The pause between rounds that only follow the changes, which lets those to one key coalesce. */
@@ -148,6 +148,8 @@ export class MigrationSource {
       service.setMigrationStage('draining');
     }
     records.mayThrottle = this.stage === 'copying' && !this.lacksMemory;
+    // One round usually takes the last changes and the commit records together, once those are committed.
+    if (this.stage === 'draining' && !service.isDrained) return this.schedule(POLL_MS);
     records.writeRound();
     if (records.failure !== undefined) return this.fail(records.failure);
     const { backlogBytes } = records;

@@ -9,9 +9,11 @@ import type { NodeDeps } from '../group-deps.js';
 import type { PartitionService } from '../partition/partition-service.js';
 import { MigrationSource } from './migration-source.js';
 
-/** All sources together send this many steps of a staged batch per round, and each at least this share of one. */
-const STEPS_PER_ROUND = 4;
-const MIN_STEP_SHARE = 1 / 4;
+/** All sources together send this many steps of a staged batch per round. */
+const STEPS_PER_ROUND = 16;
+/** The share of that which one source sends. The largest keeps a batch within one forwarded message. */
+const MIN_SOURCE_SHARE = 1 / 16;
+const MAX_SOURCE_SHARE = 1 / 4;
 /** A round takes at most this share of the memory that a write may use. */
 const MEMORY_SHARE = 1 / 64;
 
@@ -108,7 +110,7 @@ export class Migrations {
       targets: parts.map(({ name }) => name),
       source: all.indexOf(owned),
       sources: all.length,
-      roundBytes: Math.max(totalBytes / all.length, (MIN_STEP_SHARE * totalBytes) / STEPS_PER_ROUND),
+      roundBytes: totalBytes * Math.min(MAX_SOURCE_SHARE, Math.max(MIN_SOURCE_SHARE, 1 / all.length)),
       bytesPerSecond: deps.recoveryRate / all.length,
       service,
       routes: deps.routes,

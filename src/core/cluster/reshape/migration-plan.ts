@@ -22,8 +22,8 @@ import { zonesOf } from '../placement/zones.js';
 import { isWhole, migratingGroups, nextGroupId, nextIndexOf } from './reshape.js';
 
 /** The limit of the first fence of a migration. It doubles with each further one. */
-const FIRST_FENCE_MS = 300;
-const MAX_FENCE_MS = 2_400;
+const FIRST_FENCE_MS = 400;
+const MAX_FENCE_MS = 3_200;
 /** Clients are served for at least this long between two fences of the same slots. */
 const FENCE_GAP_MS = 1_000;
 /** New staged batches wait at most this long for a running one. */
