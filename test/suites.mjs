@@ -63,6 +63,7 @@ export const LONG = [
   'nemesis/raft',
   'nemesis/redis',
   'nemesis/redis-long',
+  'nemesis/reshape',
   'process/',
   'redis-clients/bad-input',
   'redis-clients/cluster-clients',

@@ -3,6 +3,7 @@ import { parseArgs } from 'node:util';
 import { DcacheError } from '../../src/base/errors.js';
 import { isMode, type Mode } from '../../src/base/ids.js';
 import { resolveShape, toleratedFailures, type ClusterShape } from '../../src/bench/cluster/shape.js';
+import { checkCode, type Code } from '../../src/core/cluster/code-layout.js';
 import { FAULT_KINDS, kindsFor, type FaultKind } from './faults.js';
 import { NAMESPACE_FAULT_KINDS } from './namespaces.js';
 import { isProtocol, type Protocol } from './protocols.js';
@@ -19,6 +20,7 @@ of all requests is judged by the checker of linearizability.
   --mode raft|ecc     ecc by default
   --nodes N           raft: 3, ecc: 5 by default; at least 3
   --k K, --m M        the code of ecc mode, by the number of nodes by default: RS(3,2) for 5, RS(2,1) for 3
+  --reshape K+M       reshapes the cluster to that code and back, again and again
   --protocol HOW      by which clients work: grpc, the default; near, the same with near caches; redis; or redis-cluster, which asks the node that leads a key
   --channels          a publisher and a subscriber at each node as well: messages come in order, once, behind their writes, and
                       all of them unless the way between their two nodes is disturbed
@@ -54,6 +56,7 @@ export interface RunArguments {
   readonly shape: ClusterShape;
   readonly protocol: Protocol;
   readonly hasChannels?: boolean;
+  readonly reshapeTo?: Code | undefined;
   readonly seed: number;
   readonly firstRound: number;
   readonly lengthMs: number;
@@ -123,6 +126,7 @@ function parse(args: readonly string[]): Arguments | string {
       nodes: { type: 'string' },
       k: { type: 'string' },
       m: { type: 'string' },
+      reshape: { type: 'string' },
       protocol: { type: 'string', default: 'grpc' },
       channels: { type: 'boolean', default: false },
       seed: { type: 'string', default: '1' },
@@ -158,7 +162,20 @@ function parse(args: readonly string[]): Arguments | string {
   if (typeof kinds === 'string') return kinds;
   const shape = shapeOf(mode, values);
   if (toleratedFailures(shape) < 1) return 'the cluster tolerates no failure; --nodes is at least 3';
-  const plan = { shape, protocol, hasChannels: values.channels, seed, firstRound, lengthMs, redundancyBoundMs };
+  const [k = NaN, m = NaN] = values.reshape?.split('+').map(Number) ?? [];
+  if (values.reshape !== undefined && (mode !== 'ecc' || m < 1 || checkCode(k, m, shape.nodes) !== undefined))
+    return `--reshape takes a code with parity for the nodes of ecc mode, like 4+1, not "${values.reshape}"`;
+  const reshapeTo = values.reshape === undefined ? undefined : { k, m };
+  const plan = {
+    reshapeTo,
+    shape,
+    protocol,
+    hasChannels: values.channels,
+    seed,
+    firstRound,
+    lengthMs,
+    redundancyBoundMs,
+  };
   return { type: 'run', run: { ...plan, kinds, network, output, trace } };
 }
 

@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'vitest';
 import type { ClusterShape } from '../../src/bench/cluster/shape.js';
+import type { Code } from '../../src/core/cluster/code-layout.js';
 import { requireBuild } from '../support/dist.js';
 import { MAX_WAIT_MS } from '../support/until.js';
 import { kindsFor } from './faults.js';
@@ -19,12 +20,14 @@ export async function expectToPass(
   seed: number,
   seconds: number,
   protocol: Protocol = 'grpc',
+  reshapeTo?: Code,
 ): Promise<RunReport> {
   requireBuild();
   const folder = mkdtempSync(join(tmpdir(), 'dcache-nemesis-'));
   const args = {
     shape,
     protocol,
+    reshapeTo,
     seed,
     firstRound: 1,
     lengthMs: seconds * 1_000,

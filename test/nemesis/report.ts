@@ -12,6 +12,8 @@ export interface RunReport {
   readonly seconds: number;
   readonly rounds: readonly RoundReport[];
   readonly faults: ReadonlyMap<FaultKind, number>;
+  /** The number of reshapes that finished. */
+  readonly reshapes: number;
   readonly keptValues: number;
   readonly keptReads: number;
   /** The number of the failed round, or of the last one. */
@@ -30,6 +32,7 @@ export function describeReport(report: RunReport): string {
     `  ${keptReads} reads of values whose history was over, ${keptValues} of them at the end`,
     `  ${sum((r) => r.transactions)} transactions checked for strict serializability`,
     `  ${sum((r) => r.messages.received)} messages heard, ${sum((r) => r.messages.owed)} of which were not to be missed`,
+    ...(report.reshapes > 0 ? [`  ${report.reshapes} reshapes finished`] : []),
     `  whole again ${seconds1(max((r) => r.redundantAfterMs))} s after the last fault at the latest`,
     `  somebody was answered at least every ${seconds1(max((r) => r.longestStallMs))} s`,
     ...FAULT_KINDS.map((kind) => `  ${FAULT_NAMES[kind].padEnd(34)}${String(faults.get(kind) ?? 0).padStart(8)}`),

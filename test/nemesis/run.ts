@@ -11,6 +11,7 @@ import type { RunArguments } from './arguments.js';
 import { NamespaceNetwork } from './namespaces.js';
 import { Nemesis } from './nemesis.js';
 import { describeRound, type RunReport } from './report.js';
+import { Reshaper } from './reshaper.js';
 import { RetainedValues } from './retained-values.js';
 import { drawRound, runRound, type RoundReport } from './round.js';
 import { verdictOf, type Verdict } from './verdict.js';
@@ -41,6 +42,7 @@ export async function runNemesis(args: RunArguments, folder: string, out: (line:
     verdict = verdictOf(error);
     logLine(`${verdict.type}`);
   }
+  await run.reshaper?.stop();
   await run.cluster?.stop();
   return {
     verdict,
@@ -50,6 +52,7 @@ export async function runNemesis(args: RunArguments, folder: string, out: (line:
     seconds: (performance.now() - startedAtMs) / 1000,
     rounds: run.rounds,
     faults: run.nemesis?.counts ?? new Map(),
+    reshapes: run.reshaper?.finished ?? 0,
     keptValues: run.retained.size,
     keptReads: run.retained.reads,
     historyFile: run.historyFile,
@@ -59,6 +62,7 @@ export async function runNemesis(args: RunArguments, folder: string, out: (line:
 class Run {
   cluster: SpawnedCluster | undefined;
   nemesis: Nemesis | undefined;
+  reshaper: Reshaper | undefined;
   readonly retained = new RetainedValues();
   readonly rounds: RoundReport[] = [];
   historyFile = '';
@@ -90,9 +94,14 @@ class Run {
       logLevel: 'info',
     });
     this.cluster = cluster;
-    const nemesis = new Nemesis({ cluster, tolerated: toleratedFailures(shape), logDir: folder, logLine });
+    const tolerated = Math.min(toleratedFailures(shape), args.reshapeTo?.m ?? Infinity);
+    const nemesis = new Nemesis({ cluster, tolerated, logDir: folder, logLine });
     this.nemesis = nemesis;
     await asking(cluster, (client) => retained.fill(client, PRELOAD.entries, PRELOAD.bytes));
+    if (args.reshapeTo !== undefined && shape.code !== undefined) {
+      const codes = [shape.code, args.reshapeTo] as const;
+      this.reshaper = new Reshaper({ endpoints: cluster.endpoints, codes, logDir: folder, logLine });
+    }
     const untilMs = performance.now() + lengthMs;
     for (let number = firstRound; performance.now() < untilMs; number++) {
       this.historyFile = join(folder, `history-${number}.jsonl`);
@@ -110,6 +119,8 @@ class Run {
       this.rounds.push(report);
       this.out(describeRound(number, report));
     }
+    await this.reshaper?.finish(redundancyBoundMs);
+    await nemesis.checkNodes();
     await asking(cluster, (client) => retained.check(client));
   }
 }

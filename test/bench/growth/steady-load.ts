@@ -35,7 +35,7 @@ export async function fillWith({ client }: DcacheConnection, { keys, valueBytes 
   );
 }
 
-class Phase {
+export class Phase {
   readonly name: string;
   readonly latencies = new Latencies();
   readonly failed = new Map<string, number>();
