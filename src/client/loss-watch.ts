@@ -19,7 +19,8 @@ export class LossWatch {
     const before = this.known;
     if (lossGenerations.length === 0) return undefined;
     this.known = lossGenerations.map((generation, group) => Math.max(generation, before[group] ?? 0));
-    const groups = [...before.keys()].filter((group) => (this.known[group] ?? 0) > (before[group] ?? 0));
+    if (before.length === 0) return undefined;
+    const groups = [...this.known.keys()].filter((group) => (this.known[group] ?? 0) > (before[group] ?? 0));
     if (groups.length === 0) return undefined;
     return { groups, lossGenerations: groups.map((group) => this.known[group] ?? 0) };
   }

@@ -124,7 +124,9 @@ export class TopologyUpdates {
   /** Notifies the listeners if the topology has changed. Call it whenever the topology's inputs change. */
   maybePublish(): void {
     const { leader, nodes, k, primaries, lossGenerations, clusterId, slots } = this.read();
-    const published = [clusterId, leader, ...nodes, k, slots?.version, ...primaries, ...lossGenerations].join(' ');
+    // A new group without losses is no change, for which tracking clients would drop their caches.
+    const losses = lossGenerations.flatMap((generation, group) => (generation === 0 ? [] : `${group}:${generation}`));
+    const published = [clusterId, leader, ...nodes, k, slots?.version, ...primaries, ...losses].join(' ');
     if (published === this.published) return;
     this.published = published;
     this.slotsVersion = slots?.version ?? 0;

@@ -14,6 +14,12 @@ test('a loss from before the client connected is ignored, and a later one is rep
   expect(learn(1, 1, 3)).toBeUndefined();
 });
 
+test('a loss is reported for a group that a reshape has created since the last topology', () => {
+  const watch = new LossWatch();
+  watch.update({ lossGenerations: [0] });
+  expect(watch.update({ lossGenerations: [0, 0, 1] })).toEqual({ groups: [2], lossGenerations: [1] });
+});
+
 test('a lagging node neither reports nor retracts a loss', () => {
   const watch = new LossWatch();
   watch.update({ lossGenerations: [0] });
