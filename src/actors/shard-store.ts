@@ -267,7 +267,10 @@ export class ShardStore implements DataPlane, DataLinkHandler {
     }
     if (map.groups.every((group) => codeOf(group).m === 0)) {
       const reason = 'this cluster has no parity (m = 0): values cannot be verified or repaired';
-      throw new DcacheError('INVALID_ARGUMENT', `${reason}; add parity with \`dcache cluster reshape --m 1\``);
+      throw new DcacheError(
+        'INVALID_ARGUMENT',
+        `${reason}; add parity with \`dcache cluster reshape --k K --m 1\`, which needs K + 1 nodes`,
+      );
     }
     return groups.scrubber.run();
   }

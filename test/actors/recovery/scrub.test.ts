@@ -177,7 +177,7 @@ describe('a scrub', () => {
     expect(() => small.node(1).side.scrub()).toThrow(expect.objectContaining({ code: 'NO_LEADER' }));
     await small.updateMap(5, newMap(2, 0));
     expect(() => small.node(1).side.scrub()).toThrow(DcacheError);
-    expect(() => small.node(1).side.scrub()).toThrow(/has no parity \(m = 0\).*reshape --m 1/);
+    expect(() => small.node(1).side.scrub()).toThrow(/has no parity \(m = 0\).*reshape --k K --m 1/);
   });
 });
 

@@ -18,6 +18,7 @@ import type { MemoryForecast, MemoryModel, NodeForecast } from '../../cluster/re
 import type { SegmentLayout } from '../../store/segments/layout.js';
 import { HEADROOM_SHARE } from './address-space.js';
 import {
+  defaultGrantBytes,
   isSufficient,
   minMemoryLimitBytes,
   mostPlaces,
@@ -170,8 +171,8 @@ class NodeReplay {
   private readonly limitBytes: number;
   private readonly freeBytes: number;
   private readonly counts = { data: 0, parity: 0, partitions: 0 };
-  /** What is held for slots that are stored twice: bytes, and segments that are reserved. */
-  private readonly duplicates = { bytes: 0, units: 0 };
+  /** What is held for slots that are stored twice: bytes, segments that are reserved, and grants. */
+  private readonly duplicates = { bytes: 0, units: 0, grants: 0 };
   /** The memory in use that the replay does not explain, such as logs and holes in the pool. It is taken as constant. */
   private otherBytes = 0;
   private beforeBytes = 0;
@@ -193,6 +194,7 @@ class NodeReplay {
     this.counts.partitions += sign * partitions;
     this.duplicates.bytes += sign * duplicateShare * bytes;
     this.duplicates.units += sign * duplicateShare * positionReserveBytes(partitions, 1);
+    if (isParity) this.duplicates.grants += sign * duplicateShare * partitions;
   }
 
   /** Call it once the node holds its present positions. */
@@ -211,7 +213,10 @@ class NodeReplay {
     if (limitBytes === 0) return;
     const shape = this.shapeFor(code);
     const slack = slackBytes(limitBytes, shape);
-    const duplicateBytes = duplicates.bytes + duplicates.units * unitBytes(limitBytes, shape);
+    const duplicateBytes =
+      duplicates.bytes +
+      duplicates.units * unitBytes(limitBytes, shape) +
+      duplicates.grants * this.extraGrantBytes(shape);
     const borrowedBytes = Math.min(duplicateBytes, RESHAPE_SLACK_SHARE * slack);
     const missingBytes = Math.round(this.demandBytes(shape) + this.otherBytes + slack - borrowedBytes - limitBytes);
     const forData = missingBytes > 0 ? limitBytes + Math.ceil(missingBytes * LIMIT_PER_MISSING_BYTE) : 0;
@@ -232,7 +237,14 @@ class NodeReplay {
   /** Each partition has about one segment open or granted, beside the reserve. */
   private demandBytes(shape: NodeShape): number {
     const { limitBytes, counts } = this;
-    return this.bytes + reserveBytes(limitBytes, shape) + counts.partitions * unitBytes(limitBytes, shape);
+    const openBytes = counts.partitions * unitBytes(limitBytes, shape);
+    const grantBytes = (counts.partitions - counts.data) * this.extraGrantBytes(shape);
+    return this.bytes + reserveBytes(limitBytes, shape) + openBytes + grantBytes;
+  }
+
+  /** What a grant takes beyond one unit. */
+  private extraGrantBytes(shape: NodeShape): number {
+    return defaultGrantBytes(this.limitBytes, shape) - unitBytes(this.limitBytes, shape);
   }
 
   private shapeFor({ k, m }: Code): NodeShape {

@@ -27,7 +27,7 @@ const PAUSES: Readonly<Record<string, (nodes: string) => string>> = {
     'config maxmemory SIZE',
   disk: (nodes) => `waiting for ${nodes} to write all groups to disk`,
   capture: (nodes) => `waiting for a backup to finish reading ${nodes}`,
-  batch: (nodes) => `waiting for a large transaction or script at ${nodes}`,
+  batch: (nodes) => `waiting for a large write, transaction or script at ${nodes}`,
 };
 
 export function describeShape({ k, m, groups }: ShapeReport): string {
@@ -54,10 +54,14 @@ export function reshapePause({ map, nodes }: ClusterReport): string | undefined 
   if (down.length > 0) return `${down.join(', ')} ${down.length === 1 ? 'is' : 'are'} down`;
   const positions = map.groups.flatMap((group) => group.positions);
   const behind = new Set(positions.filter(({ state }) => state !== 'in-sync').map(({ holder }) => holder));
+  const removed = [...behind].filter((holder) => !nodes.some(({ nodeId }) => nodeId === holder)).sort();
+  if (removed.length > 0) return `no node has replaced ${removed.join(', ')}; add one: dcache cluster add NAME`;
   if (behind.size > 0) return `waiting for ${[...behind].sort().join(', ')} to be in sync`;
   const { to, aborts } = map.reshape;
   if (nodes.length < to.k + to.m) return `it needs ${to.k + to.m} nodes; add one: dcache cluster add NAME`;
+  const isCopying = nodes.some(({ ecc }) => ecc?.migration === 'copying');
   for (const [state, describe] of Object.entries(PAUSES)) {
+    if (state === 'batch' && isCopying) continue;
     const names = nodes.filter(({ ecc }) => ecc?.migration === state).map(({ nodeId }) => nodeId);
     if (names.length > 0) return describe(names.join(', '));
   }

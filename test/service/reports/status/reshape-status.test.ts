@@ -38,6 +38,15 @@ describe('during a reshape', () => {
   ])('a pause is explained: %s', (reason, changed) => {
     expect(reshapePause(statusOf(HALFWAY, 5, (number) => (number === 4 ? changed : {})))).toContain(reason);
   });
+
+  test('a holder that was removed is not waited for', () => {
+    const groups = HALFWAY.groups.map((group) => ({
+      ...group,
+      inSync: group.inSync.filter(({ nodeId }) => nodeId !== 'n5'),
+    }));
+    const report = statusOf({ ...HALFWAY, groups }, 4);
+    expect(reshapePause(report)).toBe('no node has replaced n5; add one: dcache cluster add NAME');
+  });
 });
 
 test('the beginning, a cancellation and the end are events, and new groups are not moves', () => {
