@@ -24,6 +24,8 @@ import { withPeak } from './resident/measured-cluster.js';
 const CLIENTS = 32;
 const WARM_UP_MS = 5_000;
 const STEADY_MS = 8_000;
+/** An idle node shrinks its heaps within this time. */
+const IDLE_MS = 20_000;
 const MIB = 2 ** 20;
 
 const { values: flags } = parseArgs({
@@ -100,6 +102,7 @@ try {
   }
   phases = (await load.stop()).slice(1);
   await load.checkAll(nodes);
+  stages.push(await stage(cluster, 'idle', () => sleep(IDLE_MS)));
 } catch (error) {
   for (const id of cluster.founders) print(cluster.node(id).tail);
   throw error;

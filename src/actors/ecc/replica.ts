@@ -63,6 +63,7 @@ export interface PrimaryPartition {
   setNote(name: string, note: Note | undefined): void;
   /** See the methods of `Primary`. */
   observe(observer: RecordObserver | undefined): void;
+  delaysLargeWrite(key: Uint8Array): boolean;
   setFenced(isFenced: boolean): void;
   readonly memory: PartitionMemory;
 }

@@ -346,6 +346,10 @@ export class Primary {
     if (this.newest !== undefined) this.newest.recorder.observer = observer;
   }
 
+  delaysLargeWrite(key: Uint8Array): boolean {
+    return this.newest?.recorder.observer?.delaysLargeWrite(key) === true;
+  }
+
   /** Stops or resumes serving, for the switch of a migration (I71 b). */
   setFenced(isFenced: boolean): void {
     this.isFenced = isFenced;

@@ -107,6 +107,19 @@ const WITHOUT_CLIENTS: Record<string, Steps> = {
     await expectContents(sim, values);
   },
 
+  'a large value is replaced faster than it is copied': async (sim) => {
+    const values = await load(sim);
+    const key = `data${MOVES}`;
+    let writes = 0;
+    const replace = (): Promise<unknown> => answerTo(sim, setOf(key, (values[key] = `${writes++}`.padEnd(60_000))));
+    await replace();
+    const reshaped = reshape(sim);
+    while (switchesOf(sim.ecc) < 1 && writes < 600) await replace();
+    sim.expect('I72: writes do not outpace the copy', [switchesOf(sim.ecc), count(sim, 'fences lifted')], [1, 0]);
+    await reshaped;
+    await expectContents(sim, values);
+  },
+
   'a key is written before and after its switch': async (sim) => {
     const write = async (): Promise<number> => (await answerTo(sim, setOf(MOVES, '')))?.version ?? 0;
     let version = 0;

@@ -52,6 +52,14 @@ export const RESHAPE_MUTATIONS = [
     put: 'false && ',
   },
   {
+    name: 'large-writes-outpace-copy',
+    breaks: 'I72 a: writes that outpace the copy wait for it',
+    scenario: 'a large value is replaced faster than it is copied',
+    file: 'src/actors/ecc/partition/slow-path.ts',
+    find: 'large !== undefined && primary.delaysLargeWrite(large.key)',
+    put: 'false',
+  },
+  {
     name: 'flush-not-followed',
     breaks: 'I72 c: a flush of a source aborts the migration',
     scenario: 'a flush arrives during a copy',

@@ -196,6 +196,7 @@ export class SlowPath {
     if (isWrite(request)) {
       const fullSet = this.uploads.asSet(pending, request, nowMs);
       const large = fullSet ?? (this.uploads.isLarge(request) ? request : undefined);
+      if (large !== undefined && primary.delaysLargeWrite(large.key)) return this.parkForRetry(pending);
       const write = large === undefined ? request : this.uploads.restOf(pending, large);
       if (!this.admits(pending, write, nowMs)) return;
       const run = large && this.uploads.completeRunOf(pending, large);

@@ -28,11 +28,15 @@ const READY_ROUNDS = 1;
 const UNREADY_ROUNDS = 4;
 /** Writes wait for the copy only while its rounds are acknowledged within this time. */
 const MAX_THROTTLING_ROUND_MS = 100;
+/** While clients are active, the traversal pauses for this multiple of each round's duration. */
+const YIELD_RATIO = 2;
 /** The pause between rounds that only follow the changes, which lets those to one key coalesce. */
 const FOLLOW_MS = 10;
 const POLL_MS = 1;
 const RETRY_MS = 100;
 const MEMORY_RETRY_MS = 1_000;
+/** The migration fails if a batch is refused for this long, for any reason but memory. */
+const MAX_REFUSED_MS = 30_000;
 /** Messages are routed by the partition that they name, but every request has a key. */
 const ANY_KEY = Uint8Array.of(0);
 
@@ -64,6 +68,7 @@ export class MigrationSource {
   private records: RecordExport | undefined;
   private stage: 'copying' | 'closing' | 'draining' | 'noting' | 'fenced' = 'copying';
   private step = 0;
+  private phase: Migration['phase'] = 'copying';
   /** The commit records that this fence has yet to send, or undefined before the partition is drained. */
   private notes: (readonly [string, Note])[] | undefined;
   /** Set while a round is in flight. */
@@ -85,12 +90,17 @@ export class MigrationSource {
     if (this.stage === 'fenced') return this.deps.service.hasHolds ? 'copying' : 'fenced';
     if (this.lacksMemory) return 'memory';
     if (!this.isReady || this.stage !== 'copying') return 'copying';
-    return this.deps.service.hasBatches ? 'batch' : 'ready';
+    const { hasHadLarge = false, largeBytes = 0 } = this.records?.backlog ?? {};
+    // One large write just before the fence would outlast it.
+    const mustSettle = this.phase === 'copying' ? hasHadLarge : largeBytes > 0;
+    return mustSettle || this.deps.service.hasBatches ? 'batch' : 'ready';
   }
 
   onMigration({ phase, step }: Migration): void {
     if (step === this.step) return;
     this.step = step;
+    this.phase = phase;
+    if (this.records !== undefined) this.records.isSettling = phase !== 'copying';
     this.liftFence();
     if (phase === 'fenced') {
       this.stage = 'closing';
@@ -153,7 +163,9 @@ export class MigrationSource {
     records.writeRound();
     if (records.failure !== undefined) return this.fail(records.failure);
     const { backlogBytes } = records;
-    this.isReady = backlogBytes <= this.deps.roundBytes * (this.isReady ? UNREADY_ROUNDS : READY_ROUNDS);
+    const { hasCaughtUp, largeBytes } = records.backlog;
+    const readyBytes = this.deps.roundBytes * (this.isReady ? UNREADY_ROUNDS : READY_ROUNDS);
+    this.isReady = hasCaughtUp && backlogBytes - largeBytes <= readyBytes;
     if (this.stage === 'noting' && records.batches.some(({ isEmpty }) => !isEmpty)) this.stage = 'draining';
     const isComplete = this.stage !== 'copying' && this.stage !== 'closing' && backlogBytes === 0 && service.isDrained;
     if (isComplete) this.writeNotes(records);
@@ -212,8 +224,9 @@ export class MigrationSource {
     this.requestsBefore = service.requests;
     if (this.stage !== 'copying') return this.schedule(bytes > 0 ? 0 : POLL_MS);
     const backlogBytes = this.records?.backlogBytes ?? 0;
-    // The traversal leaves at least half of the time to clients. Catching up does not, or it might never end.
-    const yieldMs = backlogBytes === Infinity && hasClients ? Math.min(tookMs, MAX_THROTTLING_ROUND_MS) : 0;
+    // The traversal leaves most of the time to clients. Catching up does not, or it might never end.
+    const yieldMs =
+      backlogBytes === Infinity && hasClients ? YIELD_RATIO * Math.min(tookMs, MAX_THROTTLING_ROUND_MS) : 0;
     const paceMs = backlogBytes === Infinity ? (1_000 * bytes) / bytesPerSecond - tookMs : 0;
     this.schedule(backlogBytes < roundBytes ? FOLLOW_MS : Math.max(yieldMs, paceMs));
   }
@@ -224,6 +237,7 @@ export class MigrationSource {
     const message = { type: 'import', id: `${source}`, token: { epoch: 0, serial }, batch } as const;
     const request = requestWith({ ...message, target: stream.target }, ANY_KEY);
     stream.isDurable = false;
+    let refusedSinceMs = scheduler.nowMs();
     while (!this.isClosed) {
       const response = await exchange(routes, request, LIMITS.defaultRequestTimeoutMs);
       if (this.isClosed) return;
@@ -233,7 +247,8 @@ export class MigrationSource {
         stream.isDurable = response.verdict === 'yes';
         return;
       }
-      this.lacksMemory ||= response.code === 'STORE_FULL';
+      if (response.code === 'STORE_FULL') [this.lacksMemory, refusedSinceMs] = [true, scheduler.nowMs()];
+      if (scheduler.nowMs() - refusedSinceMs >= MAX_REFUSED_MS) return this.fail(response.message);
       this.deps.onProgress();
       await new Promise<void>((resolve) => scheduler.after(this.lacksMemory ? MEMORY_RETRY_MS : RETRY_MS, resolve));
     }

@@ -103,7 +103,7 @@ export class Migrations {
       const range = overlap(owned, shareOfSlots(map, target, position));
       return range === undefined ? [] : { range, name: { group: target.id, position } };
     });
-    const { stepBytes } = deps.pieceSizes ?? PIECE_SIZES;
+    const { stepBytes, largeValueBytes } = deps.pieceSizes ?? PIECE_SIZES;
     const totalBytes = Math.min(STEPS_PER_ROUND * stepBytes, MEMORY_SHARE * deps.spec.memory.largestWriteBytes);
     return new MigrationSource({
       ranges: parts.map(({ range }) => range),
@@ -111,6 +111,7 @@ export class Migrations {
       source: all.indexOf(owned),
       sources: all.length,
       roundBytes: totalBytes * Math.min(MAX_SOURCE_SHARE, Math.max(MIN_SOURCE_SHARE, 1 / all.length)),
+      largeValueBytes,
       bytesPerSecond: deps.recoveryRate / all.length,
       service,
       routes: deps.routes,

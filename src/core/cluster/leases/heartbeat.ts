@@ -83,7 +83,7 @@ export interface RetainedPartition extends Pick<SavedLog, 'position' | 'lastInde
  * - `disk`: the node's journal does not cover all its groups (I73).
  * - `capture`: a backup is reading the node.
  * - `copying`: much is still to be sent, or the fence is not complete.
- * - `batch`: a staged batch is running, which a switch would abort.
+ * - `batch`: a staged batch is running, which a switch would abort, or large values keep changing.
  * - `ready`: a fence would be short.
  * - `fenced`: see I71 b.
  */

@@ -6,12 +6,22 @@
 import { fromLatin1, toLatin1 } from '../../../base/bytes.js';
 import { slotOf, type SlotRange } from '../../../base/slots.js';
 import { type NumberedRecords, recordsUnder } from '../collections/bucket-records.js';
+import { decodeHashHead } from '../collections/hash-head.js';
 import { FIRST_TAG, IndexCursor } from '../index/hash-index.js';
 import { decodeHeadValue } from '../segments/fragments.js';
 import { type Location, offsetOf } from '../segments/layout.js';
 import type { RecordObserver } from '../segments/location-commands.js';
-import { isHead, isKeyRecord, isNumbered, RECORD_BUCKET, type RecordRefs, RecordView } from '../segments/record.js';
+import {
+  isHead,
+  isKeyRecord,
+  isNumbered,
+  RECORD_BUCKET,
+  RECORD_HASH_HEAD,
+  type RecordRefs,
+  RecordView,
+} from '../segments/record.js';
 import type { SegmentStore } from '../segments/segment-store.js';
+import { type BacklogSizes, ChangeBacklog, type ValueSize } from './change-backlog.js';
 import { BatchWriter } from './record-batch.js';
 import { RunCopy } from './run-copy.js';
 
@@ -22,19 +32,19 @@ const VISIT_COST_BYTES = 32;
 const PARTS_PER_DROP = 256;
 /** Changed keys wait for the end of the traversal, which saves sending them twice, unless there are more than this. */
 const MAX_DEFERRED_KEYS = 4_096;
-/** The migration fails beyond this, which only a target that accepts nothing allows. */
-const MAX_CHANGED_KEYS = 2 ** 20;
-/** Writes slow down while more than this many rounds of changes are due. */
-const THROTTLE_ROUNDS = 2;
 
-export interface ExportOptions {
+export interface ExportOptions extends BacklogSizes {
   /** The slots that each partition of the target receives from this store, in ascending order. */
   readonly ranges: readonly SlotRange[];
   /** This store's index among all sources, and their number, which keep their runs distinct in the target. */
   readonly source: number;
   readonly sources: number;
-  /** The budget of a round. It may be exceeded by one record. */
-  readonly roundBytes: number;
+}
+
+function valueUnder(head: RecordView): ValueSize {
+  const { version: run, valueBytes } = decodeHeadValue(head);
+  const bytes = head.kind === RECORD_HASH_HEAD ? decodeHashHead(head).storedBytes : valueBytes;
+  return { run, bytes: RECORD_COST_BYTES + head.sizeBytes + bytes };
 }
 
 export class RecordExport implements RecordObserver {
@@ -42,6 +52,10 @@ export class RecordExport implements RecordObserver {
   failure: string | undefined;
   /** Set while rounds are being acknowledged. Writes must not wait for a target that accepts nothing. */
   mayThrottle = false;
+  /** Set while the migration settles or is fenced. */
+  isSettling = false;
+  /** The keys that have changed since they were sent. */
+  readonly backlog: ChangeBacklog;
   /** The changes for each range since the caller last took them. */
   readonly batches: readonly BatchWriter[];
   private readonly store: SegmentStore;
@@ -50,12 +64,7 @@ export class RecordExport implements RecordObserver {
   /** The traversal has visited all lower tags. It is Infinity at the end. */
   private nextTag = FIRST_TAG;
   /** The large values that the traversal has found, which are sent before it continues. */
-  private found: Uint8Array[] = [];
-  /** The keys that have changed since they were sent, in Latin-1, with the estimated work for each. */
-  private readonly changed = new Map<string, number>();
-  private changedBytes = 0;
-  /** The work that writes have caused beyond half of what rounds have done since. */
-  private debtBytes = 0;
+  private found: (ValueSize & { readonly name: string })[] = [];
   /** The large values that have been begun, by their run in this store. */
   private readonly copies = new Map<number, RunCopy>();
   private copyCount = 0;
@@ -69,19 +78,22 @@ export class RecordExport implements RecordObserver {
     this.store = store;
     this.options = options;
     this.clockOffsetMs = store.clockOffsetMs;
+    this.backlog = new ChangeBacklog(options);
     this.batches = options.ranges.map(() => new BatchWriter());
   }
 
   /** The estimated work that is left. It is Infinity during the traversal. */
   get backlogBytes(): number {
     if (this.isTraversing) return Infinity;
-    return this.changedBytes + this.abandoned.length * RECORD_COST_BYTES;
+    return this.backlog.smallBytes + this.backlog.largeBytes + this.abandoned.length * RECORD_COST_BYTES;
   }
 
   get isBehind(): boolean {
-    const limitBytes = THROTTLE_ROUNDS * this.options.roundBytes;
-    if (!this.mayThrottle || this.debtBytes <= limitBytes) return false;
-    return this.isTraversing ? this.changed.size > MAX_CHANGED_KEYS / 8 : this.changedBytes > limitBytes;
+    return this.mayThrottle && this.backlog.delaysWrites;
+  }
+
+  delaysLargeWrite(key: Uint8Array): boolean {
+    return (this.isSettling || (this.mayThrottle && this.backlog.delaysLargeWrites)) && this.streamOf(key) >= 0;
   }
 
   private get isTraversing(): boolean {
@@ -100,21 +112,21 @@ export class RecordExport implements RecordObserver {
     this.check();
     this.budget = roundBytes;
     this.dropAbandoned();
-    if (this.isTraversing && this.changed.size > MAX_DEFERRED_KEYS) {
+    if (this.isTraversing && this.backlog.smallCount > MAX_DEFERRED_KEYS) {
       this.budget -= roundBytes / 2;
-      this.sendChanged();
+      this.backlog.sendSmall(this.sendChanged);
       this.budget += roundBytes / 2;
     }
     while (this.isTraversing && this.hasBudget) this.traverse();
-    this.sendChanged();
-    this.debtBytes = Math.max(0, this.debtBytes - (roundBytes - this.budget) / 2);
+    if (!this.isTraversing) this.backlog.sendAll(this.sendChanged);
+    this.backlog.onRound(roundBytes - this.budget);
   }
 
   onPut(to: Location, tag: number, supersedes: RecordRefs): void {
     const { observed } = this;
     this.store.partition.readAt(to, observed);
     const run = isKeyRecord(observed.kind) && isHead(observed.kind) ? decodeHeadValue(observed).version : 0;
-    this.onChanged(tag, run === 0 || this.copies.has(run) ? 0 : decodeHeadValue(observed).valueBytes);
+    this.onChanged(tag, run !== 0 && !this.copies.has(run));
     this.onRemove(supersedes, run);
   }
 
@@ -125,7 +137,7 @@ export class RecordExport implements RecordObserver {
       if (!this.store.partition.tryReadAt(records.location(i), observed)) return this.onUnreadable();
       const run = isKeyRecord(observed.kind) && isHead(observed.kind) ? decodeHeadValue(observed).version : 0;
       if (run !== 0 && run !== keptRun) this.abandon(run);
-      this.onChanged(records.tag(i), 0);
+      this.onChanged(records.tag(i), false);
     }
   }
 
@@ -141,26 +153,24 @@ export class RecordExport implements RecordObserver {
     return this.budget > 0 && this.failure === undefined;
   }
 
-  /** Notes the record in `observed`. */
-  private onChanged(tag: number, extraBytes: number): void {
+  /**
+   * Notes the record in `observed`.
+   * @param isNewHead Whether it is the head of a value whose copy has not begun.
+   */
+  private onChanged(tag: number, isNewHead: boolean): void {
+    if (this.backlog.isOverflowing) return this.onAllChanged('the target has fallen too far behind');
     const { observed: record } = this;
     const bytes = RECORD_COST_BYTES + record.sizeBytes;
     if (isNumbered(record.kind)) {
       const copy = this.copies.get(record.version);
       // The head follows, because it makes new fragments part of the value.
       if (copy?.onChanged(record.number, record.kind === RECORD_BUCKET) === true)
-        this.addChange(toLatin1(copy.name.key ?? record.key()), bytes);
+        this.backlog.add(toLatin1(copy.name.key ?? record.key()), bytes);
     } else if (isKeyRecord(record.kind) && tag < this.nextTag && this.streamOf(record.key()) >= 0) {
       const name = toLatin1(record.key());
-      if (extraBytes > 0 || !this.changed.has(name)) this.addChange(name, bytes + extraBytes);
+      if (isNewHead) this.backlog.addValue(name, valueUnder(record));
+      else if (!this.backlog.has(name)) this.backlog.add(name, bytes);
     }
-  }
-
-  private addChange(name: string, bytes: number): void {
-    if (this.changed.size >= MAX_CHANGED_KEYS) return this.onAllChanged('the target has fallen too far behind');
-    this.changed.set(name, (this.changed.get(name) ?? 0) + bytes);
-    this.changedBytes += bytes;
-    this.debtBytes = Math.min(this.debtBytes + bytes, 4 * THROTTLE_ROUNDS * this.options.roundBytes);
   }
 
   private abandon(run: number): void {
@@ -192,7 +202,12 @@ export class RecordExport implements RecordObserver {
   private traverse(): void {
     const { record } = this;
     const { partition } = this.store;
-    this.found = this.found.filter((key) => !this.hasBudget || !this.sendKey(key));
+    this.found = this.found.filter((value) => {
+      if (!this.backlog.has(value.name)) return !this.sendChanged(value.name);
+      // It may change faster than it is copied, and must not block the traversal.
+      this.backlog.addValue(value.name, value);
+      return false;
+    });
     if (this.found.length > 0 || this.nextTag === Infinity) return;
     const cursor = new IndexCursor();
     let last = this.nextTag;
@@ -207,19 +222,13 @@ export class RecordExport implements RecordObserver {
       partition.readAt(location, record);
       const stream = isKeyRecord(record.kind) && !partition.isFlushed(record) ? this.streamOf(record.key()) : -1;
       if (stream < 0) continue;
-      if (isHead(record.kind)) this.found.push(record.key().slice());
+      if (isHead(record.kind)) this.found.push({ name: toLatin1(record.key()), ...valueUnder(record) });
       else this.put(stream, record, location, 0);
     }
     this.nextTag = Infinity;
   }
 
-  private sendChanged(): void {
-    for (const [name, bytes] of this.changed) {
-      if (!this.hasBudget || !this.sendKey(fromLatin1(name))) return;
-      this.changed.delete(name);
-      this.changedBytes -= bytes;
-    }
-  }
+  private readonly sendChanged = (name: string): boolean => this.hasBudget && this.sendKey(fromLatin1(name));
 
   /** Sends the newest state of the key. Returns false if it needs another round. */
   private sendKey(key: Uint8Array): boolean {

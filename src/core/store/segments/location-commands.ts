@@ -13,6 +13,8 @@ export type RemoveReason = 'delete' | 'expire' | 'evict';
 export interface RecordObserver {
   /** Whether it needs writes to wait. */
   readonly isBehind: boolean;
+  /** Returns whether it needs a write of a large string to wait. */
+  delaysLargeWrite(key: Uint8Array): boolean;
   onPut(to: Location, tag: number, supersedes: RecordRefs): void;
   onRemove(records: RecordRefs): void;
   /** Called when values change without a command that lists their records. */

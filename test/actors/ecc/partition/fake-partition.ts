@@ -12,6 +12,7 @@ export class FakePartition implements PrimaryPartition {
   readonly delaysResync = false;
   readonly notes = new Notes();
   readonly observe = (): void => undefined;
+  readonly delaysLargeWrite = (): boolean => false;
   readonly setFenced = (): void => undefined;
   readonly store: SegmentStore;
   serving = true;

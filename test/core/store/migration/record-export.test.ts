@@ -18,6 +18,7 @@ import { noise } from '../../../support/noise.js';
 
 const NOW_MS = 1_000_000;
 const ROUND_BYTES = 24 * 1024;
+const SIZES = { roundBytes: ROUND_BYTES, largeValueBytes: 64 * 1024 };
 const text = (value: string): Uint8Array => new TextEncoder().encode(value);
 
 class Partition {
@@ -106,7 +107,7 @@ function newSource(prng: Prng, source: number): Source {
     keyIn(i % 5 === 0 ? 1 : 0, text(`${prng.below(1e6)}:${source}${i}`)),
   );
   for (let i = 0; i < 80; i++) partition.write(someWrite(prng, keys));
-  const records = new RecordExport(partition.store, { ranges: TARGETS, source, sources: 2, roundBytes: ROUND_BYTES });
+  const records = new RecordExport(partition.store, { ranges: TARGETS, source, sources: 2, ...SIZES });
   partition.recorder.observer = records;
   return { partition, keys, records };
 }
@@ -177,7 +178,7 @@ describe('an export', () => {
     return { type: 'set', key: text(key), value: noise(1, bytes), lifetime, condition: ALWAYS, returnOld: false };
   };
   const exportOf = (partition: Partition): RecordExport => {
-    const options = { ranges: [ALL_SLOTS], source: 0, sources: 1, roundBytes: ROUND_BYTES };
+    const options = { ranges: [ALL_SLOTS], source: 0, sources: 1, ...SIZES };
     return (partition.recorder.observer = new RecordExport(partition.store, options));
   };
 
@@ -219,6 +220,50 @@ describe('an export', () => {
     expect(records.isBehind).toBe(true);
     while (records.backlogBytes > ROUND_BYTES) records.writeRound();
     expect(records.isBehind).toBe(false);
+  });
+
+  test('copies a large string that is replaced whenever it allows, without delaying small writes', () => {
+    const [source, target] = [new Partition(), new Partition()];
+    for (const key of ['hot', 'a', 'b', 'c']) source.write(set(key, 1_000_000));
+    const records = exportOf(source);
+    const imports = [new RecordImport(target.store)];
+    records.mayThrottle = true;
+    for (let round = 0; records.backlogBytes > 0; round++) {
+      expect([round < 300, records.isBehind]).toEqual([true, false]);
+      if (!records.delaysLargeWrite(text('hot'))) source.write(set('hot', 1_000_000 + round));
+      sendRound({ partition: source, keys: [], records }, '0', imports);
+    }
+    expect(target.describe(text('hot'))).toEqual(source.describe(text('hot')));
+    expect(records.delaysLargeWrite(text('hot'))).toBe(false);
+    records.isSettling = true;
+    expect(records.delaysLargeWrite(text('hot'))).toBe(true);
+  });
+
+  test('copies a large hash whose writers change more than a round sends', () => {
+    const [source, target] = [new Partition(), new Partition()];
+    const [key, prng] = [text('h'), new Prng(1)];
+    const setFields = (numbers: readonly number[]): void => {
+      const fields = numbers.map((n) => ({ name: text(`f${n}`), value: noise(prng.below(1_000), 100) }));
+      source.write({ type: 'change-hash', key, change: { type: 'set', fields } });
+    };
+    for (let i = 0; i < 10; i++) setFields(Array.from({ length: 1_000 }, (_, n) => 1_000 * i + n));
+    const records = exportOf(source);
+    const imports = [new RecordImport(target.store)];
+    records.mayThrottle = true;
+    for (let round = 0; records.backlogBytes > 0; round++) {
+      expect(round).toBeLessThan(500);
+      for (let i = 0; i < 100 && !records.isBehind; i++) setFields([prng.below(10_000)]);
+      sendRound({ partition: source, keys: [], records }, '0', imports);
+    }
+    expect(target.describe(key)).toEqual(source.describe(key));
+  });
+
+  test('fails before the keys that its target has not taken fill the heap', () => {
+    const source = new Partition();
+    const records = exportOf(source);
+    records.writeRound();
+    for (let i = 0; i < 40_000; i++) source.write(set(`${i}`.padEnd(1_000), 1));
+    expect(records.failure).toMatch(/too far behind/);
   });
 
   test('fails at a corrupt record', () => {
