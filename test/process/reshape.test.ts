@@ -130,3 +130,28 @@ eccScenario(
   },
   FOUR_NODES,
 );
+
+eccScenario(
+  'a full cache with few groups is refused a reshape, and with the suggested limit evicts nothing',
+  async (scenario) => {
+    await scenario.startAll({ 'max-memory': '48mb', eviction: 'lru', compression: 'off' });
+    const keys = 40_000;
+    await new CheckedLoad({ keys, valueBytes: 4_000, clients: 0 }).fill(nodesOf(scenario));
+    const refusal = await scenario.cli(['cluster', 'reshape', '--yes', '--k', '3']);
+    const [, limit = 'none'] = /cluster config maxmemory (\d+mb)/.exec(refusal.stderr) ?? [];
+    expect(await scenario.cli(['cluster', 'config', 'maxmemory', limit]), refusal.stderr).toMatchObject({
+      exitCode: 0,
+    });
+    await scenario.until(
+      'the plan fits',
+      async () => (await scenario.cli(['cluster', 'reshape', '--dry-run', '--k', '3'])).exitCode === 0,
+    );
+    const count = await scenario.client().count();
+    expect(count).toBeLessThan(keys);
+
+    await reshape(scenario, '--k', '3');
+    await expectCode(scenario, 3, 1);
+    expect(await scenario.client().count()).toBe(count);
+  },
+  FOUR_NODES,
+);

@@ -32,6 +32,12 @@ import {
 
 /** A limit must rise by more than the shortfall, because the slack, the grants and the number of groups rise with it. */
 const LIMIT_PER_MISSING_BYTE = 1.25;
+/**
+ * A group takes more than its records while it is filled: its logs hold the batches in flight, and parity holders keep
+ * raw segments until they fold them. The margin for that is a share of the duplicates, and some segments.
+ */
+const MARGIN_SHARE = 1 / 8;
+const MARGIN_UNITS = 8;
 
 export function reshapeMemory(layout: SegmentLayout): MemoryModel {
   return {
@@ -213,12 +219,13 @@ class NodeReplay {
     if (limitBytes === 0) return;
     const shape = this.shapeFor(code);
     const slack = slackBytes(limitBytes, shape);
+    const unit = unitBytes(limitBytes, shape);
+    const marginBytes = duplicates.units < 1 ? 0 : MARGIN_SHARE * duplicates.bytes + MARGIN_UNITS * unit;
     const duplicateBytes =
-      duplicates.bytes +
-      duplicates.units * unitBytes(limitBytes, shape) +
-      duplicates.grants * this.extraGrantBytes(shape);
+      duplicates.bytes + marginBytes + duplicates.units * unit + duplicates.grants * this.extraGrantBytes(shape);
     const borrowedBytes = Math.min(duplicateBytes, RESHAPE_SLACK_SHARE * slack);
-    const missingBytes = Math.round(this.demandBytes(shape) + this.otherBytes + slack - borrowedBytes - limitBytes);
+    const demandBytes = this.demandBytes(shape) + marginBytes;
+    const missingBytes = Math.round(demandBytes + this.otherBytes + slack - borrowedBytes - limitBytes);
     const forData = missingBytes > 0 ? limitBytes + Math.ceil(missingBytes * LIMIT_PER_MISSING_BYTE) : 0;
     this.neededLimitBytes = Math.max(this.neededLimitBytes, forData);
     // The minimum is expensive to find, so it is sought only if the limit found so far is too low.
