@@ -238,6 +238,7 @@ const WITHOUT_CLIENTS: Record<string, Steps> = {
     await answerTo(sim, { type: 'flush' });
     await imports.release();
     await untilReshaped(sim);
+    sim.expect('I72: a flush aborts the migration', count(sim, 'migrations aborted'), 1);
     await expectCount(sim, 0);
   },
 

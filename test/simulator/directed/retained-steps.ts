@@ -6,6 +6,7 @@ import { reportLoss } from '../../../src/core/cluster/loss/loss-report.js';
 import { type Group, inSyncMember } from '../../../src/core/cluster/map/cluster-map.js';
 import { atLeader } from '../administrator.js';
 import type { SimNode } from '../node.js';
+import type { JournalParameters } from '../scenario/ecc-parameters.js';
 import type { Parameters } from '../scenario/parameters.js';
 import { faultFreeEcc, ECC, withJournals } from './calm-parameters.js';
 import { A, B, C, type Director, FILLER, fillerKeys, processOf, setOf } from './director.js';
@@ -14,8 +15,8 @@ export const BEYOND_M = faultFreeEcc({ loss: 'person' });
 /** The parity positions of group 0. A, B and C are at positions 0, 1 and 2. */
 export const [P, Q] = [3, 4];
 
-export function journaled(persist: 'always' | 'everysec'): Parameters {
-  return faultFreeEcc({ ...withJournals(persist).ecc, loss: 'person' });
+export function journaled(persist: 'always' | 'everysec', changes: Partial<JournalParameters> = {}): Parameters {
+  return faultFreeEcc({ ...withJournals(persist, changes).ecc, loss: 'person' });
 }
 
 export function groupOf(sim: Director): Group {

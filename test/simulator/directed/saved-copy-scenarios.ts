@@ -140,7 +140,8 @@ export const SAVED_COPY_SCENARIOS: Record<string, Scenario> = {
   'an image was written after a partial loss': [withSnapshots(BEYOND_M), rollBackToImage(0, losePartly)],
   'a journal has outlasted a partial loss': [withSnapshots(journaled('always')), rollBackToJournal(0, losePartly)],
   'a journal has outlasted dictionaries': [
-    withCompression(journaled('always')),
+    // A checkpoint would record the history too.
+    withCompression(journaled('always', { fileBytes: 2 ** 30 })),
     rollBackToJournal(0, outlastDictionaries),
   ],
   'an image predates a partial loss': [withSnapshots(BEYOND_M), refuseImageAfter(losePartly)],
