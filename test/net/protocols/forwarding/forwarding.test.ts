@@ -178,6 +178,17 @@ describe('when the link breaks', () => {
   });
 });
 
+test('a link is established with a node whose flags name another code, as after a reshape', async () => {
+  const node = await TargetNode.open(linkSelf('n2', 1, { k: 2 }));
+  node.answer = () => DONE;
+  const sender = new ForwardingNode();
+  await waitFor('the link is used', () => {
+    void forward(sender.forwarder, node.address, SET, 5_000).catch(() => undefined);
+    return sender.by('link') > 0;
+  });
+  expect(await forward(sender.forwarder, node.address, SET, 5_000)).toEqual(DONE);
+});
+
 describe('no link is established', () => {
   test('to a node that does not announce support for it, like older ones', async () => {
     const node = await TargetNode.open(linkSelf('n2'), 'nothing');
@@ -189,7 +200,6 @@ describe('no link is established', () => {
 
   test.each([
     ['of another cluster', linkSelf('n2', 1, { clusterId: 'd2'.repeat(16) }), /n1 to cluster c1/],
-    ['of another code', linkSelf('n2', 1, { k: 2 }), /uses the code 2\+2/],
     ['that is another node', linkSelf('n3'), /expects n2, but this is n3/],
   ])('with a node %s: the session is used, and the log has the reason', async (_, self, reason) => {
     const node = await TargetNode.open(self);
