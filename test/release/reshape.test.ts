@@ -1,10 +1,10 @@
-/** Tests that a cluster of the newest release can be reshaped after an upgrade, and that its client keeps working. */
+/** Tests that a cluster of an earlier release can be reshaped after an upgrade, and that its client keeps working. */
 import { describe, expect, test } from 'vitest';
 import { COLLECTIONS, dump, expectSame, fill, send } from './contents.js';
 import { ECC_OF_THREE, withRelease } from './release-scenario.js';
-import { RELEASES } from './releases.js';
+import { isAtLeast, RELEASES } from './releases.js';
 
-describe.each(RELEASES.slice(-1))('of $release', (old) => {
+describe.each(RELEASES.filter((old) => isAtLeast(old, '0.4.0')))('of $release', (old) => {
   test('three nodes with RS(2,1) grow to five with RS(3,2), and then survive two founders', async () => {
     await withRelease(old, ECC_OF_THREE, async (scenario) => {
       const run = async (...args: string[]): Promise<void> => {

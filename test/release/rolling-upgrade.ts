@@ -120,8 +120,9 @@ async function upgrade(
     return clusterVersion === NEWEST_CLUSTER_VERSION && heldBackBy.length === 0;
   });
   const { nodes: upgraded } = await scenario.untilServing();
+  const compressesByDefault = isAtLeast(old, '0.5.0');
   expect(upgraded.map(({ settings }) => settings?.values['compression'])).toEqual(
-    founders.map(() => (isCompressed ? 'on' : 'off')),
+    founders.map(() => (isCompressed || compressesByDefault ? 'on' : 'off')),
   );
   if (isCompressed) await untilConverted(scenario);
   await agreedMaster(scenario, founders);
