@@ -68,12 +68,16 @@ export class Primaries {
     return found;
   }
 
-  /** Returns the source code of the function libraries by name. A server that lacks FUNCTION has none. */
+  /** Returns the source code of the function libraries by name. A server before Redis 7 has none. */
   async libraries(): Promise<ReadonlyMap<string, Buffer>> {
     const replies = await Promise.all(this.connections.map((connection) => connection.sendAll([LIST_LIBRARIES])));
-    for (const [reply] of replies)
-      if (reply instanceof Error && !reply.message.startsWith('ERR'))
+    for (const [i, [reply]] of replies.entries()) {
+      if (!(reply instanceof Error)) continue;
+      // A server whose FUNCTION is renamed gives the same error as an old one.
+      const count = (await this.connections[i]?.info('memory'))?.get('number_of_libraries');
+      if (!reply.message.startsWith('ERR') || Number(count) > 0)
         this.hidden.set('function', `functions cannot be listed: ${reply.message}`);
+    }
     return new Map(replies.flatMap(([reply]) => [...librariesIn(reply)]));
   }
 
@@ -120,7 +124,7 @@ async function otherKeyspaces(connection: RedisConnection, hidden: Primaries['hi
   // A user who may not list the databases may still be allowed to select them.
   for (let database = 1; database < DATABASES; database++) {
     const refusal = await connection.trySelect(database);
-    if (refusal?.message.startsWith('NOPERM'))
+    if (/^(?:NOPERM|ERR unknown command)/.test(refusal?.message ?? ''))
       hidden.set('database', 'the user may not run INFO or SELECT, so only database 0 is visible');
     if (refusal !== undefined) break;
     const [size] = await connection.sendAll([['dbsize']]);

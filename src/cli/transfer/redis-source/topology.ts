@@ -1,5 +1,6 @@
 /** Finds the primaries behind an address, which is that of a single server, a Sentinel or a node of a Redis Cluster. */
 import { asDcacheError, DcacheError } from '../../../base/errors.js';
+import { SLOT_COUNT } from '../../../base/slots.js';
 import { nameOf, type RedisAddress } from './address.js';
 import { RedisConnection } from './connection.js';
 import { replyProblem } from './problems.js';
@@ -19,6 +20,8 @@ export interface SentinelOptions {
 type SlotNode = readonly [host: string | null, port: number];
 /** A slot range with its primary and replicas, as returned by CLUSTER SLOTS. */
 type SlotRow = readonly [first: number, last: number, primary: SlotNode, ...replicas: SlotNode[]];
+
+const FILES_REMEDY = 'use the RDB files of all primaries';
 
 export class Topology {
   readonly address: RedisAddress;
@@ -128,17 +131,36 @@ export function slotLayoutOf(shards: readonly Shard[]): string {
   return JSON.stringify(shards.map(({ slots }) => slots));
 }
 
-/** Returns the slot ranges, or none if the server is not a cluster. */
+/** Returns ranges that cover all slots, or none if the server is not a cluster. Rejects if shards may be missing. */
 async function fetchSlots(connection: RedisConnection): Promise<readonly SlotRow[]> {
+  const { name } = connection;
   const [reply] = await connection.sendAll([['cluster', 'SLOTS']]);
-  if (!(reply instanceof Error)) return reply as SlotRow[];
-  const isForbidden = reply.message.startsWith('NOPERM');
-  if (isForbidden ? !(await isCluster(connection)) : reply.message.startsWith('ERR')) return [];
-  throw replyProblem(connection.name, reply);
+  if (reply instanceof Error && !/^(?:ERR|NOPERM)/.test(reply.message)) throw replyProblem(name, reply);
+  const rows = reply instanceof Error ? [] : (reply as SlotRow[]);
+  if (rows.length === 0 && !(await isCluster(connection))) return [];
+  if (reply instanceof Error) {
+    if (reply.message.startsWith('NOPERM')) throw replyProblem(name, reply);
+    const problem = `${name} is one node of a Redis Cluster, and refuses CLUSTER SLOTS, which lists the others`;
+    throw new DcacheError('INVALID_ARGUMENT', `${problem}; enable that command, or ${FILES_REMEDY}`);
+  }
+  const covered = rows.reduce((sum, [first, last]) => sum + last + 1 - first, 0);
+  if (covered >= SLOT_COUNT) return rows;
+  const problem = `${name} knows the owners of only ${covered} of ${SLOT_COUNT} slots, so keys could be missed`;
+  throw new DcacheError('UNREACHABLE', `${problem}; try again when all slots are assigned, or ${FILES_REMEDY}`);
 }
 
-/** Detects cluster mode with HELLO, which every user may run. */
+/** Detects cluster mode without CLUSTER. Old servers lack HELLO, and any command may be renamed. */
 async function isCluster(connection: RedisConnection): Promise<boolean> {
   const [hello] = await connection.sendAll([['call', 'HELLO']]);
-  return fieldIn(hello, 'mode') === 'cluster';
+  const mode = fieldIn(hello, 'mode');
+  if (mode !== undefined) return mode === 'cluster';
+  const enabled = (await connection.info('cluster')).get('cluster_enabled');
+  if (enabled !== undefined) return enabled === '1';
+  // These keys are in different slots, so every node of a cluster refuses them together.
+  const probes = await connection.sendAll([
+    ['exists', 'a', 'b'],
+    ['pttl', 'a'],
+    ['pttl', 'b'],
+  ]);
+  return probes.some((reply) => reply instanceof Error && /^(?:CROSSSLOT|MOVED|CLUSTERDOWN) /.test(reply.message));
 }

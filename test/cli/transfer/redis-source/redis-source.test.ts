@@ -244,3 +244,37 @@ test('without INFO the databases are probed, and denied listings are reported', 
   expect(source.count()).toBe(2);
   expect(() => source.leftOut.check([])).toThrow('--allow database,function');
 });
+
+test.each([
+  ['HELLO', `*2\r\n${bulk('mode')}${bulk('cluster')}`],
+  ['INFO', bulk('cluster_enabled:1\r\n')],
+  ['EXISTS', "-CROSSSLOT Keys in request don't hash to the same slot\r\n"],
+  ['PTTL', '-MOVED 3300 127.0.0.1:1\r\n'],
+])('a shard without CLUSTER is refused if only %s reveals it', async (command, reply) => {
+  const redis = await redisWith({ key: {} });
+  redis.answer = (name) => (name === command ? reply : undefined);
+  await expect(load(redis)).rejects.toThrow('is one node of a Redis Cluster');
+});
+
+test('a node that knows only some slots, or none, is refused', async () => {
+  const [first] = await clusterOfTwo();
+  const { answer } = first;
+  first.answer = (name, args) => answer(name, args)?.replace(':8191', ':8190');
+  await expect(load(first)).rejects.toThrow('only 16383 of 16384 slots');
+  first.answer = (name) => ({ CLUSTER: '*0\r\n', INFO: bulk('cluster_enabled:1') })[name];
+  await expect(load(first)).rejects.toThrow('only 0 of 16384 slots');
+});
+
+test('functions and databases behind renamed commands are reported', async () => {
+  const redis = await redisWith();
+  const hidden = async (): Promise<string[]> => {
+    const { primaries } = await RedisSource.open(parseRedisAddress(`redis://127.0.0.1:${redis.port}`), 5_000);
+    await primaries.libraries().finally(() => primaries.close());
+    return [...primaries.hidden.keys()];
+  };
+  expect(await hidden()).toEqual([]);
+  redis.answer = (name) => (name === 'INFO' ? bulk('number_of_libraries:1') : undefined);
+  expect(await hidden()).toEqual(['function']);
+  redis.answer = (name) => (name === 'INFO' || name === 'SELECT' ? '-ERR unknown command\r\n' : undefined);
+  expect(await hidden()).toEqual(['database']);
+});
