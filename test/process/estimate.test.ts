@@ -107,6 +107,18 @@ describe('dcache estimate', needsServer(PROGRAM), () => {
     expect(result.notes.join()).toMatch(note);
   });
 
+  test('does not count the replication backlog as data, and says that a dump does', async () => {
+    const { client, port } = await startServer('--dbfilename', 'backlog.rdb', '--repl-backlog-size', '32mb');
+    const replica = await startServer('--dbfilename', 'copy.rdb', '--replicaof', '127.0.0.1', String(port));
+    await until('the replica is in sync', async () => (await replica.client.info()).includes('master_link_status:up'));
+    for (let i = 0; i < 300; i++) await client.set('key', Buffer.alloc(100_000));
+    const { sourceBytes, notes } = await estimate([`redis://127.0.0.1:${port}`]);
+    expect(sourceBytes).toBeLessThan(5e6);
+    expect(notes.join()).toMatch(/excludes .* replication backlog/);
+    await client.save();
+    expect((await estimate([join(folder, 'backlog.rdb')])).notes.join()).toContain('includes its replication backlog');
+  });
+
   test('extrapolates a partial scan, and counts the large key that it has missed', async () => {
     const { client, port } = await startServer('--dbfilename', 'none.rdb');
     await client.mset(Array.from({ length: 5_000 }, (_, i) => [`key:${i}`, 'v']).flat());

@@ -24,6 +24,8 @@ const FEATURES = featuresOf(NEWEST_CLUSTER_VERSION);
 /** About what a record's header and index entry add to a key. It only affects the probability of being sampled. */
 const RECORD_BYTES = 32;
 const KEYS_PER_UPDATE = 1024;
+const BACKLOG_NOTE =
+  'the memory of Redis includes its replication backlog; to exclude that, give the address of the server';
 const AOF_REMEDY = 'run BGREWRITEAOF first, or give an RDB file or the address of the server';
 
 /** Rejects with a DcacheError if the input is damaged, or has commands but no snapshot. */
@@ -43,6 +45,8 @@ export async function sampleFiles(input: Input, scratch: ScratchSpace, progress:
         if (keys.seen % KEYS_PER_UPDATE === 0) progress.update(position + reader.offset, `${keys.seen} keys`);
       }
       redisBytes = numberIn(reader, 'used-mem');
+      // Only a server that takes part in replication writes this field.
+      if (redisBytes !== undefined && reader.aux.has('repl-id')) notes.push(BACKLOG_NOTE);
       return reader.rest;
     },
     onCommands: (batch, position) => {

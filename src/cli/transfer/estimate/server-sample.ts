@@ -28,6 +28,9 @@ const MAX_RELATIVE_ERROR = 0.05;
 /** The bounds of the reads in flight, which are what other clients may have to wait for. */
 const CONCURRENT_KEYS = 256;
 const CONCURRENT_BYTES = 1024 * 1024;
+/** The parts of `used_memory` that depend on traffic. The estimate for dcache does not include such buffers either. */
+const BUFFER_FIELDS = ['mem_replication_backlog', 'mem_clients_slaves', 'mem_clients_normal', 'mem_aof_buffer'];
+const MIN_NOTED_BUFFER_BYTES = 2 * 1024 * 1024;
 const SCAN_REMEDY = 'pass --scan-all, or give an RDB file';
 
 export interface ServerSampleOptions {
@@ -50,9 +53,11 @@ interface Candidate extends SupportedKey {
 }
 
 interface ServerMemory {
+  /** It excludes `bufferBytes`. */
   readonly usedBytes: number;
   /** The part of it that is keys and values, or 0 if that is unknown. */
   readonly datasetBytes: number;
+  readonly bufferBytes: number;
 }
 
 const costOf = ({ name, bytes }: Candidate): number => name.length + Math.min(bytes, PART_BYTES) + KEY_COST_BYTES;
@@ -152,20 +157,31 @@ class ServerSampler {
     const { database } = primaries.topology.address;
     if ((await primaries.dcacheCluster()) !== undefined) return 'the server is dcache';
     if (primaries.hidden.has('database')) return 'the user may not run INFO';
-    let [usedBytes, datasetBytes] = [0, 0];
+    let [usedBytes, datasetBytes, bufferBytes] = [0, 0, 0];
     for (const connection of primaries.connections) {
       const fields = await connection.info('memory');
       if (!(Number(fields.get('used_memory')) > 0)) return `${connection.name} denies INFO memory`;
       const databases = database === undefined ? [] : [...(await connection.info('keyspace')).keys()];
       if (databases.some((name) => name !== `db${database}`)) return 'INFO includes the other databases';
-      usedBytes += Number(fields.get('used_memory'));
+      const used = Number(fields.get('used_memory'));
+      const reported = sumOf(BUFFER_FIELDS, (name) => Number(fields.get(name) ?? 0));
+      // The figures for clients are updated periodically, so they may include buffers that have been freed.
+      const buffers = reported < used ? reported : 0;
+      usedBytes += used - buffers;
+      bufferBytes += buffers;
       datasetBytes += Number(fields.get('used_memory_dataset') ?? 0);
     }
-    return { usedBytes, datasetBytes };
+    return { usedBytes, datasetBytes, bufferBytes };
   }
 
   private async redisBytesOf(memory: ServerMemory | string): Promise<number | undefined> {
-    if (typeof memory !== 'string') return memory.usedBytes;
+    if (typeof memory !== 'string') {
+      if (memory.bufferBytes >= MIN_NOTED_BUFFER_BYTES)
+        this.notes.push(
+          `the memory of Redis excludes ${formatBytes(memory.bufferBytes)} in its replication backlog and its client and AOF buffers`,
+        );
+      return memory.usedBytes;
+    }
     if (!this.hasSizes || (await this.source.dcacheCluster()) !== undefined)
       return void this.notes.push(`${memory}, so the memory of Redis is unknown`);
     this.notes.push(`${memory}, so the memory of Redis is the sum of MEMORY USAGE, which omits its own overhead`);
