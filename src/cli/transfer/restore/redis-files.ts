@@ -18,6 +18,9 @@ const AOF_START = /^(?:#TS:\d+\r\n)*\*\d+\r\n\$\d+\r\n/;
 const MANIFEST_START = /^(?:#.*\n)*file .+ seq \d+ type /;
 /** The AUX fields, with the value 1, of an RDB file that commands may follow. */
 const AOF_MARKS = ['aof-preamble\xc0\x01', 'aof-base\xc0\x01'];
+/** The marks of POSIX and GNU archives, which follow the name and attributes of the first member. */
+const TAR_MARKS = ['ustar\0', 'ustar  \0'];
+const TAR_MARK_OFFSET = 257;
 const AOF_PART = /\.\d+\.(?:base\.(?:rdb|aof)|incr\.aof)$/;
 
 /** The content of a file, which is decompressed if the file is gzipped. */
@@ -56,7 +59,9 @@ export async function openInput(path: string): Promise<Input> {
       throw new DcacheError('INVALID_ARGUMENT', `${file.name} is an AOF manifest; name its directory instead`);
     }
     if (AOF_PART.test(path)) await refuseSinglePart(path);
-    return { name: file.name, isRedisSource: RDB_MAGIC.test(file.head) || AOF_START.test(file.head), files: [file] };
+    const isRedisSource = RDB_MAGIC.test(file.head) || AOF_START.test(file.head);
+    if (!isRedisSource) refuseArchive(file);
+    return { name: file.name, isRedisSource, files: [file] };
   } catch (error) {
     throw unreadable(path, error);
   }
@@ -79,6 +84,15 @@ export async function isPipe(path: string): Promise<boolean> {
   } catch (error) {
     throw unreadable(path, error);
   }
+}
+
+function refuseArchive({ name, head, size }: InputFile): void {
+  if (!TAR_MARKS.some((mark) => head.startsWith(mark, TAR_MARK_OFFSET))) return;
+  const command = `tar -xf ${size === undefined ? 'ARCHIVE' : quoted(name)}`;
+  throw new DcacheError(
+    'INVALID_ARGUMENT',
+    `${name} is a tar archive; unpack it, and name the files in it: ${command}`,
+  );
 }
 
 function unreadable(path: string, error: unknown): unknown {

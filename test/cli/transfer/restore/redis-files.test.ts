@@ -52,3 +52,13 @@ test('a truncated or damaged gzip file is refused when it is opened', async () =
 test('the name of a gzipped file implies its format', () => {
   expect(['a.csv.gz', 'a.yaml.GZ', 'a.gz'].map(formatByName)).toEqual(['csv', 'yaml', undefined]);
 });
+
+test.each([['-c'], ['-cz'], ['-cz', '--format=pax']])(
+  'the output of tar %s is named as an archive',
+  async (...flags) => {
+    const path = fileWith(execFileSync('tar', [...flags, '-f', '-', '-C', import.meta.dirname, '.']));
+    await expect(openInput(path)).rejects.toThrow(
+      `is a tar archive; unpack it, and name the files in it: tar -xf ${path}`,
+    );
+  },
+);
