@@ -18,10 +18,13 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { withoutTypeCheck } from '../../bin/tooling/releases.mjs';
+import type { Finding } from '../../src/cli/doctor/finding.js';
+import { NEWER_COMMANDS } from '../redis-clients/scripts/newer-commands.js';
 import { Child } from '../support/child.js';
 import { freePorts } from '../support/free-ports.js';
+import { RedisSocket } from '../support/redis-socket.js';
 
 const ROOT = join(import.meta.dirname, '../..');
 const NPM = ['--no-audit', '--no-fund', '--prefer-offline', '--loglevel=error'];
@@ -108,7 +111,7 @@ afterAll(async () => {
  * Starts a node of the installed package, and sets the key fruit to cherry.
  * @returns Its address.
  */
-async function startNode(project: Project): Promise<string> {
+async function startNode(project: Project, redisAddress = 'off'): Promise<string> {
   const [client, control] = await freePorts(2);
   const address = `127.0.0.1:${client}`;
   const installations = [
@@ -119,7 +122,7 @@ async function startNode(project: Project): Promise<string> {
     '--peers',
     `n1=127.0.0.1:${control}`,
   ];
-  const others = ['--http-listen', 'off', '--redis-listen', 'off', '--data-dir', join(project.folder, 'data')];
+  const others = ['--http-listen', 'off', '--redis-listen', redisAddress, '--data-dir', join(project.folder, 'data')];
   const args = [project.dcache, 'node', 'start', '--mode', 'raft', '--id', 'n1', ...installations, ...others];
   const node = new Child('node', args, { cwd: project.folder });
   nodes.push(node);
@@ -189,6 +192,63 @@ describe('installed from', () => {
     const { exitCode, output } = await project.run(join(files, 'bin/dcache'), 'kv', 'get', 'fruit');
     expect(exitCode).toBe(5);
     expect(output).toMatch(/^dcache was installed .* blocked.*: install it again with `--ignore-scripts=false`.*\n$/);
+  });
+});
+
+describe('without addons', () => {
+  const ADDONS = ['lmdb', 'reed-solomon', 'koffi', 'zstandard', 'xxhash'];
+
+  /** Removes optional packages, but not the binary of lmdb, which takes minutes to compile. */
+  function removeOptional(folder: string): void {
+    const modules = join(folder, 'node_modules');
+    const binaries = readdirSync(join(modules, '@node-rs')).filter((name) => name !== 'xxhash');
+    for (const name of ['@ronomon', '@cloudpss', 'koffi', ...binaries.map((each) => `@node-rs/${each}`)])
+      rmSync(join(modules, name), { recursive: true });
+  }
+
+  /** Runs the remedies from last to first, since those of the first checks do the most. */
+  async function expectRepair(project: Project, program: string, missing: readonly string[]): Promise<void> {
+    const faults = async (): Promise<readonly Finding[]> => {
+      const { output } = await project.run(program, 'doctor', '--json', '-e', address, '--nodes', '1');
+      const { findings } = JSON.parse(output) as { readonly findings: readonly Finding[] };
+      return findings.filter(({ check, state }) => ADDONS.includes(check) && state !== 'ok');
+    };
+    const found = await faults();
+    expect(found.map(({ check }) => check)).toEqual(missing);
+    const env = { ...process.env, npm_config_audit: 'false', npm_config_prefer_offline: 'true' };
+    for (const remedy of new Set(found.map(({ fix = '' }) => fix).toReversed())) {
+      await promisify(execFile)('sh', ['-c', remedy], { cwd: outsideDir, env });
+      expect((await faults()).map(({ fix }) => fix)).not.toContain(remedy);
+    }
+    expect(await faults()).toEqual([]);
+  }
+
+  test("doctor's remedies repair a project", async () => {
+    const project = new Project('omitted');
+    expect(await project.npm('install', packed, '--omit=optional', '--ignore-scripts')).toMatchObject({ exitCode: 0 });
+    await expectRepair(project, project.dcache, ADDONS);
+  });
+
+  test("doctor's remedies repair a global installation", async () => {
+    const project = new Project('global');
+    const flags = ['--global', '--prefix', project.folder, '--ignore-scripts'];
+    expect(await project.npm('install', packed, ...flags)).toMatchObject({ exitCode: 0 });
+    removeOptional(join(project.folder, 'lib/node_modules/dcache'));
+    await expectRepair(project, join(project.folder, 'bin/dcache'), ADDONS.slice(1));
+  });
+
+  test('a node computes the digests of Redis', async () => {
+    const project = new Project('digests');
+    expect(await project.npm('install', packed, '--ignore-scripts')).toMatchObject({ exitCode: 0 });
+    removeOptional(project.folder);
+    const redisAddress = `127.0.0.1:${(await freePorts(1))[0]}`;
+    await startNode(project, redisAddress);
+    const socket = await RedisSocket.open(redisAddress);
+    onTestFinished(() => socket.close());
+    for (const [command, expected] of NEWER_COMMANDS['digests'] ?? expect.fail('there is no such script')) {
+      const reply = await socket.ask(...String(command).split(' '));
+      expect(reply.trimEnd().replaceAll('\r\n', ' '), String(command)).toBe(String(expected).replace('~', ''));
+    }
   });
 });
 

@@ -10,17 +10,12 @@ import type { Dialer } from '../../net/security/dialer.js';
 import { resolveDataDir } from '../../node/config/data-dir.js';
 import { readMachineLimits } from '../../platform/system/machine-limits.js';
 import { BaseCommand, connectionFlags, parseDuration, splitEndpoints } from '../base-command.js';
+import { checkAddons } from '../doctor/addon-checks.js';
 import { checkOwnCertificate, fetchCertificate } from '../doctor/certificate-checks.js';
 import { checkCluster, type ClusterProbe } from '../doctor/cluster-checks.js';
 import { formatFindings } from '../doctor/finding.js';
-import {
-  checkAddons,
-  checkDataDir,
-  checkLimits,
-  checkNode,
-  checkPorts,
-  checkZstandard,
-} from '../doctor/machine-checks.js';
+import { findInstallation } from '../doctor/installation.js';
+import { checkDataDir, checkLimits, checkNode, checkPorts } from '../doctor/machine-checks.js';
 import { credentialsOf } from '../flags/credentials.js';
 
 export default class Doctor extends BaseCommand {
@@ -65,8 +60,7 @@ export default class Doctor extends BaseCommand {
     ]);
     const findings = [
       checkNode(),
-      ...checkAddons(),
-      await checkZstandard(),
+      ...(await checkAddons(findInstallation(this.config.root))),
       ...checkLimits(readMachineLimits()),
       dataDir,
       ...ports,

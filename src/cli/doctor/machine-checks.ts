@@ -1,24 +1,20 @@
-/** Checks what a node needs from this machine: Node, native addons, a data directory and ports. */
+/** Checks what a node needs from this machine: Node, limits, a data directory and ports. */
 import { reasonOf } from '../../base/errors.js';
 import { freeBytesIn } from '../../platform/disk/free-space.js';
 import { constants, type StatsFs } from 'node:fs';
 import { access, stat, statfs } from 'node:fs/promises';
-import { createRequire } from 'node:module';
 import { createServer } from 'node:net';
 import { dirname, resolve } from 'node:path';
 import { isSea } from 'node:sea';
 import { parseAddress } from '../../base/address.js';
 import { formatBytes } from '../../base/amounts.js';
+import { quoted } from '../../base/shell-words.js';
 import { defaultNode } from '../../core/cluster/default-layout.js';
 import { planConnections } from '../../net/security/connection-limits.js';
 import { derivedLimitBytes, mayExceed, PEAK_OVERHEAD_BYTES } from '../../node/memory/memory-limit.js';
-import { loadAllocator } from '../../platform/system/allocator.js';
 import type { MachineLimits } from '../../platform/system/machine-limits.js';
-import { chooseKernel } from '../../platform/threads/codec-pool/xor-kernels.js';
 import { ok, problem, warning, type Finding } from './finding.js';
-import { loadZstandard } from '../../platform/system/zstandard.js';
 
-const require = createRequire(import.meta.url);
 /** Less free space than this on the log's disk causes a warning. */
 const LOW_DISK_BYTES = 1024 ** 3;
 const MIN_CLIENTS = 1_000;
@@ -56,54 +52,6 @@ export function checkLimits({ memoryBytes, openFiles }: MachineLimits): Finding[
     findings.push(warning('open files', message, 'ulimit -n 65536, or LimitNOFILE=65536 in the systemd unit'));
   }
   return findings;
-}
-
-/** @param load Loads a native addon by name, and throws if it cannot. */
-export function checkAddons(load: (name: string) => unknown = require): Finding[] {
-  return [checkLog(load), checkCodec(load), checkAllocator(load)];
-}
-
-function checkLog(load: (name: string) => unknown): Finding {
-  try {
-    load('lmdb');
-    return ok('lmdb', 'the native addon loads');
-  } catch (error) {
-    return problem('lmdb', `the Raft log cannot be stored: ${firstLine(error)}`, 'npm rebuild lmdb');
-  }
-}
-
-function checkCodec(load: (name: string) => unknown): Finding {
-  const { addonProblem } = chooseKernel(() => load('@ronomon/reed-solomon'));
-  if (addonProblem === null) return ok('reed-solomon', 'the native addon loads and works');
-  return warning(
-    'reed-solomon',
-    `a slower TypeScript implementation replaces the addon: ${firstLine(addonProblem)}`,
-    'npm rebuild @ronomon/reed-solomon (needs a C++ compiler and Python)',
-  );
-}
-
-function checkAllocator(load: (name: string) => unknown): Finding {
-  const { problem: reason } = loadAllocator(load);
-  if (reason === undefined) return ok('koffi', 'nodes return free memory to the operating system');
-  return warning(
-    'koffi',
-    `nodes stay at their peak memory, and cannot return it to the operating system: ${reason}`,
-    'on Linux or macOS, install dcache with its optional dependencies (npm install --include=optional)',
-  );
-}
-
-export async function checkZstandard(load?: (name: string) => unknown): Promise<Finding> {
-  const { nativeProblem } = await loadZstandard(load && { load });
-  if (nativeProblem === undefined) return ok('zstandard', 'the native library loads');
-  return warning(
-    'zstandard',
-    `WebAssembly replaces the native library, takes several times as long, and compresses less: ${nativeProblem}`,
-    'on Linux or macOS, install dcache with its optional dependencies (npm install --include=optional)',
-  );
-}
-
-function firstLine(problem: unknown): string {
-  return reasonOf(problem).split('\n')[0] ?? '';
 }
 
 /** Network file systems, by statfs(2) type. lmdb memory-maps its file, and they do not keep the mapping coherent. */
@@ -147,11 +95,13 @@ export async function checkDataDir(
     return warning(
       check,
       `low disk space: ${diskSummary}`,
-      `df -h ${existing}, and free some space or choose another directory with --data-dir`,
+      `df -h ${quoted(existing)}, and free some space or choose another directory with --data-dir`,
     );
   } catch (error) {
     const reason = reasonOf(error);
-    const fix = `sudo chown "$USER" ${path}, or choose another with --data-dir`;
+    const isDenied = error instanceof Error && 'code' in error && error.code === 'EACCES';
+    const grant = `sudo install -d -m 700 -o "$(id -u)" ${quoted(path)}, or `;
+    const fix = `${isDenied ? grant : ''}choose another with --data-dir`;
     return problem(check, `cannot be used: ${reason}`, fix);
   }
 }

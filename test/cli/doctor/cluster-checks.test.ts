@@ -6,7 +6,7 @@ import { describe, expect, test } from 'vitest';
 import { DcacheError } from '../../../src/base/errors.js';
 import { checkCluster, type ClusterProbe } from '../../../src/cli/doctor/cluster-checks.js';
 import { formatFindings } from '../../../src/cli/doctor/finding.js';
-import { checkAddons, checkDataDir, checkNode } from '../../../src/cli/doctor/machine-checks.js';
+import { checkDataDir, checkNode } from '../../../src/cli/doctor/machine-checks.js';
 import { checkSettings } from '../../../src/cli/doctor/setting-checks.js';
 import type { ClusterReport, NodeReport } from '../../../src/service/reports/cluster-report.js';
 
@@ -159,17 +159,6 @@ describe('this machine', () => {
     expect(checkNode('22.4.1', true)).toMatchObject({ state: 'ok', fix: undefined });
   });
 
-  test('without its addons gets build instructions', () => {
-    const missing = (name: string): never => {
-      throw new Error(`Cannot find module '${name}'\nRequire stack: ...`);
-    };
-    expect(checkAddons(missing)).toMatchObject([
-      { check: 'lmdb', state: 'problem', fix: 'npm rebuild lmdb' },
-      { check: 'reed-solomon', state: 'warning' },
-      { check: 'koffi', state: 'warning' },
-    ]);
-  });
-
   test('gets no directory created by the check', async () => {
     const folder = mkdtempSync(join(tmpdir(), 'dcache-doctor-'));
     expect(await checkDataDir(join(folder, 'a/b'))).toMatchObject({ check: 'data directory', fix: undefined });
@@ -190,7 +179,7 @@ describe('this machine', () => {
     const folder = mkdtempSync(join(tmpdir(), 'dcache-doctor-'));
     const file = join(folder, 'file');
     writeFileSync(file, '');
-    expect(await checkDataDir(file)).toMatchObject({ state: 'problem' });
+    expect(await checkDataDir(file)).toMatchObject({ state: 'problem', fix: 'choose another with --data-dir' });
     rmSync(folder, { recursive: true });
   });
 });

@@ -1,0 +1,85 @@
+/** Checks the native addons. Only lmdb is required; a node serves every command without the others. */
+import { createRequire } from 'node:module';
+import { reasonOf } from '../../base/errors.js';
+import { loadAllocator } from '../../platform/system/allocator.js';
+import { loadZstandard } from '../../platform/system/zstandard.js';
+import { chooseKernel } from '../../platform/threads/codec-pool/xor-kernels.js';
+import { type Finding, ok, problem, warning } from './finding.js';
+import { type Installation, remedyFor } from './installation.js';
+
+/** Loads a package by name, and throws if it cannot. */
+type Load = (name: string) => unknown;
+
+const REED_SOLOMON = '@ronomon/reed-solomon';
+const XXHASH = '@node-rs/xxhash';
+const OTHER_PLATFORM = 'run nodes on macOS or on Linux with glibc, on x64 or arm64';
+
+export async function checkAddons(
+  installation: Installation,
+  load: Load = createRequire(import.meta.url),
+): Promise<Finding[]> {
+  return [
+    checkLog(installation, load),
+    checkCodec(installation, load),
+    checkAllocator(installation, load),
+    await checkZstandard(installation, load),
+    checkDigest(installation, load),
+  ];
+}
+
+function checkLog(installation: Installation, load: Load): Finding {
+  const reason = loadProblem(load, 'lmdb');
+  if (reason === undefined) return ok('lmdb', 'the native addon loads');
+  return problem('lmdb', `the Raft log cannot be stored: ${reason}`, remedyFor(installation, 'lmdb', true));
+}
+
+function checkCodec(installation: Installation, load: Load): Finding {
+  const { addonProblem } = chooseKernel(() => load(REED_SOLOMON));
+  if (addonProblem === null) return ok('reed-solomon', 'the native addon loads and works');
+  return warning(
+    'reed-solomon',
+    `a slower TypeScript implementation replaces the addon, whose build needs Python, make and a C++ compiler: ${firstLine(addonProblem)}`,
+    remedyFor(installation, REED_SOLOMON, true),
+  );
+}
+
+function checkAllocator(installation: Installation, load: Load): Finding {
+  const { problem: reason } = loadAllocator(load);
+  if (reason === undefined) return ok('koffi', 'nodes return free memory to the operating system');
+  return warning(
+    'koffi',
+    `nodes stay at their peak memory, and cannot return it to the operating system: ${reason}`,
+    loadProblem(load, 'koffi') === undefined ? OTHER_PLATFORM : remedyFor(installation, 'koffi'),
+  );
+}
+
+async function checkZstandard(installation: Installation, load: Load): Promise<Finding> {
+  const { nativeProblem } = await loadZstandard({ load });
+  if (nativeProblem === undefined) return ok('zstandard', 'the native library loads');
+  const isInstalled = ['koffi', '@cloudpss/zstd/package.json'].every((name) => loadProblem(load, name) === undefined);
+  return warning(
+    'zstandard',
+    `WebAssembly replaces the native library, takes several times as long, and compresses less: ${nativeProblem}`,
+    isInstalled ? OTHER_PLATFORM : remedyFor(installation, '@cloudpss/zstd'),
+  );
+}
+
+function checkDigest(installation: Installation, load: Load): Finding {
+  if (loadProblem(load, XXHASH) === undefined) return ok('xxhash', 'the native addon loads');
+  // The package's own error always blames a bug in npm.
+  const message = 'the native addon does not load, so a slower TypeScript implementation computes DIGEST';
+  return warning('xxhash', message, remedyFor(installation, XXHASH));
+}
+
+function loadProblem(load: Load, name: string): string | undefined {
+  try {
+    load(name);
+    return undefined;
+  } catch (error) {
+    return firstLine(error);
+  }
+}
+
+function firstLine(error: unknown): string {
+  return reasonOf(error).split('\n')[0] ?? '';
+}
