@@ -177,7 +177,9 @@ describe('the chart', needs('Helm', HAS_HELM), () => {
     ['founders: 60, addedNodes: 4', 'must not exceed 63'],
     ['resources: { limits: { memory: 8Gi } }', 'needs 7073Mi of disk'],
     ['resources: { limits: { memory: 4000000000 } }', 'needs 3134Mi of disk'],
-    ['settings: { max-memory: 3gb }', 'needs 3072Mi of disk'],
+    ['settings: { max-memory: 1401mb }', 'holds at most 1400mb'],
+    ['settings: { max-memory: 1300mb, workers: 2 }', 'holds at most 1200mb'],
+    ['settings: { max-memory: 3gb }, resources: { limits: { memory: 4Gi } }', 'needs 3072Mi of disk'],
     ['settings: { persist: always }', 'needs 2978Mi of disk'],
     ['mode: raft', 'needs 3420Mi of disk'],
     ['resources: { limits: { memory: null } }', 'memory'],
@@ -209,17 +211,19 @@ describe('the chart', needs('Helm', HAS_HELM), () => {
       .split(/\s*[;\n]\s*/)
       .map((each) => ['founders: 5', each]),
   ])('renders { %s } with { %s } only if a node accepts it', (shape, settings) => {
+    const ample = 'storage: { size: 1Pi }, resources: { limits: { memory: 32Ti } }';
     const file = `{ ${shape.replace('founders', 'nodes')}, ${settings} }`;
-    expect(succeeds(() => render(`${shape}, settings: { ${settings} }, storage: { size: 1Ti }`))).toBe(
+    expect(succeeds(() => render(`${shape}, settings: { ${settings} }, ${ample}`))).toBe(
       succeeds(() => resolveConfig({ maxMemory: '1gb', ...parseConfig('values', file) }, 1)),
     );
   });
 
   describe('as a subchart', () => {
-    const installed = (annotations: object): Record<string, object> => ({
+    const installed = (annotations: object, spec = {}): Record<string, object> => ({
       '/apis/apps/v1/namespaces/n/statefulsets/shop': {
         apiVersion: 'apps/v1',
         kind: 'StatefulSet',
+        spec,
         metadata: {
           labels: { 'app.kubernetes.io/managed-by': 'Helm' },
           annotations: { 'meta.helm.sh/release-name': 'shop', 'meta.helm.sh/release-namespace': 'n', ...annotations },
@@ -244,6 +248,50 @@ describe('the chart', needs('Helm', HAS_HELM), () => {
       await expect(renderSubchart(installed(SHAPE), 'dcache.founders=7')).rejects.toThrow('cannot change');
     });
 
+    it('is installed again over the claims and the Secret that it left', async () => {
+      const claim = (name: string): Record<string, object> => ({
+        [`/api/v1/namespaces/n/persistentvolumeclaims/data-${name}-0`]: {
+          apiVersion: 'v1',
+          kind: 'PersistentVolumeClaim',
+        },
+      });
+      const [owned] = Object.values(installed(SHAPE));
+      const secret = {
+        '/api/v1/namespaces/n/secrets/shop': {
+          ...owned,
+          apiVersion: 'v1',
+          kind: 'Secret',
+          data: { 'cluster-secret': 'a2VwdA==' },
+        },
+      };
+      const left = { ...claim('shop'), ...secret };
+      const again = await renderSubchart(left, 'dcache.addedNodes=5,dcache.k=8,dcache.m=2');
+      expect(again).toContain('cluster-secret: a2VwdA==');
+      expect(again).not.toContain('shop-dcache');
+      await expect(renderSubchart(left, 'dcache.founders=7')).rejects.toThrow('cannot change');
+      expect(await renderSubchart(secret, 'dcache.fullnameOverride=shop,dcache.founders=7')).toContain('replicas: 7');
+      for (const objects of [claim('shop'), { ...left, ...claim('shop-dcache') }])
+        expect(await renderSubchart(objects)).toContain('shop-dcache');
+      await expect(renderSubchart(claim('shop'), 'dcache.auth.existingSecret=own')).rejects.toThrow(
+        'set fullnameOverride',
+      );
+    });
+
+    it('keeps an excessive max-memory that is installed, and refuses another claim template', async () => {
+      const container = {
+        env: [{ name: 'DCACHE_MAX_MEMORY', value: '1500mb' }],
+        resources: { limits: { memory: '1600Mi' } },
+      };
+      const before = installed(SHAPE, {
+        template: { spec: { containers: [container] } },
+        volumeClaimTemplates: [{ spec: { resources: { requests: { storage: '2048Mi' } } } }],
+      });
+      expect(await renderSubchart(before, 'dcache.settings.max-memory=1500mb')).toContain('1500mb');
+      await expect(renderSubchart(before, 'dcache.settings.max-memory=1501mb')).rejects.toThrow('at most 1400mb');
+      for (const change of ['size=3Gi', 'className=fast'])
+        await expect(renderSubchart(before, `dcache.storage.${change}`)).rejects.toThrow('--cascade=orphan');
+    });
+
     it('is upgraded unless its disk requirement grows beyond its volume claims', async () => {
       const more = 'dcache.resources.limits.memory=8Gi';
       const before = installed({ ...SHAPE, 'dcache/disk-mib': '1140' });
@@ -255,7 +303,7 @@ describe('the chart', needs('Helm', HAS_HELM), () => {
           spec,
         },
       };
-      await expect(renderSubchart(before, more)).rejects.toThrow('needs 7073Mi of disk');
+      await expect(renderSubchart(before, more)).rejects.toThrow(/needs 7073Mi of disk.*; grow each claim/);
       await renderSubchart({ ...before, ...claim }, more);
       await renderSubchart(installed(SHAPE), more);
     });

@@ -81,6 +81,42 @@
 {{- range $problem, $holds := $rules }}{{ if not $holds }}{{ fail (printf "in settings, %s" $problem) }}{{ end }}{{ end -}}
 {{- end }}
 
+{{/*
+Refuses a max-memory at which Kubernetes would kill a full node, unless the installed StatefulSet has the same figures.
+A small pod may have what `auto` would give it.
+*/}}
+{{- define "dcache.checkMemory" -}}
+{{- $value := get .settings "max-memory" -}}
+{{- $memory := kindIs "string" $value | ternary $value (toJson $value) -}}
+{{- if not (has (lower $memory) (list "auto" "off")) -}}
+{{- $limit := include "dcache.bytes" .root.Values.resources.limits.memory -}}
+{{- $isUnchanged := false -}}
+{{- range dig "spec" "template" "spec" "containers" list .installed -}}
+{{- $hasLimit := dig "resources" "limits" "memory" 0 . | include "dcache.bytes" | eq $limit -}}
+{{- if and $hasLimit (has (dict "name" "DCACHE_MAX_MEMORY" "value" $memory) .env) }}{{ $isUnchanged = true }}{{ end -}}
+{{- end -}}
+{{- $overheadMib := mul (.root.Files.Get "files/settings.yaml" | fromYaml).limits.overheadMib (get .settings "workers" | default 1) -}}
+{{- $limitMib := div $limit 1048576 -}}
+{{- $mostMib := max (sub $limitMib $overheadMib) (divf $limitMib 6 | ceil) -}}
+{{- if and (not $isUnchanged) (gt (include "dcache.bytes" $memory | int64) (mul $mostMib 1048576)) -}}
+{{- fail (printf "settings.max-memory is %s, but a pod of %dMi holds at most %dmb of data; lower it, or raise resources.limits.memory" $memory $limitMib $mostMib) -}}
+{{- end -}}
+{{- end -}}
+{{- end }}
+
+{{/* The API server would refuse such a change only after Helm has applied the other resources. */}}
+{{- define "dcache.checkClaimTemplate" -}}
+{{- $storage := .root.Values.storage -}}
+{{- range dig "spec" "volumeClaimTemplates" list .installed -}}
+{{- $size := .spec.resources.requests.storage -}}
+{{- $class := .spec.storageClassName | default "" -}}
+{{- if or (ne (include "dcache.bytes" $size) (include "dcache.bytes" $storage.size)) (ne $class ($storage.className | default "")) -}}
+{{- $remedy := printf "kubectl delete statefulset -n %s %s --cascade=orphan" $.root.Release.Namespace (include "dcache.name" $.root) -}}
+{{- fail (printf "Kubernetes cannot change storage.size (%s) or storage.className (%q) of a StatefulSet. Grow existing claims with `kubectl edit pvc`. To change future claims, first run `%s`, which keeps the pods" $size $class $remedy) -}}
+{{- end -}}
+{{- end -}}
+{{- end }}
+
 {{/* The disk space of a full node in MiB (docs/operations/sizing.md). Takes the same argument as dcache.checkSettings. */}}
 {{- define "dcache.diskMib" -}}
 {{- $limit := divf (include "dcache.bytes" .root.Values.resources.limits.memory) 1048576 -}}

@@ -5,14 +5,28 @@ the release's. An installation that already has the plain name keeps it, and wit
 {{- define "dcache.name" -}}
 {{- $name := .Values.fullnameOverride | default .Release.Name -}}
 {{- if and (not .Values.fullnameOverride) (contains "/charts/" .Template.BasePath) (not (contains .Chart.Name $name)) -}}
-{{- if not (lookup "apps/v1" "StatefulSet" .Release.Namespace $name | dig "metadata" "annotations" "dcache/shape" "") -}}
-{{- $name = printf "%s-%s" $name (lower .Chart.Name) -}}
+{{- $namespace := .Release.Namespace -}}
+{{- $suffixed := printf "%s-%s" $name (lower .Chart.Name) -}}
+{{- $set := lookup "apps/v1" "StatefulSet" $namespace $name -}}
+{{- $isPlain := dig "metadata" "annotations" "dcache/shape" "" $set -}}
+{{- /* After `helm uninstall`, only the claims and a generated Secret remain. */ -}}
+{{- $claim := lookup "v1" "PersistentVolumeClaim" $namespace (printf "data-%s-0" $name) -}}
+{{- if and $claim (not $set) (not (lookup "v1" "PersistentVolumeClaim" $namespace (printf "data-%s-0" $suffixed))) -}}
+{{- $isPlain = lookup "v1" "Secret" $namespace $name | dig "data" "cluster-secret" "" -}}
+{{- if and (not $isPlain) .Values.auth.existingSecret -}}
+{{- fail (printf "the claim data-%s-0 may hold an earlier cluster; set fullnameOverride to %s to use it, or else to %s" $name $name $suffixed) -}}
 {{- end -}}
+{{- end -}}
+{{- if not $isPlain }}{{ $name = $suffixed }}{{ end -}}
 {{- end -}}
 {{- if not (regexMatch "^[a-z][a-z0-9-]{0,28}$" $name) -}}
 {{- fail (printf "the name %q must start with a letter and have at most 29 letters, digits and dashes; set fullnameOverride" $name) -}}
 {{- end -}}
 {{- $name -}}
+{{- end }}
+
+{{- define "dcache.shape" -}}
+{{ printf "mode=%s,founders=%d,k=%d,m=%d" .Values.mode (int .Values.founders) (int .Values.k) (int .Values.m) }}
 {{- end }}
 
 {{/* Selectors use the label `app` instead, which the pods of Jobs must not have. */}}

@@ -16,7 +16,9 @@ metadata:
   labels:
     {{- include "dcache.labels" . | nindent 4 }}
   # The volumes outlive the release, so their credentials do too.
-  annotations: { helm.sh/resource-policy: keep }
+  annotations:
+    helm.sh/resource-policy: keep
+    dcache/shape: {{ include "dcache.shape" . }}
 data:
   {{- toYaml $data | nindent 2 }}
 {{- end }}

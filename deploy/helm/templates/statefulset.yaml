@@ -3,16 +3,20 @@
 {{- $scheme := empty .Values.tls.existingSecret | ternary "HTTP" "HTTPS" -}}
 
 {{- include "dcache.checkShape" . -}}
-{{- $shape := printf "mode=%s,founders=%d,k=%d,m=%d" .Values.mode (int .Values.founders) (int .Values.k) (int .Values.m) -}}
-{{- $annotations := lookup "apps/v1" "StatefulSet" .Release.Namespace $name | dig "metadata" "annotations" dict -}}
-{{- $installed := get $annotations "dcache/shape" | default $shape -}}
+{{- $shape := include "dcache.shape" . -}}
+{{- $set := lookup "apps/v1" "StatefulSet" .Release.Namespace $name -}}
+{{- $annotations := dig "metadata" "annotations" dict $set -}}
+{{- /* A cluster exists for as long as its claims do. They and the Secret outlive the StatefulSet. */ -}}
+{{- $claim := lookup "v1" "PersistentVolumeClaim" .Release.Namespace (printf "data-%s-0" $name) -}}
+{{- $kept := and $claim (lookup "v1" "Secret" .Release.Namespace $name | dig "metadata" "annotations" "dcache/shape" "") -}}
+{{- $installed := get $annotations "dcache/shape" | default $kept | default $shape -}}
 {{- $founding := regexReplaceAll ",k=.*" $installed "" -}}
 {{- if ne $founding (regexReplaceAll ",k=.*" $shape "") -}}
 {{- fail (printf "the cluster was founded with %s, which cannot change; use addedNodes to scale out" $founding) -}}
 {{- end -}}
 {{- /* Only a reshape gives a cluster a code that is wider than its founders. Its nodes then take the code from it. */ -}}
 {{- $isWidened := gt (add .Values.k .Values.m) (int .Values.founders) -}}
-{{- if and $isWidened (not (hasKey $annotations "dcache/shape")) -}}
+{{- if and $isWidened (not $claim) (not (hasKey $annotations "dcache/shape")) -}}
 {{- fail "k + m must not exceed founders in a new cluster" -}}
 {{- end -}}
 
@@ -53,14 +57,16 @@
 {{- $_ := set $settings $flag $value -}}
 {{- end -}}
 {{- include "dcache.checkSettings" (dict "root" . "settings" $settings) -}}
+{{- include "dcache.checkMemory" (dict "root" . "settings" $settings "installed" $set) -}}
+{{- include "dcache.checkClaimTemplate" (dict "root" . "installed" $set) -}}
 
 {{- /* An upgrade that needs no more space than before is never refused. Claims may have been grown since they were created. */ -}}
 {{- $diskMib := include "dcache.diskMib" (dict "root" . "settings" $settings) | int64 -}}
 {{- $needsMore := or (empty $annotations) (gt $diskMib (get $annotations "dcache/disk-mib" | default $diskMib | int64)) -}}
-{{- $claim := lookup "v1" "PersistentVolumeClaim" .Release.Namespace (printf "data-%s-0" $name) -}}
 {{- $size := dig "spec" "resources" "requests" "storage" .Values.storage.size $claim -}}
 {{- if and (not .Values.storage.skipSizeCheck) $needsMore (gt (mul $diskMib 1048576) (include "dcache.bytes" $size | int64)) -}}
-{{- fail (printf "a full node needs %dMi of disk, and its volume has %s; raise storage.size, or grow the existing claims" $diskMib $size) -}}
+{{- $remedy := empty (or $set $claim) | ternary "raise storage.size" (printf "grow each claim first: kubectl edit pvc -n %s -l app=%s" .Release.Namespace $name) -}}
+{{- fail (printf "a full node needs %dMi of disk, and its volume has %s; %s" $diskMib $size $remedy) -}}
 {{- end -}}
 
 apiVersion: apps/v1
