@@ -3,8 +3,8 @@ import { createHash } from 'node:crypto';
 import type { DataPlane } from '../../actors/data/data-plane.js';
 import { parseAddress } from '../../base/address.js';
 import { EMPTY_MAP, type ClusterMap } from '../../core/cluster/map/cluster-map.js';
-import { primariesOf, slotTableOf } from '../../core/cluster/map/slot-table.js';
-import { slotsInBothShapes } from '../../core/cluster/reshape/reshape.js';
+import { primariesOf, shareOfSlots, slotTableOf } from '../../core/cluster/map/slot-table.js';
+import { slotsInBothShapes, targetOf } from '../../core/cluster/reshape/reshape.js';
 import type { ClusterView } from '../../core/cluster/view.js';
 import type { SlotOwner, SlotOwners } from '../../redis/server/slot-owners.js';
 
@@ -62,7 +62,15 @@ export class SlotOwnersOfNode {
       return isUp && address !== undefined ? this.ownerAt(nodeId, address, view) : self;
     });
     if (map.history === undefined) return { self, byPartition, epoch };
-    return { self, byPartition, epoch, slots: slotTableOf(map), reshapedSlots: slotsInBothShapes(map, this.nodeId) };
+    const target = map.reshape?.migration?.phase === 'fenced' ? targetOf(map) : undefined;
+    return {
+      self,
+      byPartition,
+      epoch,
+      slots: slotTableOf(map),
+      reshapedSlots: slotsInBothShapes(map, this.nodeId),
+      switchingSlots: target && shareOfSlots(map, target),
+    };
   }
 
   private ownerAt(nodeId: string, address: string, view: ClusterView | undefined): SlotOwner {

@@ -5,8 +5,8 @@ import { extractKeys } from '../exec/definition/key-arguments.js';
 import { ownerOf, type SlotOwners } from './slot-owners.js';
 
 /**
- * Returns the MOVED error that names the right node. Returns undefined if this node is the owner, or if the keys span
- * several slots: such commands are served, since clients that care split them themselves.
+ * Returns the MOVED error that names the right node. Returns undefined if this node is the owner, if the owner is about
+ * to change, or if the keys span several slots: such commands are served, since clients that care split them themselves.
  */
 export function redirection(owners: SlotOwners, command: Command, args: readonly Buffer[]): string | undefined {
   // Most requests are at the right node, which their first key shows.
@@ -15,6 +15,8 @@ export function redirection(owners: SlotOwners, command: Command, args: readonly
   const [key, ...others] = extractKeys(command, args);
   if (key === undefined) return undefined;
   const slot = slotOf(key);
+  const { switchingSlots } = owners;
+  if (switchingSlots !== undefined && switchingSlots.first <= slot && slot <= switchingSlots.last) return undefined;
   const owner = ownerOf(owners, slot);
   if (owner.id === owners.self.id || others.some((other) => slotOf(other) !== slot)) return undefined;
   return `MOVED ${slot} ${owner.host}:${owner.port}`;

@@ -22,6 +22,8 @@ export interface SlotOwners {
   readonly slots?: SlotTable;
   /** During a reshape, the slots that `self` holds in the old or the new shape. */
   readonly reshapedSlots?: readonly Slots[];
+  /** The slots of a fenced migration. Other nodes may already know their next owners, so they are forwarded (I71 f). */
+  readonly switchingSlots?: Slots | undefined;
   /** When two nodes disagree, the assignment with the larger epoch is newer. */
   readonly epoch: number;
 }
