@@ -19,6 +19,7 @@ import type { Wait } from '../../service/waiting/waits.js';
 import type { Backups } from '../backup/backups.js';
 import type { Tunings } from '../commands/server/tunings.js';
 import type { CommandSpec } from '../exec/definition/command-spec.js';
+import type { EarlierKeyspace } from '../exec/multi/earlier-keyspace.js';
 import { OrderedRequests } from '../exec/ordering/ordered-requests.js';
 import type { Protocol, Reply } from '../resp/replies.js';
 import type { Libraries } from '../scripts/functions/library.js';
@@ -170,6 +171,8 @@ export class RedisClient {
   buffered: () => readonly [input: number, output: number] = () => [0, 0];
   /** Whether EXEC is running, during which no command blocks. */
   isExecuting = false;
+  /** Set while EXEC runs a command that must not see the transaction's later writes. */
+  earlierKeyspace: EarlierKeyspace | undefined;
   /** Whether the client has announced that it will disconnect. */
   isQuitting = false;
 
@@ -207,9 +210,13 @@ export class RedisClient {
    * the connection may select another one before the command runs.
    */
   async scanFrom(database: number, from: number, prefix: Uint8Array, limit: number): Promise<NumberedPage> {
-    const { node, authContext } = this;
+    const { node, authContext, earlierKeyspace } = this;
     const within = node.owners && scannedSlots(node.owners);
-    const page = await node.service.scanFrom(authContext, from, keyIn(database, prefix), limit, within);
+    let page = await node.service.scanFrom(authContext, from, keyIn(database, prefix), limit, within);
+    if (earlierKeyspace !== undefined) {
+      const deleted = from === 0 ? earlierKeyspace.deletedLater(keyIn(database, prefix), within) : [];
+      page = { ...page, entries: deleted.concat(earlierKeyspace.page(page.entries)) };
+    }
     if (database === 0) return page;
     return { ...page, entries: page.entries.map((entry) => ({ ...entry, key: nameOf(entry.key) })) };
   }
@@ -217,8 +224,10 @@ export class RedisClient {
   /** Returns the number of keys in each database, indexed by database number. */
   async countKeys(onlyExpiring = false): Promise<readonly number[]> {
     const { service, owners } = this.node;
-    const { keys, marked } = await service.countKeys(this.authContext, owners && ownSlots(owners), onlyExpiring);
-    return [keys, ...marked];
+    const within = owners && ownSlots(owners);
+    const earlier = onlyExpiring ? undefined : this.earlierKeyspace;
+    const { keys, marked } = await service.countKeys(this.authContext, within, onlyExpiring);
+    return earlier?.counts([keys, ...marked], within) ?? [keys, ...marked];
   }
 
   /**

@@ -178,6 +178,18 @@ function flush(databaseOf: (client: RedisClient) => number) {
 
 const EXPIRE_USAGE = '[NX | XX | GT | LT]';
 
+const TYPE_ROW: CommandRow = {
+  name: 'type',
+  arity: 2,
+  flags: READ,
+  since: '1.0.0',
+  usage: 'key',
+  summary: 'Returns string, hash, set, zset, list or stream, or none for a missing key',
+  isDirect: true,
+  handler: typeOf,
+};
+export const TYPE: Command = toCommand('generic', TYPE_ROW);
+
 const ROWS: readonly CommandRow[] = [
   {
     name: 'del',
@@ -223,16 +235,7 @@ const ROWS: readonly CommandRow[] = [
     isDirect: true,
     handler: countExisting,
   },
-  {
-    name: 'type',
-    arity: 2,
-    flags: READ,
-    since: '1.0.0',
-    usage: 'key',
-    summary: 'Returns string, hash, set, zset, list or stream, or none for a missing key',
-    isDirect: true,
-    handler: typeOf,
-  },
+  TYPE_ROW,
   {
     name: 'expire',
     arity: -3,

@@ -28,6 +28,8 @@ export interface ListedCall {
   /** The declared keys or, without any, the first key that the script uses. */
   readonly keys: readonly Uint8Array[];
   readonly readsOnly: boolean;
+  /** Whether its source does not show that it writes only `keys`. */
+  readonly mayWriteOtherKeys?: boolean;
 }
 
 function scriptToList(call: Call, text: Buffer): Script {
@@ -45,14 +47,15 @@ async function listedCall(call: Call, text: Buffer): Promise<ListedCall> {
   const { scripts, service } = client.node;
   const script = scriptToList(call, text);
   const words = listedScript(script, keys);
-  if (keys.length > 0) return { words, keys, readsOnly };
+  const mayWriteOtherKeys = !readsOnly && !scripts.plain.has(text);
+  if (keys.length > 0) return { words, keys, readsOnly, mayWriteOtherKeys };
   let first = tryRunKeyless(scripts.engine, script, service.features.stagedBatches);
   if (first === undefined) {
     first = await runKeylessSliced(scripts.engine, script);
     if (!(first instanceof Uint8Array) && first.isStopped && requestedLists(first.encodedReply) === undefined)
       throw new DcacheError('INVALID_ARGUMENT', textOf(first.encodedReply).slice('-ERR '.length).trimEnd());
   }
-  return { words, keys: first instanceof Uint8Array ? [first] : keys, readsOnly };
+  return { words, keys: first instanceof Uint8Array ? [first] : keys, readsOnly, mayWriteOtherKeys };
 }
 
 /**
@@ -94,4 +97,19 @@ export function listedKeyBuilder(client: RedisClient, { command, args }: QueuedC
     CALL_ONE_COMMAND,
   );
   return { words: listedScript(script, keys), keys, readsOnly };
+}
+
+const LIST_KEYS = Buffer.from("return redis.call('KEYS', ARGV[1])");
+const COUNT_KEYS = Buffer.from("return #redis.call('KEYS', '*')");
+
+/** Wraps a queued KEYS or DBSIZE in a script, which sees the keys as they are at its position. */
+export function listedKeyspaceRead(
+  client: RedisClient,
+  { command, args }: QueuedCommand,
+  database: number,
+  listed: ListedKeys | undefined,
+): ListedCall {
+  const call = { client, database, keys: [], unstorable: undefined, args, readsOnly: true, listed };
+  const script = scriptToList(call, command.name === 'keys' ? LIST_KEYS : COUNT_KEYS);
+  return { words: listedScript(script, []), keys: [], readsOnly: true };
 }

@@ -2,11 +2,10 @@
 import { DcacheError } from '../../../base/errors.js';
 import { LargeMap } from '../../../base/large-map.js';
 import { LIMITS } from '../../../base/limits.js';
-import { filterPaced, forEachPaced, ITEMS_PER_SLICE, mapPaced, type Paced } from '../../../base/paced.js';
+import { filterPaced, forEachPaced, mapPaced, type Paced } from '../../../base/paced.js';
 import type { Ask } from '../../../service/ask.js';
-import { type ListedCall, listedEval, listedKeyBuilder } from '../../commands/scripting/listed-scripts.js';
 import type { ListedKeys } from '../../commands/scripting/script-call.js';
-import { listKeys, publishAndReply } from '../../commands/scripting/script-execution.js';
+import { listKeys } from '../../commands/scripting/script-execution.js';
 import { type Retries, retriesFor } from '../../fallback/index.js';
 import { failureReply } from '../../resp/error-replies.js';
 import { isEncoded, type Reply } from '../../resp/replies.js';
@@ -16,9 +15,6 @@ import type { QueuedCommand, RedisClient } from '../../server/redis-client.js';
 import { executeAtomically } from '../atomic-program.js';
 import { canBeAtomic, spansPartitions } from '../atomicity.js';
 import { isFieldCommand } from '../command-call.js';
-import { CommandError } from '../definition/command.js';
-import { databaseAfter } from '../definition/database-number.js';
-import { extractKeys } from '../definition/key-arguments.js';
 import { TimeSlicer } from '../pacing.js';
 import { isTooLarge } from '../program-request.js';
 import { NoMemoryToStage } from '../staged-request.js';
@@ -26,23 +22,8 @@ import { argumentBytes, estimateElements, exceeds, needsStaging } from '../unit-
 import { ANY_KEY, routingKeys } from '../unstorable-keys.js';
 import { isNoTouchTransaction, NO_TOUCH } from '../untouched-read.js';
 import { isDirectCall, runDirectTransaction } from './direct-transaction.js';
-import { isBlockingPop, isEval, usesKeys, writes } from './queued-commands.js';
-
-const loadsScript = ({ command, args }: QueuedCommand): boolean =>
-  command.name === 'script' && args[0]?.toString().toLowerCase() === 'load';
-
-/** The replies of commands that have run before their unit, which may be built several times. */
-const EARLY_REPLIES = new WeakMap<QueuedCommand, Reply>();
-
-/** One command of a transaction. Without `keys` it runs on this node, after the others. */
-interface Step {
-  readonly queued: QueuedCommand;
-  readonly keys?: readonly Uint8Array[];
-  /** Set for a command that runs as a script. */
-  readonly listed?: ListedCall;
-  /** Set if the reply is known in advance. */
-  readonly reply?: Reply;
-}
+import { isBlockingPop, usesKeys, writes } from './queued-commands.js';
+import { repliesOf, type Step, stepsOf } from './transaction-steps.js';
 
 /** The replies of the commands, or the reason why nothing was done. */
 type Outcome = readonly Reply[] | 'changed' | 'tooLarge' | { readonly refusal: Reply; readonly isSizeLimit: boolean };
@@ -184,68 +165,4 @@ async function tryDirect({ node }: RedisClient, ask: Ask, { sent, watched, keys 
   if (mayBeLarge && calls.some(({ args }) => exceeds(args, LIMITS.maxTransactionBytes))) return undefined;
   const outcome = await runDirectTransaction(ask, calls, watched, mayBeLarge || watched.length === 0);
   return outcome === 'tooLarge' && mayBeLarge ? undefined : outcome;
-}
-
-/** Returns undefined if the commands include a script that some node of the cluster cannot run within a transaction. */
-async function stepsOf(
-  client: RedisClient,
-  all: readonly QueuedCommand[],
-  keyLists: ListedKeys | undefined,
-  isWatched: boolean,
-): Promise<readonly Step[] | undefined> {
-  const listsScripts = client.node.service.features.scriptsInTransactions;
-  const steps: Step[] = [];
-  const pace = new TimeSlicer();
-  let { database } = client;
-  let unsentLists = keyLists;
-  // Libraries are outside the atomic unit, so a change that a later FCALL needs cannot wait for a check of watched keys.
-  const runsLibrariesFirst = !isWatched && client.node.service.features.stagedBatches && spansPartitions(client);
-  const lastCall = runsLibrariesFirst ? all.findLastIndex(({ command }) => command.name.startsWith('fcall')) : -1;
-  for (const queued of all) {
-    const { command, args } = queued;
-    if (steps.length % ITEMS_PER_SLICE === ITEMS_PER_SLICE - 1) await pace.pause();
-    if (command.name === 'select') database = databaseAfter(client.node, database, args);
-    if (isEval(queued) && !listsScripts) return undefined;
-    // A later EVALSHA needs the script now. Loading it again for the reply has no further effect.
-    if (loadsScript(queued)) await client.run(queued);
-    if (command.name === 'function' && steps.length < lastCall) {
-      const reply = EARLY_REPLIES.get(queued) ?? (await client.run(queued));
-      EARLY_REPLIES.set(queued, reply);
-      steps.push({ queued, reply });
-      continue;
-    }
-    try {
-      let listed = listsScripts && command.buildsKeys?.(args) === true ? listedKeyBuilder(client, queued) : undefined;
-      if (isEval(queued)) {
-        listed = await listedEval(client, queued, database, unsentLists);
-        unsentLists = undefined;
-      }
-      if (listed !== undefined) steps.push({ queued, keys: listed.keys, listed });
-      else
-        steps.push(
-          usesKeys(queued) ? { queued, keys: command.keysOf?.(args) ?? extractKeys(command, args) } : { queued },
-        );
-    } catch (error) {
-      if (!(error instanceof CommandError)) throw error;
-      steps.push({ queued, reply: failureReply(error, false) });
-    }
-  }
-  return steps;
-}
-
-/** Merges the replies of the commands that were sent with those of the others, which run now. */
-async function repliesOf(
-  client: RedisClient,
-  steps: readonly Step[],
-  sentReplies: readonly Reply[],
-): Promise<readonly Reply[]> {
-  const replies: Reply[] = [];
-  const pace = new TimeSlicer();
-  let next = 0;
-  for (const { queued, keys, listed, reply: known } of steps) {
-    if (replies.length % ITEMS_PER_SLICE === ITEMS_PER_SLICE - 1) await pace.pause();
-    const reply = keys === undefined ? (known ?? (await client.run(queued))) : (sentReplies[next++] ?? null);
-    replies.push(listed !== undefined && isEncoded(reply) ? await publishAndReply(client, reply.bytes) : reply);
-  }
-  return replies;
 }

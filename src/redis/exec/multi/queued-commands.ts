@@ -12,6 +12,11 @@ export const writes = ({ command }: QueuedCommand): boolean => command.flags.inc
 
 export const usesKeys = (queued: QueuedCommand): boolean => queued.command.handler !== undefined || isEval(queued);
 
+const KEYSPACE_READS = new Set(['keys', 'dbsize', 'scan', 'randomkey', 'info', 'cluster']);
+
+/** Returns whether the command may list or count keys that it does not name. */
+export const readsAllKeys = ({ command }: QueuedCommand): boolean => KEYSPACE_READS.has(command.name);
+
 /** Returns whether the command is a flush or SWAPDB. */
 export const writesAllKeys = (queued: QueuedCommand): boolean => !usesKeys(queued) && writes(queued);
 

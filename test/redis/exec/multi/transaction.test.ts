@@ -114,8 +114,22 @@ test('a lone command with several keys is one request in a transaction', async (
 });
 
 test('a keyspace-wide command leaves the other commands in one request', async () => {
-  expect(await exec('DBSIZE', 'SET a 1', 'DBSIZE', 'SET b 1')).toBe('*4 :0 +OK :2 +OK');
+  expect(await exec('DBSIZE', 'SET a 1', 'DBSIZE', 'SET b 1')).toBe('*4 :0 +OK :1 +OK');
   expect(requests.map(({ type }) => type)).toEqual(['count', 'transaction', 'count']);
+});
+
+test.each<[readonly string[], string | RegExp]>([
+  [['GET x', 'KEYS *', 'DEL old', 'KEYS *', 'SET a 1', 'KEYS *'], '*6 $-1 *1 $3 old :1 *0 +OK *1 $1 a'],
+  [['SET a 1', 'DBSIZE', 'DEL a old', 'DBSIZE', 'MSET a 1 b 2 c 3', 'DBSIZE'], '*6 +OK :2 :2 :0 +OK :3'],
+  [['GET x', 'RANDOMKEY', 'KEYS n*', 'RENAME old new'], '*4 $-1 $3 old *0 +OK'],
+  [['GET x', 'SCAN 0 TYPE string', 'DEL old', 'RPUSH old x'], '*4 $-1 *2 $1 0 *1 $3 old :1 :1'],
+  [['GET x', 'INFO keyspace', 'SET a 1'], /db0:keys=1,/],
+  [['SELECT 1', 'SET a 1', 'KEYS *', 'DBSIZE', 'MOVE a 2'], '*5 +OK +OK *1 $1 a :1 :1'],
+  [['GET x', 'DBSIZE', `EVAL ${INCR} 1 a`], '*3 $-1 :1 :1'],
+  [['SET a 1', 'DBSIZE', 'KEYS o*', "EVAL return(redis.call('DEL','a','old')) 0"], '*4 +OK :2 *1 $3 old :2'],
+])('a keyspace-wide read answers for its position in %j', async (lines, expected) => {
+  await ask('SET old 1');
+  expect(await exec(...lines)).toEqual(typeof expected === 'string' ? expected : expect.stringMatching(expected));
 });
 
 test('a flush divides a transaction into two requests', async () => {
