@@ -108,7 +108,11 @@ export const LIMITS = {
    * the memory limit.
    */
   workingMemoryBytes: 32 * MIB,
-  /** A client that keeps others waiting for working memory has this long to send or read, plus time at this rate. */
+  /** The budget for pipelines that are read ahead, and again for what stalled clients hold (I68 f, g). */
+  clientBufferBytes: 64 * MIB,
+  /** Limits the input that is buffered for one client while it reads no replies. */
+  maxPipelineBytes: 257 * MIB,
+  /** A client below this rate is stalled. It has this long before it may be dropped for the memory that it holds. */
   stalledClientMs: 10_000,
   minClientBytesPerMs: 1 * KIB,
   /** Limits the large values that a session has announced but not yet sent. */

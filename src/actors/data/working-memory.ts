@@ -4,6 +4,8 @@
  *
  * The largest claim of each stage is not counted. A request of any size can therefore run, and each stage has a holder
  * that never waits in it, whatever the other stages hold.
+ *
+ * What a stalled client holds is parked: it moves to a separate budget, so that its stage goes on serving others.
  */
 import { assert } from '../../base/assert.js';
 import { LIMITS } from '../../base/limits.js';
@@ -22,13 +24,24 @@ export const STAGES = [
   'execution',
   'download',
 ] as const;
-export type Stage = (typeof STAGES)[number];
+/** These precede all other stages. Each has its own budget, because only clients can free it. */
+const CLIENT_STAGES = ['parked', 'pipeline'] as const;
+export type Stage = (typeof STAGES)[number] | (typeof CLIENT_STAGES)[number];
 
-const CHECK_MS = 1_000;
+const CHECK_MS = 25;
+const WAITING_NOTICE_MS = 1_000;
+/** How long a client must be stalled without interruption before its claim is parked, and before it is dropped. */
+const PARK_AFTER_MS = 200;
+const DROP_AFTER_MS = 500;
+/** Shares of the budget: that of a stage, that of a small request, and what small ones may add to a stalled stage. */
+const STAGE_SHARE = 1 / 2;
+const SMALL_SHARE = 1 / 8;
+const RESERVE_SHARE = 1 / 4;
 
 export interface WorkingMemoryDeps {
   readonly scheduler: Pick<Scheduler, 'soon' | 'after'>;
   readonly limitBytes?: number;
+  readonly clientBufferBytes?: number;
   readonly metrics?: Metrics;
   readonly logger?: Logger;
   /** Receives the bytes of each claim that ends while others wait. They are garbage until they are collected. */
@@ -38,6 +51,8 @@ export interface WorkingMemoryDeps {
 /** The client that must send or read before a claim can end. */
 export interface AwaitedClient {
   readonly address: string;
+  /** Returns the bytes that it has sent and read so far. */
+  transferredBytes(): number;
   /** Must lead to the claim's release. */
   onStalled(): void;
 }
@@ -50,8 +65,17 @@ export interface Claim {
   bytes: number;
   wanted: { readonly bytes: number; readonly onGranted: () => void } | undefined;
   client: AwaitedClient | undefined;
-  /** How long that client has kept others waiting. */
+  /** The bytes that the client had transferred at the last check, and how long it has been stalled. */
+  transferredBytes: number;
   stalledMs: number;
+  /** The time in the queue or stalled, which counts towards the client's deadline. */
+  delayMs: number;
+  /** Holds the bytes instead of this claim, until it grows again. */
+  parked: Claim | undefined;
+  /** The holder may set this to the bytes that exist, if it has claimed more. */
+  heldBytes?: number;
+  /** The holder may set this to the size that the claim will reach. */
+  expectedBytes?: number;
   /** The holder may set this. It is called every second while the claim waits. */
   onWaiting?: () => void;
 }
@@ -64,6 +88,12 @@ class StageAccount {
   readonly queues = new Map<object, Set<Claim>>();
   bytes = 0;
   largestBytes = 0;
+  /** Undefined if the stage uses the shared budget. */
+  readonly ownLimitBytes: number | undefined;
+
+  constructor(ownLimitBytes?: number) {
+    this.ownLimitBytes = ownLimitBytes;
+  }
 
   get countedBytes(): number {
     return this.bytes - this.largestBytes;
@@ -108,14 +138,21 @@ export class WorkingMemory {
   private readonly deps: WorkingMemoryDeps;
   private readonly metrics: Metrics;
   /** The last stage comes first, because its requests hold the most and are closest to their end. */
-  private readonly accounts = new Map(STAGES.toReversed().map((stage) => [stage, new StageAccount()]));
+  private readonly accounts = new Map<Stage, StageAccount>(
+    STAGES.toReversed().map((stage) => [stage, new StageAccount()]),
+  );
+  /** The claims whose bytes are parked, oldest first. */
+  private readonly parked = new Set<Claim>();
   private isChecking = false;
+  private checkedMs = 0;
 
   constructor(deps: WorkingMemoryDeps) {
     const metrics = deps.metrics ?? NULL_METRICS;
     this.deps = deps;
     this.metrics = metrics;
     this.limitBytes = deps.limitBytes ?? LIMITS.workingMemoryBytes;
+    for (const stage of CLIENT_STAGES)
+      this.accounts.set(stage, new StageAccount(deps.clientBufferBytes ?? LIMITS.clientBufferBytes));
     metrics.gauge('workingMemoryLimit', {}, () => this.limitBytes);
     for (const [stage, account] of this.accounts) {
       metrics.gauge('workingMemory', { stage }, () => account.bytes);
@@ -133,7 +170,17 @@ export class WorkingMemory {
 
   /** Returns an empty claim. */
   open(stage: Stage, owner: object): Claim {
-    return { stage, owner, bytes: 0, wanted: undefined, client: undefined, stalledMs: 0 };
+    return {
+      stage,
+      owner,
+      bytes: 0,
+      wanted: undefined,
+      client: undefined,
+      transferredBytes: 0,
+      stalledMs: 0,
+      delayMs: 0,
+      parked: undefined,
+    };
   }
 
   /** Raises the claim to `bytes` if that needs no wait, and returns whether it has as much now. */
@@ -142,6 +189,7 @@ export class WorkingMemory {
     const account = this.accountOf(claim);
     if ((claim.bytes === 0 && account.hasWaiters) || !this.fits(claim, bytes)) return false;
     account.resize(claim, bytes);
+    this.unpark(claim);
     return true;
   }
 
@@ -167,7 +215,8 @@ export class WorkingMemory {
     const account = this.accountOf(claim);
     const mayFreeSome = bytes < claim.bytes || claim.wanted !== undefined;
     account.dequeue(claim);
-    account.resize(claim, bytes);
+    if (claim.parked === undefined) account.resize(claim, bytes);
+    else this.charge(claim.parked, bytes);
     if (mayFreeSome) for (const each of this.accounts.values()) if (each.hasWaiters) this.serve(each);
   }
 
@@ -175,20 +224,26 @@ export class WorkingMemory {
   release(claim: Claim): void {
     if (claim.bytes > 0 && this.isChecking) this.deps.onReleased?.(claim.bytes);
     claim.client = undefined;
-    claim.stalledMs = 0;
+    claim.stalledMs = claim.delayMs = 0;
+    this.unpark(claim);
     this.charge(claim, 0);
   }
 
   /** Names the client on which the claim's end depends, whose deadline runs meanwhile (I68 f). */
   awaitClient(claim: Claim, client: AwaitedClient | undefined): void {
+    if (client !== claim.client) claim.stalledMs = -CHECK_MS;
     claim.client = client;
   }
 
   /** Returns whether any request waits for memory that this claim holds. */
   private delaysOthers(claim: Claim): boolean {
-    if (this.accountOf(claim).hasWaiters) return true;
-    const isOverdrawn = this.sum(({ countedBytes }) => countedBytes) > this.limitBytes;
-    return isOverdrawn && this.hasWaiters;
+    const { hasWaiters, ownLimitBytes } = this.accountOf(claim);
+    if (hasWaiters || ownLimitBytes !== undefined) return hasWaiters;
+    return this.sharedBytes > this.limitBytes && STAGES.some((stage) => this.accountOf({ stage }).hasWaiters);
+  }
+
+  private get sharedBytes(): number {
+    return this.sum(({ countedBytes, ownLimitBytes }) => (ownLimitBytes === undefined ? countedBytes : 0));
   }
 
   private get hasWaiters(): boolean {
@@ -196,14 +251,13 @@ export class WorkingMemory {
   }
 
   /** I68 a. */
-  private fits(claim: Claim, bytes: number): boolean {
+  private fits(claim: Claim, bytes: number, share: number = STAGE_SHARE): boolean {
     const account = this.accountOf(claim);
     const addedBytes = Math.min(bytes, account.largestBytes) - claim.bytes;
     if (addedBytes === 0) return true;
-    return (
-      account.countedBytes + addedBytes <= this.limitBytes / 2 &&
-      this.sum(({ countedBytes }) => countedBytes) + addedBytes <= this.limitBytes
-    );
+    const countedBytes = account.countedBytes + addedBytes;
+    if (account.ownLimitBytes !== undefined) return countedBytes <= account.ownLimitBytes;
+    return countedBytes <= share * this.limitBytes && this.sharedBytes + addedBytes <= this.limitBytes;
   }
 
   private serve(account: StageAccount): void {
@@ -218,13 +272,16 @@ export class WorkingMemory {
     }
   }
 
-  private tryGrant(claim: Claim): boolean {
+  private tryGrant(claim: Claim, share?: number): boolean {
     const { wanted } = claim;
-    if (wanted === undefined || !this.fits(claim, wanted.bytes)) return false;
+    if (wanted === undefined || !this.fits(claim, wanted.bytes, share)) return false;
     const account = this.accountOf(claim);
     account.dequeue(claim);
     account.resize(claim, wanted.bytes);
-    this.deps.scheduler.soon(() => claim.bytes > 0 && wanted.onGranted());
+    this.unpark(claim);
+    // The client has had only a part of the current interval, if any.
+    claim.stalledMs = -CHECK_MS;
+    this.deps.scheduler.soon(() => (claim.parked ?? claim).bytes > 0 && wanted.onGranted());
     return true;
   }
 
@@ -232,20 +289,64 @@ export class WorkingMemory {
     if (this.isChecking) return;
     this.isChecking = true;
     this.deps.scheduler.after(CHECK_MS, () => {
-      for (const account of this.accounts.values()) {
-        for (const claim of account.waiters) claim.onWaiting?.();
-        for (const claim of [...account.holders]) this.checkDeadline(claim);
-      }
+      this.checkedMs += CHECK_MS;
+      for (const claim of this.parked) measureProgress(claim);
+      for (const account of this.accounts.values()) this.check(account);
       this.isChecking = false;
       if (this.hasWaiters) this.checkLater();
     });
   }
 
-  private checkDeadline(claim: Claim): void {
-    const { client, stage, bytes } = claim;
-    if (client === undefined || claim.wanted !== undefined || !this.delaysOthers(claim)) return;
-    claim.stalledMs += CHECK_MS;
-    if (claim.stalledMs <= LIMITS.stalledClientMs + bytes / LIMITS.minClientBytesPerMs) return;
+  /** I68 f. */
+  private check(account: StageAccount): void {
+    for (const claim of account.waiters) {
+      claim.delayMs += CHECK_MS;
+      if (this.checkedMs % WAITING_NOTICE_MS === 0) claim.onWaiting?.();
+    }
+    // Clients often freeze together, and each shows it only after its grant. Their grace periods must not add up.
+    const graceMs = [...this.parked].some(({ stalledMs }) => stalledMs >= PARK_AFTER_MS) ? CHECK_MS : PARK_AFTER_MS;
+    let hasStalled = false;
+    for (const claim of [...account.holders]) {
+      if (!this.delaysOthers(claim)) continue;
+      measureProgress(claim);
+      if (claim.stalledMs < graceMs) continue;
+      hasStalled = true;
+      if (!this.tryPark(claim)) this.tryDrop(claim);
+    }
+    if (!hasStalled) return;
+    for (const claim of account.waiters) {
+      const bytes = Math.max(claim.expectedBytes ?? 0, claim.wanted?.bytes ?? 0);
+      if (bytes <= SMALL_SHARE * this.limitBytes) this.tryGrant(claim, STAGE_SHARE + RESERVE_SHARE);
+    }
+  }
+
+  /** Moves the claim's bytes out of its stage. If that needs space, it drops parked clients whose deadline has passed. */
+  private tryPark(claim: Claim): boolean {
+    const parked = this.open('parked', claim.owner);
+    const bytes = claim.heldBytes ?? claim.bytes;
+    for (const other of this.parked) {
+      if (this.fits(parked, bytes)) break;
+      if (this.tryDrop(other)) this.unpark(other);
+    }
+    if (!this.tryGrow(parked, bytes)) return false;
+    this.charge(claim, 0);
+    claim.parked = parked;
+    this.parked.add(claim);
+    return true;
+  }
+
+  private unpark(claim: Claim): void {
+    if (claim.parked === undefined) return;
+    this.accountOf(claim.parked).resize(claim.parked, 0);
+    claim.parked = undefined;
+    this.parked.delete(claim);
+  }
+
+  private tryDrop(claim: Claim): boolean {
+    const { client, stage } = claim;
+    const { bytes } = claim.parked ?? claim;
+    if (client === undefined || claim.stalledMs < DROP_AFTER_MS || claim.delayMs <= LIMITS.stalledClientMs)
+      return false;
     claim.client = undefined;
     this.metrics.counter('stalledClients', {}).add();
     (this.deps.logger ?? NULL_LOGGER).warn(
@@ -253,9 +354,10 @@ export class WorkingMemory {
       'dropped a client that sent or read too slowly while others waited for its memory',
     );
     client.onStalled();
+    return true;
   }
 
-  private accountOf({ stage }: Claim): StageAccount {
+  private accountOf({ stage }: Pick<Claim, 'stage'>): StageAccount {
     const account = this.accounts.get(stage);
     assert(account !== undefined, 'every stage has an account');
     return account;
@@ -266,4 +368,14 @@ export class WorkingMemory {
     for (const account of this.accounts.values()) sum += valueOf(account);
     return sum;
   }
+}
+
+/** A client is not stalled while it waits for the node. */
+function measureProgress(claim: Claim): void {
+  const bytes = claim.client?.transferredBytes() ?? claim.transferredBytes;
+  const isSlow = bytes - claim.transferredBytes < CHECK_MS * LIMITS.minClientBytesPerMs;
+  const isStalled = isSlow && claim.client !== undefined && claim.wanted === undefined;
+  claim.transferredBytes = bytes;
+  claim.stalledMs = isStalled ? claim.stalledMs + CHECK_MS : 0;
+  if (isStalled) claim.delayMs += CHECK_MS;
 }

@@ -43,3 +43,21 @@ function useInbox(socket: Socket, onRead: (count: number) => void): void {
   Reflect.set(socket, callback, onRead);
   handle.useUserBuffer(INBOX);
 }
+
+interface SocketHandle {
+  /** The TCP handle below a TLS handle. */
+  readonly _parent?: SocketHandle;
+  readonly bytesWritten?: number;
+  readonly writeQueueSize?: number;
+}
+
+/**
+ * Returns the bytes that the kernel has accepted for sending. Node's public counters advance only when a whole write has
+ * completed, so they cannot tell a slow reader of a large reply from a frozen one.
+ */
+export function sentBytes(socket: Socket): number {
+  const handle = Reflect.get(socket, '_handle') as SocketHandle | null | undefined;
+  const { bytesWritten = socket.bytesWritten, writeQueueSize = socket.writableLength } =
+    handle?._parent ?? handle ?? {};
+  return bytesWritten - writeQueueSize;
+}

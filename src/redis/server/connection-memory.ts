@@ -6,8 +6,6 @@ import { LIMITS } from '../../base/limits.js';
 export const UNCLAIMED_BYTES = 64 * 1024;
 /** Arguments are copied once, into a program, a log entry or a message. */
 const INPUT_COPIES = 2;
-/** Limits what a client can claim by announcing a length without sending the bytes. */
-const MAX_ANNOUNCED_BYTES = 4 * 1024 * 1024;
 
 export class ConnectionMemory {
   /** The claim for the incomplete request or the open transaction. */
@@ -16,9 +14,8 @@ export class ConnectionMemory {
   output: Claim | undefined;
   /** The claims of requests whose replies exist, but are not part of `output` yet. */
   private finished: Claim[] | undefined;
-  private inputBytes = 0;
   private readonly memory: WorkingMemory;
-  private readonly client: AwaitedClient;
+  readonly client: AwaitedClient;
 
   constructor(memory: WorkingMemory, client: AwaitedClient) {
     this.memory = memory;
@@ -36,11 +33,17 @@ export class ConnectionMemory {
   onInput(heldBytes: number, missingBytes: number, onGranted: () => void): boolean {
     const { memory } = this;
     const claim = (this.input ??= memory.open('input', this));
-    this.inputBytes = INPUT_COPIES * (heldBytes + Math.min(missingBytes, MAX_ANNOUNCED_BYTES));
+    claim.heldBytes = heldBytes;
+    claim.expectedBytes = INPUT_COPIES * (heldBytes + missingBytes);
     memory.awaitClient(claim, this.client);
     if (INPUT_COPIES * heldBytes <= claim.bytes) return true;
-    // Doubling keeps a request of many arguments from queueing after every read.
-    return memory.grow(claim, Math.max(this.inputBytes, 2 * claim.bytes), onGranted);
+    // Doubling keeps a request from queueing after every read. An announced length alone claims nothing.
+    const doubled = 2 * INPUT_COPIES * heldBytes;
+    return memory.grow(
+      claim,
+      missingBytes > UNCLAIMED_BYTES ? Math.min(doubled, claim.expectedBytes) : doubled,
+      onGranted,
+    );
   }
 
   /** Stops the client's deadline, because the node has stopped reading for another reason. */
@@ -54,7 +57,7 @@ export class ConnectionMemory {
     if (claim === undefined) return undefined;
     this.input = undefined;
     this.memory.awaitClient(claim, undefined);
-    this.memory.charge(claim, Math.min(claim.bytes, this.inputBytes));
+    this.memory.charge(claim, Math.min((claim.parked ?? claim).bytes, claim.expectedBytes ?? 0));
     return claim;
   }
 

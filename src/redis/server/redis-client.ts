@@ -184,6 +184,7 @@ export class RedisClient {
     others: ReadonlySet<RedisClient>;
     stats: CommandStats;
     authContext: AuthContext;
+    transferredBytes: () => number;
   }) {
     this.id = parts.id;
     this.node = parts.node;
@@ -194,7 +195,11 @@ export class RedisClient {
     this.authContext = parts.authContext;
     this.requests = new OrderedRequests(parts.node.service, parts.authContext, (answer) => this.untilServed(answer));
     const onStalled = (): void => this.disconnect();
-    this.memory = new ConnectionMemory(parts.node.service.memory, { address: parts.address, onStalled });
+    this.memory = new ConnectionMemory(parts.node.service.memory, {
+      address: parts.address,
+      onStalled,
+      transferredBytes: parts.transferredBytes,
+    });
   }
 
   /** Waits until the blocked clients that a program has woken are served. Returns undefined if it has woken none. */

@@ -3,8 +3,8 @@
  * in the same order.
  *
  * Backpressure applies throughout. A client that sends faster than the node works is read more slowly, so requests that
- * have not started wait in its socket. A client that does not read its replies is not read further. A large value is
- * read only when the node has memory for it.
+ * have not started wait in its socket. While a client does not read its replies, its requests are buffered and not
+ * started. A large value is read only when the node has memory for it.
  */
 import type { Socket } from 'node:net';
 import { copyInto } from '../../base/bytes.js';
@@ -13,6 +13,7 @@ import { LIMITS } from '../../base/limits.js';
 import { errorFields, type Logger } from '../../base/log.js';
 import { ITEMS_PER_SLICE } from '../../base/paced.js';
 import { withDescribe } from '../../core/store/requests.js';
+import { ReadAhead } from '../../net/link/read-ahead.js';
 import { readSocket, type SocketReader } from '../../net/link/socket-reads.js';
 import { declaresNoWrites } from '../commands/scripting/script-commands.js';
 import { enqueue } from '../commands/server/transaction-commands.js';
@@ -83,6 +84,7 @@ export class RedisConnection implements SocketReader {
   readonly client: RedisClient;
   private readonly socket: Socket;
   private readonly shared: SharedConnectionState;
+  private readonly input: ReadAhead;
   private readonly parser = new RequestParser();
   /** The reply slots in request order. */
   private readonly slots: ReplySlot[] = [];
@@ -117,6 +119,15 @@ export class RedisConnection implements SocketReader {
     this.client = client;
     this.socket = socket;
     this.shared = shared;
+    this.input = new ReadAhead({
+      source: socket,
+      isByteStream: true,
+      memory: client.node.service.memory,
+      client: client.memory.client,
+      authContext: client.authContext,
+      logger: shared.logger,
+      isOutputBlocked: () => socket.writableNeedDrain,
+    });
     client.logger = shared.logger;
     client.push = (bytes) => this.push(bytes);
     client.pushImmediately = (bytes) => {
@@ -126,7 +137,7 @@ export class RedisConnection implements SocketReader {
     client.closeWhenIdle = () => this.shutDown();
     client.onWait = (waits) => this.onWait(waits);
     client.disconnect = () => this.disconnect();
-    client.buffered = () => [this.parser.heldBytes, socket.writableLength + this.readyBytes];
+    client.buffered = () => [this.parser.heldBytes + this.input.bytes, socket.writableLength + this.readyBytes];
     client.takeSocket = () => {
       this.flush();
       return this.slots.length > 1 || client.isSubscribed || client.tracking !== undefined ? undefined : socket;
@@ -175,13 +186,13 @@ export class RedisConnection implements SocketReader {
     if (isThrottled) {
       this.client.memory.onInputPaused();
       // Reading the socket detects whether a blocked client has disconnected.
-      if (!this.client.isBlocked || this.parser.heldBytes > UNCLAIMED_BYTES) this.socket.pause();
+      if (!this.client.isBlocked || this.parser.heldBytes > UNCLAIMED_BYTES) this.input.pause();
       return;
     }
     this.flushSoon();
-    if (this.inputEnded) this.isClosing = true;
+    if (this.inputEnded && this.input.bytes === 0) this.isClosing = true;
     if (this.isClosing) this.maybeClose();
-    else if (!this.waitsForMemory && this.socket.isPaused()) this.socket.resume();
+    else if (!this.waitsForMemory) this.input.resume();
   }
 
   private onWait(waits: boolean): void {
@@ -189,14 +200,14 @@ export class RedisConnection implements SocketReader {
     const blocked = this.slots.findLast(({ reply }) => reply === undefined);
     if (!waits) {
       if (blocked !== undefined) blocked.startedAtMs = performance.now();
-      return void this.socket.pause();
+      return void this.input.pause();
     }
     blocked?.releaseInput();
     this.client.memory.releaseFinished();
     this.shared.onAnswered();
     this.releaseQueuedPushes();
     if (this.isClosing || this.inputEnded) this.cancelWait();
-    else this.socket.resume();
+    else this.input.resume();
   }
 
   /**
@@ -225,7 +236,13 @@ export class RedisConnection implements SocketReader {
         if (!hasTime || !this.mayDispatch) return false;
       }
       const request = this.nextRequest();
-      if (request === undefined) break;
+      if (request === undefined) {
+        const buffered = this.waitsForMemory ? undefined : this.input.take();
+        if (buffered === undefined) break;
+        this.parse(buffered);
+        words += SMALL_PIPELINE_ARGS;
+        continue;
+      }
       words += request.args.length;
       const at = this.slots.length;
       this.begin(request);
@@ -243,7 +260,7 @@ export class RedisConnection implements SocketReader {
   /** Flushes at the end of an event-loop iteration, which may free capacity for further requests. */
   flushAndResume(): void {
     this.flush();
-    if (this.isClosing || this.inputEnded || this.socket.isPaused()) this.advance();
+    if (this.isClosing || this.inputEnded || this.input.isPaused) this.advance();
   }
 
   /** Sends the replies that are ready, up to the first that is not. */
@@ -296,7 +313,7 @@ export class RedisConnection implements SocketReader {
     const bytes = pushed.length === 1 ? first : Buffer.concat(pushed);
     this.client.stats.outputBytes += bytes.length;
     socket.write(bytes);
-    if (this.client.memory.output !== undefined) this.accountOutput();
+    if (this.client.memory.output !== undefined || this.input.isPaused) this.accountOutput();
     const nowMs = performance.now();
     if (socket.writableLength < PUSH_SOFT_LIMIT_BYTES) this.belowLimitAtMs = nowMs;
     const isSlow = nowMs - this.belowLimitAtMs > PUSH_SOFT_LIMIT_MS;
@@ -306,7 +323,9 @@ export class RedisConnection implements SocketReader {
   private get mayDispatch(): boolean {
     if (this.isHeld || this.inFlight >= LIMITS.maxRequestsPerRedisConnection) return false;
     const backlog = this.socket.writableLength + this.readyBytes;
-    const isBusy = backlog > 0 || this.inFlight > 0;
+    // Claimed input must not wait for the client to read (I68 g). It adds one reply, and QUEUED for each command.
+    const holdsClaim = this.client.memory.input !== undefined && this.client.transaction?.isBroken !== true;
+    const isBusy = (backlog > 0 || this.inFlight > 0) && !(holdsClaim && backlog < LIMITS.maxPipelineBytes);
     if (isBusy && backlog + this.inFlight * this.typicalReplyBytes >= LIMITS.maxRedisBacklogBytes) return false;
     if (this.shared.inProgress < LIMITS.maxRedisRequestsInFlight) return true;
     this.shared.waitForSpace(this);
@@ -323,9 +342,14 @@ export class RedisConnection implements SocketReader {
   onBytes(bytes: Buffer): void {
     if (this.isClosing) return;
     this.client.stats.inputBytes += bytes.length;
+    if (this.input.isPaused) return this.input.add(bytes);
+    this.parse(bytes);
+    this.advance();
+  }
+
+  private parse(bytes: Buffer): void {
     this.parser.push(bytes);
     this.batch = { pendingCount: 0 };
-    this.advance();
   }
 
   private nextRequest(): RedisRequest | undefined {
@@ -353,7 +377,7 @@ export class RedisConnection implements SocketReader {
       this.waitsForMemory = false;
       this.advance();
     });
-    if (this.waitsForMemory) this.socket.pause();
+    if (this.waitsForMemory) this.input.pause();
   }
 
   /** Replies behind an unanswered request do not count, because that request may be waiting for memory. */
@@ -361,6 +385,7 @@ export class RedisConnection implements SocketReader {
     const { socket, slots, client } = this;
     const readyBytes = slots[0]?.reply === undefined ? 0 : this.readyBytes;
     client.memory.onOutput(socket.destroyed ? 0 : socket.writableLength + readyBytes);
+    this.input.onOutput();
   }
 
   private begin(request: RedisRequest): void {
@@ -423,7 +448,7 @@ export class RedisConnection implements SocketReader {
     this.shared.onAnswered();
     if (this.isDispatching) return;
     this.flushSoon(slot.batch);
-    const mayResume = this.inFlight <= LIMITS.maxRequestsPerRedisConnection / 2 && this.socket.isPaused();
+    const mayResume = this.inFlight <= LIMITS.maxRequestsPerRedisConnection / 2 && this.input.isPaused;
     const isOver = this.inFlight === 0 && (this.isClosing || this.inputEnded);
     if (mayResume || isOver) this.resumeLater();
   }
@@ -478,11 +503,11 @@ export class RedisConnection implements SocketReader {
       // Paused commands must leave capacity for the one that ends the pause.
       this.shared.inProgress--;
       this.shared.onAnswered();
-      this.socket.resume();
+      this.input.resume();
       await new Promise<void>((resolve) => (this.client.resumePaused = this.client.node.pause.onceChanged(resolve)));
       this.client.resumePaused = undefined;
       slot.startedAtMs = performance.now();
-      this.socket.pause();
+      this.input.pause();
       this.shared.inProgress++;
       authorize(this.client, command);
     }
@@ -559,13 +584,17 @@ export class RedisConnection implements SocketReader {
     this.flush();
     this.socket.end();
     // Further input is discarded, because closing with unread input would reset the connection and lose the last reply.
-    this.socket.resume();
-    setTimeout(() => this.socket.destroy(), LINGER_MS).unref();
+    this.input.discard();
+    const linger = (): void => void setTimeout(() => this.socket.destroy(), LINGER_MS).unref();
+    // A client that has ended its own pipeline may read the replies as late as it likes.
+    if (this.inputEnded || this.client.isQuitting) this.socket.once('finish', linger);
+    else linger();
   }
 
   private onClosed(): void {
     this.isClosing = true;
     this.cancelWait();
+    this.input.discard();
     this.client.memory.releaseInput();
     this.accountOutput();
     if (this.client.isSubscribed) this.client.listening.removeAll();

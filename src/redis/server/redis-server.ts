@@ -8,6 +8,7 @@ import { errorFields, type Logger } from '../../base/log.js';
 import { eventLoopScheduler } from '../../base/scheduling/scheduler.js';
 import { AcceptedSockets } from '../../net/link/accepted-sockets.js';
 import { listenOn } from '../../net/link/listen.js';
+import { sentBytes } from '../../net/link/socket-reads.js';
 import { OPEN_PORT, type PortGuard } from '../../net/security/port-guard.js';
 import { AuthContext, type Identity } from '../../service/access.js';
 import type { Connected } from '../../service/reports/activity/connected-clients.js';
@@ -147,7 +148,8 @@ export class RedisServer {
       needsUser: node.requiresAuth,
       logsCommands: true,
     });
-    const client = new RedisClient({ id, node, address, localAddress, others, stats, authContext });
+    const transferredBytes = (): number => socket.bytesRead + sentBytes(socket);
+    const client = new RedisClient({ id, node, address, localAddress, others, stats, authContext, transferredBytes });
     this.clients.add(client);
     this.connections.add(new RedisConnection(client, socket, this.shared));
   }

@@ -8,6 +8,7 @@ import { Prng } from '../../../src/base/prng.js';
 import { VirtualScheduler } from '../../support/virtual-scheduler.js';
 
 const LIMIT_BYTES = 1_000;
+const PARKED_BYTES = 100;
 const NODES = 3;
 const REQUESTS = 120;
 const OWNERS = 20;
@@ -35,7 +36,7 @@ export class WorkingMemorySimulation {
     const { scheduler } = this;
     this.prng = new Prng(seed);
     this.nodes = Array.from({ length: NODES }, () => ({
-      memory: new WorkingMemory({ scheduler, limitBytes: LIMIT_BYTES }),
+      memory: new WorkingMemory({ scheduler, limitBytes: LIMIT_BYTES, clientBufferBytes: PARKED_BYTES }),
       claims: [],
     }));
   }
@@ -48,7 +49,7 @@ export class WorkingMemorySimulation {
     if (this.violation !== undefined) throw new Error(this.violation);
     const waiting = REQUESTS - counts.answered - counts.dropped - stalled.size;
     if (waiting > 0) throw new Error(`I68: ${waiting} requests wait forever`);
-    const heldBytes = sumOf([...stalled].flat().map(({ bytes }) => bytes));
+    const heldBytes = sumOf([...stalled].flat().map((claim) => (claim.parked ?? claim).bytes));
     if (sumOf(nodes.map(({ memory }) => memory.usedBytes)) !== heldBytes) throw new Error('I68: bytes have leaked');
   }
 
@@ -109,24 +110,26 @@ export class WorkingMemorySimulation {
 
   /** Rejects if the client stalls and is dropped. */
   private awaitClient({ memory }: SimulatedNode, claim: Claim, held: readonly Claim[]): Promise<void> {
-    const stalls = this.below(40) === 0;
+    const stalls = this.below(20) === 0;
     return new Promise((resolve, reject) => {
       const onStalled = (): void => {
         if (!this.stalled.delete(held)) this.violation ??= 'I68 f: a client was dropped while it waited for the node';
         reject(new Stalled());
       };
-      memory.awaitClient(claim, { address: '', onStalled });
+      memory.awaitClient(claim, { address: '', onStalled, transferredBytes: () => 0 });
       if (stalls) this.stalled.add(held);
       else void this.sleep(100).then(resolve);
     });
   }
 
   private check({ claims }: SimulatedNode): true {
-    const counted = STAGES.map((stage) => {
-      const sizes = claims.filter((claim) => claim.stage === stage).map(({ bytes }) => bytes);
-      return sumOf(sizes) - Math.max(0, ...sizes);
-    });
-    if (Math.max(...counted) > LIMIT_BYTES / 2) this.violation ??= 'I68 a: a stage exceeds its share';
+    const counted = STAGES.map((stage) => countedBytes(claims.filter((claim) => claim.stage === stage)));
+    // Only the stages that wait for clients have a reserve for small requests.
+    const shares = STAGES.map((stage) => (stage === 'input' || stage === 'reply' ? 3 / 4 : 1 / 2));
+    if (counted.some((bytes, i) => bytes > shares[i]! * LIMIT_BYTES))
+      this.violation ??= 'I68 a: a stage exceeds its share';
+    if (countedBytes(claims.flatMap(({ parked }) => parked ?? [])) > PARKED_BYTES)
+      this.violation ??= 'I68 f: the parked claims exceed their budget';
     if (sumOf(counted) > LIMIT_BYTES) this.violation ??= 'I68 a: the claims exceed the budget';
     return true;
   }
@@ -150,4 +153,9 @@ export class WorkingMemorySimulation {
 
 function sumOf(numbers: readonly number[]): number {
   return numbers.reduce((sum, each) => sum + each, 0);
+}
+
+function countedBytes(claims: readonly Claim[]): number {
+  const sizes = claims.map(({ bytes }) => bytes);
+  return sumOf(sizes) - Math.max(0, ...sizes);
 }

@@ -7,11 +7,13 @@ import { WorkingMemorySimulation } from './working-memory-simulation.js';
 let scheduler: VirtualScheduler;
 let memory: WorkingMemory;
 let granted: string[];
+let dropped: number;
 
 beforeEach(() => {
   scheduler = new VirtualScheduler();
-  memory = new WorkingMemory({ scheduler, limitBytes: 100 });
+  memory = new WorkingMemory({ scheduler, limitBytes: 100, clientBufferBytes: 200 });
   granted = [];
+  dropped = 0;
 });
 
 function claim(name: string, bytes: number, stage: Stage = 'input', owner: object = {}): Claim {
@@ -69,17 +71,58 @@ test('a claim that is released before its callback runs is not notified', async 
   expect([granted, memory.usedBytes]).toEqual([['holder'], 0]);
 });
 
-test('the deadline of a client runs only while it keeps others waiting', async () => {
-  const holder = claim('holder', 60);
-  memory.awaitClient(holder, { address: 'client', onStalled: () => memory.release(holder) });
+function clientClaims(count: number, bytes: number, transferredBytes = (): number => 0): Claim[] {
+  return Array.from({ length: count }, () => {
+    const held = claim('client', bytes);
+    const onStalled = (): void => {
+      dropped++;
+      memory.release(held);
+    };
+    memory.awaitClient(held, { address: 'client', transferredBytes, onStalled });
+    return held;
+  });
+}
+
+test('a claim is parked only while it keeps others waiting, and returns when it grows', async () => {
+  const holder = clientClaims(1, 60)[0]!;
   claim('unrelated', 60, 'execution');
   claim('waits elsewhere', 60, 'execution');
   await scheduler.advance(10 * LIMITS.stalledClientMs);
-  claim('waiter', 60);
-  await scheduler.advance(LIMITS.stalledClientMs);
   expect(holder.bytes).toBe(60);
-  await scheduler.advance(2_000);
-  expect(granted).toEqual(['holder', 'unrelated', 'waiter']);
+  const waiter = claim('waiter', 60);
+  await scheduler.advance(1_000);
+  expect([granted.at(-1), memory.usedBytes]).toEqual(['waiter', 180]);
+  expect(memory.grow(holder, 70, () => granted.push('resumed'))).toBe(false);
+  memory.release(waiter);
+  await scheduler.settle();
+  expect([granted.at(-1), memory.usedBytes, dropped]).toEqual(['resumed', 130, 0]);
+});
+
+test('a client that makes progress keeps its claim', async () => {
+  let bytes = 0;
+  clientClaims(1, 60, () => (bytes += 1024 ** 2));
+  claim('waiter', 60);
+  await scheduler.advance(10 * LIMITS.stalledClientMs);
+  expect([granted, dropped]).toEqual([['client'], 0]);
+});
+
+test('ten frozen clients delay another for less than a second, and keep their connections', async () => {
+  clientClaims(10, 20);
+  claim('waiter', 60);
+  await scheduler.advance(999);
+  expect([granted.at(-1), dropped]).toEqual(['waiter', 0]);
+});
+
+test('frozen clients that cannot all be parked share one deadline, and small requests pass meanwhile', async () => {
+  clientClaims(50, 20);
+  claim('large', 60);
+  claim('small', 10);
+  await scheduler.advance(1_000);
+  expect(granted).toContain('small');
+  await scheduler.advance(LIMITS.stalledClientMs - 1_000);
+  expect([granted.includes('large'), dropped]).toEqual([false, 0]);
+  await scheduler.advance(LIMITS.stalledClientMs / 2);
+  expect(granted).toContain('large');
 });
 
 test('simulated nodes stay within their budgets and serve every request', async () => {

@@ -1,4 +1,4 @@
-/** Tests a Session stream that receives bytes which are not a valid request batch. */
+/** Tests a Session stream with a client that sends invalid batches, or does not read. */
 import { Client, credentials, status, type ClientDuplexStream, type ServiceError } from '@grpc/grpc-js';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { LIMITS } from '../../../src/base/limits.js';
@@ -149,4 +149,20 @@ describe('a large value', () => {
     expect(reply?.$case === 'get' && Buffer.compare(reply.value.value, value)).toBe(0);
     stream.cancel();
   });
+});
+
+test('a client may send all of its requests before it reads a reply', async () => {
+  const total = 2_000;
+  const large = Buffer.alloc(20_000, 'k');
+  node.answer = () => ({ type: 'get', value: large, version: 1 });
+  const { stream, replies } = openSession();
+  stream.pause();
+  for (let id = 1; id <= total; id++) {
+    const request = { ...GET, value: { key: large } };
+    const bytes = batch({ requests: [{ id, timeoutMs: 0, forwarded: false, valueBytes: 0, request }] });
+    await new Promise((resolve) => stream.write(bytes, resolve));
+  }
+  stream.end().resume();
+  await waitFor('all replies have arrived', () => replies.length === total);
+  expect(replies.filter(({ reply }) => reply?.$case !== 'get')).toEqual([]);
 });

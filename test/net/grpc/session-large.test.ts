@@ -2,6 +2,7 @@
  * Tests large values on a session between the real client and the real server. They travel in pieces in both
  * directions, interleaved with small requests.
  */
+import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { WorkingMemory } from '../../../src/actors/data/working-memory.js';
 import { DcacheError } from '../../../src/base/errors.js';
 import { LIMITS } from '../../../src/base/limits.js';
@@ -17,7 +18,6 @@ import { openCursor } from '../../../src/service/sealed-cursor.js';
 import { FakeNode, mapAnswers } from '../../support/fake-node.js';
 import { VirtualScheduler } from '../../support/virtual-scheduler.js';
 import { waitFor } from '../../support/wait-for.js';
-import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 
 const MIB = 1024 * 1024;
 const TIMEOUT_MS = 20_000;
@@ -246,18 +246,19 @@ describe('the working memory of a node', () => {
     expect(memory.usedBytes).toBe(0);
   });
 
-  test('a value that does not arrive while another waits is refused before its timeout', async () => {
-    const [stalled, waiting] = [newUploads(), newUploads()];
-    stalled.announce(1, empty, 40 * MIB, LIMITS.maxRequestTimeoutMs, false);
-    waiting.announce(2, empty, 40 * MIB, LIMITS.maxRequestTimeoutMs, false);
+  test('values that do not arrive are parked, and beyond that budget refused before their timeout', async () => {
+    const uploads = newUploads();
+    for (const id of [1, 2, 3, 4]) uploads.announce(id, empty, 40 * MIB, LIMITS.maxRequestTimeoutMs, false);
+    await scheduler.advance(1_000);
+    expect([granted, refusals]).toEqual([[1, 2, 3], []]);
     await scheduler.advance(60_000);
-    expect([granted, refusals.map(({ code }) => code)]).toEqual([[1, 2], ['OVERLOADED']]);
-    waiting.dropAll();
+    expect([granted, refusals.map(({ code }) => code)]).toEqual([[1, 2, 3, 4], ['OVERLOADED']]);
+    uploads.dropAll();
   });
 
   test('a forwarded value that waits for memory is returned before its deadline, to be sent again', async () => {
     const uploads = newUploads();
-    uploads.announce(1, empty, 40 * MIB, TIMEOUT_MS, true);
+    memory.charge(memory.open('forwarded-input', {}), 40 * MIB);
     uploads.announce(2, empty, 40 * MIB, TIMEOUT_MS, true);
     const clock = vi.spyOn(performance, 'now').mockReturnValue(performance.now() + 0.6 * TIMEOUT_MS);
     await scheduler.advance(1_000);

@@ -40,9 +40,9 @@ const untilWaiting = (count: number): Promise<void> =>
 const untilFree = (): Promise<void> => waitFor('all memory reservations are released', () => memory.usedBytes === 0);
 
 /** Returns the function that frees the stage again. */
-function fill(stage: Stage): () => void {
+function fill(stage: Stage, bytes = memory.limitBytes / 2): () => void {
   const claims = [memory.open(stage, {}), memory.open(stage, {})];
-  for (const claim of claims) memory.charge(claim, memory.limitBytes / 2);
+  for (const claim of claims) memory.charge(claim, bytes);
   return () => claims.forEach((claim) => memory.release(claim));
 }
 
@@ -121,7 +121,7 @@ test('a staged request is not sent before there is memory for its reply', async 
 test.each([
   ['read', 'reply'],
   ['send', 'input'],
-] as const)('a client that does not %s while others wait is disconnected', async (_, stage) => {
+] as const)('a client that does not %s while others wait is disconnected if it cannot be parked', async (_, stage) => {
   if (stage === 'input') client.send(request('SET', 'k', Buffer.alloc(48 * MIB)).subarray(0, 40 * MIB));
   else {
     client.socket.pause();
@@ -129,10 +129,34 @@ test.each([
     await answer(0, valueOf(48 * MIB));
   }
   await waitFor('it holds the stage', () => memory.usedBytes > 39 * MIB);
+  const free = fill('parked', LIMITS.clientBufferBytes);
   vi.useFakeTimers({ toFake: ['setTimeout'] });
   const granted = memory.untilGrown(memory.open(stage, {}), memory.limitBytes);
   vi.advanceTimersByTime(LIMITS.stagedTimeoutMs);
   vi.useRealTimers();
   await granted;
+  free();
   expect(memory.usedBytes).toBe(memory.limitBytes);
+});
+
+test('an announced length claims no memory', async () => {
+  client.send(request('SET', 'k', Buffer.alloc(5 * MIB)).subarray(0, 100_000));
+  await waitFor('it holds a claim', () => memory.usedBytes > 0);
+  expect(memory.usedBytes).toBeLessThan(MIB / 2);
+});
+
+test.each([
+  [4_000, 10_000, 'write'],
+  [4_000, 10_000, 'end'],
+  [20, 2 * MIB, 'write'],
+] as const)('a client may send %i requests of %i bytes (%s) before it reads', async (count, bytes, method) => {
+  const values = Array.from({ length: count }, (_, i) => String(i).padEnd(bytes));
+  const pipeline = Buffer.concat(values.map((value) => request('ECHO', value)));
+  client.socket.pause();
+  await new Promise<void>((resolve) => client.socket[method](pipeline, () => resolve()));
+  client.socket.resume();
+  let right = 0;
+  for (const value of values) if ((await client.reply()) === `$${bytes}\r\n${value}\r\n`) right++;
+  expect(right).toBe(count);
+  await untilFree();
 });

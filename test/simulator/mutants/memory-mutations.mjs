@@ -9,7 +9,7 @@ export const MEMORY_MUTATIONS = [
     ...IN_BUDGET,
     name: 'stages-do-not-share-the-budget',
     breaks: 'I68 a: the counted bytes of all stages fit the budget',
-    find: 'this.sum(({ countedBytes }) => countedBytes) + addedBytes <= this.limitBytes',
+    find: 'this.sharedBytes + addedBytes <= this.limitBytes',
     put: 'addedBytes <= this.limitBytes',
   },
   {
@@ -30,7 +30,14 @@ export const MEMORY_MUTATIONS = [
     ...IN_BUDGET,
     name: 'waiting-client-counts-as-stalled',
     breaks: 'I68 f: the deadline does not run while the node delays the client',
-    find: 'claim.wanted !== undefined || !this.delaysOthers(claim)',
-    put: '!this.delaysOthers(claim)',
+    find: 'claim.client !== undefined && claim.wanted === undefined',
+    put: 'claim.client !== undefined',
+  },
+  {
+    ...IN_BUDGET,
+    name: 'parked-claims-are-unbounded',
+    breaks: 'I68 f: the parked claims fit their budget',
+    find: 'if (!this.tryGrow(parked, bytes)) return false;',
+    put: 'this.charge(parked, bytes);',
   },
 ];

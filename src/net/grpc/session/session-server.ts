@@ -1,7 +1,7 @@
 /**
  * Implements the server end of a Session stream: it reads batches of requests and writes batches of replies, in any
  * order. Replies that become ready in the same event-loop iteration are sent together. While the client is not reading
- * replies, no requests are read. The topology is sent first, and again whenever it changes. Large values travel in
+ * replies, no requests are started. The topology is sent first, and again whenever it changes. Large values travel in
  * pieces (session-uploads.ts, session-replies.ts), so small ones do not wait for them.
  *
  * A stopping node announces that in its last message, after the replies to everything that it accepted. The client
@@ -20,6 +20,7 @@ import { isStaged } from '../../../core/store/scripts.js';
 import { type AuthContext, NODE_AUTH_CONTEXT } from '../../../service/access.js';
 import type { KvAnswer } from '../../../service/ask.js';
 import { evenPrimaries } from '../../../service/topology.js';
+import { ReadAhead } from '../../link/read-ahead.js';
 import { type KvRequest as WireKvRequest, SessionRequest, type SessionResponse } from '../generated/dcache/v1/kv.js';
 import { decodeRequest } from '../service-definition.js';
 import { toGrpcStatus } from '../status.js';
@@ -29,6 +30,8 @@ import { EMPTY_RESPONSE, SessionReplies } from './session-replies.js';
 import { hasCountedValue, SessionUploads, type SessionUploadsDeps } from './session-uploads.js';
 
 type Call = ServerDuplexStream<Buffer, SessionResponse>;
+
+const UNREAD_REPLIES = 'the session was closed, because it sent too many requests without reading their replies';
 
 export interface SessionServerDeps {
   readonly call: Call;
@@ -55,6 +58,9 @@ export class SessionServer {
   private readonly deps: SessionServerDeps;
   private readonly replies: SessionReplies;
   private readonly uploads: SessionUploads;
+  private readonly input: ReadAhead;
+  private receivedBytes = 0;
+  private isTakeDue = false;
   private topologyDue = true;
   private readonly unsubscribeTopology: () => void;
   /** Whether the client accepts large values in pieces. */
@@ -93,14 +99,28 @@ export class SessionServer {
       },
       onRefused: (id, error) => this.refuseUncounted(id, 'set', error, performance.now()),
     });
+    this.input = new ReadAhead({
+      source: call,
+      isByteStream: false,
+      memory: service.memory,
+      client: {
+        address: authContext.address,
+        transferredBytes: () => this.receivedBytes,
+        onStalled: () => this.fail(new DcacheError('OUTCOME_UNKNOWN', UNREAD_REPLIES)),
+      },
+      authContext,
+      logger,
+      isOutputBlocked: () => this.replies.isBlocked,
+    });
     this.unsubscribeTopology = service.topology.listen(() => {
       this.topologyDue = true;
       this.replies.flushLater();
     });
     this.replies.flushLater();
     call.on('data', (bytes: Buffer) => {
-      this.onBatch(bytes);
-      if (this.open > LIMITS.maxRequestsInFlight / 2) call.pause();
+      this.receivedBytes += bytes.length;
+      if (this.input.isPaused) this.input.add(bytes);
+      else this.onBatch(bytes);
     });
     call.on('end', () => {
       this.inputEnded = true;
@@ -145,10 +165,15 @@ export class SessionServer {
       if (this.shuttingDown) return;
       for (const request of batch.requests) this.onRequest(request);
       for (const { id, data, givenUp } of batch.pieces) if (!givenUp) this.uploads.onPiece(id, data);
+      if (this.open > LIMITS.maxRequestsInFlight / 2) this.input.pause();
     } catch (error) {
-      this.close();
-      this.deps.call.emit('error', toGrpcStatus(error));
+      this.fail(error);
     }
+  }
+
+  private fail(error: unknown): void {
+    this.close();
+    this.deps.call.emit('error', toGrpcStatus(error));
   }
 
   private onRequest({ id, request: wire, timeoutMs: askedMs, forwarded, valueBytes }: WireKvRequest): void {
@@ -231,12 +256,31 @@ export class SessionServer {
     this.replies.drop(id);
   }
 
+  private get mayStartRequests(): boolean {
+    return !this.replies.isBlocked && this.open <= LIMITS.maxRequestsInFlight / 4;
+  }
+
   private onFlushed(): void {
-    const { call } = this.deps;
-    if (this.replies.isBlocked) call.pause();
-    const mayResumeReading = !this.replies.isBlocked && this.open <= LIMITS.maxRequestsInFlight / 4;
-    if (mayResumeReading && call.isPaused()) call.resume();
+    if (this.closed) return;
+    if (this.replies.isBlocked) this.input.pause();
+    else if (this.mayStartRequests) {
+      this.input.resume();
+      this.takeBufferedLater();
+    }
+    this.input.onOutput();
     this.maybeEnd();
+  }
+
+  /** Starts one batch that was read ahead per event-loop iteration. */
+  private takeBufferedLater(): void {
+    if (this.isTakeDue || this.input.bytes === 0) return;
+    this.isTakeDue = true;
+    setImmediate(() => {
+      this.isTakeDue = false;
+      const bytes = this.mayStartRequests ? this.input.take() : undefined;
+      if (bytes !== undefined) this.onBatch(bytes);
+      this.onFlushed();
+    });
   }
 
   private takeTopology(): SessionResponse['topology'] {
@@ -252,7 +296,7 @@ export class SessionServer {
   }
 
   private maybeEnd(): void {
-    const isClosing = this.inputEnded || this.shuttingDown;
+    const isClosing = (this.inputEnded && this.input.bytes === 0) || this.shuttingDown;
     if (this.closed || !isClosing || this.open + this.waitingScans.length > 0 || !this.replies.isEmpty) return;
     this.close();
     const { call } = this.deps;
@@ -262,6 +306,7 @@ export class SessionServer {
 
   private close(): void {
     this.closed = true;
+    this.input.discard();
     this.uploads.dropAll();
     this.replies.close();
     this.unsubscribeTopology();

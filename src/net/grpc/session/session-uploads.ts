@@ -74,6 +74,7 @@ export class SessionUploads {
   private readonly deps: SessionUploadsDeps;
   private readonly uploads = new Map<number, Upload>();
   private readonly incoming = new IncomingValues();
+  private receivedBytes = 0;
 
   constructor(deps: SessionUploadsDeps) {
     this.deps = deps;
@@ -106,7 +107,7 @@ export class SessionUploads {
     this.reserve(upload, valueBytes, () => {
       const { memory, address } = this.deps;
       const onStalled = (): void => this.refuse(id, 'the value arrived too slowly while others waited for its memory');
-      memory.awaitClient(upload.claim, { address, onStalled });
+      memory.awaitClient(upload.claim, { address, onStalled, transferredBytes: () => this.receivedBytes });
       upload.isGranted = true;
       this.incoming.expect(id, valueBytes);
       this.deps.onGrant(id);
@@ -138,6 +139,7 @@ export class SessionUploads {
     const upload = this.uploads.get(id);
     if (upload === undefined) return; // The upload was refused or abandoned meanwhile.
     if (!upload.isGranted) throw new DcacheError('INVALID_ARGUMENT', `the value of request ${id} is not granted yet`);
+    this.receivedBytes += data.length;
     const value = this.incoming.add(id, data);
     if (value !== undefined) this.finish(id, upload, value);
   }
