@@ -285,12 +285,14 @@ export class ScriptPath {
       },
       onFailure: (error: DcacheError) => {
         const isSizeError = error.code === 'STORE_FULL' || error.code === 'VALUE_TOO_LARGE';
-        if (!isSizeError || scripts.length === 1) return settle((pending) => pending.failed(error));
+        const isReturned = error.code === 'NO_LEADER' || error.code === 'KEY_LOCKED';
+        if (!isReturned && (!isSizeError || scripts.length === 1)) return settle((pending) => pending.failed(error));
         settle((pending) => {
           pending.mayHaveApplied = false;
-          this.separated.add(pending);
+          if (isSizeError) this.separated.add(pending);
         });
         this.waiting.unshift(...scripts);
+        this.deps.runLater();
       },
     };
     const mustBeFirst = request.atIndex !== undefined || scripts.some((pending) => this.repeated.has(pending));

@@ -175,10 +175,12 @@ describe('a script', () => {
     expect(script()).toBe(':1\r\n');
   });
 
-  test('is definitely not applied if another leader has replaced its entry', async () => {
+  test('goes to the leader that has replaced its entry', async () => {
     const script = execute(scripted(INCR, K));
-    await commit(await iteration(), 2);
-    expect(script()).toBe('NO_LEADER');
+    const proposals = await iteration();
+    follow();
+    await commit(proposals, 2);
+    expect([script(), forwarded]).toEqual([undefined, [scripted(INCR, K)]]);
   });
 
   test('goes to the next leader if it has not begun', async () => {
@@ -265,7 +267,7 @@ describe('a read-only script', () => {
       await confirm();
       return script();
     };
-    expect([await ttlAfter(400), await ttlAfter(5_000)]).toEqual([':600\r\n', ':1\r\n']);
+    expect([await ttlAfter(400), await ttlAfter(1_050)]).toEqual([':600\r\n', ':1\r\n']);
   });
 
   test('runs on the leader if it is time-sliced, and is not logged there', async () => {
@@ -422,5 +424,67 @@ describe('expiry', () => {
     await commit(await iteration());
     await confirm();
     expect(late()).toEqual([]);
+  });
+});
+
+describe('a change of the leader', () => {
+  const push = scripted("return redis.call('HSET', KEYS[1], 'f', 'v')", K);
+
+  test.each(['forwarding-disabled', 'no-leader'] as const)(
+    'forwards the script instead of its effects, which were dropped for %s',
+    async (reason) => {
+      const script = execute(push);
+      for (const { ticket } of await iteration()) router.onEvent({ type: 'not-proposed', ticket, reason });
+      follow();
+      await iteration();
+      expect([script(), forwarded]).toEqual([undefined, [push]]);
+    },
+  );
+});
+
+describe('after an outage', () => {
+  const key = Buffer.from('k');
+  let outcomes: (KvReply | DcacheError)[];
+  const ask = (request: KvRequest): void => {
+    const record = (outcome: KvReply | DcacheError): void => void outcomes.push(outcome);
+    router.ask(request, 5_000, false, { onReply: record, onFailure: record });
+  };
+
+  beforeEach(async () => {
+    outcomes = [];
+    await write("return redis.call('SET', KEYS[1], 'v', 'PX', 1500)");
+    clockAheadMs = 10_000;
+  });
+
+  test.each<[string, KvRequest, object]>([
+    ['a get', { type: 'get', key }, { value: null }],
+    ['an inspect', { type: 'inspect', key }, { found: false }],
+    ['a count', { type: 'count' }, { keys: 0 }],
+    ['a read-only script', scripted(GET, { ...K, readsOnly: true }), { encodedReply: Buffer.from(NIL) }],
+  ])('%s waits until the log time has advanced', async (_name, request, expected) => {
+    ask(request);
+    await confirm();
+    expect(outcomes).toEqual([]);
+    await commit(await iteration());
+    await confirm();
+    expect(outcomes).toMatchObject([expected]);
+  });
+
+  test('a read of another key does not wait', async () => {
+    ask({ type: 'get', key: Buffer.from('other') });
+    await confirm();
+    expect(outcomes).toMatchObject([{ value: null }]);
+  });
+
+  test('a follower fails its reads if the log time does not advance', async () => {
+    follow();
+    ask({ type: 'get', key });
+    ask(scripted(GET, { ...K, readsOnly: true }));
+    for (let i = 0; i < 60; i++) {
+      await confirm();
+      await scheduler.advance(100);
+    }
+    const timeout = { code: 'DEADLINE_EXCEEDED', message: 'a read got no reply within 5000 ms' };
+    expect(outcomes).toMatchObject([timeout, timeout]);
   });
 });

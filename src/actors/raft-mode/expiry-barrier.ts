@@ -1,0 +1,88 @@
+/**
+ * Keeps reads from returning expired keys. Only the log expires keys (I2), and its time lags behind the clock: usually
+ * by the interval of the leader's housekeeping, but after an outage by the whole outage. A read that the lag may affect
+ * is therefore repeated after a *barrier*, a request that only advances the log time.
+ */
+import { fromLatin1 } from '../../base/bytes.js';
+import type { Caller, KvRequest, ScanEntry } from '../../core/store/requests.js';
+import type { KvStore } from '../../core/store/store.js';
+import type { PendingRequest } from '../data/pending-request.js';
+
+/** The lag that reads tolerate. Housekeeping normally stays within it, so that they need no log entry. */
+const MAX_LAG_MS = 100;
+/** The remaining TTL of a key that is still stored after its expiry. */
+const OVERDUE_TTL_MS = 1;
+
+const key = fromLatin1('dcache:expiry-barrier');
+const BARRIER: KvRequest = { type: 'transaction', key, unchanged: [], requests: [{ type: 'inspect', key }] };
+
+export interface ExpiryBarrierDeps {
+  readonly store: KvStore;
+  /** Returns whether the cluster version has transactions. */
+  isSupported(): boolean;
+  submit(request: KvRequest, caller: Caller): void;
+  route(read: PendingRequest): void;
+  /** Routes the read after a backoff. */
+  retry(read: PendingRequest): void;
+}
+
+export class ExpiryBarrier {
+  private readonly deps: ExpiryBarrierDeps;
+  /** One barrier is enough for a read, since whatever expires later was alive when the read arrived. */
+  private readonly passed = new WeakSet<PendingRequest>();
+  /** The reads for the next barrier. The one in flight may carry a time from before their arrival. */
+  private readonly waiting: PendingRequest[] = [];
+  private isInFlight = false;
+
+  constructor(deps: ExpiryBarrierDeps) {
+    this.deps = deps;
+  }
+
+  /** Returns whether the read will be routed again. `nowMs` is this node's estimate of the log time. */
+  delays(read: PendingRequest, nowMs: number): boolean {
+    const timeMs = nowMs - MAX_LAG_MS;
+    return this.isBehind(timeMs) && this.mayFindExpired(read.request, timeMs) && this.maybeHold(read);
+  }
+
+  /** Like `delays`, for a page of a scan, which tolerates no lag. */
+  delaysPage(scan: PendingRequest, entries: readonly ScanEntry[], nowMs: number): boolean {
+    return entries.some(({ ttlMs }) => ttlMs === OVERDUE_TTL_MS) && this.isBehind(nowMs) && this.maybeHold(scan);
+  }
+
+  private isBehind(timeMs: number): boolean {
+    const { store } = this.deps;
+    return store.timeMs < timeMs && store.isMaintenanceDueAt(timeMs);
+  }
+
+  private mayFindExpired(request: KvRequest, timeMs: number): boolean {
+    if (request.type !== 'get' && request.type !== 'inspect') return true;
+    const found = this.deps.store.read({ type: 'inspect', key: request.key }, timeMs);
+    return found.type === 'inspect' && found.ttlMs === OVERDUE_TTL_MS;
+  }
+
+  private maybeHold(read: PendingRequest): boolean {
+    if (this.passed.has(read) || !this.deps.isSupported()) return false;
+    this.waiting.push(read);
+    this.maybeSubmit();
+    return true;
+  }
+
+  private maybeSubmit(): void {
+    if (this.isInFlight || this.waiting.length === 0) return;
+    this.isInFlight = true;
+    const reads = this.waiting.splice(0);
+    const finish = (resume: (read: PendingRequest) => void): void => {
+      this.isInFlight = false;
+      for (const read of reads) if (!read.settled) resume(read);
+      this.maybeSubmit();
+    };
+    this.deps.submit(BARRIER, {
+      onReply: () =>
+        finish((read) => {
+          this.passed.add(read);
+          this.deps.route(read);
+        }),
+      onFailure: () => finish((read) => this.deps.retry(read)),
+    });
+  }
+}
