@@ -10,7 +10,7 @@
 import { DcacheError } from '../base/errors.js';
 import { DEFAULT_USER, hasRole, mayUseKey, type Role, type User, type Users } from '../core/cluster/users/users.js';
 import { nameOf } from '../core/store/databases.js';
-import { isWrite, type KvRequest } from '../core/store/requests.js';
+import { type KvRequest, mayChange } from '../core/store/requests.js';
 
 /** What a connection has proven before its first request. */
 export interface Identity {
@@ -335,16 +335,6 @@ function refusalOf(user: User, request: KvRequest): DcacheError | undefined {
 /** Returns whether the user may use the key. The database is ignored, because it is not part of the name. */
 function mayUse(user: User, key: Uint8Array): boolean {
   return user.prefixes.length === 0 || mayUseKey(user, nameOf(key));
-}
-
-/**
- * Returns whether a request may modify data. A transaction takes the write path whatever it contains, so its contents
- * decide.
- */
-function mayChange(request: KvRequest): boolean {
-  if (request.type !== 'transaction') return isWrite(request);
-  const { script, requests } = request;
-  return script === undefined ? requests.some(isWrite) : !script.readsOnly;
 }
 
 function notAllowed(user: User, role: Role): DcacheError {

@@ -6,8 +6,8 @@
 import { DcacheError } from '../../base/errors.js';
 import type { Scheduler } from '../../base/scheduling/scheduler.js';
 import { type ClusterView, describeShortage } from '../../core/cluster/view.js';
-import { type Caller, isWrite, type KvRequest } from '../../core/store/requests.js';
-import { isMessage } from '../../core/store/scripts.js';
+import type { Caller, KvRequest } from '../../core/store/requests.js';
+import { isMessage, mayHaveEffect } from '../../core/store/scripts.js';
 import { type PendingRequest, PendingRequests } from './pending-request.js';
 
 /** Forwards a request to another node. */
@@ -92,7 +92,7 @@ export abstract class RequestRouter<Deps extends RequestRouterDeps> {
   stop(): void {
     this.draining = true;
     this.pending.failAll((pending) =>
-      pending.mayHaveApplied && isWrite(pending.request)
+      pending.mayHaveApplied && mayHaveEffect(pending.request)
         ? new DcacheError('OUTCOME_UNKNOWN', 'this node stopped while the write was in flight')
         : stopping(),
     );
@@ -144,8 +144,8 @@ export abstract class RequestRouter<Deps extends RequestRouterDeps> {
     const unservedError = mayHaveApplied || this.notServing === undefined ? undefined : this.unservedError;
     if (unservedError !== undefined) return unservedError;
     const waited = `no reply within ${timeoutMs} ms`;
-    if (!isWrite(request))
-      return new DcacheError('DEADLINE_EXCEEDED', `${waited}; nothing was changed, retry the read`);
+    // The read may be one step of a command that writes, so the message makes no claim about the outcome.
+    if (!mayHaveEffect(request)) return new DcacheError('DEADLINE_EXCEEDED', `a read got ${waited}`);
     if (!mayHaveApplied) return new DcacheError('NO_LEADER', `${waited}; the write was not applied`);
     const message = `${waited}; the write may or may not have been applied: read the key to find out`;
     return new DcacheError('DEADLINE_EXCEEDED', message);

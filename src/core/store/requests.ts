@@ -454,6 +454,16 @@ export function isWrite(request: KvRequest): request is WriteRequest {
   }
 }
 
+/**
+ * Returns whether a request may modify data. A transaction takes the write path whatever it contains, so its contents
+ * decide.
+ */
+export function mayChange(request: KvRequest): boolean {
+  if (request.type !== 'transaction') return isWrite(request);
+  const { script, requests } = request;
+  return script === undefined ? requests.some(isWrite) : !script.readsOnly;
+}
+
 /** Returns whether the request concerns a hash, which only newer nodes support. */
 export function isHashRequest(request: KvRequest): boolean {
   switch (request.type) {

@@ -6,7 +6,7 @@ import { DcacheError } from '../../base/errors.js';
 import type { Paced } from '../../base/paced.js';
 import type { RequestOfType } from './keyspace.js';
 import type { ReadKey, RemoteKeys } from './overlay/overlay-key.js';
-import type { KeyEvent, KeyRequest, KvRequest, Script, SeenKey } from './requests.js';
+import { type KeyEvent, type KeyRequest, type KvRequest, mayChange, type Script, type SeenKey } from './requests.js';
 import { STAGED_TAG } from './staged/staged-program.js';
 
 export type ScriptedTransaction = Extract<KvRequest, { readonly type: 'transaction' }> & { readonly script: Script };
@@ -38,6 +38,11 @@ export const MESSAGE_TAG = 131;
 
 export function isMessage(request: KvRequest): boolean {
   return isScripted(request) && request.script.bytes === undefined && request.script.program[0] === MESSAGE_TAG;
+}
+
+/** Returns whether it matters if a request without a reply was executed. Even a message that only reads takes locks. */
+export function mayHaveEffect(request: KvRequest): boolean {
+  return mayChange(request) || isMessage(request);
 }
 
 /** Returns the error of a node that was assembled without a script engine. */

@@ -4,7 +4,8 @@
  * outcome of a write is unknown.
  */
 import { DcacheError } from '../../base/errors.js';
-import { isWrite, type KvRequest } from '../../core/store/requests.js';
+import { type KvRequest, mayChange } from '../../core/store/requests.js';
+import { mayHaveEffect } from '../../core/store/scripts.js';
 
 export interface InFlightRequest {
   readonly request: KvRequest;
@@ -12,7 +13,7 @@ export interface InFlightRequest {
 }
 
 export function brokenError({ request, mayHaveApplied }: InFlightRequest, reason: string): DcacheError {
-  if (mayHaveApplied && isWrite(request)) {
+  if (mayHaveApplied && mayHaveEffect(request)) {
     return new DcacheError(
       'OUTCOME_UNKNOWN',
       `${reason} while the write was in flight; it may or may not have been applied`,
@@ -28,12 +29,13 @@ export function timeoutError(
 ): DcacheError {
   const waited = `${address} did not reply within ${timeoutMs} ms`;
   if (!mayHaveApplied) return new DcacheError('UNREACHABLE', waited);
-  const outcome = isWrite(request) ? 'the write may or may not have been applied' : 'nothing was changed';
-  return new DcacheError('DEADLINE_EXCEEDED', `${waited}; ${outcome}`);
+  // A read may be one step of a command that writes, so its message makes no claim about the outcome.
+  const detail = mayChange(request) ? '; the write may or may not have been applied' : ' to a read';
+  return new DcacheError('DEADLINE_EXCEEDED', waited + detail);
 }
 
 export function abortError({ request, mayHaveApplied }: InFlightRequest): DcacheError {
-  if (mayHaveApplied && isWrite(request)) {
+  if (mayHaveApplied && mayHaveEffect(request)) {
     return new DcacheError(
       'OUTCOME_UNKNOWN',
       'aborted while the write was in flight; it may or may not have been applied',

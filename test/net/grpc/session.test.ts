@@ -201,7 +201,7 @@ describe('a request that is abandoned', () => {
     const failures = [failureOf(ask(SET, 50)), failureOf(ask(GET, 50))];
     expect(await failures[0]).toMatchObject({ code: 'DEADLINE_EXCEEDED', outcome: 'unknown' });
     expect(String(await failures[0])).toContain('the write may or may not have been applied');
-    expect(String(await failures[1])).toContain('nothing was changed');
+    expect(String(await failures[1])).toMatch(/did not reply within 50 ms to a read$/);
   });
 
   test('before it was sent, is definitely not applied', async () => {

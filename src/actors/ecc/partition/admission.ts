@@ -5,6 +5,7 @@
  *
  * A refusal is based only on fresh reports from every member; a write that finds stale reports requests new ones. A
  * member that has not reported yet does not count as full: the write waits for it as it would for an acknowledgement.
+ * A wait that ends without a known shortage, as when a silent member renews no grant, fails with a retryable error.
  */
 import { formatBytes } from '../../../base/amounts.js';
 import { DcacheError } from '../../../base/errors.js';
@@ -14,6 +15,8 @@ import type { PrimaryPartition } from '../replica.js';
 
 /** How long a member's memory report counts as fresh. */
 const REPORT_AGE_MS = 50;
+/** A member that has not reported for this long while writes wait is silent, and its memory state is unknown. */
+const SILENCE_MS = 1_000;
 /**
  * If memory was recently being reclaimed, a write waits this long even though a member reports that it is full.
  * Cleaning on other nodes, for example after deletes, also frees parity on that member.
@@ -90,6 +93,7 @@ export class Admission {
     this.deps.onWaiting();
     const isFull = this.isFull(cost, sinceMs, firstWaitAtMs, nowMs);
     if (!isFull && !this.hasWaitedTooLong(bytes, sinceMs, timeoutMs, nowMs)) return cost;
+    if (!isFull && (memory.pressure === 'none' || !memory.isKnownSince(nowMs - SILENCE_MS))) return lateGrant();
     if (memory.addressSpace.isShort) return this.refuseForAddressSpace();
     return this.refuse(
       bytes,
@@ -172,4 +176,12 @@ export class Admission {
     const { policy } = this.deps.primary.store.limiter;
     return policy === 'noeviction' ? 'delete keys, or choose an eviction policy' : 'delete keys';
   }
+}
+
+function lateGrant(): DcacheError {
+  return new DcacheError(
+    'OVERLOADED',
+    'a node that would hold the value is slow or does not respond (see dcache cluster status); the write was not ' +
+      'applied, retry shortly',
+  );
 }

@@ -23,6 +23,7 @@ import { isTooLarge } from '../../exec/program-request.js';
 import { NoMemoryToStage } from '../../exec/staged-request.js';
 import { tempKeyInSlot } from '../../exec/temporary-key.js';
 import { countFallback, swapInSteps } from '../../fallback/index.js';
+import { failureText } from '../../resp/error-replies.js';
 import { isError, OK, type Reply } from '../../resp/replies.js';
 import type { RedisClient } from '../../server/redis-client.js';
 import { moveSilently } from './rename-commands.js';
@@ -112,7 +113,10 @@ function swapDatabases(client: RedisClient, args: readonly Buffer[]): Reply | Pr
     return [key, Buffer.from(keyIn(second, fromLatin1(name))), tempKeyInSlot(key, SWAP_LABEL)];
   };
   return client.requests.runAsBarrier(async (ask) => {
-    const names = await listKeyNames(client, [first, second]);
+    const names = await listKeyNames(client, [first, second]).catch((error: unknown) => {
+      // The command has only read so far, so its outcome is known.
+      throw error instanceof DcacheError && error.code !== 'INTERNAL' ? new CommandError(failureText(error)) : error;
+    });
     let [done, steps] = [0, 0];
     try {
       while (done < names.length) {

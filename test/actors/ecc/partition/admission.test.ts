@@ -142,9 +142,10 @@ test('a large value waits longer than a small one for memory being reclaimed', (
     onRefused: () => undefined,
     onWaiting: () => undefined,
   });
-  Object.assign(primary.memory, { allowanceBytes: 0, pressure: 'relieving', heardAtMs: 0 });
+  Object.assign(primary.memory, { allowanceBytes: 0, pressure: 'relieving', heardAtMs: 4_000 });
   const large = { ...SET, value: new Uint8Array(8 * 1024 * 1024) };
   expect([admit(SET, 4_000, LONG_MS), admit(large, 4_000, LONG_MS)]).toEqual(['STORE_FULL', 'wait']);
+  primary.memory.heardAtMs = 20_000;
   expect(admit(large, 20_000, LONG_MS)).toBe('STORE_FULL');
 });
 
@@ -162,3 +163,13 @@ test.each([
     expect(admit(SET, 1_000)).toBe('wait');
   },
 );
+
+test.each([
+  ['a member is silent', 'none', 0],
+  ['a member fell silent while it was evicting', 'relieving', 0],
+  ['a member fell silent while it was full', 'full', 0],
+  ['no member reports a shortage', 'none', 3_100],
+])('a write that gets no grant in time may be retried if %s', (_name, pressure, heardAtMs) => {
+  Object.assign(primary.memory, { allowanceBytes: 0, pressure, heardAtMs });
+  expect([admit(SET, 2_900), admit(SET, 3_100)]).toEqual(['wait', 'OVERLOADED']);
+});
