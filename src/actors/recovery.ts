@@ -20,6 +20,7 @@ import type { Rebuilder, RecordHold } from './ecc/ports.js';
 import type { PrimaryPartition, Replica } from './ecc/replica.js';
 import { BackgroundRebuild } from './recovery/background-rebuild.js';
 import { DegradedReads, REBUILT_BYTES } from './recovery/degraded-reads.js';
+import { KeyRecounts } from './recovery/key-recounts.js';
 import { LossSweep } from './recovery/loss-sweep.js';
 import { RangeReads } from './recovery/range-reads.js';
 import type { RebuildPriority } from './recovery/rebuild-scheduler.js';
@@ -46,6 +47,7 @@ export class Recovery implements Rebuilder {
   private readonly reads: DegradedReads;
   private readonly background: BackgroundRebuild;
   private readonly sweep: LossSweep;
+  private readonly recounts: KeyRecounts;
   private group: Group;
   /** The segments that are being rebuilt for learners, keyed by position/number. */
   private readonly needed = new Set<string>();
@@ -134,6 +136,10 @@ export class Recovery implements Rebuilder {
         deps.pumpLater(id);
       },
     });
+    this.recounts = new KeyRecounts({
+      primary: (position) => primaries.primary(position),
+      onCorrected: () => deps.pumpLater(id),
+    });
     this.onMap(group);
   }
 
@@ -205,6 +211,7 @@ export class Recovery implements Rebuilder {
     this.trimCache();
     this.background.tick();
     this.sweep.maybeRun();
+    this.recounts.tick(this.group);
   }
 
   stop(): void {

@@ -142,3 +142,20 @@ test('if another survivor dies during the sweep, only what remains decodable is 
   for (const key of keys) expect(await cluster.execute(5, set(key, 'new'), 20)).toMatchObject({ applied: true });
   expect(cluster.nodes.flatMap((node) => node.failures)).toEqual([]);
 });
+
+test('the keys are recounted after a loss that includes fragments', async () => {
+  const cluster = new VirtualNodes(5);
+  await cluster.updateMap(5, MAP);
+  const [[large = '', ...small], [other = '']] = [keysAt(0, 6), keysAt(2, 1)];
+  for (const key of [large, other]) await cluster.execute(1, set(key, 'v'.repeat(900_000)), 100);
+  for (const key of small) void cluster.execute(1, set(key, valueOf(key)), 0);
+  await cluster.scheduler.advance(500);
+  const dead = [1, 3, 4];
+  for (const number of dead) cluster.kill(number);
+  for (const number of dead) await cluster.restartEmpty(number, 6, lossOf(dead, [2, 5]));
+  await cluster.scheduler.advance(8_000);
+  expect(await cluster.execute(2, { type: 'inspect', key: bytes(large) }, 20)).toMatchObject({ found: false });
+  for (const key of [large, other, ...small]) await cluster.execute(2, set(key, 'new'), 20);
+  await cluster.scheduler.advance(1_000);
+  expect(await cluster.execute(2, { type: 'count' }, 50)).toEqual({ type: 'count', keys: 7 });
+});

@@ -85,6 +85,8 @@ export class Values {
   private largeCount = 0;
   private keyTotal = 0;
   private markedKeys = NONE_MARKED;
+  /** Set during a recount (key-recount.ts). */
+  countObserver: KeyCountObserver | undefined;
 
   constructor(store: PartitionStore, commands: LocationCommands, placement: Placement, limiter: MemoryLimiter) {
     this.lazyFree = new LazyFree(store, commands, placement);
@@ -106,7 +108,7 @@ export class Values {
 
   /**
    * The number of keys that have a value, including expired ones that are not removed yet. It may be too low after a
-   * loss (`onLost`).
+   * loss (`onLost`), until the keys have been recounted.
    */
   get keyCount(): number {
     return this.keyTotal;
@@ -126,6 +128,7 @@ export class Values {
     this.largeCount = largeCount;
     this.keyTotal = keyCount;
     this.markedKeys = marked;
+    this.countObserver?.onCountsReplaced();
   }
 
   /**
@@ -135,6 +138,7 @@ export class Values {
   onLost(records: number): void {
     this.completeRuns.clear();
     this.keyTotal = Math.max(0, this.keyTotal - records);
+    this.countObserver?.onCountsReplaced();
     this.expiringBytesTotal = Math.min(this.expiringBytesTotal, this.store.table.liveBytes);
   }
 
@@ -189,6 +193,7 @@ export class Values {
     // This follows the command, so that each command starts with the counters of its predecessors.
     if (supersedes.count === 0) {
       this.keyTotal++;
+      this.countObserver?.onKeyCounted(tag, key, 1);
       if (key[0] === MARK_BYTE) this.markedKeys = adjustCounts(this.markedKeys, key, 1);
     }
     this.expiringBytesTotal += expiringBytes;
@@ -294,6 +299,7 @@ export class Values {
     // Flushed records are no longer counted.
     if (this.store.isFlushed(view)) return;
     this.keyTotal = Math.max(0, this.keyTotal - 1);
+    this.countObserver?.onKeyCounted(this.refs.tag(0), view.key(), -1);
     this.markedKeys = this.markedWithout(view);
     if (view.expiresAtMs > 0) this.expiringBytesTotal = Math.max(0, this.expiringBytesTotal - bytes);
   }
@@ -456,4 +462,11 @@ export class Values {
     }
     return Math.min(remaining, fits);
   }
+}
+
+export interface KeyCountObserver {
+  /** Called when a key is created or removed. The key is borrowed. */
+  onKeyCounted(tag: number, key: Uint8Array, change: 1 | -1): void;
+  /** Called when the counters have changed for keys that are not listed. */
+  onCountsReplaced(): void;
 }
