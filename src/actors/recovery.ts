@@ -18,7 +18,7 @@ import type { Segment } from '../core/store/segments/segment.js';
 import type { GroupDeps } from './ecc/group-deps.js';
 import type { Rebuilder, RecordHold } from './ecc/ports.js';
 import type { PrimaryPartition, Replica } from './ecc/replica.js';
-import { BackgroundRebuild } from './recovery/background-rebuild.js';
+import { BackgroundRebuild, type RebuildProgress } from './recovery/background-rebuild.js';
 import { DegradedReads, REBUILT_BYTES } from './recovery/degraded-reads.js';
 import { KeyRecounts } from './recovery/key-recounts.js';
 import { LossSweep } from './recovery/loss-sweep.js';
@@ -150,6 +150,11 @@ export class Recovery implements Rebuilder {
 
   rebuild(position: number, numbers: readonly number[], priority?: RebuildPriority): Promise<void> {
     return this.reads.rebuild(position, numbers, priority);
+  }
+
+  /** See `BackgroundRebuild.expedite`. */
+  rebuildAll(position: number): RebuildProgress {
+    return this.background.expedite(position);
   }
 
   hold(position: number): RecordHold {

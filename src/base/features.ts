@@ -115,6 +115,8 @@ export const FEATURE_VERSIONS = {
   zstandard: 10,
   /** The code and the number of groups can be changed (docs/internals/reshaping.md). */
   reshapes: 10,
+  /** A migration may begin while groups lack holders that are permanently gone (I73). */
+  degradedMigrations: 11,
 } as const;
 
 export type Feature = keyof typeof FEATURE_VERSIONS;

@@ -123,6 +123,7 @@ export class LocalGroups {
     this.migrations = new Migrations({
       ...deps,
       serviceOf: ({ group, position }) => this.groups.get(group)?.services[position],
+      rebuildAll: ({ group, position }) => this.groups.get(group)?.recovery.rebuildAll(position) ?? 'running',
     });
     this.scrubber = new Scrubber({ scheduler, logger, metrics, intervalMs, groups: () => this.scrubbedGroups() });
     metrics.gauge('owedSegments', {}, () => this.missingSegments);

@@ -25,12 +25,17 @@ export interface BackgroundRebuildDeps {
 /** The retry delay after a segment could not be rebuilt or did not fit in memory. */
 const RETRY_MS = 5_000;
 
+export type RebuildProgress = 'done' | 'running' | 'lacks-memory';
+
 export class BackgroundRebuild {
   private readonly deps: BackgroundRebuildDeps;
   /** The time since which this node has been acting primary for each position. */
   private readonly actingSinceMs = new Map<number, number>();
   /** The highest segment number examined so far, by position. */
   private readonly scannedUpTo = new Map<number, number>();
+  /** The positions that are rebuilt without the delay. */
+  private readonly expedited = new Set<number>();
+  private lacksMemory = false;
   private pausedUntilMs = 0;
   private isRunning = false;
 
@@ -43,9 +48,24 @@ export class BackgroundRebuild {
    * memory.
    */
   get isInProgress(): boolean {
+    return [...this.actingSinceMs.keys()].some((position) => this.isDue(position));
+  }
+
+  /** Has an acting primary rebuild all its segments now. Call it until that is done, since the cache may drop some again. */
+  expedite(position: number): RebuildProgress {
+    const { replica } = this.deps;
+    const table = replica.state(position)?.store.table;
+    if (replica.parity === undefined || table === undefined) return 'done';
+    this.expedited.add(position);
+    if (table.droppedCount === 0) return 'done';
+    if ((this.scannedUpTo.get(position) ?? 0) >= table.limit - 1) this.scannedUpTo.delete(position);
+    return this.lacksMemory ? 'lacks-memory' : 'running';
+  }
+
+  private isDue(position: number): boolean {
     const { scheduler, delayMs } = this.deps;
-    const nowMs = scheduler.nowMs();
-    return delayMs > 0 && [...this.actingSinceMs.values()].some((sinceMs) => nowMs - sinceMs >= delayMs);
+    const actingMs = scheduler.nowMs() - (this.actingSinceMs.get(position) ?? Infinity);
+    return this.expedited.has(position) || (delayMs > 0 && actingMs >= delayMs);
   }
 
   /** Advances the rebuild. Call it every few milliseconds. */
@@ -57,6 +77,7 @@ export class BackgroundRebuild {
       if (!isActing) {
         this.actingSinceMs.delete(position);
         this.scannedUpTo.delete(position);
+        this.expedited.delete(position);
       } else if (!this.actingSinceMs.has(position)) this.actingSinceMs.set(position, nowMs);
     }
     if (!this.isRunning && this.isInProgress && nowMs >= this.pausedUntilMs) this.resume();
@@ -67,7 +88,8 @@ export class BackgroundRebuild {
     const next = reads.isBusy ? undefined : this.next();
     if (next === undefined) return;
     const { position, number } = next;
-    if (!reads.canCache(next.bytes)) {
+    this.lacksMemory = !reads.canCache(next.bytes);
+    if (this.lacksMemory) {
       this.pauseBefore(position, number);
       return;
     }
@@ -95,10 +117,10 @@ export class BackgroundRebuild {
 
   /** Returns the next locally missing segment of a holder that has been down for long enough. */
   private next(): { readonly position: number; readonly number: number; readonly bytes: number } | undefined {
-    const { replica, scheduler, delayMs } = this.deps;
-    for (const [position, sinceMs] of this.actingSinceMs) {
+    const { replica } = this.deps;
+    for (const position of this.actingSinceMs.keys()) {
       const table = replica.state(position)?.store.table;
-      if (table === undefined || scheduler.nowMs() - sinceMs < delayMs || table.droppedCount === 0) continue;
+      if (table === undefined || !this.isDue(position) || table.droppedCount === 0) continue;
       for (let number = (this.scannedUpTo.get(position) ?? 0) + 1; number < table.limit; number++) {
         this.scannedUpTo.set(position, number);
         const segment = table.maybe(number);

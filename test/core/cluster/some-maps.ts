@@ -167,12 +167,16 @@ export const someMapCommand: fc.Arbitrary<MapCommand> = fc.oneof(
   fc.record({ type: fc.constant('acknowledge-loss' as const), group: someNumber, lossGeneration: someNumber }),
   fc.record({ type: fc.constant('begin-reshape' as const), version: someNumber, ...shapeFields }),
   fc.record({ type: fc.constant('cancel-reshape' as const), layout: someNumber }),
-  fc.record({
-    type: fc.constant('begin-migration' as const),
-    target: someNumber,
-    layout: someNumber,
-    members: some(someGroupMember),
-  }),
+  fc.record(
+    {
+      type: fc.constant('begin-migration' as const),
+      target: someNumber,
+      layout: someNumber,
+      members: some(someGroupMember),
+      absent: some(someGroupMember.map(({ nodeId }) => nodeId)),
+    },
+    { requiredKeys: ['type', 'target', 'layout', 'members'] },
+  ),
   fc.record({ type: fc.constant('advance-migration' as const), ...stepFields, phase: somePhase }),
   fc.record({ type: fc.constant('abort-migration' as const), target: someNumber }),
   fc.record({ type: fc.constant('switch-slots' as const), ...stepFields }),

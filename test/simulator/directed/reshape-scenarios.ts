@@ -365,4 +365,26 @@ export const RESHAPE_SCENARIOS: Record<string, Scenario> = {
       await untilReshaped(sim);
     },
   ],
+
+  'a reshape is cancelled after the loss of a node': [
+    narrowCluster({ replaceAfterMs: 500 }),
+    async (sim) => {
+      const values = await load(sim, 400);
+      const imports = await stopAfterSwitch(sim);
+      sim.primary(FIRST).crash();
+      await sim.until('the migration is aborted', () => phaseOf(sim) === undefined);
+      await imports.release();
+      await sim.ecc.reshapes.cancel();
+      const aborted = count(sim, 'migrations aborted');
+      await during(sim, untilReshaped(sim), () => sim.ask(sim.leader, setOf(`hot${FIRST}`, 'x'.repeat(700))), 10);
+      sim.expect('I73: an acting primary completes its copy', count(sim, 'migrations aborted'), aborted);
+      expectShape(sim, NARROW, 5);
+      sim.expect(
+        'I73: the redundancy is restored',
+        sim.ecc.map.groups.every(({ inSync }) => inSync.length === 3),
+      );
+      await expectContents(sim, values);
+      sim.startAll();
+    },
+  ],
 };

@@ -11,6 +11,14 @@ export const RESHAPE_MUTATIONS = [
     put: '',
   },
   {
+    name: 'copies-without-rebuild',
+    breaks: 'I73: an acting primary rebuilds its partition before it is a source',
+    scenario: 'a reshape is cancelled after the loss of a node',
+    file: 'src/actors/recovery/background-rebuild.ts',
+    find: 'this.expedited.add(position);',
+    put: "if (position >= 0) return 'done';",
+  },
+  {
     name: 'switch-without-all-reports',
     breaks: 'I71 c: a switch needs the reports of all members',
     scenario: 'a fence is lifted',

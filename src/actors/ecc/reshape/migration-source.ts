@@ -19,6 +19,7 @@ import { movedKeysNote } from '../../../core/replication/moved-keys.js';
 import { isTransactionNote, MOVED_KEYS_NOTE, type Note } from '../../../core/replication/notes.js';
 import { type KeyTotals, NO_KEYS, readTotals, sumOfTotals } from '../../../core/store/migration/key-totals.js';
 import { type ExportOptions, RecordExport } from '../../../core/store/migration/record-export.js';
+import type { RebuildProgress } from '../../recovery/background-rebuild.js';
 import type { PartitionService } from '../partition/partition-service.js';
 import { requestWith } from '../transactions/messages.js';
 import { exchange, type PartitionRoutes } from '../transactions/transaction-deps.js';
@@ -50,6 +51,8 @@ export interface MigrationSourceDeps extends ExportOptions {
   readonly metrics: Metrics;
   /** The most bytes per second, which may be Infinity. */
   readonly bytesPerSecond: number;
+  /** Makes all segments of an acting primary local, because the copy reads its records in tag order. */
+  rebuildAll(): RebuildProgress;
   /** Called when `state` may have changed. */
   onProgress(): void;
 }
@@ -151,7 +154,12 @@ export class MigrationSource {
     const { primary } = service;
     if (service.hasEnded || this.stage === 'fenced') return;
     if (!primary.serving) return this.schedule(FOLLOW_MS);
-    if (this.records === undefined) primary.observe((this.records = new RecordExport(primary.store, this.deps)));
+    if (this.records === undefined) {
+      const progress = this.deps.rebuildAll();
+      this.lacksMemory = progress === 'lacks-memory';
+      if (progress !== 'done') return this.schedule(FOLLOW_MS);
+      primary.observe((this.records = new RecordExport(primary.store, this.deps)));
+    }
     const { records } = this;
     if (this.stage === 'closing' && !service.hasIntents) {
       this.stage = 'draining';

@@ -5,6 +5,7 @@ import { type ClusterMap, EMPTY_MAP, type Group, groupOf, kOf, roleIn } from '..
 import { type OwnedRange, shareOfSlots } from '../../../core/cluster/map/slot-table.js';
 import { sourcesOf, targetOf } from '../../../core/cluster/reshape/reshape.js';
 import { PIECE_SIZES } from '../../data/piece-sizes.js';
+import type { RebuildProgress } from '../../recovery/background-rebuild.js';
 import type { NodeDeps } from '../group-deps.js';
 import type { PartitionService } from '../partition/partition-service.js';
 import { MigrationSource } from './migration-source.js';
@@ -19,6 +20,8 @@ const MEMORY_SHARE = 1 / 64;
 
 export interface MigrationsDeps extends NodeDeps {
   serviceOf(source: OwnedRange): PartitionService | undefined;
+  /** See `MigrationSourceDeps`. */
+  rebuildAll(source: OwnedRange): RebuildProgress;
   /** Returns whether a backup is reading this node, or is about to. */
   isCapturing(): boolean;
   /** Returns whether the disk lacks a group that the persistence setting promises. */
@@ -114,6 +117,7 @@ export class Migrations {
       largeValueBytes,
       bytesPerSecond: deps.recoveryRate / all.length,
       service,
+      rebuildAll: () => deps.rebuildAll(owned),
       routes: deps.routes,
       scheduler: deps.scheduler,
       logger: deps.logger,

@@ -35,6 +35,7 @@ import {
 import {
   readReshapeCommand,
   readReshapes,
+  BEGIN_MIGRATION_WITH_ABSENT,
   RESHAPE_KINDS,
   writeReshapeCommand,
   writeReshapes,
@@ -133,6 +134,7 @@ function kindOf(command: MapCommand): number {
   if (command.type === 'resume' && command.former !== undefined) return RESUME_WITH_FORMER;
   if (command.type === 'join' && command.orphans !== undefined) return JOIN_WITH_ORPHANS;
   if (command.type === 'accept-loss' && command.rollBack !== undefined) return ACCEPT_LOSS_WITH_ROLL_BACK;
+  if (command.type === 'begin-migration' && command.absent !== undefined) return BEGIN_MIGRATION_WITH_ABSENT;
   return KIND[command.type];
 }
 

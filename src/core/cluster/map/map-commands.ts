@@ -63,6 +63,8 @@ export type ReshapeCommand =
       readonly target: number;
       readonly layout: number;
       readonly members: readonly GroupMember[];
+      /** The holders that groups may lack (I73). Requires cluster version 11. */
+      readonly absent?: readonly NodeId[];
     }
   | {
       readonly type: 'advance-migration';

@@ -19,8 +19,8 @@ import {
 import type { ReshapeCommand } from '../map/map-commands.js';
 import { shareOfSlots } from '../map/slot-table.js';
 import {
+  allowsMigration,
   GROUP_ID_MODULUS,
-  isWhole,
   migratingGroups,
   nextGroupId,
   nextIndexOf,
@@ -105,13 +105,16 @@ function maybeFinish(map: ReshapingMap): ClusterMap {
   return nextIndexOf(map, reshape.to) === undefined ? finished : map;
 }
 
-function beginMigration(map: ReshapingMap, { target, layout, members }: CommandOf<'begin-migration'>): ClusterMap {
+function beginMigration(
+  map: ReshapingMap,
+  { target, layout, members, absent }: CommandOf<'begin-migration'>,
+): ClusterMap {
   const { reshape, history } = map;
   const { k, m, holders } = reshape.to;
   const isOtherStep = reshape.migration !== undefined || reshape.to.layout !== layout || target !== nextGroupId(map);
   if (isOtherStep) return map;
   const nodeIds = members.map(({ nodeId }) => nodeId);
-  const lacksRedundancy = !map.groups.every(isWhole);
+  const lacksRedundancy = !map.groups.every((group) => allowsMigration(group, absent));
   if (lacksRedundancy || !areDistinct(nodeIds, k + m)) return map;
   const index = nextIndexOf(map, reshape.to);
   assert(index !== undefined, 'a reshape ends with its last switch');

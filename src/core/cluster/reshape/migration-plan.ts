@@ -2,6 +2,7 @@
  * This module plans the next step of a reshape from the nodes' heartbeats (docs/internals/reshaping.md). It is pure. A
  * step concerns several groups, so it is proposed alone.
  */
+import { featuresOf } from '../../../base/features.js';
 import type { NodeId } from '../../../base/ids.js';
 import type { MigrationState } from '../leases/heartbeat.js';
 import type { ClusterMap, GroupMember, Migration, Reshape } from '../map/cluster-map.js';
@@ -19,7 +20,7 @@ import { machinesOf } from '../membership/machines.js';
 import { assignPositions } from '../placement/position-assignment.js';
 import { mayTakeShards, shardCapacity } from '../placement/shard-counts.js';
 import { zonesOf } from '../placement/zones.js';
-import { isWhole, migratingGroups, nextGroupId, nextIndexOf } from './reshape.js';
+import { allowsMigration, migratingGroups, missingHolders, nextGroupId, nextIndexOf } from './reshape.js';
 
 /** The limit of the first fence of a migration. It doubles with each further one. */
 const FIRST_FENCE_MS = 400;
@@ -46,7 +47,10 @@ function planMigration(map: ClusterMap, { to }: Reshape, observed: Observations)
     const incarnation = observed.nodes.get(nodeId)?.incarnation;
     return incarnation === undefined ? [] : { nodeId, incarnation };
   });
-  if (members.length !== to.k + to.m || !map.groups.every(isWhole)) return undefined;
+  if (members.length !== to.k + to.m) return undefined;
+  const absent = [...new Set(map.groups.flatMap(missingHolders))];
+  if (!map.groups.every((group) => allowsMigration(group, absent))) return undefined;
+  if (absent.length > 0 && !mayContinueWithout(absent, map, observed)) return undefined;
   const isReady = (member: GroupMember): boolean => {
     const { mapIndex = 0, damaged = [] } = observed.nodes.get(member.nodeId)?.heartbeat ?? {};
     // A node that has applied the last switch has freed the groups that it dropped.
@@ -55,7 +59,38 @@ function planMigration(map: ClusterMap, { to }: Reshape, observed: Observations)
   };
   if (!members.every(isReady) || !map.groups.every(({ inSync }) => inSync.every(isReady))) return undefined;
   if (members.some(({ nodeId }) => isIsolated(map, observed, nodeId))) return undefined;
-  return { type: 'begin-migration', target: nextGroupId(map), layout: to.layout, members };
+  return {
+    type: 'begin-migration',
+    target: nextGroupId(map),
+    layout: to.layout,
+    members,
+    ...(absent.length > 0 && { absent }),
+  };
+}
+
+/** I73: if no node can replace those that are gone, only a migration can restore the redundancy. */
+function mayContinueWithout(absent: readonly NodeId[], map: ClusterMap, observed: Observations): boolean {
+  if (!featuresOf(observed.clusterVersion).degradedMigrations) return false;
+  if (!absent.every((nodeId) => isPermanentlyGone(observed, nodeId))) return false;
+  const isVacant = (_group: unknown, holder: NodeId): boolean => absent.includes(holder);
+  const replacements = assignPositions(
+    map.groups,
+    isVacant,
+    recipientsOf(observed),
+    zonesOf(observed),
+    machinesOf(observed.workers),
+  );
+  return replacements.every(({ by }) => by === undefined);
+}
+
+function isPermanentlyGone(observed: Observations, nodeId: NodeId): boolean {
+  return isRemoved(observed, nodeId) || isPresumedDead(observed, nodeId);
+}
+
+/** Returns the capacity of each node that may take shard positions. */
+function recipientsOf(observed: Observations): ReadonlyMap<NodeId, number> {
+  const candidates = observed.members.filter((nodeId) => mayTakeShards(observed, nodeId));
+  return new Map(candidates.map((nodeId) => [nodeId, shardCapacity(observed, nodeId)]));
 }
 
 function stays(observed: Observations, member: GroupMember): boolean {
@@ -66,9 +101,8 @@ function stays(observed: Observations, member: GroupMember): boolean {
 function nextHolders(map: ClusterMap, observed: Observations): readonly NodeId[] {
   const shape = map.reshape?.to;
   let holders = shape?.holders[nextIndexOf(map, shape) ?? 0] ?? [];
-  const isGone = (nodeId: NodeId): boolean => isRemoved(observed, nodeId) || isPresumedDead(observed, nodeId);
-  const candidates = observed.members.filter((nodeId) => mayTakeShards(observed, nodeId));
-  const recipients = new Map(candidates.map((nodeId) => [nodeId, shardCapacity(observed, nodeId)]));
+  const isGone = (nodeId: NodeId): boolean => isPermanentlyGone(observed, nodeId);
+  const recipients = recipientsOf(observed);
   while (holders.some(isGone)) {
     const next = { id: -1, holders };
     const [assignment] = assignPositions(

@@ -30,6 +30,8 @@ export const RESHAPE_KINDS = {
   'abort-migration': 40,
   'switch-slots': 41,
 } as const;
+/** It is written from cluster version 11 on. */
+export const BEGIN_MIGRATION_WITH_ABSENT = 42;
 
 export function writeReshapes(writer: ByteWriter, { groups, reshape }: ClusterMap, history: ReshapeHistory): void {
   writer.varint(history.version).varint(history.nextGroupId);
@@ -88,7 +90,9 @@ export function writeReshapeCommand(writer: ByteWriter, command: ReshapeCommand)
       return void writer.varint(command.layout);
     case 'begin-migration':
       writer.varint(command.target).varint(command.layout);
-      return writeList(writer, command.members, (member) => writeMember(writer, member));
+      writeList(writer, command.members, (member) => writeMember(writer, member));
+      if (command.absent !== undefined) writeList(writer, command.absent, (nodeId) => writeNodeId(writer, nodeId));
+      return;
     case 'advance-migration':
       return void writer.varint(command.target).varint(command.step).uint8(MIGRATION_PHASES.indexOf(command.phase));
     case 'abort-migration':
@@ -107,9 +111,16 @@ export function readReshapeCommand(reader: ByteReader, kind: number): ReshapeCom
       return { type: 'begin-reshape', version: reader.varint(), ...readCodeAndHolders(reader) };
     case RESHAPE_KINDS['cancel-reshape']:
       return { type: 'cancel-reshape', layout: reader.varint() };
-    case RESHAPE_KINDS['begin-migration']: {
+    case RESHAPE_KINDS['begin-migration']:
+    case BEGIN_MIGRATION_WITH_ABSENT: {
       const named = { target: reader.varint(), layout: reader.varint() };
-      return { type: 'begin-migration', ...named, members: readList(reader, () => readMember(reader)) };
+      const command = {
+        type: 'begin-migration',
+        ...named,
+        members: readList(reader, () => readMember(reader)),
+      } as const;
+      if (kind !== BEGIN_MIGRATION_WITH_ABSENT) return command;
+      return { ...command, absent: readList(reader, () => readNodeId(reader)) };
     }
     case RESHAPE_KINDS['advance-migration']:
       return { type: 'advance-migration', target: reader.varint(), step: reader.varint(), phase: readPhase(reader) };

@@ -1,4 +1,5 @@
 /** This module derives the state of a reshape from the cluster map (docs/internals/reshaping.md). It is pure. */
+import type { NodeId } from '../../../base/ids.js';
 import { evenRange, SLOT_COUNT, type SlotRange } from '../../../base/slots.js';
 import type { Code } from '../code-layout.js';
 import { type ClusterMap, codeOf, type Group, groupOf, type Shape } from '../map/cluster-map.js';
@@ -62,8 +63,18 @@ export function widestCodeOf({ k, m, groups, reshape }: ClusterMap): Code {
   return codes.reduce((widest, code) => (code.k + code.m > widest.k + widest.m ? code : widest), { k, m });
 }
 
-export function isWhole({ holders, inSync, joining }: Group): boolean {
-  return inSync.length === holders.length && joining.length === 0;
+export function missingHolders({ holders, inSync }: Group): readonly NodeId[] {
+  return holders.filter((holder) => !inSync.some(({ nodeId }) => nodeId === holder));
+}
+
+/** I73: returns whether the group has no learner, can decode its data, and lacks no holder but those in `absent`. */
+export function allowsMigration(group: Group, absent: readonly NodeId[] = []): boolean {
+  const { inSync, joining } = group;
+  return (
+    joining.length === 0 &&
+    inSync.length >= codeOf(group).k &&
+    missingHolders(group).every((holder) => absent.includes(holder))
+  );
 }
 
 /** Returns the shape of a map in which no reshape is in progress. */

@@ -146,7 +146,7 @@ export class RecordExport implements RecordObserver {
   }
 
   private onUnreadable(): void {
-    this.failure ??= 'a segment is corrupt';
+    this.failure ??= 'a segment is corrupt or no longer local';
   }
 
   private get hasBudget(): boolean {

@@ -48,16 +48,19 @@ export function reshapePercent({ finishedSlots }: ReshapeReport): number {
 }
 
 /** Returns why the reshape is not advancing, or undefined if nothing holds it up. */
-export function reshapePause({ map, nodes }: ClusterReport): string | undefined {
+export function reshapePause({ map, nodes, clusterVersion }: ClusterReport): string | undefined {
   if (map?.reshape === undefined) return undefined;
   const down = nodes.filter(({ up }) => !up).map(({ nodeId }) => nodeId);
   if (down.length > 0) return `${down.join(', ')} ${down.length === 1 ? 'is' : 'are'} down`;
   const positions = map.groups.flatMap((group) => group.positions);
   const behind = new Set(positions.filter(({ state }) => state !== 'in-sync').map(({ holder }) => holder));
   const removed = [...behind].filter((holder) => !nodes.some(({ nodeId }) => nodeId === holder)).sort();
-  if (removed.length > 0) return `no node has replaced ${removed.join(', ')}; add one: dcache cluster add NAME`;
-  if (behind.size > 0) return `waiting for ${[...behind].sort().join(', ')} to be in sync`;
   const { to, aborts } = map.reshape;
+  const needsReplacement = !featuresOf(clusterVersion).degradedMigrations || nodes.length < to.k + to.m;
+  if (removed.length > 0 && needsReplacement)
+    return `no node has replaced ${removed.join(', ')}; add one: dcache cluster add NAME`;
+  for (const holder of removed) behind.delete(holder);
+  if (behind.size > 0) return `waiting for ${[...behind].sort().join(', ')} to be in sync`;
   if (nodes.length < to.k + to.m) return `it needs ${to.k + to.m} nodes; add one: dcache cluster add NAME`;
   const isCopying = nodes.some(({ ecc }) => ecc?.migration === 'copying');
   for (const [state, describe] of Object.entries(PAUSES)) {

@@ -1,10 +1,11 @@
 import { describe, expect, test } from 'vitest';
 import type { MigrationState } from '../../../../src/core/cluster/leases/heartbeat.js';
 import type { ClusterMap } from '../../../../src/core/cluster/map/cluster-map.js';
+import { applyReshapeCommand } from '../../../../src/core/cluster/reshape/apply-reshape.js';
 import { planReshapeStep } from '../../../../src/core/cluster/reshape/migration-plan.js';
 import { applyAll, incarnationOf, node, nodes } from '../some-maps.js';
 import { NOW, observe } from '../some-observations.js';
-import { begun, copying, FIRST_MAP, inPhase, nextMigration, stepOf } from '../some-reshapes.js';
+import { begun, cancelled, copying, FIRST_MAP, inPhase, migrated, nextMigration, stepOf } from '../some-reshapes.js';
 
 describe('the next migration', () => {
   const map = begun();
@@ -49,6 +50,31 @@ describe('the next migration', () => {
       false,
       true,
     ]);
+  });
+});
+
+describe('the way back from a group that has lost a holder', () => {
+  const whole = cancelled(migrated());
+  const { id: group, epoch } = whole.groups[0]!;
+  const map = applyAll(whole, [{ type: 'remove', group, epoch, member: incarnationOf(5) }]);
+  const command = { ...nextMigration(map), absent: [node(5)] };
+
+  test('begins if the holder was removed and cannot be replaced', () => {
+    expect(planReshapeStep(map, observe(map, 4, {}, { members: nodes(4) }))).toEqual(command);
+  });
+
+  test.each([
+    ['the holder may return', 5, { members: nodes(5) }],
+    ['another node can replace it', 6, { members: [1, 2, 3, 4, 6].map(node) }],
+    ['a node has an older release', 4, { members: nodes(4), clusterVersion: 10 }],
+  ])('waits if %s', (_name, count, changes) => {
+    expect(planReshapeStep(map, observe(map, count, {}, changes))).toBeUndefined();
+  });
+
+  test('needs a command that names the holder, so that old logs replay identically', () => {
+    expect(applyReshapeCommand(map, command).reshape?.migration).toMatchObject({ phase: 'copying' });
+    expect(applyReshapeCommand(map, nextMigration(map))).toBe(map);
+    expect(applyReshapeCommand(map, { ...command, absent: [node(4)] })).toBe(map);
   });
 });
 

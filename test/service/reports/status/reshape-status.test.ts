@@ -9,6 +9,7 @@ import { faultToleranceOf } from '../../../../src/service/reports/status/cluster
 import { reshapePause, suggestReshape } from '../../../../src/service/reports/status/reshape-status.js';
 import { DOWN, eccOf } from '../../../cli/some-reports.js';
 import { migrated, reshaping, statusOf } from '../../../core/cluster/reshape/some-reshapes.js';
+import { cancelled as afterCancel } from '../../../core/cluster/some-reshapes.js';
 import { applyAll, newMap } from '../../../core/cluster/some-maps.js';
 
 const SMALL = newMap(2, 1, 4);
@@ -46,6 +47,9 @@ describe('during a reshape', () => {
     }));
     const report = statusOf({ ...HALFWAY, groups }, 4);
     expect(reshapePause(report)).toBe('no node has replaced n5; add one: dcache cluster add NAME');
+    const back = statusOf(afterCancel({ ...HALFWAY, groups }), 4);
+    expect(reshapePause(back)).toBeUndefined();
+    expect(reshapePause({ ...back, clusterVersion: 10 })).toBe(reshapePause(report));
   });
 });
 

@@ -3,7 +3,7 @@
  *
  * - I71: at any instant in true time, at most one partition can serve a slot, and no source serves at the switch.
  * - I72: at the switch, the target has the keys of its sources, with the same versions, expiry times and values.
- * - I73: a migration begins only with full redundancy, and switches only what is durable.
+ * - I73: a migration begins only with all holders that are not gone, and switches only what is durable.
  * - I74: at the switch, no source has an intent, and every target has the commit records of its sources.
  * - I75: the key count of a serving partition is that of the records in its own slots.
  */
@@ -18,7 +18,7 @@ import {
   primaryOf,
 } from '../../../../src/core/cluster/map/cluster-map.js';
 import { ownedSlots, shareOfSlots } from '../../../../src/core/cluster/map/slot-table.js';
-import { isWhole, sourcesOf, targetOf } from '../../../../src/core/cluster/reshape/reshape.js';
+import { missingHolders, sourcesOf, targetOf } from '../../../../src/core/cluster/reshape/reshape.js';
 import { isTransactionNote } from '../../../../src/core/replication/notes.js';
 import type { Primary } from '../../../../src/core/replication/primary.js';
 import { FIRST_TAG, IndexCursor } from '../../../../src/core/store/index/hash-index.js';
@@ -49,7 +49,13 @@ export class MigrationChecker {
   onMapChange({ command, before, after }: MapChange): void {
     const { cluster, reach } = this.deps;
     const [earlier, later] = [before.reshape?.migration, after.reshape?.migration];
-    if (command.type === 'begin-migration' && !before.groups.every(isWhole))
+    if (
+      command.type === 'begin-migration' &&
+      before.groups.some(
+        (group) =>
+          group.joining.length > 0 || missingHolders(group).some((holder) => command.absent?.includes(holder) !== true),
+      )
+    )
       cluster.fail('I73: a migration begins with full redundancy', `target ${command.target}`);
     if (command.type === 'switch-slots') this.checkSwitch(before);
     else if (earlier !== undefined && later === undefined) reach.count('migrations aborted');
@@ -107,7 +113,8 @@ export class MigrationChecker {
         const pair = `${what}, target ${target.id}.${position}`;
         if (to.durableIndex < to.lastIndex) cluster.fail('I73: a switch moves what is durable', pair);
         if (notes.some(([name]) => !to.notes.all.has(name))) cluster.fail('I74: commit records move too', pair);
-        if (this.deps.mayBeCorrupt()) continue;
+        // An acting primary may have dropped rebuilt segments since its fence.
+        if (this.deps.mayBeCorrupt() || from.store.partition.table.droppedCount > 0) continue;
         const [sent, received] = [new Set(keysIn(from.store, slots)), new Set(keysIn(to.store, slots))];
         const [missing, extra] = [
           [...sent].find((key) => !received.has(key)),
