@@ -117,6 +117,10 @@ export const FEATURE_VERSIONS = {
   reshapes: 10,
   /** A migration may begin while groups lack holders that are permanently gone (I73). */
   degradedMigrations: 11,
+  /** In raft mode a write evicts none of its own keys, and a batch is compressed while it is applied (I80). */
+  protectedKeys: 11,
+  /** In ecc mode the pieces of a batch may be compressed, and its partitions report their memory first (I80). */
+  compressedPieces: 11,
 } as const;
 
 export type Feature = keyof typeof FEATURE_VERSIONS;

@@ -22,7 +22,7 @@ export function applyBatch(store: SegmentKvStore, result: StagedResult, nowMs: n
     },
   };
   try {
-    for (const piece of finished(planBatch(effects, PIECE_SIZES))) {
+    for (const piece of finished(planBatch(effects, PIECE_SIZES)).pieces) {
       const reply = store.apply({ type: 'stage', batch, piece });
       if (reply?.type === 'rejected') throw new DcacheError(reply.code, reply.message);
     }

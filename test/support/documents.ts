@@ -8,3 +8,10 @@ export function documents(seed: number, length: number): string {
   }
   return text.slice(0, length);
 }
+
+const TEMPLATE = documents(0, 1_000);
+
+/** Works like `documents`, but the result compresses to about a fortieth. */
+export function boilerplate(seed: number, length: number): string {
+  return documents(seed, length / 8).padEnd(length, TEMPLATE);
+}

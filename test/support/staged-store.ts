@@ -47,6 +47,7 @@ export class StagedStore {
       hasSmallRecords: true,
       hasLargeElements: true,
       patchesAppends: true,
+      protectsKeys: true,
     });
     this.store.advanceTime(START_MS);
   }
@@ -90,7 +91,7 @@ export class StagedStore {
       script: scriptOf(text),
     });
     const growthBytes = [...outcome.growth].reduce((sum, { bytes }) => sum + withKeyOverhead(bytes), 0);
-    const pieces = finished(planBatch({ ...outcome, events: [], growthBytes, mayUseReserve: false }, sizes));
+    const { pieces } = finished(planBatch({ ...outcome, events: [], growthBytes, mayUseReserve: false }, sizes));
     return {
       reply: toLatin1(splitWokenKeys(outcome.encodedReply)?.result ?? outcome.encodedReply),
       pieces: [...pieces],

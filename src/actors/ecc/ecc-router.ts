@@ -10,9 +10,11 @@ import { asDcacheError, DcacheError, type ErrorCode } from '../../base/errors.js
 import type { NodeId } from '../../base/ids.js';
 import { SLOT_COUNT, slotOf } from '../../base/slots.js';
 import {
+  groupOf,
+  kOf,
+  membersOf,
   type ClusterMap,
   EMPTY_MAP,
-  groupOf,
   type PartitionName,
   primaryOf,
 } from '../../core/cluster/map/cluster-map.js';
@@ -170,6 +172,15 @@ export class EccRouter extends RequestRouter<EccRouterDeps> {
   /** Returns the partition of the key, or undefined while no requests are accepted. */
   partitionOf(key: Uint8Array): PartitionName | undefined {
     return this.draining ? undefined : this.routes[this.slots.indexOf(slotOf(key))]?.name;
+  }
+
+  /** See `PartitionRoutes`. */
+  placementOf(key: Uint8Array): { readonly group: number; readonly nodes: readonly NodeId[] } | undefined {
+    const route = this.routes[this.slots.indexOf(slotOf(key))];
+    const group = route && groupOf(this.map, route.name.group);
+    if (route?.primary === undefined || group === undefined) return undefined;
+    const members = membersOf(group, kOf(group), route.name.position).map(({ nodeId }) => nodeId);
+    return { group: group.id, nodes: [...new Set([route.primary, ...members])] };
   }
 
   /**

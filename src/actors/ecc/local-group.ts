@@ -360,6 +360,7 @@ export class LocalGroup implements GroupPort {
         gate,
         shared: this.deps.coordinatorState,
         memory: this.deps.workingMemory,
+        capacityBytes: () => spec.memory.capacityBytes,
         metrics,
         wallMs,
       },

@@ -105,6 +105,7 @@ export class LogMaintenance {
       ...(features.smallRecords && { hasSmallRecords: true }),
       ...(features.largeElements && { hasLargeElements: true }),
       ...(features.patchedAppends && { patchesAppends: true }),
+      ...(features.protectedKeys && { protectsKeys: true }),
     };
   }
 }

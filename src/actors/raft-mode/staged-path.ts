@@ -6,13 +6,15 @@ import { asDcacheError, DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { errorFields, type Logger } from '../../base/log.js';
 import type { Metrics } from '../../base/metrics.js';
-import { forEachPaced, ITEMS_PER_SLICE } from '../../base/paced.js';
+import { type Paced, forEachPaced, ITEMS_PER_SLICE } from '../../base/paced.js';
 import type { Scheduler } from '../../base/scheduling/scheduler.js';
 import type { BatchWrite, LoggedWrite } from '../../core/store/log/logged-writes.js';
 import { noScripts, type ScriptEngine } from '../../core/store/scripts.js';
+import { SegmentKvStore } from '../../core/store/segment-kv-store.js';
+import { CompressedSize } from '../../core/store/staged/compressed-size.js';
 import { usesKey } from '../../core/store/staged/logged-batches.js';
 import { decodePiece, type PlannedPiece } from '../../core/store/staged/pieces.js';
-import { planBatch, type StepSizes } from '../../core/store/staged/plan-batch.js';
+import { cannotFit, type BatchPlan, planBatch, type StepSizes } from '../../core/store/staged/plan-batch.js';
 import { splitStagedProgram } from '../../core/store/staged/staged-program.js';
 import type { KvStore } from '../../core/store/store.js';
 import type { KeyWatch } from '../../core/store/watch/key-watch.js';
@@ -23,7 +25,7 @@ import { waitedMsOf } from '../data/reservation-waits.js';
 import type { WorkingMemory } from '../data/working-memory.js';
 import { ExecutionClaim, MemoryNeeded } from '../staged/execution-claim.js';
 import { Conflict, copyHorizonMs, inSlices, type KeySource } from '../staged/key-source.js';
-import { runStaged, withKeyOverhead } from '../staged/run-staged.js';
+import { type StagedOutcome, runStaged, withKeyOverhead } from '../staged/run-staged.js';
 import type { LeaderLocks, LockHolder } from './leader-locks.js';
 import { LockWaiters } from './lock-waiters.js';
 import type { ReservedKeys } from './reserved-keys.js';
@@ -33,6 +35,8 @@ import type { EntryOutcome, WritePath } from './write-path.js';
 const ENTRY_TIMEOUT_MS = 2 * LIMITS.defaultRequestTimeoutMs;
 const RETRY_MS = 20;
 const MAX_OVERLAP_MS = 500;
+/** The most entries for which a step waits for compression, which other writes may keep busy. */
+const MAX_COMPRESSION_WAITS = 4;
 
 export interface StagedPathDeps {
   readonly engine: ScriptEngine | undefined;
@@ -55,6 +59,7 @@ export interface StagedPathDeps {
   defersBatches(): boolean;
   /** Has the value of this key compressed soon. */
   compressLater(key: Uint8Array): void;
+  isCompressionBehind(): boolean;
   route(pending: PendingRequest): void;
   flushLater(): void;
 }
@@ -175,7 +180,7 @@ export class StagedPath {
 
   /** Returns the program's reply. Rejects with a Conflict if it may be repeated. */
   private async attempt(running: Running, horizonMs: number): Promise<Uint8Array> {
-    const { engine, store, writes, sizes } = this.deps;
+    const { engine, store, writes } = this.deps;
     const { pending, holder } = running;
     if (engine === undefined) throw noScripts();
     const { script } = pending.request;
@@ -191,7 +196,8 @@ export class StagedPath {
     if (needsEntry && (await this.log([])) !== undefined) throw new Conflict();
     await this.until(running, () => !this.deps.isWithinEntry());
     holder.isInvalidated = false;
-    const source = this.sourceFor(running, horizonMs);
+    const existing: Uint8Array[] = [];
+    const source = this.sourceFor(running, horizonMs, existing);
     const wallMs = (): number => this.deps.readTimeMs() - store.clockOffsetMs;
     const seed = wallMs() * 1024 + (holder.serial % 1024);
     // An overtaken run goes on to its end, so that the next one begins with all its keys locked.
@@ -210,14 +216,39 @@ export class StagedPath {
     if (isStopped) return encodedReply;
     await this.validate(running);
     if (outcome.writes.length + events.length === 0) return encodedReply;
-    let growthBytes = 0;
-    await inSlices(
-      source,
-      forEachPaced(outcome.growth, ({ bytes }) => (growthBytes += withKeyOverhead(bytes))),
-    );
-    const effects = { ...outcome, events, growthBytes, mayUseReserve: outcome.mayUseReserve === true };
-    await this.commit(running, await inSlices(source, planBatch(effects, sizes)));
+    await this.commit(running, (await inSlices(source, this.plan(outcome, existing))).pieces);
     return encodedReply;
+  }
+
+  /** @param existing The keys that the program has found. */
+  private *plan(outcome: StagedOutcome, existing: readonly Uint8Array[]): Paced<BatchPlan> {
+    const { store, sizes } = this.deps;
+    let growthBytes = 0;
+    yield* forEachPaced(outcome.growth, ({ bytes }) => (growthBytes += withKeyOverhead(bytes)));
+    const effects = {
+      ...outcome,
+      events: outcome.events ?? [],
+      growthBytes,
+      mayUseReserve: outcome.mayUseReserve === true,
+    };
+    if (!(store instanceof SegmentKvStore) || !this.reservesCompressed) return yield* planBatch(effects, sizes);
+    const { limiter, allocator, values, partition } = store.segmentStore;
+    const isTight = !limiter.hasHeadroom || partition.table.liveBytes + growthBytes > limiter.liveLimitBytes;
+    const mayEvict = limiter.policy !== 'noeviction' && isTight;
+    const protectedKeys = mayEvict ? existing : [];
+    let { keptBytes } = allocator;
+    yield* forEachPaced(protectedKeys, (key) => (keptBytes += allocator.evictableBytesOf(key)));
+    const compressedSize = values.compression && new CompressedSize(values.compression, partition.table.layout);
+    const plan = yield* planBatch({ ...effects, protectedKeys, compressedSize }, sizes);
+    const limitBytes = limiter.liveLimitBytes + (effects.mayUseReserve ? limiter.consumerReserveBytes : 0);
+    if (mayEvict && plan.growthBytes > 0 && keptBytes + plan.growthBytes > limitBytes)
+      throw cannotFit(plan.growthBytes, keptBytes);
+    return plan;
+  }
+
+  private get reservesCompressed(): boolean {
+    const { maxBytes, protectsKeys } = this.deps.store.memoryRules;
+    return maxBytes < Infinity && protectsKeys === true;
   }
 
   private async commit(running: Running, pieces: Iterable<PlannedPiece>): Promise<void> {
@@ -266,12 +297,16 @@ export class StagedPath {
       else if (piece !== undefined) deps.metrics.counter('stagedEntries', { phase: 'apply' }).add();
       // Pieces are not compressed, because their dictionary could be dropped before they are applied.
       for (const key of keys ?? []) deps.compressLater(key);
+      const lags = (): boolean => deps.store.batches.all.has(id) && deps.isCompressionBehind();
+      for (let waits = 0; waits < MAX_COMPRESSION_WAITS && this.reservesCompressed && lags(); waits++)
+        await this.log([]);
     }
     this.applying.delete(id);
     this.releaseWaiters();
   }
 
-  private sourceFor(running: Running, horizonMs: number): KeySource {
+  /** @param existing Receives the keys that are found. */
+  private sourceFor(running: Running, horizonMs: number, existing: Uint8Array[]): KeySource {
     const { store, locks, watch } = this.deps;
     const reader: SnapshotReader = {
       read: (read, atMs) => store.read(read, atMs),
@@ -279,14 +314,17 @@ export class StagedPath {
       refersToLostData: () => false,
     };
     const nowMs = this.deps.readTimeMs();
-    const describe = (key: Uint8Array): KeySnapshot | null =>
-      snapshotOf(reader, key, {
+    const describe = (key: Uint8Array): KeySnapshot | null => {
+      const snapshot = snapshotOf(reader, key, {
         nowMs,
         maxBytes: 0,
         horizonMs,
         consumers: watch?.consumersOf(key) ?? 0,
         reservedMs: watch?.reservedMs(key),
-      }) ?? null;
+      });
+      if (snapshot !== undefined) existing.push(key);
+      return snapshot ?? null;
+    };
     return {
       areColocated: () => true,
       skewOf: () => 0,

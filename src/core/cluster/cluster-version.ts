@@ -76,7 +76,11 @@ export const CLUSTER_VERSIONS = [
       'degraded reads of single records; recovery from the copies of removed nodes; min-replicas-to-write; pause-expiry; ' +
       'appends that do not rewrite a large string; Zstandard, also for collections and large strings; reshapes',
   },
-  { version: 11, release: '0.6.0', enables: 'reshapes that continue without a node that cannot be replaced' },
+  {
+    version: 11,
+    release: '0.6.0',
+    enables: 'reshapes that continue without a node that cannot be replaced; batches at their compressed size',
+  },
 ] as const satisfies readonly ClusterVersion[];
 
 export interface ClusterVersion {

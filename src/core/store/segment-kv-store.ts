@@ -11,6 +11,7 @@
  * store, and the old one releases whatever no snapshot holds.
  */
 import { assert } from '../../base/assert.js';
+import { toLatin1 } from '../../base/bytes.js';
 import { Fnv32 } from '../../base/fnv.js';
 import { LIMITS } from '../../base/limits.js';
 import { dictionaryOf, type ValueCompressor } from '../compression/value-compressor.js';
@@ -25,7 +26,8 @@ import type { ExpiryPause } from './log/expiry-pause.js';
 import { type LoggedWrite, UPLOAD_GONE } from './log/logged-writes.js';
 import { Uploads } from './log/uploads.js';
 import { tracksReads } from './reclaim/eviction-policy.js';
-import { type MemoryRules, sameRules } from './reclaim/memory-limiter.js';
+import { FORMAT_RULES, formatLevelOf, formatRulesOf, type MemoryRules, sameRules } from './reclaim/memory-limiter.js';
+import { ownKeysOf } from './reclaim/own-keys.js';
 import { removeKeys } from './remove-keys.js';
 import type { KeyWrite, ReadReply, ReadRequest, Rejection, WriteReply, WriteRequest } from './requests.js';
 import type { SegmentLayout } from './segments/layout.js';
@@ -129,25 +131,14 @@ export class SegmentKvStore implements KvStore {
   }
 
   get memoryRules(): MemoryRules {
-    const { maxBytes, policy, keepsLarge, supportsCollections, hasSmallRecords, hasLargeElements, patchesAppends } =
-      this.segments.limiter;
-    return {
-      maxBytes,
-      policy,
-      ...(keepsLarge ? { keepsLarge } : {}),
-      ...(supportsCollections ? { supportsCollections } : {}),
-      ...(hasSmallRecords ? { hasSmallRecords } : {}),
-      ...(hasLargeElements ? { hasLargeElements } : {}),
-      ...(patchesAppends ? { patchesAppends } : {}),
-    };
+    const { limiter } = this.segments;
+    const { maxBytes, policy, keepsLarge } = limiter;
+    return { maxBytes, policy, ...(keepsLarge && { keepsLarge }), ...formatRulesOf(formatLevelOf(limiter)) };
   }
 
   setMemoryRules(rules: MemoryRules): void {
     if (!sameRules(rules, this.memoryRules)) this.segments.setLimit(rules.maxBytes, rules.policy, rules.keepsLarge);
-    this.segments.limiter.supportsCollections ||= rules.supportsCollections === true;
-    this.segments.limiter.hasSmallRecords ||= rules.hasSmallRecords === true;
-    this.segments.limiter.hasLargeElements ||= rules.hasLargeElements === true;
-    this.segments.limiter.patchesAppends ||= rules.patchesAppends === true;
+    for (const rule of FORMAT_RULES) this.segments.limiter[rule] ||= rules[rule] === true;
   }
 
   applyReadMarks(marks: readonly number[]): void {
@@ -161,7 +152,7 @@ export class SegmentKvStore implements KvStore {
   }
 
   advanceTime(timeMs: number): void {
-    this.segments.tick(timeMs, MAINTENANCE_BYTES);
+    this.protecting(undefined, () => this.segments.tick(timeMs, MAINTENANCE_BYTES));
   }
 
   onFounded(clusterId: string): void {
@@ -181,13 +172,13 @@ export class SegmentKvStore implements KvStore {
       case 'stage':
       case 'resolve':
       case 'step':
-        return this.batches.apply(this.decisions, write);
+        return this.protecting(undefined, () => this.batches.apply(this.decisions, write));
       case 'piece':
-        return this.uploads.add(this.segments, write);
+        return this.protecting(undefined, () => this.uploads.add(this.segments, write));
       case 'finish': {
         const refusal = this.batches.refusalOf(write.write);
         if (refusal !== undefined) this.uploads.drop(this.segments, write.upload);
-        return refusal ?? this.uploads.finish(this.segments, this.decisions, write);
+        return refusal ?? this.protecting(write.write, () => this.uploads.finish(this.segments, this.decisions, write));
       }
       case 'execute': {
         const uploaded = this.uploads.takeWrite(this.segments, write.upload);
@@ -200,17 +191,35 @@ export class SegmentKvStore implements KvStore {
         if (this.compression.accepts(write)) this.repack(write);
         return undefined;
       case 'rewrite':
-        // A staged batch has reserved memory for the present form of its keys.
-        if (this.batches.isLocked(write.key)) this.segments.values.compression?.onRefused();
+        // A staged batch has reserved memory for the present form of its keys, and for the compressed form of its writes.
+        if (
+          this.batches.isLocked(write.key, ({ state }) => state === 'committed' && this.segments.limiter.protectsKeys)
+        )
+          this.segments.values.compression?.onRefused();
         else if (this.compression.acceptsRewrite(write)) applyRewrite(this.segments, write);
         return undefined;
       case 'set':
       case 'transaction': {
         const decided = this.batches.refusalOf(write) ?? this.compression.asDecided(write);
-        return decided.type === 'rejected' ? decided : this.decisions.write(decided);
+        return decided.type === 'rejected' ? decided : this.protecting(decided, () => this.decisions.write(decided));
       }
       default:
-        return this.batches.refusalOf(write) ?? this.decisions.write(write);
+        return this.batches.refusalOf(write) ?? this.protecting(write, () => this.decisions.write(write));
+    }
+  }
+
+  /** Runs `work` without evicting the keys of the write or of a staged batch (I80 a). */
+  private protecting<Result>(write: WriteRequest | undefined, work: () => Result): Result {
+    const { limiter, evictor, allocator } = this.segments;
+    if (!limiter.protectsKeys || !limiter.isLimited) return work();
+    let own: ReadonlyMap<string, Uint8Array> | undefined;
+    const ownKeys = (): typeof own => write && (own ??= ownKeysOf(write));
+    evictor.isKeyProtected = (key) => ownKeys()?.has(toLatin1(key)) === true || this.batches.isLocked(key);
+    allocator.ownKeys = () => ownKeys()?.values() ?? [];
+    try {
+      return work();
+    } finally {
+      evictor.isKeyProtected = allocator.ownKeys = undefined;
     }
   }
 
@@ -314,10 +323,7 @@ export class SegmentKvStore implements KvStore {
     const before = this.segments;
     this.segments = this.newStore(this.seed);
     this.segments.setLimit(before.limiter.maxBytes, before.limiter.policy);
-    this.segments.limiter.supportsCollections = before.limiter.supportsCollections;
-    this.segments.limiter.hasSmallRecords = before.limiter.hasSmallRecords;
-    this.segments.limiter.hasLargeElements = before.limiter.hasLargeElements;
-    this.segments.limiter.patchesAppends = before.limiter.patchesAppends;
+    for (const rule of FORMAT_RULES) this.segments.limiter[rule] = before.limiter[rule];
     this.segments.tick(before.clockMs, 0);
     this.clockOffsetMs = before.clockOffsetMs;
     this.expiryPause = before.expiryPause;

@@ -3,16 +3,17 @@ import { BACKUP_SCENARIOS } from './backup-scenarios.js';
 import { COMMIT_SCENARIOS } from './commit-scenarios.js';
 import { COMPRESSION_SCENARIOS } from './compression-scenarios.js';
 import type { Scenario } from './director.js';
+import { EVICTION_SCENARIOS } from './eviction-scenarios.js';
 import { LEASE_SCENARIOS } from './lease-scenarios.js';
 import { LINK_SCENARIOS } from './link-scenarios.js';
 import { LOCK_SCENARIOS } from './lock-scenarios.js';
 import { RAFT_SCENARIOS } from './raft-scenarios.js';
 import { RANGE_SCENARIOS } from './range-scenarios.js';
 import { REPLICATION_SCENARIOS } from './replication-scenarios.js';
+import { RESERVATION_SCENARIOS } from './reservation-scenarios.js';
 import { RESHAPE_FAULT_SCENARIOS } from './reshape-fault-scenarios.js';
 import { RESHAPE_SCENARIOS } from './reshape-scenarios.js';
 import { RETAINED_SCENARIOS } from './retained-scenarios.js';
-import { RESERVATION_SCENARIOS } from './reservation-scenarios.js';
 import { SAVED_COPY_SCENARIOS } from './saved-copy-scenarios.js';
 import { SETTING_SCENARIOS } from './setting-scenarios.js';
 import { STAGED_SCENARIOS } from './staged-scenarios.js';
@@ -32,6 +33,7 @@ export const SCENARIOS: ReadonlyMap<string, Scenario> = new Map(
     ...RETAINED_SCENARIOS,
     ...SAVED_COPY_SCENARIOS,
     ...BACKUP_SCENARIOS,
+    ...EVICTION_SCENARIOS,
     ...SETTING_SCENARIOS,
     ...COMPRESSION_SCENARIOS,
     ...VOTER_SCENARIOS,

@@ -4,9 +4,11 @@
  * serving or not accepting writes, while memory is being reclaimed, and while records are being decoded.
  */
 import { MalformedBytes } from '../../../base/byte-reader.js';
+import { toLatin1 } from '../../../base/bytes.js';
 import { DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import { costOfPatches, patchRefusal } from '../../../core/store/operations/patch-cost.js';
+import { ownKeysOf } from '../../../core/store/reclaim/own-keys.js';
 import { isWrite, type KeyWrite, type KvReply, type KvRequest } from '../../../core/store/requests.js';
 import { pageNeeds } from '../../../core/store/scan/page-needs.js';
 import type { ScanRequest } from '../../../core/store/scan/scan-page.js';
@@ -49,6 +51,8 @@ export class SlowPath {
   private readonly oldValues: OldValues;
   /** When each write first had to wait for memory. */
   private readonly memoryWaitSinceMs = new WeakMap<PendingRequest, number>();
+  /** The latest write that has waited for memory, for each key that it needs, by the key in Latin-1. */
+  private readonly neededKeys = new Map<string, PendingRequest>();
 
   constructor(deps: PartitionServiceDeps, service: Serving) {
     const { position, primary, recompression, decisions, rebuilder, scheduler, logger, clock, largestWriteBytes } =
@@ -88,7 +92,7 @@ export class SlowPath {
       scheduler,
       logger,
       clock,
-      isLocked: (key) => locks.blocks(key, false),
+      isLocked: (key) => locks.blocks(key, false) && locks.table.blockerOf(key, false)?.batch?.isApplying !== true,
       onMemoryFreed: (movedBytes, evictions) => deps.onMemoryFreed(movedBytes, evictions),
       hasEnded: () => service.hasEnded,
       isDraining: () => service.isDraining || deps.isImporting === true,
@@ -111,6 +115,7 @@ export class SlowPath {
   /** Releases the resources of settled requests, and finishes the transactions that they or a failure have left. */
   dropSettled(): void {
     this.locks.dropSettled();
+    for (const [name, { settled }] of this.neededKeys) if (settled) this.neededKeys.delete(name);
     if (!this.maintenance.mayChange) return;
     this.uploads.dropSettled();
     this.resolver.step();
@@ -279,12 +284,19 @@ export class SlowPath {
     if (verdict instanceof DcacheError) pending.failed(verdict);
     else if (verdict !== 'now') {
       this.memoryWaitSinceMs.set(pending, askedAtMs);
+      for (const request of [pending.request, write])
+        for (const name of ownKeysOf(request).keys()) this.neededKeys.set(name, pending);
       // Its decoded records may occupy the very memory that it waits for.
       this.service.records.release(pending);
       this.waitForSpace(pending, verdict);
     }
     return verdict === 'now';
   }
+
+  /** I80 a. */
+  readonly isKeyProtected = (key: Uint8Array): boolean =>
+    this.locks.blocks(key, false) ||
+    (this.neededKeys.size > 0 && this.neededKeys.get(toLatin1(key))?.settled === false);
 
   isMemoryExpected(bytes: number, sinceMs: number): boolean {
     return this.admission.keepsWaiting(

@@ -24,6 +24,8 @@ export class BatchGrant {
   /** Set while a new primary has not read the keys of all pieces. Every key counts as locked until then. */
   isRestoring = false;
   isApplying = false;
+  /** The stored size of its keys that would be evictable without their locks. */
+  protectedBytes = 0;
   /** When the batch last advanced, on the monotonic clock. */
   progressAtMs = 0;
   /** The last value that was read, if it takes several responses. */

@@ -5,6 +5,7 @@
  *   value    := 0(1 byte, too large) | version(varint) size(varint) first part(length, bytes)
  */
 import { assert } from '../../../base/assert.js';
+import { toLatin1 } from '../../../base/bytes.js';
 import { LIMITS } from '../../../base/limits.js';
 import type { GetRequest, KeyRequest, ReadReply } from '../../../core/store/requests.js';
 import type { ScriptedTransaction } from '../../../core/store/scripts.js';
@@ -136,6 +137,9 @@ export class BatchReads {
 
   private lock(grant: Grant, key: Uint8Array, terms: Omit<SnapshotOptions, 'consumers'>): KeySnapshot | undefined {
     const { primary, decisions, holds, watch } = this.deps.partition;
+    const { limiter, allocator } = primary.store;
+    if (limiter.policy !== 'noeviction' && grant.batch?.locks(toLatin1(key)) === false)
+      grant.batch.protectedBytes += allocator.evictableBytesOf(key);
     grant.batch?.add(key);
     if (grant.mode === 'write') holds?.onChanged(key);
     const { nowMs, maxBytes, horizonMs } = terms;

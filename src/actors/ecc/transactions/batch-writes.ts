@@ -17,6 +17,7 @@ import { costOfWrite, type WriteCost } from '../../../core/store/write-cost.js';
 import type { PendingRequest } from '../../data/pending-request.js';
 import type { RecordHold } from '../ports.js';
 import { type BatchGrant, batchNoteName, intentOfBatch } from './batch-grant.js';
+import { decompressPiece, RECORDS_FACTOR, usesNodeReserve } from './batch-memory.js';
 import { MAX_DECODED_RECORDS } from './batch-reads.js';
 import type { Grant } from './lock-table.js';
 import { beginResponse } from './messages.js';
@@ -24,15 +25,13 @@ import { asWrite, type ParticipantDeps, refuse, reply, respondAfter } from './pa
 import type { Intent } from './records.js';
 import { onBatchProgress } from './resolver.js';
 
-/** A batch of this size that does not grow is staged in the node's reserve, so that a full store can still delete. */
-const FREE_BYTES = 16 * 1024;
-/** Records take about this much more than the fields in them. */
-const RECORDS_FACTOR = 1.15;
 const CLEANING_BYTES = 512 * 1024;
 /** The most entries by which a step may be ahead of the commit index, so that other writes do not queue behind many. */
 const MAX_UNCOMMITTED_STEPS = 2;
 const POLL_MS = 1;
 const RETRY_MS = 100;
+/** How long a step waits for compression, which other writes may keep busy. */
+const COMPRESSION_WAIT_MS = 200;
 
 /** What only this primary knows about a batch that it applies. */
 interface ApplyState {
@@ -59,12 +58,17 @@ export class BatchWrites {
     this.deps = deps;
   }
 
-  /** Answers whether a batch may begin staging, which would keep a resync, a scan or a backup waiting. */
-  onAdmit(pending: PendingRequest): void {
+  /**
+   * Answers whether a batch may begin staging, which would keep a resync, a scan or a backup waiting. The two sizes of
+   * `PartitionDemand` follow, which coordinators of release 0.5.0 do not read.
+   */
+  onAdmit(pending: PendingRequest, { batch }: Grant): void {
     const { primary, transactions, scheduler } = this.deps.partition;
     const mustWait =
       primary.delaysResync || this.deps.locks.delaysScan || transactions.gate.defersBatches(scheduler.nowMs());
-    reply(pending, beginResponse('yes').uint8(Number(!mustWait)));
+    const keptBytes = Math.max(0, primary.store.allocator.keptBytes) + (batch?.protectedBytes ?? 0);
+    const capacityBytes = Math.min(Math.floor(transactions.capacityBytes()), Number.MAX_SAFE_INTEGER);
+    reply(pending, beginResponse('yes').uint8(Number(!mustWait)).varint(keptBytes).varint(capacityBytes));
   }
 
   onStage(
@@ -78,14 +82,16 @@ export class BatchWrites {
     const { partition, service, steps } = this.deps;
     const { primary, holds } = partition;
     if (!batch.staged.accepts(planned.number)) return refuse(pending);
-    const { kind, keys, suspended, data, reservedBytes: growthBytes } = decodePiece(planned.bytes);
+    const { kind, isCompressed, keys, suspended, data, reservedBytes: growthBytes } = decodePiece(planned.bytes);
     const write = asWrite(key, { ...NO_EFFECTS, writes: suspended.map(suspendTtl) });
     if (!steps.hasRecords(pending, write)) return;
     if (!suspended.every((each) => canSuspend(primary.store, each, nowMs))) return refuse(pending);
     // A note holds most of the memory that its step will need, but those of a large value are freed only after it is written.
     const reservedBytes =
-      kind === 'step' ? Math.max(0, Math.ceil(RECORDS_FACTOR * growthBytes) - data.length) : data.length;
-    const isFree = planned.growthBytes === 0 && planned.totalBytes <= FREE_BYTES;
+      kind === 'step' || isCompressed === true
+        ? Math.max(0, Math.ceil(RECORDS_FACTOR * growthBytes) - data.length)
+        : data.length;
+    const isFree = usesNodeReserve(planned);
     const cost: WriteCost = {
       bytes: costOfWrite(primary.store, write, nowMs).bytes + (isFree ? 0 : 2 * planned.bytes.length + reservedBytes),
       grows: planned.growthBytes > 0,
@@ -134,7 +140,8 @@ export class BatchWrites {
       return this.scheduleApply(applying, RETRY_MS);
     if (primary.isFull || (indexes.at(-MAX_UNCOMMITTED_STEPS) ?? 0) > primary.commitIndex)
       return this.scheduleApply(applying, POLL_MS);
-    const step = (applying.step ??= batch.staged.nextStep());
+    if (this.waitsForCompression(batch)) return this.scheduleApply(applying, POLL_MS);
+    const step = (applying.step ??= batch.staged.nextStep(decompressPiece));
     const nowMs = clock.timeMs();
     const part = step.value[applying.upload?.parts ?? 0];
     const [set] = step.writes;
@@ -222,6 +229,13 @@ export class BatchWrites {
   private costOf(write: KeyWrite, nowMs: number): number {
     const { memory, store } = this.deps.partition.primary;
     return memory.allowanceBytes === Infinity ? 0 : costOfWrite(store, write, nowMs).bytes;
+  }
+
+  /** The batch may have reserved only the compressed size of its writes (I80 c). */
+  private waitsForCompression({ progressAtMs }: BatchGrant): boolean {
+    const { recompression, transactions, scheduler } = this.deps.partition;
+    const isLate = scheduler.nowMs() - progressAtMs >= COMPRESSION_WAIT_MS;
+    return recompression.isUrgent && !isLate && transactions.capacityBytes() < Infinity;
   }
 
   /** A step waits while cleaning may help. After that it takes the memory that its pieces have reserved. */

@@ -258,8 +258,10 @@ export class Coordinator {
   }
 
   private stagedAttempt(deps: AttemptDeps, claim: ExecutionClaim, horizonMs: number): Attempt {
+    const isLimited = this.deps.features().compressedPieces && this.deps.transactions.capacityBytes() < Infinity;
     return new StagedAttempt({
       ...deps,
+      limitedStore: isLimited ? this.deps.primary.store : undefined,
       lockTimeoutMs: LIMITS.defaultRequestTimeoutMs,
       local: this.local,
       slices: this.deps.slices,

@@ -87,7 +87,7 @@ export class Participant {
       return refuse(pending);
     if (type === 'lock') return this.onLock(pending, request, message, grant, nowMs);
     onBatchProgress(grant, partition.scheduler.nowMs());
-    if (type === 'admit') return this.batchWrites.onAdmit(pending);
+    if (type === 'admit') return this.batchWrites.onAdmit(pending, grant);
     if (type === 'rest' || type === 'stage') {
       if (grant.batch === undefined) return refuse(pending);
       if (type === 'rest') return this.batchReads.onReadRemainder(pending, grant.batch, message.offset);

@@ -15,8 +15,9 @@ import { NO_EFFECTS } from '../../../core/store/log/effects.js';
 import { requestBytes } from '../../../core/store/request-sizes.js';
 import type { GetRequest, KeyRequest, ReadReply } from '../../../core/store/requests.js';
 import type { ScriptReply, ScriptedTransaction } from '../../../core/store/scripts.js';
-import type { PlannedPiece } from '../../../core/store/staged/pieces.js';
-import { type BatchEffects, planBatch, type StepSizes } from '../../../core/store/staged/plan-batch.js';
+import type { SegmentStore } from '../../../core/store/segments/segment-store.js';
+import { CompressedSize } from '../../../core/store/staged/compressed-size.js';
+import { type BatchPlan, type BatchEffects, planBatch, type StepSizes } from '../../../core/store/staged/plan-batch.js';
 import { splitStagedProgram } from '../../../core/store/staged/staged-program.js';
 import { type KeySnapshot, readSnapshot } from '../../data/key-snapshots.js';
 import type { TransactionGate } from '../../data/transaction-gate.js';
@@ -24,14 +25,19 @@ import type { ExecutionClaim } from '../../staged/execution-claim.js';
 import { Conflict, inSlices, type KeySource, type ReadReceiver, type StagedRead } from '../../staged/key-source.js';
 import { runStaged, type StagedOutcome, withKeyOverhead } from '../../staged/run-staged.js';
 import { Attempt, type AttemptDeps, isWritten, type Part, settleAll } from './attempt.js';
+import { capacityRefusal, type PartitionDemand, withCompressedPieces } from './batch-memory.js';
 import type { BatchReads } from './batch-reads.js';
 import { replyForCoordinator, snapshotForCoordinator, storedForOwner, writeForOwner } from './clock-skew.js';
 
 const READS_PER_MESSAGE = 512;
 const POLL_MS = 50;
+/** The pieces are compressed if their data shrinks by this share. */
+const MIN_SAVED_SHARE = 1 / 4;
 
 export interface StagedAttemptDeps extends AttemptDeps {
   readonly local: BatchReads;
+  /** Home's store, if memory is limited and all nodes support I80. Its settings stand for those of the others. */
+  readonly limitedStore: SegmentStore | undefined;
   readonly slices: Slices;
   readonly sizes: StepSizes;
   readonly gate: TransactionGate;
@@ -41,7 +47,7 @@ export interface StagedAttemptDeps extends AttemptDeps {
 }
 
 export class StagedAttempt extends Attempt<StagedAttemptDeps> implements KeySource {
-  private readonly pieces = new Map<Part, Iterable<PlannedPiece>>();
+  private readonly plans = new Map<Part, BatchPlan>();
   private readonly homeNumber = this.numberOf(this.deps.homeKey);
 
   override async execute([request]: readonly ScriptedTransaction[]): Promise<readonly ScriptReply[]> {
@@ -59,8 +65,9 @@ export class StagedAttempt extends Attempt<StagedAttemptDeps> implements KeySour
       isHere: (key, isCluster) => !isCluster || slotOf(key) === slot,
     });
     if (!outcome.isStopped) await inSlices(this, this.plan(outcome));
+    if (this.hasWrites) await this.checkCapacity();
     // It waits before any piece is staged, because whatever it waits for may be waiting for those to go.
-    await settleAll([...this.pieces.keys()].map((part) => this.untilAdmitted(part)));
+    await settleAll([...this.plans.keys()].map((part) => this.untilAdmitted(part)));
     if (this.hasWrites) await gate.untilOpen();
     return [{ encodedReply: outcome.encodedReply, isStopped: outcome.isStopped }];
   }
@@ -70,13 +77,13 @@ export class StagedAttempt extends Attempt<StagedAttemptDeps> implements KeySour
     let hasFailed = false;
     const vote = async (part: Part): Promise<void> => {
       const { token } = part;
-      if (this.pieces.has(part)) await this.pause();
-      for (const piece of this.pieces.get(part) ?? []) {
+      if (this.plans.has(part)) await this.pause();
+      for (const piece of this.plans.get(part)?.pieces ?? []) {
         if (hasFailed) return;
         await this.ask(part, { type: 'stage', id, token, piece });
         await this.pause();
       }
-      if (this.pieces.has(part) || (part === this.home && this.hasWrites)) return;
+      if (this.plans.has(part) || (part === this.home && this.hasWrites)) return;
       await this.ask(part, { type: 'validate', id, token });
       part.isOpen = false;
     };
@@ -89,7 +96,7 @@ export class StagedAttempt extends Attempt<StagedAttemptDeps> implements KeySour
 
   override async decide(): Promise<void> {
     const { home } = this;
-    const participants = [...this.pieces.keys()].map(({ key }) => key);
+    const participants = [...this.plans.keys()].map(({ key }) => key);
     await this.ask(home, { type: 'decide', id: this.deps.id, token: home.token, effects: NO_EFFECTS, participants });
   }
 
@@ -171,6 +178,23 @@ export class StagedAttempt extends Attempt<StagedAttemptDeps> implements KeySour
   /** Its messages are small, except for a read that names one large member. */
   protected override checkSize(): void {}
 
+  /** I80 b. */
+  private async checkCapacity(): Promise<void> {
+    const { id, routes, limitedStore } = this.deps;
+    if (limitedStore === undefined || limitedStore.limiter.policy === 'noeviction') return;
+    const demands: PartitionDemand[] = [];
+    const query = async (part: Part): Promise<void> => {
+      const { body } = await this.ask(part, { type: 'admit', id, token: part.token });
+      const [, keptBytes, capacityBytes] = [body.uint8(), body.varint(), body.varint()];
+      const placement = routes.placementOf?.(part.key);
+      if (placement === undefined) throw new Conflict();
+      demands.push({ ...placement, plan: this.plans.get(part), keptBytes, capacityBytes });
+    };
+    await settleAll([...this.parts.values()].map(query));
+    const refusal = capacityRefusal(demands);
+    if (refusal !== undefined) throw refusal;
+  }
+
   private async untilAdmitted(part: Part): Promise<void> {
     const { id, scheduler } = this.deps;
     while ((await this.ask(part, { type: 'admit', id, token: part.token })).body.uint8() === 0) {
@@ -190,14 +214,20 @@ export class StagedAttempt extends Attempt<StagedAttemptDeps> implements KeySour
       const part = this.partOf(key);
       growthOf.set(part, (growthOf.get(part) ?? 0) + withKeyOverhead(bytes));
     });
+    const store = this.deps.limitedStore;
     for (const part of [...this.parts.values()].filter(isWritten)) {
+      const compressedSize =
+        store?.values.compression && new CompressedSize(store.values.compression, store.partition.table.layout);
       const effects: BatchEffects = {
         ...part,
+        compressedSize,
         mayUseReserve: mayUseReserve === true,
         growthBytes: growthOf.get(part) ?? 0,
         stored: (name) => storedForOwner(stored(name), part.skewMs),
       };
-      this.pieces.set(part, yield* planBatch(effects, this.deps.sizes));
+      const plan = yield* planBatch(effects, this.deps.sizes);
+      const isCompressible = (compressedSize?.savedBytes ?? 0) > MIN_SAVED_SHARE * plan.totalBytes;
+      this.plans.set(part, isCompressible ? yield* withCompressedPieces(plan) : plan);
     }
   }
 }

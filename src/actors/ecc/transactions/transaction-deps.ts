@@ -7,6 +7,7 @@ import type { WriteCost } from '../../../core/store/write-cost.js';
 import type { PendingRequest } from '../../data/pending-request.js';
 import type { TransactionGate } from '../../data/transaction-gate.js';
 import type { WorkingMemory } from '../../data/working-memory.js';
+import type { PartitionDemand } from './batch-memory.js';
 import { DerivedKeys } from './derived-keys.js';
 import { decodeResponse, type LockMode, type Response } from './messages.js';
 import { ProgramQueues } from './program-queues.js';
@@ -15,6 +16,8 @@ import { ProgramQueues } from './program-queues.js';
 export interface PartitionRoutes {
   /** Returns the number of the key's partition. A switch replaces the function, so one that is kept stays consistent. */
   readonly numberOf: (key: Uint8Array) => number;
+  /** Returns where the key's partition is stored, if that is known. */
+  placementOf?(key: Uint8Array): Pick<PartitionDemand, 'group' | 'nodes'> | undefined;
   /** Whether a migration is about to switch, which would abort a staged batch. */
   readonly defersBatches?: boolean;
   /** Routes a request of this node itself, even while the node accepts no more from clients. */
@@ -60,6 +63,8 @@ export interface TransactionDeps {
   readonly gate: TransactionGate;
   readonly shared: CoordinatorState;
   readonly memory: WorkingMemory;
+  /** See `NodeMemory.capacityBytes`. */
+  readonly capacityBytes: () => number;
   readonly metrics: Metrics;
   readonly wallMs: () => number;
 }

@@ -30,6 +30,7 @@ const FORMATS: Required<Omit<MemoryRules, 'maxBytes' | 'policy' | 'ceilingBytes'
   hasSmallRecords: true,
   hasLargeElements: true,
   patchesAppends: true,
+  protectsKeys: true,
 };
 const DICTIONARY = 1;
 /** A record has the same size with any expiry time, and the store's clock never advances. */

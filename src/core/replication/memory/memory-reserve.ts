@@ -142,11 +142,17 @@ export function mostPlaces(limitBytes: number, shape: NodeShape): number {
  */
 export function isSufficient(limitBytes: number, shape: NodeShape): boolean {
   const reserve = reserveBytes(limitBytes, shape);
-  const partitions = partitionsHeld(shape);
-  const reserved =
-    (partitions - shardCountsOf(shape).data) * defaultGrantBytes(limitBytes, shape) +
-    partitions * segmentCharge(unitBytes(limitBytes, shape));
+  const reserved = standingBytes(limitBytes, shape);
   return (
     limitBytes >= Math.max(MIN_RESERVES * reserve, reserve + slackBytes(limitBytes, shape) + reserved + REGION_BYTES)
+  );
+}
+
+/** Returns the memory of grants and open segments, which eviction does not free. */
+export function standingBytes(limitBytes: number, shape: NodeShape): number {
+  const partitions = partitionsHeld(shape);
+  return (
+    (partitions - shardCountsOf(shape).data) * defaultGrantBytes(limitBytes, shape) +
+    partitions * segmentCharge(unitBytes(limitBytes, shape))
   );
 }

@@ -36,6 +36,7 @@ import {
   reserveBytes,
   RESHAPE_SLACK_SHARE,
   slackBytes,
+  standingBytes,
   sufficientLimitBytes,
   unitBytes,
   defaultGrantBytes,
@@ -340,6 +341,11 @@ export class NodeMemory {
   /** The largest cost that can ever be admitted for a single write. */
   get largestWriteBytes(): number {
     return this.limitBytes - this.reserveBytes - this.slackBytes;
+  }
+
+  /** The most data that the node can hold, or Infinity without a limit. */
+  get capacityBytes(): number {
+    return this.isLimited ? Math.max(0, this.largestWriteBytes - standingBytes(this.limitBytes, this.shape)) : Infinity;
   }
 
   /**

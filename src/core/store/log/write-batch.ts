@@ -20,7 +20,7 @@ import { ENTRY_KIND } from '../../../base/entry-kind.js';
 import { decodeRewrite, encodeRewrite } from '../compression/rewrite-codec.js';
 import { decodeWrite, encodeWrite, requiresVersion2 } from '../operations/commands.js';
 import type { EvictionPolicy } from '../reclaim/eviction-policy.js';
-import type { MemoryRules } from '../reclaim/memory-limiter.js';
+import { formatLevelOf, formatRulesOf, type MemoryRules } from '../reclaim/memory-limiter.js';
 import { requestBytes } from '../request-sizes.js';
 import { readPlannedPiece, writePlannedPiece } from '../staged/pieces.js';
 import { readKeys, writeKeys } from './effects.js';
@@ -55,14 +55,6 @@ const KIND = {
 const POLICY = { noeviction: 0, lru: 1, ttl: 2, 'volatile-lru': 4 } as const;
 /** The policy number of `lru` that keeps large values in use, from cluster version 4 on. */
 const LRU_KEEPS_LARGE = 3;
-/** The marker of rules with `supportsCollections`, from cluster version 5 on. */
-const KNOWS_COLLECTIONS = 2;
-/** The marker of rules that also have `hasSmallRecords`, from cluster version 8 on. */
-const SMALL_RECORDS = 3;
-/** The marker of rules that also have `hasLargeElements`, from cluster version 9 on. */
-const LARGE_ELEMENTS = 4;
-/** The marker of rules that also have `patchesAppends`, from cluster version 10 on. */
-const PATCHED_APPENDS = 5;
 
 export interface WriteBatch {
   readonly timeMs: number;
@@ -254,23 +246,14 @@ function encodeRules(writer: ByteWriter, rules: MemoryRules | undefined): void {
     .uint8(rules.keepsLarge === true ? LRU_KEEPS_LARGE : POLICY[rules.policy]);
 }
 
-function markerOf({ supportsCollections, hasSmallRecords, hasLargeElements, patchesAppends }: MemoryRules): number {
-  if (patchesAppends === true) return PATCHED_APPENDS;
-  if (hasLargeElements === true) return LARGE_ELEMENTS;
-  return hasSmallRecords === true ? SMALL_RECORDS : supportsCollections === true ? KNOWS_COLLECTIONS : 1;
+/** Rules begin with a byte that is 0 if there are none, and otherwise their format level plus one. */
+function markerOf(rules: MemoryRules): number {
+  return formatLevelOf(rules) + 1;
 }
 
 function decodeRules(reader: ByteReader): MemoryRules | undefined {
-  const form = reader.uint8();
-  if (form === 0) return undefined;
-  if (form === LARGE_ELEMENTS || form === PATCHED_APPENDS) {
-    const formats = { supportsCollections: true, hasSmallRecords: true, hasLargeElements: true } as const;
-    return { ...decodeMemoryLimit(reader), ...formats, ...(form === PATCHED_APPENDS && { patchesAppends: true }) };
-  }
-  if (form === SMALL_RECORDS) return { ...decodeMemoryLimit(reader), supportsCollections: true, hasSmallRecords: true };
-  return form === KNOWS_COLLECTIONS
-    ? { ...decodeMemoryLimit(reader), supportsCollections: true }
-    : decodeMemoryLimit(reader);
+  const marker = reader.uint8();
+  return marker === 0 ? undefined : { ...decodeMemoryLimit(reader), ...formatRulesOf(marker - 1) };
 }
 
 function decodeMemoryLimit(reader: ByteReader): MemoryRules {

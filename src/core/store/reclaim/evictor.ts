@@ -20,6 +20,8 @@
  * no shard. While there is such a stripe, other partitions have to free memory. If they cannot (`isLastResort`), the
  * oldest segment whose release does free memory is chosen.
  *
+ * Protected keys (I80 a) stay in place under every policy.
+ *
  * A fragment whose head is not local is evicted without it. The value then no longer exists, and its other parts are
  * evicted when their segments come up.
  */
@@ -56,6 +58,10 @@ const MAX_SKIPPED = (2 * LIMITS.maxValueBytes) / STANDARD_LAYOUT.largestBytes;
 const IN_USE = -1;
 /** The corresponding result for a segment that holds only collections without a TTL. */
 const NOT_EVICTABLE = -2;
+/** The corresponding result for a last-resort segment that holds a protected key. */
+const PROTECTED = -3;
+/** After searching this many such segments, one call leaves each further one at its first protected record. */
+const MAX_SEARCHED = 4;
 /**
  * Finding that a segment holds only such collections counts as evicting this share of it, so that budgets limit that
  * work too.
@@ -82,10 +88,14 @@ interface Spared {
   kept: number;
   /** The numbers of the segments to leave untouched; undefined once no segment is spared any more. */
   skipped: Set<number> | undefined;
+  /** The numbers of the segments that hold protected keys. */
+  protectedIn?: Set<number>;
 }
 
 export class Evictor {
   readonly persistent: PersistentSegments;
+  /** Returns whether a request in progress needs the key. In raft mode it must follow from the log. */
+  isKeyProtected: ((key: Uint8Array) => boolean) | undefined;
   private readonly store: PartitionStore;
   private readonly commands: LocationCommands;
   private readonly limiter: MemoryLimiter;
@@ -111,7 +121,7 @@ export class Evictor {
     this.cleaner = cleaner;
     this.values = values;
     this.partialDeletes = partialDeletes;
-    this.ttl = new TtlVictims(partition, limiter, (view) => this.isEvictable(view));
+    this.ttl = new TtlVictims(partition, limiter, (view) => this.isEvictable(view) && !this.isProtected(view));
   }
 
   get position(): readonly number[] {
@@ -137,7 +147,8 @@ export class Evictor {
     const spared: Spared = { touched: 0, headless: 0, kept: 0, skipped: new Set() };
     const openedBefore = this.store.table.opened;
     for (;;) {
-      const segment = this.currentSegment() ?? this.oldest(isLastResort, spared.skipped ?? NO_NUMBERS);
+      const segment =
+        this.currentSegment() ?? this.oldest(isLastResort, spared.skipped ?? spared.protectedIn ?? NO_NUMBERS);
       if (segment === undefined || (spared.skipped?.size ?? 0) > MAX_SKIPPED) {
         if ((spared.skipped?.size ?? 0) === 0) return 0;
         // All values are recently used, but one must be evicted.
@@ -154,7 +165,8 @@ export class Evictor {
       const hasWrapped = this.limiter.usesNodeLimit && segment.serial > openedBefore;
       const bytes = this.evictNextIn(segment, spared, hasWrapped ? 0 : maxTouched, maxHeadless);
       if (bytes === NOT_EVICTABLE) return Math.ceil(segment.length * SCANNED_SHARE);
-      if (bytes === IN_USE) {
+      if (bytes === PROTECTED && (spared.protectedIn ??= new Set()).add(segment.number).size > MAX_SKIPPED) return 0;
+      if (bytes === IN_USE || bytes === PROTECTED) {
         spared.skipped?.add(segment.number);
         this.segmentSerial = 0;
         continue;
@@ -246,8 +258,9 @@ export class Evictor {
     while (segment.liveBytes > 0) {
       const offset = this.offset;
       if (offset >= segment.length) {
-        this.persistent.add(segment);
         this.segmentSerial = 0;
+        if (this.isKeyProtected !== undefined && this.persistent.has(segment)) return PROTECTED;
+        this.persistent.add(segment);
         return NOT_EVICTABLE;
       }
       const view = this.view;
@@ -281,6 +294,8 @@ export class Evictor {
         return this.stopAt(offset);
       } else if (isInUse && this.isPart(view) && spared.skipped !== undefined) {
         return IN_USE;
+      } else if (this.isProtected(view)) {
+        if (isLastResort && (spared.protectedIn?.size ?? 0) >= MAX_SEARCHED) this.offset = segment.length;
       } else if (this.isEvictable(view)) {
         const bytes = this.evict(segment, offset, view);
         // This is a bucket of a collection whose head has been deleted.
@@ -322,8 +337,9 @@ export class Evictor {
       this.view.read(segment.bytes, offset);
       staysDue ||= this.view.hasExpiringFields && segment.isLive(offset);
       if (this.view.expiresAtMs === 0 || !segment.isLive(offset)) continue;
-      staysDue ||= this.view.kind === RECORD_LAZY_FREE;
-      if (this.view.kind === RECORD_LAZY_FREE) continue;
+      const stays = this.view.kind === RECORD_LAZY_FREE || this.isProtected(this.view);
+      staysDue ||= stays;
+      if (stays) continue;
       this.evictedTotal++;
       const location = locationAt(segment.number, offset);
       freed += this.partialDeletes.remove(this.store.tagOf(this.view), location, this.view, 'evict');
@@ -451,6 +467,13 @@ export class Evictor {
   private isEvictable(view: RecordView): boolean {
     if (view.kind === RECORD_BUCKET) return findHead(this.store, view) !== 0 || this.store.unsettled === 0;
     return view.kind === RECORD_HEAD ? this.values.isWhole(view) : view.kind !== RECORD_LAZY_FREE;
+  }
+
+  private isProtected(view: RecordView): boolean {
+    const { isKeyProtected, store } = this;
+    if (isKeyProtected === undefined || view.kind === RECORD_LAZY_FREE) return false;
+    if (!isNumbered(view.kind)) return !store.isFlushed(view) && isKeyProtected(view.key());
+    return findHead(store, view) !== 0 && isKeyProtected(store.found.key());
   }
 
   /** Returns whether the record in `view` belongs to a collection without a TTL. */

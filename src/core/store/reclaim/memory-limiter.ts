@@ -66,6 +66,31 @@ export interface MemoryRules {
    * `hasLargeElements`, and stays in force once set.
    */
   readonly patchesAppends?: true;
+  /**
+   * The keys of the current write and of staged batches are not evicted, and those of committed batches may be rewritten
+   * (I80). It applies from cluster version 11 on, requires `patchesAppends`, and stays in force once set.
+   */
+  readonly protectsKeys?: true;
+}
+
+/** The rules that stay in force once set. Each requires those before it, so logs and snapshots store their number. */
+export const FORMAT_RULES = [
+  'supportsCollections',
+  'hasSmallRecords',
+  'hasLargeElements',
+  'patchesAppends',
+  'protectsKeys',
+] as const;
+type FormatRule = (typeof FORMAT_RULES)[number];
+
+export function formatLevelOf(rules: Readonly<Partial<Record<FormatRule, boolean>>>): number {
+  return FORMAT_RULES.findLastIndex((rule) => rules[rule] === true) + 1;
+}
+
+export function formatRulesOf(level: number): Pick<MemoryRules, FormatRule> {
+  const rules: Partial<Record<FormatRule, true>> = {};
+  for (const rule of FORMAT_RULES.slice(0, level)) rules[rule] = true;
+  return rules;
 }
 
 /** The share of `liveLimitBytes` up to which a store has headroom. */
@@ -78,10 +103,7 @@ export function sameRules(a: MemoryRules, b: MemoryRules): boolean {
     a.maxBytes === b.maxBytes &&
     a.policy === b.policy &&
     a.keepsLarge === b.keepsLarge &&
-    a.supportsCollections === b.supportsCollections &&
-    a.hasSmallRecords === b.hasSmallRecords &&
-    a.hasLargeElements === b.hasLargeElements &&
-    a.patchesAppends === b.patchesAppends
+    FORMAT_RULES.every((rule) => a[rule] === b[rule])
   );
 }
 
@@ -119,6 +141,8 @@ export class MemoryLimiter {
   hasLargeElements = false;
   /** See `MemoryRules.patchesAppends`. */
   patchesAppends = false;
+  /** See `MemoryRules.protectsKeys`. */
+  protectsKeys = false;
   /**
    * True in ecc mode, where one replica decides for all. In raft mode each replica decides, and must agree with earlier
    * releases. `share` sets it.

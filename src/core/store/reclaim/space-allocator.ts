@@ -3,9 +3,11 @@
  * segments, and evicts values as far as the policy allows. Otherwise the write is refused before anything has changed.
  */
 import { DcacheError } from '../../../base/errors.js';
+import { decodeHeadValue } from '../segments/fragments.js';
 import { PAGE_BYTES } from '../segments/layout.js';
 import type { PartitionStore } from '../segments/partition-store.js';
 import type { Placement } from '../segments/placement.js';
+import { RECORD_HEAD } from '../segments/record.js';
 import type { Values } from '../segments/values.js';
 import type { Cleaner } from './cleaner.js';
 import type { Evictor } from './evictor.js';
@@ -34,6 +36,8 @@ export class SpaceAllocator {
   private readonly deps: SpaceAllocatorDeps;
   /** Set while writes that were admitted together are in progress. Only `withReservation` changes it. */
   isReserved = false;
+  /** Returns the protected keys of the write in progress. */
+  ownKeys: (() => Iterable<Uint8Array>) | undefined;
 
   constructor(deps: SpaceAllocatorDeps) {
     this.deps = deps;
@@ -84,9 +88,36 @@ export class SpaceAllocator {
     if (partition.table.liveBytes + growth <= limit || values.lazyFree.isDue) return;
     const { policy } = limiter;
     if (policy === 'noeviction') throw this.fullError(neededBytes);
-    const unevictableBytes = policy === 'lru' ? 0 : partition.table.liveBytes - values.expiringBytes - freedBytes;
-    if (unevictableBytes + neededBytes > limit) throw this.fullError(neededBytes);
+    const keptBytes = policy === 'lru' ? 0 : this.keptBytes - freedBytes;
+    if (keptBytes + neededBytes > limit) throw this.fullError(neededBytes);
+    const fits = (isExact: boolean): boolean => {
+      let bytes = this.keptBytes + growth;
+      for (const key of this.ownKeys?.() ?? []) bytes += this.evictableBytesOf(key, isExact);
+      return bytes <= limit;
+    };
+    if (this.ownKeys !== undefined && !fits(false) && !fits(true)) throw this.fullError(neededBytes);
     this.evictTo(limit - growth, Math.max(MIN_DESCENT_BYTES, 2 * neededBytes));
+  }
+
+  /** The live bytes that an eviction policy never evicts. */
+  get keptBytes(): number {
+    const { limiter, partition, values } = this.deps;
+    return limiter.policy === 'lru' ? 0 : partition.table.liveBytes - values.expiringBytes;
+  }
+
+  /**
+   * Returns the stored size of a key, or 0 if the policy never evicts it.
+   * @param isExact If false, a large string gets an upper bound, so that its fragments are not visited.
+   */
+  evictableBytesOf(key: Uint8Array, isExact = true): number {
+    const { limiter, partition, values } = this.deps;
+    if (limiter.policy === 'noeviction') return 0;
+    const { found } = partition;
+    const tag = partition.keyTag(key);
+    const location = partition.find(tag, key, 0, key.length);
+    if (location === 0 || (limiter.policy !== 'lru' && found.expiresAtMs === 0)) return 0;
+    if (!isExact && found.kind === RECORD_HEAD) return found.sizeBytes + 2 * decodeHeadValue(found).valueBytes;
+    return values.storedBytes(tag, location, found);
   }
 
   /** Evicts values until at most `limit` bytes are live, `budgetBytes` are spent, or nothing is left to evict. */

@@ -10,7 +10,7 @@ import { IndexCursor } from '../index/hash-index.js';
 import { avalanche } from '../segments/byte-hash.js';
 import { type Location, locationAt, offsetOf, segmentOf } from '../segments/layout.js';
 import type { PartitionStore } from '../segments/partition-store.js';
-import { RECORD_LAZY_FREE, RecordView } from '../segments/record.js';
+import { RecordView } from '../segments/record.js';
 import type { Segment } from '../segments/segment.js';
 import type { MemoryLimiter } from './memory-limiter.js';
 
@@ -111,8 +111,9 @@ export class TtlVictims {
       const { expiresAtMs } = this.view;
       staysDue ||= this.view.hasExpiringFields && segment.isLive(offset);
       if (expiresAtMs === 0 || expiresAtMs >= soonest || !segment.isLive(offset)) continue;
-      staysDue ||= this.view.kind === RECORD_LAZY_FREE;
-      if (!this.isEvictable(this.view)) continue;
+      const stays = !this.isEvictable(this.view);
+      staysDue ||= stays;
+      if (stays) continue;
       soonest = expiresAtMs;
       location = locationAt(segment.number, offset);
     }

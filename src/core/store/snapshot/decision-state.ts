@@ -2,6 +2,7 @@
  * This module serializes, as numbers, all state outside the partition that a store's later decisions depend on.
  * Snapshots and the state hash use it.
  */
+import { FORMAT_RULES, formatLevelOf } from '../reclaim/memory-limiter.js';
 import type { SegmentStore } from '../segments/segment-store.js';
 
 /** The policies by their number in a snapshot. */
@@ -12,12 +13,8 @@ const KEEPS_LARGE = 3;
  * The separator before each list that a store with `supportsCollections` adds. It is lower than any number in the lists.
  */
 const NEXT_LIST = -(2 ** 32);
-/** The last number of a store with `hasSmallRecords`. */
-const SMALL_RECORDS = NEXT_LIST - 1;
-/** Takes the place of that number in a store that also has `hasLargeElements`. */
-const LARGE_ELEMENTS = NEXT_LIST - 2;
-/** Takes its place in a store that also has `patchesAppends`. */
-const PATCHED_APPENDS = NEXT_LIST - 3;
+/** From format level 2 on, the state ends with this number minus the level. */
+const LEVEL_BASE = NEXT_LIST + 1;
 
 /** Returns the decision state. The policy is encoded as its index in POLICIES. */
 export function decisionStateOf(store: SegmentStore): readonly number[] {
@@ -38,13 +35,8 @@ export function decisionStateOf(store: SegmentStore): readonly number[] {
     ...(store.limiter.supportsCollections
       ? [NEXT_LIST, ...store.values.lazyFree.position, NEXT_LIST, ...store.evictor.persistent.position]
       : []),
-    ...(store.limiter.hasSmallRecords ? [formatMarkerOf(store)] : []),
+    ...(store.limiter.hasSmallRecords ? [LEVEL_BASE - formatLevelOf(store.limiter)] : []),
   ];
-}
-
-function formatMarkerOf({ limiter }: SegmentStore): number {
-  if (limiter.patchesAppends) return PATCHED_APPENDS;
-  return limiter.hasLargeElements ? LARGE_ELEMENTS : SMALL_RECORDS;
 }
 
 /** Restores the result of `decisionStateOf` into a new store. */
@@ -57,10 +49,8 @@ export function restoreDecisionState(store: SegmentStore, state: readonly number
   store.placement.restore(write, move);
   const [lazyFreeAt, persistentAt] = [state.indexOf(NEXT_LIST), state.lastIndexOf(NEXT_LIST)];
   store.values.restore(expiringBytes, largeValues, keyCount, state.slice(21, lazyFreeAt < 0 ? undefined : lazyFreeAt));
-  store.limiter.supportsCollections = lazyFreeAt >= 0;
-  store.limiter.patchesAppends = state.at(-1) === PATCHED_APPENDS;
-  store.limiter.hasLargeElements = store.limiter.patchesAppends || state.at(-1) === LARGE_ELEMENTS;
-  store.limiter.hasSmallRecords = store.limiter.hasLargeElements || state.at(-1) === SMALL_RECORDS;
+  const level = Math.max(Number(lazyFreeAt >= 0), LEVEL_BASE - (state.at(-1) ?? 0));
+  for (const rule of FORMAT_RULES.slice(0, level)) store.limiter[rule] = true;
   if (lazyFreeAt >= 0) {
     store.values.lazyFree.restore(state.slice(lazyFreeAt + 1, persistentAt));
     store.evictor.persistent.restore(state.slice(persistentAt + 1, store.limiter.hasSmallRecords ? -1 : undefined));

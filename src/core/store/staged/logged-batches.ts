@@ -53,10 +53,10 @@ export class LoggedBatches {
     return [...this.all.values()].reduce((sum, batch) => sum + batch.reservedBytes, 0);
   }
 
-  isLocked(key: Uint8Array, except?: LoggedBatch): boolean {
+  isLocked(key: Uint8Array, isExempt?: (batch: LoggedBatch) => boolean): boolean {
     if (this.isEmpty) return false;
     const name = toLatin1(key);
-    for (const batch of this.all.values()) if (batch !== except && batch.locks(name)) return true;
+    for (const batch of this.all.values()) if (isExempt?.(batch) !== true && batch.locks(name)) return true;
     return false;
   }
 
@@ -88,7 +88,8 @@ export class LoggedBatches {
   private stage(decisions: KvDecisions, id: string, batch: LoggedBatch, planned: PlannedPiece): WriteReply {
     const { segments: store } = decisions;
     const { keys, suspended, reservedBytes } = decodePiece(planned.bytes);
-    if (!batch.accepts(planned.number) || keys.some((key) => this.isLocked(key, batch))) return CONFLICT;
+    if (!batch.accepts(planned.number) || keys.some((key) => this.isLocked(key, (each) => each === batch)))
+      return CONFLICT;
     if (!suspended.every((each) => canSuspend(store, each, store.clockMs))) return CONFLICT;
     // Nothing is evicted for a batch that can never fit.
     if (planned.growthBytes > store.limiter.liveLimitBytes + store.limiter.reservedBytes) {

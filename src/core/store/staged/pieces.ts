@@ -3,6 +3,8 @@
  *
  *   piece   := kind(1 byte) reservedBytes(varint) data(length, bytes) count(varint) (key version expiry)* keys
  *   planned := number(varint) isLast(1 byte) mayUseReserve(1 byte) totalBytes(varint) growthBytes(varint) piece(length, bytes)
+ *
+ * From cluster version 11 on, the kinds 3 to 5 are the kinds 0 to 2 with data in Brotli (RFC 7932). Only ecc mode has them.
  */
 import { ByteReader } from '../../../base/byte-reader.js';
 import { ByteWriter } from '../../../base/byte-writer.js';
@@ -14,11 +16,13 @@ import type { SeenKey } from '../requests.js';
  * encoding, or the `value` of its only write, a set.
  */
 const KINDS = ['step', 'part', 'value'] as const;
+const FORMS = [false, true].flatMap((isCompressed) => KINDS.map((kind) => ({ kind, isCompressed })));
 
 export type ExpiringKey = SeenKey & { readonly expiresAtMs: number };
 
 export interface Piece {
   readonly kind: (typeof KINDS)[number];
+  readonly isCompressed?: boolean;
   /** Its share of the growth of the data. */
   readonly reservedBytes: number;
   readonly data: Uint8Array;
@@ -39,9 +43,13 @@ export interface PlannedPiece {
   readonly bytes: Uint8Array;
 }
 
-export function encodePiece({ kind, reservedBytes, data, suspended, keys }: Piece): Uint8Array {
+export function encodePiece({ kind, isCompressed, reservedBytes, data, suspended, keys }: Piece): Uint8Array {
   const writer = new ByteWriter(keys.reduce((sum, { length }) => sum + length + 3, data.length + 32));
-  writer.uint8(KINDS.indexOf(kind)).varint(reservedBytes).lengthAndBytes(data).varint(suspended.length);
+  writer
+    .uint8(KINDS.indexOf(kind) + (isCompressed === true ? KINDS.length : 0))
+    .varint(reservedBytes)
+    .lengthAndBytes(data)
+    .varint(suspended.length);
   for (const { key, version, expiresAtMs } of suspended) writer.lengthAndBytes(key).varint(version).varint(expiresAtMs);
   writeKeys(writer, keys);
   return writer.written();
@@ -54,7 +62,7 @@ export function encodePiece({ kind, reservedBytes, data, suspended, keys }: Piec
 export function decodePiece(bytes: Uint8Array): Piece {
   const reader = new ByteReader(bytes);
   return {
-    kind: readOneOf(reader, KINDS),
+    ...readOneOf(reader, FORMS),
     reservedBytes: reader.varint(),
     data: reader.lengthAndBytes(),
     suspended: readItems(reader, () => ({

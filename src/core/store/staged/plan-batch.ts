@@ -4,6 +4,7 @@
  */
 import { ByteWriter } from '../../../base/byte-writer.js';
 import { bytesEqual, EMPTY_BYTES, toLatin1 } from '../../../base/bytes.js';
+import { DcacheError } from '../../../base/errors.js';
 import { groupsOf } from '../../../base/groups.js';
 import { forEachPaced, ITEMS_PER_SLICE, mapPaced, type Paced } from '../../../base/paced.js';
 import { fieldBytes } from '../collections/fields.js';
@@ -12,6 +13,7 @@ import { WRITE_OVERHEAD_BYTES } from '../log/write-batch.js';
 import { requestBytes } from '../request-sizes.js';
 import { ALWAYS, NO_EXPIRY, type KeyRequest, type SeenKey } from '../requests.js';
 import { STANDARD_LAYOUT } from '../segments/layout.js';
+import type { CompressedSize } from './compressed-size.js';
 import { encodePiece, type ExpiringKey, type Piece, type PlannedPiece } from './pieces.js';
 import { renameSourceOf, restoreTtl, SuspendedTtls, suspendTtl } from './suspended-ttls.js';
 
@@ -36,6 +38,26 @@ export interface BatchEffects extends Effects {
   readonly growthBytes: number;
   /** @param name The key in Latin-1. */
   readonly stored: (name: string) => StoredKey | undefined;
+  /** If given, only the compressed size of the growth is reserved. */
+  readonly compressedSize?: CompressedSize | undefined;
+  /** Keys to lock from the first piece to the last, so that the batch does not evict them. */
+  readonly protectedKeys?: readonly Uint8Array[];
+}
+
+export interface BatchPlan extends Pick<PlannedPiece, 'totalBytes' | 'growthBytes'> {
+  /** The size of the writes that take several pieces, which stay until the whole write is applied. */
+  readonly splitBytes: number;
+  /** Each is encoded when it is taken, which is the work of one step. */
+  readonly pieces: Iterable<PlannedPiece>;
+}
+
+/** Refuses a batch before anything is evicted for it (I80 b). */
+export function cannotFit(neededBytes: number, keptBytes: number): DcacheError {
+  return new DcacheError(
+    'STORE_FULL',
+    `the request needs ${Math.ceil(neededBytes)} bytes on one node, beside ${keptBytes} bytes that it may not evict, which is ` +
+      'more than --max-memory allows: raise the limit (dcache cluster config maxmemory SIZE), or write less',
+  );
 }
 
 /** A write has at most this many fields, so that a primary with little memory can apply a small part of a step. */
@@ -46,22 +68,28 @@ const SUSPENSIONS_PER_PIECE = 32;
 const REWRITTEN_BYTES = STANDARD_LAYOUT.fragmentAboveBytes;
 /** The unwritten parts of a sparse string take less than this share of their length. */
 const SPARSE_SHARE = 1 / 32;
+/** About this many steps are applied before the first of them is compressed. */
+const UNCOMPRESSED_STEPS = 4;
 
-type UnpricedPiece = Omit<Piece, 'reservedBytes'>;
+type UnpricedPiece = Omit<Piece, 'reservedBytes'> & { readonly isFree?: true };
 
-/** Returns the pieces. Each is encoded when it is taken, which is the work of one step. */
-export function* planBatch(effects: BatchEffects, sizes: StepSizes): Paced<Iterable<PlannedPiece>> {
-  const { stored, mayUseReserve } = effects;
+export function* planBatch(effects: BatchEffects, sizes: StepSizes): Paced<BatchPlan> {
+  const { stored, mayUseReserve, compressedSize } = effects;
   const ttls = new SuspendedTtls(stored);
   yield* forEachPaced(effects.writes, (write) => ttls.onWrite(write));
   const suspended: ExpiringKey[] = [];
   const writes: KeyRequest[] = [];
-  let [totalBytes, items] = [1, 0];
+  let [totalBytes, items, largestBytes, splitBytes] = [1, 0, 0, 0];
   function* add(all: Iterable<KeyRequest>): Paced<void> {
     for (const write of all) {
-      for (const part of partsOf(write, sizes)) {
+      const savedBytes = compressedSize === undefined ? 0 : yield* compressedSize.add(write);
+      const isPatched = write.type === 'set' && write.lifetime.type !== 'keep' && savedBytes > sizes.largeValueBytes;
+      for (const part of isPatched ? patchesOf(write, sizes) : partsOf(write, sizes)) {
         writes.push(part);
-        totalBytes += requestBytes(part);
+        const bytes = requestBytes(part);
+        totalBytes += bytes;
+        if (bytes > sizes.pieceBytes) splitBytes += bytes;
+        if (savedBytes > 0) largestBytes = Math.max(largestBytes, bytes);
         if ((items += itemsOf(part)) < ITEMS_PER_SLICE) continue;
         items = 0;
         yield;
@@ -76,8 +104,20 @@ export function* planBatch(effects: BatchEffects, sizes: StepSizes): Paced<Itera
   yield* add(withExplicitCreation(effects));
   yield* add(yield* mapPaced(ttls.renamed, restoreTtl));
   const growth = Math.max(0, effects.growthBytes);
-  const growthBytes = Math.ceil(Math.min(growth, 4 * totalBytes + growth * SPARSE_SHARE));
-  return numbered(piecesOf({ ...effects, writes }, suspended, sizes), { totalBytes, growthBytes, mayUseReserve });
+  const rawBytes = Math.min(growth, 4 * totalBytes + growth * SPARSE_SHARE);
+  const savedBytes = (compressedSize?.savedBytes ?? 0) * Math.min(1, rawBytes / totalBytes);
+  const lagBytes = largestBytes + UNCOMPRESSED_STEPS * sizes.stepBytes;
+  const batch = { totalBytes, growthBytes: Math.ceil(rawBytes - Math.max(0, savedBytes - lagBytes)), mayUseReserve };
+  return { ...batch, splitBytes, pieces: numbered(piecesOf({ ...effects, writes }, suspended, sizes), batch) };
+}
+
+/** Writes a large string in patches, each of which can be compressed before the next. */
+function* patchesOf(set: Extract<KeyRequest, { type: 'set' }>, { stepBytes }: StepSizes): Generator<KeyRequest, void> {
+  const { key, value, lifetime } = set;
+  yield { ...set, value: EMPTY_BYTES, lifetime: NO_EXPIRY };
+  for (let offset = 0; offset < value.length; offset += stepBytes)
+    yield { type: 'overwrite', key, offset, value: value.subarray(offset, offset + stepBytes) };
+  if (lifetime.type === 'until' || lifetime.type === 'ttl') yield { type: 'expire', key, lifetime };
 }
 
 /** Yields equivalent writes in which no patch creates its key, and no rename keeps its target if the source is gone. */
@@ -119,7 +159,7 @@ function itemsOf(write: KeyRequest): number {
 }
 
 function* piecesOf(
-  { writes, events, stored }: BatchEffects,
+  { writes, events, stored, protectedKeys = [] }: BatchEffects,
   allSuspended: readonly ExpiringKey[],
   { stepItems, stepBytes, largeValueBytes, pieceBytes }: StepSizes,
 ): Generator<UnpricedPiece, void> {
@@ -144,6 +184,11 @@ function* piecesOf(
     const rewritten = write.type === 'overwrite' ? REWRITTEN_BYTES : Math.min(oldBytes ?? 0, REWRITTEN_BYTES);
     return Math.max(requestBytes(write) + rewritten, (itemsOf(write) * stepBytes) / stepItems);
   };
+  function* protect(): Generator<UnpricedPiece, void> {
+    for (const keys of groupsOf(protectedKeys, 8 * stepItems, stepBytes, ({ length }) => length))
+      for (const piece of step({}, keys)) yield { ...piece, isFree: true };
+  }
+  yield* protect();
   const maxSuspensions = Math.min(stepItems, SUSPENSIONS_PER_PIECE);
   for (const group of groupsOf(allSuspended, maxSuspensions, stepBytes, (each) => costOf(suspendTtl(each))))
     yield* step(
@@ -162,6 +207,7 @@ function* piecesOf(
       ...new Set(group.flatMap((write) => [write.key, renameSourceOf(write) ?? write.key])),
     ]);
   }
+  yield* protect();
   // Their keys stay locked, so that the events of later writes come after them.
   for (const group of groupsOf(events, stepItems, stepBytes, ({ key }) => key.length))
     yield* step({ events: group }, [...new Set(group.map(({ key }) => key))]);
@@ -174,7 +220,8 @@ function* numbered(
   let unreserved = batch.growthBytes;
   for (let [piece, number] = [pieces.next().value, 0]; piece !== undefined; number++) {
     const next = pieces.next().value;
-    const share = next === undefined ? Infinity : Math.ceil((batch.growthBytes * piece.data.length) / batch.totalBytes);
+    const bytes = piece.isFree === true ? 0 : piece.data.length;
+    const share = next === undefined ? Infinity : Math.ceil((batch.growthBytes * bytes) / batch.totalBytes);
     const reservedBytes = Math.min(share, unreserved);
     unreserved -= reservedBytes;
     yield { ...batch, number, isLast: next === undefined, bytes: encodePiece({ ...piece, reservedBytes }) };

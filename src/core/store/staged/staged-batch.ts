@@ -71,11 +71,11 @@ export class StagedBatch {
   }
 
   /** Returns the next step of a resolved batch that has pieces. Its bytes are views of them. */
-  nextStep(): BatchStep {
+  nextStep(decode: (bytes: Uint8Array) => Piece = decodePiece): BatchStep {
     const taken: Piece[] = [];
     const commits = this.state === 'committed';
     for (const bytes of this.pieces.values()) {
-      const piece = decodePiece(bytes);
+      const piece = commits ? decode(bytes) : decodePiece(bytes);
       taken.push(piece);
       if (commits ? piece.kind === 'step' : piece.suspended.length > 0 || taken.length === MAX_ABORTED_PIECES) break;
     }

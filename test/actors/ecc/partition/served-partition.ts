@@ -18,9 +18,9 @@ import { KeyWatch } from '../../../../src/core/store/watch/key-watch.js';
 import { NodeScripts } from '../../../../src/redis/scripts/node-scripts.js';
 import { NearHolds, nearRules } from '../../../../src/service/near/near-holds.js';
 import { pendingRequest } from '../../../support/callers.js';
+import { newCompressor, recompressionFor } from '../../../support/compression.js';
 import { VirtualScheduler } from '../../../support/virtual-scheduler.js';
 import { FakePartition } from './fake-partition.js';
-import { newCompressor, recompressionFor } from '../../../support/compression.js';
 
 export const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 /** The request is for the key `k` unless `changed` overrides it. */
@@ -56,6 +56,7 @@ export const ONLY_PARTITION: TransactionDeps = {
   memory: new WorkingMemory({ scheduler: new VirtualScheduler() }),
   gate: new TransactionGate(),
   shared: new CoordinatorState(),
+  capacityBytes: () => Infinity,
   routes: { numberOf: () => 0, send: () => Promise.reject(new Error('there is only one partition')) },
   metrics: NULL_METRICS,
   wallMs: () => 0,

@@ -136,3 +136,20 @@ test('nothing is evicted for a batch that can never fit', async () => {
   expect(first && cache.log(first)).toMatchObject({ code: 'STORE_FULL' });
   expect(cache.store.stats().keys).toBe(keys);
 });
+
+test('with lru, a collection that outgrows the store evicts the others, and is then refused', () => {
+  const cache = new StagedStore({ maxBytes: 4_000_000, policy: 'lru', keepsLarge: true });
+  const add = (key: string, i: number, bytes = 2_000): boolean => {
+    const fields = [{ name: fromLatin1(`${i}`), value: new Uint8Array(bytes) }];
+    return (
+      cache.log({ type: 'change-hash', key: fromLatin1(key), change: { type: 'set', fields } })?.type !== 'rejected'
+    );
+  };
+  let count = 0;
+  for (; count < 600; count++) expect([add('own', count), add(`other${count}`, 0)]).toEqual([true, true]);
+  expect([add('own', count, 2_200_000), cache.store.stats().keys]).toEqual([false, 601]);
+  cache.restartFromSnapshot();
+  while (count < 3_000 && add('own', count)) count++;
+  expect(count).toBeGreaterThan(1_200);
+  expect(cache.runInOneStep(`return r('HLEN', 'own')`)).toBe(`:${count}\r\n`);
+});
