@@ -24,6 +24,7 @@ import {
 } from '../core/cluster/dictionaries/dictionaries.js';
 import { encodeDictionaryCommand } from '../core/cluster/dictionaries/dictionary-codec.js';
 import type { Heartbeat, HeartbeatReply } from '../core/cluster/leases/heartbeat.js';
+import { planDictionaryRestore } from '../core/cluster/loss/saved-copies.js';
 import { type ClusterMap, groupOf } from '../core/cluster/map/cluster-map.js';
 import { encodeMapCommand } from '../core/cluster/map/map-codec.js';
 import type { MapCommand } from '../core/cluster/map/map-commands.js';
@@ -109,6 +110,7 @@ export class HeartbeatMonitor {
       members: deps.members,
       workers: deps.workers,
       clusterVersion: deps.clusterVersion,
+      dictionaries: () => deps.dictionaries().list,
     });
     const shared = { monitor: this.observer, scheduler, map: deps.map, onRequest: () => this.maybePropose() };
     this.losses = new DataLosses(shared);
@@ -143,6 +145,17 @@ export class HeartbeatMonitor {
     if (command !== undefined) raft.propose(encodeDictionaryCommand(command));
   }
 
+  /** Proposes a dictionary that saved values need. It waits for the entries in flight, one of which may be that proposal. */
+  private maybeRestoreDictionary(): void {
+    const { raft, scheduler, map, isCaughtUp, logger } = this.deps;
+    const { lastIndex, hardState } = raft.status();
+    if (!isCaughtUp() || hardState.commit < lastIndex) return;
+    const command = planDictionaryRestore(map(), this.observer.observations(scheduler.nowMs()));
+    if (command === undefined) return;
+    logger.info({ number: command.number }, 'restoring a compression dictionary from value files');
+    raft.propose(encodeDictionaryCommand(command));
+  }
+
   stop(): void {
     this.stopped = true;
     this.timer.stop();
@@ -162,6 +175,7 @@ export class HeartbeatMonitor {
     const { quorumContactMs, groupsInProgress: inProgress } = this;
     const context = { nowMs, quorumContactMs, lastLogIndex: lastIndex, inProgress };
     const reply = this.observer.onHeartbeat(heartbeat, context);
+    if (heartbeat.offeredDictionary !== undefined) this.maybeRestoreDictionary();
     if (isSignificant) this.proposeSoon();
     return reply;
   }

@@ -51,6 +51,9 @@ export interface RaftEvents {
   onLogFailure(error: unknown): void;
 }
 
+/** The failure of a node whose log has committed entries that the leader lacks. */
+export class DivergedLog extends DcacheError {}
+
 export class RaftStateMachine {
   private readonly raw: RawNode;
   private readonly raftId: number;
@@ -161,8 +164,9 @@ export class RaftStateMachine {
       }
       this.logger.debug({ from: message.from, type: message.type, refusal }, 'message refused');
       const loss = lossShownBy(message, refusal);
-      if (loss !== undefined)
-        return this.fail(new DcacheError('DATA_CORRUPT', `data directory ${this.log.location}: ${loss}`));
+      if (loss === undefined) continue;
+      const Failure = refusal === 'contradicts-commit' ? DivergedLog : DcacheError;
+      return this.fail(new Failure('DATA_CORRUPT', `data directory ${this.log.location}: ${loss}`));
     }
     this.schedulePump();
   }

@@ -27,6 +27,7 @@ import {
 import { shardCountsOf } from '../core/cluster/placement/shard-counts.js';
 import { widestCodeOf } from '../core/cluster/reshape/reshape.js';
 import type { ClusterView } from '../core/cluster/view.js';
+import { UndecodableValue } from '../core/compression/undecodable-value.js';
 import type { GroupImage } from '../core/replication/group-image.js';
 import type { ImageHistory } from '../core/replication/image-history.js';
 import { mostPlaces } from '../core/replication/memory/memory-reserve.js';
@@ -38,6 +39,7 @@ import type { FastRequest } from '../core/store/scripts.js';
 import { STANDARD_LAYOUT } from '../core/store/segments/layout.js';
 import type { SegmentStore } from '../core/store/segments/segment-store.js';
 import type { Holdable } from '../service/near/near-holds.js';
+import type { CompressionReport } from '../service/reports/cluster-report.js';
 import type { ScrubRun } from '../service/scrub-run.js';
 import type { CompressionTotals } from './compression/compressed-writes.js';
 import { Compression } from './compression/compression.js';
@@ -129,6 +131,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
       logger,
       metrics: deps.metrics,
       maxBytes: layout.fragmentAboveBytes,
+      awaitsCopies: () => this.troubles.isAnyReported,
       view: () => this.currentView,
       stores: () => this.stores,
       submit: (requests, onHandled) => deps.submit(requests, onHandled),
@@ -178,7 +181,8 @@ export class ShardStore implements DataPlane, DataLinkHandler {
       service.execute(pending);
       if (service.isWaiting) this.ticks.wake();
     } catch (error) {
-      this.fail(error);
+      if (error instanceof UndecodableValue) pending.failed(error);
+      else this.fail(error);
     }
     return true;
   }
@@ -194,7 +198,8 @@ export class ShardStore implements DataPlane, DataLinkHandler {
       if (reply !== undefined) this.fastPathReads++;
       return reply;
     } catch (error) {
-      this.fail(error);
+      // The slow path answers with that error.
+      if (!(error instanceof UndecodableValue)) this.fail(error);
       return undefined;
     }
   }
@@ -336,6 +341,10 @@ export class ShardStore implements DataPlane, DataLinkHandler {
     return this.compression.writes.totals;
   }
 
+  get compressionReport(): CompressionReport {
+    return this.compression.stats.report;
+  }
+
   get hasDictionaries(): boolean {
     return this.compression.compressor.known.length > 0;
   }
@@ -432,7 +441,8 @@ export class ShardStore implements DataPlane, DataLinkHandler {
       case 'users':
         return; // The listeners handle it.
       case 'dictionaries':
-        return this.compression.onDictionaries(event.index, event.dictionaries);
+        this.compression.onDictionaries(event.index, event.dictionaries);
+        return this.checkpoints?.recordDictionaries();
       case 'proposed':
       case 'not-proposed':
       case 'read-ready':
@@ -513,6 +523,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
         return clusterId === undefined ? undefined : { clusterId, mapIndex: this.newestIndex };
       },
       historyOf: (group) => this.historyOf(group),
+      dictionaries: () => this.dictionariesToSave,
       reportsFlushes: () => featuresOf(appliedVersion(this.currentView)).resume,
       recordsHistory: () => featuresOf(appliedVersion(this.currentView)).retainedCopies,
       isUpToDate: () => this.restoredImages.isSettled && this.lease.leftMs > 0,
@@ -528,7 +539,12 @@ export class ShardStore implements DataPlane, DataLinkHandler {
     return {
       lossGeneration: groupOf(this.map, group)?.lossGeneration ?? 0,
       droppedDictionaries: this.droppedDictionaries,
+      dictionaries: this.dictionariesToSave,
     };
+  }
+
+  private get dictionariesToSave(): ImageHistory['dictionaries'] {
+    return featuresOf(appliedVersion(this.currentView)).savedDictionaries ? this.compression.logged : undefined;
   }
 
   /** Sets the stale files aside and exits. The next process rejoins as a learner. */
@@ -573,6 +589,8 @@ export class ShardStore implements DataPlane, DataLinkHandler {
 
   /** Runs the maintenance that can wait for a few ticks: expiry, cleaning and releasing what is no longer needed. */
   private maintenance(): void {
+    if (!this.restoredImages.isSettled && this.lease.leftMs > 0 && this.restoredImages.onCaughtUp(this.newestIndex))
+      this.groups?.onMap(this.map, this.newestIndex);
     this.meter.check(this.deps.scheduler.nowMs(), () => this.groups?.loads ?? []);
     this.report();
     this.maybeFinishLeave();
@@ -606,6 +624,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
     };
     const disconnected = this.peers.disconnected(this.currentView);
     const migration = this.groups?.migrations.report;
+    const offeredDictionary = this.restoredImages.dictionaryMissingFrom(this.compression.logged);
     const node = {
       mapIndex,
       packedFrom,
@@ -617,6 +636,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
       damaged,
       disconnected,
       ...(migration && { migration }),
+      ...(offeredDictionary && { offeredDictionary }),
       ...lifecycle,
     };
     this.reporter.onReport(reportOf(this.groups?.reporting ?? [], node, nowMs), nowMs);

@@ -121,6 +121,8 @@ export const FEATURE_VERSIONS = {
   protectedKeys: 11,
   /** In ecc mode the pieces of a batch may be compressed, and its partitions report their memory first (I80). */
   compressedPieces: 11,
+  /** Value files carry their dictionaries, and the Raft log takes back those that it lacks (I77). */
+  savedDictionaries: 11,
 } as const;
 
 export type Feature = keyof typeof FEATURE_VERSIONS;

@@ -460,6 +460,24 @@ export const METRICS = {
     help: 'Compression dictionaries that this node holds: the current one, and earlier ones that values still need.',
     labels: [],
   },
+  compressionSavedBytes: {
+    type: 'gauge',
+    name: 'dcache_compression_saved_bytes',
+    help: 'By how much compression shrinks the values that this node serves, estimated from a sample.',
+    labels: [],
+  },
+  compressionCodec: {
+    type: 'gauge',
+    name: 'dcache_compression_codec_info',
+    help: 'Always 1. The label names the Zstandard codec of this node: native, or the slower fallbacks node and wasm.',
+    labels: ['codec'],
+  },
+  undecodableRecords: {
+    type: 'counter',
+    name: 'dcache_undecodable_records_total',
+    help: 'Failed attempts to decompress a stored record. Requests that need the record fail until its key is deleted.',
+    labels: [],
+  },
   mailboxMessages: {
     type: 'gauge',
     name: 'dcache_mailbox_messages',

@@ -2,21 +2,23 @@
  * The entry point of the control thread. It assembles the control actor from its real dependencies, and nothing else
  * imports it.
  */
-import { appliedVersion } from '../base/features.js';
 import { randomBytes } from 'node:crypto';
 import { ControlActor } from '../actors/control/control-actor.js';
 import type { ControlOptions } from '../actors/control/control-options.js';
 import { leasePublisher } from '../actors/control/ecc/lease-memory.js';
 import type { ControlEvent } from '../actors/control/events.js';
+import { DivergedLog } from '../actors/raft-state-machine.js';
 import type { ActorContext } from '../actors/runtime/actor.js';
 import { runActorThread } from '../actors/runtime/thread-host.js';
 import { DcacheError } from '../base/errors.js';
+import { appliedVersion } from '../base/features.js';
 import type { LogLevel } from '../base/log.js';
 import { eventLoopScheduler } from '../base/scheduling/scheduler.js';
 import { PeerServer } from '../net/grpc/peer/peer-server.js';
 import { GrpcPeerTransport } from '../net/grpc/peer/peer-transport.js';
 import { ConnectionLimit } from '../net/security/connection-limits.js';
 import { createSecurity, type SecurityOptions } from '../net/security/node-security.js';
+import { markLogAsDiverged } from '../platform/disk/diverged-log.js';
 import { SnapshotFolder, snapshotFolder } from '../platform/disk/snapshot-folder.js';
 import { openLogger, type LogFormat } from '../platform/system/logger.js';
 import { openControlLog } from './control-log.js';
@@ -109,13 +111,26 @@ async function createControlActor(
         await closeLogger();
       },
     },
-    context,
+    {
+      emit: (event) => context.emit(event),
+      fail: (error) => context.fail(mode === 'ecc' && error instanceof DivergedLog ? giveUpLog(dataFolder) : error),
+    },
   );
   started.actor = actor;
   transport.serve(actor);
   server.serve(actor);
   actor.start();
   return actor;
+}
+
+/** In ecc mode the values are not in the log, and the cluster may need them (I77 d). Returns the error to exit with. */
+function giveUpLog(dataFolder: string): DcacheError {
+  markLogAsDiverged(dataFolder);
+  return new DcacheError(
+    'DATA_CORRUPT',
+    `data directory ${dataFolder}: the other nodes have continued without committed entries, as after restoring older ` +
+      'copies of their directories; start this node again, and it sets its Raft log aside and rejoins with its values',
+  );
 }
 
 runActorThread(createControlActor, () => disconnect());

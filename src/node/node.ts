@@ -24,6 +24,7 @@ import { failureTimeoutTicks } from '../core/cluster/discovery/discovery.js';
 import { stopsAllMembers } from '../core/cluster/membership/machines.js';
 import type { NodeIdentity } from '../core/cluster/membership/node-identity.js';
 import type { ClusterView } from '../core/cluster/view.js';
+import type { Zstandard } from '../core/compression/zstandard.js';
 import { KeyWatch } from '../core/store/watch/key-watch.js';
 import { ClientServer } from '../net/grpc/client-server.js';
 import { type Health, type HttpServer, startHttpServer } from '../net/http/http-server.js';
@@ -34,9 +35,11 @@ import { type PortProtocol, createSecurity, type Security } from '../net/securit
 import { measureEventLoopDelay } from '../platform/metrics/event-loop-delay.js';
 import { expose } from '../platform/metrics/exposition.js';
 import { MetricsRecorder } from '../platform/metrics/recorder.js';
+import { sharedZstandard } from '../platform/system/zstandard.js';
 import { NodeScripts } from '../redis/scripts/node-scripts.js';
 import { Sentinel } from '../redis/sentinel/sentinel.js';
 import { Access } from '../service/access.js';
+import { countFlush } from '../service/dictionary-retirement.js';
 import { KeyLookup } from '../service/key-lookup.js';
 import type { Connected } from '../service/reports/activity/connected-clients.js';
 import type { NodeReport } from '../service/reports/cluster-report.js';
@@ -65,9 +68,6 @@ import { servesUsersOnly } from './redis/redis-node.js';
 import { RedisPorts } from './redis/redis-ports.js';
 import { startControl } from './start-control.js';
 import { checkWorkerCount } from './workers/worker-count.js';
-import type { Zstandard } from '../core/compression/zstandard.js';
-import { sharedZstandard } from '../platform/system/zstandard.js';
-import { countFlush } from '../service/dictionary-retirement.js';
 
 /** How long a stopping node keeps serving the requests that it has accepted. */
 const DRAIN_MS = 5_000;
@@ -329,7 +329,7 @@ export class Node {
     const zstandard = await sharedZstandard();
     if (zstandard.nativeProblem !== undefined)
       logger.warn(
-        { problem: zstandard.nativeProblem },
+        { codec: zstandard.name, problem: zstandard.nativeProblem },
         'compression is slower on this node; `dcache doctor` has details',
       );
     const node = new Node(config, logger, listener, invocation, zstandard);

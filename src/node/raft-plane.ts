@@ -18,6 +18,7 @@ import { KeyEventBuffer } from '../core/store/watch/key-event-buffer.js';
 import { LinkForwarder } from '../net/grpc/session/link-forwarder.js';
 import { SnapshotFolder, snapshotFolder } from '../platform/disk/snapshot-folder.js';
 import { awaitReply } from '../service/ask.js';
+import type { CompressionReport } from '../service/reports/cluster-report.js';
 import { compressionOf } from './config/config.js';
 import { pieceSizesOfNode } from './config/stage-everything.js';
 import type { NodePlane, NodePlaneDeps } from './node-plane.js';
@@ -214,6 +215,10 @@ export class RaftPlane implements NodePlane, DataPlane {
 
   get packed(): CompressionTotals {
     return this.compression.writes.totals;
+  }
+
+  get compressionReport(): CompressionReport {
+    return this.compression.stats.report;
   }
 
   get hasDictionaries(): boolean {

@@ -2,6 +2,7 @@
 import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { expect } from 'vitest';
+import { expectTenfold, fillTenfold, SMALL_LIMIT } from './compressed-data.js';
 import { eccScenario, setAll, untilRedundant } from './ecc-scenario.js';
 import { readAll, type Scenario } from './harness.js';
 
@@ -201,7 +202,9 @@ eccScenario(
 eccScenario(
   'volume snapshots from three moments come back with every key that all of them have, and the rollback is reported',
   async (scenario) => {
-    await scenario.startAll({ ...SLOW_TIMEOUTS, persist: 'always' });
+    await scenario.startAll({ ...SLOW_TIMEOUTS, ...SMALL_LIMIT, persist: 'always' });
+    await untilRedundant(scenario);
+    await fillTenfold(scenario);
     await fill(scenario);
     const dataDirOf = (id: string): string => dirname(valuesDirOf(scenario, id));
     for (const id of scenario.founders) {
@@ -222,6 +225,7 @@ eccScenario(
     }
     await restartAll(scenario);
     await expectAll(scenario);
+    await expectTenfold(scenario);
     expect((await scenario.cli(['cluster', 'status'])).stdout).toContain('may have been rolled back');
     await scenario.node('n3').waitForOutput('value files are set aside');
     expect(quarantinedAt(scenario, 'n3')).toContain('journal-1');

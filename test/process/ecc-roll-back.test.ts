@@ -1,6 +1,7 @@
-/** Crashes one of three nodes while another is removed for a pause or stopped. */
+/** Crashes one of three nodes while another is removed for a pause or stopped. The data fits only compressed. */
 import { Redis } from 'ioredis';
 import { expect, onTestFinished } from 'vitest';
+import { expectTenfold, fillTenfold, SMALL_LIMIT } from './compressed-data.js';
 import { eccScenario, setAll, untilRedundant } from './ecc-scenario.js';
 import { readAll } from './harness.js';
 
@@ -11,8 +12,9 @@ const valueOf = (key: string): string => key.padEnd(4_000, 'v');
 eccScenario(
   'with min-replicas-to-write, a pause and a crash lose no acknowledged write',
   async (scenario) => {
-    await scenario.startAll();
+    await scenario.startAll(SMALL_LIMIT);
     await untilRedundant(scenario);
+    await fillTenfold(scenario);
     await setAll(
       scenario,
       scenario.client(),
@@ -62,6 +64,7 @@ eccScenario(
     expect((await cli('recover', '--roll-back', '--yes')).stdout).toContain('The partitions are rolled back');
     await untilRedundant(scenario);
     expect(await readAll(scenario, scenario.client(), KEYS)).toEqual(KEYS.map(valueOf));
+    await expectTenfold(scenario);
   },
   RS_2_1,
 );
@@ -69,8 +72,9 @@ eccScenario(
 eccScenario(
   'partitions are rolled back to the files of a node that was stopped before another crashed',
   async (scenario) => {
-    await scenario.startAll();
+    await scenario.startAll(SMALL_LIMIT);
     await untilRedundant(scenario);
+    await fillTenfold(scenario);
     await setAll(
       scenario,
       scenario.client(),
@@ -94,6 +98,7 @@ eccScenario(
     expect((await rollBack('--yes')).stdout).toContain('The partitions are rolled back');
     await untilRedundant(scenario);
     expect(await readAll(scenario, scenario.client(), KEYS)).toEqual(KEYS.map(valueOf));
+    await expectTenfold(scenario);
   },
   RS_2_1,
 );

@@ -23,6 +23,7 @@ import { Recompression } from '../../core/store/compression/recompression.js';
 import type { SegmentStore } from '../../core/store/segments/segment-store.js';
 import type { ControlRequests } from '../control/control-options.js';
 import { type CompressionRules, NO_COMPRESSION, CompressedWrites } from './compressed-writes.js';
+import { CompressionStats } from './compression-stats.js';
 import { DICTIONARY_TIMINGS, DictionaryTrainer, type DictionaryTimings } from './dictionary-trainer.js';
 import { LoggedRecompression } from './logged-recompression.js';
 
@@ -50,6 +51,8 @@ export interface CompressionDeps {
   readonly metrics: Metrics;
   /** The largest value that fits in one record, and so is not stored in fragments. */
   readonly maxBytes?: number;
+  /** Returns whether a group waits for a node, whose files may already use the next dictionary number (I77 b). */
+  readonly awaitsCopies?: () => boolean;
   readonly view: () => ClusterView | undefined;
   /** Returns the stores that this node may read. */
   readonly stores: () => readonly SegmentStore[];
@@ -59,19 +62,22 @@ export interface CompressionDeps {
 export class Compression {
   readonly compressor: ValueCompressor;
   readonly writes: CompressedWrites;
+  readonly stats: CompressionStats;
   private readonly registry: DictionaryRegistry;
   private readonly trainer: DictionaryTrainer | undefined;
   /** Drives recompression in raft mode. */
   readonly recompression: LoggedRecompression;
   private readonly visitsPerStep: number | undefined;
 
-  constructor({ options, scheduler, logger, metrics, maxBytes, view, stores, submit }: CompressionDeps) {
+  constructor({ options, scheduler, logger, metrics, maxBytes, awaitsCopies, view, stores, submit }: CompressionDeps) {
     const compressor = (this.compressor = new ValueCompressor(options?.zstandard));
     const registry = (this.registry = new DictionaryRegistry(compressor));
     const rules = options?.rules ?? NO_COMPRESSION;
     this.visitsPerStep = options?.visitsPerStep;
     this.writes = new CompressedWrites({ compressor, rules, maxBytes: maxBytes ?? LIMITS.maxCompressedBytes, metrics });
     metrics.gauge('compressionDictionaries', {}, () => compressor.known.length);
+    const codec = options?.zstandard.name ?? 'native';
+    this.stats = new CompressionStats({ codec, compressor, metrics, logger, scheduler, stores });
     const propose = (command: DictionaryCommand): void => {
       const proposals = [{ ticket: NO_TICKET, data: encodeDictionaryCommand(command) }];
       submit({ proposals, reads: [], applied: 0 }, () => undefined);
@@ -98,7 +104,7 @@ export class Compression {
         const now = view();
         return now !== undefined && now.leader === now.raftId;
       },
-      mayTrain: () => featuresOf(appliedVersion(view())).zstandard,
+      mayTrain: () => featuresOf(appliedVersion(view())).zstandard && awaitsCopies?.() !== true,
       flushCount: () => Number(view()?.registry?.entries.find(([name]) => name === FLUSH_COUNT)?.[1] ?? 0),
       dictionaries: () => registry.current,
       propose,
@@ -121,6 +127,11 @@ export class Compression {
       retiredBelow: () => registry.current.retiredBelow,
       maxVisits: this.visitsPerStep,
     });
+  }
+
+  /** The dictionaries in the Raft log. */
+  get logged(): Dictionaries['list'] {
+    return this.registry.current.list;
   }
 
   get droppedDictionaries(): number {

@@ -11,6 +11,7 @@ import type { Caller, KvReply, KvRequest } from '../../core/store/requests.js';
 import type { FastRequest } from '../../core/store/scripts.js';
 import type { SegmentStore } from '../../core/store/segments/segment-store.js';
 import type { Holdable } from '../../service/near/near-holds.js';
+import type { CompressionReport } from '../../service/reports/cluster-report.js';
 import type { ScrubRun } from '../../service/scrub-run.js';
 import type { CompressionTotals } from '../compression/compressed-writes.js';
 import type { ControlEvent } from '../control/events.js';
@@ -72,6 +73,7 @@ export interface DataPlane {
   readonly appliedIndex: number;
   readonly storeStats: DataStats;
   readonly packed: CompressionTotals;
+  readonly compressionReport: CompressionReport;
   /** Whether the cluster has compression dictionaries. */
   readonly hasDictionaries: boolean;
   /** The stores that this node may read. In ecc mode each key is in exactly one such store cluster-wide. */

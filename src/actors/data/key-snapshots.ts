@@ -7,11 +7,19 @@ import type { ByteWriter } from '../../base/byte-writer.js';
 import { ByteSlab, EMPTY_BYTES, fromLatin1 } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
+import { unlessUndecodable } from '../../core/compression/undecodable-value.js';
 import { type Collection, collectionNumber, collectionOf } from '../../core/store/collection.js';
 import { STATE_FIELD } from '../../core/store/collections/bucket-tables.js';
 import { encodeFields, type Field } from '../../core/store/collections/fields.js';
 import { wallExpiry } from '../../core/store/operations/write-options.js';
-import type { FieldReader, GetRequest, KeyRequest, ReadReply, ReadRequest } from '../../core/store/requests.js';
+import {
+  type FieldReader,
+  type GetRequest,
+  type KeyRequest,
+  type ReadReply,
+  type ReadRequest,
+  throwIfUndecodable,
+} from '../../core/store/requests.js';
 import type { SegmentStore } from '../../core/store/segments/segment-store.js';
 import { CountedBTree } from '../../core/types/counted-btree.js';
 
@@ -67,6 +75,7 @@ export function snapshotOf(
   { nowMs, maxBytes, horizonMs = 0, consumers, reservedMs }: SnapshotOptions,
 ): KeySnapshot | undefined {
   const found = decisions.read({ type: 'inspect', key, opens: true }, nowMs);
+  throwIfUndecodable(found);
   if (found.type !== 'inspect' || !found.found) return undefined;
   const { version, expiresAtMs, valueBytes, of, fieldCount = 0, reader } = found;
   const read = fullRead(key, of);
@@ -92,7 +101,8 @@ export function trySnapshotOfString(
   const { version, valueBytes, tag } = entry;
   if (valueBytes > maxBytes) return undefined;
   const expiresAtMs = wallExpiry(entry.expiresAtMs || Infinity, store.clockOffsetMs);
-  const content = entry.copyOfValue(SLAB);
+  const content = unlessUndecodable(() => entry.copyOfValue(SLAB));
+  if (content === undefined) return undefined;
   store.touchTag(tag);
   return { version, expiresAtMs, valueBytes, of: undefined, fieldCount: 0, consumers, content, isWhole: true };
 }

@@ -4,6 +4,8 @@
  * has no replica of that group, and so answers nothing about it.
  */
 import type { ClusterId } from '../../base/ids.js';
+import type { Dictionary } from '../../core/cluster/dictionaries/dictionaries.js';
+import { idOf, matchIn } from '../../core/cluster/dictionaries/dictionary-id.js';
 import type { SavedIncarnation } from '../../core/cluster/leases/heartbeat.js';
 import {
   type ClusterMap,
@@ -68,16 +70,34 @@ export class RestoredImages {
 
   /** The saved incarnations that this process could resume. */
   get incarnations(): readonly SavedIncarnation[] {
-    return [...this.images.values()].flatMap(({ group, incarnations, journal, partitions }) => {
+    return [...this.images.values()].flatMap(({ group, incarnations, journal, partitions, history }) => {
+      const dictionaries = history.dictionaries?.map(idOf) ?? [];
       const logs = partitions.map(({ position, appliedIndex, appliedEpoch, entries }) => {
         const { index: lastIndex = appliedIndex, epoch: lastEpoch = appliedEpoch } = entries.at(-1) ?? {};
         return { position, appliedIndex, appliedEpoch, lastIndex, lastEpoch };
       });
       return incarnations.map((incarnation) => {
         const isPartial = journal?.partial.includes(incarnation) === true;
-        return { group, incarnation, isJournaled: journal !== undefined, isPartial, logs };
+        return { group, incarnation, isJournaled: journal !== undefined, isPartial, logs, dictionaries };
       });
     });
+  }
+
+  /** Returns a dictionary of the images whose number is not among the `logged` ones (I77 b). */
+  dictionaryMissingFrom(logged: readonly Dictionary[]): Dictionary | undefined {
+    return [...this.images.values()]
+      .flatMap(({ incarnations, history }) => (incarnations.length > 0 && history.dictionaries) || [])
+      .find((dictionary) => matchIn(logged, idOf(dictionary)) === 'missing');
+  }
+
+  /**
+   * Ends the wait for maps that the cluster's restored Raft log has lost (I77 d). Returns whether `settle` is due.
+   * @param mapIndex An index that includes everything which was committed when this process started.
+   */
+  onCaughtUp(mapIndex: number): boolean {
+    const ahead = [...this.images.values()].filter((image) => image.mapIndex > mapIndex);
+    for (const image of ahead) this.add({ ...image, mapIndex });
+    return ahead.length > 0;
   }
 
   /**
@@ -93,8 +113,7 @@ export class RestoredImages {
   ): ReadonlyMap<number, ReadImage> {
     const { self, listener } = this;
     const useful = new Map<number, ReadImage>();
-    for (const { id } of this.hasUnreadFiles ? map.groups : [])
-      if (!this.unused.has(id)) this.unused.set(id, { mapIndex: 0 });
+    if (this.hasUnreadFiles) this.watchAllGroups(map);
     this.hasUnreadFiles = false;
     for (const [id, image] of this.images) {
       const isOwn = image.clusterId === clusterId && image.nodeId === self.nodeId;
@@ -104,8 +123,13 @@ export class RestoredImages {
       if (group === undefined ? isAhead : isUndecided(image, group, mapIndex, self)) continue;
       this.images.delete(id);
       const isDropped = isOwn && group === undefined && id < (map.history?.nextGroupId ?? 0);
-      if (isDropped) this.unused.delete(id);
-      else if (group === undefined) listener?.onIrreplaceable('they belong to another cluster or node');
+      if (isDropped) {
+        this.unused.delete(id);
+        // After a restore, the groups to which its keys have moved may lack their own files.
+        this.watchAllGroups(map);
+      } else if (!isOwn) listener?.onIrreplaceable('they belong to another cluster or node');
+      else if (group === undefined)
+        listener?.onIrreplaceable(`the cluster's Raft log ends before group ${id} was created`);
       else if (hasRestartedEmpty(image, group)) listener?.onIrreplaceable(`group ${id} has started empty without them`);
       const fits = group !== undefined && fitsPosition(image, group);
       if (fits) useful.set(id, image);
@@ -122,6 +146,10 @@ export class RestoredImages {
   /** Reports that a copy that this incarnation resumed from lacks committed entries. */
   onStale(reason: string): void {
     this.listener?.onIrreplaceable(reason);
+  }
+
+  private watchAllGroups({ groups }: ClusterMap): void {
+    for (const { id } of groups) if (!this.unused.has(id)) this.unused.set(id, { mapIndex: 0 });
   }
 
   private watchForLosses(map: ClusterMap, mapIndex: number): void {

@@ -9,6 +9,7 @@ import type { Metrics } from '../../base/metrics.js';
 import { type Paced, forEachPaced, ITEMS_PER_SLICE } from '../../base/paced.js';
 import type { Scheduler } from '../../base/scheduling/scheduler.js';
 import type { BatchWrite, LoggedWrite } from '../../core/store/log/logged-writes.js';
+import { throwIfUndecodable } from '../../core/store/requests.js';
 import { noScripts, type ScriptEngine } from '../../core/store/scripts.js';
 import { SegmentKvStore } from '../../core/store/segment-kv-store.js';
 import { CompressedSize } from '../../core/store/staged/compressed-size.js';
@@ -340,6 +341,7 @@ export class StagedPath {
         for (const read of reads) if (read.type === 'inspect') receiver.onLocked(read.key, describe(read.key));
         for (const read of reads.filter((each) => each.type === 'get')) {
           const reply = store.read(read, nowMs);
+          throwIfUndecodable(reply);
           if (reply.type === 'get') receiver.onValue(read, reply);
           else if (reply.type === 'rejected' && reply.code === 'VALUE_TOO_LARGE') receiver.onTooLarge(read);
           else throw new Conflict();

@@ -4,6 +4,7 @@ import { reasonOf } from '../../base/errors.js';
 import { loadAllocator } from '../../platform/system/allocator.js';
 import { loadZstandard } from '../../platform/system/zstandard.js';
 import { chooseKernel } from '../../platform/threads/codec-pool/xor-kernels.js';
+import { describeCodec } from '../../service/reports/status/compression-status.js';
 import { type Finding, ok, problem, warning } from './finding.js';
 import { type Installation, remedyFor } from './installation.js';
 
@@ -54,12 +55,12 @@ function checkAllocator(installation: Installation, load: Load): Finding {
 }
 
 async function checkZstandard(installation: Installation, load: Load): Promise<Finding> {
-  const { nativeProblem } = await loadZstandard({ load });
+  const { name: codec, nativeProblem } = await loadZstandard({ load });
   if (nativeProblem === undefined) return ok('zstandard', 'the native library loads');
   const isInstalled = ['koffi', '@cloudpss/zstd/package.json'].every((name) => loadProblem(load, name) === undefined);
   return warning(
     'zstandard',
-    `WebAssembly replaces the native library, takes several times as long, and compresses less: ${nativeProblem}`,
+    `${describeCodec(codec)} replaces the native library, takes several times as long, and compresses less: ${nativeProblem}`,
     isInstalled ? OTHER_PLATFORM : remedyFor(installation, '@cloudpss/zstd'),
   );
 }

@@ -79,7 +79,8 @@ export const CLUSTER_VERSIONS = [
   {
     version: 11,
     release: '0.6.0',
-    enables: 'reshapes that continue without a node that cannot be replaced; batches at their compressed size',
+    enables:
+      'reshapes that continue without a node that cannot be replaced; dictionaries in value files; batches at their compressed size',
   },
 ] as const satisfies readonly ClusterVersion[];
 

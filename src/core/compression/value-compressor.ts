@@ -7,11 +7,11 @@
  * (lz4-block.ts) before, which is only read. Reading needs every dictionary that some value is compressed with;
  * docs/internals/replication.md (I20 to I22) specifies when a node may drop one.
  */
-import { assert, InvariantViolation } from '../../base/assert.js';
-import { MalformedBytes } from '../../base/byte-reader.js';
+import { assert } from '../../base/assert.js';
 import { ByteSlab } from '../../base/bytes.js';
 import { isWorthCompressing, MAX_RATIO } from './compressibility.js';
 import { readLz4Block } from './lz4-block.js';
+import { UndecodableValue } from './undecodable-value.js';
 import { blockOf, frameOf, MAX_BLOCK_CONTENT_BYTES, type Zstandard } from './zstandard.js';
 
 /** A dictionary with its number, which is never reused. */
@@ -33,6 +33,8 @@ export interface CompressedPart {
 const SLAB = new ByteSlab();
 
 export class ValueCompressor {
+  /** Called before that error is thrown. */
+  onUndecodable: ((error: UndecodableValue) => void) | undefined;
   private readonly zstandard: Zstandard | undefined;
   private readonly dictionaries = new Map<number, NumberedDictionary>();
   private open: NumberedDictionary | undefined;
@@ -47,9 +49,9 @@ export class ValueCompressor {
     return this.open?.number ?? 0;
   }
 
-  /** All dictionaries that values may be compressed with. */
+  /** All dictionaries that values may be compressed with, in ascending order of number. */
   get known(): readonly NumberedDictionary[] {
-    return [...this.dictionaries.values()];
+    return [...this.dictionaries.values()].sort((a, b) => a.number - b.number);
   }
 
   /**
@@ -61,6 +63,14 @@ export class ValueCompressor {
       if (!this.dictionaries.has(dictionary.number)) this.dictionaries.set(dictionary.number, dictionary);
     const dictionary = this.dictionaries.get(open);
     this.open = dictionary?.isZstandard === true ? dictionary : undefined;
+  }
+
+  /** Returns a compressor that only reads, and keeps the present dictionaries when this one drops them. */
+  reader(): ValueCompressor {
+    const reader = new ValueCompressor(this.zstandard);
+    reader.take(this.known, 0);
+    reader.onUndecodable = this.onUndecodable;
+    return reader;
   }
 
   /**
@@ -93,7 +103,7 @@ export class ValueCompressor {
 
   /**
    * Decompresses the value in `bytes` from `start` to `end` into memory that the caller owns. For a short-lived value,
-   * pass a `slab` to allocate from. Throws MalformedBytes on invalid input, and allocates at most 64 KiB for it.
+   * pass a `slab` to allocate from. Throws UndecodableValue on invalid input, and allocates at most 64 KiB for it.
    */
   decompress(bytes: Uint8Array, start: number, end: number, slab?: ByteSlab): Uint8Array<ArrayBuffer> {
     const dictionary = this.dictionaryAt(bytes, start);
@@ -120,7 +130,15 @@ export class ValueCompressor {
     const number = dictionaryOf(bytes, start);
     const dictionary = this.dictionaries.get(number);
     if (dictionary !== undefined) return dictionary;
-    throw new InvariantViolation(`dictionary ${number} exists while values are compressed with it`);
+    throw this.undecodable(`dictionary ${number} is missing`);
+  }
+
+  private undecodable(reason: string): UndecodableValue {
+    const error = new UndecodableValue(
+      `a stored value cannot be decompressed, because ${reason}; delete or overwrite its key`,
+    );
+    this.onUndecodable?.(error);
+    return error;
   }
 
   private decompressWith<Target extends Uint8Array>(
@@ -132,11 +150,13 @@ export class ValueCompressor {
   ): Target {
     const { length } = value;
     const from = skipVarint(bytes, skipVarint(bytes, start));
-    const isValid = dictionary.isZstandard
-      ? end - from < length &&
-        this.library.decompress(dictionary.bytes, frameOf(bytes.subarray(from, end), length), value)
-      : readLz4Block(bytes, from, end, dictionary.bytes, value);
-    if (!isValid) throw new MalformedBytes('the compressed value is malformed');
+    const isValid =
+      length > 0 &&
+      (dictionary.isZstandard
+        ? end - from < length &&
+          this.library.decompress(dictionary.bytes, frameOf(bytes.subarray(from, end), length), value)
+        : readLz4Block(bytes, from, end, dictionary.bytes, value));
+    if (!isValid) throw this.undecodable(`it does not match dictionary ${dictionary.number}`);
     return value;
   }
 }
@@ -146,14 +166,10 @@ export function dictionaryOf(bytes: Uint8Array, start: number): number {
   return readVarint(bytes, start);
 }
 
-/**
- * Returns the uncompressed length of the value at `start`. Throws MalformedBytes if it exceeds the maximum that is ever
- * compressed.
- */
+/** Returns the uncompressed length of the value at `start`, or 0 if that is invalid. Decompressing it then fails. */
 export function uncompressedLength(bytes: Uint8Array, start: number): number {
   const length = readVarint(bytes, skipVarint(bytes, start));
-  if (length > MAX_BLOCK_CONTENT_BYTES) throw new MalformedBytes(`a compressed value of ${length} bytes`);
-  return length;
+  return length > MAX_BLOCK_CONTENT_BYTES ? 0 : length;
 }
 
 function varintBytes(value: number): number {
@@ -167,6 +183,7 @@ function writeVarint(target: Uint8Array, at: number, value: number): number {
   return at;
 }
 
+/** Returns 0, which is no valid dictionary number or length, if the varint is too long. */
 function readVarint(bytes: Uint8Array, at: number): number {
   let value = 0;
   for (let shift = 0; shift < 28; shift += 7) {
@@ -174,7 +191,7 @@ function readVarint(bytes: Uint8Array, at: number): number {
     value |= (byte & 0x7f) << shift;
     if (byte < 0x80) return value;
   }
-  throw new MalformedBytes('a compressed value has an invalid number');
+  return 0;
 }
 
 function skipVarint(bytes: Uint8Array, at: number): number {

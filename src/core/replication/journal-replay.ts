@@ -128,6 +128,9 @@ export class JournalReplay {
       }
       case 'history':
         return this.coveredGroup(record.group)?.setHistory(record.history);
+      case 'dictionaries':
+        for (const group of record.groups) this.coveredGroup(group)?.setHistory({ dictionaries: record.dictionaries });
+        return;
       case 'code':
         return void this.otherM.set(record.group, record.m);
       case 'revoke':
@@ -202,8 +205,8 @@ class ReplayedGroup {
     }
   }
 
-  setHistory(history: ImageHistory): void {
-    this.image = { ...this.image, history };
+  setHistory(changed: Partial<ImageHistory>): void {
+    this.image = { ...this.image, history: { ...this.image.history, ...changed } };
   }
 
   append(position: number, entry: LogEntry): void {

@@ -9,6 +9,7 @@
  */
 import { assertNever } from '../../base/assert.js';
 import { DcacheError } from '../../base/errors.js';
+import { UndecodableValue, unlessUndecodable } from '../compression/undecodable-value.js';
 import type { Collection } from './collection.js';
 import { largeBytesFor, stepsFor } from './collections/bucket-sizes.js';
 import { bucketsFor, namesIn } from './collections/hash-answers.js';
@@ -127,6 +128,15 @@ export class KvDecisions implements StoreKeys {
    * @param nowMs The time from which the remaining TTL is computed. The store's clock decides which keys exist.
    */
   read(request: ReadRequest, nowMs: number): ReadReply {
+    try {
+      return this.decideRead(request, nowMs);
+    } catch (error) {
+      if (error instanceof UndecodableValue) return rejected('CHECKSUM_MISMATCH', error.message);
+      throw error;
+    }
+  }
+
+  private decideRead(request: ReadRequest, nowMs: number): ReadReply {
     switch (request.type) {
       case 'get':
         return get.decide(this, request, nowMs);
@@ -163,7 +173,8 @@ export class KvDecisions implements StoreKeys {
   refersToLostData(request: KeyRequest): boolean {
     if (request.type !== 'get' || request.hash === undefined) return false;
     if (this.find(request.key) === undefined || !this.segments.entry.isHash) return false;
-    const hash = this.segments.hashes.found(request.key);
+    const hash = unlessUndecodable(() => this.segments.hashes.found(request.key));
+    if (hash === undefined) return false;
     for (const bucket of bucketsFor(hash, request.hash)) if (hash.hasLost(bucket, namesIn(request.hash))) return true;
     return false;
   }
@@ -271,5 +282,11 @@ export class KvDecisions implements StoreKeys {
 }
 
 export function isRejection(code: string): code is Rejection['code'] {
-  return code === 'STORE_FULL' || code === 'KEY_TOO_LARGE' || code === 'VALUE_TOO_LARGE' || code === 'WRONG_TYPE';
+  return (
+    code === 'STORE_FULL' ||
+    code === 'KEY_TOO_LARGE' ||
+    code === 'VALUE_TOO_LARGE' ||
+    code === 'WRONG_TYPE' ||
+    code === 'CHECKSUM_MISMATCH'
+  );
 }

@@ -5,6 +5,7 @@
  */
 import { DcacheError } from '../../base/errors.js';
 import type { SlotRange } from '../../base/slots.js';
+import { UndecodableValue } from '../compression/undecodable-value.js';
 import type { CompressedPart } from '../compression/value-compressor.js';
 import type { Collection } from './collection.js';
 import { type Field, hasExpiry } from './collections/fields.js';
@@ -311,6 +312,7 @@ const REJECTIONS = [
   'STORE_FULL',
   'OVERLOADED',
   'WRONG_TYPE',
+  'CHECKSUM_MISMATCH',
 ] as const;
 
 /**
@@ -331,6 +333,11 @@ export function rejected(code: Rejection['code'], message: string): Rejection {
 export function asRejection({ code, message }: DcacheError): Rejection {
   const isKnown = REJECTIONS.some((known) => known === code);
   return { type: 'rejected', code: isKnown ? (code as Rejection['code']) : 'INVALID_ARGUMENT', message };
+}
+
+/** For callers that would take the rejection of a read for a missing or changed key. */
+export function throwIfUndecodable(reply: KvReply): void {
+  if (reply.type === 'rejected' && reply.code === 'CHECKSUM_MISMATCH') throw new UndecodableValue(reply.message);
 }
 
 export interface ScanEntry {

@@ -127,6 +127,7 @@ export class Reports {
       packedRawBytes: packed.rawBytes,
       packedStoredBytes: packed.storedBytes,
       packingMs: Math.round(packed.ms),
+      compression: plane.compressionReport,
       answerMs: 0,
       leastAnswerMs: 0,
       uptimeMs: Math.round(performance.now() - this.startedAtMs),

@@ -3,8 +3,9 @@
  * dictionaries, which no binding on npm offers without a download or a compiler. The binaries come from the optional
  * package @cloudpss/zstd, whose addons export the library for Linux (glibc and musl) and macOS, on x64 and arm64.
  *
- * Everywhere else, zstd-codec provides the same library as WebAssembly. It reads and writes the same format, but takes
- * several times as long, and trains dictionaries without entropy tables.
+ * Everywhere else it uses Node's own Zstandard if that takes dictionaries, and otherwise zstd-codec, a WebAssembly build
+ * of libzstd from 2018. Both read and write the same format, but are much slower, and train dictionaries without
+ * entropy tables.
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
@@ -20,7 +21,7 @@ const LEVEL = 3;
 const HEADROOM_BYTES = 4096;
 
 export interface ZstandardLibrary extends Zstandard {
-  /** Why WebAssembly replaces the native library, or undefined if it does not. */
+  /** Why a fallback replaces the native library, or undefined if it does not. */
   readonly nativeProblem: string | undefined;
   /** Frees the library's memory, which the end of a thread does not. It is allocated again on demand. */
   freeMemory(): void;
@@ -41,9 +42,12 @@ export async function loadZstandard({
   try {
     return new NativeZstandard(bindLibrary(load('koffi') as typeof Koffi), level);
   } catch (error) {
+    const problem = reasonOf(error).split('\n')[0] ?? '';
+    const zlib = load('node:zlib') as Partial<NodeZlib>;
+    if (takesDictionaries(zlib)) return new NodeZstandard(zlib, level, problem);
     const { ZstdCodec } = load('zstd-codec') as { ZstdCodec: { run(onReady: (codec: WasmCodec) => void): void } };
     const codec = await new Promise<WasmCodec>((resolve) => ZstdCodec.run(resolve));
-    return new WasmZstandard(codec, level, reasonOf(error).split('\n')[0] ?? '');
+    return new WasmZstandard(codec, level, problem);
   }
 }
 
@@ -179,6 +183,7 @@ function readProcessMaps(): string {
 }
 
 class NativeZstandard implements ZstandardLibrary {
+  readonly name = 'native';
   readonly nativeProblem = undefined;
   private readonly library: CLibrary;
   private readonly level: number;
@@ -250,6 +255,74 @@ class NativeZstandard implements ZstandardLibrary {
   }
 }
 
+interface NodeZlibOptions {
+  readonly dictionary?: Uint8Array;
+  readonly params?: Readonly<Record<number, number>>;
+  readonly chunkSize?: number;
+  readonly maxOutputLength?: number;
+}
+
+/** The part of node:zlib that is used here, which Node 20 lacks. */
+interface NodeZlib {
+  readonly zstdCompressSync: (value: Uint8Array, options: NodeZlibOptions) => Uint8Array;
+  readonly zstdDecompressSync: (frame: Uint8Array, options: NodeZlibOptions) => Uint8Array;
+}
+
+/** ZSTD_c_compressionLevel. */
+const LEVEL_PARAMETER = 100;
+/** Node takes a second step if the output fills its chunk, and allows no smaller chunk than this. */
+const SPARE_CHUNK_BYTES = 64;
+
+/** Releases before 22.19 and 24.6 ignore the option. */
+function takesDictionaries(zlib: Partial<NodeZlib>): zlib is NodeZlib {
+  const dictionary = Uint8Array.from({ length: 256 }, (_, i) => i);
+  return (zlib.zstdCompressSync?.(dictionary, { dictionary }).length ?? Infinity) < dictionary.length / 2;
+}
+
+/** Node prepares the dictionary anew in each call, so there is nothing to cache or free. */
+class NodeZstandard implements ZstandardLibrary {
+  readonly name = 'node';
+  readonly nativeProblem: string;
+  readonly forget = (): void => undefined;
+  readonly freeMemory = this.forget;
+  private readonly zlib: NodeZlib;
+  private readonly params: Readonly<Record<number, number>>;
+
+  constructor(zlib: NodeZlib, level: number, nativeProblem: string) {
+    this.zlib = zlib;
+    this.params = { [LEVEL_PARAMETER]: level };
+    this.nativeProblem = nativeProblem;
+  }
+
+  compress(dictionary: Uint8Array, value: Uint8Array): Uint8Array | undefined {
+    const options = { dictionary, params: this.params, chunkSize: value.length + SPARE_CHUNK_BYTES };
+    return unlessInvalid(() => this.zlib.zstdCompressSync(value, options));
+  }
+
+  decompress(dictionary: Uint8Array, frame: Uint8Array, target: Uint8Array): boolean {
+    const options = { dictionary, chunkSize: target.length + SPARE_CHUNK_BYTES, maxOutputLength: target.length };
+    const value = unlessInvalid(() => this.zlib.zstdDecompressSync(frame, options));
+    if (value?.length !== target.length) return false;
+    target.set(value);
+    return true;
+  }
+
+  addEntropyTables(content: Uint8Array): Uint8Array {
+    return content;
+  }
+}
+
+const INVALID_INPUT_CODES = /^(ZSTD_error_|Z_BUF_ERROR|ERR_ZLIB_|ERR_BUFFER_TOO_LARGE)/;
+
+function unlessInvalid(transform: () => Uint8Array): Uint8Array | undefined {
+  try {
+    return transform();
+  } catch (error) {
+    if (INVALID_INPUT_CODES.test((error as NodeJS.ErrnoException).code ?? '')) return undefined;
+    throw error;
+  }
+}
+
 interface WasmDictionary {
   close(): void;
 }
@@ -267,6 +340,7 @@ interface WasmCodec {
 }
 
 class WasmZstandard implements ZstandardLibrary {
+  readonly name = 'wasm';
   readonly nativeProblem: string;
   private readonly codec: InstanceType<WasmCodec['Simple']>;
   private readonly forCompression: PreparedDictionaries<WasmDictionary>;

@@ -104,24 +104,27 @@ export function* joined(value: PinnedValue): Paced<Uint8Array> {
   const whole = new Uint8Array(value.bytes);
   let at = 0;
   let copiedBytes = 0;
-  for (const part of value.parts) {
-    for (let from = 0; from < part.length; from += COPIED_BYTES_PER_PIECE) {
-      const length = Math.min(part.length - from, COPIED_BYTES_PER_PIECE);
-      if (part instanceof Uint8Array) {
-        whole.set(length < part.length ? part.subarray(from, from + length) : part, at);
-        copiedBytes += length;
-      } else {
-        // A compressed part is far smaller than a piece.
-        part.decompress(whole.subarray(at, at + length));
-        copiedBytes += DECOMPRESSION_COST * length;
+  try {
+    for (const part of value.parts) {
+      for (let from = 0; from < part.length; from += COPIED_BYTES_PER_PIECE) {
+        const length = Math.min(part.length - from, COPIED_BYTES_PER_PIECE);
+        if (part instanceof Uint8Array) {
+          whole.set(length < part.length ? part.subarray(from, from + length) : part, at);
+          copiedBytes += length;
+        } else {
+          // A compressed part is far smaller than a piece.
+          part.decompress(whole.subarray(at, at + length));
+          copiedBytes += DECOMPRESSION_COST * length;
+        }
+        at += length;
+        if (copiedBytes < COPIED_BYTES_PER_PIECE) continue;
+        copiedBytes = 0;
+        yield;
       }
-      at += length;
-      if (copiedBytes < COPIED_BYTES_PER_PIECE) continue;
-      copiedBytes = 0;
-      yield;
     }
+  } finally {
+    value.release();
   }
-  value.release();
   return whole;
 }
 

@@ -6,6 +6,7 @@ import type { Socket } from 'node:net';
 import { assertNever } from '../../base/assert.js';
 import type { Paced } from '../../base/paced.js';
 import type { PackedStrings, Span } from '../../base/packed-strings.js';
+import { UndecodableValue } from '../../core/compression/undecodable-value.js';
 import { bytesOf, type PinnedValue } from '../../core/store/requests.js';
 import { doubleText } from './doubles.js';
 
@@ -176,7 +177,7 @@ export function writeReply(sink: ReplySink, reply: Reply, protocol: Protocol): v
       return parts.forEach((part) => sink.bytes(part));
     }
     case 'large':
-      return writeReply(sink, reply.whole(), protocol);
+      return writeReply(sink, wholeOrError(reply), protocol);
     default:
       return assertNever(reply, 'reply');
   }
@@ -281,10 +282,20 @@ const SINK = new BlockSink();
 /** Returns the encoded reply. It copies pinned values, and does not release them. */
 export function toEncodedReply(reply: Reply, protocol: Protocol): Uint8Array {
   // A large reply is built first, because that may encode other replies.
-  const whole = isLarge(reply) ? reply.whole() : reply;
+  const whole = isLarge(reply) ? wholeOrError(reply) : reply;
   SINK.begin();
   writeReply(SINK, whole, protocol);
   return SINK.take();
+}
+
+/** An element of a list is built while the list is being written, when only that element can still become an error. */
+function wholeOrError(reply: Extract<Reply, { readonly type: 'large' }>): Reply {
+  try {
+    return reply.whole();
+  } catch (error) {
+    if (error instanceof UndecodableValue) return errorReply(`ERR ${error.message}`);
+    throw error;
+  }
 }
 
 export function isEncoded(reply: Reply): reply is Extract<Reply, { readonly type: 'written' }> {

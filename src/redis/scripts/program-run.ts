@@ -6,6 +6,7 @@ import { MalformedBytes } from '../../base/byte-reader.js';
 import type { Features } from '../../base/features.js';
 import { errorFields } from '../../base/log.js';
 import type { Paced } from '../../base/paced.js';
+import { UndecodableValue } from '../../core/compression/undecodable-value.js';
 import { nameOf } from '../../core/store/databases.js';
 import type { TransactionOverlay } from '../../core/store/overlay/transaction-overlay.js';
 import type { KeyEvent } from '../../core/store/requests.js';
@@ -195,7 +196,7 @@ export class ProgramRun {
     if (error instanceof KeyNeeded) throw error;
     if (error instanceof BatchMustSplit) return abortedResult('the programs must be sent one by one');
     if (error instanceof MalformedBytes) return abortedResult(`the script cannot be read: ${error.message}`);
-    if (error instanceof CommandError) return abortedResult(error.message);
+    if (error instanceof CommandError || error instanceof UndecodableValue) return abortedResult(error.message);
     if (error instanceof RangeError) return abortedResult('the script takes too much memory and was stopped');
     // A defect does not end the process, because the same script would end the next node as well.
     if (this.overlay.remote?.isGuessing() !== true) this.engine.log.error(errorFields(error), 'a script failed');

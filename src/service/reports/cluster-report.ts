@@ -62,6 +62,8 @@ export interface NodeReport {
   readonly packedRawBytes: number;
   readonly packedStoredBytes: number;
   readonly packingMs: number;
+  /** Undefined for a node that is down, or of a release before 0.6.0. */
+  readonly compression?: CompressionReport | undefined;
   /** The recent round-trip time from the queried node to this one, or 0 for the queried node itself. */
   readonly answerMs: number;
   /** The shortest round-trip time within the last minute, or 0 unless it has been measured for that long. */
@@ -75,6 +77,15 @@ export interface NodeReport {
   readonly workerOf?: string | undefined;
   /** The snapshots that the node is sending to followers. */
   readonly snapshots: readonly SnapshotReport[];
+}
+
+export interface CompressionReport {
+  /** The Zstandard codec: `native`, or the fallbacks `node` and `wasm`. */
+  readonly codec: string;
+  /** By how much compression shrinks the values that the node serves, estimated from a sample. */
+  readonly savedBytes: number;
+  /** The failed attempts to decompress a record since the node started. */
+  readonly undecodable: number;
 }
 
 /** A snapshot in transit to a follower. Invariant: done <= total. */

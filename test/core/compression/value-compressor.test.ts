@@ -1,9 +1,8 @@
 import { gzipSync } from 'node:zlib';
 import fc from 'fast-check';
 import { beforeEach, describe, expect, test } from 'vitest';
-import { InvariantViolation } from '../../../src/base/assert.js';
-import { MalformedBytes } from '../../../src/base/byte-reader.js';
 import { looksCompressible } from '../../../src/core/compression/compressibility.js';
+import { UndecodableValue } from '../../../src/core/compression/undecodable-value.js';
 import { dictionaryOf, uncompressedLength } from '../../../src/core/compression/value-compressor.js';
 import { newCompressor, openDictionary } from '../../support/compression.js';
 import { noise } from '../../support/noise.js';
@@ -69,7 +68,7 @@ describe('a value', () => {
     openDictionary(compressor, 8, `${COMMON}another`);
     expect(decompressed(stored)).toEqual(VALUE);
     compressor.retainOnly(new Set([8]));
-    expect(() => decompressed(stored)).toThrow(InvariantViolation);
+    expect(() => decompressed(stored)).toThrow(UndecodableValue);
     expect([part.length, part.decompress()]).toEqual([VALUE.length, VALUE]);
   });
 
@@ -85,19 +84,19 @@ describe('a value', () => {
 describe('a corrupt value', () => {
   test('that claims a huge size is refused before anything is allocated', () => {
     const block = compressor.compress(VALUE, 1_000)!.subarray(2);
-    expect(() => decompressed(Uint8Array.of(7, 0xff, 0xff, 0xff, 0x7f, ...block))).toThrow('of 268435455 bytes');
-    expect(() => decompressed(Uint8Array.of(7, 0xff, 0xff, 0xff, 0xff, 0xff, 1, ...block))).toThrow(MalformedBytes);
+    expect(() => decompressed(Uint8Array.of(7, 0xff, 0xff, 0xff, 0x7f, ...block))).toThrow(UndecodableValue);
+    expect(() => decompressed(Uint8Array.of(7, 0xff, 0xff, 0xff, 0xff, 0xff, 1, ...block))).toThrow(UndecodableValue);
   });
 
   test('whose block expands beyond the stated length is refused', () => {
     const block = compressor.compress(new Uint8Array(65_536), Infinity)!.subarray(4);
-    expect(() => decompressed(Uint8Array.of(7, 100, ...block))).toThrow(MalformedBytes);
+    expect(() => decompressed(Uint8Array.of(7, 100, ...block))).toThrow(UndecodableValue);
   });
 
   test('that is longer than its stated length is refused', () => {
     const stored = new Uint8Array(200_000);
     stored.set([7, 100]);
-    expect(() => decompressed(stored)).toThrow(MalformedBytes);
+    expect(() => decompressed(stored)).toThrow(UndecodableValue);
   });
 });
 

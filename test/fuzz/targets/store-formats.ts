@@ -8,6 +8,8 @@ import { MalformedBytes } from '../../../src/base/byte-reader.js';
 import { ByteWriter } from '../../../src/base/byte-writer.js';
 import { concatBytes } from '../../../src/base/bytes.js';
 import { crc32c } from '../../../src/base/crc32c.js';
+import { UndecodableValue } from '../../../src/core/compression/undecodable-value.js';
+import { uncompressedLength } from '../../../src/core/compression/value-compressor.js';
 import { EntryWriter, visitEntry, type EntryVisitor } from '../../../src/core/replication/codecs/entry-codec.js';
 import {
   finishFrame,
@@ -15,7 +17,6 @@ import {
   framesIn as journalFramesIn,
   recordsIn,
 } from '../../../src/core/replication/codecs/journal-codec.js';
-import { uncompressedLength } from '../../../src/core/compression/value-compressor.js';
 import { NONE_MARKED } from '../../../src/core/store/databases.js';
 import { SipKeyHash } from '../../../src/core/store/index/key-hash.js';
 import type { LoggedWrite } from '../../../src/core/store/log/logged-writes.js';
@@ -41,11 +42,11 @@ import { CLUSTER } from '../../core/cluster/some-members.js';
 import { entry, snapshotAt } from '../../core/raft/raft-log-contract.js';
 import { someImage, someRecords } from '../../core/replication/some-images.js';
 import { patterned, SEED, SMALL_LAYOUT, smallStore } from '../../core/store/store-fixture.js';
+import { newCompressor, openDictionary } from '../../support/compression.js';
 import { fileOf, imageIn } from '../../support/images.js';
 import { someKey, someValue, someWrite } from '../../support/request-arbitraries.js';
 import type { Target } from '../target.js';
 import { formatTarget, isError, isMalformed } from './formats.js';
-import { newCompressor, openDictionary } from '../../support/compression.js';
 
 /** The journal reader never throws, but reports how much is intact. */
 const TORN = new Error('torn');
@@ -203,13 +204,13 @@ const DICTIONARY = 'what the values have in common';
 COMPRESSOR.take([{ number: 1, bytes: Buffer.from(DICTIONARY), isZstandard: false }], 1);
 openDictionary(COMPRESSOR, 2, DICTIONARY);
 
-/** The input lacks the dictionary number, because an unknown one violates an invariant. */
+/** The input lacks the dictionary number, because an unknown one is refused at once. */
 function compressedValueTarget(name: string, dictionary: number, corpus: fc.Arbitrary<Uint8Array>): Target {
   const read = (input: Uint8Array): void => {
     const stored = concatBytes([Uint8Array.of(dictionary), input]);
     assert.equal(COMPRESSOR.decompress(stored, 0, stored.length).length, uncompressedLength(stored, 0));
   };
-  return { name, group: 'store', corpus, read, isRefusal: isMalformed };
+  return { name, group: 'store', corpus, read, isRefusal: (error) => error instanceof UndecodableValue };
 }
 
 const someZstandardValue = fc

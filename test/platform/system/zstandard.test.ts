@@ -1,8 +1,8 @@
 import { createRequire } from 'node:module';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { MalformedBytes } from '../../../src/base/byte-reader.js';
 import { tryDictionary } from '../../../src/core/compression/dictionary-trial.js';
+import { UndecodableValue } from '../../../src/core/compression/undecodable-value.js';
 import { ValueCompressor } from '../../../src/core/compression/value-compressor.js';
 import type { Zstandard } from '../../../src/core/compression/zstandard.js';
 import { loadZstandard } from '../../../src/platform/system/zstandard.js';
@@ -11,10 +11,12 @@ import { noise } from '../../support/noise.js';
 const require = createRequire(import.meta.url);
 const withoutKoffi = (name: string): unknown => require(name === 'koffi' ? 'koffi-is-missing' : name);
 const NATIVE = await loadZstandard();
-const WASM = await loadZstandard({ load: withoutKoffi });
+const FALLBACK = await loadZstandard({ load: withoutKoffi });
+const WASM = await loadZstandard({ load: (name) => (name === 'node:zlib' ? {} : withoutKoffi(name)) });
 const LIBRARIES = [
   ['the native library', NATIVE],
   ['WebAssembly', WASM],
+  ...(FALLBACK.name === 'node' ? [["Node's library", FALLBACK] as const] : []),
 ] as const;
 
 const valueOf = (i: number): Uint8Array =>
@@ -31,6 +33,16 @@ function compressorOf(library: Zstandard, dictionary: Uint8Array): ValueCompress
 test('the native library loads here, and WebAssembly names the reason why it replaces it', () => {
   expect(NATIVE.nativeProblem).toBeUndefined();
   expect(WASM.nativeProblem).toContain('koffi-is-missing');
+});
+
+test("Node's own library is the fallback only where it takes dictionaries", async () => {
+  const [major = 0, minor = 0] = process.versions.node.split('.').map(Number);
+  const takesDictionaries = major > 24 || (major === 24 && minor >= 6) || (major === 22 && minor >= 19);
+  expect(FALLBACK.name).toBe(takesDictionaries ? 'node' : 'wasm');
+  const ignoring = { zstdCompressSync: (value: Uint8Array) => value };
+  expect((await loadZstandard({ load: (name) => (name === 'node:zlib' ? ignoring : withoutKoffi(name)) })).name).toBe(
+    'wasm',
+  );
 });
 
 test('entropy tables make a dictionary compress better', () => {
@@ -57,7 +69,7 @@ describe.each(LIBRARIES)('%s', (_, library) => {
           return compressor.decompress(corrupt, 0, corrupt.length).length === valueOf(1_000).length;
         } catch (error) {
           refused++;
-          return error instanceof MalformedBytes;
+          return error instanceof UndecodableValue;
         }
       }),
       { numRuns: 500 },

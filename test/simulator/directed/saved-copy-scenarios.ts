@@ -1,4 +1,5 @@
-/** Rolls back to copies that nodes have read from their disks (docs/internals/replication.md, I60 and I62). */
+/** Rolls back to copies that nodes have read from their disks (docs/internals/replication.md, I60, I62 and I77). */
+import { encodeDictionaryCommand } from '../../../src/core/cluster/dictionaries/dictionary-codec.js';
 import { reportLoss } from '../../../src/core/cluster/loss/loss-report.js';
 import { inSyncMember } from '../../../src/core/cluster/map/cluster-map.js';
 import { atLeader } from '../administrator.js';
@@ -132,6 +133,37 @@ function refuseImageAfter(event: (sim: Director) => Promise<void>): (sim: Direct
   };
 }
 
+/**
+ * An older Raft log would violate the invariants of Raft, so this drops the dictionaries from the log instead, before the
+ * nodes resume.
+ */
+function loseDictionaries(end: 'stop' | 'crash'): (sim: Director) => Promise<void> {
+  return async (sim) => {
+    const { world, ecc } = sim;
+    await fillAll(sim);
+    await outlastDictionaries(sim);
+    world.isTrainingStopped = true;
+    await sim.pass(3_000);
+    if (end === 'stop') await sim.stopAll();
+    else for (const node of world.nodes) node.crash();
+    sim.startAll();
+    await sim.when('a leader is elected', () => world.leader() !== undefined);
+    const { numbers } = ecc.dictionaries;
+    const proposals = numbers.flatMap((number) =>
+      (['close-dictionary', 'drop-dictionary'] as const).map((type) => ({
+        ticket: 0,
+        data: encodeDictionaryCommand({ type, number }),
+      })),
+    );
+    const dropped = sim.when('the log has no dictionary', () => ecc.dictionaries.numbers.length === 0);
+    await atLeader(world, (control) => Promise.resolve(control.submit({ proposals, reads: [], applied: 0 })));
+    await dropped;
+    await sim.untilHealthy();
+    sim.expect('I77: the log has taken the dictionaries back', ecc.dictionaries.numbers, numbers);
+    await expectValues(sim, 'I77: saved values can be decoded', ['old', 'old', 'old']);
+  };
+}
+
 export const SAVED_COPY_SCENARIOS: Record<string, Scenario> = {
   'only the image of a data holder has a partition': [BEYOND_M, rollBackToImage(0)],
   'only the image of a parity holder has a partition': [BEYOND_M, rollBackToImage(P)],
@@ -143,6 +175,11 @@ export const SAVED_COPY_SCENARIOS: Record<string, Scenario> = {
     // A checkpoint would record the history too.
     withCompression(journaled('always', { fileBytes: 2 ** 30 })),
     rollBackToJournal(0, outlastDictionaries),
+  ],
+  'the log lacks the dictionaries of images': [withCompression(BEYOND_M), loseDictionaries('stop')],
+  'the log lacks the dictionaries of journals': [
+    withCompression(journaled('always', { fileBytes: 2 ** 30 })),
+    loseDictionaries('crash'),
   ],
   'an image predates a partial loss': [withSnapshots(BEYOND_M), refuseImageAfter(losePartly)],
   'an image predates the drop of a dictionary': [withCompression(BEYOND_M), refuseImageAfter(outlastDictionaries)],

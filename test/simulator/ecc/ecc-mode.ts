@@ -289,7 +289,7 @@ export class EccMode implements SimMode, EccCluster {
     else if (event.type === 'hand-over') this.handOvers++;
     else if (event.type === 'dictionaries') {
       this.dictionaryCounts.onDictionaries(event.dictionaries);
-      this.dictionaries.onDictionaries(event.dictionaries);
+      this.dictionaries.onDictionaries(event.index, event.dictionaries);
     } else if (event.type === 'map') this.maps.onMap(host, event.index, event.map);
   }
 

@@ -517,7 +517,7 @@ export const ECC_MUTATIONS = [
     name: 'heir-without-an-image',
     breaks: 'I29: an incarnation resumes only from its own image',
     file: 'src/core/cluster/loss/saved-copies.ts',
-    find: 'return copy?.isPartial === false && !isStale(copy, copiesOf(observed, group));',
+    find: 'return copy?.isPartial === false && !hasDiverged(observed, group, copy) && !isStale(copy, copiesOf(observed, group));',
     put: 'return isSucceededBy(observed, member);',
   },
   {

@@ -53,6 +53,8 @@ export interface CheckpointsDeps extends DiskDeps {
   /** Returns the node's cluster and applied map index, or undefined until it knows its cluster. */
   enrollment(): { readonly clusterId: ClusterId; readonly mapIndex: number } | undefined;
   historyOf(group: number): ImageHistory;
+  /** Returns the same list until it changes, or undefined if the cluster version allows no `dictionaries` records. */
+  dictionaries(): ImageHistory['dictionaries'];
   /** Returns whether all nodes support the messages that report flush progress. */
   reportsFlushes(): boolean;
   /** Returns whether the cluster version allows `history` records. */
@@ -222,9 +224,21 @@ export class Checkpoints {
     }
   }
 
+  /** I77 a: call it when the dictionaries change, before a value is compressed with a new one. */
+  recordDictionaries(): void {
+    const dictionaries = this.deps.dictionaries();
+    if (dictionaries === undefined || this.state === 'ending' || this.state === 'stopped') return;
+    const due = [...this.groups.values()].filter(
+      (group) => group.logs.length > 0 && group.dictionaries !== dictionaries,
+    );
+    for (const group of due) group.dictionaries = dictionaries;
+    if (due.length > 0) this.journal?.mark({ type: 'dictionaries', groups: due.map(({ id }) => id), dictionaries });
+  }
+
   /** Advances checkpointing. Call it periodically and after every map change. */
   step(): void {
     this.applySetting();
+    this.recordDictionaries();
     const { journal, deps } = this;
     if (journal !== undefined) this.watchFlushes(journal);
     if (journal === undefined || this.state !== 'open') return;

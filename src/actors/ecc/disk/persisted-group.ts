@@ -45,6 +45,8 @@ export class PersistedGroup implements GroupJournal {
   isIncomplete = false;
   quiescingSinceMs: number | undefined;
   exemptUntilMs = -Infinity;
+  /** The latest `dictionaries` record since the journal began to cover the group. */
+  dictionaries: ImageHistory['dictionaries'];
   private readonly deps: PersistedGroupDeps;
   /** The applied index of each partition in an adopted shutdown image, by position, until all of them are durable. */
   private adopted: Map<number, number> | undefined;
@@ -110,7 +112,8 @@ export class PersistedGroup implements GroupJournal {
   }
 
   /** Keeps the journaled state eligible for a rollback (I60). Call it only while this node is in sync. */
-  recordHistory(history: ImageHistory): void {
+  recordHistory({ lossGeneration, droppedDictionaries }: ImageHistory): void {
+    const history = { lossGeneration, droppedDictionaries };
     if (this.logs.length === 0 || staleReason(this.history, history) === undefined) return;
     this.history = history;
     this.deps.journal()?.mark({ type: 'history', group: this.id, history });
@@ -128,6 +131,7 @@ export class PersistedGroup implements GroupJournal {
     this.firstFile = undefined;
     this.startedAt = 0;
     this.history = NO_HISTORY;
+    this.dictionaries = undefined;
     this.adopted = undefined;
     this.dropNext();
   }

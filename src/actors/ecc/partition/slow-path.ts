@@ -7,6 +7,7 @@ import { MalformedBytes } from '../../../base/byte-reader.js';
 import { toLatin1 } from '../../../base/bytes.js';
 import { DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
+import { UndecodableValue } from '../../../core/compression/undecodable-value.js';
 import { costOfPatches, patchRefusal } from '../../../core/store/operations/patch-cost.js';
 import { ownKeysOf } from '../../../core/store/reclaim/own-keys.js';
 import { isWrite, type KeyWrite, type KvReply, type KvRequest } from '../../../core/store/requests.js';
@@ -129,6 +130,15 @@ export class SlowPath {
   }
 
   attempt(pending: PendingRequest): void {
+    try {
+      this.dispatch(pending);
+    } catch (error) {
+      if (!(error instanceof UndecodableValue)) throw error;
+      pending.failed(error);
+    }
+  }
+
+  private dispatch(pending: PendingRequest): void {
     const { primary, decisions, clock } = this.deps;
     if (pending.settled) return;
     if (this.service.hasEnded) return this.deps.release(pending);

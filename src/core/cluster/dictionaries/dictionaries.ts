@@ -9,14 +9,9 @@
 import { LIMITS } from '../../../base/limits.js';
 import type { ClusterMap, GroupMember } from '../map/cluster-map.js';
 import { incarnations, type Observations } from '../map/observations.js';
+import type { Dictionary } from './dictionary-id.js';
 
-export interface Dictionary {
-  readonly number: number;
-  /** The content that values have in common. It is confidential and must not be logged, returned or displayed. */
-  readonly bytes: Uint8Array;
-  /** False for the LZ4 dictionaries from before cluster version 10. */
-  readonly isZstandard: boolean;
-}
+export type { Dictionary };
 
 export interface Dictionaries {
   /** The dictionaries in ascending order of number. */
@@ -42,6 +37,8 @@ export type DictionaryCommand =
    * dictionaries or `number` is not the next number.
    */
   | ({ readonly type: 'open-dictionary' } & Dictionary)
+  /** Adds a closed dictionary that saved values need, even beyond the maximum count, unless its number is in use (I77). */
+  | ({ readonly type: 'restore-dictionary' } & Dictionary)
   /** Values are no longer compressed with this dictionary. */
   | { readonly type: 'close-dictionary'; readonly number: number }
   /** No value is compressed with the dictionary any more. Has no effect if the dictionary is still open. */
@@ -57,6 +54,12 @@ export function applyDictionaryCommand(dictionaries: Dictionaries, command: Dict
       if (number !== next || list.length >= LIMITS.maxDictionaries) return dictionaries;
       const { bytes, isZstandard } = command;
       return { ...dictionaries, list: [...list, { number, bytes, isZstandard }], open: number, next: next + 1 };
+    }
+    case 'restore-dictionary': {
+      if (list.some((known) => known.number === number)) return dictionaries;
+      const { bytes, isZstandard } = command;
+      const restored = [...list, { number, bytes, isZstandard }].sort((a, b) => a.number - b.number);
+      return { ...dictionaries, list: restored, next: Math.max(next, number + 1) };
     }
     case 'close-dictionary':
       return number === open ? { ...dictionaries, open: 0 } : dictionaries;

@@ -2,19 +2,19 @@
  * This module encodes dictionaries and their commands for Raft log entries and snapshots. The bytes are stored on disk
  * and sent on the wire, so any change needs a new format number.
  *
- *   command      := ENTRY_KIND.dictionaries format(1 byte) kind(1 byte) number [bytes]
+ *   command      := ENTRY_KIND.dictionaries format(1 byte) kind(1 byte) number [bytes [isZstandard(1 byte)]]
  *   dictionaries := 1(1 byte) open next count (number bytes)*             (numbers: varint; bytes: length-prefixed)
  *                 | 2(1 byte) open next retiredBelow flushCount count (number bytes isZstandard(1 byte))*
  *
- * The second form and the kinds 4 and 5 are written only from cluster version 10 on.
+ * The second form and the kinds 4 and 5 are written only from cluster version 10 on, and kind 9 from version 11 on.
  */
 import { ByteReader, MalformedBytes } from '../../../base/byte-reader.js';
 import { ByteWriter } from '../../../base/byte-writer.js';
 import { copyBytes } from '../../../base/bytes.js';
 import { ENTRY_KIND } from '../../../base/entry-kind.js';
 import { LIMITS } from '../../../base/limits.js';
-import { readFormat, readList, writeList } from '../field-codec.js';
-import type { Dictionaries, DictionaryCommand } from './dictionaries.js';
+import { readFormat, readList, writeList, readFlag } from '../field-codec.js';
+import type { Dictionaries, DictionaryCommand, Dictionary } from './dictionaries.js';
 
 const FORMAT = 1;
 const ZSTANDARD_LIST_FORMAT = 2;
@@ -24,12 +24,14 @@ const KIND = {
   'drop-dictionary': 3,
   'open-dictionary': 4,
   'retire-dictionaries': 5,
+  'restore-dictionary': 9,
 } as const;
 
 export function encodeDictionaryCommand(command: DictionaryCommand): Uint8Array<ArrayBuffer> {
   const kind = KIND[command.type === 'open-dictionary' && !command.isZstandard ? 'open-lz4' : command.type];
   const writer = new ByteWriter().uint8(ENTRY_KIND.dictionaries).uint8(FORMAT).uint8(kind).varint(command.number);
   if (command.type === 'open-dictionary') writer.lengthAndBytes(command.bytes);
+  if (command.type === 'restore-dictionary') writer.lengthAndBytes(command.bytes).uint8(Number(command.isZstandard));
   return writer.finish();
 }
 
@@ -50,6 +52,13 @@ function readCommand(reader: ByteReader): DictionaryCommand {
     case KIND['open-lz4']:
     case KIND['open-dictionary']:
       return { type: 'open-dictionary', number, bytes: readDictionary(reader), isZstandard: kind !== KIND['open-lz4'] };
+    case KIND['restore-dictionary']:
+      return {
+        type: 'restore-dictionary',
+        number,
+        bytes: readDictionary(reader),
+        isZstandard: readFlag(reader, 'isZstandard'),
+      };
     case KIND['close-dictionary']:
       return { type: 'close-dictionary', number };
     case KIND['drop-dictionary']:
@@ -74,11 +83,15 @@ export function encodeDictionaries({
     .varint(open)
     .varint(next);
   if (isNewForm) writer.varint(retiredBelow).varint(flushCount);
+  writeDictionaryList(writer, list, isNewForm);
+  return writer.finish();
+}
+
+export function writeDictionaryList(writer: ByteWriter, list: readonly Dictionary[], isNewForm = true): void {
   writeList(writer, list, ({ number, bytes, isZstandard }) => {
     writer.varint(number).lengthAndBytes(bytes);
     if (isNewForm) writer.uint8(Number(isZstandard));
   });
-  return writer.finish();
 }
 
 /** Decodes the dictionaries of a snapshot. Throws MalformedBytes on invalid input. */
@@ -89,13 +102,17 @@ export function decodeDictionaries(bytes: Uint8Array): Dictionaries {
   const open = reader.varint();
   const next = readNumber(reader);
   const [retiredBelow, flushCount] = isNewForm ? [reader.varint(), reader.varint()] : [0, 0];
-  const list = readList(reader, () => ({
+  const list = readDictionaryList(reader, isNewForm);
+  reader.end();
+  return { list, open, next, retiredBelow, flushCount };
+}
+
+export function readDictionaryList(reader: ByteReader, isNewForm = true): readonly Dictionary[] {
+  return readList(reader, () => ({
     number: readNumber(reader),
     bytes: readDictionary(reader),
     isZstandard: isNewForm && reader.uint8() === 1,
   }));
-  reader.end();
-  return { list, open, next, retiredBelow, flushCount };
 }
 
 function readNumber(reader: ByteReader): number {

@@ -4,6 +4,7 @@
  * report of the node's main thread.
  */
 import type { Incarnation, NodeId } from '../../../base/ids.js';
+import type { DictionaryId, Dictionary } from '../dictionaries/dictionary-id.js';
 import type { Declaration } from '../map/map-commands.js';
 
 /** Identifies one configuration of a group. */
@@ -46,6 +47,8 @@ export interface SavedIncarnation {
   readonly isPartial: boolean;
   /** The extent of each partition's log. Releases before 0.4.0 report none. */
   readonly logs: readonly SavedLog[];
+  /** The dictionaries that its values may need. Files from before format 11 name none. */
+  readonly dictionaries?: readonly DictionaryId[];
 }
 
 /** How far the log of one partition reaches in a copy that was read from disk. */
@@ -140,6 +143,8 @@ export interface DataReport {
   readonly halting: boolean;
   /** The incarnations that the node could resume (resume-plan.ts). They are reported from its first heartbeat on. */
   readonly resumes: readonly SavedIncarnation[];
+  /** A dictionary of those copies that the node's applied Raft log lacks (I77 b). */
+  readonly offeredDictionary?: Dictionary | undefined;
   readonly retained: readonly RetainedReport[];
   /**
    * Whether the node's memory could not hold its part of a group, so that it must not be admitted as a learner for a
@@ -249,6 +254,7 @@ function requestsOf(report: DataReport): readonly (boolean | readonly unknown[])
     refillPaused,
     damaged,
     report.retained,
+    report.offeredDictionary === undefined ? false : [report.offeredDictionary.number],
     report.migration === undefined ? false : [report.migration],
     ...formerMemberFields,
   ];

@@ -20,7 +20,6 @@ import {
   shardPositionOf,
 } from '../map/cluster-map.js';
 import { hasEnoughInSync, departedThatMayReturn, formerAfter } from '../map/former-members.js';
-import { isUndoDue, unavailabilityOf } from './loss-plan.js';
 import type { MapCommand, Succession } from '../map/map-commands.js';
 import {
   isAlive,
@@ -31,7 +30,14 @@ import {
   mayLeave,
   type Observations,
 } from '../map/observations.js';
-import { successorOf, journalsToRollBackTo, runningIncarnationOf, staleMembers } from './saved-copies.js';
+import { isUndoDue, unavailabilityOf } from './loss-plan.js';
+import {
+  successorOf,
+  journalsToRollBackTo,
+  runningIncarnationOf,
+  staleMembers,
+  awaitingDictionaries,
+} from './saved-copies.js';
 
 /**
  * How long the other nodes are awaited after the last successor, in multiples of the heartbeat timeout. A node that
@@ -41,7 +47,7 @@ const RESUME_WAIT_TIMEOUTS = 10;
 
 export function planResume(map: ClusterMap, group: Group, observed: Observations): MapCommand | undefined {
   const successions = dueSuccessions(map, group, observed);
-  if (successions.length === 0) return undefined;
+  if (successions.length === 0 || awaitingDictionaries(observed, group).length > 0) return undefined;
   // A stale member leaves first: successors that have resumed no longer report the copies that show it to be stale.
   const [stale] = group.inSync.length > kOf(group) ? staleMembers(observed, group) : [];
   if (stale !== undefined) {
@@ -67,6 +73,7 @@ export function primariesToDisplace(map: ClusterMap, group: Group, observed: Obs
 
 /** Plans the rollback of a group for which `isUndoDue` holds. */
 export function planUndo(group: Group, observed: Observations): MapCommand | undefined {
+  if (awaitingDictionaries(observed, group).length > 0) return undefined;
   const k = kOf(group);
   const successions = journalsToRollBackTo(observed, group, k).flatMap((member) => {
     const successor = runningIncarnationOf(observed, member);

@@ -1,10 +1,12 @@
 /**
  * This module determines what the copies that nodes have read from their disks can be used for
- * (docs/internals/replication.md, I29, I32, I36 and I37). Nodes describe their copies in heartbeats; resume-plan.ts and
+ * (docs/internals/replication.md, I29, I32, I36, I37 and I77). Nodes describe their copies in heartbeats; resume-plan.ts and
  * loss-plan.ts decide on them. It is pure.
  */
 import { featuresOf } from '../../../base/features.js';
 import type { Incarnation } from '../../../base/ids.js';
+import type { DictionaryCommand } from '../dictionaries/dictionaries.js';
+import { idOf, matchIn } from '../dictionaries/dictionary-id.js';
 import type { SavedIncarnation, SavedLog } from '../leases/heartbeat.js';
 import {
   departedMembers,
@@ -14,6 +16,7 @@ import {
   neededMembers,
   shardPositionOf,
   sameMember,
+  type ClusterMap,
 } from '../map/cluster-map.js';
 import { isAlive, isSucceededBy, isRemoved, type Observations } from '../map/observations.js';
 
@@ -30,16 +33,16 @@ export function runningIncarnationOf(observed: Observations, { nodeId }: GroupMe
 
 /**
  * Returns whether a newer incarnation of the member's node, which may be down again, has reported a complete copy that
- * is not stale.
+ * is neither stale nor diverged.
  */
 export function isOnDisk(observed: Observations, group: Group, member: GroupMember): boolean {
   const copy = copyOf(observed, group, member);
-  return copy?.isPartial === false && !isStale(copy, copiesOf(observed, group));
+  return copy?.isPartial === false && !hasDiverged(observed, group, copy) && !isStale(copy, copiesOf(observed, group));
 }
 
 /**
- * Returns the members whose copies claim to be complete but lack committed entries, as after a restore of volume
- * snapshots (I37).
+ * Returns the members whose copies claim to be complete but lack committed entries (I37) or have diverged (I77), as
+ * after a restore of volume snapshots.
  */
 export function staleMembers(observed: Observations, group: Group): readonly GroupMember[] {
   return group.inSync.filter(
@@ -54,13 +57,37 @@ export function staleMembers(observed: Observations, group: Group): readonly Gro
 export function journalsToRollBackTo(observed: Observations, group: Group, k: number): readonly GroupMember[] {
   const journals = group.inSync.flatMap((member) => {
     const copy = copyOf(observed, group, member);
-    return copy?.isJournaled === true && runningIncarnationOf(observed, member) !== undefined ? [{ member, copy }] : [];
+    if (copy?.isJournaled !== true || hasDiverged(observed, group, copy)) return [];
+    return runningIncarnationOf(observed, member) === undefined ? [] : [{ member, copy }];
   });
   const copies = journals.map(({ copy }) => copy);
   const current = journals.filter(({ copy }) => !isStale(copy, copies));
   const dataJournals = journals.filter(({ member }) => shardPositionOf(group, member.nodeId) < k);
   const chosen = [current, dataJournals].find(({ length }) => length >= neededMembers(group, k)) ?? [];
   return chosen.map(({ member }) => member);
+}
+
+/** Returns the running nodes whose copies need a dictionary that the Raft log must take back before they are used (I77 b). */
+export function awaitingDictionaries(observed: Observations, group: Group): readonly GroupMember[] {
+  return [...group.inSync, ...departedMembers(group)].filter((member) => {
+    const copy = copyOf(observed, group, member);
+    if (copy === undefined || hasDiverged(observed, group, copy)) return false;
+    return (
+      runningIncarnationOf(observed, member) !== undefined && dictionaryMatches(observed, copy).includes('missing')
+    );
+  });
+}
+
+export function planDictionaryRestore({ groups }: ClusterMap, observed: Observations): DictionaryCommand | undefined {
+  for (const [nodeId, { heartbeat }] of observed.nodes) {
+    const offered = heartbeat.offeredDictionary;
+    if (offered === undefined || matchIn(observed.dictionaries ?? [], idOf(offered)) !== 'missing') continue;
+    const isAwaited = groups.some((group) =>
+      awaitingDictionaries(observed, group).some((member) => member.nodeId === nodeId),
+    );
+    if (isAwaited) return { type: 'restore-dictionary', ...offered };
+  }
+  return undefined;
 }
 
 /** Returns the copy that the member's node has reported for exactly that incarnation. */
@@ -85,7 +112,23 @@ function copyOf(observed: Observations, group: Group, member: GroupMember): Save
 }
 
 function copiesOf(observed: Observations, group: Group): readonly SavedIncarnation[] {
-  return [...group.inSync, ...departedMembers(group)].flatMap((member) => copyOf(observed, group, member) ?? []);
+  return [...group.inSync, ...departedMembers(group)]
+    .flatMap((member) => copyOf(observed, group, member) ?? [])
+    .filter((copy) => !hasDiverged(observed, group, copy));
+}
+
+/** Returns whether the copy was written under Raft entries that the cluster has lost, and cannot take back (I77 c). */
+function hasDiverged(observed: Observations, group: Group, copy: SavedIncarnation): boolean {
+  if (copy.logs.some(({ lastEpoch }) => lastEpoch > group.epoch)) return true;
+  return dictionaryMatches(observed, copy).includes('other');
+}
+
+function dictionaryMatches(
+  observed: Observations,
+  { dictionaries = [] }: SavedIncarnation,
+): readonly ReturnType<typeof matchIn>[] {
+  if (!featuresOf(observed.clusterVersion).savedDictionaries) return [];
+  return dictionaries.map((id) => matchIn(observed.dictionaries ?? [], id));
 }
 
 function isStale({ logs }: SavedIncarnation, others: readonly SavedIncarnation[]): boolean {

@@ -74,6 +74,7 @@ export interface NodeObserverDeps {
   readonly members: () => readonly NodeId[];
   readonly workers?: (() => WorkerLocations) | undefined;
   readonly clusterVersion: () => number;
+  readonly dictionaries?: () => Observations['dictionaries'];
 }
 
 export class NodeObserver {
@@ -85,6 +86,7 @@ export class NodeObserver {
   private readonly workers: NodeObserverDeps['workers'];
   private readonly members: () => readonly NodeId[];
   private readonly clusterVersion: () => number;
+  private readonly dictionaries: NodeObserverDeps['dictionaries'];
   private readonly moves = new MoveAttempts();
   private acceptedLosses: readonly AcceptedLoss[] = [];
   private acknowledgedLosses: readonly LossId[] = [];
@@ -118,6 +120,7 @@ export class NodeObserver {
     this.members = deps.members;
     this.workers = deps.workers;
     this.clusterVersion = deps.clusterVersion;
+    this.dictionaries = deps.dictionaries;
     this.leaderSinceMs = deps.leaderSinceMs;
     this.awakeSinceMs = deps.leaderSinceMs;
     this.lastAwakeMs = deps.leaderSinceMs;
@@ -348,6 +351,7 @@ export class NodeObserver {
       members: this.members(),
       workers: this.workers?.(),
       clusterVersion: this.clusterVersion(),
+      dictionaries: this.dictionaries?.(),
       replaceAfterMs: this.replaceAfterMs,
       movesBlockedUntilMs: this.moves.blockedUntilMs,
       draining: this.draining,

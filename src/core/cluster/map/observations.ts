@@ -4,6 +4,7 @@
  */
 import type { Incarnation, NodeId } from '../../../base/ids.js';
 import type { Code } from '../code-layout.js';
+import type { Dictionary } from '../dictionaries/dictionary-id.js';
 import { quietAfterElectionMs, type EccTimings } from '../leases/ecc-timings.js';
 import type { GroupEpoch, Heartbeat } from '../leases/heartbeat.js';
 import { leaseEndMs, type Lease, type ReleaseRequest } from '../leases/lease-ledger.js';
@@ -79,6 +80,8 @@ export interface Observations {
   readonly workers?: WorkerLocations | undefined;
   /** The version of the formats and rules that all nodes support (cluster-version.ts). */
   readonly clusterVersion: number;
+  /** The compression dictionaries in the Raft log. By default there are none. */
+  readonly dictionaries?: readonly Dictionary[] | undefined;
   /** How long a node may be silent before its shard positions are reassigned; 0 means forever. */
   readonly replaceAfterMs: number;
   /** For each node, the time until which no shard position moves there. */

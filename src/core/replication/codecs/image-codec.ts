@@ -5,6 +5,7 @@
  *   file      := frame(head) partition* batches* frame(contents) block*
  *   frame     := length(4 bytes) hash(4 bytes) payload, padded to a multiple of 8
  *   head      := format(1 byte) clusterId nodeId mapIndex group position logStart* incarnation* (cutIncarnation cutSerial)? numberOfPartitions
+ *                lossGeneration droppedDictionaries [1 (number bytes isZstandard(1 byte))*]   the dictionaries from cluster version 11
  *   partition := frame(begin (epoch entry)*) frame(facts isRaw(1 byte) [1 line-sums])*   as sent to a learner (transfer-codec.ts); facts of each sealed segment
  *   batches   := frame(count) frame(name reservedBytes bytes)*        the notes of staged batches, for each partition; formats 3 and 4
  *   contents  := kept:(number serial length checksum)* shards:(number hash (position checksum)*)* owed:(position number checksum)*
@@ -18,6 +19,7 @@ import { ByteReader, MalformedBytes } from '../../../base/byte-reader.js';
 import { ByteWriter } from '../../../base/byte-writer.js';
 import { EMPTY_BYTES, fromLatin1, toLatin1 } from '../../../base/bytes.js';
 import { type Incarnation, isClusterId } from '../../../base/ids.js';
+import { readDictionaryList, writeDictionaryList } from '../../cluster/dictionaries/dictionary-codec.js';
 import { readFormat, readIncarnation, readNodeId, writeList, writeNodeId } from '../../cluster/field-codec.js';
 import { FIRST_TAG, IndexCursor } from '../../store/index/hash-index.js';
 import { seedOfCluster, SipKeyHash } from '../../store/index/key-hash.js';
@@ -161,6 +163,7 @@ function headFrame(
       writer.varint(incarnation).varint(serial),
     );
     writeHistory(writer.varint(partitions.length), image.history);
+    if (image.history.dictionaries !== undefined) writeDictionaryList(writer.uint8(1), image.history.dictionaries);
   });
 }
 
@@ -332,7 +335,9 @@ class ImageReader {
       cut: readList(reader, () => ({ incarnation: reader.varint(), serial: reader.varint() }))[0],
     };
     const partitionCount = reader.varint();
-    const history = readHistory(reader);
+    const counts = readHistory(reader);
+    const hasDictionaries = reader.remaining > 0 && reader.uint8() === 1;
+    const history = hasDictionaries ? { ...counts, dictionaries: readDictionaryList(reader) } : counts;
     const { pool, layout } = this.memory;
     const hash = new SipKeyHash(seedOfCluster(head.clusterId));
     for (let left = partitionCount; left > 0; left--) yield* this.readPartition(new PartitionStore(pool, layout, hash));

@@ -14,6 +14,7 @@
  *   revoke  := 7 group                                           the journal does not cover the group from here on
  *   history := 8 group lossGeneration droppedDictionaries        the group has outlasted these (image-history.ts); from cluster version 10
  *   code    := 9 group m                                         precedes begin and cut if m is not that of the head; from cluster version 10
+ *   dictionaries := 10 group* (number bytes isZstandard(1 byte))* what the values of these groups may need; from cluster version 11
  *
  * A frame is written only after the previous one is flushed. An invalid frame is therefore the torn end of the file,
  * unless a valid one follows it.
@@ -22,6 +23,8 @@ import { assertNever } from '../../../base/assert.js';
 import { ByteReader, MalformedBytes } from '../../../base/byte-reader.js';
 import type { ByteWriter } from '../../../base/byte-writer.js';
 import type { Incarnation } from '../../../base/ids.js';
+import type { Dictionary } from '../../cluster/dictionaries/dictionaries.js';
+import { readDictionaryList, writeDictionaryList } from '../../cluster/dictionaries/dictionary-codec.js';
 import { readFormat, readIncarnation, writeList } from '../../cluster/field-codec.js';
 import { hashBytes } from '../../store/segments/byte-hash.js';
 import type { CutName, ImageHead } from '../group-image.js';
@@ -43,6 +46,7 @@ const KINDS = {
   revoke: 7,
   history: 8,
   code: 9,
+  dictionaries: 10,
 } as const;
 
 export interface JournalIncarnation {
@@ -60,6 +64,7 @@ export type JournalRecord =
   | { readonly type: 'cut'; readonly group: number; readonly name: CutName }
   | { readonly type: 'revoke'; readonly group: number }
   | { readonly type: 'history'; readonly group: number; readonly history: ImageHistory }
+  | { readonly type: 'dictionaries'; readonly groups: readonly number[]; readonly dictionaries: readonly Dictionary[] }
   | { readonly type: 'code'; readonly group: number; readonly m: number };
 
 export function writeRecord(writer: ByteWriter, record: JournalRecord): void {
@@ -84,6 +89,9 @@ export function writeRecord(writer: ByteWriter, record: JournalRecord): void {
       return void writer.varint(record.group).varint(record.name.incarnation).varint(record.name.serial);
     case 'revoke':
       return void writer.varint(record.group);
+    case 'dictionaries':
+      writeList(writer, record.groups, (group) => writer.varint(group));
+      return writeDictionaryList(writer, record.dictionaries);
     case 'history':
       return writeHistory(writer.varint(record.group), record.history);
     case 'code':
@@ -129,6 +137,12 @@ function readRecord(reader: ByteReader): JournalRecord {
       return { type: 'cut', group: reader.varint(), name: { incarnation: reader.varint(), serial: reader.varint() } };
     case KINDS.revoke:
       return { type: 'revoke', group: reader.varint() };
+    case KINDS.dictionaries:
+      return {
+        type: 'dictionaries',
+        groups: readList(reader, () => reader.varint()),
+        dictionaries: readDictionaryList(reader),
+      };
     case KINDS.history:
       return { type: 'history', group: reader.varint(), history: readHistory(reader) };
     case KINDS.code:

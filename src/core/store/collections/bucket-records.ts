@@ -11,6 +11,7 @@
  */
 import { assert } from '../../../base/assert.js';
 import { concatBytes, EMPTY_BYTES } from '../../../base/bytes.js';
+import { unlessUndecodable } from '../../compression/undecodable-value.js';
 import type { ValuePart } from '../requests.js';
 import { decodeHeadValue } from '../segments/fragments.js';
 import type { Location } from '../segments/layout.js';
@@ -61,7 +62,8 @@ export function mayHoldStubs(partition: RecordSource, view: RecordView): boolean
   const number = view.number | 0;
   if (number === KEY_POINTER || (number >= 0 && number < 2 * OVERFLOW_NUMBERS && number >= LISTED_STEP)) return false;
   if (((number >>> (number < 0 ? 24 : 23)) & 0x7f) > 0) return true;
-  for (const cursor = new FieldCursor(partition.contents.of(view)); cursor.next();) if (cursor.isStub) return true;
+  const fields = unlessUndecodable(() => partition.contents.of(view)) ?? EMPTY_BYTES;
+  for (const cursor = new FieldCursor(fields); cursor.next();) if (cursor.isStub) return true;
   return false;
 }
 
@@ -144,7 +146,7 @@ export class BucketRecords extends NumberedRecords {
 
   /** Returns the stubs in a bucket, which are unknown unless it is local and intact. */
   stubsOf(bucket: number): readonly Stub[] {
-    return this.hasOverflow ? stubsIn(this.read(bucket, true) ?? EMPTY_BYTES) : NO_STUBS;
+    return this.hasOverflow ? stubsIn(unlessUndecodable(() => this.read(bucket, true)) ?? EMPTY_BYTES) : NO_STUBS;
   }
 
   /** Returns a bucket's fields and stubs, which are borrowed, or undefined if they are not available. */

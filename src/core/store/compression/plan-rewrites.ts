@@ -1,6 +1,7 @@
 /** This module computes the stored forms that records should have now. It changes nothing. */
 import { bytesEqual } from '../../../base/bytes.js';
 import { looksCompressible, MAX_RATIO } from '../../compression/compressibility.js';
+import { unlessUndecodable } from '../../compression/undecodable-value.js';
 import { findHead, KEY_POINTER } from '../collections/bucket-records.js';
 import { Extents, pageBytesOf } from '../segments/extents.js';
 import type { Location, SegmentLayout } from '../segments/layout.js';
@@ -83,7 +84,8 @@ export class RewritePlanner {
       if (extents === undefined) return undefined;
       if (extents.undividedSpan(record.number) !== undefined) return this.pagesOf(record.value());
     }
-    const content = partition.contents.copyOf(record);
+    const content = unlessUndecodable(() => partition.contents.copyOf(record));
+    if (content === undefined) return undefined;
     const form = this.formOf(content, isWanted);
     const fits = record.kind === RECORD_BUCKET || form.bytes.length <= layout.fragmentAboveBytes;
     if (form.isCompressed && fits) return [form];

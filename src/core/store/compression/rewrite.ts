@@ -7,6 +7,7 @@
  */
 import { bytesEqual, concatBytes } from '../../../base/bytes.js';
 import { DcacheError } from '../../../base/errors.js';
+import { unlessUndecodable } from '../../compression/undecodable-value.js';
 import { recordsUnder } from '../collections/bucket-records.js';
 import { StoredHash } from '../collections/stored-hash.js';
 import { isRejection } from '../kv-decisions.js';
@@ -94,7 +95,7 @@ function prepare(
       if (at === 0 || !partition.isVerified(at)) continue;
     }
     if (forms.length > 1 !== (number !== undefined && extents?.undividedSpan(number) !== undefined)) continue;
-    if (compares && !isEquivalent(partition.contents, found, forms)) continue;
+    if (compares && unlessUndecodable(() => isEquivalent(partition.contents, found, forms)) !== true) continue;
     records.push(record);
     growthBytes -= found.sizeBytes;
     for (const form of forms) {

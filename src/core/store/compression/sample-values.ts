@@ -4,6 +4,7 @@
  */
 import { looksCompressible } from '../../compression/compressibility.js';
 import type { Sample } from '../../compression/dictionary-trainer.js';
+import { unlessUndecodable } from '../../compression/undecodable-value.js';
 import { IndexCursor } from '../index/hash-index.js';
 import { pageBytesOf } from '../segments/extents.js';
 import { RECORD_FRAGMENT, RecordView } from '../segments/record.js';
@@ -28,7 +29,8 @@ export function sampleValues(stores: readonly SegmentStore[], maxBytes: number, 
   let [bytes, misses] = [0, 0];
   while (bytes < maxBytes && samples.length < MAX_SAMPLES && misses < MAX_MISSES + 2 * samples.length) {
     const store = stores[Math.floor(deps.random() * stores.length)];
-    const sample = store && sampleNear(store, Math.floor(deps.random() * 2 ** 32) - 2 ** 31, deps);
+    const sample =
+      store && unlessUndecodable(() => sampleNear(store, Math.floor(deps.random() * 2 ** 32) - 2 ** 31, deps));
     if (sample === undefined) misses++;
     else {
       bytes += sample.bytes.length;

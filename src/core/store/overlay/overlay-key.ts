@@ -24,6 +24,7 @@ import {
   type SeenKey,
   type WriteReply,
   wrongTypeError,
+  throwIfUndecodable,
 } from '../requests.js';
 import { STANDARD_LAYOUT } from '../segments/layout.js';
 import { longestPatchedKey } from '../segments/patches.js';
@@ -140,6 +141,7 @@ export class OverlayKey implements ValueKeys {
     this.timeMs = time.expiredUpToMs;
     this.expiryPause = time.expiredUpToMs < time.nowMs ? { sinceMs: 0, nowMs: time.nowMs } : undefined;
     const found = read({ type: 'inspect', key, opens: true });
+    throwIfUndecodable(found);
     // An expired key is removed before a transaction sees it.
     this.isExpired =
       overlay.remote === undefined &&

@@ -107,7 +107,12 @@ function writeHeartbeat(heartbeat: Heartbeat): wire.Heartbeat {
     lastIndexes: [...heartbeat.lastIndexes],
     damaged: [...heartbeat.damaged],
     loads: [...heartbeat.loads],
-    resumes: heartbeat.resumes.map((source) => ({ ...source, logs: [...source.logs] })),
+    resumes: heartbeat.resumes.map((source) => ({
+      ...source,
+      logs: [...source.logs],
+      dictionaries: [...(source.dictionaries ?? [])],
+    })),
+    offeredDictionary: heartbeat.offeredDictionary,
     commitsWaiting: [...heartbeat.commitsWaiting],
     adopting: [...heartbeat.adopting],
     retained: heartbeat.retained.map((copy) => ({ ...copy, partitions: [...copy.partitions] })),
@@ -115,6 +120,10 @@ function writeHeartbeat(heartbeat: Heartbeat): wire.Heartbeat {
 }
 
 function readHeartbeat(heartbeat: wire.Heartbeat): Heartbeat {
+  const offered = heartbeat.offeredDictionary;
+  // The leader logs it, and every node must be able to decode that entry.
+  if (offered !== undefined && (offered.number === 0 || offered.bytes.length > LIMITS.maxDictionaryBytes))
+    throw new MalformedBytes('not a dictionary');
   return {
     ...heartbeat,
     ...readMember(heartbeat),

@@ -10,7 +10,7 @@ import type { KvReply } from '../../../core/store/requests.js';
 import { deferredFlush } from '../../link/deferred-flush.js';
 import { CLIENT_LINK_VERSION } from '../../protocols/forwarding/kv-frames.js';
 import type { KvReply as WireKvReply, SessionResponse } from '../generated/dcache/v1/kv.js';
-import { writeReply, type WireReply } from './kv-replies.js';
+import { writeReply, type WireReply, writeError } from './kv-replies.js';
 import { splitReply } from './large-replies.js';
 import { OutgoingValues } from './value-pieces.js';
 
@@ -179,7 +179,10 @@ export class SessionReplies {
    */
   private writePieces(): void {
     if (this.sending !== undefined || this.closed) return;
-    const piece = this.values.next();
+    const piece = this.values.next((id, error) => {
+      this.cancelTimer(id);
+      this.addError(id, writeError(error));
+    });
     if (piece === undefined) return;
     const { id, data, isLast } = piece;
     this.sending = id;

@@ -9,6 +9,7 @@
 import { concatBytes } from '../../../base/bytes.js';
 import { DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
+import { UndecodableValue } from '../../../core/compression/undecodable-value.js';
 import { bytesOf, type PinnedValue } from '../../../core/store/requests.js';
 
 const MIN_PIECE_BYTES = LIMITS.valuePieceBytes / 2;
@@ -83,11 +84,22 @@ export class OutgoingValues {
 
   /**
    * Returns the next piece to send, or undefined if there is none. The piece is borrowed until its value is dropped.
+   * @param onUndecodable Called for a stored value that cannot be sent, which has been dropped.
    */
-  next(): OutgoingPiece | undefined {
-    const [first] = this.granted;
-    if (first === undefined) return undefined;
-    const [id, outgoing] = first;
+  next(onUndecodable?: (id: number, error: UndecodableValue) => void): OutgoingPiece | undefined {
+    for (const [id, outgoing] of this.granted) {
+      try {
+        return this.takePiece(id, outgoing);
+      } catch (error) {
+        if (!(error instanceof UndecodableValue) || onUndecodable === undefined) throw error;
+        this.drop(id);
+        onUndecodable(id, error);
+      }
+    }
+    return undefined;
+  }
+
+  private takePiece(id: number, outgoing: Outgoing): OutgoingPiece {
     const { parts } = outgoing.value;
     const head = takeBytes(outgoing, LIMITS.valuePieceBytes);
     const slices = [head];

@@ -9,6 +9,7 @@ import { EMPTY_BYTES } from '../../../base/bytes.js';
 import { FIRST_CLUSTER_VERSION } from '../../../core/cluster/cluster-version.js';
 import type { RaftLog } from '../../../core/raft/log-store.js';
 import { EMPTY_CONF_STATE, EMPTY_HARD_STATE } from '../../../core/raft/types.js';
+import { LOG_DIR, maybeSetLogAside } from '../diverged-log.js';
 import { syncDir } from '../durable-folder.js';
 import { checkDatabaseFile, DamagedFile } from './check-file.js';
 import { allocateLockFile, DATABASE_FILE, type LogDatabase, openLmdb } from './database.js';
@@ -27,8 +28,6 @@ import {
   type JournalRound,
   KEYS,
 } from './records.js';
-
-const LOG_DIR = 'log';
 
 export interface OpenLogOptions {
   /** The node's data directory, which is created if necessary. The log is in its subdirectory `log`. */
@@ -71,6 +70,7 @@ async function openClaimed(options: OpenLogOptions, release: () => void): Promis
   const path = join(logPath, DATABASE_FILE);
   try {
     removeUnfinished(folder);
+    maybeSetLogAside(folder);
     if (!existsSync(logPath)) await createLog(logPath, options.journalBytes);
     checkDatabaseFile(path);
     allocateLockFile(logPath);

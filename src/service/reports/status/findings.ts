@@ -1,6 +1,7 @@
 /** Identifies the problems that a cluster's nodes can detect, and what the operator can do about them. Pure. */
 import type { RecoveringNode } from '../../../core/recovery/recovery-state.js';
 import type { ClusterReport } from '../cluster-report.js';
+import { describeFallbackCodecs, describeUndecodable } from './compression-status.js';
 import { explain } from './explanation.js';
 import { diskProblems, DISK_SPACE_HINT, ACKNOWLEDGE_LOSS_HINT, describeRollback } from './sentences.js';
 import { startCommand } from './start-command.js';
@@ -60,6 +61,16 @@ export function findingsOf(
     ...[describeRollback(report) ?? []]
       .flat()
       .map((undone): Finding => ({ severity: 'hint', text: `${undone}.`, toDo: [ACKNOWLEDGE_LOSS_HINT] })),
+    ...describeUndecodable(report.nodes).map((text): Finding => ({
+      severity: 'hint',
+      text,
+      toDo: ['Delete or overwrite the keys whose requests fail.'],
+    })),
+    ...describeFallbackCodecs(report.nodes).map((text): Finding => ({
+      severity: 'hint',
+      text,
+      toDo: ['Find the cause on each of these machines: dcache doctor'],
+    })),
     ...slowNodes(nodes, isFullyRedundant),
     ...fullNodes(nodes),
     ...hotKeys(busiest),

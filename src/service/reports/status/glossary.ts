@@ -21,6 +21,8 @@ export const GLOSSARY = {
     'In ecc mode, the keys for which the node is primary, so the column adds up to all keys. In raft mode ' +
     'every node has all keys.',
   memory: 'The memory that the node uses for data, and its --max-memory limit if it has one.',
+  saving:
+    'How much more memory the values that the node serves would take without compression, estimated from a sample.',
   resident:
     'The memory of the whole process as the operating system counts it: the data, the runtime and buffers. Size machines by this figure. Nodes of earlier releases do not report it.',
   free:

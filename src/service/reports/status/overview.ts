@@ -61,6 +61,7 @@ export interface Overview {
 export interface Total {
   readonly keys: number;
   readonly bytes: number;
+  readonly savedBytes: number;
   /** The sum over the nodes that are up, or null if one of them does not report it. */
   readonly residentBytes: number | null;
   /** The memory limit and the free memory, which are 0 without a limit. */
@@ -87,6 +88,8 @@ export interface NodeOverview {
   readonly keys: number;
   readonly bytes: number;
   readonly bytesFor: Readonly<Record<string, number>>;
+  /** What compression saves, or null if the node is down or does not report it. */
+  readonly savedBytes: number | null;
   /** The resident memory, or null if the node is down or does not report it. */
   readonly residentBytes: number | null;
   readonly capBytes: number;
@@ -215,6 +218,7 @@ function totalOf({ nodes, mode }: ClusterReport): Total {
     // In raft mode every node has all keys.
     keys: mode === 'raft' ? Math.max(0, ...nodes.map(({ keys }) => keys)) : sum(({ keys }) => keys),
     bytes: sum(({ bytes }) => bytes),
+    savedBytes: sum(({ compression }) => compression?.savedBytes ?? 0),
     residentBytes: totalResidentBytes(nodes.filter(({ up }) => up)),
     capBytes: sum(({ capBytes }) => capBytes),
     freeBytes: sum(({ freeBytes }) => freeBytes),
@@ -259,6 +263,7 @@ function nodeOverview(
     leastAnswerMs,
     leads,
     holds,
+    savedBytes: node.compression?.savedBytes ?? null,
     residentBytes: node.residentBytes ?? null,
     isShortOfNodes: up && notServing !== '' && node.reachable < node.needed,
     now: own.length === 0 ? undefined : currentOf(own, atMs),

@@ -47,6 +47,19 @@ describe('an overview', () => {
     expect(overview.groups[0]?.positions[0]).toMatchObject({ role: 'data', state: 'in-sync' });
   });
 
+  test('shows what compression saves, a fallback codec, and values that cannot be decompressed', () => {
+    const report = clusterOf(MAP, {
+      1: { compression: { codec: 'native', savedBytes: 5, undecodable: 2 } },
+      2: { compression: { codec: 'wasm', savedBytes: 7, undecodable: 0 } },
+    });
+    const { findings, nodes, total } = overviewOf(report, ALL, NOW_MS);
+    expect([...nodes, total].map(({ savedBytes }) => savedBytes)).toEqual([5, 7, null, 12]);
+    expect(findings.map(({ text }) => text)).toEqual([
+      'Some stored values could not be decompressed on n1.',
+      'Compression is slower on n2, where WebAssembly replaces the native library.',
+    ]);
+  });
+
   test('reports a node that is down, with its start command', () => {
     const { findings, nodes } = overviewOf(clusterOf(MAP, { 3: DOWN }), ALL.slice(0, 2), NOW_MS);
     expect(findings[0]?.text).toContain('n3 is unreachable');
@@ -99,7 +112,14 @@ describe('an overview', () => {
       clients: i < 2 ? [{ ...client, connections: 2, listening: 1 }] : [],
     }));
     const overview = overviewOf(clusterOf(MAP, { 1: full, 2: full }), activity, NOW_MS);
-    expect(overview.total).toEqual({ keys: 20, bytes: 120, residentBytes: null, capBytes: 200, freeBytes: 80 });
+    expect(overview.total).toEqual({
+      keys: 20,
+      bytes: 120,
+      savedBytes: 0,
+      residentBytes: null,
+      capBytes: 200,
+      freeBytes: 80,
+    });
     expect(overview.clients).toEqual([{ ...client, connections: 4, listening: 2, nodes: ['n1', 'n2'] }]);
     expect(overviewOf(clusterOf(undefined, { 1: full, 2: full }), activity, NOW_MS).total.keys).toBe(10);
   });

@@ -16,6 +16,7 @@ export class DictionaryChecker {
   private readonly cluster: EccCluster;
   /** The newest state that any node has applied. */
   private newest = NO_DICTIONARIES;
+  private newestIndex = 0;
 
   constructor(cluster: EccCluster) {
     this.cluster = cluster;
@@ -25,11 +26,13 @@ export class DictionaryChecker {
     return droppedDictionaryCount(this.newest);
   }
 
-  onDictionaries(dictionaries: Dictionaries): void {
-    const { next, list } = this.newest;
-    const isSignificant =
-      dictionaries.next > next || (dictionaries.next === next && dictionaries.list.length < list.length);
-    if (!isSignificant) return;
+  get numbers(): readonly number[] {
+    return this.newest.list.map(({ number }) => number);
+  }
+
+  onDictionaries(index: number, dictionaries: Dictionaries): void {
+    if (index <= this.newestIndex) return;
+    this.newestIndex = index;
     this.newest = dictionaries;
     // The check is immediate, because the values may happen to be recompressed later.
     for (const proc of this.cluster.incarnations) this.check(proc);

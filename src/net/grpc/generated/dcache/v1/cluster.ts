@@ -143,12 +143,25 @@ export interface NodeStatusResponse {
     | NodeSettings
     | undefined;
   /** The machine of an additional worker, even if that is down. Absent for every other node. */
-  workerOf?: string | undefined;
+  workerOf?:
+    | string
+    | undefined;
+  /** Absent for a node that is down, or of a release before 0.6.0. */
+  compression?: CompressionReport | undefined;
 }
 
 export interface NodeStatusResponse_BytesForEntry {
   key: string;
   value: number;
+}
+
+export interface CompressionReport {
+  /** The Zstandard codec: "native", or the fallbacks "node" and "wasm". */
+  codec: string;
+  /** By how much compression shrinks the values that the node serves, estimated from a sample. */
+  savedBytes: number;
+  /** The failed attempts to decompress a record since the node started. */
+  undecodable: number;
 }
 
 export interface NodeSettings {
@@ -1208,6 +1221,7 @@ function createBaseNodeStatusResponse(): NodeStatusResponse {
     sentinel: undefined,
     settings: undefined,
     workerOf: undefined,
+    compression: undefined,
   };
 }
 
@@ -1332,6 +1346,9 @@ export const NodeStatusResponse: MessageFns<NodeStatusResponse> = {
     }
     if (message.workerOf !== undefined) {
       writer.uint32(490).string(message.workerOf);
+    }
+    if (message.compression !== undefined) {
+      CompressionReport.encode(message.compression, writer.uint32(498).fork()).join();
     }
     return writer;
   },
@@ -1672,6 +1689,14 @@ export const NodeStatusResponse: MessageFns<NodeStatusResponse> = {
             message.workerOf = reader.string();
             continue;
           }
+          case 62: {
+            if (tag !== 498) {
+              break;
+            }
+
+            message.compression = CompressionReport.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1727,6 +1752,74 @@ export const NodeStatusResponse_BytesForEntry: MessageFns<NodeStatusResponse_Byt
             }
 
             message.value = longToNumber(reader.uint64());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseCompressionReport(): CompressionReport {
+  return { codec: "", savedBytes: 0, undecodable: 0 };
+}
+
+export const CompressionReport: MessageFns<CompressionReport> = {
+  encode(message: CompressionReport, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.codec !== "") {
+      writer.uint32(10).string(message.codec);
+    }
+    if (message.savedBytes !== 0) {
+      writer.uint32(16).uint64(message.savedBytes);
+    }
+    if (message.undecodable !== 0) {
+      writer.uint32(24).uint64(message.undecodable);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): CompressionReport {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseCompressionReport();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.codec = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.savedBytes = longToNumber(reader.uint64());
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.undecodable = longToNumber(reader.uint64());
             continue;
           }
         }

@@ -482,6 +482,7 @@ export interface KvReply {
    * The total size of a value that is empty here and follows in pieces once the client has granted it: the value of a
    * get or an expire, the old value of a set or a delete, or the value of the only entry in a scan page. 0 means that
    * the value is inline. Used only if the client has announced that it accepts pieces.
+   * If the stored value turns out to be corrupt, a second reply with the error replaces the remaining pieces.
    */
   valueBytes: number;
 }

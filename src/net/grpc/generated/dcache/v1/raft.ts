@@ -184,7 +184,22 @@ export interface Heartbeat {
     | MigrationReport
     | undefined;
   /** The node's memory limit; absent if there is none. */
-  limitBytes?: number | undefined;
+  limitBytes?:
+    | number
+    | undefined;
+  /** A dictionary of the copies in `resumes` that the node's Raft log lacks. */
+  offeredDictionary: SavedDictionary | undefined;
+}
+
+export interface SavedDictionary {
+  number: number;
+  bytes: Uint8Array;
+  isZstandard: boolean;
+}
+
+export interface DictionaryId {
+  number: number;
+  digest: number;
 }
 
 export interface MigrationReport {
@@ -221,6 +236,8 @@ export interface SavedLife {
   /** Whether that incarnation may have acknowledged more than was saved. */
   isPartial: boolean;
   logs: SavedLog[];
+  /** The dictionaries that the values of the copy may need. */
+  dictionaries: DictionaryId[];
 }
 
 /** How far the log of one partition reaches in a copy that was read from disk. */
@@ -1467,6 +1484,7 @@ function createBaseHeartbeat(): Heartbeat {
     disconnected: [],
     migration: undefined,
     limitBytes: undefined,
+    offeredDictionary: undefined,
   };
 }
 
@@ -1560,6 +1578,9 @@ export const Heartbeat: MessageFns<Heartbeat> = {
     }
     if (message.limitBytes !== undefined) {
       writer.uint32(216).uint64(message.limitBytes);
+    }
+    if (message.offeredDictionary !== undefined) {
+      SavedDictionary.encode(message.offeredDictionary, writer.uint32(226).fork()).join();
     }
     return writer;
   },
@@ -1813,6 +1834,139 @@ export const Heartbeat: MessageFns<Heartbeat> = {
             message.limitBytes = longToNumber(reader.uint64());
             continue;
           }
+          case 28: {
+            if (tag !== 226) {
+              break;
+            }
+
+            message.offeredDictionary = SavedDictionary.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseSavedDictionary(): SavedDictionary {
+  return { number: 0, bytes: NO_BYTES, isZstandard: false };
+}
+
+export const SavedDictionary: MessageFns<SavedDictionary> = {
+  encode(message: SavedDictionary, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.number !== 0) {
+      writer.uint32(8).uint32(message.number);
+    }
+    if (message.bytes.length !== 0) {
+      writer.uint32(18).bytes(message.bytes);
+    }
+    if (message.isZstandard !== false) {
+      writer.uint32(24).bool(message.isZstandard);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): SavedDictionary {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseSavedDictionary();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.number = reader.uint32();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.bytes = reader.bytes();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.isZstandard = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseDictionaryId(): DictionaryId {
+  return { number: 0, digest: 0 };
+}
+
+export const DictionaryId: MessageFns<DictionaryId> = {
+  encode(message: DictionaryId, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.number !== 0) {
+      writer.uint32(8).uint32(message.number);
+    }
+    if (message.digest !== 0) {
+      writer.uint32(21).fixed32(message.digest);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): DictionaryId {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseDictionaryId();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.number = reader.uint32();
+            continue;
+          }
+          case 2: {
+            if (tag !== 21) {
+              break;
+            }
+
+            message.digest = reader.fixed32();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2053,7 +2207,7 @@ export const RetainedPartition: MessageFns<RetainedPartition> = {
 };
 
 function createBaseSavedLife(): SavedLife {
-  return { group: 0, incarnation: 0, isJournaled: false, isPartial: false, logs: [] };
+  return { group: 0, incarnation: 0, isJournaled: false, isPartial: false, logs: [], dictionaries: [] };
 }
 
 export const SavedLife: MessageFns<SavedLife> = {
@@ -2072,6 +2226,9 @@ export const SavedLife: MessageFns<SavedLife> = {
     }
     for (const v of message.logs) {
       SavedLog.encode(v!, writer.uint32(42).fork()).join();
+    }
+    for (const v of message.dictionaries) {
+      DictionaryId.encode(v!, writer.uint32(50).fork()).join();
     }
     return writer;
   },
@@ -2127,6 +2284,14 @@ export const SavedLife: MessageFns<SavedLife> = {
             }
 
             message.logs.push(SavedLog.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.dictionaries.push(DictionaryId.decode(reader, reader.uint32()));
             continue;
           }
         }
