@@ -64,7 +64,7 @@ const COLUMNS: readonly GlossaryTerm[] = [
     'hits',
     'keys',
   ] as const),
-  ...(['memory', 'resident', 'free', 'uptime', 'release'] as const),
+  ...(['memory', 'saving', 'resident', 'free', 'uptime', 'release'] as const),
 ];
 const ECC_COLUMNS: readonly GlossaryTerm[] = ['primaries', 'groups'];
 
@@ -101,6 +101,8 @@ function cellOf(node: NodeOverview, column: GlossaryTerm): Child {
       return node.keys.toLocaleString('en-US');
     case 'memory':
       return memory(node);
+    case 'saving':
+      return node.savedBytes === null ? '–' : formatBytes(node.savedBytes);
     case 'resident':
       return presentResident(node.residentBytes);
     case 'free':
@@ -132,6 +134,8 @@ function totalOf({ nodes: all, now, total }: Pick<Overview, 'nodes' | 'total' | 
       return total.keys.toLocaleString('en-US');
     case 'memory':
       return formatMemory(total);
+    case 'saving':
+      return formatBytes(total.savedBytes);
     case 'resident':
       return presentResident(total.residentBytes);
     case 'free':
