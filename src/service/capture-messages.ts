@@ -13,7 +13,7 @@ export interface CaptureRequest {
   readonly step: CaptureStep;
   /** How long writes may be paused. */
   readonly pauseMs: number;
-  /** False for release 0.4.0, which would take compressed records for plain ones, and moved keys for present ones. */
+  /** False for release 0.4.0, which gets its records uncompressed, and without moved keys (I82). */
   readonly readsZstandard: boolean;
 }
 

@@ -3,14 +3,15 @@ import { Captures } from '../../src/actors/data/capture.js';
 import { fromLatin1 } from '../../src/base/bytes.js';
 import { OmissionReport } from '../../src/base/omission-report.js';
 import { eventLoopScheduler } from '../../src/base/scheduling/scheduler.js';
+import { slotOf } from '../../src/base/slots.js';
 import { recordsUnder } from '../../src/core/store/collections/bucket-records.js';
 import { seedOfCluster, SipKeyHash } from '../../src/core/store/index/key-hash.js';
 import { SegmentStore } from '../../src/core/store/segments/segment-store.js';
 import { SpooledCapture } from '../../src/redis/backup/spooled-capture.js';
 import type { CaptureStep } from '../../src/service/capture-messages.js';
 import { collectCapture } from '../../src/service/collect-capture.js';
-import { memorySpool, stringsIn } from '../support/memory-spool.js';
 import { newCompressor, openDictionary, ZSTANDARD } from '../support/compression.js';
+import { memorySpool, stringsIn } from '../support/memory-spool.js';
 
 const NOW_MS = 5_000;
 
@@ -139,13 +140,30 @@ test('late steps of an earlier attempt do not affect the next one', async () => 
   expect(captures.gate.isClosed).toBe(false);
 });
 
-test('a collector of release 0.4.0 is refused once there is a Zstandard dictionary', async () => {
-  const { captures, compressor } = new OneNode();
-  const cut = async (id: string): Promise<void> => {
-    for (const step of ['open', 'gate', 'settle', 'cut', 'release'] as const)
-      await captures.step({ id, step, pauseMs: 800, readsZstandard: false });
+test('a collector of release 0.4.0 gets the records of the cut uncompressed, and without moved keys', async () => {
+  const node = new OneNode();
+  const { store, compressor, captures } = node;
+  const step = captures.step.bind(captures);
+  captures.step = async (request) => {
+    const reply = await step({ ...request, readsZstandard: false });
+    expect(reply.cut?.dictionaries ?? []).toEqual([]);
+    expect(reply.segments.length).toBeLessThan(2 ** 20);
+    return {
+      ...reply,
+      cut: reply.cut && { ...reply.cut, partitions: reply.cut.partitions.map((cut) => ({ ...cut, movedBelow: 0 })) },
+    };
   };
-  await cut('first');
   openDictionary(compressor, 1, 'common');
-  await expect(cut('second')).rejects.toMatchObject({ code: 'INVALID_ARGUMENT', message: /use that of the nodes/ });
+  const entries = Array.from({ length: 600 }, (_, i) => [`k${i}`, `${i} `.repeat(4_000)] as const);
+  for (const [key, text] of entries)
+    store.set(fromLatin1(key), compressor.compress(fromLatin1(text), 1_000)!, node.version++, 0, 0, undefined, true);
+  store.onSlotsMoved(4_000);
+  const capture = await node.capture((next) => {
+    if (next !== 'resume') return;
+    for (const [key] of entries.slice(0, 400)) store.delete(fromLatin1(key), 0);
+    compressor.retainOnly(new Set());
+  });
+  expect(await stringsIn(capture)).toEqual(
+    Object.fromEntries(entries.filter(([key]) => slotOf(fromLatin1(key)) >= 4_000)),
+  );
 });

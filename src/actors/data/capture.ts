@@ -10,7 +10,8 @@ import type { Scheduler } from '../../base/scheduling/scheduler.js';
 import { EMPTY_REGISTRY, type Registry, writeRegistry } from '../../core/cluster/membership/registry.js';
 import type { NumberedDictionary, ValueCompressor } from '../../core/compression/value-compressor.js';
 import type { SegmentStore } from '../../core/store/segments/segment-store.js';
-import { CutSegments } from '../../core/store/snapshot/cut-segments.js';
+import { CutSegments, type CutSegment } from '../../core/store/snapshot/cut-segments.js';
+import { PlainSegments } from '../../core/store/snapshot/plain-segments.js';
 import type { PartitionCut } from '../../core/store/snapshot/spooled-partition.js';
 import {
   CAPTURE_STEPS,
@@ -113,6 +114,8 @@ class NodeCapture {
   private readonly cuts: PartitionCut[] = [];
   private readonly cutIndexes: (number | undefined)[] = [];
   private readonly dictionaries = new Map<number, NumberedDictionary>();
+  /** The partitions that the collector could not read as they are stored (I82). */
+  private readonly conversions = new Map<number, PlainSegments>();
   private partitions: readonly PartitionToCut[] = [];
   private numbering: CutNumbering | undefined;
   private batch = new ByteWriter();
@@ -161,6 +164,7 @@ class NodeCapture {
     this.unpause();
     this.gate.open();
     this.partitions = [];
+    this.conversions.clear();
     this.batch = new ByteWriter();
   }
 
@@ -202,15 +206,9 @@ class NodeCapture {
         movedBelow,
       });
       this.cutIndexes.push(partition.primary?.lastIndex());
-      for (const dictionary of compressor.known) this.dictionaries.set(dictionary.number, dictionary);
-      if (!this.readsZstandard && compressor.known.some(({ isZstandard }) => isZstandard)) {
-        const message = 'this release of `dcache backup` cannot read the compressed values; use that of the nodes';
-        throw new DcacheError('INVALID_ARGUMENT', message);
-      }
-      if (!this.readsZstandard && movedBelow > 0) {
-        const message = 'this release of `dcache backup` cannot run during a reshape; use that of the nodes';
-        throw new DcacheError('INVALID_ARGUMENT', message);
-      }
+      if (!this.readsZstandard && (movedBelow > 0 || compressor.known.some(({ isZstandard }) => isZstandard)))
+        this.conversions.set(partition.number, new PlainSegments({ liveFrom, movedBelow }, compressor.reader()));
+      else for (const dictionary of compressor.known) this.dictionaries.set(dictionary.number, dictionary);
       await new Promise<void>((resolve) => scheduler.nextIteration(resolve));
     }
   }
@@ -226,21 +224,37 @@ class NodeCapture {
     this.gate.open();
     this.unpause();
     await Promise.all(this.partitions.flatMap(({ primary }) => primary?.confirm() ?? []));
-    const { cuts: partitions, numbering } = this;
+    const { conversions, numbering } = this;
+    if (conversions.size > 0) await this.measureConversions();
+    const partitions = this.cuts.map((cut) => ({
+      ...cut,
+      sizeBytes: (conversions.get(cut.partition) ?? cut).sizeBytes,
+    }));
     return { partitions, wasStill, dictionaries: [...this.dictionaries.values()], registry, numbering };
+  }
+
+  private async measureConversions(): Promise<void> {
+    for (const segment of this.segments.preview()) {
+      if ('bytes' in segment) {
+        this.conversions.get(segment.partition)?.measure(segment);
+        await new Promise<void>((resolve) => this.deps.scheduler.nextIteration(resolve));
+      } else await this.rebuild(segment);
+      this.check();
+      this.expectCollector();
+    }
+  }
+
+  private rebuild(cut: Pick<CutSegment, 'partition' | 'number'>): Promise<void> | undefined {
+    return this.partitions.find(({ number }) => number === cut.partition)?.primary?.rebuild(cut.number);
   }
 
   private async read(): Promise<Uint8Array> {
     const { segments, batch } = this;
     this.expectCollector();
-    const rebuilds = segments
-      .missing(MAX_CONCURRENT_REBUILDS)
-      .flatMap(
-        (cut) => this.partitions.find(({ number }) => number === cut.partition)?.primary?.rebuild(cut.number) ?? [],
-      );
+    const rebuilds = segments.missing(MAX_CONCURRENT_REBUILDS).flatMap((cut) => this.rebuild(cut) ?? []);
     await Promise.all(rebuilds);
     batch.clear();
-    segments.moveTo(batch, BATCH_BYTES * (rebuilds.length > 0 ? 2 : 1));
+    segments.moveTo(batch, BATCH_BYTES * (rebuilds.length > 0 ? 2 : 1), this.conversions);
     if (batch.length === 0 && segments.missing(1).length > 0) throw interrupted('a segment can no longer be rebuilt');
     return batch.written();
   }

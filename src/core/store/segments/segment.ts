@@ -349,6 +349,11 @@ export function bitAt(bits: Uint8Array, offset: number): boolean {
   return (((bits[span >>> 3] ?? 0) >>> (span & 7)) & 1) !== 0;
 }
 
+export function setBit(bits: Uint8Array, offset: number): void {
+  const span = offset >>> SPAN_SHIFT;
+  bits[span >>> 3] = (bits[span >>> 3] ?? 0) | (1 << (span & 7));
+}
+
 function clearBit(bits: Uint8Array, offset: number): void {
   const span = offset >>> SPAN_SHIFT;
   bits[span >>> 3] = (bits[span >>> 3] ?? 0) & ~(1 << (span & 7));

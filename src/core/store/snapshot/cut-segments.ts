@@ -27,6 +27,11 @@ export interface CutSegment {
   readonly bytes: Uint8Array;
 }
 
+interface SegmentConversion {
+  /** Yields the segments to send instead of one. */
+  convert(segment: CutSegment): Generator<CutSegment, void>;
+}
+
 type Uncopied = Omit<CutSegment, 'bytes'> & { readonly store: PartitionStore };
 
 export class CutSegments {
@@ -34,6 +39,8 @@ export class CutSegments {
   private readonly copies: CutSegment[] = [];
   /** By how much the copies may still grow. */
   private spareBytes: number = LIMITS.captureCopyBytes;
+  /** The rest of the segment that is being converted. */
+  private converted: Generator<CutSegment, void> | undefined;
   private readonly onOverflow: () => void;
 
   /** @param onOverflow Called, within a change of a store, when the copies exceed their budget. All is released by then. */
@@ -63,21 +70,51 @@ export class CutSegments {
 
   /**
    * Moves segments into `batch` until it has `bytes` or the next one is not local. Copies go first.
+   * @param conversions By partition.
    * @throws DcacheError CHECKSUM_MISMATCH, after which the store repairs the segment.
    */
-  moveTo(batch: ByteWriter, bytes: number): void {
+  moveTo(batch: ByteWriter, bytes: number, conversions?: ReadonlyMap<number, SegmentConversion>): void {
     while (batch.length < bytes) {
-      const copy = this.copies.pop();
-      if (copy === undefined) break;
-      this.spareBytes += copy.bytes.length;
-      encodeSegment(batch, copy);
+      const segment = this.converted?.next().value;
+      if (segment !== undefined) {
+        encodeSegment(batch, segment);
+        continue;
+      }
+      const next = this.takeNext();
+      if (next === undefined) return;
+      const conversion = conversions?.get(next.partition);
+      if (conversion === undefined) encodeSegment(batch, next);
+      else this.converted = conversion.convert({ ...next, bytes: next.bytes.slice() });
     }
+  }
+
+  /**
+   * Yields each segment once without removing it, and its bytes are borrowed until the next change to its store. A
+   * segment that is not local is first yielded without bytes, for the caller to have it rebuilt.
+   * @throws DcacheError CHECKSUM_MISMATCH
+   */
+  *preview(): Generator<CutSegment | Omit<CutSegment, 'bytes'>, void> {
+    // A segment may become a copy meanwhile, and keeps its bitmap.
+    const seen = new Set<Uint8Array>();
     for (const [segment, cut] of this.inStores) {
-      if (batch.length >= bytes || !segment.isRaw) return;
-      this.remove(segment);
-      if (segment.state === 'sealed' && !cut.store.isIntact(segment)) throw damagedSegment(cut);
-      encodeSegment(batch, { ...cut, bytes: segment.bytes.subarray(0, segment.length) });
+      if (!segment.isRaw) yield cut;
+      if (!this.inStores.has(segment)) continue;
+      seen.add(cut.live);
+      yield withBytes(segment, cut);
     }
+    yield* this.copies.filter(({ live }) => !seen.has(live));
+  }
+
+  private takeNext(): CutSegment | undefined {
+    const copy = this.copies.pop();
+    if (copy !== undefined) {
+      this.spareBytes += copy.bytes.length;
+      return copy;
+    }
+    const [first] = this.inStores;
+    if (first?.[0].isRaw !== true) return undefined;
+    this.remove(first[0]);
+    return withBytes(...first);
   }
 
   /** Returns those of the next `count` segments that must be rebuilt before they can be sent. */
@@ -94,6 +131,7 @@ export class CutSegments {
   release(): void {
     for (const segment of this.inStores.keys()) this.remove(segment);
     this.copies.length = 0;
+    this.converted = undefined;
   }
 
   private readonly copy = (segment: Segment): void => {
@@ -111,6 +149,11 @@ export class CutSegments {
     segment.beforeDrop = undefined;
     this.inStores.delete(segment);
   }
+}
+
+function withBytes(segment: Segment, cut: Uncopied): CutSegment {
+  if (!segment.isRaw || (segment.state === 'sealed' && !cut.store.isIntact(segment))) throw damagedSegment(cut);
+  return { ...cut, bytes: segment.bytes.subarray(0, segment.length) };
 }
 
 function encodeSegment(batch: ByteWriter, { partition, number, liveBytes, checksum, live, bytes }: CutSegment): void {
