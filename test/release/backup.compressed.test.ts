@@ -30,6 +30,7 @@ describe.each(RELEASES.filter((release) => isAtLeast(release, '0.4.0')))('the co
       scenario.commandsOf = 'this build';
       for (const file of ['healthy.rdb', 'degraded.rdb']) {
         await redis.flushall();
+        await redis.call('FUNCTION', 'FLUSH');
         await run('restore', file);
         expect(await contentsOf(redis)).toEqual(contents);
       }

@@ -8,7 +8,8 @@ import { checkAddons } from '../../../src/cli/doctor/addon-checks.js';
 import { findInstallation } from '../../../src/cli/doctor/installation.js';
 
 const require = createRequire(import.meta.url);
-const withoutAddons = (name: string): unknown => require(name === 'zstd-codec' ? name : './missing');
+const withoutAddons = (name: string): unknown =>
+  require(['zstd-codec', 'node:zlib'].includes(name) ? name : './missing');
 
 test.each([
   ['clone', '.', 'src/index.ts', '.'],

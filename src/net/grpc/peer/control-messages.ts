@@ -131,6 +131,8 @@ function readHeartbeat(heartbeat: wire.Heartbeat): Heartbeat {
     unacknowledged: heartbeat.unacknowledged.map(({ nodeId, ageMs }) => ({ nodeId: readNodeId(nodeId), ageMs })),
     disconnected: heartbeat.disconnected.map(readNodeId),
     migration: heartbeat.migration && readMigration(heartbeat.migration),
+    // The leader keeps a heartbeat for longer than a link lends its bytes.
+    offeredDictionary: offered && { ...offered, bytes: new Uint8Array(offered.bytes) },
   };
 }
 

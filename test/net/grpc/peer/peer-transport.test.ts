@@ -179,8 +179,10 @@ describe.each([
         isJournaled: true,
         isPartial: true,
         logs: [{ position: 1, appliedIndex: 2 ** 40, appliedEpoch: 3, lastIndex: 2 ** 41, lastEpoch: 4 }],
+        dictionaries: [{ number: 3, digest: 2 ** 32 - 1 }],
       },
     ],
+    offeredDictionary: { number: 3, bytes: Uint8Array.of(1, 2), isZstandard: true },
     keepsCopy: true,
     commitsWaiting: [0, 3],
     adopting: [2],
@@ -222,6 +224,7 @@ describe.each([
           type: 'heartbeat',
           heartbeat: {
             ...FULL_HEARTBEAT,
+            ...(version === 1 && { offeredDictionary: undefined }),
             ...(version === 1
               ? { mostPlaces: 0, loads: [], packedFrom: 0, zone: '', halting: false, resumes: [] }
               : {}),
