@@ -43,6 +43,7 @@ import type { CompressionReport } from '../service/reports/cluster-report.js';
 import type { ScrubRun } from '../service/scrub-run.js';
 import type { CompressionTotals } from './compression/compressed-writes.js';
 import { Compression } from './compression/compression.js';
+import type { DictionaryTrainer } from './compression/dictionary-trainer.js';
 import { LeaseReader } from './control/ecc/lease-memory.js';
 import type { ControlEvent } from './control/events.js';
 import { Captures } from './data/capture.js';
@@ -343,6 +344,10 @@ export class ShardStore implements DataPlane, DataLinkHandler {
 
   get compressionReport(): CompressionReport {
     return this.compression.stats.report;
+  }
+
+  get trainer(): DictionaryTrainer | undefined {
+    return this.compression.trainer;
   }
 
   get hasDictionaries(): boolean {

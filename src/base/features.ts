@@ -123,6 +123,10 @@ export const FEATURE_VERSIONS = {
   compressedPieces: 11,
   /** Value files carry their dictionaries, and the Raft log takes back those that it lacks (I77). */
   savedDictionaries: 11,
+  /** Nodes sample their values for the leader, and prepare for imports (node/cluster-compression.ts). */
+  clusterTraining: 11,
+  /** Members report to their primaries whether they have headroom (I79). */
+  headroomReports: 11,
 } as const;
 
 export type Feature = keyof typeof FEATURE_VERSIONS;

@@ -454,6 +454,12 @@ export const METRICS = {
     help: 'Time that the main thread spent compressing values.',
     labels: [],
   },
+  retiredDictionaries: {
+    type: 'gauge',
+    name: 'dcache_compression_retired_dictionaries',
+    help: 'Compression dictionaries from before a flush whose removal is pending, because values may still need them.',
+    labels: [],
+  },
   compressionDictionaries: {
     type: 'gauge',
     name: 'dcache_compression_dictionaries',

@@ -43,6 +43,7 @@ import type { NodeActivity } from '../service/reports/activity/node-activity.js'
 import type { ClusterReport, NodeReport } from '../service/reports/cluster-report.js';
 import type { ScrubRun } from '../service/scrub-run.js';
 import { mapOf } from '../service/topology.js';
+import { ClusterCompression } from './cluster-compression.js';
 import { checkLimitSuffices } from './memory/min-limit.js';
 import { Reports, type ReportDeps } from './monitoring/reports.js';
 
@@ -58,12 +59,22 @@ export class NodeAdmin implements ClusterAdmin {
     propose: (change) => this.changeRegistry(change),
     untilReplicated: (revision) => this.awaitPeerRevision(revision),
   });
+  readonly compression: ClusterCompression;
   private readonly deps: ReportDeps;
   private readonly reports: Reports;
 
   constructor(deps: ReportDeps) {
     this.deps = deps;
     this.reports = new Reports(deps);
+    const { plane, dialer, config } = deps;
+    this.compression = new ClusterCompression({
+      plane,
+      dialer,
+      registry: this.registry,
+      peerAddresses: () => this.peerAddresses(),
+      atLeader: (runLocally, forward) => this.atLeader(runLocally, forward),
+    });
+    if (config.ecc !== undefined && plane.trainer !== undefined) plane.trainer.peers = this.compression;
   }
 
   /** Collects the other nodes' start commands until this node stops. */
@@ -259,14 +270,20 @@ export class NodeAdmin implements ClusterAdmin {
 
   /** A node that is down or slow gets the change from the log later, so its failure is not that of the change. */
   private async awaitPeerRevision(revision: number): Promise<void> {
-    const { plane, config, dialer } = this.deps;
-    const { members = [], missing = [] } = plane.currentView ?? {};
-    const others = members.filter(
-      ({ nodeId, clientAddress }) => nodeId !== config.nodeId && clientAddress !== '' && !missing.includes(nodeId),
-    );
+    const { dialer } = this.deps;
     await Promise.allSettled(
-      others.map(({ clientAddress }) => awaitRegistry(clientAddress, revision, LIMITS.defaultRequestTimeoutMs, dialer)),
+      this.peerAddresses().map((address) => awaitRegistry(address, revision, LIMITS.defaultRequestTimeoutMs, dialer)),
     );
+  }
+
+  private peerAddresses(): readonly string[] {
+    const { plane, config } = this.deps;
+    const { members = [], missing = [] } = plane.currentView ?? {};
+    return members
+      .filter(
+        ({ nodeId, clientAddress }) => nodeId !== config.nodeId && clientAddress !== '' && !missing.includes(nodeId),
+      )
+      .map(({ clientAddress }) => clientAddress);
   }
 
   findScript(digest: string): Uint8Array | undefined {

@@ -1,6 +1,7 @@
 /** Assembles the data plane of raft mode from the router, the store and snapshots. */
 import type { CompressionTotals } from '../actors/compression/compressed-writes.js';
 import { Compression } from '../actors/compression/compression.js';
+import type { DictionaryTrainer } from '../actors/compression/dictionary-trainer.js';
 import type { ControlEvent } from '../actors/control/events.js';
 import { batchInProgress, Captures, type PartitionToCut } from '../actors/data/capture.js';
 import type { DataPlane, DataStats } from '../actors/data/data-plane.js';
@@ -219,6 +220,10 @@ export class RaftPlane implements NodePlane, DataPlane {
 
   get compressionReport(): CompressionReport {
     return this.compression.stats.report;
+  }
+
+  get trainer(): DictionaryTrainer | undefined {
+    return this.compression.trainer;
   }
 
   get hasDictionaries(): boolean {

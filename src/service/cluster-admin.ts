@@ -5,6 +5,7 @@ import type { AcceptedLoss } from '../core/cluster/map/observations.js';
 import type { RegistryChange } from '../core/cluster/membership/registry.js';
 import type { ReshapePlan, ReshapeRequest } from '../core/cluster/reshape/shape-plan.js';
 import type { User, UserChange } from '../core/cluster/users/users.js';
+import type { NodeSample, SampledValue } from '../core/store/compression/sample-values.js';
 import type { ScriptKind } from '../core/store/scripts.js';
 import type { CaptureReply, CaptureRequest } from './capture-messages.js';
 import type { SettingChanges } from './live-settings.js';
@@ -66,6 +67,19 @@ export interface ClusterAdmin {
   scrub(): ScrubRun;
   /** Executes one step of a backup on this node. */
   capture(request: CaptureRequest): Promise<CaptureReply>;
+  readonly compression: CompressionAdmin;
+}
+
+/** See the calls of the same names in cluster.proto. */
+export interface CompressionAdmin {
+  sampleValues(maxBytes: number): NodeSample;
+  trainDictionary(request: TrainingRequest): Promise<void>;
+  awaitCompression(isLocal: boolean): Promise<void>;
+}
+
+export interface TrainingRequest {
+  readonly isImport: boolean;
+  readonly values: readonly SampledValue[];
 }
 
 /** A UserChange as an operator requests it, with the plain-text password. */

@@ -32,11 +32,13 @@ export function simCompression(thread: SimThread, prng: Prng, isStopped: () => b
     tryDictionary: (job) =>
       new Promise((resolve) => {
         // Each dictionary is better than the previous one, as if the cached data had changed.
-        const trial = {
-          ...tryDictionary({ ...job, maxBytes: 2_000, fruitlessShare: undefined }, zstandard),
-          share: isStopped() ? 1 : 0.5,
-          presentShare: 1,
-        };
+        const trial = isStopped()
+          ? { dictionary: new Uint8Array(0), share: 1, presentShare: 1 }
+          : {
+              ...tryDictionary({ ...job, maxBytes: 2_000, fruitlessShare: undefined }, zstandard),
+              share: 0.5,
+              presentShare: 1,
+            };
         thread.after(prng.between(1, MAX_TRIAL_MS), () => resolve(trial));
       }),
   };

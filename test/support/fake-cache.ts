@@ -97,6 +97,11 @@ export const NO_ADMIN: ClusterAdmin = {
   changeSettings: unexpectedCall,
   changeRegistry: unexpectedCall,
   awaitRegistry: unexpectedCall,
+  compression: {
+    sampleValues: () => ({ storedBytes: 0, values: [] }),
+    trainDictionary: unexpectedCall,
+    awaitCompression: unexpectedCall,
+  },
   previewLosses: unexpectedCall,
   acceptLosses: unexpectedCall,
   acknowledgeLosses: unexpectedCall,

@@ -13,6 +13,7 @@ import {
   droppedDictionaryCount,
   FLUSH_COUNT,
   NO_DICTIONARIES,
+  retiredDictionaryCount,
 } from '../../core/cluster/dictionaries/dictionaries.js';
 import { encodeDictionaryCommand } from '../../core/cluster/dictionaries/dictionary-codec.js';
 import type { ClusterView } from '../../core/cluster/view.js';
@@ -64,7 +65,7 @@ export class Compression {
   readonly writes: CompressedWrites;
   readonly stats: CompressionStats;
   private readonly registry: DictionaryRegistry;
-  private readonly trainer: DictionaryTrainer | undefined;
+  readonly trainer: DictionaryTrainer | undefined;
   /** Drives recompression in raft mode. */
   readonly recompression: LoggedRecompression;
   private readonly visitsPerStep: number | undefined;
@@ -78,6 +79,7 @@ export class Compression {
     metrics.gauge('compressionDictionaries', {}, () => compressor.known.length);
     const codec = options?.zstandard.name ?? 'native';
     this.stats = new CompressionStats({ codec, compressor, metrics, logger, scheduler, stores });
+    metrics.gauge('retiredDictionaries', {}, () => retiredDictionaryCount(registry.current));
     const propose = (command: DictionaryCommand): void => {
       const proposals = [{ ticket: NO_TICKET, data: encodeDictionaryCommand(command) }];
       submit({ proposals, reads: [], applied: 0 }, () => undefined);

@@ -1,15 +1,24 @@
 /**
  * Keeps the cluster's compression dictionary suited to its values. While this node is Raft leader, it trains a
- * dictionary on local values and proposes it if it saves enough space. It retrains periodically, because the cached
- * data changes, and retires all dictionaries after a flush (I70).
+ * dictionary on the values of all primaries and proposes it if it saves enough space. It retires all dictionaries after
+ * a flush (I70). Every primary watches its own values, and asks for a trial when they have changed (I81).
  */
+import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { errorFields, type Logger } from '../../base/log.js';
 import type { Scheduler } from '../../base/scheduling/scheduler.js';
-import type { Dictionaries, DictionaryCommand } from '../../core/cluster/dictionaries/dictionaries.js';
-import type { Sample } from '../../core/compression/dictionary-trainer.js';
+import {
+  type Dictionaries,
+  type DictionaryCommand,
+  retiredDictionaryCount,
+} from '../../core/cluster/dictionaries/dictionaries.js';
 import type { Trial, TrialJob } from '../../core/compression/dictionary-trial.js';
-import { sampleValues } from '../../core/store/compression/sample-values.js';
+import {
+  type NodeSample,
+  type SampledValue,
+  sampleValues,
+  withOwners,
+} from '../../core/store/compression/sample-values.js';
 import type { SegmentStore } from '../../core/store/segments/segment-store.js';
 
 export interface DictionaryTimings {
@@ -48,8 +57,24 @@ const CHANGED_FRACTION = 1 / 4;
  */
 const MAX_REPLACEMENT_RATIO = 0.9;
 
+/** Each primary may fill this fraction of an equal share of the sample, since the others may have nothing compressible. */
+const MIN_SHARE = 1 / 4;
+/** An import waits this long for a change of the dictionaries, and looks for it at this interval. */
+const CHANGE_TIMEOUT_MS = 10_000;
+const POLL_MS = 10;
+/** A retirement that takes longer is reported. */
+const SLOW_RETIREMENT_MS = 60_000;
+
 export const isWorthAdopting = ({ share, presentShare }: Trial): boolean =>
   share <= presentShare * MAX_REPLACEMENT_RATIO;
+
+/** The other nodes, if they hold other values than this one. */
+export interface TrainingPeers {
+  /** Returns a function for each running node, which calls its `sample`. */
+  samplers(): readonly ((maxBytes: number) => Promise<NodeSample>)[];
+  /** Calls `onTrialRequested` at the leader. */
+  requestTrial(): Promise<void>;
+}
 
 export interface DictionaryTrainerDeps {
   /** Whether this node compresses values. */
@@ -75,6 +100,8 @@ export interface DictionaryTrainerDeps {
 }
 
 export class DictionaryTrainer {
+  /** Set in ecc mode. */
+  peers: TrainingPeers | undefined;
   private readonly deps: DictionaryTrainerDeps;
   private cancel: () => void = () => undefined;
   private nextTrialMs = -Infinity;
@@ -87,7 +114,12 @@ export class DictionaryTrainer {
   private storedBefore = 0;
   /** The result of the last trial that trained a dictionary and found no gain, while that is recent. */
   private fruitless: { readonly share: number; readonly untilMs: number } | undefined;
-  private isTrialRunning = false;
+  /** The dictionaries that the schedule has been adapted to. */
+  private seen = { open: 0, flushCount: 0 };
+  private isTrialRequested = false;
+  private nextRequestMs = -Infinity;
+  private warnAtMs = Infinity;
+  private trial: Promise<number | undefined> | undefined;
   private stopped = false;
 
   constructor(deps: DictionaryTrainerDeps) {
@@ -109,59 +141,174 @@ export class DictionaryTrainer {
     this.cancel();
   }
 
-  private check(): void {
-    const { isOn, scheduler, timings, stores, isLeader } = this.deps;
-    if (this.isTrialRunning || !isLeader() || this.tryRetire()) return;
-    const { open, list } = this.deps.dictionaries();
-    if (!isOn) {
-      if (open !== 0) this.deps.propose({ type: 'close-dictionary', number: open });
-      return;
-    }
-    if (!this.deps.mayTrain()) return;
-    const nowMs = scheduler.nowMs();
-    if (nowMs < Math.min(this.nextTrialMs, this.nextIfChangedMs) || list.length >= LIMITS.maxDictionaries) return;
-    const sampled = stores();
-    const tables = sampled.map(({ partition }) => partition.table);
-    const storedBytes = tables.reduce((sum, { liveBytes }) => sum + liveBytes, 0);
-    if (storedBytes < timings.minStoredBytes) return;
-    const opened = tables.reduce((sum, table) => sum + table.opened, 0);
-    const inUse = tables.reduce((sum, table) => sum + table.count, 0);
-    // The first segments of a store are small, so their number alone would hide its growth.
-    const hasGrown = storedBytes - this.storedBefore >= CHANGED_FRACTION * this.storedBefore;
-    if (nowMs < this.nextTrialMs && !hasGrown && opened - this.openedBefore < CHANGED_FRACTION * inUse) return;
+  /** Samples the local values for a trial. With a `maxBytes` of 0 it only measures them. */
+  sample(maxBytes: number): NodeSample {
+    const { scheduler, timings, stores } = this.deps;
+    const { storedBytes, opened } = this.measure();
+    if (maxBytes === 0) return { storedBytes, values: [] };
+    this.adaptSchedule();
     this.openedBefore = opened;
     this.storedBefore = storedBytes;
-    this.nextTrialMs = nowMs + timings.retryMs;
-    this.nextIfChangedMs = nowMs + this.pauseMs;
+    this.nextTrialMs = scheduler.nowMs() + timings.retryMs;
+    this.nextIfChangedMs = scheduler.nowMs() + this.pauseMs;
     this.pauseMs = Math.min(2 * this.pauseMs, timings.retryMs);
-    const samples = sampleValues(sampled, timings.sampleBytes, this.deps);
-    if (samples.length > 0) void this.runTrial(samples);
+    const values = this.deps.isOn ? sampleValues(stores(), Math.min(maxBytes, timings.sampleBytes), this.deps) : [];
+    return { storedBytes, values };
   }
 
-  /** Proposes to retire the dictionaries if the data has been flushed, and starts over. */
+  onTrialRequested(): void {
+    this.isTrialRequested = true;
+  }
+
+  /**
+   * Runs a trial that includes values which are about to be written (I78). Resolves once the new dictionary is open on
+   * this node, or if there will be none. Rejects with NO_LEADER if the leader has changed.
+   */
+  async trainFor(input: readonly SampledValue[]): Promise<void> {
+    const { dictionaries, flushCount, isLeader, isExcluded, timings } = this.deps;
+    if (!this.deps.isOn) return;
+    if (this.tryRetire()) await this.until(() => dictionaries().flushCount >= flushCount());
+    if (dictionaries().open === 0) await this.until(() => this.mayOpen);
+    while (this.trial !== undefined) await this.untilOpen(await this.trial);
+    let bytes = 0;
+    const values = input.filter(
+      (value) => !isExcluded(value.key) && (bytes += value.bytes.length) <= timings.sampleBytes,
+    );
+    if (this.mayOpen) await this.untilOpen(await this.startTrial(values));
+    if (this.stopped || !isLeader())
+      throw new DcacheError('NO_LEADER', 'the leader changed while it trained a dictionary; try again');
+  }
+
+  private untilOpen(number = 0): Promise<void> {
+    return this.until(() => this.deps.dictionaries().next > number);
+  }
+
+  private async until(holds: () => boolean): Promise<void> {
+    const { scheduler, isLeader } = this.deps;
+    const deadlineMs = scheduler.nowMs() + CHANGE_TIMEOUT_MS;
+    while (!holds() && !this.stopped && isLeader() && scheduler.nowMs() < deadlineMs)
+      await new Promise<void>((resolve) => scheduler.after(POLL_MS, resolve));
+  }
+
+  private get mayOpen(): boolean {
+    return this.deps.isOn && this.deps.mayTrain() && this.deps.dictionaries().list.length < LIMITS.maxDictionaries;
+  }
+
+  private check(): void {
+    this.adaptSchedule();
+    if (!this.deps.isLeader()) return this.maybeRequestTrial();
+    this.maybeWarn();
+    if (this.trial !== undefined || this.tryRetire()) return;
+    const { open } = this.deps.dictionaries();
+    if (!this.deps.isOn && open !== 0) this.deps.propose({ type: 'close-dictionary', number: open });
+    if (this.isTrialDue()) void this.startTrial([]);
+  }
+
+  /** Starts over after a retirement, and rests after a dictionary that this node has been sampled for. */
+  private adaptSchedule(): void {
+    const { scheduler, timings } = this.deps;
+    const { open, flushCount } = this.deps.dictionaries();
+    if (flushCount !== this.seen.flushCount) {
+      this.nextTrialMs = this.nextIfChangedMs = this.nextRequestMs = -Infinity;
+      this.warnAtMs = Math.min(this.warnAtMs, scheduler.nowMs() + SLOW_RETIREMENT_MS);
+      this.pauseMs = timings.changedMs;
+    } else if (open > this.seen.open && this.nextTrialMs > -Infinity) {
+      this.nextTrialMs = scheduler.nowMs() + timings.renewMs;
+      this.pauseMs = timings.changedMs;
+    }
+    this.seen = { open, flushCount };
+  }
+
+  private isTrialDue(): boolean {
+    const nowMs = this.deps.scheduler.nowMs();
+    if (nowMs < Math.min(this.nextTrialMs, this.nextIfChangedMs) || !this.mayOpen) return false;
+    if (this.isTrialRequested) return true;
+    const { storedBytes, opened, inUse } = this.measure();
+    if (storedBytes < this.deps.timings.minStoredBytes) return false;
+    // The first segments of a store are small, so their number alone would hide its growth.
+    const hasGrown = storedBytes - this.storedBefore >= CHANGED_FRACTION * this.storedBefore;
+    return nowMs >= this.nextTrialMs || hasGrown || opened - this.openedBefore >= CHANGED_FRACTION * inUse;
+  }
+
+  private measure(): { readonly storedBytes: number; readonly opened: number; readonly inUse: number } {
+    const sumOf = (what: 'liveBytes' | 'opened' | 'count'): number =>
+      this.deps.stores().reduce((sum, { partition }) => sum + partition.table[what], 0);
+    return { storedBytes: sumOf('liveBytes'), opened: sumOf('opened'), inUse: sumOf('count') };
+  }
+
+  /** The request is repeated until some leader has sampled this node. */
+  private maybeRequestTrial(): void {
+    const { scheduler, timings, logger } = this.deps;
+    this.isTrialRequested = false;
+    if (this.peers === undefined || scheduler.nowMs() < this.nextRequestMs || !this.isTrialDue()) return;
+    this.nextRequestMs = scheduler.nowMs() + timings.changedMs;
+    this.peers
+      .requestTrial()
+      .catch((error: unknown) =>
+        logger.info(errorFields(error), 'the leader could not be asked to train a dictionary'),
+      );
+  }
+
+  private maybeWarn(): void {
+    const { scheduler, timings, logger } = this.deps;
+    const dictionaries = retiredDictionaryCount(this.deps.dictionaries());
+    if (dictionaries === 0) this.warnAtMs = Infinity;
+    if (scheduler.nowMs() < this.warnAtMs) return;
+    this.warnAtMs = scheduler.nowMs() + timings.renewMs;
+    logger.warn(
+      { dictionaries },
+      'the removal of compression dictionaries after a flush is pending: it needs all nodes, and free memory to rewrite the remaining values',
+    );
+  }
+
+  /** Proposes to retire the dictionaries if the data has been flushed. */
   private tryRetire(): boolean {
     const number = this.deps.flushCount();
     if (number <= this.deps.dictionaries().flushCount) return false;
     this.deps.propose({ type: 'retire-dictionaries', number });
-    this.nextTrialMs = this.nextIfChangedMs = -Infinity;
-    this.pauseMs = this.deps.timings.changedMs;
     return true;
   }
 
-  private async runTrial(samples: readonly Sample[]): Promise<void> {
+  /** Samples all primaries in proportion to their data. One that fails asks for another trial later. */
+  private async sampleCluster(): Promise<readonly SampledValue[]> {
+    const { timings, logger } = this.deps;
+    const onError = (error: unknown): undefined =>
+      void logger.info(errorFields(error), 'training a dictionary without the values of a node');
+    const local = (maxBytes: number): Promise<NodeSample> => Promise.resolve(this.sample(maxBytes));
+    const samplers = [local, ...(this.peers?.samplers() ?? [])];
+    const sizes = await Promise.all(samplers.map((sample) => sample(0).catch(onError)));
+    const totalBytes = sizes.reduce((sum, size) => sum + (size?.storedBytes ?? 0), 1);
+    const samples = samplers.flatMap((sample, i) => {
+      const size = sizes[i];
+      if (size === undefined) return [];
+      const share = Math.max(size.storedBytes / totalBytes, MIN_SHARE / samplers.length);
+      return [sample(Math.ceil(share * timings.sampleBytes)).catch(onError)];
+    });
+    const values = (await Promise.all(samples)).flatMap((sample) => sample?.values ?? []);
+    return values.filter(({ key }) => !this.deps.isExcluded(key));
+  }
+
+  private startTrial(input: readonly SampledValue[]): Promise<number | undefined> {
+    return (this.trial = this.runTrial(input).finally(() => (this.trial = undefined)));
+  }
+
+  /** Resolves with the number of the dictionary that it has proposed, if any. */
+  private async runTrial(input: readonly SampledValue[]): Promise<number | undefined> {
     const { logger, scheduler, timings } = this.deps;
     const { list, open, flushCount } = this.deps.dictionaries();
     const present = list.find(({ number, isZstandard }) => number === open && isZstandard)?.bytes;
     if (scheduler.nowMs() >= (this.fruitless?.untilMs ?? Infinity)) this.fruitless = undefined;
-    const job = { samples, present, maxBytes: LIMITS.maxDictionaryBytes, fruitlessShare: this.fruitless?.share };
-    this.isTrialRunning = true;
     try {
+      const samples = withOwners([...input, ...(await this.sampleCluster())]);
+      this.isTrialRequested = false;
+      if (samples.length === 0) return undefined;
+      const job = { samples, present, maxBytes: LIMITS.maxDictionaryBytes, fruitlessShare: this.fruitless?.share };
       const trial = await this.deps.tryDictionary(job);
       const { dictionary, share, presentShare } = trial;
       const now = this.deps.dictionaries();
-      if (this.stopped || now.open !== open || !this.deps.isLeader()) return;
+      if (this.stopped || now.open !== open || !this.deps.isLeader()) return undefined;
       // The samples may have been flushed meanwhile.
-      if (this.deps.flushCount() !== flushCount) return;
+      if (this.deps.flushCount() !== flushCount) return undefined;
       const isBetter = isWorthAdopting(trial);
       const logFields = { values: samples.length, keptPercent: Math.round(share * 100) };
       logger.info(
@@ -171,16 +318,14 @@ export class DictionaryTrainer {
       // A trial that has skipped training returns equal shares.
       if (!isBetter && share !== presentShare)
         this.fruitless = { share: presentShare, untilMs: scheduler.nowMs() + timings.renewMs };
-      if (!isBetter) return;
+      if (!isBetter) return undefined;
       this.fruitless = undefined;
-      this.nextTrialMs = scheduler.nowMs() + timings.renewMs;
-      this.pauseMs = timings.changedMs;
       this.deps.propose({ type: 'open-dictionary', number: now.next, bytes: dictionary, isZstandard: true });
+      return now.next;
     } catch (error) {
       // Values stay uncompressed until the next attempt.
       logger.warn(errorFields(error), 'training a compression dictionary failed');
-    } finally {
-      this.isTrialRunning = false;
+      return undefined;
     }
   }
 }

@@ -14,6 +14,7 @@ import type { Holdable } from '../../service/near/near-holds.js';
 import type { CompressionReport } from '../../service/reports/cluster-report.js';
 import type { ScrubRun } from '../../service/scrub-run.js';
 import type { CompressionTotals } from '../compression/compressed-writes.js';
+import type { DictionaryTrainer } from '../compression/dictionary-trainer.js';
 import type { ControlEvent } from '../control/events.js';
 import type { Captures } from './capture.js';
 
@@ -76,6 +77,7 @@ export interface DataPlane {
   readonly compressionReport: CompressionReport;
   /** Whether the cluster has compression dictionaries. */
   readonly hasDictionaries: boolean;
+  readonly trainer: DictionaryTrainer | undefined;
   /** The stores that this node may read. In ecc mode each key is in exactly one such store cluster-wide. */
   readonly stores: readonly SegmentStore[];
   /** Undefined until the control side has published a view. */

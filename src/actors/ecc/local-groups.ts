@@ -365,9 +365,18 @@ export class LocalGroups {
     const nowMs = this.deps.scheduler.nowMs();
     for (const group of active) group.maybeMarkIdle(nowMs);
     this.reclaim.step();
+    this.maybeReportHeadroom();
     for (const service of this.services) service.onProgress();
     this.migrations.tick();
     if (!this.stopped) this.scrubber.tick();
+  }
+
+  private maybeReportHeadroom(): void {
+    const { memory } = this.deps.spec;
+    const lacksHeadroom = !memory.hasHeadroom && featuresOf(this.groupDeps.clusterVersion()).headroomReports;
+    if (lacksHeadroom === memory.reportsNoHeadroom) return;
+    memory.reportsNoHeadroom = lacksHeadroom;
+    for (const { replica } of this.groups.values()) replica.maybeReportPressure();
   }
 
   /** Adopts the memory limit and the eviction policy, if they have changed. */

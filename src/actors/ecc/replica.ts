@@ -89,6 +89,8 @@ export interface PartitionMemory {
   readonly deniedBytes: number;
   /** Whether another member is short of memory. */
   readonly isMemberShort: boolean;
+  /** Whether background work may take memory on all members. */
+  readonly hasHeadroom: boolean;
   /** Whether a member is full and cannot free memory itself, so that this partition must. */
   readonly isReclaimRequested: boolean;
   /** Whether a member is short of memory and may soon need this partition's help. */

@@ -1,5 +1,5 @@
-import { Flags, type Interfaces } from '@oclif/core';
 import { tmpdir } from 'node:os';
+import { Flags, type Interfaces } from '@oclif/core';
 import { asDcacheError, DcacheError, EXIT_NEGATIVE } from '../../base/errors.js';
 import { counted, OmissionReport } from '../../base/omission-report.js';
 import { BaseCommand, connectionFlags } from '../base-command.js';
@@ -106,6 +106,7 @@ export default class Migrate extends BaseCommand {
     const { leftOut, ...result } = await copyFromRedis(redis, {
       connection: flags,
       mode: flags.replace ? 'replace' : flags.merge ? 'merge' : 'empty',
+      allowed: flags.allow,
       follows: flags.follow,
       tempDir: flags['temp-dir'] ?? tmpdir(),
     });

@@ -65,6 +65,8 @@ export interface AppendReply extends PartitionName {
   readonly freeBytes: number;
   /** The replying node's memory pressure. */
   readonly pressure: Pressure;
+  /** Set if the node has no headroom for background work (I79). It is sent from cluster version 11 on. */
+  readonly lacksHeadroom?: true | undefined;
   /**
    * The flushed index of a member that journals the partition, at most `index`. It is sent from cluster version 5 on.
    */

@@ -181,6 +181,7 @@ export class PeerProgress {
   private grantedThrough = 0;
   /** Its last reported memory pressure, received at `heardAtMs`. */
   pressure: Pressure = 'none';
+  hasHeadroom = true;
   heardAtMs = -Infinity;
   /** The memory to request from it with the next Append, and the time of the last request. */
   askedBytes = 0;

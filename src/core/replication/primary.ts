@@ -416,6 +416,7 @@ export class Primary {
         peer.onMatched(reply.index, nowMs, reply.flushedIndex);
         peer.onGranted(this.deps.state.log, reply.index, reply.freeBytes, this.memory.mayGrantsShrink);
         peer.pressure = reply.pressure;
+        peer.hasHeadroom = reply.lacksHeadroom !== true;
         peer.heardAtMs = nowMs;
         this.maybeCommit();
         return;

@@ -89,6 +89,7 @@ export class Receiver {
   private reused: ReadonlySet<number> = new Set();
   /** The pressure in the last reply. */
   private reportedPressure: Pressure = 'none';
+  private reportedLackOfHeadroom = false;
   /** The highest commit index received while applying was suspended. */
   private reportedCommit = 0;
   private readonly grant: MemoryGrant;
@@ -238,7 +239,8 @@ export class Receiver {
     const { current, matched } = this;
     const { primary } = this.configuration;
     if (current === undefined || primary === undefined || matched < 0 || this.isBroken) return;
-    if (this.pressure !== this.reportedPressure) this.acknowledge(primary, Math.min(matched, current.log.ackableIndex));
+    if (this.pressure !== this.reportedPressure || this.deps.memory.reportsNoHeadroom !== this.reportedLackOfHeadroom)
+      this.acknowledge(primary, Math.min(matched, current.log.ackableIndex));
   }
 
   onTransferBegin(from: GroupMember, begin: TransferBegin): void {
@@ -386,6 +388,8 @@ export class Receiver {
     const journal = current?.log.journal;
     const { group, position } = name;
     const { pressure } = this;
+    const lacksHeadroom = this.deps.memory.reportsNoHeadroom;
+    this.reportedLackOfHeadroom = lacksHeadroom;
     this.reportedPressure = pressure;
     port.send(to, {
       type: 'append-reply',
@@ -398,6 +402,7 @@ export class Receiver {
       appliedIndex,
       freeBytes,
       pressure,
+      lacksHeadroom: lacksHeadroom || undefined,
       flushedIndex: isGranted && journal?.reportsFlushes === true ? Math.min(index, journal.flushedIndex) : undefined,
     });
   }

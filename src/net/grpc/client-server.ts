@@ -2,7 +2,6 @@
  * Serves the client port: the Kv and Cluster services, the services that gRPC tools use, and links from the dcache
  * client library. It is a thin layer that translates requests and replies.
  */
-import { toLatin1 } from '../../base/bytes.js';
 import type {
   Metadata,
   sendUnaryData,
@@ -14,6 +13,7 @@ import type {
 import type { DataPeer } from '../../actors/ecc/ports.js';
 import type { RpcServer } from '../../actors/rpc-server.js';
 import { assert } from '../../base/assert.js';
+import { toLatin1 } from '../../base/bytes.js';
 import { asDcacheError, DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { errorFields, type Logger } from '../../base/log.js';
@@ -50,11 +50,14 @@ import {
   type RemoveUserRequest,
   type ReshapeRequest,
   type RestartNodeRequest,
+  type AwaitCompressionRequest,
   type AwaitRegistryRequest,
   type ChangeRegistryRequest,
   type ChangeSettingsRequest,
   type SetPersistRequest,
   type StopClusterRequest,
+  type TrainDictionaryRequest,
+  type SampleValuesRequest,
   type ScrubRequest,
   type ScrubResponse,
   type SetUserRequest,
@@ -259,6 +262,19 @@ export class ClientServer {
         if (step === undefined)
           throw new DcacheError('INVALID_ARGUMENT', `a capture has the steps ${CAPTURE_STEPS.join(', ')}`);
         return admin.capture({ ...request, step });
+      }),
+      sampleValues: cluster('sample-values', 'admin', ({ maxBytes }: SampleValuesRequest, authContext) => {
+        authContext?.requireBackupAccess();
+        const { storedBytes, values } = admin.compression.sampleValues(maxBytes);
+        return Promise.resolve({ storedBytes, values: [...values] });
+      }),
+      trainDictionary: cluster('train-dictionary', 'write', async (request: TrainDictionaryRequest) => {
+        await admin.compression.trainDictionary(request);
+        return {};
+      }),
+      awaitCompression: cluster('await-compression', 'write', async ({ isLocal }: AwaitCompressionRequest) => {
+        await admin.compression.awaitCompression(isLocal);
+        return {};
       }),
       scrub: (call: ServerWritableStream<ScrubRequest, ScrubResponse>) => {
         this.admit(call, (authContext) => {

@@ -1,15 +1,16 @@
 /** Implements the client side of the Cluster service. Each call opens and closes its own connection. */
-import { fromLatin1 } from '../../base/bytes.js';
-import type { RegistryChange } from '../../core/cluster/membership/registry.js';
 import type { Client, MethodDefinition } from '@grpc/grpc-js';
+import { fromLatin1 } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import type { GroupLossReport } from '../../core/cluster/loss/loss-report.js';
 import type { MapReport } from '../../core/cluster/map/map-report.js';
 import type { AcceptedLoss } from '../../core/cluster/map/observations.js';
+import type { RegistryChange } from '../../core/cluster/membership/registry.js';
 import type { ReshapePlan, ReshapeRequest } from '../../core/cluster/reshape/shape-plan.js';
+import type { NodeSample } from '../../core/store/compression/sample-values.js';
 import type { ScriptKind } from '../../core/store/scripts.js';
-import type { UserReport, UserSetting } from '../../service/cluster-admin.js';
+import type { TrainingRequest, UserReport, UserSetting } from '../../service/cluster-admin.js';
 import type { SettingChanges } from '../../service/live-settings.js';
 import type { NodeActivity } from '../../service/reports/activity/node-activity.js';
 import type { ClusterReport, NodeReport } from '../../service/reports/cluster-report.js';
@@ -32,6 +33,8 @@ const METHODS = serviceDefinition(ClusterDefinition);
  * paused.
  */
 const CONNECT_TIMEOUT_MS = 2_000;
+/** A trial takes about a second, but runs at a low priority and may wait for another. */
+const TRAINING_TIMEOUT_MS = 60_000;
 
 /**
  * Fetches the cluster report. All functions here reject with a DcacheError and take the host:port of a client port.
@@ -160,6 +163,34 @@ export async function awaitRegistry(
   dialer?: Dialer,
 ): Promise<void> {
   await change(address, METHODS.awaitRegistry, { revision }, timeoutMs, dialer);
+}
+
+export function fetchSample(
+  address: string,
+  maxBytes: number,
+  timeoutMs: number,
+  dialer?: Dialer,
+): Promise<NodeSample> {
+  return withConnection(address, timeoutMs, dialer, (client) =>
+    callUnary(client, METHODS.sampleValues, { maxBytes }, { peer: address, timeoutMs }),
+  );
+}
+
+export async function trainDictionary(
+  address: string,
+  { isImport, values }: TrainingRequest,
+  dialer?: Dialer,
+): Promise<void> {
+  await change(address, METHODS.trainDictionary, { isImport, values: [...values] }, TRAINING_TIMEOUT_MS, dialer);
+}
+
+export async function awaitCompression(
+  address: string,
+  isLocal: boolean,
+  timeoutMs: number,
+  dialer?: Dialer,
+): Promise<void> {
+  await change(address, METHODS.awaitCompression, { isLocal }, timeoutMs, dialer);
 }
 
 export async function fetchLosses(

@@ -1,4 +1,4 @@
-import { beforeEach, expect, test } from 'vitest';
+import { beforeEach, expect, test, vi } from 'vitest';
 import { DictionaryTrainer, type DictionaryTrainerDeps } from '../../../src/actors/compression/dictionary-trainer.js';
 import { NULL_LOGGER } from '../../../src/base/log.js';
 import {
@@ -9,8 +9,8 @@ import {
 import type { Trial, TrialJob } from '../../../src/core/compression/dictionary-trial.js';
 import { SegmentStore } from '../../../src/core/store/segments/segment-store.js';
 import { bytes, smallStore } from '../../core/store/store-fixture.js';
-import { VirtualScheduler } from '../../support/virtual-scheduler.js';
 import { noise } from '../../support/noise.js';
+import { VirtualScheduler } from '../../support/virtual-scheduler.js';
 
 const TIMINGS = {
   checkIntervalMs: 10,
@@ -195,4 +195,40 @@ test('a dictionary whose samples were flushed during its trial is not proposed (
   start({ flushCount: () => flushCount, tryDictionary });
   await scheduler.advance(15);
   expect([flushCount, commands]).toEqual([1, []]);
+});
+
+test('a leader without values trains on those of a follower that asks, although another node fails (I81)', async () => {
+  const leader = start({ stores: () => [] });
+  const follower = start({ isLeader: () => false, stores: () => [smallStore(), store] });
+  let requests = 0;
+  leader.peers = follower.peers = {
+    samplers: () => [(maxBytes) => Promise.resolve(follower.sample(maxBytes)), () => Promise.reject(new Error('down'))],
+    requestTrial: () =>
+      ++requests === 1 ? Promise.reject(new Error('lost')) : Promise.resolve(leader.onTrialRequested()),
+  };
+  await scheduler.advance(500);
+  expect([requests, jobs.length, dictionaries.open]).toEqual([2, 1, 1]);
+  expect(jobs[0]!.samples.length).toBeGreaterThan(30);
+});
+
+test('an import after a flush gets a dictionary that is not retired, without its excluded keys (I78)', async () => {
+  const trainer = start({ stores: () => [], flushCount: () => 1, isExcluded: (key) => key.length > 1 });
+  await trainer.trainFor(['a', 'secret'].map((key) => ({ key: bytes(key), bytes: bytes(key) })));
+  await scheduler.advance(50);
+  expect(jobs).toMatchObject([{ samples: [{ bytes: bytes('a') }] }]);
+  expect(dictionaries).toMatchObject({ open: 1, retiredBelow: 1 });
+});
+
+test('a retirement that stays pending is reported (I79)', async () => {
+  let flushCount = 0;
+  const warn = vi.fn();
+  start({
+    flushCount: () => flushCount,
+    logger: { ...NULL_LOGGER, warn },
+    timings: { ...TIMINGS, checkIntervalMs: 10_000, renewMs: 1e6 },
+  });
+  await scheduler.advance(15_000);
+  flushCount++;
+  await scheduler.advance(120_000);
+  expect(warn.mock.calls).toEqual([[{ dictionaries: 1 }, expect.stringContaining('pending')]]);
 });

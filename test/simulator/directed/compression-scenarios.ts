@@ -1,15 +1,18 @@
 /** Forces changes to collections and large strings while they are recompressed, and flushes that retire dictionaries. */
 import { toLatin1 } from '../../../src/base/bytes.js';
 import { DcacheError } from '../../../src/base/errors.js';
+import { partitionOfSlot, slotOf } from '../../../src/base/slots.js';
 import { FLUSH_COUNT } from '../../../src/core/cluster/dictionaries/dictionaries.js';
-import type { PartitionStore } from '../../../src/core/store/segments/partition-store.js';
 import { SegmentKvStore } from '../../../src/core/store/segment-kv-store.js';
+import type { PartitionStore } from '../../../src/core/store/segments/partition-store.js';
+import { noise } from '../../support/noise.js';
 import { atLeader } from '../administrator.js';
 import { countByDictionary } from '../compressed-records.js';
 import { RaftSimPlane } from '../raft-mode.js';
 import type { Parameters } from '../scenario/parameters.js';
-import { FAULT_FREE_RAFT, faultFreeEcc } from './calm-parameters.js';
+import { ECC, FAULT_FREE_RAFT, faultFreeEcc } from './calm-parameters.js';
 import { A, type Director, processOf, type Scenario, setOf, type Steps } from './director.js';
+import { configure, MIN_BYTES } from './setting-scenarios.js';
 
 const textOf = (seed: number, copies = 4): string =>
   `"id":${seed},"name":"somebody","roles":["reader"];`.repeat(copies);
@@ -46,7 +49,69 @@ async function load(sim: Director): Promise<void> {
   await sim.until('the records are compressed', () => Math.max(0, ...countByDictionary(storeOf(sim)).values()) > 15);
 }
 
+/** Counts a flush, after which no dictionary is trained. */
+async function retire(sim: Director, revision: number): Promise<void> {
+  sim.world.isTrainingStopped = true;
+  await sim.pass(200);
+  await atLeader(sim.world, async (control) => {
+    const change = { revision, changeId: String(revision), entries: [[FLUSH_COUNT, '1'] as const] };
+    sim.expect('a change commits', await control.changeRegistry(change));
+  });
+}
+
+function hasNoDictionary(sim: Director): boolean {
+  const counts = sim.world.mode.counts();
+  return counts['dictionaries made'] === counts['dictionaries that nothing needed any more'];
+}
+
+/** Takes all headroom from a parity holder of A, and none from its primary. Returns the keys written. */
+async function crowdParityHolder(sim: Director): Promise<readonly string[]> {
+  const parityHoldersOf = (key: string): readonly string[] => {
+    const { groups } = sim.ecc.map;
+    return groups[partitionOfSlot(slotOf(Buffer.from(key)), groups.length, ECC.code.k).group]!.holders.slice(
+      ECC.code.k,
+    );
+  };
+  const tag = Array.from({ length: 200 }, (_, i) => `{${i}}`).find(
+    (key) => parityHoldersOf(A).includes(sim.primary(key).host) && !parityHoldersOf(key).includes(sim.primary(A).host),
+  )!;
+  const keys: string[] = [];
+  while (sim.plane(sim.primary(tag)).proc.memory?.hasHeadroom === true) {
+    keys.push(`${tag}${keys.length}`);
+    const reply = await sim.ask(sim.primary(tag), setOf(keys.at(-1)!, toLatin1(noise(keys.length, 12_000))));
+    sim.expect('the parity holder fills up', !(reply instanceof DcacheError) && keys.length < 500);
+  }
+  return keys;
+}
+
+function retireBeyondLimit(policy: string, crowd?: typeof crowdParityHolder): Steps {
+  return async (sim) => {
+    await load(sim);
+    sim.world.isTrainingStopped = true;
+    const isRaft = sim.world.parameters.mode === 'raft';
+    await configure(sim, 0, 2 ** 20 + (isRaft ? 0 : MIN_BYTES), policy);
+    const keys = Array.from({ length: 45 }, (_, i) => `${A}${i}`);
+    for (const key of keys) await sim.ask(sim.primary(A), setOf(key, textOf(1, 900)));
+    keys.push(...((await crowd?.(sim)) ?? []));
+    await retire(sim, 1);
+    await sim.pass(3_000);
+    const reply = await sim.ask(sim.primary(A), setOf(`${A}new`, textOf(2, 900)));
+    sim.expect('I79: rewrites leave memory for writes', reply instanceof DcacheError ? reply.code : reply.type, 'set');
+    sim.expect('I79: the retirement is pending', !hasNoDictionary(sim));
+    sim.expect('I79: rewrites evict nothing', await sim.exec(`del ${keys.join(' ')}`), [keys.length]);
+    await sim.pass(5_000);
+    await sim.until('I70: it completes once there is memory', () => hasNoDictionary(sim));
+  };
+}
+
 export const COMPRESSION_SCENARIOS: Record<string, Scenario> = {
+  ...inBothModes('retired values exceed the limit with lru', retireBeyondLimit('allkeys-lru')),
+  ...inBothModes('retired values exceed the limit with noeviction', retireBeyondLimit('noeviction')),
+  'retired values exceed the limit of a parity holder': [
+    slow(faultFreeEcc()),
+    retireBeyondLimit('allkeys-lru', crowdParityHolder),
+  ],
+
   ...inBothModes('records change while they are recompressed', async (sim) => {
     await load(sim);
     for (let round = 0; round < 80; round++) {
@@ -67,18 +132,9 @@ export const COMPRESSION_SCENARIOS: Record<string, Scenario> = {
 
   ...inBothModes('a flush retires the dictionaries', async (sim) => {
     await load(sim);
-    sim.world.isTrainingStopped = true;
-    await sim.pass(200);
-    await atLeader(sim.world, async (control) => {
-      const change = { revision: 0, changeId: '0', entries: [[FLUSH_COUNT, '1'] as const] };
-      sim.expect('a change commits', await control.changeRegistry(change));
-    });
     // The keys stand for those that were written between the flush and the retirement.
-    const hasNone = (): boolean => {
-      const counts = sim.world.mode.counts();
-      return counts['dictionaries made'] === counts['dictionaries that nothing needed any more'];
-    };
-    await sim.until('I70: retired dictionaries are dropped although no other is open', hasNone);
+    await retire(sim, 0);
+    await sim.until('I70: retired dictionaries are dropped although no other is open', () => hasNoDictionary(sim));
     const reply = await sim.ask(sim.primary(A), { type: 'get', key: Buffer.from(PAGED) });
     const value = reply instanceof DcacheError || reply.type !== 'get' ? undefined : reply.value;
     sim.expect('their values remain', value && toLatin1(value), textOf(0, 900));

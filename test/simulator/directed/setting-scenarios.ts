@@ -6,7 +6,7 @@ import { atLeader } from '../administrator.js';
 import { FAULT_FREE_RAFT, faultFreeEcc, ECC } from './calm-parameters.js';
 import { A, type Director, type Scenario, setOf } from './director.js';
 
-const MIN_BYTES = minMemoryLimitBytes({ ...ECC.code, layout: ECC.layout });
+export const MIN_BYTES = minMemoryLimitBytes({ ...ECC.code, layout: ECC.layout });
 /** More than one partition can hold under that limit, most of which is reserved. */
 const EXCESS_BYTES = 900_000;
 const VALUE = 'x'.repeat(12_000);
@@ -23,7 +23,7 @@ async function commit(sim: Director, revision: number, maxBytes: number | '', po
   });
 }
 
-async function configure(...change: Parameters<typeof commit>): Promise<void> {
+export async function configure(...change: Parameters<typeof commit>): Promise<void> {
   await commit(...change);
   await change[0].pass(200);
 }

@@ -334,6 +334,22 @@ export const MUTATIONS = [
     put: 'compressor.number',
   },
   {
+    name: 'rewrites-fill-the-store',
+    scenario: 'retired values exceed the limit with lru in raft mode',
+    breaks: 'I79: a rewrite grows the data only within the headroom',
+    file: 'src/core/store/reclaim/memory-limiter.ts',
+    find: 'Math.max(0, HEADROOM_SHARE * this.liveLimitBytes - this.store.table.liveBytes)',
+    put: 'Infinity',
+  },
+  {
+    name: 'rewrites-fill-a-parity-holder',
+    scenario: 'retired values exceed the limit of a parity holder',
+    breaks: 'I79: a rewrite that grows needs headroom on every member',
+    file: 'src/core/replication/primary.ts',
+    find: 'peer.hasHeadroom = reply.lacksHeadroom !== true;',
+    put: '',
+  },
+  {
     name: 'dictionary-forgotten-too-early',
     breaks: 'I22: a node keeps a dropped dictionary until it has applied the entries before the drop',
     file: 'src/actors/compression/compression.ts',

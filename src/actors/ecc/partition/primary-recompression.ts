@@ -1,6 +1,7 @@
 /**
  * Drives recompression (store/compression/recompression.ts) at the primary of a partition. A rewrite takes memory before
- * it frees any, so it needs the members' grants like a write that does not grow. It therefore proceeds in a full cache.
+ * it frees any, so it needs the members' grants like a write that does not grow. It therefore proceeds in a full cache,
+ * unless it grows the data (I79).
  */
 import type { Scheduler } from '../../../base/scheduling/scheduler.js';
 import type { Recompression } from '../../../core/store/compression/recompression.js';
@@ -54,7 +55,7 @@ export class PrimaryRecompression {
     primary.store.values.compression = recompression;
     if (this.planned.length === 0) {
       const { clearedBelow } = recompression;
-      this.planned = recompression.step(primary.store, nowMs).toReversed();
+      this.planned = recompression.step(primary.store, nowMs, primary.memory.hasHeadroom ? Infinity : 0).toReversed();
       if (recompression.clearedBelow !== clearedBelow) this.scannedIndex = primary.lastIndex;
     }
     if (this.planned.length > 0) this.deps.change(() => this.applyPlanned(nowMs));
@@ -82,7 +83,7 @@ export class PrimaryRecompression {
       return true;
     }
     const cost = this.deps.recompression.isCurrent(rewrite) ? costOfRewrite(store, rewrite) : undefined;
-    if (cost === undefined || (cost.growthBytes > 0 && memory.pressure === 'full')) return true;
+    if (cost === undefined || (cost.growthBytes > 0 && !memory.hasHeadroom)) return true;
     const { bytes } = costOfBuckets(store, rewrite.key.length, { ...cost, records: cost.recordCount, grows: false });
     if (bytes > memory.allowanceBytes) {
       if (memory.ask(bytes, nowMs)) this.deps.onChanged();

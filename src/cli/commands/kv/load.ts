@@ -1,4 +1,3 @@
-import { loadLibraries } from '../../transfer/restore/load-rdb.js';
 import { Args, Flags } from '@oclif/core';
 import { DcacheError } from '../../../base/errors.js';
 import { type Features, featuresOf } from '../../../base/features.js';
@@ -12,12 +11,14 @@ import { scratchOf, tempDirFlag } from '../../flags/temp-dir-flag.js';
 import { startProgress } from '../../output/progress.js';
 import { fetchCaughtUpReport, fetchReport } from '../../report-source.js';
 import { FORMATS, type RecordFormat, type OnNote } from '../../transfer/records/fields.js';
+import { ImportPacer } from '../../transfer/records/import-pacer.js';
 import { formatByName, readBatches } from '../../transfer/records/read-records.js';
 import { type RecordBatch, withRelativeExpiry } from '../../transfer/records/record.js';
 import { setRecords } from '../../transfer/records/set-records.js';
 import { isUrl, parseRedisAddress, type RedisAddress } from '../../transfer/redis-source/address.js';
 import { RedisSource } from '../../transfer/redis-source/redis-source.js';
 import { watchEvictions } from '../../transfer/restore/evictions.js';
+import { loadLibraries } from '../../transfer/restore/load-rdb.js';
 import { type Input, type InputFile, isPipe, openInput, sizeOf } from '../../transfer/restore/redis-files.js';
 import { type Restored, restoreFiles } from '../../transfer/restore/restore-files.js';
 
@@ -86,8 +87,11 @@ export default class KvLoad extends BaseCommand {
       sum.commands += commands;
     };
     const load = async (batches: AsyncIterable<RecordBatch>, total: number | undefined): Promise<void> => {
+      const pacer = await ImportPacer.open(flags);
       const progress = await startProgress(total, showsProgress);
-      add(await withClient(flags, (client) => setRecords(client, supported(batches, flags), ttlMs, progress)));
+      add(
+        await withClient(flags, (client) => setRecords(client, supported(batches, flags), progress, { ttlMs, pacer })),
+      );
     };
     const reportEvictions = flags.strict ? await watchEvictions(flags) : undefined;
     const finish = async (omissions: OmissionReport, isRedisSource: boolean): Promise<object> => {

@@ -29,7 +29,7 @@ const METADATA_SHARE = segmentCharge(STANDARD_LAYOUT.largestBytes) / STANDARD_LA
 const OPEN_SHARE = 1 / 2;
 /** The share of the memory limit that the data may fill. Overwrites and cleaning need the rest. */
 const USABLE_SHARE = 0.8;
-/** About this much is loaded uncompressed, in the few seconds until the first dictionary is trained. */
+/** Clients write about this much uncompressed, in the few seconds until the first dictionary is trained. */
 const UNTRAINED_BYTES = 128 * MIB;
 /** A partition refuses to grow into the last sixteenth of its address space. */
 const MAX_PARTITION_BYTES = (MAX_STORE_BYTES * 15) / 16;
@@ -53,7 +53,7 @@ export interface ClusterMemory {
   readonly problem: string | undefined;
 }
 
-type Placed = Pick<DataSize, 'bytes' | 'records' | 'bySlot' | 'uncompressedBytes'>;
+export type Placed = Pick<DataSize, 'bytes' | 'records' | 'bySlot' | 'uncompressedBytes'>;
 
 interface Placement extends Pick<ClusterMemory, 'toleratedFailures' | 'maxMemoryBytes' | 'problem'> {
   readonly bytesByNode: readonly number[];
@@ -81,8 +81,13 @@ function memberBytes({ bytes, records }: Stored): number {
   return records * INDEX_BYTES_PER_RECORD + bytes * METADATA_SHARE + openBytes;
 }
 
+/** Returns the memory of a node that has all records of a store. */
+export function fullCopyBytes(data: Stored): number {
+  return data.bytes * SEGMENT_SLACK + memberBytes(data);
+}
+
 function inRaft(nodes: number, data: Placed): Placement {
-  const bytes = data.bytes * SEGMENT_SLACK + memberBytes(data);
+  const bytes = fullCopyBytes(data);
   const maxMemoryBytes = Math.max(MIN_MAX_MEMORY_BYTES, bytes / USABLE_SHARE);
   return {
     toleratedFailures: Math.floor((nodes - 1) / 2),
@@ -95,9 +100,13 @@ function inRaft(nodes: number, data: Placed): Placement {
   };
 }
 
-function inEcc(nodes: number, { k, m }: Code, data: Placed): Placement {
-  const bytesByNode = new Map(Array.from({ length: nodes }, (_, i) => [defaultNode(i + 1).nodeId, 0]));
-  const groups = defaultGroups([...bytesByNode.keys()], k, m, GROUPS_PER_NODE);
+/** @param groups The holders of each group's positions, in the order of the groups' slots. */
+export function bytesByHolder(
+  groups: readonly (readonly string[])[],
+  k: number,
+  data: Placed,
+): ReadonlyMap<string, number> {
+  const bytesByNode = new Map<string, number>();
   const partitions = partitionsOf(data, groups.length * k);
   for (const [group, holders] of groups.entries()) {
     const own = partitions.slice(group * k, (group + 1) * k);
@@ -105,15 +114,22 @@ function inEcc(nodes: number, { k, m }: Code, data: Placed): Placement {
     const parityHolderBytes = own.reduce((sum, partition) => sum + memberBytes(partition), parityBytes);
     for (const [position, node] of holders.entries()) {
       const partition = own[position];
-      const bytes = partition ? partition.bytes * SEGMENT_SLACK + memberBytes(partition) : parityHolderBytes;
+      const bytes = partition ? fullCopyBytes(partition) : parityHolderBytes;
       bytesByNode.set(node, (bytesByNode.get(node) ?? 0) + bytes);
     }
   }
+  return bytesByNode;
+}
+
+function inEcc(nodes: number, { k, m }: Code, data: Placed): Placement {
+  const nodeIds = Array.from({ length: nodes }, (_, i) => defaultNode(i + 1).nodeId);
+  const groups = defaultGroups(nodeIds, k, m, GROUPS_PER_NODE);
+  const bytesByNode = bytesByHolder(groups, k, data);
   const usableBytes = Math.max(...bytesByNode.values()) / USABLE_SHARE;
   const shardCounts = { data: GROUPS_PER_NODE * k, parity: GROUPS_PER_NODE * m };
   const reserve = (limitBytes: number): number =>
     reserveBytes(limitBytes, { k, m, layout: STANDARD_LAYOUT, shardCounts });
-  const largestBytes = Math.max(...partitions.map(({ bytes }) => bytes));
+  const largestBytes = Math.max(...partitionsOf(data, groups.length * k).map(({ bytes }) => bytes));
   return {
     toleratedFailures: m,
     bytesByNode: [...bytesByNode.values()],

@@ -78,7 +78,7 @@ function numberIn({ aux }: RdbReader, field: string): number | undefined {
   return number > 0 && Number.isFinite(number) ? number : undefined;
 }
 
-class FileKeys {
+export class FileKeys {
   seen = 0;
   readonly counts = new Map<KeyType, number>();
   readonly expired = { before: 0, since: 0 };

@@ -2,7 +2,11 @@
  * Measures a sample in the real store, and scales the result to the whole data set. The keys are stored twice: as they
  * are, to train a dictionary as the Raft leader does, and then compressed as a primary does it.
  */
-import { CompressedWrites, type CompressionRules } from '../../../actors/compression/compressed-writes.js';
+import {
+  CompressedWrites,
+  type CompressionRules,
+  NO_COMPRESSION,
+} from '../../../actors/compression/compressed-writes.js';
 import { DICTIONARY_TIMINGS, isWorthAdopting } from '../../../actors/compression/dictionary-trainer.js';
 import { DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
@@ -14,7 +18,7 @@ import { ValueCompressor } from '../../../core/compression/value-compressor.js';
 import type { Zstandard } from '../../../core/compression/zstandard.js';
 import { fieldsIn } from '../../../core/store/collections/fields.js';
 import { Recompression } from '../../../core/store/compression/recompression.js';
-import { sampleValues } from '../../../core/store/compression/sample-values.js';
+import { type SampledValue, sampleValues, withOwners } from '../../../core/store/compression/sample-values.js';
 import { type MemoryRules, NO_LIMIT } from '../../../core/store/reclaim/memory-limiter.js';
 import { ALWAYS, type KeyWrite, type Lifetime, NO_EXPIRY } from '../../../core/store/requests.js';
 import { SegmentKvStore } from '../../../core/store/segment-kv-store.js';
@@ -87,6 +91,13 @@ export async function measure(
   };
 }
 
+/** Returns what a node that held these keys would sample for training. */
+export async function valuesToTrainOn(keys: readonly SampledKey[]): Promise<readonly SampledValue[]> {
+  const store = new SampleStore(await sharedZstandard(), NO_COMPRESSION);
+  store.addAll(keys.map((item) => ({ item, weight: 1 })));
+  return store.sample();
+}
+
 class SampleStore {
   private readonly zstandard: Zstandard;
   private readonly store: SegmentKvStore;
@@ -133,13 +144,17 @@ class SampleStore {
     });
   }
 
-  /** Returns the dictionary that a cluster with these values would adopt, if any. */
-  train(): Uint8Array | undefined {
+  sample(): readonly SampledValue[] {
     const random = new Prng(1);
-    const samples = sampleValues([this.store.segmentStore], DICTIONARY_TIMINGS.sampleBytes, {
+    return sampleValues([this.store.segmentStore], DICTIONARY_TIMINGS.sampleBytes, {
       random: () => random.uint32() / 2 ** 32,
       isExcluded: (key) => this.writes.isExcluded(key),
     });
+  }
+
+  /** Returns the dictionary that a cluster with these values would adopt, if any. */
+  train(): Uint8Array | undefined {
+    const samples = withOwners(this.sample());
     if (samples.length === 0) return undefined;
     const trial = tryDictionary({ samples, present: undefined, maxBytes: LIMITS.maxDictionaryBytes }, this.zstandard);
     return isWorthAdopting(trial) ? trial.dictionary : undefined;

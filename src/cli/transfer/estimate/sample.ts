@@ -3,6 +3,7 @@ import type { OmissionReport } from '../../../base/omission-report.js';
 import type { Collection } from '../../../core/store/collection.js';
 import { encodeFields, type Field, fieldBytes } from '../../../core/store/collections/fields.js';
 import type { EncodedValue } from '../../../redis/rdb/encoded-value.js';
+import type { LargeString } from '../records/record.js';
 import type { Weighted } from './priority-sample.js';
 
 /** The total cost of the sampled keys. It buys 200 large keys, or 30,000 small ones. */
@@ -12,7 +13,7 @@ export const KEY_COST_BYTES = 512;
 /** The part that is kept of a large value. It is long enough to be stored like the whole: in buckets or pages. */
 export const PART_BYTES = 80 * 1024;
 /** The part of a large string consists of evenly spaced blocks. The store compresses it in pages of this size. */
-const BLOCK_BYTES = 4096;
+export const BLOCK_BYTES = 4096;
 
 export type KeyType = Collection | 'string';
 
@@ -68,6 +69,10 @@ export function partOf(value: EncodedValue): ValuePart {
     const { fields, share } = value.head(PART_BYTES);
     return partOfFields(value.of, fields, share);
   }
+  return partOfString(value);
+}
+
+export function partOfString(value: LargeString): ValuePart {
   const { length } = value;
   const ranges = rangesOf(length);
   const bytes = new Uint8Array(Math.min(length, PART_BYTES));

@@ -1,14 +1,18 @@
 /** Copies a running Redis into the cluster: as its replica, with a new snapshot when necessary, or else by scanning it. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { asDcacheError, DcacheError } from '../../../base/errors.js';
-import type { OmissionReport } from '../../../base/omission-report.js';
+import type { Omission, OmissionReport } from '../../../base/omission-report.js';
 import { Backoff } from '../../../net/link/backoff.js';
 import { exitBySignal, handleStopSignals } from '../../../platform/system/stop-signals.js';
 import { scratchIn } from '../../../redis/scratch/scratch.js';
 import { type Connection, withClient } from '../../base-command.js';
 import { startProgress } from '../../output/progress.js';
+import { fetchCaughtUpReport } from '../../report-source.js';
+import { sampleServer } from '../estimate/server-sample.js';
+import { ImportPacer } from '../records/import-pacer.js';
 import { setRecords } from '../records/set-records.js';
 import type { RedisSource } from '../redis-source/redis-source.js';
+import { checkFit, limitedNodes } from '../restore/check-fit.js';
 import { loadLibraries, prepareTarget, type TargetMode } from '../restore/load-rdb.js';
 import { checkFollowable } from './follow-probe.js';
 import { ResyncNeeded } from './replica-link.js';
@@ -28,6 +32,7 @@ const SCAN_WARNING =
 export interface ImportOptions {
   readonly connection: Connection;
   readonly mode: TargetMode;
+  readonly allowed: readonly Omission[];
   readonly follows: boolean;
   readonly tempDir: string;
 }
@@ -45,6 +50,7 @@ export async function copyFromRedis(source: RedisSource, options: ImportOptions)
   const { connection, mode, follows, tempDir } = options;
   // A snapshot costs the source a fork, so the cluster is checked first.
   await prepareTarget(connection, mode === 'empty' ? 'empty' : 'merge');
+  if (mode === 'replace') await checkSourceFits(source, options);
   const view = new StatusView(source.count());
   const cutOver = new AbortController();
   let hasWritten = false;
@@ -113,11 +119,26 @@ export async function copyFromRedis(source: RedisSource, options: ImportOptions)
   }
 }
 
+async function checkSourceFits(source: RedisSource, { connection, allowed }: ImportOptions): Promise<void> {
+  const cluster = await fetchCaughtUpReport(connection);
+  if (limitedNodes(cluster, allowed).length === 0) return;
+  const progress = await startProgress(source.count(), true);
+  const sample = await sampleServer(source, { scansAll: false, progress })
+    .finally(() => progress.stop())
+    .catch((error: unknown) => {
+      if (!(error instanceof DcacheError) || error.retryable) throw error;
+      // A user that may only replicate can still migrate.
+      process.stderr.write(`whether the data fits is unknown, because it cannot be sampled: ${error.message}\n`);
+    });
+  if (sample !== undefined) await checkFit(sample.keys, cluster, allowed);
+}
+
 async function scan(source: RedisSource, { connection, follows, tempDir }: ImportOptions): Promise<Imported> {
   const { leftOut } = source;
+  const pacer = await ImportPacer.open(connection);
   const progress = await startProgress(source.count(), true);
   const { loaded } = await withClient(connection, (client) =>
-    setRecords(client, source.batches(scratchIn(tempDir)), undefined, progress),
+    setRecords(client, source.batches(scratchIn(tempDir)), progress, { pacer }),
   );
   await loadLibraries([...(await source.primaries.libraries()).values()], { connection, leftOut });
   source.reportHidden();

@@ -5,6 +5,7 @@ import { DcacheError } from '../../../base/errors.js';
 import { OmissionReport } from '../../../base/omission-report.js';
 import { scratchIn } from '../../../redis/scratch/scratch.js';
 import type { Connection } from '../../base-command.js';
+import { ImportPacer } from '../records/import-pacer.js';
 import { nameOf, type RedisAddress } from '../redis-source/address.js';
 import { type Shard, slotLayoutOf, type Topology } from '../redis-source/topology.js';
 import { loadRdb } from '../restore/load-rdb.js';
@@ -120,6 +121,7 @@ export class Replication {
     const shift = expiry?.shift;
     // The deletion of a library may have been missed.
     if (this.deps.isResync) await target?.ask(0, [['call', 'FUNCTION', 'FLUSH']]);
+    const pacer = await ImportPacer.open(connection);
     const databases: number[] = [];
     for (const [i, link] of this.links.entries()) {
       const onProgress = (_: number, keys: number): void => {
@@ -129,6 +131,7 @@ export class Replication {
       const options = {
         connection,
         leftOut,
+        pacer,
         scratch: scratchIn(tempDir),
         onProgress,
         mapExpiry: shift,

@@ -9,6 +9,8 @@ import type { DcacheClient } from '../../../client/client.js';
 import { requestsOf } from '../../../client/hashes.js';
 import type { Field } from '../../../core/store/collections/fields.js';
 import { ALWAYS, NO_EXPIRY, type Lifetime } from '../../../core/store/requests.js';
+import { STANDARD_LAYOUT } from '../../../core/store/segments/layout.js';
+import { longestPatchedKey } from '../../../core/store/segments/patches.js';
 import { clampExpiry } from '../../../redis/exec/definition/command.js';
 import type { Ask } from '../../../service/ask.js';
 import { Retries } from '../../retries.js';
@@ -26,19 +28,31 @@ export function isTransient(error: unknown): error is DcacheError {
   return error.retryable || error.code === 'OUTCOME_UNKNOWN' || error.code === 'DEADLINE_EXCEEDED';
 }
 
+export interface WriterOptions {
+  /** The TTL for records that have none of their own. */
+  readonly ttlMs?: number | undefined;
+  /** Whether to write what has expired by the local clock, for a cluster whose expiry is paused. */
+  readonly keepsExpired?: boolean | undefined;
+  /** See `ImportPacer`. */
+  readonly pacer?: { paced(ask: Ask): Ask } | undefined;
+  /** A longer string is written in parts, which are compressed meanwhile. */
+  readonly maxSetBytes?: number | undefined;
+}
+
 export class RecordWriter {
+  private readonly maxSetBytes: number;
   private readonly ask: Ask;
   private readonly retries: Retries;
   private readonly ttlMs: number | undefined;
   private readonly keepsExpired: boolean;
 
-  /**
-   * @param ttlMs The TTL for records that have none of their own.
-   * @param keepsExpired Whether to write what has expired by the local clock, for a cluster whose expiry is paused.
-   */
-  constructor(client: DcacheClient<Buffer>, ttlMs?: number, keepsExpired = false) {
+  constructor(
+    client: DcacheClient<Buffer>,
+    { ttlMs, keepsExpired = false, pacer, maxSetBytes = Infinity }: WriterOptions = {},
+  ) {
     const { ask, timeoutMs } = requestsOf(client);
-    this.ask = ask;
+    this.ask = pacer?.paced(ask) ?? ask;
+    this.maxSetBytes = maxSetBytes;
     // A cluster that is down from the start is reported at once.
     this.retries = new Retries(
       TIMEOUTS_WITHOUT_PROGRESS * timeoutMs,
@@ -69,7 +83,8 @@ export class RecordWriter {
   }
 
   private writeString(key: Buffer, content: Buffer | LargeString, lifetime: Lifetime): Promise<unknown> {
-    if (content.length > LIMITS.maxValueBytes) {
+    const prefersParts = content.length > this.maxSetBytes && key.length <= longestPatchedKey(STANDARD_LAYOUT);
+    if (prefersParts || content.length > LIMITS.maxValueBytes) {
       const long = Buffer.isBuffer(content) ? { length: content.length, parts: () => [content] } : content;
       return writeLongString(this.ask, key, long, lifetime, (attempt) => this.retries.run(attempt));
     }

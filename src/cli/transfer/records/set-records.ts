@@ -4,22 +4,20 @@ import type { DcacheClient } from '../../../client/client.js';
 import { DcacheBatchError, forEachKey } from '../../../client/multi-key.js';
 import { exitBySignal, handleInterrupt } from '../../../platform/system/stop-signals.js';
 import type { Progress } from '../../output/progress.js';
+import type { ImportPacer } from './import-pacer.js';
 import { PartialKeyError } from './partial-keys.js';
 import type { KvRecord, RecordBatch } from './record.js';
-import { RecordWriter } from './record-writer.js';
+import { RecordWriter, type WriterOptions } from './record-writer.js';
 
 /**
  * Rejects with the failure and the number of keys set before it. Ctrl-C also reports that number.
- * @param ttlMs The TTL for records that have none of their own.
- * @param keepsExpired See `RecordWriter`.
  * @returns How many keys were set, and how many had already expired.
  */
 export async function setRecords(
   client: DcacheClient<Buffer>,
   batches: AsyncIterable<RecordBatch>,
-  ttlMs: number | undefined,
   progress: Pick<Progress, 'stop'> & { update(position: number, note: string, keys: number): void },
-  keepsExpired = false,
+  options: WriterOptions & { readonly pacer?: ImportPacer } = {},
 ): Promise<{ readonly loaded: number; readonly expired: number }> {
   let done = 0;
   let expired = 0;
@@ -29,9 +27,10 @@ export async function setRecords(
     exitBySignal('SIGINT');
   };
   const stopHandling = handleInterrupt(onInterrupt);
-  const writer = new RecordWriter(client, ttlMs, keepsExpired);
+  const writer = new RecordWriter(client, options);
   try {
     await writePipelined(batches, async ({ records, position }) => {
+      await options.pacer?.beforeRecords(records);
       await forEachKey(lastOfEachKey(records), async (record) => ((await writer.write(record)) ? done++ : expired++));
       progress.update(position, `${done} keys`, done);
     });

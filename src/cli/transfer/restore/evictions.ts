@@ -38,7 +38,7 @@ export async function watchEvictions(connection: Connection): Promise<(omissions
     });
 }
 
-function mayEvict({ capBytes, settings }: NodeReport): boolean {
+export function mayEvict({ capBytes, settings }: NodeReport): boolean {
   return capBytes > 0 && settings?.values['maxmemory-policy'] !== 'noeviction';
 }
 

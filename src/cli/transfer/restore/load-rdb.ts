@@ -16,22 +16,21 @@ import { fetchCaughtUpReport } from '../../report-source.js';
 import type { MapExpiry } from '../migrate/compat/rewrite-expiry.js';
 import { Replayer } from '../migrate/replayer.js';
 import { contentOf } from '../records/encoded-records.js';
+import type { ImportPacer } from '../records/import-pacer.js';
 import { BATCH_BYTES, BATCH_RECORDS } from '../records/read-records.js';
 import { type KvRecord, type RecordBatch, withRelativeExpiry } from '../records/record.js';
+import type { WriterOptions } from '../records/record-writer.js';
 import { setRecords } from '../records/set-records.js';
 
-export interface LoadOptions {
+export interface LoadOptions extends WriterOptions {
   readonly connection: Connection;
   readonly leftOut: OmissionReport;
+  readonly pacer: ImportPacer;
   readonly scratch: ScratchSpace;
   /** Loads only this database, into database 0. */
   readonly onlyDatabase?: number | undefined;
   /** Applied to the expiry times of keys and fields before they are compared with the clock. */
   readonly mapExpiry?: MapExpiry | undefined;
-  /** Whether keys and fields are loaded although their time has passed, because commands will follow. */
-  readonly keepsExpired?: boolean;
-  /** The TTL for keys that have none. */
-  readonly ttlMs?: number | undefined;
   readonly onProgress: (bytes: number, keys: number) => void;
 }
 
@@ -69,7 +68,7 @@ export async function prepareTarget(connection: Connection, mode: TargetMode): P
 
 /** Loads keys and function libraries. Stops after the checksum, and leaves `input` open. */
 export async function loadRdb(input: AsyncIterator<Buffer>, options: LoadOptions): Promise<Loaded> {
-  const { connection, leftOut, ttlMs, onProgress } = options;
+  const { connection, leftOut, onProgress } = options;
   const features = featuresOf((await fetchCaughtUpReport(connection)).clusterVersion);
   const reader = new RdbReader(features.consumerIndexes, options.scratch);
   const pace = new TimeSlicer();
@@ -100,12 +99,11 @@ export async function loadRdb(input: AsyncIterator<Buffer>, options: LoadOptions
     setRecords(
       client,
       batches(),
-      ttlMs,
       {
         update: (bytes, _, keys) => onProgress(bytes, keys),
         stop: () => undefined,
       },
-      options.keepsExpired,
+      options,
     ),
   );
   await loadLibraries(libraries, options);

@@ -2,11 +2,13 @@
 import { createReadStream } from 'node:fs';
 import { readdir, readFile, stat } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
+import { Readable } from 'node:stream';
 import { DcacheError } from '../../../base/errors.js';
 import { quoted } from '../../../base/shell-words.js';
 import { parseManifest } from '../../../redis/rdb/aof-manifest.js';
 import { readCommands, type ReplayCommand } from '../../../redis/rdb/read-commands.js';
 import { RDB_MAGIC } from '../../../redis/rdb/read-rdb.js';
+import { Scratch, type ScratchSpace } from '../../../redis/scratch/scratch.js';
 import { wordAt } from '../migrate/log-forms.js';
 import { withHead } from '../records/source-text.js';
 import { gunzip, GZIP_MAGIC } from './gunzip.js';
@@ -76,6 +78,24 @@ export async function openRedisInput(path: string): Promise<Input> {
     'INVALID_ARGUMENT',
     `${input.name} is not an RDB or AOF file. Decompress it if it is compressed other than with gzip; dcache kv load reads JSON lines and tables`,
   );
+}
+
+/** Reads a pipe to its end, and calls `use` with a temporary copy that can be opened repeatedly. */
+export async function withCopy<Result>(
+  file: InputFile,
+  space: ScratchSpace,
+  use: (copy: InputFile) => Promise<Result>,
+): Promise<Result> {
+  const scratch = new Scratch(space);
+  function* chunks(): Generator<Buffer> {
+    for (let at = 0; at < scratch.length; at += CHUNK_BYTES) yield scratch.read(at, CHUNK_BYTES);
+  }
+  try {
+    for await (const chunk of file.open()) scratch.append(chunk);
+    return await use({ ...file, size: scratch.length, open: () => Readable.from(chunks()) });
+  } finally {
+    scratch.close();
+  }
 }
 
 export async function isPipe(path: string): Promise<boolean> {

@@ -12,16 +12,21 @@ import { forEachKey } from '../../../client/multi-key.js';
 import { DATABASES, keyIn } from '../../../core/store/databases.js';
 import { type RdbEntry, RdbReader } from '../../../redis/rdb/read-rdb.js';
 import type { ScratchSpace } from '../../../redis/scratch/scratch.js';
+import type { ClusterReport } from '../../../service/reports/cluster-report.js';
 import { type Connection, withClient } from '../../base-command.js';
 import { startProgress } from '../../output/progress.js';
+import { fetchCaughtUpReport } from '../../report-source.js';
+import { FileKeys } from '../estimate/file-sample.js';
 import { isFraming, wordAt } from '../migrate/log-forms.js';
 import { type ReplayExpiry, suspendExpiry } from '../migrate/replay-expiry.js';
 import { keysOf, Replayer } from '../migrate/replayer.js';
 import { Target } from '../migrate/target.js';
+import { ImportPacer } from '../records/import-pacer.js';
 import { isTransient, RecordWriter } from '../records/record-writer.js';
+import { checkFit, limitedNodes } from './check-fit.js';
 import { FileLibraries } from './file-libraries.js';
 import { countKeys, loadRdb, prepareTarget, type TargetMode } from './load-rdb.js';
-import { type Input, isAof, sizeOf, visitFiles, type Visitor } from './redis-files.js';
+import { type Input, isAof, sizeOf, visitFiles, type Visitor, withCopy } from './redis-files.js';
 
 const MAX_REPLAYS = 3;
 const DATABASE_COMMANDS: ReadonlySet<string> = new Set(['flushall', 'flushdb', 'swapdb']);
@@ -37,6 +42,8 @@ export interface RestoreOptions {
   readonly ttlMs?: number | undefined;
 }
 
+type PacedOptions = RestoreOptions & { readonly pacer: ImportPacer };
+
 export interface Restored {
   /** The numbers of keys of the RDB part that were set, and that had expired. */
   loaded: number;
@@ -47,13 +54,24 @@ export interface Restored {
 
 /** Nothing is written before all files have been validated, unless they can be read only once. */
 export async function restoreFiles(input: Input, options: RestoreOptions): Promise<Restored> {
-  const { connection, mode, leftOut } = options;
+  const cluster = await fetchCaughtUpReport(options.connection);
+  const mustFit = options.mode === 'replace' && limitedNodes(cluster, options.allowed).length > 0;
+  const [file] = input.files;
+  if (!mustFit || file === undefined || file.size !== undefined) return restoreInto(cluster, input, options);
+  // A pipe must be measured too before anything is deleted.
+  return withCopy(file, options.scratch, (copy) => restoreInto(cluster, { ...input, files: [copy] }, options));
+}
+
+async function restoreInto(cluster: ClusterReport, input: Input, options: RestoreOptions): Promise<Restored> {
+  const { connection, mode, leftOut, allowed } = options;
   const hasCommands = input.files.some(isAof);
   const isSeekable = sizeOf(input.files) !== undefined;
   if (hasCommands && options.ttlMs !== undefined)
     throw new DcacheError('INVALID_ARGUMENT', `${input.name} is an AOF, to which --ttl cannot be applied`);
   if (mode === 'empty') await prepareTarget(connection, mode);
-  const databaseCommand = isSeekable ? await validate(input, options) : undefined;
+  const fileKeys = limitedNodes(cluster, []).length > 0 ? new FileKeys() : undefined;
+  const databaseCommand = isSeekable ? await validate(input, options, fileKeys) : undefined;
+  const sample = fileKeys?.sample.weighted() ?? [];
   const isMerged = hasCommands && mode === 'merge' && (await countKeys(connection)) > 0;
   if (isMerged && (!isSeekable || databaseCommand !== undefined)) {
     const reason = isSeekable ? `contains ${databaseCommand}` : 'can be read only once';
@@ -64,13 +82,18 @@ export async function restoreFiles(input: Input, options: RestoreOptions): Promi
   }
   // Commands need the Redis port, so nothing is deleted unless it is reachable.
   if (hasCommands) (await Replayer.open(connection, leftOut)).close();
-  if (mode === 'replace') await prepareTarget(connection, mode);
+  if (mode === 'replace') {
+    await checkFit(sample, cluster, allowed);
+    await prepareTarget(connection, mode);
+  }
   for (let attempt = 1; ; attempt++) {
     const attemptOmissions = new OmissionReport();
     try {
       if (attempt > 1 && databaseCommand !== undefined) await prepareTarget(connection, 'replace');
       else if (attempt > 1 || isMerged) await deleteNamedKeys(input, options);
-      const restored = await (hasCommands ? replay : load)(input, { ...options, leftOut: attemptOmissions });
+      const pacer = new ImportPacer(connection, cluster);
+      await pacer.beforeInput(sample);
+      const restored = await (hasCommands ? replay : load)(input, { ...options, pacer, leftOut: attemptOmissions });
       leftOut.addAll(attemptOmissions);
       return restored;
     } catch (error) {
@@ -87,10 +110,11 @@ const readRdb =
     return reader.rest;
   };
 
-/** Decodes everything. Returns the name of a command that changes a whole database, if there is one. */
+/** Decodes everything, and samples the keys. Returns the name of a command that changes a whole database, if there is one. */
 async function validate(
   { files }: Input,
   { allowed, showsProgress, scratch }: RestoreOptions,
+  keys: FileKeys | undefined,
 ): Promise<string | undefined> {
   const progress = await startProgress(sizeOf(files), showsProgress);
   let found: string | undefined;
@@ -98,6 +122,7 @@ async function validate(
     await visitFiles(files, {
       onRdb: readRdb(scratch, (entry, position) => {
         if (entry.type === 'key' && typeof entry.value !== 'string') entry.value.validate();
+        if (entry.type === 'key') keys?.add(entry, Date.now());
         progress.update(position, 'validating');
       }),
       onCommands: (commands, position) => {
@@ -147,7 +172,7 @@ function deleteNamedKeys({ files }: Input, { connection, scratch }: RestoreOptio
   });
 }
 
-async function replay(input: Input, options: RestoreOptions): Promise<Restored> {
+async function replay(input: Input, options: PacedOptions): Promise<Restored> {
   const { connection, leftOut } = options;
   const target = await Target.open(connection);
   let expiry: ReplayExpiry | undefined;
@@ -164,7 +189,7 @@ async function replay(input: Input, options: RestoreOptions): Promise<Restored> 
 
 async function load(
   { files }: Input,
-  { connection, leftOut, ttlMs, showsProgress, scratch }: RestoreOptions,
+  { connection, mode, leftOut, ttlMs, showsProgress, scratch, pacer }: PacedOptions,
   replayer?: Replayer,
   expiry?: ReplayExpiry,
 ): Promise<Restored> {
@@ -179,6 +204,9 @@ async function load(
           connection,
           leftOut,
           scratch,
+          pacer,
+          // A merge must not expose a part of a string in place of an existing one.
+          maxSetBytes: mode === 'merge' ? undefined : pacer.maxWindowBytes,
           ttlMs,
           mapExpiry: expiry?.shift,
           keepsExpired: expiry !== undefined,
@@ -191,6 +219,7 @@ async function load(
       },
       onCommands: async (commands, position) => {
         await replayer?.apply(commands.flatMap((command) => ofFile.confine(command)));
+        await pacer.afterCommands(commands.flatMap(({ args }) => args).reduce((sum, { length }) => sum + length, 0));
         restored.commands += commands.filter(({ args }) => !isFraming(args)).length;
         progress.update(position, `${restored.commands} commands`);
       },

@@ -80,6 +80,11 @@ export function closedDictionaries({ list, open }: Dictionaries): readonly numbe
   return list.map(({ number }) => number).filter((number) => number !== open);
 }
 
+/** Returns the number of dictionaries that a flush has retired, and that have not been dropped yet. */
+export function retiredDictionaryCount({ list, retiredBelow }: Dictionaries): number {
+  return list.filter(({ number }) => number < retiredBelow).length;
+}
+
 export function droppedDictionaryCount({ list, next }: Dictionaries): number {
   return next - 1 - list.length;
 }

@@ -30,6 +30,7 @@ const EXTENDED = 1;
 const WITH_DISK = 2;
 /** Marks a reply from a node with a memory limit, whose memory grant is finite. */
 const LIMITED = 4;
+const NO_HEADROOM = 8;
 
 /** @param joinsPartitions Whether every node of the cluster can read `appends` and `answers`. */
 export function encodeMessageBatch(
@@ -130,7 +131,8 @@ function writeAppendReply(writer: ByteWriter, answer: AppendReply): void {
   const { joinIndex, status, pressure, flushedIndex, freeBytes } = answer;
   const isExtended = joinIndex > 0 || status !== 'matched' || pressure !== 'none';
   const isLimited = freeBytes !== Number.MAX_SAFE_INTEGER;
-  writer.uint8((isExtended ? EXTENDED : 0) | (flushedIndex === undefined ? 0 : WITH_DISK) | (isLimited ? LIMITED : 0));
+  const memoryMarks = (isLimited ? LIMITED : 0) | (answer.lacksHeadroom ? NO_HEADROOM : 0);
+  writer.uint8((isExtended ? EXTENDED : 0) | (flushedIndex === undefined ? 0 : WITH_DISK) | memoryMarks);
   writer
     .varint(answer.group)
     .varint(answer.position)
@@ -143,7 +145,7 @@ function writeAppendReply(writer: ByteWriter, answer: AppendReply): void {
 }
 
 function readAppendReply(reader: ByteReader): AppendReply {
-  const marks = readFlags(reader, EXTENDED | WITH_DISK | LIMITED);
+  const marks = readFlags(reader, EXTENDED | WITH_DISK | LIMITED | NO_HEADROOM);
   const isExtended = (marks & EXTENDED) !== 0;
   const group = reader.varint();
   const position = readBelow(reader, LIMITS.maxDataPositions, 'data position');
@@ -166,6 +168,7 @@ function readAppendReply(reader: ByteReader): AppendReply {
     appliedIndex,
     freeBytes,
     pressure,
+    lacksHeadroom: (marks & NO_HEADROOM) !== 0 || undefined,
     flushedIndex,
   };
 }

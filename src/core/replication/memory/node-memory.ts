@@ -23,7 +23,7 @@ import { type BufferPool, withoutRecycling } from '../../../base/buffer-pool.js'
 import { LIMITS } from '../../../base/limits.js';
 import type { Code } from '../../cluster/code-layout.js';
 import type { ShardCounts } from '../../cluster/placement/shard-counts.js';
-import { type MemoryRules } from '../../store/reclaim/memory-limiter.js';
+import { HEADROOM_SHARE, type MemoryRules } from '../../store/reclaim/memory-limiter.js';
 import type { SlabPool } from '../../store/segments/slab-pool.js';
 import type { MemorySumsCache } from '../resync/memory-sums-cache.js';
 import { type ResyncNeed, ResyncSpace } from '../resync/resync-space.js';
@@ -137,6 +137,8 @@ export class NodeMemory {
    * nothing by LRU.
    */
   evictedAt = 0;
+  /** The value for `AppendReply.lacksHeadroom`, which is updated at each tick. */
+  reportsNoHeadroom = false;
   /** Set during a reshape. It returns about how much memory is held or reserved for slots that are stored twice. */
   duplicateBytes: (() => number) | undefined;
 
@@ -433,6 +435,13 @@ export class NodeMemory {
   onReclaim(hasFreed: boolean): void {
     this.canReclaim = hasFreed;
     if (!hasFreed) this.demandBytes = 0;
+  }
+
+  /** Whether background work may take memory. The margin exceeds the grants, which primaries use without asking. */
+  get hasHeadroom(): boolean {
+    return (
+      !this.isLimited || (!this.isDescending && this.hasSpareMemory((1 - HEADROOM_SHARE) * this.largestWriteBytes))
+    );
   }
 
   /** Returns whether this many bytes fit without using the slack. */

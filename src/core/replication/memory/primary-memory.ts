@@ -100,6 +100,14 @@ export class PrimaryMemory implements SharedMemory {
     return bytes <= this.allowanceBytes && this.pressure === 'none';
   }
 
+  /** Whether background work may take memory on all members without causing a shortage (I79). */
+  get hasHeadroom(): boolean {
+    const { memory, peers, pausedLearners } = this.deps;
+    for (const peer of peers()) if (!peer.hasHeadroom) return false;
+    const { allowanceBytes, slackBytes } = this.addressSpace;
+    return memory.hasHeadroom && allowanceBytes >= 2 * slackBytes && !this.isTight && pausedLearners().length === 0;
+  }
+
   /** Whether another member is short of memory. */
   get isMemberShort(): boolean {
     for (const { pressure } of this.deps.peers()) if (pressure !== 'none') return true;

@@ -42,13 +42,17 @@ export class RewritePlanner {
   readonly rewrites: { readonly key: Uint8Array; readonly records: RewrittenRecord[] }[] = [];
   /** The uncompressed size of the keys and values that have been tried. */
   triedBytes = 0;
+  /** Whether a record was left as it is for lack of headroom. */
+  hasPostponed = false;
+  private headroomBytes: number;
   private readonly store: SegmentStore;
   private readonly compression: RecordCompression;
   private readonly record = new RecordView();
   private readonly first = new RecordView();
   private triedAtLastRewrite = 0;
 
-  constructor(store: SegmentStore, compression: RecordCompression) {
+  constructor(store: SegmentStore, compression: RecordCompression, headroomBytes: number) {
+    this.headroomBytes = headroomBytes;
     this.store = store;
     this.compression = compression;
   }
@@ -56,23 +60,28 @@ export class RewritePlanner {
   /** Plans the rewrite of a readable record, unless it gains nothing or belongs to no key. */
   add(location: Location): void {
     const { record, first } = this;
-    const { partition } = this.store;
+    const { partition, limiter } = this.store;
     partition.readAt(location, record);
     if (!readKeyOf(this.store, location, record, first)) return;
     const isWanted = this.compression.isWantedFor(first.key());
     if (!isWanted && !record.isCompressed) return;
+    // In ecc mode a node that is short of memory evicts rather than cleans the scattered dead bytes of a pass (I79).
+    const mayEvict = limiter.usesNodeLimit && limiter.policy !== 'noeviction';
+    if (record.isCompressed && mayEvict && this.headroomBytes === 0) return void (this.hasPostponed = true);
     const forms = this.formsOf(isWanted);
     const number = isNumbered(record.kind) ? record.number : undefined;
-    if (forms !== undefined && this.hasSpaceFor(forms)) this.push(first.key(), { number, forms });
+    if (forms !== undefined && this.tryTakeHeadroom(forms)) this.push(first.key(), { number, forms });
     this.triedBytes += record.contentBytes + first.keyEnd - first.keyStart;
   }
 
-  /** Returns false for a record that would grow in a store that must refuse that, which is pointless to log. */
-  private hasSpaceFor([form]: readonly StoredForm[]): boolean {
-    const { limiter, partition } = this.store;
-    if (!limiter.isLimited || limiter.policy !== 'noeviction') return true;
-    const growthBytes = (form?.bytes.length ?? 0) - this.record.valueBytes;
-    return growthBytes <= 0 || partition.table.liveBytes + growthBytes <= limiter.liveLimitBytes;
+  /** Takes the growth of the record from the headroom, or returns false if there is too little (I79). */
+  private tryTakeHeadroom([form]: readonly StoredForm[]): boolean {
+    const growthBytes = Math.max(0, (form?.bytes.length ?? 0) - this.record.valueBytes);
+    // The margin covers the headers of fragments, so that no rewrite is logged only to be refused.
+    const fits = 2 * growthBytes <= this.headroomBytes;
+    if (fits) this.headroomBytes -= growthBytes;
+    else this.hasPostponed = true;
+    return fits;
   }
 
   private formsOf(isWanted: boolean): readonly StoredForm[] | undefined {

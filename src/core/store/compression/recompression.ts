@@ -35,13 +35,15 @@ const MAX_DEFERRED_BYTES = 1024 * 1024;
  * rewrites only the records that have outlived them.
  */
 const KEPT_WHEN_FULL = LIMITS.maxDictionaries / 2;
+/** The pause after a pass that lacked headroom, since the next would mostly repeat its work. */
+const POSTPONED_MS = 10_000;
 const NO_REWRITES: readonly Rewrite[] = [];
 
-export interface RecompressionDeps extends Omit<RecordCompression, 'defer' | 'onRefused'> {
+export interface RecompressionDeps extends Omit<RecordCompression, 'defer' | 'onRefused' | 'isUrgent'> {
   readonly compressor: ValueCompressor;
   /** Returns the number below which all dictionaries are closed and should be dropped. It is 0 while there is no other to use. */
   obsoleteBelow(): number;
-  /** Returns the number below which they must be dropped whatever that costs (I70). */
+  /** Returns the number below which they must be dropped as soon as memory allows (I70, I79). */
   retiredBelow(): number;
   /** Limits the records that a step of a pass examines. */
   readonly maxVisits?: number | undefined;
@@ -54,6 +56,8 @@ interface Pass {
   readonly includesUncompressed: boolean;
   /** Whether a record has such a dictionary, or was not available locally. */
   hasLeftovers: boolean;
+  /** Whether a record could not be rewritten for lack of headroom. */
+  hasPostponed: boolean;
 }
 
 export class Recompression implements RecordCompression {
@@ -66,6 +70,7 @@ export class Recompression implements RecordCompression {
   /** The dictionary with which a pass has last tried the uncompressed records. */
   private triedNumber = 0;
   private cleared = 0;
+  private postponedUntilMs = -Infinity;
 
   constructor(deps: RecompressionDeps) {
     this.deps = deps;
@@ -103,12 +108,15 @@ export class Recompression implements RecordCompression {
     return usesOnly(rewrite, this.deps.compressor.number);
   }
 
-  /** Plans the next rewrites. Call it often, but only after the previous ones have been applied or given up. */
-  step(store: SegmentStore, nowMs: number): readonly Rewrite[] {
+  /**
+   * Plans the next rewrites. Call it often, but only after the previous ones have been applied or given up.
+   * @param headroomBytes How much they may grow the data.
+   */
+  step(store: SegmentStore, nowMs: number, headroomBytes = store.limiter.headroomBytes): readonly Rewrite[] {
     const { deferred } = this;
-    const pass = this.currentPass(store);
+    const pass = this.currentPass(this.floorFor(store, headroomBytes > 0), nowMs);
     if (pass === undefined && deferred.isEmpty) return NO_REWRITES;
-    const planner = new RewritePlanner(store, this);
+    const planner = new RewritePlanner(store, this, headroomBytes);
     deferred.advance(nowMs, !store.limiter.isLimited || store.limiter.hasHeadroom);
     this.planDeferred(store, planner);
     if (pass !== undefined) this.continuePass(store, pass, planner, nowMs);
@@ -138,9 +146,8 @@ export class Recompression implements RecordCompression {
   }
 
   /** Returns the pass to continue, and begins one if that is due. */
-  private currentPass(store: SegmentStore): Pass | undefined {
+  private currentPass(floor: number, nowMs: number): Pass | undefined {
     const { compressor } = this.deps;
-    const floor = this.floorFor(store);
     const { deferred, pass } = this;
     if (pass !== undefined) pass.floor = Math.min(pass.floor, floor);
     const isNewDictionary = compressor.number > this.triedNumber;
@@ -148,15 +155,15 @@ export class Recompression implements RecordCompression {
     const includesUncompressed = isNewDictionary || deferred.isIncomplete;
     if (!includesUncompressed && (floor <= this.cleared || compressor.known.every(({ number }) => number >= floor)))
       return undefined;
+    if (!includesUncompressed && nowMs < this.postponedUntilMs) return undefined;
     this.triedNumber = Math.max(this.triedNumber, compressor.number);
     deferred.isIncomplete = false;
-    return (this.pass = { nextTag: FIRST_TAG, floor, includesUncompressed, hasLeftovers: false });
+    return (this.pass = { nextTag: FIRST_TAG, floor, includesUncompressed, hasLeftovers: false, hasPostponed: false });
   }
 
-  private floorFor({ limiter }: SegmentStore): number {
+  private floorFor({ limiter }: SegmentStore, hasHeadroom: boolean): number {
     const obsoleteBelow = this.deps.obsoleteBelow();
-    const isFull = limiter.isLimited ? !limiter.hasHeadroom : limiter.isTight;
-    if (obsoleteBelow === 0 || !isFull || !tracksReads(limiter.policy)) return obsoleteBelow;
+    if (obsoleteBelow === 0 || hasHeadroom || !tracksReads(limiter.policy)) return obsoleteBelow;
     const oldestKept = this.deps.compressor.known.at(-KEPT_WHEN_FULL)?.number ?? 0;
     return Math.min(obsoleteBelow, Math.max(oldestKept, this.deps.retiredBelow()));
   }
@@ -176,9 +183,11 @@ export class Recompression implements RecordCompression {
       pass.nextTag = cursor.tag;
       if (isNewTag && (visits >= maxVisits || planner.triedBytes >= maxBytes)) return;
       if (this.isDueIn(store, pass, cursor.location)) planner.add(cursor.location);
+      pass.hasPostponed ||= planner.hasPostponed;
       visits += 1 + this.record.sizeBytes / BYTES_PER_VISIT;
     }
     if (!pass.hasLeftovers) this.cleared = Math.max(this.cleared, pass.floor);
+    this.postponedUntilMs = pass.hasPostponed ? nowMs + POSTPONED_MS : -Infinity;
     this.pass = undefined;
   }
 

@@ -28,6 +28,8 @@ export interface Rewrite {
 export interface RecordCompression {
   /** Whether `compress` may be used while a request is executed. In raft mode every replica executes it, so it may not. */
   readonly isImmediate: boolean;
+  /** Whether deferred records are due. */
+  readonly isUrgent: boolean;
   /** Returns whether the records of this key are to be compressed. */
   isWantedFor(key: Uint8Array): boolean;
   /** Returns the compressed value, or undefined if it is better left uncompressed. */

@@ -48,7 +48,11 @@ export function costOfRewrite(store: SegmentStore, rewrite: Rewrite): RewriteCos
 export function applyRewrite(store: SegmentStore, rewrite: Rewrite): void {
   const planned = prepare(store, rewrite, true);
   if (planned === undefined) return;
-  const head = tryMakeSpace(store, planned);
+  const { limiter, allocator } = store;
+  // Entries from before cluster version 11 may evict, and must replay identically (I79).
+  if (limiter.protectsKeys && planned.growthBytes > limiter.headroomBytes) return;
+  const makeSpace = (): Head | undefined => tryMakeSpace(store, planned);
+  const head = limiter.protectsKeys ? allocator.withoutEviction(makeSpace) : makeSpace();
   if (head === undefined) return store.values.compression?.onRefused();
   // Making space may have moved or evicted the records, but has not changed them.
   const prepared = prepare(store, planned, false);

@@ -2,6 +2,7 @@
  * This module samples the compressible records of stores. Records are ordered by their hashes, so the record next to a
  * random tag is a random one.
  */
+import { copyBytes, toLatin1 } from '../../../base/bytes.js';
 import { looksCompressible } from '../../compression/compressibility.js';
 import type { Sample } from '../../compression/dictionary-trainer.js';
 import { unlessUndecodable } from '../../compression/undecodable-value.js';
@@ -17,6 +18,29 @@ const MAX_SAMPLES = 10_000;
 /** With fewer hits per miss, the data counts as incompressible. Some random values pass for compressible by chance. */
 const MIN_HITS_PER_MISS = 0.01;
 
+/** A value, or a part of a collection or large string, with its key. */
+export interface SampledValue {
+  readonly key: Uint8Array;
+  readonly bytes: Uint8Array;
+}
+
+export interface NodeSample {
+  /** The live bytes of the partitions of which the node is primary. */
+  readonly storedBytes: number;
+  readonly values: readonly SampledValue[];
+}
+
+/** Numbers the keys of the values, which may come from several nodes. */
+export function withOwners(values: readonly SampledValue[]): readonly Sample[] {
+  const owners = new Map<string, number>();
+  return values.map(({ key, bytes }) => {
+    const name = toLatin1(key);
+    const owner = owners.get(name) ?? owners.size + 1;
+    owners.set(name, owner);
+    return { bytes, owner };
+  });
+}
+
 export interface SamplingDeps {
   /** Returns a number from 0 up to but excluding 1. */
   random(): number;
@@ -24,16 +48,22 @@ export interface SamplingDeps {
 }
 
 /** Returns copies of random values until they total about `maxBytes`. It returns none if hardly any is compressible. */
-export function sampleValues(stores: readonly SegmentStore[], maxBytes: number, deps: SamplingDeps): readonly Sample[] {
-  const samples: Sample[] = [];
+export function sampleValues(
+  stores: readonly SegmentStore[],
+  maxBytes: number,
+  deps: SamplingDeps,
+): readonly SampledValue[] {
+  const samples: SampledValue[] = [];
+  const records = stores.reduce((sum, { partition }) => sum + partition.index.size, 0);
   let [bytes, misses] = [0, 0];
   while (bytes < maxBytes && samples.length < MAX_SAMPLES && misses < MAX_MISSES + 2 * samples.length) {
-    const store = stores[Math.floor(deps.random() * stores.length)];
+    let rank = deps.random() * records;
+    const store = stores.find(({ partition }) => (rank -= partition.index.size) < 0);
     const sample =
       store && unlessUndecodable(() => sampleNear(store, Math.floor(deps.random() * 2 ** 32) - 2 ** 31, deps));
     if (sample === undefined) misses++;
     else {
-      bytes += sample.bytes.length;
+      bytes += sample.key.length + sample.bytes.length;
       samples.push(sample);
     }
   }
@@ -43,7 +73,7 @@ export function sampleValues(stores: readonly SegmentStore[], maxBytes: number, 
 const RECORD = new RecordView();
 const FIRST = new RecordView();
 
-function sampleNear(store: SegmentStore, tag: number, deps: SamplingDeps): Sample | undefined {
+function sampleNear(store: SegmentStore, tag: number, deps: SamplingDeps): SampledValue | undefined {
   const { partition } = store;
   const cursor = new IndexCursor();
   if (!partition.index.seek(cursor, tag) || !partition.tryReadAt(cursor.location, RECORD)) return undefined;
@@ -52,12 +82,11 @@ function sampleNear(store: SegmentStore, tag: number, deps: SamplingDeps): Sampl
   // Flushed records stay in the index for a while (I70).
   if (!partition.isReadable(cursor.location) || !readKeyOf(store, cursor.location, RECORD, FIRST)) return undefined;
   if (deps.isExcluded(FIRST.key())) return undefined;
-  const owner = partition.hash.keyTag(RECORD.bytes, RECORD.keyStart, RECORD.keyEnd);
-  if (RECORD.kind !== RECORD_FRAGMENT || RECORD.isCompressed)
-    return { bytes: partition.contents.copyOf(RECORD), owner };
+  const key = copyBytes(FIRST.key());
+  if (RECORD.kind !== RECORD_FRAGMENT || RECORD.isCompressed) return { bytes: partition.contents.copyOf(RECORD), key };
   // A large string is compressed in pages.
   const pageBytes = pageBytesOf(partition.table.layout);
   const from = pageBytes * Math.floor((deps.random() * RECORD.valueBytes) / pageBytes);
   const bytes = RECORD.value().slice(from, from + pageBytes);
-  return looksCompressible(bytes) ? { bytes, owner } : undefined;
+  return looksCompressible(bytes) ? { bytes, key } : undefined;
 }

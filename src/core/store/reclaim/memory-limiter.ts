@@ -94,7 +94,7 @@ export function formatRulesOf(level: number): Pick<MemoryRules, FormatRule> {
 }
 
 /** The share of `liveLimitBytes` up to which a store has headroom. */
-const HEADROOM_SHARE = 0.8;
+export const HEADROOM_SHARE = 0.8;
 
 export const NO_LIMIT: MemoryRules = { maxBytes: Infinity, policy: 'noeviction' };
 
@@ -280,6 +280,11 @@ export class MemoryLimiter {
     return this.isLimited
       ? this.store.table.liveBytes < HEADROOM_SHARE * this.liveLimitBytes
       : this.isAmple && !this.isTight;
+  }
+
+  /** The bytes by which background work may grow the live data under the store's own limit (I79). */
+  get headroomBytes(): number {
+    return Math.max(0, HEADROOM_SHARE * this.liveLimitBytes - this.store.table.liveBytes);
   }
 
   private segmentBudget(limit: number): number {

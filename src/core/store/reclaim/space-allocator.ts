@@ -38,6 +38,7 @@ export class SpaceAllocator {
   isReserved = false;
   /** Returns the protected keys of the write in progress. */
   ownKeys: (() => Iterable<Uint8Array>) | undefined;
+  private mayEvict = true;
 
   constructor(deps: SpaceAllocatorDeps) {
     this.deps = deps;
@@ -154,6 +155,7 @@ export class SpaceAllocator {
     // No live value is evicted while the remains of a deleted one can be freed.
     const { lazyFree } = this.deps.values;
     if (lazyFree.isDue) return Math.max(1, lazyFree.step(EXPIRY_SCAN_BYTES));
+    if (!this.mayEvict) return 0;
     switch (this.deps.limiter.policy) {
       case 'noeviction':
         return 0;
@@ -234,6 +236,16 @@ export class SpaceAllocator {
       return work();
     } finally {
       this.isReserved = false;
+    }
+  }
+
+  /** Runs `work` so that it is refused where it would have to evict for space. */
+  withoutEviction<Result>(work: () => Result): Result {
+    this.mayEvict = false;
+    try {
+      return work();
+    } finally {
+      this.mayEvict = true;
     }
   }
 

@@ -29,6 +29,7 @@ export class FakePartition implements PrimaryPartition {
     deniedBytes: 0,
     consumerReserveBytes: 0,
     isMemberShort: false,
+    hasHeadroom: true,
     isReclaimRequested: false,
     claimDeadBytes: () => 0,
     mayGetReclaimRequest: false,

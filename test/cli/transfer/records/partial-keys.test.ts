@@ -35,7 +35,7 @@ function importInto(cache: EmptyCache, onRequest: (request: KvRequest, count: nu
     large: { fields: () => FIELDS },
   }));
   const progress = { update: () => undefined, stop: () => undefined };
-  return setRecords(client, Readable.from([{ records, position: 0 }]), undefined, progress);
+  return setRecords(client, Readable.from([{ records, position: 0 }]), progress);
 }
 
 function statesIn(cache: EmptyCache): readonly KvReply[] {

@@ -584,6 +584,40 @@ export interface AwaitRegistryRequest {
 export interface AwaitRegistryResponse {
 }
 
+/** A value or a part of one, in the internal format of the store. */
+export interface SampledValue {
+  key: Uint8Array;
+  bytes: Uint8Array;
+}
+
+export interface SampleValuesRequest {
+  maxBytes: number;
+}
+
+export interface SampleValuesResponse {
+  /** The live bytes of the partitions of which the node is primary. */
+  storedBytes: number;
+  values: SampledValue[];
+}
+
+export interface TrainDictionaryRequest {
+  /** If true, the trial runs now, and the reply waits until all running nodes use its result. */
+  isImport: boolean;
+  /** A sample of the values that the import will write. */
+  values: SampledValue[];
+}
+
+export interface TrainDictionaryResponse {
+}
+
+export interface AwaitCompressionRequest {
+  /** If true, only the queried node is waited for. */
+  isLocal: boolean;
+}
+
+export interface AwaitCompressionResponse {
+}
+
 export interface AcceptLossRequest {
   /** If set, only reports what would be lost. */
   dryRun: boolean;
@@ -5320,6 +5354,339 @@ export const AwaitRegistryResponse: MessageFns<AwaitRegistryResponse> = {
   },
 };
 
+function createBaseSampledValue(): SampledValue {
+  return { key: NO_BYTES, bytes: NO_BYTES };
+}
+
+export const SampledValue: MessageFns<SampledValue> = {
+  encode(message: SampledValue, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.key.length !== 0) {
+      writer.uint32(10).bytes(message.key);
+    }
+    if (message.bytes.length !== 0) {
+      writer.uint32(18).bytes(message.bytes);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): SampledValue {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseSampledValue();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.key = reader.bytes();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.bytes = reader.bytes();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseSampleValuesRequest(): SampleValuesRequest {
+  return { maxBytes: 0 };
+}
+
+export const SampleValuesRequest: MessageFns<SampleValuesRequest> = {
+  encode(message: SampleValuesRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.maxBytes !== 0) {
+      writer.uint32(8).uint32(message.maxBytes);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): SampleValuesRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseSampleValuesRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.maxBytes = reader.uint32();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseSampleValuesResponse(): SampleValuesResponse {
+  return { storedBytes: 0, values: [] };
+}
+
+export const SampleValuesResponse: MessageFns<SampleValuesResponse> = {
+  encode(message: SampleValuesResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.storedBytes !== 0) {
+      writer.uint32(8).uint64(message.storedBytes);
+    }
+    for (const v of message.values) {
+      SampledValue.encode(v!, writer.uint32(18).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): SampleValuesResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseSampleValuesResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.storedBytes = longToNumber(reader.uint64());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.values.push(SampledValue.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseTrainDictionaryRequest(): TrainDictionaryRequest {
+  return { isImport: false, values: [] };
+}
+
+export const TrainDictionaryRequest: MessageFns<TrainDictionaryRequest> = {
+  encode(message: TrainDictionaryRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.isImport !== false) {
+      writer.uint32(8).bool(message.isImport);
+    }
+    for (const v of message.values) {
+      SampledValue.encode(v!, writer.uint32(18).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): TrainDictionaryRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseTrainDictionaryRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.isImport = reader.bool();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.values.push(SampledValue.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseTrainDictionaryResponse(): TrainDictionaryResponse {
+  return {};
+}
+
+export const TrainDictionaryResponse: MessageFns<TrainDictionaryResponse> = {
+  encode(_: TrainDictionaryResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): TrainDictionaryResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseTrainDictionaryResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseAwaitCompressionRequest(): AwaitCompressionRequest {
+  return { isLocal: false };
+}
+
+export const AwaitCompressionRequest: MessageFns<AwaitCompressionRequest> = {
+  encode(message: AwaitCompressionRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.isLocal !== false) {
+      writer.uint32(8).bool(message.isLocal);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): AwaitCompressionRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseAwaitCompressionRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.isLocal = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseAwaitCompressionResponse(): AwaitCompressionResponse {
+  return {};
+}
+
+export const AwaitCompressionResponse: MessageFns<AwaitCompressionResponse> = {
+  encode(_: AwaitCompressionResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): AwaitCompressionResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseAwaitCompressionResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
 function createBaseAcceptLossRequest(): AcceptLossRequest {
   return { dryRun: false, losses: [] };
 }
@@ -7170,6 +7537,33 @@ export const ClusterDefinition = {
       requestType: CaptureRequest as typeof CaptureRequest,
       requestStream: false,
       responseType: CaptureResponse as typeof CaptureResponse,
+      responseStream: false,
+      options: {},
+    },
+    /** Used between nodes. Returns random values of the queried node, on which the leader trains a dictionary. */
+    sampleValues: {
+      name: "SampleValues",
+      requestType: SampleValuesRequest as typeof SampleValuesRequest,
+      requestStream: false,
+      responseType: SampleValuesResponse as typeof SampleValuesResponse,
+      responseStream: false,
+      options: {},
+    },
+    /** Used by imports and between nodes. Has the leader try a new compression dictionary. */
+    trainDictionary: {
+      name: "TrainDictionary",
+      requestType: TrainDictionaryRequest as typeof TrainDictionaryRequest,
+      requestStream: false,
+      responseType: TrainDictionaryResponse as typeof TrainDictionaryResponse,
+      responseStream: false,
+      options: {},
+    },
+    /** Used by imports. Replies once the values that were written uncompressed are compressed, or after a few seconds. */
+    awaitCompression: {
+      name: "AwaitCompression",
+      requestType: AwaitCompressionRequest as typeof AwaitCompressionRequest,
+      requestStream: false,
+      responseType: AwaitCompressionResponse as typeof AwaitCompressionResponse,
       responseStream: false,
       options: {},
     },
