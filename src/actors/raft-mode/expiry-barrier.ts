@@ -8,7 +8,7 @@ import type { Caller, KvRequest, ScanEntry } from '../../core/store/requests.js'
 import type { KvStore } from '../../core/store/store.js';
 import type { PendingRequest } from '../data/pending-request.js';
 
-/** The lag that reads tolerate. Housekeeping normally stays within it, so that they need no log entry. */
+/** The lag tolerated for keys that a script does not declare. Housekeeping stays within it, so they need no log entry. */
 const MAX_LAG_MS = 100;
 /** The remaining TTL of a key that is still stored after its expiry. */
 const OVERDUE_TTL_MS = 1;
@@ -40,11 +40,10 @@ export class ExpiryBarrier {
 
   /** Returns whether the read will be routed again. `nowMs` is this node's estimate of the log time. */
   delays(read: PendingRequest, nowMs: number): boolean {
-    const timeMs = nowMs - MAX_LAG_MS;
-    return this.isBehind(timeMs) && this.mayFindExpired(read.request, timeMs) && this.maybeHold(read);
+    return this.isBehind(nowMs) && this.mayFindExpired(read.request, nowMs) && this.maybeHold(read);
   }
 
-  /** Like `delays`, for a page of a scan, which tolerates no lag. */
+  /** Like `delays`, for a page of a scan. */
   delaysPage(scan: PendingRequest, entries: readonly ScanEntry[], nowMs: number): boolean {
     return entries.some(({ ttlMs }) => ttlMs === OVERDUE_TTL_MS) && this.isBehind(nowMs) && this.maybeHold(scan);
   }
@@ -55,6 +54,9 @@ export class ExpiryBarrier {
   }
 
   private mayFindExpired(request: KvRequest, timeMs: number): boolean {
+    if (request.type === 'scan') return this.isBehind(timeMs - MAX_LAG_MS);
+    if (request.type === 'transaction')
+      return this.isBehind(timeMs - MAX_LAG_MS) || request.requests.some((each) => this.mayFindExpired(each, timeMs));
     if (request.type !== 'get' && request.type !== 'inspect') return true;
     const found = this.deps.store.read({ type: 'inspect', key: request.key }, timeMs);
     return found.type === 'inspect' && found.ttlMs === OVERDUE_TTL_MS;

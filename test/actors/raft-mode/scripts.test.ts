@@ -258,7 +258,7 @@ describe('a read-only script', () => {
     expect([script(), forwarded, await iteration()]).toEqual(['$1\r\n1\r\n', [], []]);
   });
 
-  test('counts a TTL down by the clock, but sees no expiry before the log has it', async () => {
+  test('counts a TTL down by the clock, and has the leader log an expiry before it runs', async () => {
     await write("redis.call('SET', KEYS[1], 'v', 'PX', 1000)");
     follow();
     const ttlAfter = async (ms: number): Promise<string | undefined> => {
@@ -267,7 +267,8 @@ describe('a read-only script', () => {
       await confirm();
       return script();
     };
-    expect([await ttlAfter(400), await ttlAfter(1_050)]).toEqual([':600\r\n', ':1\r\n']);
+    expect([await ttlAfter(400), await ttlAfter(1_050)]).toEqual([':600\r\n', undefined]);
+    expect(forwarded).toMatchObject([{ type: 'transaction', requests: [{ type: 'inspect' }] }]);
   });
 
   test('runs on the leader if it is time-sliced, and is not logged there', async () => {
