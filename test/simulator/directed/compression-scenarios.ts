@@ -80,6 +80,7 @@ async function crowdParityHolder(sim: Director): Promise<readonly string[]> {
     keys.push(`${tag}${keys.length}`);
     const reply = await sim.ask(sim.primary(tag), setOf(keys.at(-1)!, toLatin1(noise(keys.length, 12_000))));
     sim.expect('the parity holder fills up', !(reply instanceof DcacheError) && keys.length < 500);
+    await sim.pass(100);
   }
   return keys;
 }
@@ -92,9 +93,12 @@ function retireBeyondLimit(policy: string, crowd?: typeof crowdParityHolder): St
     await configure(sim, 0, 2 ** 20 + (isRaft ? 0 : MIN_BYTES), policy);
     const keys = Array.from({ length: 45 }, (_, i) => `${A}${i}`);
     for (const key of keys) await sim.ask(sim.primary(A), setOf(key, textOf(1, 900)));
-    keys.push(...((await crowd?.(sim)) ?? []));
+    keys.push(LARGE, PAGED, ...((await crowd?.(sim)) ?? []));
+    const { table } = storeOf(sim);
+    const maxBytes = crowd === undefined ? Infinity : table.liveBytes;
     await retire(sim, 1);
     await sim.pass(3_000);
+    sim.expect('I79: nothing grows while a member lacks headroom', Math.max(0, table.liveBytes - maxBytes), 0);
     const reply = await sim.ask(sim.primary(A), setOf(`${A}new`, textOf(2, 900)));
     sim.expect('I79: rewrites leave memory for writes', reply instanceof DcacheError ? reply.code : reply.type, 'set');
     sim.expect('I79: the retirement is pending', !hasNoDictionary(sim));
