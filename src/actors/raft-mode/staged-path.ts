@@ -8,6 +8,7 @@ import { errorFields, type Logger } from '../../base/log.js';
 import type { Metrics } from '../../base/metrics.js';
 import { type Paced, forEachPaced, ITEMS_PER_SLICE } from '../../base/paced.js';
 import type { Scheduler } from '../../base/scheduling/scheduler.js';
+import { inSlices } from '../../base/scheduling/slices.js';
 import type { BatchWrite, LoggedWrite } from '../../core/store/log/logged-writes.js';
 import { throwIfUndecodable } from '../../core/store/requests.js';
 import { noScripts, type ScriptEngine } from '../../core/store/scripts.js';
@@ -25,7 +26,7 @@ import type { PendingRequest } from '../data/pending-request.js';
 import { waitedMsOf } from '../data/reservation-waits.js';
 import type { WorkingMemory } from '../data/working-memory.js';
 import { ExecutionClaim, MemoryNeeded } from '../staged/execution-claim.js';
-import { Conflict, copyHorizonMs, inSlices, type KeySource } from '../staged/key-source.js';
+import { Conflict, copyHorizonMs, type KeySource } from '../staged/key-source.js';
 import { type StagedOutcome, runStaged, withKeyOverhead } from '../staged/run-staged.js';
 import type { LeaderLocks, LockHolder } from './leader-locks.js';
 import { LockWaiters } from './lock-waiters.js';
@@ -187,10 +188,9 @@ export class StagedPath {
     const { script } = pending.request;
 
     holder.isWounded = false;
-    const { keys: declared, program } = await inSlices(
-      { pause: () => this.pause(running) },
-      splitStagedProgram(script.program),
-    );
+    const { keys: declared, program } = await inSlices(splitStagedProgram(script.program), {
+      pause: () => this.pause(running),
+    });
     await this.lockAll(running, declared);
     // An entry lets the writes in flight finish, and expires what was due before the request (I2).
     const needsEntry = writes.hasQueue || writes.isInProgress || store.isMaintenanceDueAt(this.deps.readTimeMs());
@@ -217,7 +217,7 @@ export class StagedPath {
     if (isStopped) return encodedReply;
     await this.validate(running);
     if (outcome.writes.length + events.length === 0) return encodedReply;
-    await this.commit(running, (await inSlices(source, this.plan(outcome, existing))).pieces);
+    await this.commit(running, (await inSlices(this.plan(outcome, existing), source)).pieces);
     return encodedReply;
   }
 

@@ -1,5 +1,4 @@
 /** Defines how a staged program locks and reads keys. Each mode implements it. */
-import type { Paced } from '../../base/paced.js';
 import type { ReadKey, RemoteKeys } from '../../core/store/overlay/overlay-key.js';
 import type { GetReply, GetRequest, ReadReply } from '../../core/store/requests.js';
 import type { KeySnapshot } from '../data/key-snapshots.js';
@@ -29,12 +28,6 @@ export interface KeySource extends Pick<RemoteKeys, 'areColocated' | 'skewOf'> {
   fetch(reads: readonly StagedRead[], receiver: ReadReceiver): Promise<void>;
   /** Lets other requests run. */
   pause(): Promise<void>;
-}
-
-export async function inSlices<Result>(source: Pick<KeySource, 'pause'>, work: Paced<Result>): Promise<Result> {
-  let next = work.next();
-  for (; next.done !== true; next = work.next()) await source.pause();
-  return next.value;
 }
 
 /**

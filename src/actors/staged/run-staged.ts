@@ -2,6 +2,7 @@
 import { toLatin1 } from '../../base/bytes.js';
 import { forEachPaced } from '../../base/paced.js';
 import { Prng } from '../../base/prng.js';
+import { inSlices } from '../../base/scheduling/slices.js';
 import { fieldsIn } from '../../core/store/collections/fields.js';
 import type { RemoteKeys } from '../../core/store/overlay/overlay-key.js';
 import { isStorableKey } from '../../core/store/request-checks.js';
@@ -9,7 +10,7 @@ import { ALWAYS, NO_EXPIRY, type KeyRequest, type Script } from '../../core/stor
 import type { BuiltKeys, ScriptEngine, StagedProgram, StagedResult } from '../../core/store/scripts.js';
 import type { BatchEffects, StoredKey } from '../../core/store/staged/plan-batch.js';
 import type { ExecutionClaim } from './execution-claim.js';
-import { inSlices, type KeySource } from './key-source.js';
+import { type KeySource } from './key-source.js';
 import { MeteredKeys } from './metered-keys.js';
 import type { StagedKey } from './staged-key.js';
 
@@ -44,8 +45,8 @@ export async function runStaged(deps: StagedRunDeps): Promise<StagedOutcome> {
   const { source, declared, horizonMs } = deps;
   const keys = new MeteredKeys(source, deps.claim);
   await inSlices(
-    source,
     forEachPaced(declared, (key) => isStorableKey(key) && keys.want(key)),
+    source,
   );
   await keys.fetch();
   const nowMs = deps.wallMs();

@@ -9,12 +9,13 @@ import { groupsOf } from '../../base/groups.js';
 import { LargeMap } from '../../base/large-map.js';
 import { LIMITS } from '../../base/limits.js';
 import { forEachPaced } from '../../base/paced.js';
+import { inSlices } from '../../base/scheduling/slices.js';
 import type { Collection } from '../../core/store/collection.js';
 import type { ReadKey } from '../../core/store/overlay/overlay-key.js';
 import type { GetReply, GetRequest } from '../../core/store/requests.js';
 import { isFullRead, MISSING_KEY, NOT_FETCHED } from '../data/fetched-keys.js';
 import type { KeySnapshot } from '../data/key-snapshots.js';
-import { Conflict, inSlices, type KeySource, type ReadReceiver, type StagedRead } from './key-source.js';
+import { Conflict, type KeySource, type ReadReceiver, type StagedRead } from './key-source.js';
 import { StagedKey } from './staged-key.js';
 
 /** A larger local value is copied in parts, like a remote one. */
@@ -107,8 +108,8 @@ export class StagedKeys implements ReadReceiver {
       [this.keysToFetch, this.incomplete] = [[], new Set()];
       const costBytes = ROUND_TRIP_BYTES + this.costBytes / Math.max(1, incomplete.size);
       await inSlices(
-        this.source,
         forEachPaced(incomplete, (known) => this.plan(known, costBytes)),
+        this.source,
       );
       for (const reads of groupsOf(readsFor(keysToFetch, incomplete), ITEMS_PER_FETCH, ITEMS_PER_FETCH, itemsOf))
         await this.source.fetch(reads, this);

@@ -1,7 +1,5 @@
-/**
- * Runs the deferrable work of everything on a thread in occasional time slices, however many components have some.
- * Requests, messages and lease renewals run between slices. Long work must be added in small pieces.
- */
+/** Runs long work in time slices, between which a thread handles requests, messages and lease renewals. */
+import type { Paced } from '../paced.js';
 import type { Scheduler } from './scheduler.js';
 
 /** The length of a slice, which is the latency that it may add to a request. Each piece must be much shorter. */
@@ -13,6 +11,47 @@ const SLICE_MS = 4;
  */
 const PAUSE_FACTOR = 2;
 
+/** Decides when and for how long paced work pauses. */
+export interface PausePolicy {
+  /** By default the work pauses wherever it yields. */
+  readonly isDue?: boolean;
+  pause(): Promise<void>;
+}
+
+/** Runs paced work to its end. The first slice runs synchronously. */
+export async function inSlices<Result>(work: Paced<Result>, policy: PausePolicy = new TimeSlicer()): Promise<Result> {
+  let next = work.next();
+  for (; next.done !== true; next = work.next()) if (policy.isDue !== false) await policy.pause();
+  return next.value;
+}
+
+const nextIteration = (): Promise<void> => new Promise((resolve) => void setImmediate(resolve));
+let lastShared = Promise.resolve();
+
+/** The rest for work that any number of clients may start: all of it together gets one slice per iteration. */
+export const sharedIteration = (): Promise<void> => (lastShared = lastShared.then(nextIteration));
+
+/** Pauses one task whenever it has run for a slice of real time. */
+export class TimeSlicer implements PausePolicy {
+  private sinceMs = performance.now();
+  private readonly rest: () => Promise<void>;
+
+  constructor(rest = nextIteration) {
+    this.rest = rest;
+  }
+
+  get isDue(): boolean {
+    return performance.now() - this.sinceMs >= SLICE_MS;
+  }
+
+  async pause(): Promise<void> {
+    if (!this.isDue) return;
+    await this.rest();
+    this.sinceMs = performance.now();
+  }
+}
+
+/** Shares slices among the small tasks of all partitions of a thread, on an injected scheduler. */
 export class Slices {
   private readonly scheduler: Scheduler;
   private waiting: (() => void)[] = [];

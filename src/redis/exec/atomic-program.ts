@@ -2,6 +2,7 @@
  * Selects the route of a script or a list of commands. It runs in one step if it can, and otherwise as a staged batch.
  * In both cases the owner of its first key uses two-phase commit if it spans partitions.
  */
+import { inSlices } from '../../base/scheduling/slices.js';
 import type { Script } from '../../core/store/requests.js';
 import type { Ask } from '../../service/ask.js';
 import { sendCommands, sendWithRetries, possibleRetries, type Retries, retryAtFullStore } from '../fallback/index.js';
@@ -13,7 +14,6 @@ import {
   encodeCommands,
 } from '../scripts/program.js';
 import type { RedisClient } from '../server/redis-client.js';
-import { TimeSlicer } from './pacing.js';
 import { isStoreFull, tryOneStep } from './program-request.js';
 import { sendStaged } from './staged-request.js';
 import { needsStaging } from './unit-size.js';
@@ -46,7 +46,7 @@ export async function executeAtomically(
   try {
     const encodedReply = isStaged ? undefined : await tryOneStep(ask, named, script());
     if (encodedReply !== undefined) return decodeReplies(encodedReply);
-    return await new TimeSlicer().run(decodeRepliesPaced(await sendStaged(client, ask, named, list, readsOnly)));
+    return await inSlices(decodeRepliesPaced(await sendStaged(client, ask, named, list, readsOnly)));
   } catch (error) {
     if (!isStoreFull(error) || retries === undefined) throw error;
     return decodeReplies(await retryAtFullStore(client, ask, named, script(), retries(), error));

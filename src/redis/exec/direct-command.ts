@@ -7,6 +7,7 @@ import { assert } from '../../base/assert.js';
 import { asDcacheError, DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { ITEMS_PER_SLICE } from '../../base/paced.js';
+import { TimeSlicer } from '../../base/scheduling/slices.js';
 import { type AnswerTo, type Keyspace, placeholderFor, type RequestOfType } from '../../core/store/keyspace.js';
 import { isWrite, type KeyRequest } from '../../core/store/requests.js';
 import type { KvAnswer } from '../../service/ask.js';
@@ -15,7 +16,6 @@ import type { Command } from './definition/command.js';
 import { remoteContext, replyOf } from './definition/handler.js';
 import { forEachKey, partialWriteError, writeEachKey } from './multi-key.js';
 import type { OrderedRequests } from './ordering/ordered-requests.js';
-import { TimeSlicer } from './pacing.js';
 
 /** The answer to a request, or the reason why it failed. */
 export type Outcome = KvAnswer | DcacheError;

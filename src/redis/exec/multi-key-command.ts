@@ -1,6 +1,7 @@
 /** Runs MGET, MSET, DEL and the like atomically. Across hash slots at the Redis Cluster port, each key gets a request of its own. */
 import { LIMITS } from '../../base/limits.js';
 import { finished, ITEMS_PER_SLICE, type Paced } from '../../base/paced.js';
+import { inSlices } from '../../base/scheduling/slices.js';
 import type { Ask } from '../../service/ask.js';
 import { countFallback } from '../fallback/index.js';
 import type { Reply } from '../resp/replies.js';
@@ -14,7 +15,6 @@ import { extractKeys } from './definition/key-arguments.js';
 import { type RequestSender, runDirect } from './direct-command.js';
 import { isDirectCall, runDirectTransaction } from './multi/direct-transaction.js';
 import { runBatched } from './ordering/command-batch.js';
-import { TimeSlicer } from './pacing.js';
 import { exceeds } from './unit-size.js';
 import { routingKeys } from './unstorable-keys.js';
 
@@ -80,7 +80,7 @@ class MultiKeyCall extends CommandCall {
     const reply = extractReply(replies);
     if (this.command.name === 'mget' && reply.bytes[0] === ARRAY) {
       const count = (hits: number): void => this.client.node.service.activity.onGets(hits, this.args.length - hits);
-      if (this.isStaged) void new TimeSlicer().run(countStrings(reply.bytes)).then(count);
+      if (this.isStaged) void inSlices(countStrings(reply.bytes)).then(count);
       else count(finished(countStrings(reply.bytes)));
     }
     return reply;

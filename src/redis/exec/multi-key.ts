@@ -1,7 +1,7 @@
 /** Runs multi-key commands as one request per key, many of them concurrently. */
 import { asDcacheError, DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
-import { TimeSlicer } from './pacing.js';
+import { TimeSlicer } from '../../base/scheduling/slices.js';
 
 /**
  * Returns the results in the order of `items`. Waits for all of them, and then rejects with the first failure, if any.

@@ -5,12 +5,12 @@
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { forEachPaced, ITEMS_PER_SLICE, type Paced } from '../../base/paced.js';
+import { inSlices } from '../../base/scheduling/slices.js';
 import { checkKey } from '../../core/store/request-checks.js';
 import { asStagedProgram } from '../../core/store/staged/staged-program.js';
 import type { Ask } from '../../service/ask.js';
 import { type CommandList, isTooLargeResult, pendingCommands } from '../scripts/program.js';
 import type { RedisClient } from '../server/redis-client.js';
-import { TimeSlicer } from './pacing.js';
 import { sendProgram, isStoreFull } from './program-request.js';
 import { limitError, limitRefusal } from './unit-size.js';
 
@@ -37,7 +37,7 @@ export async function sendStaged(
   readsOnly: boolean,
 ): Promise<Uint8Array> {
   const run = async (): Promise<Uint8Array> => {
-    const staged = await new TimeSlicer().run(checkAndEncode(client, keys, program));
+    const staged = await inSlices(checkAndEncode(client, keys, program));
     return sendProgram(ask, keys.slice(0, 1), { program: staged, readsOnly });
   };
   const encodedReply = await client.memory

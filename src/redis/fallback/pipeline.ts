@@ -1,10 +1,10 @@
 /** Runs the commands of a transaction as a pipeline, so that other clients may see and change the intermediate states. */
 import { LIMITS } from '../../base/limits.js';
 import { filterPaced } from '../../base/paced.js';
+import { inSlices, TimeSlicer } from '../../base/scheduling/slices.js';
 import { mustBeBarrier, word } from '../exec/definition/command.js';
 import { isEval, isConnectionCommand, usesKeys, writes } from '../exec/multi/queued-commands.js';
 import { forEachKey } from '../exec/multi-key.js';
-import { TimeSlicer } from '../exec/pacing.js';
 import { errorReply, releaseRedisReply, type Reply } from '../resp/replies.js';
 import type { QueuedCommand, RedisClient } from '../server/redis-client.js';
 import { countFallback } from './count-fallback.js';
@@ -37,7 +37,7 @@ export async function tryBulkLoad(
   client: RedisClient,
   queued: readonly QueuedCommand[],
 ): Promise<readonly Reply[] | undefined> {
-  const reads = await new TimeSlicer().run(filterPaced(queued, (each) => !isBlindWrite(each)));
+  const reads = await inSlices(filterPaced(queued, (each) => !isBlindWrite(each)));
   if (reads.length > 0) return undefined;
   client.logger.warn(
     { client: client.address, commands: queued.length },

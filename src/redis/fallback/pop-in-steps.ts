@@ -5,10 +5,10 @@
 import { assert } from '../../base/assert.js';
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
+import { TimeSlicer } from '../../base/scheduling/slices.js';
 import { databaseOf, keyIn } from '../../core/store/databases.js';
 import { arg, type Command, integer, word } from '../exec/definition/command.js';
 import { extractKeys } from '../exec/definition/key-arguments.js';
-import { TimeSlicer } from '../exec/pacing.js';
 import type { Reply } from '../resp/replies.js';
 import { textOf } from '../scripts/program.js';
 

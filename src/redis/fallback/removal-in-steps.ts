@@ -3,11 +3,11 @@
  * they are not atomic.
  */
 import { toLatin1 } from '../../base/bytes.js';
+import { TimeSlicer } from '../../base/scheduling/slices.js';
 import { databaseOf } from '../../core/store/databases.js';
 import type { Ask } from '../../service/ask.js';
 import { arg, type Command, type CommandGroup, type CommandRow, toCommand } from '../exec/definition/command.js';
 import { extractKeys } from '../exec/definition/key-arguments.js';
-import { TimeSlicer } from '../exec/pacing.js';
 import type { Reply } from '../resp/replies.js';
 import { encodeProgram } from '../scripts/program.js';
 import { splitMessages } from '../scripts/published.js';

@@ -15,6 +15,7 @@ import { asDcacheError, DcacheError } from '../../base/errors.js';
 import { LargeMap } from '../../base/large-map.js';
 import { LIMITS } from '../../base/limits.js';
 import { mapPaced } from '../../base/paced.js';
+import { inSlices, TimeSlicer } from '../../base/scheduling/slices.js';
 import type { Collection } from '../../core/store/collection.js';
 import { SCAN_END } from '../../core/store/collections/buckets.js';
 import { eachFieldIn, type Field } from '../../core/store/collections/fields.js';
@@ -42,7 +43,6 @@ import { readInPages } from '../../service/whole-collections.js';
 import { CommandError } from '../exec/definition/command.js';
 import { type Handler, isPaced, remoteContext } from '../exec/definition/handler.js';
 import { forEachKey } from '../exec/multi-key.js';
-import { TimeSlicer } from '../exec/pacing.js';
 import { joined, encodeReplyPaced } from '../resp/large-replies.js';
 import type { Protocol, Reply } from '../resp/replies.js';
 import { putCollection } from './put-collection.js';
@@ -92,7 +92,7 @@ export async function scatterGather(
   for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt++) {
     const keyspace = new GatheredKeyspace(ask, pace);
     const reply = await runUntilComplete(keyspace, pace, handler, args);
-    if (await keyspace.tryWrite(attempt === 0)) return pace.run(encodeReplyPaced(reply, protocol));
+    if (await keyspace.tryWrite(attempt === 0)) return inSlices(encodeReplyPaced(reply, protocol), pace);
   }
   throw new BusyDestination();
 }
@@ -107,7 +107,7 @@ async function runUntilComplete(
   for (;;) {
     try {
       const result = handler(context, args);
-      const reply = isPaced(result) ? await pace.run(result) : result;
+      const reply = isPaced(result) ? await inSlices(result, pace) : result;
       if (keyspace.isComplete) return reply;
     } catch (error) {
       // An error may be due to a placeholder.
@@ -165,7 +165,10 @@ class GatheredKeyspace implements Keyspace {
 
   /** Fetches what the last run lacked, and prepares the next one. */
   async fetch(): Promise<void> {
-    const fetches = await this.pace.run(mapPaced(this.toFetch, ([, fetch]) => fetch));
+    const fetches = await inSlices(
+      mapPaced(this.toFetch, ([, fetch]) => fetch),
+      this.pace,
+    );
     this.toFetch = new LargeMap();
     this.replacement = undefined;
     this.usedSamples = 0;
@@ -176,7 +179,7 @@ class GatheredKeyspace implements Keyspace {
   async tryWrite(checksAllSources: boolean): Promise<boolean> {
     if (this.replacement === undefined) return true;
     const { key, of, fields, set } = this.replacement;
-    const all = fields instanceof MemoryFields ? await this.pace.run(fields.all()) : (fields ?? []);
+    const all = fields instanceof MemoryFields ? await inSlices(fields.all(), this.pace) : (fields ?? []);
     const sources = await this.versions.tryValidate(this.send, (read) => checksAllSources || bytesEqual(read, key));
     if (sources === undefined) return false;
     const unchanged = sources.filter((source) => bytesEqual(source.key, key));
@@ -236,7 +239,7 @@ class GatheredKeyspace implements Keyspace {
   private async fetchResult(request: RequestOfType<'get' | 'inspect'>): Promise<KvAnswer> {
     const answer = await this.sendRead(request);
     if (answer.type !== 'pinned' || request.type !== 'get' || request.hash !== undefined) return answer;
-    const value = await this.pace.run(joined(answer.value));
+    const value = await inSlices(joined(answer.value), this.pace);
     this.largeStringBytes += value.length;
     const max = LIMITS.maxRedisValuesReplyBytes;
     if (this.largeStringBytes > max)
@@ -277,10 +280,11 @@ class GatheredKeyspace implements Keyspace {
     } catch (error) {
       if (asDcacheError(error).code !== 'VALUE_TOO_LARGE') throw error;
       const page = (request: GetRequest): Promise<KvAnswer> => pace.pause().then(() => this.sendRead(request));
-      return pace.run(MemoryFields.of((await readInPages(page, key, of)).fields, key));
+      return inSlices(MemoryFields.of((await readInPages(page, key, of)).fields, key), pace);
     }
-    const all = answer.type === 'pinned' ? await pace.run(joined(answer.value)) : answer.type === 'get' && answer.value;
-    return pace.run(MemoryFields.of(eachFieldIn(all || EMPTY_BYTES), key));
+    const all =
+      answer.type === 'pinned' ? await inSlices(joined(answer.value), pace) : answer.type === 'get' && answer.value;
+    return inSlices(MemoryFields.of(eachFieldIn(all || EMPTY_BYTES), key), pace);
   }
 }
 

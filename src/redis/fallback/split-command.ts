@@ -7,8 +7,8 @@ import { toLatin1 } from '../../base/bytes.js';
 import { asDcacheError, DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { ITEMS_PER_SLICE, type Paced } from '../../base/paced.js';
+import { inSlices, TimeSlicer } from '../../base/scheduling/slices.js';
 import { arg, type Command, CommandError, type RepeatedElements } from '../exec/definition/command.js';
-import { TimeSlicer } from '../exec/pacing.js';
 import { isEncoded, type Reply } from '../resp/replies.js';
 
 /** The limits of a step, which amount to a few milliseconds of work. */
@@ -45,7 +45,7 @@ export async function runSplit(
   const start = elements.start(args);
   const fixed = args.slice(0, start);
   const pace = new TimeSlicer();
-  await pace.run(checkAll(elements, args, start, allowsLarge));
+  await inSlices(checkAll(elements, args, start, allowsLarge), pace);
   let [size, successes] = [STEP_ELEMENTS, 0];
   let total: Reply = 0;
   for (let from = start; from < args.length;) {

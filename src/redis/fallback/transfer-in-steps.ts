@@ -4,13 +4,13 @@
  */
 import { asDcacheError, DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
+import { inSlices } from '../../base/scheduling/slices.js';
 import type { Collection } from '../../core/store/collection.js';
 import { eachFieldIn, type Field } from '../../core/store/collections/fields.js';
 import { ALWAYS, type Condition, type SeenKey } from '../../core/store/requests.js';
 import type { Ask, KvAnswer } from '../../service/ask.js';
 import { readInPages, TEMP_KEY_MARKER } from '../../service/whole-collections.js';
 import { CommandError, lifetimeUntil } from '../exec/definition/command.js';
-import { TimeSlicer } from '../exec/pacing.js';
 import { joined } from '../resp/large-replies.js';
 import { putCollection } from './put-collection.js';
 
@@ -97,7 +97,7 @@ async function valueOf(
   if (answer.type === 'get')
     return answer.value === null ? undefined : { value: answer.value, version: answer.version };
   if (answer.type !== 'pinned') return undefined;
-  return { value: await new TimeSlicer().run(joined(answer.value)), version: answer.version };
+  return { value: await inSlices(joined(answer.value)), version: answer.version };
 }
 
 /** Writes the copy and returns the key's new version, or undefined if the condition does not hold. */

@@ -9,7 +9,7 @@
  */
 import { formatLine, toLatin1 } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
-import { TimeSlicer } from '../exec/pacing.js';
+import { TimeSlicer } from '../../base/scheduling/slices.js';
 import { Scratch, type ScratchSpace } from '../scratch/scratch.js';
 import { typeOfRedis } from './dump-expiring-hashes.js';
 import { LIBRARY_OPCODE } from './dump-functions.js';

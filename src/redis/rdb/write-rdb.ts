@@ -10,8 +10,8 @@
 import { fromLatin1 } from '../../base/bytes.js';
 import { OmissionReport } from '../../base/omission-report.js';
 import type { Paced } from '../../base/paced.js';
+import { TimeSlicer } from '../../base/scheduling/slices.js';
 import { keyIn, displayName } from '../../core/store/databases.js';
-import { TimeSlicer } from '../exec/pacing.js';
 import { Crc64 } from './crc64.js';
 import { LIBRARY_OPCODE } from './dump-functions.js';
 import type { BackLengths } from './packed-lists.js';

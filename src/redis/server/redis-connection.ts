@@ -12,6 +12,7 @@ import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { errorFields, type Logger } from '../../base/log.js';
 import { ITEMS_PER_SLICE } from '../../base/paced.js';
+import { inSlices } from '../../base/scheduling/slices.js';
 import { withDescribe } from '../../core/store/requests.js';
 import { ReadAhead } from '../../net/link/read-ahead.js';
 import { readSocket, type SocketReader } from '../../net/link/socket-reads.js';
@@ -21,7 +22,6 @@ import { type Command, CommandError, mustBeBarrier } from '../exec/definition/co
 import { awaitCatchUp, awaitFeature, lacksFeature, mustAwaitCatchUp } from '../exec/definition/early-commands.js';
 import { authorize, findCommand } from '../exec/definition/find-command.js';
 import { inDatabase, inDatabasePaced } from '../exec/definition/key-arguments.js';
-import { TimeSlicer } from '../exec/pacing.js';
 import { runCommand, startCommand } from '../exec/run-command.js';
 import { tryReadNoTouch } from '../exec/untouched-read.js';
 import { failureReply, isClusterFailure } from '../resp/error-replies.js';
@@ -511,11 +511,7 @@ export class RedisConnection implements SocketReader {
       this.shared.inProgress++;
       authorize(this.client, command);
     }
-    return this.runOrQueue(
-      slot,
-      command,
-      await new TimeSlicer().run(inDatabasePaced(database, command, words.slice(1))),
-    );
+    return this.runOrQueue(slot, command, await inSlices(inDatabasePaced(database, command, words.slice(1))));
   }
 
   /** Returns undefined if the reply will be delivered to the slot. */

@@ -9,7 +9,7 @@ import { DcacheError } from '../../../base/errors.js';
 import { groupsOf } from '../../../base/groups.js';
 import { LIMITS } from '../../../base/limits.js';
 import { forEachPaced, type Paced } from '../../../base/paced.js';
-import type { Slices } from '../../../base/scheduling/slices.js';
+import { inSlices, type Slices } from '../../../base/scheduling/slices.js';
 import { slotOf } from '../../../base/slots.js';
 import { NO_EFFECTS } from '../../../core/store/log/effects.js';
 import { requestBytes } from '../../../core/store/request-sizes.js';
@@ -22,7 +22,7 @@ import { splitStagedProgram } from '../../../core/store/staged/staged-program.js
 import { type KeySnapshot, readSnapshot } from '../../data/key-snapshots.js';
 import type { TransactionGate } from '../../data/transaction-gate.js';
 import type { ExecutionClaim } from '../../staged/execution-claim.js';
-import { Conflict, inSlices, type KeySource, type ReadReceiver, type StagedRead } from '../../staged/key-source.js';
+import { Conflict, type KeySource, type ReadReceiver, type StagedRead } from '../../staged/key-source.js';
 import { runStaged, type StagedOutcome, withKeyOverhead } from '../../staged/run-staged.js';
 import { Attempt, type AttemptDeps, isWritten, type Part, settleAll } from './attempt.js';
 import { capacityRefusal, type PartitionDemand, withCompressedPieces } from './batch-memory.js';
@@ -55,7 +55,7 @@ export class StagedAttempt extends Attempt<StagedAttemptDeps> implements KeySour
     const { homeKey, gate } = this.deps;
     // Contenders queue at the home partition, and its grant lets local keys be locked without messages.
     await this.requestLocks(this.home, [{ type: 'inspect', key: homeKey }]);
-    const { keys: declared, program } = await inSlices(this, splitStagedProgram(request.script.program));
+    const { keys: declared, program } = await inSlices(splitStagedProgram(request.script.program), this);
     const slot = slotOf(homeKey);
     const outcome = await runStaged({
       ...this.deps,
@@ -64,7 +64,7 @@ export class StagedAttempt extends Attempt<StagedAttemptDeps> implements KeySour
       declared,
       isHere: (key, isCluster) => !isCluster || slotOf(key) === slot,
     });
-    if (!outcome.isStopped) await inSlices(this, this.plan(outcome));
+    if (!outcome.isStopped) await inSlices(this.plan(outcome), this);
     if (this.hasWrites) await this.checkCapacity();
     // It waits before any piece is staged, because whatever it waits for may be waiting for those to go.
     await settleAll([...this.plans.keys()].map((part) => this.untilAdmitted(part)));

@@ -1,11 +1,11 @@
 /** Imports a collection, in as many requests as it needs. */
 import { formatLine } from '../../../base/bytes.js';
 import { DcacheError } from '../../../base/errors.js';
+import { TimeSlicer } from '../../../base/scheduling/slices.js';
 import type { Collection } from '../../../core/store/collection.js';
 import { type Field, hasExpiry } from '../../../core/store/collections/fields.js';
 import { displayName } from '../../../core/store/databases.js';
 import { ALWAYS, type KeyRequest, type Lifetime } from '../../../core/store/requests.js';
-import { TimeSlicer } from '../../../redis/exec/pacing.js';
 import type { Ask } from '../../../service/ask.js';
 import { pacedChunksOf } from '../../../service/whole-collections.js';
 

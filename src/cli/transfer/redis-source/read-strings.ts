@@ -6,10 +6,10 @@
 import { groupsOf } from '../../../base/groups.js';
 import { LIMITS } from '../../../base/limits.js';
 import type { OmissionReport } from '../../../base/omission-report.js';
+import { inSlices, TimeSlicer } from '../../../base/scheduling/slices.js';
 import { maxFieldBytes } from '../../../client/hashes.js';
 import { type Collection, COLLECTIONS } from '../../../core/store/collection.js';
 import { type Field, fieldBytes } from '../../../core/store/collections/fields.js';
-import { TimeSlicer } from '../../../redis/exec/pacing.js';
 import { DumpError, openDump } from '../../../redis/rdb/dump-format.js';
 import { DumpReader } from '../../../redis/rdb/dump-strings.js';
 import { EncodedValue } from '../../../redis/rdb/encoded-value.js';
@@ -202,7 +202,7 @@ async function readDump(
   if (!Buffer.isBuffer(dump)) return undefined;
   try {
     const pace = new TimeSlicer();
-    const encoded = await pace.run(openDump(dump));
+    const encoded = await inSlices(openDump(dump), pace);
     const explain = (error: unknown): unknown => error;
     // Without a bound on its strings, the value is decoded once before anything is written.
     const value = new EncodedValue({
@@ -215,7 +215,7 @@ async function readDump(
     // The key may have changed its type.
     if (value.of === undefined || value.of === 'hash') return undefined;
     const features = { longStrings: false, valkey9Commands: false };
-    return await pace.run(contentOf(value, { key, name: key, features, leftOut }));
+    return await inSlices(contentOf(value, { key, name: key, features, leftOut }), pace);
   } catch (error) {
     if (!(error instanceof DumpError)) throw error;
     leftOut.add('type', key, error.message);

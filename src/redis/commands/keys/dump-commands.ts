@@ -2,6 +2,7 @@
 import { asDcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import { finished, ITEMS_PER_SLICE, type Paced } from '../../../base/paced.js';
+import { inSlices } from '../../../base/scheduling/slices.js';
 import type { Collection } from '../../../core/store/collection.js';
 import { decodeAny } from '../../../core/store/collections/hash-answers.js';
 import {
@@ -25,7 +26,6 @@ import {
   word,
 } from '../../exec/definition/command.js';
 import type { CommandContext, Handler } from '../../exec/definition/handler.js';
-import { TimeSlicer } from '../../exec/pacing.js';
 import { runHandler } from '../../exec/run-command.js';
 import { putCollection } from '../../fallback/index.js';
 import {
@@ -73,7 +73,7 @@ function dumpInPlace(client: RedisClient, args: readonly Buffer[]): Promise<Repl
       const answer = await askNow({ type: 'get', key, pin: true });
       if (answer.type === 'pinned' && isCompressed(answer.value)) {
         const { value } = answer;
-        const bytes = await client.memory.forReply(value.bytes, true, () => new TimeSlicer().run(joined(value)));
+        const bytes = await client.memory.forReply(value.bytes, true, () => inSlices(joined(value)));
         return pinnedDump({ parts: [bytes], bytes: bytes.length, release: () => undefined });
       }
       if (answer.type === 'pinned') return pinnedDump(answer.value);
@@ -150,7 +150,7 @@ function restoreIncrementally(client: RedisClient, args: readonly Buffer[]): Pro
   const target = parseTarget(args);
   return client.requests.change(arg(args, 0), 'data', async (askNow) => {
     const indexesGroups = client.node.service.features.consumerIndexes;
-    const dumped = await new TimeSlicer().run(decodePayload(arg(args, 2), indexesGroups));
+    const dumped = await inSlices(decodePayload(arg(args, 2), indexesGroups));
     const { key, lifetime, replaces } = target;
     if (dumped.of === undefined) {
       const condition = replaces ? ALWAYS : ({ type: 'absent' } as const);

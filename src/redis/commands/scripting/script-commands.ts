@@ -4,10 +4,10 @@
  */
 import { LIMITS } from '../../../base/limits.js';
 import { finished } from '../../../base/paced.js';
+import { inSlices, sharedIteration, TimeSlicer } from '../../../base/scheduling/slices.js';
 import type { Ask } from '../../../service/ask.js';
 import { arg, type Command, CommandError, type CommandFlag, NO_KEYS, word } from '../../exec/definition/command.js';
 import { forEachKey } from '../../exec/multi-key.js';
-import { inSharedSlices } from '../../exec/pacing.js';
 import { OK, type Reply } from '../../resp/replies.js';
 import { killScripts } from '../../scripts/kill-scripts.js';
 import { shebangFlags } from '../../scripts/shebang.js';
@@ -100,7 +100,9 @@ function load(client: RedisClient, text: Buffer): Reply | Promise<Reply> {
   };
   if (text.length <= LIMITS.maxOneStepScriptBytes) return keep(finished(engine.compileErrorOf(text)));
   // An EVALSHA that follows on the connection waits for this.
-  return client.requests.runAsBarrier(async () => keep(await inSharedSlices(engine.compileErrorOf(text))));
+  return client.requests.runAsBarrier(async () =>
+    keep(await inSlices(engine.compileErrorOf(text), new TimeSlicer(sharedIteration))),
+  );
 }
 
 function script(client: RedisClient, args: readonly Buffer[]): Reply | Promise<Reply> {

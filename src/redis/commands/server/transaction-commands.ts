@@ -3,6 +3,7 @@ import { getHeapStatistics } from 'node:v8';
 import { LargeMap } from '../../../base/large-map.js';
 import { LIMITS } from '../../../base/limits.js';
 import { filterPaced, forEachPaced } from '../../../base/paced.js';
+import { inSlices, TimeSlicer } from '../../../base/scheduling/slices.js';
 import { isStorableKey } from '../../../core/store/request-checks.js';
 import { missingCommandError } from '../../../service/compat/version-gate.js';
 import { ALL_KEYS, type Command, CommandError, type CommandFlag, NO_KEYS } from '../../exec/definition/command.js';
@@ -10,7 +11,6 @@ import { databaseAfter } from '../../exec/definition/database-number.js';
 import { runTransaction } from '../../exec/multi/transaction.js';
 import { readKeyState } from '../../exec/multi/watched-keys.js';
 import { forEachKey } from '../../exec/multi-key.js';
-import { TimeSlicer } from '../../exec/pacing.js';
 import { argumentBytes } from '../../exec/unit-size.js';
 import { errorReply, OK, type Reply } from '../../resp/replies.js';
 import { textOf, type WatchedKey } from '../../scripts/program.js';
@@ -74,8 +74,14 @@ async function watch(client: RedisClient, keys: readonly Buffer[]): Promise<Repl
   if (client.transaction !== undefined) throw new CommandError('ERR WATCH inside MULTI is not allowed');
   const pace = new TimeSlicer();
   const known = new LargeMap<true>();
-  await pace.run(forEachPaced(client.watched, ({ key }) => known.set(textOf(key), true)));
-  const added = await pace.run(filterPaced(keys, (key) => isStorableKey(key) && !known.has(textOf(key))));
+  await inSlices(
+    forEachPaced(client.watched, ({ key }) => known.set(textOf(key), true)),
+    pace,
+  );
+  const added = await inSlices(
+    filterPaced(keys, (key) => isStorableKey(key) && !known.has(textOf(key))),
+    pace,
+  );
   client.watched = client.watched.concat(await forEachKey(added, (key) => readKeyState(client.requests, key)));
   return OK;
 }

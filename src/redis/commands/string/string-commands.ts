@@ -3,6 +3,7 @@ import { EMPTY_BYTES } from '../../../base/bytes.js';
 import { asDcacheError, DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import { forEachPaced, type Paced } from '../../../base/paced.js';
+import { inSlices, TimeSlicer } from '../../../base/scheduling/slices.js';
 import type { Keyspace, RequestOfType } from '../../../core/store/keyspace.js';
 import { parseDecimal } from '../../../core/store/number-values.js';
 import { isNotNumberError } from '../../../core/store/operations/increment.js';
@@ -31,14 +32,13 @@ import { type CommandContext, type Handler, mapRequests } from '../../exec/defin
 import type { RequestSender } from '../../exec/direct-command.js';
 import { forEachKey } from '../../exec/multi-key.js';
 import { runMultiKey } from '../../exec/multi-key-command.js';
-import { TimeSlicer } from '../../exec/pacing.js';
 import { runHandler } from '../../exec/run-command.js';
+import { isCompressed, joined, stringReply } from '../../resp/large-replies.js';
 import { isList, isPinned, OK, type PinnedReply, releaseRedisReply, type Reply } from '../../resp/replies.js';
 import type { RedisClient } from '../../server/redis-client.js';
 import { compareAndSet, comparesDigest, comparisonIndex } from './conditional-commands.js';
 import { lifetimeOf, NO_OPTIONS, setOptions, TIME_OPTIONS } from './set-options.js';
 import { maxStringBytes } from './string-access.js';
-import { isCompressed, joined, stringReply } from '../../resp/large-replies.js';
 
 const READ: readonly CommandFlag[] = ['readonly', 'fast'];
 const WRITE: readonly CommandFlag[] = ['write', 'denyoom', 'fast'];
@@ -195,7 +195,7 @@ async function withDecompressed({ memory }: RedisClient, replies: Reply): Promis
     const pace = new TimeSlicer();
     const plain: Reply[] = [];
     for (const reply of replies)
-      plain.push(isPinned(reply) && isCompressed(reply.value) ? await pace.run(joined(reply.value)) : reply);
+      plain.push(isPinned(reply) && isCompressed(reply.value) ? await inSlices(joined(reply.value), pace) : reply);
     return plain;
   });
 }

@@ -3,6 +3,7 @@ import { DcacheError } from '../../../base/errors.js';
 import { LargeMap } from '../../../base/large-map.js';
 import { LIMITS } from '../../../base/limits.js';
 import { filterPaced, forEachPaced, mapPaced, type Paced } from '../../../base/paced.js';
+import { inSlices, TimeSlicer } from '../../../base/scheduling/slices.js';
 import type { Ask } from '../../../service/ask.js';
 import type { ListedKeys } from '../../commands/scripting/script-call.js';
 import { listKeys } from '../../commands/scripting/script-execution.js';
@@ -15,7 +16,6 @@ import type { QueuedCommand, RedisClient } from '../../server/redis-client.js';
 import { executeAtomically } from '../atomic-program.js';
 import { canBeAtomic, spansPartitions } from '../atomicity.js';
 import { isFieldCommand } from '../command-call.js';
-import { TimeSlicer } from '../pacing.js';
 import { isTooLarge } from '../program-request.js';
 import { NoMemoryToStage } from '../staged-request.js';
 import { argumentBytes, estimateElements, exceeds, needsStaging } from '../unit-size.js';
@@ -52,7 +52,7 @@ export async function tryAtomically(
   if (!features.transactions || !queued.some(usesKeys)) return undefined;
   const steps = await stepsOf(client, queued, keyLists, watched.length > 0);
   if (steps === undefined) return undefined;
-  const unit = await new TimeSlicer().run(unitOf(client, steps, watched));
+  const unit = await inSlices(unitOf(client, steps, watched));
   if (unit.keys.length === 0 || !canBeAtomic(client, unit.keys)) return undefined;
   let outcome: Outcome;
   try {
@@ -106,7 +106,7 @@ async function send(client: RedisClient, ask: Ask, unit: Unit): Promise<Outcome>
   const direct = isStaged || prefix.length > 0 ? undefined : await tryDirect(client, ask, unit);
   if (direct !== undefined) return direct;
   const pace = new TimeSlicer();
-  const commands = withGuard(client, sent, await pace.run(mapPaced(sent, wordsOf)));
+  const commands = withGuard(client, sent, await inSlices(mapPaced(sent, wordsOf), pace));
   const mayRetry =
     !isStaged ||
     (Math.max(sent.length, keys.length) <= LIMITS.maxTransactionRequests && unit.bytes <= LIMITS.maxTransactionBytes);
@@ -122,8 +122,9 @@ async function send(client: RedisClient, ask: Ask, unit: Unit): Promise<Outcome>
   const replies = await executeAtomically(client, ask, keys, list);
   if (typeof replies === 'string') return replies;
   if ('refused' in replies) return { refusal: { type: 'written', bytes: replies.refused }, isSizeLimit: true };
-  return pace.run(
+  return inSlices(
     mapPaced(replies.slice(prefix.length, prefix.length + sent.length), (bytes): Reply => ({ type: 'written', bytes })),
+    pace,
   );
 }
 

@@ -1,5 +1,6 @@
 /** Decides for each command of a transaction whether it runs in the atomic unit or after it, and merges the replies. */
 import { forEachPaced, ITEMS_PER_SLICE, type Paced } from '../../../base/paced.js';
+import { inSlices, TimeSlicer } from '../../../base/scheduling/slices.js';
 import { isStorableKey } from '../../../core/store/request-checks.js';
 import { TYPE } from '../../commands/keys/key-commands.js';
 import {
@@ -18,7 +19,6 @@ import { spansPartitions } from '../atomicity.js';
 import { CommandError } from '../definition/command.js';
 import { databaseAfter } from '../definition/database-number.js';
 import { extractKeys } from '../definition/key-arguments.js';
-import { TimeSlicer } from '../pacing.js';
 import { EarlierKeyspace } from './earlier-keyspace.js';
 import { isEval, readsAllKeys, usesKeys, writes } from './queued-commands.js';
 
@@ -94,7 +94,7 @@ export async function stepsOf(
       steps.push({ queued, reply: failureReply(error, false) });
     }
   }
-  return all.some(readsAllKeys) ? pace.run(withProbes(steps)) : steps;
+  return all.some(readsAllKeys) ? inSlices(withProbes(steps), pace) : steps;
 }
 
 /** Reads the type of each key before its first write behind a keyspace-wide read, and again at the end. */
@@ -137,7 +137,7 @@ export async function repliesOf(
   const replies: Reply[] = [];
   const pace = new TimeSlicer();
   const hasProbes = steps.at(-1)?.probedKey !== undefined;
-  client.earlierKeyspace = hasProbes ? await pace.run(earlierKeyspaceOf(steps, sentReplies)) : undefined;
+  client.earlierKeyspace = hasProbes ? await inSlices(earlierKeyspaceOf(steps, sentReplies), pace) : undefined;
   let [next, count] = [0, 0];
   try {
     for (const { queued, keys, listed, reply: known, probedKey } of steps) {

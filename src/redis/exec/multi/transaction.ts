@@ -4,6 +4,7 @@
  */
 import { LIMITS } from '../../../base/limits.js';
 import { forEachPaced } from '../../../base/paced.js';
+import { inSlices, TimeSlicer } from '../../../base/scheduling/slices.js';
 import { UPGRADE_REQUIRED } from '../../../service/compat/old-request-emulation.js';
 import { countFallback, isAtomicWithoutStaging, runAsPipeline, tryBulkLoad } from '../../fallback/index.js';
 import { failureReply } from '../../resp/error-replies.js';
@@ -13,7 +14,6 @@ import type { QueuedCommand, RedisClient } from '../../server/redis-client.js';
 import { CommandError, crossSlot } from '../definition/command.js';
 import { forEachKey } from '../multi-key.js';
 import { isMultiKey } from '../multi-key-command.js';
-import { TimeSlicer } from '../pacing.js';
 import { argumentBytes, limitRefusal } from '../unit-size.js';
 import { tryAtomically } from './atomic-transaction.js';
 import {
@@ -37,7 +37,7 @@ export async function runTransaction(
 ): Promise<Reply> {
   if (client.node.service.features.stagedBatches) {
     let bytes = 0;
-    await new TimeSlicer().run(forEachPaced(queued, ({ args }) => (bytes += argumentBytes(args))));
+    await inSlices(forEachPaced(queued, ({ args }) => (bytes += argumentBytes(args))));
     const refusal = limitRefusal(queued.length, bytes);
     if (refusal !== undefined)
       return (watched.length === 0 ? await tryBulkLoad(client, queued) : undefined) ?? failureReply(refusal, false);

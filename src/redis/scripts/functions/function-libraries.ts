@@ -4,10 +4,10 @@
  */
 import { LIMITS } from '../../../base/limits.js';
 import { finished, type Paced } from '../../../base/paced.js';
+import { inSlices, sharedIteration, TimeSlicer } from '../../../base/scheduling/slices.js';
 import type { RegistryEntry } from '../../../core/cluster/membership/registry.js';
 import type { NodeRegistry } from '../../../service/node-registry.js';
 import { CommandError } from '../../exec/definition/command.js';
-import { inSharedSlices } from '../../exec/pacing.js';
 import { Interpreter } from '../../lua/interpreter.js';
 import { ScriptAborted } from '../../lua/machine.js';
 import { CompileError } from '../../lua/syntax.js';
@@ -52,7 +52,9 @@ export class FunctionLibraries implements Libraries {
 
   parsing(): Promise<void> | undefined {
     if (!this.isOutdated) return undefined;
-    return (this.pending ??= inSharedSlices(this.refresh()).finally(() => (this.pending = undefined)));
+    return (this.pending ??= inSlices(this.refresh(), new TimeSlicer(sharedIteration)).finally(
+      () => (this.pending = undefined),
+    ));
   }
 
   async load(
@@ -60,7 +62,7 @@ export class FunctionLibraries implements Libraries {
     policy: LoadPolicy,
     maxBytes = LIMITS.maxRegistryBytes,
   ): Promise<readonly string[]> {
-    const added = await inSharedSlices(parseAll(codes, maxBytes));
+    const added = await inSlices(parseAll(codes, maxBytes), new TimeSlicer(sharedIteration));
     const names = added.map(({ name }) => name);
     await this.registry.update(() => {
       const others = this.all.filter(({ name }) => !names.includes(name));

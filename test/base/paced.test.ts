@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { finished, ITEMS_PER_SLICE, sortPaced } from '../../../src/base/paced.js';
+import { finished, ITEMS_PER_SLICE, sortPaced } from '../../src/base/paced.js';
 
 const itemsOf = (length: number): { readonly key: number; readonly place: number }[] =>
   Array.from({ length }, (_, place) => ({ key: (place * 7_919) % 101, place }));
