@@ -43,6 +43,16 @@ const mayImport = {
   cli: [...inner, ...outer, 'node', 'client', 'bench'],
 };
 
+/** The folders of src/redis/. Each may import only those before it, types included. */
+const redisLayers = [
+  ...'lua scratch resp rdb program spec backup ordering client definition executor scripts'.split(' '),
+  ...'requests fallback exec tracking'.split(' '),
+  ...'string server bitmap hash hyperloglog scripting list set keys zset transactions blocking geo stream'.split(' ').map((name) => `commands/${name}`),
+  'commands',
+  'sentinel',
+  'server',
+].map((name) => `^src/redis/${name}/[^/]+$`);
+
 const modules = Object.keys(mayImport);
 for (const [i, name] of modules.entries()) {
   const later = mayImport[name].find((other) => !modules.slice(0, i).includes(other));
@@ -90,6 +100,13 @@ module.exports = {
       from: { path: within([name]) },
       to: { path: '^src/', pathNot: within(['base', name, ...allowed]) },
     })),
+    ...redisLayers.map((path, i) => ({
+      name: `redis-layer-${i}`,
+      severity: 'error',
+      from: { path },
+      to: { path: '^src/redis/', pathNot: redisLayers.slice(0, i + 1) },
+    })),
+    { name: 'every-redis-folder-is-a-layer', severity: 'error', from: { path: '^src/redis/', pathNot: redisLayers }, to: {} },
     {
       name: 'pure-modules-import-no-packages',
       severity: 'error',

@@ -53,7 +53,7 @@ async function generate(args) {
   const { METRICS } = await compiled('base/metrics.js');
   const redisCommands = async () => ({
     present: (await compiled('redis/commands/command-table.js')).COMMANDS,
-    absent: (await compiled('redis/commands/unsupported-commands.js')).UNSUPPORTED_COMMANDS,
+    absent: (await compiled('redis/spec/unsupported-commands.js')).UNSUPPORTED_COMMANDS,
   });
   const pages = await renderPages({ manifest, errors: ERRORS, exitCodes: EXIT_CODES, metrics: METRICS, redisCommands });
   // Helm reads these when it renders the manifest.

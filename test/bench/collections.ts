@@ -16,7 +16,7 @@ import { Prng } from '../../src/base/prng.js';
 import { median } from '../../src/bench/measure/statistics.js';
 import { redisVersion, startRedisServers } from '../../src/bench/rivals/redis.js';
 import { COMMANDS } from '../../src/redis/commands/command-table.js';
-import { requestsOf } from '../../src/redis/exec/direct-command.js';
+import { requestsOf } from '../../src/redis/requests/direct-command.js';
 import { RELAXED_TIMEOUTS } from '../kv-conformance/processes.js';
 import { CommandFixture } from '../redis/commands/commands-on-a-store.js';
 import { ProcessCluster } from '../support/process-cluster.js';

@@ -8,8 +8,8 @@ import { NULL_LOGGER } from '../../src/base/log.js';
 import type { KvReply, KvRequest } from '../../src/core/store/requests.js';
 import { asLongProgram, type ScriptEngine } from '../../src/core/store/scripts.js';
 import type { KeyWatch } from '../../src/core/store/watch/key-watch.js';
-import { NodeScripts } from '../../src/redis/scripts/node-scripts.js';
-import { encodeProgram } from '../../src/redis/scripts/program.js';
+import { encodeProgram } from '../../src/redis/program/program.js';
+import { NodeScripts } from '../../src/redis/server/node-scripts.js';
 import type { RequestVariant } from './rephrase.js';
 
 /** All simulated nodes share it, since they run one at a time and it keeps no state between scripts. */

@@ -6,8 +6,8 @@
 import { DcacheError } from '../../src/base/errors.js';
 import type { Prng } from '../../src/base/prng.js';
 import type { KvReply } from '../../src/core/store/requests.js';
-import { encodedReplyOf } from '../../src/redis/exec/program-request.js';
-import { encodeProgram } from '../../src/redis/scripts/program.js';
+import { encodeProgram } from '../../src/redis/program/program.js';
+import { encodedReplyOf } from '../../src/redis/requests/program-request.js';
 import type { Coverage } from './coverage.js';
 import type { HashWork } from './hashes.js';
 

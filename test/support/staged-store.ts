@@ -17,9 +17,9 @@ import { SegmentKvStore } from '../../src/core/store/segment-kv-store.js';
 import type { PlannedPiece } from '../../src/core/store/staged/pieces.js';
 import { planBatch, type StepSizes } from '../../src/core/store/staged/plan-batch.js';
 import { KeyWatch } from '../../src/core/store/watch/key-watch.js';
-import { NodeScripts } from '../../src/redis/scripts/node-scripts.js';
-import { encodeProgram } from '../../src/redis/scripts/program.js';
-import { splitWokenKeys } from '../../src/redis/scripts/woken-keys.js';
+import { encodeProgram } from '../../src/redis/program/program.js';
+import { splitWokenKeys } from '../../src/redis/program/woken-keys.js';
+import { NodeScripts } from '../../src/redis/server/node-scripts.js';
 
 export const START_MS = 1_000_000;
 

@@ -14,7 +14,7 @@ import type { MemoryRules } from '../../core/store/reclaim/memory-limiter.js';
 import { fetchMap, fetchNodeActivity, fetchNodeReport } from '../../net/grpc/cluster-client.js';
 import type { Dialer } from '../../net/security/dialer.js';
 import { ownResidentBytes } from '../../platform/system/resident-memory.js';
-import type { NodeScripts } from '../../redis/scripts/node-scripts.js';
+import type { NodeScripts } from '../../redis/server/node-scripts.js';
 import { shiftToClock, type NodeActivity } from '../../service/reports/activity/node-activity.js';
 import type { ClusterReport, EccNodeReport, NodeReport, SnapshotReport } from '../../service/reports/cluster-report.js';
 import { LOADING_REASON } from '../../service/reports/status/sentences.js';

@@ -6,7 +6,7 @@ import { EMPTY_MAP, type ClusterMap } from '../../core/cluster/map/cluster-map.j
 import { primariesOf, shareOfSlots, slotTableOf } from '../../core/cluster/map/slot-table.js';
 import { slotsInBothShapes, targetOf } from '../../core/cluster/reshape/reshape.js';
 import type { ClusterView } from '../../core/cluster/view.js';
-import type { SlotOwner, SlotOwners } from '../../redis/server/slot-owners.js';
+import type { SlotOwner, SlotOwners } from '../../redis/client/slot-owners.js';
 
 interface Derived {
   readonly view: ClusterView | undefined;

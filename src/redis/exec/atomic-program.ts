@@ -5,6 +5,7 @@
 import { inSlices } from '../../base/scheduling/slices.js';
 import type { Script } from '../../core/store/requests.js';
 import type { Ask } from '../../service/ask.js';
+import type { RedisClient } from '../client/redis-client.js';
 import { sendCommands, sendWithRetries, possibleRetries, type Retries, retryAtFullStore } from '../fallback/index.js';
 import {
   type CommandList,
@@ -12,12 +13,11 @@ import {
   decodeReplies,
   decodeRepliesPaced,
   encodeCommands,
-} from '../scripts/program.js';
-import type { RedisClient } from '../server/redis-client.js';
-import { isStoreFull, tryOneStep } from './program-request.js';
-import { sendStaged } from './staged-request.js';
-import { needsStaging } from './unit-size.js';
-import { routingKeys } from './unstorable-keys.js';
+} from '../program/program.js';
+import { isStoreFull, tryOneStep } from '../requests/program-request.js';
+import { sendStaged } from '../requests/staged-request.js';
+import { needsStaging } from '../requests/unit-size.js';
+import { routingKeys } from '../spec/unstorable-keys.js';
 
 interface Commands extends CommandList {
   readonly readsOnly: boolean;

@@ -1,5 +1,5 @@
 /** Decides whether a client's keys can be used atomically. */
-import type { RedisClient } from '../server/redis-client.js';
+import type { RedisClient } from '../client/redis-client.js';
 
 /** Returns whether the client's commands are atomic whichever keys they use. The Redis Cluster port keeps to hash slots. */
 export function spansPartitions({ node }: RedisClient): boolean {

@@ -6,26 +6,26 @@ import { setImmediate as nextIteration } from 'node:timers/promises';
 import { fromLatin1 } from '../../base/bytes.js';
 import type { Script } from '../../core/store/requests.js';
 import type { Ask } from '../../service/ask.js';
+import type { QueuedCommand, RedisClient } from '../client/redis-client.js';
+import type { Command } from '../definition/command.js';
+import { checkElementSizes } from '../definition/element-size.js';
+import { SingleCommand } from '../executor/single-command.js';
 import { retryCommandAtFullStore, runInSteps } from '../fallback/index.js';
-import type { Protocol, Reply } from '../resp/replies.js';
+import type { AccessKind } from '../ordering/write-order.js';
 import {
   type CommandList,
   type CommandReplies,
   decodeReplies,
   encodeCommands,
   type WatchedKey,
-} from '../scripts/program.js';
-import type { QueuedCommand, RedisClient } from '../server/redis-client.js';
-import { extractReply, YIELDED } from './command-reply.js';
-import type { Command } from './definition/command.js';
-import { checkElementSizes } from './definition/element-size.js';
-import { runDirect } from './direct-command.js';
-import type { BatchedCall } from './ordering/command-batch.js';
-import type { AccessKind } from './ordering/write-order.js';
-import { isStoreFull, isTooLarge, tryOneStep } from './program-request.js';
-import { SingleCommand } from './single-command.js';
-import { sendStaged } from './staged-request.js';
-import { argumentBytes, estimateElements, needsStaging } from './unit-size.js';
+} from '../program/program.js';
+import { extractReply, YIELDED } from '../requests/command-reply.js';
+import { runDirect } from '../requests/direct-command.js';
+import { isStoreFull, isTooLarge, tryOneStep } from '../requests/program-request.js';
+import { sendStaged } from '../requests/staged-request.js';
+import { argumentBytes, estimateElements, needsStaging } from '../requests/unit-size.js';
+import type { Protocol, Reply } from '../resp/replies.js';
+import type { BatchedCall } from './command-batch.js';
 
 export function kindOf({ flags, group }: Command): AccessKind {
   if (!flags.includes('write')) return 'read';

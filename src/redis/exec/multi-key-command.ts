@@ -3,20 +3,20 @@ import { LIMITS } from '../../base/limits.js';
 import { finished, ITEMS_PER_SLICE, type Paced } from '../../base/paced.js';
 import { inSlices } from '../../base/scheduling/slices.js';
 import type { Ask } from '../../service/ask.js';
+import type { RedisClient } from '../client/redis-client.js';
+import type { Command } from '../definition/command.js';
 import { countFallback } from '../fallback/index.js';
+import type { CommandReplies } from '../program/program.js';
+import { extractReply } from '../requests/command-reply.js';
+import { type RequestSender, runDirect } from '../requests/direct-command.js';
+import { isDirectCall, runDirectTransaction } from '../requests/direct-transaction.js';
+import { exceeds } from '../requests/unit-size.js';
 import type { Reply } from '../resp/replies.js';
-import type { CommandReplies } from '../scripts/program.js';
-import type { RedisClient } from '../server/redis-client.js';
+import { extractKeys } from '../spec/key-arguments.js';
+import { routingKeys } from '../spec/unstorable-keys.js';
 import { canBeAtomic, spansPartitions } from './atomicity.js';
+import { runBatched } from './command-batch.js';
 import { CommandCall } from './command-call.js';
-import { extractReply } from './command-reply.js';
-import type { Command } from './definition/command.js';
-import { extractKeys } from './definition/key-arguments.js';
-import { type RequestSender, runDirect } from './direct-command.js';
-import { isDirectCall, runDirectTransaction } from './multi/direct-transaction.js';
-import { runBatched } from './ordering/command-batch.js';
-import { exceeds } from './unit-size.js';
-import { routingKeys } from './unstorable-keys.js';
 
 /** Returns whether a direct command names several keys. */
 export function isMultiKey({ keys: [, lastKey, keyStep] }: Command, args: readonly Buffer[]): boolean {

@@ -7,23 +7,23 @@ import { ITEMS_PER_SLICE } from '../../base/paced.js';
 import { isStorableKey } from '../../core/store/request-checks.js';
 import { requestBytes } from '../../core/store/request-sizes.js';
 import { withDescribe, isWrite } from '../../core/store/requests.js';
+import type { RedisClient } from '../client/redis-client.js';
+import { type Command, crossSlot } from '../definition/command.js';
+import { SingleCommand } from '../executor/single-command.js';
 import { mayFreeMemory, scatterGather } from '../fallback/index.js';
+import { type OrderedRequest, SMALL_WRITE_BYTES } from '../ordering/ordered-requests.js';
+import { decodeReplies } from '../program/program.js';
+import { extractReply } from '../requests/command-reply.js';
+import { type Outcome, requestsOf, runDirect } from '../requests/direct-command.js';
+import { encodedReplyOf, isStoreFull, isTooLarge, requestFor } from '../requests/program-request.js';
+import { exceeds } from '../requests/unit-size.js';
 import type { Reply } from '../resp/replies.js';
-import { decodeReplies } from '../scripts/program.js';
-import type { RedisClient } from '../server/redis-client.js';
+import { extractKeys } from '../spec/key-arguments.js';
+import { routingKeys } from '../spec/unstorable-keys.js';
 import { canBeAtomic } from './atomicity.js';
+import { runBatched } from './command-batch.js';
 import { CommandCall, isFieldCommand, kindOf } from './command-call.js';
-import { extractReply } from './command-reply.js';
-import { type Command, crossSlot } from './definition/command.js';
-import { extractKeys } from './definition/key-arguments.js';
-import { type Outcome, requestsOf, runDirect } from './direct-command.js';
 import { isMultiKey, runMultiKey } from './multi-key-command.js';
-import { runBatched } from './ordering/command-batch.js';
-import { type OrderedRequest, SMALL_WRITE_BYTES } from './ordering/ordered-requests.js';
-import { encodedReplyOf, isStoreFull, isTooLarge, requestFor } from './program-request.js';
-import { SingleCommand } from './single-command.js';
-import { exceeds } from './unit-size.js';
-import { routingKeys } from './unstorable-keys.js';
 
 /** The receiver of a command's single request. */
 export interface CommandCaller extends OrderedRequest {

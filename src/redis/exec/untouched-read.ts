@@ -5,13 +5,13 @@
 import { fromLatin1 } from '../../base/bytes.js';
 import { isStorableKey } from '../../core/store/request-checks.js';
 import type { Ask } from '../../service/ask.js';
+import type { RedisClient } from '../client/redis-client.js';
+import { type Command, NO_KEYS, toCommand } from '../definition/command.js';
+import { extractReply } from '../requests/command-reply.js';
 import type { Reply } from '../resp/replies.js';
-import type { RedisClient } from '../server/redis-client.js';
+import { extractKeys } from '../spec/key-arguments.js';
 import { executeAtomically } from './atomic-program.js';
 import { CommandCall } from './command-call.js';
-import { extractReply } from './command-reply.js';
-import { type Command, NO_KEYS, toCommand } from './definition/command.js';
-import { extractKeys } from './definition/key-arguments.js';
 
 /** Only nodes send this command. */
 export const NO_TOUCH: Command = toCommand('connection', {

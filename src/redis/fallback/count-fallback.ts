@@ -1,5 +1,5 @@
 /** Counts the commands and transactions that run in steps. */
-import type { RedisClient } from '../server/redis-client.js';
+import type { RedisClient } from '../client/redis-client.js';
 
 export function countFallback(
   { node }: RedisClient,

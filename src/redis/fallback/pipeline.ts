@@ -2,11 +2,11 @@
 import { LIMITS } from '../../base/limits.js';
 import { filterPaced } from '../../base/paced.js';
 import { inSlices, TimeSlicer } from '../../base/scheduling/slices.js';
-import { mustBeBarrier, word } from '../exec/definition/command.js';
-import { isEval, isConnectionCommand, usesKeys, writes } from '../exec/multi/queued-commands.js';
-import { forEachKey } from '../exec/multi-key.js';
+import type { QueuedCommand, RedisClient } from '../client/redis-client.js';
+import { mustBeBarrier, word } from '../definition/command.js';
+import { isEval, isConnectionCommand, usesKeys, writes } from '../definition/queued-commands.js';
+import { forEachKey } from '../requests/multi-key.js';
 import { errorReply, releaseRedisReply, type Reply } from '../resp/replies.js';
-import type { QueuedCommand, RedisClient } from '../server/redis-client.js';
 import { countFallback } from './count-fallback.js';
 import { BUSY_DESTINATION } from './scatter-gather.js';
 

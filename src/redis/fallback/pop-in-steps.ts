@@ -7,10 +7,10 @@ import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { TimeSlicer } from '../../base/scheduling/slices.js';
 import { databaseOf, keyIn } from '../../core/store/databases.js';
-import { arg, type Command, integer, word } from '../exec/definition/command.js';
-import { extractKeys } from '../exec/definition/key-arguments.js';
+import { arg, type Command, integer, word } from '../definition/command.js';
+import { textOf } from '../program/program.js';
 import type { Reply } from '../resp/replies.js';
-import { textOf } from '../scripts/program.js';
+import { extractKeys } from '../spec/key-arguments.js';
 
 /** The encoded reply of one pop, and the delivery limit that cut it short (Infinity if none did). */
 export interface PopStep {

@@ -14,7 +14,6 @@ import { requestBytes } from '../../core/store/request-sizes.js';
 import type { Script } from '../../core/store/requests.js';
 import { asLongProgram, isLongScript } from '../../core/store/scripts.js';
 import type { Ask } from '../../service/ask.js';
-import { sendProgram, requestFor } from '../exec/program-request.js';
 import {
   type CommandReplies,
   decodeReplies,
@@ -23,7 +22,8 @@ import {
   maxArgumentBytes,
   NEEDS_SLICING,
   withDeliveryLimit,
-} from '../scripts/program.js';
+} from '../program/program.js';
+import { sendProgram, requestFor } from '../requests/program-request.js';
 
 export const FIRST_DELIVERY_LIMIT = 16_384;
 const SHRINK_FACTOR = 4;

@@ -9,9 +9,9 @@ import { type Field, fieldBytes } from '../../core/store/collections/fields.js';
 import { ALWAYS, type KeyRequest, type Lifetime, type SeenKey } from '../../core/store/requests.js';
 import type { Ask } from '../../service/ask.js';
 import { chunksOf } from '../../service/whole-collections.js';
-import { tempKeyInSlot } from '../exec/temporary-key.js';
-import { routingKeys } from '../exec/unstorable-keys.js';
-import { encodeCommands } from '../scripts/program.js';
+import { encodeCommands } from '../program/program.js';
+import { tempKeyInSlot } from '../requests/temporary-key.js';
+import { routingKeys } from '../spec/unstorable-keys.js';
 import { sendCommands } from './program-retries.js';
 
 export interface CollectionValue {

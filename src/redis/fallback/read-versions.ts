@@ -4,7 +4,7 @@ import { LargeMap } from '../../base/large-map.js';
 import { isStorableKey } from '../../core/store/request-checks.js';
 import type { SeenKey } from '../../core/store/requests.js';
 import type { Ask } from '../../service/ask.js';
-import { forEachKey } from '../exec/multi-key.js';
+import { forEachKey } from '../requests/multi-key.js';
 
 /** Stands for the version of a key that changed between two reads. No key has it. */
 const INCONSISTENT = -1;

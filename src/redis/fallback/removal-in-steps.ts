@@ -6,12 +6,12 @@ import { toLatin1 } from '../../base/bytes.js';
 import { TimeSlicer } from '../../base/scheduling/slices.js';
 import { databaseOf } from '../../core/store/databases.js';
 import type { Ask } from '../../service/ask.js';
-import { arg, type Command, type CommandGroup, type CommandRow, toCommand } from '../exec/definition/command.js';
-import { extractKeys } from '../exec/definition/key-arguments.js';
+import type { RedisClient } from '../client/redis-client.js';
+import { arg, type Command, type CommandGroup, type CommandRow, toCommand } from '../definition/command.js';
+import { encodeProgram } from '../program/program.js';
+import { splitMessages } from '../program/published.js';
 import type { Reply } from '../resp/replies.js';
-import { encodeProgram } from '../scripts/program.js';
-import { splitMessages } from '../scripts/published.js';
-import type { RedisClient } from '../server/redis-client.js';
+import { extractKeys } from '../spec/key-arguments.js';
 import { sendWithRetries } from './program-retries.js';
 
 /** The number of elements per step. Each may be on a page of its own. */

@@ -40,11 +40,11 @@ import {
 import { MemoryFields } from '../../core/types/fields.js';
 import type { Ask, KvAnswer } from '../../service/ask.js';
 import { readInPages } from '../../service/whole-collections.js';
-import { CommandError } from '../exec/definition/command.js';
-import { type Handler, isPaced, remoteContext } from '../exec/definition/handler.js';
-import { forEachKey } from '../exec/multi-key.js';
+import { CommandError } from '../definition/command.js';
+import { forEachKey } from '../requests/multi-key.js';
 import { joined, encodeReplyPaced } from '../resp/large-replies.js';
 import type { Protocol, Reply } from '../resp/replies.js';
+import { type Handler, isPaced, remoteContext } from '../spec/handler.js';
 import { putCollection } from './put-collection.js';
 import { ReadVersions } from './read-versions.js';
 

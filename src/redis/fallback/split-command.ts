@@ -8,7 +8,7 @@ import { asDcacheError, DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { ITEMS_PER_SLICE, type Paced } from '../../base/paced.js';
 import { inSlices, TimeSlicer } from '../../base/scheduling/slices.js';
-import { arg, type Command, CommandError, type RepeatedElements } from '../exec/definition/command.js';
+import { arg, type Command, CommandError, type RepeatedElements } from '../definition/command.js';
 import { isEncoded, type Reply } from '../resp/replies.js';
 
 /** The limits of a step, which amount to a few milliseconds of work. */

@@ -1,8 +1,8 @@
 /** Decides how a transaction may be retried without a staged batch. */
 import { toLatin1 } from '../../base/bytes.js';
-import { isTimeSliced } from '../exec/definition/command.js';
-import { isEval, writes } from '../exec/multi/queued-commands.js';
-import type { QueuedCommand, RedisClient } from '../server/redis-client.js';
+import type { QueuedCommand, RedisClient } from '../client/redis-client.js';
+import { isTimeSliced } from '../definition/command.js';
+import { isEval, writes } from '../definition/queued-commands.js';
 import { mayFreeMemory } from './command-in-steps.js';
 import { NO_RETRIES, possibleRetries, type Retries } from './program-retries.js';
 

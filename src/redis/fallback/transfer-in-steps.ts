@@ -10,7 +10,7 @@ import { eachFieldIn, type Field } from '../../core/store/collections/fields.js'
 import { ALWAYS, type Condition, type SeenKey } from '../../core/store/requests.js';
 import type { Ask, KvAnswer } from '../../service/ask.js';
 import { readInPages, TEMP_KEY_MARKER } from '../../service/whole-collections.js';
-import { CommandError, lifetimeUntil } from '../exec/definition/command.js';
+import { CommandError, lifetimeUntil } from '../definition/command.js';
 import { joined } from '../resp/large-replies.js';
 import { putCollection } from './put-collection.js';
 

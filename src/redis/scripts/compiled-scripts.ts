@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto';
 import type { Features } from '../../base/features.js';
 import { LIMITS } from '../../base/limits.js';
 import { finished, type Paced } from '../../base/paced.js';
-import { CommandError } from '../exec/definition/command.js';
+import { CommandError } from '../definition/command.js';
 import type { Interpreter } from '../lua/interpreter.js';
 import type { LuaFunction } from '../lua/values.js';
 import { shebangFlags } from './shebang.js';

@@ -7,7 +7,7 @@ import { inSlices, sharedIteration, TimeSlicer } from '../../base/scheduling/sli
 import type { ReadKey, RemoteKeys } from '../../core/store/overlay/overlay-key.js';
 import type { Script } from '../../core/store/requests.js';
 import { type BuiltKeys, KeyNeeded, type ScriptReply, type ScriptEngine } from '../../core/store/scripts.js';
-import { isTooLargeResult } from './program.js';
+import { isTooLargeResult } from '../program/program.js';
 
 /** The script's answer, or the first key that it has used. */
 export type KeylessOutcome = ScriptReply | Uint8Array;

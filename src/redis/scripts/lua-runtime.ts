@@ -1,15 +1,15 @@
 /** Holds a Lua state with the `redis` library and its compiled scripts. One script uses it at a time. */
 import { randomInt } from 'node:crypto';
-import { CommandError } from '../exec/definition/command.js';
+import { CommandError } from '../definition/command.js';
 import { library } from '../lua/arguments.js';
 import { Interpreter } from '../lua/interpreter.js';
 import type { ScriptLimits } from '../lua/machine.js';
 import { CompileError } from '../lua/syntax.js';
 import { LuaError, LuaTable, type Values } from '../lua/values.js';
 import { type Compiled, CompiledScripts, digestOf } from './compiled-scripts.js';
-import { registerFunctions } from './functions/registration.js';
 import { errorText } from './lua-replies.js';
 import { REDIS_CONSTANTS, redisLibrary, type ScriptHost } from './redis-library.js';
+import { registerFunctions } from './registration.js';
 import { LIBRARY_SHEBANG } from './shebang.js';
 
 /** A script or function that is ready to be called. */

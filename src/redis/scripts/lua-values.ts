@@ -1,10 +1,10 @@
 /** Converts the replies of commands to Lua values in both protocol versions, by Redis's rules. */
 import { chained, ITEMS_PER_SLICE, type Paced } from '../../base/paced.js';
+import { bytesOf } from '../../core/store/requests.js';
 import { LuaTable, type Value } from '../lua/values.js';
+import { textOf } from '../program/program.js';
 import { doubleText } from '../resp/doubles.js';
 import { isList, type Protocol, type Reply } from '../resp/replies.js';
-import { textOf } from './program.js';
-import { bytesOf } from '../../core/store/requests.js';
 
 /** Copying this many bytes counts as one item. */
 const ITEM_BYTES = 1024;

@@ -9,19 +9,19 @@ import { LIMITS } from '../../base/limits.js';
 import { ITEMS_PER_SLICE } from '../../base/paced.js';
 import type { KeyRequest, Script } from '../../core/store/requests.js';
 import type { ScriptReply } from '../../core/store/scripts.js';
-import { type ListRun, runCommands } from '../exec/command-list.js';
-import { DeclaredKeys } from '../exec/declared-keys.js';
-import { DeliveryQuota, DeliveryTooLarge } from '../exec/delivery-quota.js';
-import { Executor, type Meter } from '../exec/executor.js';
-import { SingleKeyBatch } from '../exec/single-command.js';
+import { type ListRun, runCommands } from '../executor/command-list.js';
+import { DeclaredKeys } from '../executor/declared-keys.js';
+import { Executor, type Meter } from '../executor/executor.js';
+import { SingleKeyBatch } from '../executor/single-command.js';
 import { type ScriptLimits, ScriptAborted } from '../lua/machine.js';
+import { type CommandList, decodeProgram, type Program, splitDeliveryLimit, textOf } from '../program/program.js';
+import { type BatchedProgram, decodeBatch, encodeBatchResults } from '../program/program-batch.js';
+import { type PublishedMessage, withMessages } from '../program/published.js';
 import type { Reply } from '../resp/replies.js';
+import { DeliveryQuota, DeliveryTooLarge } from '../spec/delivery-quota.js';
 import { ReplyTooLarge, luaReply } from './lua-replies.js';
 import type { EntryPoint, LuaRuntime } from './lua-runtime.js';
-import { type CommandList, decodeProgram, type Program, splitDeliveryLimit, textOf } from './program.js';
-import { type BatchedProgram, decodeBatch, encodeBatchResults } from './program-batch.js';
 import { type EngineDeps, keyText, type ProgramRun, abortedResult, TOO_LARGE, withUnstorable } from './program-run.js';
-import { type PublishedMessage, withMessages } from './published.js';
 import { type ScriptHost, workSteps } from './redis-library.js';
 
 /** A command list is charged for a field as for this many bytes, so that it handles about 30,000. */

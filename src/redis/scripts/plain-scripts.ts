@@ -3,8 +3,8 @@
  * `redis.call('GET', KEYS[1])`. The connection's commands for other keys may overtake such a script. Any other script
  * may build key names, and so stays ordered with all commands.
  */
-import type { Command } from '../exec/definition/command.js';
-import { textOf } from './program.js';
+import type { Command } from '../definition/command.js';
+import { textOf } from '../program/program.js';
 
 /**
  * Matches every occurrence of `redis` or `server`, along with the command and the following character if its first argument is a

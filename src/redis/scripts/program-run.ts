@@ -13,17 +13,17 @@ import type { KeyEvent } from '../../core/store/requests.js';
 import { type BuiltKeys, KeyNeeded, type ScriptReply } from '../../core/store/scripts.js';
 import type { KeyWatch } from '../../core/store/watch/key-watch.js';
 import { KeyReserved, mustWait } from '../../core/store/watch/reservations.js';
-import type { DeclaredKeys } from '../exec/declared-keys.js';
-import { type Command, CommandError } from '../exec/definition/command.js';
-import { DeliveryQuota } from '../exec/delivery-quota.js';
-import type { ExecutorDeps, Meter } from '../exec/executor.js';
-import { KeyLists } from './key-lists.js';
+import { type Command, CommandError } from '../definition/command.js';
+import type { DeclaredKeys } from '../executor/declared-keys.js';
+import type { ExecutorDeps, Meter } from '../executor/executor.js';
+import { KeyLists } from '../executor/key-lists.js';
+import { MemoryClaim } from '../executor/memory-claim.js';
+import { encodeLimitUnused, type Program, textOf, TOO_LARGE_FOR_STEP } from '../program/program.js';
+import type { PublishedMessage } from '../program/published.js';
+import { onlyPushes, withWokenKeys } from '../program/woken-keys.js';
+import { DeliveryQuota } from '../spec/delivery-quota.js';
 import { errorText } from './lua-replies.js';
-import { MemoryClaim } from './memory-claim.js';
-import { encodeLimitUnused, type Program, textOf, TOO_LARGE_FOR_STEP } from './program.js';
-import type { PublishedMessage } from './published.js';
 import type { ScriptLog } from './redis-library.js';
-import { onlyPushes, withWokenKeys } from './woken-keys.js';
 
 /** What all programs on a node share. */
 export interface EngineDeps {

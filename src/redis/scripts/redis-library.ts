@@ -3,12 +3,12 @@ import { createHash } from 'node:crypto';
 import { LIMITS } from '../../base/limits.js';
 import type { Logger } from '../../base/log.js';
 import { ITEMS_PER_SLICE, type Paced } from '../../base/paced.js';
-import { REDIS_VERSION } from '../commands/server/connection-commands.js';
 import { type Arguments, type Builtin, pausable } from '../lua/arguments.js';
 import { formatGeneral, formattingSteps } from '../lua/number-text.js';
 import { PIECE_LENGTH } from '../lua/text-builder.js';
 import { LuaTable, LuaError, NOTHING, type Value, type Values } from '../lua/values.js';
 import { isError, type Protocol, type Reply } from '../resp/replies.js';
+import { REDIS_VERSION } from '../spec/command-spec.js';
 import { luaValue, luaValuePaced } from './lua-values.js';
 
 /** The logger for `redis.log` and for internal errors. */

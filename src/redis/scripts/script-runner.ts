@@ -21,14 +21,14 @@ import type {
   StagedProgram,
 } from '../../core/store/scripts.js';
 import type { KeyWatch } from '../../core/store/watch/key-watch.js';
-import { BranchCache } from '../exec/branch-cache.js';
-import type { Command } from '../exec/definition/command.js';
-import { executeSingle } from '../exec/single-command.js';
+import type { Command } from '../definition/command.js';
+import { BranchCache } from '../executor/branch-cache.js';
+import { executeSingle } from '../executor/single-command.js';
 import type { ScriptLimits } from '../lua/machine.js';
+import { textOf } from '../program/program.js';
 import { checkSourceSize, MAX_COMPILED_BYTES, maxSourceBytes } from './compiled-scripts.js';
 import { compileErrorText, LuaRuntime } from './lua-runtime.js';
 import { OneStepRun } from './one-step-run.js';
-import { textOf } from './program.js';
 import { type EngineDeps, ProgramRun } from './program-run.js';
 import type { ScriptLog } from './redis-library.js';
 import { STAGED_LIMITS, type StagedLimits } from './staged-budget.js';

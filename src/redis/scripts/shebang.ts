@@ -1,5 +1,5 @@
 /** Parses a script's shebang line, in which it may declare flags: `#!lua flags=no-writes`. */
-import { CommandError } from '../exec/definition/command.js';
+import { CommandError } from '../definition/command.js';
 
 /** The flags that Redis accepts. Only `no-writes` and `allow-oom` have an effect here. */
 export const SCRIPT_FLAGS: ReadonlySet<string> = new Set([

@@ -1,7 +1,7 @@
 /** Enforces the limits of one run of a staged program, and measures the work between its pauses. */
 import { LIMITS } from '../../base/limits.js';
 import type { TransactionOverlay } from '../../core/store/overlay/transaction-overlay.js';
-import type { Meter } from '../exec/executor.js';
+import type { Meter } from '../executor/executor.js';
 import { MemoryGuard, type MemoryProbe, PROCESS_MEMORY } from './memory-guard.js';
 import { workSteps } from './redis-library.js';
 

@@ -9,17 +9,10 @@ import type { RemoteKeys } from '../../core/store/overlay/overlay-key.js';
 import { type ReadKey, TransactionOverlay } from '../../core/store/overlay/transaction-overlay.js';
 import type { Script } from '../../core/store/requests.js';
 import type { BuiltKeys, ScriptReply, ScriptKind, StagedResult } from '../../core/store/scripts.js';
-import { isReservedForWaiters, isUnchanged } from '../exec/command-list.js';
-import { DeclaredKeys } from '../exec/declared-keys.js';
-import { DeliveryQuota } from '../exec/delivery-quota.js';
-import { StagedExecutor } from '../exec/staged-executor.js';
+import { isReservedForWaiters, isUnchanged } from '../executor/command-list.js';
+import { DeclaredKeys } from '../executor/declared-keys.js';
+import { StagedExecutor } from '../executor/staged-executor.js';
 import { type ScriptLimits, ScriptAborted } from '../lua/machine.js';
-import { PacedOutput } from '../resp/paced-output.js';
-import type { Reply } from '../resp/replies.js';
-import { checkSourceSize } from './compiled-scripts.js';
-import { errorText, LuaReplyEncoder } from './lua-replies.js';
-import { LuaRuntime } from './lua-runtime.js';
-import { textsOf } from './lua-values.js';
 import {
   decodeProgramPaced,
   type EncodedList,
@@ -30,7 +23,15 @@ import {
   repliesHeader,
   splitDeliveryLimit,
   textOf,
-} from './program.js';
+} from '../program/program.js';
+import { type PublishedMessage, writeMessages } from '../program/published.js';
+import { PacedOutput } from '../resp/paced-output.js';
+import type { Reply } from '../resp/replies.js';
+import { DeliveryQuota } from '../spec/delivery-quota.js';
+import { checkSourceSize } from './compiled-scripts.js';
+import { errorText, LuaReplyEncoder } from './lua-replies.js';
+import { LuaRuntime } from './lua-runtime.js';
+import { textsOf } from './lua-values.js';
 import {
   type Access,
   type EngineDeps,
@@ -40,7 +41,6 @@ import {
   TOO_LARGE,
   withUnstorable,
 } from './program-run.js';
-import { type PublishedMessage, writeMessages } from './published.js';
 import type { ScriptHost } from './redis-library.js';
 import { LIBRARY_SHEBANG } from './shebang.js';
 import { LimitExceeded, SizeExceeded, StagedBudget, type StagedLimits, STEPS_PER_SLICE } from './staged-budget.js';

@@ -14,16 +14,10 @@ import { requestBytes } from '../../core/store/request-sizes.js';
 import type { Script } from '../../core/store/requests.js';
 import type { LongScript, ScriptReply, ScriptedTransaction } from '../../core/store/scripts.js';
 import { ONE_PAGE_BYTES } from '../../core/types/counted-btree.js';
-import { answerOf, isOutdated, scriptReply, tooLarge } from '../exec/command-list.js';
-import { type Command, isTimeSliced, usesScatterGather } from '../exec/definition/command.js';
-import { DeliveryTooLarge } from '../exec/delivery-quota.js';
-import type { Executor, Meter } from '../exec/executor.js';
+import { type Command, isTimeSliced, usesScatterGather } from '../definition/command.js';
+import { answerOf, isOutdated, scriptReply, tooLarge } from '../executor/command-list.js';
+import type { Executor, Meter } from '../executor/executor.js';
 import { ScriptAborted } from '../lua/machine.js';
-import { encodeReplyPaced } from '../resp/large-replies.js';
-import { isLarge, type Reply, replyBytes, toEncodedReply } from '../resp/replies.js';
-import { checkSourceSize } from './compiled-scripts.js';
-import { ReplyTooLarge, luaReply } from './lua-replies.js';
-import { OneStepRun } from './one-step-run.js';
 import {
   type CommandList,
   decodeProgram,
@@ -32,9 +26,15 @@ import {
   NEEDS_SLICING,
   type Program,
   textOf,
-} from './program.js';
+} from '../program/program.js';
+import { type PublishedMessage, withMessages } from '../program/published.js';
+import { encodeReplyPaced } from '../resp/large-replies.js';
+import { isLarge, type Reply, replyBytes, toEncodedReply } from '../resp/replies.js';
+import { DeliveryTooLarge } from '../spec/delivery-quota.js';
+import { checkSourceSize } from './compiled-scripts.js';
+import { ReplyTooLarge, luaReply } from './lua-replies.js';
+import { OneStepRun } from './one-step-run.js';
 import { abortedResult, TOO_LARGE } from './program-run.js';
-import { type PublishedMessage, withMessages } from './published.js';
 import { type ScriptHost, workSteps } from './redis-library.js';
 
 /** The overhead charged for a field in a transaction, in addition to its bytes. */

@@ -1,11 +1,11 @@
 /** The command table of the Sentinel port: `SENTINEL`, its own `INFO` and `ROLE`, and the connection commands of the data port. */
 import type { Master } from '../../core/cluster/discovery/discovery-view.js';
+import { DISCONNECTED, type RedisClient } from '../client/redis-client.js';
 import { COMMANDS } from '../commands/command-table.js';
 import { introspectionCommands, PROCESS_SECTIONS } from '../commands/server/server-commands.js';
-import { arg, type Command, CommandError, NO_KEYS, word } from '../exec/definition/command.js';
-import { helpOf } from '../exec/definition/command-rows.js';
+import { arg, type Command, CommandError, NO_KEYS, word } from '../definition/command.js';
+import { helpOf } from '../definition/command-rows.js';
 import { OK, type Reply } from '../resp/replies.js';
-import { DISCONNECTED, type RedisClient } from '../server/redis-client.js';
 import { hostAndPort, type Sentinel } from './sentinel.js';
 import { describeMaster, describePeer, sentinelInfo } from './sentinel-replies.js';
 

@@ -8,7 +8,7 @@ import type { DirectoryNode, FailoverRequest } from '../../core/cluster/discover
 import { type DiscoveryView, type Master, NO_DISCOVERY } from '../../core/cluster/discovery/discovery-view.js';
 import type { Subject, Subscriber } from '../../net/protocols/pubsub/channels.js';
 import type { AuthContext } from '../../service/access.js';
-import type { Broker } from '../server/subscriptions.js';
+import type { Broker } from '../client/subscriptions.js';
 import { SentinelEvents } from './sentinel-events.js';
 
 /** A failover request may be lost, so it is repeated at this interval. */

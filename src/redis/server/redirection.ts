@@ -1,8 +1,8 @@
 /** Redirects a Redis Cluster client whose request belongs to another node. */
 import { slotOf } from '../../base/slots.js';
-import type { Command } from '../exec/definition/command.js';
-import { extractKeys } from '../exec/definition/key-arguments.js';
-import { ownerOf, type SlotOwners } from './slot-owners.js';
+import { ownerOf, type SlotOwners } from '../client/slot-owners.js';
+import type { Command } from '../definition/command.js';
+import { extractKeys } from '../spec/key-arguments.js';
 
 /**
  * Returns the MOVED error that names the right node. Returns undefined if this node is the owner, if the owner is about

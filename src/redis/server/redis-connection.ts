@@ -16,15 +16,15 @@ import { inSlices } from '../../base/scheduling/slices.js';
 import { withDescribe } from '../../core/store/requests.js';
 import { ReadAhead } from '../../net/link/read-ahead.js';
 import { readSocket, type SocketReader } from '../../net/link/socket-reads.js';
+import { UNCLAIMED_BYTES } from '../client/connection-memory.js';
+import { feedMonitors } from '../client/monitors.js';
+import { DISCONNECTED, type RedisClient, type QueuedCommand } from '../client/redis-client.js';
 import { declaresNoWrites } from '../commands/scripting/script-commands.js';
-import { enqueue } from '../commands/server/transaction-commands.js';
-import { type Command, CommandError, mustBeBarrier } from '../exec/definition/command.js';
-import { awaitCatchUp, awaitFeature, lacksFeature, mustAwaitCatchUp } from '../exec/definition/early-commands.js';
-import { authorize, findCommand } from '../exec/definition/find-command.js';
-import { inDatabase, inDatabasePaced } from '../exec/definition/key-arguments.js';
+import { enqueue } from '../commands/transactions/transaction-commands.js';
+import { type Command, CommandError, mustBeBarrier } from '../definition/command.js';
+import { failureReply, isClusterFailure } from '../definition/error-replies.js';
 import { runCommand, startCommand } from '../exec/run-command.js';
 import { tryReadNoTouch } from '../exec/untouched-read.js';
-import { failureReply, isClusterFailure } from '../resp/error-replies.js';
 import { isLongList, encodeReplyPaced } from '../resp/large-replies.js';
 import {
   errorReply,
@@ -39,10 +39,10 @@ import {
   writeReply,
 } from '../resp/replies.js';
 import { ProtocolError, RequestParser, type RedisRequest } from '../resp/request-parser.js';
+import { inDatabase, inDatabasePaced } from '../spec/key-arguments.js';
 import { Tracking } from '../tracking/tracking.js';
-import { UNCLAIMED_BYTES } from './connection-memory.js';
-import { feedMonitors } from './monitors.js';
-import { DISCONNECTED, type RedisClient, type QueuedCommand } from './redis-client.js';
+import { awaitCatchUp, awaitFeature, lacksFeature, mustAwaitCatchUp } from './early-commands.js';
+import { authorize, findCommand } from './find-command.js';
 import { type Batch, ReplySlot } from './reply-slot.js';
 
 /** The state that a node's connections share. */

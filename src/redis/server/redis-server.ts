@@ -12,12 +12,12 @@ import { sentBytes } from '../../net/link/socket-reads.js';
 import { OPEN_PORT, type PortGuard } from '../../net/security/port-guard.js';
 import { AuthContext, type Identity } from '../../service/access.js';
 import type { Connected } from '../../service/reports/activity/connected-clients.js';
+import { CommandStats } from '../client/command-stats.js';
+import { RedisClient, type RedisNode } from '../client/redis-client.js';
 import { COMMANDS } from '../commands/command-table.js';
-import type { Command } from '../exec/definition/command.js';
+import type { Command } from '../definition/command.js';
 import { ReplyBuffer } from '../resp/replies.js';
-import { CommandStats } from './command-stats.js';
 import { closeIdleConnections } from './idle-timeout.js';
-import { RedisClient, type RedisNode } from './redis-client.js';
 import { RedisConnection, type SharedConnectionState } from './redis-connection.js';
 
 /** The longest time that a reply waits for the others of its batch. */

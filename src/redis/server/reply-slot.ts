@@ -7,15 +7,15 @@ import { LIMITS } from '../../base/limits.js';
 import { ITEMS_PER_SLICE } from '../../base/paced.js';
 import { keyIn } from '../../core/store/databases.js';
 import type { GetRequest } from '../../core/store/requests.js';
-import type { Command } from '../exec/definition/command.js';
-import { extractKeys } from '../exec/definition/key-arguments.js';
-import { type Outcome, replyFrom } from '../exec/direct-command.js';
-import { OrderedRequest } from '../exec/ordering/ordered-requests.js';
+import { UNCLAIMED_BYTES } from '../client/connection-memory.js';
+import type { RedisClient } from '../client/redis-client.js';
+import type { Command } from '../definition/command.js';
 import { finishRefused, singleReplyFrom, mustEscalate } from '../exec/run-command.js';
-import { SingleCommand } from '../exec/single-command.js';
+import { SingleCommand } from '../executor/single-command.js';
+import { OrderedRequest } from '../ordering/ordered-requests.js';
+import { type Outcome, replyFrom } from '../requests/direct-command.js';
 import { errorPrefix, isError, type Protocol, type Reply } from '../resp/replies.js';
-import { UNCLAIMED_BYTES } from './connection-memory.js';
-import type { RedisClient } from './redis-client.js';
+import { extractKeys } from '../spec/key-arguments.js';
 
 interface ReplySlotOwner {
   readonly client: RedisClient;

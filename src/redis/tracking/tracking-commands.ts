@@ -4,9 +4,9 @@
  */
 import { fromLatin1 } from '../../base/bytes.js';
 import { LIMITS } from '../../base/limits.js';
-import { arg, CommandError, integer, syntaxError, word } from '../exec/definition/command.js';
+import type { RedisClient } from '../client/redis-client.js';
+import { arg, CommandError, integer, syntaxError, word } from '../definition/command.js';
 import { OK, type Reply } from '../resp/replies.js';
-import type { RedisClient } from '../server/redis-client.js';
 import { Tracking, type TrackingOptions } from './tracking.js';
 
 /** @param args The arguments after ON. */

@@ -10,10 +10,10 @@ import { LIMITS } from '../../base/limits.js';
 import { mayUseKey } from '../../core/cluster/users/users.js';
 import { nameOf } from '../../core/store/databases.js';
 import type { Tracker } from '../../service/tracking/tracked-keys.js';
-import type { Command } from '../exec/definition/command.js';
-import { extractKeys } from '../exec/definition/key-arguments.js';
+import type { RedisClient } from '../client/redis-client.js';
+import type { Command } from '../definition/command.js';
 import { isError, type Reply, toEncodedReply } from '../resp/replies.js';
-import type { RedisClient } from '../server/redis-client.js';
+import { extractKeys } from '../spec/key-arguments.js';
 
 export interface TrackingOptions {
   readonly mode: 'default' | 'bcast' | 'optin' | 'optout';

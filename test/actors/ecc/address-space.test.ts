@@ -13,7 +13,7 @@ import type { EvictionPolicy } from '../../../src/core/store/reclaim/eviction-po
 import { ALWAYS, type KvRequest, type Lifetime, NO_EXPIRY } from '../../../src/core/store/requests.js';
 import { SegmentLayout } from '../../../src/core/store/segments/layout.js';
 import { KeyWatch } from '../../../src/core/store/watch/key-watch.js';
-import { NodeScripts } from '../../../src/redis/scripts/node-scripts.js';
+import { NodeScripts } from '../../../src/redis/server/node-scripts.js';
 import { asStaged } from '../../simulator/as-staged.js';
 import { commandsRequest } from '../../simulator/transaction-clients.js';
 import { type Outcome, VirtualNodes } from './virtual-nodes.js';

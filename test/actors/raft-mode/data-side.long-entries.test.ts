@@ -16,7 +16,7 @@ import { asLongProgram } from '../../../src/core/store/scripts.js';
 import { SegmentKvStore } from '../../../src/core/store/segment-kv-store.js';
 import { KeyEventBuffer } from '../../../src/core/store/watch/key-event-buffer.js';
 import { KeyWatch } from '../../../src/core/store/watch/key-watch.js';
-import { NodeScripts } from '../../../src/redis/scripts/node-scripts.js';
+import { NodeScripts } from '../../../src/redis/server/node-scripts.js';
 import { CLUSTER, member } from '../../core/cluster/some-members.js';
 import { scripted, replyOf } from '../../redis/scripts/empty-cache.js';
 import { MemorySnapshotFiles } from '../../support/memory-snapshot-files.js';

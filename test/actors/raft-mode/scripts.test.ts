@@ -15,7 +15,7 @@ import { asLongProgram } from '../../../src/core/store/scripts.js';
 import { SegmentKvStore } from '../../../src/core/store/segment-kv-store.js';
 import { KeyEventBuffer } from '../../../src/core/store/watch/key-event-buffer.js';
 import { KeyWatch } from '../../../src/core/store/watch/key-watch.js';
-import { NodeScripts } from '../../../src/redis/scripts/node-scripts.js';
+import { NodeScripts } from '../../../src/redis/server/node-scripts.js';
 import { CLUSTER, member } from '../../core/cluster/some-members.js';
 import { longIncrement, scripted, replyOf } from '../../redis/scripts/empty-cache.js';
 import { VirtualScheduler } from '../../support/virtual-scheduler.js';

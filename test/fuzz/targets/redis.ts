@@ -2,25 +2,25 @@
  * Fuzz targets for the input of Redis clients: requests split at arbitrary offsets, quoted words, patterns and numbers.
  */
 import assert from 'node:assert/strict';
-import { encodeFields, fieldsIn } from '../../../src/core/store/collections/fields.js';
-import { readExpiringHash } from '../../../src/redis/rdb/dump-expiring-hashes.js';
-import { encodeCollectionDump } from '../../../src/redis/rdb/dump-format.js';
-import { DumpError, DumpReader } from '../../../src/redis/rdb/dump-strings.js';
 import fc from 'fast-check';
 import { MalformedBytes } from '../../../src/base/byte-reader.js';
 import { concatBytes } from '../../../src/base/bytes.js';
 import { literalPrefix, matchesGlob } from '../../../src/base/glob.js';
+import { encodeFields, fieldsIn } from '../../../src/core/store/collections/fields.js';
 import { formatDecimal, parseDecimal } from '../../../src/core/store/number-values.js';
 import { HyperLogLog, isHyperLogLog } from '../../../src/core/types/hyperloglog.js';
-import type { Protocol } from '../../../src/redis/resp/replies.js';
-import { ProtocolError, RequestParser, splitInlineArgs } from '../../../src/redis/resp/request-parser.js';
 import {
   type CommandList,
   decodeProgram,
   encodeCommands,
   encodeProgram,
   type Program,
-} from '../../../src/redis/scripts/program.js';
+} from '../../../src/redis/program/program.js';
+import { readExpiringHash } from '../../../src/redis/rdb/dump-expiring-hashes.js';
+import { encodeCollectionDump } from '../../../src/redis/rdb/dump-format.js';
+import { DumpError, DumpReader } from '../../../src/redis/rdb/dump-strings.js';
+import type { Protocol } from '../../../src/redis/resp/replies.js';
+import { ProtocolError, RequestParser, splitInlineArgs } from '../../../src/redis/resp/request-parser.js';
 import { EmptyCache } from '../../redis/scripts/empty-cache.js';
 import { SOME_SCRIPTS } from '../../redis/scripts/some-scripts.js';
 import { request } from '../../support/redis-socket.js';

@@ -13,7 +13,7 @@ import { isScripted, type ScriptedTransaction } from '../../../src/core/store/sc
 import { STAGED_TAG } from '../../../src/core/store/staged/staged-program.js';
 import { SessionClient } from '../../../src/net/grpc/session/session-client.js';
 import { SessionUploads, type CompleteUpload } from '../../../src/net/grpc/session/session-uploads.js';
-import { encodedReplyOf, requestFor } from '../../../src/redis/exec/program-request.js';
+import { encodedReplyOf, requestFor } from '../../../src/redis/requests/program-request.js';
 import { openCursor } from '../../../src/service/sealed-cursor.js';
 import { FakeNode, mapAnswers } from '../../support/fake-node.js';
 import { VirtualScheduler } from '../../support/virtual-scheduler.js';

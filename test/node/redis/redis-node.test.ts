@@ -1,16 +1,16 @@
 /** Tests which clients the Redis port of a node serves. */
-import { NULL_LOGGER } from '../../../src/base/log.js';
-import { NodeScripts } from '../../../src/redis/scripts/node-scripts.js';
-import { fakeRegistries } from '../../support/fake-registries.js';
 import { expect, test } from 'vitest';
+import { NULL_LOGGER } from '../../../src/base/log.js';
 import { PLAIN } from '../../../src/net/security/dialer.js';
 import { NodeBackups } from '../../../src/node/backup/node-backups.js';
 import { resolveConfig } from '../../../src/node/config/config.js';
 import type { NodeOptions } from '../../../src/node/config/node-options.js';
 import type { NodePlane } from '../../../src/node/node-plane.js';
 import { describeNode } from '../../../src/node/redis/redis-node.js';
+import { NodeScripts } from '../../../src/redis/server/node-scripts.js';
 import { FakeCache, NO_ADMIN } from '../../support/fake-cache.js';
 import { newPubSub } from '../../support/fake-pubsub.js';
+import { fakeRegistries } from '../../support/fake-registries.js';
 import { fakeSettings } from '../../support/fake-settings.js';
 
 const TLS = { tlsCert: 'n1.pem', tlsKey: 'n1-key.pem', tlsCa: 'ca.pem' };

@@ -1,8 +1,8 @@
 /** Executes commands as the primary of their keys does, on a store that the test owns. */
 import { COMMANDS } from '../../../src/redis/commands/command-table.js';
-import { extractKeys } from '../../../src/redis/exec/definition/key-arguments.js';
+import { decodeReplies, encodeCommands } from '../../../src/redis/program/program.js';
 import type { Protocol } from '../../../src/redis/resp/replies.js';
-import { decodeReplies, encodeCommands } from '../../../src/redis/scripts/program.js';
+import { extractKeys } from '../../../src/redis/spec/key-arguments.js';
 import { EmptyCache } from '../scripts/empty-cache.js';
 
 export class CommandFixture {

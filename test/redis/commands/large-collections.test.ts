@@ -8,7 +8,7 @@ import { slotOf } from '../../../src/base/slots.js';
 import { NEWEST_CLUSTER_VERSION } from '../../../src/core/cluster/cluster-version.js';
 import { requestBytes } from '../../../src/core/store/request-sizes.js';
 import type { KvRequest } from '../../../src/core/store/requests.js';
-import { tempKeyInSlot } from '../../../src/redis/exec/temporary-key.js';
+import { tempKeyInSlot } from '../../../src/redis/requests/temporary-key.js';
 import { STAGED_LIMITS } from '../../../src/redis/scripts/staged-budget.js';
 import { UNSTAGED_VERSION } from '../../support/fake-cache.js';
 import { FakeRedisPort } from '../../support/fake-redis-port.js';

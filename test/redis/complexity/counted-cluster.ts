@@ -11,7 +11,7 @@ import type { Caller, KvReply, KvRequest } from '../../../src/core/store/request
 import { PartitionStore } from '../../../src/core/store/segments/partition-store.js';
 import { KeyWatch } from '../../../src/core/store/watch/key-watch.js';
 import { writeAnswer } from '../../../src/net/protocols/forwarding/answer-codec.js';
-import { NodeScripts } from '../../../src/redis/scripts/node-scripts.js';
+import { NodeScripts } from '../../../src/redis/server/node-scripts.js';
 import { topologyOf } from '../../../src/service/topology.js';
 import { VirtualNodes } from '../../actors/ecc/virtual-nodes.js';
 import { newMap } from '../../core/cluster/some-maps.js';

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { DcacheError } from '../../../src/base/errors.js';
-import { COUNTED_ELEMENTS } from '../../../src/redis/exec/definition/command.js';
+import { COUNTED_ELEMENTS } from '../../../src/redis/definition/command.js';
 import { runSplit, type TryStep } from '../../../src/redis/fallback/split-command.js';
 import type { Reply } from '../../../src/redis/resp/replies.js';
 

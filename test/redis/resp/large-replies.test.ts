@@ -7,7 +7,7 @@ import { finished } from '../../../src/base/paced.js';
 import { encodeFields } from '../../../src/core/store/collections/fields.js';
 import { encodeAny } from '../../../src/core/store/collections/hash-answers.js';
 import { COMMANDS } from '../../../src/redis/commands/command-table.js';
-import { replyFrom } from '../../../src/redis/exec/direct-command.js';
+import { replyFrom } from '../../../src/redis/requests/direct-command.js';
 import { joined, StringList } from '../../../src/redis/resp/large-replies.js';
 import { isLarge, type Protocol, type Reply, toEncodedReply } from '../../../src/redis/resp/replies.js';
 import { newCompressor, openDictionary } from '../../support/compression.js';

@@ -28,10 +28,10 @@ import { KeyEventBuffer } from '../../../src/core/store/watch/key-event-buffer.j
 import { KeyWatch } from '../../../src/core/store/watch/key-watch.js';
 import { COMMANDS } from '../../../src/redis/commands/command-table.js';
 import type { ScriptLimits } from '../../../src/redis/lua/machine.js';
+import { encodeProgram, type ScriptScope } from '../../../src/redis/program/program.js';
 import type { Protocol } from '../../../src/redis/resp/replies.js';
-import { NodeScripts } from '../../../src/redis/scripts/node-scripts.js';
-import { encodeProgram, type ScriptScope } from '../../../src/redis/scripts/program.js';
 import { ScriptRunner } from '../../../src/redis/scripts/script-runner.js';
+import { NodeScripts } from '../../../src/redis/server/node-scripts.js';
 import { applyBatch } from '../../support/apply-batch.js';
 
 export interface Call {

@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { ALWAYS, NO_EXPIRY, type SeenKey } from '../../../src/core/store/requests.js';
 import { COMMANDS } from '../../../src/redis/commands/command-table.js';
 import type { ScriptLimits } from '../../../src/redis/lua/machine.js';
-import { type CommandReplies, decodeReplies, encodeCommands } from '../../../src/redis/scripts/program.js';
+import { type CommandReplies, decodeReplies, encodeCommands } from '../../../src/redis/program/program.js';
 import { ScriptRunner } from '../../../src/redis/scripts/script-runner.js';
 import { recordingLogger } from '../../support/recording-logger.js';
 import { EmptyCache, scripted } from './empty-cache.js';

@@ -4,8 +4,8 @@ import type { Paced } from '../../../src/base/paced.js';
 import type { ReadKey, RemoteKeys } from '../../../src/core/store/overlay/overlay-key.js';
 import { isWrite, type KeyRequest } from '../../../src/core/store/requests.js';
 import type { StagedProgram, StagedResult } from '../../../src/core/store/scripts.js';
+import { decodeReplies, encodeCommands } from '../../../src/redis/program/program.js';
 import type { Protocol } from '../../../src/redis/resp/replies.js';
-import { decodeReplies, encodeCommands } from '../../../src/redis/scripts/program.js';
 import { STAGED_LIMITS, type StagedLimits } from '../../../src/redis/scripts/staged-budget.js';
 import { type Call, EmptyCache, scripted } from './empty-cache.js';
 

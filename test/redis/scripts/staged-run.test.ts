@@ -3,7 +3,7 @@ import { toLatin1 } from '../../../src/base/bytes.js';
 import { finished } from '../../../src/base/paced.js';
 import { rejected } from '../../../src/core/store/requests.js';
 import { KeyWatch } from '../../../src/core/store/watch/key-watch.js';
-import { isTooLargeResult, listedScript } from '../../../src/redis/scripts/program.js';
+import { isTooLargeResult, listedScript } from '../../../src/redis/program/program.js';
 import { scripted } from './empty-cache.js';
 import { RECORDED, SOME_SCRIPTS } from './some-scripts.js';
 import { StagedCache, type Words } from './staged-cache.js';

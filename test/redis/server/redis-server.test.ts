@@ -2,8 +2,8 @@
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { DcacheError } from '../../../src/base/errors.js';
 import type { KeyReply, KvReply, KvRequest } from '../../../src/core/store/requests.js';
+import type { SlotOwners } from '../../../src/redis/client/slot-owners.js';
 import { encodeDump } from '../../../src/redis/rdb/dump-format.js';
-import type { SlotOwners } from '../../../src/redis/server/slot-owners.js';
 import { SLOW_MS } from '../../../src/service/reports/activity/slow-requests.js';
 import { UNSTAGED_VERSION } from '../../support/fake-cache.js';
 import { FakeRedisPort } from '../../support/fake-redis-port.js';

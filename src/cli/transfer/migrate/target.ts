@@ -2,7 +2,7 @@
 import { parseAddress } from '../../../base/address.js';
 import { asDcacheError, DcacheError } from '../../../base/errors.js';
 import { tlsOptions } from '../../../net/security/client-dialer.js';
-import { isClusterFailureText } from '../../../redis/resp/error-replies.js';
+import { isClusterFailureText } from '../../../redis/definition/error-replies.js';
 import { type Connection, parseDuration } from '../../base-command.js';
 import { credentialsOf } from '../../flags/credentials.js';
 import { reportSource, type ReportSource } from '../../report-source.js';

@@ -11,7 +11,7 @@ import type { Field } from '../../../core/store/collections/fields.js';
 import { ALWAYS, NO_EXPIRY, type Lifetime } from '../../../core/store/requests.js';
 import { STANDARD_LAYOUT } from '../../../core/store/segments/layout.js';
 import { longestPatchedKey } from '../../../core/store/segments/patches.js';
-import { clampExpiry } from '../../../redis/exec/definition/command.js';
+import { clampExpiry } from '../../../redis/definition/command.js';
 import type { Ask } from '../../../service/ask.js';
 import { Retries } from '../../retries.js';
 import { writeLongString } from './long-strings.js';

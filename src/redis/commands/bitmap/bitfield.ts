@@ -1,9 +1,9 @@
 /** Implements BITFIELD, which treats a string as big-endian integers of any width at any bit offset. */
 import { ITEMS_PER_SLICE, type Paced } from '../../../base/paced.js';
-import { arg, CommandError, int64, tryParseSmallInt, syntaxError, word } from '../../exec/definition/command.js';
-import { type CommandContext, mapRequests } from '../../exec/definition/handler.js';
+import { arg, CommandError, int64, tryParseSmallInt, syntaxError, word } from '../../definition/command.js';
+import { textOf } from '../../program/program.js';
 import type { Reply } from '../../resp/replies.js';
-import { textOf } from '../../scripts/program.js';
+import { type CommandContext, mapRequests } from '../../spec/handler.js';
 import { lengthOf, maxStringBytes, readRange } from '../string/string-access.js';
 
 const OVERFLOWS = ['wrap', 'sat', 'fail'] as const;

@@ -15,9 +15,9 @@ import {
   syntaxError,
   toCommand,
   word,
-} from '../../exec/definition/command.js';
-import { clearDestination, type CommandContext, type Handler, mapRequests } from '../../exec/definition/handler.js';
+} from '../../definition/command.js';
 import type { Reply } from '../../resp/replies.js';
+import { clearDestination, type CommandContext, type Handler, mapRequests } from '../../spec/handler.js';
 import { lengthOf, readRange, writeString } from '../string/string-access.js';
 import { bitfield, bitOffset, checkWritable } from './bitfield.js';
 

@@ -5,8 +5,7 @@ import { isStorableKey } from '../../../core/store/request-checks.js';
 import { probeOf } from '../../../core/store/watch/reservations.js';
 import type { Ticket } from '../../../service/waiting/wait-queues.js';
 import type { AttemptOutcome } from '../../../service/waiting/waits.js';
-import { canBeAtomic } from '../../exec/atomicity.js';
-import { TooLargeForOneStep, YIELDED } from '../../exec/command-reply.js';
+import { DISCONNECTED, type RedisClient } from '../../client/redis-client.js';
 import {
   type Command,
   CommandError,
@@ -14,14 +13,15 @@ import {
   type CommandRow,
   toCommand,
   WRONG_TYPE,
-} from '../../exec/definition/command.js';
-import type { Handler } from '../../exec/definition/handler.js';
-import { extractKeys } from '../../exec/definition/key-arguments.js';
+} from '../../definition/command.js';
+import { failureReply } from '../../definition/error-replies.js';
+import { canBeAtomic } from '../../exec/atomicity.js';
 import { runHandler } from '../../exec/run-command.js';
 import { countFallback } from '../../fallback/index.js';
-import { failureReply } from '../../resp/error-replies.js';
+import { TooLargeForOneStep, YIELDED } from '../../requests/command-reply.js';
 import type { Reply } from '../../resp/replies.js';
-import { DISCONNECTED, type RedisClient } from '../../server/redis-client.js';
+import type { Handler } from '../../spec/handler.js';
+import { extractKeys } from '../../spec/key-arguments.js';
 
 export interface BlockingRow extends CommandRow {
   readonly handler: Handler;

@@ -1,9 +1,9 @@
 /** Defines the blocking commands for lists and sorted sets. */
 import type { Paced } from '../../../base/paced.js';
 import type { End } from '../../../core/types/list.js';
-import { arg, type Command, keysAfterNumkeys, NO_KEYS } from '../../exec/definition/command.js';
-import type { CommandContext } from '../../exec/definition/handler.js';
+import { arg, type Command, keysAfterNumkeys, NO_KEYS } from '../../definition/command.js';
 import type { Reply } from '../../resp/replies.js';
+import type { CommandContext } from '../../spec/handler.js';
 import { parseEnd, moveElement, popFirst, popFromAny } from '../list/list-commands.js';
 import { popFirstScored, popFromAnySortedSet, type ScoreEnd, scoreReply } from '../zset/sorted-set-commands.js';
 import { type BlockingRow, blockingCommand } from './blocking-command.js';

@@ -2,9 +2,9 @@
 import { ITEMS_PER_SLICE, type Paced } from '../../../base/paced.js';
 import type { Keyspace } from '../../../core/store/keyspace.js';
 import { readScores, type ScoredMember } from '../../../core/types/sorted-set.js';
-import { arg, type Command, type CommandRow, syntaxError, toCommand, word } from '../../exec/definition/command.js';
-import type { CommandContext, Handler } from '../../exec/definition/handler.js';
+import { arg, type Command, type CommandRow, syntaxError, toCommand, word } from '../../definition/command.js';
 import type { Reply } from '../../resp/replies.js';
+import type { CommandContext, Handler } from '../../spec/handler.js';
 import { fieldValues } from '../hash/field-reads.js';
 import { addAll } from '../zset/sorted-set-commands.js';
 import { destinationFrom, searchHandler } from './geo-search.js';

@@ -1,9 +1,9 @@
 /** Implements GEOSEARCH, GEORADIUS and their variants, which differ only in their syntax. */
 import { ITEMS_PER_SLICE, mapPaced, type Paced, sortPaced } from '../../../base/paced.js';
 import { inOrder, type ScoredMember, SortedSet } from '../../../core/types/sorted-set.js';
-import { arg, type Command, CommandError, integer, NO_KEYS, syntaxError, word } from '../../exec/definition/command.js';
-import type { CommandContext, Handler } from '../../exec/definition/handler.js';
+import { arg, type Command, CommandError, integer, NO_KEYS, syntaxError, word } from '../../definition/command.js';
 import type { Reply } from '../../resp/replies.js';
+import type { CommandContext, Handler } from '../../spec/handler.js';
 import { store } from '../zset/sorted-set-range-commands.js';
 import { type Area, box, circle, polygon, rangesCovering } from './areas.js';
 import { distanceReply, doubleAt, pointAt, pointReply, unitAt } from './geo-values.js';

@@ -1,8 +1,8 @@
 /** Parses and formats the positions and distances of the geospatial commands. */
-import { arg, CommandError, word } from '../../exec/definition/command.js';
+import { arg, CommandError, word } from '../../definition/command.js';
+import { textOf } from '../../program/program.js';
 import { parseDouble } from '../../resp/doubles.js';
 import type { Reply } from '../../resp/replies.js';
-import { textOf } from '../../scripts/program.js';
 import { MAX_LATITUDE, MAX_LONGITUDE, type Point } from './geohash.js';
 
 const UNIT_METERS: ReadonlyMap<string, number> = new Map(Object.entries({ m: 1, km: 1000, ft: 0.3048, mi: 1609.34 }));

@@ -6,10 +6,10 @@ import { decodeValues } from '../../../core/store/collections/hash-answers.js';
 import type { Keyspace } from '../../../core/store/keyspace.js';
 import type { FieldQuery } from '../../../core/store/requests.js';
 import { ROOT_NAME, TreeRoot } from '../../../core/types/tree-root.js';
-import { arg, wrongType } from '../../exec/definition/command.js';
-import type { Handler } from '../../exec/definition/handler.js';
+import { arg, wrongType } from '../../definition/command.js';
 import { type FieldPart, fieldsReply } from '../../resp/large-replies.js';
 import type { Reply } from '../../resp/replies.js';
+import type { Handler } from '../../spec/handler.js';
 
 /** Reads some fields, with null for missing ones. */
 export function fieldValues(

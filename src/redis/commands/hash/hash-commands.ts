@@ -16,11 +16,11 @@ import {
   COUNTED_ELEMENTS,
   type RepeatedElements,
   toCommand,
-} from '../../exec/definition/command.js';
-import type { CommandContext, Handler } from '../../exec/definition/handler.js';
-import { runDirect } from '../../exec/direct-command.js';
+} from '../../definition/command.js';
 import { runHandler } from '../../exec/run-command.js';
+import { runDirect } from '../../requests/direct-command.js';
 import { OK, type Reply } from '../../resp/replies.js';
+import type { CommandContext, Handler } from '../../spec/handler.js';
 import { arithmeticError } from '../string/string-commands.js';
 import { fieldCountHandler, fieldValues, listAllHandler } from './field-reads.js';
 import { sampleFields, randomFields } from './random-fields.js';

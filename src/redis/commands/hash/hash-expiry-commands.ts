@@ -15,10 +15,10 @@ import {
   syntaxError,
   toCommand,
   word,
-} from '../../exec/definition/command.js';
-import { type CommandContext, type Handler, notifyRemoval } from '../../exec/definition/handler.js';
+  parseExpireConditions,
+} from '../../definition/command.js';
 import type { Reply } from '../../resp/replies.js';
-import { parseExpireConditions } from '../keys/key-commands.js';
+import { type CommandContext, type Handler, notifyRemoval } from '../../spec/handler.js';
 
 const [NO_FIELD, NO_TTL, UNCHANGED, CHANGED, DELETED] = [-2, -1, 0, 1, 2];
 const TIME_OPTIONS = ['ex', 'px', 'exat', 'pxat'] as const;

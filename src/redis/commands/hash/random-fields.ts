@@ -10,8 +10,8 @@ import { ITEMS_PER_SLICE, mapPaced, type Paced } from '../../../base/paced.js';
 import { SCAN_END } from '../../../core/store/collections/buckets.js';
 import { eachFieldIn, type Field, fieldsIn } from '../../../core/store/collections/fields.js';
 import { decodePage } from '../../../core/store/collections/hash-answers.js';
-import { CommandError, wrongType } from '../../exec/definition/command.js';
-import type { CommandContext } from '../../exec/definition/handler.js';
+import { CommandError, wrongType } from '../../definition/command.js';
+import type { CommandContext } from '../../spec/handler.js';
 
 /**
  * The approximate size of a bucket. If the draws would read as much as the whole collection, it is read once instead.

@@ -5,9 +5,9 @@ import type { Collection } from '../../../core/store/collection.js';
 import type { Field } from '../../../core/store/collections/fields.js';
 import { decodePage } from '../../../core/store/collections/hash-answers.js';
 import type { Keyspace } from '../../../core/store/keyspace.js';
-import { arg, CommandError, integer, syntaxError, word } from '../../exec/definition/command.js';
-import type { Handler } from '../../exec/definition/handler.js';
+import { arg, CommandError, integer, syntaxError, word } from '../../definition/command.js';
 import type { Reply } from '../../resp/replies.js';
+import type { Handler } from '../../spec/handler.js';
 
 const DEFAULT_COUNT = 10;
 

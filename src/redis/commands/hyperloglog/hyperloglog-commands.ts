@@ -11,9 +11,9 @@ import {
   type CommandRow,
   toCommand,
   word,
-} from '../../exec/definition/command.js';
-import type { CommandContext, Handler } from '../../exec/definition/handler.js';
+} from '../../definition/command.js';
 import { OK, type Reply } from '../../resp/replies.js';
+import type { CommandContext, Handler } from '../../spec/handler.js';
 import { writeString } from '../string/string-access.js';
 
 const KEYS_PER_PIECE = 32;

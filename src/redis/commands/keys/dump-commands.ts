@@ -14,6 +14,7 @@ import {
   type SeenKey,
 } from '../../../core/store/requests.js';
 import { compacted } from '../../../core/types/elements.js';
+import type { RedisClient } from '../../client/redis-client.js';
 import {
   arg,
   type Command,
@@ -24,8 +25,7 @@ import {
   syntaxError,
   toCommand,
   word,
-} from '../../exec/definition/command.js';
-import type { CommandContext, Handler } from '../../exec/definition/handler.js';
+} from '../../definition/command.js';
 import { runHandler } from '../../exec/run-command.js';
 import { putCollection } from '../../fallback/index.js';
 import {
@@ -39,7 +39,7 @@ import {
 } from '../../rdb/dump-format.js';
 import { isCompressed, joined } from '../../resp/large-replies.js';
 import { OK, type Pieces, type Reply } from '../../resp/replies.js';
-import type { RedisClient } from '../../server/redis-client.js';
+import type { CommandContext, Handler } from '../../spec/handler.js';
 
 /** The size above which processing takes more than about a millisecond. */
 const LARGE_BYTES = 256 * 1024;

@@ -5,10 +5,12 @@ import { LIMITS } from '../../../base/limits.js';
 import { SLOT_COUNT, slotOf } from '../../../base/slots.js';
 import { COLLECTIONS } from '../../../core/store/collection.js';
 import { ALL_DATABASES, FIRST_SINGLE_SLOT, markOf } from '../../../core/store/databases.js';
-import { ALWAYS, NO_EXPIRY, type Lifetime, type LifetimeCondition } from '../../../core/store/requests.js';
+import { ALWAYS, NO_EXPIRY, type Lifetime } from '../../../core/store/requests.js';
 import { numberAt } from '../../../service/numbered-scan.js';
 import { slotsOf } from '../../../service/topology.js';
+import type { RedisClient } from '../../client/redis-client.js';
 import {
+  parseExpireConditions,
   ALL_KEYS,
   arg,
   type Command,
@@ -24,11 +26,10 @@ import {
   syntaxError,
   toCommand,
   word,
-} from '../../exec/definition/command.js';
-import type { Handler } from '../../exec/definition/handler.js';
+} from '../../definition/command.js';
 import { StringList } from '../../resp/large-replies.js';
 import { OK, type Reply } from '../../resp/replies.js';
-import type { RedisClient } from '../../server/redis-client.js';
+import type { Handler } from '../../spec/handler.js';
 
 const READ: readonly CommandFlag[] = ['readonly', 'fast'];
 const WRITE: readonly CommandFlag[] = ['write', 'fast'];
@@ -45,28 +46,6 @@ const typeOf: Handler = ({ keyspace }, args) => {
   const { found, fieldCount, of = 'hash' } = keyspace.ask({ type: 'inspect', key: arg(args, 0) });
   return { type: 'status', text: !found ? 'none' : fieldCount === undefined ? 'string' : of };
 };
-
-const CONDITIONS: ReadonlyMap<string, LifetimeCondition> = new Map([
-  ['nx', 'none'],
-  ['xx', 'some'],
-  ['gt', 'longer'],
-  ['lt', 'shorter'],
-]);
-
-export function parseExpireConditions(options: readonly Buffer[]): readonly LifetimeCondition[] {
-  const conditions = options.map((option, i) => {
-    const condition = CONDITIONS.get(word(options, i));
-    if (condition === undefined) throw new CommandError(`ERR Unsupported option ${option.toString()}`);
-    return condition;
-  });
-  if (conditions.includes('none') && conditions.some((condition) => condition !== 'none')) {
-    throw new CommandError('ERR NX and XX, GT or LT options at the same time are not compatible');
-  }
-  if (conditions.includes('longer') && conditions.includes('shorter')) {
-    throw new CommandError('ERR GT and LT options at the same time are not compatible');
-  }
-  return conditions;
-}
 
 /**
  * @param unitMs The unit of the time argument, in ms.

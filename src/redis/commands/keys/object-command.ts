@@ -3,12 +3,12 @@ import type { Paced } from '../../../base/paced.js';
 import type { Collection } from '../../../core/store/collection.js';
 import { FieldCursor } from '../../../core/store/collections/fields.js';
 import { SortedSet } from '../../../core/types/sorted-set.js';
-import { arg, type Command, CommandError, MAX_INT64, toCommand, word } from '../../exec/definition/command.js';
-import { helpOf } from '../../exec/definition/command-rows.js';
-import type { CommandContext } from '../../exec/definition/handler.js';
+import type { RedisClient } from '../../client/redis-client.js';
+import { arg, type Command, CommandError, MAX_INT64, toCommand, word } from '../../definition/command.js';
+import { helpOf } from '../../definition/command-rows.js';
 import { scatterGather } from '../../fallback/index.js';
 import type { Reply } from '../../resp/replies.js';
-import type { RedisClient } from '../../server/redis-client.js';
+import type { CommandContext } from '../../spec/handler.js';
 import { readAll } from '../set/set-commands.js';
 
 /** The thresholds of Redis 7.0's default configuration. */

@@ -6,8 +6,7 @@ import { decodeAny } from '../../../core/store/collections/hash-answers.js';
 import { databaseOf, keyIn, nameOf } from '../../../core/store/databases.js';
 import { ALWAYS, type KeyRequest, type Lifetime } from '../../../core/store/requests.js';
 import { UPGRADE_REQUIRED } from '../../../service/compat/old-request-emulation.js';
-import { executeAtomically } from '../../exec/atomic-program.js';
-import { canBeAtomic, spansPartitions } from '../../exec/atomicity.js';
+import type { RedisClient } from '../../client/redis-client.js';
 import {
   arg,
   type Command,
@@ -18,12 +17,13 @@ import {
   syntaxError,
   toCommand,
   word,
-} from '../../exec/definition/command.js';
-import { databaseNumber, requireDatabase } from '../../exec/definition/database-number.js';
-import type { CommandContext } from '../../exec/definition/handler.js';
+} from '../../definition/command.js';
+import { databaseNumber, requireDatabase } from '../../definition/database-number.js';
+import { executeAtomically } from '../../exec/atomic-program.js';
+import { canBeAtomic, spansPartitions } from '../../exec/atomicity.js';
 import { countFallback, type KeyTransfer, transferInSteps, type TransferOutcome } from '../../fallback/index.js';
 import { OK, type Reply } from '../../resp/replies.js';
-import type { RedisClient } from '../../server/redis-client.js';
+import type { CommandContext } from '../../spec/handler.js';
 
 interface Transfer extends KeyTransfer {
   /** The first part of the event names. */

@@ -9,9 +9,7 @@ import { databaseOf, keyIn } from '../../../core/store/databases.js';
 import type { Keyspace } from '../../../core/store/keyspace.js';
 import { List } from '../../../core/types/list.js';
 import { SortedSet } from '../../../core/types/sorted-set.js';
-import { executeAtomically } from '../../exec/atomic-program.js';
-import { canBeAtomic, spansPartitions } from '../../exec/atomicity.js';
-import { extractReply } from '../../exec/command-reply.js';
+import type { RedisClient } from '../../client/redis-client.js';
 import {
   arg,
   type Command,
@@ -24,12 +22,14 @@ import {
   unlessWrongType,
   word,
   wrongType,
-} from '../../exec/definition/command.js';
-import { clearDestination, type CommandContext, type Handler } from '../../exec/definition/handler.js';
+} from '../../definition/command.js';
+import { executeAtomically } from '../../exec/atomic-program.js';
+import { canBeAtomic, spansPartitions } from '../../exec/atomicity.js';
 import { runHandler } from '../../exec/run-command.js';
 import { countFallback, scatterGather } from '../../fallback/index.js';
+import { extractReply } from '../../requests/command-reply.js';
 import { errorPrefix, isError, type Reply } from '../../resp/replies.js';
-import type { RedisClient } from '../../server/redis-client.js';
+import { clearDestination, type CommandContext, type Handler } from '../../spec/handler.js';
 import { fieldValues } from '../hash/field-reads.js';
 import { listedKeyBuilder } from '../scripting/listed-scripts.js';
 import { readAll } from '../set/set-commands.js';

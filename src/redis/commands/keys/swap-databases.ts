@@ -8,7 +8,7 @@ import { LargeMap } from '../../../base/large-map.js';
 import { keyIn } from '../../../core/store/databases.js';
 import type { Ask } from '../../../service/ask.js';
 import { SWAP_LABEL } from '../../../service/whole-collections.js';
-import { executeAtomically } from '../../exec/atomic-program.js';
+import type { RedisClient } from '../../client/redis-client.js';
 import {
   ALL_KEYS,
   arg,
@@ -17,15 +17,15 @@ import {
   integerAtLeast,
   NO_KEYS,
   toCommand,
-} from '../../exec/definition/command.js';
-import { databaseNumber } from '../../exec/definition/database-number.js';
-import { isTooLarge } from '../../exec/program-request.js';
-import { NoMemoryToStage } from '../../exec/staged-request.js';
-import { tempKeyInSlot } from '../../exec/temporary-key.js';
+} from '../../definition/command.js';
+import { databaseNumber } from '../../definition/database-number.js';
+import { failureText } from '../../definition/error-replies.js';
+import { executeAtomically } from '../../exec/atomic-program.js';
 import { countFallback, swapInSteps } from '../../fallback/index.js';
-import { failureText } from '../../resp/error-replies.js';
+import { isTooLarge } from '../../requests/program-request.js';
+import { NoMemoryToStage } from '../../requests/staged-request.js';
+import { tempKeyInSlot } from '../../requests/temporary-key.js';
 import { isError, OK, type Reply } from '../../resp/replies.js';
-import type { RedisClient } from '../../server/redis-client.js';
 import { moveSilently } from './rename-commands.js';
 
 const NAMES_PER_TRANSACTION = 1_000;

@@ -20,10 +20,10 @@ import {
   syntaxError,
   toCommand,
   word,
-} from '../../exec/definition/command.js';
-import { type CommandContext, type Handler, notifyRemoval } from '../../exec/definition/handler.js';
+} from '../../definition/command.js';
 import { ITEMS_PER_STEP, type Removal, removalCommand } from '../../fallback/index.js';
 import { OK, type Reply } from '../../resp/replies.js';
+import { type CommandContext, type Handler, notifyRemoval } from '../../spec/handler.js';
 import { elementCountHandler } from '../hash/field-reads.js';
 
 const READ: readonly CommandFlag[] = ['readonly'];

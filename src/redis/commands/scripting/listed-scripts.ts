@@ -2,12 +2,12 @@
 import { DcacheError } from '../../../base/errors.js';
 import { isStorableKey } from '../../../core/store/request-checks.js';
 import type { Script } from '../../../core/store/requests.js';
-import { arg, CommandError } from '../../exec/definition/command.js';
-import { extractKeys } from '../../exec/definition/key-arguments.js';
-import { requestedLists } from '../../scripts/key-lists.js';
+import type { QueuedCommand, RedisClient } from '../../client/redis-client.js';
+import { arg, CommandError } from '../../definition/command.js';
+import { requestedLists } from '../../executor/key-lists.js';
+import { encodeProgram, listedScript, textOf } from '../../program/program.js';
 import { runKeylessSliced, tryRunKeyless } from '../../scripts/keyless-run.js';
-import { encodeProgram, listedScript, textOf } from '../../scripts/program.js';
-import type { QueuedCommand, RedisClient } from '../../server/redis-client.js';
+import { extractKeys } from '../../spec/key-arguments.js';
 import {
   type Call,
   callOf,

@@ -3,9 +3,9 @@ import { createHash } from 'node:crypto';
 import { DcacheError } from '../../../base/errors.js';
 import { nameOf } from '../../../core/store/databases.js';
 import { isStorableKey } from '../../../core/store/request-checks.js';
-import { arg, CommandError, int64, integerAtLeast, word } from '../../exec/definition/command.js';
-import type { KeyList, ScriptScope } from '../../scripts/program.js';
-import type { RedisClient } from '../../server/redis-client.js';
+import type { RedisClient } from '../../client/redis-client.js';
+import { arg, CommandError, int64, integerAtLeast, word } from '../../definition/command.js';
+import type { KeyList, ScriptScope } from '../../program/program.js';
 
 export const NO_SCRIPT = 'NOSCRIPT No matching script. Please use EVAL.';
 

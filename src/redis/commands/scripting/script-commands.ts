@@ -6,12 +6,12 @@ import { LIMITS } from '../../../base/limits.js';
 import { finished } from '../../../base/paced.js';
 import { inSlices, sharedIteration, TimeSlicer } from '../../../base/scheduling/slices.js';
 import type { Ask } from '../../../service/ask.js';
-import { arg, type Command, CommandError, type CommandFlag, NO_KEYS, word } from '../../exec/definition/command.js';
-import { forEachKey } from '../../exec/multi-key.js';
+import type { QueuedCommand, RedisClient } from '../../client/redis-client.js';
+import { arg, type Command, CommandError, type CommandFlag, NO_KEYS, word } from '../../definition/command.js';
+import { forEachKey } from '../../requests/multi-key.js';
 import { OK, type Reply } from '../../resp/replies.js';
-import { killScripts } from '../../scripts/kill-scripts.js';
 import { shebangFlags } from '../../scripts/shebang.js';
-import type { QueuedCommand, RedisClient } from '../../server/redis-client.js';
+import { killScripts } from './kill-scripts.js';
 import { callOf, digestOf, fetchRemoteScript, functionCall, declaredKeysOf, NO_SCRIPT } from './script-call.js';
 import { runCall } from './script-execution.js';
 

@@ -1,9 +1,9 @@
 /** Implements the read-only Redis ACL subcommands that tools use. Users are created and changed with `dcache user`. */
 import { hasRole, type User } from '../../../core/cluster/users/users.js';
-import { arg, CommandError, NO_KEYS, word, type Command } from '../../exec/definition/command.js';
-import { CATEGORIES, categoriesOf } from '../../exec/definition/command-rows.js';
+import type { RedisClient } from '../../client/redis-client.js';
+import { arg, CommandError, NO_KEYS, word, type Command } from '../../definition/command.js';
+import { CATEGORIES, categoriesOf } from '../../definition/command-rows.js';
 import type { Reply } from '../../resp/replies.js';
-import type { RedisClient } from '../../server/redis-client.js';
 
 const USE_CLI_ERROR = 'ERR users are managed with `dcache user set` and `dcache user remove`';
 

@@ -1,4 +1,5 @@
 /** Implements CLIENT, which inspects, names and closes the connections to this port of the node. */
+import type { RedisClient } from '../../client/redis-client.js';
 import {
   arg,
   type Command,
@@ -8,9 +9,8 @@ import {
   NO_KEYS,
   syntaxError,
   word,
-} from '../../exec/definition/command.js';
+} from '../../definition/command.js';
 import { errorReply, OK, type Reply } from '../../resp/replies.js';
-import type { RedisClient } from '../../server/redis-client.js';
 import { enableTracking, caching, redirectOf, trackingInfo } from '../../tracking/tracking-commands.js';
 import { flagsOf, matchingClients } from './client-filters.js';
 

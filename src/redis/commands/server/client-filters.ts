@@ -1,7 +1,7 @@
 /** Parses the filters of CLIENT LIST and CLIENT KILL. */
-import { arg, CommandError, integerAtLeast, syntaxError, word } from '../../exec/definition/command.js';
-import { databaseNumber } from '../../exec/definition/database-number.js';
-import type { RedisClient } from '../../server/redis-client.js';
+import type { RedisClient } from '../../client/redis-client.js';
+import { arg, CommandError, integerAtLeast, syntaxError, word } from '../../definition/command.js';
+import { databaseNumber } from '../../definition/database-number.js';
 
 type Filter = (client: RedisClient) => boolean;
 

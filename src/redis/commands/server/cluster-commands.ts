@@ -3,10 +3,10 @@
  * like one server.
  */
 import { slotOf, SLOT_COUNT } from '../../../base/slots.js';
-import { arg, CommandError, integer, NO_KEYS, word, type Command } from '../../exec/definition/command.js';
+import type { RedisClient } from '../../client/redis-client.js';
+import { ownerOf, slotRanges, type SlotOwner, type SlotOwners, type SlotRange } from '../../client/slot-owners.js';
+import { arg, CommandError, integer, NO_KEYS, word, type Command } from '../../definition/command.js';
 import type { Reply } from '../../resp/replies.js';
-import type { RedisClient } from '../../server/redis-client.js';
-import { ownerOf, slotRanges, type SlotOwner, type SlotOwners, type SlotRange } from '../../server/slot-owners.js';
 
 const ROLE = 'master';
 

@@ -1,6 +1,7 @@
 /** Implements the connection commands, which clients send before their first request. */
 import { asDcacheError } from '../../../base/errors.js';
 import { DEFAULT_USER } from '../../../core/cluster/users/users.js';
+import type { RedisClient } from '../../client/redis-client.js';
 import {
   arg,
   CommandError,
@@ -9,17 +10,15 @@ import {
   word,
   type Command,
   type CommandFlag,
-} from '../../exec/definition/command.js';
-import { databaseNumber, requireDatabase } from '../../exec/definition/database-number.js';
+} from '../../definition/command.js';
+import { databaseNumber, requireDatabase } from '../../definition/database-number.js';
 import { OK, type Reply } from '../../resp/replies.js';
-import type { RedisClient } from '../../server/redis-client.js';
+import { REDIS_VERSION } from '../../spec/command-spec.js';
 import { CLIENT_COMMAND, clientName } from './client-command.js';
 
 const FLAGS: readonly CommandFlag[] = ['fast', 'loading', 'stale'];
 const WRONG_PASSWORD = 'WRONGPASS invalid username-password pair or user is disabled.';
 const NO_AUTH_FLAGS: readonly CommandFlag[] = ['no_auth', ...FLAGS];
-/** The Redis version that dcache reports. Clients use it to decide which commands they may send. */
-export const REDIS_VERSION = '7.2.4';
 /**
  * The version reported only in the reply to HELLO 3. redis-py disables client-side caching for older servers, although
  * it needs nothing new from them.

@@ -1,8 +1,8 @@
 /** Implements LATENCY from the command statistics of the port and the slow log of the node. */
 import type { SlowRequest } from '../../../service/reports/activity/slow-requests.js';
-import { arg, type Command, CommandError, NO_KEYS, word } from '../../exec/definition/command.js';
+import type { RedisClient } from '../../client/redis-client.js';
+import { arg, type Command, CommandError, NO_KEYS, word } from '../../definition/command.js';
 import type { Reply } from '../../resp/replies.js';
-import type { RedisClient } from '../../server/redis-client.js';
 
 function latency({ stats, node }: RedisClient, args: readonly Buffer[]): Reply {
   switch (word(args, 0)) {

@@ -2,10 +2,10 @@
 import { isIP } from 'node:net';
 import { displayName } from '../../../core/store/databases.js';
 import { recordBytes, RECORD_VALUE } from '../../../core/store/segments/record.js';
-import { arg, CommandError, integer, NO_KEYS, syntaxError, word, type Command } from '../../exec/definition/command.js';
+import { mayMonitor, MAX_MONITORS } from '../../client/monitors.js';
+import type { RedisClient, RedisNode } from '../../client/redis-client.js';
+import { arg, CommandError, integer, NO_KEYS, syntaxError, word, type Command } from '../../definition/command.js';
 import { OK, type Reply } from '../../resp/replies.js';
-import { mayMonitor, MAX_MONITORS } from '../../server/monitors.js';
-import type { RedisClient, RedisNode } from '../../server/redis-client.js';
 import { LATENCY_COMMAND } from './latency-command.js';
 
 const DEFAULT_COUNT = 10;

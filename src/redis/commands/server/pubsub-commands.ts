@@ -2,9 +2,9 @@
 import { matchesGlob } from '../../../base/glob.js';
 import { LIMITS } from '../../../base/limits.js';
 import type { Subject } from '../../../net/protocols/pubsub/channels.js';
-import { arg, type Command, CommandError, type CommandFlag, NO_KEYS, word } from '../../exec/definition/command.js';
+import type { RedisClient } from '../../client/redis-client.js';
+import { arg, type Command, CommandError, type CommandFlag, NO_KEYS, word } from '../../definition/command.js';
 import type { Reply } from '../../resp/replies.js';
-import type { RedisClient } from '../../server/redis-client.js';
 
 const FLAGS: readonly CommandFlag[] = ['pubsub', 'loading', 'stale'];
 const SUBSCRIBE_FLAGS: readonly CommandFlag[] = ['pubsub', 'noscript', 'loading', 'stale'];

@@ -2,6 +2,7 @@
  * Implements the replication and module commands that libraries and tools send to every server. In dcache the nodes
  * replicate each other's data themselves.
  */
+import type { RedisClient } from '../../client/redis-client.js';
 import {
   arg,
   type Command,
@@ -11,9 +12,8 @@ import {
   NO_KEYS,
   positive,
   word,
-} from '../../exec/definition/command.js';
+} from '../../definition/command.js';
 import type { Reply } from '../../resp/replies.js';
-import type { RedisClient } from '../../server/redis-client.js';
 
 const FLAGS: readonly CommandFlag[] = ['loading', 'stale'];
 

@@ -2,6 +2,7 @@
 import { setTimeout } from 'node:timers/promises';
 import { matchesGlob } from '../../../base/glob.js';
 import { saveFields } from '../../backup/backups.js';
+import type { RedisClient, RedisNode } from '../../client/redis-client.js';
 import {
   arg,
   type Command,
@@ -10,12 +11,11 @@ import {
   NO_KEYS,
   syntaxError,
   word,
-} from '../../exec/definition/command.js';
-import { categoriesOf, keySpecifications } from '../../exec/definition/command-rows.js';
-import { extractKeys } from '../../exec/definition/key-arguments.js';
+} from '../../definition/command.js';
+import { categoriesOf, keySpecifications } from '../../definition/command-rows.js';
 import { OK, type Reply } from '../../resp/replies.js';
-import type { RedisClient, RedisNode } from '../../server/redis-client.js';
-import { REDIS_VERSION } from './connection-commands.js';
+import { REDIS_VERSION } from '../../spec/command-spec.js';
+import { extractKeys } from '../../spec/key-arguments.js';
 import { peakBytesOf } from './monitoring-commands.js';
 import { changeSetting, settingsOf } from './settings.js';
 

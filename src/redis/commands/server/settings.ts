@@ -5,10 +5,10 @@ import { EVENT_LETTERS, settingOf } from '../../../net/protocols/pubsub/notifica
 import { isLiveSetting } from '../../../service/live-settings.js';
 import { MAX_SLOW_REQUESTS } from '../../../service/reports/activity/slow-requests.js';
 import { DUMP_FILE } from '../../backup/backups.js';
-import { arg, CommandError, word } from '../../exec/definition/command.js';
+import type { RedisClient, RedisNode } from '../../client/redis-client.js';
+import { isTuning, parseNumber, validateTunings, type Refusal } from '../../client/tunings.js';
+import { arg, CommandError, word } from '../../definition/command.js';
 import { OK, type Reply } from '../../resp/replies.js';
-import type { RedisClient, RedisNode } from '../../server/redis-client.js';
-import { isTuning, parseNumber, validateTunings, type Refusal } from './tunings.js';
 
 const KEY_EVENTS = 'notify-keyspace-events';
 

@@ -24,15 +24,9 @@ import {
   COUNTED_ELEMENTS,
   toCommand,
   word,
-} from '../../exec/definition/command.js';
-import {
-  clearDestination,
-  type CommandContext,
-  type Handler,
-  mapRequests,
-  notifyRemoval,
-} from '../../exec/definition/handler.js';
+} from '../../definition/command.js';
 import type { Reply } from '../../resp/replies.js';
+import { clearDestination, type CommandContext, type Handler, mapRequests, notifyRemoval } from '../../spec/handler.js';
 import { fieldCountHandler, fieldCountOf, fieldValues, listAllHandler } from '../hash/field-reads.js';
 import { distinctRandomFields, randomFields } from '../hash/random-fields.js';
 import { scanHandler } from '../hash/scan-fields.js';

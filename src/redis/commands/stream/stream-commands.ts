@@ -13,10 +13,10 @@ import {
   syntaxError,
   toCommand,
   word,
-} from '../../exec/definition/command.js';
-import type { CommandContext } from '../../exec/definition/handler.js';
+} from '../../definition/command.js';
 import { ITEMS_PER_STEP, removalCommand } from '../../fallback/index.js';
 import { OK, type Reply } from '../../resp/replies.js';
+import type { CommandContext } from '../../spec/handler.js';
 import { elementCountHandler } from '../hash/field-reads.js';
 import { invalidId, readId, readRange } from './stream-id.js';
 

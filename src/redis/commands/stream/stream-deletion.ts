@@ -10,9 +10,9 @@ import {
   syntaxError,
   toCommand,
   word,
-} from '../../exec/definition/command.js';
-import type { CommandContext } from '../../exec/definition/handler.js';
+} from '../../definition/command.js';
 import type { Reply } from '../../resp/replies.js';
+import type { CommandContext } from '../../spec/handler.js';
 import { readId } from './stream-id.js';
 
 const [NOT_FOUND, DELETED, STILL_REFERENCED] = [-1, 1, 2];

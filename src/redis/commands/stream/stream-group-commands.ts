@@ -17,10 +17,10 @@ import {
   syntaxError,
   toCommand,
   word,
-} from '../../exec/definition/command.js';
-import type { CommandContext } from '../../exec/definition/handler.js';
+} from '../../definition/command.js';
 import { ITEMS_PER_STEP, type Removal, removalCommand } from '../../fallback/index.js';
 import { OK, type Reply } from '../../resp/replies.js';
+import type { CommandContext } from '../../spec/handler.js';
 import { entryReply } from './stream-commands.js';
 import { readId, readRange } from './stream-id.js';
 import { consumerOf, maxGroupEntries } from './stream-read.js';

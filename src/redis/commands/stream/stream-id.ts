@@ -1,6 +1,6 @@
 /** Parses stream IDs and ranges of them. */
 import { idOf, MAX_HALF, MAX_ID } from '../../../core/types/stream-id.js';
-import { CommandError } from '../../exec/definition/command.js';
+import { CommandError } from '../../definition/command.js';
 
 export function invalidId(): CommandError {
   return new CommandError('ERR Invalid stream ID specified as stream command argument');

@@ -5,17 +5,9 @@ import { Stream } from '../../../core/types/stream.js';
 import type { Consumer } from '../../../core/types/stream-consumers.js';
 import type { Group } from '../../../core/types/stream-group.js';
 import { idText, MAX_ID } from '../../../core/types/stream-id.js';
-import {
-  arg,
-  type Command,
-  CommandError,
-  integer,
-  syntaxError,
-  toCommand,
-  word,
-} from '../../exec/definition/command.js';
-import type { CommandContext } from '../../exec/definition/handler.js';
+import { arg, type Command, CommandError, integer, syntaxError, toCommand, word } from '../../definition/command.js';
 import type { Reply } from '../../resp/replies.js';
+import type { CommandContext } from '../../spec/handler.js';
 import { entryReply } from './stream-commands.js';
 import { lagOf } from './stream-group-commands.js';
 

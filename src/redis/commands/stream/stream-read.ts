@@ -8,6 +8,7 @@ import { entryBytes, lastIdIn, STATE_NAME, Stream } from '../../../core/types/st
 import type { Consumer } from '../../../core/types/stream-consumers.js';
 import type { Group } from '../../../core/types/stream-group.js';
 import { idText, MAX_ID } from '../../../core/types/stream-id.js';
+import type { RedisClient } from '../../client/redis-client.js';
 import {
   arg,
   type Command,
@@ -18,11 +19,10 @@ import {
   syntaxError,
   toCommand,
   word,
-} from '../../exec/definition/command.js';
-import type { CommandContext } from '../../exec/definition/handler.js';
+} from '../../definition/command.js';
 import { runHandler } from '../../exec/run-command.js';
 import type { Reply } from '../../resp/replies.js';
-import type { RedisClient } from '../../server/redis-client.js';
+import type { CommandContext } from '../../spec/handler.js';
 import { popOrBlock } from '../blocking/blocking-command.js';
 import { entryReply } from './stream-commands.js';
 import { readId } from './stream-id.js';

@@ -15,9 +15,9 @@ import {
   syntaxError,
   toCommand,
   word,
-} from '../../exec/definition/command.js';
-import type { CommandContext, Handler } from '../../exec/definition/handler.js';
+} from '../../definition/command.js';
 import { OK } from '../../resp/replies.js';
+import type { CommandContext, Handler } from '../../spec/handler.js';
 import { DIGEST_LENGTH, digestOf } from './digest.js';
 import { setOptions } from './set-options.js';
 import { lengthOf } from './string-access.js';

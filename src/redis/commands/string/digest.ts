@@ -2,7 +2,7 @@
 import { createRequire } from 'node:module';
 import type * as Xxhash from '@node-rs/xxhash';
 import type { Paced } from '../../../base/paced.js';
-import type { CommandContext } from '../../exec/definition/handler.js';
+import type { CommandContext } from '../../spec/handler.js';
 import { readRange } from './string-access.js';
 import { type ReadBytes, xxh3 } from './xxh3.js';
 

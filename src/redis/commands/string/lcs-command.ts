@@ -14,9 +14,9 @@ import {
   toCommand,
   unlessWrongType,
   word,
-} from '../../exec/definition/command.js';
-import type { CommandContext } from '../../exec/definition/handler.js';
+} from '../../definition/command.js';
 import type { Reply } from '../../resp/replies.js';
+import type { CommandContext } from '../../spec/handler.js';
 
 const CELLS_PER_PIECE = 256 * 1024;
 /** A cell takes about as long as this many bytes of other commands. */

@@ -9,7 +9,7 @@ import {
   MAX_INT64,
   syntaxError,
   word,
-} from '../../exec/definition/command.js';
+} from '../../definition/command.js';
 
 export const TIME_OPTIONS = new Set(['ex', 'px', 'exat', 'pxat']);
 

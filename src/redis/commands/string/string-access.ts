@@ -3,8 +3,8 @@ import { EMPTY_BYTES } from '../../../base/bytes.js';
 import { LIMITS } from '../../../base/limits.js';
 import type { Keyspace } from '../../../core/store/keyspace.js';
 import { ALWAYS, type Lifetime } from '../../../core/store/requests.js';
-import { wrongType } from '../../exec/definition/command.js';
-import type { CommandContext } from '../../exec/definition/handler.js';
+import { wrongType } from '../../definition/command.js';
+import type { CommandContext } from '../../spec/handler.js';
 
 /** Returns the length to which a command may extend a string. */
 export function maxStringBytes({ canBeStaged }: CommandContext): number {

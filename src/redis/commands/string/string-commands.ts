@@ -10,6 +10,7 @@ import { isNotNumberError } from '../../../core/store/operations/increment.js';
 import { checkKey } from '../../../core/store/request-checks.js';
 import { ALWAYS, NO_EXPIRY, type KeyRequest } from '../../../core/store/requests.js';
 import type { KvAnswer } from '../../../service/ask.js';
+import type { RedisClient } from '../../client/redis-client.js';
 import {
   ALL_KEYS,
   arg,
@@ -27,15 +28,14 @@ import {
   unlessWrongType,
   word,
   wrongType,
-} from '../../exec/definition/command.js';
-import { type CommandContext, type Handler, mapRequests } from '../../exec/definition/handler.js';
-import type { RequestSender } from '../../exec/direct-command.js';
-import { forEachKey } from '../../exec/multi-key.js';
+} from '../../definition/command.js';
 import { runMultiKey } from '../../exec/multi-key-command.js';
 import { runHandler } from '../../exec/run-command.js';
+import type { RequestSender } from '../../requests/direct-command.js';
+import { forEachKey } from '../../requests/multi-key.js';
 import { isCompressed, joined, stringReply } from '../../resp/large-replies.js';
 import { isList, isPinned, OK, type PinnedReply, releaseRedisReply, type Reply } from '../../resp/replies.js';
-import type { RedisClient } from '../../server/redis-client.js';
+import { type CommandContext, type Handler, mapRequests } from '../../spec/handler.js';
 import { compareAndSet, comparesDigest, comparisonIndex } from './conditional-commands.js';
 import { lifetimeOf, NO_OPTIONS, setOptions, TIME_OPTIONS } from './set-options.js';
 import { maxStringBytes } from './string-access.js';

@@ -24,10 +24,10 @@ import {
   toCommand,
   word,
   wrongType,
-} from '../../exec/definition/command.js';
-import { type CommandContext, mapRequests } from '../../exec/definition/handler.js';
+} from '../../definition/command.js';
 import { parseDouble } from '../../resp/doubles.js';
 import type { Reply } from '../../resp/replies.js';
+import { type CommandContext, mapRequests } from '../../spec/handler.js';
 import { fieldValues } from '../hash/field-reads.js';
 import { firstMembers, readAll, sampleSizes } from '../set/set-commands.js';
 import { membersReply, store } from './sorted-set-range-commands.js';

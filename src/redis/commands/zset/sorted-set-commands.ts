@@ -22,11 +22,11 @@ import {
   type RepeatedElements,
   toCommand,
   word,
-} from '../../exec/definition/command.js';
-import { type CommandContext, type Handler, notifyRemoval } from '../../exec/definition/handler.js';
+} from '../../definition/command.js';
+import { textOf } from '../../program/program.js';
 import { doubleText, parseDouble } from '../../resp/doubles.js';
 import type { Reply } from '../../resp/replies.js';
-import { textOf } from '../../scripts/program.js';
+import { type CommandContext, type Handler, notifyRemoval } from '../../spec/handler.js';
 import { elementCountHandler, fieldValues } from '../hash/field-reads.js';
 import { below, maxRandomBytes } from '../hash/random-fields.js';
 import { scanHandler } from '../hash/scan-fields.js';

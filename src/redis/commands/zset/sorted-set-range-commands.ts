@@ -1,9 +1,9 @@
 /** Implements the sorted-set commands for ranges by rank, score or lexicographic order. */
 import { mapPaced, type Paced } from '../../../base/paced.js';
 import { type ScoredMember, SortedSet } from '../../../core/types/sorted-set.js';
-import { arg, type Command, type CommandFlag, type CommandRow, toCommand } from '../../exec/definition/command.js';
-import { clearDestination, type CommandContext, type Handler } from '../../exec/definition/handler.js';
+import { arg, type Command, type CommandFlag, type CommandRow, toCommand } from '../../definition/command.js';
 import type { Reply } from '../../resp/replies.js';
+import { clearDestination, type CommandContext, type Handler } from '../../spec/handler.js';
 import { scoredPair } from './sorted-set-commands.js';
 import {
   type RangeForm,

@@ -3,7 +3,7 @@
  */
 import { concatBytes, EMPTY_BYTES } from '../../../base/bytes.js';
 import type { SortedSet } from '../../../core/types/sorted-set.js';
-import { arg, CommandError, integer, syntaxError, word } from '../../exec/definition/command.js';
+import { arg, CommandError, integer, syntaxError, word } from '../../definition/command.js';
 import { parseDouble } from '../../resp/doubles.js';
 
 /** A half-open range of ranks. It is empty unless `to` is greater than `from`. */

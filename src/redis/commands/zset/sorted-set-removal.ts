@@ -4,9 +4,9 @@ import { announce, type Paced } from '../../../base/paced.js';
 import { ALWAYS } from '../../../core/store/requests.js';
 import type { RankRange } from '../../../core/types/read-ahead.js';
 import { SortedSet } from '../../../core/types/sorted-set.js';
-import { arg, type Command, type CommandRow, integer } from '../../exec/definition/command.js';
-import { type CommandContext, type Handler, notifyRemoval } from '../../exec/definition/handler.js';
+import { arg, type Command, type CommandRow, integer } from '../../definition/command.js';
 import { ITEMS_PER_STEP, type Removal, removalCommand } from '../../fallback/index.js';
+import { type CommandContext, type Handler, notifyRemoval } from '../../spec/handler.js';
 import { type RangeKind, rangeOf, sizeOf } from './sorted-set-ranges.js';
 
 /** The most members removed by one log entry. This many take a node a few tenths of a second. */

@@ -15,7 +15,7 @@ import { ALWAYS, NO_EXPIRY, type KvReply, type KvRequest } from '../../../../src
 import { locationAt, segmentOf } from '../../../../src/core/store/segments/layout.js';
 import { NO_STRIPE } from '../../../../src/core/store/segments/segment.js';
 import { KeyWatch } from '../../../../src/core/store/watch/key-watch.js';
-import { NodeScripts } from '../../../../src/redis/scripts/node-scripts.js';
+import { NodeScripts } from '../../../../src/redis/server/node-scripts.js';
 import { NearHolds, nearRules } from '../../../../src/service/near/near-holds.js';
 import { pendingRequest } from '../../../support/callers.js';
 import { newCompressor, recompressionFor } from '../../../support/compression.js';

@@ -3,7 +3,7 @@ import { DerivedKeys } from '../../../../src/actors/ecc/transactions/derived-key
 import { EMPTY_BYTES, fromLatin1, toLatin1 } from '../../../../src/base/bytes.js';
 import { LIMITS } from '../../../../src/base/limits.js';
 import type { ScriptedTransaction } from '../../../../src/core/store/scripts.js';
-import { requestFor } from '../../../../src/redis/exec/program-request.js';
+import { requestFor } from '../../../../src/redis/requests/program-request.js';
 
 let derived: DerivedKeys;
 beforeEach(() => void (derived = new DerivedKeys()));

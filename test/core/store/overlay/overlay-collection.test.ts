@@ -3,9 +3,9 @@ import { expect, test } from 'vitest';
 import { NULL_LOGGER } from '../../../../src/base/log.js';
 import { SortedSet } from '../../../../src/core/types/sorted-set.js';
 import { COMMANDS as TABLE } from '../../../../src/redis/commands/command-table.js';
-import { arg, CommandError } from '../../../../src/redis/exec/definition/command.js';
-import type { Handler } from '../../../../src/redis/exec/definition/handler.js';
+import { arg, CommandError } from '../../../../src/redis/definition/command.js';
 import { ScriptRunner } from '../../../../src/redis/scripts/script-runner.js';
+import type { Handler } from '../../../../src/redis/spec/handler.js';
 import { EmptyCache } from '../../../redis/scripts/empty-cache.js';
 import { runs } from '../../../support/effort.js';
 

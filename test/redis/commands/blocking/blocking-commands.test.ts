@@ -3,7 +3,7 @@ import { afterEach, beforeEach, expect, test } from 'vitest';
 import { DcacheError } from '../../../../src/base/errors.js';
 import type { KvReply, KvRequest } from '../../../../src/core/store/requests.js';
 import { isScripted } from '../../../../src/core/store/scripts.js';
-import { decodeProgram } from '../../../../src/redis/scripts/program.js';
+import { decodeProgram } from '../../../../src/redis/program/program.js';
 import { Access } from '../../../../src/service/access.js';
 import { FakeRedisPort } from '../../../support/fake-redis-port.js';
 import type { RedisSocket } from '../../../support/redis-socket.js';

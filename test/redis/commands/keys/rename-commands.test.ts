@@ -2,18 +2,18 @@
  * Tests RENAME, RENAMENX and COPY where they take several steps: for keys in different hash slots, and for large
  * values.
  */
+import { afterEach, beforeEach, expect, test } from 'vitest';
 import { DcacheError } from '../../../../src/base/errors.js';
 import { FEATURE_VERSIONS } from '../../../../src/base/features.js';
 import type { User } from '../../../../src/core/cluster/users/users.js';
 import { isWrite, type KvReply, type KvRequest, type WriteRequest } from '../../../../src/core/store/requests.js';
 import { isScripted } from '../../../../src/core/store/scripts.js';
 import { SegmentKvStore } from '../../../../src/core/store/segment-kv-store.js';
-import { encodeReplies } from '../../../../src/redis/scripts/program.js';
+import { encodeReplies } from '../../../../src/redis/program/program.js';
 import { Access } from '../../../../src/service/access.js';
 import { UNSTAGED_VERSION } from '../../../support/fake-cache.js';
 import { FakeRedisPort } from '../../../support/fake-redis-port.js';
 import { type RedisSocket, request } from '../../../support/redis-socket.js';
-import { afterEach, beforeEach, expect, test } from 'vitest';
 
 let store: SegmentKvStore;
 let port: FakeRedisPort;

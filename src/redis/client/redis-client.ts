@@ -1,0 +1,300 @@
+/** Holds a node's state for one Redis connection, and everything that commands need. */
+import type { Socket } from 'node:net';
+import { setImmediate as nextIteration } from 'node:timers/promises';
+import type { RpcServer } from '../../actors/rpc-server.js';
+import { EMPTY_BYTES } from '../../base/bytes.js';
+import { type Logger, NULL_LOGGER } from '../../base/log.js';
+import { ITEMS_PER_SLICE } from '../../base/paced.js';
+import { DEFAULT_USER } from '../../core/cluster/users/users.js';
+import { keyIn, nameOf } from '../../core/store/databases.js';
+import type { ScriptEngine, ScriptKind } from '../../core/store/scripts.js';
+import type { Subject } from '../../net/protocols/pubsub/channels.js';
+import type { PubSub } from '../../net/protocols/pubsub/pubsub.js';
+import type { AuthContext } from '../../service/access.js';
+import type { KvAnswer } from '../../service/ask.js';
+import type { LiveSettings } from '../../service/live-settings.js';
+import type { NumberedPage } from '../../service/numbered-scan.js';
+import type { Tracker } from '../../service/tracking/tracked-keys.js';
+import type { Wait } from '../../service/waiting/waits.js';
+import type { Backups } from '../backup/backups.js';
+import { OrderedRequests } from '../ordering/ordered-requests.js';
+import type { Libraries } from '../program/library.js';
+import type { WatchedKey } from '../program/program.js';
+import type { ScriptTexts } from '../program/script-texts.js';
+import { splitWokenKeys } from '../program/woken-keys.js';
+import type { Protocol, Reply } from '../resp/replies.js';
+import type { CommandSpec } from '../spec/command-spec.js';
+import type { ClientPause } from './client-pause.js';
+import type { CommandStats } from './command-stats.js';
+import { ConnectionMemory } from './connection-memory.js';
+import type { EarlierKeyspace } from './earlier-keyspace.js';
+import { ownSlots, scannedSlots, type SlotOwners } from './slot-owners.js';
+import { type Broker, Subscriptions } from './subscriptions.js';
+import type { Tunings } from './tunings.js';
+
+/** Ends a blocked command without a reply. The connection is closed, so that the client retries elsewhere. */
+export const DISCONNECTED: Reply = { type: 'no-array' };
+
+/** The node as its Redis clients see it. */
+export interface RedisNode {
+  readonly service: RpcServer;
+  /** The id of this process, as 40 hexadecimal digits. */
+  readonly runId: string;
+  readonly version: string;
+  readonly nodeId: string;
+  readonly mode: string;
+  readonly settings: LiveSettings;
+  /** Whether the memory limit comes from the cgroup rather than from `--max-memory`. */
+  readonly isMaxMemoryDerived: boolean;
+  readonly maxClients: number;
+  /** Whether the node is reading its data from disk at startup. */
+  readonly isLoading: boolean;
+  /** Whether every write is appended to a file, as with Redis's AOF. */
+  readonly logsWrites: boolean;
+  /** Whether that file is flushed before a write is acknowledged. */
+  readonly syncsWrites: boolean;
+  /** The bytes that the store currently holds. */
+  readonly usedMemoryBytes: number;
+  readonly storeStats: { readonly keys: number; readonly bytesFor: Readonly<Record<string, number>> };
+  /** The current resident memory of this node's process, the store included. */
+  readonly residentMemoryBytes: number;
+  readonly clusterId: string;
+  /** The number of nodes that may fail simultaneously without losing any write. */
+  readonly copies: number;
+  /**
+   * Whether the port accepts plaintext connections from other machines, in which case it serves no client until there
+   * are users.
+   */
+  readonly requiresAuth: boolean;
+  /** Whether a cluster failure closes the client's connection, as if Redis had died, instead of returning an error. */
+  readonly disconnectsOnFailure: boolean;
+  /** For tests: whether every command on keys runs as a staged batch, whatever its size. */
+  readonly alwaysStages: boolean;
+  readonly scripts: {
+    readonly texts: ScriptTexts;
+    /** The scripts that use only their declared keys. */
+    readonly plain: { has(text: Uint8Array): boolean };
+    readonly engine: ScriptEngine;
+    /**
+     * Fetches a script's source from the other nodes.
+     * @param digest The SHA-1 in lower case.
+     */
+    readonly findRemote: (digest: string) => Promise<Uint8Array | undefined>;
+    /** Stops the scripts that run on the other nodes, and resolves with whether there were any. */
+    readonly killRemote: (kind: ScriptKind) => Promise<boolean>;
+  };
+  readonly functions: Libraries;
+  readonly backups: Backups;
+  readonly pause: ClientPause;
+  readonly pubSub: PubSub;
+  /** The source of messages for `SUBSCRIBE` on this port. */
+  readonly broker: Broker;
+  /** The kind of server that this port presents, as `redis_mode` of `INFO` names it. */
+  readonly serverMode: 'standalone' | 'cluster' | 'sentinel';
+  readonly tunings: Tunings;
+  /** The slot owners, on the Redis Cluster port only. */
+  readonly owners: SlotOwners | undefined;
+}
+
+export interface QueuedCommand {
+  readonly command: CommandSpec;
+  readonly args: readonly Buffer[];
+}
+
+/** The state of a connection between MULTI and EXEC. */
+export interface Transaction {
+  readonly queued: QueuedCommand[];
+  /** The database of the next queued commands, since a SELECT may be queued. */
+  database: number;
+  /** Whether a command was refused, in which case EXEC does nothing. */
+  isBroken: boolean;
+  /** The size of the queued commands. */
+  bytes: number;
+}
+
+export class RedisClient {
+  readonly id: number;
+  readonly node: RedisNode;
+  /** The client's identity and permissions. */
+  readonly authContext: AuthContext;
+  readonly requests: OrderedRequests;
+  readonly memory: ConnectionMemory;
+  readonly address: string;
+  readonly localAddress: string;
+  /** The clients of all connections to this port, including this one. */
+  readonly others: ReadonlySet<RedisClient>;
+  /** The command statistics of this port. */
+  readonly stats: CommandStats;
+  readonly connectedAtMs = performance.now();
+  protocol: Protocol = 2;
+  database = 0;
+  name = '';
+  library = '';
+  libraryVersion = '';
+  /** The letters of what the client has announced with CLIENT CAPA. */
+  capabilities = '';
+  /** Whether the client's reads do not count as uses for eviction. */
+  isNoTouch = false;
+  lastCommand = 'NULL';
+  /** When the last command was received. */
+  askedAtMs = performance.now();
+  transaction: Transaction | undefined;
+  /** The watched keys. EXEC does nothing if any of them has changed. */
+  watched: readonly WatchedKey[] = [];
+  /** Undefined until the client first subscribes. */
+  private subscriptions: Subscriptions | undefined;
+  /** The connection sets this. */
+  logger: Logger = NULL_LOGGER;
+  /** Sends the client a push message. The connection sets this. */
+  push: (bytes: Uint8Array) => void = () => undefined;
+  /** Works like `push`, but ahead of replies that have not been sent yet. */
+  pushImmediately: (bytes: Uint8Array) => void = () => undefined;
+  /** Set while CLIENT TRACKING is on (tracking/). */
+  tracking: Tracker | undefined;
+  /** The number of upcoming commands whose replies CLIENT REPLY has suppressed. */
+  suppressedReplies = 0;
+  /** Closes the connection once its pending requests have been answered. */
+  closeWhenIdle: () => void = () => undefined;
+  /** Set while a command is blocked on a key. */
+  wait: Wait<Reply> | undefined;
+  /** Set while a command waits for the end of CLIENT PAUSE. */
+  resumePaused: (() => void) | undefined;
+  /** Notifies the connection that a command has blocked or unblocked. The connection sets this. */
+  onWait: (waits: boolean) => void = () => undefined;
+  /** Closes the connection immediately. The connection sets this. */
+  disconnect: () => void = () => undefined;
+  /** Lets a barrier command write to the socket itself, unless other output may come. The connection sets this. */
+  takeSocket: () => Socket | undefined = () => undefined;
+  /** Executes a queued command on its own, and returns a failure as an error reply. The connection sets this. */
+  run: (queued: QueuedCommand) => Promise<Reply> = () => Promise.resolve(null);
+  /** Returns the bytes of unparsed input and of unsent output. The connection sets this. */
+  buffered: () => readonly [input: number, output: number] = () => [0, 0];
+  /** Whether EXEC is running, during which no command blocks. */
+  isExecuting = false;
+  /** Set while EXEC runs a command that must not see the transaction's later writes. */
+  earlierKeyspace: EarlierKeyspace | undefined;
+  /** Whether the client has announced that it will disconnect. */
+  isQuitting = false;
+
+  constructor(parts: {
+    id: number;
+    node: RedisNode;
+    address: string;
+    localAddress: string;
+    others: ReadonlySet<RedisClient>;
+    stats: CommandStats;
+    authContext: AuthContext;
+    transferredBytes: () => number;
+  }) {
+    this.id = parts.id;
+    this.node = parts.node;
+    this.address = parts.address;
+    this.localAddress = parts.localAddress;
+    this.others = parts.others;
+    this.stats = parts.stats;
+    this.authContext = parts.authContext;
+    this.requests = new OrderedRequests(parts.node.service, parts.authContext, (answer) => this.untilServed(answer));
+    const onStalled = (): void => this.disconnect();
+    this.memory = new ConnectionMemory(parts.node.service.memory, {
+      address: parts.address,
+      onStalled,
+      transferredBytes: parts.transferredBytes,
+    });
+  }
+
+  /** Waits until the blocked clients that a program has woken are served. Returns undefined if it has woken none. */
+  untilServed(answer: KvAnswer): Promise<unknown> | undefined {
+    const woken =
+      answer.type === 'transaction' ? answer.encodedReply && splitWokenKeys(answer.encodedReply) : undefined;
+    return woken && this.node.pubSub.waits.untilServed(woken.keys, this.wait);
+  }
+
+  /**
+   * Scans the key names of a database: all of them or, for cluster clients, which query each node and combine the
+   * results, those for which this node is primary. The caller must read the database when the command begins, because
+   * the connection may select another one before the command runs.
+   */
+  async scanFrom(database: number, from: number, prefix: Uint8Array, limit: number): Promise<NumberedPage> {
+    const { node, authContext, earlierKeyspace } = this;
+    const within = node.owners && scannedSlots(node.owners);
+    let page = await node.service.scanFrom(authContext, from, keyIn(database, prefix), limit, within);
+    if (earlierKeyspace !== undefined) {
+      const deleted = from === 0 ? earlierKeyspace.deletedLater(keyIn(database, prefix), within) : [];
+      page = { ...page, entries: deleted.concat(earlierKeyspace.page(page.entries)) };
+    }
+    if (database === 0) return page;
+    return { ...page, entries: page.entries.map((entry) => ({ ...entry, key: nameOf(entry.key) })) };
+  }
+
+  /** Returns the number of keys in each database, indexed by database number. */
+  async countKeys(onlyExpiring = false): Promise<readonly number[]> {
+    const { service, owners } = this.node;
+    const within = owners && ownSlots(owners);
+    const earlier = onlyExpiring ? undefined : this.earlierKeyspace;
+    const { keys, marked } = await service.countKeys(this.authContext, within, onlyExpiring);
+    return earlier?.counts([keys, ...marked], within) ?? [keys, ...marked];
+  }
+
+  /**
+   * Yields the key names that `scanFrom` finds. It yields to the event loop between pages, because local keys are
+   * returned immediately.
+   */
+  async *keys(database: number, prefix: Uint8Array = EMPTY_BYTES): AsyncGenerator<Uint8Array> {
+    let from = 0;
+    do {
+      const { entries, next } = await this.scanFrom(database, from, prefix, ITEMS_PER_SLICE);
+      for (const { key } of entries) yield key;
+      from = next;
+      await nextIteration();
+    } while (from !== 0);
+  }
+
+  get listening(): Subscriptions {
+    this.subscriptions ??= new Subscriptions({
+      broker: this.node.broker,
+      authContext: this.authContext,
+      protocol: () => this.protocol,
+      push: (bytes) => this.push(bytes),
+    });
+    return this.subscriptions;
+  }
+
+  get isBlocked(): boolean {
+    return (this.wait ?? this.resumePaused) !== undefined;
+  }
+
+  /** Whether the client has any subscriptions. */
+  get isSubscribed(): boolean {
+    return this.subscriptions?.isEmpty === false;
+  }
+
+  /** Returns the number of subscriptions of this kind. */
+  subscriptionCount(subject: Subject): number {
+    return this.subscriptions?.count(subject) ?? 0;
+  }
+
+  /** The user name as Redis reports it. An unauthenticated client is `default`. */
+  get userName(): string {
+    return this.authContext.user?.name ?? DEFAULT_USER;
+  }
+
+  /** Resets the connection to its initial state, except for the protocol counters. */
+  reset(): void {
+    this.authContext.logOut();
+    this.protocol = 2;
+    this.database = 0;
+    this.name = '';
+    this.transaction = undefined;
+    this.watched = [];
+    this.suppressedReplies = 0;
+    this.isNoTouch = false;
+    this.stats.monitors.delete(this);
+    this.stopTracking();
+    this.subscriptions?.removeAll();
+  }
+
+  stopTracking(): void {
+    if (this.tracking !== undefined) this.node.pubSub.tracked.remove(this.tracking);
+    this.tracking = undefined;
+  }
+}

@@ -1,0 +1,169 @@
+/** Sends the commands of a transaction that use keys as one atomic unit, and runs the others after it. */
+import { DcacheError } from '../../../base/errors.js';
+import { LargeMap } from '../../../base/large-map.js';
+import { LIMITS } from '../../../base/limits.js';
+import { filterPaced, forEachPaced, mapPaced, type Paced } from '../../../base/paced.js';
+import { inSlices, TimeSlicer } from '../../../base/scheduling/slices.js';
+import type { Ask } from '../../../service/ask.js';
+import type { QueuedCommand, RedisClient } from '../../client/redis-client.js';
+import { failureReply } from '../../definition/error-replies.js';
+import { isBlockingPop, usesKeys, writes } from '../../definition/queued-commands.js';
+import { executeAtomically } from '../../exec/atomic-program.js';
+import { canBeAtomic, spansPartitions } from '../../exec/atomicity.js';
+import { isFieldCommand } from '../../exec/command-call.js';
+import { isNoTouchTransaction, NO_TOUCH } from '../../exec/untouched-read.js';
+import { requestedLists } from '../../executor/key-lists.js';
+import { type Retries, retriesFor } from '../../fallback/index.js';
+import { textOf, type WatchedKey } from '../../program/program.js';
+import { isDirectCall, runDirectTransaction } from '../../requests/direct-transaction.js';
+import { isTooLarge } from '../../requests/program-request.js';
+import { NoMemoryToStage } from '../../requests/staged-request.js';
+import { argumentBytes, estimateElements, exceeds, needsStaging } from '../../requests/unit-size.js';
+import { isEncoded, type Reply } from '../../resp/replies.js';
+import { ANY_KEY, routingKeys } from '../../spec/unstorable-keys.js';
+import type { ListedKeys } from '../scripting/script-call.js';
+import { listKeys } from '../scripting/script-execution.js';
+import { repliesOf, type Step, stepsOf } from './transaction-steps.js';
+
+/** The replies of the commands, or the reason why nothing was done. */
+type Outcome = readonly Reply[] | 'changed' | 'tooLarge' | { readonly refusal: Reply; readonly isSizeLimit: boolean };
+
+interface Unit {
+  /** The steps that have keys. */
+  readonly sent: readonly Step[];
+  readonly watched: readonly WatchedKey[];
+  readonly keys: readonly Uint8Array[];
+  readonly bytes: number;
+  readonly readsOnly: boolean;
+  readonly isStaged: boolean;
+}
+
+/**
+ * Returns undefined, without any effect, if the commands have no keys, or if the port or the cluster version does not
+ * let them run atomically. Only a cluster without staged batches returns `tooLarge`.
+ */
+export async function tryAtomically(
+  client: RedisClient,
+  queued: readonly QueuedCommand[],
+  watched: readonly WatchedKey[],
+  keyLists?: ListedKeys,
+): Promise<Outcome | undefined> {
+  const { features } = client.node.service;
+  if (!features.transactions || !queued.some(usesKeys)) return undefined;
+  const steps = await stepsOf(client, queued, keyLists, watched.length > 0);
+  if (steps === undefined) return undefined;
+  const unit = await inSlices(unitOf(client, steps, watched));
+  if (unit.keys.length === 0 || !canBeAtomic(client, unit.keys)) return undefined;
+  let outcome: Outcome;
+  try {
+    outcome = await client.requests.runAsBarrier((ask) => send(client, ask, unit));
+  } catch (error) {
+    if (!(error instanceof DcacheError)) throw error;
+    const isSizeLimit = features.stagedBatches && (isTooLarge(error) || error instanceof NoMemoryToStage);
+    return { refusal: failureReply(error, !unit.readsOnly), isSizeLimit };
+  }
+  if (typeof outcome === 'string') return outcome;
+  if (!('refusal' in outcome)) return repliesOf(client, steps, outcome);
+  const wanted = isEncoded(outcome.refusal) ? requestedLists(outcome.refusal.bytes) : undefined;
+  return wanted === undefined
+    ? outcome
+    : tryAtomically(client, queued, watched, await listKeys(client, wanted, keyLists));
+}
+
+function* unitOf(client: RedisClient, steps: readonly Step[], watched: readonly WatchedKey[]): Paced<Unit> {
+  const sent: Step[] = [];
+  const keys = watched.map(({ key }) => key);
+  let [elements, bytes, readsOnly] = [0, 0, true];
+  yield* forEachPaced(steps, (step) => {
+    if (step.keys === undefined) return;
+    const { queued, listed } = step;
+    sent.push(step);
+    for (const key of step.keys) keys.push(key);
+    elements += estimateElements(queued.command, queued.args);
+    bytes += argumentBytes(listed?.words ?? queued.args);
+    readsOnly &&= !writes(queued) && listed?.readsOnly !== false;
+  });
+  // Scripts that declare no keys may still find some with KEYS.
+  if (keys.length === 0 && client.node.service.features.stagedBatches && spansPartitions(client)) keys.push(ANY_KEY);
+  const isStaged = needsStaging(client, { items: Math.max(keys.length, sent.length), elements, bytes });
+  return { sent, watched, keys: routingKeys(isStaged ? yield* distinctKeys(keys) : keys), bytes, readsOnly, isStaged };
+}
+
+function distinctKeys(keys: readonly Uint8Array[]): Paced<readonly Uint8Array[]> {
+  const seen = new LargeMap<true>();
+  return filterPaced(keys, (key) => {
+    const { size } = seen;
+    // One key above the limit suffices for the refusal.
+    if (size <= LIMITS.maxAtomicItems) seen.set(textOf(key), true);
+    return seen.size > size;
+  });
+}
+
+async function send(client: RedisClient, ask: Ask, unit: Unit): Promise<Outcome> {
+  const { sent, watched, keys, readsOnly, isStaged } = unit;
+  const { service } = client.node;
+  const prefix = isNoTouchTransaction(client, sent) ? [[Buffer.from(NO_TOUCH.name)]] : [];
+  const direct = isStaged || prefix.length > 0 ? undefined : await tryDirect(client, ask, unit);
+  if (direct !== undefined) return direct;
+  const pace = new TimeSlicer();
+  const commands = withGuard(client, sent, await inSlices(mapPaced(sent, wordsOf), pace));
+  const mayRetry =
+    !isStaged ||
+    (Math.max(sent.length, keys.length) <= LIMITS.maxTransactionRequests && unit.bytes <= LIMITS.maxTransactionBytes);
+  const retries = (): Retries => retriesFor(client, sent, watched.length > 0, service.areColocated(keys));
+  const list = {
+    watched,
+    commands: prefix.length === 0 ? commands : [...prefix, ...commands],
+    protocol: client.protocol,
+    readsOnly,
+    isStaged,
+    retries: mayRetry && prefix.length === 0 ? retries : undefined,
+  };
+  const replies = await executeAtomically(client, ask, keys, list);
+  if (typeof replies === 'string') return replies;
+  if ('refused' in replies) return { refusal: { type: 'written', bytes: replies.refused }, isSizeLimit: true };
+  return inSlices(
+    mapPaced(replies.slice(prefix.length, prefix.length + sent.length), (bytes): Reply => ({ type: 'written', bytes })),
+    pace,
+  );
+}
+
+type CommandWords = readonly (readonly Uint8Array[])[];
+
+/**
+ * A primary takes a program of one blocking command for that of a woken client, which may pop reserved elements (I56 c).
+ * A second command, whose reply is dropped, makes such a transaction wait like any other.
+ */
+function withGuard({ node }: RedisClient, sent: readonly Step[], commands: CommandWords): CommandWords {
+  const [only] = sent;
+  const key = sent.length === 1 && only !== undefined && isBlockingPop(only.queued) ? only.keys?.[0] : undefined;
+  return key === undefined || !node.service.features.reservations
+    ? commands
+    : [...commands, [Buffer.from('exists'), key]];
+}
+
+const ENCODED_NAMES = new Map<string, readonly Uint8Array[]>();
+
+function wordsOf({ queued: { command, args }, listed }: Step): readonly Uint8Array[] {
+  if (listed !== undefined) return listed.words;
+  let name = ENCODED_NAMES.get(command.name);
+  if (name === undefined) ENCODED_NAMES.set(command.name, (name = [Buffer.alloc(command.name.length, command.name)]));
+  return name.concat(args);
+}
+
+/** Runs the unit as a transaction of the store. Returns undefined, without any effect, if it needs a program. */
+async function tryDirect({ node }: RedisClient, ask: Ask, { sent, watched, keys }: Unit): Promise<Outcome | undefined> {
+  const { stagedBatches, largeElements } = node.service.features;
+  const calls = sent.map((step) => step.queued);
+  if (
+    !calls.every(isDirectCall) ||
+    watched.some(({ stamp }) => stamp !== undefined) ||
+    !node.service.areColocated(keys)
+  )
+    return undefined;
+  // Only a program checks the size of a large element, and can return one.
+  const mayBeLarge = stagedBatches || (largeElements && calls.some(({ command }) => isFieldCommand(command)));
+  if (mayBeLarge && calls.some(({ args }) => exceeds(args, LIMITS.maxTransactionBytes))) return undefined;
+  const outcome = await runDirectTransaction(ask, calls, watched, mayBeLarge || watched.length === 0);
+  return outcome === 'tooLarge' && mayBeLarge ? undefined : outcome;
+}

@@ -1,0 +1,158 @@
+/**
+ * Executes what MULTI has queued. The commands and scripts that use keys form one atomic unit, and the others run before
+ * or after it. Only a flush or SWAPDB divides a transaction into several units.
+ */
+import { LIMITS } from '../../../base/limits.js';
+import { forEachPaced } from '../../../base/paced.js';
+import { inSlices, TimeSlicer } from '../../../base/scheduling/slices.js';
+import { UPGRADE_REQUIRED } from '../../../service/compat/old-request-emulation.js';
+import type { QueuedCommand, RedisClient } from '../../client/redis-client.js';
+import { CommandError, crossSlot } from '../../definition/command.js';
+import { failureReply } from '../../definition/error-replies.js';
+import {
+  isBlockingPop,
+  isEval,
+  isSideEffectFree,
+  isConnectionCommand,
+  usesKeys,
+  writes,
+  writesAllKeys,
+} from '../../definition/queued-commands.js';
+import { isMultiKey } from '../../exec/multi-key-command.js';
+import { countFallback, isAtomicWithoutStaging, runAsPipeline, tryBulkLoad } from '../../fallback/index.js';
+import type { WatchedKey } from '../../program/program.js';
+import { forEachKey } from '../../requests/multi-key.js';
+import { argumentBytes, limitRefusal } from '../../requests/unit-size.js';
+import { errorReply, isList, type Reply } from '../../resp/replies.js';
+import { tryAtomically } from './atomic-transaction.js';
+import { matchesWatched, readKeyState } from './watched-keys.js';
+
+const ABORTED: Reply = { type: 'no-array' };
+const NOT_EXECUTED = errorReply('ERR not executed, because an earlier part of the transaction failed');
+
+export async function runTransaction(
+  client: RedisClient,
+  queued: readonly QueuedCommand[],
+  watched: readonly WatchedKey[],
+): Promise<Reply> {
+  if (client.node.service.features.stagedBatches) {
+    let bytes = 0;
+    await inSlices(forEachPaced(queued, ({ args }) => (bytes += argumentBytes(args))));
+    const refusal = limitRefusal(queued.length, bytes);
+    if (refusal !== undefined)
+      return (watched.length === 0 ? await tryBulkLoad(client, queued) : undefined) ?? failureReply(refusal, false);
+  }
+  const replies: Reply[] = [];
+  for (let from = 0; ;) {
+    const end = indexOrEnd(queued, from, writesAllKeys);
+    // A flush ends the part that the watched keys guard, since it deletes them.
+    const part = await runPart(client, queued.slice(from, end), from === 0 ? watched : []);
+    const flush = queued[end];
+    if (from === 0 && (flush === undefined || !isList(part))) return part;
+    if (!isList(part)) return replies.concat(queued.slice(from).map((_, i) => (from + i < end ? part : NOT_EXECUTED)));
+    for (const reply of part) replies.push(reply);
+    if (flush === undefined) return replies;
+    replies.push(await client.run(flush));
+    from = end + 1;
+  }
+}
+
+function indexOrEnd(
+  queued: readonly QueuedCommand[],
+  from: number,
+  isWanted: (each: QueuedCommand) => boolean,
+): number {
+  for (let i = from; ; i++) {
+    const each = queued[i];
+    if (each === undefined || isWanted(each)) return i;
+  }
+}
+
+/** Runs commands among which there is no flush. Returns their replies, or the one reply that says why they did not run. */
+async function runPart(
+  client: RedisClient,
+  queued: readonly QueuedCommand[],
+  watched: readonly WatchedKey[],
+): Promise<Reply> {
+  const start = watched.length > 0 ? indexOrEnd(queued, 0, (each) => !isSideEffectFree(each)) : preambleLength(queued);
+  const run = (unit: readonly QueuedCommand[]): Promise<Reply> =>
+    watched.length > 0 ? runGuarded(client, unit, watched) : runUnguarded(client, unit);
+  if (start === 0) return run(queued);
+  const before = await runSequentially(client, queued.slice(0, start));
+  const rest = await run(queued.slice(start));
+  return isList(rest) ? before.concat(rest) : rest;
+}
+
+/** Counts the leading commands such as DBSIZE, which must not see the writes. A message is published only after those. */
+function preambleLength(queued: readonly QueuedCommand[]): number {
+  const end = indexOrEnd(queued, 0, (each) => usesKeys(each) || each.command.group === 'pubsub');
+  return queued.slice(0, end).findLastIndex((each) => !isConnectionCommand(each)) + 1;
+}
+
+async function runUnguarded(client: RedisClient, queued: readonly QueuedCommand[]): Promise<Reply> {
+  const { stagedBatches, reservations } = client.node.service.features;
+  if (!hasSeveralRequests(queued) && !(reservations && queued.some(isBlockingPop)))
+    return runSequentially(client, queued);
+  const mayBeAtomic = stagedBatches || isAtomicWithoutStaging(queued);
+  const outcome = mayBeAtomic ? await tryAtomically(client, queued, []) : undefined;
+  if (typeof outcome === 'object') {
+    if (!('refusal' in outcome)) return outcome;
+    if (!outcome.isSizeLimit) return outcome.refusal;
+    if (stagedBatches) return (await tryBulkLoad(client, queued)) ?? outcome.refusal;
+  }
+  countFallback(client, 'transaction');
+  return runAsPipeline(client, queued);
+}
+
+/** Returns whether the commands could take more than one request outside a transaction. */
+function hasSeveralRequests(queued: readonly QueuedCommand[]): boolean {
+  const index = indexOrEnd(queued, 0, usesKeys);
+  const first = queued[index];
+  if (first === undefined) return false;
+  return (
+    indexOrEnd(queued, index + 1, usesKeys) < queued.length ||
+    (first.command.isDirect === true && isMultiKey(first.command, first.args))
+  );
+}
+
+/** Runs the commands if the watched keys are unchanged. */
+async function runGuarded(
+  client: RedisClient,
+  queued: readonly QueuedCommand[],
+  watched: readonly WatchedKey[],
+): Promise<Reply> {
+  const outcome = await tryAtomically(client, queued, watched);
+  if (outcome === 'changed') return ABORTED;
+  if (outcome === 'tooLarge') {
+    throw new CommandError(
+      `ERR the transaction touches more than ${LIMITS.maxTransactionBytes} bytes of values, or too many keys; nothing was changed`,
+    );
+  }
+  if (outcome !== undefined) return 'refusal' in outcome ? outcome.refusal : outcome;
+  // A key that is unchanged now may change before the first write.
+  if (queued.some((each) => writes(each) || isEval(each))) {
+    const { scriptsInTransactions, transactions } = client.node.service.features;
+    throw scriptsInTransactions || (!queued.some(isEval) && transactions)
+      ? crossSlot(client.node.owners)
+      : new CommandError(`ERR ${UPGRADE_REQUIRED}`);
+  }
+  return (await areUnchanged(client, watched)) ? runAsPipeline(client, queued) : ABORTED;
+}
+
+/** Runs commands of which at most one uses keys. */
+async function runSequentially(client: RedisClient, queued: readonly QueuedCommand[]): Promise<readonly Reply[]> {
+  const replies: Reply[] = [];
+  const pace = new TimeSlicer();
+  for (const each of queued) {
+    await pace.pause();
+    replies.push(await client.run(each));
+  }
+  return replies;
+}
+
+async function areUnchanged({ requests }: RedisClient, watched: readonly WatchedKey[]): Promise<boolean> {
+  const verdicts = await forEachKey(watched, async (seen) =>
+    matchesWatched(seen, await readKeyState(requests, seen.key)),
+  );
+  return verdicts.every(Boolean);
+}

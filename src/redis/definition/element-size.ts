@@ -1,0 +1,42 @@
+/** Refuses a command that would add too large an element to a collection, before it does any work. */
+import { LIMITS } from '../../base/limits.js';
+import { ITEMS_PER_SLICE, type Paced } from '../../base/paced.js';
+import { LARGE_ELEMENTS_UNSUPPORTED } from '../../service/compat/version-gate.js';
+import { type Command, CommandError, type CommandGroup } from './command.js';
+
+const COLLECTION_GROUPS: readonly CommandGroup[] = ['hash', 'set', 'list', 'zset', 'geo', 'stream'];
+
+/**
+ * @param allowsLarge Whether the cluster has the feature `largeElements`.
+ * @throws CommandError
+ */
+export function checkElementSizes(
+  { name, group, flags }: Command,
+  args: readonly Buffer[],
+  allowsLarge: boolean,
+): void {
+  if (!COLLECTION_GROUPS.includes(group) || !flags.includes('denyoom')) return;
+  const max = allowsLarge ? LIMITS.maxElementBytes : LIMITS.maxTransactionBytes;
+  let bytes = 0;
+  for (const { length } of args) {
+    bytes += length;
+    if (length <= max) continue;
+    const reason = allowsLarge ? `at most ${max} are allowed` : `and ${LARGE_ELEMENTS_UNSUPPORTED}`;
+    throw new CommandError(`ERR an element has ${length} bytes, ${reason}; nothing was changed`);
+  }
+  if (bytes <= LIMITS.maxFieldBytes || name !== 'xadd') return;
+  throw new CommandError(
+    `ERR the entry has ${bytes} bytes, at most ${LIMITS.maxFieldBytes} are allowed; nothing was changed`,
+  );
+}
+
+/** Works like `checkElementSizes` in a cluster that allows large elements. */
+export function* checkElementSizesPaced(command: Command, args: readonly Buffer[]): Paced<void> {
+  if (!COLLECTION_GROUPS.includes(command.group)) return;
+  // The arguments of XADD form one element.
+  if (args.length <= ITEMS_PER_SLICE || command.name === 'xadd') return checkElementSizes(command, args, true);
+  for (let at = 0; at < args.length; at += ITEMS_PER_SLICE) {
+    checkElementSizes(command, args.slice(at, at + ITEMS_PER_SLICE), true);
+    yield;
+  }
+}

@@ -1,0 +1,44 @@
+/**
+ * Converts errors for Redis clients. They act on the first word, and some retry writes automatically:
+ *
+ *   not done, worth retrying       TRYAGAIN, or CLUSTERDOWN while too few nodes are up
+ *   outcome unknown                ERR, after which no client silently retries a write
+ */
+import { asDcacheError } from '../../base/errors.js';
+import { errorReply, type Reply } from '../resp/replies.js';
+import { CommandError, WRONG_TYPE } from './command.js';
+
+/** @param isWrite Whether the command may have changed something. */
+export function failureReply(error: unknown, isWrite: boolean): Reply {
+  return errorReply(failureText(error, isWrite));
+}
+
+export function failureText(error: unknown, isWrite = false): string {
+  if (error instanceof CommandError) return error.message;
+  const { code, message, outcome, retryable } = asDcacheError(error);
+  if (code === 'NOT_AUTHENTICATED') return `NOAUTH Authentication required: ${message}`;
+  if (code === 'NOT_ALLOWED') return `NOPERM ${message}`;
+  if (code === 'WRONG_TYPE') return WRONG_TYPE;
+  if (code === 'NO_REPLICAS') return 'NOREPLICAS Not enough good replicas to write.';
+  if (code === 'STORE_FULL') return `OOM command not allowed when used memory > 'maxmemory': ${message}`;
+  if (code === 'NOT_ENOUGH_NODES') return `CLUSTERDOWN ${message}`;
+  if (retryable) return `TRYAGAIN ${message}`;
+  if (outcome === 'unknown' && isWrite) return `ERR outcome unknown: ${message}`;
+  // A read can be retried, but a defect would recur.
+  if (outcome === 'unknown' && code !== 'INTERNAL') return `TRYAGAIN ${message}`;
+  return `ERR ${message}`;
+}
+
+/**
+ * Returns whether the reply, or one within a transaction's reply, reports a cluster failure rather than a problem with
+ * the command.
+ */
+export function isClusterFailure(reply: Reply): boolean {
+  if (typeof reply !== 'object' || reply === null || reply instanceof Uint8Array) return false;
+  if (!('type' in reply)) return reply.some(isClusterFailure);
+  return reply.type === 'error' && isClusterFailureText(reply.text);
+}
+
+export function isClusterFailureText(text: string): boolean {
+  return /^(?:TRYAGAIN|CLUSTERDOWN|ERR outcome unknown)/.test(text);
+}

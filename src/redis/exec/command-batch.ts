@@ -1,0 +1,222 @@
+/**
+ * Batches the commands and scripts of one connection that wait for an earlier one, which takes a replication round
+ * trip. A batch forms one log entry: a transaction of the store if all its commands are direct, and otherwise one
+ * request whose programs run on one overlay (scripts/program-batch.ts).
+ */
+import { assert } from '../../base/assert.js';
+import { bytesEqual, EMPTY_BYTES } from '../../base/bytes.js';
+import { DcacheError, type ErrorCode } from '../../base/errors.js';
+import { LIMITS } from '../../base/limits.js';
+import type { Script } from '../../core/store/requests.js';
+import type { Ask } from '../../service/ask.js';
+import type { QueuedCommand, RedisClient } from '../client/redis-client.js';
+import { SingleKeyBatch, type SingleCommand } from '../executor/single-command.js';
+import {
+  type Batch,
+  keepsOrderWhenForwarded,
+  type OrderedRequests,
+  SMALL_WRITE_BYTES,
+} from '../ordering/ordered-requests.js';
+import type { AccessKind } from '../ordering/write-order.js';
+import { textOf } from '../program/program.js';
+import { decodeBatchResults, encodeBatch } from '../program/program-batch.js';
+import { requestsOf } from '../requests/direct-command.js';
+import { runDirectTransaction } from '../requests/direct-transaction.js';
+import { sendProgram } from '../requests/program-request.js';
+import { needsStaging } from '../requests/unit-size.js';
+import type { Reply } from '../resp/replies.js';
+
+/** A command or script that may be batched. */
+export interface BatchedCall {
+  /** At least one key. A program whose keys span partitions runs at the primary of the first. */
+  readonly keys: readonly Uint8Array[];
+  /** Whether it uses only its first key, so that requests for other keys may overtake it. */
+  readonly usesOneKey: boolean;
+  readonly kind: AccessKind;
+  /** The number of arguments, each of which may be an element to add or remove. */
+  readonly words: number;
+  readonly bytes: number;
+  /** Whether it goes to the staged route at once. By default its keys and bytes decide. */
+  readonly isStaged?: boolean;
+  /** The digest of a script, as in `BatchedProgram`. Undefined for a command. */
+  readonly digest?: string;
+  /** Set for a direct command. */
+  readonly direct?: QueuedCommand | undefined;
+  script(): Script;
+  /** Returns the same program unencoded, if it is a plain command with one key. */
+  asSingle?(): SingleCommand | undefined;
+  /** Converts its encoded result in a batch into the reply. */
+  replyOf(encodedReply: Uint8Array): Reply;
+  /** Executes it outside a batch. It keeps its position in the connection's ordering until it completes. */
+  runUnbatched(ask: Ask): Promise<Reply>;
+}
+
+interface KeyedProgram {
+  readonly keys: readonly Uint8Array[];
+  readonly script: Script;
+}
+
+interface Waiting {
+  readonly call: BatchedCall;
+  readonly resolve: (reply: Reply) => void;
+  readonly reject: (error: unknown) => void;
+}
+
+/** The limits of a batch, which amount to a few milliseconds of work for job-queue scripts. */
+const MAX_SCRIPTS = 64;
+const MAX_CALLS = 256;
+const MAX_ARGS = 1_000;
+const MAX_BYTES = LIMITS.maxTransactionBytes / 4;
+/** Each of these counts with the whole value, so a batch of them easily exceeds the limit and is then sent one by one. */
+const REWRITING_COMMANDS: ReadonlySet<string> = new Set(['append', 'setrange']);
+/** Errors after which the batch had no effect, possibly because of just one of its calls. */
+const REFUSALS: readonly ErrorCode[] = [
+  'VALUE_TOO_LARGE',
+  'KEY_TOO_LARGE',
+  'INVALID_ARGUMENT',
+  'STORE_FULL',
+  'NO_REPLICAS',
+  'NOT_ALLOWED',
+];
+
+export function runBatched(client: RedisClient, call: BatchedCall): Promise<Reply> {
+  const { requests, node } = client;
+  const { keys, kind } = call;
+  const [first] = keys;
+  assert(first !== undefined, 'a call has a key');
+  const key = call.usesOneKey ? first : undefined;
+  const isStaged = call.isStaged ?? needsStaging(client, { items: keys.length, elements: 0, bytes: call.bytes });
+  if (isStaged || !node.service.features.scriptBatches) {
+    const work = (ask: Ask): Promise<Reply> => call.runUnbatched(ask);
+    return key === undefined ? requests.runAsBarrier(work) : requests.change(key, kind, work);
+  }
+  return new Promise((resolve, reject) => {
+    const waiting: Waiting = { call, resolve, reject };
+    const isSpanning = keys.length > 1 && !node.service.areColocated(keys);
+    const add = (last: Batch): boolean =>
+      last instanceof CallBatch &&
+      ((isSpanning && last.isSpanning) ||
+        bytesEqual(last.key, first) ||
+        node.service.areColocated([last.key, first])) &&
+      last.add(waiting);
+    if (requests.tryJoin(key, kind, add)) return;
+    const batch = new CallBatch(first, isSpanning, requests);
+    batch.add(waiting);
+    // In raft mode the writes behind a program would otherwise wait for a second round trip.
+    requests.enqueueBatch(key, kind, batch, kind !== 'read' && requests.isSingleLog);
+  });
+}
+
+/** A script that is named by its digest needs the form of a batch, and so does a write that would lose its order. */
+function needsBatch({ call: { digest = '', direct } }: Waiting): boolean {
+  if (direct === undefined) return digest !== '';
+  return !requestsOf(direct.command, direct.args).every(keepsOrderWhenForwarded);
+}
+
+class CallBatch implements Batch {
+  readonly key: Uint8Array;
+  /** Whether its first call spans hash slots, so that other such calls can share its two-phase commit. */
+  readonly isSpanning: boolean;
+  private readonly requests: Pick<OrderedRequests, 'isSingleLog'>;
+  private readonly all: Waiting[] = [];
+  private bytes = 0;
+  private words = 0;
+  private scripts = 0;
+  private rewrites = 0;
+  private hasData = false;
+  /** Whether a call may have to wait for blocked clients (I56), and with it the data that a later push refers to. */
+  private mayHitReservation = false;
+  /** The commands, as long as all are direct. */
+  private direct: QueuedCommand[] | undefined = [];
+
+  constructor(key: Uint8Array, isSpanning: boolean, requests: Pick<OrderedRequests, 'isSingleLog'>) {
+    this.key = key;
+    this.isSpanning = isSpanning;
+    this.requests = requests;
+  }
+
+  get mayBeReordered(): boolean {
+    if (this.bytes > SMALL_WRITE_BYTES || (this.rewrites > 0 && this.all.length > 1)) return true;
+    if (this.hasData && this.mayHitReservation) return true;
+    return this.direct === undefined && this.requests.isSingleLog;
+  }
+
+  /** Returns false if the batch is full. */
+  add(waiting: Waiting): boolean {
+    const { bytes, words, digest, direct, kind } = waiting.call;
+    const { length } = this.all;
+    const isFull = length === MAX_CALLS || this.scripts === MAX_SCRIPTS;
+    if (isFull || (length > 0 && (this.bytes + bytes > MAX_BYTES || this.words + words > MAX_ARGS))) return false;
+    this.bytes += bytes;
+    this.words += words;
+    this.hasData ||= kind === 'data';
+    this.mayHitReservation ||= direct === undefined && (kind === 'pop' || kind === 'read');
+    if (digest !== undefined) this.scripts++;
+    if (direct !== undefined && REWRITING_COMMANDS.has(direct.command.name)) this.rewrites++;
+    if (direct === undefined) this.direct = undefined;
+    else this.direct?.push(direct);
+    this.all.push(waiting);
+    return true;
+  }
+
+  async run(ask: Ask): Promise<void> {
+    const { all } = this;
+    if (
+      this.bytes <= LIMITS.maxTransactionBytes &&
+      (all.length > 1 || all.some(needsBatch)) &&
+      (await this.tryAsBatch(ask))
+    )
+      return;
+    for (const { call, resolve, reject } of all) await call.runUnbatched(ask).then(resolve, reject);
+  }
+
+  fail(error: unknown): void {
+    for (const { reject } of this.all) reject(error);
+  }
+
+  /** Returns false, without any effect, if the calls must be sent one by one. */
+  private async tryAsBatch(ask: Ask): Promise<boolean> {
+    const { all, direct } = this;
+    let replies: readonly Reply[] | string | undefined;
+    try {
+      replies = await (direct === undefined ? this.sendPrograms(ask) : runDirectTransaction(ask, direct, []));
+    } catch (error) {
+      if (!(error instanceof DcacheError && REFUSALS.includes(error.code))) throw error;
+    }
+    if (typeof replies !== 'object') return false;
+    for (const [i, reply] of replies.entries()) all[i]?.resolve(reply);
+    return true;
+  }
+
+  private async sendPrograms(ask: Ask): Promise<readonly Reply[] | undefined> {
+    const { keys, script } = this.asProgram();
+    const results = decodeBatchResults(await sendProgram(ask, keys, script));
+    return results && this.all.map(({ call }, i) => call.replyOf(results[i] ?? EMPTY_BYTES));
+  }
+
+  private asProgram(): KeyedProgram {
+    const { all } = this;
+    const keys: Uint8Array[] = [];
+    const known = new Map<string, number>();
+    const indexOf = (key: Uint8Array): number => {
+      if (all.length === 1) return keys.push(key) - 1;
+      const name = textOf(key);
+      const index = known.get(name) ?? keys.push(key) - 1;
+      known.set(name, index);
+      return index;
+    };
+    const commands = all.map(({ call }) => call.asSingle?.());
+    if (commands.every((command) => command !== undefined)) {
+      const indexes = all.map(({ call }) => indexOf(call.keys[0]!));
+      return { keys, script: new SingleKeyBatch(commands, indexes) };
+    }
+    const programs = all.map(({ call }) => {
+      const { program, readsOnly } = call.script();
+      return { program, readsOnly, digest: call.digest ?? '', indexes: call.keys.map(indexOf) };
+    });
+    return {
+      keys,
+      script: { program: encodeBatch(programs), readsOnly: programs.every(({ readsOnly }) => readsOnly) },
+    };
+  }
+}

@@ -1,0 +1,346 @@
+/**
+ * Executes a small command on one collection, or a batch of them, without an overlay. Its keyspace reads each field
+ * straight from the store, and collects the changes as one write. If a command needs more, all are abandoned without any
+ * effect, and run on the overlay (executor.ts).
+ */
+import { MalformedBytes } from '../../base/byte-reader.js';
+import { bytesEqual, fromLatin1, toLatin1 } from '../../base/bytes.js';
+import type { Features } from '../../base/features.js';
+import { LIMITS } from '../../base/limits.js';
+import type { Collection } from '../../core/store/collection.js';
+import { ROOT_FIELD } from '../../core/store/collections/bucket-tables.js';
+import type { Field } from '../../core/store/collections/fields.js';
+import type { BranchMemo, CollectionFields, Keyspace, OpenCollection } from '../../core/store/keyspace.js';
+import type { ReadKey } from '../../core/store/overlay/overlay-key.js';
+import type { FieldReader, KeyEvent, Script } from '../../core/store/requests.js';
+import { KeyNeeded, type SingleCommandResult } from '../../core/store/scripts.js';
+import type { KeyWatch } from '../../core/store/watch/key-watch.js';
+import { ROOT_NAME } from '../../core/types/tree-root.js';
+import { type Command, hasArity } from '../definition/command.js';
+import {
+  type CommandList,
+  decodeProgram,
+  encodeCommands,
+  encodeReplies,
+  isCommandList,
+  type WatchedKey,
+} from '../program/program.js';
+import { encodeBatch, encodeBatchResults } from '../program/program-batch.js';
+import { onlyPushes, withWokenKeys } from '../program/woken-keys.js';
+import { type Protocol, type Reply, toEncodedReply } from '../resp/replies.js';
+import { type CommandContext, isPaced } from '../spec/handler.js';
+import type { BranchCache } from './branch-cache.js';
+
+/** The limits of a small command. They keep it far below those of a transaction. */
+const MAX_BYTES = 128 * 1024;
+const MAX_ELEMENTS = 1_000;
+const MAX_CHANGES = 256;
+/** The overhead counted for a command and for each of its arguments. */
+const ARG_OVERHEAD_BYTES = 8;
+
+const NOT_WATCHED: readonly WatchedKey[] = [];
+
+/** A command as a program. It is encoded only if it has to leave this node or to run on an overlay. */
+export class SingleCommand implements Script {
+  readonly command: Command;
+  readonly args: readonly Buffer[];
+  readonly protocol: Protocol;
+  readonly readsOnly: boolean;
+  readonly bytes: number;
+  private encoded: Uint8Array | undefined;
+
+  constructor(command: Command, args: readonly Buffer[], protocol: Protocol) {
+    this.command = command;
+    this.args = args;
+    this.protocol = protocol;
+    this.readsOnly = !command.flags.includes('write');
+    let bytes = command.name.length + 8 * ARG_OVERHEAD_BYTES;
+    for (const { length } of args) bytes += length + ARG_OVERHEAD_BYTES;
+    this.bytes = bytes;
+  }
+
+  get list(): CommandList<Buffer> {
+    const { command, args, protocol } = this;
+    return { watched: NOT_WATCHED, commands: [[nameOf(command), ...args]], protocol };
+  }
+
+  get program(): Uint8Array {
+    return (this.encoded ??= encodeCommands(this.list));
+  }
+}
+
+const COMMAND_NAMES = new Map<string, Buffer>();
+
+function nameOf({ name }: Command): Buffer {
+  let bytes = COMMAND_NAMES.get(name);
+  if (bytes === undefined) COMMAND_NAMES.set(name, (bytes = Buffer.alloc(name.length, name)));
+  return bytes;
+}
+
+/** Works like `SingleCommand`, for a batch of commands with one key each. */
+export class SingleKeyBatch implements Script {
+  readonly commands: readonly SingleCommand[];
+  /** The index of each command's key among those of the request. */
+  readonly indexes: readonly number[];
+  readonly readsOnly: boolean;
+  readonly bytes: number;
+  private encoded: Uint8Array | undefined;
+
+  constructor(commands: readonly SingleCommand[], indexes: readonly number[]) {
+    this.indexes = indexes;
+    this.commands = commands;
+    this.readsOnly = commands.every(({ readsOnly }) => readsOnly);
+    this.bytes = commands.reduce((sum, { bytes }) => sum + bytes, 0);
+  }
+
+  get program(): Uint8Array {
+    return (this.encoded ??= encodeBatch(
+      this.commands.map(({ program, readsOnly }, i) => ({
+        program,
+        readsOnly,
+        digest: '',
+        indexes: [this.indexes[i]!],
+      })),
+    ));
+  }
+}
+
+/** Decodes a program that is a single unconditional command. Returns undefined for any other, and for a malformed one. */
+function decodeSingleCommand(
+  table: ReadonlyMap<string, Command>,
+  { program, readsOnly }: Script,
+): SingleCommand | undefined {
+  if (!isCommandList(program) || program.length > MAX_BYTES) return undefined;
+  let list: ReturnType<typeof decodeProgram>;
+  try {
+    list = decodeProgram(program);
+  } catch (error) {
+    if (error instanceof MalformedBytes) return undefined;
+    throw error;
+  }
+  if (!('commands' in list) || list.commands.length !== 1 || list.watched.length > 0 || list.yields !== undefined)
+    return undefined;
+  const [name, ...args] = list.commands[0] ?? [];
+  const command = name && table.get(toLatin1(name));
+  if (command === undefined || !hasArity(command, 1 + args.length)) return undefined;
+  const call = new SingleCommand(command, args, list.protocol);
+  return call.readsOnly === readsOnly ? call : undefined;
+}
+
+export interface SingleCommandDeps {
+  /** The commands by lower-case name. */
+  readonly table: ReadonlyMap<string, Command>;
+  readonly nowMs: number;
+  readonly features: Features;
+  readonly wantsEvents: boolean;
+  readonly watch?: Pick<KeyWatch, 'consumersOf' | 'reservedMs'> | undefined;
+  /** It is given only for a read-only command. */
+  readonly branchCache?: BranchCache | undefined;
+}
+
+/**
+ * Returns undefined if the program must run on an overlay.
+ * @throws KeyNeeded
+ */
+export function executeSingle(
+  script: Script,
+  key: Uint8Array,
+  read: ReadKey,
+  setting: SingleCommandDeps,
+): SingleCommandResult | undefined {
+  const isLocal = script instanceof SingleCommand || script instanceof SingleKeyBatch;
+  const call = isLocal ? script : decodeSingleCommand(setting.table, script);
+  if (call === undefined || call.bytes > MAX_BYTES) return undefined;
+  if (call instanceof SingleKeyBatch && call.indexes.some((index) => index > 0)) return undefined;
+  const { features, watch } = setting;
+  const hasConsumers = features.reservations && watch !== undefined && watch.consumersOf(key) > 0;
+  if (hasConsumers && mayNeedToWait(call, watch.reservedMs(key) !== undefined)) return undefined;
+  const context = new SingleKeyContext(key, read, setting);
+  let reply: Uint8Array;
+  try {
+    if (call instanceof SingleCommand) reply = context.execute(call);
+    else reply = encodeBatchResults(call.commands.map((each) => context.execute(each)));
+  } catch (error) {
+    // The overlay formats every error, and logs any defect.
+    if (error instanceof KeyNeeded) throw error;
+    return undefined;
+  }
+  // A command that was not encoded is answered without the envelope of a list, which `decodeReplies` allows.
+  const result = isLocal ? reply : encodeReplies([reply]);
+  const { write, events } = context;
+  const wakes =
+    hasConsumers && write !== undefined && (call instanceof SingleKeyBatch ? call.commands.some(isPush) : isPush(call));
+  return { encodedReply: wakes ? withWokenKeys(result, [key]) : result, write, events };
+}
+
+/** Returns whether a command could see elements that belong to blocked clients (I56), which the overlay decides. */
+function mayNeedToWait(call: SingleCommand | SingleKeyBatch, isReserved: boolean): boolean {
+  const calls = call instanceof SingleKeyBatch ? call.commands : [call];
+  if (calls.every(({ command }) => onlyPushes(command) || command.flags.includes('blocking'))) return false;
+  return isReserved || calls.some(isPush);
+}
+
+function isPush({ command: { group, flags } }: SingleCommand): boolean {
+  return group !== 'stream' && flags.includes('denyoom');
+}
+
+/** It is thrown often enough that a stack trace would cost more than the command. */
+const NEEDS_OVERLAY = new Error('the command needs an overlay');
+
+const QUOTA: CommandContext['quota'] = {
+  grant(wanted) {
+    if (wanted > MAX_ELEMENTS) throw NEEDS_OVERLAY;
+    return wanted;
+  },
+};
+
+const ignoreEvent: CommandContext['notify'] = () => undefined;
+
+/** A smaller collection has no branches below its root. */
+const BRANCHING_BYTES = 4 * 1024;
+
+/** One scratch array for each usual length of a field name. */
+const NAMES = Array.from({ length: 48 }, (_, length) => new Uint8Array(length));
+
+/** Works like `fromLatin1`, but the result is valid only until the next call. */
+function borrowedBytesOf(name: string): Uint8Array {
+  const bytes = NAMES[name.length];
+  if (bytes === undefined) return fromLatin1(name);
+  for (let i = 0; i < bytes.length; i++) bytes[i] = name.charCodeAt(i);
+  return bytes;
+}
+
+class SingleKeyContext implements CommandContext, Keyspace, CollectionFields {
+  readonly keyspace: Keyspace = this;
+  readonly random = Math.random;
+  readonly quota = QUOTA;
+  readonly key: Uint8Array;
+  readonly nowMs: number;
+  readonly indexesGroups: boolean;
+  readonly allowsCompactTrees: boolean;
+  readonly allowsLargeElements: boolean;
+  readonly notify: CommandContext['notify'];
+  readonly events: KeyEvent[] | undefined;
+  branches: BranchMemo | undefined;
+  private readonly branchCache: BranchCache | undefined;
+  private readonly read: ReadKey;
+  private of: Collection | undefined;
+  /** Undefined if the key does not exist. */
+  private reader: FieldReader | undefined;
+  /** The changed root, with null for a removed one. Most pushes and pops change nothing else, and so need no Map. */
+  private root: Uint8Array | null | undefined;
+  /** The other changed fields and their values, with undefined for a removed one. */
+  private changes: Map<string, Uint8Array | undefined> | undefined;
+  /** What the previous command has decoded, and whether the running one has opened the collection. */
+  private opened: OpenCollection | undefined;
+  private isOpen = false;
+  private hasUnsaved = false;
+  private hasSaved = false;
+  /** Whether an earlier command may have deleted the key, so that a write would have to drop its expiry time. */
+  private wasEmptied = false;
+  private replyBytes = 0;
+  private bytes = 0;
+
+  constructor(key: Uint8Array, read: ReadKey, { nowMs, features, wantsEvents, branchCache }: SingleCommandDeps) {
+    this.branchCache = branchCache;
+    this.key = key;
+    this.read = read;
+    this.nowMs = Math.floor(nowMs);
+    this.indexesGroups = features.consumerIndexes;
+    this.allowsCompactTrees = features.compactTrees;
+    this.allowsLargeElements = features.largeElements;
+    const events: KeyEvent[] | undefined = wantsEvents ? [] : undefined;
+    this.events = events;
+    this.notify =
+      events === undefined ? ignoreEvent : (of, name, changed) => void events.push({ of, name, key: changed });
+  }
+
+  /** No command of this path sets an expiry time. */
+  get expiredUpToMs(): number {
+    return this.nowMs;
+  }
+
+  /** Returns the encoded reply. */
+  execute({ command: { handler, isDirect }, args, protocol }: SingleCommand): Uint8Array {
+    if (handler === undefined || isDirect === true) throw NEEDS_OVERLAY;
+    this.isOpen = false;
+    this.wasEmptied = this.root === null;
+    const result = handler(this, args);
+    const step = isPaced(result) ? result.next() : undefined;
+    if (this.hasUnsaved || (step !== undefined && step.done !== true)) throw NEEDS_OVERLAY;
+    const encoded = toEncodedReply(step === undefined ? (result as Reply) : step.value, protocol);
+    this.replyBytes += encoded.length;
+    if (this.replyBytes > LIMITS.largeValueBytes) throw NEEDS_OVERLAY;
+    return encoded;
+  }
+
+  ask(): never {
+    throw NEEDS_OVERLAY;
+  }
+
+  open<Open extends OpenCollection>(key: Uint8Array, of: Collection, decode: (fields: CollectionFields) => Open): Open {
+    if (this.isOpen || (key !== this.key && !bytesEqual(key, this.key))) throw NEEDS_OVERLAY;
+    if (this.of === undefined) this.lookUp(of);
+    else if (this.of !== of) throw NEEDS_OVERLAY;
+    this.isOpen = true;
+    // A collection keeps its kind, so the same function has decoded it.
+    return this.opened?.isReusable === true ? (this.opened as Open) : (this.opened = decode(this));
+  }
+
+  private lookUp(of: Collection): void {
+    const { key } = this;
+    const found = this.read({ type: 'inspect', key, opens: true });
+    if (found.type !== 'inspect' || (found.found && found.of !== of)) throw NEEDS_OVERLAY;
+    this.of = of;
+    this.reader = found.reader;
+    if (found.valueBytes > BRANCHING_BYTES) this.branches = this.branchCache?.memoFor(this.read, key, found.version);
+  }
+
+  get(name: string): Uint8Array | undefined {
+    if (this.root !== undefined && name === ROOT_FIELD) return this.root ?? undefined;
+    if (this.changes?.has(name) === true) return this.changes.get(name);
+    const value = this.reader === undefined ? null : this.reader.field(borrowedBytesOf(name));
+    if (value === undefined) throw NEEDS_OVERLAY;
+    this.count(value?.length ?? 0);
+    return value ?? undefined;
+  }
+
+  set(name: string, value: Uint8Array | undefined): void {
+    if (this.wasEmptied) throw NEEDS_OVERLAY;
+    if (name === ROOT_FIELD) this.root = value ?? null;
+    else if ((this.changes ??= new Map()).set(name, value).size > MAX_CHANGES) throw NEEDS_OVERLAY;
+    this.hasUnsaved = true;
+    this.count(name.length + (value?.length ?? 0));
+  }
+
+  delete(name: string): void {
+    this.set(name, undefined);
+  }
+
+  save(): void {
+    if (!this.hasUnsaved) return;
+    if (!this.hasSaved && this.reader === undefined && this.write !== undefined) this.notify('n', 'new', this.key);
+    this.hasUnsaved = false;
+    this.hasSaved = true;
+  }
+
+  get write(): SingleCommandResult['write'] {
+    const { key, of, root, changes } = this;
+    if (of === undefined || (changes === undefined && root === undefined)) return undefined;
+    const fields: Field[] = [];
+    const names: Uint8Array[] = [];
+    changes?.forEach((value, text) => {
+      if (value === undefined) names.push(fromLatin1(text));
+      else fields.push({ name: fromLatin1(text), value });
+    });
+    if (root === null) names.push(ROOT_NAME);
+    else if (root !== undefined) fields.push({ name: ROOT_NAME, value: root });
+    if (this.reader !== undefined) return { type: 'change-hash', key, change: { type: 'edit', fields, names, of } };
+    return fields.length === 0 ? undefined : { type: 'change-hash', key, change: { type: 'set', fields, of } };
+  }
+
+  private count(bytes: number): void {
+    this.bytes += bytes;
+    if (this.bytes > MAX_BYTES) throw NEEDS_OVERLAY;
+  }
+}

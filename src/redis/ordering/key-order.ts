@@ -1,0 +1,174 @@
+/** Orders the requests of one connection that name the same key. */
+import { fnv1a } from '../../base/fnv.js';
+
+export type AccessMode = 'reads' | 'writes';
+
+interface Waiting {
+  readonly mode: AccessMode;
+  readonly begin: () => void;
+}
+
+/**
+ * Orders one connection's work key by key. Work on a key starts once earlier work can no longer observe or overtake it.
+ * Reads of a key run concurrently, as does work on different keys; work on all keys runs alone.
+ *
+ * A write need not have replied for that. Once it is *placed* (its change is in the primary's log after all earlier
+ * ones), everything decided later comes after it, on this primary and on every later one.
+ *
+ * Most keys have only one request at a time, and are tracked in arrays of numbers: a Map of short-lived objects would
+ * keep dead requests alive until a full garbage collection.
+ */
+export class KeyOrder {
+  /**
+   * The hashes of the keys in use (keys that share a hash wait for each other needlessly). `modes` holds what is in
+   * flight for each: a number of reads, WRITTEN for a write whose order is not fixed yet, or 0 for writes whose order
+   * is.
+   */
+  private readonly hashes: number[] = [];
+  private readonly modes: number[] = [];
+  /** The number of started and unfinished requests for each hash. */
+  private readonly open: number[] = [];
+  private readonly waiting = new Map<number, Waiting[]>();
+  private inProgress = 0;
+  private isBarrier = false;
+  /** The barriers, which affect all keys, and everything queued behind them. */
+  private readonly gate: { readonly isExclusive: boolean; readonly begin: () => void }[] = [];
+  /**
+   * The hashes whose waiting requests are being started by a caller on the stack. A request that starts may have its
+   * order fixed synchronously.
+   */
+  private readonly inFlight = new Set<number>();
+
+  /** Whether any request is waiting. */
+  get hasWaiters(): boolean {
+    return this.waiting.size > 0 || this.gate.length > 0;
+  }
+
+  /** Returns whether a read that completes before anything else starts may run now. */
+  mayUseFastRead(hash: number): boolean {
+    return this.mayEnter(hash, 'reads');
+  }
+
+  /** Works like `enter` if the request may start now. Returns false if it would have to wait. */
+  enterImmediately(hash: number, mode: AccessMode): boolean {
+    if (!this.mayEnter(hash, mode)) return false;
+    this.inProgress++;
+    this.add(hash, mode);
+    return true;
+  }
+
+  /**
+   * Calls `begin`, possibly immediately. The caller may then call `placed` for the same key, and must always call
+   * `over`.
+   */
+  enter(hash: number, mode: AccessMode, begin: () => void): void {
+    if (this.isBarrier || this.gate.length > 0) {
+      this.gate.push({ isExclusive: false, begin: () => this.join(hash, mode, begin) });
+    } else this.join(hash, mode, begin);
+  }
+
+  /** Records that the most recently started write to that key is placed. */
+  placed(hash: number): void {
+    const at = this.hashes.indexOf(hash);
+    if (at >= 0) this.modes[at] = 0;
+    if (this.waiting.size > 0) this.go(hash);
+  }
+
+  /** @param wasPlaced Whether `placed` was called for the request. */
+  over(hash: number, mode: AccessMode, wasPlaced: boolean): void {
+    this.inProgress--;
+    const at = this.hashes.indexOf(hash);
+    if (mode === 'reads') this.modes[at] = (this.modes[at] ?? 0) - 1;
+    else if (!wasPlaced) this.modes[at] = 0;
+    const left = (this.open[at] ?? 0) - 1;
+    if (left > 0) this.open[at] = left;
+    else this.removeAt(at);
+    if (this.waiting.size > 0) this.go(hash);
+    if (this.gate.length > 0) this.openGate();
+  }
+
+  /** Calls `begin` when nothing is in flight. Nothing else starts until `endBarrier` is called. */
+  enterAsBarrier(begin: () => void): void {
+    this.gate.push({ isExclusive: true, begin });
+    this.openGate();
+  }
+
+  endBarrier(): void {
+    this.isBarrier = false;
+    this.openGate();
+  }
+
+  private join(hash: number, mode: AccessMode, begin: () => void): void {
+    this.inProgress++;
+    const waiting = this.waiting.get(hash);
+    if (waiting !== undefined) waiting.push({ mode, begin });
+    else if (!this.mayStart(hash, mode)) this.waiting.set(hash, [{ mode, begin }]);
+    else {
+      this.add(hash, mode);
+      begin();
+    }
+  }
+
+  private go(hash: number): void {
+    if (!this.waiting.has(hash) || this.inFlight.has(hash)) return;
+    this.inFlight.add(hash);
+    for (;;) {
+      const waiting = this.waiting.get(hash);
+      const next = waiting?.[0];
+      if (waiting === undefined || next === undefined || !this.mayStart(hash, next.mode)) break;
+      waiting.shift();
+      if (waiting.length === 0) this.waiting.delete(hash);
+      this.add(hash, next.mode);
+      next.begin();
+    }
+    this.inFlight.delete(hash);
+  }
+
+  private mayEnter(hash: number, mode: AccessMode): boolean {
+    return !this.isBarrier && this.gate.length === 0 && !this.waiting.has(hash) && this.mayStart(hash, mode);
+  }
+
+  private mayStart(hash: number, mode: AccessMode): boolean {
+    const at = this.hashes.indexOf(hash);
+    const found = at < 0 ? 0 : (this.modes[at] ?? 0);
+    return found === 0 || (found > 0 && mode === 'reads');
+  }
+
+  private add(hash: number, mode: AccessMode): void {
+    let at = this.hashes.indexOf(hash);
+    if (at < 0) {
+      at = this.hashes.push(hash) - 1;
+      this.modes[at] = 0;
+      this.open[at] = 0;
+    }
+    this.open[at] = (this.open[at] ?? 0) + 1;
+    this.modes[at] = mode === 'reads' ? (this.modes[at] ?? 0) + 1 : WRITTEN;
+  }
+
+  /** Removes the entry by moving the last one into its position. */
+  private removeAt(at: number): void {
+    const [hash = 0, mode = 0, open = 0] = [this.hashes.pop(), this.modes.pop(), this.open.pop()];
+    if (at === this.hashes.length) return;
+    this.hashes[at] = hash;
+    this.modes[at] = mode;
+    this.open[at] = open;
+  }
+
+  private openGate(): void {
+    while (!this.isBarrier) {
+      const next = this.gate[0];
+      if (next === undefined || (next.isExclusive && this.inProgress > 0)) return;
+      this.gate.shift();
+      this.isBarrier = next.isExclusive;
+      next.begin();
+    }
+  }
+}
+
+const WRITTEN = -1;
+
+/** Hashes a key's bytes with FNV-1a. */
+export function keyHash(key: Uint8Array): number {
+  // A small integer needs no heap allocation.
+  return fnv1a(key) & 0x3fffffff;
+}

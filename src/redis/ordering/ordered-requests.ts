@@ -1,0 +1,399 @@
+/**
+ * Orders the requests of one connection whose client relies on their order, as Redis clients do. Requests for the same
+ * key take effect in the order in which they were made, whatever waits or is retried inside the node (key-order.ts).
+ * Writes to different keys are ordered by write-order.ts, and reads of different keys run concurrently.
+ */
+import { PendingRequest } from '../../actors/data/pending-request.js';
+import type { RpcServer } from '../../actors/rpc-server.js';
+import { asDcacheError, DcacheError } from '../../base/errors.js';
+import { slotOf } from '../../base/slots.js';
+import { rangeCode, type SlotTable } from '../../core/cluster/map/slot-table.js';
+import { isStorableKey } from '../../core/store/request-checks.js';
+import { requestBytes } from '../../core/store/request-sizes.js';
+import { isWrite, type KeyRequest, type KvRequest } from '../../core/store/requests.js';
+import { type FastRequest, isScripted, type ScriptedTransaction } from '../../core/store/scripts.js';
+import { isSmall } from '../../net/protocols/forwarding/kv-frames.js';
+import type { AuthContext } from '../../service/access.js';
+import type { Ask, KvAnswer } from '../../service/ask.js';
+import { slotsOf } from '../../service/topology.js';
+import { resultForUnstorable } from '../spec/unstorable-keys.js';
+import { keyHash, KeyOrder, type AccessMode } from './key-order.js';
+import { type AccessKind, type Gated, type Generation, WriteOrder } from './write-order.js';
+
+/** A request that is ordered by its key. */
+export abstract class OrderedRequest extends PendingRequest {
+  /** Set once the request has entered the ordering. */
+  order: OrderedRequests | undefined;
+  hash = 0;
+  mode: AccessMode = 'reads';
+  /** Set for a data write in ecc mode. */
+  generation: Generation | undefined;
+  /** The lane that a large write blocks until it is answered. */
+  heldLane: number | undefined;
+
+  /** Called with the request's answer or failure. It must call `leave` before it reports a result. */
+  abstract onAnswer(outcome: KvAnswer | DcacheError): void;
+
+  /** Answers a request that never reaches the store. */
+  replyUnstorable(request: KeyRequest): void {
+    let answer: KvAnswer;
+    try {
+      answer = resultForUnstorable(request);
+    } catch (error) {
+      return this.onAnswer(asDcacheError(error));
+    }
+    this.onAnswer(answer);
+  }
+
+  override onPlaced(): void {
+    this.hasLogPosition = true;
+    this.order?.onPlaced(this);
+  }
+
+  protected answered(answer: KvAnswer): void {
+    this.onAnswer(answer);
+  }
+
+  protected refused(error: DcacheError): void {
+    this.onAnswer(error);
+  }
+
+  /** Requests that waited for this one start after the store has finished its current work. */
+  protected leave(): void {
+    const { order } = this;
+    if (order === undefined) return;
+    if (order.hasWaiters) queueMicrotask(() => order.onOver(this));
+    else order.onOver(this);
+  }
+}
+
+/** An ordered request that settles a promise. */
+class PromisedRequest extends OrderedRequest {
+  private readonly resolve: (answer: KvAnswer) => void;
+  private readonly reject: (error: DcacheError) => void;
+
+  constructor(resolve: (answer: KvAnswer) => void, reject: (error: DcacheError) => void) {
+    super();
+    this.resolve = resolve;
+    this.reject = reject;
+  }
+
+  onAnswer(outcome: KvAnswer | DcacheError): void {
+    this.leave();
+    if (outcome instanceof DcacheError) this.reject(outcome);
+    else this.resolve(outcome);
+  }
+}
+
+/** The most distinct keys of a batch, because KeyOrder searches its keys linearly. */
+const MAX_ORDERED_KEYS = 256;
+/** A write above this size may wait for memory or be sent in pieces, so that small ones would overtake it. */
+export const SMALL_WRITE_BYTES = 64 * 1024;
+
+/**
+ * A write that returns the old value is forwarded over a Session, and so loses its order with those on the forwarding
+ * link. Within a transaction it uses the link.
+ */
+export const keepsOrderWhenForwarded: (request: KeyRequest) => boolean = isSmall;
+
+/** Commands that are sent together, and that more can join until they start. */
+export interface Batch {
+  /** Whether later writes to the lane could overtake it although they are sent after it. */
+  readonly mayBeReordered: boolean;
+  run(ask: Ask): Promise<void>;
+  fail(error: unknown): void;
+}
+
+/** Work that waits for its keys, its lane or earlier data writes. */
+class Job implements Gated {
+  readonly hashes = new Set<number>();
+  /** Set while more commands may join. */
+  batch: Batch | undefined;
+  generation: Generation | undefined;
+  start: () => void = () => undefined;
+  /** The number of unmet conditions. The first is that the job has been set up. */
+  private missing = 1;
+  private readonly onReady: (job: Job) => void;
+
+  constructor(onReady: (job: Job) => void) {
+    this.onReady = onReady;
+  }
+
+  addCondition(): void {
+    this.missing++;
+  }
+
+  readonly grant = (): void => {
+    if (--this.missing === 0) this.onReady(this);
+  };
+}
+
+export class OrderedRequests {
+  private readonly service: RpcServer;
+  private readonly authContext: AuthContext;
+  private readonly untilServed: ((answer: KvAnswer) => Promise<unknown> | undefined) | undefined;
+  private readonly keyOrder = new KeyOrder();
+  private readonly writeOrder = new WriteOrder<Job>();
+  /** The batches that have not started and are the last work for a key, by the key's hash. */
+  private readonly lastForKey = new Map<number, Job>();
+  /** The barrier that has not started and has nothing queued behind it, if it is a batch. */
+  private openBarrier: Batch | undefined;
+  /** The jobs that a caller on the stack is starting. Each may release the next, so recursion could overflow the stack. */
+  private readonly starting: Job[] = [];
+  /** The number of partitions, 1 in raft mode, or 0 while it is unknown. */
+  private lanes = 0;
+  private slots: SlotTable | undefined;
+
+  /** @param untilServed See `RedisClient`. */
+  constructor(service: RpcServer, authContext: AuthContext, untilServed?: OrderedRequests['untilServed']) {
+    this.untilServed = untilServed;
+    this.service = service;
+    this.authContext = authContext;
+  }
+
+  /** Whether any request is waiting. */
+  get hasWaiters(): boolean {
+    return this.keyOrder.hasWaiters || this.writeOrder.hasWaiters;
+  }
+
+  /**
+   * Orders a request that names one key.
+   * @param caller Must be used for this request only.
+   */
+  ask(request: KeyRequest, caller: OrderedRequest): void {
+    if (!this.trySend(request, caller)) this.sendDeferred(request, caller);
+  }
+
+  /** Works like `ask` if the request need not wait. Otherwise it does nothing and returns false. */
+  trySend(request: KeyRequest, caller: OrderedRequest): boolean {
+    const mayLoseOrder = isWrite(request) && isStorableKey(request.key) && !keepsOrderWhenForwarded(request);
+    return !mayLoseOrder && this.trySendPlain(request, caller);
+  }
+
+  /** Works like `trySend`, for a read or for a write that returns no old value. */
+  trySendPlain(request: KeyRequest, caller: OrderedRequest): boolean {
+    if (!isStorableKey(request.key)) {
+      caller.replyUnstorable(request);
+      return true;
+    }
+    if (request.type === 'get' || request.type === 'inspect') return this.tryRead(request, caller);
+    return this.tryWrite(request, 'data', caller);
+  }
+
+  /** Works like `trySend`, for a program that uses one storable key. */
+  trySendProgram(request: ScriptedTransaction, kind: AccessKind, caller: OrderedRequest): boolean {
+    caller.request = request;
+    return kind === 'read' ? this.tryRead(request, caller) : !this.isSingleLog && this.tryWrite(request, kind, caller);
+  }
+
+  private tryRead(request: FastRequest, caller: OrderedRequest): boolean {
+    const hash = keyHash(request.key);
+    const known = this.keyOrder.mayUseFastRead(hash)
+      ? this.service.tryFastRead(this.authContext, request, false)
+      : undefined;
+    if (known !== undefined) caller.onAnswer(known);
+    else if (this.keyOrder.enterImmediately(hash, 'reads')) this.submit(request, hash, 'reads', caller);
+    else return false;
+    return true;
+  }
+
+  private tryWrite(request: KeyRequest | ScriptedTransaction, kind: AccessKind, caller: OrderedRequest): boolean {
+    const { writeOrder } = this;
+    const [hash, lane] = [keyHash(request.key), this.laneOf(request.key)];
+    if (writeOrder.lastIn(lane) !== undefined || requestBytes(request) > SMALL_WRITE_BYTES) return false;
+    if ((kind === 'push' && writeOrder.hasDataInOtherLanes(lane)) || !this.keyOrder.enterImmediately(hash, 'writes'))
+      return false;
+    if (kind === 'data' && this.lanes > 1) caller.generation = writeOrder.onDataWrite(lane);
+    this.submit(request, hash, 'writes', caller);
+    return true;
+  }
+
+  private submit(request: KvRequest, hash: number, mode: AccessMode, caller: OrderedRequest): void {
+    caller.order = this;
+    caller.hash = hash;
+    caller.mode = mode;
+    this.service.submitWithRetry(this.authContext, request, caller);
+  }
+
+  onPlaced({ hash }: OrderedRequest): void {
+    this.keyOrder.placed(hash);
+  }
+
+  onOver({ hash, mode, hasLogPosition, generation, heldLane }: OrderedRequest): void {
+    this.keyOrder.over(hash, mode, hasLogPosition);
+    if (heldLane !== undefined) this.writeOrder.leave(heldLane);
+    if (generation !== undefined) this.writeOrder.onAnswered(generation);
+  }
+
+  /** Orders a request by every key that it names, including the watched keys of a transaction. Rejects with a DcacheError. */
+  execute(request: KvRequest): Promise<KvAnswer> {
+    if (!('key' in request) || request.type === 'transaction') return this.runAsBarrier((ask) => ask(request));
+    return new Promise((resolve, reject) => this.ask(request, new PromisedRequest(resolve, reject)));
+  }
+
+  /** Runs several requests for one key as if they were one. */
+  change<Result>(key: Uint8Array, kind: AccessKind, work: (ask: Ask) => Promise<Result>): Promise<Result> {
+    return new Promise((resolve, reject) => {
+      const run = (ask: Ask): Promise<void> => work(ask).then(resolve);
+      this.enqueue(key, kind, { mayBeReordered: true, run, fail: reject }).grant();
+    });
+  }
+
+  /** Runs work that concerns all keys as a barrier: after all earlier requests and before all later ones. */
+  runAsBarrier<Result>(work: (ask: Ask) => Promise<Result>): Promise<Result> {
+    for (const job of this.lastForKey.values()) job.batch = undefined;
+    this.lastForKey.clear();
+    this.openBarrier = undefined;
+    return new Promise((resolve, reject) => {
+      this.keyOrder.enterAsBarrier(() => {
+        work(this.sendImmediately)
+          .finally(() => this.keyOrder.endBarrier())
+          .then(resolve, reject);
+      });
+    });
+  }
+
+  /**
+   * Works like `change`, or like `runAsBarrier` without a key, for a batch that `tryJoin` can find until it starts.
+   * @param isDeferred Whether it starts only after all input that arrived with it has been read.
+   */
+  enqueueBatch(key: Uint8Array | undefined, kind: AccessKind, batch: Batch, isDeferred: boolean): void {
+    if (key === undefined) {
+      this.runAsBarrier(async (ask) => {
+        await Promise.resolve();
+        if (this.openBarrier === batch) this.openBarrier = undefined;
+        return batch.run(ask);
+      }).catch((error: unknown) => batch.fail(error));
+      this.openBarrier = batch;
+      return;
+    }
+    const job = this.enqueue(key, kind, batch);
+    job.batch = batch;
+    this.lastForKey.set(keyHash(key), job);
+    if (isDeferred) queueMicrotask(job.grant);
+    else job.grant();
+  }
+
+  /**
+   * Offers a command to the batch that it would directly follow, and returns whether `add` has accepted it.
+   * @param key Undefined if the command may use any key.
+   */
+  tryJoin(key: Uint8Array | undefined, kind: AccessKind, add: (batch: Batch) => boolean): boolean {
+    const { writeOrder, lastForKey, openBarrier } = this;
+    if (openBarrier !== undefined) return add(openBarrier);
+    if (key === undefined || lastForKey.size === 0) return false;
+    const [hash, lane] = [keyHash(key), this.laneOf(key)];
+    const job = kind === 'read' ? lastForKey.get(hash) : writeOrder.lastIn(lane);
+    if (job?.batch === undefined) return false;
+    const isNewKey = !job.hashes.has(hash);
+    if (isNewKey && job.hashes.size === MAX_ORDERED_KEYS) return false;
+    const waitsForData = kind === 'push' && writeOrder.hasDataInOtherLanes(lane);
+    // A batch with data writes must not wait for later ones, which may be behind a push that waits for this batch.
+    // A new key may be held by such a write too, if their hashes collide.
+    const mayWaitForLater = waitsForData || (isNewKey && writeOrder.hasWaitingPushes);
+    if ((mayWaitForLater && job.generation !== undefined) || !add(job.batch)) return false;
+    if (waitsForData) writeOrder.waitForData(job);
+    if (kind === 'data' && this.lanes > 1) job.generation ??= writeOrder.onDataWrite(lane);
+    if (isNewKey) this.enterKey(job, hash, 'writes');
+    lastForKey.set(hash, job);
+    return true;
+  }
+
+  /** Whether programs wait for each other's keys at the node that runs them, so that they may be overtaken there. */
+  get isSingleLog(): boolean {
+    return this.lanes <= 1;
+  }
+
+  private sendDeferred(request: KeyRequest, caller: OrderedRequest): void {
+    const { writeOrder } = this;
+    const job = new Job(this.onReady);
+    const lane = isWrite(request) ? this.laneOf(request.key) : undefined;
+    const keepsOrder = requestBytes(request) <= SMALL_WRITE_BYTES && keepsOrderWhenForwarded(request);
+    caller.order = this;
+    caller.hash = keyHash(request.key);
+    caller.mode = lane === undefined ? 'reads' : 'writes';
+    if (lane !== undefined) writeOrder.enter(lane, job);
+    if (lane !== undefined && this.lanes > 1) caller.generation = writeOrder.onDataWrite(lane);
+    if (!keepsOrder) caller.heldLane = lane;
+    job.start = () => {
+      this.service.submitWithRetry(this.authContext, request, caller);
+      if (lane !== undefined && keepsOrder) writeOrder.leave(lane);
+    };
+    this.enterKey(job, caller.hash, caller.mode);
+    job.grant();
+  }
+
+  /** Returns the job, which starts no sooner than the caller grants it. */
+  private enqueue(key: Uint8Array, kind: AccessKind, batch: Batch): Job {
+    const { writeOrder, keyOrder } = this;
+    const job = new Job(this.onReady);
+    const lane = kind === 'read' ? undefined : this.laneOf(key);
+    if (lane !== undefined) {
+      writeOrder.enter(lane, job);
+      if (kind === 'push' && writeOrder.hasDataInOtherLanes(lane)) writeOrder.waitForData(job);
+      if (kind === 'data' && this.lanes > 1) job.generation = writeOrder.onDataWrite(lane);
+    }
+    job.start = () => {
+      this.close(job);
+      const { mayBeReordered } = batch;
+      const finish = (): void => {
+        for (const hash of job.hashes) keyOrder.over(hash, 'writes', false);
+        if (lane !== undefined && mayBeReordered) writeOrder.leave(lane);
+        if (job.generation !== undefined) writeOrder.onAnswered(job.generation);
+      };
+      batch.run(this.sendImmediately).then(finish, (error: unknown) => {
+        batch.fail(error);
+        finish();
+      });
+      if (lane !== undefined && !mayBeReordered) writeOrder.leave(lane);
+    };
+    this.enterKey(job, keyHash(key), 'writes');
+    return job;
+  }
+
+  private enterKey(job: Job, hash: number, mode: AccessMode): void {
+    // A command that joined a batch now could overtake this job.
+    const last = this.lastForKey.get(hash);
+    if (last !== undefined && last !== job) this.close(last);
+    this.openBarrier = undefined;
+    job.hashes.add(hash);
+    job.addCondition();
+    this.keyOrder.enter(hash, mode, job.grant);
+  }
+
+  private close(job: Job): void {
+    job.batch = undefined;
+    for (const hash of job.hashes) if (this.lastForKey.get(hash) === job) this.lastForKey.delete(hash);
+  }
+
+  private readonly onReady = (job: Job): void => {
+    const { starting } = this;
+    if (starting.push(job) > 1) return;
+    try {
+      for (const each of starting) each.start();
+    } finally {
+      starting.length = 0;
+    }
+  };
+
+  private laneOf(key: Uint8Array): number {
+    const { topology } = this.service;
+    if (this.lanes === 0 || (this.slots?.version ?? 0) < topology.slotsVersion) {
+      this.slots = slotsOf(topology.current);
+      this.lanes = this.slots.ranges.length;
+    }
+    // A partition whose slots change is another lane, so a push waits for the writes from before the switch.
+    const owner = this.lanes <= 1 ? undefined : this.slots?.ownerOf(slotOf(key));
+    return owner === undefined ? 0 : rangeCode(owner);
+  }
+
+  /** Sends a request of work that has already passed the ordering. */
+  readonly sendImmediately: Ask = (request) => {
+    if (!('key' in request) || request.type === 'transaction' || isStorableKey(request.key)) {
+      const answered = this.service.executeWithRetry(this.authContext, request);
+      if (!isScripted(request) || request.script.readsOnly) return answered;
+      return answered.then((answer) => this.untilServed?.(answer)?.then(() => answer) ?? answer);
+    }
+    return new Promise((resolve) => resolve(resultForUnstorable(request)));
+  };
+}

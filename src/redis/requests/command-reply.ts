@@ -1,0 +1,26 @@
+/** Extracts the reply from the result of a list that has one command. */
+import { DcacheError } from '../../base/errors.js';
+import { LIMITS } from '../../base/limits.js';
+import { CommandError } from '../definition/command.js';
+import type { CommandReplies } from '../program/program.js';
+import type { Reply } from '../resp/replies.js';
+
+export class TooLargeForOneStep extends CommandError {
+  constructor() {
+    const max = LIMITS.maxTransactionBytes;
+    super(`ERR the command would read or write more than ${max} bytes atomically; nothing was changed`);
+  }
+}
+
+/** The reply when nothing was popped because other clients have waited longer for the available elements. */
+export const YIELDED: Reply = { type: 'no-array' };
+
+/**
+ * Returns the reply of a single-command list that watches no keys.
+ * @throws CommandError if the command was too large.
+ */
+export function extractReply(replies: CommandReplies): Extract<Reply, { readonly type: 'written' }> {
+  if (replies === 'tooLarge') throw new TooLargeForOneStep();
+  if (replies === 'changed') throw new DcacheError('INTERNAL', 'a transaction without watched keys cannot conflict');
+  return { type: 'written', bytes: 'refused' in replies ? replies.refused : (replies[0] ?? Buffer.alloc(0)) };
+}

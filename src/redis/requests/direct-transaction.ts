@@ -1,0 +1,65 @@
+/**
+ * Runs several direct commands atomically, as one transaction of the store. It needs no overlay, and in raft mode it
+ * cannot conflict with other writes, because it is decided when its log entry is applied.
+ */
+import { DcacheError } from '../../base/errors.js';
+import { LIMITS } from '../../base/limits.js';
+import { isStorableKey } from '../../core/store/request-checks.js';
+import type { KeyReply, KeyRequest, SeenKey } from '../../core/store/requests.js';
+import type { Ask } from '../../service/ask.js';
+import type { QueuedCommand } from '../client/redis-client.js';
+import { CommandError } from '../definition/command.js';
+import { failureReply } from '../definition/error-replies.js';
+import type { Reply } from '../resp/replies.js';
+import { extractKeys } from '../spec/key-arguments.js';
+import { replyFrom, requestsOf } from './direct-command.js';
+
+/** Returns whether the command can be part of a direct transaction. */
+export function isDirectCall({ command, args }: QueuedCommand): boolean {
+  return command.isDirect === true && extractKeys(command, args).every(isStorableKey);
+}
+
+/** @param queued Direct commands whose keys are all in the same hash slot. */
+export async function runDirectTransaction(
+  ask: Ask,
+  queued: readonly QueuedCommand[],
+  unchanged: readonly SeenKey[],
+  hasFallback = true,
+): Promise<readonly Reply[] | 'changed' | 'tooLarge'> {
+  const parts = queued.map(validRequestsOf);
+  const requests = parts.flat();
+  const key = (requests[0] ?? unchanged[0])?.key;
+  if (requests.length > LIMITS.maxTransactionRequests) return 'tooLarge';
+  let replies: readonly KeyReply[] | null = [];
+  try {
+    const answer = key && (await ask({ type: 'transaction', key, unchanged, requests }));
+    if (answer?.type === 'transaction') ({ replies } = answer);
+  } catch (error) {
+    // Without a fallback, the client gets the store's error, which names the size.
+    if (hasFallback && error instanceof DcacheError && error.code === 'VALUE_TOO_LARGE') return 'tooLarge';
+    throw error;
+  }
+  if (replies === null) return 'changed';
+  const outcomes = replies.map((reply) =>
+    reply.type === 'rejected' ? new DcacheError(reply.code, reply.message) : reply,
+  );
+  let next = 0;
+  return queued.map(({ command, args }, i) => {
+    const own = outcomes.slice(next, (next += parts[i]?.length ?? 0));
+    try {
+      return replyFrom(command, args, own);
+    } catch (error) {
+      return failureReply(error, true);
+    }
+  });
+}
+
+/** A command with invalid arguments makes no requests, and fails again when its reply is built. */
+function validRequestsOf({ command, args }: QueuedCommand): readonly KeyRequest[] {
+  try {
+    return requestsOf(command, args);
+  } catch (error) {
+    if (error instanceof CommandError || error instanceof DcacheError) return [];
+    throw error;
+  }
+}

@@ -1,0 +1,77 @@
+/**
+ * Sends a program as a staged batch (docs/internals/staged-batches.md). The request names only the first key, so the RPC
+ * server checks only that key and the user's role. This module checks the other keys.
+ */
+import { DcacheError } from '../../base/errors.js';
+import { LIMITS } from '../../base/limits.js';
+import { forEachPaced, ITEMS_PER_SLICE, type Paced } from '../../base/paced.js';
+import { inSlices } from '../../base/scheduling/slices.js';
+import { checkKey } from '../../core/store/request-checks.js';
+import { asStagedProgram } from '../../core/store/staged/staged-program.js';
+import type { Ask } from '../../service/ask.js';
+import type { RedisClient } from '../client/redis-client.js';
+import { type CommandList, isTooLargeResult, pendingCommands } from '../program/program.js';
+import { sendProgram, isStoreFull } from './program-request.js';
+import { limitError, limitRefusal } from './unit-size.js';
+
+/** The size of a reply is not known in advance. This also limits how many staged requests a node has in flight. */
+const EXPECTED_REPLY_BYTES = 4 * 1024 * 1024;
+
+/** Distinguishes the refusal of a staged batch from that of one step, because smaller steps may still fit. */
+export class NoMemoryToStage extends DcacheError {
+  constructor(cause: DcacheError) {
+    super('STORE_FULL', cause.message, { cause });
+  }
+}
+
+/**
+ * Returns the program's encoded result.
+ * @param keys All declared and watched keys: at least one.
+ * @throws NoMemoryToStage, or DcacheError VALUE_TOO_LARGE above the limits.
+ */
+export async function sendStaged(
+  client: RedisClient,
+  ask: Ask,
+  keys: readonly Uint8Array[],
+  program: Uint8Array | CommandList,
+  readsOnly: boolean,
+): Promise<Uint8Array> {
+  const run = async (): Promise<Uint8Array> => {
+    const staged = await inSlices(checkAndEncode(client, keys, program));
+    return sendProgram(ask, keys.slice(0, 1), { program: staged, readsOnly });
+  };
+  const encodedReply = await client.memory
+    .forReply(EXPECTED_REPLY_BYTES, client.wait === undefined, run, ({ length }) => length)
+    .catch((error: unknown) => {
+      throw isStoreFull(error) ? new NoMemoryToStage(error) : error;
+    });
+  if (isTooLargeResult(encodedReply))
+    throw limitError(`would read, write or return more than ${LIMITS.maxAtomicBytes} bytes`);
+  return encodedReply;
+}
+
+function* checkAndEncode(
+  { authContext }: RedisClient,
+  keys: readonly Uint8Array[],
+  program: Uint8Array | CommandList,
+): Paced<Uint8Array> {
+  const isEncoded = program instanceof Uint8Array;
+  let bytes = isEncoded ? program.length : 0;
+  let count = 0;
+  for (const words of isEncoded ? [] : program.commands) {
+    // The first word is the name of the command.
+    for (let i = 1; i < words.length; i++) {
+      bytes += words[i]?.length ?? 0;
+      if (++count % ITEMS_PER_SLICE === 0) yield;
+    }
+  }
+  const refusal = limitRefusal(keys.length, bytes);
+  if (refusal !== undefined) throw refusal;
+  yield* forEachPaced(keys, (key) => {
+    checkKey(key);
+    authContext.check({ type: 'inspect', key });
+  });
+  const staged = yield* asStagedProgram(keys, isEncoded ? program : yield* pendingCommands(program));
+  if (staged.length > LIMITS.maxStagedMessageBytes) throw limitError(`has more than ${LIMITS.maxAtomicBytes} bytes`);
+  return staged;
+}

@@ -1,0 +1,54 @@
+/** Pipelined commands of one connection take effect in order on every key that they name. */
+import { setImmediate as nextIteration } from 'node:timers/promises';
+import { afterEach, beforeEach, expect, test } from 'vitest';
+import { FakeRedisPort } from '../../support/fake-redis-port.js';
+import { type RedisSocket, request } from '../../support/redis-socket.js';
+import { EmptyCache } from '../scripts/empty-cache.js';
+
+let port: FakeRedisPort;
+let client: RedisSocket;
+
+beforeEach(async () => {
+  const cache = new EmptyCache();
+  // Requests for single keys are slow, so that a transaction or script overtakes them unless it waits.
+  port = await FakeRedisPort.open(async (each) => {
+    if (each.type !== 'transaction') for (let i = 0; i < 3; i++) await nextIteration();
+    return cache.answer(each);
+  });
+  client = await port.connect();
+});
+afterEach(() => port.close());
+
+/** Sends all commands in one write and returns the last reply. */
+async function pipeline(...commands: readonly (string | readonly string[])[]): Promise<string> {
+  const words = commands.map((command) => (typeof command === 'string' ? command.split(' ') : command));
+  client.send(Buffer.concat(words.map((each) => request(...each))));
+  for (let i = 1; i < commands.length; i++) await client.reply();
+  return (await client.reply()).trimEnd().replaceAll('\r\n', ' ');
+}
+
+test('a transaction writes after earlier writes to a key that is not its first', async () => {
+  await pipeline('SET {t}b 1', 'SET {t}b 2', 'MULTI', 'SET {t}a 3', 'SET {t}b 3', 'EXEC');
+  expect(await pipeline('GET {t}b')).toBe('$1 3');
+});
+
+test('a transaction reads earlier writes to a key that is not its first', async () => {
+  expect(await pipeline('GET {t}b', 'SET {t}b 2', 'MULTI', 'GET {t}a', 'GET {t}b', 'EXEC')).toBe('*2 $-1 $1 2');
+});
+
+test('an earlier write to a watched key aborts a transaction that does not name the key', async () => {
+  expect(await pipeline('WATCH {t}w', 'SET {t}w 1', 'MULTI', 'SET {t}a 1', 'EXEC')).toBe('*-1');
+});
+
+test('a transaction with hundreds of keys waits for its last one', async () => {
+  const sets = Array.from({ length: 300 }, (_, i) => `SET {t}${i} new`);
+  await pipeline('SET {t}299 1', 'SET {t}299 2', 'MULTI', ...sets, 'EXEC');
+  expect(await pipeline('GET {t}299')).toBe('$3 new');
+});
+
+test.each([
+  ["return redis.call('ZUNIONSTORE', KEYS[1], 1, '{t}b')", ':2'],
+  ["KEYS[1] = '{t}b' return redis.call('SCARD', KEYS[1])", ':2'],
+])('a script waits for a key that it does not declare: %s', async (script, expected) => {
+  expect(await pipeline('SADD {t}b 1', 'SADD {t}b 2', ['EVAL', script, '1', '{t}a'])).toBe(expected);
+});
