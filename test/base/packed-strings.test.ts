@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { ByteWriter } from '../../src/base/byte-writer.js';
 import { PackedStrings } from '../../src/base/packed-strings.js';
-import { toEncodedReply } from '../../src/redis/resp/replies.js';
+import { toEncodedReply } from '../../src/redis/resp/encode-reply.js';
 
 it.each([0, 8])('encodes like an array of its strings, without their first %i bytes', (skipped) => {
   const stored = [0, 1, 13, 48, 49, 127, 128, 20_000, 0].map((length) => Buffer.alloc(skipped + length, `ab${length}`));

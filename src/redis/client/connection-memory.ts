@@ -15,7 +15,7 @@ export class ConnectionMemory {
   /** The claims of requests whose replies exist, but are not part of `output` yet. */
   private finished: Claim[] | undefined;
   private readonly memory: WorkingMemory;
-  readonly client: AwaitedClient;
+  private readonly client: AwaitedClient;
 
   constructor(memory: WorkingMemory, client: AwaitedClient) {
     this.memory = memory;

@@ -12,8 +12,7 @@ const ESCAPES: Readonly<Record<string, string>> = { '\\': '\\\\', '"': '\\"', '\
 
 export interface Monitor {
   readonly authContext: AuthContext;
-  push(bytes: Uint8Array): void;
-  disconnect(): void;
+  readonly connection: { push(bytes: Uint8Array): void; disconnect(): void };
 }
 
 interface Sender {
@@ -30,8 +29,8 @@ export function feedMonitors(
   const shown = SENSITIVE_COMMANDS.has(name) ? `"${name}" "(redacted)"` : quoted(words);
   const line = Buffer.from(`+${(Date.now() / 1000).toFixed(6)} [${database} ${address}] ${shown}\r\n`, 'latin1');
   for (const monitor of monitors) {
-    if (mayMonitor(monitor.authContext)) monitor.push(line);
-    else monitor.disconnect();
+    if (mayMonitor(monitor.authContext)) monitor.connection.push(line);
+    else monitor.connection.disconnect();
   }
 }
 

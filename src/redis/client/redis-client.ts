@@ -1,9 +1,10 @@
 /** Holds a node's state for one Redis connection, and everything that commands need. */
 import type { Socket } from 'node:net';
 import { setImmediate as nextIteration } from 'node:timers/promises';
+import type { AwaitedClient } from '../../actors/data/working-memory.js';
 import type { RpcServer } from '../../actors/rpc-server.js';
 import { EMPTY_BYTES } from '../../base/bytes.js';
-import { type Logger, NULL_LOGGER } from '../../base/log.js';
+import type { Logger } from '../../base/log.js';
 import { ITEMS_PER_SLICE } from '../../base/paced.js';
 import { DEFAULT_USER } from '../../core/cluster/users/users.js';
 import { keyIn, nameOf } from '../../core/store/databases.js';
@@ -33,7 +34,7 @@ import { type Broker, Subscriptions } from './subscriptions.js';
 import type { Tunings } from './tunings.js';
 
 /** Ends a blocked command without a reply. The connection is closed, so that the client retries elsewhere. */
-export const DISCONNECTED: Reply = { type: 'no-array' };
+export const DISCONNECTED: Reply = { type: 'null-array' };
 
 /** The node as its Redis clients see it. */
 export interface RedisNode {
@@ -112,6 +113,26 @@ export interface Transaction {
   bytes: number;
 }
 
+/** What commands need from a client's connection. */
+export interface ClientConnection extends AwaitedClient {
+  /** Sends a push message. An urgent one overtakes the replies that have not been sent. */
+  push(bytes: Uint8Array, isUrgent?: boolean): void;
+  /** Replies to the requests already started, and closes the connection. Later ones have no effect. */
+  shutDown(): void;
+  disconnect(): void;
+  /** Reports that a command has blocked or unblocked. */
+  onWait(waits: boolean): void;
+  /** Waits for a change of CLIENT PAUSE. Resolves with false if the connection has been closed instead. */
+  awaitPauseChange(): Promise<boolean>;
+  /** Lets a barrier command write to the socket itself, unless other output may come. */
+  takeSocket(): Socket | undefined;
+  /** Returns the bytes of unparsed input and of unsent output. */
+  buffered(): readonly [input: number, output: number];
+}
+
+type Identity = 'id' | 'address' | 'localAddress' | 'authContext';
+export type ClientParts = Pick<RedisClient, Identity | 'node' | 'others' | 'stats' | 'logger'>;
+
 export class RedisClient {
   readonly id: number;
   readonly node: RedisNode;
@@ -143,32 +164,16 @@ export class RedisClient {
   watched: readonly WatchedKey[] = [];
   /** Undefined until the client first subscribes. */
   private subscriptions: Subscriptions | undefined;
-  /** The connection sets this. */
-  logger: Logger = NULL_LOGGER;
-  /** Sends the client a push message. The connection sets this. */
-  push: (bytes: Uint8Array) => void = () => undefined;
-  /** Works like `push`, but ahead of replies that have not been sent yet. */
-  pushImmediately: (bytes: Uint8Array) => void = () => undefined;
+  readonly logger: Logger;
+  readonly connection: ClientConnection;
   /** Set while CLIENT TRACKING is on (tracking/). */
   tracking: Tracker | undefined;
   /** The number of upcoming commands whose replies CLIENT REPLY has suppressed. */
   suppressedReplies = 0;
-  /** Closes the connection once its pending requests have been answered. */
-  closeWhenIdle: () => void = () => undefined;
   /** Set while a command is blocked on a key. */
   wait: Wait<Reply> | undefined;
   /** Set while a command waits for the end of CLIENT PAUSE. */
   resumePaused: (() => void) | undefined;
-  /** Notifies the connection that a command has blocked or unblocked. The connection sets this. */
-  onWait: (waits: boolean) => void = () => undefined;
-  /** Closes the connection immediately. The connection sets this. */
-  disconnect: () => void = () => undefined;
-  /** Lets a barrier command write to the socket itself, unless other output may come. The connection sets this. */
-  takeSocket: () => Socket | undefined = () => undefined;
-  /** Executes a queued command on its own, and returns a failure as an error reply. The connection sets this. */
-  run: (queued: QueuedCommand) => Promise<Reply> = () => Promise.resolve(null);
-  /** Returns the bytes of unparsed input and of unsent output. The connection sets this. */
-  buffered: () => readonly [input: number, output: number] = () => [0, 0];
   /** Whether EXEC is running, during which no command blocks. */
   isExecuting = false;
   /** Set while EXEC runs a command that must not see the transaction's later writes. */
@@ -176,16 +181,9 @@ export class RedisClient {
   /** Whether the client has announced that it will disconnect. */
   isQuitting = false;
 
-  constructor(parts: {
-    id: number;
-    node: RedisNode;
-    address: string;
-    localAddress: string;
-    others: ReadonlySet<RedisClient>;
-    stats: CommandStats;
-    authContext: AuthContext;
-    transferredBytes: () => number;
-  }) {
+  constructor(parts: ClientParts, connection: ClientConnection) {
+    this.connection = connection;
+    this.logger = parts.logger;
     this.id = parts.id;
     this.node = parts.node;
     this.address = parts.address;
@@ -194,12 +192,7 @@ export class RedisClient {
     this.stats = parts.stats;
     this.authContext = parts.authContext;
     this.requests = new OrderedRequests(parts.node.service, parts.authContext, (answer) => this.untilServed(answer));
-    const onStalled = (): void => this.disconnect();
-    this.memory = new ConnectionMemory(parts.node.service.memory, {
-      address: parts.address,
-      onStalled,
-      transferredBytes: parts.transferredBytes,
-    });
+    this.memory = new ConnectionMemory(parts.node.service.memory, connection);
   }
 
   /** Waits until the blocked clients that a program has woken are served. Returns undefined if it has woken none. */
@@ -254,7 +247,7 @@ export class RedisClient {
       broker: this.node.broker,
       authContext: this.authContext,
       protocol: () => this.protocol,
-      push: (bytes) => this.push(bytes),
+      push: (bytes) => this.connection.push(bytes),
     });
     return this.subscriptions;
   }

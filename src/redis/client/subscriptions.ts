@@ -2,7 +2,8 @@
 import { toLatin1 } from '../../base/bytes.js';
 import type { Message, Subject, Subscriber } from '../../net/protocols/pubsub/channels.js';
 import type { AuthContext } from '../../service/access.js';
-import { type Protocol, type Reply, toEncodedReply } from '../resp/replies.js';
+import { toEncodedReply } from '../resp/encode-reply.js';
+import type { Protocol, Reply } from '../resp/replies.js';
 
 /** Redis's message names for each kind of subscription. */
 const MESSAGE_KINDS = {

@@ -1,7 +1,7 @@
 /**
  * Batches the commands and scripts of one connection that wait for an earlier one, which takes a replication round
  * trip. A batch forms one log entry: a transaction of the store if all its commands are direct, and otherwise one
- * request whose programs run on one overlay (scripts/program-batch.ts).
+ * request whose programs run on one overlay (program/program-batch.ts).
  */
 import { assert } from '../../base/assert.js';
 import { bytesEqual, EMPTY_BYTES } from '../../base/bytes.js';
@@ -23,8 +23,8 @@ import { decodeBatchResults, encodeBatch } from '../program/program-batch.js';
 import { requestsOf } from '../requests/direct-command.js';
 import { runDirectTransaction } from '../requests/direct-transaction.js';
 import { sendProgram } from '../requests/program-request.js';
-import { needsStaging } from '../requests/unit-size.js';
 import type { Reply } from '../resp/replies.js';
+import type { Tier } from './plan-route.js';
 
 /** A command or script that may be batched. */
 export interface BatchedCall {
@@ -36,8 +36,7 @@ export interface BatchedCall {
   /** The number of arguments, each of which may be an element to add or remove. */
   readonly words: number;
   readonly bytes: number;
-  /** Whether it goes to the staged route at once. By default its keys and bytes decide. */
-  readonly isStaged?: boolean;
+  readonly tier: Tier;
   /** The digest of a script, as in `BatchedProgram`. Undefined for a command. */
   readonly digest?: string;
   /** Set for a direct command. */
@@ -85,8 +84,7 @@ export function runBatched(client: RedisClient, call: BatchedCall): Promise<Repl
   const [first] = keys;
   assert(first !== undefined, 'a call has a key');
   const key = call.usesOneKey ? first : undefined;
-  const isStaged = call.isStaged ?? needsStaging(client, { items: keys.length, elements: 0, bytes: call.bytes });
-  if (isStaged || !node.service.features.scriptBatches) {
+  if (call.tier === 'staged' || !node.service.features.scriptBatches) {
     const work = (ask: Ask): Promise<Reply> => call.runUnbatched(ask);
     return key === undefined ? requests.runAsBarrier(work) : requests.change(key, kind, work);
   }

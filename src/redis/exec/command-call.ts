@@ -1,31 +1,34 @@
-/**
- * Sends one command to the node that owns its keys, which executes it atomically (executor.ts). If it is too large for
- * one step, it is sent again as a staged batch.
- */
+/** Sends one command as a program to the node that owns its keys, which executes it atomically (executor/). */
 import { setImmediate as nextIteration } from 'node:timers/promises';
 import { fromLatin1 } from '../../base/bytes.js';
+import type { DcacheError } from '../../base/errors.js';
+import { ITEMS_PER_SLICE, finished, type Paced } from '../../base/paced.js';
+import { inSlices } from '../../base/scheduling/slices.js';
 import type { Script } from '../../core/store/requests.js';
 import type { Ask } from '../../service/ask.js';
-import type { QueuedCommand, RedisClient } from '../client/redis-client.js';
+import type { RedisClient, QueuedCommand } from '../client/redis-client.js';
 import type { Command } from '../definition/command.js';
 import { checkElementSizes } from '../definition/element-size.js';
 import { SingleCommand } from '../executor/single-command.js';
-import { retryCommandAtFullStore, runInSteps } from '../fallback/index.js';
+import { retryCommandAtFullStore, runInSteps, countFallback } from '../fallback/index.js';
 import type { AccessKind } from '../ordering/write-order.js';
 import {
+  decodeReplies,
   type CommandList,
   type CommandReplies,
-  decodeReplies,
   encodeCommands,
   type WatchedKey,
 } from '../program/program.js';
 import { extractReply, YIELDED } from '../requests/command-reply.js';
 import { runDirect } from '../requests/direct-command.js';
-import { isStoreFull, isTooLarge, tryOneStep } from '../requests/program-request.js';
+import { isDirectCall, runDirectTransaction } from '../requests/direct-transaction.js';
+import { isTooLarge, tryOneStep } from '../requests/program-request.js';
 import { sendStaged } from '../requests/staged-request.js';
-import { argumentBytes, estimateElements, needsStaging } from '../requests/unit-size.js';
-import type { Protocol, Reply } from '../resp/replies.js';
+import { argumentBytes } from '../requests/unit-size.js';
+import type { Reply, Protocol } from '../resp/replies.js';
+import { escalate, type Tiers } from './atomic-program.js';
 import type { BatchedCall } from './command-batch.js';
+import { isFieldCommand, type Tier } from './plan-route.js';
 
 export function kindOf({ flags, group }: Command): AccessKind {
   if (!flags.includes('write')) return 'read';
@@ -33,59 +36,62 @@ export function kindOf({ flags, group }: Command): AccessKind {
   return flags.includes('denyoom') ? 'push' : 'pop';
 }
 
-/** Returns whether a direct command may be too large for one step. One on a string handles a value of any size. */
-export function isFieldCommand({ group }: Command): boolean {
-  return group === 'hash' || group === 'set';
-}
-
 const NOT_WATCHED: readonly WatchedKey[] = [];
 
+export interface CallOptions {
+  /** The keys from which it must not take elements that other clients are waiting for. */
+  readonly yields?: readonly Buffer[] | undefined;
+  /** The protocol at the time of the request, if the connection may have changed it since. */
+  readonly protocol?: Protocol;
+  /** Replaces `runDirect` where each key gets a request of its own. */
+  readonly runPerKey?: typeof runDirect;
+}
+
 /** One command on its way to the node that owns its keys. */
-export class CommandCall implements BatchedCall {
+export class CommandCall implements BatchedCall, Tiers<Reply> {
   readonly keys: readonly Uint8Array[];
   readonly usesOneKey: boolean;
   readonly kind: AccessKind;
   readonly words: number;
   readonly bytes: number;
-  readonly isStaged: boolean;
-  direct: QueuedCommand | undefined;
+  readonly tier: Tier;
+  readonly direct: QueuedCommand | undefined;
   readonly client: RedisClient;
   readonly protocol: Protocol;
   readonly command: Command;
   readonly args: readonly Buffer[];
-  private readonly yields: readonly Buffer[] | undefined;
+  protected readonly options: CallOptions;
   private encoded: Script | undefined;
 
   constructor(
     client: RedisClient,
     command: Command,
     args: readonly Buffer[],
-    keys: readonly Uint8Array[],
-    yields: readonly Buffer[] | undefined,
-    protocol = client.protocol,
+    { type, keys }: { readonly type: Tier; readonly keys: readonly Uint8Array[] },
+    options: CallOptions = {},
   ) {
     this.client = client;
-    this.protocol = protocol;
+    this.protocol = options.protocol ?? client.protocol;
     this.command = command;
     this.args = args;
     this.keys = keys;
-    this.yields = yields;
+    this.options = options;
     this.usesOneKey = keys.length === 1;
     this.kind = kindOf(command);
     this.words = args.length;
     this.bytes = argumentBytes(args);
-    this.isStaged = needsStaging(client, {
-      items: keys.length,
-      elements: estimateElements(command, args),
-      bytes: this.bytes,
-    });
-    this.direct = command.isDirect === true ? { command, args } : undefined;
+    this.tier = type;
+    this.direct = this.isDirect() ? { command, args } : undefined;
+  }
+
+  protected isDirect(): boolean {
+    return this.command.isDirect === true;
   }
 
   private get list(): CommandList {
-    const { command, args, yields, protocol } = this;
+    const { command, args, options, protocol } = this;
     const name: readonly Uint8Array[] = [fromLatin1(command.name)];
-    return { watched: NOT_WATCHED, yields, commands: [name.concat(args)], protocol };
+    return { watched: NOT_WATCHED, yields: options.yields, commands: [name.concat(args)], protocol };
   }
 
   script(): Script {
@@ -93,7 +99,7 @@ export class CommandCall implements BatchedCall {
   }
 
   asSingle(): SingleCommand | undefined {
-    const isPlain = this.usesOneKey && this.yields === undefined && this.direct === undefined;
+    const isPlain = this.usesOneKey && this.options.yields === undefined && this.direct === undefined;
     return isPlain ? new SingleCommand(this.command, this.args, this.protocol) : undefined;
   }
 
@@ -101,27 +107,14 @@ export class CommandCall implements BatchedCall {
     return this.replyFor(decodeReplies(encodedReply));
   }
 
-  /** @param isStaged Skips the attempt in one step. */
-  async runUnbatched(ask: Ask, isStaged: boolean = this.isStaged): Promise<Reply> {
-    const { client, command, args, keys } = this;
-    const { features } = client.node.service;
+  async runUnbatched(ask: Ask): Promise<Reply> {
     // Each pass over a million arguments takes tens of milliseconds, and several have preceded this one.
-    if (this.isStaged) await nextIteration();
-    checkElementSizes(command, args, features.largeElements);
-    if (!features.stagedBatches) return this.withoutStaging(ask);
-    try {
-      const reply = isStaged ? undefined : await this.tryOneStep(ask);
-      return reply !== undefined
-        ? reply
-        : this.replyOf(await sendStaged(client, ask, keys, this.list, this.kind === 'read'));
-    } catch (error) {
-      if (!isStoreFull(error)) throw error;
-      return retryCommandAtFullStore(client, { command, args }, () => this.withoutStaging(ask), error);
-    }
+    if (this.tier === 'staged') await nextIteration();
+    checkElementSizes(this.command, this.args, this.client.node.service.features.largeElements);
+    return escalate(this, ask, this.tier);
   }
 
-  /** Returns undefined, without any effect, if the command is too large for one step. */
-  protected async tryOneStep(ask: Ask): Promise<Reply | undefined> {
+  async oneStep(ask: Ask): Promise<Reply | undefined> {
     if (this.direct === undefined) {
       const encodedReply = await tryOneStep(ask, this.keys, this.script());
       return encodedReply && this.replyOf(encodedReply);
@@ -134,12 +127,71 @@ export class CommandCall implements BatchedCall {
     }
   }
 
-  /** Runs the command in an older cluster, or at a full store. */
-  protected withoutStaging(ask: Ask): Promise<Reply> {
+  async staged(ask: Ask): Promise<Reply> {
+    return this.replyOf(await sendStaged(this.client, ask, this.keys, this.list, this.kind === 'read'));
+  }
+
+  unstaged(ask: Ask, refusal: DcacheError | undefined): Promise<Reply> {
+    if (refusal === undefined) return this.inSteps(ask);
+    return retryCommandAtFullStore(this.client, this, () => this.inSteps(ask), refusal);
+  }
+
+  protected inSteps(ask: Ask): Promise<Reply> {
     return runInSteps(this, ask);
   }
 
   replyFor(replies: CommandReplies): Reply {
-    return replies === 'changed' && this.yields !== undefined ? YIELDED : extractReply(replies);
+    return replies === 'changed' && this.options.yields !== undefined ? YIELDED : extractReply(replies);
   }
+}
+
+/** MGET, MSET, DEL and the like. */
+export class MultiKeyCall extends CommandCall {
+  /** Only a program spans hash slots, and reads without a log entry in raft mode. */
+  protected override isDirect(): boolean {
+    const isSmallWrite = this.tier !== 'staged' && this.kind !== 'read' && this.words % this.command.keys[2] === 0;
+    return isSmallWrite && isDirectCall(this) && this.client.node.service.areColocated(this.keys);
+  }
+
+  override async oneStep(ask: Ask): Promise<Reply | undefined> {
+    if (this.direct === undefined) return super.oneStep(ask);
+    const replies = await runDirectTransaction(ask, [this.direct], []);
+    return typeof replies === 'object' ? (replies[0] ?? null) : undefined;
+  }
+
+  protected override async inSteps(ask: Ask): Promise<Reply> {
+    const reply = this.tier === 'unstaged' ? await this.oneStep(ask) : undefined;
+    if (reply !== undefined) return reply;
+    countFallback(this.client, 'keys');
+    return (this.options.runPerKey ?? runDirect)({ execute: ask }, this.command, this.args);
+  }
+
+  override replyFor(replies: CommandReplies): Reply {
+    const reply = extractReply(replies);
+    if (this.command.name === 'mget' && reply.bytes[0] === ARRAY) {
+      const count = (hits: number): void => this.client.node.service.activity.onGets(hits, this.args.length - hits);
+      if (this.tier === 'staged') void inSlices(countStrings(reply.bytes)).then(count);
+      else count(finished(countStrings(reply.bytes)));
+    }
+    return reply;
+  }
+}
+
+const [ARRAY, BULK, MINUS, ZERO, LF] = [0x2a, 0x24, 0x2d, 0x30, 0x0a];
+
+/** Counts the strings in an encoded array of strings and nulls. */
+function* countStrings(array: Uint8Array): Paced<number> {
+  let count = 0;
+  for (let at = array.indexOf(LF) + 1, items = 1; at > 0 && at < array.length; items++) {
+    if (items % ITEMS_PER_SLICE === 0) yield;
+    let next = array.indexOf(LF, at) + 1;
+    if (array[at] === BULK && array[at + 1] !== MINUS) {
+      let length = 0;
+      for (let digit = at + 1; digit < next - 2; digit++) length = 10 * length + (array[digit] ?? ZERO) - ZERO;
+      next += length + 2;
+      count++;
+    }
+    at = next;
+  }
+  return count;
 }

@@ -10,7 +10,8 @@ import { List } from '../../core/types/list.js';
 import { SortedSet } from '../../core/types/sorted-set.js';
 import { stampIn, STATE_NAME } from '../../core/types/stream.js';
 import { type CommandList, encodeReplies, decodeListedScript, type WatchedKey } from '../program/program.js';
-import { type Reply, replyBytes, toEncodedReply } from '../resp/replies.js';
+import { toEncodedReply } from '../resp/encode-reply.js';
+import { type Reply, replyBytes } from '../resp/replies.js';
 import type { Executor } from './executor.js';
 
 /** The maximum overhead of a result, in addition to its replies. */
@@ -46,7 +47,7 @@ export function runCommands(run: ListRun, list: CommandList<Buffer>): ScriptRepl
 /** Runs a list entry that is a script. Returns undefined if the entry is a plain command. */
 export function scriptReply({ runScript }: ListRun, words: readonly Uint8Array[]): Reply | undefined {
   const listed = decodeListedScript(words);
-  return listed && { type: 'written', bytes: runScript(listed.script, listed.keys) };
+  return listed && { type: 'encoded', bytes: runScript(listed.script, listed.keys) };
 }
 
 export function isOutdated(run: ListRun, { watched, yields }: CommandList): boolean {

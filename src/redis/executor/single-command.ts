@@ -27,7 +27,8 @@ import {
 } from '../program/program.js';
 import { encodeBatch, encodeBatchResults } from '../program/program-batch.js';
 import { onlyPushes, withWokenKeys } from '../program/woken-keys.js';
-import { type Protocol, type Reply, toEncodedReply } from '../resp/replies.js';
+import { toEncodedReply } from '../resp/encode-reply.js';
+import type { Protocol, Reply } from '../resp/replies.js';
 import { type CommandContext, isPaced } from '../spec/handler.js';
 import type { BranchCache } from './branch-cache.js';
 

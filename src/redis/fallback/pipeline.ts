@@ -10,6 +10,8 @@ import { errorReply, releaseRedisReply, type Reply } from '../resp/replies.js';
 import { countFallback } from './count-fallback.js';
 import { BUSY_DESTINATION } from './scatter-gather.js';
 
+type RunQueued = (client: RedisClient, queued: QueuedCommand) => Promise<Reply>;
+
 const NOT_EXECUTED = errorReply('ERR not executed, because an earlier command could not store its result');
 
 /** The writes that neither return stored data nor carry it from one key to another. */
@@ -36,6 +38,7 @@ function isBlindWrite(queued: QueuedCommand): boolean {
 export async function tryBulkLoad(
   client: RedisClient,
   queued: readonly QueuedCommand[],
+  runQueued: RunQueued,
 ): Promise<readonly Reply[] | undefined> {
   const reads = await inSlices(filterPaced(queued, (each) => !isBlindWrite(each)));
   if (reads.length > 0) return undefined;
@@ -44,7 +47,7 @@ export async function tryBulkLoad(
     'a transaction of blind writes exceeds the atomic limit or the free memory, and runs as a pipeline',
   );
   countFallback(client, 'transaction');
-  return runAsPipeline(client, queued);
+  return runAsPipeline(client, queued, runQueued);
 }
 
 /** Returns whether a command of a bulk load that cannot be staged may be split, and logs it if so. */
@@ -68,12 +71,16 @@ const isBarrier = (queued: QueuedCommand | undefined): boolean =>
  * Runs the commands as outside a transaction: requests for the same key stay in order, and others run concurrently.
  * Nothing is written after a storing command has been refused, because a later command may delete its sources.
  */
-export async function runAsPipeline(client: RedisClient, queued: readonly QueuedCommand[]): Promise<readonly Reply[]> {
+export async function runAsPipeline(
+  client: RedisClient,
+  queued: readonly QueuedCommand[],
+  runQueued: RunQueued,
+): Promise<readonly Reply[]> {
   const replies: Reply[] = [];
   const pace = new TimeSlicer();
   let isAborted = false;
   const run = (each: QueuedCommand): Promise<Reply> =>
-    isAborted && (writes(each) || isEval(each)) ? Promise.resolve(NOT_EXECUTED) : client.run(each);
+    isAborted && (writes(each) || isEval(each)) ? Promise.resolve(NOT_EXECUTED) : runQueued(client, each);
   try {
     for (let from = 0; from < queued.length;) {
       let end = from + 1;

@@ -62,7 +62,7 @@ async function removeInSteps(
     const bytes = splitMessages(encodedReply).reply;
     const count = /^:(\d+)\r\n$/.exec(toLatin1(bytes))?.[1];
     // Another client has replaced the key with another type.
-    if (count === undefined) return { type: 'written', bytes };
+    if (count === undefined) return { type: 'encoded', bytes };
     removed += Number(count);
     if (Number(count) < ITEMS_PER_STEP) return reply?.(args, removed) ?? removed;
   }

@@ -31,7 +31,7 @@ export function* compile(machine: Machine, text: string): Paced<LuaFunction> {
     let make = yield* new Compiler(machine, captures).functionOf(chunk);
     captures.declared = 0;
     // The first pass has found out which locals are captured.
-    if (captures.kept.size > 0) make = yield* new Compiler(machine, captures).functionOf(chunk);
+    if (captures.variables.size > 0) make = yield* new Compiler(machine, captures).functionOf(chunk);
     return make(new Frame([], NOTHING));
   } catch (error) {
     // The parser does not limit chains such as `1 + 1 + ...`, which may overflow the stack here.
@@ -355,7 +355,7 @@ class Compiler {
 }
 
 function cellAt(frame: Frame, location: VariableLocation | undefined): Cell {
-  return (location && (location.in === 'kept' ? frame.kept : frame.cells)[location.at]) ?? { value: undefined };
+  return (location && (location.in === 'upvalues' ? frame.upvalues : frame.cells)[location.at]) ?? { value: undefined };
 }
 
 /** Builds a statement that assigns the results of `values`. */

@@ -114,7 +114,7 @@ export class Expressions {
     switch (node.type) {
       case 'name': {
         const location = this.scope.find(node.name);
-        const kind = location === undefined ? 'global' : location.in === 'kept' ? 'upvalue' : 'local';
+        const kind = location === undefined ? 'global' : location.in === 'upvalues' ? 'upvalue' : 'local';
         return `${kind} '${node.name}'`;
       }
       case 'index':
@@ -226,7 +226,7 @@ export class Expressions {
     }
     const { at } = location;
     if (location.in === 'locals') return (frame) => frame.locals[at];
-    return location.in === 'cells' ? (frame) => frame.cells[at]?.value : (frame) => frame.kept[at]?.value;
+    return location.in === 'cells' ? (frame) => frame.cells[at]?.value : (frame) => frame.upvalues[at]?.value;
   }
 
   private *index({ base, key, line }: ExpressionOf<'index'>): Paced<Evaluate> {

@@ -19,18 +19,18 @@ export class Frame {
   /** The finished subexpressions of the running statement (replay.ts). */
   recorded = NOT_RECORDING;
   /** The cells captured from enclosing functions (upvalues). */
-  readonly kept: readonly Cell[];
+  readonly upvalues: readonly Cell[];
   /** The values of `...`. */
   readonly rest: readonly Value[];
 
   constructor(upvalues: readonly Cell[], rest: readonly Value[]) {
-    this.kept = upvalues;
+    this.upvalues = upvalues;
     this.rest = rest;
   }
 }
 
 export interface VariableLocation {
-  readonly in: 'locals' | 'cells' | 'kept';
+  readonly in: 'locals' | 'cells' | 'upvalues';
   readonly at: number;
 }
 
@@ -39,7 +39,7 @@ export interface VariableLocation {
  * whole source.
  */
 export class Captures {
-  readonly kept = new Set<number>();
+  readonly variables = new Set<number>();
   declared = 0;
 }
 
@@ -79,7 +79,7 @@ export class Scope {
 
   declare(name: string): VariableLocation {
     const number = this.captures.declared++;
-    const location: VariableLocation = this.captures.kept.has(number)
+    const location: VariableLocation = this.captures.variables.has(number)
       ? { in: 'cells', at: this.cells++ }
       : { in: 'locals', at: this.locals++ };
     this.blocks.at(-1)?.set(name, { number, location });
@@ -102,10 +102,10 @@ export class Scope {
     }
     const outer = this.parent?.findLocal(name);
     if (outer === undefined) return undefined;
-    this.captures.kept.add(outer.number);
+    this.captures.variables.add(outer.number);
     let location = this.upvalueLocations.get(outer.number);
     if (location === undefined) {
-      location = { in: 'kept', at: this.sources.push(outer.location) - 1 };
+      location = { in: 'upvalues', at: this.sources.push(outer.location) - 1 };
       this.upvalueLocations.set(outer.number, location);
     }
     return { number: outer.number, location };

@@ -299,7 +299,7 @@ export class OrderedRequests {
     return true;
   }
 
-  /** Whether programs wait for each other's keys at the node that runs them, so that they may be overtaken there. */
+  /** Whether all keys share one log, as in raft mode, whose leader lets other writes overtake a waiting program. */
   get isSingleLog(): boolean {
     return this.lanes <= 1;
   }

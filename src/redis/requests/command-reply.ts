@@ -13,14 +13,14 @@ export class TooLargeForOneStep extends CommandError {
 }
 
 /** The reply when nothing was popped because other clients have waited longer for the available elements. */
-export const YIELDED: Reply = { type: 'no-array' };
+export const YIELDED: Reply = { type: 'null-array' };
 
 /**
  * Returns the reply of a single-command list that watches no keys.
  * @throws CommandError if the command was too large.
  */
-export function extractReply(replies: CommandReplies): Extract<Reply, { readonly type: 'written' }> {
+export function extractReply(replies: CommandReplies): Extract<Reply, { readonly type: 'encoded' }> {
   if (replies === 'tooLarge') throw new TooLargeForOneStep();
   if (replies === 'changed') throw new DcacheError('INTERNAL', 'a transaction without watched keys cannot conflict');
-  return { type: 'written', bytes: 'refused' in replies ? replies.refused : (replies[0] ?? Buffer.alloc(0)) };
+  return { type: 'encoded', bytes: 'refused' in replies ? replies.refused : (replies[0] ?? Buffer.alloc(0)) };
 }

@@ -1,25 +1,7 @@
-/** Estimates from its arguments whether an atomic unit (a command, transaction or script) fits in one step. */
+/** Measures the arguments of an atomic unit: a command, transaction or script. */
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
-import type { RedisClient } from '../client/redis-client.js';
 import type { Command } from '../definition/command.js';
-
-/** The limits of one step, each of which amounts to 20 to 30 ms of work. */
-const MAX_STEP_KEYS = 2_000;
-const MAX_STEP_ELEMENTS = 4_000;
-
-export interface UnitSize {
-  /** The number of keys or of commands, whichever is larger. */
-  readonly items: number;
-  readonly elements: number;
-  readonly bytes: number;
-}
-
-/** Returns whether the unit runs as a staged batch without an attempt in one step. */
-export function needsStaging({ node }: RedisClient, { items, elements, bytes }: UnitSize): boolean {
-  const isLarge = items > MAX_STEP_KEYS || elements > MAX_STEP_ELEMENTS || bytes > LIMITS.maxTransactionBytes;
-  return (isLarge || node.alwaysStages) && node.service.features.stagedBatches;
-}
 
 /** Estimates the number of elements that a command names. */
 export function estimateElements({ elements }: Command, args: readonly Buffer[]): number {

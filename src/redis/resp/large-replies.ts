@@ -5,16 +5,9 @@
 import { finished, forEachPaced, ITEMS_PER_SLICE, type Paced } from '../../base/paced.js';
 import { FieldCursor } from '../../core/store/collections/fields.js';
 import type { PinnedValue } from '../../core/store/requests.js';
-import {
-  isList,
-  MAX_FRAMING_BYTES,
-  type Pieces,
-  type Protocol,
-  type Reply,
-  ReplyBuffer,
-  writeBulkAt,
-  writeReply,
-} from './replies.js';
+import { MAX_FRAMING_BYTES, writeBulkAt, writeReply } from './encode-reply.js';
+import { isList, type Pieces, type Protocol, type Reply } from './replies.js';
+import { ReplyBuffer } from './reply-buffer.js';
 
 /** The part of the fields to return. `members` means the names, as a set. */
 export type FieldPart = 'names' | 'members' | 'values' | 'both';

@@ -1,8 +1,9 @@
 /** Encodes replies of any size into one array, with a pause after every few milliseconds of work. */
 import { ByteWriter } from '../../base/byte-writer.js';
 import { ITEMS_PER_SLICE, type Paced } from '../../base/paced.js';
+import { toEncodedReply } from './encode-reply.js';
 import { joined } from './large-replies.js';
-import { isLarge, isList, type Protocol, type Reply, toEncodedReply } from './replies.js';
+import { isLarge, isList, type Protocol, type Reply } from './replies.js';
 
 /** Shorter strings are collected in blocks of about this size, and longer ones are copied only by `join`. */
 const BLOCK_BYTES = 64 * 1024;
@@ -118,7 +119,7 @@ export class PacedOutput {
         return reply.parts.forEach((part) => this.bytes(part));
       case 'packed':
         return yield* this.composite(reply.strings.toViews(), protocol);
-      case 'written':
+      case 'encoded':
         return this.bytes(reply.bytes);
       default:
         return this.bytes(toEncodedReply(reply, protocol));

@@ -62,9 +62,9 @@ function compositeValue(reply: Exclude<Extract<Reply, object>, Uint8Array>, scri
     case 'large':
       return luaValue(reply.whole(), scriptProtocol);
     case 'bulks':
-    case 'written':
+    case 'encoded':
       throw new Error('a script cannot call another script');
-    case 'no-array':
+    case 'null-array':
       return scriptProtocol === 3 ? undefined : false;
     default:
       return undefined;

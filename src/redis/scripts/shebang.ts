@@ -10,7 +10,7 @@ export const SCRIPT_FLAGS: ReadonlySet<string> = new Set([
   'allow-cross-slot-keys',
 ]);
 
-/** The first line of a function library that is sent as a script (functions/function-libraries.ts). */
+/** The first line of a function library that is sent as a script (function-libraries.ts). */
 export const LIBRARY_SHEBANG = '#!library\n';
 
 /**

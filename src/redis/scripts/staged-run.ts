@@ -166,7 +166,7 @@ export class StagedRunner {
       readsOnly: script.readsOnly,
     });
     attempt.run.endListedScript();
-    return { type: 'written', bytes };
+    return { type: 'encoded', bytes };
   }
 
   private *runScript(attempt: Attempt, program: Program, access: Access): Paced<Uint8Array> {

@@ -28,8 +28,9 @@ import {
   textOf,
 } from '../program/program.js';
 import { type PublishedMessage, withMessages } from '../program/published.js';
+import { toEncodedReply } from '../resp/encode-reply.js';
 import { encodeReplyPaced } from '../resp/large-replies.js';
-import { isLarge, type Reply, replyBytes, toEncodedReply } from '../resp/replies.js';
+import { isLarge, type Reply, replyBytes } from '../resp/replies.js';
 import { DeliveryTooLarge } from '../spec/delivery-quota.js';
 import { checkSourceSize } from './compiled-scripts.js';
 import { ReplyTooLarge, luaReply } from './lua-replies.js';

@@ -91,7 +91,7 @@ async function runSubcommand(sentinel: Sentinel, client: RedisClient, args: read
   if (!(await sentinel.until(isResolved, RESOLVE_TIMEOUT_MS))) {
     if (subcommand === 'failover') throw noQuorum(sentinel);
     // Clients disagree about errors and empty replies, but all of them try the next Sentinel when the connection closes.
-    client.disconnect();
+    client.connection.disconnect();
     return DISCONNECTED;
   }
   // The users may have become known while the query waited.
@@ -103,7 +103,7 @@ async function runSubcommand(sentinel: Sentinel, client: RedisClient, args: read
   const index = sentinel.lookUp(name);
   const master = index === undefined ? undefined : masters[index];
   if (index === undefined || master === undefined) {
-    if (subcommand === 'get-master-addr-by-name') return { type: 'no-array' };
+    if (subcommand === 'get-master-addr-by-name') return { type: 'null-array' };
     throw noSuchMaster();
   }
   return QUERIES.get(subcommand)?.({ sentinel, index, master }) ?? failOver(sentinel, index);

@@ -40,7 +40,7 @@ export async function awaitCatchUp(client: RedisClient, command: Command): Promi
     await client.node.service.untilCaughtUp();
   } catch (error) {
     if (!failedRecently) failures.set(client, { error, atMs: performance.now() });
-    if (NEVER_REFUSED.has(command.name)) client.disconnect();
+    if (NEVER_REFUSED.has(command.name)) client.connection.disconnect();
     if (client.transaction !== undefined) client.transaction.isBroken = true;
     throw error;
   }

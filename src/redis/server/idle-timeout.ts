@@ -14,7 +14,7 @@ export function closeIdleConnections(settings: LiveSettings, connections: Readon
     const nowMs = performance.now();
     for (const connection of connections) {
       const { client } = connection;
-      const [inputBytes, outputBytes] = client.buffered();
+      const [inputBytes, outputBytes] = client.connection.buffered();
       const last = active.get(connection);
       const isWaiting =
         connection.isWaiting || client.isBlocked || client.isSubscribed || client.stats.monitors.has(client);

@@ -8,23 +8,16 @@
  */
 import type { Socket } from 'node:net';
 import { copyInto } from '../../base/bytes.js';
-import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
-import { errorFields, type Logger } from '../../base/log.js';
-import { ITEMS_PER_SLICE } from '../../base/paced.js';
-import { inSlices } from '../../base/scheduling/slices.js';
-import { withDescribe } from '../../core/store/requests.js';
+import { errorFields } from '../../base/log.js';
 import { ReadAhead } from '../../net/link/read-ahead.js';
-import { readSocket, type SocketReader } from '../../net/link/socket-reads.js';
+import { sentBytes, readSocket, type SocketReader } from '../../net/link/socket-reads.js';
 import { UNCLAIMED_BYTES } from '../client/connection-memory.js';
-import { feedMonitors } from '../client/monitors.js';
-import { DISCONNECTED, type RedisClient, type QueuedCommand } from '../client/redis-client.js';
-import { declaresNoWrites } from '../commands/scripting/script-commands.js';
-import { enqueue } from '../commands/transactions/transaction-commands.js';
-import { type Command, CommandError, mustBeBarrier } from '../definition/command.js';
-import { failureReply, isClusterFailure } from '../definition/error-replies.js';
-import { runCommand, startCommand } from '../exec/run-command.js';
-import { tryReadNoTouch } from '../exec/untouched-read.js';
+import { type ClientConnection, type ClientParts, RedisClient, DISCONNECTED } from '../client/redis-client.js';
+import { type Command, CommandError } from '../definition/command.js';
+import { isClusterFailure } from '../definition/error-replies.js';
+import { commandFailure } from '../exec/command-request.js';
+import { writeReply } from '../resp/encode-reply.js';
 import { isLongList, encodeReplyPaced } from '../resp/large-replies.js';
 import {
   errorReply,
@@ -34,22 +27,19 @@ import {
   type Pieces,
   releaseRedisReply,
   type Reply,
-  type ReplyBuffer,
   replyBytes,
-  writeReply,
 } from '../resp/replies.js';
+import type { ReplyBuffer } from '../resp/reply-buffer.js';
 import { ProtocolError, RequestParser, type RedisRequest } from '../resp/request-parser.js';
-import { inDatabase, inDatabasePaced } from '../spec/key-arguments.js';
-import { Tracking } from '../tracking/tracking.js';
-import { awaitCatchUp, awaitFeature, lacksFeature, mustAwaitCatchUp } from './early-commands.js';
-import { authorize, findCommand } from './find-command.js';
+import { admitCommand } from './admit-command.js';
+import { findCommand } from './find-command.js';
+import { PushQueue } from './push-queue.js';
 import { type Batch, ReplySlot } from './reply-slot.js';
 
 /** The state that a node's connections share. */
 export interface SharedConnectionState {
   readonly commands: ReadonlyMap<string, Command>;
   readonly output: ReplyBuffer;
-  readonly logger: Logger;
   /** The number of requests in flight across all connections. */
   inProgress: number;
   /**
@@ -73,14 +63,11 @@ const INITIAL_IN_FLIGHT = 128;
 const FLUSH_THRESHOLD_BYTES = 16 * 1024;
 /** Pipelined requests with fewer arguments than this in total start without checking the iteration's time budget. */
 const SMALL_PIPELINE_ARGS = 200;
-/** The limits on push messages that a client has not read: a hard limit, and a soft limit that may last a minute. */
-const PUSH_HARD_LIMIT_BYTES = 32 * 1024 * 1024;
-const PUSH_SOFT_LIMIT_BYTES = 8 * 1024 * 1024;
-const PUSH_SOFT_LIMIT_MS = 60_000;
 /** How long after its last reply a client that does not disconnect is cut off. */
 const LINGER_MS = 1_000;
 
-export class RedisConnection implements SocketReader {
+export class RedisConnection implements SocketReader, ClientConnection {
+  readonly address: string;
   readonly client: RedisClient;
   private readonly socket: Socket;
   private readonly shared: SharedConnectionState;
@@ -102,12 +89,7 @@ export class RedisConnection implements SocketReader {
   private typicalReplyBytes = LIMITS.maxRedisBacklogBytes / INITIAL_IN_FLIGHT;
   /** The total size of the replies that wait for an earlier one. */
   private readyBytes = 0;
-  /** The push messages to send at the end of the event-loop iteration. */
-  private pushed: Uint8Array[] = [];
-  /** The total size of the push messages queued behind replies since the client last drained its socket. */
-  private queuedPushBytes = 0;
-  /** The last time that the client was seen keeping up with push messages. */
-  private belowLimitAtMs = Infinity;
+  private readonly pushes = new PushQueue();
   private isFlushDue = false;
   private isFlushScheduled = false;
   private inputEnded = false;
@@ -115,35 +97,20 @@ export class RedisConnection implements SocketReader {
   private isClosing = false;
   private waitsForMemory = false;
 
-  constructor(client: RedisClient, socket: Socket, shared: SharedConnectionState) {
-    this.client = client;
+  constructor(parts: ClientParts, socket: Socket, shared: SharedConnectionState) {
+    const client = (this.client = new RedisClient(parts, this));
+    this.address = parts.address;
     this.socket = socket;
     this.shared = shared;
     this.input = new ReadAhead({
       source: socket,
       isByteStream: true,
       memory: client.node.service.memory,
-      client: client.memory.client,
+      client: this,
       authContext: client.authContext,
-      logger: shared.logger,
+      logger: client.logger,
       isOutputBlocked: () => socket.writableNeedDrain,
     });
-    client.logger = shared.logger;
-    client.push = (bytes) => this.push(bytes);
-    client.pushImmediately = (bytes) => {
-      this.pushed.push(bytes);
-      this.sendPushed();
-    };
-    client.closeWhenIdle = () => this.shutDown();
-    client.onWait = (waits) => this.onWait(waits);
-    client.disconnect = () => this.disconnect();
-    client.buffered = () => [this.parser.heldBytes + this.input.bytes, socket.writableLength + this.readyBytes];
-    client.takeSocket = () => {
-      this.flush();
-      return this.slots.length > 1 || client.isSubscribed || client.tracking !== undefined ? undefined : socket;
-    };
-    client.run = ({ command, args }) =>
-      Promise.resolve(this.run(command, args)).catch((error: unknown) => this.failure(command, error));
     socket.setNoDelay(true);
     readSocket(socket, this);
     socket.on('drain', () => {
@@ -155,14 +122,10 @@ export class RedisConnection implements SocketReader {
       this.cancelWait();
       this.advance();
     });
-    socket.on('error', (error) => shared.logger.debug(errorFields(error), 'a Redis connection broke'));
+    socket.on('error', (error) => client.logger.debug(errorFields(error), 'a Redis connection broke'));
     socket.on('close', () => this.onClosed());
   }
 
-  /**
-   * Replies to the requests already started, starts no more and closes the connection. Anything else that the client
-   * has sent has no effect.
-   */
   shutDown(): void {
     this.isClosing = true;
     this.cancelWait();
@@ -176,6 +139,24 @@ export class RedisConnection implements SocketReader {
 
   disconnect(): void {
     this.socket.destroy();
+  }
+
+  onStalled(): void {
+    this.disconnect();
+  }
+
+  transferredBytes(): number {
+    return this.socket.bytesRead + sentBytes(this.socket);
+  }
+
+  buffered(): readonly [input: number, output: number] {
+    return [this.parser.heldBytes + this.input.bytes, this.socket.writableLength + this.readyBytes];
+  }
+
+  takeSocket(): Socket | undefined {
+    const { slots, client, socket } = this;
+    this.flush();
+    return slots.length > 1 || client.isSubscribed || client.tracking !== undefined ? undefined : socket;
   }
 
   /** Starts all requests that may start now. */
@@ -195,7 +176,7 @@ export class RedisConnection implements SocketReader {
     else if (!this.waitsForMemory) this.input.resume();
   }
 
-  private onWait(waits: boolean): void {
+  onWait(waits: boolean): void {
     this.shared.inProgress += waits ? -1 : 1;
     const blocked = this.slots.findLast(({ reply }) => reply === undefined);
     if (!waits) {
@@ -266,7 +247,7 @@ export class RedisConnection implements SocketReader {
   /** Sends the replies that are ready, up to the first that is not. */
   private flush(): void {
     this.isFlushDue = false;
-    if (this.pushed.length > 0) this.sendPushed();
+    if (this.pushes.due.length > 0) this.sendPushed();
     const { slots, socket } = this;
     let ready = 0;
     while (ready < slots.length && slots[ready]?.reply !== undefined) ready++;
@@ -274,7 +255,7 @@ export class RedisConnection implements SocketReader {
     const done = slots.splice(0, ready);
     for (const { reply } of done) this.readyBytes -= replyBytes(reply);
     if (socket.destroyed || !socket.writable) return done.forEach(({ reply }) => releaseRedisReply(reply ?? null));
-    if (socket.writableLength === 0) this.queuedPushBytes = 0;
+    if (socket.writableLength === 0) this.pushes.heldBytes = 0;
     const { output } = this.shared;
     for (const { reply = null, protocol, isSuppressed } of done) {
       if (isSuppressed) releaseRedisReply(reply);
@@ -291,33 +272,21 @@ export class RedisConnection implements SocketReader {
    * Queues a push message behind the replies to earlier requests, except that of a blocked command, which may wait
    * forever.
    */
-  private push(bytes: Uint8Array): void {
-    const { slots, client } = this;
-    if (slots.length === (client.wait === undefined ? 0 : 1)) {
-      if (this.pushed.push(bytes) === 1) this.resumeLater();
-      return;
+  push(bytes: Uint8Array, isUrgent = false): void {
+    const { slots, client, pushes } = this;
+    if (isUrgent || slots.length === (client.wait === undefined ? 0 : 1)) pushes.due.push(bytes);
+    else {
+      this.deliver({ type: 'encoded', bytes });
+      if (client.wait !== undefined) this.releaseQueuedPushes();
+      if (!pushes.tryHold(bytes.length)) this.disconnect();
     }
-    this.deliver({ type: 'written', bytes });
-    if (client.wait !== undefined) this.releaseQueuedPushes();
-    this.queuedPushBytes += bytes.length;
-    if (this.queuedPushBytes > PUSH_HARD_LIMIT_BYTES) this.disconnect();
+    if (isUrgent) this.sendPushed();
     else this.resumeLater();
   }
 
-  /** A client that does not read its push messages in time is disconnected, as in Redis. */
   private sendPushed(): void {
-    const { pushed, socket } = this;
-    const [first] = pushed;
-    this.pushed = [];
-    if (first === undefined || !socket.writable) return;
-    const bytes = pushed.length === 1 ? first : Buffer.concat(pushed);
-    this.client.stats.outputBytes += bytes.length;
-    socket.write(bytes);
+    this.client.stats.outputBytes += this.pushes.flushTo(this.socket);
     if (this.client.memory.output !== undefined || this.input.isPaused) this.accountOutput();
-    const nowMs = performance.now();
-    if (socket.writableLength < PUSH_SOFT_LIMIT_BYTES) this.belowLimitAtMs = nowMs;
-    const isSlow = nowMs - this.belowLimitAtMs > PUSH_SOFT_LIMIT_MS;
-    if (socket.writableLength > PUSH_HARD_LIMIT_BYTES || isSlow) this.disconnect();
   }
 
   private get mayDispatch(): boolean {
@@ -389,33 +358,22 @@ export class RedisConnection implements SocketReader {
   }
 
   private begin(request: RedisRequest): void {
-    const { args } = request;
     const command = findCommand(this.shared.commands, this.client, request);
     if (command === undefined) return void (this.isClosing = true);
     if (command instanceof CommandError) return this.deliver(this.refuse(command));
-    const slot = new ReplySlot(this, command, this.client.protocol, this.batch);
+    const slot = new ReplySlot(this, command, this.batch);
     this.slots.push(slot);
     if (this.client.transaction === undefined || command.name === 'exec') slot.input = this.client.memory.takeInput();
-    const mustWait = mustAwaitCatchUp(this.client, command) || this.isPaused(command, args);
-    slot.isBarrier = mustWait || mustBeBarrier(command, args) || lacksFeature(this.client, command);
-    if (slot.isBarrier) this.isHeld = true;
     this.inFlight++;
     slot.batch.pendingCount++;
     this.shared.inProgress++;
-    const { database } = this.client.transaction ?? this.client;
-    const { monitors } = this.client.stats;
-    slot.words = args;
-    slot.database = database;
-    if (monitors.size > 0) feedMonitors(monitors, this.client, command.name, args);
-    const reply =
-      mustWait || args.length > ITEMS_PER_SLICE
-        ? this.runLater(slot, command, args, database)
-        : this.runOrQueue(slot, command, database === 0 ? args.slice(1) : inDatabase(database, command, args.slice(1)));
+    const reply = admitCommand(slot, command, request.args);
+    if (slot.isBarrier && slot.reply === undefined) this.isHeld = true;
     if (reply === undefined) return;
     if (reply instanceof Promise) {
       reply.then(
         (answer) => answer !== undefined && this.onReply(slot, answer),
-        (error: unknown) => this.onReply(slot, this.failure(command, error)),
+        (error: unknown) => this.onReply(slot, commandFailure(this.client, command, error)),
       );
     } else this.onReply(slot, reply);
     if (this.client.isQuitting) this.isClosing = true;
@@ -459,7 +417,7 @@ export class RedisConnection implements SocketReader {
     try {
       next = pieces.next();
     } catch (error) {
-      return this.onReply(slot, this.failure(slot.command, error));
+      return this.onReply(slot, commandFailure(this.client, slot.command, error));
     }
     if (next.done === true) this.onReply(slot, next.value);
     else setImmediate(() => this.assemble(slot, pieces));
@@ -467,7 +425,7 @@ export class RedisConnection implements SocketReader {
 
   private deliver(reply: Reply): void {
     if (isError(reply)) this.client.stats.onError(errorPrefix(reply));
-    const slot = new ReplySlot(this, undefined, this.client.protocol, this.batch);
+    const slot = new ReplySlot(this, undefined, this.batch);
     slot.reply = reply;
     this.readyBytes += replyBytes(reply);
     this.slots.push(slot);
@@ -479,77 +437,20 @@ export class RedisConnection implements SocketReader {
     return errorReply(error.message);
   }
 
-  /** @param words The command's name and arguments. */
-  private isPaused(command: Command, words: readonly Buffer[]): boolean {
-    const { node, transaction } = this.client;
-    if (node.pause.mode === undefined || node.serverMode === 'sentinel') return false;
-    const readsOnly = (call: QueuedCommand): boolean => declaresNoWrites(this.client, call);
-    return node.pause.holds({ command, args: words.slice(1) }, transaction?.queued, readsOnly);
-  }
-
-  /** Runs a command that is early, is paused or has very many arguments, as a barrier. */
-  private async runLater(
-    slot: ReplySlot,
-    command: Command,
-    words: readonly Buffer[],
-    database: number,
-  ): Promise<Reply | undefined> {
-    if (mustAwaitCatchUp(this.client, command)) await awaitCatchUp(this.client, command);
-    while (this.isPaused(command, words)) {
-      if (this.isClosing || this.inputEnded) {
-        this.disconnect();
-        return DISCONNECTED;
-      }
-      // Paused commands must leave capacity for the one that ends the pause.
-      this.shared.inProgress--;
-      this.shared.onAnswered();
-      this.input.resume();
-      await new Promise<void>((resolve) => (this.client.resumePaused = this.client.node.pause.onceChanged(resolve)));
-      this.client.resumePaused = undefined;
-      slot.startedAtMs = performance.now();
-      this.input.pause();
-      this.shared.inProgress++;
-      authorize(this.client, command);
+  async awaitPauseChange(): Promise<boolean> {
+    if (this.isClosing || this.inputEnded) {
+      this.disconnect();
+      return false;
     }
-    return this.runOrQueue(slot, command, await inSlices(inDatabasePaced(database, command, words.slice(1))));
-  }
-
-  /** Returns undefined if the reply will be delivered to the slot. */
-  private runOrQueue(slot: ReplySlot, command: Command, args: readonly Buffer[]): Reply | Promise<Reply> | undefined {
-    const { transaction, requests, tracking, node } = this.client;
-    if (tracking instanceof Tracking) slot.onSent = tracking.onCommand(command, args);
-    if (transaction !== undefined && !NOT_QUEUED.has(command.name))
-      return enqueue(node, transaction, { command, args });
-    if (lacksFeature(this.client, command))
-      return awaitFeature(this.client, command).then(() => this.run(command, args));
-    try {
-      const noTouchReply = this.client.isNoTouch ? tryReadNoTouch(this.client, command, args) : undefined;
-      if (noTouchReply !== undefined) return noTouchReply;
-      const request = node.alwaysStages ? undefined : command.fastPath?.requestOf(args);
-      if (
-        request !== undefined &&
-        requests.trySendPlain(request.type === 'get' ? withDescribe(request) : request, slot)
-      )
-        return undefined;
-      return startCommand(this.client, command, args, slot);
-    } catch (error) {
-      return this.failure(command, error);
-    }
-  }
-
-  private run(command: Command, args: readonly Buffer[]): Reply | Promise<Reply> {
-    try {
-      return runCommand(this.client, command, args);
-    } catch (error) {
-      return this.failure(command, error);
-    }
-  }
-
-  failure(command: Command | undefined, error: unknown): Reply {
-    const isInternalError = !(error instanceof CommandError || error instanceof DcacheError);
-    if (isInternalError)
-      this.shared.logger.error({ command: command?.name, ...errorFields(error) }, 'a request failed');
-    return failureReply(error, command?.flags.includes('write') === true);
+    // Paused commands must leave capacity for the one that ends the pause.
+    this.shared.inProgress--;
+    this.shared.onAnswered();
+    this.input.resume();
+    await new Promise<void>((resolve) => (this.client.resumePaused = this.client.node.pause.onceChanged(resolve)));
+    this.client.resumePaused = undefined;
+    this.input.pause();
+    this.shared.inProgress++;
+    return true;
   }
 
   /** @param batch The batch that has a new reply. */
@@ -599,5 +500,3 @@ export class RedisConnection implements SocketReader {
     this.shared.onClosed(this);
   }
 }
-
-const NOT_QUEUED = new Set(['multi', 'exec', 'discard', 'watch', 'quit', 'reset']);

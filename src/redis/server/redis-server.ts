@@ -8,15 +8,14 @@ import { errorFields, type Logger } from '../../base/log.js';
 import { eventLoopScheduler } from '../../base/scheduling/scheduler.js';
 import { AcceptedSockets } from '../../net/link/accepted-sockets.js';
 import { listenOn } from '../../net/link/listen.js';
-import { sentBytes } from '../../net/link/socket-reads.js';
 import { OPEN_PORT, type PortGuard } from '../../net/security/port-guard.js';
 import { AuthContext, type Identity } from '../../service/access.js';
 import type { Connected } from '../../service/reports/activity/connected-clients.js';
 import { CommandStats } from '../client/command-stats.js';
-import { RedisClient, type RedisNode } from '../client/redis-client.js';
+import type { RedisClient, RedisNode } from '../client/redis-client.js';
 import { COMMANDS } from '../commands/command-table.js';
 import type { Command } from '../definition/command.js';
-import { ReplyBuffer } from '../resp/replies.js';
+import { ReplyBuffer } from '../resp/reply-buffer.js';
 import { closeIdleConnections } from './idle-timeout.js';
 import { RedisConnection, type SharedConnectionState } from './redis-connection.js';
 
@@ -64,7 +63,6 @@ export class RedisServer {
     this.shared = {
       commands: options.commands ?? COMMANDS,
       output: new ReplyBuffer(),
-      logger,
       inProgress: 0,
       hasTimeFor: (connection) => this.hasTimeFor(connection),
       waitForSpace: (connection) => void this.waitingForSpace.add(connection),
@@ -140,7 +138,7 @@ export class RedisServer {
     const address = `${socket.remoteAddress}:${socket.remotePort}`;
     const localAddress = `${socket.localAddress}:${socket.localPort}`;
     const id = ++this.stats.connections;
-    const { node, stats, clients: others } = this;
+    const { node, stats, logger, clients: others } = this;
     const authContext = new AuthContext(node.service.access, {
       identity,
       from: socket.remoteAddress ?? '',
@@ -148,10 +146,10 @@ export class RedisServer {
       needsUser: node.requiresAuth,
       logsCommands: true,
     });
-    const transferredBytes = (): number => socket.bytesRead + sentBytes(socket);
-    const client = new RedisClient({ id, node, address, localAddress, others, stats, authContext, transferredBytes });
-    this.clients.add(client);
-    this.connections.add(new RedisConnection(client, socket, this.shared));
+    const parts = { id, node, address, localAddress, others, stats, authContext, logger };
+    const connection = new RedisConnection(parts, socket, this.shared);
+    this.clients.add(connection.client);
+    this.connections.add(connection);
   }
 
   private onClosed(connection: RedisConnection): void {

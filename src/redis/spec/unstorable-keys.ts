@@ -9,7 +9,7 @@ import type { KeyRequest } from '../../core/store/requests.js';
 import type { KvAnswer } from '../../service/ask.js';
 import type { CommandSpec } from './command-spec.js';
 
-/** Commands that name no storable key can run anywhere, and run where this one is. */
+/** The routing key of commands that name no storable key, for which any partition will do. */
 export const ANY_KEY = Buffer.from('-');
 const MOVING_COMMANDS = new Set(['rename', 'renamenx', 'move', 'smove']);
 

@@ -12,7 +12,8 @@ import { nameOf } from '../../core/store/databases.js';
 import type { Tracker } from '../../service/tracking/tracked-keys.js';
 import type { RedisClient } from '../client/redis-client.js';
 import type { Command } from '../definition/command.js';
-import { isError, type Reply, toEncodedReply } from '../resp/replies.js';
+import { toEncodedReply } from '../resp/encode-reply.js';
+import { isError, type Reply } from '../resp/replies.js';
 import { extractKeys } from '../spec/key-arguments.js';
 
 export interface TrackingOptions {
@@ -186,5 +187,5 @@ function groupByPrefix(names: readonly Uint8Array[], prefixes: readonly string[]
 }
 
 function push(client: RedisClient, items: readonly Reply[]): void {
-  client.pushImmediately(toEncodedReply({ type: 'push', items }, client.protocol));
+  client.connection.push(toEncodedReply({ type: 'push', items }, client.protocol), true);
 }

@@ -5,7 +5,7 @@ import { isWrite, type KvRequest } from '../../../src/core/store/requests.js';
 import { COMMANDS } from '../../../src/redis/commands/command-table.js';
 import { failureReply } from '../../../src/redis/definition/error-replies.js';
 import { scatterGather } from '../../../src/redis/fallback/scatter-gather.js';
-import { toEncodedReply } from '../../../src/redis/resp/replies.js';
+import { toEncodedReply } from '../../../src/redis/resp/encode-reply.js';
 import type { Ask } from '../../../src/service/ask.js';
 import { UNSTAGED_VERSION } from '../../support/fake-cache.js';
 import { CommandFixture } from '../commands/commands-on-a-store.js';

@@ -5,7 +5,7 @@ import { runSplit, type TryStep } from '../../../src/redis/fallback/split-comman
 import type { Reply } from '../../../src/redis/resp/replies.js';
 
 const ELEMENTS: readonly Buffer[] = Array.from({ length: 10_000 }, (_, i) => Buffer.from(`${i}`));
-const WRONG_TYPE: Reply = { type: 'written', bytes: Buffer.from('-WRONGTYPE no\r\n') };
+const WRONG_TYPE: Reply = { type: 'encoded', bytes: Buffer.from('-WRONGTYPE no\r\n') };
 const FULL = new DcacheError('STORE_FULL', 'no memory');
 
 const split = (tryStep: TryStep): Promise<Reply | undefined> =>

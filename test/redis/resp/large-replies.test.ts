@@ -8,8 +8,9 @@ import { encodeFields } from '../../../src/core/store/collections/fields.js';
 import { encodeAny } from '../../../src/core/store/collections/hash-answers.js';
 import { COMMANDS } from '../../../src/redis/commands/command-table.js';
 import { replyFrom } from '../../../src/redis/requests/direct-command.js';
+import { toEncodedReply } from '../../../src/redis/resp/encode-reply.js';
 import { joined, StringList } from '../../../src/redis/resp/large-replies.js';
-import { isLarge, type Protocol, type Reply, toEncodedReply } from '../../../src/redis/resp/replies.js';
+import { isLarge, type Protocol, type Reply } from '../../../src/redis/resp/replies.js';
 import { newCompressor, openDictionary } from '../../support/compression.js';
 import { documents } from '../../support/documents.js';
 

@@ -1,14 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { bytesOf, type PinnedValue } from '../../../src/core/store/requests.js';
-import {
-  errorReply,
-  OK,
-  releaseRedisReply,
-  writeReply,
-  type Protocol,
-  type Reply,
-  type ReplySink,
-} from '../../../src/redis/resp/replies.js';
+import { writeReply, type ReplySink } from '../../../src/redis/resp/encode-reply.js';
+import { errorReply, OK, releaseRedisReply, type Protocol, type Reply } from '../../../src/redis/resp/replies.js';
 
 function written(reply: Reply, protocol: Protocol): string {
   const parts: Uint8Array[] = [];
@@ -48,7 +41,7 @@ describe('each reply in both versions of the protocol', () => {
     ['bytes', Uint8Array.of(13, 10), '$2\r\n\r\n\r\n', '$2\r\n\r\n\r\n'],
     ['no bytes', new Uint8Array(), '$0\r\n\r\n', '$0\r\n\r\n'],
     ['nothing', null, '$-1\r\n', '_\r\n'],
-    ['no array', { type: 'no-array' }, '*-1\r\n', '_\r\n'],
+    ['no array', { type: 'null-array' }, '*-1\r\n', '_\r\n'],
     ['an array', ['a', null, [1]], '*3\r\n$1\r\na\r\n$-1\r\n*1\r\n:1\r\n', '*3\r\n$1\r\na\r\n_\r\n*1\r\n:1\r\n'],
     [
       'a map',

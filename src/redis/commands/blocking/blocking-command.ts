@@ -15,7 +15,7 @@ import {
   WRONG_TYPE,
 } from '../../definition/command.js';
 import { failureReply } from '../../definition/error-replies.js';
-import { canBeAtomic } from '../../exec/atomicity.js';
+import { canBeAtomic } from '../../exec/plan-route.js';
 import { runHandler } from '../../exec/run-command.js';
 import { countFallback } from '../../fallback/index.js';
 import { TooLargeForOneStep, YIELDED } from '../../requests/command-reply.js';
@@ -35,8 +35,8 @@ export interface BlockingRow extends CommandRow {
 /** The longest delay that a timer supports. A longer timeout blocks forever. */
 const MAX_MS = 2 ** 31 - 1;
 const NOTHING = ['*-1\r\n', '$-1\r\n', '_\r\n'].map((text) => Buffer.from(text));
-const NULL_ARRAY: Reply = { type: 'no-array' };
-const TIMED_OUT: Reply = { type: 'no-array' };
+const NULL_ARRAY: Reply = { type: 'null-array' };
+const TIMED_OUT: Reply = { type: 'null-array' };
 
 export function blockingCommand(group: CommandGroup, row: BlockingRow): Command {
   const { sourceKeys, argsForKey, timeout, handler, ...rest } = row;
@@ -55,7 +55,7 @@ export function blockingCommand(group: CommandGroup, row: BlockingRow): Command 
       // Without staged batches, an element that is too large for two-phase commit is popped key by key.
       const tryAll = async (yields: boolean): Promise<Reply | undefined> => {
         try {
-          return isAtomic ? await runHandler(client, command, args, yields ? keys : undefined) : undefined;
+          return isAtomic ? await runHandler(client, command, args, yields ? { yields: keys } : {}) : undefined;
         } catch (error) {
           if (!(error instanceof TooLargeForOneStep) || client.node.service.areColocated(keys)) throw error;
           countFallback(client, 'keys');
@@ -66,7 +66,7 @@ export function blockingCommand(group: CommandGroup, row: BlockingRow): Command 
         const firstReply = await tryAll(yields);
         if (firstReply !== undefined) return firstReply;
         for (const key of keys) {
-          const reply = await runHandler(client, command, argsForKey(args, key), yields ? [key] : undefined);
+          const reply = await runHandler(client, command, argsForKey(args, key), yields ? { yields: [key] } : {});
           if (reply === YIELDED || !isNullReply(reply)) return reply;
         }
         return NULL_ARRAY;
@@ -113,7 +113,7 @@ export async function popOrBlock(client: RedisClient, keys: readonly Buffer[], w
   let reply = typeof first === 'object' ? first.result : await waitInQueue(client, keys, waiting, sinceMs);
   // A client gets a nil reply only after a check has confirmed that the keys are empty.
   if (reply === TIMED_OUT && first === 'unsure') reply = await waiting.attempt(false);
-  if (reply === DISCONNECTED) client.disconnect();
+  if (reply === DISCONNECTED) client.connection.disconnect();
   return isNullReply(reply) ? NULL_ARRAY : reply;
 }
 
@@ -142,12 +142,12 @@ async function waitInQueue(
     }
   });
   client.wait = wait;
-  client.onWait(true);
+  client.connection.onWait(true);
   const reply = await wait.outcome;
   clearTimeout(timer);
   removeAclListener();
   client.wait = undefined;
-  client.onWait(false);
+  client.connection.onWait(false);
   return reply;
 }
 
@@ -204,11 +204,11 @@ function errorOutcome(error: unknown, takes: boolean): AttemptOutcome<Reply> {
 
 function isNullReply(reply: Reply): boolean {
   if (typeof reply !== 'object' || reply === null || !('type' in reply)) return reply === null;
-  return reply.type === 'no-array' || (reply.type === 'written' && NOTHING.some((none) => none.equals(reply.bytes)));
+  return reply.type === 'null-array' || (reply.type === 'encoded' && NOTHING.some((none) => none.equals(reply.bytes)));
 }
 
 function isWrongType(reply: Reply): boolean {
-  if (typeof reply !== 'object' || reply === null || !('type' in reply) || reply.type !== 'written') return false;
+  if (typeof reply !== 'object' || reply === null || !('type' in reply) || reply.type !== 'encoded') return false;
   return toLatin1(reply.bytes.subarray(0, 1 + WRONG_TYPE.length)) === `-${WRONG_TYPE}`;
 }
 

@@ -14,7 +14,7 @@ const lists = { keys: [1, -2, 1], since: '2.0.0', usage: 'key [key ...] timeout'
 const listPopHandler = (end: End) =>
   function* (context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
     const popped = yield* popFirst(context, args.slice(0, -1), end, 1);
-    return popped === undefined ? { type: 'no-array' } : [popped.name, popped.elements[0] ?? null];
+    return popped === undefined ? { type: 'null-array' } : [popped.name, popped.elements[0] ?? null];
   };
 
 const withTimeout = (args: readonly Buffer[], key: Buffer): readonly Buffer[] => [key, ...args.slice(-1)];
@@ -92,7 +92,7 @@ const zsetPopHandler = (end: ScoreEnd) =>
   function* (context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
     const popped = yield* popFirstScored(context, args.slice(0, -1), end, 1);
     const [first] = popped?.taken ?? [];
-    return popped && first ? [popped.name, first.member, scoreReply(first.score)] : { type: 'no-array' };
+    return popped && first ? [popped.name, first.member, scoreReply(first.score)] : { type: 'null-array' };
   };
 
 const SORTED_SETS: readonly BlockingRow[] = [

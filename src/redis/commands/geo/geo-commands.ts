@@ -98,7 +98,7 @@ const ROWS: readonly CommandRow[] = [
     summary: 'Returns the positions of members',
     isDirect: true,
     handler: ({ keyspace }, args) =>
-      positionsOf(keyspace, args).map((point): Reply => (point ? pointReply(point) : { type: 'no-array' })),
+      positionsOf(keyspace, args).map((point): Reply => (point ? pointReply(point) : { type: 'null-array' })),
   },
   {
     name: 'geohash',

@@ -20,7 +20,7 @@ import {
 } from '../../definition/command.js';
 import { databaseNumber, requireDatabase } from '../../definition/database-number.js';
 import { executeAtomically } from '../../exec/atomic-program.js';
-import { canBeAtomic, spansPartitions } from '../../exec/atomicity.js';
+import { canBeAtomic, spansPartitions } from '../../exec/plan-route.js';
 import { countFallback, type KeyTransfer, transferInSteps, type TransferOutcome } from '../../fallback/index.js';
 import { OK, type Reply } from '../../resp/replies.js';
 import type { CommandContext } from '../../spec/handler.js';
@@ -156,7 +156,7 @@ function run(client: RedisClient, command: string, args: readonly Buffer[], tran
       };
       const answer = await executeAtomically(client, ask, keys, list);
       if (typeof answer === 'object')
-        return { type: 'written', bytes: 'refused' in answer ? answer.refused : answer[0]! };
+        return { type: 'encoded', bytes: 'refused' in answer ? answer.refused : answer[0]! };
     }
     countFallback(client, 'rename');
     return transfer.toReply(await transferInSteps(ask, transfer, spansPartitions(client)));

@@ -24,7 +24,7 @@ import {
   wrongType,
 } from '../../definition/command.js';
 import { executeAtomically } from '../../exec/atomic-program.js';
-import { canBeAtomic, spansPartitions } from '../../exec/atomicity.js';
+import { canBeAtomic, spansPartitions } from '../../exec/plan-route.js';
 import { runHandler } from '../../exec/run-command.js';
 import { countFallback, scatterGather } from '../../fallback/index.js';
 import { extractReply } from '../../requests/command-reply.js';

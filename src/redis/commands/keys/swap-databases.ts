@@ -87,7 +87,7 @@ async function* swapAll(client: RedisClient, ask: Ask, swaps: readonly Swap[]): 
     throw error;
   });
   if (typeof answer === 'object' && !('refused' in answer)) {
-    const failure = answer.find((bytes) => isError({ type: 'written', bytes }));
+    const failure = answer.find((bytes) => isError({ type: 'encoded', bytes }));
     if (failure !== undefined) throw new CommandError(toLatin1(failure).slice(1).trimEnd());
     yield swaps.length;
   } else if (swaps.length > 1) {

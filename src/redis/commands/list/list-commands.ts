@@ -28,7 +28,7 @@ import { elementCountHandler } from '../hash/field-reads.js';
 
 const READ: readonly CommandFlag[] = ['readonly'];
 const WRITE: readonly CommandFlag[] = ['write', 'denyoom'];
-const NULL_ARRAY: Reply = { type: 'no-array' };
+const NULL_ARRAY: Reply = { type: 'null-array' };
 
 /** @throws CommandError unless the argument is LEFT or RIGHT. */
 export function parseEnd(args: readonly Buffer[], index: number): End {

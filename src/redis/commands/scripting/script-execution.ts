@@ -8,8 +8,8 @@ import type { RedisClient } from '../../client/redis-client.js';
 import { CommandError, crossSlot } from '../../definition/command.js';
 import { failureReply } from '../../definition/error-replies.js';
 import { executeScript } from '../../exec/atomic-program.js';
-import { canBeAtomic } from '../../exec/atomicity.js';
 import { runBatched } from '../../exec/command-batch.js';
+import { firstTier, canBeAtomic } from '../../exec/plan-route.js';
 import { buildLists, type KeyListRequest, requestedLists } from '../../executor/key-lists.js';
 import { encodeProgram } from '../../program/program.js';
 import { splitMessages } from '../../program/published.js';
@@ -41,7 +41,7 @@ export async function publishAndReply(client: RedisClient, encodedReply: Uint8Ar
   }
   // As with PUBLISH, the messages are sent before the reply.
   if (sent.length > 0) await Promise.all(sent);
-  return { type: 'written', bytes: reply };
+  return { type: 'encoded', bytes: reply };
 }
 
 /** @param keyless The outcome of a time-sliced run without keys, if there was one. */
@@ -78,11 +78,12 @@ async function execute(call: Call, text: Buffer, ask?: Ask, keyless?: KeylessOut
     kind: readsOnly ? 'read' : 'data',
     words: args.length,
     bytes: script.program.length,
+    tier: firstTier(client, { items: named.length, bytes: script.program.length }),
     digest,
     script: () => script,
-    replyOf: (bytes) => ({ type: 'written', bytes }),
+    replyOf: (bytes) => ({ type: 'encoded', bytes }),
     runUnbatched: async (askNow) => ({
-      type: 'written',
+      type: 'encoded',
       bytes: await runUnbatched(askNow, digest === '' ? script : scriptWith(text)),
     }),
   });

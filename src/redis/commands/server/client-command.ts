@@ -27,7 +27,7 @@ function describe(client: RedisClient): string {
   const { libraryVersion, lastCommand } = client;
   const [age, idle] = [connectedAtMs, askedAtMs].map((ms) => Math.floor((performance.now() - ms) / 1000));
   const queued = client.transaction?.queued.length ?? -1;
-  const [input, output] = client.buffered();
+  const [input, output] = client.connection.buffered();
   return `id=${id} addr=${address} laddr=${localAddress} fd=-1 name=${name} age=${age} idle=${idle} flags=${flagsOf(client)} db=${database} sub=${client.subscriptionCount('channel')} psub=${client.subscriptionCount('pattern')} ssub=${client.subscriptionCount('shard')} multi=${queued} qbuf=${input} omem=${output} cmd=${lastCommand} user=${client.userName} redir=${redirectOf(client)} resp=${protocol} lib-name=${library} lib-ver=${libraryVersion}\n`;
 }
 
@@ -48,7 +48,7 @@ function kill(client: RedisClient, args: readonly Buffer[]): Reply {
     ? [...client.others].filter(({ address }) => address === arg(args, 0).toString())
     : matchingClients(client, args, 'kill');
   if (isByAddress && found.length === 0) throw new CommandError('ERR No such client');
-  for (const other of found) other.closeWhenIdle();
+  for (const other of found) other.connection.shutDown();
   return isByAddress ? OK : found.length;
 }
 
@@ -64,7 +64,7 @@ function unblock({ others }: RedisClient, args: readonly Buffer[]): Reply {
   }
   const wait = [...others].find(({ id }) => id === number)?.wait;
   const isError = mode === 'error';
-  wait?.stop(isError ? errorReply('UNBLOCKED client unblocked via CLIENT UNBLOCK') : { type: 'no-array' });
+  wait?.stop(isError ? errorReply('UNBLOCKED client unblocked via CLIENT UNBLOCK') : { type: 'null-array' });
   return wait === undefined ? 0 : 1;
 }
 

@@ -56,7 +56,9 @@ function memoryStats({ node, others }: RedisClient): Reply {
   const stats = {
     'peak.allocated': peakBytesOf(node),
     'total.allocated': used,
-    'clients.normal': [...others].flatMap((client) => client.buffered()).reduce((sum, bytes) => sum + bytes, 0),
+    'clients.normal': [...others]
+      .flatMap((client) => client.connection.buffered())
+      .reduce((sum, bytes) => sum + bytes, 0),
     'overhead.total': used - dataset,
     'keys.count': storeStats.keys,
     'keys.bytes-per-key': storeStats.keys === 0 ? 0 : Math.round(used / storeStats.keys),

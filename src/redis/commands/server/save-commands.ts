@@ -69,7 +69,7 @@ async function sync(client: RedisClient): Promise<Reply> {
   client.authContext.requireBackupAccess();
   if (replicas.has(client)) throw new CommandError(NO_REPLICAS);
   const backups = await awaitEarlierWrites(client);
-  const socket = client.takeSocket();
+  const socket = client.connection.takeSocket();
   if (socket === undefined) throw new CommandError('ERR SYNC and PSYNC are invalid with pending output');
   const keepalive = setInterval(() => socket.write('\n'), KEEPALIVE_MS);
   const sendFile = async (rdb: () => AsyncIterable<Uint8Array>): Promise<void> => {
@@ -83,13 +83,13 @@ async function sync(client: RedisClient): Promise<Reply> {
       await send(socket, mark);
     } catch (error) {
       // An error reply would be read as a part of the file.
-      client.disconnect();
+      client.connection.disconnect();
       throw error;
     }
   };
   await backups.withRdb(sendFile, () => socket.writable).finally(() => clearInterval(keepalive));
-  client.closeWhenIdle();
-  return { type: 'written', bytes: EMPTY_BYTES };
+  client.connection.shutDown();
+  return { type: 'encoded', bytes: EMPTY_BYTES };
 }
 
 function send(socket: Socket, chunk: Uint8Array | string): Promise<void> {

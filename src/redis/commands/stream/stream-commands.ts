@@ -183,7 +183,7 @@ const rangeHandler = (isReversed: boolean) =>
     const count = args.length === 3 ? Infinity : integer(arg(args, 4));
     const stream = Stream.open(context.keyspace, arg(args, 0));
     if (!stream.exists) return [];
-    if (count <= 0) return { type: 'no-array' };
+    if (count <= 0) return { type: 'null-array' };
     return yield* mapPaced(yield* stream.range(from, to, count, isReversed), entryReply);
   };
 

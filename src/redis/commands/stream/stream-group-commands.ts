@@ -26,7 +26,7 @@ import { readId, readRange } from './stream-id.js';
 import { consumerOf, maxGroupEntries } from './stream-read.js';
 
 const WRITE: readonly CommandFlag[] = ['write', 'fast'];
-const NULL_ARRAY: Reply = { type: 'no-array' };
+const NULL_ARRAY: Reply = { type: 'null-array' };
 /** XAUTOCLAIM examines this many times the requested number of entries. */
 const SCAN_FACTOR = 10;
 /** Redis rejects larger counts as invalid. */

@@ -111,7 +111,7 @@ function checkId(id: string, isGroupRead: boolean): void {
 }
 
 const byStream = (found: readonly (readonly [Buffer, Reply])[]): Reply => {
-  if (found.length === 0) return { type: 'no-array' };
+  if (found.length === 0) return { type: 'null-array' };
   return { type: 'map', entries: found.map(([key, entries]) => [nameOf(key), entries]), isNested: true };
 };
 
@@ -253,7 +253,7 @@ function* redeliver(
   let bytes = 0;
   for (const one of yield* group.findPending({ from: after + 1n, count: granted, consumer })) {
     const entry = stream.find(one.id);
-    replies.push(entry === undefined ? [idText(one.id), { type: 'no-array' }] : entryReply(entry));
+    replies.push(entry === undefined ? [idText(one.id), { type: 'null-array' }] : entryReply(entry));
     if (replies.length % ITEMS_PER_SLICE === 0) yield;
     if (entry === undefined) continue;
     yield* group.deliver({ ...one, deliveredMs: nowMs, deliveries: one.deliveries + 1 });

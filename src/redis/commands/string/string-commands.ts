@@ -29,7 +29,6 @@ import {
   word,
   wrongType,
 } from '../../definition/command.js';
-import { runMultiKey } from '../../exec/multi-key-command.js';
 import { runHandler } from '../../exec/run-command.js';
 import type { RequestSender } from '../../requests/direct-command.js';
 import { forEachKey } from '../../requests/multi-key.js';
@@ -170,7 +169,7 @@ async function stringOf(sender: RequestSender, key: Buffer): Promise<ReturnType<
 /**
  * Runs MGET key by key, which pins large values. The total reply size is bounded, since a request of a few MB can name a large value a million times.
  */
-function getEach(sender: RequestSender, keys: readonly Buffer[]): Promise<Reply> {
+function getEach(sender: RequestSender, _: Command, keys: readonly Buffer[]): Promise<Reply> {
   const max = LIMITS.maxRedisValuesReplyBytes;
   let bytes = 0;
   const getOne = async (key: Buffer): Promise<ReturnType<typeof valueOf>> => {
@@ -247,8 +246,7 @@ const MGET: Command = toCommand('string', {
   since: '1.0.0',
   usage: 'key [key ...]',
   summary: 'Returns the values of several keys',
-  run: async (client, keys) =>
-    withDecompressed(client, await runMultiKey(client, MGET, keys, (sender) => getEach(sender, keys))),
+  run: async (client, keys) => withDecompressed(client, await runHandler(client, MGET, keys, { runPerKey: getEach })),
   isDirect: true,
   handler: getMany,
 });

@@ -9,8 +9,7 @@ import type { QueuedCommand, RedisClient } from '../../client/redis-client.js';
 import { failureReply } from '../../definition/error-replies.js';
 import { isBlockingPop, usesKeys, writes } from '../../definition/queued-commands.js';
 import { executeAtomically } from '../../exec/atomic-program.js';
-import { canBeAtomic, spansPartitions } from '../../exec/atomicity.js';
-import { isFieldCommand } from '../../exec/command-call.js';
+import { firstTier, isFieldCommand, type Tier, canBeAtomic, spansPartitions } from '../../exec/plan-route.js';
 import { isNoTouchTransaction, NO_TOUCH } from '../../exec/untouched-read.js';
 import { requestedLists } from '../../executor/key-lists.js';
 import { type Retries, retriesFor } from '../../fallback/index.js';
@@ -18,7 +17,7 @@ import { textOf, type WatchedKey } from '../../program/program.js';
 import { isDirectCall, runDirectTransaction } from '../../requests/direct-transaction.js';
 import { isTooLarge } from '../../requests/program-request.js';
 import { NoMemoryToStage } from '../../requests/staged-request.js';
-import { argumentBytes, estimateElements, exceeds, needsStaging } from '../../requests/unit-size.js';
+import { argumentBytes, estimateElements, exceeds } from '../../requests/unit-size.js';
 import { isEncoded, type Reply } from '../../resp/replies.js';
 import { ANY_KEY, routingKeys } from '../../spec/unstorable-keys.js';
 import type { ListedKeys } from '../scripting/script-call.js';
@@ -35,7 +34,7 @@ interface Unit {
   readonly keys: readonly Uint8Array[];
   readonly bytes: number;
   readonly readsOnly: boolean;
-  readonly isStaged: boolean;
+  readonly tier: Tier;
 }
 
 /**
@@ -85,8 +84,15 @@ function* unitOf(client: RedisClient, steps: readonly Step[], watched: readonly 
   });
   // Scripts that declare no keys may still find some with KEYS.
   if (keys.length === 0 && client.node.service.features.stagedBatches && spansPartitions(client)) keys.push(ANY_KEY);
-  const isStaged = needsStaging(client, { items: Math.max(keys.length, sent.length), elements, bytes });
-  return { sent, watched, keys: routingKeys(isStaged ? yield* distinctKeys(keys) : keys), bytes, readsOnly, isStaged };
+  const tier = firstTier(client, { items: Math.max(keys.length, sent.length), elements, bytes });
+  return {
+    sent,
+    watched,
+    keys: routingKeys(tier === 'staged' ? yield* distinctKeys(keys) : keys),
+    bytes,
+    readsOnly,
+    tier,
+  };
 }
 
 function distinctKeys(keys: readonly Uint8Array[]): Paced<readonly Uint8Array[]> {
@@ -100,15 +106,15 @@ function distinctKeys(keys: readonly Uint8Array[]): Paced<readonly Uint8Array[]>
 }
 
 async function send(client: RedisClient, ask: Ask, unit: Unit): Promise<Outcome> {
-  const { sent, watched, keys, readsOnly, isStaged } = unit;
+  const { sent, watched, keys, readsOnly, tier } = unit;
   const { service } = client.node;
   const prefix = isNoTouchTransaction(client, sent) ? [[Buffer.from(NO_TOUCH.name)]] : [];
-  const direct = isStaged || prefix.length > 0 ? undefined : await tryDirect(client, ask, unit);
+  const direct = tier === 'staged' || prefix.length > 0 ? undefined : await tryDirect(client, ask, unit);
   if (direct !== undefined) return direct;
   const pace = new TimeSlicer();
   const commands = withGuard(client, sent, await inSlices(mapPaced(sent, wordsOf), pace));
   const mayRetry =
-    !isStaged ||
+    tier !== 'staged' ||
     (Math.max(sent.length, keys.length) <= LIMITS.maxTransactionRequests && unit.bytes <= LIMITS.maxTransactionBytes);
   const retries = (): Retries => retriesFor(client, sent, watched.length > 0, service.areColocated(keys));
   const list = {
@@ -116,14 +122,14 @@ async function send(client: RedisClient, ask: Ask, unit: Unit): Promise<Outcome>
     commands: prefix.length === 0 ? commands : [...prefix, ...commands],
     protocol: client.protocol,
     readsOnly,
-    isStaged,
+    tier,
     retries: mayRetry && prefix.length === 0 ? retries : undefined,
   };
   const replies = await executeAtomically(client, ask, keys, list);
   if (typeof replies === 'string') return replies;
-  if ('refused' in replies) return { refusal: { type: 'written', bytes: replies.refused }, isSizeLimit: true };
+  if ('refused' in replies) return { refusal: { type: 'encoded', bytes: replies.refused }, isSizeLimit: true };
   return inSlices(
-    mapPaced(replies.slice(prefix.length, prefix.length + sent.length), (bytes): Reply => ({ type: 'written', bytes })),
+    mapPaced(replies.slice(prefix.length, prefix.length + sent.length), (bytes): Reply => ({ type: 'encoded', bytes })),
     pace,
   );
 }

@@ -1,4 +1,4 @@
-/** Implements MULTI and its related commands. multi/transaction.ts executes what they have queued. */
+/** Implements MULTI and its related commands. transaction.ts executes what they have queued. */
 import { getHeapStatistics } from 'node:v8';
 import { LargeMap } from '../../../base/large-map.js';
 import { LIMITS } from '../../../base/limits.js';

@@ -8,9 +8,11 @@ import { CommandError } from '../../definition/command.js';
 import { databaseAfter } from '../../definition/database-number.js';
 import { failureReply } from '../../definition/error-replies.js';
 import { isEval, readsAllKeys, usesKeys, writes } from '../../definition/queued-commands.js';
-import { spansPartitions } from '../../exec/atomicity.js';
+import { spansPartitions } from '../../exec/plan-route.js';
+import { runQueued } from '../../exec/run-command.js';
 import { textOf } from '../../program/program.js';
-import { isEncoded, type Reply, toEncodedReply } from '../../resp/replies.js';
+import { toEncodedReply } from '../../resp/encode-reply.js';
+import { isEncoded, type Reply } from '../../resp/replies.js';
 import { extractKeys } from '../../spec/key-arguments.js';
 import { TYPE } from '../keys/key-commands.js';
 import { type ListedCall, listedEval, listedKeyBuilder, listedKeyspaceRead } from '../scripting/listed-scripts.js';
@@ -58,9 +60,9 @@ export async function stepsOf(
     if (command.name === 'select') database = databaseAfter(client.node, database, args);
     if (isEval(queued) && !listsScripts) return undefined;
     // A later EVALSHA needs the script now. Loading it again for the reply has no further effect.
-    if (loadsScript(queued)) await client.run(queued);
+    if (loadsScript(queued)) await runQueued(client, queued);
     if (command.name === 'function' && steps.length < lastCall) {
-      const reply = EARLY_REPLIES.get(queued) ?? (await client.run(queued));
+      const reply = EARLY_REPLIES.get(queued) ?? (await runQueued(client, queued));
       EARLY_REPLIES.set(queued, reply);
       steps.push({ queued, reply });
       continue;
@@ -137,7 +139,7 @@ export async function repliesOf(
   try {
     for (const { queued, keys, listed, reply: known, probedKey } of steps) {
       if (++count % ITEMS_PER_SLICE === 0) await pace.pause();
-      const reply = keys === undefined ? (known ?? (await client.run(queued))) : (sentReplies[next++] ?? null);
+      const reply = keys === undefined ? (known ?? (await runQueued(client, queued))) : (sentReplies[next++] ?? null);
       if (probedKey !== undefined) client.earlierKeyspace?.advance(probedKey);
       else replies.push(listed !== undefined && isEncoded(reply) ? await publishAndReply(client, reply.bytes) : reply);
     }

@@ -18,7 +18,8 @@ import {
   writes,
   writesAllKeys,
 } from '../../definition/queued-commands.js';
-import { isMultiKey } from '../../exec/multi-key-command.js';
+import { isMultiKey } from '../../exec/plan-route.js';
+import { runQueued } from '../../exec/run-command.js';
 import { countFallback, isAtomicWithoutStaging, runAsPipeline, tryBulkLoad } from '../../fallback/index.js';
 import type { WatchedKey } from '../../program/program.js';
 import { forEachKey } from '../../requests/multi-key.js';
@@ -27,7 +28,7 @@ import { errorReply, isList, type Reply } from '../../resp/replies.js';
 import { tryAtomically } from './atomic-transaction.js';
 import { matchesWatched, readKeyState } from './watched-keys.js';
 
-const ABORTED: Reply = { type: 'no-array' };
+const ABORTED: Reply = { type: 'null-array' };
 const NOT_EXECUTED = errorReply('ERR not executed, because an earlier part of the transaction failed');
 
 export async function runTransaction(
@@ -40,7 +41,10 @@ export async function runTransaction(
     await inSlices(forEachPaced(queued, ({ args }) => (bytes += argumentBytes(args))));
     const refusal = limitRefusal(queued.length, bytes);
     if (refusal !== undefined)
-      return (watched.length === 0 ? await tryBulkLoad(client, queued) : undefined) ?? failureReply(refusal, false);
+      return (
+        (watched.length === 0 ? await tryBulkLoad(client, queued, runQueued) : undefined) ??
+        failureReply(refusal, false)
+      );
   }
   const replies: Reply[] = [];
   for (let from = 0; ;) {
@@ -52,7 +56,7 @@ export async function runTransaction(
     if (!isList(part)) return replies.concat(queued.slice(from).map((_, i) => (from + i < end ? part : NOT_EXECUTED)));
     for (const reply of part) replies.push(reply);
     if (flush === undefined) return replies;
-    replies.push(await client.run(flush));
+    replies.push(await runQueued(client, flush));
     from = end + 1;
   }
 }
@@ -98,10 +102,10 @@ async function runUnguarded(client: RedisClient, queued: readonly QueuedCommand[
   if (typeof outcome === 'object') {
     if (!('refusal' in outcome)) return outcome;
     if (!outcome.isSizeLimit) return outcome.refusal;
-    if (stagedBatches) return (await tryBulkLoad(client, queued)) ?? outcome.refusal;
+    if (stagedBatches) return (await tryBulkLoad(client, queued, runQueued)) ?? outcome.refusal;
   }
   countFallback(client, 'transaction');
-  return runAsPipeline(client, queued);
+  return runAsPipeline(client, queued, runQueued);
 }
 
 /** Returns whether the commands could take more than one request outside a transaction. */
@@ -136,7 +140,7 @@ async function runGuarded(
       ? crossSlot(client.node.owners)
       : new CommandError(`ERR ${UPGRADE_REQUIRED}`);
   }
-  return (await areUnchanged(client, watched)) ? runAsPipeline(client, queued) : ABORTED;
+  return (await areUnchanged(client, watched)) ? runAsPipeline(client, queued, runQueued) : ABORTED;
 }
 
 /** Runs commands of which at most one uses keys. */
@@ -145,7 +149,7 @@ async function runSequentially(client: RedisClient, queued: readonly QueuedComma
   const pace = new TimeSlicer();
   for (const each of queued) {
     await pace.pause();
-    replies.push(await client.run(each));
+    replies.push(await runQueued(client, each));
   }
   return replies;
 }

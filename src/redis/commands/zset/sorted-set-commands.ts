@@ -150,7 +150,7 @@ const rank =
     const set = SortedSet.open(keyspace, arg(args, 0));
     const member = arg(args, 1);
     const score = set.scoreOf(member);
-    if (score === undefined) return withScore ? { type: 'no-array' } : null;
+    if (score === undefined) return withScore ? { type: 'null-array' } : null;
     const ascending = set.rankOf({ member, score });
     const found = isReversed ? set.count - 1 - ascending : ascending;
     return withScore ? [found, scoreReply(score)] : found;
@@ -199,14 +199,14 @@ interface Popped {
 
 /** Handles the arguments `numkeys key [key ...] MIN|MAX [COUNT count]`. */
 export function* popFromAnySortedSet(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
-  const rankCount = integerAtLeast(1, arg(args, 0), 'numkeys should be greater than 0');
-  const options = args.slice(1 + rankCount);
+  const keyCount = integerAtLeast(1, arg(args, 0), 'numkeys should be greater than 0');
+  const options = args.slice(1 + keyCount);
   const end = word(options, 0);
   if (end !== 'min' && end !== 'max') throw syntaxError();
   if (options.length !== 1 && (options.length !== 3 || word(options, 1) !== 'count')) throw syntaxError();
   const count = options.length === 1 ? 1 : integerAtLeast(1, arg(options, 2), 'count should be greater than 0');
-  const popped = yield* popFirstScored(context, args.slice(1, 1 + rankCount), end, count);
-  if (popped === undefined) return { type: 'no-array' };
+  const popped = yield* popFirstScored(context, args.slice(1, 1 + keyCount), end, count);
+  if (popped === undefined) return { type: 'null-array' };
   return [popped.name, yield* mapPaced(popped.taken, scoredPair)];
 }
 
@@ -215,13 +215,13 @@ function* random(context: CommandContext, args: readonly Buffer[]): Paced<Reply>
   const set = SortedSet.open(context.keyspace, arg(args, 0));
   if (query === undefined) return set.at(below(context, set.count))?.member ?? null;
   const { count, withValues } = query;
-  const ranks = count < 0 ? randomRanks(context, set.count, -count) : rankCount(context, set.count, count);
+  const ranks = count < 0 ? randomRanks(context, set.count, -count) : distinctRanks(context, set.count, count);
   const found = yield* membersAt(set, ranks, count < 0 ? maxRandomBytes(context) : Infinity);
   return withValues ? yield* scoredReply(found) : found.map(({ member }) => member);
 }
 
 /** Picks `count` distinct ranks with Floyd's algorithm. */
-function* rankCount(context: CommandContext, of: number, count: number): Iterable<number> {
+function* distinctRanks(context: CommandContext, of: number, count: number): Iterable<number> {
   const chosen = new LargeMap<true>();
   for (let last = Math.max(0, of - count); last < of; last++) {
     const drawn = below(context, last + 1);

@@ -1,0 +1,120 @@
+/** Chooses the route of a command (docs/internals/architecture.md). It is pure; run-command.ts follows the route. */
+import type { Features } from '../../base/features.js';
+import { LIMITS } from '../../base/limits.js';
+import { ITEMS_PER_SLICE } from '../../base/paced.js';
+import { isStorableKey } from '../../core/store/request-checks.js';
+import type { Command } from '../definition/command.js';
+import { SMALL_WRITE_BYTES } from '../ordering/ordered-requests.js';
+import { exceeds, argumentBytes, estimateElements } from '../requests/unit-size.js';
+import { extractKeys } from '../spec/key-arguments.js';
+import { routingKeys } from '../spec/unstorable-keys.js';
+
+/** The ways to run a program, in the order in which they are tried (atomic-program.ts). */
+export type Tier = 'one-step' | 'staged' | 'unstaged';
+
+export type Route =
+  | { readonly type: 'connection' | 'request' | 'gather' | 'cross-slot' }
+  | { readonly type: 'per-key'; readonly isFallback: boolean }
+  | { readonly type: 'single' | 'no-touch' | Tier; readonly keys: readonly Uint8Array[] };
+
+/** A `lone` command has a reply slot, a `queued` one does not, and `run` has already been called for a `handler`. */
+export type Origin = 'lone' | 'queued' | 'handler';
+
+/** The part of a client on which routes depend. */
+export interface RouteContext {
+  readonly isNoTouch: boolean;
+  readonly node: {
+    readonly alwaysStages: boolean;
+    /** Set at the Redis Cluster port. */
+    readonly owners: object | undefined;
+    readonly service: { readonly features: Features; areColocated(keys: readonly Uint8Array[]): boolean };
+  };
+}
+
+/** The limits of one step, each of which amounts to 20 to 30 ms of work. */
+const MAX_STEP_KEYS = 2_000;
+const MAX_STEP_ELEMENTS = 4_000;
+
+interface UnitSize {
+  /** The number of keys or of commands, whichever is larger. */
+  readonly items: number;
+  readonly elements: number;
+  readonly bytes: number;
+}
+
+const REQUEST: Route = { type: 'request' };
+const PER_KEY: Route = { type: 'per-key', isFallback: false };
+
+export function planRoute(context: RouteContext, command: Command, args: readonly Buffer[], origin: Origin): Route {
+  const { service, alwaysStages, owners } = context.node;
+  if (context.isNoTouch && origin === 'lone' && isPlainRead(command) && service.features.valkey9Commands) {
+    const keys = extractKeys(command, args);
+    // The Redis Cluster port splits a command by slot.
+    const isOneUnit = keys.length === 1 || (keys.length > 1 && owners === undefined && service.features.stagedBatches);
+    if (isOneUnit && keys.every(isStorableKey)) return { type: 'no-touch', keys };
+  }
+  if (command.run !== undefined && origin !== 'handler') return { type: 'connection' };
+  const mayBeFast = origin === 'lone' && !alwaysStages && args.length <= ITEMS_PER_SLICE;
+  const isDirect = command.isDirect === true;
+  if (isDirect && !isMultiKey(command, args) && !hasManyFields(command, args)) {
+    if (mayBeFast) return REQUEST;
+    if (isFieldCommand(command) ? !service.features.stagedBatches : !alwaysStages) return PER_KEY;
+  }
+  const named = extractKeys(command, args);
+  if (mayBeFast && !isDirect && named.length === 1 && named.every(isStorableKey))
+    return { type: 'single', keys: named };
+  const keys = routingKeys(named);
+  if (isDirect && !isFieldCommand(command)) {
+    const { stagedBatches } = service.features;
+    if (!(stagedBatches ? canBeAtomic(context, keys) : spansPartitions(context))) return PER_KEY;
+    if (!stagedBatches && !fitsTransaction(command, args)) return { type: 'per-key', isFallback: true };
+  } else if (keys.length === 0 || !canBeAtomic(context, keys)) {
+    // Without keys the handler reports what is wrong with its arguments.
+    return { type: keys.length === 0 || !command.flags.includes('write') ? 'gather' : 'cross-slot' };
+  }
+  return { type: tierOf(context, command, args, keys.length), keys };
+}
+
+export function tierOf(context: RouteContext, command: Command, args: readonly Buffer[], items: number): Tier {
+  return firstTier(context, { items, elements: estimateElements(command, args), bytes: argumentBytes(args) });
+}
+
+/** Returns the tier at which a command, transaction or script of this size begins. */
+export function firstTier({ node }: RouteContext, { items = 0, elements = 0, bytes = 0 }: Partial<UnitSize>): Tier {
+  if (!node.service.features.stagedBatches) return 'unstaged';
+  const isLarge = items > MAX_STEP_KEYS || elements > MAX_STEP_ELEMENTS || bytes > LIMITS.maxTransactionBytes;
+  return isLarge || node.alwaysStages ? 'staged' : 'one-step';
+}
+
+/** Returns whether the client's commands are atomic whichever keys they use. The Redis Cluster port keeps to hash slots. */
+export function spansPartitions({ node }: RouteContext): boolean {
+  return node.owners === undefined && node.service.features.crossPartition;
+}
+
+export function canBeAtomic(context: RouteContext, keys: readonly Uint8Array[]): boolean {
+  return spansPartitions(context) || context.node.service.areColocated(keys);
+}
+
+/** Returns whether a direct command may be too large for one step. One on a string handles a value of any size. */
+export function isFieldCommand({ group }: Command): boolean {
+  return group === 'hash' || group === 'set';
+}
+
+/** Returns whether a direct command names several keys. */
+export function isMultiKey({ keys }: Command, args: readonly Buffer[]): boolean {
+  return keys[1] === -1 && args.length > keys[2];
+}
+
+export function isPlainRead({ name, flags, handler, buildsKeys }: Command): boolean {
+  const isRead = flags.includes('readonly') && !flags.includes('blocking') && name !== 'touch';
+  return isRead && handler !== undefined && buildsKeys === undefined;
+}
+
+/** Returns whether a direct command is so large that it must keep its position in the ordering if it is refused. */
+function hasManyFields(command: Command, args: readonly Buffer[]): boolean {
+  return isFieldCommand(command) && (args.length > ITEMS_PER_SLICE || exceeds(args, SMALL_WRITE_BYTES));
+}
+
+function fitsTransaction({ keys }: Command, args: readonly Buffer[]): boolean {
+  return args.length <= LIMITS.maxTransactionRequests * keys[2] && !exceeds(args, LIMITS.maxTransactionBytes);
+}

@@ -1,0 +1,104 @@
+/** Writes replies to sockets, without copying large values. */
+import type { Socket } from 'node:net';
+import { bytesOf, type PinnedValue } from '../../core/store/requests.js';
+import { type ReplySink, MAX_FRAMING_BYTES, writeBulkAt, writeLine } from './encode-reply.js';
+import type { Part } from './replies.js';
+
+const BLOCK_BYTES = 64 * 1024;
+/** Below this size, copying costs less than adding another part to the write. */
+const COPIED_BYTES = 8 * 1024;
+
+/**
+ * Assembles many small replies for writing to sockets. All connections of a node share it: a socket usually accepts the
+ * bytes immediately, which frees the memory for the next connection.
+ */
+export class ReplyBuffer implements ReplySink {
+  private block = Buffer.allocUnsafeSlow(BLOCK_BYTES);
+  private from = 0;
+  private at = 0;
+  private parts: Part[] = [];
+  private totalBytes = 0;
+
+  text(text: string): void {
+    const { length } = text;
+    this.totalBytes += length;
+    if (length > COPIED_BYTES) return void this.parts.push(this.cut(), Buffer.from(text, 'latin1'));
+    this.reserve(length);
+    const { block } = this;
+    let { at } = this;
+    for (let i = 0; i < length; i++) block[at++] = text.charCodeAt(i);
+    this.at = at;
+  }
+
+  bytes(bytes: Uint8Array): void {
+    this.totalBytes += bytes.length;
+    if (bytes.length > COPIED_BYTES) return void this.parts.push(this.cut(), bytes);
+    this.reserve(bytes.length);
+    this.block.set(bytes, this.at);
+    this.at += bytes.length;
+  }
+
+  bulk(bytes: Uint8Array, from = 0, to = bytes.length): void {
+    if (to - from > COPIED_BYTES) return writeLine(this, `$${to - from}\r\n`, bytes.subarray(from, to));
+    this.reserve(to - from + MAX_FRAMING_BYTES);
+    const end = writeBulkAt(this.block, this.at, bytes, from, to);
+    this.totalBytes += end - this.at;
+    this.at = end;
+  }
+
+  pinned(value: PinnedValue): void {
+    this.totalBytes += value.bytes;
+    this.parts.push(this.cut(), value);
+  }
+
+  /** Hands over all buffered bytes. Nothing may be written here afterwards. */
+  take(): readonly Part[] {
+    return [...this.parts, this.cut()];
+  }
+
+  /** Writes everything to `socket`, and returns the number of bytes. */
+  flushTo(socket: Socket): number {
+    const { totalBytes } = this;
+    this.totalBytes = 0;
+    if (this.parts.length === 0) socket.write(this.cut());
+    else {
+      const parts = [...this.parts, this.cut()];
+      this.parts = [];
+      socket.cork();
+      for (const part of parts) {
+        if (part instanceof Uint8Array) {
+          if (part.length > 0) socket.write(part);
+        } else writePinned(socket, part);
+      }
+      socket.uncork();
+    }
+    if (socket.writableLength === 0) this.from = this.at = 0;
+    else this.renew();
+    return totalBytes;
+  }
+
+  /** Returns the bytes written since the last cut. */
+  private cut(): Uint8Array {
+    const part = this.block.subarray(this.from, this.at);
+    this.from = this.at;
+    return part;
+  }
+
+  private reserve(bytes: number): void {
+    if (this.at + bytes <= BLOCK_BYTES) return;
+    this.parts.push(this.cut());
+    this.renew();
+  }
+
+  /** Starts a new block. The old one belongs to the writes that still send from it. */
+  private renew(): void {
+    this.block = Buffer.allocUnsafeSlow(BLOCK_BYTES);
+    this.from = this.at = 0;
+  }
+}
+
+function writePinned(socket: Socket, value: PinnedValue): void {
+  const { parts } = value;
+  parts.forEach((part, i) => socket.write(bytesOf(part), i === parts.length - 1 ? () => value.release() : undefined));
+  if (parts.length === 0) value.release();
+}

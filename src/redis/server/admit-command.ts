@@ -1,0 +1,67 @@
+/** Holds a command back while the node catches up or clients are paused, and then queues it for EXEC or starts it. */
+import { ITEMS_PER_SLICE } from '../../base/paced.js';
+import { inSlices } from '../../base/scheduling/slices.js';
+import { feedMonitors } from '../client/monitors.js';
+import { DISCONNECTED, type RedisClient } from '../client/redis-client.js';
+import { declaresNoWrites } from '../commands/scripting/script-commands.js';
+import { enqueue } from '../commands/transactions/transaction-commands.js';
+import { type Command, mustBeBarrier } from '../definition/command.js';
+import { commandFailure } from '../exec/command-request.js';
+import { runQueued, startCommand } from '../exec/run-command.js';
+import type { Reply } from '../resp/replies.js';
+import { inDatabase, inDatabasePaced } from '../spec/key-arguments.js';
+import { Tracking } from '../tracking/tracking.js';
+import { awaitCatchUp, awaitFeature, lacksFeature, mustAwaitCatchUp } from './early-commands.js';
+import { authorize } from './find-command.js';
+import type { ReplySlot } from './reply-slot.js';
+
+const NOT_QUEUED = new Set(['multi', 'exec', 'discard', 'watch', 'quit', 'reset']);
+
+/** Undefined means that the slot gets the reply. */
+type Started = Reply | undefined | Promise<Reply | undefined>;
+
+/** @param words The command's name and arguments. */
+export function admitCommand(slot: ReplySlot, command: Command, words: readonly Buffer[]): Started {
+  const { client } = slot;
+  const mustWait = mustAwaitCatchUp(client, command) || isPaused(client, command, words);
+  const { database } = client.transaction ?? client;
+  slot.isBarrier = mustWait || mustBeBarrier(command, words) || lacksFeature(client, command);
+  slot.words = words;
+  slot.database = database;
+  if (client.stats.monitors.size > 0) feedMonitors(client.stats.monitors, client, command.name, words);
+  if (mustWait || words.length > ITEMS_PER_SLICE) return startLater(slot, command);
+  return queueOrStart(slot, command, database === 0 ? words.slice(1) : inDatabase(database, command, words.slice(1)));
+}
+
+function isPaused(client: RedisClient, command: Command, words: readonly Buffer[]): boolean {
+  const { node, transaction } = client;
+  if (node.pause.mode === undefined || node.serverMode === 'sentinel') return false;
+  return node.pause.holds({ command, args: words.slice(1) }, transaction?.queued, (call) =>
+    declaresNoWrites(client, call),
+  );
+}
+
+async function startLater(slot: ReplySlot, command: Command): Promise<Reply | undefined> {
+  const { client, words, database } = slot;
+  if (mustAwaitCatchUp(client, command)) await awaitCatchUp(client, command);
+  while (isPaused(client, command, words)) {
+    if (!(await client.connection.awaitPauseChange())) return DISCONNECTED;
+    slot.startedAtMs = performance.now();
+    authorize(client, command);
+  }
+  return queueOrStart(slot, command, await inSlices(inDatabasePaced(database, command, words.slice(1))));
+}
+
+function queueOrStart(slot: ReplySlot, command: Command, args: readonly Buffer[]): Started {
+  const { client } = slot;
+  const { transaction, tracking, node } = client;
+  if (tracking instanceof Tracking) slot.onSent = tracking.onCommand(command, args);
+  if (transaction !== undefined && !NOT_QUEUED.has(command.name)) return enqueue(node, transaction, { command, args });
+  if (lacksFeature(client, command))
+    return awaitFeature(client, command).then(() => runQueued(client, { command, args }));
+  try {
+    return startCommand(command, args, slot);
+  } catch (error) {
+    return commandFailure(client, command, error);
+  }
+}
