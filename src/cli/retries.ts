@@ -1,5 +1,5 @@
 /** Repeats the idempotent requests of an import or a migration while the cluster fails over. */
-import { Backoff } from '../net/link/backoff.js';
+import { Backoff } from '../base/backoff.js';
 import { pause } from '../platform/system/pause.js';
 
 export const RETRY_PAUSES = { initialDelayMs: 100, maxDelayMs: 2_000 } as const;

@@ -2,8 +2,8 @@
  * Implements Pub/Sub for the client library over one link to any node, since channels are cluster-wide. If the link
  * breaks, the client connects to another node and notifies subscribers that they may have missed messages.
  */
+import { Backoff } from '../base/backoff.js';
 import { DcacheError } from '../base/errors.js';
-import { Backoff } from '../net/link/backoff.js';
 import type { Message, Subject } from '../net/protocols/pubsub/channels.js';
 import { PeerLink } from '../net/protocols/pubsub/peer-link.js';
 import type { Answer, PubSubRequest } from '../net/protocols/pubsub/pubsub-requests.js';

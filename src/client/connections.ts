@@ -7,12 +7,13 @@
  * to the primary of its slot. If that primary is unknown, unresponsive or not yet connected, the request goes to the
  * home node, which forwards it.
  *
- * Nodes report the topology in their sessions. The client avoids a failed node for MIN_BACKOFF_MS even if other nodes
+ * Nodes report the topology in their sessions. The client avoids a failed node for a second even if other nodes
  * point to it, since they may not have noticed the failure yet. Each further failure doubles that time, because an
  * address may be reachable only between nodes. Requests never wait for a node that another node points to: they switch
  * over once it is connected.
  */
 import { parseAddress } from '../base/address.js';
+import { backoffDelayMs } from '../base/backoff.js';
 import { partitionOfSlot, slotOf } from '../base/slots.js';
 import type { KvRequest } from '../core/store/requests.js';
 import { FirstClusterPin } from '../net/grpc/cluster-pin.js';
@@ -22,8 +23,7 @@ import type { Topology } from '../service/topology.js';
 import { type LossEvent, LossWatch } from './loss-watch.js';
 import { NodeClient } from './node-client.js';
 
-const MIN_BACKOFF_MS = 1_000;
-const MAX_BACKOFF_MS = 60_000;
+const BACKOFF = { initialDelayMs: 1_000, maxDelayMs: 60_000 };
 const RETIRE_POLL_MS = 250;
 
 export class Connections {
@@ -170,8 +170,7 @@ export class Connections {
   private isSuspect(address: string): boolean {
     const failure = this.failures.get(address);
     if (failure === undefined) return false;
-    const backoffMs = Math.min(MAX_BACKOFF_MS, MIN_BACKOFF_MS * 2 ** (failure.count - 1));
-    return nowMs() - failure.atMs < backoffMs;
+    return nowMs() - failure.atMs < backoffDelayMs(BACKOFF, failure.count - 1);
   }
 
   private retireUnused(): void {

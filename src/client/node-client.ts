@@ -4,12 +4,12 @@
  *
  * Requests for the same key stay in order: while one is in flight, the others take the same path or wait for it.
  */
+import { Backoff } from '../base/backoff.js';
 import type { DcacheError } from '../base/errors.js';
 import { requestBytes } from '../core/store/request-sizes.js';
 import { type Caller, isWrite, type KvReply, type KvRequest } from '../core/store/requests.js';
 import type { ClusterPin } from '../net/grpc/cluster-pin.js';
 import { SessionClient } from '../net/grpc/session/session-client.js';
-import { Backoff } from '../net/link/backoff.js';
 import type { LinkEnd } from '../net/link/link.js';
 import { timeoutError } from '../net/link/request-outcomes.js';
 import { dialClientLink } from '../net/protocols/forwarding/client-link.js';

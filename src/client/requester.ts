@@ -4,13 +4,13 @@
  * A request that definitely had no effect is retried, on another node if that can help. After an unknown outcome only
  * reads are retried, since a write could reappear after another client's later write.
  */
+import { Backoff } from '../base/backoff.js';
 import { toLatin1 } from '../base/bytes.js';
 import { asDcacheError, DcacheError, UnsafeAddress } from '../base/errors.js';
 import { checkRequest } from '../core/store/operations/commands.js';
 import { largeValueOf } from '../core/store/request-sizes.js';
 import { isWrite, type KvReply, type KvRequest } from '../core/store/requests.js';
 import { UnresponsiveAddress } from '../net/grpc/channel.js';
-import { Backoff } from '../net/link/backoff.js';
 import { abortError } from '../net/link/request-outcomes.js';
 import { onAbort } from '../platform/system/abort-listeners.js';
 import { pause } from '../platform/system/pause.js';

@@ -3,6 +3,7 @@
  * actors/data/capture.ts, and copies their segments into a spool. After any failure it discards all cuts and starts again.
  */
 import { assert } from '../base/assert.js';
+import { backoffDelayMs } from '../base/backoff.js';
 import { ByteReader } from '../base/byte-reader.js';
 import { ByteWriter } from '../base/byte-writer.js';
 import { asDcacheError, DcacheError, type ErrorCode } from '../base/errors.js';
@@ -66,7 +67,7 @@ export interface Collected {
 }
 
 /** The allowed pause doubles with each attempt. With the longest one, a moment for each partition is accepted. */
-const FIRST_PAUSE_MS = LIMITS.maxCapturePauseMs / 4;
+const ALLOWED_PAUSES = { initialDelayMs: LIMITS.maxCapturePauseMs / 4, maxDelayMs: LIMITS.maxCapturePauseMs };
 const MAX_ATTEMPTS = 6;
 const BACKOFF_MS = 250;
 /** A collector waits about ten minutes for others. */
@@ -83,7 +84,7 @@ const FATAL_CODES: readonly ErrorCode[] = [
 
 export async function collectCapture(deps: CollectorDeps): Promise<Collected> {
   for (let [failures, waits] = [0, 0]; ;) {
-    const pauseMs = Math.min(FIRST_PAUSE_MS * 2 ** failures, LIMITS.maxCapturePauseMs);
+    const pauseMs = backoffDelayMs(ALLOWED_PAUSES, failures);
     const attempt = new Attempt(deps, await deps.plan(), pauseMs);
     try {
       return await attempt.run();

@@ -3,6 +3,7 @@
  * dictionary on the values of all primaries and proposes it if it saves enough space. It retires all dictionaries after
  * a flush (I70). Every primary watches its own values, and asks for a trial when they have changed (I81).
  */
+import { Backoff } from '../../base/backoff.js';
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { errorFields, type Logger } from '../../base/log.js';
@@ -107,7 +108,7 @@ export class DictionaryTrainer {
   private nextTrialMs = -Infinity;
   /** The earliest time of the next trial if the stored data has changed. */
   private nextIfChangedMs = -Infinity;
-  private pauseMs: number;
+  private readonly backoff: Backoff;
   /** The number of segments that had been opened at the last trial. */
   private openedBefore = 0;
   /** The number of live bytes at the last trial. */
@@ -124,7 +125,7 @@ export class DictionaryTrainer {
 
   constructor(deps: DictionaryTrainerDeps) {
     this.deps = deps;
-    this.pauseMs = deps.timings.changedMs;
+    this.backoff = new Backoff({ initialDelayMs: deps.timings.changedMs, maxDelayMs: deps.timings.retryMs });
   }
 
   start(): void {
@@ -150,8 +151,7 @@ export class DictionaryTrainer {
     this.openedBefore = opened;
     this.storedBefore = storedBytes;
     this.nextTrialMs = scheduler.nowMs() + timings.retryMs;
-    this.nextIfChangedMs = scheduler.nowMs() + this.pauseMs;
-    this.pauseMs = Math.min(2 * this.pauseMs, timings.retryMs);
+    this.nextIfChangedMs = scheduler.nowMs() + this.backoff.next();
     const values = this.deps.isOn ? sampleValues(stores(), Math.min(maxBytes, timings.sampleBytes), this.deps) : [];
     return { storedBytes, values };
   }
@@ -211,10 +211,10 @@ export class DictionaryTrainer {
     if (flushCount !== this.seen.flushCount) {
       this.nextTrialMs = this.nextIfChangedMs = this.nextRequestMs = -Infinity;
       this.warnAtMs = Math.min(this.warnAtMs, scheduler.nowMs() + SLOW_RETIREMENT_MS);
-      this.pauseMs = timings.changedMs;
+      this.backoff.reset();
     } else if (open > this.seen.open && this.nextTrialMs > -Infinity) {
       this.nextTrialMs = scheduler.nowMs() + timings.renewMs;
-      this.pauseMs = timings.changedMs;
+      this.backoff.reset();
     }
     this.seen = { open, flushCount };
   }

@@ -1,4 +1,5 @@
 /** This module times, counts and retries the requests that the RPC server sends to the data plane. */
+import { backoffDelayMs } from '../../base/backoff.js';
 import type { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { requestBytes } from '../../core/store/request-sizes.js';
@@ -91,7 +92,7 @@ export class Outcomes implements OutcomeObserver {
     const maxWaitMs = code === 'NOT_ENOUGH_NODES' ? SHORTAGE_RETRY_MS : retryWindowOf(request);
     const leftMs = Math.floor(pending.askedAtMs + maxWaitMs - performance.now() - pauseMs);
     if (leftMs < 1) return false;
-    pending.pauseMs = Math.min(2 * pauseMs, LONGEST_PAUSE_MS);
+    pending.pauseMs = backoffDelayMs({ initialDelayMs: pauseMs, maxDelayMs: LONGEST_PAUSE_MS }, 1);
     setTimeout(() => this.deps.plane.ask(request, leftMs, false, pending.retryCaller()), pauseMs);
     return true;
   }

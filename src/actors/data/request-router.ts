@@ -3,6 +3,7 @@
  * requests while no node can take them, forwards them to the node that can, reroutes them after a refusal, and fails
  * them at their deadline.
  */
+import { backoffDelayMs } from '../../base/backoff.js';
 import { DcacheError } from '../../base/errors.js';
 import type { Scheduler } from '../../base/scheduling/scheduler.js';
 import { type ClusterView, describeShortage } from '../../core/cluster/view.js';
@@ -173,7 +174,7 @@ export class RetryBackoff {
   /** Returns the request's next delay, in ms. */
   waitMs(pending: PendingRequest): number {
     const waitMs = this.nextMs.get(pending) ?? INITIAL_BACKOFF_MS;
-    this.nextMs.set(pending, Math.min(this.maxMs, 2 * waitMs));
+    this.nextMs.set(pending, backoffDelayMs({ initialDelayMs: waitMs, maxDelayMs: this.maxMs }, 1));
     return waitMs;
   }
 }

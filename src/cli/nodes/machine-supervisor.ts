@@ -6,14 +6,14 @@
  * - A signal to the supervisor or to any worker stops all workers, and so does a restart request to the first one.
  * - The machine is ready while every worker is.
  */
+import { Backoff } from '../../base/backoff.js';
 import { EXIT_CANNOT_START, EXIT_DATA, EXIT_OK, EXIT_RESTART } from '../../base/errors.js';
 import type { Scheduler } from '../../base/scheduling/scheduler.js';
 import type { NodeExit, Supervision, SupervisedNode } from './supervised-node.js';
 import { REPORT_EVERY_MS, type StopReason, type WorkerMessage } from './worker-channel.js';
 
-const MIN_BACKOFF_MS = 250;
-/** The longest delay of a restart. A worker that has run for this long starts over with the shortest. */
-const MAX_BACKOFF_MS = 30_000;
+/** The delays of restarts. A worker that has run for the longest one starts over with the shortest. */
+const BACKOFF = { initialDelayMs: 250, maxDelayMs: 30_000 };
 const SILENT_AFTER_MS = 10 * REPORT_EVERY_MS;
 /** `cluster stop` reaches each worker directly. One that it has missed is stopped after this long. */
 const CLUSTER_STOP_MS = 5_000;
@@ -38,8 +38,7 @@ interface Worker {
   /** Undefined until the worker has started for the first time. */
   heardAtMs: number | undefined;
   spawnedAtMs: number;
-  /** The delay of its last restart after a failure, or 0. */
-  backoffMs: number;
+  readonly backoff: Backoff;
 }
 
 export class MachineSupervisor {
@@ -57,7 +56,7 @@ export class MachineSupervisor {
         restartAfterMs: (exit) => this.restartAfterMs(worker, exit),
         onMessage: (message) => this.onMessage(worker, message),
       });
-      const times = { heardAtMs: undefined, spawnedAtMs: deps.scheduler.nowMs(), backoffMs: 0 };
+      const times = { heardAtMs: undefined, spawnedAtMs: deps.scheduler.nowMs(), backoff: new Backoff(BACKOFF) };
       const worker: Worker = { nodeId, process, problem: 'it is starting', ...times };
       return worker;
     });
@@ -117,11 +116,11 @@ export class MachineSupervisor {
     if (this.reason !== undefined || worker.heardAtMs === undefined || code === EXIT_OK) return undefined;
     if (code === EXIT_RESTART) return 0;
     const nowMs = this.deps.scheduler.nowMs();
-    if (nowMs - worker.spawnedAtMs >= MAX_BACKOFF_MS) worker.backoffMs = 0;
-    worker.backoffMs = Math.min(Math.max(2 * worker.backoffMs, MIN_BACKOFF_MS), MAX_BACKOFF_MS);
-    worker.spawnedAtMs = nowMs + worker.backoffMs;
-    this.deps.print(`worker ${worker.nodeId} ${how}; it restarts in ${worker.backoffMs} ms`);
-    return worker.backoffMs;
+    if (nowMs - worker.spawnedAtMs >= BACKOFF.maxDelayMs) worker.backoff.reset();
+    const delayMs = worker.backoff.next();
+    worker.spawnedAtMs = nowMs + delayMs;
+    this.deps.print(`worker ${worker.nodeId} ${how}; it restarts in ${delayMs} ms`);
+    return delayMs;
   }
 
   private onFinalExit({ nodeId, heardAtMs }: Worker, { code, how }: NodeExit): void {

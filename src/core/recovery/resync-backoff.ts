@@ -6,12 +6,10 @@
  *
  * It is pure: time is an argument.
  */
-
-const FIRST_PAUSE_MS = 2_000;
-const LONGEST_PAUSE_MS = 64_000;
+import { Backoff } from '../../base/backoff.js';
 
 export class ResyncBackoff {
-  private attempts = 0;
+  private readonly backoff = new Backoff({ initialDelayMs: 2_000, maxDelayMs: 64_000 });
   private untilMs = -Infinity;
 
   /**
@@ -20,14 +18,13 @@ export class ResyncBackoff {
    */
   onOutOfMemory(nowMs: number): number | undefined {
     if (this.isPaused(nowMs)) return undefined;
-    const pauseMs = Math.min(LONGEST_PAUSE_MS, FIRST_PAUSE_MS * 2 ** this.attempts);
-    this.attempts++;
+    const pauseMs = this.backoff.next();
     this.untilMs = nowMs + pauseMs;
     return pauseMs;
   }
 
   onInSync(): void {
-    this.attempts = 0;
+    this.backoff.reset();
     this.untilMs = -Infinity;
   }
 

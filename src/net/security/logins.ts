@@ -8,6 +8,7 @@
  * abandon a login after two to five seconds, so every backoff is shorter than that.
  */
 import { createHmac, randomBytes } from 'node:crypto';
+import { backoffDelayMs } from '../../base/backoff.js';
 import { DcacheError } from '../../base/errors.js';
 import type { Logger } from '../../base/log.js';
 import type { User } from '../../core/cluster/users/users.js';
@@ -20,9 +21,8 @@ const MAX_WAITING = 1_000;
 const MAX_CACHED = 10_000;
 /** The number of distinct wrong passwords allowed before the backoff starts. */
 const FREE_GUESSES = 3;
-/** The first backoff before the next password is checked. It doubles with each guess. */
-const FIRST_PAUSE_MS = 100;
-const LONGEST_PAUSE_MS = 1_000;
+/** The backoff before the next password is checked. It doubles with each guess. */
+const BACKOFF = { initialDelayMs: 100, maxDelayMs: 1_000 };
 /** The time without a wrong guess after which the backoff is reset. */
 const BACKOFF_RESET_MS = 60_000;
 
@@ -111,7 +111,7 @@ export class PasswordLogins implements Logins {
     if (failures === undefined || failures.guesses < FREE_GUESSES) return 0;
     const sinceMs = this.deps.nowMs() - failures.lastGuessMs;
     if (sinceMs > BACKOFF_RESET_MS) this.failures.delete(clientKey);
-    const pauseMs = Math.min(FIRST_PAUSE_MS * 2 ** (failures.guesses - FREE_GUESSES), LONGEST_PAUSE_MS);
+    const pauseMs = backoffDelayMs(BACKOFF, failures.guesses - FREE_GUESSES);
     return Math.max(0, pauseMs - sinceMs);
   }
 

@@ -4,6 +4,7 @@
  * later invalidations leave in the order in which they were decided.
  */
 import { assertNever } from '../../base/assert.js';
+import { Backoff } from '../../base/backoff.js';
 import type { Counter, Metrics } from '../../base/metrics.js';
 import type { Scheduler } from '../../base/scheduling/scheduler.js';
 import { ALL_KEYS, Invalidation, type InvalidatedKeys } from '../../core/store/watch/invalidations.js';
@@ -33,8 +34,7 @@ export interface NearSessionDeps {
  * How long a holder gets no promises after it has kept a writer waiting until its promise expired. The ban doubles if
  * this soon happens again.
  */
-const INITIAL_BAN_MS = 10_000;
-const MAX_BAN_MS = 320_000;
+const BANS = { initialDelayMs: 10_000, maxDelayMs: 320_000 };
 
 /** The maximum number of one holder's reads that wait for a change to their key. */
 const MAX_DEFERRED = 1_024;
@@ -61,7 +61,7 @@ export class NearSession implements Holder {
   private isGone = false;
   /** One timer for all waits, since nearly all of them finish long before it fires. */
   private timer: { readonly atMs: number; readonly cancel: () => void } | undefined;
-  private ban = { untilMs: -Infinity, durationMs: 0 };
+  private readonly ban = { untilMs: -Infinity, backoff: new Backoff(BANS) };
 
   constructor(deps: NearSessionDeps) {
     const { metrics } = deps;
@@ -183,9 +183,8 @@ export class NearSession implements Holder {
     if (oldest === undefined) return;
     const nowMs = this.deps.scheduler.nowMs();
     if (oldest.recall !== undefined && nowMs - oldest.atMs > NEAR_LEASE_MS && nowMs > this.ban.untilMs) {
-      const isRepeated = nowMs < this.ban.untilMs + MAX_BAN_MS;
-      const durationMs = isRepeated ? Math.min(MAX_BAN_MS, 2 * this.ban.durationMs) : INITIAL_BAN_MS;
-      this.ban = { untilMs: nowMs + durationMs, durationMs };
+      if (nowMs >= this.ban.untilMs + BANS.maxDelayMs) this.ban.backoff.reset();
+      this.ban.untilMs = nowMs + this.ban.backoff.next();
     }
     this.sent.delete(this.answered++);
     this.finish(oldest, nowMs);

@@ -4,6 +4,7 @@
  * coordinator of the first runs it, whatever the partitions of the others.
  */
 import { assert } from '../../../base/assert.js';
+import { backoffDelayMs } from '../../../base/backoff.js';
 import { toLatin1 } from '../../../base/bytes.js';
 import { asDcacheError, type DcacheError, type ErrorCode } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
@@ -30,10 +31,11 @@ const MAX_SHARED_KEYS = 1_024;
 /** An EVAL carries the text of its script, which has 40 KB in BullMQ. */
 const MAX_SHARED_BYTES = LIMITS.maxTransactionBytes;
 /** An attempt that waits longer for a partition releases its other locks. The time doubles with each timeout. */
-const FIRST_LOCK_TIMEOUT_MS = 1_000;
+const LOCK_TIMEOUTS = { initialDelayMs: 1_000, maxDelayMs: LIMITS.defaultRequestTimeoutMs };
 /** Each attempt may have a message in flight to every partition, so only this many run at a time. */
 const MAX_ATTEMPTS = 16;
 const BACKOFF_MS = 20;
+const SHORT_BACKOFF = { initialDelayMs: 1, maxDelayMs: BACKOFF_MS };
 const MAX_LOCKED_BACKOFF_MS = 1_000;
 /** The failures of a message after which another attempt may succeed. */
 const TRANSIENT: readonly ErrorCode[] = [
@@ -175,7 +177,7 @@ export class Coordinator {
   private waitForBlockedClients(programs: readonly QueuedProgram[], tries: number): Promise<void> {
     const { scheduler } = this.deps;
     for (const { pending } of programs) pending.deferredAtMs ??= scheduler.nowMs();
-    return new Promise((resolve) => scheduler.after(Math.min(2 ** tries, BACKOFF_MS), resolve));
+    return new Promise((resolve) => scheduler.after(backoffDelayMs(SHORT_BACKOFF, tries), resolve));
   }
 
   /** @param home The program whose first key is in this partition. It may have been settled, and left `batch`. */
@@ -201,7 +203,7 @@ export class Coordinator {
       mode,
       homeKey: request.key,
       seed: (ageMs + (partition % SLOT_COUNT) * 2 ** 24) * 1024 + (this.lastSerial % 1024),
-      lockTimeoutMs: Math.min(FIRST_LOCK_TIMEOUT_MS * 2 ** timeouts, LIMITS.defaultRequestTimeoutMs),
+      lockTimeoutMs: backoffDelayMs(LOCK_TIMEOUTS, timeouts),
       waitedMs: waitedMsOf(first.pending, scheduler),
       routes,
       engine,

@@ -1,8 +1,8 @@
 /** Copies a running Redis into the cluster: as its replica, with a new snapshot when necessary, or else by scanning it. */
 import { setTimeout as sleep } from 'node:timers/promises';
+import { Backoff } from '../../../base/backoff.js';
 import { asDcacheError, DcacheError } from '../../../base/errors.js';
 import type { Omission, OmissionReport } from '../../../base/omission-report.js';
-import { Backoff } from '../../../net/link/backoff.js';
 import { exitBySignal, handleStopSignals } from '../../../platform/system/stop-signals.js';
 import { scratchIn } from '../../../redis/scratch/scratch.js';
 import { type Connection, withClient } from '../../base-command.js';

@@ -3,7 +3,7 @@
  * failover, so its readers see one gapless stream.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Backoff } from '../../../net/link/backoff.js';
+import { Backoff } from '../../../base/backoff.js';
 import { RETRY_PAUSES } from '../../retries.js';
 import type { RedisAddress } from '../redis-source/address.js';
 import { DiskQueue } from './disk-queue.js';

@@ -4,6 +4,7 @@
  * learns that it is the leader.
  */
 import { MAX_TIMEOUT_FACTOR, AdaptiveTimeout } from '../../../base/adaptive-timeout.js';
+import { backoffDelayMs } from '../../../base/backoff.js';
 import type { Incarnation, NodeId } from '../../../base/ids.js';
 import type { Code } from '../code-layout.js';
 import type { EccTimings } from '../leases/ecc-timings.js';
@@ -393,8 +394,7 @@ function computePlan(map: ClusterMap, observed: Observations): CachedPlan {
   };
 }
 
-const FIRST_PAUSE_MS = 2_000;
-const LONGEST_PAUSE_MS = 600_000;
+const MOVE_BACKOFF = { initialDelayMs: 2_000, maxDelayMs: 600_000 };
 
 /**
  * Tracks the nodes to which a move has failed. No other shard position moves there during a backoff that grows with
@@ -431,7 +431,7 @@ export class MoveAttempts {
     }
     const failures = (this.failures.get(nodeId) ?? 0) + 1;
     this.failures.set(nodeId, failures);
-    this.untilMs.set(nodeId, nowMs + Math.min(FIRST_PAUSE_MS * 2 ** (failures - 1), LONGEST_PAUSE_MS));
+    this.untilMs.set(nodeId, nowMs + backoffDelayMs(MOVE_BACKOFF, failures - 1));
   }
 }
 

@@ -2,6 +2,7 @@
  * This module plans the next step of a reshape from the nodes' heartbeats (docs/internals/reshaping.md). It is pure. A
  * step concerns several groups, so it is proposed alone.
  */
+import { backoffDelayMs } from '../../../base/backoff.js';
 import { featuresOf } from '../../../base/features.js';
 import type { NodeId } from '../../../base/ids.js';
 import type { MigrationState } from '../leases/heartbeat.js';
@@ -22,23 +23,21 @@ import { mayTakeShards, shardCapacity } from '../placement/shard-counts.js';
 import { zonesOf } from '../placement/zones.js';
 import { allowsMigration, migratingGroups, missingHolders, nextGroupId, nextIndexOf } from './reshape.js';
 
-/** The limit of the first fence of a migration. It doubles with each further one. */
-const FIRST_FENCE_MS = 400;
-const MAX_FENCE_MS = 3_200;
+/** The time limit of a migration's fence. It doubles with each further one. */
+const FENCE_LIMITS = { initialDelayMs: 400, maxDelayMs: 3_200 };
 /** Clients are served for at least this long between two fences of the same slots. */
 const FENCE_GAP_MS = 1_000;
 /** New staged batches wait at most this long for a running one. */
 const MAX_SETTLING_MS = 60_000;
 /** The pause after an aborted migration. It doubles with each further one in a row. */
-const FIRST_BACKOFF_MS = 250;
-const MAX_BACKOFF_MS = 16_000;
+const BACKOFF = { initialDelayMs: 250, maxDelayMs: 16_000 };
 
 export function planReshapeStep(map: ClusterMap, observed: Observations): ReshapeCommand | undefined {
   const { reshape } = map;
   if (reshape === undefined) return undefined;
   const waitedMs = observed.nowMs - (observed.reshapeStepSinceMs ?? observed.nowMs);
   if (reshape.migration !== undefined) return planMigrationStep(map, reshape.migration, observed, waitedMs);
-  const backoffMs = reshape.aborts === 0 ? 0 : Math.min(FIRST_BACKOFF_MS * 2 ** (reshape.aborts - 1), MAX_BACKOFF_MS);
+  const backoffMs = reshape.aborts === 0 ? 0 : backoffDelayMs(BACKOFF, reshape.aborts - 1);
   return waitedMs < backoffMs ? undefined : planMigration(map, reshape, observed);
 }
 
@@ -135,7 +134,7 @@ function planMigrationStep(
   const advance = (to: Migration['phase']): ReshapeCommand => ({ type: 'advance-migration', target, step, phase: to });
   if (phase === 'fenced') {
     if (states.every((state) => state === 'fenced')) return { type: 'switch-slots', target, step };
-    return waitedMs >= Math.min(FIRST_FENCE_MS * 2 ** (fences - 1), MAX_FENCE_MS) ? advance('copying') : undefined;
+    return waitedMs >= backoffDelayMs(FENCE_LIMITS, fences - 1) ? advance('copying') : undefined;
   }
   const all = observed.members.filter((nodeId) => mayTakeShards(observed, nodeId)).map(stateOf);
   const isHeldUp = states.includes('memory') || states.includes('disk') || all.includes('capture');

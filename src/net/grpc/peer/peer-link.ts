@@ -9,6 +9,7 @@ import { isHeartbeatMessage, type ControlMessage } from '../../../actors/control
 import { encodeControlMessage } from '../../../actors/control/control-message-codec.js';
 import type { PeerAddress } from '../../../actors/control/ports.js';
 import { parseAddress } from '../../../base/address.js';
+import type { BackoffRange } from '../../../base/backoff.js';
 import { asDcacheError, DcacheError, UnsafeAddress, type ErrorCode } from '../../../base/errors.js';
 import { featuresOf } from '../../../base/features.js';
 import { LIMITS } from '../../../base/limits.js';
@@ -16,8 +17,8 @@ import { eventLoopScheduler } from '../../../base/scheduling/scheduler.js';
 import type { NodeIdentity } from '../../../core/cluster/membership/node-identity.js';
 import { encodePeerMessage } from '../../../core/raft/message-codec.js';
 import type { PeerMessage } from '../../../core/raft/messages.js';
-import { Reconnector, type BackoffRange } from '../../link/backoff.js';
 import { deferredFlush } from '../../link/deferred-flush.js';
+import { Reconnector } from '../../link/reconnector.js';
 import type { Dialer } from '../../security/dialer.js';
 import { openChannel, unsafeErrorOf } from '../channel.js';
 import type { RaftMessages } from '../generated/dcache/v1/raft.js';

@@ -1,11 +1,11 @@
 /** Implements PeerTransport for a real node, with one PeerLink per peer and unary calls for handshakes and joins. */
 import type { ControlMessage } from '../../../actors/control/control-message.js';
 import type { JoinAnswer, PeerAddress, PeerHandler, PeerTransport } from '../../../actors/control/ports.js';
+import type { BackoffRange } from '../../../base/backoff.js';
 import { DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import type { NodeIdentity } from '../../../core/cluster/membership/node-identity.js';
 import type { PeerMessage, SnapshotMessage } from '../../../core/raft/messages.js';
-import type { BackoffRange } from '../../link/backoff.js';
 import { PLAIN, type Dialer } from '../../security/dialer.js';
 import { openChannel, unsafeErrorOf } from '../channel.js';
 import { sendHello, joinThrough } from './peer-calls.js';

@@ -9,14 +9,15 @@
  */
 import type { DataLinkHandler, DataPeer } from '../../../actors/ecc/ports.js';
 import { parseAddress } from '../../../base/address.js';
+import type { BackoffRange } from '../../../base/backoff.js';
 import type { BufferPool } from '../../../base/buffer-pool.js';
 import type { Scheduler } from '../../../base/scheduling/scheduler.js';
 import type { GroupMember } from '../../../core/cluster/map/cluster-map.js';
 import { isKept, type DataMessage } from '../../../core/replication/messages.js';
-import { Reconnector, type BackoffRange } from '../../link/backoff.js';
 import { type Frame, unexpectedFrame } from '../../link/frame.js';
 import { readHandshake, type LinkSelf, nodeDialHandshake, type Refusal } from '../../link/handshake.js';
 import { type LinkTimings, Link, type LinkProtocol, type LinkLimits, type LinkEnd } from '../../link/link.js';
+import { Reconnector } from '../../link/reconnector.js';
 import type { Dialer } from '../../security/dialer.js';
 import type { LinkDiagnostics } from './link-diagnostics.js';
 import { MAX_PAYLOAD_BYTES, decodeMessages } from './message-frames.js';

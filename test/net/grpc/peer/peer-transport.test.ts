@@ -4,6 +4,7 @@ import { type AddressInfo, connect, createServer } from 'node:net';
 import { afterEach, beforeEach, describe, onTestFinished, expect, test } from 'vitest';
 import type { ControlMessage } from '../../../../src/actors/control/control-message.js';
 import type { ControlSender, JoinAnswer, PeerAddress, PeerHandler } from '../../../../src/actors/control/ports.js';
+import type { BackoffRange } from '../../../../src/base/backoff.js';
 import { DcacheError } from '../../../../src/base/errors.js';
 import type { NodeId } from '../../../../src/base/ids.js';
 import { NULL_LOGGER } from '../../../../src/base/log.js';
@@ -12,7 +13,6 @@ import type { NodeIdentity } from '../../../../src/core/cluster/membership/node-
 import type { PeerMessage } from '../../../../src/core/raft/messages.js';
 import { PeerServer } from '../../../../src/net/grpc/peer/peer-server.js';
 import { GrpcPeerTransport } from '../../../../src/net/grpc/peer/peer-transport.js';
-import type { BackoffRange } from '../../../../src/net/link/backoff.js';
 import { MAGIC } from '../../../../src/net/link/frame.js';
 import { incarnationOf } from '../../../core/cluster/some-maps.js';
 import { nodeIdentity } from '../../../core/cluster/some-members.js';

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { Reconnector } from '../../../src/net/link/backoff.js';
+import { Reconnector } from '../../../src/net/link/reconnector.js';
 import { VirtualScheduler } from '../../support/virtual-scheduler.js';
 
 test('a peer that keeps failing is dialed at a bounded rate, however often it connects', async () => {

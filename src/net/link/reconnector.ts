@@ -1,36 +1,6 @@
-/** This module paces reconnects and retries. */
+/** This module paces reconnects. */
+import { Backoff, type BackoffRange } from '../../base/backoff.js';
 import type { Scheduler } from '../../base/scheduling/scheduler.js';
-
-export interface BackoffRange {
-  readonly initialDelayMs: number;
-  readonly maxDelayMs: number;
-}
-
-/** A delay that doubles with each use. */
-export class Backoff {
-  protected readonly range: BackoffRange;
-  /** The delay that `next` will return. */
-  delayMs: number;
-
-  constructor(range: BackoffRange) {
-    this.range = range;
-    this.delayMs = range.initialDelayMs;
-  }
-
-  get isAtMax(): boolean {
-    return this.delayMs >= this.range.maxDelayMs;
-  }
-
-  next(): number {
-    const { delayMs } = this;
-    this.delayMs = Math.min(this.range.maxDelayMs, 2 * delayMs);
-    return delayMs;
-  }
-
-  reset(): void {
-    this.delayMs = this.range.initialDelayMs;
-  }
-}
 
 /** Redials a link that should always be up. Links that are opened on demand use a LinkPool instead. */
 export class Reconnector extends Backoff {
