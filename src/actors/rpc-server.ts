@@ -12,7 +12,7 @@ import { LIMITS } from '../base/limits.js';
 import type { Metrics } from '../base/metrics.js';
 import { eventLoopScheduler } from '../base/scheduling/scheduler.js';
 import { slotOf, type SlotRange } from '../base/slots.js';
-import { type MarkedCounts, NONE_MARKED } from '../core/store/databases.js';
+import { type OtherDbCounts, NO_OTHER_DB_KEYS } from '../core/store/databases.js';
 import { checkRequest } from '../core/store/operations/commands.js';
 import { checkValueBytes } from '../core/store/request-checks.js';
 import type { Caller, GetReply, GetRequest, KvRequest, ScanEntry } from '../core/store/requests.js';
@@ -22,6 +22,7 @@ import { Access, notCaughtUp, type AuthContext } from '../service/access.js';
 import { awaitReply, type KvAnswer } from '../service/ask.js';
 import { fromPortable, toPortable } from '../service/compat/portable-collections.js';
 import { VersionGate } from '../service/compat/version-gate.js';
+import { afterRetirement, retiresDictionaries } from '../service/dictionary-retirement.js';
 import { type NumberedPage, numberedScan } from '../service/numbered-scan.js';
 import { Activity } from '../service/reports/activity/activity.js';
 import { RequestCounts } from '../service/reports/activity/request-counts.js';
@@ -36,7 +37,6 @@ import {
   LONGEST_PAUSE_MS,
 } from './data/request-retries.js';
 import { WorkingMemory } from './data/working-memory.js';
-import { afterRetirement, retiresDictionaries } from '../service/dictionary-retirement.js';
 
 /** The executor of requests: the shard store, or its counterpart in raft mode. */
 export interface KvPlane extends Pick<
@@ -54,7 +54,7 @@ const NOT_COLOCATED =
 /** The numbers of keys in database 0 and in the other databases. */
 export interface KeyCounts {
   readonly keys: number;
-  readonly marked: MarkedCounts;
+  readonly otherDbKeys: OtherDbCounts;
 }
 
 export interface Isolation {
@@ -283,7 +283,7 @@ export class RpcServer {
    * @param within Restricts the count to the partitions with these slots.
    */
   async countKeys(authContext: AuthContext, within?: readonly SlotRange[], onlyExpiring = false): Promise<KeyCounts> {
-    if (within?.length === 0) return { keys: 0, marked: NONE_MARKED };
+    if (within?.length === 0) return { keys: 0, otherDbKeys: NO_OTHER_DB_KEYS };
     const some = within !== undefined && this.topology.current.mode === 'ecc' && { within };
     const answer = await this.executeWithRetry(authContext, {
       type: 'count',
@@ -291,7 +291,7 @@ export class RpcServer {
       ...some,
     });
     if (answer.type !== 'count') throw new DcacheError('INTERNAL', `a count was answered by ${answer.type}`);
-    return { keys: answer.keys, marked: answer.marked ?? NONE_MARKED };
+    return { keys: answer.keys, otherDbKeys: answer.otherDbKeys ?? NO_OTHER_DB_KEYS };
   }
 
   /** Whether the users, the settings and the cluster version are known (I65). They arrive together. */

@@ -7,8 +7,8 @@ import { type ItemOrHash, scanWithHashes } from './hashes.js';
 
 /** Returns the number of keys in each database, indexed by database number. */
 export async function countDatabases(client: DcacheClient<Buffer>): Promise<readonly number[]> {
-  const { keys, marked = [] } = await client['requester'].execute({ type: 'count' });
-  return [keys, ...marked];
+  const { keys, otherDbKeys = [] } = await client['requester'].execute({ type: 'count' });
+  return [keys, ...otherDbKeys];
 }
 
 /** Yields all keys whose names have the prefix, database by database, in the store's form. */

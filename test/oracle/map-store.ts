@@ -451,8 +451,8 @@ export class MapStore implements KvStore {
       { length: DATABASES },
       (_, one) => databases.filter((database) => database === one).length,
     );
-    const [keys = 0, ...marked] = counts;
-    return { type: 'count', keys, ...(marked.some((count) => count > 0) ? { marked } : {}) };
+    const [keys = 0, ...otherDbKeys] = counts;
+    return { type: 'count', keys, ...(otherDbKeys.some((count) => count > 0) ? { otherDbKeys } : {}) };
   }
 
   private flush(database: number): WriteReply {

@@ -278,7 +278,7 @@ export const someReply: fc.Arbitrary<Exclude<KvReply, { type: 'rejected' | 'pinn
   fc.record({
     type: fc.constant('count' as const),
     keys: count,
-    marked: fc.array(count, { minLength: DATABASES - 1, maxLength: DATABASES - 1 }),
+    otherDbKeys: fc.array(count, { minLength: DATABASES - 1, maxLength: DATABASES - 1 }),
   }),
   fc.record({ type: fc.constant('flush' as const), removed: count }),
 );

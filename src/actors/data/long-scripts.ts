@@ -96,7 +96,7 @@ export class LongScripts {
 
   /** Abandons the current script, which has had no effect. */
   drop(): void {
-    this.current?.script.finishCommand();
+    this.current?.script.release();
     this.current = undefined;
   }
 

@@ -7,7 +7,7 @@ import { asDcacheError, DcacheError } from '../../base/errors.js';
 import { ALL_SLOTS, overlap, SLOT_COUNT, slotOf, type SlotRange } from '../../base/slots.js';
 import { joinCursor, rangeNumberAt, rangeOfNumber, splitCursor } from '../../core/cluster/map/scan-ranges.js';
 import type { OwnedRange, SlotTable } from '../../core/cluster/map/slot-table.js';
-import { NONE_MARKED, sumOfCounts } from '../../core/store/databases.js';
+import { NO_OTHER_DB_KEYS, sumOfCounts } from '../../core/store/databases.js';
 import type { KvReply, KvRequest, ScanEntry } from '../../core/store/requests.js';
 import { mergePages } from '../../core/store/scan/merge-pages.js';
 import type { ScanReply, ScanRequest } from '../../core/store/scan/scan-page.js';
@@ -49,13 +49,13 @@ export async function countAll(partitions: Partitions, { within, ...request }: R
     ),
   );
   let keys = 0;
-  let marked = NONE_MARKED;
+  let otherDbKeys = NO_OTHER_DB_KEYS;
   for (const reply of replies) {
     if (reply.type !== 'count') throw new DcacheError('INTERNAL', `a count was answered by ${reply.type}`);
     keys += reply.keys;
-    marked = sumOfCounts(marked, reply.marked ?? NONE_MARKED);
+    otherDbKeys = sumOfCounts(otherDbKeys, reply.otherDbKeys ?? NO_OTHER_DB_KEYS);
   }
-  return { type: 'count', keys, ...(marked.length === 0 ? {} : { marked }) };
+  return { type: 'count', keys, ...(otherDbKeys.length === 0 ? {} : { otherDbKeys }) };
 }
 
 /** Flushes all partitions. Rejects with OUTCOME_UNKNOWN if some are now empty and others may not be. */

@@ -28,7 +28,7 @@ export class HandOver {
   /** The epoch in which the group is being handed over, or 0 if no handover is in progress. */
   private epoch = 0;
   private sinceMs = 0;
-  private hasReleased = false;
+  private hasRelinquished = false;
 
   constructor(deps: HandOverDeps) {
     this.deps = deps;
@@ -46,7 +46,7 @@ export class HandOver {
     if (hasStarted) return;
     this.epoch = epoch;
     this.sinceMs = nowMs;
-    this.hasReleased = false;
+    this.hasRelinquished = false;
     for (const service of this.deps.services()) service.drain();
   }
 
@@ -61,9 +61,9 @@ export class HandOver {
     const drainMs = Math.round(nowMs - this.sinceMs);
     const isOver = replica.epoch !== this.epoch;
     if (isOver) return this.end();
-    if (this.hasReleased) return false;
+    if (this.hasRelinquished) return false;
     if (this.deps.isStuck?.() === true || [...this.deps.services()].every(({ isDrained }) => isDrained)) {
-      this.hasReleased = true;
+      this.hasRelinquished = true;
       replica.letGo(epoch);
       logger.info({ group, epoch, drainMs }, 'handed over a group');
       return true;

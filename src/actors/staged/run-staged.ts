@@ -65,7 +65,7 @@ export async function runStaged(deps: StagedRunDeps): Promise<StagedOutcome> {
       if (waits.left === 0) allowance = WAITS_FACTOR * Math.max(1, allowance);
     }
   } finally {
-    program.finishCommand();
+    program.release();
   }
 }
 

@@ -73,7 +73,7 @@ export async function runDemo(values: number, events: DemoEvents, signal: AbortS
       `They form an RS(${CODE.k},${CODE.m}) cluster: any ${CODE.k} of the ${CODE.k + CODE.m} nodes can serve ` +
         'and rebuild all data.',
     );
-    return await new DemoRun(cluster, client, events, signal).report(values);
+    return await new DemoRun(cluster, client, events, signal).run(values);
   } finally {
     await client.close();
     await cluster.stop();
@@ -94,7 +94,7 @@ class DemoRun {
     this.signal = signal;
   }
 
-  async report(values: number): Promise<DemoResult> {
+  async run(values: number): Promise<DemoResult> {
     const { events } = this;
     const more = Math.max(1, Math.floor(values / 10));
 

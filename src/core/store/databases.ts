@@ -72,19 +72,19 @@ export function displayName(key: Uint8Array): Uint8Array {
 }
 
 /** The key counts of databases 1 to 15, in order. The list is empty while none of them has keys. */
-export type MarkedCounts = readonly number[];
-export const NONE_MARKED: MarkedCounts = [];
+export type OtherDbCounts = readonly number[];
+export const NO_OTHER_DB_KEYS: OtherDbCounts = [];
 
 /** @param change Either 1 or -1. */
-export function adjustCounts(counts: MarkedCounts, key: Uint8Array, change: number): MarkedCounts {
+export function adjustCounts(counts: OtherDbCounts, key: Uint8Array, change: number): OtherDbCounts {
   const database = databaseOf(key);
   if (database === 0) return counts;
   const before = counts.length === 0 ? new Array<number>(DATABASES - 1).fill(0) : counts;
   const after = before.map((count, i) => (i === database - 1 ? Math.max(0, count + change) : count));
-  return after.some((count) => count > 0) ? after : NONE_MARKED;
+  return after.some((count) => count > 0) ? after : NO_OTHER_DB_KEYS;
 }
 
-export function sumOfCounts(a: MarkedCounts, b: MarkedCounts): MarkedCounts {
+export function sumOfCounts(a: OtherDbCounts, b: OtherDbCounts): OtherDbCounts {
   if (a.length === 0 || b.length === 0) return a.length === 0 ? b : a;
   return a.map((count, i) => count + (b[i] ?? 0));
 }

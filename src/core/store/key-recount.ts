@@ -2,7 +2,7 @@
  * Counts the keys of a store that goes on changing. A loss makes the counters inexact, because nothing says which of the
  * lost records were keys. The recount traverses the index in tag order, and follows the changes behind its position.
  */
-import { adjustCounts, NONE_MARKED } from './databases.js';
+import { adjustCounts, NO_OTHER_DB_KEYS } from './databases.js';
 import { FIRST_TAG, IndexCursor } from './index/hash-index.js';
 import { isKeyRecord, RecordView } from './segments/record.js';
 import type { SegmentStore } from './segments/segment-store.js';
@@ -13,7 +13,7 @@ export class KeyRecount implements KeyCountObserver {
   /** The counts cover all lower tags. */
   private nextTag = FIRST_TAG;
   private keys = 0;
-  private marked = NONE_MARKED;
+  private otherDbKeys = NO_OTHER_DB_KEYS;
 
   constructor(store: SegmentStore) {
     this.store = store;
@@ -25,7 +25,7 @@ export class KeyRecount implements KeyCountObserver {
   }
 
   onCountsReplaced(): void {
-    [this.nextTag, this.keys, this.marked] = [FIRST_TAG, 0, NONE_MARKED];
+    [this.nextTag, this.keys, this.otherDbKeys] = [FIRST_TAG, 0, NO_OTHER_DB_KEYS];
   }
 
   /** Visits about `limit` records, and at the end corrects the store's counters. It waits for records that are not local. */
@@ -50,14 +50,14 @@ export class KeyRecount implements KeyCountObserver {
 
   private count(key: Uint8Array, change: 1 | -1): void {
     this.keys += change;
-    this.marked = adjustCounts(this.marked, key, change);
+    this.otherDbKeys = adjustCounts(this.otherDbKeys, key, change);
   }
 
   private finish(): 'exact' | 'corrected' {
     const { values } = this.store;
     values.countObserver = undefined;
-    if (values.keyCount === this.keys && values.marked.join() === this.marked.join()) return 'exact';
-    values.restore(values.expiringBytes, values.largeValues, this.keys, this.marked);
+    if (values.keyCount === this.keys && values.otherDbKeys.join() === this.otherDbKeys.join()) return 'exact';
+    values.restore(values.expiringBytes, values.largeValues, this.keys, this.otherDbKeys);
     return 'corrected';
   }
 }

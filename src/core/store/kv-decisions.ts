@@ -111,15 +111,15 @@ export class KvDecisions implements StoreKeys {
   }
 
   private count(): ReadReply {
-    const { keyCount, marked } = this.segments.values;
-    if (marked.length === 0) return { type: 'count', keys: keyCount };
+    const { keyCount, otherDbKeys } = this.segments.values;
+    if (otherDbKeys.length === 0) return { type: 'count', keys: keyCount };
     return {
       type: 'count',
       keys: Math.max(
         0,
-        marked.reduce((left, count) => left - count, keyCount),
+        otherDbKeys.reduce((left, count) => left - count, keyCount),
       ),
-      marked,
+      otherDbKeys,
     };
   }
 
@@ -146,8 +146,8 @@ export class KvDecisions implements StoreKeys {
         return this.attempt(() => scanPage(this.segments, request, nowMs));
       case 'count': {
         if (request.onlyExpiring !== true) return this.count();
-        const [keys = 0, ...marked] = countExpiring(this.segments);
-        return { type: 'count', keys, marked };
+        const [keys = 0, ...otherDbKeys] = countExpiring(this.segments);
+        return { type: 'count', keys, otherDbKeys };
       }
       default:
         return assertNever(request, 'read');

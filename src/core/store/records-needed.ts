@@ -19,7 +19,7 @@ import { decodeHeadValue } from './segments/fragments.js';
 import type { Location } from './segments/layout.js';
 import type { PartitionStore } from './segments/partition-store.js';
 import { patchOf } from './segments/patches.js';
-import { RECORD_FRAGMENT, RECORD_HASH_HEAD, RECORD_HEAD, recordBytes, RecordView } from './segments/record.js';
+import { RECORD_FRAGMENT, RECORD_COLLECTION_HEAD, RECORD_HEAD, recordBytes, RecordView } from './segments/record.js';
 import type { SegmentStore } from './segments/segment-store.js';
 
 /** A string that expires this soon is needed whole, because removing it takes all its records. */
@@ -157,7 +157,7 @@ function addForResizing(
   others: ReadonlySet<Location>,
 ): ReadonlySet<Location> {
   const location = partition.find(partition.keyTag(key), key, 0, key.length);
-  if (change.type === 'rename' || location === 0 || partition.found.kind !== RECORD_HASH_HEAD) return others;
+  if (change.type === 'rename' || location === 0 || partition.found.kind !== RECORD_COLLECTION_HEAD) return others;
   if (!partition.isVerified(location)) return others;
   const hash = new StoredHash(partition, key, partition.found);
   const steps = Math.min(MAX_RESIZE_STEPS, 2 + 2 * namesOf(change).length);
@@ -172,7 +172,7 @@ function neededForHash(partition: PartitionStore, key: Uint8Array, query: FieldQ
   const first = neededFor(partition, key, false);
   if (first.size > 0 || (!partition.verifiesBytes && partition.table.droppedCount === 0)) return first;
   const tag = partition.keyTag(key);
-  if (partition.find(tag, key, 0, key.length) === 0 || partition.found.kind !== RECORD_HASH_HEAD) return first;
+  if (partition.find(tag, key, 0, key.length) === 0 || partition.found.kind !== RECORD_COLLECTION_HEAD) return first;
   const hash = new StoredHash(partition, key, partition.found);
   const needed = new Set<Location>();
   // The signpost is replaced by the next rename, and deleted when the collection becomes small again.

@@ -5,10 +5,10 @@
  */
 import { ALL_DATABASES, databaseOf } from './databases.js';
 import { IndexCursor } from './index/hash-index.js';
-import { type Location, offsetOf, segmentOf } from './segments/layout.js';
-import { isKeyRecord, RECORD_HASH_HEAD, RecordView } from './segments/record.js';
-import type { SegmentStore } from './segments/segment-store.js';
 import { neededFor } from './records-needed.js';
+import { type Location, offsetOf, segmentOf } from './segments/layout.js';
+import { isKeyRecord, RECORD_COLLECTION_HEAD, RecordView } from './segments/record.js';
+import type { SegmentStore } from './segments/segment-store.js';
 
 export interface RemovedKeys {
   readonly removed: number;
@@ -32,7 +32,7 @@ export function removeKeys(store: SegmentStore, fromTag: number, limit: number, 
   for (const { tag, location } of keys) {
     // The lookup of a later key has found the segment damaged.
     if (!partition.tryReadAt(location, record)) return { removed, nextTag: tag, missing: [location], required: 1 };
-    if (record.kind !== RECORD_HASH_HEAD && !values.isWhole(record)) {
+    if (record.kind !== RECORD_COLLECTION_HEAD && !values.isWhole(record)) {
       const fragments = [...neededFor(partition, record.key().slice(), true)];
       return { removed, nextTag: tag, missing: fragments, required: fragments.length };
     }

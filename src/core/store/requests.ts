@@ -9,7 +9,7 @@ import { UndecodableValue } from '../compression/undecodable-value.js';
 import type { CompressedPart } from '../compression/value-compressor.js';
 import type { Collection } from './collection.js';
 import { type Field, hasExpiry } from './collections/fields.js';
-import type { MarkedCounts } from './databases.js';
+import type { OtherDbCounts } from './databases.js';
 
 /** The condition that must hold on the key's newest value for a write to happen. */
 export type Condition =
@@ -421,8 +421,8 @@ export type ReadReply =
     }
   /** `cursor` is empty after the last page. */
   | { readonly type: 'scan'; readonly entries: readonly ScanEntry[]; readonly cursor: Uint8Array }
-  /** `marked` counts the keys of other databases, if there are any. `keys` excludes them. */
-  | { readonly type: 'count'; readonly keys: number; readonly marked?: MarkedCounts }
+  /** `otherDbKeys` counts the keys of other databases, if there are any. `keys` excludes them. */
+  | { readonly type: 'count'; readonly keys: number; readonly otherDbKeys?: OtherDbCounts }
   | Rejection;
 
 /** Reads single fields straight from a stored collection. It is valid until the next change to the store. */

@@ -107,7 +107,7 @@ export interface LongScript {
    */
   effects(): { readonly unchanged: readonly SeenKey[]; readonly requests: readonly KeyRequest[] };
   /** Releases the script. Call it whatever the outcome. */
-  finishCommand(): void;
+  release(): void;
 }
 
 export interface StagedResult extends ScriptReply {
@@ -128,7 +128,7 @@ export interface StagedProgram {
   /** Returns the result that replaces that of any run, once the program has been killed. */
   resultIfKilled(): StagedResult | undefined;
   /** Releases the program, which can no longer be killed. Call it whatever the outcome. */
-  finishCommand(): void;
+  release(): void;
 }
 
 export type ScriptKind = 'script' | 'function';

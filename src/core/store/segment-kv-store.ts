@@ -234,8 +234,8 @@ export class SegmentKvStore implements KvStore {
 
   /** Flushes in one step, unless other databases have keys that must stay. */
   private flush({ database = 0, fromTag = FIRST_TAG }: Extract<WriteRequest, { readonly type: 'flush' }>): WriteReply {
-    const { keyCount, marked } = this.segments.values;
-    if (database !== ALL_DATABASES && (database > 0 || marked.length > 0)) {
+    const { keyCount, otherDbKeys } = this.segments.values;
+    if (database !== ALL_DATABASES && (database > 0 || otherDbKeys.length > 0)) {
       const { removed, nextTag } = removeKeys(this.segments, fromTag, FLUSH_KEYS, database);
       return { type: 'flush', removed, ...(nextTag === undefined ? {} : { nextTag }) };
     }

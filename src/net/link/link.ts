@@ -307,14 +307,14 @@ export class Link {
 
   private writeQueued(): void {
     const { socket, waiting } = this;
-    let writtenBytes = 0;
-    for (; writtenBytes < waiting.length && socket.writableLength < SOCKET_SHARE_BYTES; writtenBytes++) {
-      const frame = waiting[writtenBytes];
+    let writtenFrames = 0;
+    for (; writtenFrames < waiting.length && socket.writableLength < SOCKET_SHARE_BYTES; writtenFrames++) {
+      const frame = waiting[writtenFrames];
       if (frame === undefined) break;
       this.waitingBytes -= frame.bytes.length;
       socket.write(frame.bytes, frame.onSent);
     }
-    if (writtenBytes > 0) waiting.splice(0, writtenBytes);
+    if (writtenFrames > 0) waiting.splice(0, writtenFrames);
   }
 
   private reading(): OnReadOpts {

@@ -224,8 +224,8 @@ export class RedisClient {
     const { service, owners } = this.node;
     const within = owners && ownSlots(owners);
     const earlier = onlyExpiring ? undefined : this.earlierKeyspace;
-    const { keys, marked } = await service.countKeys(this.authContext, within, onlyExpiring);
-    return earlier?.counts([keys, ...marked], within) ?? [keys, ...marked];
+    const { keys, otherDbKeys } = await service.countKeys(this.authContext, within, onlyExpiring);
+    return earlier?.counts([keys, ...otherDbKeys], within) ?? [keys, ...otherDbKeys];
   }
 
   /**

@@ -42,7 +42,7 @@ export function runKeylessSliced(engine: ScriptEngine, script: Script): Promise<
   const program = engine.openStaged(script, []);
   return inSlices(program.run(READ_NOTHING, Date.now(), NO_KEYS, NONE_LOCAL), new TimeSlicer(sharedIteration))
     .catch(keyOf)
-    .finally(() => program.finishCommand());
+    .finally(() => program.release());
 }
 
 function keyOf(error: unknown): Uint8Array {

@@ -60,14 +60,14 @@ export class OneStepRun {
   /** @throws KeyNeeded */
   answer(script: Script, requests: readonly KeyRequest[]): ScriptReply {
     try {
-      return this.run.finishCommand(
+      return this.run.finishReply(
         this.runRequest(
           script,
           requests.map(({ key }) => key),
         ),
       );
     } catch (error) {
-      return this.run.finishCommand(this.abortResult(error));
+      return this.run.finishReply(this.abortResult(error));
     }
   }
 

@@ -175,7 +175,7 @@ export class ProgramRun {
   }
 
   /** Completes the answer to the request. */
-  finishCommand(answer: ScriptReply): ScriptReply {
+  finishReply(answer: ScriptReply): ScriptReply {
     const { limit, isReached, largest } = this.quota;
     // A delivery limit that cut nothing short cannot have helped, so the sender learns which one might.
     const isLimitUnused = limit !== Infinity && !isReached;

@@ -95,7 +95,7 @@ export class ScriptRunner implements ScriptEngine, EngineDeps {
     return {
       run: runner.run.bind(runner),
       resultIfKilled: () => runner.resultIfKilled(),
-      finishCommand: () => void this.staged.delete(runner),
+      release: () => void this.staged.delete(runner),
     };
   }
 

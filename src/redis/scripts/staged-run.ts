@@ -131,7 +131,7 @@ export class StagedRunner {
     const encodedReply = yield* 'text' in decoded
       ? this.runScript(attempt, decoded, access)
       : this.runList(attempt, decoded, access);
-    const answer = run.finishCommand({ encodedReply, isStopped: false });
+    const answer = run.finishReply({ encodedReply, isStopped: false });
     if (answer.isStopped) return withoutEffects(answer);
     const { overlay } = run;
     return { ...answer, writes: yield* overlay.changesPaced(), growth: { [Symbol.iterator]: () => overlay.growth() } };
@@ -240,7 +240,7 @@ function* isOutdated(executor: StagedExecutor, { watched, yields = [] }: Encoded
 }
 
 function abortResult(run: ProgramRun, error: unknown): ScriptReply {
-  if (error instanceof SizeExceeded && run.quota.largest > 1) return run.finishCommand(TOO_LARGE);
+  if (error instanceof SizeExceeded && run.quota.largest > 1) return run.finishReply(TOO_LARGE);
   if (error instanceof LimitExceeded) return abortedResult(error.message);
   if (!(error instanceof ScriptAborted)) return run.failure(error);
   const where = error.reason === 'time' ? ' in a metamethod or library call, where it cannot pause,' : '';

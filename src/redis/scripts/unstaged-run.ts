@@ -86,7 +86,7 @@ export class UnstagedRun extends OneStepRun {
       isInvalidated: false,
       hasSeen: (key: Uint8Array) => overlay.hasSeen(key),
       effects: () => this.effects,
-      finishCommand: () => unwatch?.(),
+      release: () => unwatch?.(),
       step: () =>
         watch === undefined ? abortedResult('this node cannot run time-sliced scripts') : slices.next().value,
     };
@@ -97,7 +97,7 @@ export class UnstagedRun extends OneStepRun {
   }
 
   private *runLong(script: Script, keys: readonly Uint8Array[]): Paced<ScriptReply> {
-    const answer = this.run.finishCommand(yield* this.sliceProgram(script, keys));
+    const answer = this.run.finishReply(yield* this.sliceProgram(script, keys));
     if (answer.isStopped) return answer;
     const { overlay, quota } = this.run;
     const changes = yield* overlay.changesPaced();

@@ -58,7 +58,7 @@ async function corruptOne(map: ClusterMap): Promise<number> {
   dropFolded(cluster);
   const segment = [...tableOf(cluster, ACTING).all()].find(({ state, isRaw }) => state === 'sealed' && !isRaw);
   const shard = replicaOf(cluster, ACTING)?.parity?.shard(segment?.number ?? 0);
-  if (segment === undefined || shard === undefined) throw new Error('something is folded');
+  if (segment === undefined || shard === undefined) throw new Error('no sealed segment has been folded into parity');
   shard[100] = (shard[100] ?? 0) ^ 4;
   return segment.number;
 }

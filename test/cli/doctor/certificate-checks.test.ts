@@ -35,7 +35,7 @@ async function found(wanted: CertificateOptions, trusted = authority): Promise<F
 }
 
 describe('the certificate of a node', () => {
-  test('that is valid for a year passes', async () => {
+  test('that is valid for seven more weeks passes', async () => {
     expect(await found({})).toMatchObject({ check: 'certificate of n1', state: 'ok', message: 'valid for 49 days' });
   });
 

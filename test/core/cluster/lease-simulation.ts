@@ -264,9 +264,9 @@ export class LeaseSimulation {
     const process = this.processes.find(({ member }) => sameMember(member, command.member));
     if (process === undefined) return;
     this.tally.livePrimariesRemoved++;
-    const hasReleased = process.letGo.get(group.id) === group.epoch;
+    const hasRelinquished = process.letGo.get(group.id) === group.epoch;
     assert(
-      hasReleased || !process.holdsLeaseFor(group.id, this.nowMs),
+      hasRelinquished || !process.holdsLeaseFor(group.id, this.nowMs),
       'a primary that is removed has stepped down or holds no lease',
     );
   }
@@ -278,9 +278,9 @@ export class LeaseSimulation {
     if (group === undefined || position >= before.k) return;
     const acting = this.processes.find(({ member }) => member.nodeId === primaryOf(group, position)?.nodeId);
     if (acting === undefined || !sameMember(acting.member, primaryOf(group, position) ?? acting.member)) return;
-    const hasReleased =
+    const hasRelinquished =
       acting.letGo.get(group.id) === group.epoch || acting.map.groups[group.id]?.epoch !== group.epoch;
-    assert(hasReleased, 'an acting primary has stepped down when the holder comes in sync');
+    assert(hasRelinquished, 'an acting primary has stepped down when the holder comes in sync');
     this.tally.failbacks++;
   }
 

@@ -7,7 +7,7 @@ import {
   DATABASES,
   keyIn,
   nameOf,
-  NONE_MARKED,
+  NO_OTHER_DB_KEYS,
   displayName,
 } from '../../../src/core/store/databases.js';
 import { bytes } from './store-fixture.js';
@@ -55,8 +55,8 @@ describe('the slot of a key', () => {
 
 test('keys of other databases are counted, without memory for empty databases', () => {
   const [one, other] = [keyIn(1, bytes('a')), keyIn(15, bytes('a'))];
-  expect(adjustCounts(NONE_MARKED, bytes('ÿ'), 1)).toBe(NONE_MARKED);
-  const counts = adjustCounts(adjustCounts(adjustCounts(NONE_MARKED, one, 1), other, 1), other, 1);
+  expect(adjustCounts(NO_OTHER_DB_KEYS, bytes('ÿ'), 1)).toBe(NO_OTHER_DB_KEYS);
+  const counts = adjustCounts(adjustCounts(adjustCounts(NO_OTHER_DB_KEYS, one, 1), other, 1), other, 1);
   expect(counts).toEqual([1, ...new Array<number>(13).fill(0), 2]);
-  expect([one, other, other].reduce((left, key) => adjustCounts(left, key, -1), counts)).toBe(NONE_MARKED);
+  expect([one, other, other].reduce((left, key) => adjustCounts(left, key, -1), counts)).toBe(NO_OTHER_DB_KEYS);
 });

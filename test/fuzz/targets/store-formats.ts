@@ -17,7 +17,7 @@ import {
   framesIn as journalFramesIn,
   recordsIn,
 } from '../../../src/core/replication/codecs/journal-codec.js';
-import { NONE_MARKED } from '../../../src/core/store/databases.js';
+import { NO_OTHER_DB_KEYS } from '../../../src/core/store/databases.js';
 import { SipKeyHash } from '../../../src/core/store/index/key-hash.js';
 import type { LoggedWrite } from '../../../src/core/store/log/logged-writes.js';
 import { decodeWriteBatch, encodeWriteBatch } from '../../../src/core/store/log/write-batch.js';
@@ -134,7 +134,7 @@ const someEntry = fc
       largeValues: 1,
       clockOffsetMs: 3_600_000,
       liveFrom: 3,
-      marked: NONE_MARKED,
+      otherDbKeys: NO_OTHER_DB_KEYS,
     });
   });
 

@@ -127,7 +127,7 @@ export class EmptyCache {
     const long = engine.beginLong(request, read, nowMs);
     let answer = long.step();
     for (; answer === undefined; answer = long.step()) this.pauses++;
-    long.finishCommand();
+    long.release();
     return { ...answer, ...long.effects() };
   }
 
@@ -155,7 +155,7 @@ export class EmptyCache {
     const slices = staged.run((part) => store.read(part, nowMs), nowMs, LOCAL_KEYS, this.isHere);
     let slice = slices.next();
     for (; slice.done !== true; slice = slices.next()) this.pauses++;
-    staged.finishCommand();
+    staged.release();
     if (slice.value.writes.length > 0) applyBatch(store, slice.value, nowMs);
     return slice.value;
   }

@@ -62,7 +62,7 @@ export class StagedCache extends EmptyCache {
       this.pauses++;
       this.onPause();
     }
-    program.finishCommand();
+    program.release();
     this.last = slice.value;
     this.applyWrites(slice.value.writes);
     return slice.value.encodedReply;

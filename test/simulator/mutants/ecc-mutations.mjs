@@ -201,7 +201,7 @@ export const ECC_MUTATIONS = [
     scenario: 'a primary with broken data links does not release its group',
     breaks: 'I4(c): a primary is removed only when its lease has expired, or it has stepped down',
     file: 'src/core/cluster/map/observations.ts',
-    find: '!isInGracePeriod(observed) && (hasLeaseExpired(observed, group, member) || hasReleased(observed, group, member))',
+    find: '!isInGracePeriod(observed) && (hasLeaseExpired(observed, group, member) || hasRelinquished(observed, group, member))',
     put: '!isInGracePeriod(observed)',
   },
   {
@@ -493,7 +493,7 @@ export const ECC_MUTATIONS = [
     rare: true,
     breaks: 'I21: the report of a later incarnation does not count for the one in the map',
     file: 'src/core/cluster/dictionaries/dictionaries.ts',
-    find: 'incarnations(observed, member) &&',
+    find: 'isMemberAlive(observed, member) &&',
     put: 'incarnations !== undefined &&',
   },
   {

@@ -62,8 +62,8 @@ export class JoinRequests {
     const before = this.pending.get(nodeId);
     if (before?.incarnation === incarnation && before.replaces === replaces) return before.answer;
     if (before !== undefined || this.pending.size >= LIMITS.maxNodes) {
-      const owner = before === undefined ? 'requests of other nodes' : `another request of a node named ${nodeId}`;
-      throw new DcacheError('OVERLOADED', `the leader is processing ${owner} to join; try again in a moment`);
+      const others = before === undefined ? 'requests of other nodes' : `another request of a node named ${nodeId}`;
+      throw new DcacheError('OVERLOADED', `the leader is processing ${others} to join; try again in a moment`);
     }
     const answer = this.handleJoin(joiner, replaces);
     this.pending.set(nodeId, { incarnation, replaces, answer });

@@ -4,7 +4,7 @@
  * large collection that is done in the preceding iterations. Buckets written meanwhile need neither check.
  */
 import { ROOT_BUCKET } from '../../../core/store/collections/bucket-tables.js';
-import { RECORD_HASH_HEAD } from '../../../core/store/segments/record.js';
+import { RECORD_COLLECTION_HEAD } from '../../../core/store/segments/record.js';
 import type { PendingRequest } from '../../data/pending-request.js';
 import type { PrimaryPartition } from '../replica.js';
 import type { KeyedRequest } from './decisions.js';
@@ -48,7 +48,8 @@ export class CollectionChecks {
     const { key } = request;
     const { partition, hashes, losses } = this.primary.store;
     const location = partition.find(partition.keyTag(key), key, 0, key.length);
-    if (location === 0 || partition.found.kind !== RECORD_HASH_HEAD || !partition.isReadable(location)) return 'none';
+    if (location === 0 || partition.found.kind !== RECORD_COLLECTION_HEAD || !partition.isReadable(location))
+      return 'none';
     const hash = hashes.found(key);
     // The tables grow independently, so they are checked side by side. The root bucket precedes the page table.
     const rows = Math.max(hash.buckets, 1 + hash.pageBuckets);

@@ -104,5 +104,5 @@ function databaseIn({ request }: PendingRequest): number {
 /** Returns whether a flush leaves some keys in place. */
 function isPartialFlush({ store }: PrimaryPartition, pending: PendingRequest): boolean {
   const database = databaseIn(pending);
-  return database !== ALL_DATABASES && (database > 0 || store.values.marked.length > 0);
+  return database !== ALL_DATABASES && (database > 0 || store.values.otherDbKeys.length > 0);
 }

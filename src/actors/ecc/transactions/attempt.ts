@@ -203,7 +203,7 @@ export class Attempt<Deps extends AttemptDeps = AttemptDeps> {
       for (; answer === undefined; answer = script.step()) await this.pause();
       return { answers: [answer], writes: answer.isStopped ? [] : script.effects().requests, usedKeys: [] };
     } finally {
-      script.finishCommand();
+      script.release();
     }
   }
 

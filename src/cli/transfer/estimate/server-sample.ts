@@ -12,7 +12,7 @@ import { LIMITS } from '../../../base/limits.js';
 import { OmissionReport } from '../../../base/omission-report.js';
 import { DATABASES, keyIn } from '../../../core/store/databases.js';
 import type { Progress } from '../../output/progress.js';
-import { problemOf } from '../redis-source/read-strings.js';
+import { problemOf } from '../redis-source/read-entries.js';
 import type { RedisSource } from '../redis-source/redis-source.js';
 import { isSupportedType, KeyScan, type SizedKey } from './key-scan.js';
 import { type PartRead, PartReader, type SupportedKey } from './part-reader.js';

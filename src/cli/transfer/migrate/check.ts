@@ -14,7 +14,7 @@ import { isSupportedType, type SizedKey } from '../estimate/key-scan.js';
 import { measure } from '../estimate/measure.js';
 import { sampleServer } from '../estimate/server-sample.js';
 import type { RedisConnection } from '../redis-source/connection.js';
-import { problemOf } from '../redis-source/read-strings.js';
+import { problemOf } from '../redis-source/read-entries.js';
 import type { RedisSource } from '../redis-source/redis-source.js';
 import { fieldIn } from '../redis-source/topology.js';
 import { followProblem } from './follow-probe.js';

@@ -10,7 +10,7 @@ import type { ScratchSpace } from '../../../redis/scratch/scratch.js';
 import type { KvRecord, RecordBatch } from '../records/record.js';
 import type { RedisAddress } from './address.js';
 import { type Keyspace, Primaries } from './primaries.js';
-import { readStrings, type RedisString } from './read-strings.js';
+import { readEntries, type RedisEntry } from './read-entries.js';
 import { type SentinelOptions, Topology } from './topology.js';
 
 export class RedisSource {
@@ -70,9 +70,9 @@ export class RedisSource {
     for (const { connection, database } of this.keyspaces) {
       const before = position;
       await connection.select(database);
-      for await (const { strings, scannedKeys } of readAhead(readStrings(connection, this.leftOut, scratch))) {
+      for await (const { entries, scannedKeys } of readAhead(readEntries(connection, this.leftOut, scratch))) {
         position = before + scannedKeys;
-        yield { records: this.inDatabase(isWhole ? database : 0, recordsOf(strings)), position };
+        yield { records: this.inDatabase(isWhole ? database : 0, recordsOf(entries)), position };
       }
     }
     await this.primaries.checkSlots();
@@ -99,9 +99,9 @@ export class RedisSource {
 }
 
 /** Converts the keys that have not yet expired into records with their remaining TTL. */
-function recordsOf(strings: readonly RedisString[]): readonly KvRecord[] {
+function recordsOf(entries: readonly RedisEntry[]): readonly KvRecord[] {
   const nowMs = performance.now();
-  return strings
+  return entries
     .filter(({ endsAtMs }) => endsAtMs - nowMs >= 1)
     .map(({ endsAtMs, ...content }) => {
       const ttlMs = endsAtMs === Infinity ? undefined : Math.min(Math.floor(endsAtMs - nowMs), LIMITS.maxTtlMs);

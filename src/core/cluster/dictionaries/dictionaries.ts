@@ -8,7 +8,7 @@
  */
 import { LIMITS } from '../../../base/limits.js';
 import type { ClusterMap, GroupMember } from '../map/cluster-map.js';
-import { incarnations, type Observations } from '../map/observations.js';
+import { isMemberAlive, type Observations } from '../map/observations.js';
 import type { Dictionary } from './dictionary-id.js';
 
 export type { Dictionary };
@@ -114,7 +114,7 @@ export function planDictionaryDrop(
     const heartbeat = observed.nodes.get(member.nodeId)?.heartbeat;
     return (
       heartbeat !== undefined &&
-      incarnations(observed, member) &&
+      isMemberAlive(observed, member) &&
       heartbeat.mapIndex >= Math.max(sinceIndex, observed.mapIndex) &&
       heartbeat.packedFrom > closed
     );

@@ -115,10 +115,10 @@ export class LeaseLedger {
 
   /** Marks the requests that the sender has not obeyed in time as overdue, and returns all requests to that sender. */
   private refreshPending(heartbeat: Heartbeat, nowMs: number): readonly PendingRelease[] {
-    const hasReleased = ({ group, epoch }: ReleaseRequest): boolean =>
+    const hasRelinquished = ({ group, epoch }: ReleaseRequest): boolean =>
       heartbeat.letGo.some((given) => given.group === group && given.epoch === epoch);
     this.pending = this.pending.map((pending) => {
-      if (pending.overdue || !sameMember(pending.request.member, heartbeat) || hasReleased(pending.request))
+      if (pending.overdue || !sameMember(pending.request.member, heartbeat) || hasRelinquished(pending.request))
         return pending;
       return { ...pending, overdue: nowMs - pending.sinceMs >= this.timings.leaseMs };
     });

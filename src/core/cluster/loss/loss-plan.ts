@@ -32,7 +32,7 @@ import {
 } from '../map/cluster-map.js';
 import { departedThatMayReturn, mayReturn } from '../map/former-members.js';
 import type { MapCommand } from '../map/map-commands.js';
-import { isAlive, isGone, hasLeaseExpired, incarnations, type Observations } from '../map/observations.js';
+import { isAlive, isGone, hasLeaseExpired, isMemberAlive, type Observations } from '../map/observations.js';
 import { isSalvageable, planSalvage, type RollBackSource, rollBackSources } from './retained-plan.js';
 import { successorOf, journalsToRollBackTo } from './saved-copies.js';
 
@@ -112,7 +112,7 @@ function lossOf(group: Group, k: number, observed: Observations): UnavailableGro
   const unavailable = unavailabilityOf(group, k, observed);
   if (unavailable !== undefined)
     return unavailable.isLost && !isSalvageable(group, k, unavailable, observed) ? unavailable : undefined;
-  if (!group.inSync.every((member) => incarnations(observed, member))) return undefined;
+  if (!group.inSync.every((member) => isMemberAlive(observed, member))) return undefined;
   const { id, epoch, inSync } = group;
   const isDamaged = inSync.some(({ nodeId }) =>
     observed.nodes.get(nodeId)?.heartbeat.damaged.some((reported) => reported.group === id && reported.epoch === epoch),
@@ -180,7 +180,7 @@ export function planAcceptLoss(map: ClusterMap, group: Group, observed: Observat
   const decided = withRollBack(previewLoss(group, kOf(group), unavailable, observed), accepted?.rollBackTo);
   if (decided === undefined) return undefined;
   const { survivors, fates, missing, sources } = decided;
-  const hasSilentSurvivor = survivors.some((member) => !incarnations(observed, member));
+  const hasSilentSurvivor = survivors.some((member) => !isMemberAlive(observed, member));
   const leaving = group.inSync.filter((member) => !survivors.some((other) => sameMember(other, member)));
   const hasActiveLeases = leaving.some((member) => !hasLeaseExpired(observed, group, member));
   if (hasSilentSurvivor || hasActiveLeases || missing.length > 0) return undefined;

@@ -26,7 +26,7 @@ import {
   isSucceededBy,
   isRemoved,
   hasLeaseExpired,
-  incarnations,
+  isMemberAlive,
   mayLeave,
   type Observations,
 } from '../map/observations.js';
@@ -84,7 +84,10 @@ export function planUndo(group: Group, observed: Observations): MapCommand | und
   return { type: 'undo', group: group.id, epoch: group.epoch, successions };
 }
 
-/** Whether a cold start has to leave the group alone: copies on disks are enough for it, may be, or need an operator's decision. */
+/**
+ * Returns whether a cold start must not empty the group: enough saved copies exist or may still return, its journals
+ * can be rolled back, or an operator must decide whether to use stale copies.
+ */
 export function mayResumeFromDisks(group: Group, k: number, observed: Observations): boolean {
   const copies = successionsOf(group.inSync, group, observed).length + departedThatMayReturn(group, observed).length;
   return copies >= neededMembers(group, k) || isUndoDue(group, k, observed) || staleMembers(observed, group).length > 0;
@@ -104,7 +107,7 @@ function dueSuccessions(map: ClusterMap, group: Group, observed: Observations): 
   if (hasActiveLeases) return [];
   if (hasEnoughMembers) return successions;
   if (mayMoreArrive(successions, observed)) return [];
-  const liveCount = group.inSync.filter((member) => incarnations(observed, member)).length;
+  const liveCount = group.inSync.filter((member) => isMemberAlive(observed, member)).length;
   const areTooFew = liveCount + successions.length < neededMembers(group, kOf(group));
   return areTooFew && !areSurvivors(map, group, observed) ? [] : successions;
 }
@@ -138,6 +141,6 @@ function mayMoreArrive(successions: readonly Succession[], observed: Observation
 function areSurvivors({ groups }: ClusterMap, group: Group, observed: Observations): boolean {
   if (unavailabilityOf(group, kOf(group), observed)?.isLost !== true) return false;
   const isNeverSucceeded = (member: GroupMember): boolean =>
-    incarnations(observed, member) || (isRemoved(observed, member.nodeId) && !isSucceededBy(observed, member));
+    isMemberAlive(observed, member) || (isRemoved(observed, member.nodeId) && !isSucceededBy(observed, member));
   return groups.some(({ inSync }) => inSync.some(isNeverSucceeded));
 }

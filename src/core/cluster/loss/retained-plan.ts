@@ -7,7 +7,7 @@ import type { RetainedPartition, RetainedReport, UnavailableGroup } from '../lea
 import { type Group, type GroupMember, inSyncMember, membersOf, shardPositionOf } from '../map/cluster-map.js';
 import { type CompleteLearner, declaredLearners } from '../map/complete-learners.js';
 import type { MapCommand } from '../map/map-commands.js';
-import { isAlive, isGone, isRemoved, hasLeaseExpired, incarnations, type Observations } from '../map/observations.js';
+import { isAlive, isGone, isRemoved, hasLeaseExpired, isMemberAlive, type Observations } from '../map/observations.js';
 import { successorOf } from './saved-copies.js';
 
 /** A retained copy to which orphaned partitions can be rolled back. */
@@ -34,7 +34,7 @@ export function isSalvageable(group: Group, k: number, unavailable: UnavailableG
 /** Plans the command for a group for which `isSalvageable` holds. */
 export function planSalvage(group: Group, { over }: UnavailableGroup, observed: Observations): MapCommand | undefined {
   const isDue = group.inSync.every((member) =>
-    over.includes(member.nodeId) ? hasLeaseExpired(observed, group, member) : incarnations(observed, member),
+    over.includes(member.nodeId) ? hasLeaseExpired(observed, group, member) : isMemberAlive(observed, member),
   );
   const survivors = group.inSync.filter(({ nodeId }) => !over.includes(nodeId));
   return isDue ? { type: 'salvage', group: group.id, epoch: group.epoch, survivors } : undefined;

@@ -5,7 +5,7 @@
 import { declares, positionsToDeclare } from './apply-map-command.js';
 import type { Group, GroupMember, JoiningMember } from './cluster-map.js';
 import type { AttributedDeclaration } from './map-commands.js';
-import { incarnations, type Observations } from './observations.js';
+import { isMemberAlive, type Observations } from './observations.js';
 
 export interface CompleteLearner {
   readonly learner: JoiningMember;
@@ -23,7 +23,7 @@ export function declaredLearners(group: Group, k: number, observed: Observations
   if (group.joining.length === 0) return [];
   const declared = declarationsFor(group, observed);
   return group.joining.flatMap((learner) => {
-    if (!incarnations(observed, learner) || isBroken(observed, group, learner)) return [];
+    if (!isMemberAlive(observed, learner) || isBroken(observed, group, learner)) return [];
     const needed = positionsToDeclare(group, k, learner).map((position) =>
       declared.find((declaration) => declares(declaration, group, position, learner)),
     );

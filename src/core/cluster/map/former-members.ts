@@ -18,7 +18,7 @@ import {
   neededMembers,
 } from './cluster-map.js';
 import type { MapCommand, Succession } from './map-commands.js';
-import { isSucceededBy, isRemoved, incarnations, type Observations } from './observations.js';
+import { isSucceededBy, isRemoved, isMemberAlive, type Observations } from './observations.js';
 
 /** Returns the command that removes a live member that has asked to leave. */
 export function planDeparture({ id, epoch }: Group, observed: Observations, member: GroupMember): MapCommand {
@@ -82,6 +82,6 @@ export function mayReturn(observed: Observations, group: Group, member: GroupMem
 
 function liveHeartbeats({ inSync }: Group, observed: Observations): readonly Heartbeat[] {
   return inSync.flatMap((member) =>
-    incarnations(observed, member) ? (observed.nodes.get(member.nodeId)?.heartbeat ?? []) : [],
+    isMemberAlive(observed, member) ? (observed.nodes.get(member.nodeId)?.heartbeat ?? []) : [],
   );
 }

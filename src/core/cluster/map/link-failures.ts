@@ -7,9 +7,18 @@
  * and neither could rejoin.
  */
 import type { NodeId } from '../../../base/ids.js';
-import { type ClusterMap, type Group, inSyncMember, kOf, learnersOf, membersOf, primaryOf } from './cluster-map.js';
-import type { GroupMember, JoiningMember } from './cluster-map.js';
-import { isAlive, incarnations, type Observations } from './observations.js';
+import {
+  type ClusterMap,
+  type Group,
+  inSyncMember,
+  kOf,
+  learnersOf,
+  membersOf,
+  primaryOf,
+  type GroupMember,
+  type JoiningMember,
+} from './cluster-map.js';
+import { isAlive, isMemberAlive, type Observations } from './observations.js';
 
 /**
  * A link counts as late after this share of the link timeout. The links of a faulty node time out in different
@@ -51,7 +60,7 @@ export function linkVictim(map: ClusterMap, group: Group, observed: Observations
     observed.nowMs - (observed.epochsSinceMs[map.groups.indexOf(group)] ?? observed.nowMs) <
     observed.timings.linkTimeoutMs;
   const ends = isNewEpoch ? [] : linksOf(group, kOf(group)).flatMap((link) => (includesLink(broken, link) ? link : []));
-  const learner = group.joining.find((joining) => ends.includes(joining.nodeId) && incarnations(observed, joining));
+  const learner = group.joining.find((joining) => ends.includes(joining.nodeId) && isMemberAlive(observed, joining));
   if (learner !== undefined) return { type: 'learner', learner };
   const [member] = [...victims]
     .filter((nodeId) => isolated.has(nodeId) || ends.includes(nodeId))
@@ -186,7 +195,7 @@ function isDisconnected(observed: Observations, [a, b]: Link, timeouts: number):
 /** Returns whether `from` has reported no connection to `to` since `latestMs` or earlier. */
 function lacksConnection(observed: Observations, from: NodeId, to: NodeId, latestMs = Infinity): boolean {
   const reported = observed.nodes.get(from)?.disconnections ?? [];
-  return reported.some((peer) => peer.nodeId === to && incarnations(observed, peer) && peer.sinceMs <= latestMs);
+  return reported.some((peer) => peer.nodeId === to && isMemberAlive(observed, peer) && peer.sinceMs <= latestMs);
 }
 
 /** Ends that are late with their heartbeats are late with all they do. */

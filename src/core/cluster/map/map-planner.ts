@@ -53,7 +53,7 @@ import { hasBrokenLink, isIsolated, linkVictim } from './link-failures.js';
 import { type MapCommand, SKIPPED_EPOCH } from './map-commands.js';
 import {
   requestsLeave,
-  hasReleased,
+  hasRelinquished,
   hasOutlived,
   isAlive,
   isGone,
@@ -61,12 +61,12 @@ import {
   isSucceededBy,
   isRemoved,
   hasLeaseExpired,
-  incarnations,
+  isMemberAlive,
   mayLeave,
   primaryRoles,
   remains,
+  type Observations,
 } from './observations.js';
-import type { Observations } from './observations.js';
 
 /**
  * A floor is raised when a log comes this close to it. The margin is the number of writes that a partition can accept
@@ -129,10 +129,10 @@ export function planReleases(
 ): readonly ReleaseRequest[] {
   return unsettled.flatMap((group) => {
     const leaving = isUndoDue(group, kOf(group), observed)
-      ? group.inSync.filter((member) => incarnations(observed, member))
+      ? group.inSync.filter((member) => isMemberAlive(observed, member))
       : [
           ...listOf(linkFailureVictim(map, group, observed)),
-          ...primariesToDisplace(map, group, observed).filter((member) => incarnations(observed, member)),
+          ...primariesToDisplace(map, group, observed).filter((member) => isMemberAlive(observed, member)),
         ];
     return leaving
       .filter((member) => primaryRoles(group, kOf(group), member) > 0)
@@ -242,7 +242,7 @@ function planRemoval(group: Group, observed: Observations): MapCommand | undefin
 function planWaitingRemoval(map: ClusterMap, group: Group, observed: Observations): MapCommand | undefined {
   const waiting = group.inSync.find(
     (member) =>
-      hasReleased(observed, group, member) ||
+      hasRelinquished(observed, group, member) ||
       (isOverdue(observed, group, member) && hasLeaseExpired(observed, group, member)),
   );
   if (waiting === undefined) return undefined;

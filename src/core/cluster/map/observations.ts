@@ -122,7 +122,7 @@ function silentMs({ nodes, nowMs, leaderSinceMs }: Observations, nodeId: NodeId)
 }
 
 /** Returns whether that incarnation sends heartbeats. */
-export function incarnations(observed: Observations, { nodeId, incarnation }: GroupMember): boolean {
+export function isMemberAlive(observed: Observations, { nodeId, incarnation }: GroupMember): boolean {
   return isAlive(observed, nodeId) && observed.nodes.get(nodeId)?.incarnation === incarnation;
 }
 
@@ -185,7 +185,7 @@ export function primaryRoles(group: Group, k: number, member: GroupMember): numb
 }
 
 /** Returns whether the member's main thread has relinquished the group in its current epoch. */
-export function hasReleased(observed: Observations, group: Group, member: GroupMember): boolean {
+export function hasRelinquished(observed: Observations, group: Group, member: GroupMember): boolean {
   const node = observed.nodes.get(member.nodeId);
   if (node?.incarnation !== member.incarnation) return false;
   return node.heartbeat.letGo.some(({ group: id, epoch }) => id === group.id && epoch === group.epoch);
@@ -212,6 +212,6 @@ export function hasLeaseExpired(observed: Observations, { id }: Group, member: G
 export function mayLeave(observed: Observations, group: Group, k: number, member: GroupMember): boolean {
   if (primaryRoles(group, k, member) === 0) return true;
   return (
-    !isInGracePeriod(observed) && (hasLeaseExpired(observed, group, member) || hasReleased(observed, group, member))
+    !isInGracePeriod(observed) && (hasLeaseExpired(observed, group, member) || hasRelinquished(observed, group, member))
   );
 }

@@ -28,12 +28,12 @@ import { completeLearners } from '../map/complete-learners.js';
 import {
   requestsLeave,
   type HandOverRequest,
-  hasReleased,
+  hasRelinquished,
   isGone,
   isInGracePeriod,
   isSilent,
   isSucceededBy,
-  incarnations,
+  isMemberAlive,
   type Observations,
   primaryRoles,
   remains,
@@ -175,7 +175,9 @@ export function isLeaveRefused(map: ClusterMap, observed: Observations, member: 
   if (!isLeaving(observed, member)) return false;
   return map.groups.some((group) => {
     const isIn = group.inSync.some((other) => sameMember(other, member));
-    const joining = group.joining.filter((learner) => incarnations(observed, learner) && !isLeaving(observed, learner));
+    const joining = group.joining.filter(
+      (learner) => isMemberAlive(observed, learner) && !isLeaving(observed, learner),
+    );
     const returning = group.holders.filter((nodeId) => isReturning(group, observed, nodeId));
     return isIn && staying(group, observed).length + joining.length + returning.length < kOf(group);
   });
@@ -200,7 +202,7 @@ function isReturning(group: Group, observed: Observations, nodeId: Group['holder
   const node = observed.nodes.get(nodeId);
   if (node === undefined) return false;
   const member = { nodeId, incarnation: node.incarnation };
-  if (isLeaving(observed, member) || !incarnations(observed, member)) return false;
+  if (isLeaving(observed, member) || !isMemberAlive(observed, member)) return false;
   const known = inSyncMember(group, nodeId) ?? group.joining.find((learner) => learner.nodeId === nodeId);
   return known === undefined || isSucceededBy(observed, known);
 }
@@ -212,7 +214,7 @@ function staying(group: Group, observed: Observations): readonly GroupMember[] {
 /** Returns whether the learner needs no handover, or its acting primary has completed it. */
 export function isHandedOver(group: Group, k: number, observed: Observations, learner: JoiningMember): boolean {
   const acting = actingFor(group, k, learner);
-  return acting === undefined || hasReleased(observed, group, acting);
+  return acting === undefined || hasRelinquished(observed, group, acting);
 }
 
 /**

@@ -10,7 +10,7 @@ import type { ClusterMap, GroupMember, Migration, Reshape } from '../map/cluster
 import { isIsolated } from '../map/link-failures.js';
 import type { ReshapeCommand } from '../map/map-commands.js';
 import {
-  incarnations,
+  isMemberAlive,
   isPresumedDead,
   isRemoved,
   type Observations,
@@ -53,7 +53,7 @@ function planMigration(map: ClusterMap, { to }: Reshape, observed: Observations)
   const isReady = (member: GroupMember): boolean => {
     const { mapIndex = 0, damaged = [] } = observed.nodes.get(member.nodeId)?.heartbeat ?? {};
     // A node that has applied the last switch has freed the groups that it dropped.
-    const isCurrent = incarnations(observed, member) && mapIndex >= observed.mapIndex;
+    const isCurrent = isMemberAlive(observed, member) && mapIndex >= observed.mapIndex;
     return isCurrent && stays(observed, member) && damaged.length === 0;
   };
   if (!members.every(isReady) || !map.groups.every(({ inSync }) => inSync.every(isReady))) return undefined;

@@ -22,7 +22,7 @@ import { ByteReader, MalformedBytes } from '../../../base/byte-reader.js';
 import { ByteWriter } from '../../../base/byte-writer.js';
 import { fromLatin1, toLatin1 } from '../../../base/bytes.js';
 import { LIMITS } from '../../../base/limits.js';
-import { DATABASES, type MarkedCounts, NONE_MARKED } from '../../store/databases.js';
+import { DATABASES, type OtherDbCounts, NO_OTHER_DB_KEYS } from '../../store/databases.js';
 import { type Location, type SegmentLayout, UNIT_BYTES } from '../../store/segments/layout.js';
 import type { RemoveReason } from '../../store/segments/location-commands.js';
 import { RecordRefs } from '../../store/segments/record.js';
@@ -40,8 +40,8 @@ export interface EntryHeader {
   readonly largeValues: number;
   /** Keys whose value has a lower version have been flushed. 0 means that none has. */
   readonly liveFrom: number;
-  /** The part of `keys` that belongs to other databases. */
-  readonly marked: MarkedCounts;
+  /** The part of `keys` that belongs to each of the databases 1 to 15. */
+  readonly otherDbKeys: OtherDbCounts;
   /** The notes that the entry changes, from cluster version 9 on. The header of an image or transfer has all notes. */
   readonly notes?: readonly NoteChange[] | undefined;
 }
@@ -70,7 +70,7 @@ export const EMPTY_HEADER: EntryHeader = {
   expiringBytes: 0,
   largeValues: 0,
   liveFrom: 0,
-  marked: NONE_MARKED,
+  otherDbKeys: NO_OTHER_DB_KEYS,
 };
 
 const OPEN = 1;
@@ -82,7 +82,7 @@ const RELEASE = 6;
 const LOSE = 7;
 /** The markers of the optional header fields. */
 const LIVE_FROM = 8;
-const MARKED = 9;
+const OTHER_DB_KEYS = 9;
 const CLOCK_OFFSET = 10;
 const NOTES = 11;
 const HEADS: readonly Head[] = ['write', 'move'];
@@ -90,8 +90,8 @@ const REASONS: readonly RemoveReason[] = ['delete', 'expire', 'evict'];
 
 /** Returns the header that an entry would have now. */
 export function headerOf(store: SegmentStore): EntryHeader {
-  const { clockMs, clockOffsetMs, keys, expiringBytes, largeValues, liveFrom, marked } = store.counters;
-  return { timeMs: clockMs, clockOffsetMs, keys, expiringBytes, largeValues, liveFrom, marked };
+  const { clockMs, clockOffsetMs, keys, expiringBytes, largeValues, liveFrom, otherDbKeys } = store.counters;
+  return { timeMs: clockMs, clockOffsetMs, keys, expiringBytes, largeValues, liveFrom, otherDbKeys };
 }
 
 export function encodeHeader(header: EntryHeader): Uint8Array {
@@ -99,12 +99,12 @@ export function encodeHeader(header: EntryHeader): Uint8Array {
 }
 
 function writeHeader(writer: ByteWriter, header: EntryHeader): ByteWriter {
-  const { timeMs, clockOffsetMs, keys, expiringBytes, largeValues, liveFrom, marked } = header;
+  const { timeMs, clockOffsetMs, keys, expiringBytes, largeValues, liveFrom, otherDbKeys } = header;
   writer.varint(timeMs).varint(keys).varint(expiringBytes).varint(largeValues);
   if (liveFrom > 0) writer.uint8(LIVE_FROM).varint(liveFrom);
-  if (marked.length > 0) {
-    writer.uint8(MARKED);
-    for (const count of marked) writer.varint(count);
+  if (otherDbKeys.length > 0) {
+    writer.uint8(OTHER_DB_KEYS);
+    for (const count of otherDbKeys) writer.varint(count);
   }
   if (clockOffsetMs > 0) writer.uint8(CLOCK_OFFSET).varint(clockOffsetMs);
   if (header.notes !== undefined && header.notes.length > 0) writeNotes(writer, header.notes);
@@ -140,7 +140,7 @@ function readHeader(reader: ByteReader): EntryHeader {
     expiringBytes: reader.varint(),
     largeValues: reader.varint(),
     liveFrom: readOptional(reader, LIVE_FROM),
-    marked: readMarked(reader),
+    otherDbKeys: readOtherDbKeys(reader),
     clockOffsetMs: readOptional(reader, CLOCK_OFFSET),
     notes: readNotes(reader),
   };
@@ -152,8 +152,8 @@ function readOptional(reader: ByteReader, field: number): number {
   return reader.varint();
 }
 
-function readMarked(reader: ByteReader): MarkedCounts {
-  if (reader.peek() !== MARKED) return NONE_MARKED;
+function readOtherDbKeys(reader: ByteReader): OtherDbCounts {
+  if (reader.peek() !== OTHER_DB_KEYS) return NO_OTHER_DB_KEYS;
   reader.uint8();
   return Array.from({ length: DATABASES - 1 }, () => reader.varint());
 }

@@ -13,7 +13,7 @@
 import { ByteReader, MalformedBytes } from '../../../base/byte-reader.js';
 import { ByteWriter } from '../../../base/byte-writer.js';
 import { decodeHeadValue, encodeHeadValue, HEAD_VALUE_BYTES } from '../segments/fragments.js';
-import { RECORD_HASH, type RecordView } from '../segments/record.js';
+import { RECORD_COLLECTION, type RecordView } from '../segments/record.js';
 import type { HashCounts } from './bucket-sizes.js';
 import { bucketCount } from './bucket-tables.js';
 import { soonestExpiryIn, type SweepSchedule } from './field-expiry.js';
@@ -113,7 +113,9 @@ export function decodeHashHead(view: RecordView): HashHead {
 export function sweepDueMs(view: RecordView): number {
   if (!view.hasExpiringFields) return Infinity;
   try {
-    return view.kind === RECORD_HASH ? soonestExpiryIn(view.value()) : (decodeHashHead(view).sweep?.dueMs ?? Infinity);
+    return view.kind === RECORD_COLLECTION
+      ? soonestExpiryIn(view.value())
+      : (decodeHashHead(view).sweep?.dueMs ?? Infinity);
   } catch (error) {
     // The record has not been verified. Active expiry verifies one that is due.
     if (error instanceof MalformedBytes) return 0;

@@ -20,8 +20,8 @@ import type { PartitionStore } from '../segments/partition-store.js';
 import type { Placement } from '../segments/placement.js';
 import {
   RECORD_BUCKET,
-  RECORD_HASH,
-  RECORD_HASH_HEAD,
+  RECORD_COLLECTION,
+  RECORD_COLLECTION_HEAD,
   recordBytes,
   type RecordKind,
   RecordRefs,
@@ -180,11 +180,12 @@ export class HashStore {
   renamingBytes(from: Uint8Array, to: Uint8Array): number {
     const valueBytes = this.deps.partition.found.contentBytes;
     const { records, head } = this.found(from);
-    if (records === undefined || head === undefined) return recordBytes(RECORD_HASH, to.length, valueBytes, true);
+    if (records === undefined || head === undefined) return recordBytes(RECORD_COLLECTION, to.length, valueBytes, true);
     const homeBytes = records.home.length;
     const headSize = headBytes(head, head.root) + (1 + head.pieces.size) * PAIR_BYTES + homeBytes;
     return (
-      recordBytes(RECORD_HASH_HEAD, to.length, headSize, true) + recordBytes(RECORD_BUCKET, homeBytes, to.length, false)
+      recordBytes(RECORD_COLLECTION_HEAD, to.length, headSize, true) +
+      recordBytes(RECORD_BUCKET, homeBytes, to.length, false)
     );
   }
 
@@ -308,7 +309,7 @@ export class HashStore {
       const only = plan.isSmall ? plan.buckets[0]?.fields : undefined;
       const expires = draft.sweep !== undefined && (only === undefined || soonestExpiryIn(only) < Infinity);
       const number = expires ? EXPIRING_HASH : collectionNumber(of);
-      if (only !== undefined) this.put(RECORD_HASH, key, before, only, version, 0, number);
+      if (only !== undefined) this.put(RECORD_COLLECTION, key, before, only, version, 0, number);
       else this.writeBuckets(key, before, draft, plan, version, number);
     });
   }
@@ -359,7 +360,7 @@ export class HashStore {
       home: old?.home,
       root,
     };
-    this.put(RECORD_HASH_HEAD, key, before, encodeHashHead(head), version, storedBytes, collection);
+    this.put(RECORD_COLLECTION_HEAD, key, before, encodeHashHead(head), version, storedBytes, collection);
   }
 
   /** Returns the growth in the size of the overflow records. */
@@ -442,7 +443,7 @@ export class HashStore {
    * @param storedBytes The stored size of the buckets.
    */
   private put(
-    kind: typeof RECORD_HASH | typeof RECORD_HASH_HEAD,
+    kind: typeof RECORD_COLLECTION | typeof RECORD_COLLECTION_HEAD,
     key: Uint8Array,
     before: StoredHash | undefined,
     value: Uint8Array,
@@ -461,7 +462,7 @@ export class HashStore {
       assert(old !== 0, 'the buckets of a draft are local');
       oldBytes = partition.found.sizeBytes + (before.head?.storedBytes ?? 0);
       // This collects all buckets, because the collection has become small again.
-      if (kind === RECORD_HASH) values.collect(tag, old, partition.found, this.refs);
+      if (kind === RECORD_COLLECTION) values.collect(tag, old, partition.found, this.refs);
       else {
         this.refs.add(tag, old, partition.found.sizeBytes);
         for (let i = 0; i < this.superseded.count; i++) {
@@ -510,7 +511,7 @@ export class HashStore {
     if (!isSmall) {
       const homeBytes = home === undefined ? 0 : PAIR_BYTES + home.length;
       const valueBytes = headBytes(draft, root) + pairs * PAIR_BYTES + homeBytes;
-      const head = recordBytes(RECORD_HASH_HEAD, key.length, valueBytes, true);
+      const head = recordBytes(RECORD_COLLECTION_HEAD, key.length, valueBytes, true);
       bytes += head;
       largestBytes = Math.max(largestBytes, head);
     }

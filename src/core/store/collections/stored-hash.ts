@@ -5,7 +5,7 @@ import type { KeyHash } from '../index/key-hash.js';
 import type { FieldReader } from '../requests.js';
 import type { Location } from '../segments/layout.js';
 import type { RecordSource } from '../segments/partition-store.js';
-import { RECORD_HASH_HEAD, type RecordView } from '../segments/record.js';
+import { RECORD_COLLECTION_HEAD, type RecordView } from '../segments/record.js';
 import { BucketRecords } from './bucket-records.js';
 import { largeBytesFor, weightOf } from './bucket-sizes.js';
 import { bucketAt, bucketCount, bucketsWith, hashedBucketOf, pagedBucketOf, ROOT_BUCKET } from './bucket-tables.js';
@@ -61,7 +61,7 @@ export class StoredHash implements BucketSource, FieldReader {
     if (view === undefined) return;
     this.version = view.version;
     this.expiresAtMs = view.expiresAtMs;
-    if (view.kind === RECORD_HASH_HEAD) {
+    if (view.kind === RECORD_COLLECTION_HEAD) {
       const head = decodeHashHead(view);
       this.head = head;
       this.records = new BucketRecords(partition, key, head);

@@ -4,7 +4,7 @@
  */
 import { EXPIRING_HASH } from '../collection.js';
 import type { SegmentLayout } from '../segments/layout.js';
-import { RECORD_HASH, RECORD_VALUE, type RecordKind } from '../segments/record.js';
+import { RECORD_COLLECTION, RECORD_VALUE, type RecordKind } from '../segments/record.js';
 
 /** The value of a record as it is stored. */
 export interface StoredForm {
@@ -53,5 +53,5 @@ export function minCompressedBucketBytes({ fragmentAboveBytes }: SegmentLayout):
  * replicas, which need no dictionaries.
  */
 export function mayBeCompressed(kind: RecordKind, collectionNumber: number): boolean {
-  return kind === RECORD_VALUE || (kind === RECORD_HASH && collectionNumber !== EXPIRING_HASH);
+  return kind === RECORD_VALUE || (kind === RECORD_COLLECTION && collectionNumber !== EXPIRING_HASH);
 }

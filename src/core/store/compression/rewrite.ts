@@ -18,7 +18,7 @@ import { HEAD_BYTES_PER_FRAGMENT, mayHavePages } from '../segments/patches.js';
 import {
   isHead,
   RECORD_FRAGMENT,
-  RECORD_HASH_HEAD,
+  RECORD_COLLECTION_HEAD,
   RECORD_VALUE,
   recordBytes,
   RecordRefs,
@@ -83,7 +83,7 @@ function prepare(
   const first = new RecordView();
   partition.readAt(location, first);
   const numbered = isHead(first.kind) ? recordsUnder(partition, first) : undefined;
-  const isString = numbered !== undefined && first.kind !== RECORD_HASH_HEAD;
+  const isString = numbered !== undefined && first.kind !== RECORD_COLLECTION_HEAD;
   const extents = isString && mayHavePages(partition.table.layout, first) ? Extents.of(partition, first) : undefined;
   if (isString && extents === undefined) return undefined;
 

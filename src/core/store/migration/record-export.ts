@@ -16,7 +16,7 @@ import {
   isKeyRecord,
   isNumbered,
   RECORD_BUCKET,
-  RECORD_HASH_HEAD,
+  RECORD_COLLECTION_HEAD,
   type RecordRefs,
   RecordView,
 } from '../segments/record.js';
@@ -43,7 +43,7 @@ export interface ExportOptions extends BacklogSizes {
 
 function valueUnder(head: RecordView): ValueSize {
   const { version: run, valueBytes } = decodeHeadValue(head);
-  const bytes = head.kind === RECORD_HASH_HEAD ? decodeHashHead(head).storedBytes : valueBytes;
+  const bytes = head.kind === RECORD_COLLECTION_HEAD ? decodeHashHead(head).storedBytes : valueBytes;
   return { run, bytes: RECORD_COST_BYTES + head.sizeBytes + bytes };
 }
 

@@ -48,8 +48,8 @@ export class RecordImport {
       clock: (timeMs) => store.advanceClock(timeMs),
     });
     this.totals.set(source, current);
-    const { keys, expiringBytes, marked } = [...this.totals.values()].reduce(sumOfTotals);
-    store.values.restore(expiringBytes, this.largestRun, keys, marked);
+    const { keys, expiringBytes, otherDbKeys } = [...this.totals.values()].reduce(sumOfTotals);
+    store.values.restore(expiringBytes, this.largestRun, keys, otherDbKeys);
     store.cleaner.step(CLEANING_PER_BYTE * this.deadBytes);
     store.limiter.settle();
   }
@@ -127,6 +127,6 @@ export class RecordImport {
     current.keys += change;
     if (record.expiresAtMs > 0) current.expiringBytes += change * record.sizeBytes;
     if (record.bytes[record.keyStart] === MARK_BYTE)
-      current.marked = adjustCounts(current.marked, record.key(), change);
+      current.otherDbKeys = adjustCounts(current.otherDbKeys, record.key(), change);
   }
 }

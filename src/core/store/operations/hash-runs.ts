@@ -10,7 +10,7 @@ import { BucketMissing, type HashDraft } from '../collections/hash-draft.js';
 import { decodeHashHead } from '../collections/hash-head.js';
 import { type HashCost, inlineBytesFor, NO_COST } from '../collections/hash-store.js';
 import type { HashChange, KeyReply, KeyRequest } from '../requests.js';
-import { RECORD_BUCKET, RECORD_HASH_HEAD, recordBytes } from '../segments/record.js';
+import { RECORD_BUCKET, RECORD_COLLECTION_HEAD, recordBytes } from '../segments/record.js';
 import type { SegmentStore } from '../segments/segment-store.js';
 import { applyChange, changedBytes } from './change-hash.js';
 import type { StoreKeys } from './command.js';
@@ -144,7 +144,7 @@ function costOfParts(store: SegmentStore, parts: readonly (KeyRequest | Run)[]):
 /** Returns the key that a collection's buckets carry. */
 function homeOf(store: SegmentStore, key: Uint8Array): Uint8Array {
   const { found } = store.partition;
-  const isLarge = store.lookUp(key, store.clockMs) === 'hit' && found.kind === RECORD_HASH_HEAD;
+  const isLarge = store.lookUp(key, store.clockMs) === 'hit' && found.kind === RECORD_COLLECTION_HEAD;
   return (isLarge ? decodeHashHead(found).home : undefined) ?? key;
 }
 

@@ -34,8 +34,8 @@ import type { Placement } from '../segments/placement.js';
 import {
   isNumbered,
   RECORD_BUCKET,
-  RECORD_HASH,
-  RECORD_HASH_HEAD,
+  RECORD_COLLECTION,
+  RECORD_COLLECTION_HEAD,
   RECORD_HEAD,
   RECORD_LAZY_FREE,
   RecordView,
@@ -480,7 +480,7 @@ export class Evictor {
   private isPersistent(view: RecordView): boolean {
     if (!this.limiter.supportsCollections) return false;
     if (view.kind === RECORD_BUCKET) return findHead(this.store, view) !== 0 && this.store.found.expiresAtMs === 0;
-    const isCollection = view.kind === RECORD_HASH || view.kind === RECORD_HASH_HEAD;
+    const isCollection = view.kind === RECORD_COLLECTION || view.kind === RECORD_COLLECTION_HEAD;
     return isCollection && view.expiresAtMs === 0 && !this.store.isFlushed(view);
   }
 

@@ -13,7 +13,7 @@ import type { LazyFree } from '../collections/lazy-free.js';
 import { type Location, locationAt, offsetOf, segmentOf } from '../segments/layout.js';
 import type { RemoveReason } from '../segments/location-commands.js';
 import type { PartitionStore } from '../segments/partition-store.js';
-import { RECORD_HASH_HEAD, RECORD_LAZY_FREE, RecordView } from '../segments/record.js';
+import { RECORD_COLLECTION_HEAD, RECORD_LAZY_FREE, RecordView } from '../segments/record.js';
 import type { Segment } from '../segments/segment.js';
 import type { Values } from '../segments/values.js';
 
@@ -236,7 +236,7 @@ export class PartialDeletes {
    */
   remove(tag: number, location: Location, view: RecordView, reason: RemoveReason): number {
     // The remains of a collection are freed by collections/lazy-free.ts.
-    const deletesInOneStep = view.kind === RECORD_HASH_HEAD || this.values.isWhole(view);
+    const deletesInOneStep = view.kind === RECORD_COLLECTION_HEAD || this.values.isWhole(view);
     if (deletesInOneStep) return this.values.remove(tag, location, view, reason);
     const { serial } = this.store.table.get(segmentOf(location));
     this.pending.push({ location, serial, reason });

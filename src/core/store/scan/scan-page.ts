@@ -18,7 +18,7 @@ import { timeLeftMs } from '../operations/write-options.js';
 import { neededFor, neededForFields } from '../records-needed.js';
 import type { ReadReply, ReadRequest, ScanEntry } from '../requests.js';
 import type { Location } from '../segments/layout.js';
-import { isKeyRecord, RECORD_HASH_HEAD, RECORD_HEAD, RecordView } from '../segments/record.js';
+import { isKeyRecord, RECORD_COLLECTION_HEAD, RECORD_HEAD, RecordView } from '../segments/record.js';
 import type { SegmentStore } from '../segments/segment-store.js';
 import { compareKeys, decodePosition, encodePosition, type ScanPosition } from './scan-cursor.js';
 
@@ -141,7 +141,7 @@ export function neededForValue(
   if (!request.withValues) return NONE;
   if (!partition.tryReadAt(location, record)) return new Set([location]);
   if (record.kind === RECORD_HEAD) return neededFor(partition, record.key().slice(), true);
-  const readsFields = record.kind === RECORD_HASH_HEAD && request.withHashes === true;
+  const readsFields = record.kind === RECORD_COLLECTION_HEAD && request.withHashes === true;
   return readsFields ? neededForFields(partition, record.key().slice()) : NONE;
 }
 

@@ -4,7 +4,7 @@
  *   flags 1 | key length varint | value length varint | version 6 | [expiry 6] | [fragment number 4] | key | value | zeros
  *
  * In the first record of a collection, the highest three bits of the flags give its kind (collection.ts). One flag
- * marks a value that is compressed (compression/value-compressor.ts), which that of a head never is. Integers are
+ * marks a compressed value (compression/value-compressor.ts). Head records are never compressed. Integers are
  * little-endian. Without an expiry, the header takes at most 12 bytes for keys below 16 KiB and values below 2 MiB. A
  * record takes a multiple of 4 bytes, and at least 16. Flags are never 0, so the zeros after the last record read as
  * the end. Records are never changed in place, because sealed segments are checksummed and erasure-coded.
@@ -24,16 +24,20 @@ export const RECORD_VALUE = 1;
 export const RECORD_HEAD = 2;
 export const RECORD_FRAGMENT = 3;
 /**
- * The record kinds for hashes (hashes/). `hash` holds a key and all its fields, `hash head` a key and the description
- * of its buckets, and `bucket` some of the fields or a piece of them. A lazy-free record holds the contents of a
- * deleted hash's head until its buckets are removed, and is not the first record of any key.
+ * The record kinds for collections of every type. `collection` holds a key and all its fields, `collection head` a key
+ * and the description of its buckets, and `bucket` some of the fields or a piece of them. A lazy-free record holds the
+ * contents of a deleted collection's head until its buckets are removed, and is not the first record of any key.
  */
-export const RECORD_HASH = 17;
-export const RECORD_HASH_HEAD = 18;
+export const RECORD_COLLECTION = 17;
+export const RECORD_COLLECTION_HEAD = 18;
 export const RECORD_BUCKET = 19;
 export const RECORD_LAZY_FREE = 27;
 /** The kinds that the first record of a key can have. */
-export type KeyRecordKind = typeof RECORD_VALUE | typeof RECORD_HEAD | typeof RECORD_HASH | typeof RECORD_HASH_HEAD;
+export type KeyRecordKind =
+  | typeof RECORD_VALUE
+  | typeof RECORD_HEAD
+  | typeof RECORD_COLLECTION
+  | typeof RECORD_COLLECTION_HEAD;
 export type RecordKind = KeyRecordKind | typeof RECORD_FRAGMENT | typeof RECORD_BUCKET | typeof RECORD_LAZY_FREE;
 
 const KIND_MASK = 27;
@@ -62,7 +66,7 @@ export function isNumbered(kind: RecordKind): kind is typeof RECORD_FRAGMENT | t
 
 /** Returns whether this kind describes records that are found by their numbers (fragments.ts). */
 export function isHead(kind: RecordKind): boolean {
-  return kind === RECORD_HEAD || kind === RECORD_HASH_HEAD || kind === RECORD_LAZY_FREE;
+  return kind === RECORD_HEAD || kind === RECORD_COLLECTION_HEAD || kind === RECORD_LAZY_FREE;
 }
 
 export function varintBytes(value: number): number {

@@ -13,7 +13,7 @@ import { LIMITS } from '../../../base/limits.js';
 import { ValueCompressor } from '../../compression/value-compressor.js';
 import { HashStore } from '../collections/hash-store.js';
 import { RecordContents } from '../compression/record-contents.js';
-import { NONE_MARKED } from '../databases.js';
+import { NO_OTHER_DB_KEYS } from '../databases.js';
 import { earliestExpiry, type ExpiryPause } from '../log/expiry-pause.js';
 import { Cleaner } from '../reclaim/cleaner.js';
 import { type EvictionPolicy, tracksReads } from '../reclaim/eviction-policy.js';
@@ -140,10 +140,10 @@ export class SegmentStore {
 
   /** The counters that another store needs, in addition to the partition, to continue with it. */
   get counters(): StoreCounters {
-    const { keyCount, expiringBytes, largeValues, marked } = this.values;
+    const { keyCount, expiringBytes, largeValues, otherDbKeys } = this.values;
     const { liveFrom } = this.partition;
     const { clock: clockMs, clockOffsetMs } = this;
-    return { clockMs, clockOffsetMs, keys: keyCount, expiringBytes, largeValues, liveFrom, marked };
+    return { clockMs, clockOffsetMs, keys: keyCount, expiringBytes, largeValues, liveFrom, otherDbKeys };
   }
 
   /** Returns all memory to the pool. The store must not be used afterwards. */
@@ -382,7 +382,7 @@ export class SegmentStore {
     const { keyCount, largeValues } = this.values;
     this.partition.flush(liveFrom);
     this.expirer.restartScan();
-    this.values.restore(0, largeValues, 0, NONE_MARKED);
+    this.values.restore(0, largeValues, 0, NO_OTHER_DB_KEYS);
     return keyCount;
   }
 
@@ -501,7 +501,7 @@ export class SegmentStore {
     if (state === undefined) return;
     this.clock = state.clockMs;
     this.clockOffsetMs = state.clockOffsetMs;
-    this.values.restore(state.expiringBytes, state.largeValues, state.keys, state.marked);
+    this.values.restore(state.expiringBytes, state.largeValues, state.keys, state.otherDbKeys);
   }
 
   private largeBytes(key: Uint8Array, valueBytes: number): number {

@@ -1,6 +1,6 @@
 /** This module defines the argument and result types of SegmentStore. */
 import type { ValueCompressor } from '../../compression/value-compressor.js';
-import type { MarkedCounts } from '../databases.js';
+import type { OtherDbCounts } from '../databases.js';
 import type { KeyHash } from '../index/key-hash.js';
 import type { EvictionPolicy } from '../reclaim/eviction-policy.js';
 import type { SegmentLayout } from './layout.js';
@@ -38,7 +38,7 @@ export interface StoreCounters {
   /** In ecc mode, keys whose value has a lower version have been flushed. 0 means that none has. */
   readonly liveFrom: number;
   /** The part of `keys` that is in other databases. */
-  readonly marked: MarkedCounts;
+  readonly otherDbKeys: OtherDbCounts;
 }
 
 export interface SegmentStoreOptions {

@@ -11,8 +11,7 @@ import { visitRange } from './extents.js';
 import { hasExtents } from './fragments.js';
 import { offsetOf, segmentOf } from './layout.js';
 import type { PartitionStore } from './partition-store.js';
-import type { RecordView } from './record.js';
-import { isHead, RECORD_HASH, RECORD_HASH_HEAD } from './record.js';
+import { type RecordView, isHead, RECORD_COLLECTION, RECORD_COLLECTION_HEAD } from './record.js';
 import type { Values } from './values.js';
 
 export class StoredEntry {
@@ -50,7 +49,7 @@ export class StoredEntry {
   /** Whether the value is a hash or another collection, in which case `value` returns its fields (collections/fields.ts). */
   get isHash(): boolean {
     const { kind } = this.record;
-    return kind === RECORD_HASH || kind === RECORD_HASH_HEAD;
+    return kind === RECORD_COLLECTION || kind === RECORD_COLLECTION_HEAD;
   }
 
   /** The kind of collection, or undefined for a string. */

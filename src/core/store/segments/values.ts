@@ -7,10 +7,10 @@ import { assert } from '../../../base/assert.js';
 import { recordsUnder, type VisitContent } from '../collections/bucket-records.js';
 import { decodeHashHead } from '../collections/hash-head.js';
 import { LazyFree } from '../collections/lazy-free.js';
-import { adjustCounts, MARK_BYTE, type MarkedCounts, NONE_MARKED } from '../databases.js';
 import type { RecordCompression } from '../compression/record-compression.js';
-import { bytesOf } from '../requests.js';
+import { adjustCounts, MARK_BYTE, type OtherDbCounts, NO_OTHER_DB_KEYS } from '../databases.js';
 import type { MemoryLimiter } from '../reclaim/memory-limiter.js';
+import { bytesOf } from '../requests.js';
 import type { KeyEventBuffer } from '../watch/key-event-buffer.js';
 import { visitRange } from './extents.js';
 import { decodeHeadValue, encodeHeadValue, hasExtents } from './fragments.js';
@@ -24,7 +24,7 @@ import {
   isHead,
   largestValueBytes,
   RECORD_FRAGMENT,
-  RECORD_HASH_HEAD,
+  RECORD_COLLECTION_HEAD,
   RECORD_HEAD,
   recordBytes,
   RecordRefs,
@@ -84,7 +84,7 @@ export class Values {
    */
   private largeCount = 0;
   private keyTotal = 0;
-  private markedKeys = NONE_MARKED;
+  private otherDbCounts = NO_OTHER_DB_KEYS;
   /** Set during a recount (key-recount.ts). */
   countObserver: KeyCountObserver | undefined;
 
@@ -118,16 +118,16 @@ export class Values {
    * The key counts of the other databases. They are never too low, so that none of their keys is flushed with database
    * 0. The array is never modified.
    */
-  get marked(): MarkedCounts {
-    return this.markedKeys;
+  get otherDbKeys(): OtherDbCounts {
+    return this.otherDbCounts;
   }
 
-  restore(expiringBytes: number, largeCount: number, keyCount: number, marked: MarkedCounts): void {
+  restore(expiringBytes: number, largeCount: number, keyCount: number, otherDbKeys: OtherDbCounts): void {
     this.completeRuns.clear();
     this.expiringBytesTotal = expiringBytes;
     this.largeCount = largeCount;
     this.keyTotal = keyCount;
-    this.markedKeys = marked;
+    this.otherDbCounts = otherDbKeys;
     this.countObserver?.onCountsReplaced();
   }
 
@@ -172,7 +172,7 @@ export class Values {
    * overwrites `store.found`.
    */
   storedBytes(tag: number, location: Location, view: RecordView): number {
-    if (view.kind === RECORD_HASH_HEAD) return view.sizeBytes + decodeHashHead(view).storedBytes;
+    if (view.kind === RECORD_COLLECTION_HEAD) return view.sizeBytes + decodeHashHead(view).storedBytes;
     this.refs.clear();
     this.collect(tag, location, view, this.refs);
     return this.refs.totalBytes();
@@ -194,7 +194,7 @@ export class Values {
     if (supersedes.count === 0) {
       this.keyTotal++;
       this.countObserver?.onKeyCounted(tag, key, 1);
-      if (key[0] === MARK_BYTE) this.markedKeys = adjustCounts(this.markedKeys, key, 1);
+      if (key[0] === MARK_BYTE) this.otherDbCounts = adjustCounts(this.otherDbCounts, key, 1);
     }
     this.expiringBytesTotal += expiringBytes;
   }
@@ -217,7 +217,7 @@ export class Values {
     const expires = store.found.expiresAtMs > 0;
     // In raft mode an expired key may still be stored when it is overwritten.
     if (expires && store.found.expiresAtMs <= nowMs) this.emitRemoval(store.found, 'expire');
-    const view = store.found.kind === RECORD_HASH_HEAD ? head : store.found;
+    const view = store.found.kind === RECORD_COLLECTION_HEAD ? head : store.found;
     if (view === head) store.readAt(old, head);
     if (!this.needsLazyFree(view)) {
       this.collect(tag, old, view, refs);
@@ -300,12 +300,12 @@ export class Values {
     if (this.store.isFlushed(view)) return;
     this.keyTotal = Math.max(0, this.keyTotal - 1);
     this.countObserver?.onKeyCounted(this.refs.tag(0), view.key(), -1);
-    this.markedKeys = this.markedWithout(view);
+    this.otherDbCounts = this.otherDbKeysWithout(view);
     if (view.expiresAtMs > 0) this.expiringBytesTotal = Math.max(0, this.expiringBytesTotal - bytes);
   }
 
   private needsLazyFree(view: RecordView): boolean {
-    if (view.kind !== RECORD_HASH_HEAD) return false;
+    if (view.kind !== RECORD_COLLECTION_HEAD) return false;
     const { count } = decodeHeadValue(view);
     if (count > MAX_BUCKETS_PER_STEP) return true;
     // Overflow records are found through their buckets, which only lazy freeing has repaired if they are damaged.
@@ -313,9 +313,9 @@ export class Values {
     return (this.limiter.supportsCollections && isLarge && this.lazyFree.hasSpaceFor(view)) || !this.isWhole(view);
   }
 
-  private markedWithout({ bytes, keyStart, keyEnd }: RecordView): MarkedCounts {
-    if (bytes[keyStart] !== MARK_BYTE) return this.markedKeys;
-    return adjustCounts(this.markedKeys, bytes.subarray(keyStart, keyEnd), -1);
+  private otherDbKeysWithout({ bytes, keyStart, keyEnd }: RecordView): OtherDbCounts {
+    if (bytes[keyStart] !== MARK_BYTE) return this.otherDbCounts;
+    return adjustCounts(this.otherDbCounts, bytes.subarray(keyStart, keyEnd), -1);
   }
 
   /**

@@ -31,7 +31,7 @@ export function decisionStateOf(store: SegmentStore): readonly number[] {
     ...store.cleaner.position,
     ...store.expirer.position,
     ...store.evictor.position,
-    ...store.values.marked,
+    ...store.values.otherDbKeys,
     ...(store.limiter.supportsCollections
       ? [NEXT_LIST, ...store.values.lazyFree.position, NEXT_LIST, ...store.evictor.persistent.position]
       : []),

@@ -55,7 +55,7 @@ export function writeReply(reply: InlineReply): WireReply {
       return { $case: 'scan', value: { entries, cursor: reply.cursor } };
     }
     case 'count':
-      return { $case: 'count', value: { keys: reply.keys, marked: [...(reply.marked ?? [])] } };
+      return { $case: 'count', value: { keys: reply.keys, marked: [...(reply.otherDbKeys ?? [])] } };
     case 'flush':
       return { $case: 'flush', value: { removed: reply.removed } };
     case 'rejected':
@@ -141,8 +141,8 @@ export function readReply(wire: WireReply | undefined): InlineReply {
       return { type: 'scan', entries, cursor: wire.value.cursor };
     }
     case 'count': {
-      const { keys, marked } = wire.value;
-      return { type: 'count', keys, ...(marked.length === 0 ? {} : { marked }) };
+      const { keys, marked: otherDbKeys } = wire.value;
+      return { type: 'count', keys, ...(otherDbKeys.length === 0 ? {} : { otherDbKeys }) };
     }
     case 'flush':
       return { type: 'flush', removed: wire.value.removed };

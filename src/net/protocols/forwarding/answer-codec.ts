@@ -29,7 +29,7 @@ const ANSWER = { ...REQUEST, 'by-session': 11, failed: 12, missing: 13, 'set-fro
 /** The kind of a scan page in which some entries are hashes; their indexes follow. It is sent only on request. */
 const SCAN_WITH_HASHES = 24;
 /** The kind of a count when other databases have keys; the count of each follows. */
-const COUNT_WITH_MARKED = 25;
+const COUNT_WITH_OTHER_DB_KEYS = 25;
 /**
  * Like SCAN_WITH_HASHES, but with each entry's collection type in the lowest three bits. It is used when some
  * collections are not hashes.
@@ -127,8 +127,8 @@ export function writeAnswer(writer: ByteWriter, answer: Answer): void {
       return;
     }
     case 'count':
-      writer.uint8(answer.marked === undefined ? ANSWER.count : COUNT_WITH_MARKED).varint(answer.keys);
-      for (const count of answer.marked ?? []) writer.varint(count);
+      writer.uint8(answer.otherDbKeys === undefined ? ANSWER.count : COUNT_WITH_OTHER_DB_KEYS).varint(answer.keys);
+      for (const count of answer.otherDbKeys ?? []) writer.varint(count);
       return;
     case 'flush':
       writer.uint8(ANSWER.flush).varint(answer.removed);
@@ -232,9 +232,9 @@ export function readAnswer(reader: ByteReader): Answer {
     }
     case ANSWER.count:
       return { type: 'count', keys: reader.varint() };
-    case COUNT_WITH_MARKED: {
+    case COUNT_WITH_OTHER_DB_KEYS: {
       const keys = reader.varint();
-      return { type: 'count', keys, marked: Array.from({ length: DATABASES - 1 }, () => reader.varint()) };
+      return { type: 'count', keys, otherDbKeys: Array.from({ length: DATABASES - 1 }, () => reader.varint()) };
     }
     case ANSWER.flush:
       return { type: 'flush', removed: reader.varint() };

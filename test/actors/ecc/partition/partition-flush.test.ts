@@ -57,12 +57,12 @@ test('of one database keeps the others, which the next primary still counts', as
   expect(flush.outcome).toEqual({ type: 'flush', removed: 1_200 });
   expect(served.execute({ type: 'count' }).outcome).toMatchObject({
     keys: 0,
-    marked: expect.arrayContaining([400]) as unknown,
+    otherDbKeys: expect.arrayContaining([400]) as unknown,
   });
   expect(served.execute({ type: 'get', key: keyIn(9, key(7)) }).outcome).toMatchObject({ value: bytes('1') });
   expect(decodeHeader(encodeHeader(headerOf(primary.store)))).toMatchObject({
     keys: 400,
-    marked: primary.store.values.marked,
+    otherDbKeys: primary.store.values.otherDbKeys,
   });
   const all = served.execute({ type: 'flush', database: ALL_DATABASES });
   served.commit();

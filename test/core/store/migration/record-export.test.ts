@@ -160,7 +160,7 @@ function expectNothingLeft(partition: Partition, keys: readonly Uint8Array[]): v
   const { store } = partition;
   const present = keys.filter((key) => store.lookUp(key, NOW_MS) === 'hit');
   expect(store.values.keyCount).toBe(present.length);
-  expect(store.values.marked[0] ?? 0).toBe(present.filter((key) => key[0] === 0xff).length);
+  expect(store.values.otherDbKeys[0] ?? 0).toBe(present.filter((key) => key[0] === 0xff).length);
   const storedBytes = (key: Uint8Array): number => {
     store.lookUp(key, NOW_MS);
     const [{ tag, location }, head] = [store.entry, new RecordView()];

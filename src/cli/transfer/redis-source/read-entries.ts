@@ -31,24 +31,24 @@ const GROUP_BYTES = 4 * 1024 * 1024;
 const NO_EXPIRY = -1;
 const NO_KEY = -2;
 
-export interface RedisString extends Content {
+export interface RedisEntry extends Content {
   readonly key: Buffer;
   /** The expiry time on the performance.now() clock, which clock skew cannot affect. Infinity means no expiry. */
   readonly endsAtMs: number;
 }
 
-export interface StringGroup {
-  readonly strings: readonly RedisString[];
+export interface EntryGroup {
+  readonly entries: readonly RedisEntry[];
   /** The number of this server's keys examined so far, of any type. */
   readonly scannedKeys: number;
 }
 
 /** Rejects with a DcacheError if the server refuses a command or the connection closes. */
-export async function* readStrings(
+export async function* readEntries(
   connection: RedisConnection,
   omissions: OmissionReport,
   scratch: ScratchSpace,
-): AsyncGenerator<StringGroup, void, undefined> {
+): AsyncGenerator<EntryGroup, void, undefined> {
   let scannedKeys = 0;
   for await (const keys of scanKeys((redisCall) => connection.sendOne(redisCall))) {
     scannedKeys += keys.length;
@@ -56,12 +56,12 @@ export async function* readStrings(
     const first = (key: Buffer): RedisCall => ['getrangeBuffer', key, 0, FIRST_BYTES - 1];
     const partial = await readValues(connection, keys, omissions, collections, first);
     // An empty reply means an empty value or a key that has just expired.
-    const isWhole = ({ value }: RedisString): boolean => value.length > 0 && value.length < FIRST_BYTES;
-    yield { strings: partial.filter(isWhole), scannedKeys };
+    const isWhole = ({ value }: RedisEntry): boolean => value.length > 0 && value.length < FIRST_BYTES;
+    yield { entries: partial.filter(isWhole), scannedKeys };
     const others = partial.filter((string) => !isWhole(string)).map(({ key }) => key);
     for (const group of await stringGroupsOf(connection, others, omissions)) {
       yield {
-        strings: await readValues(connection, group, omissions, collections, (key) => ['getBuffer', key]),
+        entries: await readValues(connection, group, omissions, collections, (key) => ['getBuffer', key]),
         scannedKeys,
       };
     }
@@ -71,7 +71,7 @@ export async function* readStrings(
     );
     for (const group of groupsOf(collections.entries(), CONCURRENT_COLLECTIONS, GROUP_BYTES, ([i]) => sizes[i] ?? 0)) {
       const reads = group.map(([, one]) => readCollection(connection, one, omissions, scratch));
-      yield { strings: (await Promise.all(reads)).flat(), scannedKeys };
+      yield { entries: (await Promise.all(reads)).flat(), scannedKeys };
     }
   }
 }
@@ -86,7 +86,7 @@ async function readCollection(
   { key, of }: CollectionKey,
   omissions: OmissionReport,
   scratch: ScratchSpace,
-): Promise<readonly RedisString[]> {
+): Promise<readonly RedisEntry[]> {
   const problem = problemOf(key, 0);
   if (problem !== undefined) {
     omissions.addRefused(key, problem);
@@ -112,11 +112,11 @@ async function readValues(
   omissions: OmissionReport,
   collections: CollectionKey[],
   ask: (key: Buffer) => RedisCall,
-): Promise<readonly RedisString[]> {
+): Promise<readonly RedisEntry[]> {
   const askedAtMs = performance.now();
   // The TTL is read first, so a key that is overwritten in between may expire early, but never becomes permanent.
   const replies = await connection.sendAll(keys.flatMap((key): RedisCall[] => [['pttl', key], ask(key)]));
-  const strings: RedisString[] = [];
+  const entries: RedisEntry[] = [];
   const otherTypeKeys: Buffer[] = [];
   for (const [i, key] of keys.entries()) {
     const [ttl, value] = [replies[2 * i], replies[2 * i + 1]];
@@ -128,10 +128,10 @@ async function readValues(
     if (!Buffer.isBuffer(value) || ttl === NO_KEY) continue;
     const problem = problemOf(key, value.length);
     if (problem !== undefined) omissions.addRefused(key, problem);
-    else strings.push({ key, value, endsAtMs: ttl === NO_EXPIRY ? Infinity : askedAtMs + Number(ttl) });
+    else entries.push({ key, value, endsAtMs: ttl === NO_EXPIRY ? Infinity : askedAtMs + Number(ttl) });
   }
   await classifyTypes(connection, otherTypeKeys, omissions, collections);
-  return strings;
+  return entries;
 }
 
 /** Groups keys so that the values of each group can be read together. */
