@@ -21,3 +21,8 @@ export function parseAddress(text: string): Address | undefined {
 export function isLoopback(host: string): boolean {
   return host === 'localhost' || host === '::1' || /^127\./.test(host);
 }
+
+/** Returns 0 for an invalid address. */
+export function portOf(address: string): number {
+  return parseAddress(address)?.port ?? 0;
+}

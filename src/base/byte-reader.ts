@@ -117,3 +117,17 @@ export class ByteReader {
     return new MalformedBytes(`${count} bytes wanted at byte ${this.position}, ${this.remaining} left`);
   }
 }
+
+/** Reads a count followed by that many items, each of which takes at least one byte. */
+export function readList<T>(reader: ByteReader, readItem: (at: number) => T, max = Infinity): T[] {
+  const count = reader.varint();
+  if (count > reader.remaining) throw new MalformedBytes(`a list of ${count} in ${reader.remaining} bytes`);
+  if (count > max) throw new MalformedBytes(`a list of ${count} where ${max} are possible`);
+  const items: T[] = [];
+  for (let at = 0; at < count; at++) items.push(readItem(at));
+  return items;
+}
+
+export function readByteStrings(reader: ByteReader): Uint8Array[] {
+  return readList(reader, () => reader.lengthAndBytes());
+}

@@ -146,3 +146,9 @@ export class ByteWriter {
     this.bytes = grown;
   }
 }
+
+export function writeByteStrings(writer: ByteWriter, strings: readonly Uint8Array[]): ByteWriter {
+  writer.varint(strings.length);
+  for (const bytes of strings) writer.lengthAndBytes(bytes);
+  return writer;
+}

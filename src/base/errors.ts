@@ -262,3 +262,7 @@ export function asDcacheError(error: unknown): DcacheError {
 export function reasonOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }
+
+export function invalid(message: string): DcacheError {
+  return new DcacheError('INVALID_ARGUMENT', message);
+}

@@ -1,12 +1,8 @@
 /** Sample status reports of three-node clusters, for tests of how they are displayed. */
 import type { ClusterMap } from '../../src/core/cluster/map/cluster-map.js';
 import { reportMap } from '../../src/core/cluster/map/map-report.js';
-import type {
-  ClusterReport,
-  EccNodeReport,
-  NodeReport,
-  TransferReport,
-} from '../../src/service/reports/cluster-report.js';
+import type { Transfer } from '../../src/core/recovery/recovery-progress.js';
+import type { ClusterReport, EccNodeReport, NodeReport } from '../../src/service/reports/cluster-report.js';
 import { incarnationOf } from '../core/cluster/some-maps.js';
 
 type Changes = Readonly<Record<number, Partial<NodeReport>>>;
@@ -71,7 +67,7 @@ export function clusterOf(map: ClusterMap | undefined, changed: Changes = {}): C
 }
 
 /** Returns the state of group 0 on n`number`. */
-export function transferTo(number: number, changed: Partial<TransferReport> = {}): TransferReport {
+export function transferTo(number: number, changed: Partial<Transfer> = {}): Transfer {
   const bytes = { totalBytes: 4_096, doneBytes: 1_024, keptBytes: 0, bytesPerSecond: 512 };
   return { group: 0, position: 0, ...incarnationOf(number), ...bytes, ...changed };
 }

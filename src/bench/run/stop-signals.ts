@@ -3,6 +3,7 @@
  * second Ctrl-C exits immediately.
  */
 import { DcacheError } from '../../base/errors.js';
+import { pause as pauseUntilAborted } from '../../platform/system/pause.js';
 import { handleStopSignals } from '../../platform/system/stop-signals.js';
 
 /** Runs `work` with a signal that is aborted with CANCELLED when this process receives a stop signal. */
@@ -29,17 +30,7 @@ export async function untilStopped<T>(work: (signal: AbortSignal) => Promise<T>)
 }
 
 /** Resolves after `ms`. Rejects with the signal's reason as soon as it is aborted. */
-export function pause(ms: number, signal: AbortSignal): Promise<void> {
-  return new Promise((resolve, reject) => {
-    const onAbort = (): void => {
-      clearTimeout(timer);
-      reject(signal.reason instanceof Error ? signal.reason : new DcacheError('CANCELLED', 'stopped'));
-    };
-    const timer = setTimeout(() => {
-      signal.removeEventListener('abort', onAbort);
-      resolve();
-    }, ms);
-    if (signal.aborted) onAbort();
-    else signal.addEventListener('abort', onAbort, { once: true });
-  });
+export async function pause(ms: number, signal: AbortSignal): Promise<void> {
+  if (!signal.aborted) await pauseUntilAborted(ms, signal);
+  signal.throwIfAborted();
 }

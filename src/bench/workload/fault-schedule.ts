@@ -5,7 +5,7 @@
  *
  * Times are relative to the start of the measured phase. A pause or cut becomes two steps, its start and its end. Pure.
  */
-import { DcacheError } from '../../base/errors.js';
+import { invalid } from '../../base/errors.js';
 
 export type FaultStep =
   | { readonly type: 'kill' | 'restart' | 'pause' | 'resume'; readonly atMs: number; readonly nodeId: string }
@@ -141,8 +141,4 @@ function parseCut(text: string): FaultStep[] {
 
 function toMs(amount: string | undefined, unit: string | undefined): number {
   return Math.round(Number(amount) * (unit === 'ms' || unit === 's' || unit === 'm' ? UNITS_MS[unit] : NaN));
-}
-
-function invalid(message: string): DcacheError {
-  return new DcacheError('INVALID_ARGUMENT', message);
 }

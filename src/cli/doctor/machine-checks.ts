@@ -1,17 +1,17 @@
 /** Checks what a node needs from this machine: Node, limits, a data directory and ports. */
-import { reasonOf } from '../../base/errors.js';
-import { freeBytesIn } from '../../platform/disk/free-space.js';
 import { constants, type StatsFs } from 'node:fs';
 import { access, stat, statfs } from 'node:fs/promises';
 import { createServer } from 'node:net';
 import { dirname, resolve } from 'node:path';
 import { isSea } from 'node:sea';
-import { parseAddress } from '../../base/address.js';
+import { portOf, parseAddress } from '../../base/address.js';
 import { formatBytes } from '../../base/amounts.js';
+import { reasonOf } from '../../base/errors.js';
 import { quoted } from '../../base/shell-words.js';
 import { defaultNode } from '../../core/cluster/default-layout.js';
 import { planConnections } from '../../net/security/connection-limits.js';
 import { derivedLimitBytes, mayExceed, PEAK_OVERHEAD_BYTES } from '../../node/memory/memory-limit.js';
+import { freeBytesIn } from '../../platform/disk/free-space.js';
 import type { MachineLimits } from '../../platform/system/machine-limits.js';
 import { ok, problem, warning, type Finding } from './finding.js';
 
@@ -150,8 +150,4 @@ function isFree(address: string): Promise<boolean> {
     probe.once('error', () => resolve(false));
     probe.listen({ ...target, exclusive: true }, () => probe.close(() => resolve(true)));
   });
-}
-
-function portOf(address: string): number {
-  return parseAddress(address)?.port ?? 0;
 }

@@ -1,6 +1,6 @@
 /** The commands that `cluster start` suggests once its cluster serves. They work as typed, also when they are pasted as one block. */
 import { resolve } from 'node:path';
-import { parseAddress } from '../../base/address.js';
+import { portOf } from '../../base/address.js';
 import type { Mode } from '../../base/ids.js';
 import { quoted } from '../../base/shell-words.js';
 import { BASE_PORT } from '../../core/cluster/default-layout.js';
@@ -88,10 +88,6 @@ export function basePortFlag(basePort: number): string {
 
 function hasRedisPort({ redisAddress }: StartedNode): boolean {
   return redisAddress !== '';
-}
-
-function portOf(address: string): number {
-  return parseAddress(address)?.port ?? 0;
 }
 
 /** Returns undefined without TLS. Each flag has a leading space, and the path of the CA works from any directory. */

@@ -13,6 +13,7 @@ import { tmpdir } from 'node:os';
 import { basename, dirname, isAbsolute, join } from 'node:path';
 import { DcacheError, reasonOf } from '../../base/errors.js';
 import { syncIfPossible } from '../../platform/disk/durable-folder.js';
+import { hasCode } from '../../platform/disk/folders.js';
 import { sleepSync } from '../../platform/system/line-writer.js';
 import { cleanUpOnExit } from '../../platform/system/stop-signals.js';
 
@@ -244,8 +245,4 @@ function succeeds(work: () => void): boolean {
     if (hasCode(error, 'EACCES', 'EPERM', 'EROFS', 'EBUSY', 'EXDEV', 'EINVAL', 'ENOTSUP')) return false;
     throw error;
   }
-}
-
-function hasCode(error: unknown, ...codes: readonly string[]): boolean {
-  return error instanceof Error && 'code' in error && codes.includes(String(error.code));
 }

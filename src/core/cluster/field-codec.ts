@@ -10,10 +10,6 @@ import type { GroupMember } from './map/cluster-map.js';
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
-export function writeNodeId(writer: ByteWriter, nodeId: NodeId): void {
-  writer.lengthAndBytes(encoder.encode(nodeId));
-}
-
 export function writeText(writer: ByteWriter, text: string): void {
   writer.lengthAndBytes(encoder.encode(text));
 }
@@ -36,7 +32,7 @@ export function readIncarnation(reader: ByteReader): Incarnation {
 }
 
 export function writeMember(writer: ByteWriter, { nodeId, incarnation }: GroupMember): void {
-  writeNodeId(writer, nodeId);
+  writeText(writer, nodeId);
   writer.varint(incarnation);
 }
 
@@ -55,13 +51,6 @@ export function readFlag(reader: ByteReader, what: string): boolean {
 export function writeList<T>(writer: ByteWriter, list: readonly T[], write: (item: T) => void): void {
   writer.varint(list.length);
   for (const item of list) write(item);
-}
-
-export function readList<T>(reader: ByteReader, read: () => T): T[] {
-  const count = reader.varint();
-  // Every item takes at least a byte, so a wrong count is detected before any allocation.
-  if (count > reader.remaining) throw new MalformedBytes(`a list of ${count} in ${reader.remaining} bytes`);
-  return Array.from({ length: count }, read);
 }
 
 /** @param newest The newest supported format; `oldest` by default. */

@@ -9,6 +9,7 @@
  */
 import { assert } from '../../base/assert.js';
 import { ByteSlab } from '../../base/bytes.js';
+import { skipVarint, writeVarint, varintBytes } from '../../base/varint.js';
 import { isWorthCompressing, MAX_RATIO } from './compressibility.js';
 import { readLz4Block } from './lz4-block.js';
 import { UndecodableValue } from './undecodable-value.js';
@@ -172,17 +173,6 @@ export function uncompressedLength(bytes: Uint8Array, start: number): number {
   return length > MAX_BLOCK_CONTENT_BYTES ? 0 : length;
 }
 
-function varintBytes(value: number): number {
-  return value < 0x80 ? 1 : 1 + varintBytes(value >>> 7);
-}
-
-function writeVarint(target: Uint8Array, at: number, value: number): number {
-  let rest = value;
-  for (; rest >= 0x80; rest >>>= 7) target[at++] = (rest & 0x7f) | 0x80;
-  target[at++] = rest;
-  return at;
-}
-
 /** Returns 0, which is no valid dictionary number or length, if the varint is too long. */
 function readVarint(bytes: Uint8Array, at: number): number {
   let value = 0;
@@ -192,9 +182,4 @@ function readVarint(bytes: Uint8Array, at: number): number {
     if (byte < 0x80) return value;
   }
   return 0;
-}
-
-function skipVarint(bytes: Uint8Array, at: number): number {
-  while ((bytes[at] ?? 0) >= 0x80) at++;
-  return at + 1;
 }

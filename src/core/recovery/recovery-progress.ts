@@ -6,21 +6,7 @@
 /** The part of a node's report that this module reads. */
 export interface SenderReport {
   readonly nodeId: string;
-  readonly ecc:
-    | {
-        readonly incarnation: number;
-        readonly transfers: readonly {
-          readonly group: number;
-          readonly position: number;
-          readonly nodeId: string;
-          readonly incarnation: number;
-          readonly totalBytes: number;
-          readonly doneBytes: number;
-          readonly keptBytes: number;
-          readonly bytesPerSecond: number;
-        }[];
-      }
-    | undefined;
+  readonly ecc: { readonly incarnation: number; readonly transfers: readonly Transfer[] } | undefined;
 }
 
 export interface NodeRecovery {
@@ -35,7 +21,17 @@ export interface NodeRecovery {
   readonly leftMs: number | undefined;
 }
 
-export type Transfer = NonNullable<SenderReport['ecc']>['transfers'][number];
+/** The transfer of one partition's sealed segments to one learner, in bytes. Invariant: kept <= done <= total. */
+export interface Transfer {
+  readonly group: number;
+  readonly position: number;
+  readonly nodeId: string;
+  readonly incarnation: number;
+  readonly totalBytes: number;
+  readonly doneBytes: number;
+  readonly keptBytes: number;
+  readonly bytesPerSecond: number;
+}
 
 /** @param reports See transfersInProgress. */
 export function recoveryProgress(reports: readonly SenderReport[]): readonly NodeRecovery[] {

@@ -1,5 +1,5 @@
 /** This module validates the keys, values and numbers in requests. */
-import { DcacheError } from '../../base/errors.js';
+import { invalid, DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 
 /** Whether a value can exist under the key. To Redis clients any other key is a missing one. */
@@ -38,9 +38,4 @@ export function tooLongToRead(bytes: number): DcacheError {
 export function checkInteger(what: string, value: number, low: number, high: number): void {
   if (Number.isSafeInteger(value) && value >= low && value <= high) return;
   throw invalid(`${what} is ${value}; it must be an integer from ${low} to ${high}`);
-}
-
-/** Returns the error for a key, value or number that breaks the rules that all commands share (commands/). */
-export function invalid(message: string): DcacheError {
-  return new DcacheError('INVALID_ARGUMENT', message);
 }

@@ -8,6 +8,7 @@
  */
 import { ByteSlab } from '../../base/bytes.js';
 import type { PackedStrings } from '../../base/packed-strings.js';
+import { skipVarint, writeVarint, varintBytes } from '../../base/varint.js';
 
 const COUNT_BYTES = 4;
 /** Above this length, a native comparison is faster than a loop. */
@@ -317,22 +318,4 @@ function readVarint(bytes: Uint8Array, start: number): number {
   let value = 0;
   for (let at = skipVarint(bytes, start) - 1; at >= start; at--) value = value * 0x80 + ((bytes[at] ?? 0) & 0x7f);
   return value;
-}
-
-function skipVarint(bytes: Uint8Array, start: number): number {
-  let at = start;
-  while ((bytes[at] ?? 0) >= 0x80) at++;
-  return at + 1;
-}
-
-export function writeVarint(bytes: Uint8Array, start: number, value: number): number {
-  let at = start;
-  let rest = value;
-  for (; rest >= 0x80; rest = Math.floor(rest / 0x80)) bytes[at++] = (rest % 0x80) | 0x80;
-  bytes[at] = rest;
-  return at + 1;
-}
-
-export function varintBytes(value: number): number {
-  return value < 0x80 ? 1 : 1 + varintBytes(Math.floor(value / 0x80));
 }

@@ -9,8 +9,9 @@
  */
 import { ByteReader } from '../../base/byte-reader.js';
 import { ByteSlab, EMPTY_BYTES, fromLatin1 } from '../../base/bytes.js';
+import { writeVarint, varintBytes } from '../../base/varint.js';
 import { ROOT_FIELD } from '../store/collections/bucket-tables.js';
-import { varintBytes, Page, writeInt32, writeVarint } from './page.js';
+import { Page, writeInt32 } from './page.js';
 
 /**
  * The forms, whose indexes are stored.

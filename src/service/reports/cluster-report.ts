@@ -3,6 +3,7 @@
  * service.
  */
 import type { MapReport } from '../../core/cluster/map/map-report.js';
+import type { Transfer } from '../../core/recovery/recovery-progress.js';
 
 /** The figures of one node. If `up` is false, the node did not respond and only its ids and addresses are known. */
 export interface NodeReport {
@@ -108,7 +109,7 @@ export interface EccNodeReport {
   /** The groups that have lost more nodes than the code tolerates, as the leader last reported to this node. */
   readonly lostGroups: readonly number[];
   /** The progress of the learners that this node is resyncing. */
-  readonly transfers: readonly TransferReport[];
+  readonly transfers: readonly Transfer[];
   readonly candidateBytes: number;
   /** If the node's share did not fit under its memory limit, the time in ms until it retries. Otherwise 0. */
   readonly refillPauseMs: number;
@@ -140,18 +141,6 @@ export interface PersistenceReport {
   readonly unsavedGroups: number;
   /** The reason why the node cannot write to its disk, or empty if it can. */
   readonly failure: string;
-}
-
-/** The transfer of one partition's sealed segments to one learner, in bytes. Invariant: kept <= done <= total. */
-export interface TransferReport {
-  readonly group: number;
-  readonly position: number;
-  readonly nodeId: string;
-  readonly incarnation: number;
-  readonly totalBytes: number;
-  readonly doneBytes: number;
-  readonly keptBytes: number;
-  readonly bytesPerSecond: number;
 }
 
 export interface ClusterReport {

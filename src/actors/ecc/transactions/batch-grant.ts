@@ -4,14 +4,14 @@
  *   "ID/"       := home key, a key of this partition, position, applied writes of the first step(varint)
  *   "ID/NUMBER" := piece
  */
-import { ByteReader } from '../../../base/byte-reader.js';
-import { ByteWriter } from '../../../base/byte-writer.js';
+import { readByteStrings, ByteReader } from '../../../base/byte-reader.js';
+import { writeByteStrings, ByteWriter } from '../../../base/byte-writer.js';
 import { toLatin1 } from '../../../base/bytes.js';
 import { LargeMap } from '../../../base/large-map.js';
 import { ITEMS_PER_SLICE, type Paced } from '../../../base/paced.js';
 import { BATCH_NOTE_TAG, type Note, type Notes } from '../../../core/replication/notes.js';
 import { ALL_DATABASES, databaseOf } from '../../../core/store/databases.js';
-import { NO_EFFECTS, readKeys, writeKeys } from '../../../core/store/log/effects.js';
+import { NO_EFFECTS } from '../../../core/store/log/effects.js';
 import { decodePiece } from '../../../core/store/staged/pieces.js';
 import { StagedBatch } from '../../../core/store/staged/staged-batch.js';
 import type { Intent } from './records.js';
@@ -66,7 +66,7 @@ export class BatchGrant {
 
   headNote({ homeKey, keys }: Intent): Note {
     const writer = new ByteWriter().lengthAndBytes(homeKey);
-    writeKeys(writer, keys);
+    writeByteStrings(writer, keys);
     return { bytes: this.staged.writePosition(writer).varint(this.appliedWrites).written(), reservedBytes: 0 };
   }
 }
@@ -88,7 +88,7 @@ export function* inheritedBatches({
     if (!name.endsWith(BATCH_NOTE_TAG)) continue;
     const id = name.slice(0, -1);
     const reader = new ByteReader(bytes);
-    const intent = intentOfBatch(reader.lengthAndBytes(), readKeys(reader));
+    const intent = intentOfBatch(reader.lengthAndBytes(), readByteStrings(reader));
     const batch = new BatchGrant(0);
     batch.staged.readPosition(reader);
     batch.appliedWrites = reader.varint();

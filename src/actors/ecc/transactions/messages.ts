@@ -2,18 +2,11 @@
  * Encodes the messages of cross-partition transactions (docs/internals/transactions.md). A message travels as the program
  * of a scripted request, so the router takes it to the primary of its first key, and only nodes can send one.
  */
-import { ByteReader } from '../../../base/byte-reader.js';
-import { ByteWriter } from '../../../base/byte-writer.js';
+import { readByteStrings, ByteReader } from '../../../base/byte-reader.js';
+import { writeByteStrings, ByteWriter } from '../../../base/byte-writer.js';
 import { ByteSlab, fromLatin1, toLatin1 } from '../../../base/bytes.js';
 import type { PartitionName } from '../../../core/cluster/map/cluster-map.js';
-import {
-  type Effects,
-  readEffects,
-  readKeys,
-  readOneOf,
-  writeEffects,
-  writeKeys,
-} from '../../../core/store/log/effects.js';
+import { type Effects, readEffects, readOneOf, writeEffects } from '../../../core/store/log/effects.js';
 import type { KeyRequest, KvRequest } from '../../../core/store/requests.js';
 import { isMessage, isScripted, MESSAGE_TAG, type ScriptedTransaction } from '../../../core/store/scripts.js';
 import { type PlannedPiece, readPlannedPiece, writePlannedPiece } from '../../../core/store/staged/pieces.js';
@@ -121,7 +114,7 @@ export function requestWith(message: Message, key: Uint8Array, reads?: readonly 
   if (type === 'stage') writePlannedPiece(writer, message.piece);
   if (type === 'import') writer.varint(message.target.group).varint(message.target.position).raw(message.batch);
   if (type === 'prepare' || type === 'decide') writeEffects(writer, message.effects);
-  if (type === 'decide') writeKeys(writer, message.participants);
+  if (type === 'decide') writeByteStrings(writer, message.participants);
   const script = { program: writer.written(), readsOnly: type === 'lock' || type === 'validate' || type === 'rest' };
   return { type: 'transaction', key, unchanged: [], requests: reads ?? [{ type: 'inspect', key }], script };
 }
@@ -153,7 +146,8 @@ export function decodeMessage(program: Uint8Array): Message {
     return { type, id, token, target, batch: reader.raw(reader.remaining) };
   }
   if (type === 'prepare') return { type, id, token, effects: readEffects(reader) };
-  if (type === 'decide') return { type, id, token, effects: readEffects(reader), participants: readKeys(reader) };
+  if (type === 'decide')
+    return { type, id, token, effects: readEffects(reader), participants: readByteStrings(reader) };
   return { type, id, token };
 }
 

@@ -4,17 +4,10 @@
  *   intent        := 0 home key, locked keys, patched keys, effects of a commit, effects of an abort
  *   commit record := 1 one key of each participant
  */
-import { ByteReader } from '../../../base/byte-reader.js';
-import { ByteWriter } from '../../../base/byte-writer.js';
+import { readByteStrings, ByteReader } from '../../../base/byte-reader.js';
+import { writeByteStrings, ByteWriter } from '../../../base/byte-writer.js';
 import { toLatin1 } from '../../../base/bytes.js';
-import {
-  type Effects,
-  NO_EFFECTS,
-  readEffects,
-  readKeys,
-  writeEffects,
-  writeKeys,
-} from '../../../core/store/log/effects.js';
+import { type Effects, NO_EFFECTS, readEffects, writeEffects } from '../../../core/store/log/effects.js';
 import type { KeyRequest, SeenKey } from '../../../core/store/requests.js';
 import { restoreTtl, SuspendedTtls, suspendTtl } from '../../../core/store/staged/suspended-ttls.js';
 
@@ -35,10 +28,10 @@ export interface CommitRecord {
 
 export function encodeRecord(record: Intent | CommitRecord): Uint8Array {
   const writer = new ByteWriter().uint8(record.type === 'intent' ? 0 : 1);
-  if (record.type === 'commit') writeKeys(writer, record.participants);
+  if (record.type === 'commit') writeByteStrings(writer, record.participants);
   else {
-    writeKeys(writer.lengthAndBytes(record.homeKey), record.keys);
-    writeKeys(writer, record.patchedKeys);
+    writeByteStrings(writer.lengthAndBytes(record.homeKey), record.keys);
+    writeByteStrings(writer, record.patchedKeys);
     writeEffects(writer, record.onCommit);
     writeEffects(writer, record.onAbort);
   }
@@ -48,8 +41,8 @@ export function encodeRecord(record: Intent | CommitRecord): Uint8Array {
 /** Decodes a record into views of `bytes`. */
 export function decodeRecord(bytes: Uint8Array): Intent | CommitRecord {
   const reader = new ByteReader(bytes);
-  if (reader.uint8() === 1) return { type: 'commit', participants: readKeys(reader) };
-  const [homeKey, keys, patchedKeys] = [reader.lengthAndBytes(), readKeys(reader), readKeys(reader)];
+  if (reader.uint8() === 1) return { type: 'commit', participants: readByteStrings(reader) };
+  const [homeKey, keys, patchedKeys] = [reader.lengthAndBytes(), readByteStrings(reader), readByteStrings(reader)];
   return { type: 'intent', homeKey, keys, patchedKeys, onCommit: readEffects(reader), onAbort: readEffects(reader) };
 }
 

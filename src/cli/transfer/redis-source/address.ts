@@ -2,7 +2,7 @@
  * Parses the URL of the Redis that `kv load` reads from, in the form that Redis clients use. A password may appear
  * anywhere in such text, so no message repeats any of it.
  */
-import { DcacheError } from '../../../base/errors.js';
+import { invalid } from '../../../base/errors.js';
 
 export interface RedisAddress {
   /** The host, without IPv6 brackets. */
@@ -85,8 +85,4 @@ function decode(text: string): string {
   } catch {
     throw invalid('in the user or password of the address, % starts a two-digit escape: write % itself as %25');
   }
-}
-
-function invalid(message: string): DcacheError {
-  return new DcacheError('INVALID_ARGUMENT', message);
 }

@@ -8,18 +8,17 @@
  *   reply     := format(1 byte) incarnation sequence leaseMs mapIndex (group epoch)* trouble* handOver:(group epoch)* leaveRefused(1 byte) term
  *   trouble   := group epoch over: nodeId* silent: nodeId* isLost(1 byte)
  */
-import { ByteReader } from '../../../base/byte-reader.js';
+import { readList, ByteReader } from '../../../base/byte-reader.js';
 import { ByteWriter } from '../../../base/byte-writer.js';
 import {
   readFlag,
   readFormat,
   readIncarnation,
-  readList,
   readMember,
   readNodeId,
   writeList,
   writeMember,
-  writeNodeId,
+  writeText,
 } from '../field-codec.js';
 import type { GroupEpoch, UnavailableGroup, Heartbeat, HeartbeatReply } from '../leases/heartbeat.js';
 import type { Declaration } from '../map/map-commands.js';
@@ -35,7 +34,7 @@ export function encodeHeartbeat(heartbeat: Heartbeat): Uint8Array<ArrayBuffer> {
   writeList(writer, heartbeat.declarations, (declaration) => writeDeclaration(writer, declaration));
   writeList(writer, heartbeat.brokenJoins, ({ group, joinIndex }) => writer.varint(group).varint(joinIndex));
   writeList(writer, heartbeat.unacknowledged, ({ nodeId, ageMs }) => {
-    writeNodeId(writer, nodeId);
+    writeText(writer, nodeId);
     writer.varint(Math.ceil(ageMs));
   });
   writeList(writer, heartbeat.lastIndexes, ({ group, index }) => writer.varint(group).varint(index));
@@ -121,7 +120,7 @@ export function decodeHeartbeatReply(bytes: Uint8Array): HeartbeatReply {
 
 function writeUnavailableGroup(writer: ByteWriter, { group, epoch, over, silent, isLost }: UnavailableGroup): void {
   writer.varint(group).varint(epoch);
-  for (const list of [over, silent]) writeList(writer, list, (nodeId) => writeNodeId(writer, nodeId));
+  for (const list of [over, silent]) writeList(writer, list, (nodeId) => writeText(writer, nodeId));
   writer.uint8(isLost ? 1 : 0);
 }
 

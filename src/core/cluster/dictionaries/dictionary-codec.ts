@@ -8,12 +8,12 @@
  *
  * The second form and the kinds 4 and 5 are written only from cluster version 10 on, and kind 9 from version 11 on.
  */
-import { ByteReader, MalformedBytes } from '../../../base/byte-reader.js';
+import { readList, ByteReader, MalformedBytes } from '../../../base/byte-reader.js';
 import { ByteWriter } from '../../../base/byte-writer.js';
 import { copyBytes } from '../../../base/bytes.js';
 import { ENTRY_KIND } from '../../../base/entry-kind.js';
 import { LIMITS } from '../../../base/limits.js';
-import { readFormat, readList, writeList, readFlag } from '../field-codec.js';
+import { readFormat, writeList, readFlag } from '../field-codec.js';
 import type { Dictionaries, DictionaryCommand, Dictionary } from './dictionaries.js';
 
 const FORMAT = 1;

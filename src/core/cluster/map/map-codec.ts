@@ -18,19 +18,18 @@
  *
  *   command := ENTRY_KIND.map format(1 byte) kind(1 byte) fields in the order of map-commands.ts
  */
-import { ByteReader, MalformedBytes } from '../../../base/byte-reader.js';
+import { readList, ByteReader, MalformedBytes } from '../../../base/byte-reader.js';
 import { ByteWriter } from '../../../base/byte-writer.js';
 import { ENTRY_KIND } from '../../../base/entry-kind.js';
 import type { NodeId } from '../../../base/ids.js';
 import {
   readFormat,
   readIncarnation,
-  readList,
   readMember,
   readNodeId,
   writeList,
   writeMember,
-  writeNodeId,
+  writeText,
 } from '../field-codec.js';
 import {
   readReshapeCommand,
@@ -149,7 +148,7 @@ export function decodeMapCommand(bytes: Uint8Array): MapCommand {
 }
 
 function writeGroup(writer: ByteWriter, group: Group, withMoves: boolean): void {
-  writeNodeIds(writer, group.holders);
+  writeTexts(writer, group.holders);
   writer.varint(group.epoch);
   writeMembers(writer, group.inSync);
   writeList(writer, group.joining, (learner) => {
@@ -224,7 +223,7 @@ function writeCommand(writer: ByteWriter, command: MapCommand): void {
   switch (command.type) {
     case 'create-groups':
       writer.varint(command.k).varint(command.m);
-      writeList(writer, command.groups, (holders) => writeNodeIds(writer, holders));
+      writeList(writer, command.groups, (holders) => writeTexts(writer, holders));
       return writeMembers(writer, command.members);
     case 'remove':
       writer.varint(command.group).varint(command.epoch);
@@ -281,8 +280,8 @@ function writeCommand(writer: ByteWriter, command: MapCommand): void {
       return writeMembers(writer, command.survivors);
     case 'replace-holder':
       writer.varint(command.group).varint(command.epoch);
-      writeNodeId(writer, command.holder);
-      return writeNodeId(writer, command.by);
+      writeText(writer, command.holder);
+      return writeText(writer, command.by);
     case 'acknowledge-loss':
       writer.varint(command.group).varint(command.lossGeneration);
       return;
@@ -426,8 +425,8 @@ function readNumbers(reader: ByteReader): readonly number[] {
   return readList(reader, () => reader.varint());
 }
 
-function writeNodeIds(writer: ByteWriter, nodeIds: readonly NodeId[]): void {
-  writeList(writer, nodeIds, (nodeId) => writeNodeId(writer, nodeId));
+function writeTexts(writer: ByteWriter, nodeIds: readonly NodeId[]): void {
+  writeList(writer, nodeIds, (nodeId) => writeText(writer, nodeId));
 }
 
 function readNodeIds(reader: ByteReader): readonly NodeId[] {

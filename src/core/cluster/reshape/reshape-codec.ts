@@ -8,9 +8,9 @@
  *   migration := 0 | 1 target phase(1 byte) step fences
  */
 import { assert, assertNever } from '../../../base/assert.js';
-import { type ByteReader, MalformedBytes } from '../../../base/byte-reader.js';
+import { readList, type ByteReader, MalformedBytes } from '../../../base/byte-reader.js';
 import type { ByteWriter } from '../../../base/byte-writer.js';
-import { readFlag, readList, readMember, readNodeId, writeList, writeMember, writeNodeId } from '../field-codec.js';
+import { readFlag, readMember, readNodeId, writeList, writeMember, writeText } from '../field-codec.js';
 import {
   type ClusterMap,
   type Group,
@@ -91,7 +91,7 @@ export function writeReshapeCommand(writer: ByteWriter, command: ReshapeCommand)
     case 'begin-migration':
       writer.varint(command.target).varint(command.layout);
       writeList(writer, command.members, (member) => writeMember(writer, member));
-      if (command.absent !== undefined) writeList(writer, command.absent, (nodeId) => writeNodeId(writer, nodeId));
+      if (command.absent !== undefined) writeList(writer, command.absent, (nodeId) => writeText(writer, nodeId));
       return;
     case 'advance-migration':
       return void writer.varint(command.target).varint(command.step).uint8(MIGRATION_PHASES.indexOf(command.phase));
@@ -135,7 +135,7 @@ export function readReshapeCommand(reader: ByteReader, kind: number): ReshapeCom
 
 function writeCodeAndHolders(writer: ByteWriter, { k, m, holders }: Omit<Shape, 'layout'>): void {
   writer.varint(k).varint(m);
-  writeList(writer, holders, (nodeIds) => writeList(writer, nodeIds, (nodeId) => writeNodeId(writer, nodeId)));
+  writeList(writer, holders, (nodeIds) => writeList(writer, nodeIds, (nodeId) => writeText(writer, nodeId)));
 }
 
 function readCodeAndHolders(reader: ByteReader): Omit<Shape, 'layout'> {

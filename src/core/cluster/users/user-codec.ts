@@ -9,11 +9,11 @@
  *
  * Format 1 has no channels, and is written while no user has any.
  */
-import { ByteReader, MalformedBytes } from '../../../base/byte-reader.js';
+import { readList, ByteReader, MalformedBytes } from '../../../base/byte-reader.js';
 import { ByteWriter } from '../../../base/byte-writer.js';
 import { copyBytes } from '../../../base/bytes.js';
 import { ENTRY_KIND } from '../../../base/entry-kind.js';
-import { readFlag, readFormat, readList, writeList } from '../field-codec.js';
+import { readFlag, readFormat, writeList } from '../field-codec.js';
 import { isUserName, ROLES, type PasswordHash, type User, type UserCommand, type Users } from './users.js';
 
 const FORMAT = 2;

@@ -7,7 +7,7 @@
  * has its own setting for checking certificates, and where they are not checked, the users could otherwise never be
  * changed again.
  */
-import { DcacheError } from '../../../base/errors.js';
+import { invalid, DcacheError } from '../../../base/errors.js';
 import { FEATURE_VERSIONS, featuresOf } from '../../../base/features.js';
 import { LIMITS } from '../../../base/limits.js';
 import { releaseOf } from '../cluster-version.js';
@@ -183,10 +183,6 @@ function checked(users: Users, command: UserCommand): UserCommand {
           'unauthenticated clients, begin with `dcache user set default --role admin --no-password`'
       : 'no user could manage the users any more: make another user an admin with a password first',
   );
-}
-
-function invalid(message: string): DcacheError {
-  return new DcacheError('INVALID_ARGUMENT', message);
 }
 
 export function hasRole(user: User, role: Role): boolean {

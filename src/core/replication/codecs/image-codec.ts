@@ -15,12 +15,12 @@
  * and are independent: a damaged or truncated block is skipped, and is rebuilt from parity like one corrupted in
  * memory.
  */
-import { ByteReader, MalformedBytes } from '../../../base/byte-reader.js';
+import { readList, ByteReader, MalformedBytes } from '../../../base/byte-reader.js';
 import { ByteWriter } from '../../../base/byte-writer.js';
 import { EMPTY_BYTES, fromLatin1, toLatin1 } from '../../../base/bytes.js';
 import { type Incarnation, isClusterId } from '../../../base/ids.js';
 import { readDictionaryList, writeDictionaryList } from '../../cluster/dictionaries/dictionary-codec.js';
-import { readFormat, readIncarnation, readNodeId, writeList, writeNodeId } from '../../cluster/field-codec.js';
+import { readFormat, readIncarnation, readNodeId, writeList, writeText } from '../../cluster/field-codec.js';
 import { FIRST_TAG, IndexCursor } from '../../store/index/hash-index.js';
 import { seedOfCluster, SipKeyHash } from '../../store/index/key-hash.js';
 import { hashBytes } from '../../store/segments/byte-hash.js';
@@ -43,15 +43,7 @@ import type { DetachedShard, MissingSegment } from '../parity-shards.js';
 import { type RetainedSegment, SegmentCandidates } from '../resync/reusable-segments.js';
 import { openImages } from '../resync/transfer-stream.js';
 import { decodeHeader, encodeHeader } from './entry-codec.js';
-import {
-  readBegin,
-  readMetadata,
-  readLineSums,
-  readList,
-  writeBegin,
-  writeMetadata,
-  writeLineSums,
-} from './transfer-codec.js';
+import { readBegin, readMetadata, readLineSums, writeBegin, writeMetadata, writeLineSums } from './transfer-codec.js';
 
 const FORMAT = 1;
 /**
@@ -132,7 +124,7 @@ export function isIncomplete({ shardPosition, logStarts }: ImageHead, { partitio
 
 export function writeHead(writer: ByteWriter, head: ImageHead): void {
   writer.lengthAndBytes(new TextEncoder().encode(head.clusterId));
-  writeNodeId(writer, head.nodeId);
+  writeText(writer, head.nodeId);
   writer.varint(head.mapIndex).varint(head.group).varint(head.shardPosition);
   writeList(writer, head.logStarts, (index) => writer.varint(index));
 }

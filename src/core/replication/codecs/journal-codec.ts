@@ -20,7 +20,7 @@
  * unless a valid one follows it.
  */
 import { assertNever } from '../../../base/assert.js';
-import { ByteReader, MalformedBytes } from '../../../base/byte-reader.js';
+import { readList, ByteReader, MalformedBytes } from '../../../base/byte-reader.js';
 import type { ByteWriter } from '../../../base/byte-writer.js';
 import type { Incarnation } from '../../../base/ids.js';
 import type { Dictionary } from '../../cluster/dictionaries/dictionaries.js';
@@ -31,7 +31,6 @@ import type { CutName, ImageHead } from '../group-image.js';
 import { type ImageHistory, readHistory, writeHistory } from '../image-history.js';
 import type { LogEntry } from '../messages.js';
 import { readHead, writeHead } from './image-codec.js';
-import { readList } from './transfer-codec.js';
 
 const FORMAT = 1;
 export const FRAME_HEAD_BYTES = 12;

@@ -10,7 +10,7 @@
  * and checksums.
  */
 import { assert, assertNever } from '../../../base/assert.js';
-import { type ByteReader, MalformedBytes } from '../../../base/byte-reader.js';
+import { readList, type ByteReader, MalformedBytes } from '../../../base/byte-reader.js';
 import type { ByteWriter } from '../../../base/byte-writer.js';
 import { LIMITS } from '../../../base/limits.js';
 import { type Pressure, PRESSURES } from '../memory/node-memory.js';
@@ -29,7 +29,6 @@ import {
   readIndexAfter,
   readRetained,
   readLineSums,
-  readList,
   readPartition,
   readSegment,
   segmentBytes,

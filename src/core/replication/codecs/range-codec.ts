@@ -4,12 +4,12 @@
  *   request := group id position count (stripe(varint) checksum(4 bytes) mask(1 byte) column words(varints))*
  *   reply   := group id block
  */
-import { type ByteReader, MalformedBytes } from '../../../base/byte-reader.js';
+import { readList, type ByteReader, MalformedBytes } from '../../../base/byte-reader.js';
 import type { ByteWriter } from '../../../base/byte-writer.js';
 import { LIMITS } from '../../../base/limits.js';
 import { MAX_SEGMENTS, STANDARD_LAYOUT } from '../../store/segments/layout.js';
 import type { RangeReply, RangeRequest, ShardRange } from '../messages.js';
-import { readBelow, readBlock, readList, writeBlock } from './transfer-codec.js';
+import { readBelow, readBlock, writeBlock } from './transfer-codec.js';
 
 /** An upper bound on the encoded size of one range of a request. */
 export const RANGE_BYTES = 16;

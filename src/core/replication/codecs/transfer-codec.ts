@@ -3,7 +3,7 @@
  * part of message-codec.ts. Readers throw MalformedBytes.
  */
 import { assert } from '../../../base/assert.js';
-import { type ByteReader, MalformedBytes } from '../../../base/byte-reader.js';
+import { readList, type ByteReader, MalformedBytes } from '../../../base/byte-reader.js';
 import type { ByteWriter } from '../../../base/byte-writer.js';
 import { LIMITS } from '../../../base/limits.js';
 import type { PartitionName } from '../../cluster/map/cluster-map.js';
@@ -67,16 +67,6 @@ export function readIndexAfter(prevIndex: number, at: number): number {
   const index = prevIndex + at + 1;
   if (!Number.isSafeInteger(index)) throw new MalformedBytes(`index ${index} is too large`);
   return index;
-}
-
-/** Reads a count followed by that many items, each of which takes at least one byte. */
-export function readList<T>(reader: ByteReader, readItem: (at: number) => T, max = Infinity): T[] {
-  const count = reader.varint();
-  if (count > reader.remaining) throw new MalformedBytes(`list of ${count} in ${reader.remaining} bytes`);
-  if (count > max) throw new MalformedBytes(`list of ${count} where ${max} are possible`);
-  const items: T[] = [];
-  for (let at = 0; at < count; at++) items.push(readItem(at));
-  return items;
 }
 
 /** Writes an aligned copy of bytes that will be computed on. */

@@ -7,7 +7,8 @@
  * The concatenation of such encodings is again a valid one. The bytes are trusted, because only this file writes them.
  */
 import { ByteSlab, EMPTY_BYTES } from '../../../base/bytes.js';
-import { copyBytes, read48, varintBytes, write48, writeVarint } from '../segments/record.js';
+import { writeVarint } from '../../../base/varint.js';
+import { copyBytes, read48, varintBytes, write48 } from '../segments/record.js';
 
 export interface Field {
   readonly name: Uint8Array;

@@ -12,9 +12,10 @@ import { ByteReader } from '../../../base/byte-reader.js';
 import { ByteWriter } from '../../../base/byte-writer.js';
 import { ByteSlab, concatBytes, EMPTY_BYTES } from '../../../base/bytes.js';
 import { LIMITS } from '../../../base/limits.js';
+import { writeVarint } from '../../../base/varint.js';
 import { type Collection, collectionNumber, collectionOf } from '../collection.js';
 import type { FieldQuery } from '../requests.js';
-import { copyBytes, varintBytes, writeVarint } from '../segments/record.js';
+import { copyBytes, varintBytes } from '../segments/record.js';
 import {
   bucketAt,
   bucketCount,

@@ -1,6 +1,6 @@
 /** This module encodes hash changes and field queries for the log of raft mode and for messages between nodes. */
-import { type ByteReader, MalformedBytes } from '../../../base/byte-reader.js';
-import type { ByteWriter } from '../../../base/byte-writer.js';
+import { readByteStrings, type ByteReader, MalformedBytes } from '../../../base/byte-reader.js';
+import { writeByteStrings, type ByteWriter } from '../../../base/byte-writer.js';
 import { fromLatin1, toLatin1 } from '../../../base/bytes.js';
 import { type Collection, collectionNumber, COLLECTIONS } from '../collection.js';
 import type { HashChange, FieldQuery } from '../requests.js';
@@ -50,13 +50,13 @@ function encodeChangeOfHash(writer: ByteWriter, change: HashChange): void {
       return writeFields(writer, change.fields);
     case 'edit':
       writeFields(writer.uint8(CHANGE.edit), change.fields);
-      return writeNames(writer, change.names);
+      return void writeByteStrings(writer, change.names);
     case 'rename':
       writer.uint8(CHANGE.rename).lengthAndBytes(change.from);
       return;
     case 'remove':
       writer.uint8(CHANGE.remove);
-      return writeNames(writer, change.names);
+      return void writeByteStrings(writer, change.names);
     case 'increment':
       writer.uint8(CHANGE.increment).lengthAndBytes(change.name).int64(change.delta);
       return;
@@ -99,11 +99,11 @@ function decodeChangeOfHash(reader: ByteReader): HashChange {
     case CHANGE.sweep:
       return { type: 'sweep' };
     case CHANGE.edit:
-      return { type: 'edit', fields: readFields(reader), names: readNames(reader) };
+      return { type: 'edit', fields: readFields(reader), names: readByteStrings(reader) };
     case CHANGE.rename:
       return { type: 'rename', from: reader.lengthAndBytes() };
     case CHANGE.remove:
-      return { type: 'remove', names: readNames(reader) };
+      return { type: 'remove', names: readByteStrings(reader) };
     case CHANGE.increment: {
       const name = reader.lengthAndBytes();
       return { type: 'increment', name, delta: reader.int64() };
@@ -120,7 +120,7 @@ function decodeChangeOfHash(reader: ByteReader): HashChange {
 export function encodeFieldQuery(writer: ByteWriter, query: FieldQuery): void {
   encodeCollectionKind(writer, query);
   writer.uint8(QUERY_KIND[query.type]);
-  if (query.type === 'fields') writeNames(writer, query.names);
+  if (query.type === 'fields') writeByteStrings(writer, query.names);
   if (query.type === 'some') writer.varint(query.at);
   if (query.type === 'page') writer.varint(query.from).varint(query.limit);
 }
@@ -139,7 +139,7 @@ function readFieldQuery(reader: ByteReader): FieldQuery {
   const kind = reader.uint8();
   switch (kind) {
     case QUERY_KIND.fields:
-      return { type: 'fields', names: readNames(reader) };
+      return { type: 'fields', names: readByteStrings(reader) };
     case QUERY_KIND.all:
       return { type: 'all' };
     case QUERY_KIND.any:
@@ -165,15 +165,4 @@ function readFields(reader: ByteReader): readonly Field[] {
   for (let left = reader.varint(); left > 0; left--)
     fields.push({ name: reader.lengthAndBytes(), value: reader.lengthAndBytes() });
   return fields;
-}
-
-function writeNames(writer: ByteWriter, names: readonly Uint8Array[]): void {
-  writer.varint(names.length);
-  for (const name of names) writer.lengthAndBytes(name);
-}
-
-function readNames(reader: ByteReader): readonly Uint8Array[] {
-  const names: Uint8Array[] = [];
-  for (let left = reader.varint(); left > 0; left--) names.push(reader.lengthAndBytes());
-  return names;
 }

@@ -1,5 +1,5 @@
 /** Encodes the effects of a program for messages, intents and the pieces of staged batches. */
-import { type ByteReader, MalformedBytes } from '../../../base/byte-reader.js';
+import { readList, type ByteReader, MalformedBytes } from '../../../base/byte-reader.js';
 import type { ByteWriter } from '../../../base/byte-writer.js';
 import { fromLatin1, toLatin1 } from '../../../base/bytes.js';
 import { keyCommandOf } from '../operations/key-commands.js';
@@ -28,28 +28,13 @@ export function writeEffects(writer: ByteWriter, { writes, events, mayUseReserve
 export function readEffects(reader: ByteReader): Effects {
   return {
     mayUseReserve: reader.uint8() === 1,
-    writes: readItems(reader, () => decodePart(reader)),
-    events: readItems(reader, () => ({
+    writes: readList(reader, () => decodePart(reader)),
+    events: readList(reader, () => ({
       of: readOneOf(reader, EVENT_CLASSES),
       name: toLatin1(reader.lengthAndBytes()),
       key: reader.lengthAndBytes(),
     })),
   };
-}
-
-export function writeKeys(writer: ByteWriter, keys: readonly Uint8Array[]): void {
-  writer.varint(keys.length);
-  for (const key of keys) writer.lengthAndBytes(key);
-}
-
-export function readKeys(reader: ByteReader): Uint8Array[] {
-  return readItems(reader, () => reader.lengthAndBytes());
-}
-
-export function readItems<Item>(reader: ByteReader, read: () => Item): Item[] {
-  const items: Item[] = [];
-  for (let left = reader.varint(); left > 0; left--) items.push(read());
-  return items;
 }
 
 export function readOneOf<Item>(reader: ByteReader, items: readonly Item[]): Item {

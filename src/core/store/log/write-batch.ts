@@ -13,8 +13,8 @@
  * advances the time. A batch includes the leader's memory rules when the store's differ. The format is stored on disk,
  * so any change needs a new format number.
  */
-import { ByteReader, MalformedBytes } from '../../../base/byte-reader.js';
-import { ByteWriter } from '../../../base/byte-writer.js';
+import { readByteStrings, ByteReader, MalformedBytes } from '../../../base/byte-reader.js';
+import { writeByteStrings, ByteWriter } from '../../../base/byte-writer.js';
 import { fromLatin1, toLatin1 } from '../../../base/bytes.js';
 import { ENTRY_KIND } from '../../../base/entry-kind.js';
 import { decodeRewrite, encodeRewrite } from '../compression/rewrite-codec.js';
@@ -23,7 +23,6 @@ import type { EvictionPolicy } from '../reclaim/eviction-policy.js';
 import { formatLevelOf, formatRulesOf, type MemoryRules } from '../reclaim/memory-limiter.js';
 import { requestBytes } from '../request-sizes.js';
 import { readPlannedPiece, writePlannedPiece } from '../staged/pieces.js';
-import { readKeys, writeKeys } from './effects.js';
 import { loggedKeyAndValueBytes, type LoggedWrite } from './logged-writes.js';
 
 /** The newest format. It is written only while expiry is paused, which needs cluster version 10. */
@@ -83,7 +82,7 @@ export function encodeWriteBatch(batch: WriteBatch): Uint8Array<ArrayBuffer> {
   const format = formatOf(batch);
   writer.uint8(ENTRY_KIND.writes).uint8(format).varint(batch.timeMs);
   if (format >= WITH_OFFSET) writer.varint(clockOffsetMs);
-  if (format >= WITH_AWAITED_KEYS) writeKeys(writer, awaitedKeys);
+  if (format >= WITH_AWAITED_KEYS) writeByteStrings(writer, awaitedKeys);
   if (pausedSinceMs !== undefined) writer.varint(pausedSinceMs);
   encodeRules(writer, batch.memoryRules);
   writer.varint(batch.readMarks.length);
@@ -107,7 +106,7 @@ export function decodeWriteBatch(bytes: Uint8Array): WriteBatch {
   }
   const timeMs = reader.varint();
   const clockOffsetMs = format > WITHOUT_OFFSET ? reader.varint() : 0;
-  const awaitedKeys = format > WITH_OFFSET ? readKeys(reader) : undefined;
+  const awaitedKeys = format > WITH_OFFSET ? readByteStrings(reader) : undefined;
   const pause = format > WITH_AWAITED_KEYS ? { pausedSinceMs: reader.varint() } : undefined;
   const memoryRules = decodeRules(reader);
   const markCount = reader.varint();

@@ -1,6 +1,6 @@
 /** This module implements changes to a hash, such as HSET. */
 import { EMPTY_BYTES, fromLatin1 } from '../../../base/bytes.js';
-import { DcacheError } from '../../../base/errors.js';
+import { invalid, DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import { atomicLimitOf } from '../atomic-limit.js';
 import { largeBytesFor, stepsFor } from '../collections/bucket-sizes.js';
@@ -10,7 +10,7 @@ import type { HashDraft } from '../collections/hash-draft.js';
 import { type PreparedEdit, prepareEdit } from '../collections/hash-edits.js';
 import type { StoredHash } from '../collections/stored-hash.js';
 import { encodeInteger, isInt64, parseDecimal } from '../number-values.js';
-import { checkKey, invalid } from '../request-checks.js';
+import { checkKey } from '../request-checks.js';
 import { requestBytes } from '../request-sizes.js';
 import type { HashChange, Rejection } from '../requests.js';
 import type { SegmentStore } from '../segments/segment-store.js';

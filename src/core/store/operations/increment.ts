@@ -1,7 +1,8 @@
 /** This module implements arithmetic: `increment` for 64-bit integers, and `add` for decimal fractions. */
 import { fromLatin1, toLatin1 } from '../../../base/bytes.js';
+import { invalid } from '../../../base/errors.js';
 import { decodeInteger, encodeInteger, formatDecimal, isInt64, MAX_LENGTH, parseDecimal } from '../number-values.js';
-import { checkKey, invalid } from '../request-checks.js';
+import { checkKey } from '../request-checks.js';
 import { rejected, type Rejection } from '../requests.js';
 import type { StoredEntry } from '../segments/stored-entry.js';
 import type { ValueWriteCommand } from './command.js';

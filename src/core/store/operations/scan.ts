@@ -2,10 +2,11 @@
  * This module defines the requests that cover all keys. The store itself executes `scan` and `count` (scan-page.ts),
  * and also `flush`.
  */
+import { invalid } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import { ALL_DATABASES } from '../databases.js';
 import { FIRST_TAG } from '../index/hash-index.js';
-import { checkInteger, invalid } from '../request-checks.js';
+import { checkInteger } from '../request-checks.js';
 import type { Command, LoggedCommand, RequestOf } from './command.js';
 
 const KIND = { flush: 6, 'flush-database': 30 } as const;

@@ -5,10 +5,10 @@
 import { assert } from '../../../base/assert.js';
 import { type ByteReader, MalformedBytes } from '../../../base/byte-reader.js';
 import { EMPTY_BYTES, toLatin1 } from '../../../base/bytes.js';
-import { DcacheError } from '../../../base/errors.js';
+import { invalid, DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import { atomicLimit, atomicLimitOf } from '../atomic-limit.js';
-import { checkKey, checkInteger, invalid } from '../request-checks.js';
+import { checkKey, checkInteger } from '../request-checks.js';
 import { requestBytes } from '../request-sizes.js';
 import { type KeyRequest, rejected, type Rejection, type SeenKey } from '../requests.js';
 import { isLongScript, isMessage, isStaged } from '../scripts.js';

@@ -12,6 +12,7 @@
 import { assert } from '../../../base/assert.js';
 import { EMPTY_BYTES } from '../../../base/bytes.js';
 import { slotOf } from '../../../base/slots.js';
+import { writeVarint } from '../../../base/varint.js';
 import { uncompressedLength } from '../../compression/value-compressor.js';
 import { EXPIRING_HASH } from '../collection.js';
 import { SPAN_BYTES, UNIT_BYTES } from './layout.js';
@@ -282,17 +283,6 @@ export function copyWords(source: Int32Array, start: number, count: number, targ
     return;
   }
   for (let i = 0; i < count; i++) target[at + i] = source[start + i] ?? 0;
-}
-
-export function writeVarint(target: Uint8Array, at: number, value: number): number {
-  let rest = value;
-  let cursor = at;
-  while (rest >= 0x80) {
-    target[cursor++] = (rest & 0x7f) | 0x80;
-    rest >>>= 7;
-  }
-  target[cursor++] = rest;
-  return cursor;
 }
 
 export function write48(target: Uint8Array, at: number, value: number): number {

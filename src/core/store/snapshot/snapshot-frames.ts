@@ -204,6 +204,6 @@ class Reader {
   }
 }
 
-function corrupt(what: string): DcacheError {
+export function corrupt(what: string): DcacheError {
   return new DcacheError('DATA_CORRUPT', `the snapshot cannot be loaded: ${what}`);
 }

@@ -11,13 +11,12 @@
  * up being held twice.
  */
 import { assert } from '../../../base/assert.js';
-import { DcacheError } from '../../../base/errors.js';
 import type { HeadlessFragment } from '../segments/fragments.js';
 import type { Segment } from '../segments/segment.js';
 import type { SegmentStore } from '../segments/segment-store.js';
 import { imageOf, type SegmentImage } from '../segments/segment-table.js';
 import { decisionStateOf, restoreDecisionState } from './decision-state.js';
-import { type StoreFrame, decodeFrame, encodeHeader, encodeSegment } from './snapshot-frames.js';
+import { corrupt, type StoreFrame, decodeFrame, encodeHeader, encodeSegment } from './snapshot-frames.js';
 
 export interface StoreSnapshot {
   /** The approximate size of all frames, for progress reports. */
@@ -148,8 +147,4 @@ export class SnapshotLoader {
     this.target.partition.restoreCounters(this.opened, this.headless);
     restoreDecisionState(this.target, this.decisionState);
   }
-}
-
-function corrupt(what: string): DcacheError {
-  return new DcacheError('DATA_CORRUPT', `the snapshot cannot be loaded: ${what}`);
 }

@@ -6,9 +6,9 @@
  *
  * From cluster version 11 on, the kinds 3 to 5 are the kinds 0 to 2 with data in Brotli (RFC 7932). Only ecc mode has them.
  */
-import { ByteReader } from '../../../base/byte-reader.js';
-import { ByteWriter } from '../../../base/byte-writer.js';
-import { readItems, readKeys, readOneOf, writeKeys } from '../log/effects.js';
+import { readByteStrings, readList, ByteReader } from '../../../base/byte-reader.js';
+import { writeByteStrings, ByteWriter } from '../../../base/byte-writer.js';
+import { readOneOf } from '../log/effects.js';
 import type { SeenKey } from '../requests.js';
 
 /**
@@ -51,7 +51,7 @@ export function encodePiece({ kind, isCompressed, reservedBytes, data, suspended
     .lengthAndBytes(data)
     .varint(suspended.length);
   for (const { key, version, expiresAtMs } of suspended) writer.lengthAndBytes(key).varint(version).varint(expiresAtMs);
-  writeKeys(writer, keys);
+  writeByteStrings(writer, keys);
   return writer.written();
 }
 
@@ -65,12 +65,12 @@ export function decodePiece(bytes: Uint8Array): Piece {
     ...readOneOf(reader, FORMS),
     reservedBytes: reader.varint(),
     data: reader.lengthAndBytes(),
-    suspended: readItems(reader, () => ({
+    suspended: readList(reader, () => ({
       key: reader.lengthAndBytes(),
       version: reader.varint(),
       expiresAtMs: reader.varint(),
     })),
-    keys: readKeys(reader),
+    keys: readByteStrings(reader),
   };
 }
 

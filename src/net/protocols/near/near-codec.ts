@@ -2,7 +2,7 @@
  * Encodes the messages of near-cache links. Each message starts with its kind, and a 0 ends the messages of a frame.
  * Decoded bytes are views of the payload.
  */
-import { type ByteReader, MalformedBytes } from '../../../base/byte-reader.js';
+import { readList, type ByteReader, MalformedBytes } from '../../../base/byte-reader.js';
 import type { ByteWriter } from '../../../base/byte-writer.js';
 import { ALL_KEYS } from '../../../core/store/watch/invalidations.js';
 import type { LeasedKey, ReadResult, ToHolder, ToNode } from '../../../service/near/messages.js';
@@ -40,7 +40,11 @@ export const TO_NODE: NearCodec<ToNode> = {
         return { type: 'read', key: reader.lengthAndBytes() };
       case REQUEST_KIND.renew: {
         const hits = reader.varint();
-        return { type: 'renew', hits, dropped: readList(reader, (partition) => ({ partition, tag: readTag(reader) })) };
+        return {
+          type: 'renew',
+          hits,
+          dropped: readPerPartition(reader, (partition) => ({ partition, tag: readTag(reader) })),
+        };
       }
       case REQUEST_KIND.released:
         return { type: 'released' };
@@ -94,7 +98,7 @@ export const TO_HOLDER: NearCodec<ToHolder> = {
       case ANSWER_KIND.renewed:
         return {
           type: 'renewed',
-          terms: readList(reader, (partition) => ({ partition, durationMs: reader.varint() })),
+          terms: readPerPartition(reader, (partition) => ({ partition, durationMs: reader.varint() })),
         };
       case ANSWER_KIND.recall:
       case ANSWER_KIND.recallAll:
@@ -134,8 +138,6 @@ function readTag(reader: ByteReader): number {
 }
 
 /** Reads a list of items that each start with a partition. */
-function readList<Item>(reader: ByteReader, read: (partition: number) => Item): Item[] {
-  const items: Item[] = [];
-  for (let left = reader.varint(); left > 0; left--) items.push(read(reader.varint()));
-  return items;
+function readPerPartition<Item>(reader: ByteReader, read: (partition: number) => Item): Item[] {
+  return readList(reader, () => read(reader.varint()));
 }

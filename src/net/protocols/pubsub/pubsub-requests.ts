@@ -1,6 +1,6 @@
 /** This module defines the requests that nodes send each other about channels and blocked clients, and their frames. */
 import { type ByteReader, MalformedBytes } from '../../../base/byte-reader.js';
-import type { ByteWriter } from '../../../base/byte-writer.js';
+import { writeByteStrings, type ByteWriter } from '../../../base/byte-writer.js';
 import { DcacheError, isErrorCode } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import type { InterestChange } from '../../../service/tracking/interest.js';
@@ -96,7 +96,7 @@ export class Batch extends FrameCollector {
   addAnswer(number: number, { numbers, names, failure }: Answer): void {
     this.writer.varint(number).varint(numbers.length);
     for (const one of numbers) this.writer.varint(one);
-    writeNames(this.writer, names);
+    writeByteStrings(this.writer, names);
     this.writer.lengthAndBytes(Buffer.from(failure?.code ?? ''));
     if (failure !== undefined) this.writer.lengthAndBytes(Buffer.from(failure.message));
   }
@@ -146,7 +146,7 @@ function writeRequest(writer: ByteWriter, request: PubSubRequest): ByteWriter {
     case 'publish':
       return writer.uint8(Number(request.isSharded)).lengthAndBytes(request.channel).lengthAndBytes(request.data);
     case 'count':
-      return writeNames(writer.uint8(SUBJECTS.indexOf(request.subject)), request.names);
+      return writeByteStrings(writer.uint8(SUBJECTS.indexOf(request.subject)), request.names);
     case 'names':
       return writer.uint8(SUBJECTS.indexOf(request.subject));
     case 'hear':
@@ -166,7 +166,7 @@ function writeRequest(writer: ByteWriter, request: PubSubRequest): ByteWriter {
     case 'untrack':
     case 'prefixes':
     case 'changed':
-      return writeNames(writer, request.names);
+      return writeByteStrings(writer, request.names);
     case 'listen':
       return writer.uint8(SUBJECTS.indexOf(request.subject)).lengthAndBytes(request.name);
     case 'unlisten':
@@ -218,12 +218,6 @@ function readSubject(reader: ByteReader): Subject {
   const subject = SUBJECTS[reader.uint8()];
   if (subject === undefined) throw new MalformedBytes('an unknown kind of channel');
   return subject;
-}
-
-function writeNames(writer: ByteWriter, names: readonly Uint8Array[]): ByteWriter {
-  writer.varint(names.length);
-  for (const name of names) writer.lengthAndBytes(name);
-  return writer;
 }
 
 function readNames(reader: ByteReader): readonly Uint8Array[] {

@@ -10,7 +10,7 @@
  * only once.
  */
 import { crc32c } from '../../../base/crc32c.js';
-import { hasValidChecksum } from './records.js';
+import { writeU64, hasValidChecksum } from './records.js';
 
 export interface JournalRecord {
   readonly key: Buffer;
@@ -135,11 +135,6 @@ function decodeHead(journal: Buffer, at: number): Head | undefined {
     bytes,
     headEnd,
   };
-}
-
-function writeU64(target: Buffer, at: number, integer: number): void {
-  target.writeUInt32BE(Math.floor(integer / U32), at);
-  target.writeUInt32BE(integer % U32, at + 4);
 }
 
 function readU64(source: Buffer, at: number): number {

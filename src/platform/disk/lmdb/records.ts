@@ -212,7 +212,7 @@ function checksum(key: Uint8Array, value: Buffer): number {
   return crc32c(value.subarray(CHECKSUM_BYTES), crc32c(key));
 }
 
-function writeU64(target: Buffer, at: number, integer: number): void {
+export function writeU64(target: Buffer, at: number, integer: number): void {
   target.writeUInt32BE(Math.floor(integer / U32), at);
   target.writeUInt32BE(integer % U32, at + 4);
 }
