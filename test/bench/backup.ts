@@ -9,38 +9,27 @@
  *   --raft             three nodes in raft mode instead
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { parseArgs } from 'node:util';
 import { formatBytes } from '../../src/base/amounts.js';
 import { Latencies } from '../../src/bench/measure/latencies.js';
+import { openLoop } from '../../src/bench/measure/load.js';
 import { residentBytesOf } from '../../src/bench/measure/proc.js';
 import { plainTable } from '../../src/cli/tables/tables.js';
-import { bufferCodec, DcacheClient } from '../../src/index.js';
-import { ProcessCluster } from '../support/process-cluster.js';
 import { RedisSocket } from '../support/redis-socket.js';
 import { fill, keyOf, valueOf } from './ecc/entries.js';
 import { eccShape, RS_3_2 } from './ecc/shapes.js';
+import { BenchCluster } from './shared/bench-cluster.js';
+import { refuse, parseFlags } from './shared/command-line.js';
 
 const BASELINE_MS = 10_000;
 
-const { values: flags } = parseArgs({
-  options: {
-    mib: { type: 'string', default: '2048' },
-    'value-bytes': { type: 'string', default: '1024' },
-    rate: { type: 'string', default: '2000' },
-    save: { type: 'boolean', default: false },
-    raft: { type: 'boolean', default: false },
-  },
-});
+const flags = parseFlags({ mib: '2048', 'value-bytes': '1024', rate: '2000', save: false, raft: false });
 const size = { keyBytes: 16, valueBytes: Number(flags['value-bytes']) };
 const entries = Math.floor((Number(flags.mib) * 1024 * 1024) / size.valueBytes);
-const gapMs = 1000 / Number(flags.rate);
-if (![entries, gapMs].every((number) => number > 0 && number < Infinity)) {
-  process.stderr.write('--mib, --value-bytes and --rate take numbers above 0\n');
-  process.exit(2);
-}
+if (![entries, Number(flags.rate)].every((number) => number > 0 && number < Infinity))
+  refuse('--mib, --value-bytes and --rate take numbers above 0');
 
-const cluster = await ProcessCluster.start(flags.raft ? { mode: 'raft', nodes: 3 } : eccShape(RS_3_2));
-const client = new DcacheClient({ endpoints: cluster.endpoints, codec: bufferCodec, timeoutMs: 20_000 });
+const cluster = await BenchCluster.start(flags.raft ? { mode: 'raft', nodes: 3 } : eccShape(RS_3_2));
+const client = cluster.connect();
 const sum = (numbers: readonly number[]): number => numbers.reduce((a, b) => a + b, 0);
 const resident = (): number[] => cluster.pids.map((pid) => residentBytesOf([pid]));
 
@@ -48,27 +37,24 @@ const resident = (): number[] => cluster.pids.map((pid) => residentBytesOf([pid]
 async function measure(name: string, work: () => Promise<unknown>): Promise<string[]> {
   const latencies = new Latencies();
   const before = resident();
-  const requests: Promise<unknown>[] = [];
   const startedAtMs = performance.now();
-  let [peaks, errors] = [before, 0];
+  let [peaks, sent, errors] = [before, 0, 0];
   const sampler = setInterval(() => (peaks = resident().map((bytes, i) => Math.max(bytes, peaks[i] ?? 0))), 100);
-  const load = setInterval(() => {
-    while (startedAtMs + requests.length * gapMs < performance.now()) {
-      const dueMs = startedAtMs + requests.length * gapMs;
-      const n = Math.floor(Math.random() * entries);
-      const request =
-        requests.length % 2 === 0 ? client.get(keyOf(size, n)) : client.set(keyOf(size, n), valueOf(size, n));
-      requests.push(
-        request.then(
-          () => latencies.record(performance.now() - dueMs),
-          () => errors++,
-        ),
-      );
-    }
-  }, 2);
-  await work().finally(() => [sampler, load].forEach(clearInterval));
+  const controller = new AbortController();
+  const load = openLoop(Number(flags.rate), startedAtMs, { endsAtMs: Infinity, signal: controller.signal }, (dueMs) => {
+    const n = Math.floor(Math.random() * entries);
+    const request = sent++ % 2 === 0 ? client.get(keyOf(size, n)) : client.set(keyOf(size, n), valueOf(size, n));
+    return request.then(
+      () => latencies.record(performance.now() - dueMs),
+      () => void errors++,
+    );
+  });
+  await work().finally(() => {
+    clearInterval(sampler);
+    controller.abort();
+  });
   const seconds = (performance.now() - startedAtMs) / 1000;
-  await Promise.all(requests);
+  await load;
   const worst = Math.max(...peaks.map((bytes, i) => bytes / (before[i] ?? bytes) - 1));
   const times = [seconds, ...[50, 99, 100].map((percentile) => latencies.at(percentile))].map((each) =>
     each.toFixed(1),
@@ -101,6 +87,5 @@ try {
   const head = ['', 's', 'p50 ms', 'p99 ms', 'max ms', 'errors', 'nodes before', 'extra', 'worst node'];
   process.stdout.write(`${plainTable(head, rows)}\n`);
 } finally {
-  await client.close();
   await cluster.stop();
 }

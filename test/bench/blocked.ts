@@ -4,35 +4,24 @@
  *   --mode=ecc --seconds=3     per workload
  *   --program=PATH             bin/dcache of another build
  */
-import { parseArgs } from 'node:util';
-import { Redis } from 'ioredis';
+import { runLanes } from '../../src/bench/measure/load.js';
 import { startDcache } from './redis/systems.js';
+import { parseFlags } from './shared/command-line.js';
 
 const WORKERS = 8;
 
-const { values } = parseArgs({
-  options: {
-    mode: { type: 'string', default: 'ecc' },
-    seconds: { type: 'string', default: '3' },
-    program: { type: 'string' },
-  },
-});
+const values = parseFlags({ mode: 'ecc', seconds: '3', program: undefined });
 const system = await startDcache(values.mode === 'raft' ? 'raft' : 'ecc', undefined, values.program);
-const connect = (count: number): Redis[] =>
-  Array.from({ length: count }, (_, i) => new Redis(system.endpoints[i % system.endpoints.length]?.port ?? 0));
 
 async function jobsPerSecond(producerCount: number, workerCount: number): Promise<number> {
-  const [producers, workers] = [connect(producerCount), connect(workerCount)];
+  const [producers, workers] = [system.cluster.connectRedis(producerCount), system.cluster.connectRedis(workerCount)];
   const startMs = performance.now();
   let jobs = 0;
   const working = workers.map(async (worker) => {
     while ((await worker.blpop('jobs', 0))?.[1] === 'job');
   });
-  await Promise.all(
-    producers.map(async (producer) => {
-      for (; performance.now() - startMs < 1000 * Number(values.seconds); jobs++) await producer.rpush('jobs', 'job');
-    }),
-  );
+  const until = (): boolean => performance.now() - startMs >= 1000 * Number(values.seconds);
+  await runLanes({ lanes: producerCount, until }, (lane) => producers[lane]!.rpush('jobs', 'job').then(() => jobs++));
   await producers[0]?.rpush('jobs', ...Array<string>(WORKERS).fill('stop'));
   await Promise.all(working);
   const seconds = (performance.now() - startMs) / 1000;

@@ -9,7 +9,6 @@
  *   --pipelined  with --cluster: 16 commands in flight on each connection
  *   --memory     instead: what five nodes of ecc mode, RS(3,2), hold for sets and sorted sets
  */
-import { cpus } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Redis } from 'ioredis';
 import { Prng } from '../../src/base/prng.js';
@@ -19,9 +18,10 @@ import { COMMANDS } from '../../src/redis/commands/command-table.js';
 import { requestsOf } from '../../src/redis/requests/direct-command.js';
 import { RELAXED_TIMEOUTS } from '../kv-conformance/processes.js';
 import { CommandFixture } from '../redis/commands/commands-on-a-store.js';
-import { ProcessCluster } from '../support/process-cluster.js';
 import { eccShape, RS_3_2 } from './ecc/shapes.js';
 import { costsInCluster } from './redis/command-costs.js';
+import { BenchCluster } from './shared/bench-cluster.js';
+import { MACHINE_LINE } from './shared/command-line.js';
 
 const SIZES = [1_000, 1_000_000];
 const ROUNDS = 7;
@@ -215,8 +215,8 @@ async function costs(): Promise<void> {
 
 /** Returns the growth of all stores per member, once it is stable. */
 async function memoryOf(kind: Kind, keys: number, size: number): Promise<number> {
-  const cluster = await ProcessCluster.start(eccShape(RS_3_2), { ...RELAXED_TIMEOUTS.ecc, compression: 'off' });
-  const clients = cluster.founders.map((id) => new Redis(`redis://${cluster.planOf(id).redis}`));
+  const cluster = await BenchCluster.start(eccShape(RS_3_2), { ...RELAXED_TIMEOUTS.ecc, compression: 'off' });
+  const clients = cluster.connectRedis(cluster.founders.length);
   const held = async (): Promise<number> => {
     const texts = await Promise.all(clients.map((client) => client.info('memory')));
     return texts.reduce((sum, text) => sum + Number(/^used_memory:(\d+)/m.exec(text)?.[1]), 0);
@@ -230,7 +230,6 @@ async function memoryOf(kind: Kind, keys: number, size: number): Promise<number>
     while (now !== before) [before, now] = [now, await sleep(2_000).then(held)];
     return Math.round((10 * (now - empty)) / keys / size) / 10;
   } finally {
-    for (const client of clients) client.disconnect();
     await cluster.stop();
   }
 }
@@ -244,4 +243,4 @@ if (process.argv.includes('--cluster')) {
   console.log('300 sets of 10,000:', await memoryOf(KINDS.set, 300, 10_000));
   console.log('300 sorted sets of 10,000:', await memoryOf(KINDS.zset, 300, 10_000));
 } else await costs();
-console.log(`${cpus().length} x ${cpus()[0]?.model ?? 'unknown'}, Node ${process.version}`);
+console.log(MACHINE_LINE);

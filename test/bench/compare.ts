@@ -16,7 +16,6 @@
 import { resolve } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { fileURLToPath, pathToFileURL } from 'node:url';
-import { parseArgs } from 'node:util';
 import { Cluster, Redis } from 'ioredis';
 import { reasonOf } from '../../src/base/errors.js';
 import { isMode } from '../../src/base/ids.js';
@@ -34,6 +33,7 @@ import { type Load, measure, type Target } from './compare/rounds.js';
 import { warnings, resultTable } from './compare/table.js';
 import { Generator, runBenchmark } from './redis/generator.js';
 import { asClusterClients, startDcache, startRedis, type System } from './redis/systems.js';
+import { parseFlags } from './shared/command-line.js';
 
 const ON_DISK = ['--appendonly', 'yes', '--appendfsync', 'always'];
 /** Code that runs a few times per second is compiled only after two minutes. */
@@ -45,22 +45,20 @@ type Flags = ReturnType<typeof readFlags>;
 const cleanups: (() => unknown)[] = [];
 
 function readFlags() {
-  const { values } = parseArgs({
-    options: {
-      clients: { type: 'boolean', default: false },
-      loads: { type: 'string' },
-      rounds: { type: 'string', default: '5' },
-      ms: { type: 'string', default: '2000' },
-      'warm-up-ms': { type: 'string', default: '4000' },
-      keys: { type: 'string', default: '10000' },
-      'value-bytes': { type: 'string', default: '100' },
-      mode: { type: 'string', default: 'ecc' },
-      tls: { type: 'boolean', default: false },
-      valkey: { type: 'string', default: 'valkey-server' },
-      sibling: { type: 'string' },
-      runAsBarrier: { type: 'boolean', default: false },
-      idle: { type: 'boolean', default: false },
-    },
+  const values = parseFlags({
+    clients: false,
+    loads: undefined,
+    rounds: '5',
+    ms: '2000',
+    'warm-up-ms': '4000',
+    keys: '10000',
+    'value-bytes': '100',
+    mode: 'ecc',
+    tls: false,
+    valkey: 'valkey-server',
+    beside: undefined,
+    alone: false,
+    idle: false,
   });
   const countOf = (flag: keyof typeof values, text = String(values[flag])): number => {
     if (/^[1-9]\d*$/.test(text)) return Number(text);
@@ -134,8 +132,8 @@ async function startTargets(flags: Flags, signal: AbortSignal): Promise<Target[]
   };
 
   await addDcache('dcache', '.');
-  if (flags.sibling !== undefined) await addDcache('other build', flags.sibling);
-  if (flags.runAsBarrier) return targets;
+  if (flags.beside !== undefined) await addDcache('other build', flags.beside);
+  if (flags.alone) return targets;
   if (clients && mode === 'ecc' && memcachedVersion() !== undefined) addContender(await startMemcached(signal));
   if (clients && etcdVersion() !== undefined) addContender(await EtcdCluster.start(3, signal));
   // Valkey alone comes last, which makes it the reference.

@@ -9,7 +9,6 @@
  *   --pipeline=64     commands that each of eight connections sends at a time
  *   --rounds=5
  */
-import { parseArgs } from 'node:util';
 import { describeMachine } from '../../src/bench/run/machine.js';
 import { untilStopped } from '../../src/bench/run/stop-signals.js';
 import { plainTable } from '../../src/cli/tables/tables.js';
@@ -17,21 +16,14 @@ import { type CommandPlan, measureCommands } from './compression/commands.js';
 import { measureCost } from './compression/cost.js';
 import { SyntheticValues } from './compression/synthetic-values.js';
 import { runBenchmark } from './redis/generator.js';
+import { parseFlags } from './shared/command-line.js';
 
 interface Plan extends CommandPlan {
   readonly only: string | undefined;
 }
 
 function readPlan(): Plan {
-  const { values: flags } = parseArgs({
-    options: {
-      only: { type: 'string' },
-      mode: { type: 'string', default: 'ecc' },
-      match: { type: 'string', default: '' },
-      pipeline: { type: 'string', default: '64' },
-      rounds: { type: 'string', default: '5' },
-    },
-  });
+  const flags = parseFlags({ only: undefined, mode: 'ecc', match: '', pipeline: '64', rounds: '5' });
   const { only, mode, match } = flags;
   if (mode !== 'ecc' && mode !== 'raft') throw new RangeError(`--mode takes ecc or raft, but not "${mode}"`);
   if (only !== undefined && only !== 'codec' && only !== 'commands')

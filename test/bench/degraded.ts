@@ -18,35 +18,33 @@
  */
 import { resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { parseArgs } from 'node:util';
-import { isRedundant, ProcessCluster } from '../support/process-cluster.js';
+import { isRedundant } from '../support/process-cluster.js';
 import { PhaseLoad, VALUE_BYTES } from './degraded/phase-load.js';
+import { BenchCluster } from './shared/bench-cluster.js';
+import { parseFlags } from './shared/command-line.js';
 
 const FAILOVER_MS = 3_000;
 const MAX_RESYNC_SECONDS = 900;
 
-const option = (defaultValue: string) => ({ type: 'string', default: defaultValue }) as const;
-const { values: flags } = parseArgs({
-  options: {
-    code: option('3,2'),
-    mib: option('256'),
-    fill: option('0.75'),
-    writes: option('0.1'),
-    zipf: option('0'),
-    rate: option('0'),
-    'warm-up': option('10'),
-    seconds: option('10'),
-    phases: option('2'),
-    down: { type: 'string' },
-    rolling: { type: 'boolean', default: false },
-    prof: { type: 'string' },
-  },
+const flags = parseFlags({
+  code: '3,2',
+  mib: '256',
+  fill: '0.75',
+  writes: '0.1',
+  zipf: '0',
+  rate: '0',
+  'warm-up': '10',
+  seconds: '10',
+  phases: '2',
+  down: undefined,
+  rolling: false,
+  prof: undefined,
 });
 const [k = 3, m = 2] = flags.code.split(',').map(Number);
 const fill = Number(flags.fill);
 const keys = Math.floor(((k + m) * Number(flags.mib) * 2 ** 20 * fill) / (((VALUE_BYTES + 16) * (k + m)) / k + 90));
 const execArgv = flags.prof === undefined ? [] : ['--cpu-prof', `--cpu-prof-dir=${resolve(flags.prof)}`];
-const cluster = await ProcessCluster.start(
+const cluster = await BenchCluster.start(
   { mode: 'ecc', nodes: k + m, code: { k, m }, execArgv },
   { 'max-memory': `${flags.mib}mb`, eviction: fill > 1 ? 'lru' : 'noeviction' },
 );
@@ -90,6 +88,5 @@ try {
   }
   await load.measure('whole again', onePhase);
 } finally {
-  load.disconnect();
   await cluster.stop(flags.prof === undefined ? 'SIGKILL' : 'SIGTERM');
 }

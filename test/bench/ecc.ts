@@ -11,14 +11,13 @@
  *
  * The largest clusters need 6 GiB of memory, and Raft mode needs as much disk space.
  */
-import { cpus } from 'node:os';
-import { parseArgs } from 'node:util';
-import { measureMemory, type MemoryPlan } from './ecc/memory.js';
 import { measureGroups, type GroupsPlan } from './ecc/groups.js';
 import { measureHandOvers, type HandOverPlan } from './ecc/hand-over.js';
+import { measureMemory, type MemoryPlan } from './ecc/memory.js';
 import { RS_2_1, RS_3_2 } from './ecc/shapes.js';
 import { measureStalls, type StallPlan } from './ecc/stall.js';
 import { groupsTable, handOverTable, memoryTable, breakdownTable, stallTable } from './ecc/tables.js';
+import { MACHINE, refuse, parseFlags } from './shared/command-line.js';
 
 interface BenchPlan {
   readonly memory: MemoryPlan;
@@ -57,50 +56,38 @@ const QUICK: BenchPlan = {
   handover: { code: RS_3_2, rounds: 1 },
 };
 
-const { values: flags } = parseArgs({
-  options: {
-    quick: { type: 'boolean', default: false },
-    json: { type: 'boolean', default: false },
-    nodes: { type: 'string' },
-    entries: { type: 'string' },
-    only: { type: 'string', default: PARTS.join(',') },
-  },
-});
+const flags = parseFlags({ quick: false, json: false, nodes: undefined, entries: undefined, only: PARTS.join(',') });
 const wanted = flags.only.split(',');
 const unknown = wanted.find((part) => !PARTS.some((known) => known === part));
-if (unknown !== undefined) {
-  process.stderr.write(`--only takes ${PARTS.join(', ')}; got "${unknown}"\n`);
-  process.exit(2);
-}
+if (unknown !== undefined) refuse(`--only takes ${PARTS.join(', ')}; got "${unknown}"`);
 
 const plan = flags.quick ? QUICK : FULL;
-const print = (line: string): void => void process.stderr.write(`${line}\n`);
 const show = (table: string): void => void (flags.json || process.stdout.write(`\n${table}\n`));
 const results: Record<string, unknown> = {
-  machine: { cpus: cpus().length, model: cpus()[0]?.model, node: process.version },
+  machine: MACHINE,
 };
 
 if (wanted.includes('memory')) {
   const codes = plan.memory.codes.filter(({ k, m }) => flags.nodes === undefined || k + m === Number(flags.nodes));
   const counts = flags.entries?.split(',').map(Number) ?? plan.memory.counts;
-  const rows = await measureMemory({ ...plan.memory, codes, counts }, print);
+  const rows = await measureMemory({ ...plan.memory, codes, counts });
   results.memory = rows;
   show(memoryTable(rows));
   show(breakdownTable(rows));
 }
 if (wanted.includes('groups')) {
   const entries = Number(flags.entries?.split(',')[0] ?? plan.groups.entries);
-  const rows = await measureGroups({ ...plan.groups, entries }, print);
+  const rows = await measureGroups({ ...plan.groups, entries });
   results.groups = rows;
   show(groupsTable(rows));
 }
 if (wanted.includes('stall')) {
-  const rows = await measureStalls(plan.stall, print);
+  const rows = await measureStalls(plan.stall);
   results.stall = rows;
   show(stallTable(rows));
 }
 if (wanted.includes('handover')) {
-  const rows = await measureHandOvers(plan.handover, print);
+  const rows = await measureHandOvers(plan.handover);
   results.handover = rows;
   show(handOverTable(rows));
 }

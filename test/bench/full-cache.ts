@@ -7,12 +7,12 @@
  *   --minutes=60  --mode=ecc|raft  --max-memory=200mb  --clients=24
  *   --json        one JSON object at the end instead of lines
  */
-import { parseArgs } from 'node:util';
 import { isMode } from '../../src/base/ids.js';
 import { parseBytes } from '../../src/node/config/option-checks.js';
-import { ProcessCluster } from '../support/process-cluster.js';
 import { FullCacheLoad } from './full-cache/load.js';
 import { sampleNode, type NodeSample } from './full-cache/samples.js';
+import { BenchCluster } from './shared/bench-cluster.js';
+import { parseFlags } from './shared/command-line.js';
 
 const SAMPLE_INTERVAL_MS = 60_000;
 const MIB = 2 ** 20;
@@ -20,15 +20,7 @@ const MIB = 2 ** 20;
 const KEYS_PER_MIB = 6_000;
 const MAX_IMBALANCE = 0.1;
 
-const { values: flags } = parseArgs({
-  options: {
-    minutes: { type: 'string', default: '60' },
-    mode: { type: 'string', default: 'ecc' },
-    'max-memory': { type: 'string', default: '200mb' },
-    clients: { type: 'string', default: '24' },
-    json: { type: 'boolean', default: false },
-  },
-});
+const flags = parseFlags({ minutes: '60', mode: 'ecc', 'max-memory': '200mb', clients: '24', json: false });
 const { mode } = flags;
 if (!isMode(mode)) throw new RangeError(`--mode is "${mode}"; it must be ecc or raft`);
 const capBytes = parseBytes(flags['max-memory']);
@@ -36,21 +28,22 @@ if (capBytes === undefined) throw new RangeError(`--max-memory is "${flags['max-
 const minutes = Number(flags.minutes);
 if (!(minutes >= 1)) throw new RangeError(`--minutes is "${flags.minutes}"; it must be at least 1`);
 
-const cluster = new ProcessCluster({ mode, nodes: 3 });
-await cluster.startAll({ 'max-memory': flags['max-memory'], eviction: 'lru', compression: 'off' });
+const cluster = await BenchCluster.start(
+  { mode, nodes: 3 },
+  { 'max-memory': flags['max-memory'], eviction: 'lru', compression: 'off' },
+);
 const plans = [...cluster.plans.values()];
 const load = new FullCacheLoad(
-  plans.map(({ redis }) => redis),
+  cluster.connectRedis(Number(flags.clients), cluster.founders, { maxRetriesPerRequest: 0 }),
   Math.round((capBytes / MIB) * KEYS_PER_MIB),
 );
 const samples: (readonly NodeSample[])[] = [];
 try {
-  load.start(Number(flags.clients));
   for (let minute = 1; minute <= minutes; minute++) {
     await new Promise((resolve) => setTimeout(resolve, SAMPLE_INTERVAL_MS));
     const exited = plans.find(({ id }) => !cluster.node(id).running);
     if (exited !== undefined) throw new Error(`${exited.id} has ended: ${cluster.node(exited.id).tail}`);
-    const nodes = await Promise.all(plans.map(({ id, http }) => sampleNode(http, cluster.node(id).pid, capBytes)));
+    const nodes = await Promise.all(plans.map(({ id }) => sampleNode(cluster, id, capBytes)));
     samples.push(nodes);
     if (!flags.json) process.stdout.write(`${lineOf(minute, nodes)}\n`);
   }

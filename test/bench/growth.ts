@@ -10,15 +10,17 @@
  *   --cap=1024           the memory limit of a node in MiB; the default allows the usual number of groups
  *   --json               one JSON object instead of tables
  */
-import { cpus, freemem } from 'node:os';
-import { parseArgs } from 'node:util';
+import { freemem } from 'node:os';
+import { setTimeout as pause } from 'node:timers/promises';
 import { DcacheConnection } from '../../src/bench/run/cache-connection.js';
 import { workloadNamed } from '../../src/bench/workload/workloads.js';
-import { ProcessCluster, type ClusterShape } from '../support/process-cluster.js';
+import type { ClusterShape } from '../support/process-cluster.js';
 import { measureCapacity } from './growth/capacity.js';
 import { growBy, type Growth } from './growth/grow.js';
 import { fillWith, SteadyLoad, type PhaseStats } from './growth/steady-load.js';
 import { capacityTable, nodesTable, phasesTable } from './growth/tables.js';
+import { BenchCluster } from './shared/bench-cluster.js';
+import { MACHINE, refuse, print, parseFlags } from './shared/command-line.js';
 
 const NODES = 5;
 const ADDED = 5;
@@ -34,22 +36,14 @@ const QUIET_MS = 15_000;
 const LOAD_FRACTION = 1 / 5;
 const TIMEOUT_MS = 5_000;
 
-const { values: flags } = parseArgs({
-  options: {
-    keys: { type: 'string', default: '100000' },
-    rate: { type: 'string' },
-    code: { type: 'string', default: '3+2' },
-    capacity: { type: 'boolean', default: false },
-    cap: { type: 'string' },
-    json: { type: 'boolean', default: false },
-  },
+const flags = parseFlags({
+  keys: '100000',
+  rate: undefined,
+  code: '3+2',
+  capacity: false,
+  cap: undefined,
+  json: false,
 });
-const print = (line: string): void => void process.stderr.write(`${line}\n`);
-
-function refuse(why: string): never {
-  print(why);
-  process.exit(2);
-}
 
 function numberOf(flag: 'keys' | 'rate' | 'cap', text: string): number {
   const value = Number(text);
@@ -66,7 +60,7 @@ async function underLoad(
   shape: ClusterShape,
 ): Promise<{ readonly rate: number; readonly phases: readonly PhaseStats[]; readonly growth: Growth }> {
   const workload = { ...workloadNamed('ycsb-a'), keys: numberOf('keys', flags.keys) };
-  const cluster = await ProcessCluster.start(shape);
+  const cluster = await BenchCluster.start(shape);
   const connection = new DcacheConnection(cluster.endpoints, TIMEOUT_MS);
   try {
     print(`${NODES} nodes get ${workload.keys} entries`);
@@ -92,8 +86,6 @@ async function underLoad(
   }
 }
 
-const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
-const machine = { cpus: cpus().length, model: cpus()[0]?.model, node: process.version };
 const shape = shapeOf(flags.code);
 
 if (flags.capacity) {
@@ -106,13 +98,13 @@ if (flags.capacity) {
       `${NODES + ADDED} nodes of ${limitMib} MiB are more than half of the free memory: choose a smaller --cap, or --code=2+1`,
     );
   }
-  const ackedBytes = await measureCapacity({ shape, limitMib, added: ADDED }, print);
+  const ackedBytes = await measureCapacity({ shape, limitMib, added: ADDED });
   process.stdout.write(
-    flags.json ? `${JSON.stringify({ machine, limitMib, ackedBytes }, null, 2)}\n` : capacityTable(ackedBytes),
+    flags.json ? `${JSON.stringify({ machine: MACHINE, limitMib, ackedBytes }, null, 2)}\n` : capacityTable(ackedBytes),
   );
 } else {
   const { rate, phases, growth } = await underLoad(shape);
-  if (flags.json) process.stdout.write(`${JSON.stringify({ machine, rate, phases, growth }, null, 2)}\n`);
+  if (flags.json) process.stdout.write(`${JSON.stringify({ machine: MACHINE, rate, phases, growth }, null, 2)}\n`);
   else {
     process.stdout.write(`\n${rate} ops/s, half of them sets\n\n${phasesTable(phases)}\n\n`);
     process.stdout.write(

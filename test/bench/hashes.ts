@@ -3,12 +3,12 @@
  * the same run. Names are 8 bytes long and values 100. The CPU time covers only the store, and excludes the node and
  * the network.
  */
-import { cpus } from 'node:os';
 import { Prng } from '../../src/base/prng.js';
 import { median } from '../../src/bench/measure/statistics.js';
 import { NO_LIMIT } from '../../src/core/store/reclaim/memory-limiter.js';
 import { ALWAYS, NO_EXPIRY, type KvRequest, isWrite } from '../../src/core/store/requests.js';
 import { accountOf, SegmentKvStore } from '../../src/core/store/segment-kv-store.js';
+import { MACHINE_LINE } from './shared/command-line.js';
 
 const MILLION = 1_000_000;
 const VALUE = Buffer.alloc(100, 7);
@@ -99,4 +99,4 @@ console.table({
   'a string among 10,000': costOfStrings(),
   ...Object.fromEntries([10, 100, 1_000, 10_000, 100_000].map((fields) => [`of ${fields} fields`, costOf(fields)])),
 });
-console.log(`${cpus().length} x ${cpus()[0]?.model ?? 'unknown'}, Node ${process.version}`);
+console.log(MACHINE_LINE);

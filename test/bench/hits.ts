@@ -15,7 +15,6 @@
  *   --program=FILE                    the bin/dcache of another build
  */
 import { resolve } from 'node:path';
-import { parseArgs } from 'node:util';
 import { versionOf } from '../../src/bench/rivals/rival.js';
 import { describeMachine } from '../../src/bench/run/machine.js';
 import { untilStopped } from '../../src/bench/run/stop-signals.js';
@@ -25,21 +24,20 @@ import { parseBytes } from '../../src/node/config/option-checks.js';
 import { KEY_DIGITS } from './hits/filling-client.js';
 import { measureShape, type Plan } from './hits/measure.js';
 import { runBenchmark } from './redis/generator.js';
+import { parseFlags } from './shared/command-line.js';
 
 const MIB = 2 ** 20;
 const HEAD = ['Key + value', 'Cache', 'Resident MiB', 'Keys held', 'Miss ratio', 'Reads per key held'];
 
 function readPlans(): Plan[] {
-  const { values: flags } = parseArgs({
-    options: {
-      shapes: { type: 'string', default: '20+273,44+1030,67+2439' },
-      'max-memory': { type: 'string', default: '192mb' },
-      reads: { type: 'string', default: '3000000' },
-      'key-space': { type: 'string', default: '8' },
-      exponent: { type: 'string', default: '0.99' },
-      valkey: { type: 'string', default: 'valkey-server' },
-      program: { type: 'string' },
-    },
+  const flags = parseFlags({
+    shapes: '20+273,44+1030,67+2439',
+    'max-memory': '192mb',
+    reads: '3000000',
+    'key-space': '8',
+    exponent: '0.99',
+    valkey: 'valkey-server',
+    program: undefined,
   });
   const between = (flag: 'reads' | 'key-space' | 'exponent', above: number, below: number): number => {
     const value = Number(flags[flag]);

@@ -7,13 +7,13 @@
  *   --mode=ecc --database=8    in database 0, each script is a cross-partition transaction
  */
 import { createRequire } from 'node:module';
-import { cpus } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { parseArgs } from 'node:util';
 import { Redis } from 'ioredis';
 import { cpuSecondsOf } from '../../src/bench/measure/proc.js';
 import { median } from '../../src/bench/measure/statistics.js';
 import { type DcacheSystem, startSystem, type System } from './redis/systems.js';
+import { totalOf } from './shared/bench-cluster.js';
+import { MACHINE_LINE, parseFlags } from './shared/command-line.js';
 
 interface Options {
   readonly connection: { readonly port: number; readonly db: number };
@@ -42,15 +42,7 @@ interface BullMq {
 }
 
 const { Queue, Worker } = createRequire(import.meta.url)('bullmq') as BullMq;
-const { values: flags } = parseArgs({
-  options: {
-    jobs: { type: 'string', default: '10000' },
-    rounds: { type: 'string', default: '3' },
-    remove: { type: 'boolean', default: false },
-    mode: { type: 'string', default: 'raft' },
-    database: { type: 'string', default: '8' },
-  },
-});
+const flags = parseFlags({ jobs: '10000', rounds: '3', remove: false, mode: 'raft', database: '8' });
 const [jobs, mode] = [Number(flags.jobs), flags.mode === 'ecc' ? 'ecc' : 'raft'] as const;
 const WORKERS = 50;
 const BULK = 1_000;
@@ -69,14 +61,8 @@ const STEPS = ['attempt', 'round', 'run'] as const;
 /** Returns the counts of `STEPS` over all nodes, or nothing for Redis. */
 async function countSteps(system: System | DcacheSystem): Promise<readonly number[]> {
   if (!('cluster' in system) || mode !== 'ecc') return [];
-  const { cluster } = system;
-  const texts = await Promise.all(
-    cluster.founders.map(async (id) => (await fetch(`http://${cluster.planOf(id).http}/metrics`)).text()),
-  );
-  return STEPS.map((step) => {
-    const line = new RegExp(`^dcache_cross_partition_steps_total.*step="${step}".* (\\d+)$`, 'm');
-    return texts.reduce((sum, text) => sum + Number(line.exec(text)?.[1] ?? 0), 0);
-  });
+  const metrics = await system.cluster.metrics(...system.cluster.founders);
+  return STEPS.map((step) => totalOf(metrics, `dcache_cross_partition_steps_total{step="${step}"`));
 }
 
 async function measure(system: System, what: string, work: () => Promise<unknown>): Promise<void> {
@@ -160,4 +146,4 @@ if (ofRedis.length > 0) {
     `jobs/s worked after the first round: ${Math.round(median(own))} beside ${Math.round(median(ofRedis))}; share ${median(shares).toFixed(2)} (${spread})`,
   );
 }
-console.log(`${cpus().length} x ${cpus()[0]?.model ?? 'unknown'}, Node ${process.version}`);
+console.log(MACHINE_LINE);

@@ -5,17 +5,15 @@
  *   --nodes=12,30,99,300       one cluster after the other
  *   --groups=4000              per cluster; the default gives 40 positions per node
  */
-import { parseArgs } from 'node:util';
 import type { NodeId } from '../../src/base/ids.js';
 import { SimulatedCluster, type Work } from './many-nodes/simulated-cluster.js';
+import { parseFlags } from './shared/command-line.js';
 
 const CODE = { k: 3, m: 2 };
 const POSITIONS = 40;
 const TIMEOUT_MS = 600_000;
 
-const { values: flags } = parseArgs({
-  options: { nodes: { type: 'string', default: '12,30,99,300' }, groups: { type: 'string' } },
-});
+const flags = parseFlags({ nodes: '12,30,99,300', groups: undefined });
 
 function groupsOver(nodes: number, count: number): readonly (readonly NodeId[])[] {
   const nodeId = (number: number): NodeId => `n${String(number % nodes).padStart(4, '0')}` as NodeId;

@@ -8,20 +8,14 @@ import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
 import { setTimeout as pause } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
-import { parseArgs } from 'node:util';
 import Table from 'cli-table3';
 import { Redis } from 'ioredis';
 import { median } from '../../src/bench/measure/statistics.js';
 import { DcacheClient } from '../../src/client/client.js';
-import { isInstalled, startDcache, startSystem } from './redis/systems.js';
+import { isInstalled, startSystem, startDcache } from './redis/systems.js';
+import { parseFlags } from './shared/command-line.js';
 
-const { values: flags } = parseArgs({
-  options: {
-    rounds: { type: 'string', default: '5' },
-    seconds: { type: 'string', default: '5' },
-    serve: { type: 'string' },
-  },
-});
+const flags = parseFlags({ rounds: '5', seconds: '5', serve: undefined });
 const KEYS = Array.from({ length: 100_000 }, (_, i) => `key:${String(i).padStart(6, '0')}`);
 const VALUE = 'x'.repeat(100);
 const LANES = 50;
@@ -167,7 +161,7 @@ async function main(): Promise<void> {
     cleanups.push(() => child.kill('SIGKILL'));
     return child;
   };
-  const startRedis = async (): Promise<() => Promise<number>> => {
+  const prepareRedis = async (): Promise<() => Promise<number>> => {
     const system = await startSystem('redis', 'ecc', new AbortController().signal);
     const address = `redis://127.0.0.1:${system.endpoints[0]?.port}`;
     const client = new Redis(address);
@@ -183,7 +177,7 @@ async function main(): Promise<void> {
     const { cluster } = await startDcache('ecc');
     cleanups.push(() => cluster.stop());
     const other = another(cluster.endpoints[0] ?? '');
-    await compare(cluster.endpoints, other, isInstalled('redis') ? await startRedis() : undefined);
+    await compare(cluster.endpoints, other, isInstalled('redis') ? await prepareRedis() : undefined);
     await costToWriters(cluster.endpoints, other);
   } finally {
     for (const cleanup of cleanups.reverse()) await cleanup();

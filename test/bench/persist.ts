@@ -6,7 +6,6 @@
  *   --rounds=6 --seconds=10 --value-bytes=100
  *   --kills=10 --mib=2048     instead: five nodes with so many values are killed together under 32 writers, so often with each setting
  */
-import { parseArgs } from 'node:util';
 import { median } from '../../src/bench/measure/statistics.js';
 import { redisVersion, startRedisServers } from '../../src/bench/rivals/redis.js';
 import { describeMachine } from '../../src/bench/run/machine.js';
@@ -15,16 +14,9 @@ import { plainTable } from '../../src/cli/tables/tables.js';
 import { killAll } from './persist/kills.js';
 import { type LapResult, runLap } from './redis/lap.js';
 import { startDcache, type System } from './redis/systems.js';
+import { refuse, parseFlags } from './shared/command-line.js';
 
-const { values: flags } = parseArgs({
-  options: {
-    rounds: { type: 'string', default: '6' },
-    seconds: { type: 'string', default: '10' },
-    'value-bytes': { type: 'string', default: '100' },
-    kills: { type: 'string' },
-    mib: { type: 'string', default: '2048' },
-  },
-});
+const flags = parseFlags({ rounds: '6', seconds: '10', 'value-bytes': '100', kills: undefined, mib: '2048' });
 const WARM_UP_MS = 3_000;
 /** dcache's settings, and their Redis equivalents. */
 const SETTINGS = [
@@ -98,10 +90,8 @@ async function compare(signal: AbortSignal): Promise<string> {
 }
 
 const isCount = (text = '1'): boolean => Number(text) > 0 && Number(text) < Infinity;
-if (![flags.rounds, flags.seconds, flags['value-bytes'], flags.kills, flags.mib].every((text) => isCount(text))) {
-  process.stderr.write('all options take numbers above 0\n');
-  process.exit(2);
-}
+if (![flags.rounds, flags.seconds, flags['value-bytes'], flags.kills, flags.mib].every((text) => isCount(text)))
+  refuse('all options take numbers above 0');
 const reported =
   flags.kills === undefined ? await untilStopped(compare) : await killAll(Number(flags.kills), Number(flags.mib));
 const { cpus, cpuModel, node, loadAverage } = describeMachine(true);

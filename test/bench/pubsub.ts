@@ -5,20 +5,14 @@
  *   --rounds=5 --seconds=2     of each
  *   --subscribers=1000
  */
-import { parseArgs } from 'node:util';
 import Table from 'cli-table3';
 import { cpuSecondsOf } from '../../src/bench/measure/proc.js';
 import { median } from '../../src/bench/measure/statistics.js';
 import { RedisSocket, request } from '../support/redis-socket.js';
 import { isInstalled, startSystem, type System } from './redis/systems.js';
+import { parseFlags } from './shared/command-line.js';
 
-const { values: flags } = parseArgs({
-  options: {
-    rounds: { type: 'string', default: '5' },
-    seconds: { type: 'string', default: '2' },
-    subscribers: { type: 'string', default: '1000' },
-  },
-});
+const flags = parseFlags({ rounds: '5', seconds: '2', subscribers: '1000' });
 const [rounds = 0, seconds = 0, subscribers = 0] = [flags.rounds, flags.seconds, flags.subscribers].map(Number);
 if (!(rounds > 0 && seconds > 0 && subscribers > 0)) throw new RangeError('all options are numbers above 0');
 

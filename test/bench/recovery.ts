@@ -13,33 +13,19 @@
  *   --prof=FOLDER     CPU profiles of all nodes
  *   --json            one JSON object instead of tables
  */
-import { cpus } from 'node:os';
 import { resolve } from 'node:path';
-import { parseArgs } from 'node:util';
 import { formatBytes } from '../../src/base/amounts.js';
 import { plainTable } from '../../src/cli/tables/tables.js';
-import { isFullyRedundant } from '../../src/core/cluster/redundancy.js';
-import { bufferCodec, DcacheClient } from '../../src/index.js';
-import { ProcessCluster } from '../support/process-cluster.js';
 import { fill } from './ecc/entries.js';
 import { eccShape, RS_3_2 } from './ecc/shapes.js';
 import { measureRejoin, type RejoinRow, type Scenario } from './recovery/returns.js';
+import { BenchCluster } from './shared/bench-cluster.js';
+import { MACHINE, refuse, print, parseFlags } from './shared/command-line.js';
 
-const { values: flags } = parseArgs({
-  options: {
-    mib: { type: 'string', default: '1024' },
-    only: { type: 'string', default: 'quiet,killed,paused' },
-    rate: { type: 'string', default: 'off' },
-    prof: { type: 'string' },
-    json: { type: 'boolean', default: false },
-  },
-});
+const flags = parseFlags({ mib: '1024', only: 'quiet,killed,paused', rate: 'off', prof: undefined, json: false });
 const SIZE = { keyBytes: 16, valueBytes: 4096 };
 const entries = Math.floor((Number(flags.mib) * 1024 * 1024) / SIZE.valueBytes);
-if (!(entries > 0)) {
-  process.stderr.write(`--mib takes a number above 0; got "${flags.mib}"\n`);
-  process.exit(2);
-}
+if (!(entries > 0)) refuse(`--mib takes a number above 0; got "${flags.mib}"`);
 const LANES = 32;
 const SCENARIOS: Readonly<Record<string, Scenario>> = {
   quiet: { outage: 'killed', lanes: 0 },
@@ -49,22 +35,16 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
 const scenarios = flags.only.split(',').map((name) => {
   const scenario = SCENARIOS[name];
   if (scenario !== undefined) return scenario;
-  process.stderr.write(`--only takes names of ${Object.keys(SCENARIOS).join(', ')}; got "${name}"\n`);
-  process.exit(2);
+  return refuse(`--only takes names of ${Object.keys(SCENARIOS).join(', ')}; got "${name}"`);
 });
-const print = (line: string): void => void process.stderr.write(`${line}\n`);
 
 const execArgv = flags.prof === undefined ? [] : ['--cpu-prof', `--cpu-prof-dir=${resolve(flags.prof)}`];
-const cluster = await ProcessCluster.start({ ...eccShape(RS_3_2), execArgv }, { 'recovery-rate': flags.rate });
-const client = new DcacheClient({ endpoints: cluster.endpoints, codec: bufferCodec, timeoutMs: 20_000 });
+const cluster = await BenchCluster.start({ ...eccShape(RS_3_2), execArgv }, { 'recovery-rate': flags.rate });
+const client = cluster.connect();
 const rows: RejoinRow[] = [];
 try {
   await fill(client, SIZE, 0, entries);
-  await cluster.until(
-    'the cluster is fully redundant',
-    async () => isFullyRedundant(await cluster.status('n1')),
-    60_000,
-  );
+  await cluster.untilFullyRedundant(60_000);
   for (const scenario of scenarios) {
     const row = await measureRejoin(cluster, client, SIZE, entries, 'n2', scenario);
     rows.push(row);
@@ -73,12 +53,10 @@ try {
     );
   }
 } finally {
-  await client.close();
   await cluster.stop(flags.prof === undefined ? 'SIGKILL' : 'SIGTERM');
 }
 
-const machine = { cpus: cpus().length, model: cpus()[0]?.model, node: process.version };
-if (flags.json) process.stdout.write(`${JSON.stringify({ machine, rows }, null, 2)}\n`);
+if (flags.json) process.stdout.write(`${JSON.stringify({ machine: MACHINE, rows }, null, 2)}\n`);
 else {
   const rate = (value: number | undefined): string => (value === undefined ? '-' : value.toFixed(0));
   const percent = (part: number | undefined): string => (part === undefined ? '-' : `${(100 * part).toFixed(0)}%`);

@@ -10,36 +10,29 @@
  */
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { parseArgs } from 'node:util';
 import { listReleases, prepareRelease, releaseFolder } from '../../bin/tooling/releases.mjs';
 import { median } from '../../src/bench/measure/statistics.js';
-import { estimateRatio } from './release/paired-ratio.js';
 import { type Lap, runLap } from './redis/lap.js';
 import { startDcache, type System } from './redis/systems.js';
+import { estimateRatio } from './release/paired-ratio.js';
+import { refuse, parseFlags } from './shared/command-line.js';
 
 const KEYS = 10_000;
 const VALUE_BYTES = 100;
 
-const { values: flags } = parseArgs({
-  options: {
-    against: { type: 'string', default: '0.3.0' },
-    loads: { type: 'string', default: '1x1' },
-    pairs: { type: 'string', default: '8' },
-    windows: { type: 'string', default: '16' },
-    ms: { type: 'string', default: '150' },
-    'warm-up-ms': { type: 'string', default: '2000' },
-    mode: { type: 'string', default: 'ecc' },
-  },
+const flags = parseFlags({
+  against: '0.3.0',
+  loads: '1x1',
+  pairs: '8',
+  windows: '16',
+  ms: '150',
+  'warm-up-ms': '2000',
+  mode: 'ecc',
 });
 
 type Load = Pick<Lap, 'shape' | 'connections' | 'depth'>;
 /** The microseconds of CPU time per request, of this build and of the other. */
 type Micros = readonly [own: number, other: number];
-
-function refuse(message: string): never {
-  process.stderr.write(`${message}\n`);
-  process.exit(2);
-}
 
 function loadOf(operation: 'set' | 'get', form: string): Load {
   const [, connections, depth] = /^([1-9]\d*)x([1-9]\d*)$/.exec(form) ?? [];

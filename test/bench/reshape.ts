@@ -9,17 +9,16 @@
  *   --persist=stop       the flag of the nodes
  *   --json               one JSON object instead of tables
  */
-import { cpus } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { parseArgs } from 'node:util';
 import { plainTable } from '../../src/cli/tables/tables.js';
 import type { Code } from '../../src/core/cluster/code-layout.js';
 import { processResidentBytes } from '../../src/platform/system/resident-memory.js';
 import { CheckedLoad } from '../support/checked-load.js';
-import { ProcessCluster } from '../support/process-cluster.js';
 import type { PhaseStats } from './growth/steady-load.js';
 import { phasesTable } from './growth/tables.js';
 import { withPeak } from './resident/measured-cluster.js';
+import { BenchCluster } from './shared/bench-cluster.js';
+import { MACHINE, refuse, print, parseFlags } from './shared/command-line.js';
 
 const CLIENTS = 32;
 const WARM_UP_MS = 5_000;
@@ -28,18 +27,15 @@ const STEADY_MS = 8_000;
 const IDLE_MS = 20_000;
 const MIB = 2 ** 20;
 
-const { values: flags } = parseArgs({
-  options: {
-    mib: { type: 'string', default: '1024' },
-    value: { type: 'string', default: '1024' },
-    nodes: { type: 'string', default: '10' },
-    from: { type: 'string', default: '3+2' },
-    to: { type: 'string', default: '8+2' },
-    persist: { type: 'string', default: 'stop' },
-    json: { type: 'boolean', default: false },
-  },
+const flags = parseFlags({
+  mib: '1024',
+  value: '1024',
+  nodes: '10',
+  from: '3+2',
+  to: '8+2',
+  persist: 'stop',
+  json: false,
 });
-const print = (line: string): void => void process.stderr.write(`${line}\n`);
 
 interface Stage {
   readonly name: string;
@@ -52,11 +48,10 @@ interface Stage {
 function codeOf(text: string): Code {
   const [, k, m] = /^(\d+)\+(\d+)$/.exec(text) ?? [];
   if (k !== undefined && m !== undefined) return { k: Number(k), m: Number(m) };
-  print(`a code has data and parity positions like 3+2, not "${text}"`);
-  return process.exit(2);
+  return refuse(`a code has data and parity positions like 3+2, not "${text}"`);
 }
 
-async function stage(cluster: ProcessCluster, name: string, work: () => Promise<unknown>): Promise<Stage> {
+async function stage(cluster: BenchCluster, name: string, work: () => Promise<unknown>): Promise<Stage> {
   print(name);
   const [, peakBytes] = await withPeak(() => cluster.pids, work);
   const { nodes } = await cluster.untilServing();
@@ -65,7 +60,7 @@ async function stage(cluster: ProcessCluster, name: string, work: () => Promise<
   return { name, storeMib: totalMib(nodes.map(({ bytes }) => bytes)), residentMib, peakMib: totalMib([peakBytes]) };
 }
 
-async function reshape(cluster: ProcessCluster, { k, m }: Code): Promise<void> {
+async function reshape(cluster: BenchCluster, { k, m }: Code): Promise<void> {
   const args = ['cluster', 'reshape', '--k', `${k}`, '--m', `${m}`, '--yes', '--endpoints', cluster.endpoints.join()];
   const command = cluster.spawn('reshape', args);
   const progress = setInterval(() => print(command.tail.trimEnd().split('\n').at(-1) ?? ''), STEADY_MS);
@@ -82,7 +77,7 @@ const load = new CheckedLoad({
   clients: CLIENTS,
 });
 const shape = { mode: 'ecc', nodes: Number(flags.nodes), code: from } as const;
-const cluster = await ProcessCluster.start(shape, { persist: flags.persist, compression: 'off' });
+const cluster = await BenchCluster.start(shape, { persist: flags.persist, compression: 'off' });
 const stages: Stage[] = [];
 let phases: readonly PhaseStats[];
 try {
@@ -112,8 +107,7 @@ try {
 
 const { violations } = load;
 if (flags.json) {
-  const machine = { cpus: cpus().length, model: cpus()[0]?.model, node: process.version };
-  process.stdout.write(`${JSON.stringify({ machine, stages, phases, violations }, null, 2)}\n`);
+  process.stdout.write(`${JSON.stringify({ machine: MACHINE, stages, phases, violations }, null, 2)}\n`);
 } else {
   const rateOf = (i: number): number | string => {
     const phase = phases[i - 1];

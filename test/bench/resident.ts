@@ -23,7 +23,6 @@
  * --soak and --failures use the first workload only, and no Valkey. The exit code is 1 if a command was answered with an error.
  */
 import { resolve } from 'node:path';
-import { parseArgs } from 'node:util';
 import { startRedisServers, type RedisServers } from '../../src/bench/rivals/redis.js';
 import { versionOf } from '../../src/bench/rivals/rival.js';
 import { describeMachine } from '../../src/bench/run/machine.js';
@@ -36,6 +35,7 @@ import { MeasuredCluster, type ClusterPlan } from './resident/measured-cluster.j
 import { measureFailures, measurePhases, measureSoak, type Measurement, type Run } from './resident/scenarios.js';
 import { cpuTable, errorLines, failureTable, breakdownTable, progressLine, residentTable } from './resident/tables.js';
 import { hashWorkload, sampleWorkload, standardWorkloads, type Workload } from './resident/workloads.js';
+import { print, parseFlags } from './shared/command-line.js';
 
 type Scenario =
   | { readonly type: 'phases'; readonly valkey: string | undefined; readonly clientGzip: boolean }
@@ -51,29 +51,25 @@ interface Plan {
   readonly json: boolean;
 }
 
-const print = (line: string): void => void process.stderr.write(`${line}\n`);
-
 function readPlan(): Plan {
-  const { values: flags } = parseArgs({
-    options: {
-      only: { type: 'string' },
-      phases: { type: 'string' },
-      scale: { type: 'string', default: '1' },
-      code: { type: 'string', default: '3+2' },
-      compression: { type: 'string' },
-      'as-hashes': { type: 'boolean', default: false },
-      'client-gzip': { type: 'boolean', default: false },
-      values: { type: 'string' },
-      soak: { type: 'string' },
-      rate: { type: 'string' },
-      failures: { type: 'boolean', default: false },
-      rest: { type: 'string', default: '20' },
-      pipeline: { type: 'string', default: '128' },
-      spread: { type: 'boolean', default: false },
-      valkey: { type: 'string' },
-      program: { type: 'string' },
-      json: { type: 'boolean', default: false },
-    },
+  const flags = parseFlags({
+    only: undefined,
+    phases: undefined,
+    scale: '1',
+    code: '3+2',
+    compression: undefined,
+    'as-hashes': false,
+    'client-gzip': false,
+    values: undefined,
+    soak: undefined,
+    rate: undefined,
+    failures: false,
+    rest: '20',
+    pipeline: '128',
+    spread: false,
+    valkey: undefined,
+    program: undefined,
+    json: false,
   });
   if (process.platform !== 'linux') throw new RangeError('This benchmark reads /proc, so it runs on Linux only.');
   if (flags.soak !== undefined && flags.failures) throw new RangeError('--soak and --failures exclude each other');

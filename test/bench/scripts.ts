@@ -7,22 +7,16 @@
  *   --mode=ecc                 one mode alone
  */
 import { createHash } from 'node:crypto';
-import { parseArgs } from 'node:util';
 import Table from 'cli-table3';
 import { isMode, type Mode } from '../../src/base/ids.js';
+import { runLanes } from '../../src/bench/measure/load.js';
 import { cpuSecondsOf } from '../../src/bench/measure/proc.js';
 import { median } from '../../src/bench/measure/statistics.js';
 import { RedisSocket } from '../support/redis-socket.js';
 import { startDcache } from './redis/systems.js';
+import { parseFlags } from './shared/command-line.js';
 
-const { values: flags } = parseArgs({
-  options: {
-    rounds: { type: 'string', default: '5' },
-    seconds: { type: 'string', default: '1' },
-    connections: { type: 'string', default: '50' },
-    mode: { type: 'string' },
-  },
-});
+const flags = parseFlags({ rounds: '5', seconds: '1', connections: '50', mode: undefined });
 const [rounds, seconds, connections] = [flags.rounds, flags.seconds, flags.connections].map(Number);
 if (!(rounds && seconds && connections))
   throw new RangeError('--rounds, --seconds and --connections are numbers above 0');
@@ -65,15 +59,12 @@ async function runLap(
   const endMs = performance.now() + Number(seconds) * 1000;
   const cpuBefore = cpuSecondsOf(pids);
   let done = 0;
-  const lane = async (socket: RedisSocket, number: number): Promise<void> => {
-    for (let i = 0; performance.now() < endMs; i++) {
-      const key = isHot ? `${work}` : `${work}:${number}:${i % KEYS_PER_CLIENT}`;
-      const reply = await socket.ask(...command, key, ...args);
-      if (reply.startsWith('-')) throw new Error(reply);
-      done++;
-    }
-  };
-  await Promise.all(sockets.map(lane));
+  await runLanes({ lanes: sockets.length, until: () => performance.now() >= endMs }, async (lane, i) => {
+    const key = isHot ? `${work}` : `${work}:${lane}:${i % KEYS_PER_CLIENT}`;
+    const reply = await sockets[lane]!.ask(...command, key, ...args);
+    if (reply.startsWith('-')) throw new Error(reply);
+    done++;
+  });
   return { perSecond: done / Number(seconds), micros: ((cpuSecondsOf(pids) - cpuBefore) * 1e6) / done };
 }
 

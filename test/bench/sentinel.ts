@@ -7,19 +7,18 @@
  *   --only=ecc,raft,redis
  *   --writers=16             concurrent writers on the one connection; each waits for its reply
  */
-import { cpus } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { parseArgs } from 'node:util';
 import { Redis } from 'ioredis';
-import { parseAddress } from '../../src/base/address.js';
+import { portOf } from '../../src/base/address.js';
 import type { Mode } from '../../src/base/ids.js';
 import { makeTempDir, removeTempDir } from '../../src/bench/cluster/temporary-folder.js';
+import { runLanes } from '../../src/bench/measure/load.js';
 import { median } from '../../src/bench/measure/statistics.js';
 import { plainTable } from '../../src/cli/tables/tables.js';
-import { isFullyRedundant } from '../../src/core/cluster/redundancy.js';
 import { MASTER_NAME, startSentinel } from '../nemesis/programs/servers.js';
-import { ProcessCluster } from '../support/process-cluster.js';
 import { until } from '../support/until.js';
+import { BenchCluster } from './shared/bench-cluster.js';
+import { MACHINE_LINE, refuse, parseFlags } from './shared/command-line.js';
 
 const WARM_UP_MS = 2_000;
 /** Sentinels ping once a second, so the time of the kill is spread over that period. */
@@ -45,12 +44,10 @@ interface Round {
   readonly errors: number;
 }
 
-const portOf = (address: string): number => parseAddress(address)?.port ?? 0;
-
 async function startDcache(mode: Mode): Promise<System> {
-  const cluster = await ProcessCluster.start({ mode, nodes: 3 }, { 'sentinel-name': MASTER_NAME });
+  const cluster = await BenchCluster.start({ mode, nodes: 3 }, { 'sentinel-name': MASTER_NAME });
   const plans = [...cluster.plans.values()];
-  await cluster.until('the cluster is fully redundant', async () => isFullyRedundant(await cluster.status('n1')));
+  await cluster.untilFullyRedundant();
   return {
     sentinelPorts: plans.map(({ sentinel }) => portOf(sentinel)),
     kill: (port) => cluster.node(plans.find(({ redis }) => portOf(redis) === port)?.id ?? `port ${port}`).kill(),
@@ -96,28 +93,26 @@ async function measure(system: System, writers: number): Promise<Round> {
   const recovered = new Set<number>();
   const run = { isOver: false, killedAtMs: Infinity, exitedAtMs: Infinity, stallMs: 0, errors: 0 };
 
-  const write = async (writer: number): Promise<void> => {
-    let lastMs = performance.now();
-    for (let n = 0; !run.isOver; n++) {
-      const [key, sentMs] = [`${writer}:${n}`, performance.now()];
-      try {
-        await redis.set(key, VALUE);
-      } catch {
-        run.errors++;
-        await sleep(RETRY_MS);
-        continue;
-      }
-      const nowMs = performance.now();
-      acknowledged.push(key);
-      if (nowMs > run.killedAtMs) run.stallMs = Math.max(run.stallMs, nowMs - lastMs);
-      if (sentMs > run.exitedAtMs) recovered.add(writer);
-      lastMs = nowMs;
+  const lastMs: number[] = [];
+  const write = async (writer: number, n: number): Promise<void> => {
+    const [key, sentMs] = [`${writer}:${n}`, performance.now()];
+    const sinceMs = (lastMs[writer] ??= sentMs);
+    try {
+      await redis.set(key, VALUE);
+    } catch {
+      run.errors++;
+      return sleep(RETRY_MS);
     }
+    const nowMs = performance.now();
+    acknowledged.push(key);
+    if (nowMs > run.killedAtMs) run.stallMs = Math.max(run.stallMs, nowMs - sinceMs);
+    if (sentMs > run.exitedAtMs) recovered.add(writer);
+    lastMs[writer] = nowMs;
   };
 
   try {
     await redis.ping();
-    const writing = Promise.all(Array.from({ length: writers }, (_, writer) => write(writer)));
+    const writing = runLanes({ lanes: writers, until: () => run.isOver }, write);
     await sleep(WARM_UP_MS + Math.random() * KILL_JITTER_MS);
     run.killedAtMs = performance.now();
     await system.kill(redis.stream.remotePort ?? 0);
@@ -148,19 +143,11 @@ const STARTERS = new Map<string, () => Promise<System>>([
   ['redis', startRedis],
 ]);
 
-const { values: flags } = parseArgs({
-  options: {
-    rounds: { type: 'string', default: '5' },
-    only: { type: 'string', default: [...STARTERS.keys()].join(',') },
-    writers: { type: 'string', default: '16' },
-  },
-});
+const flags = parseFlags({ rounds: '5', only: [...STARTERS.keys()].join(','), writers: '16' });
 const [roundCount, writerCount, names] = [Number(flags.rounds), Number(flags.writers), flags.only.split(',')];
 const isCount = (value: number): boolean => Number.isInteger(value) && value > 0;
-if (!isCount(roundCount) || !isCount(writerCount) || !names.every((name) => STARTERS.has(name))) {
-  process.stderr.write('--rounds and --writers take positive integers, and --only takes any of ecc,raft,redis\n');
-  process.exit(2);
-}
+if (!isCount(roundCount) || !isCount(writerCount) || !names.every((name) => STARTERS.has(name)))
+  refuse('--rounds and --writers take positive integers, and --only takes any of ecc,raft,redis');
 
 const contenders = [...STARTERS]
   .filter(([name]) => names.includes(name))
@@ -177,4 +164,4 @@ for (let number = 1; number <= roundCount; number++) {
 const head = ['system', 'median stall s', 'range s', 'median lost', 'total lost', 'acknowledged', 'errors'];
 const rows = contenders.map(({ name, rounds }) => summarize(name, rounds));
 console.log(`\n${plainTable(head, rows)}\n`);
-console.log(`${cpus().length} x ${cpus()[0]?.model ?? 'unknown'}, Node ${process.version}`);
+console.log(MACHINE_LINE);

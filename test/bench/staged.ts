@@ -3,11 +3,10 @@
  * It measures the longest GET of unrelated keys meanwhile, and the largest growth of a node's resident memory.
  */
 import { once } from 'node:events';
-import { readFileSync } from 'node:fs';
 import { connect } from 'node:net';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { Redis } from 'ioredis';
 import { startDcache } from './redis/systems.js';
+import { statusBytes, probeDuring } from './shared/bystander.js';
 
 const MB = 1e6;
 const ELEMENT_BYTES = 16 * 1024 ** 2;
@@ -34,10 +33,6 @@ const BATCHES: Readonly<Record<string, () => string[][]>> = {
   'ZADD of 16 MiB': () => [['ZADD', 'key:0', '1', 'v'.repeat(ELEMENT_BYTES)]],
 };
 
-function residentBytes(pid: number, field: 'VmRSS' | 'VmHWM'): number {
-  return 1024 * Number(new RegExp(`${field}:\\s*(\\d+)`).exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1]);
-}
-
 /** Sends encoded commands, and resolves when their effects are visible. Parsing the replies would delay the GETs. */
 async function send(port: number, bytes: Buffer): Promise<void> {
   const socket = connect(port, '127.0.0.1').setEncoding('latin1');
@@ -57,22 +52,13 @@ for (const [name, commands] of Object.entries(BATCHES).filter(([each]) => new Re
   const bystander = new Redis(port, '127.0.0.1');
   try {
     for (let i = 0; i < 1_000; i++) await bystander.get(`other:${i}`);
-    const before = system.pids.map((pid) => residentBytes(pid, 'VmRSS'));
-    const state = { isDone: false, longestMs: 0 };
-    const probe = async (): Promise<void> => {
-      for (let i = 0; !state.isDone; i++) {
-        const askedMs = performance.now();
-        await bystander.get(`other:${i}`);
-        state.longestMs = Math.max(state.longestMs, performance.now() - askedMs);
-        await sleep(2);
-      }
-    };
+    const before = system.pids.map((pid) => statusBytes(pid, 'VmRSS'));
     const startMs = performance.now();
-    await Promise.all([probe(), send(port, bytes).finally(() => (state.isDone = true))]);
-    const growth = system.pids.map((pid, i) => ((residentBytes(pid, 'VmHWM') - (before[i] ?? 0)) / MB).toFixed(0));
+    const [, latenciesMs] = await probeDuring(bystander, 2, send(port, bytes));
+    const growth = system.pids.map((pid, i) => ((statusBytes(pid, 'VmHWM') - (before[i] ?? 0)) / MB).toFixed(0));
     const tookMs = (performance.now() - startMs).toFixed(0);
     console.log(
-      `${name}: ${tookMs} ms; longest GET ${state.longestMs.toFixed(0)} ms; nodes grew by ${growth.join(', ')} MB`,
+      `${name}: ${tookMs} ms; longest GET ${latenciesMs.at(-1)?.toFixed(0)} ms; nodes grew by ${growth.join(', ')} MB`,
     );
   } finally {
     bystander.disconnect();

@@ -7,46 +7,26 @@
  *   --value-bytes=1024
  *   --rounds=3
  */
-import { parseArgs } from 'node:util';
 import { formatBytes } from '../../src/base/amounts.js';
 import { inBatches } from '../../src/bench/run/requests.js';
 import { plainTable } from '../../src/cli/tables/tables.js';
-import { isFullyRedundant } from '../../src/core/cluster/redundancy.js';
-import { bufferCodec, DcacheClient } from '../../src/index.js';
-import { ProcessCluster } from '../support/process-cluster.js';
 import { fill, keyOf, valueOf } from './ecc/entries.js';
 import { eccShape, RS_3_2 } from './ecc/shapes.js';
+import { totalOf, BenchCluster } from './shared/bench-cluster.js';
+import { refuse, parseFlags } from './shared/command-line.js';
 
-const { values: flags } = parseArgs({
-  options: {
-    mib: { type: 'string', default: '2048' },
-    'value-bytes': { type: 'string', default: '1024' },
-    rounds: { type: 'string', default: '3' },
-  },
-});
+const flags = parseFlags({ mib: '2048', 'value-bytes': '1024', rounds: '3' });
 const size = { keyBytes: 16, valueBytes: Number(flags['value-bytes']) };
 const entries = Math.floor((Number(flags.mib) * 1024 * 1024) / size.valueBytes);
-if (!(entries > 0 && entries < Infinity)) {
-  process.stderr.write('--mib and --value-bytes take numbers above 0\n');
-  process.exit(2);
-}
+if (!(entries > 0 && entries < Infinity)) refuse('--mib and --value-bytes take numbers above 0');
 
-const cluster = await ProcessCluster.start(eccShape(RS_3_2));
-const client = new DcacheClient({ endpoints: cluster.endpoints, codec: bufferCodec, timeoutMs: 20_000 });
+const cluster = await BenchCluster.start(eccShape(RS_3_2));
+const client = cluster.connect();
 const since = (ms: number): string => ((performance.now() - ms) / 1000).toFixed(1);
-const untilFullyRedundant = (): Promise<unknown> =>
-  cluster.until('the cluster is fully redundant', async () => isFullyRedundant(await cluster.status('n1')));
-
-/** Returns the bytes that a node has received on its data links since its start. */
-async function receivedBy(id: string): Promise<number> {
-  const text = await (await fetch(`http://${cluster.planOf(id).http}/metrics`)).text();
-  return Number(/^dcache_data_link_bytes_total\{direction="received"\} (\d+)/m.exec(text)?.[1]);
-}
 
 async function countWrong(): Promise<number> {
   let wrong = 0;
-  const noProgress = { signal: new AbortController().signal, onProgress: () => undefined };
-  await inBatches(entries, size.keyBytes + size.valueBytes, noProgress, async (numbers) => {
+  await inBatches(entries, size.keyBytes + size.valueBytes, {}, async (numbers) => {
     const values = await client.mget(numbers.map((n) => keyOf(size, n)));
     wrong += numbers.filter((n, i) => values[i]?.equals(valueOf(size, n)) !== true).length;
   });
@@ -62,9 +42,9 @@ async function stopAndStart(ids: readonly string[]): Promise<string[]> {
   await Promise.all(ids.map((id) => cluster.start(id)));
   await cluster.untilServing();
   const serving = since(startedAtMs);
-  await untilFullyRedundant();
+  await cluster.untilFullyRedundant();
   const redundantAfter = since(startedAtMs);
-  const received = (await Promise.all(ids.map(receivedBy))).reduce((sum, bytes) => sum + bytes, 0);
+  const received = totalOf(await cluster.metrics(...ids), 'dcache_data_link_bytes_total{direction="received"}');
   const { nodes } = await cluster.untilServing();
   const held = nodes.reduce((sum, { nodeId, bytes }) => sum + (ids.includes(nodeId) ? bytes : 0), 0);
   return [ids.join(' '), stop, serving, redundantAfter, formatBytes(held), formatBytes(received)];
@@ -72,7 +52,7 @@ async function stopAndStart(ids: readonly string[]): Promise<string[]> {
 
 try {
   await fill(client, size, 0, entries);
-  await untilFullyRedundant();
+  await cluster.untilFullyRedundant();
   const rows: string[][] = [];
   for (let round = 0; round < Number(flags.rounds); round++) {
     rows.push(await stopAndStart(cluster.founders), await stopAndStart(['n2']));
@@ -82,6 +62,5 @@ try {
     `${plainTable(head, rows)}\n\n${await countWrong()} of ${entries} values are wrong or missing\n`,
   );
 } finally {
-  await client.close();
   await cluster.stop();
 }

@@ -3,6 +3,7 @@
  * plain port runs them atomically, and the Redis Cluster port of the same node key by key. The two take turns.
  */
 import { Redis } from 'ioredis';
+import { runLanes } from '../../src/bench/measure/load.js';
 import { cpuSecondsOf } from '../../src/bench/measure/proc.js';
 import { median } from '../../src/bench/measure/statistics.js';
 import { startDcache } from './redis/systems.js';
@@ -31,11 +32,8 @@ try {
         const before = cpuSecondsOf(system.pids);
         let next = 0;
         const nextKeys = (): string[] => Array.from({ length: KEYS_PER_COMMAND }, () => `key:${next++}`);
-        await Promise.all(
-          clients.map(async (client) => {
-            for (let i = 0; i < COMMANDS_PER_CONNECTION; i++) await send(client, nextKeys());
-          }),
-        );
+        const until = (sent: number): boolean => sent === COMMANDS_PER_CONNECTION;
+        await runLanes({ lanes: CONNECTIONS, until }, (lane) => send(clients[lane]!, nextKeys()));
         if (round >= 0) samples.get(name)?.[port]?.push((1e6 * (cpuSecondsOf(system.pids) - before)) / next);
       }
     }

@@ -9,24 +9,14 @@
  */
 import { once } from 'node:events';
 import { existsSync, readFileSync, rmSync } from 'node:fs';
-import { cpus } from 'node:os';
 import { join } from 'node:path';
-import { parseArgs } from 'node:util';
 import { Worker } from 'node:worker_threads';
 import { Redis } from 'ioredis';
 import { parseAddress } from '../../src/base/address.js';
-import { ProcessCluster } from '../support/process-cluster.js';
+import { BenchCluster } from './shared/bench-cluster.js';
+import { MACHINE_LINE, parseFlags } from './shared/command-line.js';
 
-const { values: options } = parseArgs({
-  options: {
-    mode: { type: 'string', default: 'ecc' },
-    nodes: { type: 'string', default: '3' },
-    clients: { type: 'string', default: '1' },
-    'pause-ms': { type: 'string', default: '5' },
-    keys: { type: 'string', default: '300000' },
-    only: { type: 'string', default: '' },
-  },
-});
+const options = parseFlags({ mode: 'ecc', nodes: '3', clients: '1', 'pause-ms': '5', keys: '300000', only: '' });
 const KEYS = Number(options.keys);
 const MIB = 1024 * 1024;
 const VALUE = 'v'.repeat(100);
@@ -35,7 +25,7 @@ const CONCURRENCY = 1_000;
 const mode = options.mode === 'raft' ? 'raft' : 'ecc';
 const nodes = Number(options.nodes);
 const code = nodes === 3 ? { k: 2, m: 1 } : { k: 3, m: 2 };
-const cluster = new ProcessCluster({ mode, nodes, ...(mode === 'ecc' ? { code } : {}) });
+const cluster = new BenchCluster({ mode, nodes, ...(mode === 'ecc' ? { code } : {}) });
 const turns = join(cluster.folder, 'turns');
 cluster.environmentOf = () => ({
   TURNS: turns,
@@ -216,7 +206,7 @@ try {
       'others wait ms': longestMs,
       'they ask a second': perSecond,
       failed,
-      waitForOutput: error || changed,
+      note: error || changed,
     };
     console.log(name, JSON.stringify(reported[name]));
   }
@@ -226,6 +216,4 @@ try {
   await cluster.stop();
 }
 console.table(reported);
-console.log(
-  `${KEYS} keys, ${options.clients} clients, ${nodes} nodes in ${mode} mode, ${cpus().length} x ${cpus()[0]?.model ?? 'unknown'}, Node ${process.version}`,
-);
+console.log(`${KEYS} keys, ${options.clients} clients, ${nodes} nodes in ${mode} mode, ${MACHINE_LINE}`);

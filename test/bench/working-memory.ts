@@ -4,11 +4,11 @@
  * It exits with 1 if a request fails, or if a node exceeds the size that docs/operations/sizing.md gives.
  */
 import { once } from 'node:events';
-import { readFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Redis } from 'ioredis';
 import { startDcache } from './redis/systems.js';
+import { statusBytes, probeDuring } from './shared/bystander.js';
 
 const MIB = 1024 ** 2;
 const MAX_MEMORY_MIB = 128;
@@ -107,10 +107,6 @@ async function send(port: number, bytes: Buffer, stallMs = 0): Promise<string | 
   return error ?? (tail === '+OK\r\n' ? undefined : 'the connection was closed');
 }
 
-function statusMib(pid: number, field: 'VmHWM' | 'VmRSS'): number {
-  return Number(new RegExp(`${field}:\\s*(\\d+)`).exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1]) / 1024;
-}
-
 async function measure(title: string, workloads: readonly Titled[]): Promise<void> {
   const flags = { 'max-memory': `${MAX_MEMORY_MIB * MIB}` };
   const system = await startDcache(mode === 'raft' ? 'raft' : 'ecc', undefined, undefined, flags);
@@ -123,26 +119,16 @@ async function measure(title: string, workloads: readonly Titled[]): Promise<voi
     }
     const requests = times(8, (i) => workloads.map((each) => ({ ...each, bytes: encode(each.request(`own:${i}`)) })));
     const queue = requests.flat();
-    const before = system.pids.map((pid) => statusMib(pid, 'VmRSS').toFixed(0));
-    const state = { isDone: false, latenciesMs: new Array<number>() };
-    const probe = async (): Promise<void> => {
-      for (let i = 0; !state.isDone; i++) {
-        const askedMs = performance.now();
-        await bystander.get(`other:${i}`);
-        state.latenciesMs.push(performance.now() - askedMs);
-        await sleep(5);
-      }
-    };
+    const before = system.pids.map((pid) => (statusBytes(pid, 'VmRSS') / MIB).toFixed(0));
     const startMs = performance.now();
     const sent = times(Number(clients), (i) => {
       const { bytes = encode([]), stallMs, title: kind } = queue[i % queue.length] ?? {};
       return send(portOf(i), bytes, stallMs).then((error) => error && `${kind}: ${error}`);
     });
-    const [outcomes] = await Promise.all([Promise.all(sent).finally(() => (state.isDone = true)), probe()]);
+    const [outcomes, sorted] = await probeDuring(bystander, 5, Promise.all(sent));
     const seconds = ((performance.now() - startMs) / 1000).toFixed(1);
     const errors = outcomes.filter((outcome) => outcome !== undefined);
-    const peaks = system.pids.map((pid) => Math.round(statusMib(pid, 'VmHWM')));
-    const sorted = state.latenciesMs.toSorted((a, b) => a - b);
+    const peaks = system.pids.map((pid) => Math.round(statusBytes(pid, 'VmHWM') / MIB));
     const [median, longest] = [sorted[sorted.length >> 1], sorted.at(-1)].map((ms) => ms?.toFixed(0));
     console.log(
       `${title}: ${seconds} s; ${before.join(', ')} MiB before, peaks of ${peaks.join(', ')} MiB (${allowedMib} allowed); ` +

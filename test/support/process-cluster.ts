@@ -69,15 +69,18 @@ export class ProcessCluster {
   }
 
   /** Starts a cluster and waits until it serves. Rejects with the nodes' output if it does not. */
-  static async start(shape: ClusterShape, flags: NodeFlags = {}): Promise<ProcessCluster> {
-    const cluster = new ProcessCluster(shape);
+  static start(shape: ClusterShape, flags: NodeFlags = {}): Promise<ProcessCluster> {
+    return new ProcessCluster(shape).startOrStop(flags);
+  }
+
+  protected async startOrStop(flags: NodeFlags): Promise<this> {
     try {
-      await cluster.startAll(flags);
+      await this.startAll(flags);
     } catch (error) {
-      await cluster.stop();
+      await this.stop();
       throw error;
     }
-    return cluster;
+    return this;
   }
 
   /** Node ids of the founders. */

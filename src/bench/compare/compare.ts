@@ -5,9 +5,14 @@
 import { resolveShape } from '../cluster/shape.js';
 import { cpuSecondsOf, residentBytesOf } from '../measure/proc.js';
 import { measureRounds, type Scenario, type ScenarioResult } from '../measure/rounds.js';
-import type { CompareReport, ComparedMemory, ComparedSystem } from '../report/compare-report.js';
-import { COMPARE_SCHEMA, COMPARE_SCHEMA_VERSION } from '../report/compare-report.js';
 import { OVERLAP_RULE } from '../measure/statistics.js';
+import {
+  type CompareReport,
+  type ComparedMemory,
+  type ComparedSystem,
+  COMPARE_SCHEMA,
+  COMPARE_SCHEMA_VERSION,
+} from '../report/compare-report.js';
 import { startDcache } from '../rivals/dcache.js';
 import { EtcdCluster, etcdVersion } from '../rivals/etcd.js';
 import { memcachedVersion, startMemcached } from '../rivals/memcached.js';
@@ -150,7 +155,7 @@ async function load(
   values: Values,
   signal: AbortSignal,
 ): Promise<void> {
-  await inBatches(keys, KEY_BYTES + valueBytes, { signal, onProgress: () => undefined }, (numbers) =>
+  await inBatches(keys, KEY_BYTES + valueBytes, { signal }, (numbers) =>
     Promise.all(numbers.map((n) => contender.set(keyOf(n), values.of(n)))),
   );
 }

@@ -28,16 +28,20 @@ export interface Span {
  * machine stalls for the whole span, because a round without requests has no rate.
  * @param clients At least 1.
  */
-export async function closedLoop(clients: number, { endsAtMs, signal }: Span, send: SendOne): Promise<void> {
-  const lane = async (): Promise<void> => {
-    let nowMs = performance.now();
-    while (signal?.aborted !== true) {
-      await send(nowMs);
-      nowMs = performance.now();
-      if (nowMs >= endsAtMs) return;
-    }
-  };
-  await Promise.all(Array.from({ length: clients }, lane));
+export function closedLoop(clients: number, { endsAtMs, signal }: Span, send: SendOne): Promise<void> {
+  const until = (sent: number): boolean => signal?.aborted === true || (sent > 0 && performance.now() >= endsAtMs);
+  return runLanes({ lanes: clients, until }, () => send(performance.now()));
+}
+
+/** Drives a closed loop: each lane repeats `send` until the condition holds. `sent` counts the calls of that lane. */
+export async function runLanes(
+  { lanes, until }: { readonly lanes: number; readonly until: (sent: number) => boolean },
+  send: (lane: number, sent: number) => Promise<unknown>,
+): Promise<void> {
+  const running = Array.from({ length: lanes }, async (_, lane) => {
+    for (let sent = 0; !until(sent); sent++) await send(lane, sent);
+  });
+  await Promise.all(running);
 }
 
 /**

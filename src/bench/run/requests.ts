@@ -1,7 +1,7 @@
 /** Executes a workload's requests on a connection, and loads its keys. */
 import { assertNever } from '../../base/assert.js';
-import type { Values } from '../workload/entries.js';
-import { keyOf } from '../workload/entries.js';
+import { runLanes } from '../measure/load.js';
+import { type Values, keyOf } from '../workload/entries.js';
 import type { BenchRequest, KeySpace } from '../workload/request-stream.js';
 import type { CacheConnection } from './cache-connection.js';
 
@@ -48,21 +48,18 @@ const BATCHES_IN_FLIGHT = 4;
 export async function inBatches(
   count: number,
   bytes: number,
-  { signal, onProgress }: { readonly signal: AbortSignal; readonly onProgress: (done: number) => void },
+  { signal, onProgress }: { readonly signal?: AbortSignal; readonly onProgress?: (done: number) => void },
   work: (numbers: readonly number[]) => Promise<unknown>,
 ): Promise<void> {
   const size = Math.max(1, Math.min(MAX_BATCH, Math.floor(BATCH_BYTES / Math.max(1, bytes))));
   let next = 0;
   let done = 0;
-  const lane = async (): Promise<void> => {
-    while (next < count) {
-      signal.throwIfAborted();
-      const numbers = Array.from({ length: Math.min(size, count - next) }, (_, i) => next + i);
-      next += numbers.length;
-      await work(numbers);
-      done += numbers.length;
-      onProgress(done);
-    }
-  };
-  await Promise.all(Array.from({ length: BATCHES_IN_FLIGHT }, lane));
+  await runLanes({ lanes: BATCHES_IN_FLIGHT, until: () => next >= count }, async () => {
+    signal?.throwIfAborted();
+    const numbers = Array.from({ length: Math.min(size, count - next) }, (_, i) => next + i);
+    next += numbers.length;
+    await work(numbers);
+    done += numbers.length;
+    onProgress?.(done);
+  });
 }

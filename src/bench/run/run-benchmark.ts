@@ -124,8 +124,7 @@ async function loadKeys(
 }
 
 async function removeKeys({ client }: DcacheConnection, count: number): Promise<void> {
-  const uncancellable = { signal: new AbortController().signal, onProgress: () => undefined };
-  await inBatches(count, KEY_BYTES, uncancellable, (numbers) => client.mdel(numbers.map(keyOf)));
+  await inBatches(count, KEY_BYTES, {}, (numbers) => client.mdel(numbers.map(keyOf)));
 }
 
 interface MeasureDeps {

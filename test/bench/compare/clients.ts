@@ -2,6 +2,7 @@
 import { type Cluster, Redis } from 'ioredis';
 import { Prng } from '../../../src/base/prng.js';
 import { Latencies } from '../../../src/bench/measure/latencies.js';
+import { runLanes } from '../../../src/bench/measure/load.js';
 import { cpuSecondsOf } from '../../../src/bench/measure/proc.js';
 import type { Operation } from '../redis/request-batch.js';
 import type { Target } from './rounds.js';
@@ -41,16 +42,14 @@ export function runOf(send: Send, pids: readonly number[], keys: number, valueBy
     const [prng, latencies] = [new Prng(random?.seed ?? 0), new Latencies()];
     const [startedAtMs, systemBefore, ownBefore] = [performance.now(), cpuSecondsOf(pids), process.cpuUsage()];
     let sent = 0;
-    const lane = async (): Promise<void> => {
-      while (random === undefined ? sent < keys : performance.now() - startedAtMs < random.ms) {
-        const batch = Array.from({ length: depth }, (_, i) => `key:${random ? prng.below(keys) : sent + i}`);
-        const sentAtMs = performance.now();
-        sent += depth;
-        await send(operation, batch, value);
-        latencies.record(performance.now() - sentAtMs);
-      }
-    };
-    await Promise.all(Array.from({ length: lanes }, lane));
+    const until = (): boolean => (random === undefined ? sent >= keys : performance.now() - startedAtMs >= random.ms);
+    await runLanes({ lanes, until }, async () => {
+      const batch = Array.from({ length: depth }, (_, i) => `key:${random ? prng.below(keys) : sent + i}`);
+      const sentAtMs = performance.now();
+      sent += depth;
+      await send(operation, batch, value);
+      latencies.record(performance.now() - sentAtMs);
+    });
     const { user, system } = process.cpuUsage(ownBefore);
     return {
       answered: sent,

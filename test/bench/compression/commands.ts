@@ -8,10 +8,10 @@ import { cpuSecondsOf } from '../../../src/bench/measure/proc.js';
 import { median } from '../../../src/bench/measure/statistics.js';
 import { pause } from '../../../src/bench/run/stop-signals.js';
 import { RELAXED_TIMEOUTS } from '../../kv-conformance/processes.js';
-import { ProcessCluster } from '../../support/process-cluster.js';
 import { eccShape, RS_2_1 } from '../ecc/shapes.js';
 import { send } from '../resident/send.js';
 import type { Command } from '../resident/workloads.js';
+import { BenchCluster } from '../shared/bench-cluster.js';
 import { SyntheticValues } from './synthetic-values.js';
 
 export interface CommandPlan {
@@ -96,8 +96,8 @@ function* fill(): Generator<Command, undefined> {
 
 export async function measureCommands(plan: CommandPlan, signal: AbortSignal): Promise<readonly CommandRow[]> {
   const { mode, pipeline } = plan;
-  const clusters: ProcessCluster[] = [];
-  const run = async (cluster: ProcessCluster, next: () => Command, limit: object): Promise<number> => {
+  const clusters: BenchCluster[] = [];
+  const run = async (cluster: BenchCluster, next: () => Command, limit: object): Promise<number> => {
     const ids = Array.from({ length: CONNECTIONS }, (_, i) => cluster.founders[i % cluster.founders.length] ?? '');
     const addresses = ids.map((id) => cluster.planOf(id).redis);
     const { count, firstError } = await send(addresses, next, { pipeline, ...limit }, signal);
@@ -107,7 +107,7 @@ export async function measureCommands(plan: CommandPlan, signal: AbortSignal): P
   try {
     for (const compression of ['off', 'on']) {
       const shape = mode === 'ecc' ? eccShape(RS_2_1) : ({ mode, nodes: 3 } as const);
-      clusters.push(await ProcessCluster.start(shape, { ...RELAXED_TIMEOUTS[mode], compression }));
+      clusters.push(await BenchCluster.start(shape, { ...RELAXED_TIMEOUTS[mode], compression }));
     }
     for (const cluster of clusters) {
       const commands = [...fill()];

@@ -2,8 +2,9 @@
 import { randomBytes } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Redis } from 'ioredis';
-import type { ProcessCluster } from '../../support/process-cluster.js';
+import type { Redis } from 'ioredis';
+import { runLanes } from '../../../src/bench/measure/load.js';
+import { totalOf, type BenchCluster } from '../shared/bench-cluster.js';
 
 export const VALUE_BYTES = 1_024;
 const CLIENTS = 48;
@@ -35,61 +36,52 @@ const numberIn = (file: string, pattern: RegExp): number => Number(pattern.exec(
 const loopbackBytes = (): number => numberIn('/proc/net/dev', /lo:\s*(\d+)/);
 
 export class PhaseLoad {
-  private readonly cluster: ProcessCluster;
+  private readonly cluster: BenchCluster;
   private readonly traffic: Traffic;
   private readonly noise = randomBytes(NOISE_BYTES + VALUE_BYTES);
   private clients: Redis[] = [];
   private healthyRate: number | undefined;
 
-  constructor(cluster: ProcessCluster, traffic: Traffic) {
+  constructor(cluster: BenchCluster, traffic: Traffic) {
     this.cluster = cluster;
     this.traffic = traffic;
   }
 
   connectExcept(ids: readonly string[]): void {
-    const { cluster } = this;
-    const addresses = cluster.founders.filter((id) => !ids.includes(id)).map((id) => cluster.planOf(id).redis);
-    this.disconnect();
-    this.clients = Array.from({ length: CLIENTS }, (_, i) => new Redis(`redis://${addresses[i % addresses.length]}`));
-  }
-
-  disconnect(): void {
+    const others = this.cluster.founders.filter((id) => !ids.includes(id));
     for (const client of this.clients) client.disconnect();
+    this.clients = this.cluster.connectRedis(CLIENTS, others);
   }
 
   async fill(): Promise<void> {
     const { keys } = this.traffic;
     let next = 0;
-    const write = async (client: Redis): Promise<void> => {
-      while (next < keys) {
-        const batch = client.pipeline();
-        for (const end = Math.min(keys, next + 128); next < end; next++) batch.set(keyOf(next), this.valueOf(next));
-        for (const [error] of (await batch.exec()) ?? []) if (error !== null) throw error;
-      }
-    };
-    await Promise.all(this.clients.slice(0, 4).map(write));
+    await runLanes({ lanes: 4, until: () => next >= keys }, async (lane) => {
+      const batch = this.clients[lane]!.pipeline();
+      for (const end = Math.min(keys, next + 128); next < end; next++) batch.set(keyOf(next), this.valueOf(next));
+      for (const [error] of (await batch.exec()) ?? []) if (error !== null) throw error;
+    });
   }
 
   /** Sends requests until `phase` settles. */
   async run(phase: Promise<void>): Promise<Tally> {
     const tally: Tally = { latenciesMs: [], errors: [], reads: 0, misses: 0 };
-    const state = { isOver: false };
-    const loop = async (client: Redis): Promise<void> => {
-      const { rate } = this.traffic;
-      let dueMs = performance.now();
-      while (!state.isOver) {
-        if (rate > 0) await sleep(Math.max(0, (dueMs += (1_000 * CLIENTS) / rate) - performance.now()));
-        const [i, startMs] = [this.pick(), performance.now()];
-        const isWrite = Math.random() < this.traffic.writes;
-        const request = isWrite ? client.set(keyOf(i), this.valueOf(i)) : client.getBuffer(keyOf(i));
-        const reply = await request.catch((error: unknown) => void tally.errors.push(String(error)));
-        tally.latenciesMs.push(performance.now() - startMs);
-        if (!isWrite) tally.reads++;
-        if (reply === null) tally.misses++;
-        if (reply instanceof Buffer && !reply.equals(this.valueOf(i))) throw new Error(`${keyOf(i)} has a wrong value`);
-      }
-    };
-    await Promise.all([phase.finally(() => (state.isOver = true)), ...this.clients.map(loop)]);
+    const { rate } = this.traffic;
+    const beganMs = performance.now();
+    let isOver = false;
+    const running = runLanes({ lanes: CLIENTS, until: () => isOver }, async (lane, sent) => {
+      const client = this.clients[lane]!;
+      if (rate > 0) await sleep(Math.max(0, beganMs + (1_000 * CLIENTS * (sent + 1)) / rate - performance.now()));
+      const [i, startMs] = [this.pick(), performance.now()];
+      const isWrite = Math.random() < this.traffic.writes;
+      const request = isWrite ? client.set(keyOf(i), this.valueOf(i)) : client.getBuffer(keyOf(i));
+      const reply = await request.catch((error: unknown) => void tally.errors.push(String(error)));
+      tally.latenciesMs.push(performance.now() - startMs);
+      if (!isWrite) tally.reads++;
+      if (reply === null) tally.misses++;
+      if (reply instanceof Buffer && !reply.equals(this.valueOf(i))) throw new Error(`${keyOf(i)} has a wrong value`);
+    });
+    await Promise.all([phase.finally(() => (isOver = true)), running]);
     return tally;
   }
 
@@ -131,7 +123,7 @@ export class PhaseLoad {
     for (const id of cluster.founders) {
       const { pid } = cluster.node(id);
       if (!cluster.pids.includes(pid)) continue;
-      texts.set(pid, await (await fetch(`http://${cluster.planOf(id).http}/metrics`)).text());
+      texts.set(pid, await cluster.metrics(id));
     }
     return texts;
   }
@@ -147,9 +139,4 @@ export class PhaseLoad {
     const at = (i * 1_031) % NOISE_BYTES;
     return this.noise.subarray(at, at + VALUE_BYTES);
   }
-}
-
-function totalOf(metrics: string, name: string): number {
-  const lines = metrics.split('\n').filter((line) => line.startsWith(name));
-  return lines.reduce((sum, line) => sum + Number(line.slice(line.lastIndexOf(' '))), 0);
 }

@@ -18,8 +18,7 @@ export function valueOf({ valueBytes }: EntrySize, n: number): Buffer {
 
 /** Sets entries `from` to `to`, exclusive. */
 export async function fill(client: DcacheClient<Buffer>, size: EntrySize, from: number, to: number): Promise<void> {
-  const noProgress = { signal: new AbortController().signal, onProgress: () => undefined };
-  await inBatches(to - from, size.keyBytes + size.valueBytes, noProgress, (numbers) =>
+  await inBatches(to - from, size.keyBytes + size.valueBytes, {}, (numbers) =>
     client.mset(numbers.map((n) => [keyOf(size, from + n), valueOf(size, from + n)] as const)),
   );
 }

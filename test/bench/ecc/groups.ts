@@ -1,6 +1,6 @@
 /** Measures the memory cost of several groups per node, which let a cluster grow, compared with one group per node. */
-import { measureUsage, type MemoryUsage } from './memory.js';
 import type { EntrySize } from './entries.js';
+import { measureUsage, type MemoryUsage } from './memory.js';
 import { eccShape, type Code } from './shapes.js';
 
 export interface GroupsPlan {
@@ -19,11 +19,11 @@ export interface GroupsRow extends MemoryUsage {
   readonly entries: number;
 }
 
-export async function measureGroups(plan: GroupsPlan, print: (line: string) => void): Promise<GroupsRow[]> {
+export async function measureGroups(plan: GroupsPlan): Promise<GroupsRow[]> {
   const { code, size, entries, limitsMib } = plan;
   const rows: GroupsRow[] = [];
   for (const limitMib of limitsMib) {
-    const held = await measureUsage(eccShape(code), size, [entries], print, { 'max-memory': `${limitMib}mb` });
+    const held = await measureUsage(eccShape(code), size, [entries], { 'max-memory': `${limitMib}mb` });
     rows.push(...held.map((row) => ({ ...row, limitMib, entries })));
   }
   return rows;

@@ -2,11 +2,13 @@
  * Measures the longest stall that clients see under load when a node is stopped with SIGTERM, when it rejoins, and
  * during a rolling restart, in both modes. Every failed request is reported; there should be none.
  */
+import { setTimeout as pause } from 'node:timers/promises';
 import { median } from '../../../src/bench/measure/statistics.js';
-import { isFullyRedundant } from '../../../src/core/cluster/redundancy.js';
-import { bufferCodec, DcacheClient } from '../../../src/index.js';
-import { ProcessCluster, type ClusterShape } from '../../support/process-cluster.js';
-import { Lane, pause } from '../shared/lane.js';
+import type { DcacheClient } from '../../../src/index.js';
+import type { ClusterShape } from '../../support/process-cluster.js';
+import { BackgroundLoad } from '../shared/background-load.js';
+import { BenchCluster } from '../shared/bench-cluster.js';
+import { print } from '../shared/command-line.js';
 import { fill, keyOf, valueOf, type EntrySize } from './entries.js';
 import { eccShape, raftShape, type Code } from './shapes.js';
 
@@ -47,22 +49,18 @@ const LANES = 8;
 const QUIET_MS = 1_500;
 const REJOIN_DEADLINE_MS = 120_000;
 
-export async function measureHandOvers(plan: HandOverPlan, print: (line: string) => void): Promise<HandOverRow[]> {
+export async function measureHandOvers(plan: HandOverPlan): Promise<HandOverRow[]> {
   const rows: HandOverRow[] = [];
   for (const shape of [eccShape(plan.code), raftShape(plan.code)]) {
-    const samples = await measureMode(shape, plan.rounds, print);
+    const samples = await measureMode(shape, plan.rounds);
     for (const phase of PHASES) rows.push(rowOf(shape.mode, phase, samples.get(phase) ?? []));
   }
   return rows;
 }
 
-async function measureMode(
-  shape: ClusterShape,
-  rounds: number,
-  print: (line: string) => void,
-): Promise<ReadonlyMap<Phase, readonly Sample[]>> {
-  const cluster = await ProcessCluster.start(shape);
-  const client = new DcacheClient({ endpoints: cluster.endpoints, codec: bufferCodec, timeoutMs: 20_000 });
+async function measureMode(shape: ClusterShape, rounds: number): Promise<ReadonlyMap<Phase, readonly Sample[]>> {
+  const cluster = await BenchCluster.start(shape);
+  const client = cluster.connect();
   const samples = new Map<Phase, Sample[]>(PHASES.map((phase) => [phase, []]));
   try {
     await fill(client, SIZE, 0, KEYS);
@@ -75,28 +73,20 @@ async function measureMode(
       });
     }
   } finally {
-    await client.close();
     await cluster.stop();
   }
   return samples;
 }
 
 async function restartAll(
-  cluster: ProcessCluster,
+  cluster: BenchCluster,
   client: DcacheClient<Buffer>,
   notify: (phase: Phase, sample: Sample) => void,
 ): Promise<void> {
-  await untilFullyRedundant(cluster);
-  const lanes = Array.from({ length: LANES }, (_, lane) => {
-    const at = (n: number): number => (n * 7919 + lane * 1009) % KEYS;
-    const isWriter = lane % 2 === 0;
-    return new Lane((n) =>
-      isWriter ? client.set(keyOf(SIZE, at(n)), valueOf(SIZE, n)) : client.get(keyOf(SIZE, at(n))),
-    );
-  });
-  const check = (): { stallMs: number; failures: string[] } => ({
-    stallMs: Math.max(...lanes.map((lane) => lane.takeMaxWaitMs())),
-    failures: lanes.flatMap(({ failures }) => failures.splice(0)),
+  await cluster.untilFullyRedundant(REJOIN_DEADLINE_MS);
+  const load = new BackgroundLoad(LANES, (lane, n) => {
+    const key = keyOf(SIZE, (n * 7919 + lane * 1009) % KEYS);
+    return lane % 2 === 0 ? client.set(key, valueOf(SIZE, n)) : client.get(key);
   });
   const startedAtMs = performance.now();
   const all: Sample[] = [];
@@ -105,7 +95,7 @@ async function restartAll(
     await work();
     const tookMs = performance.now() - startedAtMs;
     if (phase !== 'nothing') await pause(QUIET_MS);
-    const sample = { ...check(), tookMs };
+    const sample = { stallMs: load.takeMaxWaitMs(), failures: load.failures.splice(0), tookMs };
     all.push(sample);
     notify(phase, sample);
   };
@@ -120,7 +110,7 @@ async function restartAll(
     });
     await measured('coming back', async () => {
       await cluster.start(nodeId);
-      await untilFullyRedundant(cluster);
+      await cluster.untilFullyRedundant(REJOIN_DEADLINE_MS);
     });
   }
   notify('rolling restart', {
@@ -128,16 +118,7 @@ async function restartAll(
     tookMs: performance.now() - startedAtMs,
     failures: all.flatMap(({ failures }) => failures),
   });
-  await Promise.all(lanes.map((lane) => lane.stop()));
-}
-
-function untilFullyRedundant(cluster: ProcessCluster): Promise<boolean | undefined> {
-  const [queried = ''] = cluster.founders;
-  return cluster.until(
-    'all nodes are fully in sync',
-    async () => isFullyRedundant(await cluster.status(queried)),
-    REJOIN_DEADLINE_MS,
-  );
+  await load.stop();
 }
 
 function rowOf(mode: string, phase: Phase, samples: readonly Sample[]): HandOverRow {

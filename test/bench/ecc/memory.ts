@@ -3,9 +3,11 @@
  * the same number of nodes, and with the lower bound n/k × (key + value), which no code with these parameters can beat
  * without compression.
  */
-import { bufferCodec, DcacheClient } from '../../../src/index.js';
-import { ProcessCluster, type ClusterShape, type NodeFlags } from '../../support/process-cluster.js';
 import { residentBytesOf } from '../../../src/bench/measure/proc.js';
+import type { DcacheClient } from '../../../src/index.js';
+import type { ClusterShape, NodeFlags } from '../../support/process-cluster.js';
+import { BULK_WRITES, BenchCluster } from '../shared/bench-cluster.js';
+import { print } from '../shared/command-line.js';
 import { fill, keyOf, type EntrySize } from './entries.js';
 import { eccShape, raftShape, type Code } from './shapes.js';
 
@@ -45,12 +47,12 @@ const POLL_MS = 400;
 const SETTLE_DEADLINE_MS = 60_000;
 
 /** Clusters run one after the other: the largest ones take gigabytes. */
-export async function measureMemory(plan: MemoryPlan, print: (line: string) => void): Promise<MemoryRow[]> {
+export async function measureMemory(plan: MemoryPlan): Promise<MemoryRow[]> {
   const rows: MemoryRow[] = [];
   for (const code of plan.codes) {
     for (const size of plan.sizes) {
-      const ecc = await measureUsage(eccShape(code), size, plan.counts, print);
-      const raft = await measureUsage(raftShape(code), size, plan.counts, print);
+      const ecc = await measureUsage(eccShape(code), size, plan.counts);
+      const raft = await measureUsage(raftShape(code), size, plan.counts);
       for (const [i, entries] of plan.counts.entries()) {
         const [inEcc, inRaft] = [ecc[i], raft[i]];
         if (inEcc !== undefined && inRaft !== undefined) rows.push(rowOf(code, size, entries, inEcc, inRaft));
@@ -83,13 +85,10 @@ export async function measureUsage(
   shape: ClusterShape,
   size: EntrySize,
   counts: readonly number[],
-  print: (line: string) => void,
   flags: NodeFlags = {},
 ): Promise<MemoryUsage[]> {
-  const cluster = await ProcessCluster.start(shape, flags);
-  // Every key has one writer, so that a write may be sent again.
-  const options = { codec: bufferCodec, timeoutMs: 60_000, retryUnknownWrites: true };
-  const client = new DcacheClient({ endpoints: cluster.endpoints, ...options });
+  const cluster = await BenchCluster.start(shape, flags);
+  const client = cluster.connect(BULK_WRITES);
   const held: MemoryUsage[] = [];
   try {
     let from = 0;
@@ -102,14 +101,13 @@ export async function measureUsage(
       from = count;
     }
   } finally {
-    await client.close();
     await cluster.stop();
   }
   return held;
 }
 
 /** Returns the memory in use once it is stable. */
-async function settled(cluster: ProcessCluster, client: DcacheClient<Buffer>, entries: number): Promise<MemoryUsage> {
+async function settled(cluster: BenchCluster, client: DcacheClient<Buffer>, entries: number): Promise<MemoryUsage> {
   let last = -1;
   let same = 0;
   const deadline = performance.now() + SETTLE_DEADLINE_MS;

@@ -3,13 +3,14 @@
  * and one of sequential gets use two keys of the measured partition, while other clients keep the cluster busy. The
  * gets read a key that is never written, because a read that sees an uncommitted write has to wait for it.
  */
+import { setTimeout as pause } from 'node:timers/promises';
 import { partitionOfSlot, slotOf } from '../../../src/base/slots.js';
 import { median } from '../../../src/bench/measure/statistics.js';
-import { isFullyRedundant } from '../../../src/core/cluster/redundancy.js';
-import { bufferCodec, DcacheClient } from '../../../src/index.js';
+import type { DcacheClient } from '../../../src/index.js';
 import type { ClusterReport } from '../../../src/service/reports/cluster-report.js';
-import { ProcessCluster } from '../../support/process-cluster.js';
-import { Lane, pause } from '../shared/lane.js';
+import { BackgroundLoad } from '../shared/background-load.js';
+import { BenchCluster } from '../shared/bench-cluster.js';
+import { print } from '../shared/command-line.js';
 import { fill, keyOf, valueOf, type EntrySize } from './entries.js';
 import { eccShape, type Code } from './shapes.js';
 
@@ -47,9 +48,9 @@ const BEFORE_MS = 2_000;
 const AFTER_MS = 6_000;
 const RECOVERY_DEADLINE_MS = 120_000;
 
-export async function measureStalls({ code, rounds }: StallPlan, print: (line: string) => void): Promise<StallRow[]> {
-  const cluster = await ProcessCluster.start(eccShape(code));
-  const client = new DcacheClient({ endpoints: cluster.endpoints, codec: bufferCodec, timeoutMs: 20_000 });
+export async function measureStalls({ code, rounds }: StallPlan): Promise<StallRow[]> {
+  const cluster = await BenchCluster.start(eccShape(code));
+  const client = cluster.connect();
   const samples = new Map<Victim, Sample[]>(VICTIMS.map((victim) => [victim, []]));
   try {
     await fill(client, SIZE, 0, BUSY_KEYS + QUIET_KEYS);
@@ -62,7 +63,6 @@ export async function measureStalls({ code, rounds }: StallPlan, print: (line: s
       }
     }
   } finally {
-    await client.close();
     await cluster.stop();
   }
   return [...samples].map(([victim, victimSamples]) => rowOf(victim, victimSamples));
@@ -82,28 +82,22 @@ function rowOf(victim: Victim, samples: readonly Sample[]): StallRow {
 }
 
 /** Kills a node, measures, and waits until it is back in sync everywhere. */
-async function killUnderLoad(cluster: ProcessCluster, client: DcacheClient<Buffer>, victim: Victim): Promise<Sample> {
+async function killUnderLoad(cluster: BenchCluster, client: DcacheClient<Buffer>, victim: Victim): Promise<Sample> {
   const { nodeId, written, read } = await choose(cluster, victim);
-  const sets = new Lane((n) => client.set(written, valueOf(SIZE, n)));
-  const gets = new Lane(() => client.get(read));
-  const busy = Array.from({ length: BUSY_LANES }, (_, lane) => {
-    const at = (n: number): number => (n * 7919 + lane * 1009) % BUSY_KEYS;
-    const ask = (n: number): Promise<unknown> =>
-      n % 2 === 0 ? client.set(keyOf(SIZE, at(n)), valueOf(SIZE, n)) : client.get(keyOf(SIZE, at(n)));
-    return new Lane(ask);
+  const sets = new BackgroundLoad(1, (_, n) => client.set(written, valueOf(SIZE, n)));
+  const gets = new BackgroundLoad(1, () => client.get(read));
+  const busy = new BackgroundLoad(BUSY_LANES, (lane, n) => {
+    const key = keyOf(SIZE, (n * 7919 + lane * 1009) % BUSY_KEYS);
+    return n % 2 === 0 ? client.set(key, valueOf(SIZE, n)) : client.get(key);
   });
   await pause(BEFORE_MS);
   const quietMs = Math.max(sets.takeMaxWaitMs(), gets.takeMaxWaitMs());
   await cluster.node(nodeId).kill();
   await pause(AFTER_MS);
   const sample = { setMs: sets.takeMaxWaitMs(), getMs: gets.takeMaxWaitMs(), quietMs };
-  await Promise.all([sets, gets, ...busy].map((lane) => lane.stop()));
+  await Promise.all([sets, gets, busy].map((load) => load.stop()));
   await cluster.start(nodeId);
-  await cluster.until(
-    'the node has rejoined',
-    async () => isFullyRedundant(await cluster.status(nodeId)),
-    RECOVERY_DEADLINE_MS,
-  );
+  await cluster.untilFullyRedundant(RECOVERY_DEADLINE_MS, nodeId);
   return sample;
 }
 
@@ -114,11 +108,8 @@ interface Choice {
 }
 
 /** Chooses a node to kill, and two keys of one partition in which it has that role. */
-async function choose(cluster: ProcessCluster, victim: Victim): Promise<Choice> {
-  const report = await cluster.until('the cluster is fully redundant', async () => {
-    const seen = await cluster.status('n1');
-    return isFullyRedundant(seen) && seen;
-  });
+async function choose(cluster: BenchCluster, victim: Victim): Promise<Choice> {
+  const report = await cluster.untilFullyRedundant();
   const leader = await cluster.leader();
   const nodeId = victim === 'primary that leads Raft' ? leader : (cluster.founders.find((id) => id !== leader) ?? '');
   const quiet = Array.from({ length: QUIET_KEYS }, (_, i) => keyOf(SIZE, BUSY_KEYS + i));

@@ -1,6 +1,7 @@
 /** Runs Redis clients that continuously write and read a random mix of typical cache data. */
-import { Redis } from 'ioredis';
+import type { Redis } from 'ioredis';
 import { Prng } from '../../../src/base/prng.js';
+import { runLanes } from '../../../src/bench/measure/load.js';
 
 const PIPELINE_DEPTH = 8;
 const MAX_STRING_BYTES = 1_500;
@@ -14,26 +15,17 @@ type Pipeline = ReturnType<Redis['pipeline']>;
 
 export class FullCacheLoad {
   readonly errors: Record<string, number> = {};
-  private readonly addresses: readonly string[];
   private readonly keys: number;
-  private clients: readonly Redis[] = [];
-  private lanes: readonly Promise<void>[] = [];
+  private readonly running: Promise<void>;
   private isOver = false;
   private done = 0;
 
-  constructor(addresses: readonly string[], keys: number) {
-    this.addresses = addresses;
+  constructor(clients: readonly Redis[], keys: number) {
     this.keys = keys;
-  }
-
-  start(clients: number): void {
-    this.clients = Array.from({ length: clients }, (_, i) => {
-      const [host = '', port = ''] = (this.addresses[i % this.addresses.length] ?? '').split(':');
-      const client = new Redis(Number(port), host, { maxRetriesPerRequest: 0 });
-      client.on('error', (error: Error) => this.note(error));
-      return client;
-    });
-    this.lanes = this.clients.map((client, i) => this.runLoop(client, new Prng(i + 1)));
+    const prngs = clients.map((_, i) => new Prng(i + 1));
+    for (const client of clients) client.on('error', (error: Error) => this.note(error));
+    const loop = { lanes: clients.length, until: () => this.isOver };
+    this.running = runLanes(loop, (lane) => this.send(clients[lane]!, prngs[lane]!));
   }
 
   /** Requests that were answered since the last call. */
@@ -45,22 +37,19 @@ export class FullCacheLoad {
 
   async stop(): Promise<void> {
     this.isOver = true;
-    await Promise.all(this.lanes);
-    for (const client of this.clients) client.disconnect();
+    await this.running;
   }
 
-  private async runLoop(client: Redis, prng: Prng): Promise<void> {
-    while (!this.isOver) {
-      const pipeline = client.pipeline();
-      for (let i = 0; i < PIPELINE_DEPTH; i++) this.add(pipeline, prng);
-      const replies = await pipeline.exec().catch((error: unknown) => {
-        this.note(error as Error);
-        return null;
-      });
-      for (const [error] of replies ?? []) {
-        if (error === null) this.done++;
-        else this.note(error);
-      }
+  private async send(client: Redis, prng: Prng): Promise<void> {
+    const pipeline = client.pipeline();
+    for (let i = 0; i < PIPELINE_DEPTH; i++) this.add(pipeline, prng);
+    const replies = await pipeline.exec().catch((error: unknown) => {
+      this.note(error as Error);
+      return null;
+    });
+    for (const [error] of replies ?? []) {
+      if (error === null) this.done++;
+      else this.note(error);
     }
   }
 

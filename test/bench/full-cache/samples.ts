@@ -1,5 +1,6 @@
 /** Samples the data that a node holds, according to its metrics, and the memory of its process. */
 import { residentBytesOf } from '../../../src/bench/measure/proc.js';
+import { totalOf, type BenchCluster } from '../shared/bench-cluster.js';
 
 export interface NodeSample {
   /** The live bytes of the partitions that it leads, or of the whole store in raft mode. */
@@ -11,18 +12,12 @@ export interface NodeSample {
   readonly externalBytes: number;
 }
 
-/** @param http The address of its metrics. */
-export async function sampleNode(http: string, pid: number, capBytes: number): Promise<NodeSample> {
-  const response = await fetch(`http://${http}/metrics`);
-  const text = await response.text();
-  const metric = (name: string): number => {
-    const line = text.split('\n').find((each) => each.startsWith(`${name} `));
-    return Number(line?.slice(name.length) ?? 0);
-  };
+export async function sampleNode(cluster: BenchCluster, id: string, capBytes: number): Promise<NodeSample> {
+  const metrics = await cluster.metrics(id);
   return {
-    ledBytes: metric('dcache_store_bytes{for="live"}'),
-    overheadBytes: residentBytesOf([pid]) - capBytes,
-    heapBytes: metric('nodejs_heap_size_used_bytes'),
-    externalBytes: metric('nodejs_external_memory_bytes'),
+    ledBytes: totalOf(metrics, 'dcache_store_bytes{for="live"}'),
+    overheadBytes: residentBytesOf([cluster.node(id).pid]) - capBytes,
+    heapBytes: totalOf(metrics, 'nodejs_heap_size_used_bytes'),
+    externalBytes: totalOf(metrics, 'nodejs_external_memory_bytes'),
   };
 }

@@ -3,10 +3,13 @@
  * accepts after growing.
  */
 import { asDcacheError } from '../../../src/base/errors.js';
+import { runLanes } from '../../../src/bench/measure/load.js';
 import { plainKeyOf, Values, type EntrySize } from '../../../src/bench/workload/entries.js';
-import { bufferCodec, DcacheClient } from '../../../src/index.js';
+import type { DcacheClient } from '../../../src/index.js';
 import type { ClusterReport } from '../../../src/service/reports/cluster-report.js';
-import { ProcessCluster, type ClusterShape } from '../../support/process-cluster.js';
+import type { ClusterShape } from '../../support/process-cluster.js';
+import { BULK_WRITES, BenchCluster } from '../shared/bench-cluster.js';
+import { print } from '../shared/command-line.js';
 import { growBy } from './grow.js';
 
 /** Large enough that a gigabyte takes half a minute, small enough that many fit a segment. */
@@ -29,14 +32,13 @@ export interface Capacity {
 }
 
 /** The capacity before and after growing. */
-export async function measureCapacity(
-  { shape, limitMib, added }: CapacityPlan,
-  print: (line: string) => void,
-): Promise<readonly [Capacity, Capacity]> {
-  const cluster = await ProcessCluster.start(shape, { 'max-memory': `${limitMib}mb`, eviction: 'noeviction' });
-  // Every key has one writer, so that a write may be sent again.
-  const options = { codec: bufferCodec, timeoutMs: 60_000, retryUnknownWrites: true };
-  const client = new DcacheClient({ endpoints: cluster.endpoints, ...options });
+export async function measureCapacity({
+  shape,
+  limitMib,
+  added,
+}: CapacityPlan): Promise<readonly [Capacity, Capacity]> {
+  const cluster = await BenchCluster.start(shape, { 'max-memory': `${limitMib}mb`, eviction: 'noeviction' });
+  const client = cluster.connect(BULK_WRITES);
   const entries: Entries = { next: 0, ackedBytes: 0 };
   const fill = async (): Promise<Capacity> => {
     const startedAtMs = performance.now();
@@ -57,7 +59,6 @@ export async function measureCapacity(
     if (count !== entries.ackedBytes) throw new Error(`${count} of ${entries.ackedBytes} entries are stored`);
     return [before, after];
   } finally {
-    await client.close();
     await cluster.stop();
   }
 }
@@ -73,17 +74,14 @@ interface Entries {
 async function setUntilRefused(client: DcacheClient<Buffer>, entries: Entries): Promise<void> {
   const values = new Values(SIZE.valueBytes);
   let isFull = false;
-  const writer = async (): Promise<void> => {
-    while (!isFull) {
-      const n = entries.next++;
-      try {
-        await client.set(plainKeyOf(SIZE, n), values.of(n));
-        entries.ackedBytes++;
-      } catch (error) {
-        if (asDcacheError(error).code !== 'STORE_FULL') throw error;
-        isFull = true;
-      }
+  await runLanes({ lanes: WRITERS, until: () => isFull }, async () => {
+    const n = entries.next++;
+    try {
+      await client.set(plainKeyOf(SIZE, n), values.of(n));
+      entries.ackedBytes++;
+    } catch (error) {
+      if (asDcacheError(error).code !== 'STORE_FULL') throw error;
+      isFull = true;
     }
-  };
-  await Promise.all(Array.from({ length: WRITERS }, writer));
+  });
 }

@@ -4,7 +4,7 @@ import type { MapReport } from '../../../src/core/cluster/map/map-report.js';
 import { isFullyRedundant } from '../../../src/core/cluster/redundancy.js';
 import { addNode, fetchMap } from '../../../src/net/grpc/cluster-client.js';
 import type { ClusterReport } from '../../../src/service/reports/cluster-report.js';
-import type { ProcessCluster } from '../../support/process-cluster.js';
+import type { BenchCluster } from '../shared/bench-cluster.js';
 
 /** One node is polled for the map, which costs it a millisecond. */
 const CHECK_INTERVAL_MS = 250;
@@ -23,7 +23,7 @@ export interface Growth {
 }
 
 /** @param onStarted Called when the new nodes listen. */
-export async function growBy(cluster: ProcessCluster, count: number, onStarted: () => void): Promise<Growth> {
+export async function growBy(cluster: BenchCluster, count: number, onStarted: () => void): Promise<Growth> {
   const queried = cluster.planOf('n1').client;
   const planned = cluster.plans.size;
   const added = Array.from({ length: count }, (_, i) => `n${planned + i + 1}`);
@@ -35,7 +35,7 @@ export async function growBy(cluster: ProcessCluster, count: number, onStarted: 
   return untilStable(cluster, added, before);
 }
 
-async function untilStable(cluster: ProcessCluster, added: readonly string[], before: MapReport): Promise<Growth> {
+async function untilStable(cluster: BenchCluster, added: readonly string[], before: MapReport): Promise<Growth> {
   const startedAtMs = performance.now();
   let [last, moves, movedAtMs, changedAtMs] = [before, 0, startedAtMs, startedAtMs];
   return cluster.until(

@@ -4,7 +4,7 @@
  */
 import { asDcacheError } from '../../../src/base/errors.js';
 import { Latencies } from '../../../src/bench/measure/latencies.js';
-import { closedLoop, openLoop, type SendOne } from '../../../src/bench/measure/load.js';
+import { openLoop, closedLoop, type SendOne } from '../../../src/bench/measure/load.js';
 import type { DcacheConnection } from '../../../src/bench/run/cache-connection.js';
 import { execute, inBatches } from '../../../src/bench/run/requests.js';
 import { KEY_BYTES, keyOf, Values } from '../../../src/bench/workload/entries.js';
@@ -29,8 +29,7 @@ export interface PhaseStats {
 /** Writes all keys of the workload. */
 export async function fillWith({ client }: DcacheConnection, { keys, valueBytes }: Workload): Promise<void> {
   const values = new Values(valueBytes);
-  const noProgress = { signal: new AbortController().signal, onProgress: () => undefined };
-  await inBatches(keys, KEY_BYTES + valueBytes, noProgress, (numbers) =>
+  await inBatches(keys, KEY_BYTES + valueBytes, {}, (numbers) =>
     client.mset(numbers.map((n) => [keyOf(n), values.of(n)] as const)),
   );
 }

@@ -1,12 +1,12 @@
 /** The caches that are compared, started on free loopback ports. */
 import { Redis } from 'ioredis';
-import { parseAddress } from '../../../src/base/address.js';
 import { slotOf } from '../../../src/base/slots.js';
 import { residentBytesOf } from '../../../src/bench/measure/proc.js';
 import { startRedisServers } from '../../../src/bench/rivals/redis.js';
 import type { EntrySize } from '../../../src/bench/workload/entries.js';
-import { ProcessCluster } from '../../support/process-cluster.js';
 import { eccShape, RS_3_2 } from '../ecc/shapes.js';
+import { slotOwners } from '../redis/systems.js';
+import { BenchCluster } from '../shared/bench-cluster.js';
 import { FillingClient } from './filling-client.js';
 
 /** A primary and two replicas tolerate two failures, as RS(3,2) does. */
@@ -23,15 +23,13 @@ export interface Cache {
 
 /** @param program the `bin/dcache` of another build */
 export async function startDcache(size: EntrySize, maxMemoryBytes: number, program?: string): Promise<Cache> {
-  const cluster = new ProcessCluster(eccShape(RS_3_2));
-  if (program !== undefined) cluster.programOf = () => program;
+  const cluster = new BenchCluster({ ...eccShape(RS_3_2), program });
   try {
     // All keys get the same value.
     await cluster.startAll({ 'max-memory': String(maxMemoryBytes), eviction: 'lru', compression: 'off' });
-    const plans = [...cluster.plans.values()];
     // The plain Redis port forwards a key whose primary has changed, so this routing only saves time.
-    const ports = plans.map(({ redis }) => portOf(redis));
-    const owners = await slotOwners(plans.map(({ redisCluster }) => portOf(redisCluster)));
+    const ports = cluster.redisPorts;
+    const owners = await slotOwners(cluster);
     const client = new FillingClient({ ports, indexOf: (key) => owners[slotOf(key)] ?? 0 }, size);
     return cacheOf(
       client,
@@ -58,7 +56,8 @@ export async function startValkey(
 }
 
 function cacheOf(client: FillingClient, port: number, residentBytes: () => number, stop: () => Promise<void>): Cache {
-  const admin = connectTo(port);
+  const admin = new Redis({ host: '127.0.0.1', port, retryStrategy: () => null });
+  admin.on('error', () => undefined); // Commands reject.
   return {
     client,
     admin,
@@ -69,29 +68,4 @@ function cacheOf(client: FillingClient, port: number, residentBytes: () => numbe
       return stop();
     },
   };
-}
-
-/** For each hash slot, the index of the port that serves it. */
-async function slotOwners(clusterPorts: readonly number[]): Promise<readonly number[]> {
-  const connection = connectTo(clusterPorts[0] ?? 0);
-  try {
-    const owners: number[] = [];
-    for (const [from, to, primary] of await connection.cluster('SLOTS')) {
-      const owner = Math.max(0, clusterPorts.indexOf(primary?.[1] ?? 0));
-      for (let slot = from; slot <= to; slot++) owners[slot] = owner;
-    }
-    return owners;
-  } finally {
-    connection.disconnect();
-  }
-}
-
-function connectTo(port: number): Redis {
-  const connection = new Redis({ host: '127.0.0.1', port, retryStrategy: () => null });
-  connection.on('error', () => undefined); // Commands reject.
-  return connection;
-}
-
-function portOf(address: string): number {
-  return parseAddress(address)?.port ?? 0;
 }

@@ -1,8 +1,9 @@
 /** A cache-aside client: it pipelines GETs, and writes every key that missed. Each key goes to the connection of the node that serves it. */
 import { connect, type Socket } from 'node:net';
 import { type EntrySize, plainKeyOf, Values } from '../../../src/bench/workload/entries.js';
+import { request } from '../../support/redis-socket.js';
 import { BULK, ERROR, NIL, ReplyScanner, SIMPLE } from '../redis/reply-scanner.js';
-import { commandOf, type Operation } from '../redis/request-batch.js';
+import { type Operation } from '../redis/request-batch.js';
 
 /** Keys in one round, over all connections. */
 export const ROUND_KEYS = 2_000;
@@ -76,9 +77,9 @@ class Pipeline {
 
   constructor(port: number, size: EntrySize) {
     const key = plainKeyOf(size, 0);
-    const repeated = (request: Buffer): Buffer => Buffer.alloc(request.length * ROUND_KEYS, request);
-    const get = commandOf('GET', key);
-    this.requests = { get: repeated(get), set: repeated(commandOf('SET', key, new Values(size.valueBytes).of(0))) };
+    const repeated = (bytes: Buffer): Buffer => Buffer.alloc(bytes.length * ROUND_KEYS, bytes);
+    const get = request('GET', key);
+    this.requests = { get: repeated(get), set: repeated(request('SET', key, new Values(size.valueBytes).of(0))) };
     this.keyEnd = get.length - '\r\n'.length;
     this.valueBytes = size.valueBytes;
     this.socket = connect({ host: '127.0.0.1', port, noDelay: true });

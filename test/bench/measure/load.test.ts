@@ -1,5 +1,5 @@
-import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
-import { closedLoop, openLoop } from '../../../src/bench/measure/load.js';
+import { test, afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import { runLanes, closedLoop, openLoop } from '../../../src/bench/measure/load.js';
 
 /** Creates a server that replies after 1 ms, but stalls from `stallsAtMs` to `stallsUntilMs`. */
 function stallingServer(stallsAtMs: number, stallsUntilMs: number): () => Promise<void> {
@@ -83,4 +83,12 @@ describe('load', () => {
     expect(sent).toBeGreaterThan(5);
     expect(sent).toBeLessThan(30);
   });
+});
+
+test('each lane sends one request at a time, and counts its own', async () => {
+  const calls: string[] = [];
+  await runLanes({ lanes: 2, until: (sent) => sent === 2 }, (lane, sent) =>
+    Promise.resolve(calls.push(`${lane}:${sent}`)),
+  );
+  expect(calls).toEqual(['0:0', '1:0', '0:1', '1:1']);
 });

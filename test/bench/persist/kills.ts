@@ -3,27 +3,27 @@
  * that were lost.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
+import { runLanes } from '../../../src/bench/measure/load.js';
 import { inBatches } from '../../../src/bench/run/requests.js';
 import { plainTable } from '../../../src/cli/tables/tables.js';
 import { isFullyRedundant } from '../../../src/core/cluster/redundancy.js';
-import { bufferCodec, DcacheClient, DcacheError } from '../../../src/index.js';
+import { type DcacheClient, DcacheError } from '../../../src/index.js';
 import { setPersist } from '../../../src/net/grpc/cluster-client.js';
-import { ProcessCluster } from '../../support/process-cluster.js';
 import { fill, keyOf, valueOf } from '../ecc/entries.js';
 import { eccShape, RS_3_2 } from '../ecc/shapes.js';
+import { BenchCluster } from '../shared/bench-cluster.js';
 
 const SIZE = { keyBytes: 16, valueBytes: 1024 };
 const WRITERS = 32;
-const NO_PROGRESS = { signal: new AbortController().signal, onProgress: () => undefined };
 
 /** Each entry is overwritten once, in order, with the value of the next one. */
 class Trial {
-  private readonly cluster: ProcessCluster;
+  private readonly cluster: BenchCluster;
   private readonly client: DcacheClient<Buffer>;
   private readonly entries: number;
   private written = 0;
 
-  constructor(cluster: ProcessCluster, client: DcacheClient<Buffer>, entries: number) {
+  constructor(cluster: BenchCluster, client: DcacheClient<Buffer>, entries: number) {
     this.cluster = cluster;
     this.client = client;
     this.entries = entries;
@@ -39,18 +39,16 @@ class Trial {
     const { cluster, client } = this;
     const acknowledgedAtMs = new Map<number, number>();
     let killedAtMs = Infinity;
-    const write = async (): Promise<void> => {
-      while (killedAtMs === Infinity && this.written < this.entries) {
-        const n = this.written++;
-        try {
-          await client.set(keyOf(SIZE, n), this.laterValueOf(n), { timeoutMs: 1_000 });
-          acknowledgedAtMs.set(n, performance.now());
-        } catch (error) {
-          if (!(error instanceof DcacheError)) throw error;
-        }
+    const until = (): boolean => killedAtMs < Infinity || this.written >= this.entries;
+    const writers = runLanes({ lanes: WRITERS, until }, async () => {
+      const n = this.written++;
+      try {
+        await client.set(keyOf(SIZE, n), this.laterValueOf(n), { timeoutMs: 1_000 });
+        acknowledgedAtMs.set(n, performance.now());
+      } catch (error) {
+        if (!(error instanceof DcacheError)) throw error;
       }
-    };
-    const writers = Promise.all(Array.from({ length: WRITERS }, write));
+    });
     await sleep(2_500 + 1_000 * Math.random());
     killedAtMs = performance.now();
     for (const id of cluster.founders) cluster.node(id).signal('SIGKILL');
@@ -80,7 +78,7 @@ class Trial {
 
   private async differing(all: readonly number[], isValid: (n: number, value: Buffer) => boolean): Promise<number[]> {
     const found: number[] = [];
-    await inBatches(all.length, SIZE.keyBytes + SIZE.valueBytes, NO_PROGRESS, async (indexes) => {
+    await inBatches(all.length, SIZE.keyBytes + SIZE.valueBytes, {}, async (indexes) => {
       const numbers = indexes.map((index) => all[index] ?? 0);
       const values = await this.client.mget(numbers.map((n) => keyOf(SIZE, n)));
       found.push(...numbers.filter((n, i) => !isValid(n, values[i] ?? Buffer.alloc(0))));
@@ -99,8 +97,8 @@ class Trial {
 
 export async function killAll(times: number, mebibytes: number): Promise<string> {
   const entries = Math.floor((mebibytes * 2 ** 20) / SIZE.valueBytes);
-  const cluster = await ProcessCluster.start(eccShape(RS_3_2));
-  const client = new DcacheClient({ endpoints: cluster.endpoints, codec: bufferCodec, timeoutMs: 20_000 });
+  const cluster = await BenchCluster.start(eccShape(RS_3_2));
+  const client = cluster.connect();
   try {
     await fill(client, SIZE, 0, entries);
     const trial = new Trial(cluster, client, entries);
@@ -115,7 +113,6 @@ export async function killAll(times: number, mebibytes: number): Promise<string>
     const head = ['--persist', 'acknowledged', 'missing', 'the oldest of them, ms', 'serving after s'];
     return `${plainTable(head, rows)}\n\n${await trial.countWrong()} of ${entries} values are wrong or gone`;
   } finally {
-    await client.close();
     await cluster.stop();
   }
 }

@@ -1,13 +1,14 @@
 /**
  * Measures the cost of a node leaving and rejoining, with or without load, from the cluster's own reports and counters.
  */
-import { asDcacheError } from '../../../src/base/errors.js';
+import { setTimeout as pause } from 'node:timers/promises';
 import { cpuSecondsOf } from '../../../src/bench/measure/proc.js';
 import { isFullyRedundant } from '../../../src/core/cluster/redundancy.js';
 import type { DcacheClient } from '../../../src/index.js';
 import type { ClusterReport } from '../../../src/service/reports/cluster-report.js';
-import type { ProcessCluster } from '../../support/process-cluster.js';
 import { keyOf, valueOf, type EntrySize } from '../ecc/entries.js';
+import { BackgroundLoad } from '../shared/background-load.js';
+import { totalOf, type BenchCluster } from '../shared/bench-cluster.js';
 import { delaysSince, loopDelays, quantileOf, type LoopDelays } from '../shared/loop-delays.js';
 
 export type Outage = 'killed' | 'paused 5 s';
@@ -66,7 +67,7 @@ const DEADLINE_MS = 600_000;
 const MIB = 1024 * 1024;
 
 export async function measureRejoin(
-  cluster: ProcessCluster,
+  cluster: BenchCluster,
   client: DcacheClient<Buffer>,
   size: EntrySize,
   entries: number,
@@ -74,7 +75,10 @@ export async function measureRejoin(
   { outage, lanes }: Scenario,
 ): Promise<RejoinRow> {
   const others = cluster.founders.filter((id) => id !== nodeId);
-  const sets = new Load(client, size, entries, lanes);
+  const sets = new BackgroundLoad(lanes, (lane, sent) => {
+    const n = lane + sent * lanes;
+    return client.set(keyOf(size, (n * 7919) % entries), valueOf(size, n));
+  });
   try {
     if (lanes > 0) await pause(WARM_UP_MS);
     const before = await ratesBefore(cluster, sets, others[0] ?? '');
@@ -87,7 +91,7 @@ export async function measureRejoin(
       cluster.node(nodeId).signal('SIGSTOP');
       await pause(PAUSE_MS);
     }
-    const counted = await transferBytes(cluster, others);
+    const counted = await cluster.metrics(...others);
     const startedAtMs = performance.now();
     if (outage === 'killed') await cluster.start(nodeId);
     else cluster.node(nodeId).signal('SIGCONT');
@@ -98,8 +102,9 @@ export async function measureRejoin(
     const delays = delaysSince(watched.delaysBefore, await loopDelays(cluster, cluster.founders));
     const throughputSince = (since: Sample): number | undefined =>
       lanes === 0 ? undefined : ((end.answered - since.answered) * 1000) / (end.atMs - since.atMs) / before.sets;
-    const after = await transferBytes(cluster, others);
-    const sentBytes = after.bytes - counted.bytes;
+    const after = await cluster.metrics(...others);
+    const growthOf = (series: string): number => totalOf(after, series) - totalOf(counted, series);
+    const sentBytes = growthOf('dcache_transfer_bytes_total{as="bytes"}');
     const resyncMs = end.atMs - firstStream.atMs;
     const resyncCpuMs = (end.cpuSeconds - firstStream.cpuSeconds) * 1000 - before.cpu * resyncMs;
     const sendingMs = Math.max(watched.allReceivedAtMs, firstStream.atMs) - firstStream.atMs;
@@ -108,7 +113,7 @@ export async function measureRejoin(
       lanes,
       seconds: (end.atMs - startedAtMs) / 1000,
       sentBytes,
-      keptBytes: after.kept - counted.kept,
+      keptBytes: growthOf('dcache_transfer_bytes_total{as="kept"}'),
       sendingSeconds: sendingMs / 1000,
       resyncSeconds: resyncMs / 1000,
       sendingRate: sendingMs >= 5 * POLL_MS ? sentBytes / 1000 / sendingMs : undefined,
@@ -133,7 +138,7 @@ interface Sample {
   readonly cpuSeconds: number;
 }
 
-function takeSample(cluster: ProcessCluster, { answered }: Load): Sample {
+function takeSample(cluster: BenchCluster, { answered }: BackgroundLoad): Sample {
   return { atMs: performance.now(), answered, cpuSeconds: cpuSecondsOf(cluster.pids) };
 }
 
@@ -150,8 +155,8 @@ interface Observed extends Pick<RejoinRow, 'dataRate' | 'parityRate'> {
  * polling takes a tenth of two cores.
  */
 async function ratesBefore(
-  cluster: ProcessCluster,
-  sets: Load,
+  cluster: BenchCluster,
+  sets: BackgroundLoad,
   queried: string,
 ): Promise<{ readonly sets: number; readonly cpu: number; readonly delays: LoopDelays }> {
   const delays = await loopDelays(cluster, cluster.founders);
@@ -170,7 +175,7 @@ async function ratesBefore(
 }
 
 /** Follows the streams until the cluster is fully redundant. */
-async function watch(cluster: ProcessCluster, queried: string, nodeId: string, sets: Load): Promise<Observed> {
+async function watch(cluster: BenchCluster, queried: string, nodeId: string, sets: BackgroundLoad): Promise<Observed> {
   let firstStream: Sample | undefined;
   let delaysBefore = await loopDelays(cluster, cluster.founders);
   let allReceivedAtMs = -Infinity;
@@ -219,51 +224,4 @@ function isInSync(report: ClusterReport | undefined, group: number, nodeId: stri
 function isOutOfAll(report: ClusterReport | undefined, nodeId: string): boolean {
   const groups = report?.map?.groups ?? [];
   return groups.length > 0 && groups.every(({ id }) => !isInSync(report, id, nodeId));
-}
-
-/** Sums over all nodes that stream to learners. */
-async function transferBytes(
-  cluster: ProcessCluster,
-  ids: readonly string[],
-): Promise<{ readonly bytes: number; readonly kept: number }> {
-  const texts = await Promise.all(
-    ids.map(async (id) => (await fetch(`http://${cluster.planOf(id).http}/metrics`)).text()),
-  );
-  const sum = (as: string): number =>
-    texts.reduce((total, text) => {
-      const line = new RegExp(`^dcache_transfer_bytes_total\\{as="${as}"\\} (\\d+)`, 'm').exec(text);
-      return total + Number(line?.[1] ?? 0);
-    }, 0);
-  return { bytes: sum('bytes'), kept: sum('kept') };
-}
-
-/** Starts zero or more lanes of sets over all entries, and ignores their outcomes. */
-class Load {
-  /** The number of sets so far. */
-  answered = 0;
-  private stopped = false;
-  private readonly lanes: readonly Promise<void>[];
-
-  constructor(client: DcacheClient<Buffer>, size: EntrySize, entries: number, lanes: number) {
-    this.lanes = Array.from({ length: lanes }, async (_, lane) => {
-      for (let n = lane; !this.stopped; n += lanes) {
-        try {
-          await client.set(keyOf(size, (n * 7919) % entries), valueOf(size, n));
-          this.answered++;
-        } catch (error) {
-          if (asDcacheError(error).code === 'INTERNAL') throw error;
-          await pause(5);
-        }
-      }
-    });
-  }
-
-  async stop(): Promise<void> {
-    this.stopped = true;
-    await Promise.all(this.lanes);
-  }
-}
-
-function pause(ms: number): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, ms));
 }

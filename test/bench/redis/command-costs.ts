@@ -1,11 +1,12 @@
 /** Measures the CPU time that all nodes of a cluster spend on a command, in alternating rounds with SET. */
-import { Redis } from 'ioredis';
+import type { Redis } from 'ioredis';
 import { Prng } from '../../../src/base/prng.js';
+import { runLanes } from '../../../src/bench/measure/load.js';
 import { cpuSecondsOf } from '../../../src/bench/measure/proc.js';
 import { median } from '../../../src/bench/measure/statistics.js';
 import { RELAXED_TIMEOUTS } from '../../kv-conformance/processes.js';
-import { ProcessCluster } from '../../support/process-cluster.js';
 import { eccShape, RS_2_1 } from '../ecc/shapes.js';
+import { BenchCluster } from '../shared/bench-cluster.js';
 
 const CONNECTIONS = 48;
 const COMMANDS_PER_ROUND = 6_000;
@@ -40,9 +41,8 @@ async function fill(client: Redis): Promise<void> {
 
 /** @param depth The number of commands that each connection has in flight. */
 export async function costsInCluster(rounds: number, depth: number): Promise<Record<string, Record<string, number>>> {
-  const cluster = await ProcessCluster.start(eccShape(RS_2_1), { ...RELAXED_TIMEOUTS.ecc, compression: 'off' });
-  const addresses = cluster.founders.map((id) => `redis://${cluster.planOf(id).redis}`);
-  const clients = Array.from({ length: CONNECTIONS }, (_, i) => new Redis(addresses[i % addresses.length] ?? ''));
+  const cluster = await BenchCluster.start(eccShape(RS_2_1), { ...RELAXED_TIMEOUTS.ecc, compression: 'off' });
+  const clients = cluster.connectRedis(CONNECTIONS);
   const samples = new Map(Object.keys(COMMANDS).map((name) => [name, [] as number[]]));
   try {
     if (clients[0] !== undefined) await fill(clients[0]);
@@ -50,15 +50,13 @@ export async function costsInCluster(rounds: number, depth: number): Promise<Rec
       for (const [name, command] of Object.entries(COMMANDS)) {
         const before = cpuSecondsOf(cluster.pids);
         let left = COMMANDS_PER_ROUND;
-        const send = async (client: Redis): Promise<void> => {
-          while (left-- > 0) await client.call(...(command() as [string, ...(string | number)[]]));
-        };
-        await Promise.all(clients.flatMap((client) => Array.from({ length: depth }, () => send(client))));
+        await runLanes({ lanes: CONNECTIONS * depth, until: () => left-- <= 0 }, (lane) =>
+          clients[Math.floor(lane / depth)]!.call(...(command() as [string, ...(string | number)[]])),
+        );
         if (round >= 0) samples.get(name)?.push((1e6 * (cpuSecondsOf(cluster.pids) - before)) / COMMANDS_PER_ROUND);
       }
     }
   } finally {
-    for (const client of clients) client.disconnect();
     await cluster.stop();
   }
   const setCost = median(samples.get('SET') ?? []);

@@ -3,6 +3,7 @@
  * change between batches.
  */
 import { KEY_BYTES, KEY_PREFIX, keyOf } from '../../../src/bench/workload/entries.js';
+import { request } from '../../support/redis-socket.js';
 import { valueOf } from '../ecc/entries.js';
 
 export type Operation = 'set' | 'get';
@@ -46,13 +47,7 @@ export class RequestBatch {
 }
 
 function requestOf({ operation, replicas }: RequestShape, value: Buffer): Buffer {
-  if (operation === 'get') return commandOf('GET', keyOf(0));
-  const set = commandOf('SET', keyOf(0), value);
-  return replicas === 0 ? set : Buffer.concat([set, commandOf('WAIT', String(replicas), String(WAIT_TIMEOUT_MS))]);
-}
-
-/** A command as RESP writes it: an array of bulk strings. */
-export function commandOf(...words: readonly (string | Buffer)[]): Buffer {
-  const parts = words.flatMap((word) => [`$${word.length}\r\n`, word, '\r\n']);
-  return Buffer.concat([`*${words.length}\r\n`, ...parts].map((part) => Buffer.from(part)));
+  if (operation === 'get') return request('GET', keyOf(0));
+  const set = request('SET', keyOf(0), value);
+  return replicas === 0 ? set : Buffer.concat([set, request('WAIT', String(replicas), String(WAIT_TIMEOUT_MS))]);
 }

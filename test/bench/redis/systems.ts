@@ -1,15 +1,15 @@
 /** Starts the systems to compare on free loopback ports, and stops and removes them afterwards. */
-import { readFileSync, rmSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { Redis } from 'ioredis';
-import { parseAddress } from '../../../src/base/address.js';
+import { portOf } from '../../../src/base/address.js';
 import type { Mode } from '../../../src/base/ids.js';
 import { slotOf } from '../../../src/base/slots.js';
 import { redisVersion, startRedisServers, type TlsFiles } from '../../../src/bench/rivals/redis.js';
 import { versionOf } from '../../../src/bench/rivals/rival.js';
 import { keyOf } from '../../../src/bench/workload/entries.js';
-import { freePorts } from '../../support/free-ports.js';
-import { ProcessCluster, type NodeFlags } from '../../support/process-cluster.js';
+import type { NodeFlags } from '../../support/process-cluster.js';
 import { eccShape, nameOf, raftShape, RS_2_1 } from '../ecc/shapes.js';
+import { BenchCluster } from '../shared/bench-cluster.js';
 import type { Endpoint } from './lane.js';
 
 export type SystemName = 'dcache' | 'redis';
@@ -36,7 +36,7 @@ export function startSystem(key: SystemName, mode: Mode, signal: AbortSignal): P
 }
 
 export interface DcacheSystem extends System {
-  readonly cluster: ProcessCluster;
+  readonly cluster: BenchCluster;
 }
 
 /**
@@ -51,32 +51,18 @@ export async function startDcache(
   more: NodeFlags = {},
 ): Promise<DcacheSystem> {
   const shape = mode === 'ecc' ? eccShape(RS_2_1) : raftShape(RS_2_1);
-  const cluster = new ProcessCluster(shape);
-  if (program !== undefined) cluster.programOf = () => program;
-  // This covers a forced exit, such as a second Ctrl-C.
-  const removeFolder = (): void => rmSync(cluster.folder, { recursive: true, force: true, maxRetries: 5 });
-  process.once('exit', removeFolder);
-  const ports = await freePorts(shape.nodes);
-  try {
-    await cluster.plan(...cluster.founders);
-    const tlsFlags: NodeFlags = tls === undefined ? {} : { 'tls-cert': tls.cert, 'tls-key': tls.key, 'tls-ca': tls.ca };
-    if (tls !== undefined) cluster.credentials = { tls: { ca: readFileSync(tls.ca) } };
-    const start = (id: string, i: number) =>
-      cluster.start(id, { 'redis-listen': `127.0.0.1:${ports[i]}`, compression: 'off', ...tlsFlags, ...more });
-    await Promise.all(cluster.founders.map(start));
-    await cluster.untilServing();
-  } catch (error) {
-    await cluster.stop();
-    throw error;
-  }
+  const tlsFlags: NodeFlags = tls === undefined ? {} : { 'tls-cert': tls.cert, 'tls-key': tls.key, 'tls-ca': tls.ca };
+  const credentials = tls && { tls: { ca: readFileSync(tls.ca) } };
+  const flags = { compression: 'off', ...tlsFlags, ...more };
+  const cluster = await BenchCluster.start({ ...shape, program, credentials }, flags);
   return {
     name: `dcache ${nameOf(shape)}`,
-    endpoints: ports.map((port) => endpointAt(port, tls)),
+    endpoints: cluster.redisPorts.map((port) => endpointAt(port, tls)),
     pids: cluster.pids,
     cluster,
     replicas: 0,
     lastOutput: () => cluster.founders.map((id) => `\n${cluster.node(id).tail}`).join(''),
-    stop: () => cluster.stop().then(() => void process.off('exit', removeFolder)),
+    stop: () => cluster.stop(),
   };
 }
 
@@ -86,14 +72,10 @@ export async function startDcache(
  */
 export async function asClusterClients(dcache: DcacheSystem, keys: number): Promise<System> {
   const { cluster, name } = dcache;
-  const first = parseAddress(cluster.plans.get(cluster.founders[0] ?? '')?.redisCluster ?? '')?.port ?? 0;
-  const client = new Redis(first);
-  const slots = await client.cluster('SLOTS');
-  client.disconnect();
+  const owners = await slotOwners(cluster);
   const byPort = new Map<number, number[]>();
   for (let key = 0; key < keys; key++) {
-    const slot = slotOf(keyOf(key));
-    const port = slots.find(([from, to]) => from <= slot && slot <= to)?.[2]?.[1] ?? first;
+    const port = portOf(cluster.planOf(cluster.founders[owners[slotOf(keyOf(key))] ?? 0] ?? '').redisCluster);
     byPort.set(port, [...(byPort.get(port) ?? []), key]);
   }
   const endpoints = [...byPort].map(([port, own]) => ({ ...endpointAt(port, undefined), keys: own }));
@@ -118,4 +100,14 @@ export async function startRedis(
 
 function endpointAt(port: number, tls: TlsFiles | undefined): Endpoint {
   return { host: '127.0.0.1', port, ...(tls === undefined ? {} : { ca: readFileSync(tls.ca, 'utf8') }) };
+}
+
+/** Returns, for each hash slot, the index of the founder that is its primary. */
+export async function slotOwners(cluster: BenchCluster): Promise<readonly number[]> {
+  const ports = cluster.founders.map((id) => portOf(cluster.planOf(id).redisCluster));
+  const client = new Redis(ports[0] ?? 0, '127.0.0.1');
+  const owners: number[] = [];
+  for (const [from, to, primary] of await client.cluster('SLOTS').finally(() => client.disconnect()))
+    for (let slot = from; slot <= to; slot++) owners[slot] = Math.max(0, ports.indexOf(primary?.[1] ?? 0));
+  return owners;
 }

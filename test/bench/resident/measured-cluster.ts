@@ -1,7 +1,8 @@
 /** A cluster of real processes, with the figures that the resident memory benchmark reads from outside: /proc and /metrics. */
 import { residentBytesOf } from '../../../src/bench/measure/proc.js';
-import { isRedundant, ProcessCluster, type NodeFlags } from '../../support/process-cluster.js';
+import { isRedundant, type NodeFlags } from '../../support/process-cluster.js';
 import { eccShape, type Code } from '../ecc/shapes.js';
+import { BenchCluster } from '../shared/bench-cluster.js';
 
 const CONNECTIONS = 4;
 const PEAK_SAMPLE_MS = 20;
@@ -26,14 +27,12 @@ export interface NodeMemory {
 }
 
 export class MeasuredCluster {
-  readonly processes: ProcessCluster;
+  readonly processes: BenchCluster;
   private readonly plan: ClusterPlan;
 
   constructor(plan: ClusterPlan) {
     this.plan = plan;
-    this.processes = new ProcessCluster(eccShape(plan.code));
-    const { program } = plan;
-    if (program !== undefined) this.processes.programOf = () => program;
+    this.processes = new BenchCluster({ ...eccShape(plan.code), program: plan.program });
   }
 
   async start(signal: AbortSignal): Promise<void> {
@@ -70,7 +69,7 @@ export class MeasuredCluster {
     const node = this.processes.node(nodeId);
     if (!node.running) throw new Error(`${nodeId} has exited:\n${node.tail}`);
     const residentBytes = residentBytesOf([node.pid]);
-    const metrics = await (await fetch(`http://${this.processes.planOf(nodeId).http}/metrics`)).text();
+    const metrics = await this.processes.metrics(nodeId);
     const series = [...metrics.matchAll(/^dcache_store_bytes\{for="(\w+)"\} (\S+)$/gm)];
     const parts = series.map(([, part = '', bytes]) => [part, Number(bytes)] as const);
     const storeBytes = parts.reduce((sum, [, bytes]) => sum + bytes, 0);

@@ -1,22 +1,20 @@
 /**
  * Reads how late timers fire on the nodes' main threads, as the nodes measure it (`dcache_event_loop_delay_seconds`).
  */
-import type { ProcessCluster } from '../../support/process-cluster.js';
+import type { BenchCluster } from './bench-cluster.js';
 
 /** The cumulative sample counts by upper bound in seconds, as in Prometheus. */
 export type LoopDelays = ReadonlyMap<number, number>;
 
 /** Sums the histograms of these nodes since their start. */
-export async function loopDelays(cluster: ProcessCluster, ids: readonly string[]): Promise<LoopDelays> {
+export async function loopDelays(cluster: BenchCluster, ids: readonly string[]): Promise<LoopDelays> {
   const sums = new Map<number, number>();
-  for (const id of ids) {
-    const text = await (await fetch(`http://${cluster.planOf(id).http}/metrics`)).text();
-    for (const [, bound = '', count = ''] of text.matchAll(
-      /^dcache_event_loop_delay_seconds_bucket{le="(.+)"} (\d+)$/gm,
-    )) {
-      const seconds = bound === '+Inf' ? Infinity : Number(bound);
-      sums.set(seconds, (sums.get(seconds) ?? 0) + Number(count));
-    }
+  const buckets = (await cluster.metrics(...ids)).matchAll(
+    /^dcache_event_loop_delay_seconds_bucket{le="(.+)"} (\d+)$/gm,
+  );
+  for (const [, bound = '', count = ''] of buckets) {
+    const seconds = bound === '+Inf' ? Infinity : Number(bound);
+    sums.set(seconds, (sums.get(seconds) ?? 0) + Number(count));
   }
   return sums;
 }
@@ -28,14 +26,6 @@ export function delaysSince(before: LoopDelays, after: LoopDelays): LoopDelays {
 
 export function sampleCount(delays: LoopDelays): number {
   return delays.get(Infinity) ?? 0;
-}
-
-/** Returns the upper bound of the bucket that contains the quantile, in ms. */
-export function boundOf(delays: LoopDelays, quantile: number): number {
-  const wanted = sampleCount(delays) * quantile;
-  return (
-    1000 * ([...delays.keys()].sort((a, b) => a - b).find((bound) => (delays.get(bound) ?? 0) >= wanted) ?? Infinity)
-  );
 }
 
 /** Interpolates the quantile within its bucket, in ms, like Prometheus' histogram_quantile. */

@@ -1,0 +1,29 @@
+/** Reads a benchmark's flags, and writes its messages. */
+import { cpus } from 'node:os';
+import { parseArgs } from 'node:util';
+
+type Defaults = Readonly<Record<string, string | false | undefined>>;
+type Flags<Given> = {
+  readonly [Name in keyof Given]: Given[Name] extends false ? boolean : Given[Name] | string;
+};
+
+export const MACHINE = { cpus: cpus().length, model: cpus()[0]?.model, node: process.version };
+export const MACHINE_LINE = `${MACHINE.cpus} x ${MACHINE.model ?? 'unknown'}, Node ${MACHINE.node}`;
+
+/** A flag whose default is `false` is a switch. All others take a value. */
+export function parseFlags<Given extends Defaults>(defaults: Given): Flags<Given> {
+  const options = Object.entries(defaults).map(
+    ([name, value]) => [name, { type: value === false ? 'boolean' : 'string' }] as const,
+  );
+  return { ...defaults, ...parseArgs({ options: Object.fromEntries(options) }).values } as Flags<Given>;
+}
+
+/** Writes to stderr, because stdout carries the results. */
+export function print(line: string): void {
+  process.stderr.write(`${line}\n`);
+}
+
+export function refuse(message: string): never {
+  print(message);
+  process.exit(2);
+}
