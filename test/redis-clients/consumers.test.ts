@@ -77,10 +77,10 @@ describe.each(SHAPES)('in %s', (_, shape) => {
     // A consumer that does not acknowledge may use up the reserve. Whatever it has got can be acknowledged all the same.
     let delivered = 500;
     while (delivered < backlog) {
-      const ids: string[] = [];
-      for (let reads = 0; reads < 3; reads++)
-        ids.push(...idsIn(await lastReply(client, 'XREADGROUP GROUP g ann STREAMS s >')));
-      expect(ids.length).toBeGreaterThan(0);
+      const reads: Decoded[] = [];
+      while (reads.length < 3) reads.push(await lastReply(client, 'XREADGROUP GROUP g ann STREAMS s >'));
+      const ids = reads.flatMap(idsIn);
+      expect(ids.length, `after ${delivered} entries: ${JSON.stringify(reads).slice(0, 999)}`).toBeGreaterThan(0);
       expect(await lastReply(client, ['XACK', 's', 'g', ...ids])).toBe(ids.length);
       delivered += ids.length;
     }

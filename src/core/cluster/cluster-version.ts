@@ -80,7 +80,8 @@ export const CLUSTER_VERSIONS = [
     version: 11,
     release: '0.6.0',
     enables:
-      'reshapes that continue without a node that cannot be replaced; dictionaries in value files; batches at their compressed size',
+      'reshapes that continue without a node that cannot be replaced; dictionaries in value files; ' +
+      'batches at their compressed size; training on all nodes and on imports',
   },
 ] as const satisfies readonly ClusterVersion[];
 
