@@ -54,7 +54,7 @@ export class Recovery implements Rebuilder {
 
   /** @param primaries A live view of this group's partitions of which this node is primary. */
   constructor(group: Group, replica: Replica, primaries: LocalPrimaries, deps: GroupDeps) {
-    const { spec, scheduler, logger, metrics, troubles, buffers, turns, rebuildDelayMs: delayMs } = deps;
+    const { spec, scheduler, logger, metrics, unavailableGroups, buffers, turns, rebuildDelayMs: delayMs } = deps;
     const { k, codec, memory } = spec;
     const self = spec.self.nodeId;
     const { id } = group;
@@ -80,7 +80,7 @@ export class Recovery implements Rebuilder {
       turns,
       onRebuildFailed: (position: number, segment: Segment) => this.sweep.onRebuildFailed(position, segment),
       onRebuilt: () => metrics.counter('rebuilds', { result: 'done' }).add(),
-      fatalError: (): DcacheError | undefined => troubles.withoutShards(id),
+      fatalError: (): DcacheError | undefined => unavailableGroups.withoutShards(id),
       // While a holder is down or resyncing, its segments will be needed again and may use all free memory.
       cacheBytes: () => (this.background.isInProgress || this.actsForLearner(primaries) ? Infinity : REBUILT_BYTES),
     });

@@ -13,7 +13,6 @@ import { assert, assertNever } from '../base/assert.js';
 import { ByteSlab } from '../base/bytes.js';
 import { asDcacheError, DcacheError } from '../base/errors.js';
 import { appliedVersion, featuresOf } from '../base/features.js';
-import { guardedScheduler } from '../base/scheduling/scheduler.js';
 import {
   type ClusterMap,
   codeOf,
@@ -21,7 +20,6 @@ import {
   type GroupMember,
   groupOf,
   type PartitionName,
-  sameMember,
   shardPositionOf,
 } from '../core/cluster/map/cluster-map.js';
 import { shardCountsOf } from '../core/cluster/placement/shard-counts.js';
@@ -30,7 +28,6 @@ import type { ClusterView } from '../core/cluster/view.js';
 import { UndecodableValue } from '../core/compression/undecodable-value.js';
 import type { GroupImage } from '../core/replication/group-image.js';
 import type { ImageHistory } from '../core/replication/image-history.js';
-import { mostPlaces } from '../core/replication/memory/memory-reserve.js';
 import type { NodeMemory } from '../core/replication/memory/node-memory.js';
 import { type DataMessage, isRoutine } from '../core/replication/messages.js';
 import type { TransferPace } from '../core/replication/resync/transfer-pace.js';
@@ -39,26 +36,22 @@ import type { FastRequest } from '../core/store/scripts.js';
 import { STANDARD_LAYOUT } from '../core/store/segments/layout.js';
 import type { SegmentStore } from '../core/store/segments/segment-store.js';
 import type { Holdable } from '../service/near/near-holds.js';
-import type { CompressionReport } from '../service/reports/cluster-report.js';
 import type { ScrubRun } from '../service/scrub-run.js';
-import type { CompressionTotals } from './compression/compressed-writes.js';
 import { Compression } from './compression/compression.js';
-import type { DictionaryTrainer } from './compression/dictionary-trainer.js';
 import { LeaseReader } from './control/ecc/lease-memory.js';
 import type { ControlEvent } from './control/events.js';
 import { Captures } from './data/capture.js';
 import type { DataPlane, DataStats, EccReport } from './data/data-plane.js';
 import type { PendingRequest } from './data/pending-request.js';
 import { DataPeers } from './ecc/data-peers.js';
-import { Reporter, reportOf } from './ecc/data-report.js';
-import { Checkpoints, type DiskDeps } from './ecc/disk/checkpoints.js';
+import { Reporter } from './ecc/data-report.js';
+import type { Checkpoints } from './ecc/disk/checkpoints.js';
 import { EccRouter } from './ecc/ecc-router.js';
 import { Leave } from './ecc/leave.js';
-import { LoadMeter } from './ecc/load-meter.js';
 import type { LocalGroups } from './ecc/local-groups.js';
 import { MapLog } from './ecc/map-log.js';
-import { freeBytesOf, statsOf, underLimit } from './ecc/memory-stats.js';
-import { openGroups, type OpenGroupsDeps } from './ecc/open-groups.js';
+import { statsOf } from './ecc/memory-stats.js';
+import { openCheckpoints, openGroups, type StoreParts } from './ecc/open-groups.js';
 import type { PartitionService } from './ecc/partition/partition-service.js';
 import { numberingOf, partitionsToCut } from './ecc/partition/partitions-to-cut.js';
 import type { DataLinkHandler, DataLinks, ShardStoreDeps } from './ecc/ports.js';
@@ -67,19 +60,18 @@ import { ResyncWatch } from './ecc/resync-watch.js';
 import { Ticks } from './ecc/ticks.js';
 import { UnavailableGroups } from './ecc/unavailable-groups.js';
 
-export class ShardStore implements DataPlane, DataLinkHandler {
+export class ShardStore implements DataPlane, DataLinkHandler, StoreParts {
   private readonly deps: ShardStoreDeps;
   /** Set once the groups are known. */
-  private memory: NodeMemory | undefined;
-  private readonly lease: LeaseReader;
-  private readonly troubles = new UnavailableGroups();
-  private readonly router: EccRouter;
+  memory: NodeMemory | undefined;
+  readonly lease: LeaseReader;
+  readonly unavailableGroups = new UnavailableGroups();
+  readonly router: EccRouter;
   private readonly mapLog: MapLog;
   private readonly reporter: Reporter;
-  private readonly leaving: Leave;
-  private readonly compression: Compression;
-  private readonly resyncWatch: ResyncWatch;
-  private readonly meter: LoadMeter;
+  readonly leaving: Leave;
+  readonly compression: Compression;
+  readonly resyncWatch: ResyncWatch;
   /** Set once the groups are known. */
   private pace: TransferPace | undefined;
   /** The total number of Appends with entries received, whose senders wait for an acknowledgement. */
@@ -87,52 +79,45 @@ export class ShardStore implements DataPlane, DataLinkHandler {
   private fastPathReads = 0;
   /** The total number of requests and of Appends with entries, as of the last tick. */
   private servedBefore = 0;
-  private newestMap: ClusterMap = EMPTY_MAP;
-  private groups: LocalGroups | undefined;
-  private readonly peers: DataPeers;
+  map: ClusterMap = EMPTY_MAP;
+  groups: LocalGroups | undefined;
+  readonly peers: DataPeers;
   private readonly ticks: Ticks;
   /** Memory for outgoing values. */
   private readonly slab = new ByteSlab();
-  private readonly restoredImages: RestoredImages;
+  readonly restoredImages: RestoredImages;
   readonly captures: Captures;
   readonly checkpoints: Checkpoints | undefined;
   /** The index of the map that is passed to the groups. */
-  private newestIndex = 0;
+  newestIndex = 0;
   /** The count as of `newestIndex`. */
   private droppedDictionaries = 0;
-  private halting = false;
   private stopped = false;
   private hasFailed = false;
 
-  /** The number of shard positions that this node has memory for, used until groups exist. */
-  private readonly initialMaxPositions: number;
-
   constructor(deps: ShardStoreDeps) {
-    const { self, scheduler, forwarder, readGrant, files, logger } = deps;
+    const { self, scheduler, forwarder, readGrant, files, logger, layout = STANDARD_LAYOUT } = deps;
     this.deps = deps;
     this.restoredImages = deps.restoredImages ?? new RestoredImages(self);
-    const { code, memoryRules, layout = STANDARD_LAYOUT } = deps;
-    this.initialMaxPositions = mostPlaces(memoryRules.maxBytes, { ...code, layout });
     this.lease = new LeaseReader({ readGrant, nowMs: () => scheduler.nowMs() });
     this.router = new EccRouter({
       self: self.nodeId,
       forwarder,
       scheduler,
-      troubles: this.troubles,
+      unavailableGroups: this.unavailableGroups,
       serve: this.serve.bind(this),
     });
     this.peers = new DataPeers(self.nodeId, forwarder);
     this.resyncWatch = new ResyncWatch(deps);
     this.mapLog = new MapLog({ files, logger, onSnapshotWritten: (written) => deps.onSnapshotWritten(written) });
-    this.reporter = new Reporter((report) => deps.report(report));
-    this.meter = new LoadMeter(deps.cpuTimeMs);
+    this.reporter = new Reporter(deps, this);
     this.compression = new Compression({
       options: deps.compression,
       scheduler,
       logger,
       metrics: deps.metrics,
       maxBytes: layout.fragmentAboveBytes,
-      awaitsCopies: () => this.troubles.isAnyReported,
+      awaitsCopies: () => this.unavailableGroups.isAnyReported,
       view: () => this.currentView,
       stores: () => this.stores,
       submit: (requests, onHandled) => deps.submit(requests, onHandled),
@@ -149,7 +134,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
         );
       },
     });
-    this.checkpoints = deps.disk && this.newCheckpoints(deps.disk);
+    this.checkpoints = deps.disk && openCheckpoints(deps, this, deps.disk);
     this.leaving = new Leave(self, scheduler);
     this.ticks = new Ticks({
       scheduler,
@@ -189,13 +174,10 @@ export class ShardStore implements DataPlane, DataLinkHandler {
   }
 
   tryFastRead(request: FastRequest): KvReply | undefined {
-    const name = this.router.partitionOf(request.key);
-    const service = name && this.groups?.groups.get(name.group)?.services[name.position];
-    if (service === undefined) return undefined;
-    if (this.stopped) return undefined;
+    const service = this.serviceOf(request.key);
+    if (service === undefined || this.stopped) return undefined;
     try {
-      const isPlainGet = request.type === 'get' && request.hash === undefined;
-      const reply = isPlainGet ? service.tryFastGet(request, this.slab) : service.tryFastRead(request);
+      const reply = service.tryFastRead(request, this.slab);
       if (reply !== undefined) this.fastPathReads++;
       return reply;
     } catch (error) {
@@ -206,11 +188,11 @@ export class ShardStore implements DataPlane, DataLinkHandler {
   }
 
   holdable(key: Uint8Array): Holdable | undefined {
-    return this.serviceOf(key)?.holdable(key);
+    return this.serviceOf(key)?.nearReads.holdable(key);
   }
 
   whenSettled(key: Uint8Array, then: () => void): boolean {
-    return this.serviceOf(key)?.whenSettled(key, then) === true;
+    return this.serviceOf(key)?.nearReads.whenSettled(key, then) === true;
   }
 
   private serviceOf(key: Uint8Array): PartitionService | undefined {
@@ -238,7 +220,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
   }
 
   drain(): Promise<void> {
-    this.halting = true;
+    this.reporter.isHalting = true;
     this.guarded(() => this.report());
     return this.router.drain();
   }
@@ -304,18 +286,8 @@ export class ShardStore implements DataPlane, DataLinkHandler {
     return this.router.shortage;
   }
 
-  /** The reason why this node is not ready, if any. A holder that is not in sync provides no redundancy yet. */
   get notReady(): string | undefined {
-    const { self } = this.deps;
-    const { nodeId } = self;
-    const held = this.map.groups.filter(({ holders }) => holders.includes(nodeId));
-    const inSync = held.filter((group) => group.inSync.some((member) => sameMember(member, self))).length;
-    const { isHung, failure, adopting = [] } = this.checkpoints ?? {};
-    if (isHung === true) return `the disk of ${nodeId} hangs: ${failure}`;
-    if (this.notServing !== undefined) return this.notServing;
-    if (adopting.length > 0) return `the journal of ${nodeId} does not cover ${adopting.length} of its groups yet`;
-    if (inSync === held.length) return undefined;
-    return `${nodeId} is in sync in ${inSync} of ${held.length} groups: if others stopped now, values could be lost`;
+    return this.reporter.notReady;
   }
 
   get requestsInFlight(): number {
@@ -338,38 +310,8 @@ export class ShardStore implements DataPlane, DataLinkHandler {
     return this.groups?.stores ?? [];
   }
 
-  get packed(): CompressionTotals {
-    return this.compression.writes.totals;
-  }
-
-  get compressionReport(): CompressionReport {
-    return this.compression.stats.report;
-  }
-
-  get trainer(): DictionaryTrainer | undefined {
-    return this.compression.trainer;
-  }
-
-  get hasDictionaries(): boolean {
-    return this.compression.compressor.known.length > 0;
-  }
-
-  get map(): ClusterMap {
-    return this.newestMap;
-  }
-
   get ecc(): EccReport {
-    const { incarnation } = this.deps.self;
-    const { map, appliedIndex: mapIndex } = this;
-    const { leftMs: leaseLeftMs } = this.lease;
-    const damaged = (this.groups?.damaged ?? []).map(({ group }) => group);
-    const lostGroups = [...new Set([...this.troubles.lostGroups, ...damaged])].sort((a, b) => a - b);
-    const { primaryCount: partitionsLed = 0, transfers = [], candidateBytes = 0 } = this.groups ?? {};
-    const memory = underLimit(this.memory, this.deps.memoryRules.maxBytes);
-    const refillPauseMs = this.resyncWatch.backoff.leftMs(this.deps.scheduler.nowMs());
-    const sums = { partitionsLed, candidateBytes, refillPauseMs, mostPlaces: this.mostPlaces };
-    const migration = this.groups?.migrations.report?.state;
-    return { map, mapIndex, incarnation, leaseLeftMs, lostGroups, transfers, memory, migration, ...sums };
+    return this.reporter.status;
   }
 
   // ------------------------------------------------------------------ data links
@@ -395,17 +337,17 @@ export class ShardStore implements DataPlane, DataLinkHandler {
 
   onConnected(peer: GroupMember): void {
     this.ticks.wake();
-    this.guarded(() => this.groups?.onConnected(peer));
+    this.guarded(() => this.groups?.notifyReplicas((replica) => replica.onConnected(peer)));
   }
 
   onDisconnected(peer: GroupMember): void {
     this.ticks.wake();
-    this.guarded(() => this.groups?.onDisconnected(peer));
+    this.guarded(() => this.groups?.notifyReplicas((replica) => replica.onDisconnected(peer)));
   }
 
   onIncoming(peer: GroupMember): void {
     this.ticks.wake();
-    this.guarded(() => this.groups?.onIncoming(peer));
+    this.guarded(() => this.groups?.notifyReplicas((replica) => replica.onIncoming(peer)));
   }
 
   // ------------------------------------------------------------------ control side
@@ -437,8 +379,8 @@ export class ShardStore implements DataPlane, DataLinkHandler {
         return;
       case 'leave-refused':
         return this.leaving.onRefused();
-      case 'troubles':
-        this.troubles.onUnavailableGroups(event.troubles);
+      case 'unavailable-groups':
+        this.unavailableGroups.onUnavailableGroups(event.unavailableGroups);
         return this.router.onUnavailableGroups();
       case 'snapshot-due':
         void this.mapLog.cut();
@@ -460,11 +402,11 @@ export class ShardStore implements DataPlane, DataLinkHandler {
 
   private onMap(index: number, map: ClusterMap): void {
     const hasChanged = map !== this.map;
-    this.newestMap = map;
+    this.map = map;
     this.newestIndex = index;
     this.droppedDictionaries = this.compression.droppedDictionaries;
     this.checkpoints?.applySetting();
-    this.troubles.onMap(map);
+    this.unavailableGroups.onMap(map);
     if (hasChanged) {
       this.router.onSlots(map);
       this.checkpoints?.onFence(map.reshape?.migration?.phase === 'fenced');
@@ -477,8 +419,8 @@ export class ShardStore implements DataPlane, DataLinkHandler {
     // This comes last, because this node's former partitions may need dictionaries that have been dropped since.
     this.compression.onApplied(index);
     this.lease.onMapApplied(index);
-    if (hasChanged) this.checkpoints?.step();
     if (hasChanged) {
+      this.checkpoints?.step();
       this.peers.connect(this.map, this.currentView);
       this.router.onMap(map);
       this.router.prepareFor(new Set(map.groups.flatMap(({ joining }) => joining.map(({ nodeId }) => nodeId))));
@@ -491,23 +433,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
   private maybeOpenGroups(): void {
     const clusterId = this.currentView?.clusterId;
     if (this.groups !== undefined || clusterId === undefined || this.map.groups.length === 0) return;
-    const { restoredImages, checkpoints, compression, peers, router, lease, troubles } = this;
-    const parts: OpenGroupsDeps = {
-      restoredImages,
-      checkpoints,
-      compression,
-      peers,
-      router,
-      lease,
-      troubles,
-      gate: this.captures.gate,
-      isCapturing: () => this.captures.isInUse,
-      scheduler: guardedScheduler(this.deps.scheduler, (task) => this.guarded(task)),
-      historyOf: (group) => this.historyOf(group),
-      onOldDisk: (group) => this.onStaleDisk(group),
-      onReportDue: () => this.report(),
-    };
-    const { groups, memory, pace } = openGroups(this.deps, parts, clusterId, this.map);
+    const { groups, memory, pace } = openGroups(this.deps, this, clusterId);
     memory.resync.tryRaiseLimit = () => this.resyncWatch.tryRaiseLimit(memory, true);
     this.memory = memory;
     this.pace = pace;
@@ -515,32 +441,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
     groups.onMap(this.map, this.appliedIndex);
   }
 
-  private newCheckpoints(disk: DiskDeps): Checkpoints {
-    const { self, code, scheduler, logger } = this.deps;
-    return new Checkpoints({
-      ...disk,
-      self,
-      m: code.m,
-      logger,
-      scheduler: guardedScheduler(scheduler, (task) => this.guarded(task)),
-      enrollment: () => {
-        const clusterId = this.currentView?.clusterId;
-        return clusterId === undefined ? undefined : { clusterId, mapIndex: this.newestIndex };
-      },
-      historyOf: (group) => this.historyOf(group),
-      dictionaries: () => this.dictionariesToSave,
-      reportsFlushes: () => featuresOf(appliedVersion(this.currentView)).resume,
-      recordsHistory: () => featuresOf(appliedVersion(this.currentView)).retainedCopies,
-      isUpToDate: () => this.restoredImages.isSettled && this.lease.leftMs > 0,
-      isDecided: (group) => !this.restoredImages.isOpen(group),
-      heldBytes: () => this.memory?.heldBytes ?? 0,
-      replica: (group) => this.groups?.replica(group),
-      onProgress: (group) => this.guarded(() => this.groups?.onDiskProgress(group)),
-      onReportDue: () => this.guarded(() => this.report()),
-    });
-  }
-
-  private historyOf(group: number): ImageHistory {
+  historyOf(group: number): ImageHistory {
     return {
       lossGeneration: groupOf(this.map, group)?.lossGeneration ?? 0,
       droppedDictionaries: this.droppedDictionaries,
@@ -548,12 +449,12 @@ export class ShardStore implements DataPlane, DataLinkHandler {
     };
   }
 
-  private get dictionariesToSave(): ImageHistory['dictionaries'] {
+  get dictionariesToSave(): ImageHistory['dictionaries'] {
     return featuresOf(appliedVersion(this.currentView)).savedDictionaries ? this.compression.logged : undefined;
   }
 
   /** Sets the stale files aside and exits. The next process rejoins as a learner. */
-  private onStaleDisk(group: number): void {
+  onStaleDisk(group: number): void {
     if (this.stopped) return;
     const what = `the data of group ${group} on this node's disk is older than what the node had acknowledged`;
     const reason = 'an older copy of its directory was restored, or its disk loses flushed writes';
@@ -596,7 +497,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
   private maintenance(): void {
     if (!this.restoredImages.isSettled && this.lease.leftMs > 0 && this.restoredImages.onCaughtUp(this.newestIndex))
       this.groups?.onMap(this.map, this.newestIndex);
-    this.meter.check(this.deps.scheduler.nowMs(), () => this.groups?.loads ?? []);
+    this.reporter.meter.check(this.deps.scheduler.nowMs(), () => this.groups?.loads ?? []);
     this.report();
     this.maybeFinishLeave();
     this.groups?.maintenance();
@@ -606,58 +507,16 @@ export class ShardStore implements DataPlane, DataLinkHandler {
     this.router.dropSettled();
   }
 
-  private report(): void {
-    if (this.checkpoints?.isRecorded === false) return;
-    const nowMs = this.deps.scheduler.nowMs();
-    const { appliedIndex: mapIndex, mostPlaces } = this;
-    const { maxBytes } = this.deps.memoryRules;
-    const freeBytes = freeBytesOf(this.memory, maxBytes);
-    this.resyncWatch.check([...(this.groups?.replicas() ?? [])], this.memory, nowMs);
-    const refillPaused = this.resyncWatch.backoff.isPaused(nowMs);
-    const damaged = this.groups?.damaged ?? [];
-    const { loads } = this.meter;
-    const packedFrom = this.groups?.packedFrom ?? 0;
-    const leaving = this.leaving.isLeaving || this.checkpoints?.mustLeave === true;
-    const keepsCopy = this.leaving.isLeaving && (this.deps.disk?.persist() ?? 'off') !== 'off';
-    const { adopting = [] } = this.checkpoints ?? {};
-    const lifecycle = {
-      leaving,
-      keepsCopy,
-      adopting,
-      halting: this.halting,
-      resumes: this.restoredImages.incarnations,
-    };
-    const disconnected = this.peers.disconnected(this.currentView);
-    const migration = this.groups?.migrations.report;
-    const offeredDictionary = this.restoredImages.dictionaryMissingFrom(this.compression.logged);
-    const node = {
-      mapIndex,
-      packedFrom,
-      freeBytes,
-      ...(maxBytes !== Infinity && { limitBytes: maxBytes }),
-      mostPlaces,
-      loads,
-      refillPaused,
-      damaged,
-      disconnected,
-      ...(migration && { migration }),
-      ...(offeredDictionary && { offeredDictionary }),
-      ...lifecycle,
-    };
-    this.reporter.onReport(reportOf(this.groups?.reporting ?? [], node, nowMs), nowMs);
+  report(): void {
+    this.reporter.maybeSend();
   }
 
   private maybeFinishLeave(): void {
     if (this.leaving.isLeaving) this.leaving.onMap(this.map, this.router.shortage !== undefined);
   }
 
-  private get mostPlaces(): number {
-    const filled = [...(this.groups?.replicas() ?? [])].filter(({ isInSync }) => isInSync).length;
-    return this.memory?.mostPlaces(filled) ?? this.initialMaxPositions;
-  }
-
   /** A core that throws cannot continue, so the node exits and later resyncs from its peers. */
-  private guarded(work: () => void): void {
+  guarded(work: () => void): void {
     if (this.stopped) return;
     try {
       work();

@@ -30,7 +30,7 @@ export const FEATURE_VERSIONS = {
   /** Replicas in raft mode may be instructed to keep large values that are in use (store/reclaim/memory-limiter.ts). */
   largeValueRetention: 4,
 
-  /** Keys may hold collections other than hashes, and all collections may have any size (store/hashes/). */
+  /** Keys may hold collections other than hashes, and all collections may have any size (store/collections/). */
   collections: 5,
   /** Keys may carry a database marker (store/databases.ts). */
   databases: 5,

@@ -74,7 +74,8 @@ export class NodeAdmin implements ClusterAdmin {
       peerAddresses: () => this.peerAddresses(),
       atLeader: (runLocally, forward) => this.atLeader(runLocally, forward),
     });
-    if (config.ecc !== undefined && plane.trainer !== undefined) plane.trainer.peers = this.compression;
+    const { trainer } = plane.compression;
+    if (config.ecc !== undefined && trainer !== undefined) trainer.peers = this.compression;
   }
 
   /** Collects the other nodes' start commands until this node stops. */

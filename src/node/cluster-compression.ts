@@ -16,7 +16,7 @@ const MAX_WAIT_MS = TIMEOUT_MS / 2;
 const POLL_MS = 2;
 
 export interface ClusterCompressionDeps {
-  readonly plane: Pick<DataPlane, 'trainer' | 'stores' | 'currentView'>;
+  readonly plane: Pick<DataPlane, 'compression' | 'stores' | 'currentView'>;
   readonly registry: NodeRegistry;
   readonly dialer: Dialer | undefined;
   /** Returns the client addresses of the other running nodes. */
@@ -40,16 +40,16 @@ export class ClusterCompression implements CompressionAdmin, TrainingPeers {
   }
 
   sampleValues(maxBytes: number): NodeSample {
-    return this.deps.plane.trainer?.sample(maxBytes) ?? { storedBytes: 0, values: [] };
+    return this.deps.plane.compression.trainer?.sample(maxBytes) ?? { storedBytes: 0, values: [] };
   }
 
   trainDictionary(request: TrainingRequest): Promise<void> {
     const { plane, registry, dialer, atLeader } = this.deps;
     const train = async (): Promise<void> => {
-      if (!request.isImport) return plane.trainer?.onTrialRequested();
+      if (!request.isImport) return plane.compression.trainer?.onTrialRequested();
       // The empty changes are barriers in the log: this node learns of an earlier flush, and all of the dictionary.
       await registry.commit(() => []);
-      await plane.trainer?.trainFor(request.values);
+      await plane.compression.trainer?.trainFor(request.values);
       await registry.update(() => []);
     };
     return atLeader(train, (address) => trainDictionary(address, request, dialer));

@@ -1,7 +1,5 @@
 /** Assembles the data plane of raft mode from the router, the store and snapshots. */
-import type { CompressionTotals } from '../actors/compression/compressed-writes.js';
 import { Compression } from '../actors/compression/compression.js';
-import type { DictionaryTrainer } from '../actors/compression/dictionary-trainer.js';
 import type { ControlEvent } from '../actors/control/events.js';
 import { batchInProgress, Captures, type PartitionToCut } from '../actors/data/capture.js';
 import type { DataPlane, DataStats } from '../actors/data/data-plane.js';
@@ -19,7 +17,6 @@ import { KeyEventBuffer } from '../core/store/watch/key-event-buffer.js';
 import { LinkForwarder } from '../net/grpc/session/link-forwarder.js';
 import { SnapshotFolder, snapshotFolder } from '../platform/disk/snapshot-folder.js';
 import { awaitReply } from '../service/ask.js';
-import type { CompressionReport } from '../service/reports/cluster-report.js';
 import { compressionOf } from './config/config.js';
 import { pieceSizesOfNode } from './config/stage-everything.js';
 import type { NodePlane, NodePlaneDeps } from './node-plane.js';
@@ -28,29 +25,17 @@ export class RaftPlane implements NodePlane, DataPlane {
   readonly store = this;
   readonly map = undefined;
   readonly ecc = undefined;
+  readonly logsWrites = true;
   readonly captures: Captures;
   private readonly router: Router;
   private readonly dataSide: DataSide;
   private readonly forwarder: LinkForwarder;
-  private readonly compression: Compression;
+  readonly compression: Compression;
   private readonly kvStore: SegmentKvStore;
 
-  constructor({
-    config,
-    settings,
-    logger,
-    metrics,
-    nodeIdentity,
-    control,
-    submit,
-    security,
-    scripts,
-    watch,
-    memory,
-    workingMemory,
-    zstandard,
-    onFailure,
-  }: NodePlaneDeps) {
+  constructor(deps: NodePlaneDeps) {
+    const { config, settings, logger, metrics, nodeIdentity, control, submit, security } = deps;
+    const { scripts, watch, memory, workingMemory, zstandard, onFailure } = deps;
     this.forwarder = new LinkForwarder({
       self: { clusterId: () => this.currentView?.clusterId ?? '', clientAddress: nodeIdentity.clientAddress },
       logger: logger.child('forwarder'),
@@ -126,10 +111,6 @@ export class RaftPlane implements NodePlane, DataPlane {
 
   get loader(): DataSide {
     return this.dataSide;
-  }
-
-  get logsWrites(): boolean {
-    return true;
   }
 
   ask(request: KvRequest, timeoutMs: number, forwarded: boolean, caller: Caller): void {
@@ -212,22 +193,6 @@ export class RaftPlane implements NodePlane, DataPlane {
 
   get stores(): readonly SegmentStore[] {
     return [this.kvStore.segmentStore];
-  }
-
-  get packed(): CompressionTotals {
-    return this.compression.writes.totals;
-  }
-
-  get compressionReport(): CompressionReport {
-    return this.compression.stats.report;
-  }
-
-  get trainer(): DictionaryTrainer | undefined {
-    return this.compression.trainer;
-  }
-
-  get hasDictionaries(): boolean {
-    return this.compression.compressor.known.length > 0;
   }
 
   get currentView(): ClusterView | undefined {

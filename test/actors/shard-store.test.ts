@@ -131,7 +131,7 @@ test.each([
     { type: 'join', group, epoch: 4, member: n3, replaces: 0 },
   ]);
   if (seesLeaving) await cluster.updateMap(6, without3);
-  expect(cluster.node(3).side.ecc.partitionsLed).toBe(2);
+  expect(cluster.node(3).side.ecc.primaryCount).toBe(2);
   await cluster.updateMap(7, moved);
   await cluster.scheduler.advance(200);
   expect(failures()).toEqual([]);

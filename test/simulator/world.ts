@@ -254,8 +254,8 @@ export class World implements ProcessWorld {
         this.trace.record(nowMs, host, 'unreachable', event.primaries.join());
         this.unreachable.set(host, event.primaries);
         return;
-      case 'troubles':
-        this.trace.record(nowMs, host, 'troubles', JSON.stringify(event.troubles));
+      case 'unavailable-groups':
+        this.trace.record(nowMs, host, 'unavailableGroups', JSON.stringify(event.unavailableGroups));
         return;
       case 'users':
         this.trace.record(nowMs, host, 'users', event.users.map(({ name }) => name).join());

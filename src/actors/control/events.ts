@@ -47,7 +47,7 @@ export type ControlEvent =
   /** In ecc mode, this node is leaving, but the leader refuses to remove it from all its groups. */
   | { readonly type: 'leave-refused' }
   /** In ecc mode, the groups that currently have too few members up, according to the leader. */
-  | { readonly type: 'troubles'; readonly troubles: readonly UnavailableGroup[] }
+  | { readonly type: 'unavailable-groups'; readonly unavailableGroups: readonly UnavailableGroup[] }
   /** In ecc mode, the live primaries that this node cannot reach, according to the leader. */
   | { readonly type: 'unreachable'; readonly primaries: readonly string[] }
   /** What this node knows about the Sentinel directory has changed. */

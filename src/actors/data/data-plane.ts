@@ -1,5 +1,5 @@
 /**
- * The interface of a node's data side. Both modes implement it, so that the composition root (node/node.ts), the client
+ * The interface of a node's data side. Both modes implement it, so that the composition root (node/), the client
  * port and the metrics are independent of the mode. Raft mode is in node/raft-plane.ts, and ecc mode in actors/ecc/.
  */
 import type { DcacheError } from '../../base/errors.js';
@@ -11,10 +11,8 @@ import type { Caller, KvReply, KvRequest } from '../../core/store/requests.js';
 import type { FastRequest } from '../../core/store/scripts.js';
 import type { SegmentStore } from '../../core/store/segments/segment-store.js';
 import type { Holdable } from '../../service/near/near-holds.js';
-import type { CompressionReport } from '../../service/reports/cluster-report.js';
 import type { ScrubRun } from '../../service/scrub-run.js';
-import type { CompressionTotals } from '../compression/compressed-writes.js';
-import type { DictionaryTrainer } from '../compression/dictionary-trainer.js';
+import type { Compression } from '../compression/compression.js';
 import type { ControlEvent } from '../control/events.js';
 import type { Captures } from './capture.js';
 
@@ -29,10 +27,7 @@ export interface DataPlane {
    * must in raft mode.
    */
   tryFastRead?(request: FastRequest): KvReply | undefined;
-  /**
-   * For a key just read on the fast path in this step, returns the means to promise a near cache that the value stays
-   * current.
-   */
+  /** Returns what is needed to grant a near cache a hold on a key that the fast path has read in this step. */
   holdable?(key: Uint8Array): Holdable | undefined;
   /**
    * If the key is being changed on this node, calls `then` in a later step, once the change has completed or its
@@ -73,11 +68,7 @@ export interface DataPlane {
   /** The last Raft index that the main thread has applied. */
   readonly appliedIndex: number;
   readonly storeStats: DataStats;
-  readonly packed: CompressionTotals;
-  readonly compressionReport: CompressionReport;
-  /** Whether the cluster has compression dictionaries. */
-  readonly hasDictionaries: boolean;
-  readonly trainer: DictionaryTrainer | undefined;
+  readonly compression: Compression;
   /** The stores that this node may read. In ecc mode each key is in exactly one such store cluster-wide. */
   readonly stores: readonly SegmentStore[];
   /** Undefined until the control side has published a view. */
@@ -134,7 +125,7 @@ export interface EccReport {
   /** The node's memory budget under --max-memory. */
   readonly memory: EccMemory;
   /** The number of partitions of which this node is primary. */
-  readonly partitionsLed: number;
+  readonly primaryCount: number;
   /**
    * The groups that have lost more shards than the code tolerates and await an operator's decision, as last reported by
    * the leader.
@@ -148,7 +139,7 @@ export interface EccReport {
    * The backoff in ms before the node retries a resync that did not fit its memory limit, or 0 if it is not backing
    * off.
    */
-  readonly refillPauseMs: number;
+  readonly resyncPauseMs: number;
   /** The number of shard positions that fit the node's memory limit, including those that it holds. */
-  readonly mostPlaces: number;
+  readonly maxPositions: number;
 }

@@ -19,7 +19,7 @@ import { isMemberField } from '../../core/types/sorted-set.js';
 import { GROUPS_FIELD } from '../../core/types/stream.js';
 import { type KeySnapshot, fullRead } from './key-snapshots.js';
 
-export const MISSING_KEY: ReadReply = {
+const MISSING_KEY: ReadReply = {
   type: 'inspect',
   found: false,
   version: 0,
@@ -27,7 +27,7 @@ export const MISSING_KEY: ReadReply = {
   ttlMs: null,
   expiresAtMs: null,
 };
-export const NOT_FETCHED = rejected('OVERLOADED', 'the value has not been fetched yet');
+const NOT_FETCHED = rejected('OVERLOADED', 'the value has not been fetched yet');
 /** A collection of this size is fetched whole at its first miss. The size doubles with each further round trip. */
 const EAGER_FETCH_BYTES = 4 * 1024;
 const MAX_FULL_FETCH_BYTES = LIMITS.maxTransactionBytes;
@@ -172,13 +172,46 @@ export function pagesAround(prefix: string, center: number, distance: number): s
 export const describeRead = ({ hash, range }: GetRequest): string => JSON.stringify(hash ?? range ?? null);
 export const isFullRead = ({ hash, range }: GetRequest): boolean => (hash ? hash.type === 'all' : range === undefined);
 
-export class FetchedKeys {
-  /** Whether nothing has contradicted the answers given since it was last set. */
-  areGuessesValid = true;
+/** The guessing and the retry loop that transactions and staged batches share. They differ in what they fetch ahead. */
+export abstract class GuessedKeys<Key extends FetchedKey> {
+  /** Whether the current run has been given a wrong answer, or none. */
+  isRunInvalid = false;
+  protected keysToFetch: Uint8Array[] = [];
+  protected incomplete = new Set<Key>();
+
+  get hasMisses(): boolean {
+    return this.keysToFetch.length + this.incomplete.size > 0;
+  }
+
+  /** Runs a program and fetches what it has missed, until a run has guessed right. Any step may throw to give up. */
+  async runUntilValid<Result>(
+    run: () => Result | Promise<Result>,
+    fetch: () => Promise<void>,
+    beforeRetry: () => Promise<void>,
+  ): Promise<Result> {
+    for (; ; await beforeRetry()) {
+      this.isRunInvalid = false;
+      const result = await run();
+      if (this.hasMisses) await fetch();
+      if (!this.isRunInvalid) return result;
+    }
+  }
+
+  /** @param known Undefined for a key that is missing, or is guessed to be. */
+  protected answer(known: Key | undefined, request: Parameters<ReadKey>[0]): ReadReply {
+    if (known === undefined) return MISSING_KEY;
+    if (request.type === 'inspect') return known.inspect();
+    const value = known.answer(request);
+    if (known.hasMisses) this.incomplete.add(known);
+    if (value !== undefined) return { type: 'get', value, version: known.snapshot.version };
+    this.isRunInvalid = true;
+    return NOT_FETCHED;
+  }
+}
+
+export class FetchedKeys extends GuessedKeys<FetchedKey> {
   /** The keys by name in Latin-1, with undefined for one that is missing or is being fetched. */
   private readonly keys = new Map<string, FetchedKey | undefined>();
-  private keysToFetch: Uint8Array[] = [];
-  private readonly incomplete = new Set<FetchedKey>();
   /** The names of the missing keys on which clients are blocked. */
   private awaited: Set<string> | undefined;
   /** Whether a run was answered that no client is blocked on a key that had not been fetched. */
@@ -189,21 +222,7 @@ export class FetchedKeys {
     return this.keys.size;
   }
 
-  get hasMisses(): boolean {
-    return this.keysToFetch.length + this.incomplete.size > 0;
-  }
-
-  readonly read: ReadKey = (request) => {
-    const known = this.want(request.key);
-    if (known === undefined) return MISSING_KEY;
-    if (request.type === 'inspect') return known.inspect();
-    const { version } = known.snapshot;
-    const value = known.answer(request);
-    if (known.hasMisses) this.incomplete.add(known);
-    if (value !== undefined) return { type: 'get', value, version };
-    this.areGuessesValid = false;
-    return NOT_FETCHED;
-  };
+  readonly read: ReadKey = (request) => this.answer(this.want(request.key), request);
 
   /** Makes the key part of the transaction, and returns it if it is known to exist. */
   want(key: Uint8Array): FetchedKey | undefined {
@@ -237,17 +256,17 @@ export class FetchedKeys {
 
   onAwaited(key: Uint8Array): void {
     (this.awaited ??= new Set()).add(toLatin1(key));
-    if (this.hasGuessedConsumers) this.areGuessesValid = false;
+    if (this.hasGuessedConsumers) this.isRunInvalid = true;
   }
 
   onFound(key: Uint8Array, snapshot: KeySnapshot): void {
     this.keys.set(toLatin1(key), new FetchedKey(key, snapshot));
     this.hasReserved ||= snapshot.reservedMs !== undefined;
-    this.areGuessesValid = false;
+    this.isRunInvalid = true;
   }
 
   onReply(request: GetRequest, value: Uint8Array): void {
-    if (this.want(request.key)?.onReply(request, value) !== true) this.areGuessesValid = false;
+    if (this.want(request.key)?.onReply(request, value) !== true) this.isRunInvalid = true;
   }
 }
 

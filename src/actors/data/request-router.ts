@@ -189,7 +189,7 @@ export function lacksNodes(view: ClusterView): boolean {
 
 /**
  * Builds the error that explains why no node can take a request.
- * @param obstacle The reason why this node cannot participate in the cluster, if any.
+ * @param notServingReason The reason why this node cannot participate in the cluster, if any.
  */
 export function noLeaderError(view: ClusterView, notServingReason: string | undefined): DcacheError {
   if (notServingReason !== undefined)

@@ -1,10 +1,17 @@
 /**
- * Assembles the main thread's part of the heartbeats from all groups, and sends it to the control thread
- * (cluster/leases/heartbeat.ts).
+ * Reports the state of a shard store: its part of the heartbeats (cluster/leases/heartbeat.ts), which goes to the
+ * control thread, and its status and readiness for operators.
  */
 import type { NodeId } from '../../base/ids.js';
 import { sameRequests, type DataReport } from '../../core/cluster/leases/heartbeat.js';
-import type { Replica } from './replica.js';
+import { sameMember } from '../../core/cluster/map/cluster-map.js';
+import { mostPlaces } from '../../core/replication/memory/memory-reserve.js';
+import { STANDARD_LAYOUT } from '../../core/store/segments/layout.js';
+import type { EccReport } from '../data/data-plane.js';
+import { LoadMeter } from './load-meter.js';
+import { freeBytesOf, underLimit } from './memory-stats.js';
+import type { StoreParts } from './open-groups.js';
+import type { ShardStoreDeps } from './ports.js';
 
 /**
  * The report interval when only statistics have changed. Anything that a map change may wait for is reported
@@ -14,38 +21,56 @@ const REPORT_MS = 40;
 /** The minimum interval at which an unchanged report wakes the control thread. */
 const UNCHANGED_REPORT_MS = 500;
 
-export function reportOf(
-  replicas: Iterable<Pick<Replica, 'report'>>,
-  node: Omit<DataReport, keyof ReturnType<Replica['report']>>,
-  nowMs: number,
-): DataReport {
-  const parts = [...replicas].map((replica) => replica.report(nowMs));
-  const ages = new Map<NodeId, number>();
-  for (const { nodeId, ageMs } of parts.flatMap(({ unacknowledged }) => unacknowledged)) {
-    ages.set(nodeId, Math.max(ages.get(nodeId) ?? 0, ageMs));
-  }
-  return {
-    ...node,
-    commitsWaiting: parts.flatMap(({ commitsWaiting }) => commitsWaiting),
-    retained: parts.flatMap(({ retained }) => retained),
-    letGo: parts.flatMap(({ letGo }) => letGo),
-    declarations: parts.flatMap(({ declarations }) => declarations),
-    brokenJoins: parts.flatMap(({ brokenJoins }) => brokenJoins),
-    unacknowledged: [...ages].map(([nodeId, ageMs]) => ({ nodeId, ageMs })),
-    lastIndexes: parts.flatMap(({ lastIndexes }) => lastIndexes),
-  };
-}
-
 export class Reporter {
-  private readonly send: (report: DataReport) => void;
+  readonly meter: LoadMeter;
+  /** Whether the node has stopped accepting requests. */
+  isHalting = false;
+  private readonly deps: ShardStoreDeps;
+  private readonly store: StoreParts;
+  /** The number of shard positions that this node has memory for, used until groups exist. */
+  private readonly initialMaxPositions: number;
   private published: DataReport | undefined;
   private reportedAtMs = -Infinity;
 
-  constructor(send: (report: DataReport) => void) {
-    this.send = send;
+  constructor(deps: ShardStoreDeps, store: StoreParts) {
+    const { code, memoryRules, layout = STANDARD_LAYOUT } = deps;
+    this.deps = deps;
+    this.store = store;
+    this.meter = new LoadMeter(deps.cpuTimeMs);
+    this.initialMaxPositions = mostPlaces(memoryRules.maxBytes, { ...code, layout });
   }
 
-  onReport(report: DataReport, nowMs: number): void {
+  /** The reason why this node is not ready, if any. A holder that is not in sync provides no redundancy yet. */
+  get notReady(): string | undefined {
+    const { self } = this.deps;
+    const { nodeId } = self;
+    const held = this.store.map.groups.filter(({ holders }) => holders.includes(nodeId));
+    const inSync = held.filter((group) => group.inSync.some((member) => sameMember(member, self))).length;
+    const { isHung, failure, adopting = [] } = this.store.checkpoints ?? {};
+    if (isHung === true) return `the disk of ${nodeId} hangs: ${failure}`;
+    if (this.store.notServing !== undefined) return this.store.notServing;
+    if (adopting.length > 0) return `the journal of ${nodeId} does not cover ${adopting.length} of its groups yet`;
+    if (inSync === held.length) return undefined;
+    return `${nodeId} is in sync in ${inSync} of ${held.length} groups: if others stopped now, values could be lost`;
+  }
+
+  get status(): EccReport {
+    const { map, appliedIndex: mapIndex, groups, lease, unavailableGroups, resyncWatch } = this.store;
+    const { incarnation } = this.deps.self;
+    const { primaryCount = 0, transfers = [], candidateBytes = 0, damaged = [] } = groups ?? {};
+    const lost = new Set([...unavailableGroups.lostGroups, ...damaged.map(({ group }) => group)]);
+    const lostGroups = [...lost].sort((a, b) => a - b);
+    const memory = underLimit(this.store.memory, this.deps.memoryRules.maxBytes);
+    const resyncPauseMs = resyncWatch.backoff.leftMs(this.deps.scheduler.nowMs());
+    const sums = { primaryCount, candidateBytes, resyncPauseMs, maxPositions: this.maxPositions };
+    const migration = groups?.migrations.report?.state;
+    return { map, mapIndex, incarnation, leaseLeftMs: lease.leftMs, lostGroups, transfers, memory, migration, ...sums };
+  }
+
+  maybeSend(): void {
+    if (this.store.checkpoints?.isRecorded === false) return;
+    const nowMs = this.deps.scheduler.nowMs();
+    const report = this.collect(nowMs);
     const { published } = this;
     const isUrgent =
       published === undefined || published.mapIndex !== report.mapIndex || !sameRequests(published, report);
@@ -53,7 +78,50 @@ export class Reporter {
       return;
     this.published = report;
     this.reportedAtMs = nowMs;
-    this.send(report);
+    this.deps.report(report);
+  }
+
+  private collect(nowMs: number): DataReport {
+    const { groups, memory, checkpoints, leaving, restoredImages, resyncWatch, peers, compression } = this.store;
+    const { maxBytes } = this.deps.memoryRules;
+    const capacity = { mostPlaces: this.maxPositions, freeBytes: freeBytesOf(memory, maxBytes) };
+    resyncWatch.check([...(groups?.replicas() ?? [])], memory, nowMs);
+    const migration = groups?.migrations.report;
+    const offeredDictionary = restoredImages.dictionaryMissingFrom(compression.logged);
+    const parts = [...(groups?.groups.values() ?? [])].map((group) => group.report(nowMs));
+    const ages = new Map<NodeId, number>();
+    for (const { nodeId, ageMs } of parts.flatMap(({ unacknowledged }) => unacknowledged)) {
+      ages.set(nodeId, Math.max(ages.get(nodeId) ?? 0, ageMs));
+    }
+    return {
+      mapIndex: this.store.appliedIndex,
+      packedFrom: groups?.oldestDictionary ?? 0,
+      ...capacity,
+      ...(maxBytes !== Infinity && { limitBytes: maxBytes }),
+      loads: this.meter.loads,
+      refillPaused: resyncWatch.backoff.isPaused(nowMs),
+      damaged: groups?.damaged ?? [],
+      disconnected: peers.disconnected(this.store.currentView),
+      ...(migration && { migration }),
+      ...(offeredDictionary && { offeredDictionary }),
+      leaving: leaving.isLeaving || checkpoints?.mustLeave === true,
+      keepsCopy: leaving.isLeaving && (this.deps.disk?.persist() ?? 'off') !== 'off',
+      adopting: checkpoints?.adopting ?? [],
+      halting: this.isHalting,
+      resumes: restoredImages.incarnations,
+      commitsWaiting: parts.flatMap(({ commitsWaiting }) => commitsWaiting),
+      retained: parts.flatMap(({ retained }) => retained),
+      letGo: parts.flatMap(({ letGo }) => letGo),
+      declarations: parts.flatMap(({ declarations }) => declarations),
+      brokenJoins: parts.flatMap(({ brokenJoins }) => brokenJoins),
+      lastIndexes: parts.flatMap(({ lastIndexes }) => lastIndexes),
+      unacknowledged: [...ages].map(([nodeId, ageMs]) => ({ nodeId, ageMs })),
+    };
+  }
+
+  private get maxPositions(): number {
+    const filled = [...(this.store.groups?.replicas() ?? [])].filter(({ isInSync }) => isInSync).length;
+    return this.store.memory?.mostPlaces(filled) ?? this.initialMaxPositions;
   }
 }
 

@@ -40,7 +40,7 @@ const REROUTE_CODES: readonly ErrorCode[] = ['WRONG_NODE', 'NO_LEADER', 'UNREACH
 
 export interface EccRouterDeps extends RequestRouterDeps {
   readonly self: NodeId;
-  readonly troubles: UnavailableGroups;
+  readonly unavailableGroups: UnavailableGroups;
   /** Serves a request for that partition. Returns false if this node neither is nor is becoming its primary. */
   serve(name: PartitionName, pending: PendingRequest): boolean;
 }
@@ -86,7 +86,7 @@ export class EccRouter extends RequestRouter<EccRouterDeps> {
     if (this.outOfService !== undefined) return this.outOfService;
     const { map, view, notServingReason: obstacle } = this;
     if (view === undefined) return 'the node is starting';
-    const unavailable = this.shortage ?? this.deps.troubles.worst;
+    const unavailable = this.shortage ?? this.deps.unavailableGroups.worst;
     if (obstacle === undefined && unavailable !== undefined) return unavailable.message;
     const orphan = this.routes.find(({ primary }) => primary === undefined)?.name;
     const isServing = obstacle === undefined && this.shortage === undefined && map.groups.length > 0;
@@ -131,7 +131,7 @@ export class EccRouter extends RequestRouter<EccRouterDeps> {
 
   /** Called when the set of groups with too few running members has changed. */
   onUnavailableGroups(): void {
-    this.isImpaired = this.shortage !== undefined || this.deps.troubles.isAnyReported;
+    this.isImpaired = this.shortage !== undefined || this.deps.unavailableGroups.isAnyReported;
     this.unpark();
   }
 
@@ -257,7 +257,7 @@ export class EccRouter extends RequestRouter<EccRouterDeps> {
   /** Routes the request to the primary of the partition. */
   private take(pending: PendingRequest, route: Route): void {
     const { name, primary, address } = route;
-    const unavailable = this.isImpaired ? this.deps.troubles.withoutPrimary(name) : undefined;
+    const unavailable = this.isImpaired ? this.deps.unavailableGroups.withoutPrimary(name) : undefined;
     if (unavailable !== undefined) return pending.failed(this.shortage ?? unavailable);
     if (primary === undefined) return this.park(pending);
     if (primary === this.deps.self) {

@@ -153,7 +153,7 @@ export class LocalGroup implements GroupPort {
   }
 
   onCommittedMissing(): void {
-    this.deps.onOldDisk(this.id);
+    this.deps.onStaleDisk(this.id);
   }
 
   // ------------------------------------------------------------------ rare events
@@ -347,7 +347,7 @@ export class LocalGroup implements GroupPort {
       deletesKeysAtomically: () => featuresOf(this.deps.clusterVersion()).atomicFlush,
       features: () => featuresOf(this.deps.clusterVersion()),
       recompression: this.deps.newRecompression(),
-      pack: this.deps.pack,
+      compress: this.deps.compress,
       scripts: this.deps.scripts,
       watch: this.deps.watch,
       holds: this.holds.get(position) ?? this.newHolds(position),
@@ -374,7 +374,7 @@ export class LocalGroup implements GroupPort {
       isImpaired: () => this.deps.isImpaired() || this.lacksReplicas,
       replicaRefusal: () =>
         this.lacksReplicas ? replicaRefusal(this.group, spec.k, this.deps.minReplicas()) : undefined,
-      shortage: () => this.deps.shortage() ?? this.deps.troubles.withoutMember({ group: this.id, position }),
+      shortage: () => this.deps.shortage() ?? this.deps.unavailableGroups.withoutMember({ group: this.id, position }),
       diskProblem: () => this.deps.diskProblem(),
       isDiskStuck: () => this.deps.isDiskStuck(),
       onChanged: () => this.deps.steps.later(this),

@@ -154,19 +154,14 @@ export class LocalGroups {
     for (const { replica } of this.groups.values()) yield replica;
   }
 
-  /** The groups, each of which contributes to the heartbeats. */
-  get reporting(): Iterable<Pick<Replica, 'report'>> {
-    return this.groups.values();
-  }
-
   /** The cost of each shard position. */
   get loads(): readonly MeteredPosition[] {
     return [...this.groups.values()].map(({ load }) => load);
   }
 
   /** No value of which this node is primary is compressed with a dictionary numbered lower than this (I21). */
-  get packedFrom(): number {
-    return Math.min(Number.MAX_SAFE_INTEGER, ...this.services.map(({ maintenance }) => maintenance.packedFrom));
+  get oldestDictionary(): number {
+    return Math.min(Number.MAX_SAFE_INTEGER, ...this.services.map(({ maintenance }) => maintenance.oldestDictionary));
   }
 
   /** The stores that this node may read. */
@@ -343,18 +338,9 @@ export class LocalGroups {
     this.pumpLater(this.groups.get(group));
   }
 
-  onConnected(peer: GroupMember): void {
-    for (const replica of this.replicas()) replica.onConnected(peer);
-    this.pumpAllLater();
-  }
-
-  onDisconnected(peer: GroupMember): void {
-    for (const replica of this.replicas()) replica.onDisconnected(peer);
-    this.pumpAllLater();
-  }
-
-  onIncoming(peer: GroupMember): void {
-    for (const replica of this.replicas()) replica.onIncoming(peer);
+  /** Passes an event to every replica, and schedules their next step. */
+  notifyReplicas(notify: (replica: Replica) => void): void {
+    for (const replica of this.replicas()) notify(replica);
     this.pumpAllLater();
   }
 

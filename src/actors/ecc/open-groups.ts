@@ -1,39 +1,47 @@
-/** Assembles a node's groups, once the cluster id that seeds the key hash and the first map are known. */
-import { appliedVersion } from '../../base/features.js';
+/** Assembles the groups and the checkpoints of a shard store from its other parts. */
+import { appliedVersion, featuresOf } from '../../base/features.js';
 import type { ClusterId, NodeId } from '../../base/ids.js';
+import { guardedScheduler } from '../../base/scheduling/scheduler.js';
 import { DEFAULT_ECC_TIMINGS } from '../../core/cluster/leases/ecc-timings.js';
 import type { ClusterMap } from '../../core/cluster/map/cluster-map.js';
 import { shardCountsOf } from '../../core/cluster/placement/shard-counts.js';
 import { widestCodeOf } from '../../core/cluster/reshape/reshape.js';
+import type { ImageHistory } from '../../core/replication/image-history.js';
 import { NodeMemory } from '../../core/replication/memory/node-memory.js';
 import { TransferPace } from '../../core/replication/resync/transfer-pace.js';
 import { STANDARD_LAYOUT } from '../../core/store/segments/layout.js';
 import { nearRules } from '../../service/near/near-holds.js';
-import type { Compression } from '../compression/compression.js';
+import type { LeaseReader } from '../control/ecc/lease-memory.js';
+import type { Captures } from '../data/capture.js';
+import type { DataPlane } from '../data/data-plane.js';
 import type { DataPeers } from './data-peers.js';
-import type { Checkpoints } from './disk/checkpoints.js';
+import { Checkpoints, type DiskDeps } from './disk/checkpoints.js';
 import type { EccRouter } from './ecc-router.js';
+import type { Leave } from './leave.js';
 import { LocalGroups, type LocalGroupsDeps } from './local-groups.js';
-import type { Coding, ShardStoreDeps } from './ports.js';
+import type { ShardStoreDeps, Coding } from './ports.js';
+import type { ResyncWatch } from './resync-watch.js';
 import { CoordinatorState } from './transactions/transaction-deps.js';
 
-type ForwardedDeps =
-  | 'restoredImages'
-  | 'historyOf'
-  | 'onOldDisk'
-  | 'lease'
-  | 'scheduler'
-  | 'troubles'
-  | 'gate'
-  | 'isCapturing'
-  | 'onReportDue';
-
-/** The parts of the shard store that its groups use. */
-export interface OpenGroupsDeps extends Pick<LocalGroupsDeps, ForwardedDeps> {
+/** What the groups, the checkpoints and the reports use of the shard store. */
+export interface StoreParts
+  extends
+    Pick<DataPlane, 'compression' | 'currentView' | 'appliedIndex' | 'notServing'>,
+    Pick<LocalGroupsDeps, 'restoredImages' | 'unavailableGroups' | 'historyOf' | 'onStaleDisk'> {
+  readonly map: ClusterMap;
+  readonly newestIndex: number;
+  readonly groups: LocalGroups | undefined;
+  readonly memory: NodeMemory | undefined;
   readonly checkpoints: Checkpoints | undefined;
-  readonly compression: Compression;
+  readonly dictionariesToSave: ImageHistory['dictionaries'];
+  readonly captures: Captures;
+  readonly lease: LeaseReader;
+  readonly leaving: Leave;
   readonly peers: DataPeers;
+  readonly resyncWatch: ResyncWatch;
   readonly router: EccRouter;
+  guarded(work: () => void): void;
+  report(): void;
 }
 
 export interface OpenGroups {
@@ -42,30 +50,32 @@ export interface OpenGroups {
   readonly pace: TransferPace;
 }
 
-export function openGroups(
-  deps: ShardStoreDeps,
-  parts: OpenGroupsDeps,
-  clusterId: ClusterId,
-  map: ClusterMap,
-): OpenGroups {
-  const { self, wallMs, memoryRules, scrubIntervalMs, rebuildDelayMs, logger, metrics, newReplica } = deps;
-  const { compression, peers, router, ...passed } = parts;
-  const { checkpoints } = parts;
+/** Call it once the cluster id, which seeds the key hash, and the first map are known. */
+export function openGroups(deps: ShardStoreDeps, parts: StoreParts, clusterId: ClusterId): OpenGroups {
+  const { self, memoryRules } = deps;
+  const { map, compression, peers, router, checkpoints, restoredImages, lease, unavailableGroups, captures } = parts;
   const { k, m } = widestCodeOf(map);
   const codings = new Map<string, Coding>();
   checkpoints?.applySetting();
   const shape = { k, m, layout: deps.layout ?? STANDARD_LAYOUT, shardCounts: shardCountsOf(map, self.nodeId) };
-  const memory = new NodeMemory(parts.restoredImages.pool, memoryRules, shape, deps.buffers);
+  const memory = new NodeMemory(restoredImages.pool, memoryRules, shape, deps.buffers);
   const backlogBytes = (to: NodeId): number => peers.links?.backlogBytes(to) ?? 0;
   const pace = new TransferPace({ bytesPerSecond: deps.recoveryRate, backlogBytes });
   const groups = new LocalGroups({
-    ...passed,
+    ...deps,
+    restoredImages,
+    checkpoints,
+    lease,
+    unavailableGroups,
+    gate: captures.gate,
+    isCapturing: () => captures.isInUse,
+    scheduler: guardedScheduler(deps.scheduler, (task) => parts.guarded(task)),
+    historyOf: (group) => parts.historyOf(group),
+    onStaleDisk: (group) => parts.onStaleDisk(group),
+    onReportDue: () => parts.report(),
     spec: { self, clusterId, memory, compressor: compression.compressor, pace },
-    pack: (write) => compression.writes.of(write),
+    compress: (write) => compression.writes.of(write),
     newRecompression: () => compression.newRecompression(true),
-    scripts: deps.scripts,
-    watch: deps.watch,
-    ...(newReplica === undefined ? {} : { newReplica }),
     diskProblem: () => checkpoints?.refusal,
     isDiskStuck: () => checkpoints?.isStuck === true,
     codingOf: (code) => {
@@ -74,27 +84,43 @@ export function openGroups(
       codings.set(name, coding);
       return coding;
     },
-    recoveryRate: deps.recoveryRate,
     hasUnsavedGroups: () => (checkpoints?.unsavedGroups ?? 0) > 0,
     links: { send: (to, message) => peers.links?.send(to, message) },
     nearRules: nearRules(deps.driftPercent ?? DEFAULT_ECC_TIMINGS.driftPercent, memoryRules),
     minReplicas: deps.minReplicas ?? (() => 0),
-    pausedSinceMs: deps.pausedSinceMs,
     confirmsReads: deps.confirmsReads ?? false,
     clusterVersion: () => appliedVersion(router.currentView),
-    wallMs,
-    pieceSizes: deps.pieceSizes,
-    scrubIntervalMs,
-    rebuildDelayMs,
-    logger,
-    metrics,
     isImpaired: () => router.isImpaired || checkpoints?.failure !== undefined,
     shortage: () => router.shortage,
     routes: router,
     coordinatorState: new CoordinatorState(),
-    workingMemory: deps.workingMemory,
     release: (pending) => router.release(pending),
     onRolesChanged: () => router.onRolesChanged(),
   });
   return { groups, memory, pace };
+}
+
+export function openCheckpoints(deps: ShardStoreDeps, parts: StoreParts, disk: DiskDeps): Checkpoints {
+  const { self, code, scheduler, logger } = deps;
+  return new Checkpoints({
+    ...disk,
+    self,
+    m: code.m,
+    logger,
+    scheduler: guardedScheduler(scheduler, (task) => parts.guarded(task)),
+    enrollment: () => {
+      const clusterId = parts.currentView?.clusterId;
+      return clusterId === undefined ? undefined : { clusterId, mapIndex: parts.newestIndex };
+    },
+    historyOf: (group) => parts.historyOf(group),
+    dictionaries: () => parts.dictionariesToSave,
+    reportsFlushes: () => featuresOf(appliedVersion(parts.currentView)).resume,
+    recordsHistory: () => featuresOf(appliedVersion(parts.currentView)).retainedCopies,
+    isUpToDate: () => parts.restoredImages.isSettled && parts.lease.leftMs > 0,
+    isDecided: (group) => !parts.restoredImages.isOpen(group),
+    heldBytes: () => parts.memory?.heldBytes ?? 0,
+    replica: (group) => parts.groups?.replica(group),
+    onProgress: (group) => parts.guarded(() => parts.groups?.onDiskProgress(group)),
+    onReportDue: () => parts.guarded(() => parts.report()),
+  });
 }

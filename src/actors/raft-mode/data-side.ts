@@ -103,7 +103,7 @@ export class DataSide {
       case 'hand-over':
       case 'leave-refused':
       case 'unreachable':
-      case 'troubles':
+      case 'unavailable-groups':
         throw new InvariantViolation('the cluster map and leases exist only in ecc mode');
       default:
         this.deps.router.onEvent(event);

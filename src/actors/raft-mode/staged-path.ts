@@ -90,7 +90,7 @@ export class StagedPath {
   /** While it is positive, requests that have waited for a lock are on their way to the log, and programs wait. */
   private yielding = 0;
   private lastBatch = 0;
-  /** When the store last ceased to be without batches, and by which. */
+  /** Since when the store has had staged batches without a break, and the id of the first of them. */
   private busy = { sinceMs: -Infinity, first: '' };
 
   constructor(deps: StagedPathDeps) {

@@ -52,7 +52,7 @@ export class WritePath {
     readonly onOutcome: (outcome: EntryOutcome) => void;
   }[] = [];
   private readonly uploads: UploadQueue;
-  private readonly pack: (write: KeyWrite) => KeyWrite;
+  private readonly compress: (write: KeyWrite) => KeyWrite;
   /** Called for each applied write, even if no caller is waiting for it any more. */
   private readonly onDone: ((request: WriteRequest, reply: WriteReply) => void) | undefined;
   private readonly proposed = new Map<number, Proposed>();
@@ -68,15 +68,15 @@ export class WritePath {
   private noted = new NotedMisses(0);
   private lastMissEra: number | undefined;
 
-  /** @param pack Compresses values. By default they are left unchanged. */
+  /** @param compress Compresses values. By default they are left unchanged. */
   constructor(
     sizes: PieceSizes = PIECE_SIZES,
-    pack = (write: KeyWrite): KeyWrite => write,
+    compress = (write: KeyWrite): KeyWrite => write,
     onDone?: WritePath['onDone'],
     allowsLargeElements = (): boolean => false,
   ) {
     this.onDone = onDone;
-    this.pack = pack;
+    this.compress = compress;
     this.uploads = new UploadQueue(sizes, allowsLargeElements);
   }
 
@@ -209,7 +209,7 @@ export class WritePath {
   }
 
   private asLogged(write: WriteRequest): WriteRequest {
-    return write.type === 'flush' ? write : this.pack(write);
+    return write.type === 'flush' ? write : this.compress(write);
   }
 
   private settled(write: LoggedWrite): LoggedWrite {

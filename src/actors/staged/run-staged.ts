@@ -1,4 +1,5 @@
 /** Runs a staged program in time slices, in either mode, until one run has had all its data. */
+import { assert } from '../../base/assert.js';
 import { toLatin1 } from '../../base/bytes.js';
 import { forEachPaced } from '../../base/paced.js';
 import { Prng } from '../../base/prng.js';
@@ -10,7 +11,7 @@ import { ALWAYS, NO_EXPIRY, type KeyRequest, type Script } from '../../core/stor
 import type { BuiltKeys, ScriptEngine, StagedProgram, StagedResult } from '../../core/store/scripts.js';
 import type { BatchEffects, StoredKey } from '../../core/store/staged/plan-batch.js';
 import type { ExecutionClaim } from './execution-claim.js';
-import { type KeySource } from './key-source.js';
+import { Conflict, type KeySource } from './key-source.js';
 import { MeteredKeys } from './metered-keys.js';
 import type { StagedKey } from './staged-key.js';
 
@@ -51,19 +52,25 @@ export async function runStaged(deps: StagedRunDeps): Promise<StagedOutcome> {
   await keys.fetch();
   const nowMs = deps.wallMs();
   const program = deps.engine.openStaged(deps.script, declared, deps.waitedMs);
+  const waits = { allowance: 0, left: 0 };
+  const run = (): Promise<StagedResult | undefined> => runOnce(deps, program, keys, nowMs, waits);
+  const beforeRetry = (): Promise<void> => {
+    if (program.resultIfKilled() !== undefined) throw new Conflict();
+    if (waits.left === 0) waits.allowance = WAITS_FACTOR * Math.max(1, waits.allowance);
+    waits.left = waits.allowance;
+    return source.pause();
+  };
   try {
-    for (let allowance = 0; ; await source.pause()) {
-      const waits = { left: allowance };
-      // A kill has been acknowledged, so it holds even if the run has ended or failed since.
-      const outcome = await runOnce(deps, program, keys, nowMs, waits).catch((error: unknown) => {
-        if (program.resultIfKilled() === undefined) throw error;
-        return undefined;
-      });
-      const result = program.resultIfKilled() ?? outcome;
-      const copiesUntilMs = horizonMs > 0 ? deps.wallMs() + horizonMs : 0;
-      if (result !== undefined) return { ...result, stored: (name) => storedKey(keys.find(name), copiesUntilMs) };
-      if (waits.left === 0) allowance = WAITS_FACTOR * Math.max(1, allowance);
-    }
+    const running = keys.runUntilValid(run, () => keys.fetch(), beforeRetry);
+    // A kill has been acknowledged, so it holds even if the run has ended or failed since.
+    const outcome = await running.catch((error: unknown) => {
+      if (program.resultIfKilled() === undefined) throw error;
+      return undefined;
+    });
+    const result = program.resultIfKilled() ?? outcome;
+    assert(result !== undefined, 'a valid run has a result');
+    const copiesUntilMs = horizonMs > 0 ? deps.wallMs() + horizonMs : 0;
+    return { ...result, stored: (name) => storedKey(keys.find(name), copiesUntilMs) };
   } finally {
     program.release();
   }
@@ -75,7 +82,7 @@ export function withKeyOverhead(growthBytes: number): number {
 }
 
 /**
- * Returns undefined if the run has lacked something, which has then been fetched.
+ * Returns undefined if the run has turned out invalid before its end.
  * @param waits How often it may wait for the keys of a command instead of guessing.
  */
 async function runOnce(
@@ -98,7 +105,6 @@ async function runOnce(
     prefetch: (key) => waits.left > 0 && !isGuessing() && keys.prefetch(key),
     onUsage: (bytes) => (keys.runBytes = bytes),
   };
-  keys.isRunInvalid = false;
   const slices = program.run(keys.beginRun(), nowMs, remote, isHere);
   for (let idleSlices = 0; ;) {
     const { missCount } = keys;
@@ -108,14 +114,14 @@ async function runOnce(
     const isWaiting = keys.hasMisses && !isGuessing();
     if (isWaiting) waits.left--;
     else keys.costBytes += SLICE_BYTES;
+    if (result !== undefined) return result;
     idleSlices = isGuessing() && keys.missCount === missCount ? idleSlices + 1 : 0;
-    if (result === undefined && !isWaiting && idleSlices < MAX_IDLE_SLICES) {
+    if (!isWaiting && idleSlices < MAX_IDLE_SLICES) {
       await source.pause();
       continue;
     }
     await keys.fetch();
     if (keys.isRunInvalid) return undefined;
-    if (result !== undefined) return result;
   }
 }
 

@@ -13,7 +13,7 @@ import { inSlices } from '../../base/scheduling/slices.js';
 import type { Collection } from '../../core/store/collection.js';
 import type { ReadKey } from '../../core/store/overlay/overlay-key.js';
 import type { GetReply, GetRequest } from '../../core/store/requests.js';
-import { isFullRead, MISSING_KEY, NOT_FETCHED } from '../data/fetched-keys.js';
+import { GuessedKeys, isFullRead } from '../data/fetched-keys.js';
 import type { KeySnapshot } from '../data/key-snapshots.js';
 import { Conflict, type KeySource, type ReadReceiver, type StagedRead } from './key-source.js';
 import { StagedKey } from './staged-key.js';
@@ -24,10 +24,8 @@ const ITEMS_PER_FETCH = 1_024;
 /** A round trip costs about as much as this many bytes in it. */
 const ROUND_TRIP_BYTES = 64 * 1024;
 
-export class StagedKeys implements ReadReceiver {
-  /** Whether the current run has been given a wrong answer, or none. */
-  isRunInvalid = false;
-  /** Whether it has been given a guess that `fetch` has not checked yet. */
+export class StagedKeys extends GuessedKeys<StagedKey> implements ReadReceiver {
+  /** Whether the current run has been given a guess that `fetch` has not checked yet. */
   hasGuessed = false;
   /** Rises with each read that could not be answered, unless it was guessed before. */
   missCount = 0;
@@ -36,8 +34,6 @@ export class StagedKeys implements ReadReceiver {
   private readonly source: KeySource;
   /** The keys by name in Latin-1, with null for a missing one. `eager` ones are awaited by the next command. */
   private readonly keys = new LargeMap<StagedKey | null | 'wanted' | 'eager'>();
-  private keysToFetch: Uint8Array[] = [];
-  private incomplete = new Set<StagedKey>();
   /** The types of the values that the program has missed. Other keys of these types are likely to be read too. */
   private readonly missedTypes = new Set<Collection | undefined>();
   /** The sizes of the whole values that the program has asked for, and of those fetched in anticipation. */
@@ -45,11 +41,8 @@ export class StagedKeys implements ReadReceiver {
   private optionalBytes = 0;
 
   constructor(source: KeySource) {
+    super();
     this.source = source;
-  }
-
-  get hasMisses(): boolean {
-    return this.keysToFetch.length + this.incomplete.size > 0;
   }
 
   /** @param name The key in Latin-1. */
@@ -61,22 +54,18 @@ export class StagedKeys implements ReadReceiver {
   readonly read: ReadKey = (request) => {
     const known = this.want(request.key);
     if (typeof known === 'string') this.hasGuessed = true;
-    if (!(known instanceof StagedKey)) return MISSING_KEY;
+    if (!(known instanceof StagedKey)) return this.answer(undefined, request);
     if (request.type === 'inspect') return known.inspect();
-    const { version, of } = known.snapshot;
     const local = this.tryInPlace(known, request);
     if (local !== undefined) return local;
     const before = known.missCount;
-    const value = known.answer(request);
+    const reply = this.answer(known, request);
     if (known.hasMisses) {
       this.hasGuessed = true;
       this.missCount += known.missCount - before;
-      this.incomplete.add(known);
-      this.missedTypes.add(of);
+      this.missedTypes.add(known.snapshot.of);
     }
-    if (value !== undefined) return { type: 'get', value, version };
-    this.isRunInvalid = true;
-    return NOT_FETCHED;
+    return reply;
   };
 
   /** Makes the key part of the attempt. */

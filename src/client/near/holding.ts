@@ -141,14 +141,14 @@ export class Holding {
 
   private onAnswer(pending: PendingRequest, answer: ReadResult): void {
     if (answer.type === 'declined') return pending.onFound?.(undefined);
-    if (answer.promised !== undefined) this.keep(pending, answer, answer.promised);
+    if (answer.hold !== undefined) this.keep(pending, answer, answer.hold);
     pending.onFound?.(answer);
   }
 
-  private keep(pending: PendingRequest, { value, version }: Found, promised: LeasedKey): void {
-    const { tag, ttlMs } = promised;
+  private keep(pending: PendingRequest, { value, version }: Found, hold: LeasedKey): void {
+    const { tag, ttlMs } = hold;
     const { name, atMs } = pending;
-    const lease = this.extend(promised, pending);
+    const lease = this.extend(hold, pending);
     if (name === undefined || lease.reportingDrops.has(tag)) return;
     const text = value && Buffer.from(value.buffer, value.byteOffset, value.length).toString('latin1');
     const endMs = ttlMs === 0 ? undefined : atMs + ttlMs;

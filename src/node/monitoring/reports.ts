@@ -102,7 +102,7 @@ export class Reports {
     const control = this.deps.control();
     const [raft, sending] = await Promise.all([control?.status(), control?.snapshotsInFlight()]);
     const { keys, bytes, bytesFor } = plane.storeStats;
-    const { packed } = plane;
+    const { totals } = plane.compression.writes;
     return {
       nodeId: config.nodeId,
       raftId: view?.raftId ?? 0,
@@ -124,10 +124,10 @@ export class Reports {
       bytes,
       bytesFor,
       residentBytes: ownResidentBytes(),
-      packedRawBytes: packed.rawBytes,
-      packedStoredBytes: packed.storedBytes,
-      packingMs: Math.round(packed.ms),
-      compression: plane.compressionReport,
+      packedRawBytes: totals.rawBytes,
+      packedStoredBytes: totals.storedBytes,
+      packingMs: Math.round(totals.ms),
+      compression: plane.compression.stats.report,
       answerMs: 0,
       leastAnswerMs: 0,
       uptimeMs: Math.round(performance.now() - this.startedAtMs),
@@ -218,7 +218,9 @@ export class Reports {
 }
 
 function eccReport(report: EccReport, { k, m, zone }: EccConfig): EccNodeReport {
-  const { incarnation, mapIndex, lostGroups, transfers, candidateBytes, refillPauseMs, mostPlaces } = report;
+  const { incarnation, mapIndex, lostGroups, transfers, candidateBytes } = report;
+  // The names in gRPC and in --json are public.
+  const { resyncPauseMs: refillPauseMs, maxPositions: mostPlaces } = report;
   const leaseLeftMs = Math.max(0, Math.floor(report.leaseLeftMs));
   const numbers = { incarnation, mapIndex, leaseLeftMs, k, m, candidateBytes, refillPauseMs, mostPlaces };
   return { ...numbers, lostGroups, transfers, zone, migration: report.migration };

@@ -8,6 +8,7 @@ import type { Sentinel } from '../../redis/sentinel/sentinel.js';
 import { sentinelCommands } from '../../redis/sentinel/sentinel-commands.js';
 import { RedisServer, type RedisServerOptions } from '../../redis/server/redis-server.js';
 import type { Connected } from '../../service/reports/activity/connected-clients.js';
+import type { NodeReport } from '../../service/reports/cluster-report.js';
 import type { RedisPortConfig } from '../config/redis-port-config.js';
 import { describeNode, type PortRole, type RedisNodeDeps, servesUsersOnly } from './redis-node.js';
 import { SlotOwnersOfNode } from './redis-slot-owners.js';
@@ -46,6 +47,11 @@ export class RedisPorts {
       ([kind, port]) => kind !== 'sentinel' && servesUsersOnly(config, port.config.listen),
     );
     return Object.fromEntries(ports.map(([kind, port]) => [kind, port.config.address]));
+  }
+
+  get sentinelPort(): NodeReport['sentinel'] {
+    const address = this.addressOf('sentinel');
+    return address === '' ? undefined : { address, masterName: this.deps.config.sentinelName };
   }
 
   /** Returns the address under which clients reach a port, or an empty string if the port is not open. */

@@ -5,7 +5,7 @@
  */
 import type { InvalidatedKeys } from '../../core/store/watch/invalidations.js';
 
-/** The maximum duration of a promise, counted from when it was requested. */
+/** The maximum duration of a hold, counted from when it was requested. */
 export const NEAR_LEASE_MS = 300;
 
 /** A key as the node tracks it. Keys that share a tag are held and invalidated together. */
@@ -43,8 +43,8 @@ export interface Found {
 }
 
 export type ReadResult =
-  /** The result of a read. It is not cached without a promise. */
-  | ({ readonly type: 'found'; readonly promised: LeasedKey | undefined } & Found)
+  /** The result of a read. It is not cached without a hold. */
+  | ({ readonly type: 'found'; readonly hold: LeasedKey | undefined } & Found)
   /** The read must be sent as an ordinary request. */
   | { readonly type: 'declined' };
 

@@ -1,6 +1,6 @@
 /**
  * Tracks which near caches hold which keys of one partition, and until when (docs/internals/replication.md, I30). The
- * table belongs to the node's shard position and not to one tenure as primary: its promises also bind this node's next
+ * table belongs to the node's shard position and not to one tenure as primary: its holds also bind this node's next
  * tenure, which waits for no lease.
  *
  * Invariant: for every key that a holder may serve from its copy, either the (key, holder) pair is in the table or an
@@ -40,7 +40,7 @@ export interface NearHoldsDeps {
   readonly rules: NearRules;
   readonly scheduler: Scheduler;
   readonly tagOf: (key: Uint8Array) => number;
-  /** Returns how long no other node can become primary of the partition, or 0 while nothing may be promised. */
+  /** Returns how long no other node can become primary of the partition, or 0 while no hold may be granted. */
   readonly leaseRemainingMs: () => number;
   /** Called when replies that waited for invalidations may be sent. */
   readonly onRecalled: () => void;
@@ -81,10 +81,10 @@ export class NearHolds implements CachedCopies {
   }
 
   /**
-   * Registers the holder for a key whose committed value it receives in this step. Returns the duration of the promise,
+   * Registers the holder for a key whose committed value it receives in this step. Returns the duration of the hold,
    * as `renew` does.
    */
-  grantLease(holder: Holder, tag: number): number {
+  grantHold(holder: Holder, tag: number): number {
     const { rules } = this.deps;
     const others = this.byTag.get(tag);
     if (rules.pairsLeft <= 0 || (others?.length ?? 0) >= LIMITS.maxHoldersOfKey) return 0;
@@ -114,7 +114,7 @@ export class NearHolds implements CachedCopies {
   }
 
   /**
-   * Invalidates the copies of a changed key. Holders whose promise has expired are notified too, because a renewal
+   * Invalidates the copies of a changed key. Holders whose hold has expired are notified too, because a renewal
    * would revalidate their copies.
    */
   onChanged(key: Uint8Array | undefined, others = NO_INVALIDATIONS): void {
@@ -190,7 +190,7 @@ export class NearHolds implements CachedCopies {
   }
 }
 
-/** A key that has just been read on the fast path and can be promised in the same step. */
+/** A key that has just been read on the fast path and can be held in the same step. */
 export interface Holdable {
   readonly holds: NearHolds;
   readonly tag: number;

@@ -1,6 +1,6 @@
 /**
- * This module is a node's state for one near cache, which lasts as long as its link is open or its promises are valid
- * (docs/internals/replication.md, I30). A key is read synchronously or not at all, so that the reply, its promise and
+ * This module is a node's state for one near cache, which lasts as long as its link is open or its holds are valid
+ * (docs/internals/replication.md, I30). A key is read synchronously or not at all, so that the reply, its hold and
  * later invalidations leave in the order in which they were decided.
  */
 import { assertNever } from '../../base/assert.js';
@@ -31,7 +31,7 @@ export interface NearSessionDeps {
 }
 
 /**
- * How long a holder gets no promises after it has kept a writer waiting until its promise expired. The ban doubles if
+ * How long a holder gets no holds after it has kept a writer waiting until its hold expired. The ban doubles if
  * this soon happens again.
  */
 const BANS = { initialDelayMs: 10_000, maxDelayMs: 320_000 };
@@ -50,7 +50,7 @@ interface Sent {
 export class NearSession implements Holder {
   private readonly deps: NearSessionDeps;
   private readonly counters: Readonly<Record<'hits' | 'recalls' | 'seconds', Counter>>;
-  /** The partitions in which the holder has been given a promise. */
+  /** The partitions in which the holder has been given a hold. */
   private readonly partitions = new Map<number, NearHolds>();
   /** The unacknowledged invalidations, numbered from `answered` on. */
   private readonly sent = new Map<number, Sent>();
@@ -91,7 +91,7 @@ export class NearSession implements Holder {
   }
 
   /**
-   * Handles a closed link, which the holder may not have noticed. Twice the promise duration covers any clock drift.
+   * Handles a closed link, which the holder may not have noticed. Twice the hold duration covers any clock drift.
    */
   onClosed(): void {
     this.isGone = true;
@@ -158,15 +158,15 @@ export class NearSession implements Holder {
   private readResultFor(key: Uint8Array): ReadResult {
     const found = this.deps.read(key);
     if (found === undefined) return { type: 'declined' };
-    return { type: 'found', value: found.value, version: found.version, promised: this.grantLease(key) };
+    return { type: 'found', value: found.value, version: found.version, hold: this.grantHold(key) };
   }
 
-  private grantLease(key: Uint8Array): LeasedKey | undefined {
+  private grantHold(key: Uint8Array): LeasedKey | undefined {
     const holdable = this.isTrusted ? this.deps.holdable(key) : undefined;
     if (holdable === undefined) return undefined;
     const { holds, tag, ttlMs } = holdable;
     const { partition } = holds;
-    const durationMs = holds.grantLease(this, tag);
+    const durationMs = holds.grantHold(this, tag);
     this.partitions.set(partition, holds);
     return durationMs === 0 ? undefined : { partition, tag, durationMs, ttlMs };
   }
@@ -191,7 +191,7 @@ export class NearSession implements Holder {
   }
 
   /**
-   * Whether the holder may get promises. It may not while an acknowledgement is long overdue; otherwise a holder that
+   * Whether the holder may get holds. It may not while an acknowledgement is long overdue; otherwise a holder that
    * renews but never acknowledges would stall one writer after another.
    */
   private get isTrusted(): boolean {

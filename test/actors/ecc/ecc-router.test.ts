@@ -9,8 +9,7 @@ import { partitionOfSlot, slotOf } from '../../../src/base/slots.js';
 import type { UnavailableGroup } from '../../../src/core/cluster/leases/heartbeat.js';
 import { EMPTY_MAP, type ClusterMap } from '../../../src/core/cluster/map/cluster-map.js';
 import type { ClusterView } from '../../../src/core/cluster/view.js';
-import type { KvReply, KvRequest } from '../../../src/core/store/requests.js';
-import { ALWAYS, NO_EXPIRY } from '../../../src/core/store/requests.js';
+import { type KvReply, type KvRequest, ALWAYS, NO_EXPIRY } from '../../../src/core/store/requests.js';
 import { applyAll, incarnationOf, newMap } from '../../core/cluster/some-maps.js';
 import { CLUSTER, member } from '../../core/cluster/some-members.js';
 import { VirtualScheduler } from '../../support/virtual-scheduler.js';
@@ -49,14 +48,14 @@ let forwarded: Forwarded[];
 /** The requests that reached the local services, by partition. */
 let served: Map<string, PendingRequest[]>;
 let hasServices: boolean;
-let troubles: UnavailableGroups;
+let unavailableGroups: UnavailableGroups;
 
 beforeEach(() => {
   scheduler = new VirtualScheduler();
   forwarded = [];
   served = new Map();
   hasServices = true;
-  troubles = new UnavailableGroups();
+  unavailableGroups = new UnavailableGroups();
   router = new EccRouter({
     self: 'n1' as NodeId,
     forwarder: {
@@ -69,7 +68,7 @@ beforeEach(() => {
         }),
     },
     scheduler,
-    troubles,
+    unavailableGroups,
     serve: ({ group, position }, pending) => {
       const name = `${group}.${position}`;
       if (hasServices) served.set(name, [...(served.get(name) ?? []), pending]);
@@ -271,8 +270,10 @@ describe('while too few members of a group are up', () => {
   // The primary of partition 1.0 is n2.
   const name = (number: number): NodeId => `n${number}` as NodeId;
   const unavailable = (changed: Partial<UnavailableGroup> = {}): void => {
-    troubles.onMap(MAP);
-    troubles.onUnavailableGroups([{ group: 1, epoch: 1, over: [], silent: [name(2)], isLost: false, ...changed }]);
+    unavailableGroups.onMap(MAP);
+    unavailableGroups.onUnavailableGroups([
+      { group: 1, epoch: 1, over: [], silent: [name(2)], isLost: false, ...changed },
+    ]);
     router.onUnavailableGroups();
   };
 

@@ -32,13 +32,13 @@ const report = (map: EccReport['map']): EccReport => ({
   mapIndex: 9,
   incarnation: 101,
   leaseLeftMs: 400,
-  partitionsLed: 1,
+  primaryCount: 1,
   lostGroups: [],
   memory: { capBytes: 0, freeBytes: 0, reserveBytes: 0 },
   transfers: [],
   candidateBytes: 0,
-  refillPauseMs: 0,
-  mostPlaces: 0,
+  resyncPauseMs: 0,
+  maxPositions: 0,
 });
 const [FULL, EMPTY] = [report(newMap(3, 2)), report(EMPTY_MAP)];
 const THREE = { up: 3, missing: ['n4', 'n5'] };

@@ -370,8 +370,8 @@ export class EccMode implements SimMode, EccCluster {
     const { world, map } = this;
     const leader = world.leader();
     if (leader === undefined) return 'nobody leads';
-    for (const [host, { refillPauseMs }] of this.planes) {
-      if (refillPauseMs > LONG_RESYNC_PAUSE_MS) this.tooSmall = `the cap of ${host} cannot hold its part`;
+    for (const [host, { resyncPauseMs }] of this.planes) {
+      if (resyncPauseMs > LONG_RESYNC_PAUSE_MS) this.tooSmall = `the cap of ${host} cannot hold its part`;
     }
     for (const node of world.nodes) {
       if (node.beingReplaced) return `${node.host} is being replaced`;

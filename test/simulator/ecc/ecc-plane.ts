@@ -10,6 +10,7 @@ import type { MigrationSource } from '../../../src/actors/ecc/reshape/migration-
 import type { RebuildPool } from '../../../src/actors/recovery/segment-solver.js';
 import { ShardStore } from '../../../src/actors/shard-store.js';
 import { assert } from '../../../src/base/assert.js';
+import { bytesEqual } from '../../../src/base/bytes.js';
 import { asDcacheError } from '../../../src/base/errors.js';
 import { isIncarnation } from '../../../src/base/ids.js';
 import { NULL_METRICS } from '../../../src/base/metrics.js';
@@ -21,7 +22,7 @@ import { runRebuild, type RebuildJob } from '../../../src/core/recovery/rebuild-
 import { GroupReplica } from '../../../src/core/replication/group-replica.js';
 import { seedOfCluster, SipKeyHash } from '../../../src/core/store/index/key-hash.js';
 import type { Caller, KvReply, KvRequest } from '../../../src/core/store/requests.js';
-import type { FastRequest } from '../../../src/core/store/scripts.js';
+import { isScripted, type FastRequest } from '../../../src/core/store/scripts.js';
 import { pinTo } from '../../../src/net/grpc/cluster-pin.js';
 import type { CaptureReply, CaptureRequest } from '../../../src/service/capture-messages.js';
 import type { Holdable } from '../../../src/service/near/near-holds.js';
@@ -41,6 +42,7 @@ import { codecOf } from './codecs.js';
 import { SimDataLinks } from './data-links.js';
 import type { DataNet } from './data-net.js';
 import { EccProcess } from './ecc-process.js';
+import { admissionMismatch } from './invariants/admission-checker.js';
 import type { LogChecker } from './invariants/log-checker.js';
 import type { ShardChecker } from './invariants/shard-checker.js';
 import { checkTrimming, diskRulesOf } from './power-cuts.js';
@@ -112,6 +114,7 @@ export class EccSimPlane implements SimPlane {
   readonly save: (isNeeded: boolean) => void;
   private readonly persistNow: () => Persist;
   private readonly side: ShardStore;
+  private readonly world: World;
   private isStopped = false;
 
   constructor(shared: EccPlaneDeps, deps: PlaneDeps) {
@@ -124,6 +127,7 @@ export class EccSimPlane implements SimPlane {
     const memory = newLeaseMemory();
     const { restoredImages, journal, disk: values } = folders.open(disk, self, thread);
     const lateMs = ecc.journals === undefined ? 0 : prng.between(0, 100);
+    this.world = world;
     this.disk = values;
     const startedAtMs = world.time.nowMs;
     this.persistNow = () => shared.persistAt(lateMs, startedAtMs);
@@ -232,11 +236,29 @@ export class EccSimPlane implements SimPlane {
   }
 
   ask(request: KvRequest, timeoutMs: number, forwarded: boolean, caller: Caller): void {
+    this.checkAdmission(request);
     this.side.ask(request, timeoutMs, forwarded, caller);
   }
 
   tryFastRead(request: FastRequest): KvReply | undefined {
+    this.checkAdmission(request);
     return this.side.tryFastRead(request);
+  }
+
+  private checkAdmission(request: KvRequest): void {
+    if (!('key' in request) || this.isStopped) return;
+    const service = this.side['serviceOf'](request.key);
+    const isLoneCommand =
+      isScripted(request) &&
+      request.requests.length === 1 &&
+      request.unchanged.length === 0 &&
+      request.requests.every(({ key }) => bytesEqual(key, request.key));
+    const mismatch = service && admissionMismatch(service, request.key, isLoneCommand ? request : undefined);
+    if (mismatch !== undefined)
+      this.world.invariants.fail(
+        'the fast path admits only what the slow path would',
+        `${this.proc.host}: ${mismatch}`,
+      );
   }
 
   whenSettled(key: Uint8Array, then: () => void): boolean {
@@ -294,8 +316,8 @@ export class EccSimPlane implements SimPlane {
   }
 
   /** The backoff before it tries again to hold a share that exceeded its memory limit, or 0 if it is not waiting. */
-  get refillPauseMs(): number {
-    return this.side.ecc.refillPauseMs;
+  get resyncPauseMs(): number {
+    return this.side.ecc.resyncPauseMs;
   }
 
   /** How far each partition that this node sends to a target is with its fence. */

@@ -49,8 +49,8 @@ export const NEAR_MUTATIONS = [
     name: 'read-while-recalled',
     world: 'near',
     breaks: 'I30 c: no read shows a change before its recall has finished',
-    file: 'src/actors/ecc/partition/partition-service.ts',
-    find: 'if (this.deps.holds?.recalls.affects(tag) === true) return undefined;',
+    file: 'src/actors/ecc/partition/fast-path.ts',
+    find: 'if (holds?.recalls.affects(tag) === true) return false;',
     put: '',
   },
   {

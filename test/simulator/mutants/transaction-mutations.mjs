@@ -25,6 +25,22 @@ export const TRANSACTION_MUTATIONS = [
     put: 'false',
   },
   {
+    name: 'fast-read-passes-lock',
+    breaks: 'the fast path admits only what the slow path would',
+    scenario: 'a read meets an unprepared lock',
+    file: 'src/actors/ecc/partition/fast-path.ts',
+    find: 'this.slowPath.locks.blocks(key, true)',
+    put: 'false',
+  },
+  {
+    name: 'fast-write-passes-lock',
+    breaks: 'the fast path admits only what the slow path would',
+    scenario: 'a read meets an unprepared lock',
+    file: 'src/actors/ecc/partition/fast-path.ts',
+    find: 'slowPath.locks.blocks(key, false)',
+    put: 'false',
+  },
+  {
     name: 'reads-pass-locks',
     breaks: 'I41: a lock stops reads',
     scenario: 'a read meets an unprepared lock',

@@ -72,7 +72,7 @@ export class EccControl {
       onReleased: (groups) => deps.emit({ type: 'let-go', groups }),
       onHandOver: (groups) => deps.emit({ type: 'hand-over', groups }),
       onLeaveRefused: () => deps.emit({ type: 'leave-refused' }),
-      onUnavailableGroups: (troubles) => deps.emit({ type: 'troubles', troubles }),
+      onUnavailableGroups: (unavailableGroups) => deps.emit({ type: 'unavailable-groups', unavailableGroups }),
       onUnreachable: (primaries) => deps.emit({ type: 'unreachable', primaries }),
     });
     this.renewals = this.newRenewals();

@@ -1,20 +1,41 @@
 /**
- * The fast path for reads of collections and for lone commands on them. Like that of GET (partition-service.ts), it
- * applies only if nothing has to be waited for: no degraded read, removal of an expired key or, for a read, commit or
- * invalidation.
+ * Executes small requests for one key that need not wait. `mayRead` and `mayWrite` decide whether the partition admits
+ * one now, and the simulator checks that the slow path agrees. The other checks concern the request and its value, such
+ * as a degraded read, an expired key, a reserved element or lack of memory.
  */
+import type { ByteSlab } from '../../../base/bytes.js';
 import { encodeValues } from '../../../core/store/collections/hash-answers.js';
+import { NO_COST } from '../../../core/store/collections/hash-store.js';
 import { StoredHash } from '../../../core/store/collections/stored-hash.js';
-import type { RequestOfType } from '../../../core/store/keyspace.js';
+import { prepareChange } from '../../../core/store/operations/change-hash.js';
+import { storedExpiry } from '../../../core/store/operations/write-options.js';
 import type { ReadKey } from '../../../core/store/overlay/overlay-key.js';
-import type { KeyReply, KvReply, ReadReply } from '../../../core/store/requests.js';
+import type {
+  GetReply,
+  GetRequest,
+  KeyWrite,
+  KvReply,
+  WriteReply,
+  KeyReply,
+  ReadReply,
+} from '../../../core/store/requests.js';
 import {
   type FastRequest,
+  isScripted,
+  type ScriptedTransaction,
   KeyNeeded,
   type SingleCommandResult,
-  type ScriptedTransaction,
 } from '../../../core/store/scripts.js';
-import type { PartitionServiceDeps } from './partition-deps.js';
+import { NO_INVALIDATIONS } from '../../../core/store/watch/invalidations.js';
+import { costOfBuckets, SMALL_SET_BYTES } from '../../../core/store/write-cost.js';
+import type { PendingRequest } from '../../data/pending-request.js';
+import { PIECE_SIZES } from '../../data/piece-sizes.js';
+import type { PrimaryPartition } from '../replica.js';
+import { adoptFormats, type PartitionServiceDeps, type Serving } from './partition-deps.js';
+import type { SlowPath } from './slow-path.js';
+
+type SetRequest = Extract<KeyWrite, { readonly type: 'set' }>;
+type ChangeRequest = Extract<KeyWrite, { readonly type: 'change-hash' }>;
 
 /** A larger reply takes the slow path, which accounts for its memory. */
 const MAX_BYTES = 64 * 1024;
@@ -22,23 +43,77 @@ const MAX_BYTES = 64 * 1024;
 const NO_REPLIES: readonly KeyReply[] = [];
 
 export class FastPath {
-  /** The collection that the last `tryCommand` or `tryOpen` found. It is valid until the next change to the store. */
-  opened: StoredHash | undefined;
+  /** The collection that the last `runCommand` or `tryOpen` found. It is valid until the next change to the store. */
+  private opened: StoredHash | undefined;
   private readonly deps: PartitionServiceDeps;
+  private readonly primary: PrimaryPartition;
+  private readonly service: Serving;
+  private readonly slowPath: SlowPath;
   private nowMs = 0;
 
-  constructor(deps: PartitionServiceDeps) {
+  constructor(deps: PartitionServiceDeps, service: Serving, slowPath: SlowPath) {
     this.deps = deps;
+    this.primary = deps.primary;
+    this.service = service;
+    this.slowPath = slowPath;
   }
 
-  /** Returns undefined if the request needs the slow path. The caller checks that this node may serve reads. */
-  tryRead(request: FastRequest): KvReply | undefined {
-    const { primary, holds, clock } = this.deps;
-    const tag = primary.store.partition.keyTag(request.key);
-    if (holds?.recalls.affects(tag) === true || primary.uncommittedIndexOf(tag) > primary.commitIndex) return undefined;
-    this.nowMs = clock.timeMs();
+  /** Returns whether a read of the key could be answered at once, given the lease. */
+  mayRead(key: Uint8Array): boolean {
+    const { primary, confirmation, holds } = this.deps;
+    if (confirmation !== undefined || this.service.hasEnded || !primary.serving) return false;
+    if (this.slowPath.locks.blocks(key, true)) return false;
+    const tag = primary.store.partition.keyTag(key);
+    if (holds?.recalls.affects(tag) === true) return false;
+    return primary.uncommittedIndexOf(tag) <= primary.commitIndex;
+  }
+
+  /** Returns whether the write could be logged at once, given the memory. */
+  mayWrite({ type, key }: KeyWrite): boolean {
+    const { primary, service, slowPath } = this;
+    if (service.hasEnded || service.isDraining || this.deps.isImpaired()) return false;
+    if (!primary.serving || primary.isFull || slowPath.locks.blocks(key, false)) return false;
+    // A set never waits for a long script, but restarts it (I27).
+    return type === 'set' || !slowPath.runsLongScript;
+  }
+
+  /** Returns false, without side effects, if the request needs the slow path. */
+  tryExecute(pending: PendingRequest): boolean {
+    const { request } = pending;
+    if (pending.settled) return false;
+    if (request.type === 'set') return this.mayWrite(request) && this.trySet(pending, request);
+    if (request.type === 'change-hash') return this.mayWrite(request) && this.tryChange(pending, request);
+    return isScripted(request) && this.mayWrite(request) && this.tryCommand(pending, request);
+  }
+
+  /**
+   * Returns undefined if the request needs the slow path. The caller checks the lease.
+   * @param slab The memory for values, which the caller drops soon.
+   */
+  tryRead(request: FastRequest, slab: ByteSlab): KvReply | undefined {
+    if (!this.mayRead(request.key)) return undefined;
+    return request.type === 'get' && request.hash === undefined
+      ? this.tryGet(request, slab)
+      : this.tryOtherRead(request);
+  }
+
+  private tryGet({ key, range, notesMiss }: GetRequest, slab: ByteSlab): GetReply | undefined {
+    if ((range ?? notesMiss) !== undefined) return undefined;
+    const { store } = this.primary;
+    const found = store.peek(key);
+    if (found === 'unsure') return undefined;
+    if (found === 'miss') return { type: 'get', value: null, version: 0 };
+    const { entry } = store;
+    const { expiresAtMs } = entry;
+    if (expiresAtMs > 0 && expiresAtMs <= store.clockAt(this.deps.clock.timeMs())) return undefined;
+    store.touchTag(entry.tag);
+    return { type: 'get', value: entry.copyOfValue(slab), version: entry.version };
+  }
+
+  private tryOtherRead(request: FastRequest): KvReply | undefined {
+    this.nowMs = this.deps.clock.timeMs();
     if (request.type === 'transaction') {
-      const result = request.script.readsOnly ? this.tryCommand(request, this.nowMs) : undefined;
+      const result = request.script.readsOnly ? this.runCommand(request, this.nowMs) : undefined;
       return result && { type: 'transaction', replies: NO_REPLIES, encodedReply: result.encodedReply };
     }
     if (this.deps.watch?.reservedMs(request.key) !== undefined) return undefined;
@@ -61,11 +136,118 @@ export class FastPath {
     return { type: 'get', value: encodeValues(values), version };
   }
 
+  /** Executes a lone command on a collection, even if clients watch the key. */
+  private tryCommand(pending: PendingRequest, request: ScriptedTransaction): boolean {
+    const { primary, deps, slowPath } = this;
+    if (request.requests.length !== 1) return false;
+    const nowMs = deps.clock.timeMs();
+    const result = this.runCommand(request, nowMs);
+    if (result === undefined) return false;
+    const { encodedReply, write, events } = result;
+    const done: KvReply = { type: 'transaction', replies: [], encodedReply };
+    if (write === undefined) {
+      if (events !== undefined) slowPath.recordWrite({ ...request, events }, done, nowMs);
+      this.service.respond(
+        pending,
+        done,
+        primary.uncommittedIndexOf(primary.store.partition.keyTag(request.key)),
+        false,
+      );
+      return true;
+    }
+    const written = this.tryWrite(write, this.opened, nowMs);
+    if (written === undefined) return false;
+    if (events !== undefined && written.result.type !== 'rejected')
+      slowPath.recordWrite({ ...request, events }, done, nowMs);
+    this.respondToWrite(pending, write, written.result.type === 'rejected' ? written.result : done, written.index);
+    return true;
+  }
+
+  /** Executes a change to a hash or set. */
+  private tryChange(pending: PendingRequest, request: ChangeRequest): boolean {
+    const nowMs = this.deps.clock.timeMs();
+    if (!this.tryOpen(request, nowMs)) return false;
+    const written = this.tryWrite(request, this.opened, nowMs);
+    if (written === undefined) return false;
+    this.slowPath.recordWrite(request, written.result, nowMs);
+    this.respondToWrite(pending, request, written.result, written.index);
+    return true;
+  }
+
+  /**
+   * Computes a change once, for its cost and for its records. Returns undefined, without any effect, if a bucket or
+   * memory is lacking.
+   * @param before The collection as it was opened in this step, if it exists.
+   */
+  private tryWrite(
+    request: ChangeRequest,
+    before: StoredHash | undefined,
+    nowMs: number,
+  ): { readonly result: WriteReply; readonly index: number } | undefined {
+    const { deps } = this;
+    const { store, memory } = this.primary;
+    adoptFormats(deps);
+    if (before !== undefined) before.verifies = true;
+    const prepared = prepareChange(store, request, before);
+    if (prepared === undefined) return undefined;
+    const { plan } = prepared;
+    // The signpost of a renamed collection may have to be removed, and has not been verified.
+    if (before?.head?.home !== undefined && plan?.isSmall !== false) return undefined;
+    if (!memory.hasSpaceFor(costOfBuckets(store, request.key.length, plan ?? NO_COST).bytes)) return undefined;
+    return this.service.change(() => {
+      store.advanceClock(nowMs);
+      return deps.decisions.writePrepared(request, prepared);
+    });
+  }
+
+  private respondToWrite(pending: PendingRequest, write: ChangeRequest, reply: KvReply, index: number): void {
+    if (index === 0) return this.service.respond(pending, reply, this.slowPath.newestOf(write), false);
+    pending.mayHaveApplied = true;
+    this.service.respond(pending, reply, index, true);
+    pending.onPlaced();
+  }
+
+  /**
+   * Executes an unconditional set of a small value that only near caches watch: one lookup, one memory check and one
+   * record. The log and the segments get the same bytes as on the slow path.
+   */
+  private trySet(pending: PendingRequest, request: SetRequest): boolean {
+    const { primary, deps } = this;
+    const { key, value, lifetime } = request;
+    const hasExplicitExpiry = lifetime.type === 'forever' || lifetime.type === 'ttl';
+    const isSmall = value.length <= (deps.pieceSizes ?? PIECE_SIZES).largeValueBytes;
+    if (request.condition.type !== 'always' || request.returnOld || !hasExplicitExpiry || !isSmall) return false;
+    const { isWanted } = this.service.keyEvents;
+    if (isWanted && !this.service.keyEvents.watch.isEmpty) return false;
+    const { store, memory } = primary;
+    if (!memory.hasSpaceFor(SMALL_SET_BYTES + key.length + value.length)) return false;
+    const nowMs = deps.clock.timeMs();
+    if (store.expiryPause !== undefined && lifetime.type === 'ttl') return false;
+    if (!store.canSetFast(key, value.length, nowMs)) return false;
+    const { value: stored, isCompressed = false } = deps.compress(request) as SetRequest;
+    deps.decisions.misses.invalidate(key);
+    adoptFormats(deps);
+    store.values.keyEvents = this.service.keyEvents;
+    const { result: version, index } = primary.change(() => {
+      const timeMs = store.advanceClock(nowMs);
+      const expiresAtMs = lifetime.type === 'ttl' ? storedExpiry(timeMs + lifetime.ttlMs) : 0;
+      const next = primary.nextVersion(store.entry.tag);
+      store.setFast(key, stored, next, expiresAtMs, isCompressed);
+      return next;
+    });
+    deps.onChanged();
+    pending.mayHaveApplied = true;
+    if (isWanted) pending.recalls = deps.holds?.recallsFor(request) ?? NO_INVALIDATIONS;
+    this.service.answerFrom(pending, { type: 'set', applied: true, version, old: null }, index, true);
+    pending.onPlaced();
+    return true;
+  }
+
   /**
    * Runs a lone command on the newest state, and returns its write without executing it. Returns undefined if it needs
    * the slow path.
    */
-  tryCommand(request: ScriptedTransaction, nowMs: number): SingleCommandResult | undefined {
+  private runCommand(request: ScriptedTransaction, nowMs: number): SingleCommandResult | undefined {
     const { scripts, primary } = this.deps;
     this.nowMs = nowMs;
     try {
@@ -77,7 +259,7 @@ export class FastPath {
   }
 
   /** Looks up the collection that a change is for. Returns false if the change needs the slow path. */
-  tryOpen({ key, change }: RequestOfType<'change-hash'>, nowMs: number): boolean {
+  private tryOpen({ key, change }: ChangeRequest, nowMs: number): boolean {
     const { store } = this.deps.primary;
     this.nowMs = nowMs;
     if (change.type === 'rename' || !this.isAvailable({ type: 'inspect', key })) return false;

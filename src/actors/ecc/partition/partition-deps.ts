@@ -7,10 +7,10 @@ import type { Features } from '../../../base/features.js';
 import type { Logger } from '../../../base/log.js';
 import type { Scheduler } from '../../../base/scheduling/scheduler.js';
 import type { Slices } from '../../../base/scheduling/slices.js';
+import type { Recompression } from '../../../core/store/compression/recompression.js';
 import type { PartitionClock } from '../../../core/store/log/log-clock.js';
 import type { KeyWrite, KvReply } from '../../../core/store/requests.js';
 import type { ScriptEngine } from '../../../core/store/scripts.js';
-import type { Recompression } from '../../../core/store/compression/recompression.js';
 import type { KeyEventBuffer } from '../../../core/store/watch/key-event-buffer.js';
 import type { KeyWatch } from '../../../core/store/watch/key-watch.js';
 import type { NearHolds } from '../../../service/near/near-holds.js';
@@ -31,7 +31,7 @@ export interface PartitionServiceDeps {
   readonly decisions: Decisions;
   readonly transactions: TransactionDeps;
   /** Compresses a write's values before they are stored. */
-  pack(write: KeyWrite): KeyWrite;
+  compress(write: KeyWrite): KeyWrite;
   readonly recompression: Recompression;
   readonly scripts?: ScriptEngine | undefined;
   readonly watch?: KeyWatch | undefined;
@@ -85,6 +85,7 @@ export interface Serving {
   readonly migrationStage: MigrationStage;
   /** Whether a backup is being cut, for which even a flush in progress waits. */
   readonly isPaused: boolean;
+  readonly mayGrantHolds: boolean;
   readonly keyEvents: KeyEventBuffer;
   /** Like `PrimaryPartition.change`, but also notifies subscribers and schedules replication. */
   change<Result>(work: () => Result, isOneStep?: boolean): { readonly result: Result; readonly index: number };
@@ -93,6 +94,8 @@ export interface Serving {
    * @param hasCommand Whether the request has itself written to the log.
    */
   respond(pending: PendingRequest, reply: KvReply, index: number, hasCommand: boolean): void;
+  /** Works like `respond`, for a request that holds no decoded records and whose `recalls` are set. */
+  answerFrom(pending: PendingRequest, reply: KvReply, index: number, hasCommand: boolean): void;
   /**
    * Parks the request until the next progress, unless waiting is futile. A request with an entry in the log always
    * waits.

@@ -74,7 +74,7 @@ export class PartitionMaintenance {
   }
 
   /** See `PrimaryRecompression.clearedBelow`. */
-  get packedFrom(): number {
+  get oldestDictionary(): number {
     return this.recompression.clearedBelow;
   }
 

@@ -184,7 +184,7 @@ export class PartitionScripts {
     const { result, index } = this.service.change((): KvReply => {
       primary.store.tick(nowMs, 0);
       const only = onlyEditOf(write);
-      if (only === undefined) return decisions.write(this.deps.pack(write));
+      if (only === undefined) return decisions.write(this.deps.compress(write));
       const reply = decisions.write(only);
       return reply.type === 'change-hash' ? { type: 'transaction', replies: [reply] } : reply;
     }, true);

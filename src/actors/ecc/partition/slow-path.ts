@@ -1,5 +1,5 @@
 /**
- * Executes any request for a partition of which this node is primary; partition-service.ts handles the fast path. A
+ * Executes any request for a partition of which this node is primary; fast-path.ts takes the simplest ones first. A
  * request that cannot execute now waits and then restarts from its lookup. That happens while the primary is not
  * serving or not accepting writes, while memory is being reclaimed, and while records are being decoded.
  */
@@ -56,8 +56,7 @@ export class SlowPath {
   private readonly neededKeys = new Map<string, PendingRequest>();
 
   constructor(deps: PartitionServiceDeps, service: Serving) {
-    const { position, primary, recompression, decisions, rebuilder, scheduler, logger, clock, largestWriteBytes } =
-      deps;
+    const { primary, decisions, scheduler, clock, largestWriteBytes } = deps;
     this.deps = deps;
     this.service = service;
     const locks = (this.locks = new PartitionLocks(deps, this));
@@ -86,19 +85,11 @@ export class SlowPath {
       resume: (pending) => this.attempt(pending),
     });
     this.maintenance = new PartitionMaintenance({
-      position,
-      primary,
-      recompression,
-      rebuilder,
-      scheduler,
-      logger,
-      clock,
+      ...deps,
       isLocked: (key) => locks.blocks(key, false) && locks.table.blockerOf(key, false)?.batch?.isApplying !== true,
-      onMemoryFreed: (movedBytes, evictions) => deps.onMemoryFreed(movedBytes, evictions),
       hasEnded: () => service.hasEnded,
       isDraining: () => service.isDraining || deps.isImporting === true,
       change: (work) => service.change(work),
-      onChanged: () => deps.onChanged(),
     });
     this.admission = new Admission({
       primary,
@@ -147,15 +138,8 @@ export class SlowPath {
     if (isScripted(original) && original.script.readsOnly && primary.serving && this.tryTransaction(pending, original))
       return;
     const request = this.scripts.withKeysNeeded(pending);
-    // What has expired is removed before a scan.
-    const mayChange = isWrite(request) || request.type === 'scan';
-    // A new primary serves no reads either before it has committed what it inherited.
-    const needsDisk = isWrite(request) || !primary.serving;
-    const refusal = needsDisk && !this.service.isDraining ? this.deps.diskProblem?.() : undefined;
-    if (refusal !== undefined) return pending.failed(refusal);
-    const isBlocked =
-      isWrite(request) && (primary.isFull || this.deps.shortage() !== undefined || this.deps.isDiskStuck?.() === true);
-    if (!primary.serving || isBlocked || (mayChange && this.service.isDraining)) return this.parkForRetry(pending);
+    const barrier = this.barrierTo(request);
+    if (barrier !== undefined) return barrier === 'wait' ? this.parkForRetry(pending) : pending.failed(barrier);
     if (isScripted(original) && this.tryTransaction(pending, original)) return;
     if (this.locks.delays(pending, request)) return;
     if (this.reservations.delays(pending)) return;
@@ -169,6 +153,20 @@ export class SlowPath {
       default:
         return this.decide(pending, request);
     }
+  }
+
+  /** Returns whether the state of the partition refuses or delays the request, whatever its keys. */
+  barrierTo(request: KvRequest): DcacheError | 'wait' | undefined {
+    const { primary } = this.deps;
+    // What has expired is removed before a scan.
+    const mayChange = isWrite(request) || request.type === 'scan';
+    // A new primary serves no reads either before it has committed what it inherited.
+    const needsDisk = isWrite(request) || !primary.serving;
+    const refusal = needsDisk && !this.service.isDraining ? this.deps.diskProblem?.() : undefined;
+    if (refusal !== undefined) return refusal;
+    const isBlocked =
+      isWrite(request) && (primary.isFull || this.deps.shortage() !== undefined || this.deps.isDiskStuck?.() === true);
+    return !primary.serving || isBlocked || (mayChange && this.service.isDraining) ? 'wait' : undefined;
   }
 
   /** I74 a: a message that waited here might keep its transaction prepared at another source. */
@@ -221,7 +219,7 @@ export class SlowPath {
       store.entry.prepared = old;
       const { result, index } = this.service.change(() => {
         store.tick(nowMs, 0);
-        if (large === undefined || run === undefined) return decisions.write(this.deps.pack(request));
+        if (large === undefined || run === undefined) return decisions.write(this.deps.compress(request));
         return this.uploads.finish(pending, large, run);
       }, request.type === 'transaction');
       store.entry.prepared = undefined;

@@ -101,18 +101,18 @@ export class Attempt<Deps extends AttemptDeps = AttemptDeps> {
     for (const request of requests) for (const { key } of request.requests) keys.want(key);
     const declaredCount = keys.size;
     for (const request of requests) for (const key of deps.derivedKeys.predict(request)) keys.want(key);
-    await this.fetchMisses(requests.length);
+    const fetch = (): Promise<void> => this.fetchMisses(requests.length);
+    await fetch();
     const nowMs = deps.wallMs();
     const long = requests.find(isLongScript);
-    let run: Run;
     let runs = 0;
-    do {
+    const runPrograms = (): Run | Promise<Run> => {
       if (deps.mayEscalate && ++runs > MAX_UNSTAGED_RUNS + requests.length) throw tooLarge('read');
-      keys.areGuessesValid = true;
       deps.metrics.counter('transactionSteps', { step: 'run' }).add(requests.length);
-      run = long === undefined ? this.run(requests, nowMs) : await this.runLong(long, nowMs);
-      if (keys.hasMisses) await this.fetchMisses(requests.length);
-    } while (!(await this.isValid()));
+      return long === undefined ? this.run(requests, nowMs) : this.runLong(long, nowMs);
+    };
+    // Other requests are served between runs, even if all partitions are local.
+    const run = await keys.runUntilValid(runPrograms, fetch, () => this.pause());
     if (keys.size > declaredCount) deps.derivedKeys.learn(requests, run.usedKeys);
     const mayUseReserve = run.answers.every((answer) => answer.mayUseReserve);
     for (const write of run.writes) {
@@ -171,13 +171,6 @@ export class Attempt<Deps extends AttemptDeps = AttemptDeps> {
     return this.parts.get(this.numberOf(key))?.skewMs ?? 0;
   }
 
-  /** Returns whether the last run stands. Before another, other requests are served, even if all partitions are local. */
-  private async isValid(): Promise<boolean> {
-    if (this.keys.areGuessesValid) return true;
-    await this.pause();
-    return false;
-  }
-
   protected async pause(): Promise<void> {
     await new Promise<void>((resolve) => this.deps.scheduler.nextIteration(resolve));
     if (!this.deps.isWanted()) throw new Conflict();
@@ -192,7 +185,7 @@ export class Attempt<Deps extends AttemptDeps = AttemptDeps> {
       answers.push(answer);
       if (answer.isStopped) return { answers, writes: [], usedKeys: [] };
     }
-    if (!this.keys.areGuessesValid) return { answers, writes: [], usedKeys: [] };
+    if (this.keys.isRunInvalid) return { answers, writes: [], usedKeys: [] };
     return { answers, writes: engine.changes(), usedKeys: engine.seen.map(({ key }) => key) };
   }
 

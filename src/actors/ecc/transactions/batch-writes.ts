@@ -270,7 +270,7 @@ export class BatchWrites {
       const rejection = executeStaged(primary.store, writes, (write) =>
         run !== undefined && write.type === 'set'
           ? decisions.finish(write, run)
-          : decisions.write(partition.pack(write)),
+          : decisions.write(partition.compress(write)),
       );
       if (rejection !== undefined) logger.error({ reason: rejection.message }, 'a key of a staged batch was dropped');
       note();

@@ -28,7 +28,7 @@ export interface Grant extends Contender {
   readonly homeKey: Uint8Array;
   /** The keys by their names in Latin-1, as they were when granted. */
   readonly keys: Map<string, GrantedKey>;
-  /** Set for a staged batch, which has its keys there. */
+  /** Set for a staged batch, whose locked keys are kept in this object instead of `keys`. */
   readonly batch: BatchGrant | undefined;
   /** Set once the transaction is prepared. Only its outcome then ends the grant. */
   intent: Intent | undefined;

@@ -299,7 +299,7 @@ export class Participant {
       primary.store.tick(nowMs, 0);
       primary.store.hashes.asOneRequest(write.requests.length, () => {
         for (const part of write.requests) {
-          const result = isWrite(part) ? decisions.write(partition.pack(part)) : undefined;
+          const result = isWrite(part) ? decisions.write(partition.compress(part)) : undefined;
           if (result?.type === 'rejected') logger.error({ reason: result.message }, 'a committed write was rejected');
         }
       });

@@ -60,16 +60,16 @@ export const TO_HOLDER: NearCodec<ToHolder> = {
   write(writer, message) {
     switch (message.type) {
       case 'found': {
-        const { value, version, promised } = message;
+        const { value, version, hold } = message;
         if (value === null) writer.uint8(ANSWER_KIND.missing);
         else writer.uint8(ANSWER_KIND.value).lengthAndBytes(value);
-        writer.varint(version).varint(promised?.durationMs ?? 0);
+        writer.varint(version).varint(hold?.durationMs ?? 0);
         return (
-          promised &&
+          hold &&
           writer
-            .varint(promised.partition)
-            .varint(promised.tag >>> 0)
-            .varint(promised.ttlMs)
+            .varint(hold.partition)
+            .varint(hold.tag >>> 0)
+            .varint(hold.ttlMs)
         );
       }
       case 'declined':
@@ -122,10 +122,10 @@ function readAnswer(reader: ByteReader, kind: number): ReadResult {
   if (kind === ANSWER_KIND.declined) return { type: 'declined' };
   if (kind !== ANSWER_KIND.value && kind !== ANSWER_KIND.missing) throw new MalformedBytes(`an answer of kind ${kind}`);
   const value = kind === ANSWER_KIND.value ? reader.lengthAndBytes() : null;
-  return { type: 'found', value, version: reader.varint(), promised: readPromise(reader) };
+  return { type: 'found', value, version: reader.varint(), hold: readHold(reader) };
 }
 
-function readPromise(reader: ByteReader): LeasedKey | undefined {
+function readHold(reader: ByteReader): LeasedKey | undefined {
   const durationMs = reader.varint();
   return durationMs === 0
     ? undefined

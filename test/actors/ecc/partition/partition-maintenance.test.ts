@@ -76,9 +76,9 @@ test('an old dictionary is needed until the log is committed up to where its las
     service.maintenance.step();
   }
   expect(primary.lastIndex).toBe(2);
-  expect(service.maintenance.packedFrom).toBeLessThan(2);
+  expect(service.maintenance.oldestDictionary).toBeLessThan(2);
   served.commit();
-  expect(service.maintenance.packedFrom).toBe(2);
+  expect(service.maintenance.oldestDictionary).toBe(2);
 });
 
 test('the dead bytes of transactions are cleaned in steps, and not by the next plain write', () => {

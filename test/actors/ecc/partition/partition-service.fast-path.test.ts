@@ -2,19 +2,18 @@
  * Tests that the fast path and the slow path of a set (partition-service.ts, slow-path.ts) write the same data, each on
  * a real primary.
  */
-import { featuresOf } from '../../../../src/base/features.js';
-import { NEWEST_CLUSTER_VERSION } from '../../../../src/core/cluster/cluster-version.js';
-import { Notes } from '../../../../src/core/replication/notes.js';
-import { ONLY_PARTITION } from './served-partition.js';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { Decisions } from '../../../../src/actors/ecc/partition/decisions.js';
 import { PartitionService } from '../../../../src/actors/ecc/partition/partition-service.js';
+import { featuresOf } from '../../../../src/base/features.js';
 import type { Incarnation, NodeId } from '../../../../src/base/ids.js';
 import { NULL_LOGGER } from '../../../../src/base/log.js';
 import { Slices } from '../../../../src/base/scheduling/slices.js';
+import { NEWEST_CLUSTER_VERSION } from '../../../../src/core/cluster/cluster-version.js';
 import { ValueCompressor } from '../../../../src/core/compression/value-compressor.js';
 import { EMPTY_HEADER } from '../../../../src/core/replication/codecs/entry-codec.js';
+import { Notes } from '../../../../src/core/replication/notes.js';
 import { PartitionLog } from '../../../../src/core/replication/partition-log.js';
 import type { PartitionState } from '../../../../src/core/replication/partition-state.js';
 import { Primary } from '../../../../src/core/replication/primary.js';
@@ -28,11 +27,11 @@ import { PartitionStore } from '../../../../src/core/store/segments/partition-st
 import { SlabPool } from '../../../../src/core/store/segments/slab-pool.js';
 import { type Effect, recordingPort } from '../../../core/replication/recording-port.js';
 import { pendingRequest } from '../../../support/callers.js';
+import { recompressionFor } from '../../../support/compression.js';
 import { runs } from '../../../support/effort.js';
 import { unlimitedMemory } from '../../../support/unlimited-memory.js';
 import { VirtualScheduler } from '../../../support/virtual-scheduler.js';
-import { bytes, set } from './served-partition.js';
-import { recompressionFor } from '../../../support/compression.js';
+import { ONLY_PARTITION, bytes, set } from './served-partition.js';
 
 const REPLICA = { nodeId: 'b' as NodeId, incarnation: 1 as Incarnation };
 
@@ -91,7 +90,7 @@ class Led {
       features: () => featuresOf(NEWEST_CLUSTER_VERSION),
       deletesKeysAtomically: () => true,
       largestWriteBytes: () => Infinity,
-      pack: (write) => write,
+      compress: (write) => write,
       rebuilder: {
         hold: () => expect.unreachable('no record is missing'),
         rebuild: () => Promise.reject(new Error('nothing is elsewhere')),

@@ -16,8 +16,8 @@ beforeEach(() => {
   served = new ServedPartition();
   invalidation = new Invalidation();
   served.committed(set('old', { lifetime: { type: 'ttl', ttlMs: 1_000 } }));
-  const { holds, tag } = served.service.holdable(bytes('k')) ?? expect.fail('it can be held');
-  holds.grantLease({ recall: () => invalidation }, tag);
+  const { holds, tag } = served.service.nearReads.holdable(bytes('k')) ?? expect.fail('it can be held');
+  holds.grantHold({ recall: () => invalidation }, tag);
 });
 
 /** Returns which requests are answered before the recall finishes. All are answered afterwards. */
@@ -40,7 +40,7 @@ test('no fast read is served and no event is emitted, although the write is comm
   const reported: string[] = [];
   served.watch.listen('$', ({ name }) => reported.push(name));
   served.committed(set('new'));
-  expect([served.service.tryFastGet({ type: 'get', key: bytes('k') }, new ByteSlab()), reported]).toEqual([
+  expect([served.service.tryFastRead({ type: 'get', key: bytes('k') }, new ByteSlab()), reported]).toEqual([
     undefined,
     [],
   ]);
@@ -78,7 +78,7 @@ test('the event of an uncommitted write is not emitted if the primary is deposed
 
 test('a near cache that asks meanwhile is answered after commit and invalidation, or when the primary is deposed', async () => {
   const reported: string[] = [];
-  const ask = (name: string): boolean => served.service.whenSettled(bytes('k'), () => reported.push(name));
+  const ask = (name: string): boolean => served.service.nearReads.whenSettled(bytes('k'), () => reported.push(name));
   expect(ask('nothing changes')).toBe(false);
   served.execute(set('new'));
   expect(ask('first')).toBe(true);

@@ -136,54 +136,54 @@ describe('a read', () => {
 });
 
 describe('a fast-path read', () => {
-  const fastSet = (key = 'k', changed: object = {}): unknown =>
-    served.service.tryFastGet({ type: 'get', key: bytes(key), ...changed }, new ByteSlab());
+  const fastGet = (key = 'k', changed: object = {}): unknown =>
+    served.service.tryFastRead({ type: 'get', key: bytes(key), ...changed }, new ByteSlab());
 
   test('returns a committed value or a miss', () => {
     served.committed(set('1'));
-    expect(fastSet()).toEqual({ type: 'get', value: bytes('1'), version: 1 });
-    expect(fastSet('other')).toEqual({ type: 'get', value: null, version: 0 });
+    expect(fastGet()).toEqual({ type: 'get', value: bytes('1'), version: 1 });
+    expect(fastGet('other')).toEqual({ type: 'get', value: null, version: 0 });
     served.committed({ type: 'delete', key: bytes('k'), condition: ALWAYS });
-    expect(fastSet()).toEqual({ type: 'get', value: null, version: 0 });
+    expect(fastGet()).toEqual({ type: 'get', value: null, version: 0 });
   });
 
   test('skips a key whose latest write is uncommitted', () => {
     served.committed(set('1'));
     served.committed(set('1', { key: bytes('other') }));
     served.execute(set('2'));
-    expect(fastSet()).toBeUndefined();
-    expect(fastSet('other')).toMatchObject({ value: bytes('1') });
+    expect(fastGet()).toBeUndefined();
+    expect(fastGet('other')).toMatchObject({ value: bytes('1') });
     served.commit();
-    expect(fastSet()).toMatchObject({ value: bytes('2') });
+    expect(fastGet()).toMatchObject({ value: bytes('2') });
   });
 
   test('needs the lease, and a primary that serves', () => {
     served.committed(set('1'));
     served.lease.isHeld = false;
-    expect([fastSet(), fastSet('other')]).toEqual([undefined, undefined]);
+    expect([fastGet(), fastGet('other')]).toEqual([undefined, undefined]);
     served.lease.isHeld = true;
     served.primary.serving = false;
-    expect([fastSet(), fastSet('other')]).toEqual([undefined, undefined]);
+    expect([fastGet(), fastGet('other')]).toEqual([undefined, undefined]);
   });
 
   test('leaves an expired value to the slow path', () => {
     served.committed(set('1', { lifetime: { type: 'ttl', ttlMs: 10 } }));
-    expect(fastSet()).toMatchObject({ value: bytes('1') });
+    expect(fastGet()).toMatchObject({ value: bytes('1') });
     served.wallMs += 10;
-    expect(fastSet()).toBeUndefined();
+    expect(fastGet()).toBeUndefined();
     // A clock that goes backwards revives no key.
     served.committed(set('1', { key: bytes('other') }));
     served.wallMs -= 10;
-    expect(fastSet()).toEqual({ type: 'get', value: null, version: 0 });
+    expect(fastGet()).toEqual({ type: 'get', value: null, version: 0 });
   });
 
   test('leaves ranges, large values and remote records to the slow path', () => {
     served.committed(set('1'));
-    expect(fastSet('k', { range: { start: 0, end: 0 } })).toBeUndefined();
+    expect(fastGet('k', { range: { start: 0, end: 0 } })).toBeUndefined();
     served.committed(set('x'.repeat(300_000), { key: bytes('large') }));
-    expect(fastSet('large')).toBeUndefined();
+    expect(fastGet('large')).toBeUndefined();
     served.dropAll();
-    expect(fastSet()).toBeUndefined();
+    expect(fastGet()).toBeUndefined();
   });
 });
 

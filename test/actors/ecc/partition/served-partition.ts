@@ -104,7 +104,7 @@ export class ServedPartition {
       logger: NULL_LOGGER,
       transactions: ONLY_PARTITION,
       recompression: recompressionFor(this.compressor),
-      pack: (write) => write,
+      compress: (write) => write,
       scripts: new NodeScripts(NULL_LOGGER, this.watch).engine,
       watch: this.watch,
       holds: new NearHolds({

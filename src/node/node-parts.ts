@@ -1,0 +1,278 @@
+/** Creates the components of a node's main thread and connects them. node.ts starts and stops them. */
+import { randomBytes } from 'node:crypto';
+import { setTimeout as pause } from 'node:timers/promises';
+import type { ControlActor } from '../actors/control/control-actor.js';
+import { markForTransfer } from '../actors/control/control-options.js';
+import { newLeaseMemory } from '../actors/control/ecc/lease-memory.js';
+import type { ControlEvent } from '../actors/control/events.js';
+import type { DataPlane } from '../actors/data/data-plane.js';
+import { FieldSweeper } from '../actors/data/field-sweeper.js';
+import { WorkingMemory } from '../actors/data/working-memory.js';
+import { RpcServer } from '../actors/rpc-server.js';
+import type { ThreadActor } from '../actors/runtime/thread-actor.js';
+import { appliedVersion } from '../base/features.js';
+import type { Logger } from '../base/log.js';
+import { eventLoopScheduler } from '../base/scheduling/scheduler.js';
+import { failureTimeoutTicks } from '../core/cluster/discovery/discovery.js';
+import type { NodeIdentity } from '../core/cluster/membership/node-identity.js';
+import { KeyWatch } from '../core/store/watch/key-watch.js';
+import { ClientServer } from '../net/grpc/client-server.js';
+import { PubSub } from '../net/protocols/pubsub/pubsub.js';
+import { ConnectionLimit } from '../net/security/connection-limits.js';
+import { PasswordLogins } from '../net/security/logins.js';
+import { type PortProtocol, createSecurity, type Security } from '../net/security/node-security.js';
+import { MetricsRecorder } from '../platform/metrics/recorder.js';
+import { Sentinel } from '../redis/sentinel/sentinel.js';
+import { NodeScripts } from '../redis/server/node-scripts.js';
+import { Access } from '../service/access.js';
+import { countFlush } from '../service/dictionary-retirement.js';
+import type { Connected } from '../service/reports/activity/connected-clients.js';
+import { TopologyUpdates, topologyOf } from '../service/topology.js';
+import { NodeBackups } from './backup/node-backups.js';
+import { NodeAdmin } from './cluster-admin.js';
+import type { NodeConfig } from './config/config.js';
+import { NodeSettings } from './config/node-settings.js';
+import { ControlEvents, type ControlEventsDeps } from './control-events.js';
+import { EccPlane } from './ecc-plane.js';
+import { openProcessMemory, type ProcessMemory } from './memory/process-memory.js';
+import { ActivityWatch } from './monitoring/activity-watch.js';
+import { CommitGauge } from './monitoring/gauges.js';
+import { LogHealth } from './monitoring/log-health.js';
+import { Overviews } from './monitoring/overviews.js';
+import { StartCommands } from './monitoring/start-commands.js';
+import type { Invocation } from './monitoring/start-line.js';
+import type { NodeListener } from './node-listener.js';
+import type { NodePlane, NodePlaneDeps } from './node-plane.js';
+import { newNodeIdentity } from './own-identity.js';
+import { RaftPlane } from './raft-plane.js';
+import { ClientFailover } from './redis/client-failover.js';
+import { PeerScripts } from './redis/peer-scripts.js';
+import { RedisPorts } from './redis/redis-ports.js';
+
+/** The reply to a client that speaks plaintext to a TLS port. */
+const REDIS: PortProtocol = {
+  protocols: [],
+  refusal: '-ERR this port requires TLS: connect with rediss:// or --tls\r\n',
+};
+
+export interface NodePartsOptions extends Pick<NodePlaneDeps, 'config' | 'logger' | 'zstandard'> {
+  readonly listener: NodeListener;
+  readonly invocation: Invocation;
+}
+
+export class NodeParts implements ControlEventsDeps {
+  readonly config: NodeConfig;
+  readonly logger: Logger;
+  readonly listener: NodeListener;
+  readonly metrics = new MetricsRecorder();
+  readonly commitGauge: CommitGauge;
+  readonly memory: ProcessMemory;
+  readonly plane: NodePlane;
+  /** The data plane's store. */
+  readonly store: DataPlane;
+  readonly lease = newLeaseMemory();
+  readonly logHealth: LogHealth;
+  readonly nodeIdentity: NodeIdentity;
+  readonly security: Security;
+  readonly topology: TopologyUpdates;
+  readonly service: RpcServer;
+  readonly activity: ActivityWatch;
+  readonly overviews: Overviews;
+  readonly settings: NodeSettings;
+  readonly admin: NodeAdmin;
+  readonly starts: StartCommands;
+  readonly pubSub: PubSub;
+  readonly clientServer: ClientServer;
+  readonly scripts: NodeScripts;
+  readonly redisPorts: RedisPorts;
+  readonly failover: ClientFailover;
+  readonly controlEvents: ControlEvents;
+  /** Set once the control thread runs. */
+  control: ThreadActor<ControlActor, ControlEvent> | undefined;
+
+  constructor(
+    { config, logger, listener, invocation, zstandard }: NodePartsOptions,
+    onFailure: (error: unknown) => void,
+  ) {
+    this.config = config;
+    this.logger = logger;
+    this.listener = listener;
+    this.nodeIdentity = newNodeIdentity(config);
+    this.logHealth = new LogHealth(config, logger, () => {
+      // Clients that take this node for the leader or a primary would otherwise wait for it. A lone node has no others to send them to.
+      this.store.setOutOfService(this.store.currentView?.size === 1 ? undefined : this.logHealth.problem);
+    });
+    this.security = createSecurity(config.security, {
+      logger: logger.child('security'),
+      onRefused: (reason) => this.metrics.counter('refusedConnections', { reason }).add(),
+      clusterVersion: () => appliedVersion(this.store.currentView),
+    });
+    this.memory = openProcessMemory(logger.child('memory'));
+    const watch = new KeyWatch();
+    this.scripts = new NodeScripts(logger.child('scripts'), watch);
+    this.scripts.engine.clusterVersion = () => this.service.appliedVersion;
+    this.scripts.engine.isExpiryPaused = () => this.settings.pausedSinceMs !== undefined;
+    const settings = new NodeSettings(
+      config,
+      (entries) => this.admin.proposeSettings(entries),
+      () => this.plane.store.map,
+    );
+    this.settings = settings;
+    const workingMemory = new WorkingMemory({
+      scheduler: eventLoopScheduler,
+      metrics: this.metrics,
+      logger: logger.child('memory'),
+      onReleased: (bytes) => this.memory.onGarbage(bytes),
+    });
+    const deps: NodePlaneDeps = {
+      settings,
+      config,
+      logger,
+      metrics: this.metrics,
+      nodeIdentity: this.nodeIdentity,
+      lease: this.lease,
+      security: this.security,
+      scripts: this.scripts.engine,
+      watch,
+      memory: this.memory,
+      workingMemory,
+      zstandard,
+      control: () => this.control?.ref,
+      submit: (requests, onHandled) => this.control?.tell('submit', markForTransfer(requests), onHandled),
+      report: (report) => this.control?.tell('report', report),
+      print: (line) => listener.onProgress?.(line),
+      onFailure,
+    };
+    this.plane = config.ecc === undefined ? new RaftPlane(deps) : new EccPlane(deps, config.ecc);
+    const { nodeIdentity } = this;
+    const { store } = this.plane;
+    this.store = store;
+    const sweeper = new FieldSweeper({ plane: store, scheduler: eventLoopScheduler, logger: logger.child('expiry') });
+    watch.onSweepDue = (key) => {
+      // In raft mode every replica runs active expiry.
+      if (config.ecc !== undefined || this.store.currentView?.role === 'leader') sweeper.onDue(key);
+    };
+    const peerScripts = new PeerScripts(config.nodeId, store, this.security.dialer);
+    this.scripts.findRemote = peerScripts.find;
+    this.scripts.killRemote = peerScripts.kill;
+    this.topology = new TopologyUpdates(() => topologyOf(config.mode, store));
+    const logins = new PasswordLogins({
+      logger: logger.child('logins'),
+      nowMs: () => performance.now(),
+      pause: (ms) => (ms <= 0 ? Promise.resolve() : pause(ms, undefined, { ref: false })),
+      onFailed: () => this.metrics.counter('failedLogins', {}).add(),
+    });
+    this.service = new RpcServer(store, this.topology, this.metrics, new Access(logins, false), workingMemory);
+    const { service } = this;
+    this.activity = new ActivityWatch(
+      config.nodeId,
+      service.activity,
+      this.metrics,
+      store,
+      () => this.connected,
+      logger,
+    );
+    watch.onRemoved = (reason, record) => this.activity.onRemoved(reason, record, config.ecc === undefined);
+    const { control } = deps;
+    this.commitGauge = new CommitGauge(this.metrics, store, control, logger);
+    this.starts = new StartCommands(config.dataFolder, logger.child('known-starts'));
+    settings.subscribe(() => {
+      service.activity.slowRequests.thresholdMs = settings.slowMs;
+      logger.info(settings.overrides, "the cluster's settings changed; they override this node's flags");
+    });
+    this.admin = new NodeAdmin({
+      settings,
+      service,
+      lockedPorts: () => this.redisPorts.locked,
+      config,
+      plane: store,
+      activity: this.activity,
+      nodeIdentity,
+      dialer: this.security.dialer,
+      control,
+      redisAddress: () => this.redisPorts.addressOf('standalone'),
+      sentinel: () => this.redisPorts.sentinelPort,
+      scripts: this.scripts,
+      startCommand: invocation.startCommand,
+      starts: this.starts,
+      restart: listener.onRestartAsked,
+      stop: listener.onStopAsked,
+      persistence: this.plane.persistence,
+    });
+    service.retireDictionaries = async () => {
+      const mayHaveAny = settings.compression.isOn || store.compression.compressor.known.length > 0;
+      if (mayHaveAny && service.features.zstandard) await countFlush(this.admin.registry);
+    };
+    this.overviews = new Overviews(this.admin, invocation.connectionArguments);
+    const linkPeer = config.ecc === undefined ? undefined : nodeIdentity;
+    this.pubSub = new PubSub({
+      topology: this.topology,
+      ownAddress: nodeIdentity.clientAddress,
+      dialer: this.security.dialer,
+      logger: logger.child('pubsub'),
+      watch,
+      setKeyEvents: (letters, forwardToLeader) => this.admin.setKeyEvents(letters, forwardToLeader),
+    });
+    const onRefused = (): void => this.metrics.counter('refusedConnections', { reason: 'limit' }).add();
+    const clients = new ConnectionLimit(config.connections.clients, config.connections.peers, onRefused);
+    this.clientServer = new ClientServer(
+      service,
+      this.admin,
+      logger.child('client-port'),
+      linkPeer,
+      clients.guard(this.security.guardClients({ protocols: ['h2'], refusal: '' })),
+      this.pubSub,
+    );
+    const sentinel = new Sentinel({
+      nodeId: config.nodeId,
+      masterName: config.sentinelName,
+      downAfterMs: failureTimeoutTicks(config.timings) * config.timings.tickMs,
+      requestFailover: (request) => this.control?.tell('requestFailover', request),
+    });
+    this.redisPorts = new RedisPorts({
+      settings,
+      config,
+      plane: this.plane,
+      service,
+      scripts: this.scripts,
+      registry: this.admin.registry,
+      backups: new NodeBackups({
+        totals: service.activity.totals,
+        dataFolder: config.dataFolder,
+        dialer: this.security.dialer,
+        report: () => this.admin.clusterReport(),
+        logger: logger.child('backup'),
+      }),
+      pubSub: this.pubSub,
+      runId: randomBytes(20).toString('hex'),
+      sentinel,
+      logger,
+      newGuard: () => clients.guard(this.security.guardClients(REDIS)),
+    });
+    this.failover = new ClientFailover({
+      config,
+      logger: logger.child('failover'),
+      sentinel,
+      ports: this.redisPorts,
+      clusterView: () => this.store.currentView,
+      hasStarted: () => service.isCaughtUp && !this.plane.loader.isReading,
+      outage: () => this.logHealth.problem ?? store.shortage?.message,
+      cannotForwardTo: (address) => this.plane.cannotForwardTo?.(address) === true,
+      setIsolation: (isolation) => (service.isolation = isolation),
+      report: (report) => this.control?.tell('reportNode', report),
+      disconnectSubscribers: () => this.pubSub.disconnectSubscribers(),
+    });
+    this.controlEvents = new ControlEvents(this);
+  }
+
+  /** The client connections, one entry each. */
+  private get connected(): readonly Connected[] {
+    const linkClients = [...this.pubSub.clientLinks.values()].map((describe) => describe());
+    return [...this.clientServer.clients, ...linkClients, ...this.redisPorts.connected];
+  }
+
+  /** Does nothing until the control thread runs, because a report would be lost. */
+  updateFailover(): void {
+    if (this.control !== undefined) this.failover.update(performance.now());
+  }
+}
