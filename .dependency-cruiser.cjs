@@ -47,7 +47,9 @@ const mayImport = {
 const redisLayers = [
   ...'lua scratch resp rdb program spec backup ordering client definition executor scripts'.split(' '),
   ...'requests fallback exec tracking'.split(' '),
-  ...'string server bitmap hash hyperloglog scripting list set keys zset transactions blocking geo stream'.split(' ').map((name) => `commands/${name}`),
+  ...'string server bitmap hash hyperloglog scripting list set keys zset transactions blocking geo stream'
+    .split(' ')
+    .map((name) => `commands/${name}`),
   'commands',
   'sentinel',
   'server',
@@ -106,7 +108,12 @@ module.exports = {
       from: { path },
       to: { path: '^src/redis/', pathNot: redisLayers.slice(0, i + 1) },
     })),
-    { name: 'every-redis-folder-is-a-layer', severity: 'error', from: { path: '^src/redis/', pathNot: redisLayers }, to: {} },
+    {
+      name: 'every-redis-folder-is-a-layer',
+      severity: 'error',
+      from: { path: '^src/redis/', pathNot: redisLayers },
+      to: {},
+    },
     {
       name: 'pure-modules-import-no-packages',
       severity: 'error',

@@ -13,6 +13,7 @@ function withFault(library) {
 
 if (isMainThread) {
   const koffi = require('koffi');
-  const load = (path, ...rest) => (path.includes('zstd') ? withFault(koffi.load(path, ...rest)) : koffi.load(path, ...rest));
+  const load = (path, ...rest) =>
+    path.includes('zstd') ? withFault(koffi.load(path, ...rest)) : koffi.load(path, ...rest);
   require.cache[require.resolve('koffi')].exports = { ...koffi, load };
 }
