@@ -20,7 +20,10 @@ export class ResyncWatch {
 
   /** @param memory Undefined until the groups are known. */
   check(replicas: readonly Replica[], memory: NodeMemory | undefined, nowMs: number): void {
-    if (replicas.every(({ isInSync }) => isInSync)) this.backoff.onInSync();
+    if (replicas.every(({ isInSync }) => isInSync)) {
+      this.backoff.onInSync();
+      memory?.resync.onInSync();
+    }
     if (memory?.exceedsLimit === true) this.tryRaiseLimit(memory, false);
     if (!replicas.some(({ lacksMemory }) => lacksMemory)) return;
     const pauseMs = this.backoff.onOutOfMemory(nowMs);

@@ -59,7 +59,8 @@ const isMiss = (outcome: Outcome): boolean =>
 
 /**
  * Restarts the node empty, and waits until it has resynced and is the primary again. If a primary has too little memory
- * to keep its log for the learner, it aborts the stream, and the Raft leader restarts the learner.
+ * to keep its log for the learner, it aborts the stream, and the Raft leader restarts the learner. A learner that runs
+ * out of memory itself is taken out of its groups until its backoff ends (`mustStayOut`).
  */
 async function rejoinN2(): Promise<void> {
   const member = incarnationOf(2, 2);
@@ -74,9 +75,15 @@ async function rejoinN2(): Promise<void> {
       const { self, reports } = cluster.node(number);
       return reports.slice(-1).map((report) => ({ ...report, by: self }));
     });
-  for (let index = 21; reported().some(({ brokenJoins }) => brokenJoins.length > 0); index++) {
+  const isPaused = (): boolean => cluster.node(2).reports.at(-1)?.refillPaused === true;
+  for (let index = 21; isPaused() || reported().some(({ brokenJoins }) => brokenJoins.length > 0); index++) {
     expect(index, 'the learner comes in sync').toBeLessThan(30);
-    const broken = reported().flatMap(({ brokenJoins }) => brokenJoins);
+    let broken = reported().flatMap(({ brokenJoins }) => brokenJoins);
+    if (isPaused()) {
+      await cluster.updateMap(index++, (joining = WITHOUT_N2));
+      while (isPaused()) await cluster.scheduler.advance(1_000);
+      broken = joining.groups.map(({ id }) => ({ group: id, joinIndex: 0 }));
+    }
     joining = broken.reduce((map, { group, joinIndex }) => {
       const epoch = map.groups[group]?.epoch ?? 0;
       return applyMapCommand(map, { type: 'join', group, epoch, member, replaces: joinIndex }, index);
@@ -239,47 +246,51 @@ describe('a full cluster without one of its nodes', () => {
     expect(await countHits()).toBe(held);
   });
 
-  test('never returns an evicted or stale value, whichever node is primary', async () => {
-    await start({ maxBytes: 12 * MIB, policy: 'lru' });
-    const prng = new Prng(7);
-    const generator = keysOfFailedNode('any');
-    const keys = Array.from({ length: 500 }, (_, i) => (i % 4 === 0 ? generator.next().value : `other ${i}`));
-    /** The length of the last written value by key, or undefined if the key was removed. */
-    const lengths = new Map<string, number>();
-    const seen = { hits: 0, evictions: 0 };
-    const play = async (rounds: number): Promise<void> => {
-      for (let round = 0; round < rounds; round++) {
-        const first = prng.below(keys.length);
-        const chosen = Array.from({ length: 60 }, (_, i) => keys[(first + i) % keys.length] ?? '');
-        const [written, read, deleted] = [chosen.slice(0, 30), chosen.slice(10, 55), chosen.slice(55)];
-        const sizes = written.map(() => (prng.chance(1, 6) ? 100_000 : 8_000) + prng.below(1_000));
-        const sets = await all(written.map((key, i) => set(key, sizes[i] ?? 0)));
-        expect(sets.filter((outcome) => !isApplied(outcome)).map(String)).toEqual([]);
-        for (const [i, key] of written.entries()) lengths.set(key, sizes[i] ?? 0);
-        for (const [i, got] of (await all(read.map(get))).entries()) {
-          const key = read[i] ?? '';
-          if (got === undefined || got instanceof DcacheError || got.type !== 'get') throw new Error('no answer');
-          if (got.value !== null) expect(got.value.length, key).toBe(lengths.get(key));
-          seen[got.value === null ? 'evictions' : 'hits'] += lengths.has(key) ? 1 : 0;
-          if (got.value === null) lengths.delete(key);
+  test.each([7, 8, 37])(
+    'never returns an evicted or stale value, whichever node is primary (seed %i)',
+    async (seed) => {
+      await start({ maxBytes: 12 * MIB, policy: 'lru' });
+      const prng = new Prng(seed);
+      const generator = keysOfFailedNode('any');
+      const keys = Array.from({ length: 500 }, (_, i) => (i % 4 === 0 ? generator.next().value : `other ${i}`));
+      /** The length of the last written value by key, or undefined if the key was removed. */
+      const lengths = new Map<string, number>();
+      const seen = { hits: 0, evictions: 0 };
+      const play = async (rounds: number): Promise<void> => {
+        for (let round = 0; round < rounds; round++) {
+          const first = prng.below(keys.length);
+          const chosen = Array.from({ length: 60 }, (_, i) => keys[(first + i) % keys.length] ?? '');
+          const [written, read, deleted] = [chosen.slice(0, 30), chosen.slice(10, 55), chosen.slice(55)];
+          const sizes = written.map(() => (prng.chance(1, 6) ? 100_000 : 8_000) + prng.below(1_000));
+          const sets = await all(written.map((key, i) => set(key, sizes[i] ?? 0)));
+          expect(sets.filter((outcome) => !isApplied(outcome)).map(String)).toEqual([]);
+          for (const [i, key] of written.entries()) lengths.set(key, sizes[i] ?? 0);
+          for (const [i, got] of (await all(read.map(get))).entries()) {
+            const key = read[i] ?? '';
+            if (got === undefined || got instanceof DcacheError || got.type !== 'get') throw new Error('no answer');
+            if (got.value !== null) expect(got.value.length, key).toBe(lengths.get(key));
+            seen[got.value === null ? 'evictions' : 'hits'] += lengths.has(key) ? 1 : 0;
+            if (got.value === null) lengths.delete(key);
+          }
+          for (const [i, gone] of (await all(deleted.map(del))).entries()) {
+            const key = deleted[i] ?? '';
+            if (gone === undefined || gone instanceof DcacheError || gone.type !== 'delete')
+              throw new Error('no answer');
+            // A key that was found missing cannot be deleted.
+            if (gone.deleted) expect(lengths.has(key), key).toBe(true);
+            lengths.delete(key);
+          }
         }
-        for (const [i, gone] of (await all(deleted.map(del))).entries()) {
-          const key = deleted[i] ?? '';
-          if (gone === undefined || gone instanceof DcacheError || gone.type !== 'delete') throw new Error('no answer');
-          // A key that was found missing cannot be deleted.
-          if (gone.deleted) expect(lengths.has(key), key).toBe(true);
-          lengths.delete(key);
-        }
-      }
-    };
-    await play(12);
-    await loseN2(cluster);
-    const before = { ...seen };
-    await play(25);
-    expect(seen.evictions).toBeGreaterThan(before.evictions + 20);
-    expect(seen.hits).toBeGreaterThan(before.hits + 200);
-    await rejoinN2();
-    expect(cluster.node(2).side.storeStats.keys).toBeGreaterThan(0);
-    await play(6);
-  });
+      };
+      await play(12);
+      await loseN2(cluster);
+      const before = { ...seen };
+      await play(25);
+      expect(seen.evictions).toBeGreaterThan(before.evictions + 20);
+      expect(seen.hits).toBeGreaterThan(before.hits + 200);
+      await rejoinN2();
+      expect(cluster.node(2).side.storeStats.keys).toBeGreaterThan(0);
+      await play(6);
+    },
+  );
 });

@@ -57,6 +57,8 @@ export class ResyncSpace {
   private isConfirmed = false;
   /** Set until the attempt ends, because the need seems to shrink as its streams run out of memory. */
   private isInfeasible = false;
+  /** Set until the node is in sync, because the last position of a returning node looks like an added one. */
+  private isReturning = false;
 
   constructor(deps: ResyncSpaceDeps) {
     this.deps = deps;
@@ -83,6 +85,10 @@ export class ResyncSpace {
     this.plan = undefined;
   }
 
+  onInSync(): void {
+    this.isReturning = false;
+  }
+
   /** Call it several times a second. */
   reevaluate(nowMs: number): void {
     this.plan = undefined;
@@ -102,12 +108,13 @@ export class ResyncSpace {
     const needs = this.deps.needs().filter(({ awaitedBytes }) => awaitedBytes > 0);
     const { memory } = this.deps;
     this.isInfeasible &&= needs.length > 0;
-    if (needs.length === 0 || needs.reduce((sum, need) => sum + need.finalBytes, 0) < memory.heldBytes / 2)
-      return NO_EVICTION;
+    const isAdding = !this.isReturning && needs.reduce((sum, need) => sum + need.finalBytes, 0) < memory.heldBytes / 2;
+    if (needs.length === 0 || isAdding) return NO_EVICTION;
     const awaitedBytes = needs.reduce((sum, need) => sum + need.awaitedBytes, 0);
     let deficitBytes = this.deps.deficitFor(awaitedBytes);
     while (deficitBytes > 0 && this.tryRaiseLimit()) deficitBytes = this.deps.deficitFor(awaitedBytes);
     this.isInfeasible ||= deficitBytes > MAX_DEFICIT_LIMITS * memory.limitBytes;
+    this.isReturning = !this.isInfeasible;
     if (this.isInfeasible) return NO_EVICTION;
     const minBytes = EVICTING_SHARE * Math.max(...needs.map(({ finalBytes }) => finalBytes));
     const largest = needs.filter(({ finalBytes }) => finalBytes >= minBytes);
