@@ -291,6 +291,7 @@ function readAppendReply(reader: ByteReader, flushedIndex?: number): AppendReply
     appliedIndex,
     freeBytes,
     pressure,
+    lacksHeadroom: undefined,
     flushedIndex,
   };
 }
