@@ -2,8 +2,9 @@
  * Backs up and imports data that is ten times the memory limit when uncompressed (I78). The tests of a mode
  * and policy share a cluster, in order.
  */
-import { createReadStream, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { mkdtempSync, rmSync, createReadStream, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
 import { Readable } from 'node:stream';
 import { Redis } from 'ioredis';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
@@ -37,6 +38,10 @@ function* lines(): Generator<Buffer> {
   }
 }
 
+const secretFile = join(mkdtempSync(join(tmpdir(), 'dcache-secret-')), 'secret');
+writeFileSync(secretFile, noise(1, 32).toString('hex'), { mode: 0o600 });
+afterAll(() => rmSync(dirname(secretFile), { recursive: true }));
+
 const CASES = SHAPES.flatMap(([name, shape]) => ['lru', 'noeviction'].map((policy) => [name, policy, shape] as const));
 
 describe.each(CASES)('in %s with %s', { timeout: TIMEOUT_MS }, (_, eviction, shape) => {
@@ -48,6 +53,7 @@ describe.each(CASES)('in %s with %s', { timeout: TIMEOUT_MS }, (_, eviction, sha
       ...RELAXED_TIMEOUTS[shape.mode],
       'max-memory': String(LIMIT_BYTES),
       eviction,
+      'cluster-secret-file': secretFile,
     });
     redis = new Redis(cluster.planOf('n2').redis);
   });
@@ -127,4 +133,15 @@ describe.each(CASES)('in %s with %s', { timeout: TIMEOUT_MS }, (_, eviction, sha
       await expect.poll(dictionaries, { timeout: TIMEOUT_MS, interval: 250 }).toBe(1);
     });
   }
+
+  test('a user who cannot have a dictionary trained still imports, and replaces only what fits uncompressed', async () => {
+    writeFileSync(join(cluster.folder, 'password'), 'a long enough password');
+    await succeed(['user', 'set', 'default', '--role', 'admin', '--no-password']);
+    await succeed(['user', 'set', 'ops', '--role', 'admin', '--new-password-file', 'password']);
+    const asOps = ['--user', 'ops', '--password-file', 'password'];
+    await succeed(['user', 'set', 'default', '--role', 'write', '--no-password', ...asOps]);
+    await succeed(['kv', 'load', '-'], '{"key":"kept","value":"v"}\n');
+    expect((await dcache(['restore', 'own.rdb', '--replace'])).stderr).toMatch(/role admin[^]*does not fit/);
+    await succeed(['kv', 'get', 'kept']);
+  });
 });

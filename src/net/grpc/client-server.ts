@@ -268,11 +268,11 @@ export class ClientServer {
         const { storedBytes, values } = admin.compression.sampleValues(maxBytes);
         return Promise.resolve({ storedBytes, values: [...values] });
       }),
-      trainDictionary: cluster('train-dictionary', 'write', async (request: TrainDictionaryRequest) => {
+      trainDictionary: cluster('train-dictionary', 'admin', async (request: TrainDictionaryRequest) => {
         await admin.compression.trainDictionary(request);
         return {};
       }),
-      awaitCompression: cluster('await-compression', 'write', async ({ isLocal }: AwaitCompressionRequest) => {
+      awaitCompression: cluster('await-compression', 'admin', async ({ isLocal }: AwaitCompressionRequest) => {
         await admin.compression.awaitCompression(isLocal);
         return {};
       }),

@@ -130,7 +130,7 @@ async function checkSourceFits(source: RedisSource, { connection, allowed }: Imp
       // A user that may only replicate can still migrate.
       process.stderr.write(`whether the data fits is unknown, because it cannot be sampled: ${error.message}\n`);
     });
-  if (sample !== undefined) await checkFit(sample.keys, cluster, allowed);
+  if (sample !== undefined) await checkFit(sample.keys, cluster, allowed, await ImportPacer.open(connection));
 }
 
 async function scan(source: RedisSource, { connection, follows, tempDir }: ImportOptions): Promise<Imported> {

@@ -3,6 +3,7 @@
  * before much is written, and bounds the bytes that the nodes have stored uncompressed and will compress later.
  */
 import { DICTIONARY_TIMINGS } from '../../../actors/compression/dictionary-trainer.js';
+import { DcacheError } from '../../../base/errors.js';
 import { featuresOf } from '../../../base/features.js';
 import { LIMITS } from '../../../base/limits.js';
 import { looksCompressible } from '../../../core/compression/compressibility.js';
@@ -37,7 +38,7 @@ const MIN_WINDOW_BYTES = 512 * 1024;
 /** This covers a failover. */
 const MAX_WAIT_MS = 30_000;
 
-export function compresses({ nodes }: ClusterReport): boolean {
+function compresses({ nodes }: ClusterReport): boolean {
   // Earlier releases do not report the setting.
   return nodes.some(({ up, settings }) => up && settings?.values.compression !== 'off');
 }
@@ -45,14 +46,14 @@ export function compresses({ nodes }: ClusterReport): boolean {
 export class ImportPacer {
   private readonly connection: Connection;
   /** The smallest memory limit, or Infinity if the import need not or cannot be paced. */
-  private readonly limitBytes: number;
+  private limitBytes: number;
   private readonly inFlight = new Set<Promise<unknown>>();
   private draining: Promise<void> | undefined;
   private windowBytes = 0;
   private inputBytes = 0;
   private trainAtBytes = minStoredBytes;
 
-  constructor(connection: Connection, cluster: ClusterReport) {
+  private constructor(connection: Connection, cluster: ClusterReport) {
     const running = cluster.nodes.filter(({ up }) => up);
     // The given nodes may fail during the import.
     const endpoints = [connection.endpoints, ...running.map(({ clientAddress }) => clientAddress)].join(',');
@@ -62,7 +63,15 @@ export class ImportPacer {
   }
 
   static async open(connection: Connection): Promise<ImportPacer> {
-    return new ImportPacer(connection, await fetchCaughtUpReport(connection));
+    const pacer = new ImportPacer(connection, await fetchCaughtUpReport(connection));
+    try {
+      if (pacer.isActive) await pacer.drain();
+    } catch (error) {
+      if (!(error instanceof DcacheError && error.code === 'NOT_ALLOWED')) throw error;
+      process.stderr.write('Without the role admin, the data may need memory for its uncompressed size.\n');
+      pacer.limitBytes = Infinity;
+    }
+    return pacer;
   }
 
   get isActive(): boolean {

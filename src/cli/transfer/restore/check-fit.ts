@@ -10,7 +10,7 @@ import { bytesByHolder, fullCopyBytes, type Placed } from '../estimate/cluster-m
 import { measure } from '../estimate/measure.js';
 import type { Weighted } from '../estimate/priority-sample.js';
 import { BLOCK_BYTES, type DataSample, type SampledKey } from '../estimate/sample.js';
-import { compresses } from '../records/import-pacer.js';
+import type { ImportPacer } from '../records/import-pacer.js';
 import { mayEvict } from './evictions.js';
 
 /** Data may fill 90% of the memory above the reserve. The rest allows for the error of the sample. */
@@ -21,17 +21,18 @@ export function limitedNodes({ nodes }: ClusterReport, allowed: readonly Omissio
   return nodes.filter((node) => node.up && node.capBytes > 0 && !(mayEvict(node) && allowed.includes('eviction')));
 }
 
-/** Rejects with STORE_FULL if the sampled data would not fit the empty cluster. */
+/** Rejects with STORE_FULL if the sampled data would not fit the empty cluster. Only a paced import can count on compression. */
 export async function checkFit(
   keys: DataSample['keys'],
   cluster: ClusterReport,
   allowed: readonly Omission[],
+  pacer: ImportPacer,
 ): Promise<void> {
   const nodes = limitedNodes(cluster, allowed);
   if (nodes.length === 0) return;
   const data = await measure(
     { keys: keys.map(withoutHoles), unsampledBytes: 0 },
-    { isOn: compresses(cluster), exceptPrefixes: [] },
+    { isOn: pacer.isActive, exceptPrefixes: [] },
   );
   const needs = bytesByNode(cluster, data);
   for (const node of nodes) {

@@ -82,8 +82,9 @@ async function restoreInto(cluster: ClusterReport, input: Input, options: Restor
   }
   // Commands need the Redis port, so nothing is deleted unless it is reachable.
   if (hasCommands) (await Replayer.open(connection, leftOut)).close();
+  let pacer = await ImportPacer.open(connection);
   if (mode === 'replace') {
-    await checkFit(sample, cluster, allowed);
+    await checkFit(sample, cluster, allowed, pacer);
     await prepareTarget(connection, mode);
   }
   for (let attempt = 1; ; attempt++) {
@@ -91,7 +92,7 @@ async function restoreInto(cluster: ClusterReport, input: Input, options: Restor
     try {
       if (attempt > 1 && databaseCommand !== undefined) await prepareTarget(connection, 'replace');
       else if (attempt > 1 || isMerged) await deleteNamedKeys(input, options);
-      const pacer = new ImportPacer(connection, cluster);
+      if (attempt > 1) pacer = await ImportPacer.open(connection);
       await pacer.beforeInput(sample);
       const restored = await (hasCommands ? replay : load)(input, { ...options, pacer, leftOut: attemptOmissions });
       leftOut.addAll(attemptOmissions);
