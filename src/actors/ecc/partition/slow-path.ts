@@ -147,6 +147,7 @@ export class SlowPath {
       case 'scan':
         return this.scan(pending, request);
       case 'count':
+        this.maintenance.step(); // The count includes expired keys until they are removed.
         return this.service.respond(pending, decisions.read(request, clock.timeMs()), primary.lastIndex, false);
       case 'flush':
         return this.flushes.flush(pending);

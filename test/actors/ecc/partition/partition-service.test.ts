@@ -135,6 +135,15 @@ describe('a read', () => {
   });
 });
 
+test('a count omits expired keys, once their removal is committed', () => {
+  served.committed(set('1', { lifetime: { type: 'ttl', ttlMs: 10 } }));
+  served.wallMs += 10;
+  const count = served.execute({ type: 'count' });
+  expect(count.outcome).toBeUndefined();
+  served.commit();
+  expect(count.outcome).toMatchObject({ type: 'count', keys: 0 });
+});
+
 describe('a fast-path read', () => {
   const fastGet = (key = 'k', changed: object = {}): unknown =>
     served.service.tryFastRead({ type: 'get', key: bytes(key), ...changed }, new ByteSlab());
