@@ -43,6 +43,7 @@ import type { NodeActivity } from '../service/reports/activity/node-activity.js'
 import type { ClusterReport, NodeReport } from '../service/reports/cluster-report.js';
 import type { ScrubRun } from '../service/scrub-run.js';
 import { mapOf } from '../service/topology.js';
+import { abandonWhen } from './abandon.js';
 import { ClusterCompression } from './cluster-compression.js';
 import { checkLimitSuffices } from './memory/min-limit.js';
 import { Reports, type ReportDeps } from './monitoring/reports.js';
@@ -54,16 +55,20 @@ const RESTART_TIMEOUT_MS = 2_000;
 const LEADER_TIMEOUT_MS = 3_000;
 const LEADER_PAUSE_MS = 100;
 
+interface NodeAdminDeps extends ReportDeps {
+  readonly isDown: (clientAddress: string) => boolean;
+}
+
 export class NodeAdmin implements ClusterAdmin {
   readonly registry = new NodeRegistry({
     propose: (change) => this.changeRegistry(change),
     untilReplicated: (revision) => this.awaitPeerRevision(revision),
   });
   readonly compression: ClusterCompression;
-  private readonly deps: ReportDeps;
+  private readonly deps: NodeAdminDeps;
   private readonly reports: Reports;
 
-  constructor(deps: ReportDeps) {
+  constructor(deps: NodeAdminDeps) {
     this.deps = deps;
     this.reports = new Reports(deps);
     const { plane, dialer, config } = deps;
@@ -261,8 +266,17 @@ export class NodeAdmin implements ClusterAdmin {
     this.requireFeature('valkey9Commands', 'functions and client pauses');
     return this.atLeader(
       (control) => control.changeRegistry(change),
-      (address) => changeRegistry(address, change, CHANGE_TIMEOUT_MS, this.deps.dialer),
+      (address) => this.forwardRegistryChange(address, change),
     );
+  }
+
+  private async forwardRegistryChange(address: string, change: RegistryChange): Promise<boolean> {
+    const { plane, dialer } = this.deps;
+    const asked = plane.currentView?.leader;
+    const hasNewLeader = (): boolean => ![0, asked].includes(plane.currentView?.leader);
+    const isApplied = await abandonWhen(hasNewLeader, changeRegistry(address, change, CHANGE_TIMEOUT_MS, dialer));
+    if (isApplied !== undefined) return isApplied;
+    throw new DcacheError('OUTCOME_UNKNOWN', 'the leader changed, and the change may or may not have been applied');
   }
 
   async awaitRegistry(revision: number): Promise<void> {
@@ -271,9 +285,11 @@ export class NodeAdmin implements ClusterAdmin {
 
   /** A node that is down or slow gets the change from the log later, so its failure is not that of the change. */
   private async awaitPeerRevision(revision: number): Promise<void> {
-    const { dialer } = this.deps;
+    const { dialer, isDown } = this.deps;
     await Promise.allSettled(
-      this.peerAddresses().map((address) => awaitRegistry(address, revision, LIMITS.defaultRequestTimeoutMs, dialer)),
+      this.peerAddresses().map((address) =>
+        abandonWhen(() => isDown(address), awaitRegistry(address, revision, LIMITS.defaultRequestTimeoutMs, dialer)),
+      ),
     );
   }
 
@@ -320,8 +336,8 @@ export class NodeAdmin implements ClusterAdmin {
   }
 
   /**
-   * Retries for a while on NO_LEADER, because leadership may be moving to another node and a request rejected for that
-   * reason has no effect.
+   * Retries for a while on NO_LEADER and UNREACHABLE, because leadership may be moving to another node and a request
+   * rejected for those reasons has no effect.
    */
   private async atLeader<T>(
     runLocally: (control: ActorRef<ControlActor>) => Promise<T>,
@@ -332,7 +348,7 @@ export class NodeAdmin implements ClusterAdmin {
       try {
         return await this.tryAtLeader(runLocally, forwardToLeader);
       } catch (error) {
-        const isTransient = error instanceof DcacheError && error.code === 'NO_LEADER';
+        const isTransient = error instanceof DcacheError && ['NO_LEADER', 'UNREACHABLE'].includes(error.code);
         if (!isTransient || performance.now() - startedAtMs > LEADER_TIMEOUT_MS) throw error;
       }
       await new Promise((resolve) => setTimeout(resolve, LEADER_PAUSE_MS));

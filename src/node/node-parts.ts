@@ -152,7 +152,8 @@ export class NodeParts implements ControlEventsDeps {
       // In raft mode every replica runs active expiry.
       if (config.ecc !== undefined || this.store.currentView?.role === 'leader') sweeper.onDue(key);
     };
-    const peerScripts = new PeerScripts(config.nodeId, store, this.security.dialer);
+    const isDown = (clientAddress: string): boolean => this.failover.isDown(clientAddress);
+    const peerScripts = new PeerScripts(config.nodeId, store, this.security.dialer, isDown);
     this.scripts.findRemote = peerScripts.find;
     this.scripts.killRemote = peerScripts.kill;
     this.topology = new TopologyUpdates(() => topologyOf(config.mode, store));
@@ -181,6 +182,7 @@ export class NodeParts implements ControlEventsDeps {
       logger.info(settings.overrides, "the cluster's settings changed; they override this node's flags");
     });
     this.admin = new NodeAdmin({
+      isDown,
       settings,
       service,
       lockedPorts: () => this.redisPorts.locked,

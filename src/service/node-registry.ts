@@ -3,7 +3,7 @@
  * A change resolves once every node that answers in time has applied it, so that a client may continue at any of them.
  */
 import { randomUUID } from 'node:crypto';
-import { DcacheError } from '../base/errors.js';
+import { asDcacheError, DcacheError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
 import {
   EMPTY_REGISTRY,
@@ -13,6 +13,7 @@ import {
 } from '../core/cluster/membership/registry.js';
 
 const MAX_ATTEMPTS = 20;
+const MAX_RESENDS = 3;
 
 export interface NodeRegistryDeps {
   /** Resolves with false if another change came first. */
@@ -83,7 +84,7 @@ export class NodeRegistry {
     for (let tries = 0; tries < MAX_ATTEMPTS; tries++) {
       const { revision } = this.registry;
       const entries = plan().filter(([name, value]) => value !== (this.values.get(name) ?? ''));
-      const isApplied = await this.deps.propose({ revision, changeId: randomUUID(), entries });
+      const isApplied = await this.propose({ revision, changeId: randomUUID(), entries });
       const isCurrent = await this.untilRevision(revision + 1);
       if (isApplied) return revision + 1;
       if (!isCurrent) break;
@@ -92,5 +93,32 @@ export class NodeRegistry {
       'OVERLOADED',
       'this node is behind the changes of other clients; nothing was changed, try again',
     );
+  }
+
+  /**
+   * Resends a change whose outcome is unknown, which is safe because it applies to only one revision. If a resent change
+   * is too late, the ID of the next revision shows whether the original was applied.
+   */
+  private async propose(change: RegistryChange): Promise<boolean> {
+    let nextId: string | undefined;
+    let unknown: DcacheError | undefined;
+    const unsubscribe = this.subscribe(() => {
+      if (this.registry.revision === change.revision + 1) nextId = this.registry.changeId;
+    });
+    try {
+      for (let resends = 0; ; resends++) {
+        const outcome = await this.deps.propose(change).catch(asDcacheError);
+        if (typeof outcome === 'boolean') {
+          if (outcome || unknown === undefined) return outcome;
+          await this.untilRevision(change.revision + 1);
+          if (nextId === undefined) throw unknown;
+          return nextId === change.changeId;
+        }
+        if (outcome.code !== 'OUTCOME_UNKNOWN' || resends === MAX_RESENDS) throw unknown ?? outcome;
+        unknown = outcome;
+      }
+    } finally {
+      unsubscribe();
+    }
   }
 }

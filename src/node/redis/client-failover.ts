@@ -74,6 +74,12 @@ export class ClientFailover {
     );
   }
 
+  /** Returns whether the leader has reported that the node at that client address serves no clients. */
+  isDown(clientAddress: string): boolean {
+    const member = this.deps.clusterView()?.members.find((each) => each.clientAddress === clientAddress);
+    return this.view.directory?.nodes.some(({ nodeId, isUp }) => nodeId === member?.nodeId && !isUp) === true;
+  }
+
   onUnreachable(primaries: readonly string[], nowMs: number): void {
     // The leader has already waited for the link to return.
     if (this.unreachable.length === 0 && primaries.length > 0) this.shedAtMs = nowMs;

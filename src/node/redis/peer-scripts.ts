@@ -6,6 +6,7 @@ import type { DataPlane } from '../../actors/data/data-plane.js';
 import type { ScriptKind } from '../../core/store/scripts.js';
 import { findScript, killScripts } from '../../net/grpc/cluster-client.js';
 import type { Dialer } from '../../net/security/dialer.js';
+import { abandonWhen } from '../abandon.js';
 
 const TIMEOUT_MS = 700;
 const KILL_TIMEOUT_MS = 2_000;
@@ -18,10 +19,12 @@ export class PeerScripts {
   private readonly nodeId: string;
   private readonly plane: Pick<DataPlane, 'currentView'>;
   private readonly dialer: Dialer;
+  private readonly isDown: (clientAddress: string) => boolean;
   /** The searches by digest: those in progress and, for a while, those that found nothing. */
   private readonly searches = new Map<string, Promise<Uint8Array | undefined>>();
 
-  constructor(nodeId: string, plane: Pick<DataPlane, 'currentView'>, dialer: Dialer) {
+  constructor(nodeId: string, plane: Pick<DataPlane, 'currentView'>, dialer: Dialer, isDown: PeerScripts['isDown']) {
+    this.isDown = isDown;
     this.nodeId = nodeId;
     this.plane = plane;
     this.dialer = dialer;
@@ -45,9 +48,11 @@ export class PeerScripts {
   /** Resolves with whether any responding node has stopped a script. */
   readonly kill = async (kind: ScriptKind): Promise<boolean> => {
     const outcomes = await Promise.allSettled(
-      this.addresses.map((address) => killScripts(address, kind, KILL_TIMEOUT_MS, this.dialer)),
+      this.addresses.map((address) =>
+        abandonWhen(() => this.isDown(address), killScripts(address, kind, KILL_TIMEOUT_MS, this.dialer)),
+      ),
     );
-    return outcomes.some((outcome) => outcome.status === 'fulfilled' && outcome.value);
+    return outcomes.some((outcome) => outcome.status === 'fulfilled' && outcome.value === true);
   };
 
   private get addresses(): readonly string[] {

@@ -54,12 +54,16 @@ export class TrackedKeys {
   private announced: readonly string[] = [];
   private knownTopology: Topology | undefined;
   private isResendDue = false;
+  /** The announcements that clients wait for, each with the address of its node. */
+  private readonly awaited = new Map<(isKnown: boolean) => void, string>();
 
   constructor(deps: TrackedKeysDeps) {
     this.deps = deps;
     deps.topology.listen(() => {
       this.knownTopology = undefined;
       this.reset();
+      const { leaders } = this;
+      for (const [settle, address] of this.awaited) if (!leaders.includes(address)) settle(false);
     });
   }
 
@@ -112,11 +116,23 @@ export class TrackedKeys {
     return mode === 'raft' ? [leader] : [...new Set(primaries)];
   }
 
+  /** Fails as soon as the node is no longer a primary, because the link to a paused node stays open for seconds. */
+  private announceToPrimary(address: string, change: InterestChange): Promise<boolean> {
+    return new Promise((resolve) => {
+      const settle = (isKnown: boolean): void => {
+        this.awaited.delete(settle);
+        resolve(isKnown);
+      };
+      this.awaited.set(settle, address);
+      void this.deps.announce(address, change).then(settle);
+    });
+  }
+
   private begin(key: string): Tracked {
     if (this.keys.size >= LIMITS.maxTrackedKeys) this.dropOldest();
     const bytes = fromLatin1(key);
     const address = primaryOfKey(this.topology, bytes);
-    const known = this.deps.announce(address, { type: 'track', names: [bytes] }).then((isKnown) => {
+    const known = this.announceToPrimary(address, { type: 'track', names: [bytes] }).then((isKnown) => {
       tracked.known = undefined;
       if (!isKnown) this.invalidate([key]);
     });
@@ -186,7 +202,9 @@ export class TrackedKeys {
     for (const address of this.announced)
       if (!leaders.includes(address)) void announce(address, { type: 'prefixes', names: [] });
     this.announced = leaders;
-    const answers = await Promise.all(leaders.map((address) => announce(address, { type: 'prefixes', names })));
+    const answers = await Promise.all(
+      leaders.map((address) => this.announceToPrimary(address, { type: 'prefixes', names })),
+    );
     if (answers.every(Boolean) || this.broadcasters.size === 0 || this.isResendDue) return;
     this.isResendDue = true;
     scheduler.after(PAUSE_MS, () => {

@@ -85,3 +85,15 @@ test('the oldest keys are invalidated to free memory', async () => {
     [],
   ]);
 });
+
+test('clients stop waiting for a silent primary once it is replaced', async () => {
+  let primary = 'there';
+  topology = new TopologyUpdates(() => eccTopology(['here', 'there'], 1, [primary], 1));
+  const announce = (address: string): Promise<boolean> => new Promise((resolve) => address === 'here' && resolve(true));
+  tracked = new TrackedKeys({ topology, scheduler, announce });
+  const waiting = Promise.all([tracked.track(await client(), 'a'), client('b')]);
+  primary = 'here';
+  topology.maybePublish();
+  await waiting;
+  expect(announced).toContain('all');
+});
