@@ -166,7 +166,7 @@ describe('the quickstart', () => {
       await signalled;
       while ((await cache.set('after', 'failover').catch(() => undefined)) !== 'OK');
       // The key's partition may still be failing over.
-      const read = () => cache.get('session:42').catch((error) => (/^TRYAGAIN/.test(error.message) ? read() : Promise.reject(error)));
+      const read = () => cache.get('session:42').catch((error) => (/^LOADING TRYAGAIN/.test(error.message) ? read() : Promise.reject(error)));
       console.log('read', await read());
       process.exit();`;
     const client = new Child('the example', ['--input-type=module', '--eval', example + rest], { cwd: folder });

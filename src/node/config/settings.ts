@@ -142,8 +142,8 @@ export const SETTINGS = {
   redisHangUp: {
     kind: 'true or false',
     description:
-      'close a Redis connection instead of replying TRYAGAIN, CLUSTERDOWN or an unknown outcome, which stop ' +
-      'Celery workers',
+      'close a Redis connection instead of replying LOADING, TRYAGAIN, CLUSTERDOWN or an unknown outcome; ' +
+      'clients that resend may then apply a write twice',
   },
   /** The host at which other nodes and clients reach this node. Defaults to the host of `listen`. */
   advertiseHost: { kind: 'text', description: 'host name or address that this node advertises' },

@@ -1,11 +1,11 @@
 /**
  * Converts errors for Redis clients. They act on the first word, and some retry writes automatically:
  *
- *   not done, worth retrying       TRYAGAIN, or CLUSTERDOWN while too few nodes are up
+ *   not done, worth retrying       TRYAGAIN, or CLUSTERDOWN while too few nodes are up; see also `asLoading`
  *   outcome unknown                ERR, after which no client silently retries a write
  */
 import { asDcacheError } from '../../base/errors.js';
-import { errorReply, type Reply } from '../resp/replies.js';
+import { errorReply, isList, type Reply } from '../resp/replies.js';
 import { CommandError, WRONG_TYPE } from './command.js';
 
 /** @param isWrite Whether the command may have changed something. */
@@ -41,4 +41,19 @@ export function isClusterFailure(reply: Reply): boolean {
 
 export function isClusterFailureText(text: string): boolean {
   return /^(?:TRYAGAIN|CLUSTERDOWN|ERR outcome unknown)/.test(text);
+}
+
+/**
+ * Prefixes LOADING to a cluster failure that had no effect. Clients of a standalone Redis know no other temporary error:
+ * redis-py treats it like a lost connection, whereas Celery and RQ workers exit on the others. The client may then resend
+ * a whole transaction, so its reply changes only if all its commands failed.
+ */
+export function asLoading(reply: Reply): Reply {
+  if (isList(reply)) return reply.every(isRetryable) ? reply.map(asLoading) : reply;
+  return isRetryable(reply) ? errorReply(`LOADING ${reply.text}`) : reply;
+}
+
+function isRetryable(reply: Reply): reply is Reply & { readonly type: 'error'; readonly text: string } {
+  if (typeof reply !== 'object' || reply === null || !('type' in reply)) return false;
+  return reply.type === 'error' && /^(?:TRYAGAIN|CLUSTERDOWN) /.test(reply.text);
 }

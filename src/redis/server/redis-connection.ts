@@ -15,7 +15,7 @@ import { sentBytes, readSocket, type SocketReader } from '../../net/link/socket-
 import { UNCLAIMED_BYTES } from '../client/connection-memory.js';
 import { type ClientConnection, type ClientParts, RedisClient, DISCONNECTED } from '../client/redis-client.js';
 import { type Command, CommandError } from '../definition/command.js';
-import { isClusterFailure } from '../definition/error-replies.js';
+import { asLoading, isClusterFailure } from '../definition/error-replies.js';
 import { commandFailure } from '../exec/command-request.js';
 import { writeReply } from '../resp/encode-reply.js';
 import { isLongList, encodeReplyPaced } from '../resp/large-replies.js';
@@ -78,6 +78,8 @@ export class RedisConnection implements SocketReader, ClientConnection {
   private inFlight = 0;
   /** The batch of the most recent read. */
   private batch: Batch = { pendingCount: 0 };
+  /** The number of commands since the connection was last idle. A transaction counts as one. */
+  private pipelineLength = 0;
   /** Set while a command that nothing may overtake is in progress. */
   private isHeld = false;
   /** Set while a caller on the stack is starting requests. */
@@ -311,9 +313,14 @@ export class RedisConnection implements SocketReader, ClientConnection {
   onBytes(bytes: Buffer): void {
     if (this.isClosing) return;
     this.client.stats.inputBytes += bytes.length;
+    if (this.slots.length === 0 && !this.hasInput && this.client.transaction === undefined) this.pipelineLength = 0;
     if (this.input.isPaused) return this.input.add(bytes);
     this.parse(bytes);
     this.advance();
+  }
+
+  private get hasInput(): boolean {
+    return this.parser.heldBytes + this.input.bytes > 0;
   }
 
   private parse(bytes: Buffer): void {
@@ -358,6 +365,7 @@ export class RedisConnection implements SocketReader, ClientConnection {
   }
 
   private begin(request: RedisRequest): void {
+    if (this.client.transaction === undefined) this.pipelineLength++;
     const command = findCommand(this.shared.commands, this.client, request);
     if (command === undefined) return void (this.isClosing = true);
     if (command instanceof CommandError) return this.deliver(this.refuse(command));
@@ -387,8 +395,10 @@ export class RedisConnection implements SocketReader, ClientConnection {
     if (Array.isArray(reply) && isLongList(reply)) {
       return this.assemble(slot, encodeReplyPaced(reply, slot.isBarrier ? this.client.protocol : slot.protocol));
     }
+    if (isClusterFailure(reply)) reply = this.onClusterFailure(reply);
+    // Earlier commands are answered before the connection closes, or the client might resend them.
+    if (reply === DISCONNECTED) slot.isSuppressed = this.isClosing = true;
     slot.record(reply);
-    if (this.client.node.disconnectsOnFailure && isClusterFailure(reply)) this.disconnect();
     slot.reply = reply;
     this.readyBytes += replyBytes(reply);
     slot.releaseInput();
@@ -409,6 +419,14 @@ export class RedisConnection implements SocketReader, ClientConnection {
     const mayResume = this.inFlight <= LIMITS.maxRequestsPerRedisConnection / 2 && this.input.isPaused;
     const isOver = this.inFlight === 0 && (this.isClosing || this.inputEnded);
     if (mayResume || isOver) this.resumeLater();
+  }
+
+  /** Returns the reply to send. A pipeline gets no LOADING, after which redis-py would resend its applied writes too. */
+  private onClusterFailure(reply: Reply): Reply {
+    const { disconnectsOnFailure, serverMode } = this.client.node;
+    if (disconnectsOnFailure) this.disconnect();
+    else if (serverMode === 'standalone' && this.pipelineLength === 1 && !this.hasInput) return asLoading(reply);
+    return reply;
   }
 
   /** Builds one piece of a large reply, and yields to other clients before the next. */
@@ -438,10 +456,7 @@ export class RedisConnection implements SocketReader, ClientConnection {
   }
 
   async awaitPauseChange(): Promise<boolean> {
-    if (this.isClosing || this.inputEnded) {
-      this.disconnect();
-      return false;
-    }
+    if (this.isClosing || this.inputEnded) return false;
     // Paused commands must leave capacity for the one that ends the pause.
     this.shared.inProgress--;
     this.shared.onAnswered();

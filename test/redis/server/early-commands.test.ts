@@ -65,7 +65,7 @@ test.each([...COMMANDS.values()].map(({ name, arity, keys }) => callOf(name, ari
     const first = await Promise.race([reply, early.waiting]);
     expect({ requests: early.requests, features: features.mock.calls }).toEqual({ requests: [], features: [] });
     // A command that needs the admin role is refused, with an error that invites a retry.
-    if (first.startsWith('-TRYAGAIN')) return expect(first).toContain('has not caught up');
+    if (/^-(?:LOADING )?TRYAGAIN/.test(first)) return expect(first).toContain('has not caught up');
     early.catchUp();
     late.catchUp();
     const [earlyReply, lateReply] = await Promise.all([reply, late.client.ask(...call)]);
@@ -79,7 +79,7 @@ test('a transaction is aborted if one of its commands cannot wait any longer', a
   const { port, client, requests, catchUp } = await startingNode();
   vi.spyOn(port.cache.service, 'untilCaughtUp').mockRejectedValueOnce(new DcacheError('NO_LEADER', 'still behind'));
   expect(await client.ask('MULTI')).toBe('+OK\r\n');
-  expect(await client.ask('SET', 'a', 'b')).toMatch(/^-TRYAGAIN /);
+  expect(await client.ask('SET', 'a', 'b')).toMatch(/^-LOADING TRYAGAIN /);
   catchUp();
   expect(await client.ask('SET', 'c', 'd')).toBe('+QUEUED\r\n');
   expect(await client.ask('EXEC')).toMatch(/^-EXECABORT /);

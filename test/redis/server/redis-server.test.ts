@@ -171,6 +171,23 @@ describe('the error reply to a failure', () => {
     expect(await client.reply()).toBe('+PONG\r\n');
   });
 
+  test.each([
+    [['SET a 1'], 'SHUTTING_DOWN', '-LOADING TRYAGAIN why'],
+    [['GET a'], 'DEADLINE_EXCEEDED', '-LOADING TRYAGAIN why'],
+    [['SET a 1'], 'OUTCOME_UNKNOWN', '-ERR outcome unknown: why'],
+    [['MULTI', 'SET a 1', 'SET a 2', 'EXEC'], 'SHUTTING_DOWN', '-LOADING TRYAGAIN why'],
+    [['MULTI', 'SET a 1', 'EXEC'], 'SHUTTING_DOWN', '*1\r\n-LOADING TRYAGAIN why'],
+    [['MULTI', 'SET a 1', 'PUBLISH c m', 'EXEC'], 'SHUTTING_DOWN', '*2\r\n-TRYAGAIN why\r\n:0'],
+    [['PUBLISH c m', 'SET a 1'], 'SHUTTING_DOWN', '-TRYAGAIN why'],
+  ] as const)('is LOADING only if all that was sent may be resent: %j, %s', async (lines, code, answer) => {
+    await client.ask('PING');
+    send(...lines);
+    await arrived(1);
+    received[0]?.fail(new DcacheError(code, 'why'));
+    for (let i = 1; i < lines.length; i++) await client.reply();
+    expect(await client.reply()).toBe(`${answer}\r\n`);
+  });
+
   test.each(['MSET a 1 b 2', 'DEL a b'])('%s where one of the keys is written and the other is not', async (line) => {
     port.cache.clusterVersion = NON_ATOMIC_VERSION;
     send(line);

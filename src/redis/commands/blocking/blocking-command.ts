@@ -113,8 +113,7 @@ export async function popOrBlock(client: RedisClient, keys: readonly Buffer[], w
   let reply = typeof first === 'object' ? first.result : await waitInQueue(client, keys, waiting, sinceMs);
   // A client gets a nil reply only after a check has confirmed that the keys are empty.
   if (reply === TIMED_OUT && first === 'unsure') reply = await waiting.attempt(false);
-  if (reply === DISCONNECTED) client.connection.disconnect();
-  return isNullReply(reply) ? NULL_ARRAY : reply;
+  return reply !== DISCONNECTED && isNullReply(reply) ? NULL_ARRAY : reply;
 }
 
 async function waitInQueue(

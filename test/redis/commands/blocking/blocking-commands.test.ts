@@ -7,6 +7,7 @@ import { decodeProgram } from '../../../../src/redis/program/program.js';
 import { Access } from '../../../../src/service/access.js';
 import { FakeRedisPort } from '../../../support/fake-redis-port.js';
 import type { RedisSocket } from '../../../support/redis-socket.js';
+import { waitFor } from '../../../support/wait-for.js';
 import { EmptyCache } from '../../scripts/empty-cache.js';
 
 let port: FakeRedisPort;
@@ -206,7 +207,7 @@ test('a later client leaves the elements that waiting clients need, and takes th
 test('a client blocks although its key is unavailable, and does not get a false empty reply', async () => {
   await other.ask('RPUSH', 'jobs', '1');
   intercept = () => Promise.reject(new DcacheError('SHUTTING_DOWN', 'it stops'));
-  expect(await worker.ask('BLPOP', 'jobs', '0.001')).toBe('-TRYAGAIN it stops\r\n');
+  expect(await worker.ask('BLPOP', 'jobs', '0.001')).toBe('-LOADING TRYAGAIN it stops\r\n');
   const taken = worker.ask('BLPOP', 'jobs', '0');
   await untilWaiting(1);
   intercept = () => undefined;
@@ -216,6 +217,34 @@ test('a client blocks although its key is unavailable, and does not get a false 
 test('a pop with an unknown outcome closes its connection', async () => {
   intercept = () => Promise.reject(new DcacheError('OUTCOME_UNKNOWN', 'the link broke'));
   await expect(worker.ask('BLPOP', 'jobs', '0')).rejects.toThrow('the connection ended');
+});
+
+test('earlier writes are answered before a blocked command closes the connection', async () => {
+  let resume: (() => void) | undefined;
+  let hasPopFailed = false;
+  intercept = ({ type }) => {
+    if (type === 'set') return new Promise((resolve) => (resume = resolve));
+    hasPopFailed = true;
+    return Promise.reject(new DcacheError('OUTCOME_UNKNOWN', 'the link broke'));
+  };
+  worker.send('SET a 1\r\nBLPOP jobs 0\r\nPING\r\n');
+  await waitFor('the pop has failed', () => hasPopFailed);
+  resume?.();
+  expect(await worker.reply()).toBe('+OK\r\n');
+  await expect(worker.reply()).rejects.toThrow('the connection ended');
+});
+
+test('a pop that is in flight when the wait times out delivers its element', async () => {
+  let resume: (() => void) | undefined;
+  intercept = (request) => (isWokenPop(request) ? new Promise((resolve) => (resume = resolve)) : undefined);
+  const id = (await worker.ask('CLIENT', 'ID')).slice(1, -2);
+  const taken = worker.ask('BLPOP', 'jobs', '0');
+  await untilWaiting(1);
+  (await port.connect()).send('RPUSH jobs 1\r\n');
+  await waitFor('the pop is in flight', () => resume !== undefined);
+  await other.ask('CLIENT', 'UNBLOCK', id, 'TIMEOUT');
+  resume?.();
+  expect(await taken).toBe(popped('jobs', '1'));
 });
 
 test('a blocked client still receives published messages', async () => {

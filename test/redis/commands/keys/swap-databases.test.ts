@@ -6,5 +6,5 @@ test('a swap that times out while it lists the keys may be retried', async () =>
   const port = await FakeRedisPort.open(() => Promise.reject(new DcacheError('DEADLINE_EXCEEDED', 'no reply')));
   onTestFinished(() => port.close());
   const client = await port.connect();
-  expect(await client.ask('SWAPDB', '0', '1')).toBe('-TRYAGAIN no reply\r\n');
+  expect(await client.ask('SWAPDB', '0', '1')).toBe('-LOADING TRYAGAIN no reply\r\n');
 });
