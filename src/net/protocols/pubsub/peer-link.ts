@@ -24,6 +24,7 @@ import {
 const TIMINGS: LinkTimings = { keepaliveMs: 1_000, handshakeMs: 1_000 };
 /** A node that answers pings but leaves a request unanswered for this long is stuck, so its link is dropped. */
 const REPLY_TIMEOUT_MS = 60_000;
+const SILENCE_CHECK_MS = 50;
 
 interface Call extends RpcCall {
   readonly resolve: (answer: Answer | undefined) => void;
@@ -51,6 +52,11 @@ export class PeerLink implements LinkProtocol, WaitQueueOwner {
     onTimeout: () => this.link.fail(new LinkFault('silent', `no reply within ${REPLY_TIMEOUT_MS} ms`)),
   });
   private readonly batch = new Batch('requests');
+  /** The callers of `askUnlessSilent` that are waiting. */
+  private readonly waiting = new Set<Call['resolve']>();
+  private isCheckScheduled = false;
+  /** The number of consecutive checks that found the node silent. One alone may follow a stall of this thread. */
+  private silentChecks = 0;
   /** The reason why the link was refused, or empty if none was given. */
   refusal = '';
   /** The number of the latest request. */
@@ -82,6 +88,30 @@ export class PeerLink implements LinkProtocol, WaitQueueOwner {
       this.lastNumber = call.id;
       this.batch.addRequest(call.id, request);
       this.link.onBatched(this.batch.bytes);
+    });
+  }
+
+  /** Works like `ask`, but does not wait for a node whose keepalive is overdue. It still gets the request if it resumes. */
+  askUnlessSilent(request: PubSubRequest): Promise<Answer | undefined> {
+    const answer = this.ask(request);
+    if (this.silentChecks > 0 && this.link.isResponsive) this.silentChecks = 0;
+    if (this.silentChecks > 1) return Promise.resolve(undefined);
+    return new Promise((resolve) => {
+      this.waiting.add(resolve);
+      void answer.then((found) => this.waiting.delete(resolve) && resolve(found));
+      this.scheduleSilenceCheck();
+    });
+  }
+
+  private scheduleSilenceCheck(): void {
+    if (this.isCheckScheduled || this.waiting.size === 0) return;
+    this.isCheckScheduled = true;
+    realScheduler.after(SILENCE_CHECK_MS, () => {
+      this.isCheckScheduled = false;
+      this.silentChecks = this.link.isReady && !this.link.isResponsive ? this.silentChecks + 1 : 0;
+      if (this.silentChecks <= 1) return this.scheduleSilenceCheck();
+      for (const resolve of this.waiting) resolve(undefined);
+      this.waiting.clear();
     });
   }
 

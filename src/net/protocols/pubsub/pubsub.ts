@@ -197,7 +197,7 @@ export class PubSub {
       const wasLost = this.links.hasFailed(address);
       const link = this.links.to(address);
       // A node whose link was lost is not awaited.
-      return link === undefined || (wasLost && !link.isReady) ? [] : [link.ask(request)];
+      return link === undefined || (wasLost && !link.isReady) ? [] : [link.askUnlessSilent(request)];
     });
     const answers = await Promise.all(pending);
     return answers.filter((answer) => answer !== undefined);

@@ -1,9 +1,11 @@
 /** Tests Pub/Sub between nodes over their real client ports. */
-import { afterEach, expect, test } from 'vitest';
+import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
 import { NULL_LOGGER } from '../../../../src/base/log.js';
 import { ClientServer } from '../../../../src/net/grpc/client-server.js';
+import { Link } from '../../../../src/net/link/link.js';
 import type { Message, Subject, Subscriber } from '../../../../src/net/protocols/pubsub/channels.js';
 import type { PubSub } from '../../../../src/net/protocols/pubsub/pubsub.js';
+import { PeerLink } from '../../../../src/net/protocols/pubsub/peer-link.js';
 import type { Topology } from '../../../../src/service/topology.js';
 import { FakeCache, NO_ADMIN } from '../../../support/fake-cache.js';
 import { newPubSub } from '../../../support/fake-pubsub.js';
@@ -133,4 +135,17 @@ test('a message of many megabytes arrives intact', async () => {
   await b.pubSub.subscribe('channel', [CHANNEL], { onMessage: ({ data }) => (bytes = data.length) });
   expect(await a.pubSub.publish(false, CHANNEL, Buffer.alloc(40 * 1024 * 1024))).toBe(1);
   expect(bytes).toBe(40 * 1024 * 1024);
+});
+
+test('a publisher does not wait for a silent node, which gets the messages when it resumes', async () => {
+  const { start } = await cluster(2);
+  const [a, b] = [await start(0), await start(1)];
+  const received = await listen(b);
+  onTestFinished(() => void vi.restoreAllMocks());
+  vi.spyOn(PeerLink.prototype, 'flush').mockReturnValue();
+  vi.spyOn(Link.prototype, 'isResponsive', 'get').mockReturnValue(false);
+  expect([await publish(a, '1'), await publish(a, '2')]).toEqual([0, 0]);
+  vi.restoreAllMocks();
+  expect(await publish(a, '3')).toBe(1);
+  expect(received.texts).toEqual(['1', '2', '3']);
 });
