@@ -4,8 +4,9 @@ import { DcacheError } from '../../src/base/errors.js';
 import { isMode, type Mode } from '../../src/base/ids.js';
 import { resolveShape, toleratedFailures, type ClusterShape } from '../../src/bench/cluster/shape.js';
 import { checkCode, type Code } from '../../src/core/cluster/code-layout.js';
-import { FAULT_KINDS, kindsFor, type FaultKind } from './faults.js';
+import { FAULT_KINDS, kindsFor, TOLERATED_KINDS, type FaultKind } from './faults.js';
 import { NAMESPACE_FAULT_KINDS } from './namespaces.js';
+import { type Program, PROGRAMS } from './programs/job-program.js';
 import { isProtocol, type Protocol } from './protocols.js';
 
 export const EXIT_CODES = { passed: 0, violation: 1, usage: 2, stuck: 3, defect: 4, undecided: 5 } as const;
@@ -24,7 +25,12 @@ of all requests is judged by the checker of linearizability.
   --protocol HOW      by which clients work: grpc, the default; near, the same with near caches; redis; or redis-cluster, which asks the node that leads a key
   --channels          a publisher and a subscriber at each node as well: messages come in order, once, behind their writes, and
                       all of them unless the way between their two nodes is disturbed
-  --seed S            1 by default; even seeds run without compression
+  --combined          instead of checking histories, requires that clients of healthy nodes and of the library get only exact
+                      replies, with nearly full memory, compression, lost disks, backups, reshapes and membership changes at once.
+                      It needs redis-server, and defaults to 4 nodes, RS(2,1) and --reshape 3+1. Even seeds use --persist always
+  --full              with --combined, fills the memory so far that nodes evict
+  --excuse-overload   with --combined, allows an error after the nodes have waited for a CPU for 2 s and half of the request's time
+  --seed S            1 by default; even seeds run without compression, except with --combined
   --round R           begins with round R, 1 by default: what was drawn for it is drawn again, though the cluster is a new one
   --minutes M         how long, 1 by default; fractions too
   --only KIND,KIND    only these kinds of faults: ${FAULT_KINDS.slice(0, 6).join(', ')},
@@ -38,10 +44,11 @@ of all requests is judged by the checker of linearizability.
   --judge FILE        judges a history that was saved, and does nothing else
   --help
 
-npm run nemesis -- --programs [--only bullmq,celery,rq] [--jobs N] [--sentinel] [--output FOLDER]
+npm run nemesis -- --programs [--only bullmq,celery,rq,sidekiq] [--jobs N] [--sentinel] [--output FOLDER]
 
 Has each job queue that is installed add and work N jobs (50000) on three nodes of raft mode, while the leader is killed every 20 s, and once
-all nodes are. Each acknowledged job has to be worked, and no worker may stop. BullMQ is found by NODE_PATH, Celery and RQ 2 by python3 or PYTHON.
+all nodes are. Each acknowledged job has to be worked, and no worker may stop. BullMQ is found by BULLMQ or NODE_PATH, Celery and RQ 2
+by QUEUES_PYTHON, PYTHON or python3, and Sidekiq by ruby.
 With --sentinel the same is done to redis-server with a replica and Sentinel.
 
 Exit codes:
@@ -56,6 +63,9 @@ export interface RunArguments {
   readonly shape: ClusterShape;
   readonly protocol: Protocol;
   readonly hasChannels?: boolean;
+  readonly isCombined?: boolean;
+  readonly isFull?: boolean;
+  readonly excusesOverload?: boolean;
   readonly reshapeTo?: Code | undefined;
   readonly seed: number;
   readonly firstRound: number;
@@ -68,10 +78,8 @@ export interface RunArguments {
   readonly trace: boolean;
 }
 
-const PROGRAMS = ['bullmq', 'celery', 'rq'] as const;
-
 export interface SoakArguments {
-  readonly programs: readonly (typeof PROGRAMS)[number][];
+  readonly programs: readonly Program[];
   readonly servers: 'dcache' | 'sentinel';
   readonly jobs: number;
   readonly output: string | undefined;
@@ -129,6 +137,9 @@ function parse(args: readonly string[]): Arguments | string {
       reshape: { type: 'string' },
       protocol: { type: 'string', default: 'grpc' },
       channels: { type: 'boolean', default: false },
+      combined: { type: 'boolean', default: false },
+      full: { type: 'boolean', default: false },
+      'excuse-overload': { type: 'boolean', default: false },
       seed: { type: 'string', default: '1' },
       round: { type: 'string', default: '1' },
       minutes: { type: 'string', default: '1' },
@@ -157,16 +168,31 @@ function parse(args: readonly string[]): Arguments | string {
   if (!(redundancyBoundMs > 0)) return `--whole-within is a number of seconds above 0, not "${values['whole-within']}"`;
   const allAtOnce = values['all-at-once'];
   if (network !== 'proxies' && network !== 'namespaces') return `--network is proxies or namespaces, not "${network}"`;
-  const possible = kindsFor(allAtOnce).filter((kind) => network === 'proxies' || NAMESPACE_FAULT_KINDS.includes(kind));
+  const { combined: isCombined, 'excuse-overload': excusesOverload } = values;
+  if (isCombined && (allAtOnce || values.channels || protocol !== 'grpc'))
+    return '--combined excludes --all-at-once, --channels and --protocol';
+  if ((excusesOverload || values.full) && !isCombined) return '--excuse-overload or --full needs --combined';
+  if (isCombined && (values.nodes ?? values.k ?? values.m) === undefined) {
+    values.nodes = '4';
+    if (mode === 'ecc') [values.k, values.m, values.reshape] = ['2', '1', values.reshape ?? '3+1'];
+  }
+  const possible = (isCombined ? TOLERATED_KINDS : kindsFor(allAtOnce)).filter(
+    (kind) => network === 'proxies' || NAMESPACE_FAULT_KINDS.includes(kind),
+  );
   const kinds = kindsOf(possible, values.only);
   if (typeof kinds === 'string') return kinds;
   const shape = shapeOf(mode, values);
   if (toleratedFailures(shape) < 1) return 'the cluster tolerates no failure; --nodes is at least 3';
+  const minNodes = 1 + (shape.code === undefined ? 3 : shape.code.k + shape.code.m);
+  if (isCombined && shape.nodes < minNodes) return `--combined removes a node, so --nodes is at least ${minNodes}`;
   const [k = NaN, m = NaN] = values.reshape?.split('+').map(Number) ?? [];
   if (values.reshape !== undefined && (mode !== 'ecc' || m < 1 || checkCode(k, m, shape.nodes) !== undefined))
     return `--reshape takes a code with parity for the nodes of ecc mode, like 4+1, not "${values.reshape}"`;
   const reshapeTo = values.reshape === undefined ? undefined : { k, m };
   const plan = {
+    isCombined,
+    isFull: values.full,
+    excusesOverload,
     reshapeTo,
     shape,
     protocol,

@@ -16,7 +16,7 @@ export interface Charge {
 }
 
 /** A removal that was decided just before a fault ended is applied shortly afterwards. */
-const SETTLE_MS = 2_500;
+export const SETTLE_MS = 2_500;
 
 export class Budget {
   private readonly tolerated: number;

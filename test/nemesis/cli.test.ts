@@ -49,6 +49,9 @@ test.each([
   [['--nodes', '4', '--k', '2', '--m', '2'], /k must be a majority/],
   [['--programs', '--only', 'kill'], /--only takes bullmq, celery, rq/],
   [['--programs', '--jobs', '0'], /--jobs is an integer/],
+  [['--combined', '--nodes', '3'], /--nodes is at least 4/],
+  [['--combined', '--all-at-once'], /--combined excludes/],
+  [['--excuse-overload'], /needs --combined/],
   [['--hours', '1'], /--hours/],
 ])('%j is refused with the reason', (args, reason) => {
   expect(parseArguments(args)).toMatch(reason);

@@ -36,7 +36,7 @@ export async function nemesis(args: readonly string[], out: (line: string) => vo
 
 async function run(args: RunArguments, out: (line: string) => void): Promise<number> {
   const { shape, protocol, seed } = args;
-  const suffix = protocol === 'grpc' ? '' : `-${protocol}`;
+  const suffix = args.isCombined === true ? '-combined' : protocol === 'grpc' ? '' : `-${protocol}`;
   const folder = args.output ?? join('dist', 'nemesis', `${shape.mode}-${shape.nodes}-${seed}${suffix}`);
   const report = await runNemesis(args, folder, out);
   out(describeReport(report));

@@ -5,6 +5,7 @@ import type { Prng } from '../../src/base/prng.js';
 /** Kinds of faults, as they are counted and as `--only` names them. */
 export const FAULT_KINDS = [
   'kill',
+  'wipe',
   'stop',
   'pause',
   'rolling-restart',
@@ -21,6 +22,7 @@ export type FaultKind = (typeof FAULT_KINDS)[number];
 
 export const FAULT_NAMES: Readonly<Record<FaultKind, string>> = {
   kill: 'node killed (SIGKILL)',
+  wipe: 'node killed, and its disk lost',
   stop: 'node stopped cleanly (SIGTERM)',
   pause: 'node paused (SIGSTOP)',
   'rolling-restart': 'rolling restart of all nodes',
@@ -36,7 +38,7 @@ export const FAULT_NAMES: Readonly<Record<FaultKind, string>> = {
 
 /** `ms` is the duration of the fault. */
 export type Fault =
-  | { readonly kind: 'kill' | 'stop' | 'pause'; readonly node: string; readonly ms: number }
+  | { readonly kind: 'kill' | 'wipe' | 'stop' | 'pause'; readonly node: string; readonly ms: number }
   | { readonly kind: 'isolate'; readonly node: string; readonly ms: number }
   | { readonly kind: 'isolate-one-way'; readonly node: string; readonly ms: number; readonly receives: boolean }
   | { readonly kind: 'rolling-restart' }
@@ -65,6 +67,7 @@ export type Link = readonly [from: string, to: string];
 /** The relative frequency of each kind among those of a round. */
 const WEIGHTS: Readonly<Record<FaultKind, number>> = {
   kill: 8,
+  wipe: 2,
   stop: 4,
   pause: 6,
   'rolling-restart': 1,
@@ -85,10 +88,16 @@ export interface Victims {
   readonly degraded: readonly string[];
 }
 
-/** @param allAtOnce Whether all nodes may be killed at once. */
+/**
+ * Returns the faults of a run that is not combined.
+ * @param allAtOnce Whether all nodes may be killed at once.
+ */
 export function kindsFor(allAtOnce: boolean): readonly FaultKind[] {
-  return FAULT_KINDS.filter((kind) => kind !== 'crash-all' || allAtOnce);
+  return FAULT_KINDS.filter((kind) => kind !== 'wipe' && (kind !== 'crash-all' || allAtOnce));
 }
+
+/** The faults during which the cluster must keep serving. */
+export const TOLERATED_KINDS: readonly FaultKind[] = FAULT_KINDS.filter((kind) => kind !== 'crash-all');
 
 /** @param kinds at least one */
 export function drawFault(prng: Prng, kinds: readonly FaultKind[], { nodes, degraded }: Victims): Fault {
@@ -99,6 +108,7 @@ export function drawFault(prng: Prng, kinds: readonly FaultKind[], { nodes, degr
   const link: Link = prng.chance(1, 2) ? [first, second] : [second, first];
   switch (kind) {
     case 'kill':
+    case 'wipe':
       return { kind, node: first, ms: prng.pick([0, 0, 300, 1_500, 5_000, 9_000]) };
     case 'stop':
       return { kind, node: first, ms: prng.pick([0, 500, 3_000]) };

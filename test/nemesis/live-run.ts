@@ -7,6 +7,7 @@ import type { ClusterShape } from '../../src/bench/cluster/shape.js';
 import type { Code } from '../../src/core/cluster/code-layout.js';
 import { requireBuild } from '../support/dist.js';
 import { MAX_WAIT_MS } from '../support/until.js';
+import type { RunArguments } from './arguments.js';
 import { kindsFor } from './faults.js';
 import { describeFailure, describeReport, type RunReport } from './report.js';
 import type { Protocol } from './protocols.js';
@@ -14,17 +15,14 @@ import { runNemesis } from './run.js';
 
 export const LIVE_TIMEOUT_MS = 900_000;
 
-/** Fails, saying where the history and the logs are, unless the run passes. */
-export async function expectToPass(
+export function expectToPass(
   shape: ClusterShape,
   seed: number,
   seconds: number,
   protocol: Protocol = 'grpc',
   reshapeTo?: Code,
 ): Promise<RunReport> {
-  requireBuild();
-  const folder = mkdtempSync(join(tmpdir(), 'dcache-nemesis-'));
-  const args = {
+  return expectRunToPass({
     shape,
     protocol,
     reshapeTo,
@@ -32,11 +30,17 @@ export async function expectToPass(
     firstRound: 1,
     lengthMs: seconds * 1_000,
     kinds: kindsFor(shape.mode === 'raft'),
-    network: 'proxies' as const,
+    network: 'proxies',
     redundancyBoundMs: MAX_WAIT_MS,
-    output: folder,
+    output: undefined,
     trace: false,
-  };
+  });
+}
+
+/** Fails, saying where the history and the logs are, unless the run passes. */
+export async function expectRunToPass(args: RunArguments): Promise<RunReport> {
+  requireBuild();
+  const folder = mkdtempSync(join(tmpdir(), 'dcache-nemesis-'));
   const report = await runNemesis(args, folder, () => undefined);
   expect(report.verdict.type, `${describeReport(report)}\n${describeFailure(report, folder)}`).toBe('passed');
   rmSync(folder, { recursive: true });

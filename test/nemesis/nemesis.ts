@@ -3,9 +3,11 @@
  * cluster tolerates (`budget.ts`). The seed determines the faults and their order; the cluster's state determines when
  * the budget allows each.
  */
+import { rmSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { join } from 'node:path';
 import { assertNever } from '../../src/base/assert.js';
+import { EXIT_RESTART } from '../../src/base/errors.js';
 import { Prng } from '../../src/base/prng.js';
 import { NodeProcess } from '../../src/bench/cluster/node-process.js';
 import type { SpawnedCluster } from '../../src/bench/cluster/spawned-cluster.js';
@@ -14,6 +16,7 @@ import { Budget, type Charge } from './budget.js';
 import { describeFault, drawFault, type Fault, type FaultKind } from './faults.js';
 import { inject, directionsOf, end, type LinkFault } from './link-faults.js';
 import type { FaultWindow } from './messages.js';
+import { Timeline } from './timeline.js';
 import { VerdictError } from './verdict.js';
 
 const DCACHE = fileURLToPath(new URL('../../bin/dcache', import.meta.url));
@@ -28,6 +31,7 @@ const FIRST_FAULT_MS = 120_000;
 /** A node that is asked to stop gives up handing over after 10 s, and may be alone on a busy machine. */
 const STOP_TIMEOUT_MS = 60_000;
 const RESTART_WAIT = '90s';
+const ROLLING_RESTART = 'rolling restart';
 
 export interface NemesisDeps {
   readonly cluster: SpawnedCluster;
@@ -52,6 +56,7 @@ export class Nemesis {
   readonly counts = new Map<FaultKind, number>();
   /** The faults that may lose messages between live nodes. A node's exit is not one, because its clients notice it. */
   readonly faultWindows: FaultWindow[] = [];
+  readonly timeline = new Timeline();
   private readonly deps: NemesisDeps;
   private readonly budget: Budget;
   private readonly nodes: readonly string[];
@@ -59,6 +64,8 @@ export class Nemesis {
   private readonly busy = new Set<string>();
   /** The nodes that were stopped on purpose. */
   private readonly down = new Set<string>();
+  /** The node that is leaving or joining the cluster. */
+  private reserved: string | undefined;
   private inFlight = 0;
   private injectedCount = 0;
   private watching = false;
@@ -90,7 +97,8 @@ export class Nemesis {
         // All parameters are drawn even if the fault is skipped, so that later draws stay deterministic.
         const faultPrng = prng.fork();
         await pause(faultPrng.below(maxGapMs));
-        const fault = drawFault(faultPrng, kinds, { nodes: this.nodes, degraded: this.budget.degraded });
+        const nodes = this.nodes.filter((node) => node !== this.reserved);
+        const fault = drawFault(faultPrng, kinds, { nodes, degraded: this.budget.degraded });
         const charges = await this.acquireBudget(fault, Math.min(endMs(), performance.now() + MAX_WAIT_MS));
         if (charges === undefined) continue;
         done.push(this.execute(fault, charges, faultPrng).catch((error: unknown) => void failures.push(error)));
@@ -100,6 +108,33 @@ export class Nemesis {
       clearInterval(watch);
     }
     if (failures.length > 0) throw failures[0];
+  }
+
+  /** Waits until all members have recovered from the faults. Rejects with a Finding after `boundMs`. */
+  async untilRecovered(boundMs: number): Promise<void> {
+    const deadlineMs = performance.now() + boundMs;
+    while (!this.budget.isClear) {
+      if (performance.now() > deadlineMs) {
+        const nodes = this.budget.degraded.join(', ');
+        throw new VerdictError(
+          'stuck',
+          `the cluster is not fully redundant ${boundMs / 1000} s after faults of ${nodes}`,
+        );
+      }
+      await pause(WATCH_MS);
+      await this.watch();
+    }
+  }
+
+  /** Exempts a healthy node from faults until `release`, so that it can leave the cluster and join it again. */
+  tryReserve(node: string): boolean {
+    if (this.budget.degraded.includes(node) || this.busy.has(ROLLING_RESTART)) return false;
+    this.reserved = node;
+    return true;
+  }
+
+  release(): void {
+    this.reserved = undefined;
   }
 
   /** Throws a Finding if a node has exited unexpectedly. */
@@ -129,8 +164,9 @@ export class Nemesis {
       if (!budget.isClear || this.inFlight > 0) return undefined;
       return budget.takeAll(nodes);
     }
-    if (fault.kind === 'rolling-restart' && !budget.isClear) return undefined;
+    if (fault.kind === 'rolling-restart' && (!budget.isClear || this.reserved !== undefined)) return undefined;
     const affected = 'node' in fault ? [fault.node] : 'link' in fault ? fault.link : [];
+    if (affected.some((node) => node === this.reserved)) return undefined;
     const charge = budget.take(affected);
     return charge === undefined ? undefined : [charge];
   }
@@ -139,13 +175,14 @@ export class Nemesis {
   private claimsOf(fault: Fault): readonly string[] {
     switch (fault.kind) {
       case 'kill':
+      case 'wipe':
       case 'stop':
       case 'pause':
         return [fault.node];
       case 'crash-all':
         return this.nodes;
       case 'rolling-restart':
-        return ['rolling restart'];
+        return [ROLLING_RESTART];
       case 'reset':
         return [];
       default:
@@ -163,10 +200,14 @@ export class Nemesis {
     const nodes = 'link' in fault ? fault.link : 'node' in fault ? [fault.node] : [];
     const faultWindow = { nodes, fromMs: performance.now(), untilMs: Infinity };
     if (nodes.length > 0 && fault.kind !== 'kill' && fault.kind !== 'stop') this.faultWindows.push(faultWindow);
+    // The cluster may exclude either end of a disturbed link. Broken connections are merely opened again.
+    const impaired = fault.kind === 'reset' ? [] : nodes;
+    const episode = this.timeline.begin(fault.kind, describeFault(fault), impaired, faultWindow.fromMs);
     try {
       await this.injectAndHeal(fault, prng);
     } finally {
       faultWindow.untilMs = performance.now();
+      episode.healedAtMs = faultWindow.untilMs;
       this.inFlight--;
       for (const claim of claims) this.busy.delete(claim);
       for (const charge of charges) this.budget.healed(charge, performance.now());
@@ -179,6 +220,11 @@ export class Nemesis {
     switch (fault.kind) {
       case 'kill':
         return this.whileDown([fault.node], fault.ms, () => cluster.processOf(fault.node).kill());
+      case 'wipe':
+        return this.whileDown([fault.node], fault.ms, async () => {
+          await cluster.processOf(fault.node).kill();
+          rmSync(cluster.dataDirOf(fault.node), { recursive: true });
+        });
       case 'crash-all':
         return this.whileDown(this.nodes, fault.ms, async () => {
           await Promise.all(this.nodes.map((node) => cluster.processOf(node).kill()));
@@ -213,7 +259,8 @@ export class Nemesis {
     await end(network, fault, this.nodes);
   }
 
-  private async whileDown(nodes: readonly string[], ms: number, bringDown: () => Promise<void>): Promise<void> {
+  /** Brings nodes down on purpose, and starts them again `ms` later. */
+  async whileDown(nodes: readonly string[], ms: number, bringDown: () => Promise<void>): Promise<void> {
     for (const node of nodes) this.down.add(node);
     await bringDown();
     await pause(ms);
@@ -251,6 +298,17 @@ export class Nemesis {
     const args = ['cluster', 'restart', '--endpoints', endpoints, '--wait', RESTART_WAIT];
     const command = [process.execPath, DCACHE, ...args];
     const restart = new NodeProcess('cluster restart', command, join(logDir, 'rolling-restart.log'));
+    // The command chooses the order. A node begins to stop at some time after the previous one has exited.
+    let previousExitMs = performance.now();
+    for (const node of this.nodes) {
+      const stopping = cluster.processOf(node);
+      void stopping.exited.then(() => {
+        if (!restart.running || stopping.exitCode !== EXIT_RESTART) return;
+        const episode = this.timeline.begin('rolling-restart', `restart ${node}`, [node], previousExitMs);
+        previousExitMs = performance.now();
+        episode.healedAtMs = previousExitMs;
+      });
+    }
     const how = await restart.exited;
     if (restart.exitCode === 0) return;
     // A refusal that results from another fault is expected.
@@ -276,10 +334,12 @@ export class Nemesis {
   private async check(): Promise<void> {
     const askedAtMs = performance.now();
     this.polledAtMs = askedAtMs;
-    const report = await this.deps.cluster.report(this.budget.faulted);
-    if (report === undefined || report.nodes.length < this.nodes.length) return;
+    const reserved = this.reserved === undefined ? [] : [this.reserved];
+    const report = await this.deps.cluster.report(new Set([...this.budget.faulted, ...reserved]));
+    if (report === undefined || report.nodes.length < this.nodes.length - reserved.length) return;
     const down = report.nodes.filter((node) => !hasRejoined(report, node)).map(({ nodeId }) => nodeId);
     this.budget.observe(down, askedAtMs);
+    this.timeline.observe(down, askedAtMs);
   }
 }
 

@@ -8,6 +8,6 @@ test(
   async () => {
     const report = await expectToPass({ mode: 'ecc', nodes: 4, code: { k: 2, m: 1 } }, 4, 15, 'redis', { k: 3, m: 1 });
     expect(faultsIn(report)).toBeGreaterThan(0);
-    expect(report.reshapes).toBeGreaterThan(0);
+    expect(report.operations).toContain('reshape');
   },
 );

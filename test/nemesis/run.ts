@@ -3,19 +3,24 @@
  */
 import { mkdirSync, rmSync, writeFileSync, appendFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { Prng } from '../../src/base/prng.js';
 import { LinkProxies } from '../../src/bench/cluster/link-proxies.js';
 import { describeShape, toleratedFailures } from '../../src/bench/cluster/shape.js';
 import { SpawnedCluster } from '../../src/bench/cluster/spawned-cluster.js';
 import { DcacheClient } from '../../src/client/client.js';
 import type { RunArguments } from './arguments.js';
+import { CombinedLoad } from './combined/combined-load.js';
+import { Memory, MEMORY_FLAGS } from './combined/memory.js';
+import { maintenanceCycle, topologyCycle } from './combined/operations.js';
 import { NamespaceNetwork } from './namespaces.js';
 import { Nemesis } from './nemesis.js';
 import { describeRound, type RunReport } from './report.js';
-import { Reshaper } from './reshaper.js';
 import { RetainedValues } from './retained-values.js';
 import { drawRound, runRound, type RoundReport } from './round.js';
+import { type Operation, reshape, Routine } from './routine.js';
 import { verdictOf, type Verdict } from './verdict.js';
 
+const TIMEOUT_MS = 60_000;
 const PRELOAD = { entries: 3_000, bytes: 400 } as const;
 
 /**
@@ -30,7 +35,7 @@ export async function runNemesis(args: RunArguments, folder: string, out: (line:
   writeFileSync(faultLog, '');
   const startedAtMs = performance.now();
   const logLine = (line: string): void => {
-    const timed = `${((performance.now() - startedAtMs) / 1000).toFixed(3).padStart(10)}  ${line}`;
+    const timed = `${new Date().toISOString().slice(11)}${((performance.now() - startedAtMs) / 1000).toFixed(3).padStart(10)}  ${line}`;
     appendFileSync(faultLog, `${timed}\n`);
     if (trace) out(timed);
   };
@@ -42,8 +47,11 @@ export async function runNemesis(args: RunArguments, folder: string, out: (line:
     verdict = verdictOf(error);
     logLine(`${verdict.type}`);
   }
-  await run.reshaper?.stop();
+  await Promise.all(run.routines.map((routine) => routine.stop()));
+  const combined = await run.combined?.stop().catch((error: unknown) => void (verdict = verdictOf(error)));
   await run.cluster?.stop();
+  if (verdict.type === 'passed' && combined !== undefined && combined.violations.length > 0)
+    verdict = { type: 'violation', details: 'clients have noticed failures, or got wrong replies' };
   return {
     verdict,
     cluster: describeShape(shape),
@@ -52,7 +60,8 @@ export async function runNemesis(args: RunArguments, folder: string, out: (line:
     seconds: (performance.now() - startedAtMs) / 1000,
     rounds: run.rounds,
     faults: run.nemesis?.counts ?? new Map(),
-    reshapes: run.reshaper?.finished ?? 0,
+    operations: run.routines.flatMap(({ finished }) => finished),
+    combined,
     keptValues: run.retained.size,
     keptReads: run.retained.reads,
     historyFile: run.historyFile,
@@ -62,7 +71,8 @@ export async function runNemesis(args: RunArguments, folder: string, out: (line:
 class Run {
   cluster: SpawnedCluster | undefined;
   nemesis: Nemesis | undefined;
-  reshaper: Reshaper | undefined;
+  combined: CombinedLoad | undefined;
+  readonly routines: Routine[] = [];
   readonly retained = new RetainedValues();
   readonly rounds: RoundReport[] = [];
   historyFile = '';
@@ -81,32 +91,49 @@ class Run {
   async play(): Promise<void> {
     const { args, folder, retained, logLine } = this;
     const { shape, protocol, hasChannels = false, seed, firstRound, kinds, lengthMs, redundancyBoundMs } = args;
+    const { isCombined = false, excusesOverload = false, reshapeTo } = args;
     const network = args.network === 'proxies' ? new LinkProxies() : new NamespaceNetwork(folder);
     const cluster = await SpawnedCluster.start(shape, {
       network,
       flags: [
         ...(shape.mode === 'ecc' && kinds.includes('crash-all') ? ['--persist', 'always'] : []),
         // The values compress so well that only runs without compression fill segments and store fragments.
-        ...(seed % 2 === 0 ? ['--compression', 'off'] : []),
+        ...(seed % 2 === 0 && !isCombined ? ['--compression', 'off'] : []),
+        ...(isCombined ? MEMORY_FLAGS : []),
+        ...(isCombined && shape.mode === 'ecc' && seed % 2 === 0 ? ['--persist', 'always'] : []),
       ],
       supervised: true,
       logDir: folder,
       logLevel: 'info',
     });
     this.cluster = cluster;
-    const tolerated = Math.min(toleratedFailures(shape), args.reshapeTo?.m ?? Infinity);
+    const smallest = isCombined ? { ...shape, nodes: shape.nodes - 1 } : shape;
+    const tolerated = Math.min(toleratedFailures(smallest), reshapeTo?.m ?? Infinity);
     const nemesis = new Nemesis({ cluster, tolerated, logDir: folder, logLine });
     this.nemesis = nemesis;
     await asking(cluster, (client) => retained.fill(client, PRELOAD.entries, PRELOAD.bytes));
-    if (args.reshapeTo !== undefined && shape.code !== undefined) {
-      const codes = [shape.code, args.reshapeTo] as const;
-      this.reshaper = new Reshaper({ endpoints: cluster.endpoints, codes, logDir: folder, logLine });
+    const routineDeps = { endpoints: cluster.endpoints, timeline: nemesis.timeline, logDir: folder, logLine };
+    const repeat = (cycle: readonly Operation[]): void => void this.routines.push(new Routine(cycle, routineDeps));
+    if (isCombined) {
+      const memory = new Memory(cluster, args.isFull === true);
+      await asking(cluster, (client) => memory.fill(client));
+      const deps = { cluster, nemesis, memory, retained, prng: new Prng(seed), folder };
+      this.combined = new CombinedLoad(deps, excusesOverload);
+      repeat(topologyCycle(deps, reshapeTo));
+      repeat(maintenanceCycle(deps));
+    } else if (reshapeTo !== undefined && shape.code !== undefined) {
+      repeat([reshape(reshapeTo), reshape(shape.code)]);
     }
     const untilMs = performance.now() + lengthMs;
     for (let number = firstRound; performance.now() < untilMs; number++) {
       this.historyFile = join(folder, `history-${number}.jsonl`);
       const plan = drawRound(seed, number, kinds, untilMs - performance.now(), this.historyFile);
       logLine(`round ${number}: ${Math.round(plan.faultMs)} ms of ${plan.kinds.join(', ')}`);
+      for (const routine of this.routines) routine.check();
+      if (this.combined !== undefined) {
+        this.out(await this.combined.runRound(plan, redundancyBoundMs));
+        continue;
+      }
       const report = await runRound(plan, {
         cluster,
         protocol,
@@ -119,14 +146,14 @@ class Run {
       this.rounds.push(report);
       this.out(describeRound(number, report));
     }
-    await this.reshaper?.finish(redundancyBoundMs);
+    await Promise.all(this.routines.map((routine) => routine.finish(redundancyBoundMs)));
     await nemesis.checkNodes();
     await asking(cluster, (client) => retained.check(client));
   }
 }
 
 async function asking(cluster: SpawnedCluster, work: (client: DcacheClient) => Promise<void>): Promise<void> {
-  const client = new DcacheClient({ endpoints: cluster.endpoints });
+  const client = new DcacheClient({ endpoints: cluster.endpoints, timeoutMs: TIMEOUT_MS });
   try {
     await work(client);
   } finally {

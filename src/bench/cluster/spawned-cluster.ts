@@ -213,13 +213,17 @@ export class SpawnedCluster {
     return node;
   }
 
+  dataDirOf(nodeId: string): string {
+    return join(this.folder, nodeId);
+  }
+
   /**
    * Starts a stopped node on its existing data. Throws INVALID_ARGUMENT for a node that is not part of this cluster.
    */
   startNode(nodeId: string): void {
     const address = this.addresses.find((known) => known.nodeId === nodeId);
     if (address === undefined) throw new DcacheError('INVALID_ARGUMENT', `${nodeId} was not started here`);
-    const data = join(this.folder, nodeId);
+    const data = this.dataDirOf(nodeId);
     mkdirSync(data, { recursive: true });
     const command = [process.execPath, DCACHE, 'node', 'start', ...this.flagsOf(address, data), ...this.flags];
     const env = this.supervised ? { DCACHE_SUPERVISED: '1' } : {};

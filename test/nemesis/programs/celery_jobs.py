@@ -1,4 +1,4 @@
-"""Celery in the soak; soak.ts says how it is called."""
+"""Celery as a job program; job-program.ts says how it is called."""
 import base64
 import json
 import os
@@ -15,7 +15,8 @@ if sys.argv[1] == "check":
 role, port, file, jobs, per_second = sys.argv[1:]
 notes = open(file, "a", buffering=1)
 app = Celery("soak", broker=f"redis://127.0.0.1:{port}/0")
-app.conf.update(task_acks_late=True, broker_transport_options={"visibility_timeout": 10})
+if os.environ.get("RECOVER"):
+    app.conf.update(task_acks_late=True, broker_transport_options={"visibility_timeout": 10})
 
 
 @app.task(name="job")
@@ -27,11 +28,13 @@ def add():
     start = time.monotonic()
     for number in range(int(jobs)):
         time.sleep(max(0, start + number / float(per_second) - time.monotonic()))
+        if os.path.exists(f"{file}.stop"):
+            break
         try:
             job.delay(number)
             notes.write(f"{number}\n")
         except (OperationalError, RedisError) as error:
-            print(time.ctime(), error, file=sys.stderr)
+            print(time.ctime(), "not added:", error, file=sys.stderr)
 
 
 def work():

@@ -1,4 +1,5 @@
-"""RQ in the soak; soak.ts says how it is called. From 2.0 on it takes a job with LMOVE, and looks after those that got no further."""
+"""RQ as a job program; job-program.ts says how it is called. From 2.0 on it takes a job with LMOVE, and looks after those that got no further."""
+import os
 import sys
 import time
 
@@ -12,7 +13,8 @@ if sys.argv[1] == "check":
 
 role, port, file, jobs, per_second = sys.argv[1:]
 notes = open(file, "a", buffering=1)
-redis = Redis(port=int(port), retry=Retry(ConstantBackoff(0.2), 300))
+recovers = bool(os.environ.get("RECOVER"))
+redis = Redis(port=int(port), retry=Retry(ConstantBackoff(0.2), 300 if recovers else 0))
 queue = rq.Queue("soak", connection=redis)
 
 
@@ -24,15 +26,18 @@ def add():
     start = time.monotonic()
     for number in range(int(jobs)):
         time.sleep(max(0, start + number / float(per_second) - time.monotonic()))
+        if os.path.exists(f"{file}.stop"):
+            break
         try:
             queue.enqueue("rq_jobs.job", number, job_id=str(number), retry=rq.Retry(max=10), result_ttl=0)
             notes.write(f"{number}\n")
         except RedisError as error:
-            print(time.ctime(), error, file=sys.stderr)
+            print(time.ctime(), "not added:", error, file=sys.stderr)
 
 
 def work():
-    rq.SimpleWorker([queue], connection=redis, maintenance_interval=5, worker_ttl=20).work(logging_level="WARNING")
+    recovery = {"maintenance_interval": 5, "worker_ttl": 20} if recovers else {}
+    rq.SimpleWorker([queue], connection=redis, **recovery).work(logging_level="WARNING")
 
 
 def left():

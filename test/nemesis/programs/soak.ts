@@ -1,31 +1,19 @@
 /**
  * `npm run nemesis -- --programs` has a job queue add and process jobs while the leading server is killed repeatedly,
  * and all servers once. No worker is restarted.
- *
- * A program is invoked as `ROLE PORT FILE JOBS PER-SECOND` and appends job numbers to FILE: `add` the acknowledged
- * jobs, `work` the completed ones, and `left` those still on the servers. `check` succeeds if the program's library is
- * installed.
  */
-import { spawnSync } from 'node:child_process';
-import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { freePorts } from '../../../src/bench/cluster/free-ports.js';
-import { NodeProcess } from '../../../src/bench/cluster/node-process.js';
 import { EXIT_CODES, type SoakArguments } from '../arguments.js';
 import { VerdictError, verdictOf } from '../verdict.js';
+import { isInstalled, JobProcess, type Program } from './job-program.js';
 import { startBalancer, type Servers, startDcache, startSentinel } from './servers.js';
 import { type Tally, tally, verdictOn } from './tally.js';
 
-const HERE = join('test', 'nemesis', 'programs');
-const COMMANDS = {
-  bullmq: [process.execPath, join(HERE, 'bullmq.cjs')],
-  celery: [process.env['PYTHON'] ?? 'python3', join(HERE, 'celery_jobs.py')],
-  rq: [process.env['PYTHON'] ?? 'python3', join(HERE, 'rq_jobs.py')],
-} as const;
-
 /** dcache's flags, as in docs/guides/queues.md. */
-const FLAGS = { bullmq: [], celery: ['--redis-hang-up'], rq: ['--redis-hang-up'] } as const;
+const FLAGS = { bullmq: [], celery: ['--redis-hang-up'], rq: ['--redis-hang-up'], sidekiq: [] } as const;
 
 /** Adding the jobs takes at least this long, so that there are at least five kills. */
 const ADDING_SECONDS = 125;
@@ -37,7 +25,7 @@ const KILL_ALL_ROUND = 3;
 /** This share of the jobs is added after the last kill, to show which workers still work. */
 const LAST_JOBS = 0.12;
 /** The timeout without any job being added or processed. RQ waits a minute for a job that a worker may have taken. */
-const MAX_WAIT_MS = { bullmq: 40_000, celery: 40_000, rq: 100_000 } as const;
+const MAX_WAIT_MS = { bullmq: 40_000, celery: 40_000, rq: 100_000, sidekiq: 40_000 } as const;
 const CHECK_INTERVAL_MS = 1_000;
 
 /** Returns the exit code. */
@@ -49,8 +37,7 @@ export async function soak(
   // Child processes are stopped when this process exits, but not when a signal kills it.
   for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => process.exit(EXIT_CODES.defect));
   for (const program of programs) {
-    const [executable, file] = COMMANDS[program];
-    if (spawnSync(executable, [file, 'check']).status !== 0) {
+    if (!isInstalled(program)) {
       out(`${program} is not installed: left out`);
       continue;
     }
@@ -59,7 +46,7 @@ export async function soak(
     mkdirSync(folder, { recursive: true });
     const [port = 0] = await freePorts(1);
     const started = await (servers === 'dcache' ? startDcache(folder, FLAGS[program]) : startSentinel(folder));
-    const run = new Soak({ command: COMMANDS[program], servers: started, port, jobs, folder });
+    const run = new Soak({ program, servers: started, port, jobs, folder });
     try {
       const found = await run.play(MAX_WAIT_MS[program]);
       out(`${program} on ${servers}, ${run.kills} kills: ${describe(found)}; logs: ${folder}`);
@@ -80,7 +67,7 @@ function describe({ acknowledged, lost, left, repeated, stoppedWorkers }: Tally)
 }
 
 interface SoakDeps {
-  readonly command: readonly string[];
+  readonly program: Program;
   readonly servers: Servers;
   readonly port: number;
   readonly jobs: number;
@@ -90,7 +77,7 @@ interface SoakDeps {
 class Soak {
   kills = 0;
   private readonly deps: SoakDeps;
-  private readonly processes: NodeProcess[] = [];
+  private readonly processes: JobProcess[] = [];
 
   constructor(deps: SoakDeps) {
     this.deps = deps;
@@ -104,7 +91,7 @@ class Soak {
       const producer = this.start('add');
       let [firstAfterKills, killAtMs] = [0, performance.now() + KILL_EVERY_MS];
       const check = (left: readonly number[]): Tally => {
-        const [acknowledged = [], ...processed] = [producer, ...workers].map((one) => this.jobLogOf(one));
+        const [acknowledged = [], ...processed] = [producer, ...workers].map((one) => one.jobs());
         return tally({ acknowledged, processed, left, firstAfterKills });
       };
       for (let [before, movedAtMs] = ['', performance.now()]; performance.now() - movedAtMs < maxWaitMs;) {
@@ -116,13 +103,13 @@ class Soak {
         if (performance.now() < killAtMs || !producer.running || acknowledged > jobs * (1 - LAST_JOBS)) continue;
         killAtMs += KILL_EVERY_MS;
         await this.kill();
-        firstAfterKills = this.jobLogOf(producer).at(-1) ?? 0;
+        firstAfterKills = producer.jobs().at(-1) ?? 0;
       }
       if (producer.exitCode !== 0) throw new VerdictError('stuck', `not all jobs were added:\n${producer.tail()}`);
       const lister = this.start('left');
       await lister.exited;
       if (lister.exitCode !== 0) throw new VerdictError('stuck', `the queue cannot be read:\n${lister.tail()}`);
-      return check(this.jobLogOf(lister));
+      return check(lister.jobs());
     } finally {
       await Promise.all(this.processes.map((one) => one.kill()));
       balancer.close();
@@ -139,20 +126,13 @@ class Soak {
     for (const name of victims) servers.start(name);
   }
 
-  private start(role: 'add' | 'work' | 'left', name: string = role): NodeProcess {
-    const { command, port, jobs, folder } = this.deps;
-    const file = join(folder, `${name}.jobs`);
-    writeFileSync(file, '');
-    const args = [role, port, file, jobs, jobs / ADDING_SECONDS].map(String);
-    const started = new NodeProcess(name, [...command, ...args], join(folder, `${name}.log`));
+  private start(role: 'add' | 'work' | 'left', name: string = role): JobProcess {
+    const started = new JobProcess(role, name, {
+      ...this.deps,
+      perSecond: this.deps.jobs / ADDING_SECONDS,
+      recovers: true,
+    });
     this.processes.push(started);
     return started;
-  }
-
-  private jobLogOf({ name }: NodeProcess): number[] {
-    return readFileSync(join(this.deps.folder, `${name}.jobs`), 'utf8')
-      .split('\n')
-      .slice(0, -1)
-      .map(Number);
   }
 }
