@@ -12,10 +12,18 @@ import { LIMITS } from '../base/limits.js';
 import type { Metrics } from '../base/metrics.js';
 import { eventLoopScheduler } from '../base/scheduling/scheduler.js';
 import { slotOf, type SlotRange } from '../base/slots.js';
+import { checkWriteId, isRecordRequest } from '../core/store/completions/completions.js';
 import { type OtherDbCounts, NO_OTHER_DB_KEYS } from '../core/store/databases.js';
 import { checkRequest } from '../core/store/operations/commands.js';
 import { checkValueBytes } from '../core/store/request-checks.js';
-import type { Caller, GetReply, GetRequest, KvRequest, ScanEntry } from '../core/store/requests.js';
+import {
+  type Caller,
+  type GetReply,
+  type GetRequest,
+  type KvRequest,
+  type ScanEntry,
+  ALWAYS,
+} from '../core/store/requests.js';
 import type { ScanReply } from '../core/store/scan/scan-page.js';
 import { type FastRequest, isScripted } from '../core/store/scripts.js';
 import { Access, notCaughtUp, type AuthContext } from '../service/access.js';
@@ -184,6 +192,10 @@ export class RpcServer {
       return this.onceCaughtUp(again, caller, requestTimeout(timeoutMs), 0);
     }
     // The forwarding node has already checked the cluster version.
+    if (!forwarded && request.writeId !== undefined && !this.features.writeIds)
+      return caller.onFailure(
+        new DcacheError('NO_LEADER', 'this node does not accept write IDs yet; try another node'),
+      );
     if (!forwarded && !this.gate.isOpen && this.gate.isTooNew(request)) {
       const again = (known: KvRequest): void => this.ask(authContext, known, timeoutMs, forwarded, caller);
       return this.gate.divert(authContext, request, caller, again, (part) =>
@@ -375,6 +387,10 @@ export class RpcServer {
     try {
       authContext.check(request);
       checkRequest(request);
+      checkWriteId(request);
+      // A fence changes the log, and a record may hold the key's value.
+      if (isRecordRequest(request) && 'key' in request)
+        authContext.check({ type: 'delete', key: request.key, condition: ALWAYS });
       if (
         request.type === 'transaction' &&
         request.script === undefined &&

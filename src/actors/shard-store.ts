@@ -106,6 +106,7 @@ export class ShardStore implements DataPlane, DataLinkHandler, StoreParts {
       scheduler,
       unavailableGroups: this.unavailableGroups,
       serve: this.serve.bind(this),
+      issuer: deps.issuer,
     });
     this.peers = new DataPeers(self.nodeId, forwarder);
     this.resyncWatch = new ResyncWatch(deps);

@@ -131,3 +131,10 @@ export function readList<T>(reader: ByteReader, readItem: (at: number) => T, max
 export function readByteStrings(reader: ByteReader): Uint8Array[] {
   return readList(reader, () => reader.lengthAndBytes());
 }
+
+const decoder = new TextDecoder();
+
+/** Reads a string. Invalid UTF-8 becomes replacement characters. */
+export function readText(reader: ByteReader): string {
+  return decoder.decode(reader.lengthAndBytes());
+}

@@ -1,6 +1,7 @@
 import { copyInto } from './bytes.js';
 
 const NO_CAPACITY = new Uint8Array(0);
+const MAX_KEPT_BYTES = 64 * 1024;
 const LARGE_BYTES = 1024 * 1024;
 
 /**
@@ -119,6 +120,12 @@ export class ByteWriter {
 
   /** Resets the writer and keeps its buffer. */
   clear(): void {
+    this.length = 0;
+  }
+
+  /** Works like `clear`, but drops a large buffer. */
+  reset(): void {
+    if (this.bytes.length > MAX_KEPT_BYTES) this.bytes = NO_CAPACITY;
     this.length = 0;
   }
 

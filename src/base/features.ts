@@ -127,6 +127,8 @@ export const FEATURE_VERSIONS = {
   clusterTraining: 11,
   /** Members report to their primaries whether they have headroom (I79). */
   headroomReports: 11,
+  /** Writes have IDs, and logs record their replies (docs/internals/exactly-once.md). */
+  writeIds: 11,
 } as const;
 
 export type Feature = keyof typeof FEATURE_VERSIONS;

@@ -304,6 +304,14 @@ export const LIMITS = {
   maxNoteBytes: 4 * MIB,
   /** A resync does not begin while the pieces of staged batches exceed this, because its first message has them too. */
   maxTransferredPieceBytes: 16 * MIB,
+  /** The largest reply that a completion record keeps. It fits a forwarding link. */
+  maxRecordedReplyBytes: 1.5 * MIB,
+  /** The completion records of one log. A transfer's first message has them all. */
+  maxCompletionBytes: 32 * MIB,
+  /** How long records outlast the last write of their stream. */
+  completionLifetimeMs: 300_000,
+  /** How long a node tries to resolve the write of a client that has no deadline of its own. */
+  maxInDoubtMs: 60_000,
   /** The longest that a backup pauses writes, if its collector dies or a node is slow. */
   maxCapturePauseMs: 800,
   /** A node releases a capture that is not read for this long. */
@@ -401,3 +409,7 @@ assert(
   'the largest batch is accepted',
 );
 assert(LIMITS.maxRedisRequestsInFlight < LIMITS.maxRequestsInFlight, 'Redis clients cannot use all request slots');
+assert(
+  LIMITS.maxDataMessageBytes > LIMITS.maxCompletionBytes + LIMITS.maxTransferredPieceBytes + LIMITS.maxNoteBytes,
+  'the first message of a transfer has all notes and completion records',
+);

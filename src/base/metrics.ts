@@ -398,6 +398,13 @@ export const METRICS = {
     labels: ['reason'],
     values: ['conflict', 'unavailable'],
   },
+  writesInDoubt: {
+    type: 'counter',
+    name: 'dcache_writes_in_doubt_total',
+    help: "Writes of this node's clients whose reply was lost, by what the node found out.",
+    labels: ['outcome'],
+    values: ['applied', 'not_applied', 'unknown'],
+  },
   transactionSteps: {
     type: 'counter',
     name: 'dcache_cross_partition_steps_total',

@@ -71,3 +71,10 @@ export function evenRange(number: number, partitions: number): SlotRange {
   const firstOf = (index: number): number => Math.ceil((index * SLOT_COUNT) / partitions);
   return { first: firstOf(number), last: firstOf(number + 1) - 1 };
 }
+
+/** Returns some key of the slot, which takes about a millisecond. */
+export function keyInSlot(slot: number): Uint8Array {
+  const key = Uint8Array.of(0x6b, 0, 0);
+  for (let pair = 0; slotOf(key) !== slot % SLOT_COUNT; pair++) [key[1], key[2]] = [pair >> 8, pair];
+  return key;
+}

@@ -1,5 +1,5 @@
 /** Assembles the shard store with its data links, codec and codec pool. */
-import { appliedVersion } from '../base/features.js';
+import { randomInt } from 'node:crypto';
 import { availableParallelism } from 'node:os';
 import { leaseReader } from '../actors/control/ecc/lease-memory.js';
 import { DISK_RULES } from '../actors/ecc/disk/value-disk.js';
@@ -8,6 +8,7 @@ import type { RpcServer } from '../actors/rpc-server.js';
 import { ShardStore } from '../actors/shard-store.js';
 import { formatBytes } from '../base/amounts.js';
 import { assert } from '../base/assert.js';
+import { appliedVersion } from '../base/features.js';
 import { isIncarnation } from '../base/ids.js';
 import { eventLoopScheduler } from '../base/scheduling/scheduler.js';
 import { overdueFlushMs } from '../core/cluster/leases/ecc-timings.js';
@@ -15,6 +16,7 @@ import type { GroupMember } from '../core/cluster/map/cluster-map.js';
 import type { Persist } from '../core/cluster/membership/members.js';
 import { erasureCode } from '../core/erasure/erasure-code.js';
 import { ErasureCodec } from '../core/erasure/erasure-codec.js';
+import { STREAM_NUMBERS } from '../core/store/completions/write-ids.js';
 import { LinkForwarder } from '../net/grpc/session/link-forwarder.js';
 import type { LinkSelf } from '../net/link/handshake.js';
 import { openDataLinks } from '../net/protocols/data/data-links.js';
@@ -115,6 +117,7 @@ export class EccPlane implements NodePlane {
       },
       restoredImages: this.persistence.restoredImages,
       buffers: deps.memory.buffers,
+      issuer: { firstStream: randomInt(STREAM_NUMBERS), wallMs: Date.now, metrics },
       self: this.self,
       scheduler: eventLoopScheduler,
       wallMs: Date.now,

@@ -1,4 +1,5 @@
 /** Assembles the data plane of raft mode from the router, the store and snapshots. */
+import { randomInt } from 'node:crypto';
 import { Compression } from '../actors/compression/compression.js';
 import type { ControlEvent } from '../actors/control/events.js';
 import { batchInProgress, Captures, type PartitionToCut } from '../actors/data/capture.js';
@@ -10,6 +11,7 @@ import { DcacheError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
 import { eventLoopScheduler } from '../base/scheduling/scheduler.js';
 import type { ClusterView } from '../core/cluster/view.js';
+import { STREAM_NUMBERS } from '../core/store/completions/write-ids.js';
 import type { Caller, KvRequest } from '../core/store/requests.js';
 import { SegmentKvStore } from '../core/store/segment-kv-store.js';
 import type { SegmentStore } from '../core/store/segments/segment-store.js';
@@ -66,6 +68,7 @@ export class RaftPlane implements NodePlane, DataPlane {
       workingMemory,
       pieceSizes: pieceSizesOfNode(),
       defersBatches: (nowMs) => this.captures.gate.defersBatches(nowMs),
+      issuer: { firstStream: randomInt(STREAM_NUMBERS), wallMs: Date.now, metrics },
       stateMachine,
       forwarder: this.forwarder,
       scheduler: eventLoopScheduler,

@@ -12,6 +12,7 @@ import { Fnv32 } from '../../src/base/fnv.js';
 import { LIMITS } from '../../src/base/limits.js';
 import { encodeFields, fieldsIn } from '../../src/core/store/collections/fields.js';
 import { encodeAny, encodeValues, pageOf } from '../../src/core/store/collections/hash-answers.js';
+import { CompletionTable } from '../../src/core/store/completions/completion-table.js';
 import { ALL_DATABASES, databaseOf, DATABASES } from '../../src/core/store/databases.js';
 import { type LoggedWrite, UPLOAD_GONE } from '../../src/core/store/log/logged-writes.js';
 import { encodeInteger } from '../../src/core/store/number-values.js';
@@ -46,6 +47,7 @@ interface Expiry {
 type Write<Type extends WriteRequest['type']> = Extract<WriteRequest, { type: Type }>;
 
 export class MapStore implements KvStore {
+  readonly completions = new CompletionTable();
   /** It stays empty, because this store stages nothing. */
   readonly batches = new LoggedBatches();
   memoryRules = NO_LIMIT;

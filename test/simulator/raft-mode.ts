@@ -21,12 +21,13 @@ import { pinTo } from '../../src/net/grpc/cluster-pin.js';
 import { MapStore } from '../oracle/map-store.js';
 import { findLeaks } from '../support/leftovers.js';
 import { scriptsOf } from './as-script.js';
+import { countByDictionary } from './compressed-records.js';
 import { DictionaryCounts } from './dictionary-counts.js';
 import { RAFT_FAULTS } from './fault-counts.js';
 import { FAULTS } from './fault-kinds.js';
 import type { Invariants } from './invariants.js';
+import { issuerIn } from './issuer.js';
 import type { SimNode } from './node.js';
-import { countByDictionary } from './compressed-records.js';
 import { SIM_PIECES } from './piece-sizes.js';
 import { RequestSender } from './requests.js';
 import type { StoreKind } from './scenario/parameters.js';
@@ -97,6 +98,7 @@ export class RaftSimPlane implements SimPlane {
     this.stateMachine = new CheckedStateMachine(host, world.invariants, store);
     this.router = new Router({
       stateMachine: this.stateMachine,
+      issuer: issuerIn(world, () => clock.nowMs()),
       forwarder: new RequestSender(world, { host, thread }, prng.fork(), pinTo(parts.clusterId)),
       scheduler: thread,
       workingMemory: new WorkingMemory({ scheduler: thread }),

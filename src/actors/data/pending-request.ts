@@ -10,6 +10,8 @@ import type { NodeId } from '../../base/ids.js';
 import { IndexedSet } from '../../base/indexed-set.js';
 import { LIMITS } from '../../base/limits.js';
 import type { Scheduler } from '../../base/scheduling/scheduler.js';
+import { type Completion, isRecordRequest } from '../../core/store/completions/completions.js';
+import type { WriteAttempt, WriteId } from '../../core/store/completions/write-ids.js';
 import { requestBytes } from '../../core/store/request-sizes.js';
 import { type Caller, type KvReply, type KvRequest, releaseReply } from '../../core/store/requests.js';
 import { isMessage, isStaged } from '../../core/store/scripts.js';
@@ -25,7 +27,9 @@ export interface OutcomeObserver {
 
 /** The set of in-flight requests that a request belongs to. */
 export interface RequestSet {
-  onSettled(pending: PendingRequest): void;
+  onSettled(pending: PendingRequest, reply?: KvReply): void;
+  /** Returns whether a write with an ID continues despite the failure. */
+  tryRecover(pending: PendingRequest, failure: DcacheError): boolean;
   onForwardFailed(pending: PendingRequest, failure: DcacheError): void;
 }
 
@@ -35,7 +39,7 @@ export abstract class PendingRequest<Request extends KvRequest = KvRequest> impl
   /** The request, set when it is counted or accepted. */
   request = PLACEHOLDER_REQUEST as Request;
   settled = false;
-  /** Whether its change has a position in a log. Later changes may follow it there, so it is not retried. */
+  /** Whether its change has a position in a log. Later changes may follow it there, so only I86 retries it. */
   hasLogPosition = false;
 
   // The fields of the RPC server.
@@ -51,7 +55,15 @@ export abstract class PendingRequest<Request extends KvRequest = KvRequest> impl
   owner: RequestSet | undefined;
   /** The index in the set of in-flight requests, or -1 if it is in none. */
   index = -1;
-  /** The bytes that it counts for in that set. */
+  /** Its position in the order of arrival. */
+  serial = 0;
+  /** The ID under which a write is recorded (docs/internals/exactly-once.md). */
+  writeId: WriteId | undefined;
+  /** Set while this node would resolve the write. */
+  attempt: WriteAttempt | undefined;
+  /** In raft mode, the records of the scripts whose effects it carries. */
+  completions: readonly Completion[] | undefined;
+  /** The bytes that it counts for in the set of in-flight requests. */
   bytes = 0;
   /** Whether another node forwarded it, in which case it is not forwarded again. */
   forwarded = false;
@@ -83,12 +95,12 @@ export abstract class PendingRequest<Request extends KvRequest = KvRequest> impl
   done(reply: KvReply): void {
     if (this.settled) return releaseReply(reply);
     this.settled = true;
-    this.owner?.onSettled(this);
+    this.owner?.onSettled(this, reply);
     this.deliver(reply);
   }
 
   failed(error: DcacheError): void {
-    if (this.settled) return;
+    if (this.settled || (this.attempt !== undefined && this.owner?.tryRecover(this, error) === true)) return;
     this.settled = true;
     this.owner?.onSettled(this);
     this.replyWithFailure(error);
@@ -129,7 +141,9 @@ export abstract class PendingRequest<Request extends KvRequest = KvRequest> impl
     return {
       onReply: (reply) => this.deliver(reply),
       onFailure: (error) => this.replyWithFailure(error),
-      onPlaced: () => this.onPlaced(),
+      onPlaced: () => {
+        if (!this.hasLogPosition) this.onPlaced();
+      },
       extendDeadline: (nowMs) => this.extendDeadline(nowMs),
     };
   }
@@ -193,6 +207,8 @@ export function pendingOf<Request extends KvRequest>(
 const SWEEP_MS = 20;
 
 export interface PendingRequestsDeps {
+  /** It is called only for requests that have an `attempt`. */
+  readonly doubts?: Pick<RequestSet, 'onSettled' | 'tryRecover'> | undefined;
   /** Returns the error for a request whose deadline has passed. */
   deadlineError(pending: PendingRequest): DcacheError;
   /** Called when a forwarded request has failed. */
@@ -248,8 +264,8 @@ export class PendingRequests implements RequestSet {
     const isFull =
       this.open.size >= LIMITS.maxRequestsInFlight ||
       this.openBytes + bytes + spareBytes > LIMITS.maxRequestBytesInFlight;
-    // The requests in flight may be waiting for a transaction's message. Its coordinator bounds their number.
-    if (isFull && !isMessage(request)) {
+    // The requests in flight may be waiting for a transaction's message or a resolution, and bound their number.
+    if (isFull && !isMessage(request) && !isRecordRequest(request)) {
       const inProgress = `this node has ${this.open.size} requests of ${this.openBytes} bytes in flight`;
       const limits = `its limits are ${LIMITS.maxRequestsInFlight} and ${LIMITS.maxRequestBytesInFlight}`;
       caller.onFailure(new DcacheError('OVERLOADED', `${inProgress}, ${limits}; retry shortly`));
@@ -262,18 +278,19 @@ export class PendingRequests implements RequestSet {
     pending.timeoutMs = timeoutMs;
     pending.deadlineMs = this.scheduler.nowMs() + timeoutMs;
     this.open.add(pending);
-    this.acceptedTotal++;
+    pending.serial = ++this.acceptedTotal;
+    pending.writeId = request.writeId;
     this.openBytes += bytes;
     if (!this.sweeping) this.sweepLater();
     return pending;
   }
 
-  /** Replaces a forwarded request that the other node may never answer. A late reply to the original is ignored. */
+  /** Replaces a request that its executor may never answer. A late reply to the original is ignored. */
   renew(pending: PendingRequest): PendingRequest {
-    const { request, bytes, forwarded, timeoutMs, deadlineMs } = pending;
+    const { request, bytes, forwarded, timeoutMs, deadlineMs, serial, writeId, attempt, hasLogPosition } = pending;
     pending.settled = true;
     this.open.delete(pending);
-    const terms = { owner: this, bytes, forwarded, timeoutMs, deadlineMs };
+    const terms = { owner: this, bytes, forwarded, timeoutMs, deadlineMs, serial, writeId, attempt, hasLogPosition };
     const renewed = Object.assign(pendingOf(request, pending.retryCaller()), terms);
     this.open.add(renewed);
     return renewed;
@@ -283,7 +300,12 @@ export class PendingRequests implements RequestSet {
     this.deps.onForwardFailed(pending, failure);
   }
 
-  onSettled(settled: PendingRequest): void {
+  tryRecover(pending: PendingRequest, failure: DcacheError): boolean {
+    return this.deps.doubts?.tryRecover(pending, failure) === true;
+  }
+
+  onSettled(settled: PendingRequest, reply?: KvReply): void {
+    if (settled.attempt !== undefined) this.deps.doubts?.onSettled(settled, reply);
     this.open.delete(settled);
     this.openBytes -= settled.bytes;
     if (this.onEmpty !== undefined && this.open.size === 0) this.onEmpty();
@@ -298,7 +320,10 @@ export class PendingRequests implements RequestSet {
   }
 
   failAll(error: (pending: PendingRequest) => DcacheError): void {
-    for (const pending of [...this.open.all]) pending.failed(error(pending));
+    for (const pending of [...this.open.all]) {
+      pending.attempt = undefined;
+      pending.failed(error(pending));
+    }
   }
 
   private sweepLater(): void {

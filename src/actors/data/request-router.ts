@@ -5,11 +5,14 @@
  */
 import { backoffDelayMs } from '../../base/backoff.js';
 import { DcacheError } from '../../base/errors.js';
+import { appliedVersion, featuresOf } from '../../base/features.js';
+import type { NodeId } from '../../base/ids.js';
 import type { Scheduler } from '../../base/scheduling/scheduler.js';
 import { type ClusterView, describeShortage } from '../../core/cluster/view.js';
-import type { Caller, KvRequest } from '../../core/store/requests.js';
+import type { Caller, KvRequest, KvReply } from '../../core/store/requests.js';
 import { isMessage, mayHaveEffect } from '../../core/store/scripts.js';
 import { type PendingRequest, PendingRequests } from './pending-request.js';
+import { type IssuerDeps, WritesInDoubt } from './writes-in-doubt.js';
 
 /** Forwards a request to another node. */
 export interface Forwarder {
@@ -23,11 +26,14 @@ export interface Forwarder {
 export interface RequestRouterDeps {
   readonly forwarder: Forwarder;
   readonly scheduler: Scheduler;
+  /** If omitted, this node gives writes no IDs. */
+  readonly issuer?: IssuerDeps | undefined;
 }
 
 export abstract class RequestRouter<Deps extends RequestRouterDeps> {
   protected readonly deps: Deps;
   protected readonly pending: PendingRequests;
+  protected readonly doubts: WritesInDoubt | undefined;
   protected view: ClusterView | undefined;
   /** The reason why this node cannot participate in the cluster, if any. */
   protected obstacle: string | undefined;
@@ -40,7 +46,22 @@ export abstract class RequestRouter<Deps extends RequestRouterDeps> {
   /** @param maxBackoffMs The maximum backoff before a request refused by another node is rerouted. */
   constructor(deps: Deps, maxBackoffMs: number) {
     this.deps = deps;
+    this.doubts =
+      deps.issuer &&
+      new WritesInDoubt({
+        ...deps.issuer,
+        scheduler: deps.scheduler,
+        isSupported: () => featuresOf(appliedVersion(this.view)).writeIds,
+        isDraining: () => this.draining,
+        keyOf: (request) => this.keyOf(request),
+        logOf: (key) => this.logOf(key),
+        send: (request, timeoutMs, parent) => this.send(request, timeoutMs, parent),
+        renew: (pending) => this.pending.renew(pending),
+        park: (pending) => this.park(pending),
+        unpark: () => this.unpark(),
+      });
     this.pending = new PendingRequests(deps.scheduler, {
+      doubts: this.doubts,
       deadlineError: (pending) => this.deadlineError(pending),
       onForwardFailed: (pending, failure) => {
         if (failure.code !== 'KEY_LOCKED' || isMessage(pending.request)) return this.onForwardFailed(pending, failure);
@@ -58,6 +79,9 @@ export abstract class RequestRouter<Deps extends RequestRouterDeps> {
   /** The error for a request that no node took while this node could not serve. */
   protected abstract get unservedError(): DcacheError | undefined;
   protected abstract route(pending: PendingRequest): void;
+  /** See `WritesInDoubtDeps`. */
+  protected abstract keyOf(request: KvRequest): Uint8Array;
+  protected abstract logOf(key: Uint8Array): number;
   /** Handles the failure of a forwarded request. */
   protected abstract onForwardFailed(pending: PendingRequest, failure: DcacheError): void;
 
@@ -80,6 +104,25 @@ export abstract class RequestRouter<Deps extends RequestRouterDeps> {
     }
     const pending = this.pending.accept(request, timeoutMs, forwarded, caller);
     if (pending !== undefined) this.route(pending);
+  }
+
+  /**
+   * Routes a request of this node itself, even while it accepts no more from clients.
+   * @param parent The request of which it is a part.
+   */
+  send(request: KvRequest, timeoutMs: number, parent?: PendingRequest): Promise<KvReply> {
+    const extendDeadline = (nowMs: number): boolean => parent?.extendDeadline(nowMs) === true;
+    return new Promise((onReply, onFailure) => {
+      const subrequest = this.pending.accept(request, timeoutMs, false, { onReply, onFailure, extendDeadline });
+      try {
+        if (subrequest !== undefined) this.route(subrequest);
+      } catch (error) {
+        // A defect in the middle of a change must stop the node, and not only reject this promise.
+        this.deps.scheduler.soon(() => {
+          throw error;
+        });
+      }
+    });
   }
 
   /** Stops accepting requests, and resolves when every request in flight is answered or past its deadline. */
@@ -117,10 +160,25 @@ export abstract class RequestRouter<Deps extends RequestRouterDeps> {
   }
 
   /** Forwards the request to another node, whose reply settles it. */
-  protected forward(pending: PendingRequest, address: string): void {
+  protected forward(pending: PendingRequest, nodeId: NodeId, address: string): void {
+    const { request, writeId } = pending;
+    pending.forwardedTo = nodeId;
     pending.mayHaveApplied = true;
     const timeoutMs = Math.max(1, Math.floor(pending.deadlineMs - this.deps.scheduler.nowMs()));
-    this.deps.forwarder.forward(address, pending.request, timeoutMs, pending);
+    this.deps.forwarder.forward(address, writeId === undefined ? request : { ...request, writeId }, timeoutMs, pending);
+  }
+
+  /** Stops relying on former primaries or leaders, which may be down or partitioned and never reply. */
+  protected onOwnersChanged(
+    ownerOf: (request: KvRequest) => NodeId | undefined,
+    mayRepeat: (request: KvRequest) => boolean,
+  ): void {
+    for (const pending of [...this.pending.all]) {
+      const { request, forwardedTo, settled } = pending;
+      if (settled || forwardedTo === '' || ownerOf(request) === forwardedTo) continue;
+      if (mayRepeat(request)) this.route(this.pending.renew(pending));
+      else this.doubts?.suspect(pending);
+    }
   }
 
   /**
@@ -130,6 +188,7 @@ export abstract class RequestRouter<Deps extends RequestRouterDeps> {
   protected reroute(pending: PendingRequest): void {
     pending.mayHaveApplied = false;
     pending.forwardedTo = '';
+    this.doubts?.onNotApplied(pending);
     this.deps.scheduler.after(this.backoff.waitMs(pending), () => {
       if (!pending.settled) this.route(pending);
     });
@@ -138,7 +197,7 @@ export abstract class RequestRouter<Deps extends RequestRouterDeps> {
   private takeParked(): PendingRequest[] {
     const { parked } = this;
     this.parked = [];
-    return parked;
+    return parked.sort((a, b) => a.serial - b.serial);
   }
 
   private deadlineError({ request, mayHaveApplied, timeoutMs }: PendingRequest): DcacheError {

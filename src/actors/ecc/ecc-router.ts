@@ -8,7 +8,8 @@
  */
 import { asDcacheError, DcacheError, type ErrorCode } from '../../base/errors.js';
 import type { NodeId } from '../../base/ids.js';
-import { SLOT_COUNT, slotOf } from '../../base/slots.js';
+import { SLOT_COUNT, slotOf, keyInSlot } from '../../base/slots.js';
+import { lossCountOf } from '../../core/cluster/loss/losses.js';
 import {
   groupOf,
   kOf,
@@ -22,8 +23,8 @@ import { rangeCode, type SlotTable, slotTableOf } from '../../core/cluster/map/s
 import { targetOf } from '../../core/cluster/reshape/reshape.js';
 import type { ClusterView } from '../../core/cluster/view.js';
 import { type KeyHash, seedOfCluster, SipKeyHash } from '../../core/store/index/key-hash.js';
-import { type Caller, isWrite, type KvReply, type KvRequest } from '../../core/store/requests.js';
-import { isMessage } from '../../core/store/scripts.js';
+import { type Caller, type KvRequest, mayChange } from '../../core/store/requests.js';
+import { isMessage, mayHaveEffect } from '../../core/store/scripts.js';
 import type { PendingRequest } from '../data/pending-request.js';
 import { lacksNodes, noLeaderError, RequestRouter, type RequestRouterDeps } from '../data/request-router.js';
 import { countAll, flushAll, type Partitions, scanAll } from './all-partitions.js';
@@ -48,6 +49,8 @@ export interface EccRouterDeps extends RequestRouterDeps {
 /** A partition and its primary, as far as this node knows. */
 interface Route {
   readonly name: PartitionName;
+  /** See `numberOf`. */
+  readonly number: number;
   /** Undefined if the partition has no primary. */
   readonly primary: NodeId | undefined;
   /** The primary's client address, or empty if unknown. */
@@ -70,6 +73,8 @@ export class EccRouter extends RequestRouter<EccRouterDeps> {
   private importRoutes: readonly Route[] = [];
   private hash: KeyHash | undefined;
   private isUnparkDue = false;
+  /** See `PartitionRoutes`. */
+  lossAtMs = -Infinity;
 
   constructor(deps: EccRouterDeps) {
     super(deps, RECHECK_MS);
@@ -104,18 +109,23 @@ export class EccRouter extends RequestRouter<EccRouterDeps> {
 
   /** Call it before the groups see a map. After a switch, requests wait for `onMap`, or old owners would get them. */
   onSlots(map: ClusterMap): void {
+    if (lossCountOf(map) > lossCountOf(this.map)) this.lossAtMs = this.deps.scheduler.nowMs();
     const slots = slotTableOf(map);
     if (slots.version === this.slots.version && slots.ranges.length === this.slots.ranges.length) return;
     this.slots = slots;
     this.numberOf = numberingOf(slots);
     this.routes = [];
+    this.doubts?.onLogsChanged();
   }
 
   onMap(map: ClusterMap): void {
     this.onSlots(map);
     this.map = map;
     this.planRoutes();
-    this.rerouteReads();
+    this.onOwnersChanged(
+      (request) => this.routeOf(request)?.primary,
+      (request) => !mayChange(request) || isIdempotent(request),
+    );
     this.unpark();
   }
 
@@ -169,9 +179,10 @@ export class EccRouter extends RequestRouter<EccRouterDeps> {
     return (this.view?.leader ?? 0) === 0 ? this.obstacle : undefined;
   }
 
-  /** Returns the partition of the key, or undefined while no requests are accepted. */
+  /** Returns the partition of the key, or undefined while its reads must be routed. */
   partitionOf(key: Uint8Array): PartitionName | undefined {
-    return this.draining ? undefined : this.routes[this.slots.indexOf(slotOf(key))]?.name;
+    const route = this.draining ? undefined : this.routes[this.slots.indexOf(slotOf(key))];
+    return route === undefined || this.doubts?.delaysReads(route.number) === true ? undefined : route.name;
   }
 
   /** See `PartitionRoutes`. */
@@ -181,25 +192,6 @@ export class EccRouter extends RequestRouter<EccRouterDeps> {
     if (route?.primary === undefined || group === undefined) return undefined;
     const members = membersOf(group, kOf(group), route.name.position).map(({ nodeId }) => nodeId);
     return { group: group.id, nodes: [...new Set([route.primary, ...members])] };
-  }
-
-  /**
-   * See `PartitionRoutes`.
-   * @param parent The request of which it is a part.
-   */
-  send(request: KvRequest, timeoutMs: number, parent?: PendingRequest): Promise<KvReply> {
-    const extendDeadline = (nowMs: number): boolean => parent?.extendDeadline(nowMs) === true;
-    return new Promise((onReply, onFailure) => {
-      const subrequest = this.pending.accept(request, timeoutMs, false, { onReply, onFailure, extendDeadline });
-      try {
-        if (subrequest !== undefined) this.route(subrequest);
-      } catch (error) {
-        // A defect in the middle of a change must stop the node, and not only reject this promise.
-        this.deps.scheduler.soon(() => {
-          throw error;
-        });
-      }
-    });
   }
 
   override ask(request: KvRequest, timeoutMs: number, forwarded: boolean, caller: Caller): void {
@@ -243,6 +235,8 @@ export class EccRouter extends RequestRouter<EccRouterDeps> {
     };
     const isLate = (): boolean => this.deps.scheduler.nowMs() >= pending.deadlineMs - pending.timeoutMs / 2;
     try {
+      if (request.writeId !== undefined)
+        throw new DcacheError('INVALID_ARGUMENT', 'a flush with a write ID must name a partition');
       if (request.type === 'count') pending.done(await countAll(partitions, request));
       else if (request.type === 'scan') pending.done(await scanAll(partitions, request, isLate));
       else if (request.type === 'flush') {
@@ -260,6 +254,7 @@ export class EccRouter extends RequestRouter<EccRouterDeps> {
     const unavailable = this.isImpaired ? this.deps.unavailableGroups.withoutPrimary(name) : undefined;
     if (unavailable !== undefined) return pending.failed(this.shortage ?? unavailable);
     if (primary === undefined) return this.park(pending);
+    if (this.doubts?.admits(pending, route.number) === false) return;
     if (primary === this.deps.self) {
       if (!this.deps.serve(name, pending)) this.park(pending);
       return;
@@ -269,39 +264,35 @@ export class EccRouter extends RequestRouter<EccRouterDeps> {
       return pending.failed(new DcacheError('WRONG_NODE', detail));
     }
     if (address === '' || (this.isImpaired && this.shortage !== undefined)) this.park(pending);
-    else {
-      pending.forwardedTo = primary;
-      this.forward(pending, address);
-    }
+    else this.forward(pending, primary, address);
   }
 
   protected onForwardFailed(pending: PendingRequest, failure: DcacheError): void {
-    const isRead = !isWrite(pending.request);
+    const isRead = !mayHaveEffect(pending.request);
     const shouldReroute = REROUTE_CODES.includes(failure.code) || (isRead && failure.code === 'OUTCOME_UNKNOWN');
     // When all nodes stop, a transaction message would keep this one from draining. Its sender repeats it if necessary.
     if (shouldReroute && !(this.draining && isMessage(pending.request))) this.reroute(pending);
     else pending.failed(failure);
   }
 
-  /** Reroutes reads and transaction messages that were sent to a former primary, which may be down or partitioned and never reply. */
-  private rerouteReads(): void {
-    for (const pending of [...this.pending.all]) {
-      const { request, forwardedTo } = pending;
-      if (forwardedTo === '' || (isWrite(request) && !isIdempotent(request))) continue;
-      if (this.routeOf(request)?.primary !== forwardedTo) this.route(this.pending.renew(pending));
-    }
+  protected keyOf(request: KvRequest): Uint8Array {
+    return 'key' in request ? request.key : keyInSlot(this.slots.firstSlotAt(request.partition ?? 0));
+  }
+
+  protected logOf(key: Uint8Array): number {
+    return this.numberOf(key);
   }
 
   private planRoutes(): void {
     const { map } = this;
     const addresses = new Map(this.view?.members.map(({ nodeId, clientAddress }) => [nodeId, clientAddress]));
-    const routeTo = ({ group: id, position }: PartitionName): Route => {
+    const routeTo = ({ group: id, position }: PartitionName, number = -1): Route => {
       const group = groupOf(map, id);
       const primary = group && primaryOf(group, position)?.nodeId;
-      return { name: { group: id, position }, primary, address: (primary && addresses.get(primary)) ?? '' };
+      return { name: { group: id, position }, number, primary, address: (primary && addresses.get(primary)) ?? '' };
     };
     const target = targetOf(map);
-    this.routes = this.slots.ranges.map(routeTo);
+    this.routes = this.slots.ranges.map((range) => routeTo(range, rangeCode(range)));
     this.importRoutes = target?.acting.map((_, position) => routeTo({ group: target.id, position })) ?? [];
   }
 }

@@ -15,8 +15,7 @@ import type { DataMessage } from '../../core/replication/messages.js';
 import type { MemoryRules } from '../../core/store/reclaim/memory-limiter.js';
 import type { ScriptEngine } from '../../core/store/scripts.js';
 import type { RecordPart } from '../../core/store/segments/decoded-record.js';
-import type { SegmentLayout } from '../../core/store/segments/layout.js';
-import type { Location } from '../../core/store/segments/layout.js';
+import type { SegmentLayout, Location } from '../../core/store/segments/layout.js';
 import type { KeyWatch } from '../../core/store/watch/key-watch.js';
 import type { CompressionOptions } from '../compression/compression.js';
 import type { ControlRequests } from '../control/control-options.js';
@@ -26,6 +25,7 @@ import type { PieceSizes } from '../data/piece-sizes.js';
 import type { Forwarder } from '../data/request-router.js';
 import type { SnapshotFiles } from '../data/snapshot-files.js';
 import type { WorkingMemory } from '../data/working-memory.js';
+import type { IssuerDeps } from '../data/writes-in-doubt.js';
 import type { RebuildPriority } from '../recovery/rebuild-scheduler.js';
 import type { RebuildPool } from '../recovery/segment-solver.js';
 import type { DiskDeps } from './disk/checkpoints.js';
@@ -132,6 +132,7 @@ export interface ShardStoreDeps extends ShardStoreEvents {
   /** Returns the wall-clock time in ms since 1970, which decides expiry. */
   readonly wallMs: () => number;
   readonly forwarder: Forwarder;
+  readonly issuer?: IssuerDeps | undefined;
   /** Reads the lease that the control thread publishes. Its times are on the scheduler's clock. */
   readonly readGrant: () => PublishedGrant;
   /** Returns the CPU time that this process has used so far. */

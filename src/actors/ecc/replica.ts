@@ -14,13 +14,15 @@ import type { AddressSpace } from '../../core/replication/memory/address-space.j
 import type { NodeMemory, Pressure } from '../../core/replication/memory/node-memory.js';
 import type { GroupPort } from '../../core/replication/messages.js';
 import type { Note, Notes } from '../../core/replication/notes.js';
+import type { Primary } from '../../core/replication/primary.js';
 import type { TransferPace } from '../../core/replication/resync/transfer-pace.js';
+import type { WriteId } from '../../core/store/completions/write-ids.js';
 import { seedOfCluster, SipKeyHash } from '../../core/store/index/key-hash.js';
 import type { RecordObserver } from '../../core/store/segments/location-commands.js';
 import type { SegmentStore } from '../../core/store/segments/segment-store.js';
 
 /** A partition as seen by its primary. */
-export interface PrimaryPartition {
+export interface PrimaryPartition extends Pick<Primary, 'recorded' | 'completions' | 'logCompletions'> {
   /**
    * The newest state, including uncommitted changes. It may be modified only inside `change`, and only while serving.
    */
@@ -46,7 +48,7 @@ export interface PrimaryPartition {
    * Deletes all keys with a single entry, however many there are. Maintenance removes their records later. The reply
    * must wait for `index`. Call it only while serving.
    */
-  removeAllKeys(): { readonly removed: number; readonly index: number };
+  removeAllKeys(id?: WriteId): { readonly removed: number; readonly index: number };
   /** Logs only the store's time and clock offset. Call it only while serving. */
   logTime(): void;
   /** Returns the version for a new value of a key with this tag, which exceeds all of the key's earlier versions. */

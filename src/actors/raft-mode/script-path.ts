@@ -9,11 +9,12 @@ import { toLatin1 } from '../../base/bytes.js';
 import type { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { writesLargeElements } from '../../core/store/atomic-limit.js';
+import { type Completion, completionsOf } from '../../core/store/completions/completions.js';
 import { withLastDeletes } from '../../core/store/log/last-deletes.js';
 import type { LogTime } from '../../core/store/log/log-clock.js';
 import type { ReadKey } from '../../core/store/overlay/transaction-overlay.js';
 import { requestBytes } from '../../core/store/request-sizes.js';
-import type { Caller, KeyEvent, KeyRequest, KvReply, KvRequest } from '../../core/store/requests.js';
+import type { Caller, KeyEvent, KeyRequest, KvRequest } from '../../core/store/requests.js';
 import { isLongScript, KeyNeeded, type ScriptEngine } from '../../core/store/scripts.js';
 import { KeyReserved } from '../../core/store/watch/reservations.js';
 import type { LongScripts } from '../data/long-scripts.js';
@@ -34,7 +35,13 @@ export interface ScriptPathDeps {
   supportsCollections(): boolean;
   hasLargeElements(): boolean;
   /** Proposes a request ahead of the queued writes. Without `mustBeFirst`, it passes only those in its own entry. */
-  propose(request: KvRequest, timeoutMs: number, caller: Caller, mustBeFirst: boolean): void;
+  propose(
+    request: KvRequest,
+    timeoutMs: number,
+    caller: Caller,
+    mustBeFirst: boolean,
+    completions: readonly Completion[],
+  ): void;
   /** Takes a script that has met a key of a staged batch, for which the reader throws KeyNeeded. */
   onLocked(pending: PendingScript): void;
   /** Schedules another call of `run`. */
@@ -137,7 +144,7 @@ export class ScriptPath {
       ...(this.isUploaded(requests) ? { requests } : { ...withLastDeletes(requests), atIndex: this.deps.nextIndex() }),
       ...(mayUseReserve && { mayUseReserve }),
     } as const;
-    this.propose({ keys: new Set(keysOf(pending)), scripts: [pending] }, write, [reply]);
+    this.propose({ keys: new Set(keysOf(pending)), scripts: [pending] }, write, [encodedReply]);
     return true;
   }
 
@@ -210,7 +217,7 @@ export class ScriptPath {
   private runAsBatch({ keys, scripts }: Group, wallMs: number): void {
     const { engine, beginReads, unlogged } = this.deps;
     engine.begin(beginReads(), wallMs, undefined, this.deps.supportsCollections());
-    const answers: KvReply[] = [];
+    const answers: Uint8Array[] = [];
     const events: KeyEvent[] = [];
     let mayUseReserve = true;
     // It is checked after each script, because a push and a pop cancel out but must take effect together.
@@ -221,13 +228,12 @@ export class ScriptPath {
         engine.run(pending.request.script, pending.request.requests, this.deps.waitedMs(pending)),
       );
       if (answer === undefined) return this.runAsBatch({ keys, scripts: scripts.toSpliced(index, 1) }, wallMs);
-      const reply = scriptReply(answer.encodedReply);
       if (answer.isStopped) {
-        if (isReadOnly) unlogged.answer(pending, reply, unlogged.readSetOf(engine.seen));
+        if (isReadOnly) unlogged.answer(pending, scriptReply(answer.encodedReply), unlogged.readSetOf(engine.seen));
         else this.runAloneLater(pending);
         return this.runAsBatch({ keys, scripts: scripts.toSpliced(index, 1) }, wallMs);
       }
-      answers.push(reply);
+      answers.push(answer.encodedReply);
       mayUseReserve &&= answer.mayUseReserve === true;
       for (const event of answer.events ?? []) events.push(event);
       changes = isReadOnly ? engine.changes() : undefined;
@@ -239,10 +245,11 @@ export class ScriptPath {
     // A script that saw a key expire needs the entry, which makes that expiry final (I2).
     if (isReadOnly && unlogged.areUnchanged(seen)) {
       const basis = unlogged.readSetOf(seen, requests);
-      return scripts.forEach((pending, index) => unlogged.answer(pending, answers[index]!, basis));
+      return scripts.forEach((pending, index) => unlogged.answer(pending, scriptReply(answers[index]!), basis));
     }
     const request = { type: 'transaction', key, events, unchanged: seen, requests } as const;
-    if (scripts.length > 1 && requestBytes(request) > LIMITS.maxTransactionBytes) {
+    const replyBytes = answers.reduce((sum, { length }) => sum + length, 0);
+    if (scripts.length > 1 && requestBytes(request) + replyBytes > LIMITS.maxTransactionBytes) {
       const half = scripts.length >> 1;
       this.waiting.unshift(...scripts.slice(half));
       this.deps.runLater();
@@ -258,7 +265,7 @@ export class ScriptPath {
     this.deps.runLater();
   }
 
-  private propose({ keys, scripts }: Group, request: Transaction, answers: readonly KvReply[]): void {
+  private propose({ keys, scripts }: Group, request: Transaction, answers: readonly Uint8Array[]): void {
     const isUploaded = this.isUploaded(request.requests);
     const settle = (each: (pending: PendingScript, index: number) => void): void => {
       for (const key of keys) this.busy.delete(key);
@@ -266,7 +273,7 @@ export class ScriptPath {
       scripts.forEach(each);
     };
     // The scripts accessed no key, so there is nothing to log and nothing that could be stale.
-    if (request.unchanged.length === 0) return settle((pending, index) => pending.done(answers[index]!));
+    if (request.unchanged.length === 0) return settle((pending, index) => pending.done(scriptReply(answers[index]!)));
     for (const key of keys) this.busy.add(key);
     if (isUploaded) for (const key of keys) this.uploading.add(key);
     for (const pending of scripts) pending.mayHaveApplied = true;
@@ -275,7 +282,7 @@ export class ScriptPath {
       onReply: (reply) => {
         const isDone = reply.type === 'transaction' && reply.replies !== null;
         settle((pending, index) => {
-          if (isDone) pending.done(answers[index]!);
+          if (isDone) pending.done(scriptReply(answers[index]!));
           else pending.mayHaveApplied = false;
         });
         if (isDone) return;
@@ -296,7 +303,8 @@ export class ScriptPath {
       },
     };
     const mustBeFirst = request.atIndex !== undefined || scripts.some((pending) => this.repeated.has(pending));
-    this.deps.propose(request, timeoutMs, caller, mustBeFirst);
+    const completions = scripts.flatMap(({ writeId }, index) => completionsOf(writeId, answers[index]!));
+    this.deps.propose(request, timeoutMs, caller, mustBeFirst, completions);
   }
 }
 

@@ -9,6 +9,7 @@ import type { Metrics } from '../../base/metrics.js';
 import { type Paced, forEachPaced, ITEMS_PER_SLICE } from '../../base/paced.js';
 import type { Scheduler } from '../../base/scheduling/scheduler.js';
 import { inSlices } from '../../base/scheduling/slices.js';
+import { type Completion, completionsOf } from '../../core/store/completions/completions.js';
 import type { BatchWrite, LoggedWrite } from '../../core/store/log/logged-writes.js';
 import { throwIfUndecodable } from '../../core/store/requests.js';
 import { noScripts, type ScriptEngine } from '../../core/store/scripts.js';
@@ -217,7 +218,7 @@ export class StagedPath {
     if (isStopped) return encodedReply;
     await this.validate(running);
     if (outcome.writes.length + events.length === 0) return encodedReply;
-    await this.commit(running, (await inSlices(this.plan(outcome, existing), source)).pieces);
+    await this.commit(running, (await inSlices(this.plan(outcome, existing), source)).pieces, encodedReply);
     return encodedReply;
   }
 
@@ -252,7 +253,7 @@ export class StagedPath {
     return maxBytes < Infinity && protectsKeys === true;
   }
 
-  private async commit(running: Running, pieces: Iterable<PlannedPiece>): Promise<void> {
+  private async commit(running: Running, pieces: Iterable<PlannedPiece>, encodedReply: Uint8Array): Promise<void> {
     const { pending, holder, term } = running;
     await this.until(running, () => !this.deps.defersBatches() && !this.needsGap);
     const batch = (holder.batch = `${term}.${++this.lastBatch}`);
@@ -263,7 +264,10 @@ export class StagedPath {
       await this.validate(running);
     }
     pending.mayHaveApplied = true;
-    const outcome = await this.log([{ type: 'resolve', batch, commits: true }]);
+    const outcome = await this.log(
+      [{ type: 'resolve', batch, commits: true }],
+      completionsOf(pending.writeId, encodedReply),
+    );
     if (outcome === 'unknown')
       throw new DcacheError(
         'OUTCOME_UNKNOWN',
@@ -414,13 +418,14 @@ export class StagedPath {
   }
 
   /** Logs an entry behind all queued writes, and returns the outcome of its first write. */
-  private log(writes: readonly LoggedWrite[]): Promise<EntryOutcome> {
+  private log(writes: readonly LoggedWrite[], completions?: readonly Completion[]): Promise<EntryOutcome> {
     return new Promise((resolve) => {
       const cancel = this.deps.scheduler.after(ENTRY_TIMEOUT_MS, () => resolve('unknown'));
-      this.deps.writes.addEntry(writes, (outcome) => {
+      const onOutcome = (outcome: EntryOutcome): void => {
         cancel();
         resolve(outcome);
-      });
+      };
+      this.deps.writes.addEntry(writes, onOutcome, completions);
       this.deps.flushLater();
     });
   }

@@ -17,9 +17,11 @@ import { decodeMemberCommand } from '../../core/cluster/membership/member-codec.
 import type { Entry } from '../../core/raft/types.js';
 import { pauseAt } from '../../core/store/log/expiry-pause.js';
 import { LastDeletes } from '../../core/store/log/last-deletes.js';
+import type { LoggedWrite } from '../../core/store/log/logged-writes.js';
 import { decodeWriteBatch } from '../../core/store/log/write-batch.js';
 import type { WriteReply } from '../../core/store/requests.js';
 import type { KvStore } from '../../core/store/store.js';
+import { interceptWrite, recordWrite } from './recorded-writes.js';
 
 type Replies = readonly (WriteReply | undefined)[];
 
@@ -132,6 +134,7 @@ export class StateMachine {
       readMarks,
       awaitedKeys,
       writes,
+      completions,
     } = decodeWriteBatch(data);
     awaitedKeys?.forEach(this.onAwaitedKey);
     if (memoryRules !== undefined) store.setMemoryRules(memoryRules);
@@ -140,7 +143,7 @@ export class StateMachine {
     store.expiryPause = pauseAt(pausedSinceMs, timeMs);
     store.advanceTime(timeMs);
     let deletes: LastDeletes | undefined;
-    const replies = writes.map((write, writeIndex): WriteReply | undefined => {
+    const apply = (write: LoggedWrite, writeIndex: number): WriteReply | undefined => {
       if (write.type !== 'transaction' || write.atIndex === undefined) return store.apply(write);
       if (write.atIndex !== index || writeIndex > 0) return { type: 'transaction', replies: null };
       assert(
@@ -150,6 +153,14 @@ export class StateMachine {
       const reply = store.apply(write);
       const isDone = reply.type === 'transaction' && reply.replies !== null;
       if (isDone && write.lastDeletes !== undefined) deletes = new LastDeletes(write.lastDeletes);
+      return reply;
+    };
+    const replies = writes.map((write, writeIndex) => {
+      const own = completions?.[writeIndex];
+      const intercepted = own && interceptWrite(store, write, own);
+      if (intercepted !== undefined) return intercepted;
+      const reply = apply(write, writeIndex);
+      if (own !== undefined) recordWrite(store, own, reply);
       return reply;
     });
     return { replies, deletes, needsPause: writes[0]?.type === 'step' || writes[0]?.type === 'stage' };

@@ -11,6 +11,7 @@ import { assertNever } from '../../base/assert.js';
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import type { DropReason } from '../../core/raft/messages.js';
+import { type Completion, completionBytes, isRecordRequest } from '../../core/store/completions/completions.js';
 import type { LoggedWrite } from '../../core/store/log/logged-writes.js';
 import { encodeWriteBatch, WRITE_OVERHEAD_BYTES, type WriteBatch } from '../../core/store/log/write-batch.js';
 import { NotedMisses } from '../../core/store/noted-misses.js';
@@ -49,6 +50,7 @@ export class WritePath {
   private queue: PendingWrite[] = [];
   private readonly entries: {
     readonly writes: readonly LoggedWrite[];
+    readonly completions: readonly Completion[] | undefined;
     readonly onOutcome: (outcome: EntryOutcome) => void;
   }[] = [];
   private readonly uploads: UploadQueue;
@@ -112,8 +114,12 @@ export class WritePath {
   }
 
   /** Queues an entry of a staged batch, behind the writes of this event-loop iteration. */
-  addEntry(writes: readonly LoggedWrite[], onOutcome: (outcome: EntryOutcome) => void): void {
-    this.entries.push({ writes, onOutcome });
+  addEntry(
+    writes: readonly LoggedWrite[],
+    onOutcome: (outcome: EntryOutcome) => void,
+    completions?: readonly Completion[],
+  ): void {
+    this.entries.push({ writes, completions, onOutcome });
   }
 
   /** Queues a write ahead of the others. */
@@ -127,8 +133,8 @@ export class WritePath {
    */
   addFirstInEntry(write: PendingWrite): void {
     if (this.uploads.maybeAdd(write)) return;
-    let bytes = write.bytes + WRITE_OVERHEAD_BYTES;
-    for (const queued of this.queue) bytes += queued.bytes + WRITE_OVERHEAD_BYTES;
+    let bytes = loggedBytes(write);
+    for (const queued of this.queue) bytes += loggedBytes(queued);
     if (bytes <= LIMITS.maxAppendBytes) this.queue.unshift(write);
     else this.queue.push(write);
   }
@@ -173,7 +179,10 @@ export class WritePath {
       for (const write of batch) write.mayHaveApplied = true;
       this.proposed.set(ticket, { writes: batch });
       const writes = batch.map(({ request }) => this.asLogged(this.noted.settle(request)));
-      proposals.push({ ticket, data: encodeWriteBatch({ writes, ...header() }) });
+      proposals.push({
+        ticket,
+        data: encodeWriteBatch({ writes, completions: batch.map(completionsIn), ...header() }),
+      });
       batch = [];
       batchBytes = 0;
     };
@@ -181,7 +190,7 @@ export class WritePath {
     for (const [index, write] of queue.entries()) {
       if (write.settled) continue;
       const { request } = write;
-      const bytes = requestBytes(request) + WRITE_OVERHEAD_BYTES;
+      const bytes = loggedBytes(write);
       this.isLastLong = request.type === 'transaction' && request.lastDeletes !== undefined;
       if (this.isLastLong || batchBytes + bytes > LIMITS.maxAppendBytes) cut();
       batch.push(write);
@@ -197,13 +206,21 @@ export class WritePath {
       this.proposed.set(ticket, { writes: [], onOutcome: entry.onOutcome });
       proposals.push({
         ticket,
-        data: encodeWriteBatch({ ...header(), writes: entry.writes.map((write) => this.settled(write)) }),
+        data: encodeWriteBatch({
+          ...header(),
+          writes: entry.writes.map((write) => this.settled(write)),
+          completions: [entry.completions],
+        }),
       });
     }
     for (let step = this.uploads.next(); step !== undefined; step = this.uploads.next()) {
       const ticket = this.nextTicket++;
       this.proposed.set(ticket, proposedBy(step));
-      proposals.push({ ticket, data: encodeWriteBatch({ ...header(), writes: [this.settled(step.write)] }) });
+      const completions = step.type === 'finish' ? [completionsIn(step.upload.pending)] : undefined;
+      proposals.push({
+        ticket,
+        data: encodeWriteBatch({ ...header(), writes: [this.settled(step.write)], completions }),
+      });
     }
     return proposals;
   }
@@ -271,7 +288,7 @@ export class WritePath {
       entry.writes.forEach((write, position) => {
         const reply = replies[position];
         if (entry.term !== term || reply === undefined) return write.failed(lostLeadership());
-        this.onDone?.(write.request, reply);
+        if (!isRecordRequest(write.request)) this.onDone?.(write.request, reply);
         write.done(reply);
       });
     }
@@ -306,6 +323,14 @@ export class WritePath {
       else upload.pending.failed(lostLeadership());
     }
   }
+}
+
+function completionsIn({ completions, writeId }: PendingWrite): readonly Completion[] | undefined {
+  return completions ?? (writeId && [{ id: writeId, reply: undefined }]);
+}
+
+function loggedBytes({ request, completions }: PendingWrite): number {
+  return requestBytes(request) + completionBytes(completions) + WRITE_OVERHEAD_BYTES;
 }
 
 function proposedBy(step: UploadStep): Proposed {

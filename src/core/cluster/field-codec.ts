@@ -2,21 +2,15 @@
  * This module encodes the fields that the formats of the cluster module share. Every reader throws MalformedBytes on
  * invalid input.
  */
-import { MalformedBytes, type ByteReader } from '../../base/byte-reader.js';
+import { MalformedBytes, type ByteReader, readText } from '../../base/byte-reader.js';
 import type { ByteWriter } from '../../base/byte-writer.js';
 import { isIncarnation, isNodeId, type Incarnation, type NodeId } from '../../base/ids.js';
 import type { GroupMember } from './map/cluster-map.js';
 
 const encoder = new TextEncoder();
-const decoder = new TextDecoder();
 
 export function writeText(writer: ByteWriter, text: string): void {
   writer.lengthAndBytes(encoder.encode(text));
-}
-
-/** Reads a string. Invalid UTF-8 becomes replacement characters. */
-export function readText(reader: ByteReader): string {
-  return decoder.decode(reader.lengthAndBytes());
 }
 
 export function readNodeId(reader: ByteReader): NodeId {

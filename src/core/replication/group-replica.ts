@@ -79,6 +79,10 @@ export class GroupReplica {
     return this.roles.state(position);
   }
 
+  sweepCompletions(nowMs: number): void {
+    for (const position of this.roles.holdings.keys()) this.roles.state(position)?.notes.completions.sweep(nowMs);
+  }
+
   /** The states from before this node left the group, which belong to no role (I60). */
   get retainedStates(): readonly PartitionState[] {
     return this.roles.retained.states;

@@ -4,6 +4,7 @@
  * lists the notes that it changes, and the header of an image or transfer lists all (entry-codec.ts).
  */
 import { copyBytes } from '../../base/bytes.js';
+import { CompletionTable } from '../store/completions/completion-table.js';
 
 export interface Note {
   readonly bytes: Uint8Array;
@@ -19,6 +20,16 @@ export const BATCH_NOTE_TAG = '/';
 
 export function isBatchNote(name: string): boolean {
   return name.includes(BATCH_NOTE_TAG);
+}
+
+/**
+ * A change of this name lists changes to the completion table, instead of setting a note. It has the tag of batches,
+ * because it may be as large.
+ */
+export const COMPLETIONS_NOTE = BATCH_NOTE_TAG;
+
+export function completionsChange(bytes: Uint8Array): readonly [string, Note] {
+  return [COMPLETIONS_NOTE, { bytes, reservedBytes: 0 }];
 }
 
 /** The name of the note that moved-keys.ts defines. */
@@ -37,8 +48,8 @@ export function changeBytes([name, note]: NoteChange): number {
 }
 
 /** Returns the memory that a member needs for the note after this change. */
-export function changeCost([, note]: NoteChange): number {
-  return note === undefined ? 0 : note.bytes.length + note.reservedBytes;
+export function changeCost([name, note]: NoteChange): number {
+  return note === undefined || name === COMPLETIONS_NOTE ? 0 : note.bytes.length + note.reservedBytes;
 }
 
 export class Notes {
@@ -48,15 +59,18 @@ export class Notes {
   batchBytes = 0;
   sizeBytes = 0;
   costBytes = 0;
+  /** It has only committed records, so a fork shares it. */
+  readonly completions: CompletionTable;
   private newest: Notes | undefined;
 
-  constructor(changes: Iterable<NoteChange> = []) {
+  constructor(changes: Iterable<NoteChange> = [], completions = new CompletionTable()) {
+    this.completions = completions;
     for (const change of changes) this.apply(change);
   }
 
   /** Returns the notes that a primary changes ahead of these. Both share the bytes of their pieces. */
   fork(): Notes {
-    const newest = new Notes();
+    const newest = new Notes([], this.completions);
     for (const [name, note] of this.all) {
       newest.all.set(name, note);
       newest.count(name, note, 1);
@@ -72,6 +86,7 @@ export class Notes {
 
   /** Copies the note's bytes. */
   apply([name, note]: NoteChange): void {
+    if (name === COMPLETIONS_NOTE && note !== undefined) return this.completions.apply(note.bytes);
     this.count(name, this.all.get(name), -1);
     this.count(name, note, 1);
     if (note === undefined) return void this.all.delete(name);

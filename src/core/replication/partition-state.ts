@@ -13,7 +13,7 @@ import { RecordRefs } from '../store/segments/record.js';
 import type { Head } from '../store/segments/segment.js';
 import { type EntryHeader, type EntryVisitor, LOG_ENTRY_BYTES, visitEntry, VisitLists } from './codecs/entry-codec.js';
 import type { PartitionImage } from './group-image.js';
-import type { Notes } from './notes.js';
+import { type Notes, completionsChange, type NoteChange } from './notes.js';
 import type { ParityFolds } from './parity-shards.js';
 import type { PartitionLog } from './partition-log.js';
 
@@ -35,9 +35,17 @@ export function advance(state: PartitionState, header: EntryHeader): void {
   state.appliedIndex++;
 }
 
-/** Returns the header for an image or transfer. */
-export function withAllNotes(header: EntryHeader, { all }: Notes): EntryHeader {
-  return { ...header, notes: all.size === 0 ? undefined : [...all] };
+/**
+ * Returns the header for an image or transfer.
+ * @param uncommitted The changes to the completion table that it has not applied yet.
+ */
+export function withAllNotes(
+  header: EntryHeader,
+  { all, completions }: Notes,
+  uncommitted: readonly NoteChange[] = [],
+): EntryHeader {
+  const notes = [...all, ...completions.encode().map(completionsChange), ...uncommitted];
+  return { ...header, notes: notes.length === 0 ? undefined : notes };
 }
 
 /** Returns the image of a partition whose store is the state at `appliedIndex`. */

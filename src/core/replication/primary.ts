@@ -14,6 +14,7 @@
  * GroupReplica owns it. It knows nothing of the lease, which the code that replies to clients checks (actors/ecc).
  */
 import { assert } from '../../base/assert.js';
+import { ByteWriter } from '../../base/byte-writer.js';
 import type { NodeId } from '../../base/ids.js';
 import { LIMITS } from '../../base/limits.js';
 import {
@@ -24,7 +25,11 @@ import {
   UNDONE_VERSIONS,
 } from '../cluster/map/cluster-map.js';
 import type { Declaration } from '../cluster/map/map-commands.js';
+import { type CompletionTable, writeChange } from '../store/completions/completion-table.js';
+import { encodeReply, isApplied } from '../store/completions/completions.js';
+import type { WriteId } from '../store/completions/write-ids.js';
 import { subtractTotals } from '../store/migration/key-totals.js';
+import type { KvReply } from '../store/requests.js';
 import type { RecordObserver } from '../store/segments/location-commands.js';
 import type { SegmentStore } from '../store/segments/segment-store.js';
 import { decodeHeader, encodeHeader, type EntryHeader } from './codecs/entry-codec.js';
@@ -33,7 +38,14 @@ import type { NodeMemory } from './memory/node-memory.js';
 import { PrimaryMemory, ReleaseQueue } from './memory/primary-memory.js';
 import type { AppendReply, GroupPort, TransferRetained, TransferAck } from './messages.js';
 import { movedKeysIn } from './moved-keys.js';
-import { MOVED_KEYS_NOTE, type Note, type Notes } from './notes.js';
+import {
+  MOVED_KEYS_NOTE,
+  type Note,
+  type Notes,
+  COMPLETIONS_NOTE,
+  completionsChange,
+  type NoteChange,
+} from './notes.js';
 import type { ParityFolds } from './parity-shards.js';
 import {
   advance,
@@ -244,10 +256,51 @@ export class Primary {
   }
 
   /**
+   * Executes a client's write inside `change`, and records its reply in the same entry if it has changed anything (I83).
+   * @param write Returns the reply, or undefined if the write must run again.
+   */
+  recorded<Reply extends KvReply | undefined>(
+    id: WriteId | undefined,
+    key: Uint8Array | undefined,
+    write: () => Reply,
+  ): Reply {
+    const recorder = this.newest?.recorder;
+    if (id === undefined || recorder === undefined) return write();
+    const { openBytes, pieceCount } = recorder;
+    recorder.recordedKey = key;
+    try {
+      const reply = write();
+      // A flush has no key. Its progress is recorded even if it has found nothing to remove.
+      const hasChanged = key === undefined || recorder.openBytes !== openBytes || recorder.pieceCount > pieceCount;
+      if (hasChanged && isApplied(reply)) writeChange(recorder.completions, id, encodeReply(reply), 0);
+      return reply;
+    } finally {
+      recorder.recordedKey = undefined;
+    }
+  }
+
+  /** The committed completion records. */
+  get completions(): CompletionTable {
+    return this.deps.state.notes.completions;
+  }
+
+  /** Logs changes to the completion table, inside `change`. */
+  logCompletions(changes: Uint8Array): void {
+    this.newest?.recorder.completions.raw(changes);
+  }
+
+  private uncommittedCompletions(): readonly NoteChange[] {
+    const { log } = this.deps.state;
+    return log
+      .slice(this.commitIndex + 1, log.lastIndex, Infinity)
+      .flatMap(({ bytes }) => decodeHeader(bytes).notes?.filter(([name]) => name === COMPLETIONS_NOTE) ?? []);
+  }
+
+  /**
    * Deletes all keys with a separate entry that consists only of a header. It covers the keys whose value has a lower
    * version than that of its index. The reply must wait for `index`.
    */
-  removeAllKeys(): { readonly removed: number; readonly index: number } {
+  removeAllKeys(id?: WriteId): { readonly removed: number; readonly index: number } {
     assert(this.serving && this.newest !== undefined, 'only a primary that serves changes its partition');
     const { newest } = this;
     this.deps.sums.begin();
@@ -255,7 +308,8 @@ export class Primary {
     const index = this.deps.state.log.lastIndex + 1;
     newest.recorder.observer?.onAllChanged('the keys were flushed');
     const removed = newest.segments.flush(this.versionAt(index));
-    this.append([encodeHeader(newest.header())]);
+    const record = id && writeChange(new ByteWriter(), id, encodeReply({ type: 'flush', removed }), 0).written();
+    this.append([encodeHeader({ ...newest.header(), notes: record && [completionsChange(record)] })]);
     this.changes.addAll(index);
     this.maybeCommit();
     this.deps.sums.end();
@@ -458,7 +512,7 @@ export class Primary {
     for (const peer of this.replicas) sender.sendTo(peer, this.epoch, nowMs, isUrgent);
     if (learners.isEmpty) return state.log.dropThrough(this.commitIndex);
     if (newest !== undefined) {
-      const header = (): EntryHeader => withAllNotes(newest.header(), newest.notes);
+      const header = (): EntryHeader => withAllNotes(newest.header(), newest.notes, this.uncommittedCompletions());
       learners.cut(this.delaysResync ? undefined : header, memory.hasCacheSpace('ahead'), nowMs);
     }
     for (const peer of learners.open()) sender.sendTo(peer, this.epoch, nowMs);

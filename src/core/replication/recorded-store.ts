@@ -4,6 +4,7 @@
  */
 import { assert } from '../../base/assert.js';
 import type { BufferPool } from '../../base/buffer-pool.js';
+import { ByteWriter } from '../../base/byte-writer.js';
 import { LIMITS } from '../../base/limits.js';
 import { ValueCompressor } from '../compression/value-compressor.js';
 import { decodeHeadValue } from '../store/segments/fragments.js';
@@ -22,7 +23,7 @@ import {
   LOG_ENTRY_BYTES,
   visitEntry,
 } from './codecs/entry-codec.js';
-import { changeBytes, changeCost, type NoteChange, type Notes } from './notes.js';
+import { changeBytes, changeCost, type NoteChange, type Notes, completionsChange } from './notes.js';
 import type { PartitionState } from './partition-state.js';
 
 interface RecordedStoreOptions {
@@ -125,6 +126,10 @@ export class EntryRecorder implements LocationCommands {
   /** The changes to notes that are not yet in an entry, and their size. */
   private notes: NoteChange[] | undefined;
   private noteBytes = 0;
+  /** The changes to the completion table that are not yet in an entry. */
+  readonly completions = new ByteWriter();
+  /** Once this key has changed, no entry ends, because its completion record is still to come (I83 a). */
+  recordedKey: Uint8Array | undefined;
   /** The memory that members may need for the commands so far, in addition to their bytes (entry-codec.ts). */
   private openCost = 0;
   /** Set while the partition is the source of a migration. */
@@ -156,7 +161,7 @@ export class EntryRecorder implements LocationCommands {
 
   /** The bytes of the commands that are not yet in an entry. */
   get openBytes(): number {
-    return this.writer.length + this.noteBytes;
+    return this.writer.length + this.noteBytes + this.completions.length;
   }
 
   /** The memory that the open commands may cost a member, as `costOfEntry` will compute for their entry. */
@@ -209,10 +214,12 @@ export class EntryRecorder implements LocationCommands {
   /** Closes the current entry, so that later commands go into a new one. */
   cut(): void {
     if (this.openBytes === 0) return;
+    if (this.completions.length > 0) (this.notes ??= []).push(completionsChange(this.completions.written()));
     const { notes } = this;
     this.pieces.push(
       this.writer.finish(notes === undefined ? this.currentHeader() : { ...this.currentHeader(), notes }),
     );
+    this.completions.reset();
     this.notes = undefined;
     this.noteBytes = this.openCost = 0;
   }
@@ -321,8 +328,12 @@ export class EntryRecorder implements LocationCommands {
   /** Called before each command, because the header of a cut reflects the commands before it. */
   private makeSpace(recordBytes: number): void {
     const mayCut = this.writer.length > 0 && !this.justOpened && !this.isWhole;
-    if (mayCut && this.writer.length + recordBytes > this.maxBytes) this.cut();
+    if (mayCut && this.writer.length + recordBytes > this.maxBytes && !this.awaitsRecord) this.cut();
     this.justOpened = false;
+  }
+
+  private get awaitsRecord(): boolean {
+    return this.recordedKey !== undefined && this.changedTags.includes(this.store.keyTag(this.recordedKey));
   }
 }
 

@@ -9,6 +9,7 @@ import { UndecodableValue } from '../compression/undecodable-value.js';
 import type { CompressedPart } from '../compression/value-compressor.js';
 import type { Collection } from './collection.js';
 import { type Field, hasExpiry } from './collections/fields.js';
+import type { WriteId } from './completions/write-ids.js';
 import type { OtherDbCounts } from './databases.js';
 
 /** The condition that must hold on the key's newest value for a write to happen. */
@@ -198,7 +199,7 @@ export type WriteRequest =
     }
   /**
    * `partition` restricts the flush to one partition, between nodes in ecc mode (ecc-router.ts). `database` is the
-   * Redis database (databases.ts), 0 by default. `fromTag` is where a multi-step flush continues in raft mode.
+   * Redis database (databases.ts), 0 by default. `fromTag` is where a multi-step flush continues.
    */
   | { readonly type: 'flush'; readonly partition?: number; readonly database?: number; readonly fromTag?: number };
 
@@ -252,7 +253,10 @@ export type ReadRequest =
       readonly within?: readonly SlotRange[];
     };
 
-export type KvRequest = ReadRequest | WriteRequest;
+export type KvRequest = (ReadRequest | WriteRequest) & {
+  /** Set by the issuer of a write that it sends to a node. Executors use `PendingRequest.writeId`. */
+  readonly writeId?: WriteId;
+};
 
 /** A write that names its keys. */
 export type KeyWrite = Exclude<WriteRequest, { readonly type: 'flush' }>;
@@ -301,7 +305,7 @@ export type WriteReply =
       /** The script's reply, if there was a script. */
       readonly encodedReply?: Uint8Array;
     }
-  /** `nextTag` is set in raft mode if keys remain, and says where to continue. */
+  /** `nextTag` is set for a step after which keys remain, and says where to continue. */
   | { readonly type: 'flush'; readonly removed: number; readonly nextTag?: number }
   | Rejection;
 

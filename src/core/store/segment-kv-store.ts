@@ -15,6 +15,7 @@ import { toLatin1 } from '../../base/bytes.js';
 import { Fnv32 } from '../../base/fnv.js';
 import { LIMITS } from '../../base/limits.js';
 import { dictionaryOf, type ValueCompressor } from '../compression/value-compressor.js';
+import { CompletionTable } from './completions/completion-table.js';
 import { usesOnly } from './compression/recompression.js';
 import type { Rewrite } from './compression/record-compression.js';
 import { applyRewrite } from './compression/rewrite.js';
@@ -65,6 +66,7 @@ const UNFOUNDED: HashSeed = { low: 0, high: 0 };
 
 export class SegmentKvStore implements KvStore {
   readonly batches = new LoggedBatches();
+  completions = new CompletionTable();
   private readonly options: SegmentKvStoreOptions;
   private readonly pool: SlabPool;
   private seed = UNFOUNDED;
@@ -287,7 +289,7 @@ export class SegmentKvStore implements KvStore {
     const { seed, founded, lastVersion, clockOffsetMs } = this;
     const uploads = this.uploads.list();
     return new SegmentKvSnapshot(
-      { seed, founded, lastVersion, clockOffsetMs, uploads, batches: this.batches.all },
+      { seed, founded, lastVersion, clockOffsetMs, uploads, batches: this.batches.all, completions: this.completions },
       cutSnapshot(this.segments),
     );
   }
@@ -308,6 +310,7 @@ export class SegmentKvStore implements KvStore {
     this.clockOffsetMs = state.clockOffsetMs;
     this.uploads.restore(state.uploads);
     this.batches.replace(state.batches);
+    this.completions = state.completions;
     store.limiter.reservedBytes = this.batches.reservedBytes;
     this.options.keyEvents?.watch.onAllChanged();
   }

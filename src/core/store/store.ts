@@ -5,6 +5,7 @@
  * Time is the log time, which moves only through `advanceTime` and never backwards (docs/internals/raft.md). A key that
  * has expired by the log time does not exist.
  */
+import type { CompletionTable } from './completions/completion-table.js';
 import type { ExpiryPause } from './log/expiry-pause.js';
 import type { LoggedWrite } from './log/logged-writes.js';
 import type { MemoryRules } from './reclaim/memory-limiter.js';
@@ -79,6 +80,7 @@ export interface KvStore {
   applyReadMarks(marks: readonly number[]): void;
   /** The staged batches. The caller of `read` checks their locks. */
   readonly batches: LoggedBatches;
+  readonly completions: CompletionTable;
 
   /** Sets the cluster id. It must be called before the first write; a later call has no effect. */
   onFounded(clusterId: string): void;

@@ -5,10 +5,10 @@
  * cluster or node); it is no defence against forgery.
  */
 import type { DataPeer } from '../../actors/ecc/ports.js';
-import { MalformedBytes } from '../../base/byte-reader.js';
+import { MalformedBytes, readText } from '../../base/byte-reader.js';
 import { ByteWriter } from '../../base/byte-writer.js';
 import { isClusterId, isIncarnation, isNodeId, type NodeId } from '../../base/ids.js';
-import { readText, writeText } from '../../core/cluster/field-codec.js';
+import { writeText } from '../../core/cluster/field-codec.js';
 import type { GroupMember } from '../../core/cluster/map/cluster-map.js';
 import {
   DATA_LINK_VERSION,

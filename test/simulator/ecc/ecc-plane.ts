@@ -29,6 +29,7 @@ import type { Holdable } from '../../../src/service/near/near-holds.js';
 import type { MemoryDisk } from '../../support/memory-disk.js';
 import { PoisoningBufferPool } from '../../support/poisoning-buffer-pool.js';
 import { scriptsOf } from '../as-script.js';
+import { issuerIn } from '../issuer.js';
 import { SIM_PIECES } from '../piece-sizes.js';
 import { runOn } from '../queues/queue-node.js';
 import { RequestSender } from '../requests.js';
@@ -150,6 +151,7 @@ export class EccSimPlane implements SimPlane {
       scheduler: thread,
       workingMemory: new WorkingMemory({ scheduler: thread }),
       wallMs: () => clock.nowMs(),
+      issuer: issuerIn(world, () => clock.nowMs()),
       forwarder: new RequestSender(world, { host, thread }, prng.fork(), pinTo(deps.clusterId)),
       readGrant: leaseReader(memory),
       cpuTimeMs: () => thread.nowMs() * ecc.positionLoads.cpus,

@@ -31,7 +31,7 @@ import { costOfBuckets, SMALL_SET_BYTES } from '../../../core/store/write-cost.j
 import type { PendingRequest } from '../../data/pending-request.js';
 import { PIECE_SIZES } from '../../data/piece-sizes.js';
 import type { PrimaryPartition } from '../replica.js';
-import { adoptFormats, type PartitionServiceDeps, type Serving } from './partition-deps.js';
+import { adoptFormats, type PartitionServiceDeps, type Serving, isFenced } from './partition-deps.js';
 import type { SlowPath } from './slow-path.js';
 
 type SetRequest = Extract<KeyWrite, { readonly type: 'set' }>;
@@ -80,7 +80,7 @@ export class FastPath {
   /** Returns false, without side effects, if the request needs the slow path. */
   tryExecute(pending: PendingRequest): boolean {
     const { request } = pending;
-    if (pending.settled) return false;
+    if (pending.settled || isFenced(this.deps, pending)) return false;
     if (request.type === 'set') return this.mayWrite(request) && this.trySet(pending, request);
     if (request.type === 'change-hash') return this.mayWrite(request) && this.tryChange(pending, request);
     return isScripted(request) && this.mayWrite(request) && this.tryCommand(pending, request);
@@ -144,7 +144,7 @@ export class FastPath {
     const result = this.runCommand(request, nowMs);
     if (result === undefined) return false;
     const { encodedReply, write, events } = result;
-    const done: KvReply = { type: 'transaction', replies: [], encodedReply };
+    const done: WriteReply = { type: 'transaction', replies: [], encodedReply };
     if (write === undefined) {
       if (events !== undefined) slowPath.recordWrite({ ...request, events }, done, nowMs);
       this.service.respond(
@@ -155,11 +155,11 @@ export class FastPath {
       );
       return true;
     }
-    const written = this.tryWrite(write, this.opened, nowMs);
+    const written = this.tryWrite(pending, write, nowMs, done);
     if (written === undefined) return false;
     if (events !== undefined && written.result.type !== 'rejected')
       slowPath.recordWrite({ ...request, events }, done, nowMs);
-    this.respondToWrite(pending, write, written.result.type === 'rejected' ? written.result : done, written.index);
+    this.respondToWrite(pending, write, written.result, written.index);
     return true;
   }
 
@@ -167,7 +167,7 @@ export class FastPath {
   private tryChange(pending: PendingRequest, request: ChangeRequest): boolean {
     const nowMs = this.deps.clock.timeMs();
     if (!this.tryOpen(request, nowMs)) return false;
-    const written = this.tryWrite(request, this.opened, nowMs);
+    const written = this.tryWrite(pending, request, nowMs);
     if (written === undefined) return false;
     this.slowPath.recordWrite(request, written.result, nowMs);
     this.respondToWrite(pending, request, written.result, written.index);
@@ -177,14 +177,15 @@ export class FastPath {
   /**
    * Computes a change once, for its cost and for its records. Returns undefined, without any effect, if a bucket or
    * memory is lacking.
-   * @param before The collection as it was opened in this step, if it exists.
+   * @param done Replaces the reply of the change.
    */
   private tryWrite(
+    { writeId }: PendingRequest,
     request: ChangeRequest,
-    before: StoredHash | undefined,
     nowMs: number,
+    done?: WriteReply,
   ): { readonly result: WriteReply; readonly index: number } | undefined {
-    const { deps } = this;
+    const { deps, opened: before } = this;
     const { store, memory } = this.primary;
     adoptFormats(deps);
     if (before !== undefined) before.verifies = true;
@@ -194,17 +195,19 @@ export class FastPath {
     // The signpost of a renamed collection may have to be removed, and has not been verified.
     if (before?.head?.home !== undefined && plan?.isSmall !== false) return undefined;
     if (!memory.hasSpaceFor(costOfBuckets(store, request.key.length, plan ?? NO_COST).bytes)) return undefined;
-    return this.service.change(() => {
+    const write = (): WriteReply => {
       store.advanceClock(nowMs);
-      return deps.decisions.writePrepared(request, prepared);
-    });
+      const reply = deps.decisions.writePrepared(request, prepared);
+      return reply.type === 'rejected' ? reply : (done ?? reply);
+    };
+    return this.service.change(() => this.primary.recorded(writeId, request.key, write));
   }
 
   private respondToWrite(pending: PendingRequest, write: ChangeRequest, reply: KvReply, index: number): void {
     if (index === 0) return this.service.respond(pending, reply, this.slowPath.newestOf(write), false);
     pending.mayHaveApplied = true;
     this.service.respond(pending, reply, index, true);
-    pending.onPlaced();
+    if (reply.type !== 'rejected') pending.onPlaced();
   }
 
   /**
@@ -228,17 +231,18 @@ export class FastPath {
     deps.decisions.misses.invalidate(key);
     adoptFormats(deps);
     store.values.keyEvents = this.service.keyEvents;
-    const { result: version, index } = primary.change(() => {
+    const write = (): WriteReply => {
       const timeMs = store.advanceClock(nowMs);
       const expiresAtMs = lifetime.type === 'ttl' ? storedExpiry(timeMs + lifetime.ttlMs) : 0;
       const next = primary.nextVersion(store.entry.tag);
       store.setFast(key, stored, next, expiresAtMs, isCompressed);
-      return next;
-    });
+      return { type: 'set', applied: true, version: next, old: null };
+    };
+    const { result, index } = primary.change(() => primary.recorded(pending.writeId, key, write));
     deps.onChanged();
     pending.mayHaveApplied = true;
     if (isWanted) pending.recalls = deps.holds?.recallsFor(request) ?? NO_INVALIDATIONS;
-    this.service.answerFrom(pending, { type: 'set', applied: true, version, old: null }, index, true);
+    this.service.answerFrom(pending, result, index, true);
     pending.onPlaced();
     return true;
   }

@@ -117,3 +117,8 @@ export function adoptFormats(deps: PartitionServiceDeps): void {
   limiter.hasLargeElements ||= largeElements;
   limiter.patchesAppends = patchedAppends;
 }
+
+/** Returns whether the write has been resolved, and so must not take effect any more (I84). */
+export function isFenced({ primary }: PartitionServiceDeps, { writeId }: PendingRequest): boolean {
+  return writeId !== undefined && primary.completions.isFenced(writeId);
+}

@@ -2,13 +2,15 @@
  * Deletes the keys of one partition of which this node is primary. It uses a single log entry if all keys go
  * (docs/internals/replication.md, I23), and otherwise one chunk per event-loop iteration.
  */
+import { DcacheError } from '../../../base/errors.js';
+import { FENCED } from '../../../core/store/completions/completions.js';
 import { ALL_DATABASES } from '../../../core/store/databases.js';
 import { FIRST_TAG } from '../../../core/store/index/hash-index.js';
 import { removeKeys } from '../../../core/store/remove-keys.js';
 import type { PendingRequest } from '../../data/pending-request.js';
 import type { PrimaryPartition } from '../replica.js';
 import type { PartitionLocks } from '../transactions/partition-locks.js';
-import type { PartitionServiceDeps, Serving } from './partition-deps.js';
+import { type PartitionServiceDeps, type Serving, isFenced } from './partition-deps.js';
 
 /**
  * The keys that a chunked flush removes per entry. Chunks are used if other members do not support the flush entry, or
@@ -45,10 +47,12 @@ export class PartitionFlush {
     const lack = this.deps.replicaRefusal?.();
     if (lack !== undefined) return pending.failed(lack);
     if (this.locks.delays(pending, pending.request)) return;
-    if (!this.deps.deletesKeysAtomically() || isPartialFlush(primary, pending))
-      return this.flushFrom(pending, FIRST_TAG, 0, 0);
+    if (isFenced(this.deps, pending)) return pending.done(FENCED);
+    const fromTag = pending.request.type === 'flush' ? pending.request.fromTag : undefined;
+    if (fromTag !== undefined || !this.deps.deletesKeysAtomically() || isPartialFlush(primary, pending))
+      return this.flushFrom(pending, fromTag ?? FIRST_TAG, 0, 0);
     decisions.clearMisses();
-    const { removed, index } = primary.removeAllKeys();
+    const { removed, index } = primary.removeAllKeys(pending.writeId);
     this.service.keyEvents.onAllChanged();
     this.deps.onChanged();
     pending.mayHaveApplied = true;
@@ -67,10 +71,19 @@ export class PartitionFlush {
       this.flushFrom(pending, tag, total, last);
     const isBlocked = primary.isFull || this.service.isPaused || (this.service.isDraining && !pending.mayHaveApplied);
     if (!primary.serving || isBlocked) return this.service.wait(pending, nextStep(fromTag, removed, index));
+    if (isFenced(this.deps, pending))
+      return pending.failed(new DcacheError('OUTCOME_UNKNOWN', 'the flush was interrupted; flush again'));
     const { store } = primary;
     decisions.clearMisses();
     const { result, index: last } = this.service.change(() => {
       const step = removeKeys(store, fromTag, FLUSH_KEYS, databaseIn(pending));
+      const rest = step.nextTag !== undefined && { nextTag: step.nextTag };
+      if (removed + step.removed > 0)
+        primary.recorded(
+          pending.writeId,
+          undefined,
+          () => ({ type: 'flush', removed: removed + step.removed, ...rest }) as const,
+        );
       store.tick(clock.timeMs(), FLUSH_CLEANING_BYTES);
       return step;
     });

@@ -4,9 +4,16 @@
  */
 import { bytesEqual } from '../../../base/bytes.js';
 import { slotOf } from '../../../base/slots.js';
+import { isApplied } from '../../../core/store/completions/completions.js';
 import type { ReadKey } from '../../../core/store/overlay/transaction-overlay.js';
 import { requestBytes } from '../../../core/store/request-sizes.js';
-import type { KeyRequest, KeyWrite, KvReply, KvRequest } from '../../../core/store/requests.js';
+import {
+  type KeyRequest,
+  type KeyWrite,
+  type KvReply,
+  type KvRequest,
+  mayChange,
+} from '../../../core/store/requests.js';
 import {
   type BuiltKeys,
   isLongScript,
@@ -181,27 +188,25 @@ export class PartitionScripts {
     if (!this.steps.admits(pending, write, nowMs)) return;
     const { table } = primary.store.partition;
     const liveBytesBefore = table.liveBytes;
-    const { result, index } = this.service.change((): KvReply => {
+    const execute = (): KvReply => {
       primary.store.tick(nowMs, 0);
-      const only = onlyEditOf(write);
-      if (only === undefined) return decisions.write(this.deps.compress(write));
-      const reply = decisions.write(only);
-      return reply.type === 'change-hash' ? { type: 'transaction', replies: [reply] } : reply;
-    }, true);
+      const reply = decisions.write(onlyEditOf(write) ?? this.deps.compress(write));
+      return isApplied(reply) ? done : reply;
+    };
+    const { result, index } = this.service.change(() => primary.recorded(pending.writeId, write.key, execute), true);
     if (write.mayUseReserve === true) this.steps.onConsumerWrite(table.liveBytes - liveBytesBefore);
     if (result.type === 'transaction' && result.replies === null) {
       // One of its keys was evicted or has expired.
       return scheduler.nextIteration(() => this.steps.attempt(pending));
     }
-    if (index > 0) pending.mayHaveApplied = true;
+    if (index > 0 && mayChange(pending.request)) pending.mayHaveApplied = true;
     // A time-sliced script does not list all the keys that it has read.
     if (isLongScript(pending.request)) this.deps.holds?.recalls.extendToAllKeys();
     this.steps.recordWrite(write, result, nowMs);
-    const answer = result.type === 'transaction' ? done : result;
     const dependsOn =
       index > 0 ? index : isLongScript(pending.request) ? primary.lastIndex : this.steps.newestOf(write);
-    this.service.respond(pending, answer, dependsOn, index > 0);
-    if (index > 0) pending.onPlaced();
+    this.service.respond(pending, result, dependsOn, index > 0);
+    if (pending.mayHaveApplied && isApplied(result)) pending.onPlaced();
   }
 }
 

@@ -8,9 +8,10 @@ import { toLatin1 } from '../../../base/bytes.js';
 import { DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import { UndecodableValue } from '../../../core/compression/undecodable-value.js';
+import { FENCED, isApplied } from '../../../core/store/completions/completions.js';
 import { costOfPatches, patchRefusal } from '../../../core/store/operations/patch-cost.js';
 import { ownKeysOf } from '../../../core/store/reclaim/own-keys.js';
-import { isWrite, type KeyWrite, type KvReply, type KvRequest } from '../../../core/store/requests.js';
+import { isWrite, type KeyWrite, type KvReply, type KvRequest, mayChange } from '../../../core/store/requests.js';
 import { pageNeeds } from '../../../core/store/scan/page-needs.js';
 import type { ScanRequest } from '../../../core/store/scan/scan-page.js';
 import { isMessage, isScripted, type ScriptedTransaction } from '../../../core/store/scripts.js';
@@ -30,10 +31,11 @@ import { CollectionChecks } from './collection-checks.js';
 import type { KeyedRequest } from './decisions.js';
 import { LargeWrites } from './large-writes.js';
 import { OldValues } from './old-values.js';
-import { adoptFormats, type PartitionServiceDeps, type Serving } from './partition-deps.js';
+import { adoptFormats, type PartitionServiceDeps, type Serving, isFenced } from './partition-deps.js';
 import { PartitionFlush } from './partition-flush.js';
 import { PartitionMaintenance } from './partition-maintenance.js';
 import { PartitionScripts } from './partition-scripts.js';
+import { onRecordRequest } from './resolutions.js';
 
 export class SlowPath {
   /** The partition's background maintenance. */
@@ -140,6 +142,14 @@ export class SlowPath {
     const request = this.scripts.withKeysNeeded(pending);
     const barrier = this.barrierTo(request);
     if (barrier !== undefined) return barrier === 'wait' ? this.parkForRetry(pending) : pending.failed(barrier);
+    const { writeId } = pending;
+    if (writeId !== undefined && writeId.action !== 'execute')
+      return onRecordRequest(
+        { partition: this.deps, service: this.service, steps: this, locks: this.locks },
+        pending,
+        writeId,
+      );
+    if (isFenced(this.deps, pending)) return pending.done(FENCED);
     if (isScripted(original) && this.tryTransaction(pending, original)) return;
     if (this.locks.delays(pending, request)) return;
     if (this.reservations.delays(pending)) return;
@@ -160,14 +170,14 @@ export class SlowPath {
   barrierTo(request: KvRequest): DcacheError | 'wait' | undefined {
     const { primary } = this.deps;
     // What has expired is removed before a scan.
-    const mayChange = isWrite(request) || request.type === 'scan';
+    const mayLog = isWrite(request) || request.type === 'scan';
     // A new primary serves no reads either before it has committed what it inherited.
     const needsDisk = isWrite(request) || !primary.serving;
     const refusal = needsDisk && !this.service.isDraining ? this.deps.diskProblem?.() : undefined;
     if (refusal !== undefined) return refusal;
     const isBlocked =
       isWrite(request) && (primary.isFull || this.deps.shortage() !== undefined || this.deps.isDiskStuck?.() === true);
-    return !primary.serving || isBlocked || (mayChange && this.service.isDraining) ? 'wait' : undefined;
+    return !primary.serving || isBlocked || (mayLog && this.service.isDraining) ? 'wait' : undefined;
   }
 
   /** I74 a: a message that waited here might keep its transaction prepared at another source. */
@@ -218,18 +228,22 @@ export class SlowPath {
       const old = this.oldValues.of(pending, request, nowMs);
       if (old === 'in progress') return;
       store.entry.prepared = old;
-      const { result, index } = this.service.change(() => {
+      const execute = (): KvReply | undefined => {
         store.tick(nowMs, 0);
         if (large === undefined || run === undefined) return decisions.write(this.deps.compress(request));
-        return this.uploads.finish(pending, large, run);
-      }, request.type === 'transaction');
+        const reply = this.uploads.finish(pending, large, run);
+        return fullSet === undefined ? reply : this.uploads.replyFor(pending, request, fullSet, reply);
+      };
+      const { result: answer, index } = this.service.change(
+        () => primary.recorded(pending.writeId, request.key, execute),
+        request.type === 'transaction',
+      );
       store.entry.prepared = undefined;
-      const answer = fullSet === undefined ? result : this.uploads.replyFor(pending, request, fullSet, result);
       if (answer === undefined) return this.deps.scheduler.nextIteration(() => this.attempt(pending));
       this.recordWrite(request, answer, nowMs);
-      if (index > 0) pending.mayHaveApplied = true;
+      if (index > 0 && mayChange(request)) pending.mayHaveApplied = true;
       this.service.respond(pending, answer, Math.max(index, this.newestOf(request)), index > 0);
-      if (index > 0) pending.onPlaced();
+      if (pending.mayHaveApplied && isApplied(answer)) pending.onPlaced();
       return;
     }
     // I2: the miss is answered once the removal is committed.

@@ -16,7 +16,7 @@ import type { Scheduler } from '../../../base/scheduling/scheduler.js';
 import type { MigrationState } from '../../../core/cluster/leases/heartbeat.js';
 import type { Migration, PartitionName } from '../../../core/cluster/map/cluster-map.js';
 import { movedKeysNote } from '../../../core/replication/moved-keys.js';
-import { isTransactionNote, MOVED_KEYS_NOTE, type Note } from '../../../core/replication/notes.js';
+import { isTransactionNote, MOVED_KEYS_NOTE, type Note, completionsChange } from '../../../core/replication/notes.js';
 import { type KeyTotals, NO_KEYS, readTotals, sumOfTotals } from '../../../core/store/migration/key-totals.js';
 import { type ExportOptions, RecordExport } from '../../../core/store/migration/record-export.js';
 import type { RebuildProgress } from '../../recovery/background-rebuild.js';
@@ -72,7 +72,7 @@ export class MigrationSource {
   private stage: 'copying' | 'closing' | 'draining' | 'noting' | 'fenced' = 'copying';
   private step = 0;
   private phase: Migration['phase'] = 'copying';
-  /** The commit records that this fence has yet to send, or undefined before the partition is drained. */
+  /** The commit and completion records that this fence has yet to send, or undefined before the partition is drained. */
   private notes: (readonly [string, Note])[] | undefined;
   /** Set while a round is in flight. */
   private sentAtMs: number | undefined;
@@ -187,11 +187,12 @@ export class MigrationSource {
     this.schedule(backlogBytes > 0 || this.stage !== 'copying' ? POLL_MS : FOLLOW_MS);
   }
 
-  /** I74 b. The target also adopts the time, so that no hash field that has expired here reappears. */
+  /** I74 b and I85 c. The target also adopts the time, so that no hash field that has expired here reappears. */
   private writeNotes({ batches }: RecordExport): void {
     const { primary, timeMs } = this.deps.service;
     if (this.notes === undefined) {
       this.notes = [...primary.notes.all].filter(([name]) => isTransactionNote(name));
+      this.notes.push(...primary.completions.encode().map(completionsChange).reverse());
       for (const batch of batches) batch.clock(primary.store.clockAt(timeMs) - primary.store.clockOffsetMs);
     }
     for (let left = this.deps.roundBytes; left > 0;) {

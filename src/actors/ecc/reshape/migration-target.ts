@@ -1,4 +1,5 @@
 /** Applies the batches of a migration at the primary of an importing partition (docs/internals/reshaping.md). */
+import { COMPLETIONS_NOTE } from '../../../core/replication/notes.js';
 import { NO_EFFECTS } from '../../../core/store/log/effects.js';
 import { writeTotals } from '../../../core/store/migration/key-totals.js';
 import { RecordImport } from '../../../core/store/migration/record-import.js';
@@ -38,7 +39,11 @@ export class MigrationTarget {
       adoptFormats(partition);
       // `Serving.change` would notify watchers, although no key changes for a client.
       const { index } = primary.change(() => {
-        records.apply(source, batch, (name, bytes) => primary.setNote(name, { bytes, reservedBytes: 0 }));
+        records.apply(source, batch, (name, bytes) =>
+          name === COMPLETIONS_NOTE
+            ? primary.logCompletions(bytes)
+            : primary.setNote(name, { bytes, reservedBytes: 0 }),
+        );
         // An entry must follow even an empty batch, so that every member's journal has the group (I73).
         primary.setNote(NO_NOTE, undefined);
       });

@@ -9,6 +9,7 @@ import { LIMITS } from '../../../base/limits.js';
 import type { Metrics } from '../../../base/metrics.js';
 import { Prng } from '../../../base/prng.js';
 import type { Scheduler } from '../../../base/scheduling/scheduler.js';
+import { type Completion, completionBytes } from '../../../core/store/completions/completions.js';
 import { NO_EFFECTS } from '../../../core/store/log/effects.js';
 import { CLOCK_TOLERANCE_MS } from '../../../core/store/log/log-clock.js';
 import type { RemoteKeys } from '../../../core/store/overlay/overlay-key.js';
@@ -66,6 +67,7 @@ export interface Part {
   readonly writes: KeyRequest[];
   readonly events: KeyEvent[];
   mayUseReserve: boolean;
+  completions?: Completion[];
 }
 
 interface Run {
@@ -80,6 +82,8 @@ export class Attempt<Deps extends AttemptDeps = AttemptDeps> {
   protected readonly parts = new Map<number, Part>();
   protected readonly home: Part;
   private fetchedBytes = 0;
+  /** Whether a program has run on the writes of another. They need records even if they cancel out (I83). */
+  private hasSharedWrites = false;
   /** The division of the slots at the start of the attempt (I74 c). */
   protected readonly numberOf: PartitionRoutes['numberOf'];
 
@@ -90,7 +94,7 @@ export class Attempt<Deps extends AttemptDeps = AttemptDeps> {
   }
 
   get hasWrites(): boolean {
-    return [...this.parts.values()].some(isWritten);
+    return this.hasSharedWrites || [...this.parts.values()].some(isWritten);
   }
 
   /** Returns the answers of the programs. If one was stopped, it is the last, and the attempt must not commit. */
@@ -124,6 +128,11 @@ export class Attempt<Deps extends AttemptDeps = AttemptDeps> {
     return run.answers;
   }
 
+  /** Has records committed with the effects, in the partition of their program's first key (I83 c). */
+  addCompletions(key: Uint8Array, completions: readonly Completion[]): void {
+    if (completions.length > 0) (this.partOf(key).completions ??= []).push(...completions);
+  }
+
   /** Collects the votes of all partitions but a home partition that still has to decide. */
   async prepare(): Promise<void> {
     const { home, hasWrites } = this;
@@ -131,12 +140,12 @@ export class Attempt<Deps extends AttemptDeps = AttemptDeps> {
     const voters = [...this.parts.values()].filter((part) => part !== home || !hasWrites);
     const votes = voters.map(async (part) => {
       const { token } = part;
-      if (isWritten(part)) return void (await this.ask(part, { type: 'prepare', id, token, effects: part }));
+      if (needsIntent(part)) return void (await this.ask(part, { type: 'prepare', id, token, effects: part }));
       await this.ask(part, { type: 'validate', id, token });
       part.isOpen = false;
     });
     // Read locks end with the vote, so the next primary must not serve the home keys while the decision could still appear.
-    if (isWritten(home) && !voters.every(isWritten))
+    if (isWritten(home) && !voters.every(needsIntent))
       votes.push(this.ask(home, { type: 'prepare', id, token: home.token, effects: NO_EFFECTS }).then(() => undefined));
     await settleAll(votes);
   }
@@ -144,7 +153,7 @@ export class Attempt<Deps extends AttemptDeps = AttemptDeps> {
   /** Logs the decision. Unless it fails with a `Conflict` or as not done, the transaction may be committed. */
   async decide(): Promise<void> {
     const { home } = this;
-    const participants = [...this.parts.values()].filter((part) => part !== home && isWritten(part));
+    const participants = [...this.parts.values()].filter((part) => part !== home && needsIntent(part));
     await this.ask(home, {
       type: 'decide',
       id: this.deps.id,
@@ -180,7 +189,9 @@ export class Attempt<Deps extends AttemptDeps = AttemptDeps> {
     const { engine } = this.deps;
     const answers: ScriptReply[] = [];
     engine.begin(this.keys.read, nowMs, undefined, true, this.remoteKeys());
+    this.hasSharedWrites = false;
     for (const { script, requests: declared } of requests) {
+      this.hasSharedWrites ||= answers.length > 0 && !this.keys.isRunInvalid && engine.changes().length > 0;
       const answer = engine.run(script, declared, this.deps.waitedMs);
       answers.push(answer);
       if (answer.isStopped) return { answers, writes: [], usedKeys: [] };
@@ -268,7 +279,7 @@ export class Attempt<Deps extends AttemptDeps = AttemptDeps> {
     const { routes, lockTimeoutMs } = this.deps;
     const request = requestWith(message, reads?.[0]?.key ?? key, reads);
     assert(request.requests.length > 0, 'a message names a key');
-    this.checkSize(request);
+    this.checkSize(request, 'effects' in message ? completionBytes(message.effects.completions) : 0);
     // A write may have to wait for memory.
     const timeoutMs = request.script.readsOnly ? lockTimeoutMs : LIMITS.defaultRequestTimeoutMs;
     const response = await exchange(routes, request, timeoutMs);
@@ -277,8 +288,11 @@ export class Attempt<Deps extends AttemptDeps = AttemptDeps> {
     return response;
   }
 
-  protected checkSize(request: ScriptedTransaction): void {
-    if (requestBytes(request) > LIMITS.maxTransactionBytes || request.requests.length > LIMITS.maxTransactionRequests)
+  protected checkSize(request: ScriptedTransaction, recordBytes: number): void {
+    if (
+      requestBytes(request) - recordBytes > LIMITS.maxTransactionBytes ||
+      request.requests.length > LIMITS.maxTransactionRequests
+    )
       throw tooLarge(request.script.readsOnly ? 'read' : 'write');
   }
 
@@ -295,6 +309,10 @@ export class Attempt<Deps extends AttemptDeps = AttemptDeps> {
 
 export function isWritten({ writes, events }: Part): boolean {
   return writes.length + events.length > 0;
+}
+
+function needsIntent(part: Part): boolean {
+  return isWritten(part) || part.completions !== undefined;
 }
 
 /** Rejects only when no message is in flight any more, so that an abort cannot overtake one. */

@@ -10,6 +10,7 @@ import { asDcacheError, type DcacheError, type ErrorCode } from '../../../base/e
 import { LIMITS } from '../../../base/limits.js';
 import { errorFields } from '../../../base/log.js';
 import { SLOT_COUNT } from '../../../base/slots.js';
+import { completionsOf, FENCED } from '../../../core/store/completions/completions.js';
 import { isLongScript, isStaged, noScripts, type ScriptedTransaction } from '../../../core/store/scripts.js';
 import { KeyReserved } from '../../../core/store/watch/reservations.js';
 import type { PendingRequest } from '../../data/pending-request.js';
@@ -17,7 +18,7 @@ import { PIECE_SIZES } from '../../data/piece-sizes.js';
 import { waitedMsOf } from '../../data/reservation-waits.js';
 import { ExecutionClaim } from '../../staged/execution-claim.js';
 import { Conflict, copyHorizonMs } from '../../staged/key-source.js';
-import type { PartitionServiceDeps, Serving } from '../partition/partition-deps.js';
+import { type PartitionServiceDeps, type Serving, isFenced } from '../partition/partition-deps.js';
 import { Attempt, type AttemptDeps } from './attempt.js';
 import type { BatchReads } from './batch-reads.js';
 import type { LockMode } from './messages.js';
@@ -125,6 +126,7 @@ export class Coordinator {
       if (transactions.gate.isClosed && first.mode === 'write') await transactions.gate.untilOpen();
       if (lane.freeSlots-- <= 0) await new Promise<void>((resolve) => lane.waitingForSlot.push(resolve));
       if (claim !== undefined) await this.untilBatchMayRun(all, claim);
+      if (isFenced(this.deps, first.pending)) first.pending.done(FENCED);
       const batch = all.filter(({ pending }) => !pending.settled);
       const startMs = scheduler.nowMs();
       const next = await this.attempt({ ...first, ageMs }, batch, timeouts, copyHorizonMs(failedMs), claim);
@@ -223,6 +225,17 @@ export class Coordinator {
       const isStopped = answers.some((answer) => answer.isStopped);
       if (isStopped && batch.length > 1) return 'separate';
       if (!isStopped && attempt.hasWrites) {
+        // The replies are logged too.
+        const replyBytes = answers.reduce((sum, { encodedReply }) => sum + encodedReply.length, 0);
+        if (batch.length > 1 && replyBytes > MAX_SHARED_BYTES) return 'separate';
+        for (const [
+          i,
+          {
+            pending,
+            request: { key },
+          },
+        ] of batch.entries())
+          attempt.addCompletions(key, completionsOf(pending.writeId, answers[i]!.encodedReply));
         // Waiting here would keep the locks, which block reads.
         if (gate.isClosed) return 'conflict';
         hasPassedGate = true;

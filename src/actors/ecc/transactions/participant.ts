@@ -3,10 +3,12 @@
  * handler either completes within one event-loop iteration or parks its request, which then starts again.
  */
 import { MalformedBytes } from '../../../base/byte-reader.js';
-import type { ByteWriter } from '../../../base/byte-writer.js';
-import { toLatin1 } from '../../../base/bytes.js';
+import { ByteWriter } from '../../../base/byte-writer.js';
+import { toLatin1, EMPTY_BYTES } from '../../../base/bytes.js';
 import { DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
+import { writeChange } from '../../../core/store/completions/completion-table.js';
+import { FENCED } from '../../../core/store/completions/completions.js';
 import { type Effects, NO_EFFECTS } from '../../../core/store/log/effects.js';
 import type { RequestOf } from '../../../core/store/operations/command.js';
 import { costOfRuns } from '../../../core/store/operations/hash-runs.js';
@@ -94,6 +96,8 @@ export class Participant {
       return this.batchWrites.onStage(pending, request.key, grant, grant.batch, message.piece, nowMs);
     }
     const effects = type === 'validate' ? NO_EFFECTS : message.effects;
+    if (effects.completions?.some((each) => partition.primary.completions.isFenced(each.id)) === true)
+      return pending.done(FENCED);
     // A locked key that has expired or been evicted counts as present until the transaction ends. That only matters to
     // a write that needs its old value.
     const keys = grant.mode === 'mark' ? [...grant.keys.values()] : keysNeededBy(effects, grant);
@@ -213,7 +217,10 @@ export class Participant {
     const write = asWrite(key, effects);
     if (!this.admits(pending, write, nowMs)) return;
     const bytes = participants.length > 0 ? encodeRecord({ type: 'commit', participants }) : undefined;
-    const index = this.log(write, nowMs, () => partition.primary.setNote(id, bytes && { bytes, reservedBytes: 0 }));
+    const index = this.log(write, nowMs, () => {
+      partition.primary.setNote(id, bytes && { bytes, reservedBytes: 0 });
+      this.logCompletions(effects);
+    });
     if (bytes !== undefined) resolver.onRecord(id, participants, index);
     // The home of a staged batch applies its pieces like any participant.
     if (grant.batch === undefined || grant.intent === undefined) locks.table.release(grant);
@@ -247,7 +254,10 @@ export class Participant {
       const effects = intent && (type === 'commit' ? effectsOfCommit(intent, isMissing) : intent.onAbort);
       const write = asWrite(key, effects ?? NO_EFFECTS);
       if (!steps.hasRecords(pending, write)) return;
-      index = this.logAnnounced(write, nowMs, () => primary.setNote(intent === undefined ? NO_NOTE : id, undefined));
+      index = this.logAnnounced(write, nowMs, () => {
+        primary.setNote(intent === undefined ? NO_NOTE : id, undefined);
+        this.logCompletions(effects ?? NO_EFFECTS);
+      });
       if (grant !== undefined) locks.table.release(grant);
     }
     // A journal may take a second to make the entry durable, for which no request is kept open.
@@ -308,6 +318,11 @@ export class Participant {
     if (write.mayUseReserve === true) steps.onConsumerWrite(table.liveBytes - liveBytes);
     steps.recordWrite(write, { type: 'transaction', replies: [] }, nowMs);
     return index;
+  }
+
+  private logCompletions({ completions = [] }: Effects): void {
+    for (const { id, reply: recorded = EMPTY_BYTES } of completions)
+      this.deps.partition.primary.logCompletions(writeChange(new ByteWriter(64), id, recorded, 0).written());
   }
 
   private respond(pending: PendingRequest, response: ByteWriter, index: number, hasCommand: boolean): void {

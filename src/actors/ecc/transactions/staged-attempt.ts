@@ -97,7 +97,8 @@ export class StagedAttempt extends Attempt<StagedAttemptDeps> implements KeySour
   override async decide(): Promise<void> {
     const { home } = this;
     const participants = [...this.plans.keys()].map(({ key }) => key);
-    await this.ask(home, { type: 'decide', id: this.deps.id, token: home.token, effects: NO_EFFECTS, participants });
+    const effects = { ...NO_EFFECTS, completions: home.completions };
+    await this.ask(home, { type: 'decide', id: this.deps.id, token: home.token, effects, participants });
   }
 
   isLocal(key: Uint8Array): boolean {

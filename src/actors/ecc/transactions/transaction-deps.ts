@@ -20,6 +20,8 @@ export interface PartitionRoutes {
   placementOf?(key: Uint8Array): Pick<PartitionDemand, 'group' | 'nodes'> | undefined;
   /** Whether a migration is about to switch, which would abort a staged batch. */
   readonly defersBatches?: boolean;
+  /** When this node last learned of a data loss, on the scheduler's clock (I85 b). */
+  readonly lossAtMs?: number;
   /** Routes a request of this node itself, even while the node accepts no more from clients. */
   send(request: KvRequest, timeoutMs: number): Promise<KvReply>;
 }

@@ -29,6 +29,11 @@ export function groupsWithLoss(
   return affected.map(({ id }) => id);
 }
 
+/** Returns the number of losses in the history of the cluster. */
+export function lossCountOf({ groups, history }: ClusterMap): number {
+  return [...groups, ...(history?.droppedLosses ?? [])].reduce((sum, { lossGeneration }) => sum + lossGeneration, 0);
+}
+
 export const LOSS_POLICIES = ['wait', 'reset'] as const;
 export type LossPolicy = (typeof LOSS_POLICIES)[number];
 

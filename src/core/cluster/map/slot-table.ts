@@ -52,6 +52,11 @@ export class SlotTable {
     const owner = this.ownerOf(address % SLOT_COUNT);
     return owner !== undefined && rangeCode(owner) === address ? owner : undefined;
   }
+
+  /** Returns the first slot of the partition that a request names, even if a reshape has replaced it. */
+  firstSlotAt(address: number): number {
+    return address < SLOT_COUNT ? evenRange(address, this.partitionCounts[0] ?? 1).first : address % SLOT_COUNT;
+  }
 }
 
 /** Returns a number that identifies the range, and that exceeds the index of every partition. */

@@ -18,12 +18,12 @@
  * lacks dataAddress. Format 3 is written until the cluster version rises above the first, and afterwards for commands
  * whose encoding has not changed.
  */
-import { ByteReader, MalformedBytes } from '../../../base/byte-reader.js';
+import { ByteReader, MalformedBytes, readText } from '../../../base/byte-reader.js';
 import { ByteWriter } from '../../../base/byte-writer.js';
 import { ENTRY_KIND } from '../../../base/entry-kind.js';
 import { isClusterId, isRaftId } from '../../../base/ids.js';
 import { FIRST_CLUSTER_VERSION } from '../cluster-version.js';
-import { readNodeId, readText, writeText, readFormat } from '../field-codec.js';
+import { readNodeId, writeText, readFormat } from '../field-codec.js';
 import { type Member, type MemberCommand, type Members, type Persist, PERSISTS } from './members.js';
 import { readRegistry, writeRegistry } from './registry.js';
 

@@ -218,6 +218,7 @@ export class EntryWriter implements EntryVisitor {
     if (this.writer.length > 2 * LIMITS.maxEntryBytes)
       return this.header.moveTo(this.writer.skip(length).finishView().copyWithin(length, 0), 0);
     const entry = this.header.moveTo(this.buffers.take(length + this.writer.length), 0);
+    this.header.reset();
     return this.writer.moveTo(entry, length);
   }
 

@@ -2,6 +2,7 @@
 import { readList, type ByteReader, MalformedBytes } from '../../../base/byte-reader.js';
 import type { ByteWriter } from '../../../base/byte-writer.js';
 import { fromLatin1, toLatin1 } from '../../../base/bytes.js';
+import { type Completion, readCompletions, writeCompletions } from '../completions/completions.js';
 import { keyCommandOf } from '../operations/key-commands.js';
 import { decodePart } from '../operations/transaction.js';
 import type { EventClass, KeyEvent, KeyRequest } from '../requests.js';
@@ -11,14 +12,21 @@ export interface Effects {
   readonly writes: readonly KeyRequest[];
   readonly events: readonly KeyEvent[];
   readonly mayUseReserve: boolean;
+  /** The records of the programs whose first key is in this store, from cluster version 11 on. */
+  readonly completions?: readonly Completion[] | undefined;
 }
 
 export const NO_EFFECTS: Effects = { writes: [], events: [], mayUseReserve: false };
 
+const MAY_USE_RESERVE = 1;
+const HAS_COMPLETIONS = 2;
+
 const EVENT_CLASSES: readonly EventClass[] = ['g', '$', 'l', 's', 'h', 'z', 't', 'x', 'e', 'n'];
 
-export function writeEffects(writer: ByteWriter, { writes, events, mayUseReserve }: Effects): void {
-  writer.uint8(Number(mayUseReserve)).varint(writes.length);
+export function writeEffects(writer: ByteWriter, { writes, events, mayUseReserve, completions }: Effects): void {
+  writer.uint8((mayUseReserve ? MAY_USE_RESERVE : 0) + (completions === undefined ? 0 : HAS_COMPLETIONS));
+  if (completions !== undefined) writeCompletions(writer, completions);
+  writer.varint(writes.length);
   for (const write of writes) keyCommandOf(write).encode(writer, write);
   writer.varint(events.length);
   for (const { of, name, key } of events)
@@ -26,8 +34,10 @@ export function writeEffects(writer: ByteWriter, { writes, events, mayUseReserve
 }
 
 export function readEffects(reader: ByteReader): Effects {
+  const flags = reader.uint8();
   return {
-    mayUseReserve: reader.uint8() === 1,
+    mayUseReserve: (flags & MAY_USE_RESERVE) !== 0,
+    completions: (flags & HAS_COMPLETIONS) === 0 ? undefined : readCompletions(reader),
     writes: readList(reader, () => decodePart(reader)),
     events: readList(reader, () => ({
       of: readOneOf(reader, EVENT_CLASSES),

@@ -7,7 +7,7 @@
  *   awaited := count(varint) key(length, bytes)* from format 6 on
  *   pause   := pausedSinceMs(varint) in format 7
  *   rules   := 0(1 byte) | (1 | 2 | 3 | 4 | 5)(1 byte) maxBytes(varint, 0: no limit) policy(1 byte)
- *   write   := kind(1 byte) fields
+ *   write   := (36(1 byte) completions)? kind(1 byte) fields       completions from cluster version 11 on
  *
  * `timeMs` is the proposing leader's clock, from which TTLs count (docs/internals/raft.md). An empty batch only
  * advances the time. A batch includes the leader's memory rules when the store's differ. The format is stored on disk,
@@ -17,6 +17,7 @@ import { readByteStrings, ByteReader, MalformedBytes } from '../../../base/byte-
 import { writeByteStrings, ByteWriter } from '../../../base/byte-writer.js';
 import { fromLatin1, toLatin1 } from '../../../base/bytes.js';
 import { ENTRY_KIND } from '../../../base/entry-kind.js';
+import { type Completion, completionBytes, readCompletions, writeCompletions } from '../completions/completions.js';
 import { decodeRewrite, encodeRewrite } from '../compression/rewrite-codec.js';
 import { decodeWrite, encodeWrite, requiresVersion2 } from '../operations/commands.js';
 import type { EvictionPolicy } from '../reclaim/eviction-policy.js';
@@ -50,6 +51,7 @@ const KIND = {
   resolve: 33,
   step: 34,
   rewrite: 35,
+  completions: 36,
 } as const;
 const POLICY = { noeviction: 0, lru: 1, ttl: 2, 'volatile-lru': 4 } as const;
 /** The policy number of `lru` that keeps large values in use, from cluster version 4 on. */
@@ -68,6 +70,8 @@ export interface WriteBatch {
   /** The result of the leader's `takeReadMarks`, as signed 32-bit integers. */
   readonly readMarks: readonly number[];
   readonly writes: readonly LoggedWrite[];
+  /** The IDs that belong to each of the writes. */
+  readonly completions?: readonly (readonly Completion[] | undefined)[] | undefined;
 }
 
 /** The most bytes that one write adds to a batch beyond its key and value. */
@@ -77,6 +81,7 @@ export const WRITE_OVERHEAD_BYTES = 48;
 export function encodeWriteBatch(batch: WriteBatch): Uint8Array<ArrayBuffer> {
   let size = 48 + 5 * batch.readMarks.length;
   for (const write of batch.writes) size += loggedBytes(write);
+  for (const completions of batch.completions ?? []) size += completionBytes(completions);
   const writer = new ByteWriter(size);
   const { clockOffsetMs = 0, awaitedKeys = [], pausedSinceMs } = batch;
   const format = formatOf(batch);
@@ -88,7 +93,12 @@ export function encodeWriteBatch(batch: WriteBatch): Uint8Array<ArrayBuffer> {
   writer.varint(batch.readMarks.length);
   for (const mark of batch.readMarks) writer.varint(mark >>> 0);
   writer.varint(batch.writes.length);
-  for (const write of batch.writes) encodeLogged(writer, write);
+  batch.writes.forEach((write, i) => {
+    const completions = batch.completions?.[i];
+    if (completions !== undefined && completions.length > 0)
+      writeCompletions(writer.uint8(KIND.completions), completions);
+    encodeLogged(writer, write);
+  });
   // Copying a large value again costs more than the few surplus bytes.
   return (size - writer.length) * 16 < size ? writer.finishView() : writer.finish();
 }
@@ -114,9 +124,16 @@ export function decodeWriteBatch(bytes: Uint8Array): WriteBatch {
   for (let i = 0; i < markCount; i++) readMarks.push(reader.varint() | 0);
   const count = reader.varint();
   const writes: LoggedWrite[] = [];
-  for (let i = 0; i < count; i++) writes.push(decodeLogged(reader));
+  let completions: (readonly Completion[])[] | undefined;
+  for (let i = 0; i < count; i++) {
+    if (reader.peek() === KIND.completions) {
+      reader.uint8();
+      (completions ??= [])[i] = readCompletions(reader);
+    }
+    writes.push(decodeLogged(reader));
+  }
   reader.end();
-  const batch = { timeMs, memoryRules, readMarks, writes, ...(awaitedKeys && { awaitedKeys }), ...pause };
+  const batch = { timeMs, memoryRules, readMarks, writes, completions, ...(awaitedKeys && { awaitedKeys }), ...pause };
   return clockOffsetMs > 0 ? { ...batch, clockOffsetMs } : batch;
 }
 

@@ -4,14 +4,16 @@
  *
  *   snapshot := frame*          frame := length(4 bytes, little-endian) bytes
  *   first    := format(1 byte) founded(1 byte) seedLow(varint) seedHigh(varint) lastVersion(varint) count(varint) upload*
- *               clockOffsetMs(varint, from format 3 on) (count(varint) batch*, only in format 4)
+ *               clockOffsetMs(varint, from format 3 on) (count(varint) batch*, from format 4 on)
+ *               (count(varint) chunk of the completion table(length, bytes)*, in format 5)
  *   batch    := id(length, bytes) position count(varint)        its pieces follow the first frame, one in each
  *   upload   := number(varint) refused(1 byte, 0: no) (key version(varint) fragments(varint) bytes(varint) taken(varint) | message)
  *             | number(varint) 255(1 byte) size(varint) bytes          an encoded write, from cluster version 9 on
  */
-import { ByteReader, MalformedBytes } from '../../../base/byte-reader.js';
-import { ByteWriter } from '../../../base/byte-writer.js';
+import { ByteReader, MalformedBytes, readByteStrings } from '../../../base/byte-reader.js';
+import { ByteWriter, writeByteStrings } from '../../../base/byte-writer.js';
 import { fromLatin1, toLatin1 } from '../../../base/bytes.js';
+import { CompletionTable } from '../completions/completion-table.js';
 import { type HashSeed, SipKeyHash } from '../index/key-hash.js';
 import { bufferForWrite, type UploadState } from '../log/uploads.js';
 import type { Rejection } from '../requests.js';
@@ -25,6 +27,8 @@ const FORMAT = 2;
 const FORMAT_WITH_OFFSET = 3;
 /** The format for a store with staged batches, which need cluster version 10. */
 const FORMAT_WITH_BATCHES = 4;
+/** The format for a store with completion records, which need cluster version 11. */
+const FORMAT_WITH_COMPLETIONS = 5;
 const LENGTH_BYTES = 4;
 const ENCODED_WRITE = 255;
 /** The refusal codes. Their indexes are stored on disk, so the list may only be appended to. */
@@ -56,6 +60,7 @@ export interface KvState {
   /** The large values that are being uploaded. */
   readonly uploads: readonly UploadState[];
   readonly batches: Map<string, LoggedBatch>;
+  readonly completions: CompletionTable;
 }
 
 export class SegmentKvSnapshot implements StoreSnapshot {
@@ -212,8 +217,18 @@ function withLengths(frames: readonly Uint8Array[]): Uint8Array {
   return bytes;
 }
 
-function encodeState({ seed, founded, lastVersion, clockOffsetMs, uploads, batches }: KvState): Uint8Array {
-  const format = batches.size > 0 ? FORMAT_WITH_BATCHES : clockOffsetMs > 0 ? FORMAT_WITH_OFFSET : FORMAT;
+function encodeState({
+  seed,
+  founded,
+  lastVersion,
+  clockOffsetMs,
+  uploads,
+  batches,
+  completions,
+}: KvState): Uint8Array {
+  const chunks = completions.encode();
+  const older = batches.size > 0 ? FORMAT_WITH_BATCHES : clockOffsetMs > 0 ? FORMAT_WITH_OFFSET : FORMAT;
+  const format = chunks.length > 0 ? FORMAT_WITH_COMPLETIONS : older;
   const writer = new ByteWriter().uint8(format).uint8(founded ? 1 : 0);
   writer.varint(seed.low >>> 0).varint(seed.high >>> 0).varint(lastVersion).varint(uploads.length); // prettier-ignore
   for (const state of uploads) {
@@ -233,9 +248,10 @@ function encodeState({ seed, founded, lastVersion, clockOffsetMs, uploads, batch
     }
   }
   if (format >= FORMAT_WITH_OFFSET) writer.varint(clockOffsetMs);
-  if (format === FORMAT_WITH_BATCHES) writer.varint(batches.size);
+  if (format >= FORMAT_WITH_BATCHES) writer.varint(batches.size);
   for (const [id, batch] of batches)
     batch.writePosition(writer.lengthAndBytes(fromLatin1(id))).varint(batch.pieces.size);
+  if (format === FORMAT_WITH_COMPLETIONS) writeByteStrings(writer, chunks);
   return writer.finishView();
 }
 
@@ -277,9 +293,9 @@ function decodeUploads(reader: ByteReader, seed: HashSeed): UploadState[] {
 function decodeState(frame: Uint8Array, unread: UnreadBatch[]): KvState {
   const reader = new ByteReader(frame);
   const format = reader.uint8();
-  if (format < FORMAT || format > FORMAT_WITH_BATCHES) {
+  if (format < FORMAT || format > FORMAT_WITH_COMPLETIONS) {
     throw new MalformedBytes(
-      `store snapshot of format ${format}, this version reads ${FORMAT} to ${FORMAT_WITH_BATCHES}`,
+      `store snapshot of format ${format}, this version reads ${FORMAT} to ${FORMAT_WITH_COMPLETIONS}`,
     );
   }
   const founded = reader.uint8() === 1;
@@ -288,11 +304,13 @@ function decodeState(frame: Uint8Array, unread: UnreadBatch[]): KvState {
   const uploads = decodeUploads(reader, seed);
   const clockOffsetMs = format >= FORMAT_WITH_OFFSET ? reader.varint() : 0;
   const batches = new Map<string, LoggedBatch>();
-  for (let left = format === FORMAT_WITH_BATCHES ? reader.varint() : 0; left > 0; left--) {
+  for (let left = format >= FORMAT_WITH_BATCHES ? reader.varint() : 0; left > 0; left--) {
     const [id, batch] = [toLatin1(reader.lengthAndBytes()), new LoggedBatch().readPosition(reader)];
     batches.set(id, batch);
     unread.push({ batch, pieceCount: reader.varint() });
   }
+  const completions = new CompletionTable();
+  if (format === FORMAT_WITH_COMPLETIONS) for (const chunk of readByteStrings(reader)) completions.apply(chunk);
   reader.end();
-  return { seed, founded, lastVersion, clockOffsetMs, uploads, batches };
+  return { seed, founded, lastVersion, clockOffsetMs, uploads, batches, completions };
 }

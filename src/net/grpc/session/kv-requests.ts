@@ -10,6 +10,7 @@ import {
   encodeChange,
   encodeFieldQuery,
 } from '../../../core/store/collections/hash-codec.js';
+import { decodeWriteId, encodeWriteId } from '../../../core/store/completions/write-ids.js';
 import { requiresVersion2 } from '../../../core/store/operations/commands.js';
 import {
   ALWAYS,
@@ -85,14 +86,29 @@ export function readRequest(wire: WireRequest | undefined): KvRequest {
         ...(wire.value.onlyExpiring === true && { onlyExpiring: true }),
       };
     case 'flush': {
-      const { partition, database } = wire.value;
-      return { type: 'flush', ...onlyPartition(partition), ...(database === undefined ? {} : { database }) };
+      const { partition, database, fromTag } = wire.value;
+      return {
+        type: 'flush',
+        ...onlyPartition(partition),
+        ...(database === undefined ? {} : { database }),
+        ...(fromTag !== undefined && { fromTag }),
+      };
     }
   }
 }
 
+/** Works like `readRequest`, and includes the ID of a write. */
+export function readEnvelope({ request: wire, writeId }: WireEnvelope): KvRequest {
+  const request = readRequest(wire);
+  return writeId === undefined ? request : { ...request, writeId: decodeAll(writeId, decodeWriteId, 'write ID') };
+}
+
+export function encodedWriteId({ writeId }: KvRequest): Uint8Array | undefined {
+  return writeId && encodeWriteId(new ByteWriter(32), writeId).finish();
+}
+
 /** Decodes all of `bytes` with `read`. Throws INVALID_ARGUMENT if they are malformed. */
-function decodeAll<T>(bytes: Uint8Array, read: (reader: ByteReader) => T): T {
+function decodeAll<T>(bytes: Uint8Array, read: (reader: ByteReader) => T, what = 'hash operation'): T {
   try {
     const reader = new ByteReader(bytes);
     const value = read(reader);
@@ -100,7 +116,7 @@ function decodeAll<T>(bytes: Uint8Array, read: (reader: ByteReader) => T): T {
     return value;
   } catch (error) {
     if (!(error instanceof MalformedBytes)) throw error;
-    throw new DcacheError('INVALID_ARGUMENT', `the hash operation cannot be decoded: ${error.message}`, {
+    throw new DcacheError('INVALID_ARGUMENT', `the ${what} cannot be decoded: ${error.message}`, {
       cause: error,
     });
   }
@@ -250,7 +266,10 @@ function writeFields(request: KvRequest): WireRequest {
     case 'count':
       return { $case: 'count', value: { partition: request.partition, onlyExpiring: request.onlyExpiring } };
     case 'flush':
-      return { $case: 'flush', value: { partition: request.partition, database: request.database } };
+      return {
+        $case: 'flush',
+        value: { partition: request.partition, database: request.database, fromTag: request.fromTag },
+      };
   }
 }
 

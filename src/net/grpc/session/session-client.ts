@@ -45,7 +45,7 @@ import { fromGrpcError, wasStreamRefused } from '../status.js';
 import { BatchPacer } from './batch-pacer.js';
 import { IdleProbe } from './idle-probe.js';
 import { readReply } from './kv-replies.js';
-import { writeRequest } from './kv-requests.js';
+import { writeRequest, encodedWriteId } from './kv-requests.js';
 import { stripValue, streamedValueOf } from './large-requests.js';
 import { SessionDownloads } from './session-downloads.js';
 import { OutgoingValues } from './value-pieces.js';
@@ -297,14 +297,28 @@ export class SessionClient {
     open.mayHaveApplied = true;
     open.batch = this.pacer.add();
     const { id, timeoutMs, forwarded, request } = open;
-    return { id, timeoutMs, forwarded, request: writeRequest(request), valueBytes: 0 };
+    return {
+      id,
+      timeoutMs,
+      forwarded,
+      request: writeRequest(request),
+      valueBytes: 0,
+      writeId: encodedWriteId(request),
+    };
   }
 
   private announce(open: PendingCall, value: Uint8Array): WireKvRequest {
     open.announced = true;
     const { id, timeoutMs, forwarded, request } = open;
     this.outgoing.announce(id, { parts: [value], bytes: value.length, release: () => undefined });
-    return { id, timeoutMs, forwarded, request: writeRequest(stripValue(request)), valueBytes: value.length };
+    return {
+      id,
+      timeoutMs,
+      forwarded,
+      request: writeRequest(stripValue(request)),
+      valueBytes: value.length,
+      writeId: encodedWriteId(request),
+    };
   }
 
   /** Writes the requests together with pending grants and cancellations. Returns false on backpressure. */

@@ -25,7 +25,7 @@ import { type KvRequest as WireKvRequest, SessionRequest, type SessionResponse }
 import { decodeRequest } from '../service-definition.js';
 import { toGrpcStatus } from '../status.js';
 import { writeError } from './kv-replies.js';
-import { readRequest } from './kv-requests.js';
+import { readEnvelope } from './kv-requests.js';
 import { EMPTY_RESPONSE, SessionReplies } from './session-replies.js';
 import { hasCountedValue, SessionUploads, type SessionUploadsDeps } from './session-uploads.js';
 
@@ -176,7 +176,8 @@ export class SessionServer {
     this.deps.call.emit('error', toGrpcStatus(error));
   }
 
-  private onRequest({ id, request: wire, timeoutMs: askedMs, forwarded, valueBytes }: WireKvRequest): void {
+  private onRequest(envelope: WireKvRequest): void {
+    const { id, request: wire, timeoutMs: askedMs, forwarded, valueBytes } = envelope;
     const rpc = wire?.$case ?? 'unknown';
     const startedAtMs = performance.now();
     const timeoutMs = requestTimeout(askedMs);
@@ -186,7 +187,7 @@ export class SessionServer {
       if (forwarded && !this.deps.authContext.mayForward)
         throw new DcacheError('NOT_ALLOWED', 'only nodes of this cluster may forward requests');
       this.deps.authContext.checkConnection(forwarded);
-      const request = readRequest(wire);
+      const request = readEnvelope(envelope);
       if (valueBytes > 0) this.uploads.announce(id, request, valueBytes, timeoutMs, forwarded);
       else if (hasCountedValue(request)) this.uploads.addInline(id, request, timeoutMs, forwarded);
       else {

@@ -8,12 +8,12 @@ import { DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import { errorFields, type Logger } from '../../../base/log.js';
 import { eventLoopScheduler, type Scheduler } from '../../../base/scheduling/scheduler.js';
+import type { Answer } from '../../../core/store/codecs/answer-codec.js';
 import { withDescribe, withPin, releaseReply } from '../../../core/store/requests.js';
 import type { AuthContext } from '../../../service/access.js';
 import type { KvAnswer } from '../../../service/ask.js';
 import { emptyFrame, type Frame, unexpectedFrame } from '../../link/frame.js';
 import type { Link, LinkProtocol, LinkEnd } from '../../link/link.js';
-import type { Answer } from './answer-codec.js';
 import { type FramedRequest, FrameWriter, isSmall, KV_LINK_LIMITS, requestsIn } from './kv-frames.js';
 
 /** The requester on a link. */

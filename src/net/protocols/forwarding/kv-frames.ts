@@ -3,14 +3,14 @@
  * in one frame, or in a few if they are large.
  */
 import { LIMITS } from '../../../base/limits.js';
+import { type Answer, readAnswer, writeAnswer } from '../../../core/store/codecs/answer-codec.js';
+import { readRequest, writeRequest } from '../../../core/store/codecs/request-codec.js';
 import { requestBytes } from '../../../core/store/request-sizes.js';
 import type { KvRequest } from '../../../core/store/requests.js';
 import { isLongScript, isStaged } from '../../../core/store/scripts.js';
 import { decodeItems } from '../../link/frame.js';
 import { FrameCollector } from '../../link/frame-collector.js';
 import type { LinkLimits } from '../../link/link.js';
-import { type Answer, readAnswer, writeAnswer } from './answer-codec.js';
-import { readRequest, writeRequest } from './request-codec.js';
 
 /**
  * The version of the requests and replies that clients may send and read. It is incremented whenever an older node or

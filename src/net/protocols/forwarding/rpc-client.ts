@@ -4,13 +4,13 @@
  */
 import { DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
+import { type Answer, hasBytes } from '../../../core/store/codecs/answer-codec.js';
 import { requestBytes } from '../../../core/store/request-sizes.js';
 import type { Caller, KvRequest } from '../../../core/store/requests.js';
 import { type Frame, LinkFault, unexpectedFrame } from '../../link/frame.js';
 import { Link, type LinkProtocol, type LinkEnd, type DialOptions, SOCKET_SHARE_BYTES } from '../../link/link.js';
 import { brokenError, timeoutError } from '../../link/request-outcomes.js';
 import { RpcChannel, type RpcCall, GRACE_MS } from '../../link/rpc-channel.js';
-import { type Answer, hasBytes } from './answer-codec.js';
 import { decodeAnswers, FrameWriter, KV_LINK_LIMITS } from './kv-frames.js';
 
 /** The interval at which deadlines are checked while requests are in flight. */

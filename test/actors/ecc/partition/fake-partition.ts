@@ -3,6 +3,7 @@ import type { PrimaryPartition } from '../../../../src/actors/ecc/replica.js';
 import { ValueCompressor } from '../../../../src/core/compression/value-compressor.js';
 import type { Pressure } from '../../../../src/core/replication/memory/node-memory.js';
 import { type Note, Notes } from '../../../../src/core/replication/notes.js';
+import { CompletionTable } from '../../../../src/core/store/completions/completion-table.js';
 import { seedOfCluster, SipKeyHash } from '../../../../src/core/store/index/key-hash.js';
 import type { LocationCommands } from '../../../../src/core/store/segments/location-commands.js';
 import type { PartitionStore } from '../../../../src/core/store/segments/partition-store.js';
@@ -59,6 +60,10 @@ export class FakePartition implements PrimaryPartition {
   get durableIndex(): number {
     return this.commitIndex;
   }
+
+  readonly completions = new CompletionTable();
+  readonly recorded: PrimaryPartition['recorded'] = (_id, _key, write) => write();
+  readonly logCompletions = (changes: Uint8Array): void => this.completions.apply(changes);
 
   change<Result>(work: () => Result): { readonly result: Result; readonly index: number } {
     if (!this.serving) throw new Error('changed while it does not serve');

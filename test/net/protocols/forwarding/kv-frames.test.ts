@@ -3,8 +3,8 @@ import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { DcacheError } from '../../../../src/base/errors.js';
 import { LIMITS } from '../../../../src/base/limits.js';
+import { type Answer, hasBytes } from '../../../../src/core/store/codecs/answer-codec.js';
 import { FRAME_HEADER_BYTES, LinkFault } from '../../../../src/net/link/frame.js';
-import { type Answer, hasBytes } from '../../../../src/net/protocols/forwarding/answer-codec.js';
 import {
   decodeAnswers,
   FrameWriter,

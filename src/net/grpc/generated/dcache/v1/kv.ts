@@ -357,7 +357,11 @@ export interface FlushRequest {
    * The Redis database, 0 to 15, or 16 for all. The default is 0, which holds all keys that were not set through the
    * Redis protocol.
    */
-  database?: number | undefined;
+  database?:
+    | number
+    | undefined;
+  /** Where an interrupted flush continues, as its completion record states. */
+  fromTag?: number | undefined;
 }
 
 export interface FlushResponse {
@@ -399,6 +403,8 @@ export interface KvRequest {
    * pieces. Between nodes, the program of a staged batch and its result travel in the same way.
    */
   valueBytes: number;
+  /** The encoded ID of a write (docs/internals/exactly-once.md), from cluster version 11 on. */
+  writeId?: Uint8Array | undefined;
 }
 
 export interface NewerRequest {
@@ -2821,7 +2827,7 @@ export const CountResponse: MessageFns<CountResponse> = {
 };
 
 function createBaseFlushRequest(): FlushRequest {
-  return { partition: undefined, database: undefined };
+  return { partition: undefined, database: undefined, fromTag: undefined };
 }
 
 export const FlushRequest: MessageFns<FlushRequest> = {
@@ -2831,6 +2837,9 @@ export const FlushRequest: MessageFns<FlushRequest> = {
     }
     if (message.database !== undefined) {
       writer.uint32(16).uint32(message.database);
+    }
+    if (message.fromTag !== undefined) {
+      writer.uint32(24).sint32(message.fromTag);
     }
     return writer;
   },
@@ -2862,6 +2871,14 @@ export const FlushRequest: MessageFns<FlushRequest> = {
             }
 
             message.database = reader.uint32();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.fromTag = reader.sint32();
             continue;
           }
         }
@@ -2924,7 +2941,7 @@ export const FlushResponse: MessageFns<FlushResponse> = {
 };
 
 function createBaseKvRequest(): KvRequest {
-  return { id: 0, timeoutMs: 0, forwarded: false, request: undefined, valueBytes: 0 };
+  return { id: 0, timeoutMs: 0, forwarded: false, request: undefined, valueBytes: 0, writeId: undefined };
 }
 
 export const KvRequest: MessageFns<KvRequest> = {
@@ -2987,6 +3004,9 @@ export const KvRequest: MessageFns<KvRequest> = {
     }
     if (message.valueBytes !== 0) {
       writer.uint32(112).uint64(message.valueBytes);
+    }
+    if (message.writeId !== undefined) {
+      writer.uint32(162).bytes(message.writeId);
     }
     return writer;
   },
@@ -3154,6 +3174,14 @@ export const KvRequest: MessageFns<KvRequest> = {
             }
 
             message.valueBytes = longToNumber(reader.uint64());
+            continue;
+          }
+          case 20: {
+            if (tag !== 162) {
+              break;
+            }
+
+            message.writeId = reader.bytes();
             continue;
           }
         }

@@ -8,16 +8,11 @@
  * later version needs its own handshake (link/handshake.ts), so that a node is never sent what it cannot read.
  */
 import { assertNever } from '../../../base/assert.js';
-import { MalformedBytes, type ByteReader } from '../../../base/byte-reader.js';
+import { MalformedBytes, type ByteReader, readText } from '../../../base/byte-reader.js';
 import type { ByteWriter } from '../../../base/byte-writer.js';
 import { fromLatin1, toLatin1 } from '../../../base/bytes.js';
-import { readText } from '../../../core/cluster/field-codec.js';
-import {
-  decodeChange,
-  decodeFieldQuery,
-  encodeChange,
-  encodeFieldQuery,
-} from '../../../core/store/collections/hash-codec.js';
+import { decodeChange, decodeFieldQuery, encodeChange, encodeFieldQuery } from '../collections/hash-codec.js';
+import { decodeWriteId, encodeWriteId, type WriteId } from '../completions/write-ids.js';
 import {
   ALWAYS,
   NO_EXPIRY,
@@ -28,7 +23,7 @@ import {
   type Lifetime,
   type LifetimeCondition,
   type SeenKey,
-} from '../../../core/store/requests.js';
+} from '../requests.js';
 
 export const REQUEST = {
   get: 1,
@@ -58,6 +53,8 @@ const NOTING_MISS = 19;
 const AFTER_MISS = 20;
 /** A prefix that carries the deciding script before a transaction, and the script's result before its reply. */
 export const SCRIPTED = 30;
+/** A prefix that carries the ID of a write, from cluster version 11 on. */
+const IDENTIFIED = 31;
 /**
  * The TTL kind, the condition and the one-bit options of a request share one byte, which is the sum of one value of
  * each.
@@ -75,9 +72,11 @@ const ONE_PARTITION = 2;
 const WITH_HASHES = 4;
 const ONE_DATABASE = 8;
 const ONLY_EXPIRING = 16;
+const FROM_TAG = 32;
 
 /** Encodes a valid request, copying its key and value. A get's request for a pinned value is not encoded. */
 export function writeRequest(writer: ByteWriter, request: KvRequest): void {
+  if (request.writeId !== undefined) encodeWriteId(writer.uint8(IDENTIFIED), request.writeId);
   if (request.type === 'get' && request.notesMiss === true) writer.uint8(NOTING_MISS);
   if (request.type === 'set' && request.condition.type === 'absent' && request.condition.miss !== undefined) {
     writer.uint8(AFTER_MISS).lengthAndBytes(Buffer.from(request.condition.miss));
@@ -158,10 +157,12 @@ export function writeRequest(writer: ByteWriter, request: KvRequest): void {
       if (request.partition !== undefined) writer.varint(request.partition);
       return;
     case 'flush': {
-      const { partition, database } = request;
-      writer.uint8((partition === undefined ? 0 : ONE_PARTITION) + (database === undefined ? 0 : ONE_DATABASE));
+      const { partition, database, fromTag } = request;
+      const scope = (partition === undefined ? 0 : ONE_PARTITION) + (database === undefined ? 0 : ONE_DATABASE);
+      writer.uint8(scope + (fromTag === undefined ? 0 : FROM_TAG));
       if (partition !== undefined) writer.varint(partition);
       if (database !== undefined) writer.uint8(database);
+      if (fromTag !== undefined) writer.int32(fromTag);
       return;
     }
     default:
@@ -174,6 +175,15 @@ export function writeRequest(writer: ByteWriter, request: KvRequest): void {
  * @throws MalformedBytes
  */
 export function readRequest(reader: ByteReader): KvRequest {
+  if (reader.peek() !== IDENTIFIED) return readFields(reader);
+  reader.uint8();
+  const writeId = decodeWriteId(reader);
+  const request: KvRequest & { writeId?: WriteId } = readFields(reader);
+  request.writeId = writeId;
+  return request;
+}
+
+function readFields(reader: ByteReader): KvRequest {
   const kind = reader.uint8();
   switch (kind) {
     case REQUEST.get:
@@ -189,13 +199,13 @@ export function readRequest(reader: ByteReader): KvRequest {
     }
     case NOTING_MISS: {
       const next = reader.peek();
-      const get = next === REQUEST.get || next === GET_PART ? readRequest(reader) : undefined;
+      const get = next === REQUEST.get || next === GET_PART ? readFields(reader) : undefined;
       if (get?.type !== 'get') throw new MalformedBytes('only a get notes a miss');
       return { ...get, notesMiss: true };
     }
     case AFTER_MISS: {
       const miss = readText(reader);
-      const set = reader.peek() === REQUEST.set ? readRequest(reader) : undefined;
+      const set = reader.peek() === REQUEST.set ? readFields(reader) : undefined;
       if (set?.type !== 'set' || set.condition.type !== 'absent')
         throw new MalformedBytes('only a set of an absent key depends on a miss');
       return { ...set, condition: { type: 'absent', miss } };
@@ -274,9 +284,10 @@ export function readRequest(reader: ByteReader): KvRequest {
       };
     }
     case REQUEST.flush: {
-      const bits = flags(reader, ONE_PARTITION + ONE_DATABASE);
+      const bits = flags(reader, ONE_PARTITION + ONE_DATABASE + FROM_TAG);
       const partition = readPartition(reader, bits);
-      return { type: 'flush', ...partition, ...((bits & ONE_DATABASE) === 0 ? {} : { database: reader.uint8() }) };
+      const database = (bits & ONE_DATABASE) !== 0 && { database: reader.uint8() };
+      return { type: 'flush', ...partition, ...database, ...((bits & FROM_TAG) !== 0 && { fromTag: reader.int32() }) };
     }
     default:
       throw new MalformedBytes(`a request of unknown kind ${kind}`);
@@ -309,7 +320,7 @@ function readTransaction(reader: ByteReader): Extract<KvRequest, { readonly type
   for (let left = reader.varint(); left > 0; left--) {
     // This is checked first, because deeply nested transactions would overflow the stack.
     const isNested = reader.peek() === REQUEST.transaction || reader.peek() === SCRIPTED;
-    const part = isNested ? undefined : readRequest(reader);
+    const part = isNested ? undefined : readFields(reader);
     if (part === undefined || !('key' in part) || part.type === 'transaction')
       throw new MalformedBytes('a transaction is made of requests for keys');
     requests.push(part);

@@ -1,18 +1,17 @@
 /**
  * This module encodes the replies on a forwarding link as the payload of a frame. See also request-codec.ts.
+ * Completion records store replies in the same form, so it is also a format on disk.
  *
  *   answers := (id(varint) kind(1 byte) fields)* 0 padding
  */
 import { assertNever } from '../../../base/assert.js';
-import { MalformedBytes, type ByteReader } from '../../../base/byte-reader.js';
+import { MalformedBytes, type ByteReader, readText } from '../../../base/byte-reader.js';
 import type { ByteWriter } from '../../../base/byte-writer.js';
 import { fromLatin1, toLatin1 } from '../../../base/bytes.js';
 import { DcacheError, isErrorCode } from '../../../base/errors.js';
-import { readText } from '../../../core/cluster/field-codec.js';
-import { type Collection, collectionNumber, COLLECTIONS } from '../../../core/store/collection.js';
-import { DATABASES } from '../../../core/store/databases.js';
-import { asRejection, type KeyReply, type ScanEntry } from '../../../core/store/requests.js';
-import type { KvAnswer } from '../../../service/ask.js';
+import { type Collection, collectionNumber, COLLECTIONS } from '../collection.js';
+import { DATABASES } from '../databases.js';
+import { asRejection, type KeyReply, type ScanEntry, type KvReply } from '../requests.js';
 import { flags, readTime, REQUEST, SCRIPTED, writeTime } from './request-codec.js';
 
 /**
@@ -20,7 +19,7 @@ import { flags, readTime, REQUEST, SCRIPTED, writeTime } from './request-codec.j
  * link.
  */
 export type Answer =
-  | Exclude<KvAnswer, { type: 'pinned' }>
+  | Exclude<KvReply, { type: 'pinned' | 'rejected' }>
   | { readonly type: 'failed'; readonly error: DcacheError }
   | { readonly type: 'by-session' };
 
@@ -35,6 +34,8 @@ const COUNT_WITH_OTHER_DB_KEYS = 25;
  * collections are not hashes.
  */
 const SCAN_WITH_COLLECTIONS = 26;
+/** The kind of a step of a flush, which occurs only in completion records. */
+const FLUSH_STEP = 27;
 /**
  * Flags in the description of a key. They indicate that its field count follows, and also which kind of collection it
  * is.
@@ -131,7 +132,8 @@ export function writeAnswer(writer: ByteWriter, answer: Answer): void {
       for (const count of answer.otherDbKeys ?? []) writer.varint(count);
       return;
     case 'flush':
-      writer.uint8(ANSWER.flush).varint(answer.removed);
+      if (answer.nextTag === undefined) writer.uint8(ANSWER.flush).varint(answer.removed);
+      else writer.uint8(FLUSH_STEP).varint(answer.removed).int32(answer.nextTag);
       return;
     case 'failed': {
       const { code, message } = answer.error;
@@ -238,6 +240,8 @@ export function readAnswer(reader: ByteReader): Answer {
     }
     case ANSWER.flush:
       return { type: 'flush', removed: reader.varint() };
+    case FLUSH_STEP:
+      return { type: 'flush', removed: reader.varint(), nextTag: reader.int32() };
     case ANSWER.failed: {
       const code = readText(reader);
       return { type: 'failed', error: new DcacheError(isErrorCode(code) ? code : 'OUTCOME_UNKNOWN', readText(reader)) };

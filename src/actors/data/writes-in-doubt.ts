@@ -1,0 +1,247 @@
+/**
+ * Gives IDs to the writes of this node's clients, and finds out what became of those whose reply is lost
+ * (docs/internals/exactly-once.md). Each router has one.
+ */
+import { backoffDelayMs } from '../../base/backoff.js';
+import { asDcacheError, DcacheError } from '../../base/errors.js';
+import { LIMITS } from '../../base/limits.js';
+import type { Metrics } from '../../base/metrics.js';
+import type { Scheduler } from '../../base/scheduling/scheduler.js';
+import {
+  decodeResolution,
+  isRecordRequest,
+  needsRelease,
+  recordRequest,
+  type Resolution,
+} from '../../core/store/completions/completions.js';
+import { WriteAttempt, WriteIds } from '../../core/store/completions/write-ids.js';
+import { type KvReply, type KvRequest, mayChange } from '../../core/store/requests.js';
+import { isMessage } from '../../core/store/scripts.js';
+import type { PendingRequest } from './pending-request.js';
+
+const BACKOFF = { initialDelayMs: 10, maxDelayMs: 500 };
+
+export interface IssuerDeps {
+  /** A random number below `STREAM_NUMBERS`. */
+  readonly firstStream: number;
+  readonly metrics: Metrics;
+  wallMs(): number;
+}
+
+export interface WritesInDoubtDeps extends IssuerDeps {
+  readonly scheduler: Scheduler;
+  /** Returns whether all nodes keep completion records. */
+  isSupported(): boolean;
+  isDraining(): boolean;
+  /** Returns a key of the log to which the write goes. */
+  keyOf(request: KvRequest): Uint8Array;
+  logOf(key: Uint8Array): number;
+  /** The router's and `PendingRequests`' methods of the same names. */
+  send(request: KvRequest, timeoutMs: number, parent?: PendingRequest): Promise<KvReply>;
+  renew(pending: PendingRequest): PendingRequest;
+  park(pending: PendingRequest): void;
+  unpark(): void;
+}
+
+interface Doubt {
+  pending: PendingRequest;
+  readonly key: Uint8Array;
+  readonly sinceMs: number;
+  /** How the original attempt has ended. Until then it may still be answered. */
+  failure: DcacheError | undefined;
+  /** A write stays `retrying` only if it had a position in the local log (I86). */
+  state: 'resolving' | 'retrying';
+}
+
+export class WritesInDoubt {
+  private readonly deps: WritesInDoubtDeps;
+  private readonly ids: WriteIds;
+  private readonly doubts = new Map<PendingRequest, Doubt>();
+  /** For each log, the serials above which writes and reads wait. Only `releaseLater` raises them. */
+  private readonly barriers = new Map<number, { writes: number; reads: number }>();
+  private isReleaseDue = false;
+
+  constructor(deps: WritesInDoubtDeps) {
+    this.deps = deps;
+    this.ids = new WriteIds(deps.firstStream);
+  }
+
+  /** Call it before a request is executed or forwarded. Returns false if it has been parked instead. */
+  admits(pending: PendingRequest, log: number): boolean {
+    const { request } = pending;
+    const { deps, barriers } = this;
+    if (pending.forwarded || isMessage(request) || isRecordRequest(request)) return true;
+    const changes = mayChange(request);
+    if (barriers.size > 0 && pending.serial > (barriers.get(log)?.[changes ? 'writes' : 'reads'] ?? Infinity)) {
+      deps.park(pending);
+      return false;
+    }
+    if (!changes || !deps.isSupported()) return true;
+    const [nowMs, wallMs] = [deps.scheduler.nowMs(), deps.wallMs()];
+    pending.attempt?.finish();
+    pending.attempt = request.writeId
+      ? new WriteAttempt(request.writeId, nowMs, wallMs)
+      : this.ids.issue(log, nowMs, wallMs);
+    pending.writeId = pending.attempt.id;
+    return true;
+  }
+
+  /** Returns whether new reads of the log must pass `admits`. */
+  delaysReads(log: number): boolean {
+    return this.barriers.size > 0 && (this.barriers.get(log)?.reads ?? Infinity) < Infinity;
+  }
+
+  /** Starts to resolve a write, unless that is in progress or impossible. */
+  suspect(pending: PendingRequest): Doubt | undefined {
+    const { attempt, request } = pending;
+    const known = this.doubts.get(pending);
+    if (attempt === undefined) return undefined;
+    if (known?.state === 'resolving') return known;
+    const [key, sinceMs] = [this.deps.keyOf(request), this.deps.scheduler.nowMs()];
+    const doubt: Doubt = { pending, key, sinceMs, failure: undefined, state: 'resolving' };
+    this.doubts.set(pending, doubt);
+    this.addBarrier(doubt);
+    // The caller may be in the middle of applying a map.
+    this.deps.scheduler.soon(() => void this.resolve(doubt, attempt));
+    return doubt;
+  }
+
+  /** Returns whether it takes over a write that is about to fail. */
+  tryRecover(pending: PendingRequest, failure: DcacheError): boolean {
+    if (failure.code !== 'OUTCOME_UNKNOWN' && failure.code !== 'DEADLINE_EXCEEDED') return false;
+    const nowMs = this.deps.scheduler.nowMs();
+    const waitedMs = nowMs - (this.doubts.get(pending)?.sinceMs ?? nowMs);
+    if (waitedMs < LIMITS.maxInDoubtMs && !this.deps.isDraining()) pending.extendDeadline(nowMs);
+    const doubt = nowMs < pending.deadlineMs ? this.suspect(pending) : undefined;
+    if (doubt === undefined) {
+      this.count('unknown');
+      return false;
+    }
+    this.detach(doubt);
+    doubt.failure ??= failure;
+    return true;
+  }
+
+  /** Call it when an attempt has turned out to have had no effect. */
+  onNotApplied(pending: PendingRequest): void {
+    const doubt = this.doubts.get(pending);
+    if (doubt === undefined) return;
+    doubt.state = 'retrying';
+    if (!pending.hasLogPosition) this.doubts.delete(pending);
+    this.releaseLater();
+  }
+
+  onSettled(pending: PendingRequest, reply?: KvReply): void {
+    const { attempt, request } = pending;
+    pending.attempt = undefined;
+    attempt?.finish();
+    if (this.doubts.size > 0 && this.doubts.delete(pending)) this.releaseLater();
+    if (attempt?.isOwn !== true || reply === undefined || !needsRelease(reply) || this.deps.isDraining()) return;
+    const release = recordRequest('release', attempt.id, this.deps.keyOf(request));
+    // If the release fails, the record is acknowledged or expires like any other.
+    this.deps.scheduler.soon(() => void this.deps.send(release, LIMITS.defaultRequestTimeoutMs).catch(asDcacheError));
+  }
+
+  /** Call it when keys have moved to other logs. */
+  onLogsChanged(): void {
+    for (const doubt of this.doubts.values()) this.addBarrier(doubt);
+  }
+
+  /** Never rejects. */
+  private async resolve(doubt: Doubt, attempt: WriteAttempt): Promise<void> {
+    const { deps } = this;
+    const request = recordRequest('resolve', attempt.id, doubt.key);
+    const isOpen = (): boolean => doubt.state === 'resolving' && !doubt.pending.settled;
+    for (let tries = 0; isOpen(); tries++) {
+      const answer = await deps
+        .send(request, LIMITS.defaultRequestTimeoutMs)
+        .then(decodeResolution)
+        .catch(asDcacheError);
+      if (!isOpen()) return;
+      if (!(answer instanceof DcacheError)) return this.conclude(doubt, attempt, answer);
+      const isTransient = answer.retryable || answer.code === 'DEADLINE_EXCEEDED' || answer.code === 'OUTCOME_UNKNOWN';
+      if (!isTransient || deps.isDraining()) return this.giveUp(doubt);
+      await new Promise<void>((resume) => deps.scheduler.after(backoffDelayMs(BACKOFF, tries), resume));
+    }
+  }
+
+  private conclude(doubt: Doubt, attempt: WriteAttempt, resolution: Resolution): void {
+    const { deps } = this;
+    const nowMs = deps.scheduler.nowMs();
+    if (resolution.type === 'applied') return this.answer(doubt, resolution.reply);
+    if (!attempt.isCoveredBy(resolution.completeForMs, nowMs, deps.wallMs())) return this.giveUp(doubt);
+    this.count('not_applied');
+    const pending = this.detach(doubt);
+    pending.mayHaveApplied = false;
+    // Only its issuer can give a write a new ID. One that has used up its time might do so for ever.
+    if (!attempt.isOwn || doubt.failure?.code === 'DEADLINE_EXCEEDED')
+      return pending.failed(
+        new DcacheError('NO_LEADER', 'the primary or leader did not reply; the write was not applied'),
+      );
+    pending.extendDeadline(nowMs);
+    this.onNotApplied(pending);
+    deps.park(pending);
+  }
+
+  private answer(doubt: Doubt, reply: KvReply): void {
+    const { request } = doubt.pending;
+    if (request.type === 'flush' && reply.type === 'flush' && reply.nextTag !== undefined) {
+      if (request.writeId !== undefined) return this.giveUp(doubt);
+      void this.resumeFlush(this.detach(doubt), { ...request, fromTag: reply.nextTag }, reply.removed);
+    } else doubt.pending.done(reply);
+    this.count('applied');
+  }
+
+  /** I83 d. Never rejects. */
+  private async resumeFlush(pending: PendingRequest, rest: KvRequest, removed: number): Promise<void> {
+    this.onSettled(pending);
+    const outcome = await this.deps.send(rest, pending.timeoutMs, pending).catch(asDcacheError);
+    if (!(outcome instanceof DcacheError))
+      return pending.done({ type: 'flush', removed: removed + (outcome.type === 'flush' ? outcome.removed : 0) });
+    const detail = `${removed} keys were removed, others may remain (${outcome.message}); flush again`;
+    // After a reshape, the sender flushes the partitions that now own these slots (I76 a).
+    pending.failed(outcome.code === 'WRONG_NODE' ? outcome : new DcacheError('OUTCOME_UNKNOWN', detail));
+  }
+
+  /** Leaves the write to its original attempt. */
+  private giveUp({ pending, failure }: Doubt): void {
+    this.count('unknown');
+    this.onSettled(pending);
+    if (failure !== undefined) pending.failed(failure);
+  }
+
+  /** Settles the original attempt, whose executor then drops it, and returns the request that replaces it. */
+  private detach(doubt: Doubt): PendingRequest {
+    if (doubt.failure !== undefined) return doubt.pending;
+    this.doubts.delete(doubt.pending);
+    doubt.pending = this.deps.renew(doubt.pending);
+    doubt.pending.mayHaveApplied = true;
+    this.doubts.set(doubt.pending, doubt);
+    return doubt.pending;
+  }
+
+  private addBarrier({ key, pending: { serial, hasLogPosition } }: Doubt): void {
+    const log = this.deps.logOf(key);
+    const { writes = Infinity, reads = Infinity } = this.barriers.get(log) ?? {};
+    this.barriers.set(log, {
+      writes: Math.min(writes, serial),
+      reads: hasLogPosition ? Math.min(reads, serial) : reads,
+    });
+  }
+
+  /** The barriers and the parked requests move in one step, so that no new request comes between them. */
+  private releaseLater(): void {
+    if (this.isReleaseDue) return;
+    this.isReleaseDue = true;
+    this.deps.scheduler.nextIteration(() => {
+      this.isReleaseDue = false;
+      this.barriers.clear();
+      this.onLogsChanged();
+      this.deps.unpark();
+    });
+  }
+
+  private count(outcome: 'applied' | 'not_applied' | 'unknown'): void {
+    this.deps.metrics.counter('writesInDoubt', { outcome }).add();
+  }
+}
