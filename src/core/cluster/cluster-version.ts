@@ -81,7 +81,7 @@ export const CLUSTER_VERSIONS = [
     release: '0.6.0',
     enables:
       'reshapes that continue without a node that cannot be replaced; dictionaries in value files; ' +
-      'batches at their compressed size; training on all nodes and on imports',
+      'batches at their compressed size; training on all nodes and on imports; exactly-once writes',
   },
 ] as const satisfies readonly ClusterVersion[];
 

@@ -5,6 +5,7 @@ import type { ActorRef } from '../../actors/runtime/actor.js';
 import { errorFields, type Logger } from '../../base/log.js';
 import type { Metrics } from '../../base/metrics.js';
 import { SLOT_COUNT } from '../../base/slots.js';
+import { lossCountOf } from '../../core/cluster/loss/losses.js';
 import { EMPTY_MAP, LOSS_NOTICES } from '../../core/cluster/map/cluster-map.js';
 import { finishedSlots } from '../../core/cluster/reshape/reshape.js';
 import { ownResidentBytes } from '../../platform/system/resident-memory.js';
@@ -64,10 +65,7 @@ function registerEccGauges(metrics: Metrics, report: () => EccReport | undefined
   metrics.gauge('memory', { of: 'reserve' }, () => report()?.memory.reserveBytes ?? 0);
   metrics.gauge('partitionsLed', {}, () => report()?.primaryCount ?? 0);
   metrics.gauge('lostGroups', {}, () => report()?.lostGroups.length ?? 0);
-  metrics.gauge('lossGeneration', {}, () => {
-    const { groups, history } = report()?.map ?? EMPTY_MAP;
-    return [...groups, ...(history?.droppedLosses ?? [])].reduce((sum, { lossGeneration }) => sum + lossGeneration, 0);
-  });
+  metrics.gauge('lossGeneration', {}, () => lossCountOf(report()?.map ?? EMPTY_MAP));
   for (const loss of LOSS_NOTICES) {
     if (loss === 'none') continue;
     metrics.gauge('lossUnacknowledged', { loss }, () => {

@@ -4,6 +4,7 @@ import { COMMIT_SCENARIOS } from './commit-scenarios.js';
 import { COMPRESSION_SCENARIOS } from './compression-scenarios.js';
 import type { Scenario } from './director.js';
 import { EVICTION_SCENARIOS } from './eviction-scenarios.js';
+import { EXACTLY_ONCE_SCENARIOS } from './exactly-once-scenarios.js';
 import { LEASE_SCENARIOS } from './lease-scenarios.js';
 import { LINK_SCENARIOS } from './link-scenarios.js';
 import { LOCK_SCENARIOS } from './lock-scenarios.js';
@@ -23,6 +24,7 @@ export const SCENARIOS: ReadonlyMap<string, Scenario> = new Map(
   Object.entries({
     ...LOCK_SCENARIOS,
     ...COMMIT_SCENARIOS,
+    ...EXACTLY_ONCE_SCENARIOS,
     ...STAGED_SCENARIOS,
     ...RESERVATION_SCENARIOS,
     ...LEASE_SCENARIOS,

@@ -5,6 +5,7 @@
  * (test/core/cluster/lease-simulation.ts).
  */
 import { BACKUP_MUTATIONS } from './backup-mutations.mjs';
+import { EXACTLY_ONCE_MUTATIONS } from './exactly-once-mutations.mjs';
 import { JOURNAL_MUTATIONS } from './journal-mutations.mjs';
 import { LINK_MUTATIONS } from './link-mutations.mjs';
 import { MEMORY_MUTATIONS } from './memory-mutations.mjs';
@@ -568,6 +569,7 @@ export const ECC_MUTATIONS = [
   ...NEAR_MUTATIONS,
   ...TRANSACTION_MUTATIONS,
   ...RANGE_MUTATIONS,
+  ...EXACTLY_ONCE_MUTATIONS,
   ...STAGED_MUTATIONS,
   ...RESERVATION_MUTATIONS,
   ...BACKUP_MUTATIONS,

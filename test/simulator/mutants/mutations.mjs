@@ -153,9 +153,10 @@ export const MUTATIONS = [
   {
     name: 'unknown-write-sent-again',
     breaks: 'a write of unknown outcome is not sent again',
+    scenario: 'a primary dies under the clients of another node in raft mode',
     file: 'src/actors/raft-mode/raft-router.ts',
-    find: "if (failure.code !== 'NO_LEADER' &&",
-    put: "if (failure.code !== 'NO_LEADER' && failure.code !== 'OUTCOME_UNKNOWN' &&",
+    find: ' && !mayChange(pending.request)',
+    put: '',
   },
   {
     name: 'miss-kept-over-a-write',

@@ -21,7 +21,7 @@ export const TRANSACTION_MUTATIONS = [
     breaks: 'I44: home logs an intent if another partition is only read',
     scenario: 'a decision skips one primary after its read locks have ended',
     file: 'src/actors/ecc/transactions/attempt.ts',
-    find: 'isWritten(home) && !voters.every(isWritten)',
+    find: 'isWritten(home) && !voters.every(needsIntent)',
     put: 'false',
   },
   {
@@ -261,7 +261,7 @@ export const TRANSACTION_MUTATIONS = [
     breaks: 'I43: a transfer has the intents',
     scenario: 'a learner takes over an intent',
     file: 'src/core/replication/primary.ts',
-    find: 'withAllNotes(newest.header(), newest.notes)',
+    find: 'withAllNotes(newest.header(), newest.notes, this.uncommittedCompletions())',
     put: 'newest.header()',
   },
   {
@@ -269,7 +269,7 @@ export const TRANSACTION_MUTATIONS = [
     breaks: 'I43: an image has the intents',
     scenario: 'all nodes restart with an intent',
     file: 'src/core/replication/partition-state.ts',
-    find: 'all.size === 0 ?',
+    find: 'notes.length === 0 ?',
     put: 'true ?',
   },
   {

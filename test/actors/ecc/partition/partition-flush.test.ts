@@ -65,8 +65,9 @@ test('of one database keeps the others, which the next primary still counts', as
     otherDbKeys: primary.store.values.otherDbKeys,
   });
   const all = served.execute({ type: 'flush', database: ALL_DATABASES });
+  const count = served.execute({ type: 'count' });
   served.commit();
-  expect([all.outcome, served.execute({ type: 'count' }).outcome]).toEqual([
+  expect([all.outcome, count.outcome]).toEqual([
     { type: 'flush', removed: 400 },
     { type: 'count', keys: 0 },
   ]);
