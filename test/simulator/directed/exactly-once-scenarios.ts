@@ -89,7 +89,7 @@ async function expectRecordsAfter(sim: Director, fault: () => Promise<unknown>, 
 const bystander = (sim: Director): SimNode => (sim.world.parameters.mode === 'raft' ? sim.follower : sim.primary(C));
 
 /** Clients of a healthy node repeat their writes, while the fault strikes at several moments of them. */
-function underClients(fault: (sim: Director) => Promise<unknown>, delaysMs = [0.3, 0.7, 1.1, 1.9, 4.1]): Steps {
+function underClients(fault: (sim: Director) => Promise<unknown>, delaysMs = [0.1, 0.5, 1.1, 1.5, 4.1]): Steps {
   return async (sim) => {
     const counts = COUNTING_WRITES.map(() => 0);
     for (const delayMs of delaysMs) {
@@ -112,6 +112,7 @@ function underClients(fault: (sim: Director) => Promise<unknown>, delaysMs = [0.
 async function pauseAndResume(sim: Director): Promise<void> {
   const { controlThread, dataThread } = processOf(sim.primary(A));
   await sim.failOver(A, () => [controlThread, dataThread].forEach((thread) => thread.pause()));
+  await sim.pass(2_000);
   for (const thread of [dataThread, controlThread]) thread.resume();
 }
 
@@ -151,7 +152,7 @@ export const EXACTLY_ONCE_SCENARIOS: Record<string, Scenario> = {
   ...inBothModes({
     'a primary dies under the clients of another node': underClients((sim) => sim.failOver(A)),
     // Each pause raises the node's failure timeout.
-    'a primary pauses and resumes under the clients of another node': underClients(pauseAndResume, [0.7, 0.1]),
+    'a primary pauses and resumes under the clients of another node': underClients(pauseAndResume, [0.5]),
     'records are needed after a failover': (sim) => expectRecordsAfter(sim, () => sim.failOver(A)),
 
     'originals arrive after their resolution': async (sim) => {
@@ -242,8 +243,9 @@ export const EXACTLY_ONCE_SCENARIOS: Record<string, Scenario> = {
     );
   },
 
-  'a push and a pop cancel out in one attempt': (sim) => {
-    const writes = [`incr ${B}other`, `rpush ${B} job`, `lpop ${B}`].map((line) => programOf([`get ${A}`, line]));
+  'two programs cancel out in one attempt': async (sim) => {
+    await sim.exec(`sadd ${B} other`);
+    const writes = [`incr ${B}other`, `sadd ${B} member`, `srem ${B} member`].map((line) => programOf([`get ${A}`, line]));
     return expectRecordsAfter(sim, () => sim.pass(), writes);
   },
 

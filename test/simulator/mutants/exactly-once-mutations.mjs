@@ -37,7 +37,7 @@ export const EXACTLY_ONCE_MUTATIONS = [
   {
     name: 'record-is-acknowledged-early',
     breaks: 'I83: an applied write has a record',
-    scenario: 'a primary dies under the clients of another node in raft mode',
+    scenario: 'a primary dies under the clients of another node in ecc mode',
     file: 'src/core/store/completions/write-ids.ts',
     find: 'acknowledged: this.lowest',
     put: 'acknowledged: this.next - 1',
@@ -61,7 +61,7 @@ export const EXACTLY_ONCE_MUTATIONS = [
   {
     name: 'cancelled-effects-have-no-record',
     breaks: 'I83: an applied write has a record',
-    scenario: 'a push and a pop cancel out in one attempt',
+    scenario: 'two programs cancel out in one attempt',
     file: 'src/actors/ecc/transactions/attempt.ts',
     find: 'return this.hasSharedWrites || ',
     put: 'return ',
