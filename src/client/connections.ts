@@ -46,6 +46,8 @@ export class Connections {
   private readonly failures = new Map<string, { readonly atMs: number; readonly count: number }>();
   /** The leader according to the node in use. */
   private leader = '';
+  /** The addresses at which a node has ever responded. */
+  private readonly reached = new Set<string>();
   private readonly losses = new LossWatch();
   private readonly onLoss: (loss: LossEvent) => void;
 
@@ -76,13 +78,49 @@ export class Connections {
     return this.slots.primaryFor({ type: 'get', key });
   }
 
+  /** Returns the address of the primary or leader that decides a request, if it is known. */
+  ownerOf(request: KvRequest): string | undefined {
+    return this.leader === '' ? this.slots.primaryFor(request) : this.leader;
+  }
+
+  /** Returns a number that distinguishes the logs to which writes go. */
+  logOf(request: KvRequest): number {
+    return this.slots.indexFor(request);
+  }
+
+  /**
+   * Returns whether writes to one key may be pipelined. A node that forwards them may reorder them in a failover. That
+   * is accepted only if they have no IDs, or if the client has no other way to their owner.
+   */
+  keepsOrder(session: NodeClient, request: KvRequest): boolean {
+    const owner = this.ownerOf(request);
+    if (owner === session.address || session.acceptsWriteIds === false) return true;
+    return owner !== undefined && this.failures.has(owner) && !this.reached.has(owner);
+  }
+
+  /**
+   * Turns away from silent nodes, so that another node reports who replaces them. Returns them once that node has
+   * responded. Call it every `SILENCE.checkMs` while requests are in flight.
+   */
+  checkLiveness(): NodeClient[] {
+    const silent = [...this.sessions.values(), ...this.retired].filter((session) => session.checkSilence());
+    if (silent.length === 0 || this.count === 1) return [];
+    for (const session of silent) this.failOver(session);
+    const home = this.sessionTo(this.home);
+    if (!home.isConnected) void this.prepare(home);
+    // It may have failed too, without any request that would show it.
+    home.probe();
+    return home.hasResponded ? silent : [];
+  }
+
   /** Returns the session on which to send a request. */
   sessionFor(request: KvRequest): NodeClient {
+    this.followLeader();
     const primary = this.slots.primaryFor(request);
     const home = this.sessionTo(this.home);
     if (primary === undefined || primary === this.home || this.isSuspect(primary)) return home;
     const session = this.sessionTo(primary);
-    if (session.isConnected || !home.isConnected) return session;
+    if (session.isConnected || (!home.isConnected && !this.failures.has(primary))) return session;
     // Connecting to a process that has just started takes longer than forwarding through another node.
     void this.prepare(session);
     return home;
@@ -93,8 +131,8 @@ export class Connections {
    */
   failOver(failed: NodeClient): void {
     const { address } = failed;
-    this.failures.set(address, { atMs: nowMs(), count: (this.failures.get(address)?.count ?? 0) + 1 });
     if (this.sessions.get(address) !== failed) return; // Another request has already replaced the session.
+    this.failures.set(address, { atMs: nowMs(), count: (this.failures.get(address)?.count ?? 0) + 1 });
     this.retire(failed);
     if (this.home === address) this.home = this.nextAfter(address);
   }
@@ -119,7 +157,7 @@ export class Connections {
     await session.prepare();
     this.connecting.delete(session);
     if (!session.isConnected) this.failOver(session);
-    else if (session.address === this.leader) this.setPreferredNode(session.address);
+    else this.followLeader();
   }
 
   private sessionTo(address: string): NodeClient {
@@ -138,19 +176,21 @@ export class Connections {
   private onTopology(source: NodeClient, topology: Topology): void {
     if (this.sessions.get(source.address) !== source) return;
     this.failures.delete(source.address);
+    this.reached.add(source.address);
     const usable = topology.nodes.filter((address) => parseAddress(address) !== undefined);
     this.addresses = [...new Set([...this.seeds, ...usable])];
     const isNewer = this.slots.update(topology);
-    if (source.address === this.home) this.followLeader(topology.leader, usable);
+    // Only the node in use is trusted about the leader, because another node may be out of date.
+    if (source.address === this.home) this.leader = usable.includes(topology.leader) ? topology.leader : '';
+    this.followLeader();
     if (isNewer) this.retireUnused();
     const loss = this.losses.update(topology);
     if (loss !== undefined) this.onLoss(loss);
   }
 
-  /** Only the node in use is trusted about the leader, because another node may be out of date. */
-  private followLeader(leader: string, usable: readonly string[]): void {
-    this.leader = leader;
-    if (leader === '' || leader === this.home || !usable.includes(leader) || this.isSuspect(leader)) return;
+  private followLeader(): void {
+    const { leader } = this;
+    if (leader === '' || leader === this.home || this.isSuspect(leader)) return;
     const session = this.sessionTo(leader);
     if (session.isConnected) this.setPreferredNode(leader);
     else void this.prepare(session);
@@ -164,7 +204,8 @@ export class Connections {
   private nextAfter(address: string): string {
     const at = this.addresses.indexOf(address);
     const others = [...this.addresses.slice(at + 1), ...this.addresses.slice(0, Math.max(at, 0))];
-    return others.find((other) => !this.isSuspect(other)) ?? others[0] ?? address;
+    const healthy = others.find((other) => !this.failures.has(other));
+    return healthy ?? others.find((other) => !this.isSuspect(other)) ?? others[0] ?? address;
   }
 
   private isSuspect(address: string): boolean {
@@ -209,10 +250,16 @@ export class SlotTable {
    * node will do.
    */
   primaryFor(request: KvRequest): string | undefined {
-    if (this.k === 0 || !('key' in request)) return undefined;
-    const { group, position } = partitionOfSlot(slotOf(request.key), this.primaries.length / this.k, this.k);
-    const primary = this.primaries[group * this.k + position];
+    const index = this.indexFor(request);
+    const primary = index === -1 ? '' : this.primaries[index];
     return primary === '' ? undefined : primary;
+  }
+
+  /** Returns the index of the request's partition, or -1 if it has none or the table is empty. */
+  indexFor(request: KvRequest): number {
+    if (this.k === 0 || !('key' in request)) return -1;
+    const { group, position } = partitionOfSlot(slotOf(request.key), this.primaries.length / this.k, this.k);
+    return group * this.k + position;
   }
 
   /**

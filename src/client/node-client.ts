@@ -4,8 +4,10 @@
  *
  * Requests for the same key stay in order: while one is in flight, the others take the same path or wait for it.
  */
+import { randomInt } from 'node:crypto';
 import { Backoff } from '../base/backoff.js';
 import type { DcacheError } from '../base/errors.js';
+import { STREAM_NUMBERS, type WriteAttempt, type WriteId, WriteIds } from '../core/store/completions/write-ids.js';
 import { requestBytes } from '../core/store/request-sizes.js';
 import { type Caller, isWrite, type KvReply, type KvRequest } from '../core/store/requests.js';
 import type { ClusterPin } from '../net/grpc/cluster-pin.js';
@@ -31,6 +33,9 @@ const BURST_MS = 5;
 const IDLE_TIMEOUT_MS = 2_000;
 /** The backoff between a link closing and the next attempt. It doubles while attempts fail. */
 const BACKOFF = { initialDelayMs: 1_000, maxDelayMs: 60_000 };
+
+/** A node that owes a reply is probed after `probeAfter` checks without any, and is silent after `checks`. */
+export const SILENCE = { checkMs: 100, probeAfter: 2, checks: 5 };
 
 /** A request and the callbacks of its caller. */
 interface PendingCall extends KeyAccess {
@@ -60,13 +65,73 @@ export class NodeClient {
   private bursts = { count: 0, firstMs: -Infinity, lastMs: -Infinity };
   private readonly backoff = new Backoff(BACKOFF);
   private pausedUntilMs = -Infinity;
+  /** Undefined until the node has responded. Cluster versions never decrease, so it stays true. Callers only read it. */
+  acceptsWriteIds: boolean | undefined;
+  private hasOneLog = false;
+  /** Each connection has its own streams, so that a fence stops no write on another. */
+  private readonly ids = new WriteIds(randomInt(STREAM_NUMBERS));
+  /** The IDs that were issued before the node first responded, and then not sent. */
+  private readonly omittedIds = new WeakSet<WriteId>();
+  private quietChecks = 0;
+  private isProbing = false;
 
   /** Takes the same arguments as `SessionClient`. */
   constructor(address: string, onTopology: (topology: Topology) => void, pin: ClusterPin, dialer: Dialer) {
     this.address = address;
     this.pin = pin;
     this.dialer = dialer;
-    this.session = new SessionClient(address, onTopology, undefined, pin, dialer);
+    const adopt = (topology: Topology): void => {
+      this.acceptsWriteIds ||= topology.writeIds === true;
+      this.hasOneLog = topology.mode === 'raft';
+      onTopology(topology);
+    };
+    this.session = new SessionClient(address, adopt, undefined, pin, dialer);
+    this.session.negotiateId = (request, id) => {
+      if (!this.acceptsIdOf(request)) this.omittedIds.add(id);
+      return !this.omittedIds.has(id);
+    };
+  }
+
+  /** Returns the ID for an attempt of a write, unless the node is known not to accept one. */
+  issueId(request: KvRequest, log: number): WriteAttempt | undefined {
+    if (this.acceptsWriteIds !== undefined && !this.acceptsIdOf(request)) return undefined;
+    return this.ids.issue(log, nowMs(), Date.now());
+  }
+
+  /** Returns whether the write has been or will be sent with its ID. Only then does a resolution say anything about it. */
+  carries(request: KvRequest, id: WriteId): boolean {
+    return this.acceptsIdOf(request) && !this.omittedIds.has(id);
+  }
+
+  /** In ecc mode a flush goes to many logs, and the node issues an ID for each. */
+  private acceptsIdOf(request: KvRequest): boolean {
+    return this.acceptsWriteIds === true && (this.hasOneLog || 'key' in request);
+  }
+
+  /** Returns whether the node is silent. It counts calls and not time, which also passes while the event loop is blocked. */
+  checkSilence(): boolean {
+    // A first connection has its own timeout.
+    if ((this.pending === 0 && !this.isProbing) || (!this.isConnected && this.acceptsWriteIds === undefined))
+      this.quietChecks = 0;
+    else if (++this.quietChecks >= SILENCE.probeAfter) this.probe();
+    return this.quietChecks >= SILENCE.checks;
+  }
+
+  /** Asks for a sign of life, which a node gives even while its requests wait. */
+  probe(): void {
+    this.isProbing ||= this.session.probe((isAlive) => {
+      this.isProbing = false;
+      if (isAlive) this.quietChecks = 0;
+    });
+  }
+
+  /** Fails the requests that wait for the node's first response. */
+  withdraw(error: DcacheError): void {
+    if (!this.hasResponded) this.session.failWaiting(error);
+  }
+
+  get hasResponded(): boolean {
+    return this.session.hasResponded;
   }
 
   /** The number of requests awaiting a reply. */
@@ -92,14 +157,9 @@ export class NodeClient {
     this.link = undefined;
   }
 
-  /** Sends a request. Rejects with a DcacheError whose `outcome` says whether the request may have had an effect. */
-  execute(request: KvRequest, timeoutMs: number, signal: AbortSignal | undefined): Promise<KvReply> {
-    return new Promise((resolve, reject) => this.send(request, timeoutMs, signal, resolve, reject));
-  }
-
   /**
-   * Works like `execute`, for callers that create their own promise. Calls exactly one of the two callbacks once,
-   * possibly before returning.
+   * Sends a request. Calls exactly one of the two callbacks once, possibly before returning. An error's `outcome` says
+   * whether the request may have had an effect.
    */
   send(
     request: KvRequest,
@@ -117,7 +177,9 @@ export class NodeClient {
       this.maybeOpenLink(startedAtMs);
       return this.sendViaSession(call);
     }
-    const canUseLink = signal === undefined && isSmall(request) && !this.sessionKeys.conflictsWith(call);
+    const needsNegotiation = request.writeId !== undefined && !this.acceptsIdOf(request);
+    const canUseLink =
+      !needsNegotiation && signal === undefined && isSmall(request) && !this.sessionKeys.conflictsWith(call);
     const hasSpace = link.inProgress < MAX_PER_LINK && this.linkBytes < MAX_LINK_BYTES;
     if (canUseLink && hasSpace) this.sendViaLink(link, call);
     else if (link.inProgress === 0 || !this.linkKeys.conflictsWith(call)) this.sendViaSession(call);
@@ -143,6 +205,7 @@ export class NodeClient {
     link.ask(call.request, call.timeoutMs, {
       onReply: (reply) => {
         this.onLinkAnswered(call, bytes);
+        this.quietChecks = 0;
         call.resolve(reply);
       },
       onFailure: (error) => {
@@ -160,6 +223,7 @@ export class NodeClient {
     if (leftMs < 1) return reject(timeoutError({ request, mayHaveApplied: false }, this.address, timeoutMs));
     const onReply = (reply: KvReply): void => {
       this.sessionKeys.count(call, -1);
+      this.quietChecks = 0;
       resolve(reply);
     };
     this.sessionKeys.count(call, 1);

@@ -1,37 +1,48 @@
 /**
  * Executes a request until it gets a reply, times out or is cancelled by its caller.
  *
- * A request that definitely had no effect is retried, on another node if that can help. After an unknown outcome only
- * reads are retried, since a write could reappear after another client's later write.
+ * A request that definitely had no effect is retried, on another node if that can help. If an outcome stays unknown
+ * (attempts.ts), only reads are retried, since a write could reappear after another client's later write.
  */
 import { Backoff } from '../base/backoff.js';
-import { toLatin1 } from '../base/bytes.js';
-import { asDcacheError, DcacheError, UnsafeAddress } from '../base/errors.js';
+import { DcacheError, UnsafeAddress } from '../base/errors.js';
 import { checkRequest } from '../core/store/operations/commands.js';
 import { largeValueOf } from '../core/store/request-sizes.js';
-import { isWrite, type KvReply, type KvRequest } from '../core/store/requests.js';
+import { type KvReply, type KvRequest, mayChange } from '../core/store/requests.js';
 import { UnresponsiveAddress } from '../net/grpc/channel.js';
 import { abortError } from '../net/link/request-outcomes.js';
 import { onAbort } from '../platform/system/abort-listeners.js';
 import { pause } from '../platform/system/pause.js';
-import { clearTimeout, nowMs, setTimeout } from '../platform/system/real-timers.js';
+import { clearTimeout, nowMs, queueMicrotask, setTimeout } from '../platform/system/real-timers.js';
+import { type Attempted, Attempts } from './attempts.js';
 import { Connections } from './connections.js';
 import type { LossEvent } from './loss-watch.js';
 import type { NodeClient } from './node-client.js';
 import { checkCallOptions } from './option-names.js';
 import { type CallOptions, type CheckedClientOptions, checkTimeout } from './options.js';
+import { type Ordered, WriteOrder } from './write-order.js';
 
 export type ReplyTo<Request extends KvRequest> = Extract<KvReply, { type: Request['type'] }>;
 
 const BACKOFF = { initialDelayMs: 20, maxDelayMs: 250 };
 
 /** A request in progress. */
-interface Work {
-  readonly request: KvRequest;
+interface Work extends Ordered, Attempted {
   readonly timeoutMs: number;
   /** The start time according to nowMs(). */
   readonly startedAtMs: number;
-  readonly signal: AbortSignal | undefined;
+  readonly onSettled: (outcome: KvReply | DcacheError) => void;
+  /** The first attempt nearly always succeeds, so this is created lazily. */
+  retries: Retries | undefined;
+  /** Cancels the timeout of its latest wait in a queue. */
+  stopWaiting: (() => void) | undefined;
+}
+
+interface Retries {
+  readonly backoff: Backoff;
+  round: Round;
+  lastError: DcacheError;
+  mayHaveApplied: boolean;
 }
 
 export class Requester {
@@ -39,7 +50,9 @@ export class Requester {
   private readonly options: CheckedClientOptions;
   /** Called before each request is sent. The function that it returns is called when the request completes. */
   onRequest: (request: KvRequest) => (() => void) | undefined = () => undefined;
-  private readonly order = new KeyOrder();
+  private readonly order: WriteOrder<Work, NodeClient>;
+  private readonly attempts: Attempts<Work>;
+  private nextSerial = 1;
   private inProgress = 0;
   private closing: Promise<void> | undefined;
   private onIdle: () => void = () => undefined;
@@ -48,6 +61,23 @@ export class Requester {
   constructor(options: CheckedClientOptions, onLoss: (loss: LossEvent) => void) {
     this.options = options;
     this.connections = new Connections(options.endpoints, options.dialer, onLoss);
+    this.order = new WriteOrder({
+      pathOf: (request) => this.connections.sessionFor(request),
+      keepsOrder: (node, request) => this.connections.keepsOrder(node, request),
+      send: (work, node) => this.send(work, node),
+    });
+    this.attempts = new Attempts({
+      connections: this.connections,
+      leftMs,
+      execute: (request, timeoutMs, signal) =>
+        new Promise((resolve, reject) => {
+          const onSettled: Work['onSettled'] = (outcome) =>
+            outcome instanceof DcacheError ? reject(outcome) : resolve(outcome);
+          this.send(this.begin(request, timeoutMs, signal, onSettled));
+        }),
+      onOutcome: (work, node, outcome) =>
+        outcome instanceof DcacheError ? this.onFailure(work, node, outcome) : this.onReply(work, outcome),
+    });
   }
 
   /** The timeout of requests that do not specify their own. */
@@ -75,29 +105,15 @@ export class Requester {
       const timeoutMs = this.check(request, call);
       const { signal } = call;
       if (signal?.aborted === true) throw abortError({ request, mayHaveApplied: false });
-      const startedAtMs = nowMs();
-      const onReply = (reply: KvReply): void => {
-        onComplete?.();
-        this.onRequestDone();
-        if (answers(request, reply)) resolve(reply);
-        else reject(new DcacheError('OUTCOME_UNKNOWN', 'the reply does not match the request'));
-      };
-      const onFailed = (error: DcacheError): void => {
-        onComplete?.();
-        this.onRequestDone();
-        reject(error);
-      };
       const onComplete = this.onRequest(request);
-      this.inProgress++;
-      if (this.order.mustEnter(request)) {
-        this.sendInOrder({ request, timeoutMs, startedAtMs, signal }).then(onReply, onFailed);
-        return;
-      }
-      // The first attempt nearly always succeeds, so the state for retries is created lazily.
-      const session = this.connections.sessionFor(request);
-      session.send(request, timeoutMs, signal, onReply, (error) => {
-        this.retryInOrder({ request, timeoutMs, startedAtMs, signal }, session, error).then(onReply, onFailed);
+      const work = this.begin(request, timeoutMs, signal, (outcome) => {
+        onComplete?.();
+        if (outcome instanceof DcacheError) reject(outcome);
+        else if (answers(request, outcome)) resolve(outcome);
+        else reject(new DcacheError('OUTCOME_UNKNOWN', 'the reply does not match the request'));
       });
+      if (this.order.add(work)) this.limitWait(work);
+      else this.send(work);
     });
   }
 
@@ -112,74 +128,120 @@ export class Requester {
     this.connections.close();
   }
 
-  private onRequestDone(): void {
+  private begin(request: KvRequest, timeoutMs: number, signal: Work['signal'], onSettled: Work['onSettled']): Work {
+    this.inProgress++;
+    return {
+      request,
+      timeoutMs,
+      signal,
+      onSettled,
+      startedAtMs: nowMs(),
+      serial: this.nextSerial++,
+      // A large value is sent in pieces, between other requests.
+      isExclusive: largeValueOf(request) !== undefined,
+      hasLocks: false,
+      state: 'queued',
+      slot: undefined,
+      wasInDoubt: false,
+      retries: undefined,
+      stopWaiting: undefined,
+    };
+  }
+
+  private send(work: Work, node = this.connections.sessionFor(work.request)): void {
+    const { retries, stopWaiting } = work;
+    stopWaiting?.();
+    work.state = 'in-flight';
+    if (work.wasInDoubt && this.order.isOvertaken(work)) {
+      const message = 'the write was not applied, and a later write of this client to the same key was';
+      return this.settle(work, new DcacheError('NO_LEADER', message));
+    }
+    this.attempts.send(work, node, retries === undefined && stopWaiting === undefined ? work.timeoutMs : leftMs(work));
+  }
+
+  /** Applies the timeout and the signal to a request, if it is queued. */
+  private limitWait(work: Work): void {
+    if (work.state !== 'queued') return;
+    const { request, signal, timeoutMs, retries } = work;
+    const giveUp = (): void => {
+      if (signal?.aborted === true) return this.settle(work, abortError({ request, mayHaveApplied: false }));
+      const message = `not sent within ${timeoutMs} ms: earlier writes of this client to the same hash slot are still in flight`;
+      this.settle(work, retries?.lastError ?? new DcacheError('OVERLOADED', message));
+    };
+    if (signal?.aborted === true) return giveUp();
+    work.stopWaiting?.();
+    const timer = setTimeout(giveUp, leftMs(work));
+    const removeAbortListener = signal && onAbort(signal, giveUp);
+    work.stopWaiting = (): void => {
+      work.stopWaiting = undefined;
+      clearTimeout(timer);
+      removeAbortListener?.();
+    };
+  }
+
+  private settle(work: Work, outcome: KvReply | DcacheError): void {
+    if (work.state === 'settled') return;
+    work.stopWaiting?.();
+    if (work.state === 'in-flight') this.order.onAttemptEnded(work, false);
+    work.state = 'settled';
+    const isUnknown = work.retries?.mayHaveApplied === true && outcome instanceof DcacheError;
+    work.onSettled(isUnknown ? asOutcomeUnknown(outcome) : outcome);
+    // Queued requests that all fail at once, as with a shared signal, would otherwise recurse.
+    if (outcome instanceof DcacheError) queueMicrotask(() => this.order.advance(work));
+    else this.order.advance(work);
     if (--this.inProgress === 0) this.onIdle();
   }
 
-  /** Sends a write that must wait for another write to its key, or that others must wait for. */
-  private async sendInOrder(work: Work): Promise<KvReply> {
-    const { request, timeoutMs, signal } = work;
-    const leave = await this.order.enter(request, timeoutMs, signal);
-    if (leave === undefined) {
-      if (signal?.aborted === true) throw abortError({ request, mayHaveApplied: false });
-      const message = `not sent within ${timeoutMs} ms: earlier writes of this client to the same key are still in flight`;
-      throw new DcacheError('OVERLOADED', message);
-    }
-    try {
-      const session = this.connections.sessionFor(request);
-      try {
-        return await session.execute(request, leftMs(work), signal);
-      } catch (error) {
-        return await this.retry(work, session, error);
-      }
-    } finally {
-      leave();
-    }
+  private onReply(work: Work, reply: KvReply): void {
+    const { request } = work;
+    if (work.wasInDoubt) this.order.onApplied(work);
+    if (request.type !== 'flush' || reply.type !== 'flush' || reply.nextTag === undefined)
+      return this.settle(work, reply);
+    // The record of an interrupted flush says where to continue (I83 d).
+    const rest = this.begin({ ...request, fromTag: reply.nextTag }, leftMs(work), work.signal, (outcome) => {
+      if (outcome instanceof DcacheError) return this.settle(work, asOutcomeUnknown(outcome));
+      this.settle(work, outcome.type === 'flush' ? { ...outcome, removed: reply.removed + outcome.removed } : outcome);
+    });
+    this.send(rest);
   }
 
-  private async retryInOrder(work: Work, session: NodeClient, error: DcacheError): Promise<KvReply> {
-    if (!this.mayRetry(error, work.request)) throw error;
-    const leave = await this.order.enter(work.request, leftMs(work), work.signal);
-    if (leave === undefined) throw error;
-    try {
-      return await this.retry(work, session, error);
-    } finally {
-      leave();
-    }
+  private onFailure(work: Work, node: NodeClient, error: DcacheError): void {
+    const { request, signal } = work;
+    if (!this.mayRetry(error, request)) return this.settle(work, error);
+    const retries = (work.retries ??= {
+      backoff: new Backoff(BACKOFF),
+      round: new Round(),
+      lastError: error,
+      mayHaveApplied: false,
+    });
+    const { backoff, round } = retries;
+    retries.lastError = error;
+    retries.mayHaveApplied ||= mayChange(request) && error.outcome === 'unknown';
+    round.add(node.address, error);
+    const overloaded = error.code === 'OVERLOADED';
+    if (error.code === 'WRONG_NODE') this.connections.onWrongNode(node);
+    else if (!overloaded) this.connections.failOver(node);
+    const endsRound = overloaded || round.triedCount >= this.connections.count;
+    if (endsRound && (round.isFinal || backoff.delayMs >= leftMs(work))) return this.settle(work, round.verdict());
+    if (endsRound) retries.round = new Round();
+    this.order.onAttemptEnded(work, true);
+    work.state = 'backing-off';
+    // A node that has refused it may do so again, and accept the next write.
+    work.isExclusive ||= !work.wasInDoubt && error.code !== 'UNREACHABLE';
+    if (endsRound) void pause(backoff.next(), signal).then(() => this.retry(work));
+    else queueMicrotask(() => this.retry(work));
   }
 
-  private async retry(work: Work, triedSession: NodeClient, firstError: unknown): Promise<KvReply> {
-    const { request, timeoutMs, startedAtMs, signal } = work;
-    let [session, error] = [triedSession, firstError];
-    const backoff = new Backoff(BACKOFF);
-    let mayHaveApplied = false;
-    let round = new Round();
-    for (;;) {
-      const failure = asDcacheError(error);
-      const final = (last: DcacheError): DcacheError => (mayHaveApplied ? asOutcomeUnknown(last) : last);
-      if (!this.mayRetry(failure, request)) throw final(failure);
-      mayHaveApplied ||= isWrite(request) && failure.outcome === 'unknown';
-      round.add(session.address, failure);
-      const overloaded = failure.code === 'OVERLOADED';
-      if (failure.code === 'WRONG_NODE') this.connections.onWrongNode(session);
-      else if (!overloaded) this.connections.failOver(session);
-      if (overloaded || round.triedCount >= this.connections.count) {
-        if (round.isFinal || nowMs() - startedAtMs + backoff.delayMs >= timeoutMs) throw final(round.verdict());
-        round = new Round();
-        await pause(backoff.next(), signal);
-      }
-      session = this.connections.sessionFor(request);
-      try {
-        return await session.execute(request, leftMs(work), signal);
-      } catch (next) {
-        error = next;
-      }
-    }
+  private retry(work: Work): void {
+    if (work.slot === undefined) return this.send(work);
+    work.state = 'queued';
+    this.order.advance(work);
+    this.limitWait(work);
   }
 
   private mayRetry(error: DcacheError, request: KvRequest): boolean {
     if (error.retryable) return error.outcome === 'not-done';
-    return error.code === 'OUTCOME_UNKNOWN' && (!isWrite(request) || this.options.retryUnknownWrites);
+    return error.code === 'OUTCOME_UNKNOWN' && (!mayChange(request) || this.options.retryUnknownWrites);
   }
 }
 
@@ -201,71 +263,6 @@ function asOutcomeUnknown(last: DcacheError): DcacheError {
       cause: last,
     },
   );
-}
-
-/** A write that holds a key's lock or is waiting for it. */
-interface LockWaiter {
-  readonly begin: () => void;
-}
-
-/**
- * Keeps one client's writes to a key in the order in which they were issued. That holds by itself except for two kinds
- * of write that later ones could overtake: one with a large value, which is sent in pieces, and one that is being
- * retried. Such a write locks the key, and later writes wait until it completes. Reads never wait.
- */
-class KeyOrder {
-  /** The queue for each key: the current owner, then the waiters in order. No queue is empty. */
-  private readonly queues = new Map<string, LockWaiter[]>();
-
-  /** Returns whether a request must call `enter` before it is sent. */
-  mustEnter(request: KvRequest): boolean {
-    if (this.queues.size === 0 && largeValueOf(request) === undefined) return false;
-    const key = keyOf(request);
-    return key !== undefined && (largeValueOf(request) !== undefined || this.queues.has(key));
-  }
-
-  /**
-   * Resolves when `request` may proceed, with a function to call when it has finished. Resolves with undefined if
-   * `withinMs` elapses or the request is aborted first. A request that is not a write to a key proceeds immediately.
-   */
-  enter(request: KvRequest, withinMs: number, signal: AbortSignal | undefined): Promise<(() => void) | undefined> {
-    const key = keyOf(request);
-    if (key === undefined) return Promise.resolve(() => undefined);
-    return new Promise((resolve) => {
-      const end = (leave?: () => void): void => {
-        clearTimeout(timer);
-        removeAbortListener?.();
-        resolve(leave);
-      };
-      const leave = (): void => this.leave(key, waiter);
-      const giveUp = (): void => {
-        leave();
-        end();
-      };
-      const waiter = { begin: () => end(leave) };
-      const others = this.queues.get(key);
-      const timer = others && setTimeout(giveUp, withinMs);
-      const removeAbortListener = others && signal && onAbort(signal, giveUp);
-      if (others !== undefined) others.push(waiter);
-      else {
-        this.queues.set(key, [waiter]);
-        waiter.begin();
-      }
-    });
-  }
-
-  private leave(key: string, waiter: LockWaiter): void {
-    const queue = this.queues.get(key) ?? [];
-    const at = queue.indexOf(waiter);
-    if (at === -1) return;
-    queue.splice(at, 1);
-    if (queue.length === 0) this.queues.delete(key);
-    else if (at === 0) queue[0]?.begin();
-  }
-}
-
-function keyOf(request: KvRequest): string | undefined {
-  return isWrite(request) && 'key' in request ? toLatin1(request.key) : undefined;
 }
 
 /**

@@ -1,4 +1,5 @@
 /** This module derives the topology for clients from what this node's data plane knows. */
+import { appliedVersion, featuresOf } from '../base/features.js';
 import type { Mode } from '../base/ids.js';
 import { evenRange, slotOf, type SlotRange } from '../base/slots.js';
 import { type ClusterMap, EMPTY_MAP } from '../core/cluster/map/cluster-map.js';
@@ -39,6 +40,8 @@ export interface Topology {
   readonly lossGenerations: readonly number[];
   /** The cluster id, which is empty until the cluster is founded. */
   readonly clusterId: string;
+  /** Whether the cluster accepts write IDs (docs/internals/exactly-once.md). */
+  readonly writeIds?: boolean | undefined;
 }
 
 /** Returns the map as the plane has applied it. It has no groups in raft mode, or before they are created. */
@@ -64,6 +67,7 @@ export function topologyOf(mode: Mode, { currentView, map, appliedIndex }: Appli
     ...(slots.version > 0 && { slots }),
     lossGenerations: lossGenerationsOf(known),
     clusterId: currentView?.clusterId ?? '',
+    ...(featuresOf(appliedVersion(currentView)).writeIds && { writeIds: true }),
   };
 }
 
@@ -123,10 +127,10 @@ export class TopologyUpdates {
 
   /** Notifies the listeners if the topology has changed. Call it whenever the topology's inputs change. */
   maybePublish(): void {
-    const { leader, nodes, k, primaries, lossGenerations, clusterId, slots } = this.read();
+    const { leader, nodes, k, primaries, lossGenerations, clusterId, slots, writeIds } = this.read();
     // A new group without losses is no change, for which tracking clients would drop their caches.
     const losses = lossGenerations.flatMap((generation, group) => (generation === 0 ? [] : `${group}:${generation}`));
-    const published = [clusterId, leader, ...nodes, k, slots?.version, ...primaries, ...losses].join(' ');
+    const published = [clusterId, writeIds, leader, ...nodes, k, slots?.version, ...primaries, ...losses].join(' ');
     if (published === this.published) return;
     this.published = published;
     this.slotsVersion = slots?.version ?? 0;

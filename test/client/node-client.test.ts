@@ -56,7 +56,8 @@ const set = (key: string, value: string, returnOld = false): KvRequest => ({
   returnOld,
 });
 const get = (key: string): KvRequest => ({ type: 'get', key: bytes(key) });
-const ask = (client: NodeClient, request: KvRequest): Promise<KvReply> => client.execute(request, 30_000, undefined);
+const ask = (client: NodeClient, request: KvRequest): Promise<KvReply> =>
+  new Promise((resolve, reject) => client.send(request, 30_000, undefined, resolve, reject));
 
 /** Sends requests until the link is open. */
 async function link({ client, dialer }: Scenario): Promise<void> {

@@ -52,7 +52,7 @@ async function duringFailover(
   await Promise.all([play(), ...workers]);
 }
 
-scenario('increments in flight when the leader is killed count once or not at all, never twice', async (scenario) => {
+scenario('increments in flight when the leader is killed count exactly once', async (scenario) => {
   await scenario.startAll();
   const client = scenario.client();
   const counts: Counts = { done: 0, unknown: 0 };
@@ -61,10 +61,7 @@ scenario('increments in flight when the leader is killed count once or not at al
     () => counts.done,
     (stopped) => count(client, 'counter', counts, stopped),
   );
-  // The first entry of the new leader, which has replied since, settles the writes that the dead leader had accepted.
-  const total = Number(await client.get('counter'));
-  expect(total).toBeGreaterThanOrEqual(counts.done);
-  expect(total).toBeLessThanOrEqual(counts.done + counts.unknown);
+  expect(counts).toEqual({ done: Number(await client.get('counter')), unknown: 0 });
 });
 
 scenario('reads in flight when the leader is killed are sent again by the client: none fails', async (scenario) => {

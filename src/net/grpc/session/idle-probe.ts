@@ -3,7 +3,7 @@
  * cloud functions and laptops are, or a router may have dropped the connection. Neither is noticed until something is
  * sent, and a write sent on such a connection ends with an unknown outcome.
  */
-import { status, type Client, type ServiceError } from '@grpc/grpc-js';
+import { status, type Client, type ClientUnaryCall } from '@grpc/grpc-js';
 import { clearTimeout, nowMs, setTimeout } from '../../../platform/system/real-timers.js';
 
 const IDLE_MS = 5_000;
@@ -11,6 +11,13 @@ const PROBE_TIMEOUT_MS = 1_000;
 /** The probe call. Any reply will do. */
 const PROBE_METHOD = '/grpc.health.v1.Health/Check';
 const asIs = (bytes: Buffer): Buffer => bytes;
+
+/** Sends a probe, which has no timeout. */
+export function sendProbe(client: Client, onEnded: (isAlive: boolean) => void): ClientUnaryCall {
+  return client.makeUnaryRequest(PROBE_METHOD, asIs, asIs, Buffer.alloc(0), (error) =>
+    onEnded(error?.code !== status.UNAVAILABLE && error?.code !== status.CANCELLED),
+  );
+}
 
 export class IdleProbe {
   private readonly client: Client;
@@ -44,14 +51,12 @@ export class IdleProbe {
 
   private ask(): void {
     this.isProbing = true;
-    const onAnswer = (error: ServiceError | null): void => {
+    const call = sendProbe(this.client, (isAlive) => {
       clearTimeout(timer);
       this.isProbing = false;
-      const isAlive = error?.code !== status.UNAVAILABLE && error?.code !== status.CANCELLED;
       if (isAlive) this.onReceived();
       this.onChecked(isAlive);
-    };
-    const call = this.client.makeUnaryRequest(PROBE_METHOD, asIs, asIs, Buffer.alloc(0), onAnswer);
+    });
     const timer = setTimeout(() => call.cancel(), PROBE_TIMEOUT_MS);
   }
 }

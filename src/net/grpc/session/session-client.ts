@@ -13,13 +13,14 @@
  * A node accepts a limited number of requests per session at a time (maxRequestsPerSession, maxAnnouncedBytes). Further
  * requests wait here in order until they time out.
  */
-import type { Client, ClientDuplexStream } from '@grpc/grpc-js';
+import type { Client, ClientDuplexStream, ClientUnaryCall } from '@grpc/grpc-js';
 import type { WorkingMemory } from '../../../actors/data/working-memory.js';
 import type { DataPeer } from '../../../actors/ecc/ports.js';
 import { EMPTY_BYTES } from '../../../base/bytes.js';
 import { asDcacheError, DcacheError, type ErrorCode } from '../../../base/errors.js';
 import { isNodeId } from '../../../base/ids.js';
 import { LIMITS } from '../../../base/limits.js';
+import type { WriteId } from '../../../core/store/completions/write-ids.js';
 import { requestBytes } from '../../../core/store/request-sizes.js';
 import type { KvReply, KvRequest } from '../../../core/store/requests.js';
 import { isStaged } from '../../../core/store/scripts.js';
@@ -43,7 +44,7 @@ import {
 import { serviceDefinition } from '../service-definition.js';
 import { fromGrpcError, wasStreamRefused } from '../status.js';
 import { BatchPacer } from './batch-pacer.js';
-import { IdleProbe } from './idle-probe.js';
+import { IdleProbe, sendProbe } from './idle-probe.js';
 import { readReply } from './kv-replies.js';
 import { writeRequest, encodedWriteId } from './kv-requests.js';
 import { stripValue, streamedValueOf } from './large-requests.js';
@@ -79,6 +80,8 @@ interface PendingCall extends RpcCall {
 
 export class SessionClient {
   readonly address: string;
+  /** If set, requests with IDs wait for the node's first message, and this decides whether each ID is sent. */
+  negotiateId: ((request: KvRequest, id: WriteId) => boolean) | undefined;
   private readonly calls = new RpcChannel<PendingCall>({
     scheduler: realScheduler,
     sweepMs: 20,
@@ -111,7 +114,8 @@ export class SessionClient {
   private stream: Stream | undefined;
   /** The idle-connection check of the current stream. */
   private idleProbe: IdleProbe | undefined;
-  private connecting = false;
+  private probeCall: ClientUnaryCall | undefined;
+  private connecting: Promise<void> | undefined;
   private blocked = false;
   private readonly flushLater = deferredFlush(setImmediate, () => this.flush());
   private readonly pacer = new BatchPacer(() => {
@@ -203,6 +207,21 @@ export class SessionClient {
     return this.stream !== undefined;
   }
 
+  /** Whether the node has sent its first message on this stream. */
+  get hasResponded(): boolean {
+    return this.stream !== undefined && this.pieceBytes !== undefined;
+  }
+
+  /** Checks whether the node responds. Returns false if there is no connection to check. */
+  probe(onEnded: (isAlive: boolean) => void): boolean {
+    if (this.client === undefined || this.stream === undefined) return false;
+    this.probeCall = sendProbe(this.client, (isAlive) => {
+      this.probeCall = undefined;
+      onEnded(isAlive);
+    });
+    return true;
+  }
+
   /** The peer node, if it has announced on this stream that it accepts forwarding links. */
   get linkPeer(): DataPeer | undefined {
     return this.stream === undefined ? undefined : this.peer;
@@ -215,7 +234,7 @@ export class SessionClient {
 
   /** Connects ahead of the first request. Never rejects; `isConnected` shows whether it succeeded. */
   async prepare(): Promise<void> {
-    if (this.stream === undefined && !this.connecting && !this.closed) await this.connect();
+    if (this.stream === undefined && !this.closed) await (this.connecting ??= this.connect());
   }
 
   /** Fails the requests in flight and closes the connection. */
@@ -227,13 +246,16 @@ export class SessionClient {
     this.queue = [];
     this.largeQueue = [];
     for (const open of this.calls.select()) this.fail(open, brokenError(open, 'the client was closed'));
-    stream?.end();
+    // A silent node would never end its calls, which keep the process alive.
+    if (this.probeCall === undefined) stream?.end();
+    else stream?.cancel();
+    this.probeCall?.cancel();
     client?.close();
   }
 
   private flush(): void {
     if (this.stream === undefined) {
-      if (!this.connecting && this.queue.length + this.largeQueue.length > 0) void this.connect();
+      if (this.queue.length + this.largeQueue.length > 0) this.connecting ??= this.connect();
       return;
     }
     if (this.sentRequests === 0 && this.idleProbe?.isSuspect() === true) return;
@@ -264,7 +286,19 @@ export class SessionClient {
     this.largeQueue.splice(0, taken);
   }
 
+  private get isNegotiating(): boolean {
+    if (this.pieceBytes !== undefined || this.negotiateId === undefined) return false;
+    return this.queue.some(({ request }) => request.writeId !== undefined);
+  }
+
+  private idOf(request: KvRequest): Uint8Array | undefined {
+    return request.writeId && this.negotiateId?.(request, request.writeId) !== false
+      ? encodedWriteId(request)
+      : undefined;
+  }
+
   private writeQueue(stream: Stream): void {
+    if (this.isNegotiating) return;
     while (this.queue.length > 0 && !this.blocked && this.freeSlots > 0) this.writeBatch(stream);
   }
 
@@ -303,7 +337,7 @@ export class SessionClient {
       forwarded,
       request: writeRequest(request),
       valueBytes: 0,
-      writeId: encodedWriteId(request),
+      writeId: this.idOf(request),
     };
   }
 
@@ -317,7 +351,7 @@ export class SessionClient {
       forwarded,
       request: writeRequest(stripValue(request)),
       valueBytes: value.length,
-      writeId: encodedWriteId(request),
+      writeId: this.idOf(request),
     };
   }
 
@@ -355,7 +389,6 @@ export class SessionClient {
 
   /** Connects and opens the stream. Never rejects. */
   private async connect(): Promise<void> {
-    this.connecting = true;
     const client = (this.client ??= openChannel(this.address, LIMITS.maxClientMessageBytes, this.dialer));
     try {
       await waitUntilReady(client, this.address, CONNECT_TIMEOUT_MS);
@@ -366,7 +399,7 @@ export class SessionClient {
       client.close();
       this.failWaiting(failure);
     } finally {
-      this.connecting = false;
+      this.connecting = undefined;
     }
     this.flush();
   }
@@ -493,11 +526,13 @@ export class SessionClient {
     for (const open of this.calls.select()) {
       if (open.mayHaveApplied || open.announced) this.fail(open, errorFor(open));
     }
+    // They would otherwise reconnect until their timeout to a node that ends every stream.
+    if (this.isNegotiating) for (const open of this.queue.splice(0)) this.fail(open, errorFor(open));
     this.flushLater();
   }
 
   /** Fails the queued requests, none of which has been sent. */
-  private failWaiting(error: DcacheError): void {
+  failWaiting(error: DcacheError): void {
     for (const open of [...this.queue.splice(0), ...this.largeQueue.splice(0)]) this.fail(open, error);
   }
 

@@ -552,6 +552,8 @@ export interface Topology {
   lossGenerations: number[];
   /** The cluster id as 32 hexadecimal digits; empty until the cluster is founded. */
   clusterId: string;
+  /** Whether requests may have a write_id. */
+  writeIds?: boolean | undefined;
 }
 
 /** The data port at which a node in ecc mode accepts small requests from other nodes, which is cheaper than a Session. */
@@ -3743,7 +3745,17 @@ export const SessionRequest: MessageFns<SessionRequest> = {
 };
 
 function createBaseTopology(): Topology {
-  return { nodes: [], leader: "", mode: "", k: 0, primaries: [], mapIndex: 0, lossGenerations: [], clusterId: "" };
+  return {
+    nodes: [],
+    leader: "",
+    mode: "",
+    k: 0,
+    primaries: [],
+    mapIndex: 0,
+    lossGenerations: [],
+    clusterId: "",
+    writeIds: undefined,
+  };
 }
 
 export const Topology: MessageFns<Topology> = {
@@ -3775,6 +3787,9 @@ export const Topology: MessageFns<Topology> = {
     }
     if (message.clusterId !== "") {
       writer.uint32(106).string(message.clusterId);
+    }
+    if (message.writeIds !== undefined) {
+      writer.uint32(112).bool(message.writeIds);
     }
     return writer;
   },
@@ -3864,6 +3879,14 @@ export const Topology: MessageFns<Topology> = {
             }
 
             message.clusterId = reader.string();
+            continue;
+          }
+          case 14: {
+            if (tag !== 112) {
+              break;
+            }
+
+            message.writeIds = reader.bool();
             continue;
           }
         }

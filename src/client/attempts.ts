@@ -1,0 +1,156 @@
+/**
+ * Sends single attempts of requests. It gives writes their IDs, resolves those whose reply is lost
+ * (docs/internals/exactly-once.md), and stops waiting for nodes that have fallen silent.
+ */
+import { asDcacheError, DcacheError } from '../base/errors.js';
+import { IndexedSet } from '../base/indexed-set.js';
+import { keyInSlot } from '../base/slots.js';
+import { decodeResolution, needsRelease, recordRequest } from '../core/store/completions/completions.js';
+import type { WriteAttempt } from '../core/store/completions/write-ids.js';
+import { type KvReply, type KvRequest, mayChange } from '../core/store/requests.js';
+import { UnresponsiveAddress } from '../net/grpc/channel.js';
+import { nowMs, queueMicrotask, setTimeout } from '../platform/system/real-timers.js';
+import type { Connections } from './connections.js';
+import { type NodeClient, SILENCE } from './node-client.js';
+
+const RELEASE_TIMEOUT_MS = 1_000;
+
+export interface Attempted {
+  readonly request: KvRequest;
+  readonly signal: AbortSignal | undefined;
+  /** Set once one of its attempts has needed a resolution. */
+  wasInDoubt: boolean;
+}
+
+export interface AttemptsDeps<Call> {
+  readonly connections: Connections;
+  leftMs(call: Call): number;
+  /** Executes a request with retries, ahead of any queued writes. */
+  execute(request: KvRequest, timeoutMs: number, signal?: AbortSignal): Promise<KvReply>;
+  /** Called once for each attempt. */
+  onOutcome(call: Call, node: NodeClient, outcome: KvReply | DcacheError): void;
+}
+
+interface Attempt<Call> {
+  /** See `IndexedSet`. */
+  index: number;
+  readonly call: Call;
+  readonly node: NodeClient;
+  readonly write: WriteAttempt | undefined;
+  state: 'sent' | 'resolving' | 'unresolved' | 'ended';
+  /** The error of the original request, if it has failed during the resolution. */
+  failure: DcacheError | undefined;
+}
+
+export class Attempts<Call extends Attempted> {
+  private readonly deps: AttemptsDeps<Call>;
+  private readonly open = new IndexedSet<Attempt<Call>>();
+  /** The writes whose resolution begins in the next microtask. */
+  private readonly suspects: { attempt: Attempt<Call>; write: WriteAttempt }[] = [];
+  private isWatching = false;
+
+  constructor(deps: AttemptsDeps<Call>) {
+    this.deps = deps;
+  }
+
+  send(call: Call, node: NodeClient, timeoutMs: number): void {
+    const { request, signal } = call;
+    const write = mayChange(request) ? node.issueId(request, this.deps.connections.logOf(request)) : undefined;
+    const attempt: Attempt<Call> = { index: -1, call, node, write, state: 'sent', failure: undefined };
+    this.open.add(attempt);
+    if (!this.isWatching) this.watch();
+    node.send(
+      write === undefined ? request : { ...request, writeId: write.id },
+      timeoutMs,
+      signal,
+      (reply) => this.end(attempt, reply),
+      (error) => this.onFailure(attempt, error),
+    );
+  }
+
+  private onFailure(attempt: Attempt<Call>, error: DcacheError): void {
+    const isLost = error.code === 'OUTCOME_UNKNOWN' && attempt.call.signal?.aborted !== true;
+    if (isLost) this.suspect(attempt);
+    if (isLost && attempt.state === 'resolving') attempt.failure = error;
+    else this.end(attempt, error);
+  }
+
+  private end(attempt: Attempt<Call>, outcome: KvReply | DcacheError): void {
+    if (attempt.state === 'ended') return;
+    const { call, node, write } = attempt;
+    attempt.state = 'ended';
+    this.open.delete(attempt);
+    write?.finish();
+    if (
+      write !== undefined &&
+      !(outcome instanceof DcacheError) &&
+      needsRelease(outcome) &&
+      node.carries(call.request, write.id)
+    ) {
+      // If the release fails, the record is acknowledged or expires like any other.
+      void this.deps.execute(recordRequest('release', write.id, keyOf(call)), RELEASE_TIMEOUT_MS).catch(asDcacheError);
+    }
+    this.deps.onOutcome(call, node, outcome);
+  }
+
+  private watch(): void {
+    this.isWatching = this.open.size > 0;
+    if (!this.isWatching) return;
+    setTimeout(() => {
+      if (this.open.size > 0) for (const node of this.deps.connections.checkLiveness()) this.onSilent(node);
+      this.watch();
+    }, SILENCE.checkMs).unref();
+  }
+
+  /** A primary or leader may only be busy, and no other node could answer for it until the cluster replaces it. */
+  private onSilent(node: NodeClient): void {
+    const error = new UnresponsiveAddress(node.address, SILENCE.checkMs * SILENCE.checks);
+    node.withdraw(error);
+    for (const attempt of this.open.all.filter((each) => each.node === node)) {
+      const { request } = attempt.call;
+      if (this.deps.connections.ownerOf(request) === node.address) continue;
+      if (mayChange(request)) this.suspect(attempt);
+      else this.end(attempt, error);
+    }
+  }
+
+  /** Starts to resolve a write, unless that has been done or is impossible. */
+  private suspect(attempt: Attempt<Call>): void {
+    const { call, node, write } = attempt;
+    if (attempt.state !== 'sent' || write === undefined || !node.carries(call.request, write.id)) return;
+    attempt.state = 'resolving';
+    call.wasInDoubt = true;
+    this.deps.connections.failOver(node);
+    if (this.suspects.push({ attempt, write }) > 1) return;
+    queueMicrotask(() => {
+      // The newest fence comes first, or a late write could pass a fence that has stopped its predecessor.
+      const newestFirst = this.suspects.splice(0).sort((a, b) => b.write.id.sequence - a.write.id.sequence);
+      for (const each of newestFirst) void this.resolve(each.attempt, each.write);
+    });
+  }
+
+  /** Never rejects. A failed resolution says nothing about the write, which is left to its original request. */
+  private async resolve(attempt: Attempt<Call>, write: WriteAttempt): Promise<void> {
+    const { call, node } = attempt;
+    const answer = await this.deps
+      .execute(recordRequest('resolve', write.id, keyOf(call)), this.deps.leftMs(call), call.signal)
+      .then(decodeResolution)
+      .catch(asDcacheError);
+    if (attempt.state === 'ended') return;
+    if (!(answer instanceof DcacheError)) {
+      if (answer.type === 'applied') return this.end(attempt, answer.reply);
+      if (write.isCoveredBy(answer.completeForMs, nowMs(), Date.now()))
+        return this.end(
+          attempt,
+          new DcacheError('NO_LEADER', `${node.address} did not reply; the write was not applied`),
+        );
+    }
+    attempt.state = 'unresolved';
+    if (attempt.failure !== undefined) this.end(attempt, attempt.failure);
+  }
+}
+
+/** A write without a key has an ID only in raft mode, where all keys have the same log. */
+function keyOf({ request }: Attempted): Uint8Array {
+  return 'key' in request ? request.key : keyInSlot(0);
+}
