@@ -20,6 +20,7 @@ import { isMessage } from '../../core/store/scripts.js';
 import type { PendingRequest } from './pending-request.js';
 
 const BACKOFF = { initialDelayMs: 10, maxDelayMs: 500 };
+const MAX_RETURNED_STREAMS = 16_384;
 
 export interface IssuerDeps {
   /** A random number below `STREAM_NUMBERS`. */
@@ -59,6 +60,8 @@ export class WritesInDoubt {
   private readonly doubts = new Map<PendingRequest, Doubt>();
   /** For each log, the serials above which writes and reads wait. Only `releaseLater` raises them. */
   private readonly barriers = new Map<number, { writes: number; reads: number }>();
+  /** The streams of other issuers of which a write was returned as not applied, oldest first (I86). */
+  private readonly returnedStreams = new Set<number>();
   private isReleaseDue = false;
 
   constructor(deps: WritesInDoubtDeps) {
@@ -66,11 +69,15 @@ export class WritesInDoubt {
     this.ids = new WriteIds(deps.firstStream);
   }
 
-  /** Call it before a request is executed or forwarded. Returns false if it has been parked instead. */
+  /** Call it before a request is executed or forwarded. Returns false if it has been parked or refused. */
   admits(pending: PendingRequest, log: number): boolean {
     const { request } = pending;
     const { deps, barriers } = this;
     if (pending.forwarded || isMessage(request) || isRecordRequest(request)) return true;
+    if (request.writeId !== undefined && this.returnedStreams.has(request.writeId.stream)) {
+      pending.failed(new DcacheError('NO_LEADER', 'an earlier write of this client was not applied, nor was this one'));
+      return false;
+    }
     const changes = mayChange(request);
     if (barriers.size > 0 && pending.serial > (barriers.get(log)?.[changes ? 'writes' : 'reads'] ?? Infinity)) {
       deps.park(pending);
@@ -173,6 +180,7 @@ export class WritesInDoubt {
     this.count('not_applied');
     const pending = this.detach(doubt);
     pending.mayHaveApplied = false;
+    if (!attempt.isOwn) this.onReturned(attempt.id.stream);
     // Only its issuer can give a write a new ID. One that has used up its time might do so for ever.
     if (!attempt.isOwn || doubt.failure?.code === 'DEADLINE_EXCEEDED')
       return pending.failed(
@@ -181,6 +189,11 @@ export class WritesInDoubt {
     pending.extendDeadline(nowMs);
     this.onNotApplied(pending);
     deps.park(pending);
+  }
+
+  private onReturned(stream: number): void {
+    const [oldest = stream] = this.returnedStreams;
+    if (this.returnedStreams.add(stream).size > MAX_RETURNED_STREAMS) this.returnedStreams.delete(oldest);
   }
 
   private answer(doubt: Doubt, reply: KvReply): void {
