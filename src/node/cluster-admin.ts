@@ -256,10 +256,23 @@ export class NodeAdmin implements ClusterAdmin {
     );
   }
 
-  /** @param forwardToLeader Sends the request to the leader, if that is another node. */
-  async setKeyEvents(letters: string, forwardToLeader: (clientAddress: string) => Promise<void>): Promise<void> {
+  /** @param forwardToLeader Sends the request to the leader, if that is another node. Without it, only a leader succeeds. */
+  async setKeyEvents(letters: string, forwardToLeader?: (clientAddress: string) => Promise<void>): Promise<void> {
     this.requireFeature('keyspaceEvents', 'keyspace notifications');
-    await this.atLeader((control) => control.setKeyEvents(letters), forwardToLeader);
+    const runLocally = (control: ActorRef<ControlActor>): Promise<void> => control.setKeyEvents(letters);
+    const deposed = new DcacheError('NO_LEADER', 'the leader has changed; try again');
+    if (forwardToLeader === undefined) return this.tryAtLeader(runLocally, () => Promise.reject(deposed));
+    await this.atLeader(runLocally, async (address) => {
+      // The change is idempotent, so it may be sent to the next leader too.
+      if ((await this.unlessLeaderChanges(forwardToLeader(address).then(() => true))) === undefined) throw deposed;
+    });
+  }
+
+  /** Resolves with undefined as soon as another leader is known. */
+  private unlessLeaderChanges<T>(call: Promise<T>): Promise<T | undefined> {
+    const { plane } = this.deps;
+    const asked = plane.currentView?.leader;
+    return abandonWhen(() => ![0, asked].includes(plane.currentView?.leader), call);
   }
 
   async changeRegistry(change: RegistryChange): Promise<boolean> {
@@ -271,10 +284,9 @@ export class NodeAdmin implements ClusterAdmin {
   }
 
   private async forwardRegistryChange(address: string, change: RegistryChange): Promise<boolean> {
-    const { plane, dialer } = this.deps;
-    const asked = plane.currentView?.leader;
-    const hasNewLeader = (): boolean => ![0, asked].includes(plane.currentView?.leader);
-    const isApplied = await abandonWhen(hasNewLeader, changeRegistry(address, change, CHANGE_TIMEOUT_MS, dialer));
+    const isApplied = await this.unlessLeaderChanges(
+      changeRegistry(address, change, CHANGE_TIMEOUT_MS, this.deps.dialer),
+    );
     if (isApplied !== undefined) return isApplied;
     throw new DcacheError('OUTCOME_UNKNOWN', 'the leader changed, and the change may or may not have been applied');
   }

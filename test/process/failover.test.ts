@@ -4,6 +4,7 @@
 import { expect } from 'vitest';
 import { DcacheError } from '../../src/base/errors.js';
 import type { DcacheClient } from '../../src/client/client.js';
+import { RedisSocket } from '../support/redis-socket.js';
 import { retryTransient } from '../support/retry-transient.js';
 import { scenario, type Scenario } from './harness.js';
 
@@ -79,4 +80,18 @@ scenario('reads in flight when the leader is killed are sent again by the client
       }
     },
   );
+});
+
+scenario('keyspace notifications can be set while the leader is paused', async (scenario) => {
+  await scenario.startAll();
+  const leader = await scenario.leader();
+  const socket = await RedisSocket.open(scenario.planOf(leader === 'n1' ? 'n2' : 'n1').redis);
+  const set = (letters: string): Promise<string> => socket.ask('CONFIG', 'SET', 'notify-keyspace-events', letters);
+  expect(await set('gK')).toBe('+OK\r\n');
+  scenario.node(leader).signal('SIGSTOP');
+  expect([await set('xK'), await set('xE')]).toEqual(['+OK\r\n', '+OK\r\n']);
+  scenario.node(leader).signal('SIGCONT');
+  await scenario.untilServing();
+  expect(await socket.ask('CONFIG', 'GET', 'notify-keyspace-events')).toContain('\r\nxE\r\n');
+  socket.close();
 });

@@ -34,8 +34,8 @@ const LINK_CHECK_MS = 1_000;
 export interface PubSubDeps extends KeySignalsDeps {
   readonly dialer: Dialer;
   readonly logger: Logger;
-  /** Proposes the setting if this node is the Raft leader; otherwise calls `forwardToLeader` with the leader's client address. */
-  readonly setKeyEvents: (letters: string, forwardToLeader: (leader: string) => Promise<void>) => Promise<void>;
+  /** Proposes the setting if this node is the Raft leader; otherwise calls `forwardToLeader` with the leader's client address, or fails. */
+  readonly setKeyEvents: (letters: string, forwardToLeader?: (leader: string) => Promise<void>) => Promise<void>;
 }
 
 export class PubSub {
@@ -169,7 +169,8 @@ export class PubSub {
       case 'hear':
         return this.connectTo(request.address);
       case 'notify':
-        return this.proposeSetting(request.letters).then(() => NOTHING);
+        // A deposed leader does not pass it on, because its sender may have moved on and changed the setting again.
+        return this.deps.setKeyEvents(request.letters).then(() => NOTHING);
       case 'notifies':
         return this.notifications.untilSetting(request.letters).then(() => NOTHING);
       default:
