@@ -47,6 +47,8 @@ export interface FaultPlan {
   readonly kinds: readonly FaultKind[];
   /** The pause between two faults, in ms. */
   readonly maxGapMs: number;
+  /** Whether half of the faults of single nodes go to the Raft leader. */
+  readonly aimsAtLeader?: boolean;
   /** On `performance`'s clock. */
   readonly untilMs: number;
 }
@@ -66,6 +68,7 @@ export class Nemesis {
   private readonly down = new Set<string>();
   /** The node that is leaving or joining the cluster. */
   private reserved: string | undefined;
+  private leader: string | undefined;
   private inFlight = 0;
   private injectedCount = 0;
   private watching = false;
@@ -81,7 +84,7 @@ export class Nemesis {
    * Injects faults until the time is up, and then heals them all. Rejects with a Finding if a node has exited by
    * itself.
    */
-  async inject({ seed, kinds, maxGapMs, untilMs }: FaultPlan): Promise<void> {
+  async inject({ seed, kinds, maxGapMs, aimsAtLeader = false, untilMs }: FaultPlan): Promise<void> {
     const failures: unknown[] = [];
     const done: Promise<void>[] = [];
     const prng = new Prng(seed);
@@ -98,7 +101,9 @@ export class Nemesis {
         const faultPrng = prng.fork();
         await pause(faultPrng.below(maxGapMs));
         const nodes = this.nodes.filter((node) => node !== this.reserved);
-        const fault = drawFault(faultPrng, kinds, { nodes, degraded: this.budget.degraded });
+        const drawn = drawFault(faultPrng, kinds, { nodes, degraded: this.budget.degraded });
+        const leader = aimsAtLeader && done.length % 2 === 0 ? nodes.find((node) => node === this.leader) : undefined;
+        const fault = leader !== undefined && 'node' in drawn ? { ...drawn, node: leader } : drawn;
         const charges = await this.acquireBudget(fault, Math.min(endMs(), performance.now() + MAX_WAIT_MS));
         if (charges === undefined) continue;
         done.push(this.execute(fault, charges, faultPrng).catch((error: unknown) => void failures.push(error)));
@@ -338,6 +343,7 @@ export class Nemesis {
     const report = await this.deps.cluster.report(new Set([...this.budget.faulted, ...reserved]));
     if (report === undefined || report.nodes.length < this.nodes.length - reserved.length) return;
     const down = report.nodes.filter((node) => !hasRejoined(report, node)).map(({ nodeId }) => nodeId);
+    this.leader = report.nodes.find(({ role }) => role === 'leader')?.nodeId;
     this.budget.observe(down, askedAtMs);
     this.timeline.observe(down, askedAtMs);
   }

@@ -41,8 +41,9 @@ export class CombinedLoad {
 
   /** Returns a line that describes the round. */
   async runRound(plan: RoundPlan, redundancyBoundMs: number): Promise<string> {
-    const { nemesis, memory } = this.deps;
-    await nemesis.inject({ ...plan, maxGapMs: GAP_FACTOR * plan.maxGapMs, untilMs: performance.now() + plan.faultMs });
+    const { cluster, nemesis, memory } = this.deps;
+    const ofMode = cluster.shape.mode === 'raft' ? { aimsAtLeader: true } : { maxGapMs: GAP_FACTOR * plan.maxGapMs };
+    await nemesis.inject({ ...plan, ...ofMode, untilMs: performance.now() + plan.faultMs });
     await nemesis.untilRecovered(redundancyBoundMs);
     const percent = Math.round(100 * (await memory.measure()));
     const { length } = this.clients.exchanges;

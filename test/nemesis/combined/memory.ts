@@ -66,7 +66,7 @@ export class Memory {
   /** In ecc mode the other nodes take over a leaving node's share. A full cluster has to evict for that. */
   async prepareRemoval(routine: Routine): Promise<void> {
     const { mode, nodes } = this.cluster.shape;
-    if (mode === 'ecc' && !this.isFull) await this.setLimit(Math.ceil((LIMIT_MIB * nodes) / (nodes - 1)), routine);
+    if (mode === 'ecc' && !this.isFull) await this.setLimit(Math.ceil((this.limitMib * nodes) / (nodes - 1)), routine);
   }
 
   /** Raises the limit if a command was refused for lack of memory. */
@@ -76,8 +76,13 @@ export class Memory {
     await this.setLimit(Math.ceil(1.2 * Math.max(advisedMib, this.limitMib)), routine);
   }
 
+  /** Lowers a raised limit, but not below what a node needs that has yet to hand positions to a new member. */
   async restoreLimit(routine: Routine): Promise<void> {
-    if (this.limitMib !== LIMIT_MIB) await this.setLimit(LIMIT_MIB, routine);
+    if (this.limitMib === LIMIT_MIB) return;
+    let share = 0;
+    if (!this.isFull) await routine.until(async () => (share = await this.measure()) > 0);
+    const mib = Math.max(LIMIT_MIB, Math.ceil((this.limitMib * share) / SHARES.nearlyFull));
+    if (mib < this.limitMib) await this.setLimit(mib, routine);
   }
 
   private async setLimit(mib: number, routine: Routine): Promise<void> {
