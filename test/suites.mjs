@@ -76,6 +76,7 @@ export const LONG = [
   'redis-clients/differential/replay',
   'redis-clients/differential/staged',
   'redis-clients/failover',
+  'redis-clients/job-queues',
   'redis-clients/large-commands',
   'redis-clients/large-strings',
   'redis-clients/load',
