@@ -23,7 +23,7 @@ const SILENCE_MS = 1_000;
  */
 const SETTLING_MS = 400;
 /**
- * With `lru`, a write that has waited this long for eviction may use the slack. A node that has much to evict, as one
+ * A write that has waited this long for eviction may use the slack. A node that has much to evict, as one
  * that has just resynced, then slows writers down instead of refusing them.
  */
 const EVICTION_LAG_MS = 500;
@@ -130,10 +130,17 @@ export class Admission {
   }
 
   private hasSpaceFor({ bytes, grows }: WriteCost, waitedMs: number): boolean {
-    const { memory, store } = this.deps.primary;
-    const { allowanceBytes, pressure } = memory;
-    const mayUseSlack = pressure === 'relieving' && waitedMs >= EVICTION_LAG_MS && store.limiter.policy === 'lru';
+    const { allowanceBytes, pressure } = this.deps.primary.memory;
+    const mayUseSlack = pressure === 'relieving' && waitedMs >= EVICTION_LAG_MS && this.canRestoreSlack(bytes);
     return bytes === 0 || (bytes <= allowanceBytes && (!grows || pressure === 'none' || mayUseSlack));
+  }
+
+  /** Whether this partition can evict `bytes` plus its share of the slack, which is twice the reserve for consumers. */
+  private canRestoreSlack(bytes: number): boolean {
+    const { memory, store } = this.deps.primary;
+    const { policy } = store.limiter;
+    if (policy === 'noeviction') return false;
+    return policy === 'lru' || store.values.expiringBytes >= bytes + 2 * memory.consumerReserveBytes;
   }
 
   private isFull({ grows }: WriteCost, sinceMs: number, firstWaitAtMs: number, nowMs: number): boolean {

@@ -150,11 +150,17 @@ test('a large value waits longer than a small one for memory being reclaimed', (
 });
 
 test.each([
-  ['lru', 'now'],
-  ['noeviction', 'wait'],
+  ['lru', 0, 'now'],
+  ['volatile-lru', 8_000, 'now'],
+  ['ttl', 8_000, 'now'],
+  ['volatile-lru', 3_000, 'wait'],
+  ['ttl', 0, 'wait'],
+  ['noeviction', 8_000, 'wait'],
 ] as const)(
-  'with %s, the verdict on a write that fits the slack and has waited long for relief is "%s"',
-  (policy, verdict) => {
+  'with %s and %i expiring bytes, the verdict on a write that fits the slack and has waited long for relief is "%s"',
+  (policy, expiringBytes, verdict) => {
+    if (expiringBytes > 0) primary.store.set(bytes('expiring'), new Uint8Array(expiringBytes), 1, 0, LONG_MS);
+    primary.memory.consumerReserveBytes = 2_000;
     primary.store.limiter.policy = policy;
     primary.memory.allowanceBytes = LARGEST_BYTES;
     primary.memory.pressure = 'relieving';
