@@ -249,7 +249,7 @@ export class Cleaner {
    */
   cleanOne(): boolean {
     const victim = this.currentVictim();
-    return victim !== undefined && this.clean(victim, Infinity) >= 0;
+    return victim !== undefined && this.limiter.withOverdraft(() => this.clean(victim, Infinity)) >= 0;
   }
 
   /** Whether cleaning is needed while writes are arriving. */

@@ -68,7 +68,8 @@ export interface MemoryRules {
   readonly patchesAppends?: true;
   /**
    * The keys of the current write and of staged batches are not evicted, and those of committed batches may be rewritten
-   * (I80). It applies from cluster version 11 on, requires `patchesAppends`, and stays in force once set.
+   * (I80). A write that lacks space can always clean (`withOverdraft`). It applies from cluster version 11 on, requires
+   * `patchesAppends`, and stays in force once set.
    */
   readonly protectsKeys?: true;
 }
@@ -158,6 +159,7 @@ export class MemoryLimiter {
    * limit is approached gradually with subsequent writes, not in one long pause.
    */
   private descent = 0;
+  private mayOverdraw = false;
   private shared: SharedMemory | undefined;
 
   constructor(store: PartitionStore) {
@@ -254,6 +256,7 @@ export class MemoryLimiter {
    */
   mayOpen(sizeBytes: number, forMoves: boolean): boolean {
     if (!this.isLimited) return !forMoves || this.shared?.mayOpenForMoves(sizeBytes) !== false;
+    if (forMoves && this.mayOverdraw) return true;
     let budget = this.segmentBudget(this.limit);
     const reserve = this.moveReserve(budget);
     if (this.descent > 0) budget = Math.max(budget, this.segmentBudget(this.descent) + WRITE_RESERVES * reserve);
@@ -261,6 +264,19 @@ export class MemoryLimiter {
       this.store.table.chargedBytes + segmentCharge(sizeBytes) <=
       budget - (forMoves ? MOVE_RESERVES : WRITE_RESERVES) * reserve
     );
+  }
+
+  /**
+   * Runs `work`, which must empty and release one segment, and lets its moves exceed the store's own limit. Read marks,
+   * reserved writes or a new limit can use up the reserve for moves, and only cleaning can restore it.
+   */
+  withOverdraft<Result>(work: () => Result): Result {
+    this.mayOverdraw = this.protectsKeys;
+    try {
+      return work();
+    } finally {
+      this.mayOverdraw = false;
+    }
   }
 
   /** Whether memory is so low that cleaning should run ahead of need. */

@@ -201,10 +201,14 @@ export class SpaceAllocator {
     const hasNumbers = (): boolean =>
       limiter.usesNodeLimit ? segments * segmentBytes <= table.freeAddressBytes : table.limit + segments <= maxSegments;
     const canPlaceAll = (): boolean => hasNumbers() && limiter.mayOpen(segments * segmentBytes, false);
-    let cleanings = 0;
+    let [cleanings, freed] = [0, 0];
     while (!canPlaceAll()) {
       if (cleanings++ < MAX_CLEANINGS && this.deps.cleaner.cleanOne()) continue;
-      if (this.evict() === 0) throw this.fullError(bytes);
+      const evicted = this.evict();
+      if (evicted === 0) throw this.fullError(bytes);
+      freed += evicted;
+      // Eviction by TTL releases no segment, so cleaning must resume.
+      if (limiter.protectsKeys && freed >= segmentBytes) cleanings = freed = 0;
     }
   }
 
