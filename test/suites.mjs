@@ -59,6 +59,7 @@ export const LONG = [
   'kv-conformance/ecc.five-nodes',
   'kv-conformance/ecc.three-nodes',
   'kv-conformance/raft',
+  'nemesis/combined',
   'nemesis/ecc',
   'nemesis/raft',
   'nemesis/redis',
@@ -104,6 +105,7 @@ export const SHORT = ['process/ecc-serving', 'process/failover', 'process/load/'
 /** The gate runs these long files for every commit. The other long files rotate. */
 export const GATE = [
   ...MEDIUM,
+  'nemesis/combined',
   'process/backup',
   'process/ecc-persistence',
   'process/ecc-survival',
