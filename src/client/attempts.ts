@@ -5,7 +5,7 @@
 import { asDcacheError, DcacheError } from '../base/errors.js';
 import { IndexedSet } from '../base/indexed-set.js';
 import { keyInSlot } from '../base/slots.js';
-import { decodeResolution, needsRelease, recordRequest } from '../core/store/completions/completions.js';
+import { decodeResolution, needsRelease, recordRequest, withWriteId } from '../core/store/completions/completions.js';
 import type { WriteAttempt } from '../core/store/completions/write-ids.js';
 import { type KvReply, type KvRequest, mayChange } from '../core/store/requests.js';
 import { UnresponsiveAddress } from '../net/grpc/channel.js';
@@ -60,7 +60,7 @@ export class Attempts<Call extends Attempted> {
     this.open.add(attempt);
     if (!this.isWatching) this.watch();
     node.send(
-      write === undefined ? request : { ...request, writeId: write.id },
+      withWriteId(request, write?.id),
       timeoutMs,
       signal,
       (reply) => this.end(attempt, reply),

@@ -9,6 +9,7 @@ import { appliedVersion, featuresOf } from '../../base/features.js';
 import type { NodeId } from '../../base/ids.js';
 import type { Scheduler } from '../../base/scheduling/scheduler.js';
 import { type ClusterView, describeShortage } from '../../core/cluster/view.js';
+import { withWriteId } from '../../core/store/completions/completions.js';
 import type { Caller, KvRequest, KvReply } from '../../core/store/requests.js';
 import { isMessage, mayHaveEffect } from '../../core/store/scripts.js';
 import { type PendingRequest, PendingRequests } from './pending-request.js';
@@ -165,7 +166,7 @@ export abstract class RequestRouter<Deps extends RequestRouterDeps> {
     pending.forwardedTo = nodeId;
     pending.mayHaveApplied = true;
     const timeoutMs = Math.max(1, Math.floor(pending.deadlineMs - this.deps.scheduler.nowMs()));
-    this.deps.forwarder.forward(address, writeId === undefined ? request : { ...request, writeId }, timeoutMs, pending);
+    this.deps.forwarder.forward(address, withWriteId(request, writeId), timeoutMs, pending);
   }
 
   /** Stops relying on former primaries or leaders, which may be down or partitioned and never reply. */

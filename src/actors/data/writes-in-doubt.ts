@@ -84,7 +84,8 @@ export class WritesInDoubt {
       return false;
     }
     if (!changes || !deps.isSupported()) return true;
-    const [nowMs, wallMs] = [deps.scheduler.nowMs(), deps.wallMs()];
+    const nowMs = deps.scheduler.nowMs();
+    const wallMs = deps.wallMs();
     pending.attempt?.finish();
     pending.attempt = request.writeId
       ? new WriteAttempt(request.writeId, nowMs, wallMs)

@@ -215,10 +215,7 @@ export class EntryRecorder implements LocationCommands {
   cut(): void {
     if (this.openBytes === 0) return;
     if (this.completions.length > 0) (this.notes ??= []).push(completionsChange(this.completions.written()));
-    const { notes } = this;
-    this.pieces.push(
-      this.writer.finish(notes === undefined ? this.currentHeader() : { ...this.currentHeader(), notes }),
-    );
+    this.pieces.push(this.writer.finish(this.currentHeader(), this.notes));
     this.completions.reset();
     this.notes = undefined;
     this.noteBytes = this.openCost = 0;

@@ -112,7 +112,11 @@ export class RedisServer {
   disconnectClients(minAgeMs: number): number {
     const cutoffMs = performance.now() - minAgeMs;
     const old = [...this.connections].filter(({ client }) => client.connectedAtMs <= cutoffMs);
-    for (const connection of old) connection.shutDown();
+    for (const connection of old) {
+      // Such a port closes the connection for an unknown outcome anyway, so it does not wait for writes in doubt.
+      if (connection.client.node.disconnectsOnFailure) connection.disconnect();
+      else connection.shutDown();
+    }
     return old.length;
   }
 

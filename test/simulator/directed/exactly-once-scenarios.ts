@@ -245,7 +245,9 @@ export const EXACTLY_ONCE_SCENARIOS: Record<string, Scenario> = {
 
   'two programs cancel out in one attempt': async (sim) => {
     await sim.exec(`sadd ${B} other`);
-    const writes = [`incr ${B}other`, `sadd ${B} member`, `srem ${B} member`].map((line) => programOf([`get ${A}`, line]));
+    const writes = [`incr ${B}other`, `sadd ${B} member`, `srem ${B} member`].map((line) =>
+      programOf([`get ${A}`, line]),
+    );
     return expectRecordsAfter(sim, () => sim.pass(), writes);
   },
 

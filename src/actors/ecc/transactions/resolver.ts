@@ -106,6 +106,7 @@ export class Resolver {
 
   private async query(grant: Grant): Promise<void> {
     const { id, homeKey } = grant;
+    const startMs = this.deps.scheduler.nowMs();
     grant.queryAtMs = Infinity;
     const verdict = (await this.send('query', id, homeKey))?.verdict;
     const { table } = this.locks;
@@ -118,7 +119,8 @@ export class Resolver {
       table.wake();
     } else if (key !== undefined && (verdict === 'yes' || verdict === 'no'))
       await this.send(verdict === 'yes' ? 'commit' : 'abort', id, key);
-    grant.queryAtMs = this.deps.scheduler.nowMs() + QUERY_AFTER_MS;
+    // A query that has timed out is repeated at once, so that it reaches home's next primary without delay.
+    grant.queryAtMs = (verdict === undefined ? startMs : this.deps.scheduler.nowMs()) + QUERY_AFTER_MS;
   }
 
   /** Resolves with undefined if the message has failed. A later step repeats it. */

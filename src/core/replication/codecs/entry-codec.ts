@@ -20,7 +20,7 @@
 import { type BufferPool, withoutRecycling } from '../../../base/buffer-pool.js';
 import { ByteReader, MalformedBytes } from '../../../base/byte-reader.js';
 import { ByteWriter } from '../../../base/byte-writer.js';
-import { fromLatin1, toLatin1 } from '../../../base/bytes.js';
+import { toLatin1 } from '../../../base/bytes.js';
 import { LIMITS } from '../../../base/limits.js';
 import { DATABASES, type OtherDbCounts, NO_OTHER_DB_KEYS } from '../../store/databases.js';
 import { type Location, type SegmentLayout, UNIT_BYTES } from '../../store/segments/layout.js';
@@ -98,7 +98,7 @@ export function encodeHeader(header: EntryHeader): Uint8Array {
   return writeHeader(new ByteWriter(32), header).finish();
 }
 
-function writeHeader(writer: ByteWriter, header: EntryHeader): ByteWriter {
+function writeHeader(writer: ByteWriter, header: EntryHeader, notes = header.notes): ByteWriter {
   const { timeMs, clockOffsetMs, keys, expiringBytes, largeValues, liveFrom, otherDbKeys } = header;
   writer.varint(timeMs).varint(keys).varint(expiringBytes).varint(largeValues);
   if (liveFrom > 0) writer.uint8(LIVE_FROM).varint(liveFrom);
@@ -107,14 +107,16 @@ function writeHeader(writer: ByteWriter, header: EntryHeader): ByteWriter {
     for (const count of otherDbKeys) writer.varint(count);
   }
   if (clockOffsetMs > 0) writer.uint8(CLOCK_OFFSET).varint(clockOffsetMs);
-  if (header.notes !== undefined && header.notes.length > 0) writeNotes(writer, header.notes);
+  if (notes !== undefined && notes.length > 0) writeNotes(writer, notes);
   return writer;
 }
 
 function writeNotes(writer: ByteWriter, notes: readonly NoteChange[]): void {
   writer.uint8(NOTES).varint(notes.length);
   for (const [name, note] of notes) {
-    writer.lengthAndBytes(fromLatin1(name)).varint(note === undefined ? 0 : note.reservedBytes + 1);
+    writer.varint(name.length);
+    for (let i = 0; i < name.length; i++) writer.uint8(name.charCodeAt(i));
+    writer.varint(note === undefined ? 0 : note.reservedBytes + 1);
     if (note !== undefined) writer.lengthAndBytes(note.bytes);
   }
 }
@@ -122,7 +124,8 @@ function writeNotes(writer: ByteWriter, notes: readonly NoteChange[]): void {
 function readNotes(reader: ByteReader): readonly NoteChange[] | undefined {
   let notes: NoteChange[] | undefined;
   for (let left = readOptional(reader, NOTES); left > 0; left--) {
-    const [name, reservedBytes] = [toLatin1(reader.lengthAndBytes()), reader.varint() - 1];
+    const name = toLatin1(reader.lengthAndBytes());
+    const reservedBytes = reader.varint() - 1;
     (notes ??= []).push([name, reservedBytes < 0 ? undefined : { reservedBytes, bytes: reader.lengthAndBytes() }]);
   }
   return notes;
@@ -212,8 +215,8 @@ export class EntryWriter implements EntryVisitor {
   }
 
   /** Returns the entry, which the caller then owns, and empties the writer. */
-  finish(header: EntryHeader): Uint8Array {
-    const { length } = writeHeader(this.header, header);
+  finish(header: EntryHeader, notes = header.notes): Uint8Array {
+    const { length } = writeHeader(this.header, header, notes);
     // The buffer of a very large entry is handed over, so that it is neither copied nor retained.
     if (this.writer.length > 2 * LIMITS.maxEntryBytes)
       return this.header.moveTo(this.writer.skip(length).finishView().copyWithin(length, 0), 0);

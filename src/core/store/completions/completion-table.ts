@@ -11,36 +11,21 @@
  */
 import { ByteReader } from '../../../base/byte-reader.js';
 import { ByteWriter } from '../../../base/byte-writer.js';
-import { copyBytes, EMPTY_BYTES, fromLatin1, toLatin1 } from '../../../base/bytes.js';
+import { EMPTY_BYTES } from '../../../base/bytes.js';
 import { LIMITS } from '../../../base/limits.js';
+import { StreamRecords } from './stream-records.js';
 import { decodeWriteId, encodeWriteId, type WriteId } from './write-ids.js';
 
 const KIND = { id: 0, horizon: 1 } as const;
 
 const TICK_MS = 1_000;
 const EXPIRY_TICKS = 16;
-const RECORD_BYTES = 80;
-const STREAM_BYTES = 256;
-/** A short string takes a tenth of the memory of a typed array. Only longer replies are dropped to save memory. */
-const MAX_TEXT_BYTES = 256;
 const CHUNK_BYTES = 256 * 1024;
 
 const FENCE_LIFETIME_MS = 24 * 3_600_000;
 /** This many fences outlast their lifetime, which a clock that jumps could end early. */
 const MIN_FENCES = 256;
 const MAX_FENCES = 16_384;
-
-interface CompletionRecord {
-  readonly sequence: number;
-  /** A string is in Latin-1. */
-  reply: string | Uint8Array;
-}
-
-interface StreamRecords {
-  /** In the order of the log, which is nearly that of their sequence numbers. */
-  readonly records: CompletionRecord[];
-  lastTick: number;
-}
 
 /** Appends a change. The ID's action selects which of the last two arguments is used. */
 export function writeChange(writer: ByteWriter, id: WriteId, reply: Uint8Array, timeMs: number): ByteWriter {
@@ -81,25 +66,17 @@ export class CompletionTable {
 
   /** Returns the borrowed reply, which is empty if only the fact of the write is recorded. */
   find(id: WriteId): Uint8Array | undefined {
-    const record = this.recordOf(id);
-    return record && bytesOf(record);
+    return this.streams.get(id.stream)?.replies().get(id.sequence);
   }
 
-  /** Copies the reply. It replaces an earlier one, as the steps of a flush do. */
-  record({ stream: number, sequence, acknowledged }: WriteId, reply: Uint8Array): void {
-    const stream = this.streams.get(number) ?? this.addStream(number);
-    const { records } = stream;
-    stream.lastTick = this.tick;
-    if (records.at(-1)?.sequence === sequence) this.bytes -= sizeOf(records.pop());
-    records.push({ sequence, reply: reply.length > MAX_TEXT_BYTES ? copyBytes(reply) : toLatin1(reply) });
-    this.bytes += RECORD_BYTES + reply.length;
-    while ((records[0]?.sequence ?? Infinity) < acknowledged) this.bytes -= sizeOf(records.shift());
-    if (this.bytes > LIMITS.maxCompletionBytes) this.shrink();
+  /** Copies the reply. */
+  record(id: WriteId, reply: Uint8Array): void {
+    this.add(id, new ByteReader(reply), reply.length);
   }
 
   release(id: WriteId): void {
-    const record = this.recordOf(id);
-    if (record !== undefined) this.dropReply(record);
+    const stream = this.streams.get(id.stream);
+    if (stream !== undefined) this.dropLarge(stream, (sequence) => sequence === id.sequence);
   }
 
   /** Drops the streams that have been idle for long. Call it periodically, with the time of a monotonic clock. */
@@ -122,7 +99,7 @@ export class CompletionTable {
         continue;
       }
       const id = decodeWriteId(reader);
-      if (id.action === 'execute') this.record(id, reader.lengthAndBytes());
+      if (id.action === 'execute') this.add(id, reader, reader.varint());
       else if (id.action === 'resolve') this.fence(id, reader.varint());
       else this.release(id);
     }
@@ -135,15 +112,10 @@ export class CompletionTable {
     if (this.completeForMs < Infinity) writer.uint8(KIND.horizon).varint(this.completeForMs / TICK_MS);
     for (const [stream, { sequence, timeMs }] of this.fences)
       writeChange(writer, { stream, sequence, acknowledged: 0, action: 'resolve' }, EMPTY_BYTES, timeMs);
-    for (const [stream, { records }] of this.streams) {
-      for (const record of records) {
+    for (const [stream, records] of this.streams) {
+      for (const [sequence, reply] of records.replies()) {
         if (writer.length > CHUNK_BYTES) chunks.push(writer.finish());
-        writeChange(
-          writer,
-          { stream, sequence: record.sequence, acknowledged: 0, action: 'execute' },
-          bytesOf(record),
-          0,
-        );
+        writeChange(writer, { stream, sequence, acknowledged: 0, action: 'execute' }, reply, 0);
       }
     }
     return writer.length > 0 ? [...chunks, writer.finish()] : chunks;
@@ -163,43 +135,37 @@ export class CompletionTable {
     }
   }
 
-  private recordOf({ stream, sequence }: WriteId): CompletionRecord | undefined {
-    return this.streams.get(stream)?.records.findLast((record) => record.sequence === sequence);
-  }
-
-  private addStream(number: number): StreamRecords {
-    const stream = { records: [], lastTick: 0 };
-    this.streams.set(number, stream);
-    this.bytes += STREAM_BYTES;
-    return stream;
+  private add(id: WriteId, source: ByteReader, replyBytes: number): void {
+    let stream = this.streams.get(id.stream);
+    this.bytes -= stream?.bytes ?? 0;
+    if (stream === undefined) this.streams.set(id.stream, (stream = new StreamRecords()));
+    stream.lastTick = this.tick;
+    stream.add(id, source, replyBytes);
+    this.bytes += stream.bytes;
+    if (this.bytes > LIMITS.maxCompletionBytes) this.shrink();
   }
 
   /** I85 a. It frees a quarter, so that it runs rarely. */
   private shrink(): void {
     this.dropIdle(LIMITS.maxInDoubtMs);
-    const isTooLarge = (): boolean => this.bytes > (3 / 4) * LIMITS.maxCompletionBytes;
+    const maxBytes = (3 / 4) * LIMITS.maxCompletionBytes;
     const oldestFirst = [...this.streams].sort(([, a], [, b]) => a.lastTick - b.lastTick);
-    for (const [, { records }] of oldestFirst)
-      for (const record of records) if (record.reply.length > MAX_TEXT_BYTES && isTooLarge()) this.dropReply(record);
-    for (const [number, stream] of oldestFirst) if (isTooLarge()) this.dropStream(number, stream);
+    for (const [, stream] of oldestFirst) {
+      const otherBytes = this.bytes - stream.bytes;
+      this.dropLarge(stream, () => otherBytes + stream.bytes > maxBytes);
+    }
+    for (const [number, stream] of oldestFirst) if (this.bytes > maxBytes) this.dropStream(number, stream);
   }
 
-  private dropReply(record: CompletionRecord): void {
-    this.bytes -= record.reply.length;
-    record.reply = '';
+  private dropLarge(stream: StreamRecords, isDropped: (sequence: number) => boolean): void {
+    this.bytes -= stream.bytes;
+    stream.dropLarge(isDropped);
+    this.bytes += stream.bytes;
   }
 
-  private dropStream(number: number, { records, lastTick }: StreamRecords): void {
+  private dropStream(number: number, { bytes, lastTick }: StreamRecords): void {
     this.streams.delete(number);
-    this.bytes -= records.reduce((sum, record) => sum + sizeOf(record), STREAM_BYTES);
+    this.bytes -= bytes;
     this.completeFromTick = Math.max(this.completeFromTick, lastTick + 1);
   }
-}
-
-function sizeOf(record: CompletionRecord | undefined): number {
-  return record === undefined ? 0 : RECORD_BYTES + record.reply.length;
-}
-
-function bytesOf({ reply }: CompletionRecord): Uint8Array {
-  return typeof reply === 'string' ? fromLatin1(reply) : reply;
 }

@@ -105,6 +105,12 @@ export function recordRequest(action: 'resolve' | 'release', id: WriteId, key: U
   return { type: 'transaction', key, unchanged: [], requests: [{ type: 'inspect', key }], writeId: { ...id, action } };
 }
 
+/** Returns a copy of a request that has no other ID. */
+export function withWriteId(request: KvRequest, writeId: WriteId | undefined): KvRequest {
+  // A property after the spread would give each copy a hidden class of its own, which slows down all its readers.
+  return writeId === undefined ? request : { writeId, ...request };
+}
+
 export function isRecordRequest({ writeId }: KvRequest): boolean {
   return writeId !== undefined && writeId.action !== 'execute';
 }

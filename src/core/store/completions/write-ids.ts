@@ -14,7 +14,11 @@ export interface WriteId {
 }
 
 export function encodeWriteId(writer: ByteWriter, { action, stream, sequence, acknowledged }: WriteId): ByteWriter {
-  return writer.uint8(ACTIONS.indexOf(action)).varint(stream).varint(sequence).varint(acknowledged);
+  return writer
+    .uint8(action === 'execute' ? 0 : ACTIONS.indexOf(action))
+    .varint(stream)
+    .varint(sequence)
+    .varint(acknowledged);
 }
 
 /** @throws MalformedBytes */

@@ -10,6 +10,7 @@ import {
   encodeChange,
   encodeFieldQuery,
 } from '../../../core/store/collections/hash-codec.js';
+import { withWriteId } from '../../../core/store/completions/completions.js';
 import { decodeWriteId, encodeWriteId } from '../../../core/store/completions/write-ids.js';
 import { requiresVersion2 } from '../../../core/store/operations/commands.js';
 import {
@@ -99,8 +100,7 @@ export function readRequest(wire: WireRequest | undefined): KvRequest {
 
 /** Works like `readRequest`, and includes the ID of a write. */
 export function readEnvelope({ request: wire, writeId }: WireEnvelope): KvRequest {
-  const request = readRequest(wire);
-  return writeId === undefined ? request : { ...request, writeId: decodeAll(writeId, decodeWriteId, 'write ID') };
+  return withWriteId(readRequest(wire), writeId && decodeAll(writeId, decodeWriteId, 'write ID'));
 }
 
 export function encodedWriteId({ writeId }: KvRequest): Uint8Array | undefined {
