@@ -25,6 +25,10 @@ import { type Ordered, WriteOrder } from './write-order.js';
 export type ReplyTo<Request extends KvRequest> = Extract<KvReply, { type: Request['type'] }>;
 
 const BACKOFF = { initialDelayMs: 20, maxDelayMs: 250 };
+/** One reset connection can make a degraded cluster report too few nodes, so a new shortage is retried for this long. */
+const SHORTAGE_GRACE_MS = 1_000;
+/** A shortage that no request has met for this long is over. */
+const SHORTAGE_END_MS = 5_000;
 
 /** A request in progress. */
 interface Work extends Ordered, Attempted {
@@ -52,6 +56,8 @@ export class Requester {
   onRequest: (request: KvRequest) => (() => void) | undefined = () => undefined;
   private readonly order: WriteOrder<Work, NodeClient>;
   private readonly attempts: Attempts<Work>;
+  /** When requests first and last met the current shortage of nodes. Undefined until one has been answered. */
+  private shortage: { firstMs: number; lastMs: number } | undefined;
   private nextSerial = 1;
   private inProgress = 0;
   private closing: Promise<void> | undefined;
@@ -194,6 +200,7 @@ export class Requester {
 
   private onReply(work: Work, reply: KvReply): void {
     const { request } = work;
+    this.shortage ??= { firstMs: -Infinity, lastMs: -Infinity };
     if (work.wasInDoubt) this.order.onApplied(work);
     if (request.type !== 'flush' || reply.type !== 'flush' || reply.nextTag === undefined)
       return this.settle(work, reply);
@@ -222,7 +229,8 @@ export class Requester {
     if (error.code === 'WRONG_NODE') this.connections.onWrongNode(node);
     else if (!overloaded) this.connections.failOver(node);
     const endsRound = overloaded || round.triedCount >= this.connections.count;
-    if (endsRound && (round.isFinal || backoff.delayMs >= leftMs(work))) return this.settle(work, round.verdict());
+    if (endsRound && (this.isFinal(round) || backoff.delayMs >= leftMs(work)))
+      return this.settle(work, round.verdict());
     if (endsRound) retries.round = new Round();
     this.order.onAttemptEnded(work, true);
     work.state = 'backing-off';
@@ -230,6 +238,14 @@ export class Requester {
     work.isExclusive ||= !work.wasInDoubt && error.code !== 'UNREACHABLE';
     if (endsRound) void pause(backoff.next(), signal).then(() => this.retry(work));
     else queueMicrotask(() => this.retry(work));
+  }
+
+  private isFinal(round: Round): boolean {
+    const { shortage } = this;
+    if (!round.isFinal || shortage === undefined || round.verdict().code !== 'NOT_ENOUGH_NODES') return round.isFinal;
+    if (nowMs() - shortage.lastMs > SHORTAGE_END_MS) shortage.firstMs = nowMs();
+    shortage.lastMs = nowMs();
+    return shortage.lastMs - shortage.firstMs >= SHORTAGE_GRACE_MS;
   }
 
   private retry(work: Work): void {

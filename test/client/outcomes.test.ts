@@ -2,9 +2,9 @@
 import { once } from 'node:events';
 import { connect, createServer, type AddressInfo } from 'node:net';
 import { afterEach, describe, expect, test } from 'vitest';
+import { DcacheError, type ErrorCode } from '../../src/base/errors.js';
 import { DcacheClient } from '../../src/client/client.js';
 import type { DcacheClientOptions } from '../../src/client/options.js';
-import { DcacheError, type ErrorCode } from '../../src/base/errors.js';
 import { FakeNode, mapAnswers, type Answer } from '../support/fake-node.js';
 import { freePorts } from '../support/free-ports.js';
 import { MAX_WAIT_MS } from '../support/until.js';
@@ -111,6 +111,17 @@ describe('a request that is definitely not applied', () => {
     const nodes = [await fakeNode(tooFew), await fakeNode(tooFew)];
     await expect(clientOf(nodes).set('key', 'v')).rejects.toMatchObject({ code: 'NOT_ENOUGH_NODES' });
     expect(nodes.map(({ received }) => received.length)).toEqual([1, 1]);
+  });
+
+  test('is retried if a cluster that has served the client briefly reports too few nodes', async () => {
+    let calls = 0;
+    const node = await fakeNode(() => {
+      if (++calls === 2) throw new DcacheError('NOT_ENOUGH_NODES', '2 of 4 nodes up, 3 needed');
+      return { type: 'set', applied: true, version: calls, old: null };
+    });
+    const client = clientOf([node]);
+    await client.set('key', 'v');
+    expect((await client.set('key', 'v')).version).toBe(3);
   });
 
   test('fails at its deadline with the last reason', async () => {

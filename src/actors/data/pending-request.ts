@@ -70,6 +70,8 @@ export abstract class PendingRequest<Request extends KvRequest = KvRequest> impl
   timeoutMs = 0;
   /** The deadline, on the scheduler's clock. */
   deadlineMs = 0;
+  /** By how much `extendDeadline` has moved it. */
+  extendedMs = 0;
   /** Whether the request may have had an effect. Once it is set, a failed write has an unknown outcome. */
   mayHaveApplied = false;
   /** The node that it was forwarded to, or empty if none. */
@@ -112,8 +114,10 @@ export abstract class PendingRequest<Request extends KvRequest = KvRequest> impl
 
   /** See `Caller`. Only a client that cannot state a timeout has its requests retried, or their deadlines extended. */
   extendDeadline(nowMs: number, isAllowed = this.pauseMs > 0): boolean {
-    if (isAllowed) this.deadlineMs = nowMs + this.timeoutMs;
-    return isAllowed;
+    if (!isAllowed) return false;
+    if (this.owner !== undefined) this.extendedMs += Math.round(nowMs + this.timeoutMs - this.deadlineMs);
+    this.deadlineMs = nowMs + this.timeoutMs;
+    return true;
   }
 
   /**

@@ -50,6 +50,8 @@ interface OutcomesDeps {
 
 export class Outcomes implements OutcomeObserver {
   private readonly deps: OutcomesDeps;
+  /** When each request first found too few nodes up. It may have waited for a failover before. */
+  private readonly shortageAtMs = new WeakMap<PendingRequest, number>();
 
   constructor(deps: OutcomesDeps) {
     this.deps = deps;
@@ -89,8 +91,15 @@ export class Outcomes implements OutcomeObserver {
   /** Schedules a retry after a backoff, unless no time is left for one. */
   private maybeRetry(pending: PendingRequest, { code }: DcacheError): boolean {
     const { request, pauseMs } = pending;
-    const maxWaitMs = code === 'NOT_ENOUGH_NODES' ? SHORTAGE_RETRY_MS : retryWindowOf(request);
-    const leftMs = Math.floor(pending.askedAtMs + maxWaitMs - performance.now() - pauseMs);
+    const retryAtMs = performance.now() + pauseMs;
+    if (code === 'NOT_ENOUGH_NODES') {
+      const sinceMs = this.shortageAtMs.get(pending) ?? retryAtMs;
+      if (retryAtMs - sinceMs >= SHORTAGE_RETRY_MS) return false;
+      this.shortageAtMs.set(pending, sinceMs);
+    }
+    // Waiting for a lock or a resolution leaves time for retries, but these must not extend each other for ever.
+    const extendedMs = Math.min(pending.extendedMs, LIMITS.maxInDoubtMs);
+    const leftMs = Math.floor(pending.askedAtMs + extendedMs + retryWindowOf(request) - retryAtMs);
     if (leftMs < 1) return false;
     pending.pauseMs = backoffDelayMs({ initialDelayMs: pauseMs, maxDelayMs: LONGEST_PAUSE_MS }, 1);
     setTimeout(() => this.deps.plane.ask(request, leftMs, false, pending.retryCaller()), pauseMs);

@@ -221,7 +221,7 @@ export const TRANSACTION_MUTATIONS = [
     breaks: 'I45: a participant asks until it has the outcome',
     scenario: 'home dies undecided after a query',
     file: 'src/actors/ecc/transactions/resolver.ts',
-    find: 'this.deps.scheduler.nowMs() + QUERY_AFTER_MS',
+    find: '(verdict === undefined ? startMs : this.deps.scheduler.nowMs()) + QUERY_AFTER_MS',
     put: 'Infinity',
   },
   {

@@ -94,10 +94,14 @@ export function writeCompletions(writer: ByteWriter, completions: readonly Compl
 
 /** @throws MalformedBytes */
 export function readCompletions(reader: ByteReader): readonly Completion[] {
-  return readList(reader, () => ({
-    id: decodeWriteId(reader),
-    reply: reader.uint8() === 0 ? undefined : reader.lengthAndBytes(),
-  }));
+  if (reader.peek() !== 1) return readList(reader, () => readCompletion(reader));
+  // Nearly every write has one, and a growing array would reserve seventeen.
+  reader.skip(1);
+  return [readCompletion(reader)];
+}
+
+function readCompletion(reader: ByteReader): Completion {
+  return { id: decodeWriteId(reader), reply: reader.uint8() === 0 ? undefined : reader.lengthAndBytes() };
 }
 
 /** Returns the request that resolves or releases a write. It is routed by the write's first key. */
