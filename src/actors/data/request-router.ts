@@ -54,6 +54,7 @@ export abstract class RequestRouter<Deps extends RequestRouterDeps> {
         scheduler: deps.scheduler,
         isSupported: () => featuresOf(appliedVersion(this.view)).writeIds,
         isDraining: () => this.draining,
+        lacksNodes: () => this.shortage !== undefined,
         keyOf: (request) => this.keyOf(request),
         logOf: (key) => this.logOf(key),
         send: (request, timeoutMs, parent) => this.send(request, timeoutMs, parent),

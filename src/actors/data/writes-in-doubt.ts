@@ -20,6 +20,12 @@ import { isMessage } from '../../core/store/scripts.js';
 import type { PendingRequest } from './pending-request.js';
 
 const BACKOFF = { initialDelayMs: 10, maxDelayMs: 500 };
+/**
+ * A write's deadline is extended during these times after its failure, and after the last sign of an outage. A node
+ * that gets no answer although enough nodes are up is cut off, and its clients are better off elsewhere.
+ */
+const FAILOVER_MS = 4_000;
+const AFTER_OUTAGE_MS = 15_000;
 const MAX_RETURNED_STREAMS = 16_384;
 
 export interface IssuerDeps {
@@ -34,6 +40,7 @@ export interface WritesInDoubtDeps extends IssuerDeps {
   /** Returns whether all nodes keep completion records. */
   isSupported(): boolean;
   isDraining(): boolean;
+  lacksNodes(): boolean;
   /** Returns a key of the log to which the write goes. */
   keyOf(request: KvRequest): Uint8Array;
   logOf(key: Uint8Array): number;
@@ -63,6 +70,7 @@ export class WritesInDoubt {
   /** The streams of other issuers of which a write was returned as not applied, oldest first (I86). */
   private readonly returnedStreams = new Set<number>();
   private isReleaseDue = false;
+  private outageAtMs = -Infinity;
 
   constructor(deps: WritesInDoubtDeps) {
     this.deps = deps;
@@ -119,7 +127,9 @@ export class WritesInDoubt {
     if (failure.code !== 'OUTCOME_UNKNOWN' && failure.code !== 'DEADLINE_EXCEEDED') return false;
     const nowMs = this.deps.scheduler.nowMs();
     const waitedMs = nowMs - (this.doubts.get(pending)?.sinceMs ?? nowMs);
-    if (waitedMs < LIMITS.maxInDoubtMs && !this.deps.isDraining()) pending.extendDeadline(nowMs);
+    if (this.deps.lacksNodes()) this.outageAtMs = nowMs;
+    const maxWaitMs = nowMs - this.outageAtMs < AFTER_OUTAGE_MS ? LIMITS.maxInDoubtMs : FAILOVER_MS;
+    if (waitedMs < maxWaitMs && !this.deps.isDraining()) pending.extendDeadline(nowMs);
     const doubt = nowMs < pending.deadlineMs ? this.suspect(pending) : undefined;
     if (doubt === undefined) {
       this.count('unknown');
@@ -167,6 +177,7 @@ export class WritesInDoubt {
         .catch(asDcacheError);
       if (!isOpen()) return;
       if (!(answer instanceof DcacheError)) return this.conclude(doubt, attempt, answer);
+      if (answer.code === 'NOT_ENOUGH_NODES') this.outageAtMs = deps.scheduler.nowMs();
       const isTransient = answer.retryable || answer.code === 'DEADLINE_EXCEEDED' || answer.code === 'OUTCOME_UNKNOWN';
       if (!isTransient || deps.isDraining()) return this.giveUp(doubt);
       await new Promise<void>((resume) => deps.scheduler.after(backoffDelayMs(BACKOFF, tries), resume));
