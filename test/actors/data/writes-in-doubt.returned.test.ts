@@ -2,9 +2,9 @@
 import { expect, test } from 'vitest';
 import { type PendingRequest, pendingOf } from '../../../src/actors/data/pending-request.js';
 import { WritesInDoubt } from '../../../src/actors/data/writes-in-doubt.js';
+import { NULL_METRICS } from '../../../src/base/metrics.js';
 import { eventLoopScheduler } from '../../../src/base/scheduling/scheduler.js';
 import { encodeResolution } from '../../../src/core/store/completions/completions.js';
-import { NULL_METRICS } from '../../../src/base/metrics.js';
 import { waitFor } from '../../support/wait-for.js';
 
 test('a write does not overtake one of its stream that was returned as not applied', async () => {
@@ -17,6 +17,7 @@ test('a write does not overtake one of its stream that was returned as not appli
     wallMs: Date.now,
     isSupported: () => true,
     isDraining: () => false,
+    lacksNodes: () => false,
     keyOf: () => key,
     logOf: () => 0,
     send: () => Promise.resolve(encodeResolution(undefined, Infinity)),

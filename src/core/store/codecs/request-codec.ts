@@ -157,7 +157,9 @@ export function writeRequest(writer: ByteWriter, request: KvRequest): void {
       if (request.partition !== undefined) writer.varint(request.partition);
       return;
     case 'flush': {
-      const { partition, database, fromTag } = request;
+      const { partition, database } = request;
+      // Only an ID proves that the receiver knows this field. An older one starts from the beginning.
+      const fromTag = request.writeId && request.fromTag;
       const scope = (partition === undefined ? 0 : ONE_PARTITION) + (database === undefined ? 0 : ONE_DATABASE);
       writer.uint8(scope + (fromTag === undefined ? 0 : FROM_TAG));
       if (partition !== undefined) writer.varint(partition);
