@@ -110,7 +110,8 @@ export class Connections {
     if (!home.isConnected) void this.prepare(home);
     // It may have failed too, without any request that would show it.
     home.probe();
-    return home.hasResponded ? silent : [];
+    // If no node serves, as in an election, requests may as well wait where they are.
+    return silent.filter(({ health }) => (health === 'not-serving' ? home.health === 'serving' : home.hasResponded));
   }
 
   /** Returns the session on which to send a request. */

@@ -11,6 +11,7 @@ import { STREAM_NUMBERS, type WriteAttempt, type WriteId, WriteIds } from '../co
 import { requestBytes } from '../core/store/request-sizes.js';
 import { type Caller, isWrite, type KvReply, type KvRequest } from '../core/store/requests.js';
 import type { ClusterPin } from '../net/grpc/cluster-pin.js';
+import type { Health } from '../net/grpc/session/idle-probe.js';
 import { SessionClient } from '../net/grpc/session/session-client.js';
 import type { LinkEnd } from '../net/link/link.js';
 import { timeoutError } from '../net/link/request-outcomes.js';
@@ -72,6 +73,8 @@ export class NodeClient {
   private readonly ids = new WriteIds(randomInt(STREAM_NUMBERS));
   /** The IDs that were issued before the node first responded, and then not sent. */
   private readonly omittedIds = new WeakSet<WriteId>();
+  /** The result of the last probe. Callers only read it. */
+  health: Health | undefined;
   private quietChecks = 0;
   private isProbing = false;
 
@@ -117,11 +120,12 @@ export class NodeClient {
     return this.quietChecks >= SILENCE.checks;
   }
 
-  /** Asks for a sign of life, which a node gives even while its requests wait. */
+  /** Asks for a sign of life, which a node gives even while its requests wait. One that cannot serve counts as silent. */
   probe(): void {
-    this.isProbing ||= this.session.probe((isAlive) => {
+    this.isProbing ||= this.session.probe((health) => {
       this.isProbing = false;
-      if (isAlive) this.quietChecks = 0;
+      this.health = health;
+      if (health === 'serving') this.quietChecks = 0;
     });
   }
 

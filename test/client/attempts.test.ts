@@ -55,6 +55,13 @@ test.for([false, true])(
   },
 );
 
+test('requests leave a node that responds but is cut off from its cluster', async () => {
+  const { first, client, connect } = await start(unrecorded);
+  await connect();
+  first.notServingReason = '1 of 3 nodes up';
+  expect(await Promise.all([client.set('a', '1'), client.get('b')])).toMatchObject([{ applied: true }, undefined]);
+});
+
 test('unrecorded writes are fenced newest first, and sent again in order under new IDs', async () => {
   const { first, second, client, lose, connect } = await start(unrecorded);
   await connect();

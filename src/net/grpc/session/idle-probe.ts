@@ -8,15 +8,20 @@ import { clearTimeout, nowMs, setTimeout } from '../../../platform/system/real-t
 
 const IDLE_MS = 5_000;
 const PROBE_TIMEOUT_MS = 1_000;
-/** The probe call. Any reply will do. */
 const PROBE_METHOD = '/grpc.health.v1.Health/Check';
+/** The encoded HealthCheckResponse, for which the client does not load the generated module. */
+const NOT_SERVING = Buffer.of(8, 2);
+
+export type Health = 'serving' | 'not-serving' | 'unreachable';
+
 const asIs = (bytes: Buffer): Buffer => bytes;
 
 /** Sends a probe, which has no timeout. */
-export function sendProbe(client: Client, onEnded: (isAlive: boolean) => void): ClientUnaryCall {
-  return client.makeUnaryRequest(PROBE_METHOD, asIs, asIs, Buffer.alloc(0), (error) =>
-    onEnded(error?.code !== status.UNAVAILABLE && error?.code !== status.CANCELLED),
-  );
+export function sendProbe(client: Client, onEnded: (health: Health) => void): ClientUnaryCall {
+  return client.makeUnaryRequest(PROBE_METHOD, asIs, asIs, Buffer.alloc(0), (error, reply) => {
+    if (error?.code === status.UNAVAILABLE || error?.code === status.CANCELLED) onEnded('unreachable');
+    else onEnded(reply?.equals(NOT_SERVING) === true ? 'not-serving' : 'serving');
+  });
 }
 
 export class IdleProbe {
@@ -51,7 +56,8 @@ export class IdleProbe {
 
   private ask(): void {
     this.isProbing = true;
-    const call = sendProbe(this.client, (isAlive) => {
+    const call = sendProbe(this.client, (health) => {
+      const isAlive = health !== 'unreachable';
       clearTimeout(timer);
       this.isProbing = false;
       if (isAlive) this.onReceived();

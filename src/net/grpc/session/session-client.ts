@@ -44,7 +44,7 @@ import {
 import { serviceDefinition } from '../service-definition.js';
 import { fromGrpcError, wasStreamRefused } from '../status.js';
 import { BatchPacer } from './batch-pacer.js';
-import { IdleProbe, sendProbe } from './idle-probe.js';
+import { IdleProbe, sendProbe, type Health } from './idle-probe.js';
 import { readReply } from './kv-replies.js';
 import { writeRequest, encodedWriteId } from './kv-requests.js';
 import { stripValue, streamedValueOf } from './large-requests.js';
@@ -213,11 +213,11 @@ export class SessionClient {
   }
 
   /** Checks whether the node responds. Returns false if there is no connection to check. */
-  probe(onEnded: (isAlive: boolean) => void): boolean {
+  probe(onEnded: (health: Health) => void): boolean {
     if (this.client === undefined || this.stream === undefined) return false;
-    this.probeCall = sendProbe(this.client, (isAlive) => {
+    this.probeCall = sendProbe(this.client, (health) => {
       this.probeCall = undefined;
-      onEnded(isAlive);
+      onEnded(health);
     });
     return true;
   }
