@@ -16,6 +16,8 @@ import type { Memory } from './memory.js';
 import { type Call, document, largeValue, type Scenario, SCENARIOS, type Session } from './scenarios.js';
 
 const RECONNECT_MS = 500;
+/** A node acts on the loss of its leader or of a link only after about this long. */
+const DETECTION_MS = 4_000;
 const LIBRARY_THINK_MS = 400;
 /** One in this many steps of a library client has a reply of 1 MiB. */
 const LARGE_EVERY = 50;
@@ -27,7 +29,7 @@ export interface ClientsDeps {
   readonly prng: Prng;
   /** A request hangs if it takes this long. */
   readonly hangMs: number;
-  readonly starvedMs: () => number;
+  readonly starvedMs: (sinceMs: number) => number;
 }
 
 type Identity = Pick<Exchange, 'client' | 'node'>;
@@ -137,10 +139,10 @@ export class Clients {
 
   private async record(who: Identity, send: () => Promise<Problem | undefined>, ended?: AbortSignal): Promise<void> {
     ended?.throwIfAborted();
-    const [fromMs, starvedBeforeMs] = [performance.now(), this.deps.starvedMs()];
+    const fromMs = performance.now();
     const problem = await send();
     ended?.throwIfAborted();
-    const starvedMs = this.deps.starvedMs() - starvedBeforeMs;
+    const starvedMs = this.deps.starvedMs((problem?.askedAtMs ?? fromMs) - DETECTION_MS);
     this.exchanges.push({ ...who, fromMs, untilMs: performance.now(), starvedMs, problem });
     if (problem !== undefined) throw new SessionFailed();
   }
@@ -151,6 +153,7 @@ class Connection {
   private readonly address: string;
   private socket: RedisSocket | undefined;
   private aliveAtMs: number | undefined;
+  private askedAtMs: number | undefined;
   private isClosed = false;
 
   constructor(address: string) {
@@ -159,6 +162,7 @@ class Connection {
 
   /** Sends a pipeline, and returns its first problem. */
   async send(calls: readonly Call[], hangMs: number): Promise<Problem | undefined> {
+    const sentAtMs = performance.now();
     let at = 0;
     const problem = (type: Problem['type'], reply: string): Problem => {
       const [command, expected] = calls[at] ?? [];
@@ -176,13 +180,14 @@ class Connection {
         if (error !== undefined) return problem('error', String(error));
         if (!isDeepStrictEqual(reply, expected)) return problem('wrong reply', show(reply));
         this.aliveAtMs = performance.now();
+        this.askedAtMs = sentAtMs;
         at++;
       }
       return undefined;
     } catch (error) {
       return this.isClosed
         ? problem('hang', 'none')
-        : { ...problem('disconnect', show(String(error))), aliveAtMs: this.aliveAtMs };
+        : { ...problem('disconnect', show(String(error))), aliveAtMs: this.aliveAtMs, askedAtMs: this.askedAtMs };
     } finally {
       clearTimeout(timer);
     }

@@ -34,7 +34,7 @@ export class CombinedLoad {
     this.deps = deps;
     this.judge = new Judge(timeline, performance.timeOrigin);
     this.starvation = new Starvation(() => cluster.pids.values());
-    const starvedMs = (): number => (excusesOverload ? this.starvation.totalMs : 0);
+    const starvedMs = (sinceMs: number): number => (excusesOverload ? this.starvation.since(sinceMs) : 0);
     const hangMs = excusesOverload ? HANG_MS.overloaded : HANG_MS.usual;
     this.clients = new Clients({ cluster, timeline, memory, prng: prng.fork(), starvedMs, hangMs });
   }

@@ -11,6 +11,8 @@ export interface Problem {
   readonly expected: string;
   /** For a disconnect, the time of the last reply, because the connection may have ended while it was idle. */
   readonly aliveAtMs?: number | undefined;
+  /** For a disconnect, when that reply was requested. A node that begins to close a connection still sends it. */
+  readonly askedAtMs?: number | undefined;
 }
 
 /** One round trip, which may be a pipeline. */
@@ -18,7 +20,7 @@ export interface Exchange extends Span {
   readonly client: string;
   /** Undefined for the library, which depends on no single node. */
   readonly node: string | undefined;
-  /** How long a node waited for a CPU meanwhile, or 0 if overload is no excuse. */
+  /** How long a node waited for a CPU while the problem arose, or 0 if overload is no excuse. */
   readonly starvedMs: number;
   readonly problem: Problem | undefined;
 }

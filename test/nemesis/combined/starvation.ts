@@ -6,6 +6,7 @@ const SAMPLE_MS = 250;
 export class Starvation {
   /** The sum, over all samples, of the longest time that this process or a node's main thread was kept waiting. */
   totalMs = 0;
+  private readonly samples: { readonly atMs: number; readonly totalMs: number }[] = [];
   private readonly timer: NodeJS.Timeout;
 
   constructor(pids: () => Iterable<number>) {
@@ -16,7 +17,12 @@ export class Starvation {
       const lateMs = performance.now() - sampledAtMs - SAMPLE_MS;
       this.totalMs += Math.max(0, lateMs, ...[...now].map(([pid, ms]) => ms - (before.get(pid) ?? ms)));
       [before, sampledAtMs] = [now, performance.now()];
+      this.samples.push({ atMs: sampledAtMs, totalMs: this.totalMs });
     }, SAMPLE_MS);
+  }
+
+  since(startMs: number): number {
+    return this.totalMs - (this.samples.findLast(({ atMs }) => atMs <= startMs)?.totalMs ?? 0);
   }
 
   stop(): void {
