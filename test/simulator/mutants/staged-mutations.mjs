@@ -95,7 +95,7 @@ export const STAGED_MUTATIONS = [
     breaks: 'I55: a request waits for as long as a batch advances',
     scenario: 'requests outlast their deadlines behind a batch',
     file: 'src/actors/data/pending-request.ts',
-    find: 'if (isAllowed) this.deadlineMs = nowMs + this.timeoutMs;',
+    find: 'this.deadlineMs = nowMs + this.timeoutMs;',
     put: '',
   },
   {
