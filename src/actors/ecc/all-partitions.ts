@@ -11,6 +11,7 @@ import { NO_OTHER_DB_KEYS, sumOfCounts } from '../../core/store/databases.js';
 import type { KvReply, KvRequest, ScanEntry } from '../../core/store/requests.js';
 import { mergePages } from '../../core/store/scan/merge-pages.js';
 import type { ScanReply, ScanRequest } from '../../core/store/scan/scan-page.js';
+import { LONGEST_PAUSE_MS, SHORTAGE_RETRY_MS } from '../data/request-retries.js';
 
 export interface Partitions {
   /** Returns the newest table. */
@@ -18,6 +19,7 @@ export interface Partitions {
   /** Routes a request that names its partition. Rejects with WRONG_NODE once no partition has exactly those slots. */
   ask(request: KvRequest): Promise<KvReply>;
   tagOf(key: Uint8Array): number;
+  sleep(delayMs: number): Promise<void>;
 }
 
 type RequestFor<Type extends KvRequest['type']> = Extract<KvRequest, { readonly type: Type }>;
@@ -61,17 +63,26 @@ export async function countAll(partitions: Partitions, { within, ...request }: R
 /** Flushes all partitions. Rejects with OUTCOME_UNKNOWN if some are now empty and others may not be. */
 export async function flushAll(partitions: Partitions, request: RequestFor<'flush'>): Promise<KvReply> {
   const results: (KvReply | DcacheError)[] = [];
+  let waitedMs = 0;
   for (let left: readonly SlotRange[] = [ALL_SLOTS]; left.length > 0;) {
     const table = partitions.slots();
     const moved: SlotRange[] = [];
+    const refused = new Map<SlotRange, DcacheError>();
     const flush = async (range: OwnedRange): Promise<void> => {
       const result = await partitions.ask({ ...request, partition: table.addressOf(range) }).catch(asDcacheError);
       const isStale = result instanceof DcacheError && hasMoved(result) && partitions.slots().version !== table.version;
       if (isStale) moved.push(range);
+      else if (result instanceof DcacheError && result.retryable) refused.set(range, result);
       else results.push(result);
     };
     await Promise.all([...new Set(left.flatMap((range) => table.overlapping(range)))].map(flush));
     left = moved;
+    // The sender can retry a flush only as a whole, so the rest of one that has begun is retried here.
+    if (refused.size > 0 && results.length > 0 && waitedMs < SHORTAGE_RETRY_MS) {
+      await partitions.sleep(LONGEST_PAUSE_MS);
+      waitedMs += LONGEST_PAUSE_MS;
+      left = [...moved, ...refused.keys()];
+    } else results.push(...refused.values());
   }
   const failures = results.filter((result) => result instanceof DcacheError);
   const [failure] = failures;

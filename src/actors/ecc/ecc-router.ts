@@ -230,6 +230,7 @@ export class EccRouter extends RequestRouter<EccRouterDeps> {
     const partitions: Partitions = {
       slots: () => this.slots,
       ask: (part) => this.send(part, Math.max(1, pending.deadlineMs - this.deps.scheduler.nowMs()), pending),
+      sleep: (delayMs) => new Promise((resolve) => this.deps.scheduler.after(delayMs, resolve)),
       tagOf: (key) =>
         (this.hash ??= new SipKeyHash(seedOfCluster(this.view?.clusterId ?? ''))).keyTag(key, 0, key.length),
     };

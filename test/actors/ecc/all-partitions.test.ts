@@ -15,6 +15,7 @@ const even = (count: number, ask: RouteRequest): Partitions => ({
   slots: () => evenSlotTable(count),
   ask,
   tagOf: () => 0,
+  sleep: () => Promise.resolve(),
 });
 
 /** Partition p has `keys[p]` keys: [p, 1], [p, 2], ... Its cursor is the number of keys that were walked. */
@@ -113,6 +114,12 @@ describe('flush', () => {
     await expect(flushAll(even(3, flushing([0, 1, 2])), FLUSH)).rejects.toMatchObject({ code: 'NO_LEADER' });
   });
 
+  test('is repeated only for a partition that has refused it briefly', async () => {
+    const failing = [1];
+    const sleep = (): Promise<void> => Promise.resolve(void failing.pop());
+    expect(await flushAll({ ...even(3, flushing(failing)), sleep }, FLUSH)).toEqual({ type: 'flush', removed: 30 });
+  });
+
   test('that succeeds in some partitions has an unknown outcome', async () => {
     await expect(flushAll(even(3, flushing([1])), FLUSH)).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN' });
   });
@@ -144,7 +151,7 @@ describe('a switch during a request', () => {
       served.push(range);
       return request.type === 'count' ? { type: 'count', keys: 1 } : { type: 'flush', removed: 1 };
     };
-    return { slots: () => table, ask, tagOf: () => 0, served };
+    return { slots: () => table, ask, tagOf: () => 0, sleep: () => Promise.resolve(), served };
   }
 
   test('starts a count again', async () => {
