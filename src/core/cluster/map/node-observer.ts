@@ -349,7 +349,8 @@ export class NodeObserver {
       timings: this.timings,
       code: this.code,
       groupsPerNode: this.groupsPerNode,
-      members: this.members(),
+      // A node that has lost its disk is listed under two Raft IDs until the new one replaces the old.
+      members: [...new Set(this.members())],
       workers: this.workers?.(),
       clusterVersion: this.clusterVersion(),
       dictionaries: this.dictionaries?.(),

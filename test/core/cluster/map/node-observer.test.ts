@@ -1,5 +1,6 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
+import type { NodeId } from '../../../../src/base/ids.js';
 import type { DataReport } from '../../../../src/core/cluster/leases/heartbeat.js';
 import { unavailableGroupsOf } from '../../../../src/core/cluster/loss/loss-plan.js';
 import { EMPTY_MAP, sameMember, type GroupMember } from '../../../../src/core/cluster/map/cluster-map.js';
@@ -19,7 +20,7 @@ import { heartbeatOf, NOW, TIMINGS, waitingFor } from '../some-observations.js';
 const MAP = newMap(3, 2);
 const TERM = 4;
 
-function monitor(map = MAP): NodeObserver {
+function monitor(map = MAP, members: readonly NodeId[] = []): NodeObserver {
   const created = new NodeObserver({
     timings: TIMINGS,
     code: { k: 3, m: 2 },
@@ -29,7 +30,7 @@ function monitor(map = MAP): NodeObserver {
     leaderSinceMs: NOW,
     timeoutFactor: 1,
     term: TERM,
-    members: () => [],
+    members: () => members,
     clusterVersion: () => 1,
   });
   created.onMap(map, NOW, 0);
@@ -78,6 +79,11 @@ test("a leader that was stalled restarts its count of the others' downtime", () 
   expect(leading.observations(NOW + 100).awakeSinceMs).toBe(NOW);
   leading.plan(NOW + 100 + TIMINGS.heartbeatTimeoutMs);
   expect(leading.observations(NOW + 5_000).awakeSinceMs).toBe(NOW + 100 + TIMINGS.heartbeatTimeoutMs);
+});
+
+test('a node that rejoins without its disk is one member, so that no plan gives it two positions', () => {
+  const nodeIds = incarnations(5).map(({ nodeId }) => nodeId);
+  expect(monitor(MAP, [...nodeIds, incarnationOf(3).nodeId]).observations(NOW).members).toEqual(nodeIds);
 });
 
 test('leases are granted from the k-th node on', () => {
