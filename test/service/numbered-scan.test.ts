@@ -52,7 +52,10 @@ class Cache {
         if (one.type !== 'scan') throw new Error('only scans are asked for');
         return Promise.resolve(pageOf(this.partitions[one.partition ?? 0] ?? [], one));
       };
-      return scanAll({ slots: () => evenSlotTable(this.partitions.length), ask, tagOf: () => 0 }, scanRequest);
+      return scanAll(
+        { slots: () => evenSlotTable(this.partitions.length), ask, tagOf: () => 0, sleep: () => Promise.resolve() },
+        scanRequest,
+      );
     });
   }
 }
