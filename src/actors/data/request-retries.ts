@@ -3,7 +3,7 @@ import { backoffDelayMs } from '../../base/backoff.js';
 import type { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { requestBytes } from '../../core/store/request-sizes.js';
-import type { Caller, KvRequest } from '../../core/store/requests.js';
+import { type Caller, type KvRequest, mayChange } from '../../core/store/requests.js';
 import { isLongScript, isScripted, isStaged } from '../../core/store/scripts.js';
 import type { KvAnswer } from '../../service/ask.js';
 import type { Activity } from '../../service/reports/activity/activity.js';
@@ -82,9 +82,23 @@ export class Outcomes implements OutcomeObserver {
 
   onFailure(pending: PendingRequest, error: DcacheError): boolean {
     const { request, from, askedAtMs, pauseMs, hasLogPosition } = pending;
-    if (pauseMs > 0 && !hasLogPosition && isRetryable(error, request) && this.maybeRetry(pending, error)) return false;
+    if (pauseMs > 0 && !hasLogPosition && this.mayRetry(pending, error) && this.maybeRetry(pending, error))
+      return false;
     const ms = this.deps.counts.onAnswered(request.type, error.code, askedAtMs);
     if (from !== undefined) this.deps.activity.onFailure(request, error.code, ms, from);
+    return true;
+  }
+
+  /**
+   * A first attempt that has timed out without effect gets more time, because the leader may need longer than that to
+   * find a broken link that carries no entries (I66).
+   */
+  private mayRetry(pending: PendingRequest, error: DcacheError): boolean {
+    const { request, pauseMs, askedAtMs } = pending;
+    const isTimeout = error.code === 'NO_LEADER' || (error.code === 'DEADLINE_EXCEEDED' && !mayChange(request));
+    const isLate = performance.now() + LONGEST_PAUSE_MS > askedAtMs + retryWindowOf(request);
+    if (!isTimeout || !isLate || pauseMs !== FIRST_PAUSE_MS) return isRetryable(error, request);
+    pending.extendedMs += LIMITS.defaultRequestTimeoutMs;
     return true;
   }
 

@@ -9,28 +9,34 @@ beforeEach(() => void vi.useFakeTimers());
 afterEach(() => void vi.useRealTimers());
 
 test.each([
-  [SHORTAGE_RETRY_MS / 2, 'count'],
-  [SHORTAGE_RETRY_MS * 2, 'NOT_ENOUGH_NODES'],
-])('a request that has waited for a failover, and then meets a shortage of %i ms, gets %s', (shortageMs, expected) => {
-  const shortage = new DcacheError('NOT_ENOUGH_NODES', 'too few nodes are up');
-  const endMs = performance.now() + 1_500 + shortageMs;
-  const outcomes = new Outcomes({
-    counts: new RequestCounts(NULL_METRICS),
-    activity: new Activity(NULL_METRICS, Date.now, Math.random),
-    plane: {
-      ask: (_request, _timeoutMs, _forwarded, caller) =>
-        performance.now() < endMs ? caller.onFailure(shortage) : caller.onReply({ type: 'count', keys: 0 }),
-    },
-  });
-  const seen: string[] = [];
-  const pending = outcomes.begin(
-    { type: 'count' },
-    { onReply: ({ type }) => void seen.push(type), onFailure: ({ code }) => void seen.push(code) },
-    undefined,
-    FIRST_PAUSE_MS,
-  );
-  vi.advanceTimersByTime(1_500);
-  pending.failed(shortage);
-  vi.advanceTimersByTime(10_000);
-  expect(seen).toEqual([expected]);
-});
+  [1_500, 'NOT_ENOUGH_NODES', SHORTAGE_RETRY_MS / 2, 'count'],
+  [1_500, 'NOT_ENOUGH_NODES', SHORTAGE_RETRY_MS * 2, 'NOT_ENOUGH_NODES'],
+  [5_000, 'NO_LEADER', 3_000, 'count'],
+  [5_000, 'NO_LEADER', 6_000, 'NO_LEADER'],
+  [5_000, 'DEADLINE_EXCEEDED', 0, 'count'],
+] as const)(
+  'a request that has waited for %i ms, and then meets %s for %i ms, gets %s',
+  (waitedMs, cause, failingMs, expected) => {
+    const failure = new DcacheError(cause, 'no node answers');
+    const endMs = performance.now() + waitedMs + failingMs;
+    const outcomes = new Outcomes({
+      counts: new RequestCounts(NULL_METRICS),
+      activity: new Activity(NULL_METRICS, Date.now, Math.random),
+      plane: {
+        ask: (_request, _timeoutMs, _forwarded, caller) =>
+          performance.now() < endMs ? caller.onFailure(failure) : caller.onReply({ type: 'count', keys: 0 }),
+      },
+    });
+    const seen: string[] = [];
+    const pending = outcomes.begin(
+      { type: 'count' },
+      { onReply: ({ type }) => void seen.push(type), onFailure: ({ code }) => void seen.push(code) },
+      undefined,
+      FIRST_PAUSE_MS,
+    );
+    vi.advanceTimersByTime(waitedMs);
+    pending.failed(failure);
+    vi.advanceTimersByTime(10_000);
+    expect(seen).toEqual([expected]);
+  },
+);
