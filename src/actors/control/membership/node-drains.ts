@@ -24,6 +24,11 @@ const MAX_WAIT_MS = 10_000;
  * down or resyncing for longer.
  */
 const STALL_TIMEOUT_MS = 3_000;
+/**
+ * A node that falls silent during its drain counts as down only after this long. The leader may be the one that is cut
+ * off, and it steps down sooner. Removing the node with its shards would then be a second failure.
+ */
+const SILENCE_GRACE_MS = 3_000;
 
 interface Evacuation {
   readonly positions: number;
@@ -46,6 +51,8 @@ interface Waiting {
   /** Set while the node's shard positions are first being moved to other nodes. */
   evacuation: Evacuation | undefined;
   untilMs: number;
+  /** When the node last counted as up during the drain. */
+  upAtMs?: number;
   readonly resolve: () => void;
   readonly reject: (error: DcacheError) => void;
 }
@@ -161,10 +168,12 @@ export class NodeDrains {
 
   /** @returns whether the drain has finished. */
   private settle(waiting: Waiting): boolean {
-    if (this.isEvacuating(waiting)) return false;
-    const { nodeId, requested, untilMs, resolve, reject } = waiting;
+    const { nodeId, requested, resolve, reject } = waiting;
     const { monitor, scheduler, map } = this.deps;
     const nowMs = scheduler.nowMs();
+    if (monitor.mayBeUp(nodeId, nowMs)) waiting.upAtMs = nowMs;
+    else if (nowMs - (waiting.upAtMs ?? -Infinity) < SILENCE_GRACE_MS) return false;
+    if (this.isEvacuating(waiting)) return false;
     const observed = monitor.observations(nowMs);
     const member = map()
       .groups.flatMap(({ inSync, joining }) => [...inSync, ...joining])
@@ -173,7 +182,7 @@ export class NodeDrains {
     else if (isLeaveRefused(map(), observed, member)) {
       const message = `removing ${requested} would leave too few nodes to serve; start or add another node first`;
       reject(new DcacheError('NOT_ENOUGH_NODES', message));
-    } else if (nowMs >= untilMs) {
+    } else if (nowMs >= waiting.untilMs) {
       const message =
         `${nodeId} is still needed after ${MAX_WAIT_MS / 1000} s and remains a member; try again when \`dcache ` +
         'cluster recover` reports that nothing is missing';

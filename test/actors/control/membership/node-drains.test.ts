@@ -77,7 +77,7 @@ test('a running node is drained, and removed when it has left its groups or exit
   const removal = drains.drain(nodeId, remove);
   await scheduler.settle();
   expect([removals.length, isBeingRemoved()]).toEqual([0, true]);
-  await scheduler.advance(TIMINGS.heartbeatTimeoutMs);
+  await scheduler.advance(3_000);
   drains.check();
   await scheduler.settle();
   expect([removals.length, isBeingRemoved()]).toEqual([1, true]);
@@ -119,6 +119,17 @@ test('a removal times out after ten seconds, and a node that is needed stays', a
   }
   expect(await removal).toMatchObject({ code: 'DEADLINE_EXCEEDED' });
   expect([removals.length, isBeingRemoved()]).toEqual([0, false]);
+});
+
+test('a leader that stops hearing its peers steps down without removing the draining node', async () => {
+  receiveAll();
+  const removal = drains.drain(nodeId, remove).catch((error: unknown) => error);
+  await scheduler.advance(2 * TIMINGS.heartbeatTimeoutMs);
+  drains.check();
+  await scheduler.settle();
+  expect(removals).toEqual([]);
+  drains.stop();
+  expect(await removal).toMatchObject({ code: 'NO_LEADER' });
 });
 
 test('a loss of leadership is reported', async () => {
