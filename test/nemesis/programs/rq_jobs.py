@@ -11,6 +11,8 @@ from redis.retry import Retry
 if sys.argv[1] == "check":
     sys.exit(int(rq.VERSION.split(".")[0]) < 2)
 
+MAX_BACKLOG = 5
+
 role, port, file, jobs, per_second = sys.argv[1:]
 notes = open(file, "a", buffering=1)
 recovers = bool(os.environ.get("RECOVER"))
@@ -29,6 +31,9 @@ def add():
         if os.path.exists(f"{file}.stop"):
             break
         try:
+            # A job takes the workers many round trips, so on a slow machine the backlog would grow without bound.
+            while not recovers and queue.count > MAX_BACKLOG:
+                time.sleep(0.1)
             queue.enqueue("rq_jobs.job", number, job_id=str(number), retry=rq.Retry(max=10), result_ttl=0)
             notes.write(f"{number}\n")
         except RedisError as error:
