@@ -81,9 +81,10 @@ export async function fill(scenario: ReleaseScenario): Promise<void> {
 export async function fillCompressed(scenario: ReleaseScenario): Promise<() => Promise<void>> {
   const client = scenario.client();
   // Earlier releases leave the large values uncompressed, so any leader stores enough to train another dictionary.
+  // They follow the small ones, because a release that finds only large values waits ten minutes for its next trial.
   const entries = Array.from(
     { length: 2_000 },
-    (_, i) => [`document ${i}`, documents(i, i < 60 ? 100_000 : 2_000)] as const,
+    (_, i) => [`document ${i}`, documents(i, i >= 940 && i < 1_000 ? 100_000 : 2_000)] as const,
   );
   const write = async (from: number, end: number): Promise<void> => {
     for (let at = from; at < end; at += 100) await setAll(scenario, client, entries.slice(at, at + 100));
