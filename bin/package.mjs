@@ -9,6 +9,7 @@ import {
   chmodSync,
   copyFileSync,
   cpSync,
+  existsSync,
   mkdirSync,
   mkdtempSync,
   readFileSync,
@@ -23,6 +24,7 @@ import { packProgram } from './executable/pack-program.mjs';
 import { borrowPackages } from './executable/borrowed-packages.mjs';
 import { prepare } from './prepare.mjs';
 import { ROOT } from './tooling/files.mjs';
+import { NOTICES_FILE, noticeOfFile, renderNotices } from './tooling/notices.mjs';
 import { ToolError, runCaptured, runMain, say } from './tooling/run.mjs';
 
 const ARCHS = ['x64', 'arm64'];
@@ -46,6 +48,15 @@ async function run(...command) {
   if (exitCode !== 0) throw new ToolError(`${command.join(' ')}\n${output.trim()}`);
 }
 
+/** @param {string} node The path of the Node binary that becomes the executable. */
+function noticeOfNode(node) {
+  const paths = ['LICENSE', 'share/doc/nodejs/LICENSE', 'share/doc/nodejs/copyright', 'share/licenses/nodejs/LICENSE'];
+  const path = paths.map((name) => join(node, '../..', name)).find((candidate) => existsSync(candidate));
+  if (path === undefined)
+    throw new ToolError(`${node} was installed without its licence. Run this with an official build of Node.`);
+  return noticeOfFile(`Node.js ${process.versions.node}`, 'MIT', path);
+}
+
 await runMain(async (args) => {
   const { values } = parseArgs({ args, options: { arch: { type: 'string', default: process.arch } } });
   const { arch } = values;
@@ -56,7 +67,9 @@ await runMain(async (args) => {
   const work = mkdtempSync(join(tmpdir(), 'dcache-package-'));
   try {
     const { node, folders, notes } = await borrowPackages(arch, work);
-    const { program, release } = packProgram(arch, folders, version);
+    const { program, release, notices } = packProgram(arch, folders, version);
+    const allNotices =
+      readFileSync(join(ROOT, 'bundle', NOTICES_FILE), 'utf8') + renderNotices([...notices, noticeOfNode(node)]);
     writeFileSync(join(work, 'program'), program);
     writeFileSync(join(work, 'release'), release);
     const blob = join(work, 'blob');
@@ -79,6 +92,7 @@ await runMain(async (args) => {
     await run(process.execPath, POSTJECT, executable, 'NODE_SEA_BLOB', blob, '--sentinel-fuse', FUSE);
     for (const [name, path] of Object.entries(BESIDE))
       cpSync(join(ROOT, path), join(folder, name), { recursive: true });
+    writeFileSync(join(folder, NOTICES_FILE), allNotices);
     await run('tar', '-C', join(ROOT, 'package'), '-czf', `${folder}.tar.gz`, name);
     const megabytes = (path) => `${Math.round(statSync(path).size / 1e6)} MB`;
     for (const note of notes) say(note);

@@ -1,9 +1,10 @@
 /** Packs all files that the program needs at run time into one archive, which boot.cjs reads. */
 import { createHash } from 'node:crypto';
-import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { brotliCompressSync, constants } from 'node:zlib';
 import { ROOT, filesUnder } from '../tooling/files.mjs';
+import { filesOfPackage, noticeOfPackage } from '../tooling/notices.mjs';
 import { runtimePackages } from './runtime-packages.mjs';
 
 /** The package files that Node loads, or that their licences require. */
@@ -27,15 +28,19 @@ function isUsed(name, path, arch) {
  * @param {string} arch
  * @param {Map<string, string>} folders The location of each package that node_modules lacks for `arch`, by its path
  * from the project root.
- * @returns {{program: Buffer, release: string}} `release` identifies the program uniquely.
+ * @returns {{program: Buffer, release: string, notices: import('../tooling/notices.mjs').Notice[]}} `release` identifies
+ * the program uniquely. The notices are those of the packages outside the bundle.
  */
 export function packProgram(arch, folders, version) {
   const own = [
     ...['package.json', 'oclif.manifest.json', 'LICENSE', 'bin/dcache', 'bin/node-version.mjs', 'bin/package.json'],
     ...filesUnder('bundle', (path) => !path.endsWith('.map') && !path.startsWith('bundle/commonjs/')),
   ].map((path) => ({ path, from: join(ROOT, path) }));
-  const ofPackages = runtimePackages(arch).flatMap(({ path, name }) =>
-    filesOf(folders.get(path) ?? join(ROOT, path))
+  const packages = runtimePackages(arch)
+    .map(({ path, name }) => ({ path, name, folder: folders.get(path) ?? join(ROOT, path) }))
+    .filter(({ folder }) => existsSync(folder));
+  const ofPackages = packages.flatMap(({ path, name, folder }) =>
+    filesOfPackage(folder)
       .filter((file) => isUsed(name, file.path, arch))
       .map((file) => ({ path: `${path}${file.path}`, from: file.from })),
   );
@@ -47,17 +52,6 @@ export function packProgram(arch, folders, version) {
     params: { [constants.BROTLI_PARAM_QUALITY]: 9, [constants.BROTLI_PARAM_LGWIN]: 24 },
   });
   const digest = createHash('sha256').update(program).digest('hex');
-  return { program, release: `${version}-${digest.slice(0, 16)}` };
-}
-
-/**
- * Lists the files of a package without its nested packages, or none if it is not installed. Paths begin with a slash.
- */
-function filesOf(folder, below = '') {
-  if (!existsSync(join(folder, below))) return [];
-  return readdirSync(join(folder, below), { withFileTypes: true }).flatMap((entry) => {
-    const path = `${below}/${entry.name}`;
-    if (entry.isDirectory()) return entry.name === 'node_modules' ? [] : filesOf(folder, path);
-    return [{ path, from: join(folder, path) }];
-  });
+  const notices = packages.map(({ folder }) => noticeOfPackage(folder));
+  return { program, release: `${version}-${digest.slice(0, 16)}`, notices };
 }

@@ -8,6 +8,7 @@ import { bundleCommonjs } from './bundle-commonjs.mjs';
 import { bundleDcache } from './bundle-dcache.mjs';
 import { bundlePage } from './bundle-page.mjs';
 import { ROOT, filesUnder, fingerprint } from './files.mjs';
+import { writeBundleNotices } from './notices.mjs';
 import { ToolError, installedTool, runCaptured, say } from './run.mjs';
 
 /**
@@ -26,6 +27,7 @@ const sources = () => [
     'bin/tooling/bundle-dcache.mjs',
     'bin/tooling/bundle-commonjs.mjs',
     'bin/tooling/bundle-page.mjs',
+    'bin/tooling/notices.mjs',
   ],
 ];
 
@@ -57,9 +59,10 @@ export async function ensureBuild() {
     throw new ToolError('The build failed: src/ does not compile.');
   }
   removeOrphans();
-  await bundleDcache();
+  const bundled = await bundleDcache();
   await bundleCommonjs();
-  await bundlePage();
+  bundled.push(...(await bundlePage()));
+  if (bundled.length > 0) writeBundleNotices(bundled);
   mkdirSync(join(ROOT, 'dist'), { recursive: true });
   writeFileSync(STAMP, wanted);
   say(`Built dist/ in ${((performance.now() - startedAt) / 1000).toFixed(1)} s.`);

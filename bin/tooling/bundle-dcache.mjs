@@ -120,14 +120,15 @@ function compacted(esbuild, path, text) {
   });
 }
 
-/** Rebuilds bundle/ from dist/. Does nothing while dist/ has no command line. */
+/** Rebuilds bundle/ from dist/, and returns its input files. Does nothing while dist/ has no command line. */
 export async function bundleDcache() {
   rmSync(join(ROOT, FOLDER), { recursive: true, force: true });
-  if (!existsSync(join(ROOT, 'dist/cli/main.js'))) return;
+  if (!existsSync(join(ROOT, 'dist/cli/main.js'))) return [];
   const esbuild = await import('esbuild');
   try {
-    const { outputFiles } = await esbuild.build({
+    const { outputFiles, metafile } = await esbuild.build({
       write: false,
+      metafile: true,
       absWorkingDir: ROOT,
       entryPoints: entries(),
       outbase: 'dist',
@@ -151,6 +152,7 @@ export async function bundleDcache() {
       writeFileSync(`${path}.map`, map);
     }
     keepEarlierThreads();
+    return Object.keys(metafile.inputs);
   } catch (error) {
     if (error instanceof Error && 'errors' in error) throw new ToolError('dist/ cannot be bundled.');
     throw error;

@@ -8,12 +8,13 @@ import { ToolError } from './run.mjs';
 
 const PAGES = ['cluster', 'report'].flatMap((name) => [`src/web/${name}.ts`, `src/web/${name}.css`]);
 
-/** Must run after bundle/ has been rebuilt. */
+/** Returns the input files. It must run after bundle/ has been rebuilt. */
 export async function bundlePage() {
-  if (!existsSync(join(ROOT, 'src/web'))) return;
+  if (!existsSync(join(ROOT, 'src/web'))) return [];
   const esbuild = await import('esbuild');
   try {
-    await esbuild.build({
+    const { metafile } = await esbuild.build({
+      metafile: true,
       absWorkingDir: ROOT,
       entryPoints: PAGES,
       outdir: 'bundle/page',
@@ -25,6 +26,7 @@ export async function bundlePage() {
       tsconfig: 'src/web/tsconfig.json',
       logLevel: 'warning',
     });
+    return Object.keys(metafile.inputs);
   } catch (error) {
     if (error instanceof Error && 'errors' in error) throw new ToolError('src/web cannot be bundled.');
     throw error;

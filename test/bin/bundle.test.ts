@@ -77,6 +77,13 @@ describe('bundle/', () => {
     expect(files.filter((file) => !isAscii(readFileSync(join(ROOT, 'bundle', file))))).toEqual([]);
   });
 
+  test('has the notices of bundled packages, also of those in the web pages and those without a licence file', () => {
+    const notices = readFileSync(join(ROOT, 'bundle/THIRD-PARTY-NOTICES.txt'), 'utf8');
+    for (const name of ['@grpc/grpc-js', '@oclif/core', 'pino', 'uplot', 'zod'])
+      expect(notices).toContain(readFileSync(join(ROOT, 'node_modules', name, 'LICENSE'), 'utf8').trim());
+    for (const holder of ['Buf Technologies', 'Google Inc.', 'Meta Platforms']) expect(notices).toContain(holder);
+  });
+
   describe('imports only Node built-ins and', () => {
     const { dependencies, optionalDependencies, devDependencies } = JSON.parse(
       readFileSync(join(ROOT, 'package.json'), 'utf8'),

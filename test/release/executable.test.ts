@@ -1,6 +1,6 @@
 /** Tests the single executable from an empty directory, without Node or anything else on the PATH. */
 import { execFileSync, spawnSync, type SpawnSyncReturns } from 'node:child_process';
-import { mkdirSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -65,6 +65,12 @@ test('it uses the native Zstandard library, and has no other build of it but Web
   ]);
   const { ZstdCodec } = createRequire(packages)('zstd-codec') as { ZstdCodec: { run(onReady: () => void): void } };
   await new Promise<void>((resolve) => ZstdCodec.run(resolve));
+});
+
+test('the notices of Node, the bundle and the native libraries lie beside it', NEEDS_LINUX, () => {
+  const notices = readFileSync(join(program, '../THIRD-PARTY-NOTICES.txt'), 'utf8');
+  for (const name of ['Node.js contributors', '@oclif/core', 'Zstandard', 'OpenLDAP', '@ronomon/reed-solomon'])
+    expect(notices).toContain(name);
 });
 
 test('without a writable directory, it lists the directories that it tried', NEEDS_LINUX, async () => {
