@@ -9,6 +9,7 @@ import { renderChartFiles } from './generate/chart.mjs';
 import { renderChartSettings } from './generate/chart-settings.mjs';
 import { generateDescriptors } from './generate/descriptors.mjs';
 import { GENERATED_FOLDER, generateGrpc } from './generate/grpc.mjs';
+import { renderInvariants } from './generate/invariants.mjs';
 import { loadManifest, renderManifest } from './generate/manifest.mjs';
 import { renderPages } from './generate/readme.mjs';
 import { requireSupportedNode } from './node-version.mjs';
@@ -56,6 +57,7 @@ async function generate(args) {
     absent: (await compiled('redis/spec/unsupported-commands.js')).UNSUPPORTED_COMMANDS,
   });
   const pages = await renderPages({ manifest, errors: ERRORS, exitCodes: EXIT_CODES, metrics: METRICS, redisCommands });
+  stale.push(...reconcile(renderInvariants(), [], check));
   // Helm reads these when it renders the manifest.
   stale.push(...reconcile(await renderChartSettings(compiled), [], check));
   stale.push(...reconcile(new Map([...renderManifest(manifest), ...pages, ...renderChartFiles()]), [], check));
