@@ -9,7 +9,7 @@ import { ROOT } from './tooling/files.mjs';
 import { runAttached, runMain, say } from './tooling/run.mjs';
 
 await runMain(async (args) => {
-  if (!existsSync(join(ROOT, 'bundle'))) say('Installing and building, which takes a minute or two the first time.');
+  if (!existsSync(join(ROOT, 'bundle'))) say('Installing and building, which takes a few minutes the first time.');
   await prepare();
   const program = join(ROOT, 'bin/dcache');
   const exitCode = await runAttached([process.execPath, program, 'cluster', 'start', ...args]);

@@ -7,7 +7,7 @@ import { machinesUp } from '../../service/reports/status/machines.js';
 import { DISK_SPACE_HINT, diskProblems, summary } from '../../service/reports/status/sentences.js';
 import { startCommand } from '../hints/start-command.js';
 import { checkCertificate, type PresentedCertificate } from './certificate-checks.js';
-import { ok, problem, warning, type Finding } from './finding.js';
+import { ok, problem, warning, type Finding, NO_CLUSTER } from './finding.js';
 import { checkSettings } from './setting-checks.js';
 
 /** If the nodes' wall clocks differ by more than this, keys expire noticeably early or late after a failover. */
@@ -52,7 +52,7 @@ export async function checkCluster(
 
 /** Returns a single finding, instead of one for each node of the default layout. */
 function noClusterFinding(endpoints: readonly string[]): Finding {
-  const message = `no node is reachable at ${endpoints.join(', ')}: no cluster was started here, or it has stopped`;
+  const message = `no node is reachable at ${endpoints.join(', ')}: ${NO_CLUSTER}`;
   return problem(
     'cluster',
     message,

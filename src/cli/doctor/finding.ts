@@ -21,6 +21,9 @@ export function problem(check: string, message: string, fix: string): Finding {
   return { check, state: 'problem', message, fix };
 }
 
+/** The end of the message for a default layout in which no node runs. */
+export const NO_CLUSTER = 'no cluster was started here, or it has stopped';
+
 const MARKS = { ok: '✓', warning: '!', problem: '✗' } as const;
 
 /** Formats findings for display: one line each, with the fix below it. */
@@ -30,9 +33,11 @@ export function formatFindings(findings: readonly Finding[]): string {
     `${MARKS[state]} ${check.padEnd(width)}  ${message}`,
     ...(fix === undefined ? [] : [`  ${' '.repeat(width)}  fix: ${fix}`]),
   ]);
-  const problems = findings.filter(({ state }) => state === 'problem').length;
+  const problems = findings.filter(({ state }) => state === 'problem');
   const warnings = findings.filter(({ state }) => state === 'warning').length;
-  return `${lines.join('\n')}\n\n${count(problems, 'problem')}, ${count(warnings, 'warning')}`;
+  const isReady = problems.length === 1 && problems[0]?.message.endsWith(NO_CLUSTER) === true;
+  const verdict = isReady ? 'this machine is ready to start a cluster' : count(problems.length, 'problem');
+  return `${lines.join('\n')}\n\n${verdict}, ${count(warnings, 'warning')}`;
 }
 
 function count(amount: number, what: string): string {

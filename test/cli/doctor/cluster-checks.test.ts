@@ -1,9 +1,8 @@
 import { mkdtempSync, rmSync, writeFileSync, existsSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { UnsafeAddress } from '../../../src/base/errors.js';
 import { describe, expect, test } from 'vitest';
-import { DcacheError } from '../../../src/base/errors.js';
+import { UnsafeAddress, DcacheError } from '../../../src/base/errors.js';
 import { checkCluster, type ClusterProbe } from '../../../src/cli/doctor/cluster-checks.js';
 import { formatFindings } from '../../../src/cli/doctor/finding.js';
 import { checkDataDir, checkNode } from '../../../src/cli/doctor/machine-checks.js';
@@ -190,6 +189,17 @@ test('findings are shown with their fixes and counted', () => {
     { check: 'lmdb', state: 'problem', message: 'broken', fix: 'npm rebuild lmdb' },
   ]);
   expect(text).toBe('✓ Node  22.4.1\n✗ lmdb  broken\n        fix: npm rebuild lmdb\n\n1 problem, no warnings');
+});
+
+test('before the first start, the summary says that the machine is ready', async () => {
+  const refuse = (): Promise<never> => Promise.reject(new DcacheError('UNREACHABLE', 'connection refused'));
+  const probe = { nodeReport: refuse, clusterReport: refuse, certificate: refuse, wallClock: refuse };
+  const summaryOf = async (named: boolean): Promise<string | undefined> =>
+    formatFindings(await checkCluster(['127.0.0.1:7101'], probe, named))
+      .split('\n')
+      .at(-1);
+  expect(await summaryOf(false)).toBe('this machine is ready to start a cluster, no warnings');
+  expect(await summaryOf(true)).toBe('1 problem, no warnings');
 });
 
 test('nodes that require TLS are not reported as down', async () => {
