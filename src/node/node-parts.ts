@@ -205,7 +205,7 @@ export class NodeParts implements ControlEventsDeps {
       const mayHaveAny = settings.compression.isOn || store.compression.compressor.known.length > 0;
       if (mayHaveAny && service.features.zstandard) await countFlush(this.admin.registry);
     };
-    this.overviews = new Overviews(this.admin, invocation.connectionArguments);
+    this.overviews = new Overviews(this.admin, invocation.connectionArguments, config.ecc?.replaceAfterMs ?? 0);
     const linkPeer = config.ecc === undefined ? undefined : nodeIdentity;
     this.pubSub = new PubSub({
       topology: this.topology,

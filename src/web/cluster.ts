@@ -75,12 +75,12 @@ document.body.append(
     recovery,
     reshape,
     section('Nodes', parts.nodes.node, parts.legend.node, groups),
+    section('Recent events', parts.events.node),
     section(
       'History',
       element('label', {}, 'Last ', span),
       element('div', { class: 'grid' }, ...Object.values(charts).map(({ node }) => node)),
     ),
-    section('Recent events', parts.events.node),
     section('Look up a key', keySearch),
     section('Hot keys', parts.busiest.node),
     spanning,

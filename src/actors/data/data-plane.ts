@@ -85,6 +85,8 @@ export interface DataStats {
    * the sum over all nodes is the total.
    */
   readonly keys: number;
+  /** Whether a primary on this node does not serve yet, so that its keys are not counted. */
+  readonly isTakingOver?: boolean;
   /** The total bytes that the node holds, which is the sum of `bytesFor`. */
   readonly bytes: number;
   /** Bytes by purpose: STORE_BYTES in raft mode, ECC_BYTES in ecc mode. The names and their order never change. */

@@ -14,6 +14,7 @@ export function statsOf(
 ): DataStats {
   const bytesFor = { live: 0, dead: 0, index: 0, parity: 0, tail: 0, other: 0 };
   let keys = 0;
+  let isTakingOver = false;
   for (const { replica, isImporting } of groups) {
     bytesFor.parity += replica.parity?.heldBytes ?? 0;
     for (let position = 0; position < LIMITS.maxDataPositions; position++) {
@@ -21,6 +22,7 @@ export function statsOf(
       if (state === undefined) continue;
       const primary = replica.primary(position);
       if (primary?.serving === true && !isImporting) keys += primary.store.values.keyCount;
+      isTakingOver ||= primary?.serving === false;
       bytesFor.index += state.store.index.heldBytes;
       bytesFor.tail += state.log.heldBytes;
       for (const segment of state.store.table.all()) {
@@ -36,7 +38,7 @@ export function statsOf(
   const { live, dead, index, parity, tail } = bytesFor;
   const bytes = memory?.heldBytes ?? 0;
   const reported: EccBytes = { ...bytesFor, other: bytes - live - dead - index - parity - tail };
-  return { keys, bytes, bytesFor: reported };
+  return { keys, isTakingOver, bytes, bytesFor: reported };
 }
 
 /** @param memory Undefined while there are no groups. */

@@ -113,7 +113,7 @@ export class ActivityWatch {
     this.takenAtMs = nowMs;
     const lateMs = this.latest();
     const endMs = Date.now();
-    const { keys, bytes } = this.plane.storeStats;
+    const { keys, bytes, isTakingOver } = this.plane.storeStats;
     const sample = {
       endMs,
       lengthMs,
@@ -122,6 +122,7 @@ export class ActivityWatch {
       bytes,
       residentBytes: ownResidentBytes(),
       nodesUp: this.plane.currentView?.up,
+      isFailingOver: isTakingOver === true || this.events.hasInSyncMember(this.plane.currentView?.missing ?? []),
       evictions: this.newEvictions(),
       ...this.activity.takeTotals(),
     };

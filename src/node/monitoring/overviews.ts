@@ -6,6 +6,7 @@ import type { AuthContext } from '../../service/access.js';
 import type { ClusterAdmin } from '../../service/cluster-admin.js';
 import { type NodeActivity, SampleHistory, visibleTo } from '../../service/reports/activity/node-activity.js';
 import type { ClusterReport } from '../../service/reports/cluster-report.js';
+import { downtimes } from '../../service/reports/status/findings.js';
 import { FINDINGS_MS, overviewOf, type Overview, SPAN_MS } from '../../service/reports/status/overview.js';
 import {
   endpointsFlag,
@@ -29,11 +30,13 @@ interface Round {
 export class Overviews {
   private readonly admin: Pick<ClusterAdmin, 'clusterReport' | 'clusterActivity'>;
   private readonly connectionArguments: ConnectionArguments;
+  private readonly replaceAfterMs: number;
   private readonly history = new SampleHistory();
   private last: Round | undefined;
 
   /** @param connectionArguments The arguments for commands run on this node's machine. */
-  constructor(admin: Overviews['admin'], connectionArguments: ConnectionArguments) {
+  constructor(admin: Overviews['admin'], connectionArguments: ConnectionArguments, replaceAfterMs: number) {
+    this.replaceAfterMs = replaceAfterMs;
     this.admin = admin;
     this.connectionArguments = connectionArguments;
   }
@@ -50,7 +53,15 @@ export class Overviews {
     // Samples end near the multiples of a span, so a cut between those never splits the samples of one span.
     const fromMs = (Math.floor((sinceMs - REFRESH_MS) / SPAN_MS) + 0.5) * SPAN_MS;
     const history = this.history.merge(activity, fromMs, Date.now());
-    return overviewOf(report, visible, Date.now(), (text) => withConnectionArgs(connectionArguments, text), history);
+    const overview = overviewOf(
+      report,
+      visible,
+      Date.now(),
+      (text) => withConnectionArgs(connectionArguments, text),
+      history,
+    );
+    const { findings, nodes, events, atMs } = overview;
+    return { ...overview, findings: [...findings, ...downtimes(nodes, events, atMs, this.replaceAfterMs)] };
   }
 
   private ask(sinceMs: number): Round['answers'] {

@@ -12,6 +12,8 @@ export interface ClusterEvent {
   readonly text: string;
 }
 
+export const downEvent = (nodeId: string): string => `${nodeId} is down`;
+
 const MAX_EVENTS = 100;
 /** Shard positions move one at a time, so moves between the same nodes within this interval form one event. */
 const MERGE_WINDOW_MS = 60_000;
@@ -45,6 +47,11 @@ export class ClusterEvents {
     return [...this.events, ...moves].sort((a, b) => b.atMs - a.atMs).slice(0, MAX_EVENTS);
   }
 
+  /** Returns whether the latest map has one of these nodes in sync. */
+  hasInSyncMember(nodeIds: readonly string[]): boolean {
+    return this.map?.groups.some(({ inSync }) => inSync.some(({ nodeId }) => nodeIds.includes(nodeId))) ?? false;
+  }
+
   onView(view: ClusterView, atMs: number): void {
     const before = this.view;
     // A node that sees too few others may itself be partitioned, so the nodes that it misses prove nothing.
@@ -57,7 +64,7 @@ export class ClusterEvents {
       const isGone = view.missing.includes(nodeId);
       if (isGone && !before.missing.includes(nodeId) && !this.departed.has(nodeId)) {
         this.departed.add(nodeId);
-        this.add({ atMs, text: `${nodeId} is down` });
+        this.add({ atMs, text: downEvent(nodeId) });
       } else if (!isGone && this.departed.delete(nodeId)) this.add({ atMs, text: `${nodeId} is back` });
     }
   }

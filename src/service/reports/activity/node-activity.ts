@@ -26,6 +26,8 @@ export interface ActivitySample extends RequestTotals {
   readonly residentBytes?: number | undefined;
   /** A lower bound on the number of nodes that were up, or undefined from a node of an earlier release. */
   readonly nodesUp?: number | undefined;
+  /** Whether a partition had no serving primary, so that no node has counted its keys. */
+  readonly isFailingOver?: boolean | undefined;
 }
 
 export interface NodeActivity {
@@ -107,6 +109,8 @@ export type NodeSamples = Pick<NodeActivity, 'nodeId' | 'samples'>;
 export interface SummedDataPoint extends DataPoint {
   /** Whether the samples of a node that was up are lost, so that the sums are too low. */
   readonly isPartial: boolean;
+  /** Whether some keys were not counted. */
+  readonly isFailingOver: boolean;
 }
 
 /** Keeps the samples that nodes have reported, so that their history outlives them. */
@@ -171,6 +175,7 @@ export function dataPointsOf(
         bytes: known.reduce((sum, { bytes }) => sum + bytes, 0),
         residentBytes: totalResidentBytes(known),
         isPartial: known.length < nodesUp,
+        isFailingOver: known.some(({ isFailingOver }) => isFailingOver === true),
       };
     });
 }

@@ -1,5 +1,7 @@
 /** Identifies the problems that a cluster's nodes can detect, and what the operator can do about them. Pure. */
+import { formatDuration } from '../../../base/amounts.js';
 import type { RecoveringNode } from '../../../core/recovery/recovery-state.js';
+import { type ClusterEvent, downEvent } from '../activity/cluster-events.js';
 import type { ClusterReport } from '../cluster-report.js';
 import { describeFallbackCodecs, describeUndecodable } from './compression-status.js';
 import { explain } from './explanation.js';
@@ -75,6 +77,27 @@ export function findingsOf(
     ...fullNodes(nodes),
     ...hotKeys(busiest),
   ];
+}
+
+/**
+ * Reports for how long nodes have been down, as far as the events show it.
+ * @param events Newest first.
+ * @param replaceAfterMs 0 if nodes are never replaced.
+ */
+export function downtimes(
+  nodes: readonly Pick<NodeLoad, 'nodeId' | 'up'>[],
+  events: readonly ClusterEvent[],
+  nowMs: number,
+  replaceAfterMs: number,
+): readonly Finding[] {
+  return nodes.flatMap(({ nodeId, up }): Finding[] => {
+    const sinceMs = events.find(({ text }) => text === downEvent(nodeId))?.atMs;
+    if (up || sinceMs === undefined) return [];
+    const leftMs = sinceMs + replaceAfterMs - nowMs;
+    const replacement = ` In about ${formatDuration(leftMs)}, --replace-after moves its shards to spare nodes, if any.`;
+    const text = `${nodeId} has been down for ${formatDuration(nowMs - sinceMs)}.${leftMs > 0 ? replacement : ''}`;
+    return [{ severity: 'hint', text, toDo: [] }];
+  });
 }
 
 /** @param isFullyRedundant Whether the cluster can tolerate the brief absence of one node. */

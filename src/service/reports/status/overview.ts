@@ -293,7 +293,10 @@ const SUMS: readonly TimelineColumn[] = [
 /** @param sums The columns that have a gap where a node's samples are lost. */
 function timelineOf(points: readonly SummedDataPoint[], sums: readonly TimelineColumn[] = []): Timeline {
   const column = (name: TimelineColumn): (number | null)[] =>
-    points.map((moment) => (moment.isPartial && sums.includes(name) ? null : rounded(moment[name], name)));
+    points.map((point) => {
+      const isTooLow = point.isPartial || (name === 'keys' && point.isFailingOver);
+      return isTooLow && sums.includes(name) ? null : rounded(point[name], name);
+    });
   return {
     endMs: column('endMs'),
     readsPerSecond: column('readsPerSecond'),

@@ -2,6 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import { LATENCY_BUCKETS } from '../../../../src/service/reports/activity/activity.js';
 import type { ActivitySample, NodeActivity } from '../../../../src/service/reports/activity/node-activity.js';
+import { downtimes } from '../../../../src/service/reports/status/findings.js';
 import { HOT_KEY_SPANS, overviewOf, SPAN_MS } from '../../../../src/service/reports/status/overview.js';
 import { joined, since } from '../../../../src/web/timelines.js';
 import { clusterOf, DOWN } from '../../../cli/some-reports.js';
@@ -45,6 +46,24 @@ describe('an overview', () => {
     expect(overview).toMatchObject({ serves: true, findings: [], now: { readsPerSecond: 3_000, hitRate: 1 } });
     expect(overview.timeline.readsPerSecond).toEqual([3_000, 3_000]);
     expect(overview.groups[0]?.positions[0]).toMatchObject({ role: 'data', state: 'in-sync' });
+  });
+
+  test('has a gap in the keys during a failover, but not in the throughput', () => {
+    const activity = [activityOf('n1', { keys: 7, isFailingOver: true }), activityOf('n2', { keys: 7 })];
+    const { timeline } = overviewOf(clusterOf(MAP), activity, NOW_MS);
+    expect(timeline).toMatchObject({ keys: [0, null], readsPerSecond: [2_000, 2_000] });
+  });
+
+  test.each([
+    [600_000, 'n2 has been down for 7 s. In about 9 min, --replace-after moves its shards to spare nodes, if any.'],
+    [0, 'n2 has been down for 7 s.'],
+  ])('says for how long a node has been down, with a replacement after %i ms', (replaceAfterMs, text) => {
+    const nodes = [
+      { nodeId: 'n1', up: true },
+      { nodeId: 'n2', up: false },
+    ];
+    const events = ['n2', 'n1', 'n2'].map((id, i) => ({ atMs: NOW_MS - 7_000 * (i + 1), text: `${id} is down` }));
+    expect(downtimes(nodes, events, NOW_MS, replaceAfterMs)).toMatchObject([{ text }]);
   });
 
   test('shows what compression saves, a fallback codec, and values that cannot be decompressed', () => {

@@ -363,7 +363,11 @@ export interface ActivitySample {
     | number
     | undefined;
   /** A lower bound on the number of nodes that were up at the end of the sample. */
-  nodesUp?: number | undefined;
+  nodesUp?:
+    | number
+    | undefined;
+  /** Whether a partition had no serving primary then, so that no node has counted its keys. */
+  isFailingOver?: boolean | undefined;
 }
 
 export interface SlowRequest {
@@ -3252,6 +3256,7 @@ function createBaseActivitySample(): ActivitySample {
     bytes: 0,
     residentBytes: undefined,
     nodesUp: undefined,
+    isFailingOver: undefined,
   };
 }
 
@@ -3302,6 +3307,9 @@ export const ActivitySample: MessageFns<ActivitySample> = {
     }
     if (message.nodesUp !== undefined) {
       writer.uint32(112).uint32(message.nodesUp);
+    }
+    if (message.isFailingOver !== undefined) {
+      writer.uint32(120).bool(message.isFailingOver);
     }
     return writer;
   },
@@ -3439,6 +3447,14 @@ export const ActivitySample: MessageFns<ActivitySample> = {
             }
 
             message.nodesUp = reader.uint32();
+            continue;
+          }
+          case 15: {
+            if (tag !== 120) {
+              break;
+            }
+
+            message.isFailingOver = reader.bool();
             continue;
           }
         }
