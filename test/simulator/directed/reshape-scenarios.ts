@@ -9,6 +9,7 @@ import { type Director, type Hold, processOf, type Scenario, setOf, type Steps }
 import {
   answerTo,
   begin,
+  count,
   during,
   expectContents,
   expectEntries,
@@ -41,8 +42,6 @@ function withClients(changes: Partial<WorkloadParameters>): Parameters {
   return { ...parameters, workload: { ...workload, maxValueBytes: 2_000, readPercent: 40, ...changes } };
 }
 
-const count = (sim: Director, point: string): number => sim.ecc.counts()[point] ?? sim.world.reach.counts()[point] ?? 0;
-
 /** Begins a reshape, and keeps it from copying anything after the first switch. */
 async function stopAfterSwitch(sim: Director): Promise<Hold> {
   void begin(sim);
@@ -60,8 +59,6 @@ async function expectCount(sim: Director, keys: number): Promise<void> {
 const textOf = (seed: number, copies: number): string =>
   `"id":${seed},"name":"somebody","roles":["reader"];`.repeat(copies);
 
-const LIMITED: Parameters = { ...narrowCluster(), memoryRules: [{ maxBytes: 4 * 1024 * 1024, policy: 'lru' }] };
-
 const WITHOUT_CLIENTS: Record<string, Steps> = {
   'partitions are merged and split': async (sim) => {
     const values = await load(sim);
@@ -70,6 +67,18 @@ const WITHOUT_CLIENTS: Record<string, Steps> = {
       await expectContents(sim, values);
       await expectCount(sim, Object.keys(values).length);
     }
+  },
+
+  'a target accepts no batch': async (sim) => {
+    const values = await load(sim);
+    const imports = sim.hold(['import']);
+    await begin(sim);
+    await sim.pass(29_000);
+    sim.expect('a source repeats its batch', count(sim, 'migrations aborted'), 0);
+    await sim.until('the migration starts again', () => count(sim, 'migrations aborted') > 0);
+    await imports.release();
+    await untilReshaped(sim);
+    await expectContents(sim, values);
   },
 
   'a reshape is cancelled after a switch': async (sim) => {
@@ -343,26 +352,6 @@ export const RESHAPE_SCENARIOS: Record<string, Scenario> = {
       sim.expect('I72: collections and expiry times are kept', await read(), before);
       const value = (await answerTo(sim, { type: 'get', key: fromLatin1(paged) }))?.value;
       sim.expect('I72: a large string is kept', value && toLatin1(value) === text);
-    },
-  ],
-
-  'a full cache is reshaped': [
-    LIMITED,
-    async (sim) => {
-      for (let i = 0; count(sim, 'values evicted') === 0; i++)
-        await Promise.all(
-          Array.from({ length: 10 }, (_, j) => sim.ask(sim.leader, setOf(`${i}:${j}`, 'x'.repeat(12_000)))),
-        );
-      await sim.pass(500);
-      const evicted = count(sim, 'values evicted');
-      // A group must be small to fit into the slack of so little memory.
-      await begin(sim, NARROW, 100);
-      // After the switch, the additional group needs a reserve of its own.
-      await sim.when('the switch is proposed', () => isSwitchProposed(sim));
-      sim.expect('I59: a migration evicts nothing', count(sim, 'values evicted'), evicted);
-      await answerTo(sim, { type: 'flush' });
-      await sim.ecc.reshapes.cancel();
-      await untilReshaped(sim);
     },
   ],
 

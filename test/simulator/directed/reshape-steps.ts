@@ -43,6 +43,9 @@ export const [FIRST, MOVES, STAYS, LAST] = [
 export const MIDDLE = tagIn(10_000, 11_000);
 export const TAGS = [FIRST, MOVES, STAYS, LAST];
 
+export const count = (sim: Director, point: string): number =>
+  sim.ecc.counts()[point] ?? sim.world.reach.counts()[point] ?? 0;
+
 export function begin(sim: Director, code = WIDE, groups = 3): Promise<void> {
   return sim.ecc.reshapes.begin(code, groups);
 }

@@ -13,6 +13,7 @@ import { RANGE_SCENARIOS } from './range-scenarios.js';
 import { REPLICATION_SCENARIOS } from './replication-scenarios.js';
 import { RESERVATION_SCENARIOS } from './reservation-scenarios.js';
 import { RESHAPE_FAULT_SCENARIOS } from './reshape-fault-scenarios.js';
+import { RESHAPE_MEMORY_SCENARIOS } from './reshape-memory-scenarios.js';
 import { RESHAPE_SCENARIOS } from './reshape-scenarios.js';
 import { RETAINED_SCENARIOS } from './retained-scenarios.js';
 import { SAVED_COPY_SCENARIOS } from './saved-copy-scenarios.js';
@@ -41,5 +42,6 @@ export const SCENARIOS: ReadonlyMap<string, Scenario> = new Map(
     ...VOTER_SCENARIOS,
     ...RESHAPE_SCENARIOS,
     ...RESHAPE_FAULT_SCENARIOS,
+    ...RESHAPE_MEMORY_SCENARIOS,
   }),
 );

@@ -11,6 +11,14 @@ export const RESHAPE_MUTATIONS = [
     put: '',
   },
   {
+    name: 'repeats-batch-for-ever',
+    breaks: 'a migration whose batches are refused starts again',
+    scenario: 'a target accepts no batch',
+    file: 'src/actors/ecc/reshape/migration-source.ts',
+    find: 'const MAX_REFUSED_MS = 30_000;',
+    put: 'const MAX_REFUSED_MS = Infinity;',
+  },
+  {
     name: 'copies-without-rebuild',
     breaks: 'I73: an acting primary rebuilds its partition before it is a source',
     scenario: 'a reshape is cancelled after the loss of a node',

@@ -4,6 +4,7 @@ import type { DataReport } from '../../../../src/core/cluster/leases/heartbeat.j
 import type { ClusterMap } from '../../../../src/core/cluster/map/cluster-map.js';
 import type { Observations } from '../../../../src/core/cluster/map/observations.js';
 import { type PlannedReshape, planReshape } from '../../../../src/core/cluster/reshape/shape-plan.js';
+import { defaultGrantBytes, reserveBytes, slackBytes } from '../../../../src/core/replication/memory/memory-reserve.js';
 import { reshapeMemory } from '../../../../src/core/replication/memory/reshape-memory.js';
 import { STANDARD_LAYOUT } from '../../../../src/core/store/segments/layout.js';
 import { applyAll, newMap, node, nodes } from '../some-maps.js';
@@ -97,6 +98,19 @@ describe('a plan', () => {
     const limitMib = Number(/maxmemory (\d+)mb/.exec(message)?.[1]);
     expect(limitMib).toBeLessThan(2_700);
     expect(plan({ k: 3, m: 2 }, { ...cluster, limitMib }).plan.refusal).toBeUndefined();
+  });
+
+  test('leaves memory for a whole grant to each partition of which a new node will hold parity', () => {
+    const limitBytes = 2_048 * MIB;
+    const shape = { k: 3, m: 2, layout: STANDARD_LAYOUT, shardCounts: { data: 12, parity: 8 } };
+    const grantBytes = 8 * 3 * defaultGrantBytes(limitBytes, shape);
+    const usableBytes = limitBytes - slackBytes(limitBytes, shape) - reserveBytes(limitBytes, shape) - grantBytes;
+    // The node gets the size of eight old positions.
+    const fits = (bytes: number): boolean => {
+      const { nodes: all } = plan({ k: 3, m: 2 }, { limitMib: 2_048, positionMib: bytes / 8 / MIB }).plan;
+      return (all[4]?.neededLimitBytes ?? Infinity) <= limitBytes;
+    };
+    expect([fits(usableBytes - grantBytes), fits(usableBytes)]).toEqual([true, false]);
   });
 
   test('accepts fewer zone failures if the operator lowers m', () => {
