@@ -322,7 +322,7 @@ export const SETTINGS = {
     description:
       "compress values with a shared dictionary; the leader's setting decides whether the cluster starts to compress",
     helpValue: 'on|off',
-    default: 'on, but off with --persist off and in clusters created before release 0.5.0',
+    default: 'on in new clusters, but off with --persist off',
     anyCase: true,
   },
   compressionExcept: {
