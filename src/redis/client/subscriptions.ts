@@ -15,7 +15,7 @@ const MESSAGE_KINDS = {
 /** The source of a port's messages: the cluster's channels, or the events of a Sentinel port. */
 export interface Broker {
   /** Resolves when the subscriber receives everything that is published from then on. */
-  subscribe(subject: Subject, names: readonly Uint8Array[], subscriber: Subscriber): Promise<void>;
+  subscribe(subject: Subject, names: readonly Uint8Array[], subscriber: Subscriber, host: string): Promise<void>;
   unsubscribe(subject: Subject, names: readonly Uint8Array[], subscriber: Subscriber): void;
   mayUse(authContext: AuthContext, name: Uint8Array, subject?: Subject): boolean;
 }
@@ -55,7 +55,7 @@ export class Subscriptions implements Subscriber {
       this.names[subject].set(toLatin1(name), name);
       return this.confirmationOf(subject, MESSAGE_KINDS[subject].begun, name);
     });
-    await this.deps.broker.subscribe(subject, names, this);
+    await this.deps.broker.subscribe(subject, names, this, this.deps.authContext.from);
     return { type: 'several', replies: confirmations };
   }
 

@@ -1,4 +1,5 @@
 /** The command table of the Sentinel port: `SENTINEL`, its own `INFO` and `ROLE`, and the connection commands of the data port. */
+import { nameIndexOf } from './spread-hosts.js';
 import type { Master } from '../../core/cluster/discovery/discovery-view.js';
 import { DISCONNECTED, type RedisClient } from '../client/redis-client.js';
 import { COMMANDS } from '../commands/command-table.js';
@@ -20,7 +21,7 @@ const UNSUPPORTED =
 
 interface Query {
   readonly sentinel: Sentinel;
-  readonly index: number;
+  readonly name: string;
   readonly master: Master;
 }
 
@@ -30,7 +31,7 @@ interface Query {
  */
 const QUERIES: ReadonlyMap<string, (query: Query) => Reply> = new Map<string, (query: Query) => Reply>([
   ['get-master-addr-by-name', ({ master }) => hostAndPort(master.node.redisAddress)],
-  ['master', ({ sentinel, index, master }) => describeMaster(sentinel, index, master)],
+  ['master', ({ sentinel, name, master }) => describeMaster(sentinel, name, master)],
   ['sentinels', ({ sentinel }) => sentinel.peers.map((peer) => describePeer(sentinel, peer))],
   ['replicas', () => []],
   ['slaves', () => []],
@@ -97,16 +98,23 @@ async function runSubcommand(sentinel: Sentinel, client: RedisClient, args: read
   // The users may have become known while the query waited.
   client.authContext.requireRole(subcommand === 'failover' ? 'admin' : 'read');
   const { masters } = sentinel.state;
+  const host = client.authContext.from;
   if (subcommand === 'masters') {
-    return masters.flatMap((master, index) => (master === undefined ? [] : [describeMaster(sentinel, index, master)]));
+    // redis-py looks its name up in this list.
+    const names = [...sentinel.names, sentinel.spreadingName];
+    return [...masters, masters[nameIndexOf(host, masters.length)]].flatMap((master, index) =>
+      master === undefined ? [] : [describeMaster(sentinel, names[index] ?? '', master)],
+    );
   }
-  const index = sentinel.lookUp(name);
+  if (subcommand === 'failover' && name === sentinel.spreadingName)
+    throw new CommandError(`ERR ${name} stands for all other names; fail over one of those`);
+  const index = sentinel.lookUp(name, host);
   const master = index === undefined ? undefined : masters[index];
   if (index === undefined || master === undefined) {
     if (subcommand === 'get-master-addr-by-name') return { type: 'null-array' };
     throw noSuchMaster();
   }
-  return QUERIES.get(subcommand)?.({ sentinel, index, master }) ?? failOver(sentinel, index);
+  return QUERIES.get(subcommand)?.({ sentinel, name, master }) ?? failOver(sentinel, index);
 }
 
 function checkSubcommand(subcommand: string, args: readonly Buffer[]): void {
@@ -125,7 +133,7 @@ function checkSubcommand(subcommand: string, args: readonly Buffer[]): void {
 
 function checkQuorum(sentinel: Sentinel, name: string): Reply {
   const { problem, quorum } = sentinel.state;
-  if (!sentinel.names.includes(name)) throw noSuchMaster();
+  if (!sentinel.names.includes(name) && name !== sentinel.spreadingName) throw noSuchMaster();
   if (problem !== undefined) throw noQuorum(sentinel);
   return { type: 'status', text: `OK ${quorum.up} usable Sentinels. Quorum and failover authorization can be reached` };
 }

@@ -9,9 +9,9 @@ import { FAILOVER_TIMEOUT_MS, hostAndPort, type Sentinel } from './sentinel.js';
 
 type Fields = Readonly<Record<string, string | number>>;
 
-export function describeMaster(sentinel: Sentinel, index: number, { node, epoch }: Master): Reply {
+export function describeMaster(sentinel: Sentinel, name: string, { node, epoch }: Master): Reply {
   return fieldMap({
-    name: sentinel.nameOf(index),
+    name,
     ...instanceFields(sentinel, node, 'master'),
     'info-refresh': 0,
     'role-reported': 'master',

@@ -2,6 +2,7 @@
  * Holds the state of a Sentinel port: the master of each name as this node resolves it, and the events that announce a
  * change.
  */
+import { nameIndexOf } from './spread-hosts.js';
 import { parseAddress } from '../../base/address.js';
 import { planFailover } from '../../core/cluster/discovery/assign-names.js';
 import type { DirectoryNode, FailoverRequest } from '../../core/cluster/discovery/directory.js';
@@ -9,11 +10,13 @@ import { type DiscoveryView, type Master, NO_DISCOVERY } from '../../core/cluste
 import type { Subject, Subscriber } from '../../net/protocols/pubsub/channels.js';
 import type { AuthContext } from '../../service/access.js';
 import type { Broker } from '../client/subscriptions.js';
-import { SentinelEvents } from './sentinel-events.js';
+import { SentinelEvents, type Audience } from './sentinel-events.js';
 
 /** A failover request may be lost, so it is repeated at this interval. */
 const FAILOVER_RETRY_MS = 250;
 export const FAILOVER_TIMEOUT_MS = 5_000;
+/** Stands for the spreading name among the used names. The name with this index is always announced, and never listed. */
+const SPREADING = 0;
 
 export interface SentinelDeps {
   readonly nodeId: string;
@@ -35,6 +38,14 @@ export interface SentinelState {
 }
 
 export type FailoverOutcome = 'moved' | 'no-candidate' | 'timed-out';
+
+interface Move {
+  readonly name: string;
+  /** Whether it is the name with index 0, or stands for it. */
+  readonly isFirst: boolean;
+  readonly before: Master | undefined;
+  readonly master: Master;
+}
 
 export class Sentinel implements Broker {
   readonly downAfterMs: number;
@@ -64,7 +75,12 @@ export class Sentinel implements Broker {
     return this.current.masters.map((_, index) => this.nameOf(index));
   }
 
-  /** The indexes of the numbered names that clients have asked this node for, in ascending order. */
+  /** The name that stands for one of `names`, depending on the client's host. */
+  get spreadingName(): string {
+    return `${this.deps.masterName}-any`;
+  }
+
+  /** The names that clients have asked this node for (see `NodeReport`), in ascending order. */
   get usedNames(): readonly number[] {
     return [...this.requested].sort((a, b) => a - b);
   }
@@ -80,7 +96,11 @@ export class Sentinel implements Broker {
   }
 
   /** Returns the index of a name that a client asks for, and notes that the name is in use. */
-  lookUp(name: string): number | undefined {
+  lookUp(name: string, host: string): number | undefined {
+    if (name === this.spreadingName) {
+      this.requested.add(SPREADING);
+      return nameIndexOf(host, this.current.masters.length);
+    }
     const index = this.names.indexOf(name);
     if (index > 0) this.requested.add(index);
     return index < 0 ? undefined : index;
@@ -90,9 +110,28 @@ export class Sentinel implements Broker {
     const peersBefore = this.peers;
     // A query waits while any name is unresolved.
     const mayQueriesWait = this.current.masters.includes(undefined);
+    const countBefore = this.current.masters.length;
+    const mastersBefore = [...this.announced];
     this.current = state;
     for (const [index, master] of state.masters.entries()) {
-      if (master !== undefined) this.announceMaster(index, master, mayQueriesWait);
+      if (master === undefined) continue;
+      this.announced[index] = master;
+      const announce = (name: string, from: number, audience?: Audience): void =>
+        this.announceMove(
+          { name, isFirst: index === 0, before: mastersBefore[from], master },
+          mayQueriesWait,
+          audience,
+        );
+      if (index === 0 || this.isUsed(index)) announce(this.nameOf(index), index);
+      if (!this.isUsed(SPREADING)) continue;
+      const { length: count } = state.masters;
+      // When the number of names changes, hosts also move between them.
+      for (const from of count === countBefore ? [index] : mastersBefore.keys())
+        announce(
+          this.spreadingName,
+          from,
+          (host) => nameIndexOf(host, countBefore) === from && nameIndexOf(host, count) === index,
+        );
     }
     for (const peer of this.peers) {
       const before = peersBefore.find(({ nodeId }) => nodeId === peer.nodeId);
@@ -131,8 +170,8 @@ export class Sentinel implements Broker {
     return 'timed-out';
   }
 
-  subscribe(subject: Subject, names: readonly Uint8Array[], subscriber: Subscriber): Promise<void> {
-    for (const name of names) this.events.subscribe(subject, name, subscriber);
+  subscribe(subject: Subject, names: readonly Uint8Array[], subscriber: Subscriber, host: string): Promise<void> {
+    for (const name of names) this.events.subscribe(subject, name, subscriber, host);
     return Promise.resolve();
   }
 
@@ -145,20 +184,20 @@ export class Sentinel implements Broker {
     return authContext.isUnrestricted() || authContext.user !== undefined;
   }
 
-  private announceMaster(index: number, master: Master, mayQueriesWait: boolean): void {
-    const before = this.announced[index];
-    this.announced[index] = master;
+  /** ioredis 5 reconnects on every +switch-master, whatever its name, so a name that no client uses moves silently. */
+  private isUsed(index: number): boolean {
+    return this.requested.has(index) || this.current.view.directory?.usedNames.includes(index) === true;
+  }
+
+  private announceMove({ name, isFirst, before, master }: Move, mayQueriesWait: boolean, audience?: Audience): void {
     if (before === undefined || before.node.redisAddress === master.node.redisAddress) return;
     const { directory } = this.current.view;
-    // ioredis 5 reconnects on every +switch-master, whatever its name, so a name that no client uses moves silently.
-    if (index > 0 && !this.requested.has(index) && directory?.usedNames.includes(index) !== true) return;
-    const name = this.nameOf(index);
     const [from, to] = [before, master].map(({ node }) => hostAndPort(node.redisAddress).join(' '));
     const isOldUp = directory?.nodes.find(({ nodeId }) => nodeId === before.node.nodeId)?.isUp === true;
     // Name 0 follows a new leader before the old one has been silent for long enough to count as down.
-    const hasFailed = master.forcedFrom === '' && (index === 0 || !isOldUp);
-    if (hasFailed) this.events.publish('+sdown', `master ${name} ${from}`);
-    this.events.publishSwitch(`${name} ${from} ${to}`, mayQueriesWait);
+    const hasFailed = master.forcedFrom === '' && (isFirst || !isOldUp);
+    if (hasFailed) this.events.publish('+sdown', `master ${name} ${from}`, audience);
+    this.events.publishSwitch(`${name} ${from} ${to}`, mayQueriesWait, audience);
   }
 
   private announcePeer(before: DirectoryNode | undefined, peer: DirectoryNode): void {

@@ -1,4 +1,5 @@
 /** Tests the Sentinel port of node n2, whose directory the test sets. */
+import { nameIndexOf } from '../../../src/redis/sentinel/spread-hosts.js';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import type { FailoverRequest } from '../../../src/core/cluster/discovery/directory.js';
 import { type DiscoveryView, resolveMasters } from '../../../src/core/cluster/discovery/discovery-view.js';
@@ -73,7 +74,7 @@ test("describes a master with Redis' fields in Redis' order", async () => {
     role-reported-time 0 config-epoch 1 num-slaves 0 num-other-sentinels 2 quorum 2 failover-timeout 5000 parallel-syncs 1`;
   expect(await ask('SENTINEL MASTER cache')).toEqual(fields.split(/\s+/));
   const masters = (await ask('SENTINEL MASTERS')) as string[][];
-  expect(masters.map((master) => master[1])).toEqual(['cache', 'cache-1', 'cache-2']);
+  expect(masters.map((master) => master[1])).toEqual(['cache', 'cache-1', 'cache-2', 'cache-any']);
   expect(await ask('SENTINEL REPLICAS cache')).toEqual([]);
   expect(await ask('SENTINEL SLAVES cache')).toEqual([]);
 });
@@ -105,6 +106,7 @@ test.each([
   ['SENTINEL MASTER', /^-ERR wrong number of arguments for 'sentinel\|master' command/],
   ['SENTINEL MASTER cache-3', /^-ERR No such master with that name/],
   ['SENTINEL CKQUORUM other', /^-ERR No such master with that name/],
+  ['SENTINEL FAILOVER cache-any', /^-ERR cache-any stands for all other names/],
   ['SENTINEL constructor', /^-ERR unknown subcommand 'constructor'/],
   ['SENTINEL MONITOR a 127.0.0.1 1 2', /^-ERR SENTINEL MONITOR is not supported/],
 ])('refuses %s', async (command, error) => {
@@ -193,4 +195,46 @@ test('a pipelined query sees the FAILOVER before it', async () => {
   };
   const replies = await pipeline(client, ['SENTINEL FAILOVER cache', 'SENTINEL GET-MASTER-ADDR-BY-NAME cache']);
   expect(replies).toEqual(['OK', ['10.0.0.3', '7503']]);
+});
+
+const OWN_INDEX = nameIndexOf('127.0.0.1', 3);
+
+/** Returns a directory in which the name of this host points to `own`, and all others to `others`. */
+const directoryFor = (own: string, others: string, count = 3): ReturnType<typeof directoryOf> =>
+  directoryOf(new Array<string>(count).fill(others).with(nameIndexOf('127.0.0.1', count), own).join(' '));
+
+const spreadingSwitches = async (directory: ReturnType<typeof directoryOf>): Promise<string[]> =>
+  (await eventsOf(() => show(viewOf(directory)))).filter((event) => event.startsWith('+switch-master cache-any'));
+
+test('the spreading name gives a host one answer, on every connection and in every form', async () => {
+  show(viewOf(directoryFor('n3', 'n1')));
+  for (let i = 0; i < 10; i++)
+    expect(await lastReply(await port.connect(), 'SENTINEL GET-MASTER-ADDR-BY-NAME cache-any')).toEqual([
+      '10.0.0.3',
+      '7503',
+    ]);
+  const master = (await ask('SENTINEL MASTER cache-any')) as string[];
+  expect(master.slice(0, 6)).toEqual(['name', 'cache-any', 'ip', '10.0.0.3', 'port', '7503']);
+  expect(await ask('SENTINEL MASTERS')).toContainEqual(master);
+  expect(await ask('SENTINEL CKQUORUM cache-any')).toMatch(/^OK/);
+  expect(sentinel.usedNames).toEqual([0]);
+});
+
+test('a move of the spreading name is published once it is in use, and only to the hosts that move', async () => {
+  show(viewOf(directoryFor('n1', 'n1')));
+  expect(await spreadingSwitches(directoryFor('n3', 'n1'))).toEqual([]);
+  expect(await spreadingSwitches({ ...directoryFor('n3', 'n2'), usedNames: [0] })).toEqual([]);
+  expect(await spreadingSwitches({ ...directoryFor('n1', 'n3'), usedNames: [0] })).toEqual([
+    '+switch-master cache-any 10.0.0.3 7503 10.0.0.1 7501',
+  ]);
+});
+
+test('a host that a new name takes over is sent a switch', async () => {
+  let count = 3;
+  while (nameIndexOf('127.0.0.1', count) === OWN_INDEX) count++;
+  show(viewOf(directoryFor('n1', 'n1')));
+  await ask('SENTINEL MASTER cache-any');
+  expect(await spreadingSwitches(directoryFor('n3', 'n1', count))).toEqual([
+    '+switch-master cache-any 10.0.0.1 7501 10.0.0.3 7503',
+  ]);
 });

@@ -101,7 +101,9 @@ export class Topology {
       throw new DcacheError('INVALID_ARGUMENT', `--master-name needs a Sentinel, and ${connection.name} is none`);
     }
     const names = masters.map((master) => String(fieldIn(master, 'name')));
-    const name = masterName ?? (names.length === 1 ? names[0] : undefined);
+    // A dcache node also lists an alias of its names.
+    const isOnly = names.filter((each) => each !== `${names[0]}-any`).length === 1;
+    const name = masterName ?? (isOnly ? names[0] : undefined);
     if (name === undefined || !names.includes(name)) {
       const monitored = `the Sentinel ${connection.name} monitors ${names.join(', ') || 'nothing'}`;
       throw new DcacheError(

@@ -17,7 +17,7 @@ export interface NodeEndpoints {
 export interface NodeReport extends NodeEndpoints {
   /** False while the node starts or stops, and while it cannot serve. */
   readonly isAccepting: boolean;
-  /** The indexes of the numbered names that clients have asked this node for. */
+  /** The indexes of the numbered names that clients have asked this node for, and 0 for the spreading name. */
   readonly usedNames: readonly number[];
 }
 
@@ -43,7 +43,7 @@ export interface Directory {
   readonly nodes: readonly DirectoryNode[];
   /** Index 0 is the master name itself, and index i is that name with the suffix `-i`. */
   readonly names: readonly Assignment[];
-  /** The indexes of the numbered names that clients have asked any node for. Only their moves are published. */
+  /** The used names of all nodes' reports. Only their moves are published. */
   readonly usedNames: readonly number[];
 }
 
