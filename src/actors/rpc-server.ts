@@ -228,13 +228,10 @@ export class RpcServer {
    */
   submitWithRetry(authContext: AuthContext, request: KvRequest, caller: Caller<KvAnswer>): void {
     if (!this.isCaughtUp) {
-      const again = (): void => this.submitWithRetry(authContext, request, caller);
+      const again = this.submitWithRetry.bind(this, authContext, request, caller);
       return this.onceCaughtUp(again, caller, retryWindowOf(request), SHORTAGE_RETRY_MS);
     }
-    if (!this.gate.isOpen && this.gate.isTooNew(request)) {
-      const again = (known: KvRequest): void => this.submitWithRetry(authContext, known, caller);
-      return this.gate.divert(authContext, request, caller, again, (part) => this.executeWithRetry(authContext, part));
-    }
+    if (!this.gate.isOpen && this.gate.isTooNew(request)) return this.divert(authContext, request, caller);
     if (this.rejectIfInvalid(authContext, request, caller)) return;
     const current = this.normalize(request);
     if (
@@ -250,6 +247,11 @@ export class RpcServer {
       FIRST_PAUSE_MS,
     );
     this.plane.ask(current, retryWindowOf(current), false, pending);
+  }
+
+  private divert(authContext: AuthContext, request: KvRequest, caller: Caller<KvAnswer>): void {
+    const again = (known: KvRequest): void => this.submitWithRetry(authContext, known, caller);
+    this.gate.divert(authContext, request, caller, again, (part) => this.executeWithRetry(authContext, part));
   }
 
   private callerFor(request: KvRequest, caller: Caller<KvAnswer>): Caller<KvAnswer> {
@@ -339,11 +341,11 @@ export class RpcServer {
 
   /** Returns whether one log entry can change these keys: they are in the same hash slot, or the cluster is in raft mode. */
   areColocated(keys: readonly Uint8Array[]): boolean {
-    const [first, ...others] = keys;
-    if (first === undefined || others.length === 0) return true;
+    const first = keys[0];
+    if (first === undefined || keys.length === 1) return true;
     const slot = slotOf(first);
     // In raft mode all keys are in one store. The mode is checked last, because that is slower.
-    return others.every((key) => slotOf(key) === slot) || this.topology.current.mode === 'raft';
+    return keys.every((key) => key === first || slotOf(key) === slot) || this.topology.current.mode === 'raft';
   }
 
   /** The cluster id, or an empty string until it is known. */

@@ -30,7 +30,7 @@ export class ByteReader {
   }
 
   uint8(): number {
-    const value = this.peek();
+    const value = this.position < this.limit ? this.bytes[this.position] : undefined;
     if (value === undefined) throw new MalformedBytes(`ends at byte ${this.position}`);
     this.position++;
     return value;
@@ -45,9 +45,11 @@ export class ByteReader {
     let value = 0;
     let scale = 1;
     for (let i = 0; i < 8; i++) {
-      const byte = this.peek();
+      const byte = this.position < this.limit ? this.bytes[this.position] : undefined;
       if (byte === undefined) throw new MalformedBytes(`ends at byte ${this.position}`);
       this.position++;
+      // Most integers are one byte, and need no floating-point arithmetic.
+      if (i === 0 && byte < 0x80) return byte;
       value += (byte & 0x7f) * scale;
       if (byte < 0x80) {
         if (value > Number.MAX_SAFE_INTEGER) break;

@@ -14,6 +14,8 @@ export class ByteWriter {
   private bytes: Uint8Array<ArrayBuffer>;
   /** The number of bytes written so far. Callers must not modify it. */
   length = 0;
+  /** The last result of `written`, while it is a view of `bytes`. Reused writers mostly repeat its length. */
+  private view = NO_CAPACITY;
 
   /** @param initial The initial capacity in bytes, or the initial buffer, whose ownership passes to the writer. */
   constructor(initial: number | Uint8Array<ArrayBuffer> = 256) {
@@ -101,14 +103,15 @@ export class ByteWriter {
   /** Returns the written bytes in an exactly sized buffer that the caller owns. The writer is empty afterwards. */
   finish(): Uint8Array<ArrayBuffer> {
     const exact = this.length > 0 && this.length === this.bytes.length ? this.bytes : this.bytes.slice(0, this.length);
-    this.bytes = NO_CAPACITY;
+    this.bytes = this.view = NO_CAPACITY;
     this.length = 0;
     return exact;
   }
 
   /** Returns the bytes written so far, borrowed until the next call. */
   written(): Uint8Array {
-    return this.bytes.subarray(0, this.length);
+    if (this.view.length !== this.length) this.view = this.bytes.subarray(0, this.length);
+    return this.view;
   }
 
   /** Copies the written bytes to `target`, resets the writer while keeping its buffer, and returns `target`. */
@@ -125,7 +128,7 @@ export class ByteWriter {
 
   /** Works like `clear`, but drops a large buffer. */
   reset(): void {
-    if (this.bytes.length > MAX_KEPT_BYTES) this.bytes = NO_CAPACITY;
+    if (this.bytes.length > MAX_KEPT_BYTES) this.bytes = this.view = NO_CAPACITY;
     this.length = 0;
   }
 
@@ -135,7 +138,7 @@ export class ByteWriter {
    */
   finishView(): Uint8Array<ArrayBuffer> {
     const written = this.bytes.subarray(0, this.length);
-    this.bytes = NO_CAPACITY;
+    this.bytes = this.view = NO_CAPACITY;
     this.length = 0;
     return written;
   }
@@ -151,6 +154,7 @@ export class ByteWriter {
     const grown = new Uint8Array(Math.max(16, this.length + count + spare, this.bytes.length * 2));
     grown.set(this.bytes.subarray(0, this.length));
     this.bytes = grown;
+    this.view = NO_CAPACITY;
   }
 }
 

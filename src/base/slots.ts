@@ -29,9 +29,12 @@ export function crc16(bytes: Uint8Array, from = 0, to = bytes.length): number {
  * otherwise the whole key.
  */
 export function slotOf(key: Uint8Array): number {
-  const open = key.indexOf(OPEN_BRACE);
-  const close = open < 0 ? -1 : key.indexOf(CLOSE_BRACE, open + 1);
-  const tagged = close > open + 1;
+  // The `indexOf` of a Buffer is a native call, which costs more than these loops.
+  let open = 0;
+  while (open < key.length && key[open] !== OPEN_BRACE) open++;
+  let close = open + 1;
+  while (close < key.length && key[close] !== CLOSE_BRACE) close++;
+  const tagged = close < key.length && close > open + 1;
   return (tagged ? crc16(key, open + 1, close) : crc16(key)) % SLOT_COUNT;
 }
 

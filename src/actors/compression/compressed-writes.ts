@@ -60,6 +60,10 @@ export class CompressedWrites {
     if (!this.isActive) return write;
     if (write.type === 'set') return this.compressed(write);
     if (write.type !== 'transaction' || !write.requests.some(({ type }) => type === 'set')) return write;
+    return this.compressedParts(write);
+  }
+
+  private compressedParts(write: Extract<KeyWrite, { readonly type: 'transaction' }>): KeyWrite {
     return { ...write, requests: write.requests.map((part) => (part.type === 'set' ? this.compressed(part) : part)) };
   }
 
@@ -96,6 +100,6 @@ export class CompressedWrites {
 
   private compressed(set: SetRequest): SetRequest {
     const value = this.isExcluded(set.key) ? undefined : this.compress(set.value);
-    return value === undefined ? set : { ...set, value, isCompressed: true };
+    return value === undefined ? set : { isCompressed: true, ...set, value };
   }
 }

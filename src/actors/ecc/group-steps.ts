@@ -2,6 +2,7 @@
  * Steps only those groups of a node that have pending work, once per event-loop iteration. With many groups, most
  * requests touch few of them.
  */
+import { appended, NO_ITEMS } from '../../base/short-lists.js';
 import type { Scheduler } from '../../base/scheduling/scheduler.js';
 import type { MemoryReclaim } from './memory-reclaim.js';
 
@@ -30,7 +31,7 @@ export interface GroupStepsDeps {
 export class GroupSteps {
   stopped = false;
   readonly deps: GroupStepsDeps;
-  private due: SteppingGroup[] = [];
+  private due: readonly SteppingGroup[] = NO_ITEMS;
 
   constructor(deps: GroupStepsDeps) {
     this.deps = deps;
@@ -39,7 +40,8 @@ export class GroupSteps {
   later(group: SteppingGroup): void {
     if (group.isDue) return;
     group.isDue = true;
-    if (this.due.push(group) === 1) this.deps.scheduler.whenBatched(this.stepDue);
+    this.due = appended(this.due, group);
+    if (this.due.length === 1) this.deps.scheduler.whenBatched(this.stepDue);
   }
 
   remove(left: SteppingGroup): void {
@@ -64,7 +66,7 @@ export class GroupSteps {
 
   private readonly stepDue = (): void => {
     const { due } = this;
-    this.due = [];
+    this.due = NO_ITEMS;
     for (const group of due) group.isDue = false;
     this.now(due);
   };

@@ -3,6 +3,7 @@
  * recovery actor. It feeds the pure core and implements the core's port. LocalGroups opens and closes it; requests and
  * messages come to it directly.
  */
+import { appended, NO_ITEMS } from '../../base/short-lists.js';
 import { assert } from '../../base/assert.js';
 import { featuresOf } from '../../base/features.js';
 import type { NodeId } from '../../base/ids.js';
@@ -61,7 +62,7 @@ export class LocalGroup implements GroupPort {
   private isFlushing = false;
   // The core's outputs, which the next step processes.
   private rolesChanged = false;
-  private committed: number[] = [];
+  private committed: readonly number[] = NO_ITEMS;
   private readonly needed: (readonly [position: number, number: number])[] = [];
   /** Set after disk progress, which may unblock requests that wait here. */
   private hasDiskProgress = false;
@@ -106,7 +107,7 @@ export class LocalGroup implements GroupPort {
     this.isFlushing = false;
     const { rolesChanged, committed, needed } = this;
     this.rolesChanged = false;
-    this.committed = [];
+    this.committed = NO_ITEMS;
     if (needed.length > 0) for (const segment of needed.splice(0)) this.recovery.onNeeded(...segment);
     if (rolesChanged) this.applyRoles();
     for (const position of committed) this.services[position]?.onProgress();
@@ -134,7 +135,7 @@ export class LocalGroup implements GroupPort {
   }
 
   onCommitted(position: number): void {
-    if (!this.committed.includes(position)) this.committed.push(position);
+    if (!this.committed.includes(position)) this.committed = appended(this.committed, position);
     if (!this.isFlushing) this.deps.steps.later(this);
   }
 

@@ -255,7 +255,7 @@ export class ScriptPath {
       this.deps.runLater();
       return this.runAsBatch({ keys, scripts: scripts.slice(0, half) }, wallMs);
     }
-    this.propose({ keys, scripts }, mayUseReserve ? { ...request, mayUseReserve } : request, answers);
+    this.propose({ keys, scripts }, mayUseReserve ? { mayUseReserve, ...request } : request, answers);
   }
 
   /** Repeats a script that was stopped on writes which may never be committed. */

@@ -4,6 +4,7 @@
  * extra callback from the event loop costs as much as the work itself. A thread that has waited in vain a few times
  * therefore flushes at the end of each read, and occasionally waits again to check whether the load has changed.
  */
+import { appended, NO_ITEMS } from '../short-lists.js';
 
 /** The number of consecutive iterations with a single read after which the thread flushes immediately. */
 const SINGLE_READ_ITERATIONS = 3;
@@ -19,7 +20,7 @@ export class FlushPolicy {
   /** The number of reads so far, which shows whether the thread is serving requests. */
   totalReads = 0;
   private readonly nextIteration: (task: () => void) => void;
-  private tasks: (() => void)[] = [];
+  private tasks: readonly (() => void)[] = NO_ITEMS;
   /** What will trigger the tasks. */
   private runner: 'none' | 'read' | 'iteration' = 'none';
   /** The number of further reads since the flush was scheduled for the end of the event-loop iteration. */
@@ -32,7 +33,7 @@ export class FlushPolicy {
   }
 
   add(task: () => void): void {
-    this.tasks.push(task);
+    this.tasks = appended(this.tasks, task);
     if (this.runner === 'none') this.wait();
   }
 
@@ -71,7 +72,7 @@ export class FlushPolicy {
     try {
       for (let round = 0; round < ROUNDS && this.tasks.length > 0; round++) {
         const { tasks } = this;
-        this.tasks = [];
+        this.tasks = NO_ITEMS;
         for (const task of tasks) task();
       }
     } finally {

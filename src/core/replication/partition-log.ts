@@ -3,6 +3,7 @@
  * first have been applied and dropped. The index and epoch of the last dropped entry are remembered, for matching
  * against an Append.
  */
+import { appended, NO_ITEMS } from '../../base/short-lists.js';
 import { assert } from '../../base/assert.js';
 import { type BufferPool, withoutRecycling } from '../../base/buffer-pool.js';
 import { LOG_ENTRY_BYTES } from './codecs/entry-codec.js';
@@ -120,22 +121,25 @@ export class PartitionLog {
 
   /** Appends entries that follow the last one, and takes ownership of them. */
   append(entries: readonly LogEntry[]): void {
-    for (const entry of entries) {
-      assert(entry.index === this.lastIndex + 1, 'entries are appended without gaps');
-      assert(entry.epoch >= this.lastEpoch, 'epochs never decrease along a log');
-      const end = this.endOf(this.lastIndex) + entry.bytes.length;
-      const cost = this.costOf && this.costAt(this.lastIndex) + this.costOf(entry.bytes);
-      this.entries.push(entry);
-      this.ends.push(end);
-      this.lastIndex++;
-      if (cost !== undefined) this.costs.push(cost);
-      this.journal?.onEntry(entry);
-    }
+    for (const entry of entries) this.push(entry);
+  }
+
+  /** Works like `append`, for one entry. */
+  push(entry: LogEntry): void {
+    assert(entry.index === this.lastIndex + 1, 'entries are appended without gaps');
+    assert(entry.epoch >= this.lastEpoch, 'epochs never decrease along a log');
+    const end = this.endOf(this.lastIndex) + entry.bytes.length;
+    const cost = this.costOf && this.costAt(this.lastIndex) + this.costOf(entry.bytes);
+    this.entries.push(entry);
+    this.ends.push(end);
+    this.lastIndex++;
+    if (cost !== undefined) this.costs.push(cost);
+    this.journal?.onEntry(entry);
   }
 
   /** Appends copies of entries whose bytes are borrowed. */
   appendCopies(entries: readonly LogEntry[]): void {
-    this.append(entries.map(({ index, epoch, bytes }) => ({ index, epoch, bytes: this.buffers.copy(bytes) })));
+    for (const { index, epoch, bytes } of entries) this.push({ index, epoch, bytes: this.buffers.copy(bytes) });
   }
 
   /** Drops the entries from `index` on. `index` must be above the already dropped prefix. */
@@ -151,16 +155,16 @@ export class PartitionLog {
    * Returns the retained entries from `from` to `to` inclusive, limited to `maxBytes` but including at least the first.
    * `from` must be at least firstIndex.
    */
-  slice(from: number, to: number, maxBytes: number): LogEntry[] {
+  slice(from: number, to: number, maxBytes: number): readonly LogEntry[] {
     assert(from > this.base, 'dropped entries are not asked for');
-    const found: LogEntry[] = [];
+    let found: readonly LogEntry[] = NO_ITEMS;
     let bytes = 0;
     for (let index = from; index <= to; index++) {
       const entry = this.entryAt(index);
       if (entry === undefined) break;
       bytes += entry.bytes.length;
       if (found.length > 0 && bytes > maxBytes) break;
-      found.push(entry);
+      found = appended(found, entry);
     }
     return found;
   }

@@ -361,7 +361,7 @@ export class Primary {
 
   private append(entries: readonly Uint8Array[]): void {
     const { log } = this.deps.state;
-    for (const bytes of entries) log.append([{ index: log.lastIndex + 1, epoch: this.epoch, bytes }]);
+    for (const bytes of entries) log.push({ index: log.lastIndex + 1, epoch: this.epoch, bytes });
   }
 
   /** Closes the current entry, so that subsequent changes go into a new one. */
@@ -506,11 +506,17 @@ export class Primary {
   /** Sends all pending output. */
   flush(nowMs: number): void {
     const { newest, learners, sender } = this;
-    const { memory, state } = this.deps;
+    const { state } = this.deps;
     if (newest !== undefined && newest.recorder.openBytes > 0) this.closeEntry();
     const isUrgent = state.log.journal === undefined || !this.releases.isEmpty;
     for (const peer of this.replicas) sender.sendTo(peer, this.epoch, nowMs, isUrgent);
-    if (learners.isEmpty) return state.log.dropThrough(this.commitIndex);
+    if (learners.isEmpty) state.log.dropThrough(this.commitIndex);
+    else this.flushLearners(nowMs);
+  }
+
+  private flushLearners(nowMs: number): void {
+    const { newest, learners, sender } = this;
+    const { memory, state } = this.deps;
     if (newest !== undefined) {
       const header = (): EntryHeader => withAllNotes(newest.header(), newest.notes, this.uncommittedCompletions());
       learners.cut(this.delaysResync ? undefined : header, memory.hasCacheSpace('ahead'), nowMs);
@@ -560,7 +566,8 @@ export class Primary {
   }
 
   private replicaOf(peer: GroupMember): PeerProgress | undefined {
-    return this.replicas.find(({ member }) => sameMember(member, peer));
+    for (const replica of this.replicas) if (sameMember(replica.member, peer)) return replica;
+    return undefined;
   }
 
   private get allPromised(): boolean {

@@ -2,6 +2,7 @@
  * A partition as its primary modifies it: the segment store that executes requests, and behind it the recorder that
  * logs the changes. Uncommitted changes can be rolled back.
  */
+import { appended, NO_ITEMS } from '../../base/short-lists.js';
 import { assert } from '../../base/assert.js';
 import type { BufferPool } from '../../base/buffer-pool.js';
 import { ByteWriter } from '../../base/byte-writer.js';
@@ -95,8 +96,6 @@ export class RecordedStore {
 
 assert(LIMITS.maxEntryBytes >= 2 * STANDARD_LAYOUT.largestBytes, 'a whole segment fits an entry beside other commands');
 
-const NO_PIECES: readonly Uint8Array[] = [];
-const NO_NUMBERS: readonly number[] = [];
 /** The maximum size of the four mandatory varints of a header. */
 const MAX_HEADER_BYTES = 32;
 /** The size of a record in a `lose`: its tag, its location, and a size of 0. */
@@ -120,11 +119,11 @@ export class EntryRecorder implements LocationCommands {
   private readonly writer: EntryWriter;
   private readonly adopted = new RecordRefs();
   private readonly record = new RecordView();
-  private pieces: Uint8Array[] = [];
-  private changedTags: number[] = [];
-  private releasedNumbers: number[] = [];
+  private pieces: readonly Uint8Array[] = NO_ITEMS;
+  private changedTags: readonly number[] = NO_ITEMS;
+  private releasedNumbers: readonly number[] = NO_ITEMS;
   /** The changes to notes that are not yet in an entry, and their size. */
-  private notes: NoteChange[] | undefined;
+  private notes: readonly NoteChange[] = NO_ITEMS;
   private noteBytes = 0;
   /** The changes to the completion table that are not yet in an entry. */
   readonly completions = new ByteWriter();
@@ -177,9 +176,8 @@ export class EntryRecorder implements LocationCommands {
 
   /** Takes the bytes of the closed entries, which the caller then owns. */
   takePieces(): readonly Uint8Array[] {
-    if (this.pieces.length === 0) return NO_PIECES;
     const { pieces } = this;
-    this.pieces = [];
+    this.pieces = NO_ITEMS;
     return pieces;
   }
 
@@ -188,17 +186,15 @@ export class EntryRecorder implements LocationCommands {
    * does not change its value. The caller owns the array.
    */
   takeTags(): readonly number[] {
-    if (this.changedTags.length === 0) return NO_NUMBERS;
     const tags = this.changedTags;
-    this.changedTags = [];
+    this.changedTags = NO_ITEMS;
     return tags;
   }
 
   /** Takes the numbers of the segments whose release has begun since the last call. The caller owns the array. */
   takeReleased(): readonly number[] {
-    if (this.releasedNumbers.length === 0) return NO_NUMBERS;
     const numbers = this.releasedNumbers;
-    this.releasedNumbers = [];
+    this.releasedNumbers = NO_ITEMS;
     return numbers;
   }
 
@@ -214,15 +210,15 @@ export class EntryRecorder implements LocationCommands {
   /** Closes the current entry, so that later commands go into a new one. */
   cut(): void {
     if (this.openBytes === 0) return;
-    if (this.completions.length > 0) (this.notes ??= []).push(completionsChange(this.completions.written()));
-    this.pieces.push(this.writer.finish(this.currentHeader(), this.notes));
+    if (this.completions.length > 0) this.notes = appended(this.notes, completionsChange(this.completions.written()));
+    this.pieces = appended(this.pieces, this.writer.finish(this.currentHeader(), this.notes));
     this.completions.reset();
-    this.notes = undefined;
+    this.notes = NO_ITEMS;
     this.noteBytes = this.openCost = 0;
   }
 
   note(change: NoteChange): void {
-    (this.notes ??= []).push(change);
+    this.notes = appended(this.notes, change);
     this.noteBytes += changeBytes(change);
     this.openCost += changeCost(change);
   }
@@ -253,7 +249,7 @@ export class EntryRecorder implements LocationCommands {
     this.store.readAt(to, record);
     this.makeSpace(record.sizeBytes);
     this.observer?.onPut(to, tag, supersedes);
-    const headless = record.kind === RECORD_HEAD ? this.store.headless.list() : [];
+    const headless = record.kind === RECORD_HEAD ? this.store.headless.list() : NO_ITEMS;
     this.store.put(to, tag, supersedes);
     this.adopted.clear();
     for (const fragment of headless) {
@@ -262,7 +258,7 @@ export class EntryRecorder implements LocationCommands {
     }
     this.writer.put(to, tag, supersedes, this.bytesAt(to, record.sizeBytes), this.adopted);
     this.openCost += INDEX_ENTRY_BYTES;
-    if (!isNumbered(record.kind)) this.changedTags.push(tag);
+    if (!isNumbered(record.kind)) this.changedTags = appended(this.changedTags, tag);
   }
 
   move(to: Location, from: Location, tag: number, sizeBytes: number): void {
@@ -276,7 +272,7 @@ export class EntryRecorder implements LocationCommands {
     this.makeSpace(0);
     this.observer?.onRemove(records);
     const fragmentsOf = this.store.headless.get(records.location(0))?.version ?? 0;
-    if (fragmentsOf === 0) this.changedTags.push(this.keyTagOf(records));
+    if (fragmentsOf === 0) this.changedTags = appended(this.changedTags, this.keyTagOf(records));
     this.store.remove(records);
     this.writer.remove(records, reason, fragmentsOf);
   }
@@ -292,7 +288,7 @@ export class EntryRecorder implements LocationCommands {
     const segment = this.store.table.get(number);
     this.makeSpace(segment.length);
     this.store.beginRelease(number);
-    this.releasedNumbers.push(number);
+    this.releasedNumbers = appended(this.releasedNumbers, number);
     this.writer.release(number, segment.checksum, segment.bytes.subarray(0, segment.length));
   }
 
@@ -301,9 +297,9 @@ export class EntryRecorder implements LocationCommands {
     this.makeSpace(records.count * LOST_RECORD_BYTES);
     this.observer?.onAllChanged('a segment was lost');
     const liveBytes = this.store.beginLoss(number, records);
-    this.releasedNumbers.push(number);
+    this.releasedNumbers = appended(this.releasedNumbers, number);
     this.writer.lose(number, checksum, liveBytes, records);
-    for (let i = 0; i < records.count; i++) this.changedTags.push(records.tag(i));
+    for (let i = 0; i < records.count; i++) this.changedTags = appended(this.changedTags, records.tag(i));
   }
 
   /**

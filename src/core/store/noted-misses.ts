@@ -59,6 +59,7 @@ export class NotedMisses {
     }
     // A time-sliced script omits its deletes of missing keys.
     if (write.type === 'transaction' && write.atIndex !== undefined) this.numbers.clear();
+    if (write.type === 'transaction' && this.numbers.size === 0 && !write.requests.some(needsMiss)) return write;
     if (write.type === 'transaction') return { ...write, requests: write.requests.map((part) => this.settle(part)) };
     if (this.numbers.size === 0) return write;
     if (write.type === 'flush') this.numbers.clear();
@@ -81,4 +82,8 @@ export class NotedMisses {
   private nameOf(number: number): string {
     return `${this.generation}.${number}`;
   }
+}
+
+function needsMiss(request: KeyRequest): boolean {
+  return request.type === 'set' && request.condition.type === 'absent' && request.condition.miss !== undefined;
 }

@@ -1,5 +1,5 @@
 /** This module handles numeric values: first decimal fractions, then 64-bit integers. */
-import { fromLatin1, toLatin1 } from '../../base/bytes.js';
+import { ByteSlab, toLatin1 } from '../../base/bytes.js';
 
 /** The number of decimal places to which sums are exact, so that 1 - 1.1 is -0.1 and not -0.10000000000000009. */
 const DECIMAL_PLACES = 17;
@@ -38,6 +38,7 @@ function divideRounded(value: bigint, by: bigint): bigint {
 
 const MIN = -(2n ** 63n);
 const MAX = 2n ** 63n - 1n;
+const SLAB = new ByteSlab();
 const MAX_INTEGER_LENGTH = 20;
 const CANONICAL = /^(0|-?[1-9][0-9]*)$/;
 
@@ -55,7 +56,7 @@ export function decodeInteger(value: Uint8Array): bigint | undefined {
 }
 
 export function encodeInteger(integer: bigint): Uint8Array {
-  return fromLatin1(integer.toString());
+  return SLAB.fromLatin1(integer.toString());
 }
 
 export function isInt64(integer: bigint): boolean {

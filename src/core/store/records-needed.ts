@@ -46,18 +46,19 @@ export function recordsNeeded(store: SegmentStore, request: KvRequest, timeMs = 
     case 'inspect':
       return listOf(neededFor(store.partition, request.key, false));
     case 'transaction': {
-      const needed = new Set<Location>();
-      for (const { key } of request.unchanged) addAll(needed, neededFor(store.partition, key, true));
-      for (const part of request.requests) addAll(needed, neededForPart(store, part, timeMs));
-      return listOf(needed);
+      let needed: Set<Location> | undefined;
+      for (const { key } of request.unchanged) needed = addAll(needed, neededFor(store.partition, key, true));
+      for (const part of request.requests) needed = addAll(needed, neededForPart(store, part, timeMs));
+      return listOf(needed ?? NONE);
     }
     default:
       return listOf(neededForPart(store, request, timeMs));
   }
 }
 
-function addAll(needed: Set<Location>, more: ReadonlySet<Location>): void {
-  for (const location of more) needed.add(location);
+function addAll(needed: Set<Location> | undefined, more: ReadonlySet<Location>): Set<Location> | undefined {
+  if (more.size > 0) for (const location of more) (needed ??= new Set()).add(location);
+  return needed;
 }
 
 /**
@@ -196,6 +197,7 @@ export function neededFor(partition: PartitionStore, key: Uint8Array, withFragme
   const location = partition.find(tag, key, 0, key.length);
   const isHere = location !== 0 && partition.isReadable(location);
   if (isHere && !(withFragments && partition.found.kind === RECORD_HEAD)) return NONE;
+  if (!isHere && partition.index.first(tag) === 0) return NONE;
   const needed = new Set<Location>();
   if (!isHere) {
     addUnreadable(partition, tag, needed);

@@ -52,9 +52,10 @@ export function requestBytes(request: KvRequest): number {
     case 'change-hash':
       return request.key.length + changeBytes(request.change);
     case 'transaction': {
-      const seen = request.unchanged.reduce((sum, { key }) => sum + key.length + PART_BYTES, 0);
-      const extraBytes = request.script?.bytes ?? (request.script?.program ?? request.lastDeletes)?.length ?? 0;
-      return request.requests.reduce((sum, part) => sum + requestBytes(part) + PART_BYTES, seen + extraBytes);
+      let bytes = request.script?.bytes ?? (request.script?.program ?? request.lastDeletes)?.length ?? 0;
+      for (const { key } of request.unchanged) bytes += key.length + PART_BYTES;
+      for (const part of request.requests) bytes += requestBytes(part) + PART_BYTES;
+      return bytes;
     }
     case 'scan':
       return request.prefix.length + request.cursor.length;

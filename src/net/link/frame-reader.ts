@@ -1,4 +1,5 @@
 /** This module turns the bytes that a socket reads into frames. */
+import { appended, NO_ITEMS } from '../../base/short-lists.js';
 import { copyInto } from '../../base/bytes.js';
 import { checkPayload, type Frame, FRAME_HEADER_BYTES, type FrameHeader, readHeader } from './frame.js';
 
@@ -68,7 +69,7 @@ export class FrameReader {
    * Returns the frames that are complete after `count` bytes have been read into the buffer from `freeSpace`.
    * @throws LinkFault, as `take` does.
    */
-  onRead(count: number): Frame[] {
+  onRead(count: number): readonly Frame[] {
     if (this.target === this.inbox) return this.take(this.inbox, count);
     this.used += count;
     return this.take(NOTHING);
@@ -78,8 +79,8 @@ export class FrameReader {
    * Returns the frames that `piece[0..end)` completes. The piece is only read.
    * @throws LinkFault, after which the reader is unusable.
    */
-  take(piece: Uint8Array, end = piece.length): Frame[] {
-    const frames: Frame[] = [];
+  take(piece: Uint8Array, end = piece.length): readonly Frame[] {
+    let frames: readonly Frame[] = NO_ITEMS;
     this.lent = undefined;
     this.slabKept = this.slabUsed - this.partialSlabBytes;
     let at = 0;
@@ -96,7 +97,7 @@ export class FrameReader {
       at += this.fill(payload, piece, at, end);
       if (this.used < payload.length) return frames;
       checkPayload(header, payload);
-      frames.push({ type: header.type, payload });
+      frames = appended(frames, { type: header.type, payload });
       this.lent = this.memory ?? this.lent;
       this.memory = undefined;
       this.header = undefined;

@@ -8,6 +8,7 @@
  * checksum is zlib's CRC-32, and zlib computes it for all but small frames, because frames are most of the bytes that a
  * node handles.
  */
+import { appended, NO_ITEMS } from '../../base/short-lists.js';
 import { crc32 } from 'node:zlib';
 import { assert } from '../../base/assert.js';
 import { ByteReader, MalformedBytes } from '../../base/byte-reader.js';
@@ -90,10 +91,13 @@ export function readPayload<Content>(payload: Uint8Array, read: (reader: ByteRea
 }
 
 /** Decodes a zero-terminated list whose items each begin with a positive id or kind. Throws LinkFault on invalid input. */
-export function decodeItems<Item>(payload: Uint8Array, read: (reader: ByteReader, tag: number) => Item): Item[] {
+export function decodeItems<Item>(
+  payload: Uint8Array,
+  read: (reader: ByteReader, tag: number) => Item,
+): readonly Item[] {
   return readPayload(payload, (reader) => {
-    const items: Item[] = [];
-    for (let tag = reader.varint(); tag !== 0; tag = reader.varint()) items.push(read(reader, tag));
+    let items: readonly Item[] = NO_ITEMS;
+    for (let tag = reader.varint(); tag !== 0; tag = reader.varint()) items = appended(items, read(reader, tag));
     return items;
   });
 }

@@ -9,6 +9,8 @@
  * Frames are queued here rather than in the socket, which gets a few at a time. A ping can thus overtake queued frames,
  * and the socket's continuing to accept them is a sign of life while the peer has nothing to send.
  */
+import { appended, NO_ITEMS } from '../../base/short-lists.js';
+import { tryWrite } from './socket-writes.js';
 import type { OnReadOpts, Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
 import { parseAddress } from '../../base/address.js';
@@ -233,13 +235,17 @@ export class Link {
 
   /**
    * Sends a frame and takes ownership of it. It does nothing once the connection is closed.
-   * @param onSent Called when the bytes are no longer needed. It is not called for frames that are still queued when
-   *   the connection closes.
+   * @param onSent Called when the bytes are no longer needed, possibly at once. It is not called for frames that are
+   *   still queued when the connection closes.
    */
   send(bytes: Uint8Array, onSent?: () => void): void {
     if (!this.open) return;
     if (this.waiting.length === 0 && this.socket.writableLength < SOCKET_SHARE_BYTES) {
-      return void this.socket.write(bytes, onSent);
+      const sent = tryWrite(this.socket, bytes, 0, bytes.length);
+      if (sent < bytes.length) return void this.socket.write(sent === 0 ? bytes : bytes.subarray(sent), onSent);
+      // The stream would have reported a large write with 'drain'.
+      if (sent >= this.socket.writableHighWaterMark) this.activityCount++;
+      return onSent?.();
     }
     this.waiting.push({ bytes, onSent });
     this.waitingBytes += bytes.length;
@@ -345,7 +351,8 @@ export class Link {
     this.lastReadMs = this.scheduler.nowMs();
     try {
       const all = typeof read === 'number' ? this.reader.onRead(read) : this.reader.take(read, count);
-      const frames = all.filter((frame) => !this.tryHandle(frame));
+      let frames: readonly Frame[] = NO_ITEMS;
+      for (const frame of all) if (!this.tryHandle(frame)) frames = appended(frames, frame);
       if (frames.length > 0 && this.open && this.protocol?.onFrames(frames) === true) this.reader.reuse();
     } catch (error) {
       if (!(error instanceof LinkFault)) throw error;

@@ -41,10 +41,7 @@ export class RecordedHistogram implements Histogram {
 
   observe(value: number): void {
     let bucket = 0;
-    for (const bound of this.bounds) {
-      if (value <= bound) break;
-      bucket++;
-    }
+    while (bucket < this.bounds.length && value > this.bounds[bucket]!) bucket++;
     this.counts[bucket] = (this.counts[bucket] ?? 0) + 1;
     this.sum += value;
   }

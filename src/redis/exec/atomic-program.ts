@@ -7,7 +7,7 @@ import { inSlices } from '../../base/scheduling/slices.js';
 import type { Script } from '../../core/store/requests.js';
 import type { Ask } from '../../service/ask.js';
 import type { RedisClient } from '../client/redis-client.js';
-import { sendCommands, sendWithRetries, possibleRetries, type Retries, retryAtFullStore } from '../fallback/index.js';
+import { sendCommands, type Retries, retryAtFullStore } from '../fallback/index.js';
 import {
   type CommandList,
   type CommandReplies,
@@ -30,18 +30,14 @@ export interface Tiers<Result> {
 }
 
 /** @param ask Sends a request of a unit that has passed the connection's ordering. */
-export async function escalate<Result>(unit: Tiers<Result>, ask: Ask, first: Tier): Promise<Result> {
-  let refusal: DcacheError | undefined;
-  for (let tier = first; tier !== 'unstaged'; tier = refusal === undefined ? 'staged' : 'unstaged') {
-    try {
-      const result = await (tier === 'one-step' ? unit.oneStep(ask) : unit.staged(ask));
-      if (result !== undefined) return result;
-    } catch (error) {
-      if (!isStoreFull(error)) throw error;
-      refusal = error;
-    }
-  }
-  return unit.unstaged(ask, refusal);
+export function escalate<Result>(unit: Tiers<Result>, ask: Ask, tier: Tier): Promise<Result> {
+  if (tier === 'unstaged') return unit.unstaged(ask, undefined);
+  const onFailure = (error: unknown): Promise<Result> => {
+    if (isStoreFull(error)) return unit.unstaged(ask, error);
+    throw error;
+  };
+  if (tier === 'staged') return unit.staged(ask).catch(onFailure);
+  return unit.oneStep(ask).then((result) => (result === undefined ? escalate(unit, ask, 'staged') : result), onFailure);
 }
 
 interface Commands extends CommandList {
@@ -74,23 +70,4 @@ export function executeAtomically(
     },
   };
   return escalate(unit, ask, tier);
-}
-
-/** Works like `executeAtomically` for a script, and returns its encoded result. */
-export function executeScript(
-  client: RedisClient,
-  ask: Ask,
-  keys: readonly Uint8Array[],
-  script: Script,
-): Promise<Uint8Array> {
-  const unit: Tiers<Uint8Array> = {
-    oneStep: () => tryOneStep(ask, keys, script),
-    staged: () => sendStaged(client, ask, keys, script.program, script.readsOnly),
-    async unstaged(_, refusal) {
-      const retries = possibleRetries(client.node.service);
-      if (refusal !== undefined) return retryAtFullStore(client, ask, keys, script, retries, refusal);
-      return (await sendWithRetries(ask, keys, script, retries)).encodedReply;
-    },
-  };
-  return escalate(unit, ask, firstTier(client, { items: keys.length, bytes: script.program.length }));
 }

@@ -3,6 +3,7 @@
  * trip. A batch forms one log entry: a transaction of the store if all its commands are direct, and otherwise one
  * request whose programs run on one overlay (program/program-batch.ts).
  */
+import { appended, NO_ITEMS } from '../../base/short-lists.js';
 import { assert } from '../../base/assert.js';
 import { bytesEqual, EMPTY_BYTES } from '../../base/bytes.js';
 import { DcacheError, type ErrorCode } from '../../base/errors.js';
@@ -10,7 +11,6 @@ import { LIMITS } from '../../base/limits.js';
 import type { Script } from '../../core/store/requests.js';
 import type { Ask } from '../../service/ask.js';
 import type { QueuedCommand, RedisClient } from '../client/redis-client.js';
-import { SingleKeyBatch, type SingleCommand } from '../executor/single-command.js';
 import {
   type Batch,
   keepsOrderWhenForwarded,
@@ -19,10 +19,10 @@ import {
 } from '../ordering/ordered-requests.js';
 import type { AccessKind } from '../ordering/write-order.js';
 import { textOf } from '../program/program.js';
-import { decodeBatchResults, encodeBatch } from '../program/program-batch.js';
+import { decodeBatchResults, LazyBatch } from '../program/program-batch.js';
 import { requestsOf } from '../requests/direct-command.js';
 import { runDirectTransaction } from '../requests/direct-transaction.js';
-import { sendProgram } from '../requests/program-request.js';
+import { encodedReplyOf, requestFor } from '../requests/program-request.js';
 import type { Reply } from '../resp/replies.js';
 import type { Tier } from './plan-route.js';
 
@@ -41,9 +41,7 @@ export interface BatchedCall {
   readonly digest?: string;
   /** Set for a direct command. */
   readonly direct?: QueuedCommand | undefined;
-  script(): Script;
-  /** Returns the same program unencoded, if it is a plain command with one key. */
-  asSingle?(): SingleCommand | undefined;
+  script(isBatched: boolean): Script;
   /** Converts its encoded result in a batch into the reply. */
   replyOf(encodedReply: Uint8Array): Reply;
   /** Executes it outside a batch. It keeps its position in the connection's ordering until it completes. */
@@ -116,7 +114,7 @@ class CallBatch implements Batch {
   /** Whether its first call spans hash slots, so that other such calls can share its two-phase commit. */
   readonly isSpanning: boolean;
   private readonly requests: Pick<OrderedRequests, 'isSingleLog'>;
-  private readonly all: Waiting[] = [];
+  private all: readonly Waiting[] = NO_ITEMS;
   private bytes = 0;
   private words = 0;
   private scripts = 0;
@@ -153,68 +151,62 @@ class CallBatch implements Batch {
     if (direct !== undefined && REWRITING_COMMANDS.has(direct.command.name)) this.rewrites++;
     if (direct === undefined) this.direct = undefined;
     else this.direct?.push(direct);
-    this.all.push(waiting);
+    this.all = appended(this.all, waiting);
     return true;
   }
 
-  async run(ask: Ask): Promise<void> {
+  run(ask: Ask): Promise<void> {
     const { all } = this;
-    if (
-      this.bytes <= LIMITS.maxTransactionBytes &&
-      (all.length > 1 || all.some(needsBatch)) &&
-      (await this.tryAsBatch(ask))
-    )
-      return;
-    for (const { call, resolve, reject } of all) await call.runUnbatched(ask).then(resolve, reject);
+    if (this.bytes > LIMITS.maxTransactionBytes || (all.length === 1 && !all.some(needsBatch)))
+      return this.runEach(ask);
+    const sent: Promise<readonly Reply[] | string | undefined> =
+      this.direct === undefined ? this.sendPrograms(ask) : runDirectTransaction(ask, this.direct, []);
+    // A batch without replies has had no effect.
+    return sent.then(
+      (replies) =>
+        typeof replies === 'object' ? replies.forEach((reply, i) => all[i]?.resolve(reply)) : this.runEach(ask),
+      (error: unknown) => {
+        if (error instanceof DcacheError && REFUSALS.includes(error.code)) return this.runEach(ask);
+        throw error;
+      },
+    );
   }
 
   fail(error: unknown): void {
     for (const { reject } of this.all) reject(error);
   }
 
-  /** Returns false, without any effect, if the calls must be sent one by one. */
-  private async tryAsBatch(ask: Ask): Promise<boolean> {
-    const { all, direct } = this;
-    let replies: readonly Reply[] | string | undefined;
-    try {
-      replies = await (direct === undefined ? this.sendPrograms(ask) : runDirectTransaction(ask, direct, []));
-    } catch (error) {
-      if (!(error instanceof DcacheError && REFUSALS.includes(error.code))) throw error;
-    }
-    if (typeof replies !== 'object') return false;
-    for (const [i, reply] of replies.entries()) all[i]?.resolve(reply);
-    return true;
+  /** Sends the calls one by one. */
+  private runEach(ask: Ask, from = 0): Promise<void> {
+    const { call, resolve, reject } = this.all[from]!;
+    const done = call.runUnbatched(ask).then(resolve, reject);
+    return from + 1 === this.all.length ? done : done.then(() => this.runEach(ask, from + 1));
   }
 
-  private async sendPrograms(ask: Ask): Promise<readonly Reply[] | undefined> {
+  private sendPrograms(ask: Ask): Promise<readonly Reply[] | undefined> {
     const { keys, script } = this.asProgram();
-    const results = decodeBatchResults(await sendProgram(ask, keys, script));
-    return results && this.all.map(({ call }, i) => call.replyOf(results[i] ?? EMPTY_BYTES));
+    return ask(requestFor(keys, script)).then((answer) => {
+      const results = decodeBatchResults(encodedReplyOf(answer));
+      return results && this.all.map(({ call }, i) => call.replyOf(results[i] ?? EMPTY_BYTES));
+    });
   }
 
   private asProgram(): KeyedProgram {
     const { all } = this;
     const keys: Uint8Array[] = [];
-    const known = new Map<string, number>();
+    const known = all.length > 1 ? new Map<string, number>() : undefined;
     const indexOf = (key: Uint8Array): number => {
-      if (all.length === 1) return keys.push(key) - 1;
+      if (known === undefined) return keys.push(key) - 1;
       const name = textOf(key);
       const index = known.get(name) ?? keys.push(key) - 1;
       known.set(name, index);
       return index;
     };
-    const commands = all.map(({ call }) => call.asSingle?.());
-    if (commands.every((command) => command !== undefined)) {
-      const indexes = all.map(({ call }) => indexOf(call.keys[0]!));
-      return { keys, script: new SingleKeyBatch(commands, indexes) };
-    }
-    const programs = all.map(({ call }) => {
-      const { program, readsOnly } = call.script();
-      return { program, readsOnly, digest: call.digest ?? '', indexes: call.keys.map(indexOf) };
-    });
-    return {
-      keys,
-      script: { program: encodeBatch(programs), readsOnly: programs.every(({ readsOnly }) => readsOnly) },
-    };
+    const programs = all.map(({ call }) => ({
+      script: call.script(true),
+      digest: call.digest ?? '',
+      indexes: call.keys.map(indexOf),
+    }));
+    return { keys, script: new LazyBatch(programs) };
   }
 }

@@ -94,13 +94,10 @@ export class CommandCall implements BatchedCall, Tiers<Reply> {
     return { watched: NOT_WATCHED, yields: options.yields, commands: [name.concat(args)], protocol };
   }
 
-  script(): Script {
-    return (this.encoded ??= { program: encodeCommands(this.list), readsOnly: this.kind === 'read' });
-  }
-
-  asSingle(): SingleCommand | undefined {
+  script(isBatched = false): Script {
     const isPlain = this.usesOneKey && this.options.yields === undefined && this.direct === undefined;
-    return isPlain ? new SingleCommand(this.command, this.args, this.protocol) : undefined;
+    if (isPlain && isBatched) return new SingleCommand(this.command, this.args, this.protocol);
+    return (this.encoded ??= { program: encodeCommands(this.list), readsOnly: this.kind === 'read' });
   }
 
   replyOf(encodedReply: Uint8Array): Reply {

@@ -63,10 +63,15 @@ export abstract class CommandRequest extends OrderedRequest {
     }
     if (reply !== undefined) {
       const served = outcome instanceof DcacheError ? undefined : client.untilServed(outcome);
-      return served === undefined ? this.finish(reply) : void served.then(() => this.finish(reply));
+      return served === undefined ? this.finish(reply) : void served.then(this.finish.bind(this, reply));
     }
-    // The command keeps its position in the ordering. The store may be in the middle of an operation.
-    void Promise.resolve(args ?? [])
+    this.escalate(command, args ?? [], outcome);
+  }
+
+  /** The command keeps its position in the ordering. The store may be in the middle of an operation. */
+  private escalate(command: Command, args: readonly Buffer[], outcome: Outcome): void {
+    const { client } = this;
+    void Promise.resolve(args)
       .then((all) => {
         const type = firstTier(client, { bytes: isStoreFull(outcome) ? 0 : Infinity });
         const call = new CommandCall(client, command, all, { type, keys: extractKeys(command, all) }, this);
@@ -105,6 +110,12 @@ export abstract class CommandRequest extends OrderedRequest {
     let bytes = outcome.type === 'get' ? (outcome.value?.length ?? 0) : 0;
     if (outcome.type === 'inspect') bytes = outcome.valueBytes;
     else if (bytes <= UNCLAIMED_BYTES || client.connection.buffered()[1] < LIMITS.maxRedisBacklogBytes) return false;
+    this.retryRead(request, bytes);
+    return true;
+  }
+
+  private retryRead(request: GetRequest, bytes: number): void {
+    const { client } = this;
     const claimed: GetRequest = { ...request, ifLarge: 'claimed' };
     this.request = claimed;
     void client.memory
@@ -113,7 +124,6 @@ export abstract class CommandRequest extends OrderedRequest {
       )
       .catch(asDcacheError)
       .then((answer) => this.onAnswer(answer));
-    return true;
   }
 
   private finish(reply: Reply): void {

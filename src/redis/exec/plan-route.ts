@@ -42,6 +42,7 @@ interface UnitSize {
   readonly bytes: number;
 }
 
+const CONNECTION: Route = { type: 'connection' };
 const REQUEST: Route = { type: 'request' };
 const PER_KEY: Route = { type: 'per-key', isFallback: false };
 
@@ -53,7 +54,7 @@ export function planRoute(context: RouteContext, command: Command, args: readonl
     const isOneUnit = keys.length === 1 || (keys.length > 1 && owners === undefined && service.features.stagedBatches);
     if (isOneUnit && keys.every(isStorableKey)) return { type: 'no-touch', keys };
   }
-  if (command.run !== undefined && origin !== 'handler') return { type: 'connection' };
+  if (command.run !== undefined && origin !== 'handler') return CONNECTION;
   const mayBeFast = origin === 'lone' && !alwaysStages && args.length <= ITEMS_PER_SLICE;
   const isDirect = command.isDirect === true;
   if (isDirect && !isMultiKey(command, args) && !hasManyFields(command, args)) {

@@ -75,7 +75,11 @@ function follow(route: Route, client: RedisClient, command: Command, args: Args,
 function sendRequest(command: Command, args: Args, caller: CommandRequest): Running | undefined {
   const { requests } = caller.client;
   const plain = command.fastPath?.requestOf(args);
-  if (plain && requests.trySendPlain(plain.type === 'get' ? withDescribe(plain) : plain, caller)) return undefined;
+  if (
+    plain &&
+    requests.trySendPlain(plain.type === 'get' && plain.ifLarge === undefined ? withDescribe(plain) : plain, caller)
+  )
+    return undefined;
   const all = requestsOf(command, args);
   const [only] = all;
   if (only === undefined || all.length > 1) return runDirect(requests, command, args);

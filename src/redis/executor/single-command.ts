@@ -20,12 +20,12 @@ import { type Command, hasArity } from '../definition/command.js';
 import {
   type CommandList,
   decodeProgram,
-  encodeCommands,
   encodeReplies,
   isCommandList,
   type WatchedKey,
+  LazyProgram,
 } from '../program/program.js';
-import { encodeBatch, encodeBatchResults } from '../program/program-batch.js';
+import { encodeBatchResults, LazyBatch } from '../program/program-batch.js';
 import { onlyPushes, withWokenKeys } from '../program/woken-keys.js';
 import { toEncodedReply } from '../resp/encode-reply.js';
 import type { Protocol, Reply } from '../resp/replies.js';
@@ -41,16 +41,16 @@ const ARG_OVERHEAD_BYTES = 8;
 
 const NOT_WATCHED: readonly WatchedKey[] = [];
 
-/** A command as a program. It is encoded only if it has to leave this node or to run on an overlay. */
-export class SingleCommand implements Script {
+/** A command as a program. */
+export class SingleCommand extends LazyProgram {
   readonly command: Command;
   readonly args: readonly Buffer[];
   readonly protocol: Protocol;
   readonly readsOnly: boolean;
   readonly bytes: number;
-  private encoded: Uint8Array | undefined;
 
   constructor(command: Command, args: readonly Buffer[], protocol: Protocol) {
+    super();
     this.command = command;
     this.args = args;
     this.protocol = protocol;
@@ -60,13 +60,9 @@ export class SingleCommand implements Script {
     this.bytes = bytes;
   }
 
-  get list(): CommandList<Buffer> {
+  get decoded(): CommandList<Buffer> {
     const { command, args, protocol } = this;
     return { watched: NOT_WATCHED, commands: [[nameOf(command), ...args]], protocol };
-  }
-
-  get program(): Uint8Array {
-    return (this.encoded ??= encodeCommands(this.list));
   }
 }
 
@@ -78,32 +74,14 @@ function nameOf({ name }: Command): Buffer {
   return bytes;
 }
 
-/** Works like `SingleCommand`, for a batch of commands with one key each. */
-export class SingleKeyBatch implements Script {
-  readonly commands: readonly SingleCommand[];
-  /** The index of each command's key among those of the request. */
-  readonly indexes: readonly number[];
-  readonly readsOnly: boolean;
-  readonly bytes: number;
-  private encoded: Uint8Array | undefined;
-
-  constructor(commands: readonly SingleCommand[], indexes: readonly number[]) {
-    this.indexes = indexes;
-    this.commands = commands;
-    this.readsOnly = commands.every(({ readsOnly }) => readsOnly);
-    this.bytes = commands.reduce((sum, { bytes }) => sum + bytes, 0);
+/** Returns the commands of a program that has only plain commands on its first key. */
+function commandsOf(script: Script, table: ReadonlyMap<string, Command>): readonly SingleCommand[] | undefined {
+  if (script instanceof LazyBatch) {
+    const commands = script.programs.map((each) => (each.indexes[0] === 0 ? each.script : undefined));
+    return commands.every((each) => each instanceof SingleCommand) ? commands : undefined;
   }
-
-  get program(): Uint8Array {
-    return (this.encoded ??= encodeBatch(
-      this.commands.map(({ program, readsOnly }, i) => ({
-        program,
-        readsOnly,
-        digest: '',
-        indexes: [this.indexes[i]!],
-      })),
-    ));
-  }
+  const only = script instanceof LazyProgram ? script : decodeSingleCommand(table, script);
+  return only instanceof SingleCommand && only.bytes <= MAX_BYTES ? [only] : undefined;
 }
 
 /** Decodes a program that is a single unconditional command. Returns undefined for any other, and for a malformed one. */
@@ -149,34 +127,32 @@ export function executeSingle(
   read: ReadKey,
   setting: SingleCommandDeps,
 ): SingleCommandResult | undefined {
-  const isLocal = script instanceof SingleCommand || script instanceof SingleKeyBatch;
-  const call = isLocal ? script : decodeSingleCommand(setting.table, script);
-  if (call === undefined || call.bytes > MAX_BYTES) return undefined;
-  if (call instanceof SingleKeyBatch && call.indexes.some((index) => index > 0)) return undefined;
+  const calls = commandsOf(script, setting.table);
+  if (calls === undefined || (script.bytes ?? 0) > MAX_BYTES) return undefined;
   const { features, watch } = setting;
   const hasConsumers = features.reservations && watch !== undefined && watch.consumersOf(key) > 0;
-  if (hasConsumers && mayNeedToWait(call, watch.reservedMs(key) !== undefined)) return undefined;
+  if (hasConsumers && mayNeedToWait(calls, watch.reservedMs(key) !== undefined)) return undefined;
   const context = new SingleKeyContext(key, read, setting);
   let reply: Uint8Array;
   try {
-    if (call instanceof SingleCommand) reply = context.execute(call);
-    else reply = encodeBatchResults(call.commands.map((each) => context.execute(each)));
+    reply =
+      script instanceof LazyBatch
+        ? encodeBatchResults(calls.map((each) => context.execute(each)))
+        : context.execute(calls[0]!);
   } catch (error) {
     // The overlay formats every error, and logs any defect.
     if (error instanceof KeyNeeded) throw error;
     return undefined;
   }
   // A command that was not encoded is answered without the envelope of a list, which `decodeReplies` allows.
-  const result = isLocal ? reply : encodeReplies([reply]);
+  const result = script.bytes === undefined ? encodeReplies([reply]) : reply;
   const { write, events } = context;
-  const wakes =
-    hasConsumers && write !== undefined && (call instanceof SingleKeyBatch ? call.commands.some(isPush) : isPush(call));
+  const wakes = hasConsumers && write !== undefined && calls.some(isPush);
   return { encodedReply: wakes ? withWokenKeys(result, [key]) : result, write, events };
 }
 
 /** Returns whether a command could see elements that belong to blocked clients (I56), which the overlay decides. */
-function mayNeedToWait(call: SingleCommand | SingleKeyBatch, isReserved: boolean): boolean {
-  const calls = call instanceof SingleKeyBatch ? call.commands : [call];
+function mayNeedToWait(calls: readonly SingleCommand[], isReserved: boolean): boolean {
   if (calls.every(({ command }) => onlyPushes(command) || command.flags.includes('blocking'))) return false;
   return isReserved || calls.some(isPush);
 }

@@ -97,8 +97,10 @@ export class Machine {
    * @throws LuaError if the script fails, or Stopped if it exceeds its bounds.
    */
   run<Result>(bounds: ScriptLimits, work: () => Result): Result {
-    [this.steps, this.bytes, this.levels, this.calls, this.line] = [bounds.steps, bounds.bytes, 0, [], 0];
-    this.extraBytes = 0;
+    this.steps = bounds.steps;
+    this.bytes = bounds.bytes;
+    this.calls = [];
+    this.levels = this.line = this.extraBytes = 0;
     this.script++;
     this.pauseBelow = 0;
     this.pausable = undefined;

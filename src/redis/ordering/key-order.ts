@@ -147,7 +147,9 @@ export class KeyOrder {
 
   /** Removes the entry by moving the last one into its position. */
   private removeAt(at: number): void {
-    const [hash = 0, mode = 0, open = 0] = [this.hashes.pop(), this.modes.pop(), this.open.pop()];
+    const hash = this.hashes.pop() ?? 0;
+    const mode = this.modes.pop() ?? 0;
+    const open = this.open.pop() ?? 0;
     if (at === this.hashes.length) return;
     this.hashes[at] = hash;
     this.modes[at] = mode;

@@ -3,6 +3,7 @@
  * key take effect in the order in which they were made, whatever waits or is retried inside the node (key-order.ts).
  * Writes to different keys are ordered by write-order.ts, and reads of different keys run concurrently.
  */
+import { appended, NO_ITEMS } from '../../base/short-lists.js';
 import { PendingRequest } from '../../actors/data/pending-request.js';
 import type { RpcServer } from '../../actors/rpc-server.js';
 import { asDcacheError, DcacheError } from '../../base/errors.js';
@@ -11,7 +12,7 @@ import { rangeCode, type SlotTable } from '../../core/cluster/map/slot-table.js'
 import { isStorableKey } from '../../core/store/request-checks.js';
 import { requestBytes } from '../../core/store/request-sizes.js';
 import { isWrite, type KeyRequest, type KvRequest } from '../../core/store/requests.js';
-import { type FastRequest, isScripted, type ScriptedTransaction } from '../../core/store/scripts.js';
+import { type FastRequest, type ScriptedTransaction } from '../../core/store/scripts.js';
 import { isSmall } from '../../net/protocols/forwarding/kv-frames.js';
 import type { AuthContext } from '../../service/access.js';
 import type { Ask, KvAnswer } from '../../service/ask.js';
@@ -62,26 +63,33 @@ export abstract class OrderedRequest extends PendingRequest {
   protected leave(): void {
     const { order } = this;
     if (order === undefined) return;
-    if (order.hasWaiters) queueMicrotask(() => order.onOver(this));
+    if (order.hasWaiters) queueMicrotask(order.onOver.bind(order, this));
     else order.onOver(this);
   }
 }
 
-/** An ordered request that settles a promise. */
+/** See `RedisClient`. */
+type UntilServed = (answer: KvAnswer) => Promise<unknown> | undefined;
+
+/** A request that settles a promise. */
 class PromisedRequest extends OrderedRequest {
   private readonly resolve: (answer: KvAnswer) => void;
   private readonly reject: (error: DcacheError) => void;
+  private readonly untilServed: UntilServed | undefined;
 
-  constructor(resolve: (answer: KvAnswer) => void, reject: (error: DcacheError) => void) {
+  constructor(resolve: (answer: KvAnswer) => void, reject: (error: DcacheError) => void, untilServed?: UntilServed) {
     super();
+    this.untilServed = untilServed;
     this.resolve = resolve;
     this.reject = reject;
   }
 
   onAnswer(outcome: KvAnswer | DcacheError): void {
     this.leave();
-    if (outcome instanceof DcacheError) this.reject(outcome);
-    else this.resolve(outcome);
+    if (outcome instanceof DcacheError) return this.reject(outcome);
+    const served = this.untilServed?.(outcome);
+    if (served === undefined) this.resolve(outcome);
+    else served.then(this.resolve.bind(undefined, outcome), this.reject);
   }
 }
 
@@ -106,17 +114,22 @@ export interface Batch {
 
 /** Work that waits for its keys, its lane or earlier data writes. */
 class Job implements Gated {
-  readonly hashes = new Set<number>();
+  hashes: readonly number[] = NO_ITEMS;
   /** Set while more commands may join. */
   batch: Batch | undefined;
   generation: Generation | undefined;
-  start: () => void = () => undefined;
+  start: (() => void) | undefined;
   /** The number of unmet conditions. The first is that the job has been set up. */
   private missing = 1;
   private readonly onReady: (job: Job) => void;
 
   constructor(onReady: (job: Job) => void) {
     this.onReady = onReady;
+  }
+
+  /** Whether it has to wait once it has been set up. */
+  get isBlocked(): boolean {
+    return this.missing > 1;
   }
 
   addCondition(): void {
@@ -131,7 +144,7 @@ class Job implements Gated {
 export class OrderedRequests {
   private readonly service: RpcServer;
   private readonly authContext: AuthContext;
-  private readonly untilServed: ((answer: KvAnswer) => Promise<unknown> | undefined) | undefined;
+  private readonly untilServed: UntilServed | undefined;
   private readonly keyOrder = new KeyOrder();
   private readonly writeOrder = new WriteOrder<Job>();
   /** The batches that have not started and are the last work for a key, by the key's hash. */
@@ -139,13 +152,12 @@ export class OrderedRequests {
   /** The barrier that has not started and has nothing queued behind it, if it is a batch. */
   private openBarrier: Batch | undefined;
   /** The jobs that a caller on the stack is starting. Each may release the next, so recursion could overflow the stack. */
-  private readonly starting: Job[] = [];
+  private starting: readonly Job[] = NO_ITEMS;
   /** The number of partitions, 1 in raft mode, or 0 while it is unknown. */
   private lanes = 0;
   private slots: SlotTable | undefined;
 
-  /** @param untilServed See `RedisClient`. */
-  constructor(service: RpcServer, authContext: AuthContext, untilServed?: OrderedRequests['untilServed']) {
+  constructor(service: RpcServer, authContext: AuthContext, untilServed?: UntilServed) {
     this.untilServed = untilServed;
     this.service = service;
     this.authContext = authContext;
@@ -199,7 +211,8 @@ export class OrderedRequests {
 
   private tryWrite(request: KeyRequest | ScriptedTransaction, kind: AccessKind, caller: OrderedRequest): boolean {
     const { writeOrder } = this;
-    const [hash, lane] = [keyHash(request.key), this.laneOf(request.key)];
+    const hash = keyHash(request.key);
+    const lane = this.laneOf(request.key);
     if (writeOrder.lastIn(lane) !== undefined || requestBytes(request) > SMALL_WRITE_BYTES) return false;
     if ((kind === 'push' && writeOrder.hasDataInOtherLanes(lane)) || !this.keyOrder.enterImmediately(hash, 'writes'))
       return false;
@@ -242,13 +255,20 @@ export class OrderedRequests {
   /** Runs work that concerns all keys as a barrier: after all earlier requests and before all later ones. */
   runAsBarrier<Result>(work: (ask: Ask) => Promise<Result>): Promise<Result> {
     for (const job of this.lastForKey.values()) job.batch = undefined;
-    this.lastForKey.clear();
+    if (this.lastForKey.size > 0) this.lastForKey.clear();
     this.openBarrier = undefined;
     return new Promise((resolve, reject) => {
       this.keyOrder.enterAsBarrier(() => {
-        work(this.sendImmediately)
-          .finally(() => this.keyOrder.endBarrier())
-          .then(resolve, reject);
+        this.begin(work).then(
+          (result) => {
+            this.keyOrder.endBarrier();
+            resolve(result);
+          },
+          (error: Error) => {
+            this.keyOrder.endBarrier();
+            reject(error);
+          },
+        );
       });
     });
   }
@@ -269,7 +289,7 @@ export class OrderedRequests {
     }
     const job = this.enqueue(key, kind, batch);
     job.batch = batch;
-    this.lastForKey.set(keyHash(key), job);
+    if (isDeferred || job.isBlocked) this.lastForKey.set(keyHash(key), job);
     if (isDeferred) queueMicrotask(job.grant);
     else job.grant();
   }
@@ -285,8 +305,8 @@ export class OrderedRequests {
     const [hash, lane] = [keyHash(key), this.laneOf(key)];
     const job = kind === 'read' ? lastForKey.get(hash) : writeOrder.lastIn(lane);
     if (job?.batch === undefined) return false;
-    const isNewKey = !job.hashes.has(hash);
-    if (isNewKey && job.hashes.size === MAX_ORDERED_KEYS) return false;
+    const isNewKey = !job.hashes.includes(hash);
+    if (isNewKey && job.hashes.length === MAX_ORDERED_KEYS) return false;
     const waitsForData = kind === 'push' && writeOrder.hasDataInOtherLanes(lane);
     // A batch with data writes must not wait for later ones, which may be behind a push that waits for this batch.
     // A new key may be held by such a write too, if their hashes collide.
@@ -341,7 +361,7 @@ export class OrderedRequests {
         if (lane !== undefined && mayBeReordered) writeOrder.leave(lane);
         if (job.generation !== undefined) writeOrder.onAnswered(job.generation);
       };
-      batch.run(this.sendImmediately).then(finish, (error: unknown) => {
+      this.begin(batch.run.bind(batch)).then(finish, (error: unknown) => {
         batch.fail(error);
         finish();
       });
@@ -351,12 +371,21 @@ export class OrderedRequests {
     return job;
   }
 
+  /** Starts work that has passed the ordering. It must leave it again even if it throws. */
+  private begin<Result>(work: (ask: Ask) => Promise<Result>): Promise<Result> {
+    try {
+      return work(this.sendImmediately);
+    } catch (error) {
+      return Promise.reject(error instanceof Error ? error : asDcacheError(error));
+    }
+  }
+
   private enterKey(job: Job, hash: number, mode: AccessMode): void {
     // A command that joined a batch now could overtake this job.
     const last = this.lastForKey.get(hash);
     if (last !== undefined && last !== job) this.close(last);
     this.openBarrier = undefined;
-    job.hashes.add(hash);
+    job.hashes = appended(job.hashes, hash);
     job.addCondition();
     this.keyOrder.enter(hash, mode, job.grant);
   }
@@ -367,12 +396,12 @@ export class OrderedRequests {
   }
 
   private readonly onReady = (job: Job): void => {
-    const { starting } = this;
-    if (starting.push(job) > 1) return;
+    const starting = (this.starting = appended(this.starting, job));
+    if (starting.length > 1) return;
     try {
-      for (const each of starting) each.start();
+      for (const each of starting) each.start?.();
     } finally {
-      starting.length = 0;
+      this.starting = NO_ITEMS;
     }
   };
 
@@ -390,9 +419,9 @@ export class OrderedRequests {
   /** Sends a request of work that has already passed the ordering. */
   readonly sendImmediately: Ask = (request) => {
     if (!('key' in request) || request.type === 'transaction' || isStorableKey(request.key)) {
-      const answered = this.service.executeWithRetry(this.authContext, request);
-      if (!isScripted(request) || request.script.readsOnly) return answered;
-      return answered.then((answer) => this.untilServed?.(answer)?.then(() => answer) ?? answer);
+      return new Promise((resolve, reject) =>
+        this.service.submitWithRetry(this.authContext, request, new PromisedRequest(resolve, reject, this.untilServed)),
+      );
     }
     return new Promise((resolve) => resolve(resultForUnstorable(request)));
   };

@@ -10,7 +10,8 @@ import { ByteWriter } from '../../base/byte-writer.js';
 import type { Script } from '../../core/store/requests.js';
 import { textOf } from './program.js';
 
-export interface BatchedProgram extends Script {
+export interface BatchedProgram {
+  readonly script: Script;
   /** The digest of a script whose source is omitted, and otherwise empty. */
   readonly digest: string;
   /** The indexes of its keys among those of the batch. */
@@ -21,16 +22,41 @@ const BATCH_TAG = 128;
 /** No reply and no result of a command list begins with this byte. */
 const RESULTS_TAG = 3;
 
+/** A batch that is encoded only if it has to leave this node. */
+export class LazyBatch implements Script {
+  readonly programs: readonly BatchedProgram[];
+  readonly readsOnly: boolean;
+  readonly bytes: number;
+  private encoded: Uint8Array | undefined;
+
+  constructor(programs: readonly BatchedProgram[]) {
+    this.programs = programs;
+    this.readsOnly = programs.every(({ script }) => script.readsOnly);
+    this.bytes = batchBytes(programs);
+  }
+
+  get program(): Uint8Array {
+    return (this.encoded ??= encodeBatch(this.programs));
+  }
+}
+
+/** Returns at least the encoded size. */
+function batchBytes(programs: readonly BatchedProgram[]): number {
+  let bytes = 1;
+  for (const { script, digest, indexes } of programs)
+    bytes += (script.bytes ?? script.program.length) + digest.length + 3 * indexes.length + 16;
+  return bytes;
+}
+
 export function encodeBatch(programs: readonly BatchedProgram[]): Uint8Array {
-  const bytes = programs.reduce((sum, { program, indexes }) => sum + program.length + 3 * indexes.length + 64, 0);
-  const writer = new ByteWriter(Buffer.allocUnsafe(bytes)).uint8(BATCH_TAG);
-  for (const { readsOnly, digest, indexes, program } of programs) {
+  const writer = new ByteWriter(Buffer.allocUnsafe(batchBytes(programs))).uint8(BATCH_TAG);
+  for (const { script, digest, indexes } of programs) {
     writer
-      .uint8(readsOnly ? 1 : 0)
+      .uint8(script.readsOnly ? 1 : 0)
       .lengthAndBytes(Buffer.from(digest, 'latin1'))
       .varint(indexes.length);
     for (const index of indexes) writer.varint(index);
-    writer.lengthAndBytes(program);
+    writer.lengthAndBytes(script.program);
   }
   return writer.written();
 }
@@ -41,13 +67,13 @@ export function encodeBatch(programs: readonly BatchedProgram[]): Uint8Array {
  */
 export function decodeBatch(bytes: Uint8Array): readonly BatchedProgram[] | undefined {
   if (bytes[0] !== BATCH_TAG) return undefined;
-  const reader = new ByteReader(bytes.subarray(1));
+  const reader = new ByteReader(bytes, 1);
   const programs: BatchedProgram[] = [];
   while (reader.remaining > 0) {
     const [readsOnly, digest] = [reader.uint8() === 1, textOf(reader.lengthAndBytes())];
     const indexes: number[] = [];
     for (let left = reader.varint(); left > 0; left--) indexes.push(reader.varint());
-    programs.push({ readsOnly, digest, indexes, program: reader.lengthAndBytes() });
+    programs.push({ script: { program: reader.lengthAndBytes(), readsOnly }, digest, indexes });
   }
   return programs;
 }
@@ -63,7 +89,7 @@ export function encodeBatchResults(all: readonly Uint8Array[]): Uint8Array {
 /** Returns views of each program's result, or undefined if nothing was done. */
 export function decodeBatchResults(encodedReply: Uint8Array): readonly Uint8Array[] | undefined {
   if (encodedReply[0] !== RESULTS_TAG) return undefined;
-  const reader = new ByteReader(encodedReply.subarray(1));
+  const reader = new ByteReader(encodedReply, 1);
   const all: Uint8Array[] = [];
   while (reader.remaining > 0) all.push(reader.lengthAndBytes());
   return all;

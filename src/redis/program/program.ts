@@ -21,7 +21,7 @@ export interface Program {
    * Omitted if a node of an earlier release may have to run the script, which can then use only its declared keys, in
    * database 0.
    */
-  readonly scope?: ScriptScope;
+  readonly scope?: ScriptScope | undefined;
 }
 
 /**
@@ -52,6 +52,47 @@ export interface KeyList {
   readonly database: number;
   readonly pattern: Uint8Array;
   readonly names: readonly Uint8Array[];
+}
+
+/** A program that is encoded only if it has to leave this node, or to run in time slices. */
+export abstract class LazyProgram implements Script {
+  abstract readonly decoded: Program | CommandList<Buffer>;
+  abstract readonly readsOnly: boolean;
+  abstract readonly bytes: number;
+  private encoded: Uint8Array | undefined;
+
+  get program(): Uint8Array {
+    if (this.encoded !== undefined) return this.encoded;
+    const { decoded } = this;
+    return (this.encoded = 'commands' in decoded ? encodeCommands(decoded) : encodeProgram(decoded));
+  }
+}
+
+/** An upper bound on the tag, the database and the counts of a script. */
+const ENVELOPE_BYTES = 24;
+
+export class LazyScript extends LazyProgram {
+  readonly decoded: Program;
+  readonly readsOnly: boolean;
+  /** At least the encoded size. */
+  readonly bytes: number;
+
+  constructor(decoded: Program, readsOnly: boolean) {
+    super();
+    const { text, args, scope } = decoded;
+    this.decoded = decoded;
+    this.readsOnly = readsOnly;
+    this.bytes =
+      (scope?.lists ?? scope?.unstorable) === undefined
+        ? ENVELOPE_BYTES + text.length + stringsBytes(args) + (scope === undefined ? 0 : stringsBytes(scope.prefixes))
+        : this.program.length;
+  }
+}
+
+function stringsBytes(strings: readonly Uint8Array[]): number {
+  let bytes = 0;
+  for (const { length } of strings) bytes += length + (length < 0x80 ? 1 : length < 0x4000 ? 2 : 5);
+  return bytes;
 }
 
 export function encodeProgram(program: Program): Uint8Array {

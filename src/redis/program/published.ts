@@ -52,7 +52,7 @@ export function splitMessages(encodedReply: Uint8Array): {
   readonly reply: Uint8Array;
   readonly messages: readonly PublishedMessage[];
 } {
-  if (encodedReply[0] !== MESSAGES_TAG) return { reply: encodedReply, messages: [] };
+  if (!hasMessages(encodedReply)) return { reply: encodedReply, messages: [] };
   const reader = new ByteReader(encodedReply.subarray(1));
   const messages: PublishedMessage[] = [];
   for (let left = reader.varint(); left > 0; left--) {
@@ -63,4 +63,8 @@ export function splitMessages(encodedReply: Uint8Array): {
     });
   }
   return { reply: reader.raw(reader.remaining), messages };
+}
+
+export function hasMessages(encodedReply: Uint8Array): boolean {
+  return encodedReply[0] === MESSAGES_TAG;
 }

@@ -2,16 +2,17 @@
  * Stores script sources by their SHA-1, as EVALSHA names them. The least recently used are evicted when there are too
  * many.
  */
-import { createHash } from 'node:crypto';
+import { hash } from 'node:crypto';
 import { LIMITS } from '../../base/limits.js';
 
 export class ScriptTexts {
   private readonly texts = new Map<string, Buffer>();
   private bytes = 0;
+  private newest: Buffer | undefined;
 
   /** Stores a script and returns its digest in lower case. */
   add(text: Buffer): string {
-    const digest = createHash('sha1').update(text).digest('hex');
+    const digest = hash('sha1', text);
     // It may be a view of what a client has sent.
     if (this.find(digest) === undefined) this.keep(digest, Buffer.from(text));
     return digest;
@@ -24,19 +25,20 @@ export class ScriptTexts {
   /** @param digest The SHA-1 in lower case. */
   find(digest: string): Buffer | undefined {
     const text = this.texts.get(digest);
-    if (text === undefined) return undefined;
+    if (text === undefined || text === this.newest) return text;
     this.texts.delete(digest);
-    this.texts.set(digest, text);
+    this.texts.set(digest, (this.newest = text));
     return text;
   }
 
   clear(): void {
     this.texts.clear();
+    this.newest = undefined;
     this.bytes = 0;
   }
 
   private keep(digest: string, text: Buffer): void {
-    this.texts.set(digest, text);
+    this.texts.set(digest, (this.newest = text));
     this.bytes += text.length;
     for (const [oldest, { length }] of this.texts) {
       if (this.bytes <= LIMITS.maxScriptTextBytes || oldest === digest) return;

@@ -1,4 +1,5 @@
 /** Builds the request that carries a program (a script or a list of commands) to the node that owns its keys. */
+import { NO_ITEMS } from '../../base/short-lists.js';
 import { assert } from '../../base/assert.js';
 import { DcacheError } from '../../base/errors.js';
 import type { KeyRequest, Script } from '../../core/store/requests.js';
@@ -21,7 +22,7 @@ export function requestFor(keys: readonly Uint8Array[], script: Script): Scripte
   const key = keys[0];
   assert(key !== undefined, 'a program has a key');
   const requests = keys.map((each): KeyRequest => ({ type: 'get', key: each, hash: ANY_TYPE }));
-  return { type: 'transaction', key, unchanged: [], requests, script };
+  return { type: 'transaction', key, unchanged: NO_ITEMS, requests, script };
 }
 
 export function encodedReplyOf(answer: KvAnswer): Uint8Array {
@@ -31,18 +32,18 @@ export function encodedReplyOf(answer: KvAnswer): Uint8Array {
 }
 
 /** Runs a program in one step. Returns undefined, without any effect, if it is too large for that. */
-export async function tryOneStep(
-  ask: Ask,
-  keys: readonly Uint8Array[],
-  script: Script,
-): Promise<Uint8Array | undefined> {
-  try {
-    const encodedReply = await sendProgram(ask, keys, script);
-    return isTooLargeResult(encodedReply) ? undefined : encodedReply;
-  } catch (error) {
-    if (isTooLarge(error)) return undefined;
-    throw error;
-  }
+export function tryOneStep(ask: Ask, keys: readonly Uint8Array[], script: Script): Promise<Uint8Array | undefined> {
+  return ask(requestFor(keys, script)).then(resultOfStep, ignoreTooLarge);
+}
+
+function resultOfStep(answer: KvAnswer): Uint8Array | undefined {
+  const encodedReply = encodedReplyOf(answer);
+  return isTooLargeResult(encodedReply) ? undefined : encodedReply;
+}
+
+function ignoreTooLarge(error: unknown): undefined {
+  if (isTooLarge(error)) return undefined;
+  throw error;
 }
 
 export function isTooLarge(error: unknown): error is DcacheError & { readonly code: 'VALUE_TOO_LARGE' } {

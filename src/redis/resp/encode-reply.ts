@@ -25,7 +25,9 @@ export function writeReply(sink: ReplySink, reply: Reply, protocol: Protocol): v
   if (isList(reply)) return writeItems(sink, '*', reply, protocol);
   switch (reply.type) {
     case 'status':
-      return sink.text(`+${reply.text}\r\n`);
+      sink.text('+');
+      sink.text(reply.text);
+      return sink.text('\r\n');
     case 'double': {
       const text = reply.text ?? doubleText(reply.value);
       return sink.text(protocol === 3 ? `,${text}\r\n` : `$${text.length}\r\n${text}\r\n`);
@@ -51,7 +53,8 @@ export function writeReply(sink: ReplySink, reply: Reply, protocol: Protocol): v
     case 'push':
       return writeItems(sink, protocol === 3 ? '>' : '*', reply.items, protocol);
     case 'several':
-      return reply.replies.forEach((each) => writeReply(sink, each, protocol));
+      for (const each of reply.replies) writeReply(sink, each, protocol);
+      return;
     case 'text': {
       if (protocol === 2) return sink.bulk(Buffer.from(reply.text));
       const bytes = Buffer.from(`txt:${reply.text}`);
@@ -60,7 +63,11 @@ export function writeReply(sink: ReplySink, reply: Reply, protocol: Protocol): v
     case 'encoded':
       return sink.bytes(reply.bytes);
     case 'parts':
-      return reply.parts.forEach((part) => (part instanceof Uint8Array ? sink.bytes(part) : sink.pinned(part)));
+      for (const part of reply.parts) {
+        if (part instanceof Uint8Array) sink.bytes(part);
+        else sink.pinned(part);
+      }
+      return;
     case 'null-array':
       return sink.text(protocol === 3 ? '_\r\n' : '*-1\r\n');
     case 'pinned':
@@ -71,7 +78,8 @@ export function writeReply(sink: ReplySink, reply: Reply, protocol: Protocol): v
       const { of, count, parts } = reply;
       const head = protocol === 2 || of === 'array' ? `*${count}` : of === 'map' ? `%${count / 2}` : `~${count}`;
       sink.text(`${head}\r\n`);
-      return parts.forEach((part) => sink.bytes(part));
+      for (const part of parts) sink.bytes(part);
+      return;
     }
     case 'large':
       return writeReply(sink, wholeOrError(reply), protocol);

@@ -1,4 +1,5 @@
 /** Writes replies to sockets, without copying large values. */
+import { tryWrite } from '../../net/link/socket-writes.js';
 import type { Socket } from 'node:net';
 import { bytesOf, type PinnedValue } from '../../core/store/requests.js';
 import { type ReplySink, MAX_FRAMING_BYTES, writeBulkAt, writeLine } from './encode-reply.js';
@@ -18,6 +19,8 @@ export class ReplyBuffer implements ReplySink {
   private at = 0;
   private parts: Part[] = [];
   private totalBytes = 0;
+  /** How much of the last flush `tryWrite` has sent. Callers only read it. */
+  directBytes = 0;
 
   text(text: string): void {
     const { length } = text;
@@ -59,9 +62,12 @@ export class ReplyBuffer implements ReplySink {
   /** Writes everything to `socket`, and returns the number of bytes. */
   flushTo(socket: Socket): number {
     const { totalBytes } = this;
-    this.totalBytes = 0;
-    if (this.parts.length === 0) socket.write(this.cut());
-    else {
+    this.totalBytes = this.directBytes = 0;
+    if (this.parts.length === 0) {
+      this.directBytes = tryWrite(socket, this.block, this.from, this.at);
+      this.from += this.directBytes;
+      if (this.from < this.at) socket.write(this.cut());
+    } else {
       const parts = [...this.parts, this.cut()];
       this.parts = [];
       socket.cork();

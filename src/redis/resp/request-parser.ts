@@ -40,13 +40,17 @@ const ARGUMENT_BYTES = 100;
 const NAME_BYTES = 128;
 /** The first words of HTTP lines, which a web page can make a browser send to any port with commands after them. */
 const HTTP_WORDS = new Set(['post', 'host:']);
+/** Space for this many arguments is reserved as soon as they are announced. */
+const RESERVED_ARGS = 16;
+const NO_ARGS: Buffer[] = [];
 const NO_BYTES: Buffer = Buffer.alloc(0);
 
 export class RequestParser {
   private chunk = NO_BYTES;
   private at = 0;
-  /** The arguments of the request being parsed. */
-  private args: Buffer[] = [];
+  /** The arguments of the request being parsed, of which `bufferedArgs` have arrived. Callers only read that. */
+  private args = NO_ARGS;
+  bufferedArgs = 0;
   private name = '';
   private readonly names = new RecentNames();
   /** The number of arguments still to come; 0 between requests. */
@@ -54,6 +58,8 @@ export class RequestParser {
   /** The length of the argument being parsed, or -1 until it is known. */
   private length = -1;
   private bytes = 0;
+  /** Whether the request is being discarded. */
+  private isOversized = false;
   /** The pieces received so far of an argument that spans several reads. */
   private pieces: Buffer[] = [];
   private pieceBytes = 0;
@@ -91,17 +97,12 @@ export class RequestParser {
   /** The bytes held for an incomplete request. */
   get heldBytes(): number {
     const unread = this.chunk.length - this.at;
-    return this.isOversized ? unread : unread + this.pieceBytes + this.bytes + this.args.length * ARGUMENT_BYTES;
+    return this.isOversized ? unread : unread + this.pieceBytes + this.bytes + this.bufferedArgs * ARGUMENT_BYTES;
   }
 
   /** The bytes of the current argument that have not arrived, and will be held. */
   get missingBytes(): number {
     return this.isOversized ? 0 : Math.max(0, this.length - this.pieceBytes);
-  }
-
-  /** The number of arguments held for an incomplete request. */
-  get bufferedArgs(): number {
-    return this.args.length;
   }
 
   /**
@@ -123,7 +124,7 @@ export class RequestParser {
       if (count === undefined) return undefined;
       if (count <= 0) continue;
       this.missing = count;
-      this.args = [];
+      this.args = new Array<Buffer>(Math.min(count, RESERVED_ARGS));
       this.name = '';
       this.bytes = 0;
     }
@@ -133,13 +134,11 @@ export class RequestParser {
     }
     const { args, name } = this;
     const excessBytes = this.isOversized ? this.bytes : 0;
-    this.args = [];
+    this.args = NO_ARGS;
+    this.bufferedArgs = 0;
     this.bytes = 0;
+    this.isOversized = false;
     return { name, args, excessBytes };
-  }
-
-  private get isOversized(): boolean {
-    return this.bytes + Math.max(0, this.length) > LIMITS.maxRedisRequestBytes && !this.isLog;
   }
 
   /** Returns false if more bytes are needed. */
@@ -153,14 +152,20 @@ export class RequestParser {
       if (length === undefined) return false;
       if (length < 0) throw new ProtocolError('invalid bulk length');
       this.length = length;
-      if (this.isOversized) this.args = this.args.slice(0, 1).map((name) => Buffer.from(name.subarray(0, NAME_BYTES)));
+      this.isOversized = this.bytes + length > LIMITS.maxRedisRequestBytes && !this.isLog;
+      if (this.isOversized) {
+        this.bufferedArgs = Math.min(1, this.bufferedArgs);
+        this.args = this.args.slice(0, this.bufferedArgs).map((name) => Buffer.from(name.subarray(0, NAME_BYTES)));
+      }
     }
     const { length, chunk, at } = this;
     const end = at + length - this.pieceBytes;
     if (end + 2 > chunk.length) return this.bufferPartial(end);
     if (chunk[end] !== CR || chunk[end + 1] !== LF) throw new ProtocolError('a bulk string is not ended by CRLF');
-    if (!this.isOversized)
-      this.args.push(this.args.length === 0 ? this.readName(at, end) : this.join(chunk.subarray(at, end)));
+    if (!this.isOversized) {
+      const index = this.bufferedArgs++;
+      this.args[index] = index === 0 ? this.readName(at, end) : this.join(chunk.subarray(at, end));
+    }
     this.bytes += length;
     this.length = -1;
     if (this.pieceBytes > 0) {

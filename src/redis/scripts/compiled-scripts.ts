@@ -24,6 +24,7 @@ export class CompiledScripts {
   /** The source texts by digest. */
   private readonly sources = new Map<string, string>();
   private bytes = 0;
+  private newest: Compiled | undefined;
 
   constructor(interpreter: Interpreter) {
     this.interpreter = interpreter;
@@ -40,12 +41,11 @@ export class CompiledScripts {
   get(source: string): Compiled {
     const { compiled } = this;
     const known = compiled.get(source);
-    if (known !== undefined) {
+    if (known !== undefined && known !== this.newest) {
       compiled.delete(source);
-      compiled.set(source, known);
-      return known;
+      compiled.set(source, (this.newest = known));
     }
-    return finished(this.load(source));
+    return known ?? finished(this.load(source));
   }
 
   has(source: string): boolean {
@@ -60,7 +60,7 @@ export class CompiledScripts {
       run: yield* this.interpreter.compilePaced(source),
     };
     if (compiled.has(source)) return made;
-    compiled.set(source, made);
+    compiled.set(source, (this.newest = made));
     this.sources.set(digestOf(source), source);
     this.bytes += source.length;
     for (const [oldest] of compiled) {

@@ -3,7 +3,6 @@
  * any effect, and its sender repeats it as a staged batch.
  */
 import { MalformedBytes } from '../../base/byte-reader.js';
-import { EMPTY_BYTES } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { ITEMS_PER_SLICE } from '../../base/paced.js';
@@ -12,10 +11,16 @@ import type { ScriptReply } from '../../core/store/scripts.js';
 import { type ListRun, runCommands } from '../executor/command-list.js';
 import { DeclaredKeys } from '../executor/declared-keys.js';
 import { Executor, type Meter } from '../executor/executor.js';
-import { SingleKeyBatch } from '../executor/single-command.js';
 import { type ScriptLimits, ScriptAborted } from '../lua/machine.js';
-import { type CommandList, decodeProgram, type Program, splitDeliveryLimit, textOf } from '../program/program.js';
-import { type BatchedProgram, decodeBatch, encodeBatchResults } from '../program/program-batch.js';
+import {
+  type CommandList,
+  decodeProgram,
+  type Program,
+  splitDeliveryLimit,
+  textOf,
+  LazyProgram,
+} from '../program/program.js';
+import { type BatchedProgram, decodeBatch, encodeBatchResults, LazyBatch } from '../program/program-batch.js';
 import { type PublishedMessage, withMessages } from '../program/published.js';
 import type { Reply } from '../resp/replies.js';
 import { DeliveryQuota, DeliveryTooLarge } from '../spec/delivery-quota.js';
@@ -89,41 +94,37 @@ export class OneStepRun {
   }
 
   private runRequest(script: Script, keys: readonly Uint8Array[]): ScriptReply {
-    if (script instanceof SingleKeyBatch) {
-      return this.runAll(script.commands, ({ list, readsOnly }, i) => {
-        this.run.overlay.nextScript();
-        return runCommands(this.listRun(list, readsOnly, [keys[script.indexes[i]!] ?? EMPTY_BYTES]), list);
-      });
-    }
     const { readsOnly } = script;
+    if (script instanceof LazyProgram) return this.runOne(script, readsOnly, keys);
+    if (script instanceof LazyBatch) return this.runAll(script.programs, readsOnly, keys);
     const program = this.takeDeliveryLimit(script.program);
     const batch = decodeBatch(program);
-    if (batch === undefined) return this.runOne({ program, readsOnly }, keys);
-    return this.runAll(batch, (each) => this.runBatched(each, readsOnly, keys));
+    if (batch === undefined) return this.runOne({ program, readsOnly }, readsOnly, keys);
+    return this.runAll(batch, readsOnly, keys);
   }
 
   /** @param source The source of a script that arrived without its text. */
-  private runOne({ program, readsOnly }: Script, keys: readonly Uint8Array[], source?: string): ScriptReply {
+  private runOne(script: Script, readsOnly: boolean, keys: readonly Uint8Array[], source?: string): ScriptReply {
     this.run.overlay.nextScript();
-    const decoded = decodeProgram(program);
+    const decoded = script instanceof LazyProgram ? script.decoded : decodeProgram(script.program);
     if ('commands' in decoded) return runCommands(this.listRun(decoded, readsOnly, keys), decoded);
     return { encodedReply: this.runScript(decoded, source ?? textOf(decoded.text), readsOnly, keys), isStopped: false };
   }
 
   private runBatched(each: BatchedProgram, allRead: boolean, keys: readonly Uint8Array[]): ScriptReply {
-    const { program, readsOnly, digest, indexes } = each;
+    const { script, digest, indexes } = each;
     const source = this.lua.compiled.sourceOf(digest);
     if (source === undefined && digest !== '') return abortedResult('the script is not cached on this node');
     const own = indexes.map((index) => keys[index]).filter((key) => key !== undefined);
-    return this.runOne({ program, readsOnly: readsOnly || allRead }, own, source);
+    return this.runOne(script, script.readsOnly || allRead, own, source);
   }
 
   /** Runs a batch of programs, which share the budget of a single one. */
-  private runAll<Each>(batch: readonly Each[], run: (each: Each, index: number) => ScriptReply): ScriptReply {
+  private runAll(batch: readonly BatchedProgram[], allRead: boolean, keys: readonly Uint8Array[]): ScriptReply {
     const all: Uint8Array[] = [];
     let bytes = 0;
     for (const each of batch) {
-      const answer = this.run.unlessListsMissing(run(each, all.length));
+      const answer = this.run.unlessListsMissing(this.runBatched(each, allRead, keys));
       bytes += answer.encodedReply.length;
       if (answer.isStopped || bytes > LIMITS.maxTransactionBytes)
         return abortedResult('the scripts must be sent one by one');
@@ -172,7 +173,9 @@ export class OneStepRun {
     published: PublishedMessage[],
   ): { readonly entry: EntryPoint; readonly host: ScriptHost } {
     if (source.length > LIMITS.maxOneStepScriptBytes) this.onLongSource(source);
-    const declared = new DeclaredKeys(keys.slice(0, program.scope?.declared));
+    const declared = new DeclaredKeys(
+      keys.length === program.scope?.declared ? keys : keys.slice(0, program.scope?.declared),
+    );
     const names = withUnstorable(declared.all.map(keyText), program);
     const entry = this.lua.enter(source, names, program.args.map(textOf), this.bounds);
     this.stepsLeft -= entry.loadSteps;

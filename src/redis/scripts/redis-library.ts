@@ -74,8 +74,8 @@ export function redisLibrary(host: () => ScriptHost): Readonly<Record<string, Bu
   /** Converts Lua arguments to command arguments, or returns the reason why they are invalid. */
   const wordsOf = (args: Arguments): readonly Buffer[] | Refusal => {
     const { values, machine } = args;
-    const words: Buffer[] = [];
-    let [bytes, chargedBytes] = [0, 0];
+    let bytes = 0;
+    let chargedBytes = 0;
     for (const value of values) {
       if (typeof value !== 'string') continue;
       bytes += value.length;
@@ -86,13 +86,15 @@ export function redisLibrary(host: () => ScriptHost): Readonly<Record<string, Bu
     const isLarge = machine.isPausable && bytes > LIMITS.maxTransactionBytes;
     machine.step(COMMAND_STEPS + values.length * ARG_STEPS + (isLarge ? 0 : chargedBytes / BYTES_PER_STEP));
     if (isLarge) machine.make(bytes);
+    const words = new Array<Buffer>(values.length);
+    let count = 0;
     for (const value of values) {
       if (typeof value === 'number') machine.step(formattingSteps(value));
       const word = toArgument(value);
-      if (word !== undefined) words.push(word);
+      if (word !== undefined) words[count++] = word;
     }
     if (values.length === 0) return refusal('Please specify at least one argument for this redis lib call');
-    if (words.length < values.length) return refusal('Lua redis lib command arguments must be strings or integers');
+    if (count < values.length) return refusal('Lua redis lib command arguments must be strings or integers');
     return words;
   };
   const deliver = ({ machine, mayPause }: Arguments, value: Value, raises: boolean): Values => {

@@ -36,8 +36,10 @@ export function admitCommand(slot: ReplySlot, command: Command, words: readonly 
 function isPaused(client: RedisClient, command: Command, words: readonly Buffer[]): boolean {
   const { node, transaction } = client;
   if (node.pause.mode === undefined || node.serverMode === 'sentinel') return false;
-  return node.pause.holds({ command, args: words.slice(1) }, transaction?.queued, (call) =>
-    declaresNoWrites(client, call),
+  return node.pause.holds(
+    { command, args: words.slice(1) },
+    transaction?.queued,
+    declaresNoWrites.bind(undefined, client),
   );
 }
 
@@ -57,11 +59,15 @@ function queueOrStart(slot: ReplySlot, command: Command, args: readonly Buffer[]
   const { transaction, tracking, node } = client;
   if (tracking instanceof Tracking) slot.onSent = tracking.onCommand(command, args);
   if (transaction !== undefined && !NOT_QUEUED.has(command.name)) return enqueue(node, transaction, { command, args });
-  if (lacksFeature(client, command))
-    return awaitFeature(client, command).then(() => runQueued(client, { command, args }));
+  if (lacksFeature(client, command)) return runWithFeature(client, command, args);
   try {
     return startCommand(command, args, slot);
   } catch (error) {
     return commandFailure(client, command, error);
   }
+}
+
+async function runWithFeature(client: RedisClient, command: Command, args: readonly Buffer[]): Promise<Reply> {
+  await awaitFeature(client, command);
+  return runQueued(client, { command, args });
 }

@@ -6,6 +6,7 @@
  * have not started wait in its socket. While a client does not read its replies, its requests are buffered and not
  * started. A large value is read only when the node has memory for it.
  */
+import { appended, NO_ITEMS } from '../../base/short-lists.js';
 import type { Socket } from 'node:net';
 import { copyInto } from '../../base/bytes.js';
 import { LIMITS } from '../../base/limits.js';
@@ -74,7 +75,7 @@ export class RedisConnection implements SocketReader, ClientConnection {
   private readonly input: ReadAhead;
   private readonly parser = new RequestParser();
   /** The reply slots in request order. */
-  private readonly slots: ReplySlot[] = [];
+  private slots: readonly ReplySlot[] = NO_ITEMS;
   private inFlight = 0;
   /** The batch of the most recent read. */
   private batch: Batch = { pendingCount: 0 };
@@ -91,6 +92,8 @@ export class RedisConnection implements SocketReader, ClientConnection {
   private typicalReplyBytes = LIMITS.maxRedisBacklogBytes / INITIAL_IN_FLIGHT;
   /** The total size of the replies that wait for an earlier one. */
   private readyBytes = 0;
+  /** The bytes of the replies that have bypassed the socket's counters. */
+  private directBytes = 0;
   private readonly pushes = new PushQueue();
   private isFlushDue = false;
   private isFlushScheduled = false;
@@ -148,7 +151,7 @@ export class RedisConnection implements SocketReader, ClientConnection {
   }
 
   transferredBytes(): number {
-    return this.socket.bytesRead + sentBytes(this.socket);
+    return this.socket.bytesRead + sentBytes(this.socket) + this.directBytes;
   }
 
   buffered(): readonly [input: number, output: number] {
@@ -156,8 +159,8 @@ export class RedisConnection implements SocketReader, ClientConnection {
   }
 
   takeSocket(): Socket | undefined {
-    const { slots, client, socket } = this;
     this.flush();
+    const { slots, client, socket } = this;
     return slots.length > 1 || client.isSubscribed || client.tracking !== undefined ? undefined : socket;
   }
 
@@ -200,7 +203,7 @@ export class RedisConnection implements SocketReader, ClientConnection {
   private releaseQueuedPushes(): void {
     const { slots } = this;
     const at = slots.findLastIndex(({ reply }) => reply === undefined);
-    slots.push(...slots.splice(at, 1));
+    if (at >= 0) this.slots = [...slots.toSpliced(at, 1), slots[at]!];
     if (slots.length > 1) this.resumeLater();
   }
 
@@ -254,7 +257,8 @@ export class RedisConnection implements SocketReader, ClientConnection {
     let ready = 0;
     while (ready < slots.length && slots[ready]?.reply !== undefined) ready++;
     if (ready === 0) return;
-    const done = slots.splice(0, ready);
+    const done = ready === slots.length ? slots : slots.slice(0, ready);
+    this.slots = done === slots ? NO_ITEMS : slots.slice(ready);
     for (const { reply } of done) this.readyBytes -= replyBytes(reply);
     if (socket.destroyed || !socket.writable) return done.forEach(({ reply }) => releaseRedisReply(reply ?? null));
     if (socket.writableLength === 0) this.pushes.heldBytes = 0;
@@ -264,6 +268,7 @@ export class RedisConnection implements SocketReader, ClientConnection {
       else writeReply(output, reply, protocol);
     }
     const bytes = output.flushTo(socket);
+    this.directBytes += output.directBytes;
     this.accountOutput();
     this.client.stats.outputBytes += bytes;
     this.typicalReplyBytes = Math.max(bytes / ready, this.typicalReplyBytes * 0.9);
@@ -325,7 +330,7 @@ export class RedisConnection implements SocketReader, ClientConnection {
 
   private parse(bytes: Buffer): void {
     this.parser.push(bytes);
-    this.batch = { pendingCount: 0 };
+    if (this.batch.pendingCount > 0) this.batch = { pendingCount: 0 };
   }
 
   private nextRequest(): RedisRequest | undefined {
@@ -370,7 +375,7 @@ export class RedisConnection implements SocketReader, ClientConnection {
     if (command === undefined) return void (this.isClosing = true);
     if (command instanceof CommandError) return this.deliver(this.refuse(command));
     const slot = new ReplySlot(this, command, this.batch);
-    this.slots.push(slot);
+    this.slots = appended(this.slots, slot);
     if (this.client.transaction === undefined || command.name === 'exec') slot.input = this.client.memory.takeInput();
     this.inFlight++;
     slot.batch.pendingCount++;
@@ -378,13 +383,16 @@ export class RedisConnection implements SocketReader, ClientConnection {
     const reply = admitCommand(slot, command, request.args);
     if (slot.isBarrier && slot.reply === undefined) this.isHeld = true;
     if (reply === undefined) return;
-    if (reply instanceof Promise) {
-      reply.then(
-        (answer) => answer !== undefined && this.onReply(slot, answer),
-        (error: unknown) => this.onReply(slot, commandFailure(this.client, command, error)),
-      );
-    } else this.onReply(slot, reply);
+    if (reply instanceof Promise) this.awaitReply(slot, reply);
+    else this.onReply(slot, reply);
     if (this.client.isQuitting) this.isClosing = true;
+  }
+
+  private awaitReply(slot: ReplySlot, reply: Promise<Reply | undefined>): void {
+    reply.then(
+      (answer) => answer !== undefined && this.onReply(slot, answer),
+      (error: unknown) => this.onReply(slot, commandFailure(this.client, slot.command, error)),
+    );
   }
 
   /**
@@ -446,7 +454,7 @@ export class RedisConnection implements SocketReader, ClientConnection {
     const slot = new ReplySlot(this, undefined, this.batch);
     slot.reply = reply;
     this.readyBytes += replyBytes(reply);
-    this.slots.push(slot);
+    this.slots = appended(this.slots, slot);
   }
 
   private refuse(error: CommandError): Reply {

@@ -178,17 +178,14 @@ export class RedisServer {
     const waiting = [...this.waitingForTime];
     this.waitingForTime.clear();
     this.pipelineDeadlineMs = undefined;
-    for (const connection of waiting) connection.advance();
+    advanceAll(waiting);
   }
 
   /** Resumes the connections that wait for capacity, first come first served. */
   private onAnswered(): void {
     if (this.waitingForSpace.size === 0 || this.shared.inProgress > LIMITS.maxRedisRequestsInFlight / 2) return;
-    const waiting = [...this.waitingForSpace];
+    setImmediate(advanceAll, [...this.waitingForSpace]);
     this.waitingForSpace.clear();
-    setImmediate(() => {
-      for (const connection of waiting) connection.advance();
-    });
   }
 
   private scheduleFlush(connection: RedisConnection): void {
@@ -217,4 +214,8 @@ function listenError(error: NodeJS.ErrnoException, address: string, flag: string
     return new DcacheError('PORT_IN_USE', `${where} is in use by another process; ${remedy}`, { cause: error });
   }
   return new DcacheError('CONFIG_INVALID', `${where} cannot be opened: ${error.message}`, { cause: error });
+}
+
+function advanceAll(connections: readonly RedisConnection[]): void {
+  for (const connection of connections) connection.advance();
 }

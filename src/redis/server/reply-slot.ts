@@ -28,7 +28,7 @@ const NO_ARGS: readonly Buffer[] = [];
 /** A started command and the slot for its reply. */
 export class ReplySlot extends CommandRequest {
   /** When the command arrived, or stopped being blocked or paused. */
-  startedAtMs = performance.now();
+  startedAtMs = this.client.askedAtMs;
   /** The command as it was sent, until it is answered, and its database. */
   words: readonly Buffer[] = NO_ARGS;
   database = 0;

@@ -7,12 +7,15 @@ import { markOf } from '../../core/store/databases.js';
 import type { CommandSpec } from './command-spec.js';
 
 function keyPredicateOf({ keys, findKeys }: CommandSpec, args: readonly Buffer[]): (index: number) => boolean {
-  const ranges = findKeys === undefined ? [keys] : [keys, findKeys(args)];
+  const found = findKeys?.(args);
   return (index) =>
-    ranges.some(([first, last, step]) => {
-      const end = last < 0 ? args.length + last : last - 1;
-      return first > 0 && index >= first - 1 && index <= end && (index - first + 1) % step === 0;
-    });
+    isInRange(keys, args.length, index) || (found !== undefined && isInRange(found, args.length, index));
+}
+
+function isInRange(range: CommandSpec['keys'], count: number, index: number): boolean {
+  const { 0: first, 1: last, 2: step } = range;
+  const end = last < 0 ? count + last : last - 1;
+  return first > 0 && index >= first - 1 && index <= end && (index - first + 1) % step === 0;
 }
 
 /** Returns the keys among the arguments after a command's name. */

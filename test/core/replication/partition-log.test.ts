@@ -31,7 +31,7 @@ describe('the log of a partition', () => {
   it('returns slices up to an index and a size, with at least one entry', () => {
     const log = new PartitionLog();
     log.append(entries(1, 5));
-    const indexes = (found: LogEntry[]): number[] => found.map(({ index }) => index);
+    const indexes = (found: readonly LogEntry[]): number[] => found.map(({ index }) => index);
     expect(indexes(log.slice(2, 4, 1000))).toEqual([2, 3, 4]);
     expect(indexes(log.slice(2, 9, 25))).toEqual([2, 3]);
     expect(indexes(log.slice(2, 9, 1))).toEqual([2]);

@@ -132,7 +132,9 @@ export class LeaseReader {
   check(): void {
     const { leaseEndMs, leaseMapIndex, exceptGroups } = this.deps.readGrant();
     if (leaseMapIndex > this.mapIndex || leaseEndMs <= this.endMs) return;
-    this.earlierExpiriesMs = new Map(exceptGroups.map((group) => [group, this.expiryOf(group)]));
+    const earlier = new Map<number, number>();
+    for (const group of exceptGroups) earlier.set(group, this.expiryOf(group));
+    this.earlierExpiriesMs = earlier;
     this.endMs = leaseEndMs;
   }
 

@@ -2,6 +2,7 @@
  * Runs scripts on the primary of their keys. Each runs on an overlay of its keys, and its effects are applied in the
  * same event-loop iteration (docs/internals/replication.md, I27).
  */
+import { NO_ITEMS } from '../../../base/short-lists.js';
 import { bytesEqual } from '../../../base/bytes.js';
 import { slotOf } from '../../../base/slots.js';
 import { isApplied } from '../../../core/store/completions/completions.js';
@@ -114,7 +115,8 @@ export class PartitionScripts {
     const { request } = pending;
     if (!isScripted(request)) return request;
     const declared = request.requests.map(({ key }): KeyRequest => ({ type: 'inspect', key }));
-    return { ...request, requests: [...declared, ...(this.keysNeeded.get(pending) ?? [])] };
+    const needed = this.keysNeeded.get(pending);
+    return { ...request, requests: needed === undefined ? declared : declared.concat(needed) };
   }
 
   private fetchPart(pending: PendingRequest, part: KeyRequest): void {
@@ -127,12 +129,18 @@ export class PartitionScripts {
     this.steps.attempt(pending);
   }
 
+  private removeLost(parts: readonly KeyRequest[], nowMs: number): void {
+    const { decisions } = this.deps;
+    const lost = parts.filter((part) => decisions.refersToLostData(part));
+    if (lost.length > 0) this.service.change(() => lost.forEach((part) => decisions.removeIfExpired(part, nowMs)));
+  }
+
   run(pending: PendingRequest, request: ScriptedTransaction, nowMs: number): void {
     const { decisions, scripts } = this.deps;
     if (scripts === undefined) return pending.failed(noScripts());
     if (this.long.delays(request)) return this.steps.parkForRetry(pending);
-    const lost = (this.keysNeeded.get(pending) ?? []).filter((part) => decisions.refersToLostData(part));
-    if (lost.length > 0) this.service.change(() => lost.forEach((part) => decisions.removeIfExpired(part, nowMs)));
+    const needed = this.keysNeeded.get(pending);
+    if (needed !== undefined) this.removeLost(needed, nowMs);
     const slot = slotOf(request.key);
     const isHere: BuiltKeys = (key, isCluster) =>
       (!isCluster && this.deps.features().crossPartition) || slotOf(key) === slot;
@@ -164,8 +172,8 @@ export class PartitionScripts {
         : this.coordinator.submit(pending, request, error.key);
     }
     if (answer === undefined) return this.steps.parkForRetry(pending);
-    const { encodedReply, events = [], isStopped, mayUseReserve } = answer;
-    const done: KvReply = { type: 'transaction', replies: [], encodedReply };
+    const { encodedReply, events = NO_ITEMS, isStopped, mayUseReserve } = answer;
+    const done: KvReply = { type: 'transaction', replies: NO_ITEMS, encodedReply };
     if (isStopped) return pending.done(done);
     const { unchanged = scripts.seen, requests = scripts.changes() } = answer;
     const refusal = isLong ? tooManyChanges(requests.length) : undefined;
@@ -175,7 +183,7 @@ export class PartitionScripts {
     const missing = requests.find((part) => decisions.recordsNeeded(part).length > 0);
     if (missing !== undefined) return this.fetchPart(pending, missing);
     const effects = { type: 'transaction', key: request.key, unchanged, requests, events } as const;
-    const write = mayUseReserve ? { ...effects, mayUseReserve } : effects;
+    const write = mayUseReserve ? { mayUseReserve, ...effects } : effects;
     this.executeScript(pending, write, done, nowMs);
   }
 

@@ -27,7 +27,7 @@ export interface ParticipantDeps {
 
 export function asWrite(key: Uint8Array, { writes, events, mayUseReserve }: Effects): RequestOf<'transaction'> {
   const write = { type: 'transaction', key, unchanged: [], requests: writes, events } as const;
-  return mayUseReserve ? { ...write, mayUseReserve } : write;
+  return mayUseReserve ? { mayUseReserve, ...write } : write;
 }
 
 /** Sends a response that needs neither a commit nor the lease. */

@@ -9,6 +9,7 @@
  * A part is decoded as the standalone Append or reply that it stands for. Its marks indicate which of the bracketed
  * fields are present; in steady-state replication few are.
  */
+import { appended, NO_ITEMS } from '../../../base/short-lists.js';
 import { assert } from '../../../base/assert.js';
 import { type ByteReader, MalformedBytes } from '../../../base/byte-reader.js';
 import type { ByteWriter } from '../../../base/byte-writer.js';
@@ -61,18 +62,18 @@ export function encodeMessageBatch(
  * Decodes a batch in either format. The messages' byte strings are views of the buffer of `reader`.
  * @throws MalformedBytes
  */
-export function decodeMessageBatch(reader: ByteReader): DataMessage[] {
+export function decodeMessageBatch(reader: ByteReader): readonly DataMessage[] {
   const count = reader.varint();
-  const messages: DataMessage[] = [];
+  let messages: readonly DataMessage[] = NO_ITEMS;
   while (messages.length < count) {
     const kind = reader.peek();
     if (kind !== APPENDS && kind !== ANSWERS) {
-      messages.push(readDataMessage(reader));
+      messages = appended(messages, readDataMessage(reader));
       continue;
     }
     reader.uint8();
     for (let left = readBelow(reader, count - messages.length + 1, 'number of parts'); left > 0; left--) {
-      messages.push(kind === APPENDS ? readAppend(reader) : readAppendReply(reader));
+      messages = appended(messages, kind === APPENDS ? readAppend(reader) : readAppendReply(reader));
     }
   }
   return messages;
@@ -107,10 +108,10 @@ function readAppend(reader: ByteReader): Append {
   const askedBytes = isExtended ? reader.varint() : 0;
   const prevEpoch = isExtended ? reader.varint() : epoch;
   const durableIndex = (marks & WITH_DISK) === 0 ? undefined : reader.varint();
-  const entries: LogEntry[] = [];
+  let entries: readonly LogEntry[] = NO_ITEMS;
   for (let left = reader.varint(); left > 0; left--) {
     const index = readIndexAfter(prevIndex, entries.length);
-    entries.push({ index, epoch: isExtended ? reader.varint() : epoch, bytes: reader.lengthAndBytes() });
+    entries = appended(entries, { index, epoch: isExtended ? reader.varint() : epoch, bytes: reader.lengthAndBytes() });
   }
   return {
     type: 'append',

@@ -17,6 +17,7 @@
  * Superseded and removed records carry their tag and size, because a member that has folded a segment cannot read them
  * from it. `adopted` and the fragments' version are needed only to roll an entry back (recorded-store.ts).
  */
+import { appended, NO_ITEMS } from '../../../base/short-lists.js';
 import { type BufferPool, withoutRecycling } from '../../../base/buffer-pool.js';
 import { ByteReader, MalformedBytes } from '../../../base/byte-reader.js';
 import { ByteWriter } from '../../../base/byte-writer.js';
@@ -90,7 +91,9 @@ const REASONS: readonly RemoveReason[] = ['delete', 'expire', 'evict'];
 
 /** Returns the header that an entry would have now. */
 export function headerOf(store: SegmentStore): EntryHeader {
-  const { clockMs, clockOffsetMs, keys, expiringBytes, largeValues, liveFrom, otherDbKeys } = store.counters;
+  const { clockMs, clockOffsetMs } = store;
+  const { keyCount: keys, expiringBytes, largeValues, otherDbKeys } = store.values;
+  const { liveFrom } = store.partition;
   return { timeMs: clockMs, clockOffsetMs, keys, expiringBytes, largeValues, liveFrom, otherDbKeys };
 }
 
@@ -122,11 +125,16 @@ function writeNotes(writer: ByteWriter, notes: readonly NoteChange[]): void {
 }
 
 function readNotes(reader: ByteReader): readonly NoteChange[] | undefined {
-  let notes: NoteChange[] | undefined;
+  let notes: readonly NoteChange[] | undefined;
   for (let left = readOptional(reader, NOTES); left > 0; left--) {
-    const name = toLatin1(reader.lengthAndBytes());
+    const length = reader.varint();
+    // Nearly every entry has the note of completions, whose name is not worth a view.
+    const name = length === 1 ? String.fromCharCode(reader.uint8()) : toLatin1(reader.raw(length));
     const reservedBytes = reader.varint() - 1;
-    (notes ??= []).push([name, reservedBytes < 0 ? undefined : { reservedBytes, bytes: reader.lengthAndBytes() }]);
+    notes = appended(notes ?? NO_ITEMS, [
+      name,
+      reservedBytes < 0 ? undefined : { reservedBytes, bytes: reader.lengthAndBytes() },
+    ]);
   }
   return notes;
 }
@@ -158,7 +166,9 @@ function readOptional(reader: ByteReader, field: number): number {
 function readOtherDbKeys(reader: ByteReader): OtherDbCounts {
   if (reader.peek() !== OTHER_DB_KEYS) return NO_OTHER_DB_KEYS;
   reader.uint8();
-  return Array.from({ length: DATABASES - 1 }, () => reader.varint());
+  const counts: number[] = [];
+  while (counts.length < DATABASES - 1) counts.push(reader.varint());
+  return counts;
 }
 
 /** Collects the commands of one entry. Copies all arguments. */
@@ -316,8 +326,7 @@ function visitCommand(reader: ByteReader, visitor: Partial<EntryVisitor>, refs: 
 function readRefs(reader: ByteReader, refs: RecordRefs): void {
   refs.clear();
   for (let left = reader.varint(); left > 0; left--) {
-    const [tag, location] = [reader.int32(), reader.int32()];
-    refs.add(tag, location, reader.varint() * UNIT_BYTES);
+    refs.add(reader.int32(), reader.int32(), reader.varint() * UNIT_BYTES);
   }
 }
 

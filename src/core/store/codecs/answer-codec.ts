@@ -91,7 +91,8 @@ export function writeAnswer(writer: ByteWriter, answer: Answer): void {
     case 'transaction':
       if (answer.encodedReply !== undefined) writer.uint8(SCRIPTED).lengthAndBytes(answer.encodedReply);
       writer.uint8(ANSWER.transaction).varint(answer.replies === null ? 0 : answer.replies.length + 1);
-      for (const reply of answer.replies ?? []) {
+      if (answer.replies === null || answer.replies.length === 0) return;
+      for (const reply of answer.replies) {
         writeAnswer(
           writer,
           reply.type === 'rejected' ? { type: 'failed', error: new DcacheError(reply.code, reply.message) } : reply,
@@ -197,7 +198,7 @@ export function readAnswer(reader: ByteReader): Answer {
     case SCRIPTED: {
       const encodedReply = reader.lengthAndBytes();
       if (reader.uint8() !== ANSWER.transaction) throw new MalformedBytes('only a transaction has a script');
-      return { ...readTransactionAnswer(reader), encodedReply };
+      return { type: 'transaction', replies: readTransactionAnswer(reader).replies, encodedReply };
     }
     case ANSWER.transaction:
       return readTransactionAnswer(reader);
@@ -236,7 +237,7 @@ export function readAnswer(reader: ByteReader): Answer {
       return { type: 'count', keys: reader.varint() };
     case COUNT_WITH_OTHER_DB_KEYS: {
       const keys = reader.varint();
-      return { type: 'count', keys, otherDbKeys: Array.from({ length: DATABASES - 1 }, () => reader.varint()) };
+      return { type: 'count', keys, otherDbKeys: readCounts(reader) };
     }
     case ANSWER.flush:
       return { type: 'flush', removed: reader.varint() };
@@ -319,4 +320,8 @@ function readOptional<Name extends string>(reader: ByteReader, name: Name): { [K
   if (kind > 2) throw new MalformedBytes(`a value of unknown kind ${kind}`);
   const value = kind === 2 ? reader.lengthAndBytes() : null;
   return (kind === 0 ? {} : { [name]: value }) as { [Key in Name]?: Uint8Array | null };
+}
+
+function readCounts(reader: ByteReader): number[] {
+  return Array.from({ length: DATABASES - 1 }, () => reader.varint());
 }

@@ -216,7 +216,7 @@ function readFields(reader: ByteReader): KvRequest {
       const readsOnly = flags(reader, 1) === 1;
       const program = reader.lengthAndBytes();
       if (reader.uint8() !== REQUEST.transaction) throw new MalformedBytes('only a transaction has a script');
-      return { ...readTransaction(reader), script: { program, readsOnly } };
+      return { script: { program, readsOnly }, ...readTransaction(reader) };
     }
     case REQUEST.inspect:
       return { type: 'inspect', key: reader.lengthAndBytes() };

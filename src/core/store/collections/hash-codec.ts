@@ -73,7 +73,7 @@ export function decodeChange(reader: ByteReader): HashChange {
   if (reader.peek() === WITH_EXPIRY) return decodeWithExpiry(reader);
   const of = decodeCollectionKind(reader);
   const change = decodeChangeOfHash(reader);
-  return of === undefined ? change : { ...change, of };
+  return of === undefined ? change : { of, ...change };
 }
 
 function decodeWithExpiry(reader: ByteReader): HashChange {
@@ -132,7 +132,7 @@ export function encodeFieldQuery(writer: ByteWriter, query: FieldQuery): void {
 export function decodeFieldQuery(reader: ByteReader): FieldQuery {
   const of = decodeCollectionKind(reader);
   const query = readFieldQuery(reader);
-  return of === undefined ? query : { ...query, of };
+  return of === undefined ? query : { of, ...query };
 }
 
 function readFieldQuery(reader: ByteReader): FieldQuery {

@@ -1,5 +1,6 @@
 /** Encodes completion records, the requests that ask for them, and their answers (docs/internals/exactly-once.md). */
-import { ByteReader, MalformedBytes, readList } from '../../../base/byte-reader.js';
+import { appended, NO_ITEMS } from '../../../base/short-lists.js';
+import { ByteReader, MalformedBytes } from '../../../base/byte-reader.js';
 import { ByteWriter } from '../../../base/byte-writer.js';
 import { copyBytes, EMPTY_BYTES } from '../../../base/bytes.js';
 import { invalid } from '../../../base/errors.js';
@@ -81,7 +82,9 @@ export function completionsOf(id: WriteId | undefined, encodedReply: Uint8Array)
 
 /** Returns an upper bound on the encoded size. */
 export function completionBytes(completions: readonly Completion[] | undefined): number {
-  return completions?.reduce((sum, { reply }) => sum + 32 + (reply?.length ?? 0), 0) ?? 0;
+  let bytes = 0;
+  for (const { reply } of completions ?? NO_ITEMS) bytes += 32 + (reply?.length ?? 0);
+  return bytes;
 }
 
 export function writeCompletions(writer: ByteWriter, completions: readonly Completion[]): void {
@@ -94,10 +97,9 @@ export function writeCompletions(writer: ByteWriter, completions: readonly Compl
 
 /** @throws MalformedBytes */
 export function readCompletions(reader: ByteReader): readonly Completion[] {
-  if (reader.peek() !== 1) return readList(reader, () => readCompletion(reader));
-  // Nearly every write has one, and a growing array would reserve seventeen.
-  reader.skip(1);
-  return [readCompletion(reader)];
+  let completions: readonly Completion[] = NO_ITEMS;
+  for (let left = reader.varint(); left > 0; left--) completions = appended(completions, readCompletion(reader));
+  return completions;
 }
 
 function readCompletion(reader: ByteReader): Completion {

@@ -27,7 +27,7 @@ export class StreamRecords {
     const { records } = this;
     if (acknowledged > this.highest) records.reset();
     else if (records.length > this.compactAtBytes) this.compact(acknowledged);
-    if (this.largeBytes > 0) this.dropLarge((each) => each < acknowledged);
+    if (this.largeBytes > 0) this.dropLargeBelow(acknowledged);
     this.highest = Math.max(this.highest, sequence);
     records.varint(sequence).varint(count > MAX_INLINE_BYTES ? 0 : count);
     if (count <= MAX_INLINE_BYTES) return copyShort(source, records, count);
@@ -49,6 +49,10 @@ export class StreamRecords {
   dropLarge(isDropped: (sequence: number) => boolean): void {
     for (const [sequence, { length }] of this.large ?? [])
       if (isDropped(sequence) && this.large?.delete(sequence) === true) this.largeBytes -= length;
+  }
+
+  private dropLargeBelow(acknowledged: number): void {
+    this.dropLarge((sequence) => sequence < acknowledged);
   }
 
   private compact(acknowledged: number): void {

@@ -1,5 +1,5 @@
 /** This module returns the uncompressed values of records, whichever form they are stored in. */
-import { ByteSlab, EMPTY_BYTES } from '../../../base/bytes.js';
+import { ByteSlab, EMPTY_BYTES, copyInto } from '../../../base/bytes.js';
 import type { ValueCompressor } from '../../compression/value-compressor.js';
 import type { ValuePart } from '../requests.js';
 import type { RecordView } from '../segments/record.js';
@@ -50,7 +50,7 @@ export class RecordContents {
     if (record.isCompressed) return this.compressor.decompress(record.bytes, record.keyEnd, record.valueEnd, slab);
     if (slab === undefined) return new Uint8Array(record.value());
     const copy = slab.take(record.valueBytes);
-    copy.set(record.value());
+    copyInto(copy, 0, record.bytes, record.keyEnd, copy.length);
     return copy;
   }
 

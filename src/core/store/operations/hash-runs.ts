@@ -3,6 +3,7 @@
  * size of all writes is computed before anything is done, because a bucket may be rewritten many times and everything
  * goes into one log entry.
  */
+import { appended, NO_ITEMS } from '../../../base/short-lists.js';
 import { bytesEqual, toLatin1 } from '../../../base/bytes.js';
 import type { Collection } from '../collection.js';
 import { largeBytesFor, stepsFor } from '../collections/bucket-sizes.js';
@@ -20,20 +21,19 @@ type Run = readonly [ChangeHash, ...ChangeHash[]];
 
 const NO_RUNS = { ...NO_COST, growth: 0, overflowBytes: 0 } as const;
 
-/** Yields the requests in order, grouping consecutive changes to one hash. */
-function* runsOf(requests: readonly KeyRequest[]): Generator<KeyRequest | Run> {
+/** Returns the requests in order, grouping consecutive changes to one hash. */
+function runsOf(requests: readonly KeyRequest[]): readonly (KeyRequest | Run)[] {
+  let parts: readonly (KeyRequest | Run)[] = NO_ITEMS;
   let run: [ChangeHash, ...ChangeHash[]] | undefined;
   for (const request of requests) {
     const isChange = request.type === 'change-hash' && request.change.type !== 'rename';
-    if (isChange && run !== undefined && isSameHash(run[0], request)) {
-      run.push(request);
-      continue;
+    if (isChange && run !== undefined && isSameHash(run[0], request)) run.push(request);
+    else {
+      run = isChange ? [request] : undefined;
+      parts = appended(parts, run ?? request);
     }
-    if (run !== undefined) yield run;
-    run = isChange ? [request] : undefined;
-    if (!isChange) yield request;
   }
-  if (run !== undefined) yield run;
+  return parts;
 }
 
 function isSameHash(one: ChangeHash, other: ChangeHash): boolean {
@@ -44,13 +44,13 @@ const isRun = (part: KeyRequest | Run): part is Run => Array.isArray(part);
 
 /** Executes requests whose cost is known to be within the limits. */
 export function executeAll(keys: StoreKeys, requests: readonly KeyRequest[]): readonly KeyReply[] {
-  const replies: KeyReply[] = [];
-  const parts = [...runsOf(requests)];
+  let replies: readonly KeyReply[] = NO_ITEMS;
+  const parts = runsOf(requests);
   keys.segments.hashes.asOneRequest(parts.filter(isRun).length, () => {
     for (const part of parts) {
-      if (!isRun(part)) replies.push(keys.part(part));
-      else if (part.length === 1) replies.push(keys.part(part[0]));
-      else replies.push(...changeAsBatch(keys, part));
+      if (!isRun(part)) replies = appended(replies, keys.part(part));
+      else if (part.length === 1) replies = appended(replies, keys.part(part[0]));
+      else for (const reply of changeAsBatch(keys, part)) replies = appended(replies, reply);
     }
   });
   return replies;
@@ -97,7 +97,7 @@ export function costOfRuns(
   requests: readonly KeyRequest[],
 ): HashCost & { readonly growth: number; readonly overflowBytes: number } {
   if (!requests.some(({ type }) => type === 'change-hash')) return NO_RUNS;
-  const parts = [...runsOf(requests)];
+  const parts = runsOf(requests);
   return store.hashes.asOneRequest(parts.filter(isRun).length, () => costOfParts(store, parts));
 }
 

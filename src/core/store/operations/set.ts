@@ -59,6 +59,6 @@ export const set = {
     const lifetime = decodeLifetime(reader);
     const condition = decodeCondition(reader);
     const set = { type: 'set', key, value, returnOld, lifetime, condition } as const;
-    return kind === KIND.packed ? { ...set, isCompressed: true } : set;
+    return kind === KIND.packed ? { isCompressed: true, ...set } : set;
   },
 } satisfies ValueWriteCommand<'set'>;

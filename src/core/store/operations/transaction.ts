@@ -117,7 +117,7 @@ export const transaction = {
     const key = (requests[0] ?? unchanged[0])?.key;
     if (key === undefined) throw new MalformedBytes('a transaction names a key');
     const plain = { type: 'transaction', key, unchanged, requests } as const;
-    const decoded = first === KIND_WITH_RESERVE ? ({ ...plain, mayUseReserve: true } as const) : plain;
+    const decoded = first === KIND_WITH_RESERVE ? ({ mayUseReserve: true, ...plain } as const) : plain;
     return atIndex === undefined ? decoded : { ...decoded, atIndex, ...(lastDeletes.length > 0 && { lastDeletes }) };
   },
 } satisfies WriteCommand<RequestOf<'transaction'>>;
@@ -164,22 +164,22 @@ export interface ValueStep {
 }
 
 /** @param bytesOf Returns the length of a key's value before the transaction. */
-export function* valueSteps(
+export function valueSteps(
   requests: readonly KeyRequest[],
   bytesOf: (key: Uint8Array) => number | undefined,
-): Generator<ValueStep> {
-  const lengths = new Map<string, number | undefined>();
-  for (const request of requests) {
-    const name = toLatin1(request.key);
-    const before = lengths.has(name) ? lengths.get(name) : bytesOf(request.key);
+): readonly ValueStep[] {
+  const lengths = requests.length > 1 ? new Map<string, number | undefined>() : undefined;
+  return requests.map((request) => {
+    const name = lengths === undefined ? '' : toLatin1(request.key);
+    const before = lengths?.has(name) === true ? lengths.get(name) : bytesOf(request.key);
     const command = keyCommandOf(request);
     const written = command.writes === 'nothing' ? undefined : command.writtenBytes(request, before ?? 0);
-    yield { request, before, written, answered: command.replyBytes(request, before ?? 0) };
-    if (command.writes === 'fields') lengths.set(name, (before ?? 0) + (written ?? 0));
+    if (command.writes === 'fields') lengths?.set(name, (before ?? 0) + (written ?? 0));
     // A conditional write may keep the old value.
-    else if (command.writes === 'value') lengths.set(name, Math.max(written ?? 0, before ?? 0));
-    else lengths.set(name, request.type === 'delete' && request.condition.type === 'always' ? undefined : before);
-  }
+    else if (command.writes === 'value') lengths?.set(name, Math.max(written ?? 0, before ?? 0));
+    else lengths?.set(name, request.type === 'delete' && request.condition.type === 'always' ? undefined : before);
+    return { request, before, written, answered: command.replyBytes(request, before ?? 0) };
+  });
 }
 
 /**

@@ -3,6 +3,7 @@
  * (commands/) without changing the store. At the end, their combined effect is returned as requests that have the same
  * effect on keys that are still as they were seen. Each field is written once.
  */
+import { appended, NO_ITEMS } from '../../../base/short-lists.js';
 import { fromLatin1, toLatin1 } from '../../../base/bytes.js';
 import { DcacheError } from '../../../base/errors.js';
 import { LargeMap } from '../../../base/large-map.js';
@@ -207,9 +208,9 @@ export class TransactionOverlay implements CollectionHost {
   }
 
   *changesPaced(): Paced<readonly KeyRequest[]> {
-    const edits: KeyRequest[] = [];
-    const last: KeyRequest[] = [];
-    const deletes: KeyRequest[] = [];
+    let edits: readonly KeyRequest[] = NO_ITEMS;
+    let last: readonly KeyRequest[] = NO_ITEMS;
+    let deletes: readonly KeyRequest[] = NO_ITEMS;
     let count = 0;
     for (const key of this.keys.values()) {
       for (count += 1 + (key.fields?.knownCount ?? 0); count >= ITEMS_PER_SLICE; count = 0) yield;
@@ -217,9 +218,11 @@ export class TransactionOverlay implements CollectionHost {
       const { fields, seen } = key;
       const changes = fields === undefined ? [] : yield* fields.changes(this.remote !== undefined);
       if (fields?.stored !== undefined)
-        for (const change of changes) edits.push({ type: 'change-hash', key: fields.stored.key, change });
-      for (const write of key.lastWrites(seen.version === 0 && this.renames.length === 0, changes))
-        (key.content === undefined ? deletes : last).push(write);
+        for (const change of changes) edits = appended(edits, { type: 'change-hash', key: fields.stored.key, change });
+      for (const write of key.lastWrites(seen.version === 0 && this.renames.length === 0, changes)) {
+        if (key.content === undefined) deletes = appended(deletes, write);
+        else last = appended(last, write);
+      }
     }
     return edits.concat(this.renames, last, deletes);
   }

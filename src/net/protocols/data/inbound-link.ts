@@ -7,6 +7,7 @@
  * this node until this end reconnects, and everything that waits for its commits waits for that too. The peer's
  * handshake therefore cuts the backoff short (`resetBackoff`).
  */
+import { NO_ITEMS } from '../../../base/short-lists.js';
 import type { DataLinkHandler, DataPeer } from '../../../actors/ecc/ports.js';
 import { parseAddress } from '../../../base/address.js';
 import type { BackoffRange } from '../../../base/backoff.js';
@@ -97,7 +98,7 @@ export class InboundLink implements LinkProtocol {
   }
 
   onFrames(frames: readonly Frame[]): boolean {
-    let messages: readonly DataMessage[] = [];
+    let messages: readonly DataMessage[] = NO_ITEMS;
     const { handler, record } = this.deps;
     for (const { type, payload } of frames) {
       if (type !== 'messages') throw unexpectedFrame(type);

@@ -60,6 +60,6 @@ export function frameOf(
  * Decodes the messages of a frame. Their byte strings are views of `payload` and are valid as long as it is. Throws
  * LinkFault on invalid input.
  */
-export function decodeMessages(payload: Uint8Array): DataMessage[] {
+export function decodeMessages(payload: Uint8Array): readonly DataMessage[] {
   return readPayload(payload, decodeMessageBatch);
 }

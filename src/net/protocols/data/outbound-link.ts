@@ -3,6 +3,7 @@
  * of one event-loop iteration travel in one frame, or in a few if they are large. Bulk messages, whose bytes are
  * borrowed, are written immediately in their own frames.
  */
+import { appended, NO_ITEMS } from '../../../base/short-lists.js';
 import { assert } from '../../../base/assert.js';
 import { DEFAULT_BUFFER_LIMITS } from '../../../base/buffer-pool.js';
 import { featuresOf } from '../../../base/features.js';
@@ -29,7 +30,7 @@ export class OutboundLink implements LinkProtocol {
   readonly to: GroupMember;
   readonly onClosed: (end: LinkEnd) => void;
   private readonly deps: LinkDeps;
-  private outbox: DataMessage[] = [];
+  private outbox: readonly DataMessage[] = NO_ITEMS;
   private outboxBytes = 0;
   /** The cluster version for which `joinsPartitions` was looked up. Caching it keeps the lookup off the write path. */
   private framedForVersion = 0;
@@ -56,7 +57,8 @@ export class OutboundLink implements LinkProtocol {
       return;
     }
     // A log may drop an entry, and give its buffer back, before the outbox is encoded.
-    if (this.outbox.push(message) === 1) this.deps.buffers.pause();
+    this.outbox = appended(this.outbox, message);
+    if (this.outbox.length === 1) this.deps.buffers.pause();
     this.outboxBytes += sizeBytes;
     this.link.onBatched(this.outboxBytes);
   }
@@ -68,7 +70,7 @@ export class OutboundLink implements LinkProtocol {
   flush(): void {
     const { outbox, outboxBytes } = this;
     if (outbox.length === 0) return;
-    this.outbox = [];
+    this.outbox = NO_ITEMS;
     this.outboxBytes = 0;
     this.transmit(outbox, outboxBytes);
     this.deps.buffers.resume();

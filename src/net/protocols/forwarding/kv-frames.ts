@@ -2,6 +2,7 @@
  * This module encodes the requests and replies of a forwarding link into frames. Those of one event-loop iteration go
  * in one frame, or in a few if they are large.
  */
+import type { ByteReader } from '../../../base/byte-reader.js';
 import { LIMITS } from '../../../base/limits.js';
 import { type Answer, readAnswer, writeAnswer } from '../../../core/store/codecs/answer-codec.js';
 import { readRequest, writeRequest } from '../../../core/store/codecs/request-codec.js';
@@ -54,13 +55,21 @@ export class FrameWriter extends FrameCollector {
 }
 
 /** Decodes the requests of a frame. Keys and values are views of `payload`. Throws LinkFault on invalid input. */
-export function requestsIn(payload: Uint8Array): FramedRequest[] {
-  return decodeItems(payload, (reader, id) => ({ id, timeoutMs: reader.varint(), request: readRequest(reader) }));
+export function requestsIn(payload: Uint8Array): readonly FramedRequest[] {
+  return decodeItems(payload, readFramedRequest);
+}
+
+function readFramedRequest(reader: ByteReader, id: number): FramedRequest {
+  return { id, timeoutMs: reader.varint(), request: readRequest(reader) };
 }
 
 /** Decodes the replies of a frame. Keys and values are views of `payload`. Throws LinkFault on invalid input. */
-export function decodeAnswers(payload: Uint8Array): FramedAnswer[] {
-  return decodeItems(payload, (reader, id) => ({ id, answer: readAnswer(reader) }));
+export function decodeAnswers(payload: Uint8Array): readonly FramedAnswer[] {
+  return decodeItems(payload, readFramedAnswer);
+}
+
+function readFramedAnswer(reader: ByteReader, id: number): FramedAnswer {
+  return { id, answer: readAnswer(reader) };
 }
 
 /**

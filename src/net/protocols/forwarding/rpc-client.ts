@@ -2,6 +2,7 @@
  * This module is the requesting end of a link for small requests. The handshake determines who opened the link and whom
  * the requests are for.
  */
+import { appended, NO_ITEMS } from '../../../base/short-lists.js';
 import { DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import { type Answer, hasBytes } from '../../../core/store/codecs/answer-codec.js';
@@ -47,7 +48,7 @@ export class RpcClient implements LinkProtocol {
   private readonly link: Link;
   private readonly calls: RpcChannel<Call>;
   /** The requests waiting to be written, in order. It may include some that have timed out. */
-  private queue: Call[] = [];
+  private queue: readonly Call[] = NO_ITEMS;
   private queueBytes = 0;
   /** The number of written requests without a reply, including abandoned ones; at most maxForwardsInFlight. */
   private written = 0;
@@ -97,7 +98,7 @@ export class RpcClient implements LinkProtocol {
     const deadlineMs = this.usedMs + timeoutMs + GRACE_MS;
     const call = { id: 0, sequence: 0, request, bytes, timeoutMs, deadlineMs, mayHaveApplied: false, caller };
     this.calls.add(call);
-    this.queue.push(call);
+    this.queue = appended(this.queue, call);
     this.queueBytes += bytes;
     this.link.onBatched();
   }
@@ -135,6 +136,8 @@ export class RpcClient implements LinkProtocol {
     const { link, frames, queue } = this;
     const nowMs = this.deps.scheduler.nowMs();
     let taken = 0;
+    // A frame that is sent at once must not schedule a flush for its own requests.
+    this.queue = NO_ITEMS;
     while (taken < queue.length && this.mayWrite && link.isOpen && link.backlogBytes < SOCKET_SHARE_BYTES) {
       for (; taken < queue.length && this.mayWrite && !frames.isFull; taken++) {
         const next = queue[taken];
@@ -142,7 +145,7 @@ export class RpcClient implements LinkProtocol {
       }
       link.sendBatch(frames, this.maybeFlush);
     }
-    this.queue = taken === queue.length ? [] : queue.slice(taken);
+    if (taken < queue.length) this.queue = queue.slice(taken);
   }
 
   private readonly maybeFlush = (): void => {

@@ -224,6 +224,9 @@ function readNames(reader: ByteReader): readonly Uint8Array[] {
   return Array.from({ length: readCount(reader) }, () => reader.lengthAndBytes());
 }
 
-function decodeNumbered<Item>(payload: Uint8Array, read: (reader: ByteReader) => Item): (readonly [number, Item])[] {
+function decodeNumbered<Item>(
+  payload: Uint8Array,
+  read: (reader: ByteReader) => Item,
+): readonly (readonly [number, Item])[] {
   return decodeItems(payload, (reader, number) => [number, read(reader)] as const);
 }

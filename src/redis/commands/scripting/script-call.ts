@@ -1,10 +1,11 @@
 /** Turns the arguments of EVAL and its variants into a call, and finds its script. */
+import { NO_ITEMS } from '../../../base/short-lists.js';
 import { createHash } from 'node:crypto';
 import { DcacheError } from '../../../base/errors.js';
 import { nameOf } from '../../../core/store/databases.js';
 import { isStorableKey } from '../../../core/store/request-checks.js';
 import type { RedisClient } from '../../client/redis-client.js';
-import { arg, CommandError, int64, integerAtLeast, word } from '../../definition/command.js';
+import { arg, CommandError, int64, integerAtLeast, word, tryParseSmallInt } from '../../definition/command.js';
 import type { KeyList, ScriptScope } from '../../program/program.js';
 
 export const NO_SCRIPT = 'NOSCRIPT No matching script. Please use EVAL.';
@@ -14,7 +15,7 @@ export const NO_SCRIPT = 'NOSCRIPT No matching script. Please use EVAL.';
  * @throws CommandError if `numkeys` is invalid.
  */
 export function declaredKeysOf(args: readonly Buffer[]): readonly Buffer[] {
-  const count = Number(int64(arg(args, 1)));
+  const count = tryParseSmallInt(arg(args, 1)) ?? Number(int64(arg(args, 1)));
   if (count < 0) throw new CommandError("ERR Number of keys can't be negative");
   if (count > args.length - 2) throw new CommandError("ERR Number of keys can't be greater than number of args");
   return args.slice(2, 2 + count);
@@ -98,7 +99,7 @@ export function functionCall(
 }
 
 export function scopeOf({ client, database, keys, listed, unstorable }: Call): ScriptScope {
-  const prefixes = client.authContext.user?.prefixes ?? [];
+  const prefixes = client.authContext.user?.prefixes ?? NO_ITEMS;
   const isCluster = client.node.owners !== undefined;
   return { database, isCluster, declared: keys.length, prefixes, lists: listed?.lists, unstorable };
 }

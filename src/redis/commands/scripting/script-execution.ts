@@ -1,33 +1,41 @@
 /** Sends the call of a script to the node that owns its keys, and publishes its messages. */
+import { sendStaged } from '../../requests/staged-request.js';
+import { tryOneStep } from '../../requests/program-request.js';
+import { possibleRetries, retryAtFullStore, sendWithRetries } from '../../fallback/index.js';
+import { LazyScript } from '../../program/program.js';
+import { escalate, type Tiers } from '../../exec/atomic-program.js';
 import { assert } from '../../../base/assert.js';
 import { EMPTY_BYTES } from '../../../base/bytes.js';
-import type { Script } from '../../../core/store/requests.js';
+import type { DcacheError } from '../../../base/errors.js';
 import { mayUseChannel } from '../../../net/protocols/pubsub/rights.js';
 import type { Ask } from '../../../service/ask.js';
 import type { RedisClient } from '../../client/redis-client.js';
 import { CommandError, crossSlot } from '../../definition/command.js';
 import { failureReply } from '../../definition/error-replies.js';
-import { executeScript } from '../../exec/atomic-program.js';
-import { runBatched } from '../../exec/command-batch.js';
-import { firstTier, canBeAtomic } from '../../exec/plan-route.js';
+import { runBatched, type BatchedCall } from '../../exec/command-batch.js';
+import { firstTier, canBeAtomic, type Tier } from '../../exec/plan-route.js';
 import { buildLists, type KeyListRequest, requestedLists } from '../../executor/key-lists.js';
-import { encodeProgram } from '../../program/program.js';
-import { splitMessages } from '../../program/published.js';
+import { splitMessages, hasMessages } from '../../program/published.js';
 import { errorReply, isEncoded, type Reply } from '../../resp/replies.js';
 import { type KeylessOutcome, runKeylessSliced, tryRunKeyless } from '../../scripts/keyless-run.js';
 import { CHANNEL_NOT_ALLOWED } from '../server/pubsub-commands.js';
 import { type Call, scriptInfoOf, type ListedKeys, scopeOf } from './script-call.js';
 
 /** @param ask Given if the call has already passed the connection's ordering. */
-export async function runCall(call: Call, text: Buffer, ask?: Ask): Promise<Reply> {
+export function runCall(call: Call, text: Buffer, ask?: Ask): Promise<Reply> {
   // A script that may publish is ordered like PUBLISH: after the connection's earlier requests, and before its later
   // ones.
   if (ask === undefined && scriptInfoOf(text).mayPublish)
     return call.client.requests.runAsBarrier((askNow) => runCall(call, text, askNow));
+  const onFailure = (error: unknown): Reply => failureReply(error, !call.readsOnly);
+  const onResult = (result: Reply): Reply | Promise<Reply> => {
+    assert(isEncoded(result), 'the result of a script is encoded');
+    return hasMessages(result.bytes) ? publishAndReply(call.client, result.bytes).catch(onFailure) : result;
+  };
   try {
-    return await publishAndReply(call.client, await execute(call, text, ask));
+    return execute(call, text, ask).then(onResult, onFailure);
   } catch (error) {
-    return failureReply(error, !call.readsOnly);
+    return Promise.resolve(onFailure(error));
   }
 }
 
@@ -44,51 +52,97 @@ export async function publishAndReply(client: RedisClient, encodedReply: Uint8Ar
   return { type: 'encoded', bytes: reply };
 }
 
-/** @param keyless The outcome of a time-sliced run without keys, if there was one. */
-async function execute(call: Call, text: Buffer, ask?: Ask, keyless?: KeylessOutcome): Promise<Uint8Array> {
-  const { client, keys, args, readsOnly } = call;
-  const { owners, service, scripts } = client.node;
-  const scope = scopeOf(call);
-  const { protocol } = client;
-  const { digest, mayPublish } = scriptInfoOf(text);
-  const scriptWith = (sent: Uint8Array): Script => {
-    const program = service.features.scriptScopes
-      ? { text: sent, args, protocol, mayPublish, scope }
-      : { text: sent, args, protocol, mayPublish };
-    return { program: encodeProgram(program), readsOnly };
-  };
-  const key = keys[0] ?? keyless ?? tryRunKeyless(scripts.engine, scriptWith(text), service.features.stagedBatches);
-  if (key === undefined) {
-    const sliced = async (askNow: Ask): Promise<Uint8Array> =>
-      execute(call, text, askNow, await runKeylessSliced(scripts.engine, scriptWith(text)));
-    return ask === undefined ? client.requests.runAsBarrier(sliced) : sliced(ask);
+/**
+ * Resolves with the encoded result, which may have messages.
+ * @param keys The keys that route the call: the declared ones, or else the first that the script has used.
+ */
+function execute(call: Call, text: Buffer, ask?: Ask, keys: readonly Uint8Array[] = call.keys): Promise<Reply> {
+  const { client } = call;
+  if (keys.length === 0) return executeKeyless(call, text, ask);
+  if (!canBeAtomic(client, keys)) throw crossSlot(client.node.owners);
+  const routed = new RoutedCall(call, text, keys);
+  return ask === undefined ? runBatched(client, routed) : routed.runUnbatched(ask);
+}
+
+/** Runs a script without declared keys on this node, until it uses a key. */
+async function executeKeyless(call: Call, text: Buffer, ask?: Ask): Promise<Reply> {
+  const { service, scripts } = call.client.node;
+  const script = scriptOf(call, text, text);
+  const proceed = (outcome: KeylessOutcome, askNow?: Ask): Reply | Promise<Reply> =>
+    outcome instanceof Uint8Array
+      ? execute(call, text, askNow, [outcome])
+      : rerunWithKeyLists(call, text, outcome.encodedReply, askNow);
+  const outcome = tryRunKeyless(scripts.engine, script, service.features.stagedBatches);
+  if (outcome !== undefined) return proceed(outcome, ask);
+  const sliced = async (askNow: Ask): Promise<Reply> => proceed(await runKeylessSliced(scripts.engine, script), askNow);
+  return ask === undefined ? call.client.requests.runAsBarrier(sliced) : sliced(ask);
+}
+
+/** @param sent The text, or nothing if the script is named by its digest. */
+function scriptOf(call: Call, text: Buffer, sent: Uint8Array): LazyScript {
+  const { client, args, readsOnly } = call;
+  const scope = client.node.service.features.scriptScopes ? scopeOf(call) : undefined;
+  const { mayPublish } = scriptInfoOf(text);
+  return new LazyScript({ text: sent, args, protocol: client.protocol, mayPublish, scope }, readsOnly);
+}
+
+/** A script on its way to the node that owns its keys. */
+class RoutedCall implements BatchedCall, Tiers<Uint8Array> {
+  readonly keys: readonly Uint8Array[];
+  readonly usesOneKey: boolean;
+  readonly kind: BatchedCall['kind'];
+  readonly words: number;
+  readonly bytes: number;
+  readonly tier: Tier;
+  readonly digest: string;
+  private readonly call: Call;
+  private readonly text: Buffer;
+  /** It lacks a text that has a digest, until it runs outside a batch. */
+  private sent: LazyScript;
+
+  constructor(call: Call, text: Buffer, keys: readonly Uint8Array[]) {
+    this.call = call;
+    this.text = text;
+    this.keys = keys;
+    this.digest = scriptInfoOf(text).digest;
+    this.sent = scriptOf(call, text, this.digest === '' ? text : EMPTY_BYTES);
+    this.usesOneKey =
+      call.keys.length === 1 && (this.sent.decoded.scope === undefined || call.client.node.scripts.plain.has(text));
+    this.kind = call.readsOnly ? 'read' : 'data';
+    this.words = call.args.length;
+    this.bytes = this.sent.bytes;
+    this.tier = firstTier(call.client, { items: keys.length, bytes: this.bytes });
   }
-  if (!(key instanceof Uint8Array)) return rerunWithKeyLists(call, text, key.encodedReply, ask);
-  if (!canBeAtomic(client, keys)) throw crossSlot(owners);
-  const named = keys.length === 0 ? [key] : keys;
-  const runUnbatched = async (askNow: Ask, whole: Script): Promise<Uint8Array> => {
-    const encodedReply = await executeScript(client, askNow, named, whole);
-    return rerunWithKeyLists(call, text, encodedReply, askNow);
-  };
-  if (ask !== undefined) return runUnbatched(ask, scriptWith(text));
-  const script = scriptWith(digest === '' ? text : EMPTY_BYTES);
-  const reply = await runBatched(client, {
-    keys: named,
-    usesOneKey: keys.length === 1 && (!service.features.scriptScopes || scripts.plain.has(text)),
-    kind: readsOnly ? 'read' : 'data',
-    words: args.length,
-    bytes: script.program.length,
-    tier: firstTier(client, { items: named.length, bytes: script.program.length }),
-    digest,
-    script: () => script,
-    replyOf: (bytes) => ({ type: 'encoded', bytes }),
-    runUnbatched: async (askNow) => ({
-      type: 'encoded',
-      bytes: await runUnbatched(askNow, digest === '' ? script : scriptWith(text)),
-    }),
-  });
-  assert(isEncoded(reply), 'the result of a script is encoded');
-  return reply.bytes;
+
+  script(): LazyScript {
+    return this.sent;
+  }
+
+  replyOf(bytes: Uint8Array): Reply {
+    return { type: 'encoded', bytes };
+  }
+
+  runUnbatched(ask: Ask): Promise<Reply> {
+    const { call, text, keys } = this;
+    if (this.digest !== '') this.sent = new LazyScript({ ...this.sent.decoded, text }, call.readsOnly);
+    const tier = firstTier(call.client, { items: keys.length, bytes: this.sent.bytes });
+    return escalate(this, ask, tier).then((encodedReply) => rerunWithKeyLists(call, text, encodedReply, ask));
+  }
+
+  oneStep(ask: Ask): Promise<Uint8Array | undefined> {
+    return tryOneStep(ask, this.keys, this.sent);
+  }
+
+  staged(ask: Ask): Promise<Uint8Array> {
+    return sendStaged(this.call.client, ask, this.keys, this.sent.program, this.sent.readsOnly);
+  }
+
+  async unstaged(ask: Ask, refusal: DcacheError | undefined): Promise<Uint8Array> {
+    const { client } = this.call;
+    const retries = possibleRetries(client.node.service);
+    if (refusal !== undefined) return retryAtFullStore(client, ask, this.keys, this.sent, retries, refusal);
+    return (await sendWithRetries(ask, this.keys, this.sent, retries)).encodedReply;
+  }
 }
 
 /**
@@ -97,15 +151,10 @@ async function execute(call: Call, text: Buffer, ask?: Ask, keyless?: KeylessOut
 const MAX_RUNS = 16;
 
 /** Returns `encodedReply`, unless the script must run again with the key lists that it requested. */
-function rerunWithKeyLists(
-  call: Call,
-  text: Buffer,
-  encodedReply: Uint8Array,
-  ask?: Ask,
-): Uint8Array | Promise<Uint8Array> {
+function rerunWithKeyLists(call: Call, text: Buffer, encodedReply: Uint8Array, ask?: Ask): Reply | Promise<Reply> {
   const wanted = requestedLists(encodedReply);
-  if (wanted === undefined) return encodedReply;
-  const again = async (askNow: Ask): Promise<Uint8Array> =>
+  if (wanted === undefined) return { type: 'encoded', bytes: encodedReply };
+  const again = async (askNow: Ask): Promise<Reply> =>
     execute({ ...call, listed: await listKeys(call.client, wanted, call.listed) }, text, askNow);
   return ask === undefined ? call.client.requests.runAsBarrier(again) : again(ask);
 }

@@ -43,9 +43,7 @@ const READ: readonly CommandFlag[] = ['readonly', 'fast'];
 const WRITE: readonly CommandFlag[] = ['write', 'denyoom', 'fast'];
 
 /** A large value is pinned and sent without copying. */
-const getRequest = (args: readonly Buffer[]): RequestOfType<'get'> => ({ type: 'get', key: arg(args, 0), pin: true });
-
-const get: Handler = ({ keyspace }, args) => getReply(keyspace.ask(getRequest(args)));
+const get: Handler = ({ keyspace }, args) => getReply(keyspace.ask({ type: 'get', key: arg(args, 0), pin: true }));
 
 function getReply(answer: KvAnswer): Reply {
   return answer.type === 'pinned' ? stringReply(answer.value) : valueOf(answer);
@@ -312,7 +310,10 @@ const ROWS: readonly CommandRow[] = [
     summary: 'Returns the value of a key',
     isDirect: true,
     handler: get,
-    fastPath: { requestOf: getRequest, replyTo: getReply },
+    fastPath: {
+      requestOf: (args) => ({ type: 'get', key: arg(args, 0), pin: true, ifLarge: 'describe' }),
+      replyTo: getReply,
+    },
   },
   {
     ...SET_SPEC,

@@ -14,7 +14,7 @@ import {
 } from '../../../../src/net/protocols/forwarding/kv-frames.js';
 import { someAnswer, someAskedRequest } from './some-answers.js';
 
-function roundTrip(requests: readonly FramedRequest[]): FramedRequest[] {
+function roundTrip(requests: readonly FramedRequest[]): readonly FramedRequest[] {
   const frames = new FrameWriter('requests');
   for (const request of requests) frames.addRequest(request);
   return requestsIn(frames.take().subarray(FRAME_HEADER_BYTES));

@@ -1,0 +1,28 @@
+/**
+ * Writes to a socket with one system call if nothing is queued in it. `socket.write` makes the same call, but creates a
+ * native request object and several others around it. With TLS, on Windows, or if a later Node hides the descriptor,
+ * everything goes through the stream.
+ */
+import { writeSync } from 'node:fs';
+import type { Socket } from 'node:net';
+
+interface SocketInternals extends Socket {
+  readonly encrypted?: boolean;
+  readonly _handle?: { readonly fd?: number } | null;
+}
+
+/**
+ * Returns how much of `bytes[from..to)` the kernel has taken, which `socket.bytesWritten` does not count. The caller passes
+ * the rest to `socket.write`.
+ */
+export function tryWrite(socket: SocketInternals, bytes: Uint8Array, from: number, to: number): number {
+  if (socket.encrypted === true || socket.connecting || !socket.writable || socket.writableLength > 0) return 0;
+  const fd = socket._handle?.fd ?? -1;
+  if (fd < 0) return 0;
+  try {
+    return writeSync(fd, bytes, from, to - from);
+  } catch {
+    // The stream waits if the kernel's buffer is full, and reports a broken connection.
+    return 0;
+  }
+}
