@@ -2,8 +2,8 @@
  * Drains a running node from all its groups before it is permanently removed from the cluster. This runs on the leader.
  * The planner treats the node as one that is shutting down (cluster/placement/planned-hand-over.ts): it leaves the
  * groups in which it is a replica, hands over its primary roles one group at a time, and serves until then. Clients
- * therefore see no failures and no unknown outcomes. If other nodes have capacity for its shard positions, these move
- * first (cluster/placement/move-plan.ts), and no group is ever short of a member.
+ * therefore see no failures and no unknown outcomes. If the cluster has nodes for its shard positions, these move
+ * first (cluster/placement/move-plan.ts) or the removal fails, so that no group is ever short of a member.
  *
  * A node that is down has nothing to hand over. The removal of an indispensable node is refused. Drains are not logged:
  * if leadership changes, the caller gets an error, and the node rejoins its groups unless the removal is requested
@@ -17,24 +17,13 @@ import type { NodeObserver } from '../../../core/cluster/map/node-observer.js';
 import { planDrain } from '../../../core/cluster/placement/move-plan.js';
 import { isLeaveRefused } from '../../../core/cluster/placement/planned-hand-over.js';
 
-/** The drain timeout. It exceeds a new leader's quiet period plus a handover of each group. */
+/** A drain without progress fails after this time. It exceeds a new leader's quiet period plus all handovers. */
 const MAX_WAIT_MS = 10_000;
-/**
- * If no shard position moves for this long, the node leaves its groups without moving them, because another node is
- * down or resyncing for longer.
- */
-const STALL_TIMEOUT_MS = 3_000;
 /**
  * A node that falls silent during its drain counts as down only after this long. The leader may be the one that is cut
  * off, and it steps down sooner. Removing the node with its shards would then be a second failure.
  */
 const SILENCE_GRACE_MS = 3_000;
-
-interface Evacuation {
-  readonly positions: number;
-  /** The time since which no shard position has moved. */
-  readonly sinceMs: number;
-}
 
 export interface NodeDrainsDeps {
   readonly monitor: NodeObserver;
@@ -48,8 +37,8 @@ interface Waiting {
   readonly nodeId: NodeId;
   /** The node whose removal was requested: this one, or the first worker of its machine. */
   readonly requested: NodeId;
-  /** Set while the node's shard positions are first being moved to other nodes. */
-  evacuation: Evacuation | undefined;
+  /** The number of shard positions left, while these are being moved to other nodes. */
+  unmoved: number | undefined;
   untilMs: number;
   /** When the node last counted as up during the drain. */
   upAtMs?: number;
@@ -71,9 +60,9 @@ export class NodeDrains {
    * Calls `remove` once the node is in no group, or is down, and keeps the node out of the groups until that call
    * settles. A request for a removal in progress waits for that removal.
    *
-   * Rejects with NOT_ENOUGH_NODES if a group would be left with fewer than k members, with DEADLINE_EXCEEDED if the
-   * node is still in a group after ten seconds, and with NO_LEADER if this node loses leadership. The node then remains
-   * a member.
+   * Rejects with NOT_ENOUGH_NODES if a group would be left with fewer than k members or no shard moves, with
+   * DEADLINE_EXCEEDED if the node is still in a group after ten seconds, and with NO_LEADER if this node loses
+   * leadership. The node then remains a member.
    * @param workers The node's additional workers. They drain with it, so that none takes the shards of another.
    */
   drain(nodeId: NodeId, remove: () => Promise<void>, workers: readonly NodeId[] = []): Promise<void> {
@@ -135,33 +124,25 @@ export class NodeDrains {
 
   private untilDrained(nodeId: NodeId, requested: NodeId): Promise<void> {
     return new Promise((resolve, reject) => {
-      const evacuation = { positions: 0, sinceMs: this.deps.scheduler.nowMs() };
-      this.waiting = [...this.waiting, { nodeId, requested, evacuation, untilMs: Infinity, resolve, reject }];
+      this.waiting = [...this.waiting, { nodeId, requested, unmoved: Infinity, untilMs: Infinity, resolve, reject }];
       this.check();
       this.deps.onRequest();
     });
   }
 
-  /**
-   * Returns whether the node's shard positions are still moving to other nodes. Once they stop, the node gives up the
-   * remaining ones.
-   */
+  /** Returns whether shard positions of the node have yet to move. Afterwards it leaves any remaining groups. */
   private isEvacuating(waiting: Waiting): boolean {
     const { monitor, scheduler, map } = this.deps;
-    const { nodeId, evacuation } = waiting;
-    if (evacuation === undefined) return false;
+    const { nodeId, unmoved } = waiting;
+    if (unmoved === undefined) return false;
     const nowMs = scheduler.nowMs();
-    const { groups } = map();
-    const held = groups.filter(({ holders }) => holders.includes(nodeId));
-    const isMoving = groups.some(({ joining }) => joining.some(({ takes }) => takes !== undefined));
-    const hasMoved = isMoving || held.length !== evacuation.positions;
-    if (hasMoved) waiting.evacuation = { positions: held.length, sinceMs: nowMs };
+    const plan = planDrain(map(), monitor.observations(nowMs), nodeId);
     // A move between other nodes also counts, because this node's positions move next.
+    const isMoving = map().groups.some(({ joining }) => joining.some(({ takes }) => takes !== undefined));
+    if (isMoving || plan?.positions !== unmoved) waiting.untilMs = nowMs + MAX_WAIT_MS;
     if (isMoving && monitor.mayBeUp(nodeId, nowMs)) return true;
-    const stands = !hasMoved && nowMs - evacuation.sinceMs >= STALL_TIMEOUT_MS;
-    if (!stands && planDrain(map(), monitor.observations(nowMs), nodeId) !== undefined) return true;
-    waiting.evacuation = undefined;
-    waiting.untilMs = nowMs + MAX_WAIT_MS;
+    waiting.unmoved = plan?.positions;
+    if (plan !== undefined) return true;
     monitor.beginRemoval(nodeId);
     return false;
   }
@@ -173,7 +154,14 @@ export class NodeDrains {
     const nowMs = scheduler.nowMs();
     if (monitor.mayBeUp(nodeId, nowMs)) waiting.upAtMs = nowMs;
     else if (nowMs - (waiting.upAtMs ?? -Infinity) < SILENCE_GRACE_MS) return false;
-    if (this.isEvacuating(waiting)) return false;
+    if (this.isEvacuating(waiting)) {
+      if (nowMs < waiting.untilMs) return false;
+      const message =
+        `the shards of ${requested} cannot move while another node is down, resyncing or full; try again when \`dcache ` +
+        `cluster recover\` reports that nothing is missing, or stop ${requested} first and tolerate one failure fewer`;
+      reject(new DcacheError('NOT_ENOUGH_NODES', message));
+      return true;
+    }
     const observed = monitor.observations(nowMs);
     const member = map()
       .groups.flatMap(({ inSync, joining }) => [...inSync, ...joining])

@@ -288,7 +288,7 @@ function linkFailureVictim(map: ClusterMap, group: Group, observed: Observations
   const remain = group.inSync.filter(
     (other) => !sameMember(other, victim.member) && remains(observed, other) && !requestsLeave(observed, other),
   );
-  return remain.length >= kOf(group) ? victim.member : undefined;
+  return remain.filter((other) => isMemberAlive(observed, other)).length >= kOf(group) ? victim.member : undefined;
 }
 
 /**

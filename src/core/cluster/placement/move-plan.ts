@@ -14,7 +14,7 @@ import type { NodeId } from '../../../base/ids.js';
 import { sortedNodeIds } from '../default-layout.js';
 import { type ClusterMap, type Group, groupOf, shardPositionOf } from '../map/cluster-map.js';
 import type { MapCommand } from '../map/map-commands.js';
-import { isAlive, isInGracePeriod, type Observations } from '../map/observations.js';
+import { isAlive, isInGracePeriod, type Observations, isPresumedDead, isSilent } from '../map/observations.js';
 import { machinesOf } from '../membership/machines.js';
 import { mayTakeShards, shardPositionsHeld, shardCapacity } from './shard-counts.js';
 import { countInZone, zoneNumbers, zonesOf } from './zones.js';
@@ -180,23 +180,28 @@ function bestMove<G extends PlacedGroup>(
 export interface DrainPlan {
   /** The number of shard positions that the node holds. */
   readonly positions: number;
-  /** The number of further positions that the other nodes have capacity for. */
+  /** The number of further positions that the other nodes have capacity for, or Infinity while one is silent. */
   readonly capacity: number;
 }
 
 /**
  * Returns what draining the node requires. Returns undefined if its positions cannot move, because some group already
- * includes all other nodes, or some member runs release 0.1.0.
+ * includes all other nodes, or some member runs release 0.1.0. Nodes that are silent or stopping count, since they may
+ * return.
  */
 export function planDrain(map: ClusterMap, observed: Observations, nodeId: NodeId): DrainPlan | undefined {
-  if (!featuresOf(observed.clusterVersion).placementByCapacity || !isAlive(observed, nodeId)) return undefined;
+  if (!featuresOf(observed.clusterVersion).placementByCapacity || isSilent(observed, nodeId)) return undefined;
   const groups = map.groups.filter(({ holders }) => holders.includes(nodeId));
-  const others = observed.members.filter((other) => other !== nodeId && mayTakeShards(observed, other));
+  const others = observed.members.filter(
+    (other) => other !== nodeId && !observed.draining.has(other) && !isPresumedDead(observed, other),
+  );
   // A node that is taking another position in the group cannot take this one yet, which is no reason to refuse.
   const mayMove = groups.length > 0 && groups.every(({ holders }) => others.some((other) => !holders.includes(other)));
   if (!mayMove) return undefined;
   const held = shardPositionsHeld(map.groups);
-  const free = others.map((other) => Math.max(0, shardCapacity(observed, other) - (held.get(other) ?? 0)));
+  const free = others.map((other) =>
+    mayTakeShards(observed, other) ? Math.max(0, shardCapacity(observed, other) - (held.get(other) ?? 0)) : Infinity,
+  );
   return { positions: groups.length, capacity: free.reduce((sum, count) => sum + count, 0) };
 }
 

@@ -51,7 +51,9 @@ export function isLeaving(observed: Observations, member: GroupMember): boolean 
 export function leavingMembers(map: ClusterMap, group: Group, observed: Observations): readonly GroupMember[] {
   const leaving = group.inSync.filter((member) => isLeaving(observed, member) && !isGone(observed, member));
   if (leaving.length === 0) return leaving;
-  return staying(group, observed).length >= kOf(group) ? leaving : [];
+  // A member that a new leader has not heard yet may be the dead predecessor.
+  const heard = staying(group, observed).filter((member) => isMemberAlive(observed, member));
+  return heard.length >= kOf(group) ? leaving : [];
 }
 
 /**

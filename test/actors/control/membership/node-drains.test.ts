@@ -2,6 +2,7 @@ import { beforeEach, describe, expect, test } from 'vitest';
 import { NodeDrains } from '../../../../src/actors/control/membership/node-drains.js';
 import type { ClusterMap } from '../../../../src/core/cluster/map/cluster-map.js';
 import { NodeObserver, type NodeObserverDeps } from '../../../../src/core/cluster/map/node-observer.js';
+import { leavingMembers } from '../../../../src/core/cluster/placement/planned-hand-over.js';
 import { mayTakeShards } from '../../../../src/core/cluster/placement/shard-counts.js';
 import { applyAll, incarnationOf, incarnations, newMap, nodes } from '../../../core/cluster/some-maps.js';
 import { heartbeatOf, TIMINGS } from '../../../core/cluster/some-observations.js';
@@ -132,6 +133,15 @@ test('a leader that stops hearing its peers steps down without removing the drai
   expect(await removal).toMatchObject({ code: 'NO_LEADER' });
 });
 
+test('a node leaves no group until a new leader has heard k other members', () => {
+  const leaving = (): number => leavingMembers(map, map.groups[0]!, monitor.observations(0)).length;
+  drains.drain(nodeId, remove).catch(() => undefined);
+  receiveAll(3);
+  expect(leaving()).toBe(0);
+  receiveAll(4);
+  expect(leaving()).toBe(1);
+});
+
 test('a loss of leadership is reported', async () => {
   receiveAll();
   const removal = drains.drain(nodeId, remove).catch((error: unknown) => error);
@@ -180,18 +190,20 @@ describe('when other nodes have capacity', () => {
     expect(isBeingRemoved()).toBe(false);
   });
 
-  test('the node leaves its groups if nothing moves for three seconds', async () => {
-    drains.drain(nodeId, remove).catch(() => undefined);
-    for (let tenths = 0; tenths < 29; tenths++) {
-      await scheduler.advance(100);
-      receiveAll(6);
+  test.each([
+    ['nothing moves', 6],
+    ['a new leader has not heard the only spare node', 5],
+  ])('the node keeps its shards if %s', async (_, heard) => {
+    open({ ...deps, clusterVersion: () => 2, members: () => nodes(6) });
+    const removal = drains.drain(nodeId, remove).catch((error: unknown) => error);
+    for (let tenths = 0; tenths <= 100; tenths++) {
+      receiveAll(heard);
       drains.check();
+      expect(isBeingRemoved()).toBe(false);
+      await scheduler.advance(100);
     }
-    expect(isBeingRemoved()).toBe(false);
-    await scheduler.advance(100);
-    receiveAll(6);
-    drains.check();
-    expect(isBeingRemoved()).toBe(true);
+    expect(await removal).toMatchObject({ code: 'NOT_ENOUGH_NODES' });
+    expect([removals.length, isDraining()]).toEqual([0, false]);
   });
 });
 
@@ -212,6 +224,7 @@ describe('a machine with workers', () => {
   });
 
   test('keeps its positions if the others cannot serve without it', async () => {
+    open({ ...deps, clusterVersion: () => 9, members: () => nodes(5) });
     receiveAll();
     await expect(drains.drain(nodeId, remove, [third, fourth])).rejects.toMatchObject({ code: 'NOT_ENOUGH_NODES' });
     drains.check();
