@@ -54,10 +54,15 @@ export const eventLoopScheduler: Scheduler = {
 /** Returns a scheduler that runs every task through `guard`. */
 export function guardedScheduler(scheduler: Scheduler, guard: (task: () => void) => void): Scheduler {
   const guarded = (task: () => void) => (): void => guard(task);
+  // Every write batches the same task, which is therefore wrapped only once.
+  let batched: { readonly task: () => void; readonly run: () => void } | undefined;
   return {
     soon: (task) => scheduler.soon(guarded(task)),
     nextIteration: (task) => scheduler.nextIteration(guarded(task)),
-    whenBatched: (task) => scheduler.whenBatched(guarded(task)),
+    whenBatched: (task) => {
+      if (batched?.task !== task) batched = { task, run: guarded(task) };
+      scheduler.whenBatched(batched.run);
+    },
     after: (delayMs, task) => scheduler.after(delayMs, guarded(task)),
     nowMs: scheduler.nowMs.bind(scheduler),
   };

@@ -12,9 +12,11 @@ export class MemoryClaim {
   /** False once any script or command of the request is one that Redis refuses at the limit. */
   mayUseReserve = true;
 
-  readonly onListedWrite: OnWrite = (command, words) => {
-    if (deniesOom(command, words)) this.mayUseReserve = false;
-  };
+  forList(): OnWrite {
+    return (command, words) => {
+      if (deniesOom(command, words)) this.mayUseReserve = false;
+    };
+  }
 
   /** @param flags The shebang's flags, or undefined if the script has no shebang. */
   forScript(flags: readonly string[] | undefined): OnWrite {

@@ -22,6 +22,7 @@ const PIECE_BYTES = 16 * 1024;
  * @throws ReplyTooLarge if the result exceeds the limit.
  */
 export function luaReply(value: Value, client: Protocol, scriptProtocol: Protocol, maxBytes: number): Uint8Array {
+  if (typeof value === 'number') return Buffer.from(integer(value), 'latin1');
   const encoder = new LuaReplyEncoder(value, client, scriptProtocol, Math.min(maxBytes, LIMITS.maxValueBytes));
   let text = '';
   while (!encoder.isDone) text += encoder.next();
@@ -89,7 +90,7 @@ function encode(
   level: number,
 ): string | Aggregate {
   const none = client === 3 ? '_\r\n' : '$-1\r\n';
-  if (typeof value === 'number') return `:${integerOf(value)}\r\n`;
+  if (typeof value === 'number') return integer(value);
   if (typeof value === 'boolean') {
     if (scriptProtocol === 2) return value ? ':1\r\n' : none;
     return client === 3 ? `#${value ? 't' : 'f'}\r\n` : `:${value ? 1 : 0}\r\n`;
@@ -149,4 +150,8 @@ function contentsOf(table: LuaTable, withValues: boolean): readonly Value[] {
     if (withValues) items.push(entry[1]);
   }
   return items;
+}
+
+function integer(value: number): string {
+  return `:${integerOf(value)}\r\n`;
 }

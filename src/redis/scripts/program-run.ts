@@ -2,6 +2,7 @@
  * Holds the state of one run of a program that is the same on every route: its delivery quota, memory claim, events and
  * key lists. The routes add their limits (script-runner.ts, staged-run.ts).
  */
+import { NO_ITEMS } from '../../base/short-lists.js';
 import { MalformedBytes } from '../../base/byte-reader.js';
 import type { Features } from '../../base/features.js';
 import { errorFields } from '../../base/log.js';
@@ -120,7 +121,7 @@ export class ProgramRun {
       refusesNewCommands: false,
       published: undefined,
       events: this.events,
-      onWrite: this.claim.onListedWrite,
+      onWrite: this.claim.forList(),
       onKeyUsed: (command, key) => this.checkReservation(command, key, count === 1),
       meter,
     };
@@ -215,6 +216,6 @@ export function keyText(key: Uint8Array): string {
 
 /** Completes KEYS with the declared keys that cannot be stored. */
 export function withUnstorable(names: string[], { scope }: Program): string[] {
-  for (const { index, name } of scope?.unstorable ?? []) names.splice(index, 0, textOf(name));
+  for (const { index, name } of scope?.unstorable ?? NO_ITEMS) names.splice(index, 0, textOf(name));
   return names;
 }

@@ -1,4 +1,5 @@
 /** Executes requests against a partition's store, by the same rules as in raft mode (store/kv-decisions.ts). */
+import { isUnchanged } from '../../../core/store/operations/transaction.js';
 import { writeEdit } from '../../../core/store/collections/hash-edits.js';
 import type { RequestOfType } from '../../../core/store/keyspace.js';
 import { KvDecisions } from '../../../core/store/kv-decisions.js';
@@ -12,6 +13,7 @@ import type {
   KvRequest,
   ReadReply,
   ReadRequest,
+  SeenKey,
   WriteReply,
   WriteRequest,
 } from '../../../core/store/requests.js';
@@ -56,6 +58,13 @@ export class Decisions {
     const needed = recordsNeeded(store, request, this.timeMs);
     store.partition.verifiesBytes = verifiesBytes;
     return needed;
+  }
+
+  /** Checks a key as a transaction does, and so removes it if it has expired. */
+  isUnchanged(seen: SeenKey): boolean {
+    const { decisions } = this;
+    decisions.dropExpired(seen.key);
+    return isUnchanged(seen, decisions.find(seen.key), decisions.clockOffsetMs);
   }
 
   write(request: KeyWrite): WriteReply {

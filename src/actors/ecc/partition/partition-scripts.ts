@@ -32,7 +32,7 @@ import type { PendingRequest } from '../../data/pending-request.js';
 import { type ReservationWaits, waitedMsOf } from '../../data/reservation-waits.js';
 import type { Coordinator } from '../transactions/coordinator.js';
 import type { PartitionLocks } from '../transactions/partition-locks.js';
-import type { KeyedRequest } from './decisions.js';
+import type { Decisions, KeyedRequest } from './decisions.js';
 import type { PartitionServiceDeps, Serving } from './partition-deps.js';
 
 /** The steps that scripts share with other requests (slow-path.ts). */
@@ -59,7 +59,7 @@ const RESTART_BYTES = 8 * 1024;
 /** A program with more keys is unlikely to need only those of this partition, as `BRPOP` often does. */
 const MAX_LOCAL_KEYS = 8;
 
-const SMALL_EDIT_BYTES = 64 * 1024;
+const SMALL_WRITE_BYTES = 64 * 1024;
 
 export class PartitionScripts {
   private readonly deps: PartitionServiceDeps;
@@ -180,8 +180,7 @@ export class PartitionScripts {
     if (refusal !== undefined) return pending.failed(refusal);
     // A time-sliced script omits its deletes of missing keys.
     if (isLong) decisions.clearMisses();
-    const missing = requests.find((part) => decisions.recordsNeeded(part).length > 0);
-    if (missing !== undefined) return this.fetchPart(pending, missing);
+    for (const part of requests) if (decisions.recordsNeeded(part).length > 0) return this.fetchPart(pending, part);
     const effects = { type: 'transaction', key: request.key, unchanged, requests, events } as const;
     const write = mayUseReserve ? { mayUseReserve, ...effects } : effects;
     this.executeScript(pending, write, done, nowMs);
@@ -198,7 +197,7 @@ export class PartitionScripts {
     const liveBytesBefore = table.liveBytes;
     const execute = (): KvReply => {
       primary.store.tick(nowMs, 0);
-      const reply = decisions.write(onlyEditOf(write) ?? this.deps.compress(write));
+      const reply = decisions.write(this.deps.compress(onlyWriteOf(write, decisions) ?? write));
       return isApplied(reply) ? done : reply;
     };
     const { result, index } = this.service.change(() => primary.recorded(pending.writeId, write.key, execute), true);
@@ -219,13 +218,19 @@ export class PartitionScripts {
 }
 
 /**
- * Returns the one small edit that most lone commands come down to. It needs none of the checks of a transaction: the
- * key was read in this event-loop iteration, and an edit does nothing to a collection that has been evicted since.
+ * Returns the one small write that most lone commands and short scripts come down to. It needs none of the limits of a
+ * transaction. Its key was read in this event-loop iteration, and an edit does nothing to a collection that has been
+ * evicted since.
  */
-function onlyEditOf({ unchanged, requests }: ScriptedWrite): (KeyRequest & KeyWrite) | undefined {
-  const [only] = requests;
-  if (unchanged.length !== 1 || requests.length !== 1 || only?.type !== 'change-hash') return undefined;
-  return only.change.type === 'edit' && requestBytes(only) <= SMALL_EDIT_BYTES ? only : undefined;
+function onlyWriteOf(
+  { unchanged, requests }: ScriptedWrite,
+  decisions: Decisions,
+): (KeyRequest & KeyWrite) | undefined {
+  const only = requests[0];
+  if (unchanged.length !== 1 || requests.length !== 1 || only === undefined || requestBytes(only) > SMALL_WRITE_BYTES)
+    return undefined;
+  if (only.type === 'change-hash') return only.change.type === 'edit' ? only : undefined;
+  return (only.type === 'set' || only.type === 'increment') && decisions.isUnchanged(unchanged[0]!) ? only : undefined;
 }
 
 function asFullRead(key: Uint8Array): KeyRequest {

@@ -181,9 +181,10 @@ export class TransactionOverlay implements CollectionHost {
 
   /** The keys that have been accessed, in their original state. */
   get seen(): readonly SeenKey[] {
-    const all = [...this.keys.values()].map(({ seen }) => seen);
+    let all: readonly SeenKey[] = NO_ITEMS;
+    for (const { seen } of this.keys.values()) all = appended(all, seen);
     if (this.absent !== undefined)
-      for (const [name] of this.absent) all.push({ key: fromLatin1(name), version: 0, expiresAtMs: null });
+      for (const [name] of this.absent) all = appended(all, { key: fromLatin1(name), version: 0, expiresAtMs: null });
     return all;
   }
 

@@ -118,7 +118,10 @@ export class KeyEventBuffer {
   }
 
   onCommitted(index: number): void {
-    if (this.decided.length === 0) return;
+    if (this.decided.length > 0) this.emitThrough(index);
+  }
+
+  private emitThrough(index: number): void {
     const first = this.decided.findIndex((each) => each.index > index || !areComplete(each.recalls));
     const count = first < 0 ? this.decided.length : first;
     for (const { events } of this.decided.splice(0, count)) for (const event of events) this.watch.emit(event);

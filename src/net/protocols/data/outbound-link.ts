@@ -15,7 +15,7 @@ import { LinkFault } from '../../link/frame.js';
 import { MAX_HANDSHAKE_BYTES } from '../../link/handshake.js';
 import type { Link, LinkProtocol, LinkLimits, LinkEnd } from '../../link/link.js';
 import type { LinkDeps } from './inbound-link.js';
-import { frameOf, framesOf } from './message-frames.js';
+import { frameOf, framesOf, type Framing } from './message-frames.js';
 
 const OUTBOUND_LIMITS: LinkLimits = {
   maxPayloadBytes: MAX_HANDSHAKE_BYTES,
@@ -32,14 +32,15 @@ export class OutboundLink implements LinkProtocol {
   private readonly deps: LinkDeps;
   private outbox: readonly DataMessage[] = NO_ITEMS;
   private outboxBytes = 0;
-  /** The cluster version for which `joinsPartitions` was looked up. Caching it keeps the lookup off the write path. */
+  /** The cluster version for which `framing` was looked up. Caching it keeps the lookup off the write path. */
   private framedForVersion = 0;
-  private joinsPartitions = false;
+  private framing: Framing;
 
   constructor(link: Link, to: GroupMember, deps: LinkDeps, onClosed: (end: LinkEnd) => void) {
     this.link = link;
     this.to = to;
     this.deps = deps;
+    this.framing = { buffers: deps.buffers, joinsPartitions: false };
     this.onClosed = onClosed;
   }
 
@@ -82,9 +83,9 @@ export class OutboundLink implements LinkProtocol {
     const version = clusterVersion();
     if (version !== this.framedForVersion) {
       this.framedForVersion = version;
-      this.joinsPartitions = featuresOf(version).batchedAppends;
+      this.framing = { buffers, joinsPartitions: featuresOf(version).batchedAppends };
     }
-    const framing = { buffers, joinsPartitions: this.joinsPartitions };
+    const { framing } = this;
     record.sent.messages.add(messages.length);
     if (sizeBytes < DEFAULT_BUFFER_LIMITS.minBytes) {
       const frame = frameOf(messages, sizeBytes, framing);
@@ -93,7 +94,7 @@ export class OutboundLink implements LinkProtocol {
     }
     for (const frame of framesOf(messages, framing)) {
       record.sent.bytes.add(frame.length);
-      this.link.send(frame, () => buffers.release(frame));
+      this.link.send(frame, buffers.release.bind(buffers, frame));
     }
   }
 }
