@@ -4,6 +4,12 @@ const NO_CAPACITY = new Uint8Array(0);
 const MAX_KEPT_BYTES = 64 * 1024;
 const LARGE_BYTES = 1024 * 1024;
 
+/** Lends uninitialized buffers (base/buffer-pool.ts). */
+interface Lender {
+  take(length: number): Uint8Array<ArrayBuffer>;
+  release(bytes: Uint8Array): void;
+}
+
 /**
  * Appends integers and byte strings to a buffer that grows by doubling. It serves the internal formats that must be
  * fast (log entries, Raft messages); everything that a client sees is protobuf.
@@ -16,9 +22,14 @@ export class ByteWriter {
   length = 0;
   /** The last result of `written`, while it is a view of `bytes`. Reused writers mostly repeat its length. */
   private view = NO_CAPACITY;
+  private readonly pool: Lender | undefined;
 
-  /** @param initial The initial capacity in bytes, or the initial buffer, whose ownership passes to the writer. */
-  constructor(initial: number | Uint8Array<ArrayBuffer> = 256) {
+  /**
+   * @param initial The initial capacity in bytes, or the initial buffer, whose ownership passes to the writer.
+   * @param pool Lends the buffers that are too large to keep, until `reset`.
+   */
+  constructor(initial: number | Uint8Array<ArrayBuffer> = 256, pool?: Lender) {
+    this.pool = pool;
     this.bytes = typeof initial === 'number' ? new Uint8Array(Math.max(16, initial)) : initial;
   }
 
@@ -128,8 +139,10 @@ export class ByteWriter {
 
   /** Works like `clear`, but drops a large buffer. */
   reset(): void {
-    if (this.bytes.length > MAX_KEPT_BYTES) this.bytes = this.view = NO_CAPACITY;
     this.length = 0;
+    if (this.bytes.length <= MAX_KEPT_BYTES) return;
+    this.pool?.release(this.bytes);
+    this.bytes = this.view = NO_CAPACITY;
   }
 
   /**
@@ -151,8 +164,11 @@ export class ByteWriter {
   private grow(count: number): void {
     // What follows a very large string is usually short, and should not cause another copy of it.
     const spare = count > LARGE_BYTES ? count >> 4 : 0;
-    const grown = new Uint8Array(Math.max(16, this.length + count + spare, this.bytes.length * 2));
+    const capacity = Math.max(16, this.length + count + spare, this.bytes.length * 2);
+    const pool = capacity > MAX_KEPT_BYTES ? this.pool : undefined;
+    const grown = pool?.take(capacity) ?? new Uint8Array(capacity);
     grown.set(this.bytes.subarray(0, this.length));
+    pool?.release(this.bytes);
     this.bytes = grown;
     this.view = NO_CAPACITY;
   }

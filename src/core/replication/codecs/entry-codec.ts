@@ -173,12 +173,14 @@ function readOtherDbKeys(reader: ByteReader): OtherDbCounts {
 
 /** Collects the commands of one entry. Copies all arguments. */
 export class EntryWriter implements EntryVisitor {
-  private readonly writer = new ByteWriter(4096);
+  /** It borrows its large buffers, or each partition would keep the megabyte that releasing a segment takes. */
+  private readonly writer: ByteWriter;
   private readonly header = new ByteWriter(32);
   private readonly buffers: BufferPool;
 
   constructor(buffers = withoutRecycling()) {
     this.buffers = buffers;
+    this.writer = new ByteWriter(4096, buffers);
   }
 
   /** The encoded size of the commands so far. */
@@ -232,7 +234,9 @@ export class EntryWriter implements EntryVisitor {
       return this.header.moveTo(this.writer.skip(length).finishView().copyWithin(length, 0), 0);
     const entry = this.header.moveTo(this.buffers.take(length + this.writer.length), 0);
     this.header.reset();
-    return this.writer.moveTo(entry, length);
+    this.writer.moveTo(entry, length);
+    this.writer.reset();
+    return entry;
   }
 
   private refs(refs: RecordRefs): void {
