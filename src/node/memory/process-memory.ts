@@ -45,14 +45,15 @@ export class ProcessMemory {
     this.releasedAtMs = meters.nowMs();
   }
 
-  /** Call this once all threads of the node have started. */
+  /** Call this once all threads of the node have started. Loading the code has already grown the young generation. */
   limitHeaps(): void {
     this.heapLimits = new HeapLimits();
+    this.allocator?.collectGarbage();
   }
 
   /** Call this several times per second, from a timer that fires anyway. */
   maybeRelease(): void {
-    this.heapLimits?.check();
+    this.heapLimits?.check(this.pool.blockBytes);
     const nowMs = this.meters.nowMs();
     if (nowMs - this.releasedAtMs < PERIOD_MS) return;
     this.releasedAtMs = nowMs;
