@@ -8,7 +8,7 @@ export async function renderChartSettings(compiled) {
   const { SETTINGS, flagOf } = await compiled('node/config/settings.js');
   const { resolveConfig } = await compiled('node/config/config.js');
   const { minMemoryBytes } = await compiled('node/config/ecc-config.js');
-  const { BASE_OVERHEAD_BYTES } = await compiled('node/memory/memory-limit.js');
+  const { BASE_OVERHEAD_BYTES, PEAK_OVERHEAD_BYTES } = await compiled('node/memory/memory-limit.js');
   const { checkCode } = await compiled('core/cluster/code-layout.js');
   const { LIMITS } = await compiled('base/limits.js');
   const { REDIS_POLICY_NAMES } = await compiled('core/store/reclaim/eviction-policy.js');
@@ -50,6 +50,7 @@ export async function renderChartSettings(compiled) {
     k: LIMITS.maxDataPositions,
     m: LIMITS.maxParityPositions,
     overheadMib: BASE_OVERHEAD_BYTES / 2 ** 20,
+    peakOverheadMib: PEAK_OVERHEAD_BYTES / 2 ** 20,
   };
   const minMib = {};
   for (let nodes = 3; nodes <= limits.nodes; nodes++)

@@ -7,13 +7,14 @@ import { once } from 'node:events';
 import { connect } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Redis } from 'ioredis';
+import { PEAK_OVERHEAD_BYTES } from '../../src/node/memory/memory-limit.js';
 import { startDcache } from './redis/systems.js';
 import { statusBytes, probeDuring } from './shared/bystander.js';
 
 const MIB = 1024 ** 2;
 const MAX_MEMORY_MIB = 128;
 const [mode = 'ecc', pattern = '^mixed', clients = '200'] = process.argv.slice(2);
-const allowedMib = MAX_MEMORY_MIB + 300;
+const allowedMib = MAX_MEMORY_MIB + PEAK_OVERHEAD_BYTES / MIB;
 
 type Words = readonly (string | number)[];
 

@@ -120,7 +120,8 @@ A small pod may have what `auto` would give it.
 {{/* The disk space of a full node in MiB (docs/operations/sizing.md). Takes the same argument as dcache.checkSettings. */}}
 {{- define "dcache.diskMib" -}}
 {{- $limit := divf (include "dcache.bytes" .root.Values.resources.limits.memory) 1048576 -}}
-{{- $data := maxf (subf (mulf $limit 0.9) 300) (divf $limit 6) -}}
+{{- $overheadMib := (.root.Files.Get "files/settings.yaml" | fromYaml).limits.peakOverheadMib -}}
+{{- $data := maxf (subf (mulf $limit 0.9) $overheadMib) (divf $limit 6) -}}
 {{- $memory := get .settings "max-memory" | toString -}}
 {{- if not (has $memory (list "auto" "off")) }}{{ $data = divf (include "dcache.bytes" $memory) 1048576 }}{{ end -}}
 {{- $persist := get .settings "persist" | default "stop" | lower -}}
