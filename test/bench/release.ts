@@ -13,6 +13,7 @@ import { join, resolve } from 'node:path';
 import { listReleases, prepareRelease, releaseFolder } from '../../bin/tooling/releases.mjs';
 import { median } from '../../src/bench/measure/statistics.js';
 import { type Lap, runLap } from './redis/lap.js';
+import type { RequestShape } from './redis/request-batch.js';
 import { startDcache, type System } from './redis/systems.js';
 import { estimateRatio } from './release/paired-ratio.js';
 import { refuse, parseFlags } from './shared/command-line.js';
@@ -30,7 +31,7 @@ const flags = parseFlags({
   mode: 'ecc',
 });
 
-type Load = Pick<Lap, 'shape' | 'connections' | 'depth'>;
+type Load = Pick<Lap, 'connections' | 'depth'> & { readonly shape: RequestShape };
 /** The microseconds of CPU time per request, of this build and of the other. */
 type Micros = readonly [own: number, other: number];
 

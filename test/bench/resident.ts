@@ -35,7 +35,7 @@ import { MeasuredCluster, type ClusterPlan } from './resident/measured-cluster.j
 import { measureFailures, measurePhases, measureSoak, type Measurement, type Run } from './resident/scenarios.js';
 import { cpuTable, errorLines, failureTable, breakdownTable, progressLine, residentTable } from './resident/tables.js';
 import { hashWorkload, sampleWorkload, standardWorkloads, type Workload } from './resident/workloads.js';
-import { print, parseFlags } from './shared/command-line.js';
+import { print, parseFlags, positive } from './shared/command-line.js';
 
 type Scenario =
   | { readonly type: 'phases'; readonly valkey: string | undefined; readonly clientGzip: boolean }
@@ -102,12 +102,6 @@ function readPlan(): Plan {
     pipeline: Math.ceil(positive('pipeline', flags.pipeline)),
     json: flags.json,
   };
-}
-
-function positive(flag: string, text: string): number {
-  const number = Number(text);
-  if (number > 0 && Number.isFinite(number)) return number;
-  throw new RangeError(`--${flag} is "${text}"; it must be a number above 0`);
 }
 
 function parseCode(text: string): Code {

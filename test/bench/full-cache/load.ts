@@ -1,4 +1,5 @@
 /** Runs Redis clients that continuously write and read a random mix of typical cache data. */
+import { setTimeout as sleep } from 'node:timers/promises';
 import type { Redis } from 'ioredis';
 import { Prng } from '../../../src/base/prng.js';
 import { runLanes } from '../../../src/bench/measure/load.js';
@@ -20,12 +21,16 @@ export class FullCacheLoad {
   private isOver = false;
   private done = 0;
 
-  constructor(clients: readonly Redis[], keys: number) {
+  /** @param rate The maximum number of requests per second. */
+  constructor(clients: readonly Redis[], keys: number, rate: number) {
     this.keys = keys;
     const prngs = clients.map((_, i) => new Prng(i + 1));
     for (const client of clients) client.on('error', (error: Error) => this.note(error));
     const loop = { lanes: clients.length, until: () => this.isOver };
-    this.running = runLanes(loop, (lane) => this.send(clients[lane]!, prngs[lane]!));
+    const intervalMs = (1_000 * PIPELINE_DEPTH * clients.length) / rate;
+    this.running = runLanes(loop, async (lane) => {
+      await Promise.all([this.send(clients[lane]!, prngs[lane]!), intervalMs > 0 && sleep(intervalMs)]);
+    });
   }
 
   /** Requests that were answered since the last call. */

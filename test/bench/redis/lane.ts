@@ -4,8 +4,8 @@
 import { connect, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import type { Latencies } from '../../../src/bench/measure/latencies.js';
-import { BULK, ERROR, INTEGER, NIL, ReplyScanner, SIMPLE } from './reply-scanner.js';
-import { RequestBatch, type RequestShape } from './request-batch.js';
+import { BULK, ERROR, INTEGER, NIL, ReplyScanner } from './reply-scanner.js';
+import type { Requests } from './request-batch.js';
 
 /** Where a system listens for the Redis protocol. */
 export interface Endpoint {
@@ -36,13 +36,15 @@ export interface Tally {
 
 export interface LaneOptions {
   readonly endpoint: Endpoint;
-  readonly shape: RequestShape;
+  readonly requests: Requests;
   /** Requests in a batch. */
   readonly depth: number;
   /** The read buffer. All lanes may share it, since each scans its data before another one reads. */
   readonly buffer: Buffer;
   readonly keys: KeySource;
   readonly tally: Tally;
+  /** Returns when the next batch is due. Without it, a batch follows the last reply at once. */
+  readonly nextDueMs: (() => number) | undefined;
 }
 
 export class Lane {
@@ -52,22 +54,18 @@ export class Lane {
   private readonly socket: Socket;
   /** Never resolves. It rejects when the connection fails or closes, or on a protocol error. */
   private readonly broken: Promise<never>;
-  private readonly batch: RequestBatch;
+  private readonly nextKey = (): number => this.options.keys.next();
   private readonly scanner = new ReplyScanner((type, value) => this.onReply(type, value));
-  /** One for the request, and one for its WAIT if it has one. */
-  private readonly repliesPerRequest: number;
-  /** The start time of the batch in flight. */
   private missingReplies = 0;
+  /** The start time of the batch in flight. */
   private sentAtMs = 0;
   /** The error of the request whose replies are arriving, or empty if there is none so far. */
   private fault = '';
   private onFinished: () => void = () => undefined;
 
   constructor(options: LaneOptions) {
-    const { endpoint, shape, depth, buffer } = options;
+    const { endpoint, buffer } = options;
     this.options = options;
-    this.batch = new RequestBatch(shape, depth);
-    this.repliesPerRequest = shape.operation === 'set' && shape.replicas > 0 ? 2 : 1;
     const onread = { buffer, callback: (length: number): boolean => this.onBytes(length) };
     const place = { ...endpoint, noDelay: true, onread };
     const socket = endpoint.ca === undefined ? connect(place) : connectTls(place);
@@ -83,7 +81,7 @@ export class Lane {
   /** Resolves when the supply of keys ends and all requests are answered. Rejects when the connection breaks. */
   run(): Promise<void> {
     const finished = new Promise<void>((resolve) => (this.onFinished = resolve));
-    this.send();
+    this.schedule(performance.now());
     return Promise.race([this.broken, finished]);
   }
 
@@ -91,13 +89,19 @@ export class Lane {
     this.socket.destroy();
   }
 
-  private send(): void {
-    const { depth, keys } = this.options;
-    for (let i = 0; i < depth; i++) this.batch.setKey(i, keys.next());
-    this.missingReplies = depth * this.repliesPerRequest;
-    this.sentAtMs = performance.now();
+  /** The latency of an overdue batch counts from when it was due, which avoids coordinated omission. */
+  private schedule(nowMs: number): void {
+    const dueMs = this.options.nextDueMs?.() ?? nowMs;
+    if (dueMs <= nowMs) this.send(dueMs);
+    else setTimeout(() => this.send(performance.now()), dueMs - nowMs);
+  }
+
+  private send(startMs: number): void {
+    const { depth, requests } = this.options;
+    this.missingReplies = depth * requests.repliesPerRequest;
+    this.sentAtMs = startMs;
     // The buffer changes only after all replies have arrived, so the server has read it.
-    this.socket.write(this.batch.bytes);
+    this.socket.write(requests.encode(this.nextKey));
   }
 
   /** @returns True, to continue reading. */
@@ -112,29 +116,23 @@ export class Lane {
     const nowMs = performance.now();
     this.options.tally.latencies.record(nowMs - this.sentAtMs);
     if (this.options.keys.isOver(nowMs)) this.onFinished();
-    else this.send();
+    else this.schedule(nowMs);
     return true;
   }
 
   private onReply(type: number, value: number): void {
     if (this.missingReplies === 0) throw new Error('an unsolicited reply');
-    const isWaitReply = this.repliesPerRequest === 2 && this.missingReplies % 2 === 1;
-    if (!this.isRight(type, value, isWaitReply)) this.fault = this.describe(type, value, isWaitReply);
-    this.missingReplies--;
-    if (this.missingReplies % this.repliesPerRequest !== 0) return;
-    const { tally } = this.options;
+    const { requests, depth, tally } = this.options;
+    const { repliesPerRequest } = requests;
+    const index = depth * repliesPerRequest - this.missingReplies--;
+    if (!requests.isRight(index, type, value)) this.fault = this.describe(type, value, index % repliesPerRequest === 1);
+    if (this.missingReplies % repliesPerRequest !== 0) return;
     if (this.fault === '') tally.answered++;
     else {
       tally.failed++;
       tally.failure = this.fault;
       this.fault = '';
     }
-  }
-
-  private isRight(type: number, value: number, isWaitReply: boolean): boolean {
-    const { operation, valueBytes, replicas } = this.options.shape;
-    if (isWaitReply) return type === INTEGER && value >= replicas;
-    return operation === 'set' ? type === SIMPLE : type === BULK && value === valueBytes;
   }
 
   private describe(type: number, value: number, isWaitReply: boolean): string {

@@ -3,13 +3,14 @@ import { Prng } from '../../../src/base/prng.js';
 import { Latencies } from '../../../src/bench/measure/latencies.js';
 import { cpuSecondsOf } from '../../../src/bench/measure/proc.js';
 import { Lane, type Endpoint, type KeySource, type Tally } from './lane.js';
-import type { RequestShape } from './request-batch.js';
+import { type Mix, MixedRequests } from './mixed-requests.js';
+import { RequestBatch, type RequestShape } from './request-batch.js';
 
 export interface Lap {
   readonly endpoints: readonly Endpoint[];
   /** The system's processes. */
   readonly pids: readonly number[];
-  readonly shape: RequestShape;
+  readonly shape: RequestShape | Mix;
   readonly connections: number;
   /** Requests that a connection sends at once. */
   readonly depth: number;
@@ -17,6 +18,8 @@ export interface Lap {
   readonly keys: number;
   /** Uses random keys from this seed for this long. If it is undefined, each key is used once, in order. */
   readonly random: { readonly seed: number; readonly ms: number } | undefined;
+  /** Requests per second over all connections. The default is a closed loop. */
+  readonly rate?: number | undefined;
 }
 
 export interface LapResult extends Omit<Tally, 'latencies'> {
@@ -32,7 +35,8 @@ const IDLE_TIMEOUT_MS = 15_000;
 const READ_BYTES = 256 * 1024;
 
 /** Rejects when a connection fails or closes, on a protocol error, or when no reply arrives for 15 s. */
-export async function runLap({ endpoints, pids, shape, connections, depth, keys, random }: Lap): Promise<LapResult> {
+export async function runLap(lap: Lap): Promise<LapResult> {
+  const { endpoints, pids, shape, connections, depth, keys, random, rate } = lap;
   const tally: Tally = { answered: 0, failed: 0, failure: '', latencies: new Latencies() };
   const sourceOf = (own: readonly number[] | undefined): KeySource => {
     const count = own?.length ?? keys;
@@ -44,7 +48,13 @@ export async function runLap({ endpoints, pids, shape, connections, depth, keys,
   const buffer = Buffer.alloc(READ_BYTES);
   const lanes = Array.from({ length: connections }, (_, i) => {
     const endpoint = endpoints[i % endpoints.length] ?? { host: '127.0.0.1', port: 0 };
-    return new Lane({ endpoint, shape, depth, buffer, keys: sources[i % endpoints.length] ?? common, tally });
+    const requests =
+      'operation' in shape
+        ? new RequestBatch(shape, depth)
+        : new MixedRequests(shape, depth, (random?.seed ?? 0) * connections + i);
+    const nextDueMs = rate === undefined ? undefined : schedule((1000 * depth * connections) / rate, i / connections);
+    const source = sources[i % endpoints.length] ?? common;
+    return new Lane({ endpoint, requests, depth, buffer, keys: source, tally, nextDueMs });
   });
   try {
     await Promise.all(lanes.map(({ connected }) => connected));
@@ -66,6 +76,12 @@ export async function runLap({ endpoints, pids, shape, connections, depth, keys,
   } finally {
     for (const lane of lanes) lane.close();
   }
+}
+
+/** Returns evenly spaced times, starting at the first call. @param phase The share of an interval by which they are delayed. */
+function schedule(intervalMs: number, phase: number): () => number {
+  let dueMs: number | undefined;
+  return () => (dueMs = dueMs === undefined ? performance.now() + phase * intervalMs : dueMs + intervalMs);
 }
 
 function sequentialKeys(keys: number): KeySource {

@@ -5,6 +5,7 @@
 import { KEY_BYTES, KEY_PREFIX, keyOf } from '../../../src/bench/workload/entries.js';
 import { request } from '../../support/redis-socket.js';
 import { valueOf } from '../ecc/entries.js';
+import { BULK, INTEGER, SIMPLE } from './reply-scanner.js';
 
 export type Operation = 'set' | 'get';
 
@@ -20,8 +21,20 @@ const WAIT_TIMEOUT_MS = 5_000;
 const KEY_DIGITS = KEY_BYTES - KEY_PREFIX.length;
 const DIGIT_0 = 0x30;
 
-export class RequestBatch {
+/** The requests of one connection. */
+export interface Requests {
+  /** One for the request, and one for its WAIT if it has one. */
+  readonly repliesPerRequest: number;
+  /** Returns the next batch, whose bytes may change at the next call. */
+  encode(nextKey: () => number): Buffer;
+  /** @param index The position of the reply in its batch. */
+  isRight(index: number, type: number, value: number): boolean;
+}
+
+export class RequestBatch implements Requests {
   readonly bytes: Buffer;
+  readonly repliesPerRequest: number;
+  private readonly shape: RequestShape;
   /** The offset of the first key's digits, and the stride to those of the next. */
   private readonly firstDigit: number;
   private readonly requestBytes: number;
@@ -30,19 +43,35 @@ export class RequestBatch {
   constructor(shape: RequestShape, depth: number) {
     const size = { keyBytes: KEY_BYTES, valueBytes: shape.valueBytes };
     const requests = Array.from({ length: depth }, (_, i) => requestOf(shape, valueOf(size, i)));
+    this.shape = shape;
+    this.repliesPerRequest = shape.operation === 'set' && shape.replicas > 0 ? 2 : 1;
     this.bytes = Buffer.concat(requests);
     this.requestBytes = this.bytes.length / depth;
     this.firstDigit = this.bytes.indexOf(KEY_PREFIX) + KEY_PREFIX.length;
   }
 
+  encode(nextKey: () => number): Buffer {
+    for (let i = 0; i * this.requestBytes < this.bytes.length; i++) this.setKey(i, nextKey());
+    return this.bytes;
+  }
+
+  isRight(index: number, type: number, value: number): boolean {
+    const { operation, valueBytes, replicas } = this.shape;
+    if (index % this.repliesPerRequest === 1) return type === INTEGER && value >= replicas;
+    return operation === 'set' ? type === SIMPLE : type === BULK && value === valueBytes;
+  }
+
   /** Sets the key of the request at `index` to number `n`, in the format of `keyOf`. */
   setKey(index: number, n: number): void {
-    const first = this.firstDigit + index * this.requestBytes;
-    let rest = n;
-    for (let at = first + KEY_DIGITS - 1; at >= first; at--) {
-      this.bytes[at] = DIGIT_0 + (rest % 10);
-      rest = Math.floor(rest / 10);
-    }
+    writeKeyDigits(this.bytes, this.firstDigit + index * this.requestBytes, n);
+  }
+}
+
+export function writeKeyDigits(bytes: Buffer, first: number, n: number): void {
+  let rest = n;
+  for (let at = first + KEY_DIGITS - 1; at >= first; at--) {
+    bytes[at] = DIGIT_0 + (rest % 10);
+    rest = Math.floor(rest / 10);
   }
 }
 

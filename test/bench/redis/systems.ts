@@ -55,8 +55,12 @@ export async function startDcache(
   const credentials = tls && { tls: { ca: readFileSync(tls.ca) } };
   const flags = { compression: 'off', ...tlsFlags, ...more };
   const cluster = await BenchCluster.start({ ...shape, program, credentials }, flags);
+  return systemOf(`dcache ${nameOf(shape)}`, cluster, tls);
+}
+
+export function systemOf(name: string, cluster: BenchCluster, tls?: TlsFiles): DcacheSystem {
   return {
-    name: `dcache ${nameOf(shape)}`,
+    name,
     endpoints: cluster.redisPorts.map((port) => endpointAt(port, tls)),
     pids: cluster.pids,
     cluster,

@@ -1,0 +1,59 @@
+/** Encodes a random mix of GETs and SETs of sample values, for one connection. */
+import { randomBytes } from 'node:crypto';
+import { Prng } from '../../../src/base/prng.js';
+import { KEY_PREFIX, keyOf } from '../../../src/bench/workload/entries.js';
+import { request } from '../../support/redis-socket.js';
+import { valueSources } from '../compression/value-sources.js';
+import { BULK, NIL, SIMPLE } from './reply-scanner.js';
+import { type Requests, writeKeyDigits } from './request-batch.js';
+
+export interface Mix {
+  /** The share of SETs. */
+  readonly writes: number;
+  /** `random`, a family of generated values, or a file with a JSON array of strings. */
+  readonly values: string;
+}
+
+const SAMPLES = 60_000;
+const RANDOM_BYTES = 830;
+const GET = request('GET', keyOf(0));
+/** It is the same for a SET, whose name and argument count are as long. */
+const FIRST_DIGIT = GET.indexOf(KEY_PREFIX) + KEY_PREFIX.length;
+const setsByName = new Map<string, readonly Buffer[]>();
+
+export class MixedRequests implements Requests {
+  readonly repliesPerRequest = 1;
+  private readonly writes: number;
+  private readonly sets: readonly Buffer[];
+  private readonly prng: Prng;
+  private readonly isWrite: boolean[];
+
+  constructor({ writes, values }: Mix, depth: number, seed: number) {
+    this.writes = writes;
+    this.sets = setsByName.get(values) ?? sampleValues(values).map((value) => request('SET', keyOf(0), value));
+    setsByName.set(values, this.sets);
+    this.prng = new Prng(seed + 1);
+    this.isWrite = Array.from({ length: depth }, () => false);
+  }
+
+  encode(nextKey: () => number): Buffer {
+    const { prng, isWrite } = this;
+    const parts = isWrite.map((_, i) => {
+      isWrite[i] = prng.below(1_000) < 1_000 * this.writes;
+      const bytes = Buffer.from(isWrite[i] ? prng.pick(this.sets) : GET);
+      writeKeyDigits(bytes, FIRST_DIGIT, nextKey());
+      return bytes;
+    });
+    return parts.length === 1 ? parts[0]! : Buffer.concat(parts);
+  }
+
+  isRight(index: number, type: number, value: number): boolean {
+    return this.isWrite[index] === true ? type === SIMPLE : type === BULK && value !== NIL;
+  }
+}
+
+function sampleValues(name: string): readonly (string | Buffer)[] {
+  if (name === 'random') return Array.from({ length: SAMPLES }, () => randomBytes(RANDOM_BYTES));
+  const source = valueSources(undefined).find((family) => family.name === name);
+  return Array.from({ length: SAMPLES }, (source ?? valueSources(name)[0]!).begin(1));
+}
