@@ -80,7 +80,9 @@ export async function asClusterClients(dcache: DcacheSystem, keys: number): Prom
   const byPort = new Map<number, number[]>();
   for (let key = 0; key < keys; key++) {
     const port = portOf(cluster.planOf(cluster.founders[owners[slotOf(keyOf(key))] ?? 0] ?? '').redisCluster);
-    byPort.set(port, [...(byPort.get(port) ?? []), key]);
+    const own = byPort.get(port) ?? [];
+    own.push(key);
+    byPort.set(port, own);
   }
   const endpoints = [...byPort].map(([port, own]) => ({ ...endpointAt(port, undefined), keys: own }));
   return { ...dcache, name: `${name}, cluster clients`, endpoints, stop: () => Promise.resolve() };
