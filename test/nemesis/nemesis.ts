@@ -152,11 +152,13 @@ export class Nemesis {
   }
 
   private async acquireBudget(fault: Fault, giveUpAtMs: number): Promise<readonly Charge[] | undefined> {
+    // A busy machine removes nodes from their groups, and delays the reports that would show it. A crash would then lose data.
+    const needsReport = fault.kind === 'kill' || fault.kind === 'wipe';
     for (;;) {
-      const charges = this.take(fault);
+      const charges = !needsReport || (await this.check()) ? this.take(fault) : undefined;
       if (charges !== undefined) return charges;
       if (performance.now() > giveUpAtMs) return undefined;
-      await pause(WATCH_MS / 4);
+      await pause(needsReport ? WATCH_MS : WATCH_MS / 4);
     }
   }
 
@@ -336,16 +338,18 @@ export class Nemesis {
     }
   }
 
-  private async check(): Promise<void> {
+  /** Updates the budget from a status report. Returns false if there is no complete one. */
+  private async check(): Promise<boolean> {
     const askedAtMs = performance.now();
     this.polledAtMs = askedAtMs;
     const reserved = this.reserved === undefined ? [] : [this.reserved];
     const report = await this.deps.cluster.report(new Set([...this.budget.faulted, ...reserved]));
-    if (report === undefined || report.nodes.length < this.nodes.length - reserved.length) return;
+    if (report === undefined || report.nodes.length < this.nodes.length - reserved.length) return false;
     const down = report.nodes.filter((node) => !hasRejoined(report, node)).map(({ nodeId }) => nodeId);
     this.leader = report.nodes.find(({ role }) => role === 'leader')?.nodeId;
     this.budget.observe(down, askedAtMs);
     this.timeline.observe(down, askedAtMs);
+    return true;
   }
 }
 
