@@ -152,7 +152,6 @@ export class Clients {
 class Connection {
   private readonly address: string;
   private socket: RedisSocket | undefined;
-  private aliveAtMs: number | undefined;
   private askedAtMs: number | undefined;
   private isClosed = false;
 
@@ -179,7 +178,6 @@ class Connection {
         const error = scalarsOf(reply).find((scalar) => typeof scalar === 'string' && /^-[A-Z]/.test(scalar));
         if (error !== undefined) return problem('error', String(error));
         if (!isDeepStrictEqual(reply, expected)) return problem('wrong reply', show(reply));
-        this.aliveAtMs = performance.now();
         this.askedAtMs = sentAtMs;
         at++;
       }
@@ -187,7 +185,7 @@ class Connection {
     } catch (error) {
       return this.isClosed
         ? problem('hang', 'none')
-        : { ...problem('disconnect', show(String(error))), aliveAtMs: this.aliveAtMs, askedAtMs: this.askedAtMs };
+        : { ...problem('disconnect', show(String(error))), askedAtMs: this.askedAtMs };
     } finally {
       clearTimeout(timer);
     }

@@ -28,11 +28,11 @@ test.each(['error', 'disconnect', 'hang'] as const)('%s is excused only while th
   expect(judge.describeViolations()).toEqual([expect.stringMatching(/^4 like this/)]);
 });
 
-test('a connection may have ended while it was idle and its node was impaired', () => {
-  const verdict = (aliveAtMs: number): string | undefined =>
+test('a disconnect is excused if the last reply was requested while the node was impaired, and not later', () => {
+  const verdict = (askedAtMs: number): string | undefined =>
     judgeOfKill().judge({
       ...exchange(undefined, 'n2', 30_000),
-      problem: { type: 'disconnect', request: '', reply: '', expected: '', aliveAtMs },
+      problem: { type: 'disconnect', request: '', reply: '', expected: '', askedAtMs },
     });
   expect(verdict(9_000)).toBeUndefined();
   expect(verdict(21_000)).toContain('disconnect');

@@ -9,9 +9,10 @@ export interface Problem {
   readonly request: string;
   readonly reply: string;
   readonly expected: string;
-  /** For a disconnect, the time of the last reply, because the connection may have ended while it was idle. */
-  readonly aliveAtMs?: number | undefined;
-  /** For a disconnect, when that reply was requested. A node that begins to close a connection still sends it. */
+  /**
+   * For a disconnect, when the last reply was requested. The connection may have ended while it was idle, and a node that begins to
+   * close one still sends the replies that are due.
+   */
   readonly askedAtMs?: number | undefined;
 }
 
@@ -60,7 +61,7 @@ export class Judge {
     const tookMs = exchange.untilMs - exchange.fromMs;
     if (problem === undefined) this.correct.set(client, (this.correct.get(client) ?? 0) + 1);
     if (problem?.type !== 'wrong reply') {
-      const fromMs = problem?.aliveAtMs ?? exchange.fromMs;
+      const fromMs = problem?.askedAtMs ?? exchange.fromMs;
       if (node !== undefined && this.timeline.isImpaired(node, { ...exchange, fromMs })) {
         if (problem !== undefined) this.excused.impaired++;
         return undefined;
