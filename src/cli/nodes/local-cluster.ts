@@ -22,7 +22,8 @@ import { statusTable } from '../tables/status-table.js';
 import { ClusterShutdown } from './cluster-shutdown.js';
 import { type NodeExit, sharedEnvironment, SupervisedNode } from './supervised-node.js';
 
-const START_TIMEOUT_MS = 20_000;
+/** Nodes that share a busy machine start slowly. One that fails exits, which is reported at once. */
+const START_TIMEOUT_MS = 120_000;
 const POLL_MS = 150;
 /** The base-port distance between two clusters on one machine at which none of their ports collide. */
 const BASE_PORT_STEP = 1_000;
