@@ -157,7 +157,7 @@ describe('the quickstart', () => {
   });
 
   test("the README's first client keeps working when its master is killed", async () => {
-    const example = blocks.find(({ language }) => language === 'js')?.text ?? '';
+    const example = blocks.find(({ language }) => language === 'js')?.text.replace('await cache.quit();', '') ?? '';
     // The example keeps ioredis' default of 20 retries for a command, which a slow machine may use up.
     const rest = `
       const { once } = await import('node:events');
