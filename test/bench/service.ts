@@ -29,6 +29,8 @@ import { MACHINE_LINE, parseFlags, positive, print } from './shared/command-line
 
 const CONNECTIONS = 50;
 const LAP_MS = 1_000;
+/** A saturated machine can delay a node for long enough to cause a failover. */
+const MAX_REDIRECTED_LAPS = 5;
 
 interface Plan {
   readonly keys: number;
@@ -47,7 +49,12 @@ interface Sample extends LapResult {
   readonly busiestSeconds: number;
 }
 
-type Run = (system: System, lap: Partial<Lap>) => Promise<Sample>;
+interface Target extends System {
+  /** Returns the endpoints for the current primaries. Only cluster clients have it. */
+  readonly reroute?: () => Promise<System['endpoints']>;
+}
+
+type Run = (system: Target, lap: Partial<Lap>) => Promise<Sample>;
 
 function readPlan(): Plan {
   const flags = parseFlags({
@@ -80,13 +87,23 @@ function mainThreadSeconds(pid: number): number {
 }
 
 function runnerOf({ keys, writes, values }: Plan, generator: Generator, signal: AbortSignal): Run {
-  return async ({ name, endpoints, pids }, changes) => {
+  const routes = new Map<Target, System['endpoints']>();
+  let redirectedLaps = 0;
+  return async function run(system, changes): Promise<Sample> {
+    const { name, pids, reroute } = system;
+    const endpoints = routes.get(system) ?? system.endpoints;
     const lap = { endpoints, pids, shape: { writes, values }, connections: CONNECTIONS, depth: 1, keys };
     const before = pids.map(mainThreadSeconds);
     const [result, peakBytes] = await withPeak(
       () => pids,
       () => generator.run({ ...lap, random: undefined, ...changes }, signal),
     );
+    if (result.failure.includes('MOVED') && reroute !== undefined && ++redirectedLaps <= MAX_REDIRECTED_LAPS) {
+      print('a primary has changed, so the lap is repeated');
+      routes.set(system, await reroute());
+      const repeated = await run(system, changes);
+      return { ...repeated, peakBytes: Math.max(peakBytes, repeated.peakBytes) };
+    }
     if (result.failed > 0) throw new Error(`${name} failed ${result.failed} requests: ${result.failure}`);
     const busiestSeconds = Math.max(...pids.map((pid, i) => mainThreadSeconds(pid) - before[i]!));
     return { ...result, peakBytes, busiestSeconds };
@@ -106,9 +123,9 @@ function figuresOf(fill: Sample, paced: readonly Sample[], closed: readonly Samp
   };
 }
 
-async function compare(plan: Plan, run: Run, systems: readonly [System, System, System]): Promise<string> {
+async function compare(plan: Plan, run: Run, systems: readonly [Target, Target, Target]): Promise<string> {
   const [valkey, routed, oneNode] = systems;
-  const fill = (system: System): Promise<Sample> => {
+  const fill = (system: Target): Promise<Sample> => {
     print(`filling ${system.name}`);
     return run(system, { shape: { writes: 1, values: plan.values }, connections: 10, depth: 32 });
   };
@@ -148,7 +165,11 @@ async function main(plan: Plan): Promise<void> {
       await cluster.untilFullyRedundant();
       const dcache = systemOf('dcache', cluster);
       const oneNode = { ...dcache, endpoints: dcache.endpoints.slice(0, 1) };
-      const routed = await asClusterClients(dcache, plan.keys);
+      const reroute = async (): Promise<System['endpoints']> => {
+        await cluster.untilFullyRedundant();
+        return (await asClusterClients(dcache, plan.keys)).endpoints;
+      };
+      const routed = { ...(await asClusterClients(dcache, plan.keys)), reroute };
       console.log(await compare(plan, runnerOf(plan, generator, signal), [valkey, routed, oneNode]));
       console.log(`${plan.keys} keys (${plan.values}), fixed rate ${plan.rate}/s. ${MACHINE_LINE}.`);
     } finally {
