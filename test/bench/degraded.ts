@@ -12,7 +12,7 @@
  *   --warm-up=10     seconds before the first phase; a full cache needs a minute to reach its steady state
  *   --seconds=10     the length of a phase
  *   --down=M         the number of nodes to kill
- *   --phases=2       the phases after each kill; `--down=1 --seconds=60 --phases=30` is a soak test
+ *   --phases=2       the phases after each kill and after the resync; `--down=1 --seconds=60 --phases=30` is a soak test
  *   --rolling        restarts every node gracefully instead
  *   --prof=FOLDER    CPU profiles of the nodes that are not killed
  */
@@ -86,7 +86,7 @@ try {
       await resync([id]);
     });
   }
-  await load.measure('whole again', onePhase);
+  for (let phase = 1; phase <= Number(flags.phases); phase++) await load.measure(`whole again #${phase}`, onePhase);
 } finally {
   await cluster.stop(flags.prof === undefined ? 'SIGKILL' : 'SIGTERM');
 }
