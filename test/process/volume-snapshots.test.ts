@@ -126,9 +126,8 @@ for (const log of ['older', 'newer']) {
       });
       const report = await untilRedundant(scenario);
       const values = await readAll(scenario, scenario.client(), KEYS);
-      const lost = report.map?.groups.flatMap(({ id, lossGeneration }) => (lossGeneration > 0 ? id : [])) ?? [];
       const isReported = (key: string, i: number): boolean =>
-        values[i] === undefined && lost.includes(partitionOf(report, key).group);
+        values[i] === undefined && (report.map?.groups[partitionOf(report, key).group]?.lossGeneration ?? 0) > 0;
       expect(KEYS.filter((key, i) => values[i] !== VALUES[i] && !isReported(key, i))).toEqual([]);
       await scenario.node('n1').waitForOutput('value files are set aside');
       await writeKeys(scenario);
