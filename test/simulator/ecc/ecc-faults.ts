@@ -3,6 +3,7 @@
  * links and of several nodes at the same time.
  */
 import type { Prng } from '../../../src/base/prng.js';
+import { groupOf, inSyncMember, kOf } from '../../../src/core/cluster/map/cluster-map.js';
 import {
   ALL_STOPPED,
   DELAYED_CRASH_FAULTS,
@@ -25,6 +26,7 @@ const SCRUB_RETRY_MS = 300;
 const FLIP_ATTEMPTS = 20;
 const FLIP_RETRY_MS = 50;
 const STOP_RETRY_MS = 50;
+const REMOVAL_POLL_MS = 50;
 /** The approximate time until new incarnations resume. */
 const RESTOP_WINDOW_MS = 1_500;
 
@@ -301,6 +303,7 @@ function beyondTolerance(mode: EccMode): Fault {
     inject: (context) => {
       const { prng, world } = context;
       if (mode.map.groups.length === 0) return false;
+      if (world.parameters.ecc?.lossFollowsPause === true && crashAfterRemovals(mode, context)) return true;
       const living = world.nodes.filter(({ proc }) => proc !== undefined);
       const survivors = prng.between(0, Math.max(0, living.length - mode.map.m - 1));
       const victims = [...living];
@@ -313,6 +316,41 @@ function beyondTolerance(mode: EccMode): Fault {
       return victims.length > 0;
     },
   };
+}
+
+/** Pauses m members of a group until they are removed, and then crashes another member. The group can be salvaged (I61). */
+function crashAfterRemovals(mode: EccMode, context: FaultContext): boolean {
+  const { world } = context;
+  const [group] = mode.map.groups;
+  if (group === undefined) return false;
+  const holders = group.holders.flatMap((host) => world.nodes.filter((node) => node.host === host));
+  const m = group.holders.length - kOf(group);
+  const [victim, ...others] = holders;
+  const paused = others.slice(0, m).flatMap(({ host, proc }) => (proc === undefined ? [] : { host, proc }));
+  // Removals need a majority of the voters, and a salvage needs a surviving parity holder.
+  if (
+    victim?.proc === undefined ||
+    m === 0 ||
+    paused.length < m ||
+    2 * m >= world.nodes.length ||
+    holders.length < m + 2
+  )
+    return false;
+  for (const { proc } of paused) for (const thread of [proc.controlThread, proc.dataThread]) thread.pause();
+  const poll = (): void => {
+    const current = groupOf(mode.map, group.id);
+    const isLate = world.time.nowMs + REMOVAL_POLL_MS >= world.parameters.safetyMs;
+    const isWaiting = current !== undefined && paused.some(({ host }) => inSyncMember(current, host) !== undefined);
+    if (isWaiting && !isLate) return void world.time.after(REMOVAL_POLL_MS, poll);
+    for (const { proc } of paused) proc.resume();
+    if (victim.proc !== undefined) {
+      victim.crash();
+      context.startLater(victim);
+    }
+    mode.onLossInjected();
+  };
+  poll();
+  return true;
 }
 
 /** Injects a fault that stalls `victims`, if the fault tolerance allows it. It ends when all its effects have ended. */

@@ -1,10 +1,12 @@
 /** Acts as an operator who reshapes the cluster. It proposes the map commands itself, and so skips the admission checks. */
+import { decodeMessage } from '../../../src/actors/ecc/transactions/messages.js';
 import { featuresOf } from '../../../src/base/features.js';
 import type { NodeId } from '../../../src/base/ids.js';
 import type { Code } from '../../../src/core/cluster/code-layout.js';
 import { defaultGroups } from '../../../src/core/cluster/default-layout.js';
 import { encodeMapCommand } from '../../../src/core/cluster/map/map-codec.js';
 import type { MapCommand } from '../../../src/core/cluster/map/map-commands.js';
+import { isMessage, isScripted } from '../../../src/core/store/scripts.js';
 import { pause } from '../administrator.js';
 import type { ReshapeParameters } from '../scenario/ecc-parameters.js';
 import type { World } from '../world.js';
@@ -42,12 +44,25 @@ export class Reshapes {
     return this.cluster.map.history?.version ?? 0;
   }
 
-  private async run({ code, groups, cancelsAfterMs }: ReshapeParameters): Promise<void> {
+  private async run({ code, groups, cancelsAfterMs, stallsFence }: ReshapeParameters): Promise<void> {
+    if (stallsFence) this.stallFirstFence();
     await this.begin(code, groups);
     for (const delayMs of cancelsAfterMs) {
       await pause(this.world, delayMs);
       await this.cancel();
     }
+  }
+
+  /** A fence is short and often comes after the safety phase, so random faults almost never hit one. */
+  private stallFirstFence(): void {
+    const { world } = this;
+    const isFenced = (): boolean => this.cluster.map.reshape?.migration?.phase === 'fenced';
+    world.holdRequest = async (_host, request) => {
+      if (!isFenced() || !isMessage(request) || !isScripted(request)) return;
+      if (decodeMessage(request.script.program).type !== 'import') return;
+      while (isFenced()) await pause(world, RETRY_MS);
+      world.holdRequest = undefined;
+    };
   }
 
   private async proposeUntil(command: MapCommand, isApplied: () => boolean): Promise<void> {

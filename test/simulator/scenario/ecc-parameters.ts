@@ -56,6 +56,8 @@ export interface ReshapeParameters {
   readonly groups: number;
   /** The delay before each request to go back. */
   readonly cancelsAfterMs: readonly number[];
+  /** Whether imports are delayed during the first fence, so that it is lifted. */
+  readonly stallsFence: boolean;
 }
 
 export interface EccParameters {
@@ -77,6 +79,8 @@ export interface EccParameters {
    * exceed it.
    */
   readonly loss: 'person' | 'policy' | undefined;
+  /** Whether m of the lost nodes are removed for a pause, and so retain their state. That happens early, while the groups are whole. */
+  readonly lossFollowsPause?: boolean;
   /** How long a node is down before its positions are reassigned, or 0 for never. */
   readonly replaceAfterMs: number;
   /** What nodes report about their positions: a multiple of their real memory, and this number of busy cores. */
@@ -104,14 +108,17 @@ export function drawEccParameters(draw: Draw): Parameters {
   const tickMs = draw.one('tick', 30, 50);
   const electionTicks = draw.one('election ticks', 8, 10);
   const faultFreeMs = draw.one('calm', 0, 1_000, 1_500);
-  const stopsAll = draw.percent('all nodes are stopped', 36);
   const loss = draw.percent('more lost than is promised', 15)
     ? draw.one<'person' | 'policy'>('who declares a loss', 'person', 'person', 'policy')
     : undefined;
+  const lossFollowsPause = loss !== undefined && draw.percent('loss after a pause', 50);
+  const stopsAll = !lossFollowsPause && draw.percent('all nodes are stopped', 36);
   const journals =
     loss === undefined && draw.percent('journals', 45) ? drawJournals(draw, faultFreeMs, stopsAll) : undefined;
   const afterMs = stopsAll || journals !== undefined ? AFTER_STOP_MS : 0;
-  const safetyMs = faultFreeMs + draw.one('safety phase', 1_500, 3_000, 5_000) + afterMs;
+  // Other faults would interrupt the removals and the salvage.
+  const faultsFromMs = faultFreeMs + (lossFollowsPause ? SALVAGE_MS : 0);
+  const safetyMs = faultsFromMs + draw.one('safety phase', 1_500, 3_000, 5_000) + afterMs;
   const eviction = drawEviction(draw, code);
   // Checkers inspect each group after each flush.
   const mayHaveMany = eviction === undefined && (journals === undefined || nodes <= 4);
@@ -147,11 +154,11 @@ export function drawEccParameters(draw: Draw): Parameters {
     workload: journals?.settings.at(-1)?.persist === 'everysec' ? { ...workload, ...HISTORY_ONLY } : workload,
     faults,
     schedule: [
-      ...drawSchedule(draw, faults, nodes, { fromMs: faultFreeMs, untilMs: safetyMs }),
-      ...(loss === undefined ? [] : [drawLoss(draw, faultFreeMs, safetyMs)]),
+      ...drawSchedule(draw, faults, nodes, { fromMs: faultsFromMs, untilMs: safetyMs }),
+      ...(loss === undefined ? [] : [drawLoss(draw, faultFreeMs, lossFollowsPause ? faultFreeMs : safetyMs)]),
       ...(stopsAll ? [drawStop(draw, faultFreeMs, safetyMs)] : []),
       ...(journals === undefined ? [] : drawPowerCut(draw, nodes, faultFreeMs, safetyMs)),
-      ...(hasZones ? drawZoneLosses(draw, nodes, faultFreeMs, safetyMs) : []),
+      ...(hasZones ? drawZoneLosses(draw, nodes, faultsFromMs, safetyMs) : []),
     ],
     maxHopMs: drawHopMs(draw),
     memoryRules,
@@ -174,6 +181,7 @@ export function drawEccParameters(draw: Draw): Parameters {
       maxRebuildMs: draw.one('rebuild time', 0.1, 2, 30),
       recoveryRate: draw.one('recovery rate', Infinity, Infinity, 300_000),
       loss,
+      lossFollowsPause,
       groupsPerNode,
       replaceAfterMs: draw.one('replace after', 0, 400, 400, 1_500),
       zones: hasZones ? draw.one('how many zones', 2, 3, 3, 4) : 1,
@@ -212,13 +220,14 @@ function drawEviction(draw: Draw, { k, m }: Code): Eviction | undefined {
 }
 
 /** The loss comes late enough for data to exist, and mostly early enough for the run to cover its consequences. */
-function drawLoss(draw: Draw, faultFreeMs: number, safetyMs: number): ScheduledFault {
-  const atMs = draw.between('time of the loss', faultFreeMs + 500, Math.max(faultFreeMs + 500, safetyMs - 200));
+function drawLoss(draw: Draw, faultFreeMs: number, untilMs: number): ScheduledFault {
+  const atMs = draw.between('time of the loss', faultFreeMs + 500, Math.max(faultFreeMs + 500, untilMs - 200));
   return { atMs, fault: 'more lost than is promised', victim: 0, seed: draw.stream('loss').uint32() };
 }
 
 /** The time for the nodes to return and serve clients. */
 const AFTER_STOP_MS = 2_500;
+const SALVAGE_MS = 3_000;
 
 function drawStop(draw: Draw, faultFreeMs: number, safetyMs: number): ScheduledFault {
   const atMs = draw.between('time of the stop', faultFreeMs + 1_000, safetyMs - AFTER_STOP_MS);
@@ -346,6 +355,7 @@ function drawReshape(draw: Draw, nodes: number, faultFreeMs: number): ReshapePar
     code: prng.pick(codesFor(Math.min(nodes, 7), nodes > 2 ? 1 : 0)),
     groups: prng.pick([1, 2, nodes, nodes]),
     cancelsAfterMs: Array.from({ length: prng.pick([0, 0, 1, 2]) }, () => prng.between(1, 800)),
+    stallsFence: draw.percent('fence stalled', 60),
   };
 }
 
