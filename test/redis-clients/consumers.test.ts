@@ -51,7 +51,9 @@ describe.each(SHAPES)('in %s', (_, shape) => {
   });
 
   test('at the memory limit consumers work, producers are rejected, and the reserve is bounded', async () => {
-    const backlog = 30_000;
+    // A partition's reserve is smaller. Each refused attempt to deliver the backlog counts towards the request's timeout.
+    const isEcc = shape.mode === 'ecc';
+    const backlog = isEcc ? 12_000 : 30_000;
     const add = ['EVAL', "for i = 1, 500 do redis.call('XADD', KEYS[1], '*', 'f', i) end", '1', 's'];
     await pipeline(client, [...times(backlog / 500, add), 'XGROUP CREATE s g 0', 'SET lock 1']);
     await pipeline(client, times(50, `RPUSH waiting ${'.'.repeat(2_000)}`));
@@ -81,6 +83,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
       while (reads.length < 3) reads.push(await lastReply(client, 'XREADGROUP GROUP g ann STREAMS s >'));
       const ids = reads.flatMap(idsIn);
       expect(ids.length, `after ${delivered} entries: ${JSON.stringify(reads).slice(0, 999)}`).toBeGreaterThan(0);
+      if (isEcc && delivered === 500) expect(idsIn(reads[0] ?? null).length).toBeLessThan(backlog - delivered);
       expect(await lastReply(client, ['XACK', 's', 'g', ...ids])).toBe(ids.length);
       delivered += ids.length;
     }
