@@ -51,9 +51,8 @@ describe.each(SHAPES)('in %s', (_, shape) => {
   });
 
   test('at the memory limit consumers work, producers are rejected, and the reserve is bounded', async () => {
-    // A partition's reserve is smaller. Each refused attempt to deliver the backlog counts towards the request's timeout.
     const isEcc = shape.mode === 'ecc';
-    const backlog = isEcc ? 12_000 : 30_000;
+    const backlog = 30_000;
     const add = ['EVAL', "for i = 1, 500 do redis.call('XADD', KEYS[1], '*', 'f', i) end", '1', 's'];
     await pipeline(client, [...times(backlog / 500, add), 'XGROUP CREATE s g 0', 'SET lock 1']);
     await pipeline(client, times(50, `RPUSH waiting ${'.'.repeat(2_000)}`));

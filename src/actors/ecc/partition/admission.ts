@@ -3,8 +3,9 @@
  * cost. Otherwise it waits while memory is being reclaimed, and is refused, before it has changed anything, if none
  * will be (docs/internals/storage.md).
  *
- * A refusal is based only on fresh reports from every member; a write that finds stale reports requests new ones. A
- * member that has not reported yet does not count as full: the write waits for it as it would for an acknowledgement.
+ * A refusal is based only on reports from every member that were fresh while the write waited; a write that finds stale
+ * reports requests new ones. A member that has not reported yet does not count as full: the write waits for it as it
+ * would for an acknowledgement.
  * A wait that ends without a known shortage, as when a silent member renews no grant, fails with a retryable error.
  */
 import { formatBytes } from '../../../base/amounts.js';
@@ -52,6 +53,8 @@ export class Admission {
   private readonly deps: AdmissionDeps;
   /** The last time that a write had to wait while no member was full. */
   private lastNotFullAtMs = DISTANT_PAST_MS;
+  /** The last time since then that fresh reports showed a full member. */
+  private confirmedFullAtMs = DISTANT_PAST_MS;
   /** The net growth that consumers have caused since other writes were last allowed to grow. A new primary starts from 0. */
   private reserveUsedBytes = 0;
 
@@ -147,12 +150,16 @@ export class Admission {
     const { memory } = this.deps.primary;
     if (memory.pressure !== 'full') {
       this.lastNotFullAtMs = nowMs;
+      this.confirmedFullAtMs = DISTANT_PAST_MS;
       return false;
     }
+    // A confirmation holds for the writes that were waiting. Their retry may outlast the reports, if it runs a long
+    // script or decodes records, and would then never end.
+    if (memory.isKnownSince(nowMs - REPORT_AGE_MS)) this.confirmedFullAtMs = nowMs;
     // A write that does not grow lacks only a larger grant, which a full member still gives when it is asked. Reports
     // from before the write, however fresh, say nothing about that.
-    const isSettled = nowMs - (grows ? Math.min(this.lastNotFullAtMs, sinceMs) : firstWaitAtMs) >= SETTLING_MS;
-    return isSettled && memory.isKnownSince(nowMs - REPORT_AGE_MS);
+    const settledAtMs = (grows ? Math.min(this.lastNotFullAtMs, sinceMs) : firstWaitAtMs) + SETTLING_MS;
+    return this.confirmedFullAtMs >= Math.max(settledAtMs, firstWaitAtMs);
   }
 
   private hasWaitedTooLong(bytes: number, sinceMs: number, timeoutMs: number, nowMs: number): boolean {

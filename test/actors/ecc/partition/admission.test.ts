@@ -68,6 +68,25 @@ test('a member counts as full only by a recent report', () => {
   expect(admit(SET, 200)).toBe('STORE_FULL');
 });
 
+test('a write that has found a member full is refused even if its retry outlasts the reports', () => {
+  primary.memory.allowanceBytes = 0;
+  primary.memory.pressure = 'full';
+  primary.memory.heardAtMs = 0;
+  const retry = (firstWaitAtMs: number, nowMs: number): unknown =>
+    admission.admit(SET, 0, firstWaitAtMs, 5_000, nowMs, firstWaitAtMs);
+  const cost = { bytes: 100, grows: true };
+  expect(admission.keepsWaiting(cost, 100, 5_000, 100)).toBe(true);
+  primary.memory.heardAtMs = 110;
+  expect(admission.keepsWaiting(cost, 100, 5_000, 110)).toBe(false);
+  expect(retry(100, 1_000)).toMatchObject({ code: 'STORE_FULL' });
+  // A later write needs new reports, and so does the first once memory has been freed in between.
+  expect(retry(900, 1_000)).not.toBeInstanceOf(DcacheError);
+  primary.memory.pressure = 'relieving';
+  expect(retry(100, 1_100)).not.toBeInstanceOf(DcacheError);
+  primary.memory.pressure = 'full';
+  expect(retry(100, 2_000)).not.toBeInstanceOf(DcacheError);
+});
+
 test('a write waits briefly for a full member if memory was being freed just before', () => {
   const write = (sinceMs: number, nowMs: number): unknown => {
     primary.memory.heardAtMs = nowMs;
