@@ -84,7 +84,7 @@ export async function fillCompressed(scenario: ReleaseScenario): Promise<() => P
   // They follow the small ones, because a release that finds only large values waits ten minutes for its next trial.
   const entries = Array.from(
     { length: 2_000 },
-    (_, i) => [`document ${i}`, documents(i, i >= 940 && i < 1_000 ? 100_000 : 2_000)] as const,
+    (_, i) => [`document ${i * 7_919}`, documents(i, i >= 920 && i < 1_000 ? 100_000 : 2_000)] as const,
   );
   const write = async (from: number, end: number): Promise<void> => {
     for (let at = from; at < end; at += 100) await setAll(scenario, client, entries.slice(at, at + 100));
@@ -92,6 +92,10 @@ export async function fillCompressed(scenario: ReleaseScenario): Promise<() => P
   const compressedBytes = async (): Promise<number> =>
     (await scenario.untilServing()).nodes.reduce((sum, { packedRawBytes }) => sum + packedRawBytes, 0);
   await write(0, 1_000);
+  // A leader trains only if it stores 1 MiB, and any node may lead. Consecutive key names do not spread that evenly.
+  await scenario.until('each node stores enough to train a dictionary', async () =>
+    (await scenario.untilServing()).nodes.every(({ bytesFor }) => (bytesFor['live'] ?? 0) > 1_700_000),
+  );
   await scenario.until('the earlier release compresses', async () => (await compressedBytes()) > 0);
   await write(1_000, 2_000);
   await scenario.until('it has compressed 1,000 values', async () => (await compressedBytes()) >= 1_000 * 2_000);
