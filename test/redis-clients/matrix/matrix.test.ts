@@ -4,8 +4,10 @@
  * redis-server is not installed. MATRIX_ROWS=REGEXP selects rows.
  */
 import { COMMANDS } from '../../../src/redis/commands/command-table.js';
+import { RELAXED_TIMEOUTS } from '../../kv-conformance/processes.js';
+import { ProcessCluster } from '../../support/process-cluster.js';
 import { needsServer, NEWER_SERVERS, newerServerFor } from '../newer-servers.js';
-import { SHAPES, startRelaxed } from '../redis-cluster.js';
+import { SHAPES } from '../redis-cluster.js';
 import { MATRIX } from './cases.js';
 import {
   type Difference,
@@ -51,7 +53,8 @@ describe('compared with a real Redis', () => {
     let differences: readonly Difference[];
 
     beforeAll(async () => {
-      const cluster = await startRelaxed(shape);
+      // A node closes its subscriptions after four election timeouts without a leader, which a starved machine can cause.
+      const cluster = await ProcessCluster.start(shape, { ...RELAXED_TIMEOUTS[shape.mode], 'election-ticks': '100' });
       const addresses = cluster.founders.map((id) => cluster.planOf(id).redis);
       differences = differencesOf(await observe(addresses, SELECTED).finally(() => cluster.stop()), reference);
     });
