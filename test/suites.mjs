@@ -38,6 +38,7 @@ const MEDIUM = [
   'redis/rdb/encoded-value',
   'redis/scripts/staged-run',
   'simulator/arguments',
+  'simulator/mutants/planting',
   'simulator/simulator',
 ];
 

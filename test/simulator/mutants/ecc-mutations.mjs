@@ -98,7 +98,7 @@ export const ECC_MUTATIONS = [
     file: 'src/actors/ecc/partition/partition-scripts.ts',
     find: 'this.executeScript(pending, write, done, nowMs);',
     put: `this.deps.scheduler.after(5, () => {
-      if (this.service.hasEnded || !this.deps.primary.serving) this.deps.giveBack(pending);
+      if (this.service.hasEnded || !this.deps.primary.serving) this.deps.release(pending);
       else this.executeScript(pending, { ...write, unchanged: [] }, done, nowMs);
     });`,
   },
@@ -495,7 +495,7 @@ export const ECC_MUTATIONS = [
     breaks: 'I21: the report of a later incarnation does not count for the one in the map',
     file: 'src/core/cluster/dictionaries/dictionaries.ts',
     find: 'isMemberAlive(observed, member) &&',
-    put: 'incarnations !== undefined &&',
+    put: '',
   },
   {
     // A link has to stall from the replacement of the last old value until the dictionary is dropped, and then the
@@ -562,7 +562,7 @@ export const ECC_MUTATIONS = [
     breaks: 'I26: no collection gets the run of one that has ended',
     file: 'src/core/store/collections/hash-store.ts',
     find: 'old?.run ?? values.nextRun()',
-    put: 'old?.run ?? (values.remains.position[1] || values.nextRun())',
+    put: 'old?.run ?? (values.lazyFree.position[1] || values.nextRun())',
   },
   ...LINK_MUTATIONS,
   ...MEMORY_MUTATIONS,
