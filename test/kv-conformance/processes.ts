@@ -5,8 +5,8 @@ import { ProcessCluster, type ClusterShape, type NodeFlags } from '../support/pr
 import type { ClusterUnderTest } from './context.js';
 
 /**
- * The suite tests replies, not failure detection. With nodes down, a busy machine that stalls another one for half a
- * second would exceed the fault tolerance.
+ * For tests of anything but failure detection. With the defaults, a node that a busy machine stalls for half a second
+ * counts as failed, and several such nodes exceed the fault tolerance.
  */
 export const RELAXED_TIMEOUTS: Readonly<Record<Mode, NodeFlags>> = {
   raft: { 'election-ticks': '20' },

@@ -4,9 +4,10 @@
  */
 import { execFileSync } from 'node:child_process';
 import { expect, test } from 'vitest';
+import { RELAXED_TIMEOUTS } from '../kv-conformance/processes.js';
 import { NEEDS_LINUX } from '../support/requirements.js';
 import { positionsByNode, setAll, untilRedundant } from './ecc-scenario.js';
-import { runScenario, SCENARIO_TIMEOUT_MS, type Scenario } from './harness.js';
+import { readAll, runScenario, SCENARIO_TIMEOUT_MS, type Scenario } from './harness.js';
 import { Load } from './load/load.js';
 
 /** With this much data, the first position takes many seconds to move at this rate. */
@@ -19,7 +20,7 @@ const valueOf = (key: string): string => key.padEnd(50_000, '.');
 function moveScenario(run: (scenario: Scenario) => Promise<void>): Promise<void> {
   return runScenario(
     async (scenario) => {
-      await scenario.startAll({ 'recovery-rate': RATE, compression: 'off' });
+      await scenario.startAll({ ...RELAXED_TIMEOUTS.ecc, 'recovery-rate': RATE, compression: 'off' });
       await untilRedundant(scenario);
       const client = scenario.client(...scenario.founders);
       for (let first = 0; first < KEYS.length; first += BATCH) {
@@ -46,7 +47,7 @@ function moveScenario(run: (scenario: Scenario) => Promise<void>): Promise<void>
       );
       await load.settle(client);
       expect(load.failures).toEqual([]);
-      expect(await client.mget(KEYS)).toEqual(KEYS.map(valueOf));
+      expect(await readAll(scenario, client, KEYS)).toEqual(KEYS.map(valueOf));
     },
     { mode: 'ecc', nodes: 3, code: { k: 2, m: 1 } },
   );
