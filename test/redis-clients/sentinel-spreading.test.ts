@@ -29,9 +29,11 @@ const nodeProgram = (open: string, command: string): string[] => [
   });`,
 ];
 const NODE_CLIENTS = [
+  // The handler of `end` follows docs/guides/client-failover.md: a busy machine can delay a client past the switch.
   ...['ioredis', 'ioredis6'].map((library) =>
     nodeProgram(
-      `new (require('${library}').Redis)({ name: '${NAME}', sentinels, failoverDetector: true, lazyConnect: true })`,
+      `new (require('${library}').Redis)({ name: '${NAME}', sentinels, failoverDetector: true, lazyConnect: true })
+        .on('end', () => client.connect().catch(console.error))`,
       `client.client('INFO')`,
     ),
   ),
