@@ -30,7 +30,8 @@ async function add() {
 /** A job whose way to the worker broke is handed out again when its lock is over: sooner with RECOVER. */
 function work() {
   const recovery = process.env.RECOVER ? { lockDuration: 10_000, stalledInterval: 5_000, maxStalledCount: 10 } : {};
-  const options = { connection, concurrency: 25, ...recovery };
+  // A worker's scripts run one after another, so a surplus of active jobs can outwait their locks on a slow machine.
+  const options = { connection, concurrency: Math.min(25, LANES), ...recovery };
   new Worker('soak', async ({ data }) => note(data.number), options).on('error', complain);
 }
 
