@@ -13,7 +13,7 @@ import { masterAt } from '../support/sentinel-queries.js';
 const NAME = 'mymaster-any';
 const PYTHON = process.env['PYTHON'] ?? 'python3';
 /** A client has settled once this many commands in a row have used one connection. */
-const STABLE_COMMANDS = 30;
+const STABLE_COMMANDS = 120;
 
 /** Each program prints `CLIENT INFO` for ever. node-redis and redis-py also keep asking the Sentinels. */
 const nodeProgram = (open: string, command: string): string[] => [
@@ -37,9 +37,10 @@ const NODE_CLIENTS = [
       `client.client('INFO')`,
     ),
   ),
+  // node-redis holds commands back for as long as each scan outlasts the interval. STABLE_COMMANDS spans one scan.
   ...['redis5', 'redis6'].map((library) =>
     nodeProgram(
-      `require('${library}').createSentinel({ name: '${NAME}', sentinelRootNodes: sentinels, scanInterval: 200 })`,
+      `require('${library}').createSentinel({ name: '${NAME}', sentinelRootNodes: sentinels, scanInterval: 2000 })`,
       `client.sendCommand(false, ['CLIENT', 'INFO'])`,
     ),
   ),
