@@ -29,7 +29,7 @@ of all requests is judged by the checker of linearizability.
                       replies, with nearly full memory, compression, lost disks, backups, reshapes and membership changes at once.
                       It needs redis-server, and defaults to 4 nodes, RS(2,1) and --reshape 3+1. Even seeds use --persist always
   --full              with --combined, fills the memory so far that nodes evict
-  --excuse-overload   with --combined, allows an error after a node or the nemesis has waited for a CPU for 2 s and half of the request's time
+  --excuse-overload   with --combined, allows an error after the nodes have waited for a CPU for 2 s and half of the request's time
   --seed S            1 by default; even seeds run without compression, except with --combined
   --round R           begins with round R, 1 by default: what was drawn for it is drawn again, though the cluster is a new one
   --minutes M         how long, 1 by default; fractions too

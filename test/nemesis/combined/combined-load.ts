@@ -56,7 +56,7 @@ export class CombinedLoad {
     this.judgeExchanges();
     const figures = [
       `compression saved up to ${Math.round(this.deps.memory.savedBytes / 1024)} KiB at a node`,
-      `a node or the nemesis waited for a CPU for ${Math.round(starvation.totalMs / 1000)} s`,
+      `some node waited for a CPU for ${Math.round(starvation.totalMs / 1000)} s`,
       ...judge.describeFigures(),
     ];
     return { correct: judge.correct, figures, violations: judge.describeViolations() };

@@ -13,8 +13,7 @@ export class Starvation {
     let before = new Map<number, number>();
     let sampledAtMs = performance.now();
     this.timer = setInterval(() => {
-      // This process proxies the links. Its timers are hardly late while handshakes through it already time out.
-      const now = new Map([process.pid, ...pids()].map((pid) => [pid, runQueueMs(pid)]));
+      const now = new Map([...pids()].map((pid) => [pid, runQueueMs(pid)]));
       const lateMs = performance.now() - sampledAtMs - SAMPLE_MS;
       this.totalMs += Math.max(0, lateMs, ...[...now].map(([pid, ms]) => ms - (before.get(pid) ?? ms)));
       [before, sampledAtMs] = [now, performance.now()];
