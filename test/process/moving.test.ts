@@ -7,7 +7,7 @@ import { expect, test } from 'vitest';
 import { RELAXED_TIMEOUTS } from '../kv-conformance/processes.js';
 import { NEEDS_LINUX } from '../support/requirements.js';
 import { positionsByNode, setAll, untilRedundant } from './ecc-scenario.js';
-import { readAll, runScenario, SCENARIO_TIMEOUT_MS, type Scenario } from './harness.js';
+import { runScenario, SCENARIO_TIMEOUT_MS, type Scenario } from './harness.js';
 import { Load } from './load/load.js';
 
 /** With this much data, the first position takes many seconds to move at this rate. */
@@ -47,7 +47,7 @@ function moveScenario(run: (scenario: Scenario) => Promise<void>): Promise<void>
       );
       await load.settle(client);
       expect(load.failures).toEqual([]);
-      expect(await readAll(scenario, client, KEYS)).toEqual(KEYS.map(valueOf));
+      expect(await client.mget(KEYS)).toEqual(KEYS.map(valueOf));
     },
     { mode: 'ecc', nodes: 3, code: { k: 2, m: 1 } },
   );
