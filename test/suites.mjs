@@ -42,9 +42,24 @@ const MEDIUM = [
   'simulator/simulator',
 ];
 
+/**
+ * These run alone, after the others. Their test process proxies all traffic between the nodes, so if other tests starve
+ * it of CPU time, every link stalls at once: a fault that the test did not plan and that no cluster tolerates.
+ */
+export const EXCLUSIVE = [
+  'nemesis/combined',
+  'nemesis/ecc',
+  'nemesis/raft',
+  'nemesis/redis',
+  'nemesis/redis-long',
+  'nemesis/reshape',
+  'process/partial-partitions',
+];
+
 /** Plain `npm test` leaves these out: most tests with clusters of processes, large data or many simulated runs. */
 export const LONG = [
   ...MEDIUM,
+  ...EXCLUSIVE,
   'actors/ecc/address-space',
   'actors/ecc/memory-cap',
   'actors/ecc/memory-reclaim',
@@ -60,12 +75,6 @@ export const LONG = [
   'kv-conformance/ecc.five-nodes',
   'kv-conformance/ecc.three-nodes',
   'kv-conformance/raft',
-  'nemesis/combined',
-  'nemesis/ecc',
-  'nemesis/raft',
-  'nemesis/redis',
-  'nemesis/redis-long',
-  'nemesis/reshape',
   'process/',
   'redis-clients/bad-input',
   'redis-clients/cluster-clients',

@@ -1,7 +1,7 @@
 /** Decides which test files a run of `npm test` includes, from test/suites.mjs and the recorded durations. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { GATE, LONG, SHARES, SHORT } from '../../test/suites.mjs';
+import { EXCLUSIVE, GATE, LONG, SHARES, SHORT } from '../../test/suites.mjs';
 import { ROOT, filesUnder } from './files.mjs';
 
 const DURATIONS_FILE = join(ROOT, 'test/durations.json');
@@ -23,19 +23,19 @@ export const isListed = (names, file) =>
 export const isLong = (file) => isListed(LONG, file) && !isListed(SHORT, file);
 
 /** @param {string} file */
+export const isExclusive = (file) => isListed(EXCLUSIVE, file);
+
+/** @param {string} file */
 export const isReleaseTest = (file) => file.startsWith('test/release/');
 
 /** @param {string} file */
 export const secondsOf = (file) => DURATIONS[file] ?? UNRECORDED_SECONDS;
 
-/** Release tests run two at a time and the others three at a time, so a second of theirs delays the run more. */
-const costOf = (/** @type {string} */ file) => secondsOf(file) / (isReleaseTest(file) ? 2 : 3);
-
 /**
  * Divides files into parts of about equal cost, by giving the costliest remaining file to the cheapest part.
  * @param {readonly string[]} files @param {number} count @returns {string[][]}
  */
-export function partition(files, count, cost = costOf) {
+export function partition(files, count, cost = secondsOf) {
   const parts = Array.from({ length: count }, () => ({ files: /** @type {string[]} */ ([]), cost: 0 }));
   for (const file of files.toSorted().sort((a, b) => cost(b) - cost(a))) {
     const cheapest = parts.reduce((best, part) => (part.cost < best.cost ? part : best));

@@ -1,8 +1,10 @@
+import { readFileSync } from 'node:fs';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import {
   DURATIONS,
   allFiles,
+  isExclusive,
   isListed,
   isLong,
   partition,
@@ -18,6 +20,11 @@ const oneTo = (count: number): number[] => Array.from({ length: count }, (_, i) 
 test('every name in the suites and the durations is an existing test', () => {
   expect([...LONG, ...SHORT, ...GATE].filter((name) => !FILES.some((file) => isListed([name], file)))).toEqual([]);
   expect(Object.keys(DURATIONS).filter((file) => !FILES.includes(file))).toEqual([]);
+});
+
+test('exactly the tests that proxy the links of a real cluster run alone', () => {
+  const usesProxies = /\/(live-run|redis-runs)\.js'|network: new LinkProxies\(/;
+  expect(FILES.filter(isExclusive)).toEqual(FILES.filter((file) => usesProxies.test(readFileSync(file, 'utf8'))));
 });
 
 describe('the gate', () => {
