@@ -4,6 +4,7 @@
  * at its own rate.
  */
 import type { Scheduler } from '../../src/base/scheduling/scheduler.js';
+import { WorkQueue } from '../../src/base/scheduling/work-queue.js';
 import type { VirtualTime } from './virtual-time.js';
 
 /** The duration of an idle event-loop iteration. */
@@ -43,6 +44,11 @@ export interface ThreadOptions {
 }
 
 export class SimThread implements Scheduler {
+  readonly work: WorkQueue = new WorkQueue({
+    nowMs: () => this.nowMs() + (this.effectMs - this.time.nowMs) * this.options.clockRate,
+    nextIteration: (task) => this.nextIteration(task),
+    afterMicrotasks: (task) => this.soon(task),
+  });
   private readonly time: VirtualTime;
   private readonly options: ThreadOptions;
   private readonly waiting: (() => void)[] = [];

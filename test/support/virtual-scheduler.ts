@@ -1,5 +1,6 @@
 /** A scheduler in virtual time. Tasks run only when the test lets them, in a deterministic order. */
 import type { Scheduler } from '../../src/base/scheduling/scheduler.js';
+import { WorkQueue } from '../../src/base/scheduling/work-queue.js';
 
 interface Timer {
   readonly atMs: number;
@@ -7,6 +8,11 @@ interface Timer {
 }
 
 export class VirtualScheduler implements Scheduler {
+  readonly work: WorkQueue = new WorkQueue({
+    nowMs: () => this.now,
+    nextIteration: (task) => this.nextIteration(task),
+    afterMicrotasks: (task) => this.soon(task),
+  });
   private now = 0;
   private readonly thisIteration: (() => void)[] = [];
   private readonly laterIterations: (() => void)[] = [];

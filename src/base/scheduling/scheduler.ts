@@ -3,8 +3,11 @@
  * virtual time from one queue.
  */
 import { flushPolicy } from './flush-policy.js';
+import { type ClientWork, WorkQueue } from './work-queue.js';
 
 export interface Scheduler {
+  /** The time budget and queue for the work that clients cause on this thread. */
+  readonly work: ClientWork;
   /** Runs `task` in this event-loop iteration, after the currently running code. */
   soon(task: () => void): void;
   /** Runs `task` after pending I/O has been handled. */
@@ -35,8 +38,25 @@ export function untilNext(periodMs: number, nowMs: number): number {
 /** Cached because `process` is a getter on the global object and is slow to access. */
 const { hrtime } = process;
 
+/** `performance.now()` has a different origin in each thread. */
+function nowMs(): number {
+  const time = hrtime();
+  return time[0] * 1e3 + time[1] / 1e6;
+}
+
+const RESOLVED = Promise.resolve();
+
+/** This thread's work queue. */
+export const clientWork = new WorkQueue({
+  nowMs,
+  nextIteration: (task) => void setImmediate(task),
+  // Node drains all microtasks before it runs a tick that one of them has scheduled.
+  afterMicrotasks: (task) => void RESOLVED.then(() => process.nextTick(task)),
+});
+
 /** The scheduler backed by this thread's event loop. */
 export const eventLoopScheduler: Scheduler = {
+  work: clientWork,
   soon: (task) => queueMicrotask(task),
   nextIteration: (task) => void setImmediate(task),
   whenBatched: (task) => flushPolicy.add(task),
@@ -44,11 +64,7 @@ export const eventLoopScheduler: Scheduler = {
     const timer = setTimeout(task, delayMs);
     return () => clearTimeout(timer);
   },
-  // `performance.now()` has a different origin in each thread.
-  nowMs: () => {
-    const time = hrtime();
-    return time[0] * 1e3 + time[1] / 1e6;
-  },
+  nowMs,
 };
 
 /** Returns a scheduler that runs every task through `guard`. */
@@ -56,7 +72,13 @@ export function guardedScheduler(scheduler: Scheduler, guard: (task: () => void)
   const guarded = (task: () => void) => (): void => guard(task);
   // Every write batches the same task, which is therefore wrapped only once.
   let batched: { readonly task: () => void; readonly run: () => void } | undefined;
+  const { work } = scheduler;
   return {
+    work: {
+      hasTime: work.hasTime.bind(work),
+      enqueue: (command, task) => work.enqueue(command, guarded(task)),
+      nextIteration: (command, task) => work.nextIteration(command, guarded(task)),
+    },
     soon: (task) => scheduler.soon(guarded(task)),
     nextIteration: (task) => scheduler.nextIteration(guarded(task)),
     whenBatched: (task) => {
