@@ -33,7 +33,7 @@ describe.sequential('the default layout', () => {
       expect(refused).toEqual({
         exitCode: 3,
         stdout: '',
-        stderr: `error: 1 of 3 nodes up, 2 needed; down: n2, n3. Start one with the command that \`${DCACHE} cluster recover ${endpoints.slice(0, 2).join(' ')}\` shows\n`,
+        stderr: `error: 1 of 3 nodes up, 2 needed; unreachable: n2, n3. See \`${DCACHE} cluster recover ${endpoints.slice(0, 2).join(' ')}\`\n`,
       });
 
       // Both start at once, and binding the ports decides which gets which slot.

@@ -262,10 +262,10 @@ export function noLeaderError(view: ClusterView, notServingReason: string | unde
     return new DcacheError('NO_LEADER', 'this node is joining the cluster; try another node, or try again in a moment');
   }
   if (lacksNodes(view)) {
+    // An unreachable node may be running, so the advice is never to start it.
     return new DcacheError(
       'NOT_ENOUGH_NODES',
-      `${describeShortage(view)}; down: ${view.missing.join(', ')}. Start one with the command that \`dcache ` +
-        'cluster recover` shows',
+      `${describeShortage(view)}; unreachable: ${view.missing.join(', ')}. See \`dcache cluster recover\``,
     );
   }
   return new DcacheError(

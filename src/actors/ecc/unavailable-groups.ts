@@ -86,12 +86,13 @@ function errorOf({ group, over, silent, isLost }: UnavailableGroup): DcacheError
     const remedy =
       '`dcache cluster recover --accept-data-loss` shows what can be kept, and continues without the rest, ' +
       'and --roll-back uses older copies if there are any';
-    const first = silent.length === 0 ? '' : `start ${listed(silent)} first if you can; `;
+    const first = silent.length === 0 ? '' : `bring back ${listed(silent)} first if you can; `;
     const what = `group ${group} has lost more shards than its parity tolerates: ${lostMessage}`;
     return new DcacheError('DATA_LOSS', `${what}; ${first}${remedy}`);
   }
-  const waits = `group ${group} is waiting for ${listed(silent)}: too few of its in-sync nodes are up`;
-  return new DcacheError('NOT_ENOUGH_NODES', `${waits}; start the missing nodes`);
+  // A node that sends no heartbeats may be running, so the advice is never to start it.
+  const waits = `group ${group} is waiting for ${listed(silent)}: too few of its in-sync nodes respond`;
+  return new DcacheError('NOT_ENOUGH_NODES', `${waits}; see \`dcache cluster recover\``);
 }
 
 /** Formats names as "n1, n2 and n3". */

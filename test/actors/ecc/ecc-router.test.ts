@@ -285,6 +285,7 @@ describe('while too few members of a group are up', () => {
     expect(request.outcome).toMatchObject({ code: 'NOT_ENOUGH_NODES', outcome: 'not-done' });
     expect([...served.keys()]).toEqual(['0.0']);
     expect(router.notServing).toContain('group 1 is waiting for n2');
+    expect(router.notServing).not.toMatch(/start/i);
   });
 
   test('requests fail with DATA_LOSS and the remedy if the nodes cannot return', async () => {

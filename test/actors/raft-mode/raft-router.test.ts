@@ -414,7 +414,7 @@ describe('without a leader', () => {
     const write = execute(set('1'));
     await iteration();
     expect(write.outcome).toMatchObject({ code: 'NOT_ENOUGH_NODES', outcome: 'not-done' });
-    expect(messageOf(write)).toContain('1 of 3 nodes up, 2 needed; down: n2, n3. Start one with');
+    expect(messageOf(write)).toContain('1 of 3 nodes up, 2 needed; unreachable: n2, n3. See `dcache cluster recover`');
   });
 
   test('requests that wait fail when too few nodes are left', async () => {
