@@ -55,6 +55,13 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} is much slower than the others'
           runbook: docs/operations/alerts.md#dcacheslownode
+      - alert: DcacheSaturated
+        expr: rate(dcache_saturated_seconds_total[3m]) > 0.5
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} is saturated, so requests wait for its main thread'
+          runbook: docs/operations/alerts.md#dcachesaturated
       - alert: DcacheWritesRefused
         expr: increase(dcache_refused_writes_total[5m]) > 0
         labels: { severity: critical }

@@ -497,6 +497,24 @@ export const METRICS = {
     help: 'Messages queued in the mailbox of an actor.',
     labels: ['actor'],
   },
+  saturatedTime: {
+    type: 'counter',
+    name: 'dcache_saturated_seconds_total',
+    help: 'Time during which client work waited because the main thread had spent its time budget.',
+    labels: [],
+  },
+  queuedTasks: {
+    type: 'gauge',
+    name: 'dcache_queued_tasks',
+    help: 'Tasks that wait for a turn on the main thread. Each may stand for several requests of one client.',
+    labels: [],
+  },
+  queuedWorkTime: {
+    type: 'counter',
+    name: 'dcache_queued_work_seconds_total',
+    help: 'Main-thread time of the client work that was queued, by command. On a saturated node, that is all client work.',
+    labels: ['command'],
+  },
   eventLoopDelay: {
     type: 'histogram',
     name: 'dcache_event_loop_delay_seconds',

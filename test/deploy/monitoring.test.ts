@@ -92,3 +92,8 @@ test('promtool accepts the rules and the dashboard queries', needs('promtool', h
     rmSync(folder, { recursive: true, force: true });
   }
 });
+
+test('alerts fire and resolve as their cases state', needs('promtool', hasPromtool), () => {
+  const output = execFileSync('promtool', ['test', 'rules', path('test/deploy/alert-cases.yaml')]);
+  expect(output.toString()).toContain('SUCCESS');
+});

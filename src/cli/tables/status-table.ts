@@ -8,6 +8,7 @@ import {
   describeMemoryLimits,
   DISK_SPACE_HINT,
   recoveryLines,
+  saturationLines,
   diskProblems,
   describeCompression,
   summary,
@@ -49,6 +50,7 @@ export function statusTable(report: ClusterReport, maxColumns = Infinity): strin
   const disks = diskProblems(report).map((problem) => `${problem}; ${DISK_SPACE_HINT}`);
   const lines = [
     ...notServingReasons(report),
+    ...saturationLines(nodes),
     ...recoveryLines(nodes),
     ...describeUnassigned(report),
     ...disks,

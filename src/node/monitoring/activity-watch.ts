@@ -3,6 +3,7 @@ import type { DataPlane } from '../../actors/data/data-plane.js';
 import { errorFields, type Logger } from '../../base/log.js';
 import type { Counter } from '../../base/metrics.js';
 import type { Paced } from '../../base/paced.js';
+import { clientWork, eventLoopScheduler } from '../../base/scheduling/scheduler.js';
 import { advanceTallies } from '../../core/store/segments/expiring-keys.js';
 import { LargestValues } from '../../core/store/segments/largest-values.js';
 import type { MetricsRecorder } from '../../platform/metrics/recorder.js';
@@ -14,6 +15,7 @@ import { EvictedKeys } from '../../service/reports/activity/evicted-keys.js';
 import { type ActivitySample, downsample, type NodeActivity } from '../../service/reports/activity/node-activity.js';
 import { HOT_KEY_SPANS, SPAN_MS } from '../../service/reports/status/overview.js';
 import { BackgroundPass } from './background-pass.js';
+import { SaturationWatch } from './saturation-watch.js';
 
 const MAX_HOT_KEYS = 32;
 
@@ -25,6 +27,7 @@ export class ActivityWatch {
   private readonly connected: () => readonly Connected[];
   /** The log of cluster events, which callers must notify. */
   readonly events = new ClusterEvents();
+  readonly saturation: SaturationWatch;
   private readonly largest = new LargestValues();
   private readonly evicted = new EvictedKeys();
   private readonly largestPass: BackgroundPass;
@@ -54,6 +57,7 @@ export class ActivityWatch {
     metrics.gauge('connectedClients', {}, () => connected().length);
     this.expirations = metrics.counter('expirations', {});
     this.raftEvictions = metrics.counter('evictions', {});
+    this.saturation = new SaturationWatch(clientWork, metrics, eventLoopScheduler);
     this.connected = connected;
     this.nodeId = nodeId;
     this.activity = activity;
@@ -61,16 +65,13 @@ export class ActivityWatch {
     this.plane = plane;
   }
 
-  /** Starts sampling. All nodes sample at the same wall-clock times, so that their samples can be summed. */
   start(): void {
-    const takeNext = (): void => {
-      this.take();
-      this.start();
-    };
-    this.timer = setTimeout(takeNext, SPAN_MS - (Date.now() % SPAN_MS)).unref();
+    this.saturation.start();
+    this.takeLater();
   }
 
   stop(): void {
+    this.saturation.stop();
     clearTimeout(this.timer);
     this.largestPass.stop();
     this.tallyPass.stop();
@@ -105,6 +106,15 @@ export class ActivityWatch {
       events: this.events.all,
       evicted: this.evicted.report(),
     };
+  }
+
+  /** All nodes sample at the same wall-clock times, so that their samples can be summed. */
+  private takeLater(): void {
+    const takeNext = (): void => {
+      this.take();
+      this.takeLater();
+    };
+    this.timer = setTimeout(takeNext, SPAN_MS - (Date.now() % SPAN_MS)).unref();
   }
 
   private take(): void {

@@ -4,7 +4,6 @@ import type { SnapshotSending } from '../../actors/control/snapshots/snapshot-tr
 import type { DataPlane, EccMemory, EccReport } from '../../actors/data/data-plane.js';
 import type { RpcServer } from '../../actors/rpc-server.js';
 import type { ActorRef } from '../../actors/runtime/actor.js';
-import { DcacheError } from '../../base/errors.js';
 import type { MapReport } from '../../core/cluster/map/map-report.js';
 import { isAdditionalWorker } from '../../core/cluster/membership/machines.js';
 import type { Member } from '../../core/cluster/membership/members.js';
@@ -25,13 +24,11 @@ import type { NodeSettings } from '../config/node-settings.js';
 import type { Persistence } from '../persistence.js';
 import { VERSION } from '../version.js';
 import type { ActivityWatch } from './activity-watch.js';
+import { PeerQueries } from './peer-queries.js';
 import type { StartCommands } from './start-commands.js';
 
 /** A member, or a future member, which has raft id 0. */
 type ListedNode = Omit<Member, 'raftId' | 'dataAddress' | 'admittedIncarnation'> & { readonly raftId: number };
-
-/** How long a node waits for another node's report. */
-const REPORT_TIMEOUT_MS = 700;
 
 const NO_MEMORY: EccMemory = { capBytes: 0, freeBytes: 0, reserveBytes: 0 };
 
@@ -91,6 +88,7 @@ export class Reports {
   private readonly startedAtMs = performance.now();
   /** The response times by node id. */
   private readonly answers = new Map<string, RoundTripTimes>();
+  private readonly peers = new PeerQueries((nodeId) => this.isAlive(nodeId));
 
   constructor(deps: ReportDeps) {
     this.deps = deps;
@@ -128,6 +126,7 @@ export class Reports {
       packedStoredBytes: totals.storedBytes,
       packingMs: Math.round(totals.ms),
       compression: plane.compression.stats.report,
+      saturation: this.deps.activity.saturation.report,
       answerMs: 0,
       leastAnswerMs: 0,
       uptimeMs: Math.round(performance.now() - this.startedAtMs),
@@ -174,10 +173,8 @@ export class Reports {
     const { config, plane, activity, dialer } = this.deps;
     const others = (plane.currentView?.members ?? []).filter(({ nodeId }) => nodeId !== config.nodeId);
     const found = await Promise.all(
-      others.map(({ clientAddress }) =>
-        unlessUnreachable(clientAddress, (address, timeoutMs) =>
-          fetchNodeActivity(address, withinMs, timeoutMs, dialer),
-        ),
+      others.map((member) =>
+        this.peers.ask(member, (address, timeoutMs) => fetchNodeActivity(address, withinMs, timeoutMs, dialer)),
       ),
     );
     const nodes = [activity.report(withinMs), ...found.flatMap((node) => node ?? [])].map((node) =>
@@ -190,9 +187,7 @@ export class Reports {
   async peerReport(member: ListedNode): Promise<NodeReport> {
     const { starts, config } = this.deps;
     const startedAtMs = performance.now();
-    const report = await unlessUnreachable(member.clientAddress, (...args) =>
-      fetchNodeReport(...args, this.deps.dialer),
-    );
+    const report = await this.peers.ask(member, (...args) => fetchNodeReport(...args, this.deps.dialer));
     const ms = performance.now() - startedAtMs;
     const own = this.deps.plane.currentView?.clusterId ?? report?.clusterId;
     // The address of a dead node may have been given to another cluster.
@@ -204,6 +199,14 @@ export class Reports {
     return { ...report, ...answers.add(ms, startedAtMs) };
   }
 
+  /** In ecc mode a paused node leaves its groups some seconds before its control link breaks. */
+  private isAlive(nodeId: string): boolean {
+    const { currentView, ecc } = this.deps.plane;
+    const groups = ecc?.map.groups.filter(({ holders }) => holders.some((id) => id === nodeId)) ?? [];
+    const isMember = groups.some(({ inSync, joining }) => [...inSync, ...joining].some((one) => one.nodeId === nodeId));
+    return currentView?.missing.includes(nodeId) === false && (isMember || groups.length === 0);
+  }
+
   /** Returns this node's map, unless another node has applied a newer one. */
   private async newestMap(others: readonly NodeReport[]): Promise<MapReport> {
     const own = mapOf(this.deps.plane);
@@ -211,9 +214,7 @@ export class Reports {
       (best, node) => (indexOf(node) > (best === undefined ? own.mapIndex : indexOf(best)) ? node : best),
       undefined,
     );
-    return (
-      (ahead && (await unlessUnreachable(ahead.clientAddress, (...args) => fetchMap(...args, this.deps.dialer)))) ?? own
-    );
+    return (ahead && (await this.peers.ask(ahead, (...args) => fetchMap(...args, this.deps.dialer)))) ?? own;
   }
 }
 
@@ -228,19 +229,6 @@ function eccReport(report: EccReport, { k, m, zone }: EccConfig): EccNodeReport 
 
 function indexOf({ ecc }: NodeReport): number {
   return ecc?.mapIndex ?? 0;
-}
-
-async function unlessUnreachable<T>(
-  address: string,
-  ask: (address: string, timeoutMs: number) => Promise<T>,
-): Promise<T | undefined> {
-  if (address === '') return undefined;
-  try {
-    return await ask(address, REPORT_TIMEOUT_MS);
-  } catch (error) {
-    if (error instanceof DcacheError) return undefined;
-    throw error;
-  }
 }
 
 /** Lists a founder before the cluster is founded, when only its configured address is known. */

@@ -65,6 +65,8 @@ export interface NodeReport {
   readonly packingMs: number;
   /** Undefined for a node that is down, or of a release before 0.6.0. */
   readonly compression?: CompressionReport | undefined;
+  /** Present only while the node is saturated, and if it and the queried node run release 0.7.0 or later. */
+  readonly saturation?: SaturationReport | undefined;
   /** The recent round-trip time from the queried node to this one, or 0 for the queried node itself. */
   readonly answerMs: number;
   /** The shortest round-trip time within the last minute, or 0 unless it has been measured for that long. */
@@ -78,6 +80,15 @@ export interface NodeReport {
   readonly workerOf?: string | undefined;
   /** The snapshots that the node is sending to followers. */
   readonly snapshots: readonly SnapshotReport[];
+}
+
+/** The load on a node's main thread during the last few seconds. Shares range from 0 to 1. */
+export interface SaturationReport {
+  /** The share of the time during which client work waited. */
+  readonly share: number;
+  /** The command or other kind of work that took the most time, and its share of all client work. */
+  readonly command: string;
+  readonly commandShare: number;
 }
 
 export interface CompressionReport {

@@ -149,6 +149,11 @@ test.each([
   expect(statusTable(report(node('n1', { uptimeMs })))).toContain(` ${shown} `);
 });
 
+test('a saturated node is named with its command', () => {
+  const saturation = { share: 1, command: 'zadd', commandShare: 0.9 };
+  expect(statusTable(report(leader, node('n2', { saturation })))).toMatch(/^n2 is saturated: .*"zadd"/m);
+});
+
 test('an 80-column terminal gets unwrapped lines with the most important columns', () => {
   const lines = statusTable(report(leader, node('n2'), down('n3')), 80)
     .split('\n')

@@ -5,7 +5,13 @@ import { type ClusterEvent, downEvent } from '../activity/cluster-events.js';
 import type { ClusterReport } from '../cluster-report.js';
 import { describeFallbackCodecs, describeUndecodable } from './compression-status.js';
 import { explain } from './explanation.js';
-import { diskProblems, DISK_SPACE_HINT, ACKNOWLEDGE_LOSS_HINT, describeRollback } from './sentences.js';
+import {
+  diskProblems,
+  DISK_SPACE_HINT,
+  ACKNOWLEDGE_LOSS_HINT,
+  describeRollback,
+  saturationLines,
+} from './sentences.js';
 import { startCommand } from './start-command.js';
 
 export interface Finding {
@@ -49,6 +55,8 @@ export function findingsOf(
 ): readonly Finding[] {
   const { missing, toDo } = explain(report, state, startCommand);
   const isFullyRedundant = missing.length === 0 && toDo.length === 0;
+  // Saturation explains a node's lag, and a restart would only move the load.
+  const unsaturated = nodes.filter(({ nodeId }) => !report.nodes.find((node) => node.nodeId === nodeId)?.saturation);
   return [
     ...(isFullyRedundant
       ? []
@@ -59,6 +67,11 @@ export function findingsOf(
             toDo,
           } as const,
         ]),
+    ...saturationLines(report.nodes).map((line): Finding => ({
+      severity: 'hint',
+      text: `${line}.`,
+      toDo: ['send fewer or smaller requests of that kind, or spread the clients and keys over more nodes'],
+    })),
     ...diskProblems(report).map((lack): Finding => ({ severity: 'hint', text: `${lack}.`, toDo: [DISK_SPACE_HINT] })),
     ...[describeRollback(report) ?? []]
       .flat()
@@ -73,7 +86,7 @@ export function findingsOf(
       text,
       toDo: ['Find the cause on each of these machines: dcache doctor'],
     })),
-    ...slowNodes(nodes, isFullyRedundant),
+    ...slowNodes(unsaturated, isFullyRedundant),
     ...fullNodes(nodes),
     ...hotKeys(busiest),
   ];

@@ -70,6 +70,18 @@ export function recoveryLines(nodes: readonly NodeReport[]): readonly string[] {
   return [...resyncing, ...pausedLines];
 }
 
+/** Returns one line for each saturated node. */
+export function saturationLines(nodes: readonly NodeReport[]): readonly string[] {
+  return nodes.flatMap(({ nodeId, saturation }) => {
+    if (saturation === undefined) return [];
+    const { share, command, commandShare } = saturation;
+    return (
+      `${nodeId} is saturated: requests queue ${Math.round(100 * share)}% of the time, and "${command}" is ` +
+      `${Math.round(100 * commandShare)}% of its client work`
+    );
+  });
+}
+
 /** The reason given while a node is still loading its values. */
 export const LOADING_REASON = 'the node is loading its values from disk';
 export const DISK_SPACE_HINT =

@@ -79,6 +79,12 @@ describe('an overview', () => {
     ]);
   });
 
+  test('names a saturated node and its command, and stays healthy', () => {
+    const report = clusterOf(MAP, { 2: { saturation: { share: 0.984, command: 'zadd', commandShare: 0.9 } } });
+    const text = 'n2 is saturated: requests queue 98% of the time, and "zadd" is 90% of its client work.';
+    expect(overviewOf(report, ALL, NOW_MS)).toMatchObject({ health: 'HEALTHY', findings: [{ text }] });
+  });
+
   test('reports a node that is down, with its start command', () => {
     const { findings, nodes } = overviewOf(clusterOf(MAP, { 3: DOWN }), ALL.slice(0, 2), NOW_MS);
     expect(findings[0]?.text).toContain('n3 is unreachable');

@@ -147,12 +147,25 @@ export interface NodeStatusResponse {
     | string
     | undefined;
   /** Absent for a node that is down, or of a release before 0.6.0. */
-  compression?: CompressionReport | undefined;
+  compression?:
+    | CompressionReport
+    | undefined;
+  /** Present only while the node is saturated, and if it and the queried node run release 0.7.0 or later. */
+  saturation?: SaturationReport | undefined;
 }
 
 export interface NodeStatusResponse_BytesForEntry {
   key: string;
   value: number;
+}
+
+/** The load on a node's main thread during the last few seconds. Shares range from 0 to 1. */
+export interface SaturationReport {
+  /** The share of the time during which client work waited. */
+  share: number;
+  /** The command or other kind of work that took the most time, and its share of all client work. */
+  command: string;
+  commandShare: number;
 }
 
 export interface CompressionReport {
@@ -1260,6 +1273,7 @@ function createBaseNodeStatusResponse(): NodeStatusResponse {
     settings: undefined,
     workerOf: undefined,
     compression: undefined,
+    saturation: undefined,
   };
 }
 
@@ -1387,6 +1401,9 @@ export const NodeStatusResponse: MessageFns<NodeStatusResponse> = {
     }
     if (message.compression !== undefined) {
       CompressionReport.encode(message.compression, writer.uint32(498).fork()).join();
+    }
+    if (message.saturation !== undefined) {
+      SaturationReport.encode(message.saturation, writer.uint32(506).fork()).join();
     }
     return writer;
   },
@@ -1735,6 +1752,14 @@ export const NodeStatusResponse: MessageFns<NodeStatusResponse> = {
             message.compression = CompressionReport.decode(reader, reader.uint32());
             continue;
           }
+          case 63: {
+            if (tag !== 506) {
+              break;
+            }
+
+            message.saturation = SaturationReport.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1790,6 +1815,74 @@ export const NodeStatusResponse_BytesForEntry: MessageFns<NodeStatusResponse_Byt
             }
 
             message.value = longToNumber(reader.uint64());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseSaturationReport(): SaturationReport {
+  return { share: 0, command: "", commandShare: 0 };
+}
+
+export const SaturationReport: MessageFns<SaturationReport> = {
+  encode(message: SaturationReport, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.share !== 0) {
+      writer.uint32(9).double(message.share);
+    }
+    if (message.command !== "") {
+      writer.uint32(18).string(message.command);
+    }
+    if (message.commandShare !== 0) {
+      writer.uint32(25).double(message.commandShare);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): SaturationReport {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseSaturationReport();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 9) {
+              break;
+            }
+
+            message.share = reader.double();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.command = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 25) {
+              break;
+            }
+
+            message.commandShare = reader.double();
             continue;
           }
         }

@@ -1,0 +1,22 @@
+# Cases for `promtool test rules`.
+rule_files: [../../deploy/alerts.yaml]
+tests:
+  - name: sustained saturation alerts until it ends, but a burst or an occasional wait does not
+    interval: 1m
+    input_series:
+      - series: dcache_saturated_seconds_total{job="dcache", instance="sustained"}
+        values: 0+55x10 550x10
+      - series: dcache_saturated_seconds_total{job="dcache", instance="burst"}
+        values: 0x5 60+60x2 180x12
+      - series: dcache_saturated_seconds_total{job="dcache", instance="occasional"}
+        values: 0+20x20
+    alert_rule_test:
+      - { alertname: DcacheSaturated, eval_time: 4m }
+      - alertname: DcacheSaturated
+        eval_time: 9m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: dcache, instance: sustained }
+            exp_annotations:
+              summary: sustained is saturated, so requests wait for its main thread
+              runbook: docs/operations/alerts.md#dcachesaturated
+      - { alertname: DcacheSaturated, eval_time: 13m }
