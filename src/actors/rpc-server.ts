@@ -51,6 +51,7 @@ export interface KvPlane extends Pick<
   DataPlane,
   'ask' | 'tryFastRead' | 'holdable' | 'whenSettled' | 'notServing' | 'shortage'
 > {
+  readonly requestsInFlight?: number;
   /** Undefined until the node knows its cluster. */
   readonly currentView: { readonly clusterId: string | undefined; readonly clusterVersion: number } | undefined;
 }
@@ -212,10 +213,11 @@ export class RpcServer {
       forwarded ? caller : this.callerFor(request, caller),
       forwarded ? undefined : authContext.slowLogAddress,
       0,
+      authContext.clientNumber,
     );
     // Cursors between nodes are not sealed.
     if (request.type === 'scan' && !forwarded) this.scan(request, requestTimeout(timeoutMs), pending, authContext);
-    else this.plane.ask(current, requestTimeout(timeoutMs), forwarded, pending);
+    else this.plane.ask(current, requestTimeout(timeoutMs, forwarded), forwarded, pending);
   }
 
   execute(authContext: AuthContext, request: KvRequest, timeoutMs: number, forwarded: boolean): Promise<KvAnswer> {
@@ -245,6 +247,7 @@ export class RpcServer {
       this.callerFor(request, caller),
       authContext.slowLogAddress,
       FIRST_PAUSE_MS,
+      authContext.clientNumber,
     );
     this.plane.ask(current, retryWindowOf(current), false, pending);
   }
@@ -427,6 +430,7 @@ export class RpcServer {
       return pending.onFailure(asDcacheError(error));
     }
     this.plane.ask({ ...request, cursor }, timeoutMs, false, {
+      clientNumber: authContext.clientNumber,
       onReply: (reply) => {
         if (reply.type !== 'scan') return pending.onReply(reply);
         // Users may have changed meanwhile.
@@ -459,7 +463,8 @@ function isPermitted(authContext: AuthContext, request: KvRequest): boolean {
  * Returns how long a node works on a request.
  * @param requestedMs The timeout that the client requested, or 0 for none.
  */
-export function requestTimeout(requestedMs: number): number {
+export function requestTimeout(requestedMs: number, forwarded = false): number {
+  if (forwarded && requestedMs >= LIMITS.noDeadlineMs) return requestedMs;
   if (requestedMs === 0) return LIMITS.defaultRequestTimeoutMs;
   return Math.min(Math.max(1, requestedMs), LIMITS.maxRequestTimeoutMs);
 }

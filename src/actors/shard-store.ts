@@ -168,8 +168,7 @@ export class ShardStore implements DataPlane, DataLinkHandler, StoreParts {
       service.execute(pending);
       if (service.isWaiting) this.ticks.wake();
     } catch (error) {
-      if (error instanceof UndecodableValue) pending.failed(error);
-      else this.fail(error);
+      this.fail(error);
     }
     return true;
   }

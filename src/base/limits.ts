@@ -77,8 +77,8 @@ export const LIMITS = {
    */
   maxLongScriptKeys: 200_000,
   /**
-   * Limits the changes of a time-sliced script in ecc mode. Each takes up to 10 µs of that event-loop iteration, and a
-   * node whose iteration outlasts its lease is removed.
+   * Limits the changes of a time-sliced script in ecc mode. Each takes up to 10 µs of that event-loop iteration, for
+   * which all other clients wait.
    */
   maxEccScriptChanges: 20_000,
   /** Limits the total size of the names that the KEYS calls of a script find, because they are sent with the script. */
@@ -157,7 +157,7 @@ export const LIMITS = {
   maxMailboxMessages: 16_384,
   /** Limits the bytes queued for one actor. */
   maxMailboxBytes: 192 * MIB,
-  /** Limits the client requests that one node processes at a time. */
+  /** Limits the requests with a deadline that one node processes at a time. The others get backpressure (I90). */
   maxRequestsInFlight: 8_192,
   /**
    * Limits the in-flight requests of one session, so that several sessions can be busy. Further requests wait unsent,
@@ -207,6 +207,11 @@ export const LIMITS = {
   /** The timeout of a client request that specifies none. */
   defaultRequestTimeoutMs: 5_000,
   maxRequestTimeoutMs: 600_000,
+  /**
+   * A forwarded timeout from this value on stands for a request without a deadline. The excess, which is below the same
+   * value, is the number of its client (I89).
+   */
+  noDeadlineMs: 2 ** 20,
   /**
    * Limits the entry bytes in one append message between members of a partition. A message holds at least one entry.
    */
@@ -275,7 +280,7 @@ export const LIMITS = {
   maxHttpConnections: 64,
   /** Limits the in-flight requests of one Redis connection. Further requests wait in its socket. */
   maxRequestsPerRedisConnection: 1_024,
-  /** Limits the in-flight requests of all Redis connections together. */
+  /** While all Redis connections together have this many requests in flight, each may have only one. */
   maxRedisRequestsInFlight: 4_096,
   /** The bytes of unread replies above which no further request of that client is started. */
   maxRedisBacklogBytes: 1 * MIB,
@@ -408,7 +413,7 @@ assert(
   LIMITS.maxRequestBytesInFlight > LIMITS.maxAtomicBytes + LIMITS.workingMemoryBytes / 2,
   'the largest batch is accepted',
 );
-assert(LIMITS.maxRedisRequestsInFlight < LIMITS.maxRequestsInFlight, 'Redis clients cannot use all request slots');
+assert(LIMITS.noDeadlineMs > LIMITS.maxRequestTimeoutMs, 'no real timeout is mistaken for the absence of one');
 assert(
   LIMITS.maxDataMessageBytes > LIMITS.maxCompletionBytes + LIMITS.maxTransferredPieceBytes + LIMITS.maxNoteBytes,
   'the first message of a transfer has all notes and completion records',

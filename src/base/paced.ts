@@ -2,6 +2,7 @@
  * Paces work on very many items by marking points at which it can yield to other work. A caller that must run
  * atomically resumes immediately, and work on few items never pauses.
  */
+import { markProgress } from './progress.js';
 
 /** A generator that yields wherever it may be interrupted. */
 export type Paced<Result> = Generator<undefined, Result, undefined>;
@@ -75,6 +76,6 @@ export function* sortPaced<Item>(items: readonly Item[], compare: (a: Item, b: I
 /** Runs all pieces without pausing. */
 export function finished<Result>(pieces: Generator<undefined, Result, undefined>): Result {
   let next = pieces.next();
-  while (next.done !== true) next = pieces.next();
+  for (; next.done !== true; next = pieces.next()) markProgress();
   return next.value;
 }

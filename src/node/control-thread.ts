@@ -13,6 +13,7 @@ import { runActorThread } from '../actors/runtime/thread-host.js';
 import { DcacheError } from '../base/errors.js';
 import { appliedVersion } from '../base/features.js';
 import type { LogLevel } from '../base/log.js';
+import type { Liveness } from '../base/progress.js';
 import { eventLoopScheduler } from '../base/scheduling/scheduler.js';
 import { PeerServer } from '../net/grpc/peer/peer-server.js';
 import { GrpcPeerTransport } from '../net/grpc/peer/peer-transport.js';
@@ -22,7 +23,6 @@ import { markLogAsDiverged } from '../platform/disk/diverged-log.js';
 import { SnapshotFolder, snapshotFolder } from '../platform/disk/snapshot-folder.js';
 import { openLogger, type LogFormat } from '../platform/system/logger.js';
 import { openControlLog } from './control-log.js';
-import { livenessReader } from './liveness.js';
 import { collectWhenIdle } from './memory/process-memory.js';
 
 export interface ControlThreadOptions {
@@ -35,8 +35,8 @@ export interface ControlThreadOptions {
   readonly logFormat: LogFormat;
   /** Undefined if the ports are unprotected. */
   readonly security: SecurityOptions | undefined;
-  /** The liveness counter, which the main thread publishes while it runs. */
-  readonly livenessMemory: SharedArrayBuffer;
+  /** The liveness counters, which the main thread publishes while it runs. */
+  readonly liveness: Liveness;
   /** The memory in which this thread publishes the node's lease (ecc mode) for the main thread. */
   readonly lease: SharedArrayBuffer;
   /** The memory in which the thread that writes the Raft log publishes its activity. */
@@ -99,7 +99,7 @@ async function createControlActor(
       files,
       scheduler: eventLoopScheduler,
       logger,
-      mainLiveness: livenessReader(options.livenessMemory),
+      mainLiveness: () => options.liveness,
       publishLease: leasePublisher(options.lease),
       newClusterId: () => randomBytes(16).toString('hex'),
       close: async () => {

@@ -117,7 +117,7 @@ export class EccPlane implements NodePlane {
       },
       restoredImages: this.persistence.restoredImages,
       buffers: deps.memory.buffers,
-      issuer: { firstStream: randomInt(STREAM_NUMBERS), wallMs: Date.now, metrics },
+      issuer: { firstStream: randomInt(STREAM_NUMBERS), wallMs: Date.now, metrics, isIsolated: deps.isIsolated },
       self: this.self,
       scheduler: eventLoopScheduler,
       wallMs: Date.now,

@@ -140,6 +140,7 @@ export class NodeParts implements ControlEventsDeps {
       control: () => this.control?.ref,
       submit: (requests, onHandled) => this.control?.tell('submit', markForTransfer(requests), onHandled),
       report: (report) => this.control?.tell('report', report),
+      isIsolated: () => this.service.isolation !== undefined,
       print: (line) => listener.onProgress?.(line),
       onFailure,
     };

@@ -61,6 +61,8 @@ export interface NodePlaneDeps {
   /** Sends the frequent one-way messages to the control actor. Entries are handed over. */
   readonly submit: (requests: ControlRequests, onHandled: () => void) => void;
   readonly report: (report: DataReport) => void;
+  /** See `IssuerDeps`. */
+  readonly isIsolated: () => boolean;
   /** Prints a line for the operator who is waiting for the node to start or stop. */
   readonly print: (line: string) => void;
   /** Called if the state is inconsistent or the control side is gone. The node must not continue. */

@@ -2,10 +2,12 @@
  * Starts and stops the components of a node (node-parts.ts) in order. The main thread runs the client port, the
  * data plane (raft or ecc) and the HTTP port. The control thread runs Raft, its log and the control port.
  */
+import { beatMs } from '../actors/control/main-watchdog.js';
 import { parseAddress } from '../base/address.js';
 import { assert } from '../base/assert.js';
 import { asDcacheError } from '../base/errors.js';
 import { errorFields, type Logger } from '../base/log.js';
+import { sharedLiveness, TIMER } from '../base/progress.js';
 import { stopsAllMembers } from '../core/cluster/membership/machines.js';
 import type { ClusterView } from '../core/cluster/view.js';
 import { type Health, type HttpServer, startHttpServer } from '../net/http/http-server.js';
@@ -17,7 +19,6 @@ import { sharedZstandard } from '../platform/system/zstandard.js';
 import { KeyLookup } from '../service/key-lookup.js';
 import type { NodeReport } from '../service/reports/cluster-report.js';
 import type { NodeConfig } from './config/config.js';
-import { beatMs, newLivenessMemory, livenessWriter } from './liveness.js';
 import { registerGauges } from './monitoring/gauges.js';
 import type { Invocation } from './monitoring/start-line.js';
 import type { NodeListener } from './node-listener.js';
@@ -142,15 +143,12 @@ export class Node {
     }
     if (config.httpListen !== undefined) await this.startHttp(config.httpListen);
     await parts.plane.persistence?.read();
-    const livenessMemory = newLivenessMemory();
-    const beat = livenessWriter(livenessMemory);
-    // A thread that fills one segment after another with a large element is busy, but does not hang.
-    parts.memory.pool.onOpened = beat;
+    const liveness = sharedLiveness();
     const { timings, ecc } = config;
     this.stopMeasuring = measureEventLoopDelay(parts.metrics.histogram('eventLoopDelay', {}), {
       periodMs: beatMs(Math.min(timings.hangMs, ecc?.timings.leaseMs ?? Infinity)),
       onMeasured: () => {
-        beat();
+        Atomics.add(liveness, TIMER, 1);
         parts.logHealth.check();
         parts.updateFailover();
         parts.memory.maybeRelease();
@@ -161,7 +159,7 @@ export class Node {
       logger: this.logger,
       nodeIdentity: { ...parts.nodeIdentity, redisClusterAddress: parts.redisPorts.sharedAddressOf('cluster') },
       resumes: parts.plane.persistence?.restoredImages.incarnations ?? [],
-      sharedMemory: { livenessMemory, lease: parts.lease, logActivity: parts.logHealth.memory },
+      sharedMemory: { liveness, lease: parts.lease, logActivity: parts.logHealth.memory },
       onEvents: (events) => parts.controlEvents.onEvents(events),
       onFailure: (error) => this.fail(error),
     });

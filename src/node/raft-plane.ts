@@ -68,7 +68,7 @@ export class RaftPlane implements NodePlane, DataPlane {
       workingMemory,
       pieceSizes: pieceSizesOfNode(),
       defersBatches: (nowMs) => this.captures.gate.defersBatches(nowMs),
-      issuer: { firstStream: randomInt(STREAM_NUMBERS), wallMs: Date.now, metrics },
+      issuer: { firstStream: randomInt(STREAM_NUMBERS), wallMs: Date.now, metrics, isIsolated: deps.isIsolated },
       stateMachine,
       forwarder: this.forwarder,
       scheduler: eventLoopScheduler,

@@ -18,7 +18,7 @@ export interface ControlStart {
   readonly nodeIdentity: NodeIdentity;
   /** The incarnations whose data the node has read from its disk. */
   readonly resumes: readonly SavedIncarnation[];
-  readonly sharedMemory: Pick<ControlThreadOptions, 'livenessMemory' | 'lease' | 'logActivity'>;
+  readonly sharedMemory: Pick<ControlThreadOptions, 'liveness' | 'lease' | 'logActivity'>;
   readonly onEvents: (events: readonly ControlEvent[]) => void;
   readonly onFailure: (error: unknown) => void;
 }

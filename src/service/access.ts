@@ -8,6 +8,7 @@
  * authorized; the port determines whether a connection comes from a node.
  */
 import { DcacheError } from '../base/errors.js';
+import { LIMITS } from '../base/limits.js';
 import { DEFAULT_USER, hasRole, mayUseKey, type Role, type User, type Users } from '../core/cluster/users/users.js';
 import { nameOf } from '../core/store/databases.js';
 import { type KvRequest, mayChange } from '../core/store/requests.js';
@@ -144,6 +145,10 @@ interface Login {
 }
 
 export class AuthContext {
+  /** The random start keeps the numbers of different nodes apart. Clients with the same number share their turns. */
+  private static created = Math.floor(Math.random() * LIMITS.noDeadlineMs);
+  /** See `Caller`. */
+  readonly clientNumber = 1 + (AuthContext.created++ % (LIMITS.noDeadlineMs - 1));
   /** The peer's address, with its port if that is known. */
   readonly address: string;
   /** The same, or null if the requests stay out of the slow log. */

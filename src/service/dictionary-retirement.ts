@@ -30,6 +30,5 @@ export function afterRetirement<Reply extends { readonly type: string }>(
     onReply: (reply) =>
       reply.type === 'flush' ? void retire().then(() => caller.onReply(reply), onError) : caller.onReply(reply),
     onFailure: (error) => caller.onFailure(error),
-    extendDeadline: (nowMs) => caller.extendDeadline?.(nowMs) === true,
   };
 }

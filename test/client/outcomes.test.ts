@@ -192,11 +192,13 @@ describe('a deadline', () => {
     await expect(answer).rejects.toMatchObject({ code: 'DEADLINE_EXCEEDED', outcome: 'unknown' });
   });
 
-  test('of a request reaches the node', async () => {
+  test('of a request reaches the node, less the time for which it was queued', async () => {
     let reported = 0;
     const node = await fakeNode((_request, timeoutMs) => ({ type: 'count', keys: (reported = timeoutMs) }));
+    const startMs = performance.now();
     await clientOf([node]).count({ timeoutMs: 123_456 });
-    expect(reported).toBe(123_456);
+    expect(reported).toBeLessThanOrEqual(123_456);
+    expect(reported).toBeGreaterThanOrEqual(Math.floor(123_456 - (performance.now() - startMs)));
   });
 
   test('applies to one request and does not affect the others', async () => {

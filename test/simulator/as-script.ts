@@ -11,18 +11,22 @@ import type { KeyWatch } from '../../src/core/store/watch/key-watch.js';
 import { encodeProgram } from '../../src/redis/program/program.js';
 import { NodeScripts } from '../../src/redis/server/node-scripts.js';
 import type { RequestVariant } from './rephrase.js';
+import type { SimThread } from './thread.js';
 
 /** All simulated nodes share it, since they run one at a time and it keeps no state between scripts. */
 const SHARED = new NodeScripts(NULL_LOGGER).engine;
 // It writes the forms of the first cluster version, which all simulated clusters can store.
 Object.defineProperty(SHARED, 'features', { value: { ...SHARED.features, reservations: true } });
 
-/** Programs need the watchers of their own node. */
-export function scriptsOf(watch: KeyWatch): ScriptEngine {
+/** Programs need the watchers of their own node, and take time on its thread. */
+export function scriptsOf(watch: KeyWatch, thread: SimThread): ScriptEngine {
   const shared = (): ScriptEngine => Object.assign(SHARED, { watch });
   return {
     begin: (...all) => SHARED.begin(...all),
-    run: (...all) => shared().run(...all),
+    run: (...all) => {
+      if (thread.programMs > 0) thread.compute(thread.programMs);
+      return shared().run(...all);
+    },
     runSingle: (...all) => shared().runSingle(...all),
     kill: () => false,
     compileErrorOf: (text) => SHARED.compileErrorOf(text),
@@ -31,6 +35,7 @@ export function scriptsOf(watch: KeyWatch): ScriptEngine {
       return SHARED.seen;
     },
     openStaged: (...all) => new NodeScripts(NULL_LOGGER, watch).engine.openStaged(...all),
+    commandOf: (script) => SHARED.commandOf(script),
     beginLong: (...all) => new NodeScripts(NULL_LOGGER, watch).engine.beginLong(...all),
   };
 }

@@ -107,7 +107,7 @@ export class RaftSimPlane implements SimPlane {
       pieceSizes: SIM_PIECES,
       logger: world.logger.child(`${host} router`),
       compression,
-      scripts: scriptsOf(parts.watch),
+      scripts: scriptsOf(parts.watch, thread),
       keyEvents,
       submit,
     });

@@ -59,6 +59,11 @@ export class RequestSender implements Forwarder {
     else void this.world.holdRequest(host, request).then(() => thread.post(send));
   }
 
+  isResponsive(clientAddress: string): boolean {
+    const { host, listener } = this.world.requestPort(clientAddress);
+    return listener?.thread.paused === false && this.world.network.connects(this.self.host, host);
+  }
+
   async execute(clientAddress: string, request: KvRequest, timeoutMs: number, forwarded: boolean): Promise<KvReply> {
     const { network } = this.world;
     const expectedId = this.pin.id;

@@ -116,6 +116,7 @@ export class SimProcess implements PeerListener {
     const threadOptions = { machine: this.machine, clockRate, onDefect };
     this.controlThread = new SimThread(time, threadOptions);
     this.dataThread = new SimThread(time, threadOptions);
+    this.dataThread.programMs = parameters.programMs ?? 0;
     this.logThread = new SimThread(time, threadOptions);
     const hop = (from: SimThread, to: SimThread): Hop =>
       new Hop({ time, from, to, maxDelayMs: parameters.maxHopMs, prng: prng.fork() });
@@ -165,7 +166,7 @@ export class SimProcess implements PeerListener {
         files: new SimSnapshotFiles(disk.folder, this.controlThread, parameters.disk.maxFileStepMs, prng.fork()),
         scheduler: this.controlThread,
         logger: world.logger.child(`${host} control`),
-        mainLiveness: () => this.pulse,
+        mainLiveness: () => Int32Array.of(this.pulse, this.dataThread.progress),
         publishLease: () => undefined,
         newClusterId: () => Array.from({ length: 4 }, () => prng.uint32().toString(16).padStart(8, '0')).join(''),
         close: () => Promise.resolve(),

@@ -49,6 +49,8 @@ export class SimThread implements Scheduler {
     nextIteration: (task) => this.nextIteration(task),
     afterMicrotasks: (task) => this.soon(task),
   });
+  /** The duration of each program that the thread runs in one step. */
+  programMs = 0;
   private readonly time: VirtualTime;
   private readonly options: ThreadOptions;
   private readonly waiting: (() => void)[] = [];
@@ -57,6 +59,7 @@ export class SimThread implements Scheduler {
   private held = false;
   /** The thread is blocked in a system call until this time. */
   private busyUntilMs = 0;
+  private computesUntilMs = 0;
   private wakeScheduled = false;
   private readonly exitListeners = new Set<() => void>();
 
@@ -97,6 +100,16 @@ export class SimThread implements Scheduler {
   /** The running task takes this long in a blocking call. */
   block(durationMs: number): void {
     this.busyUntilMs = this.effectMs + durationMs;
+  }
+
+  /** Works like `block`, for a computation that marks its progress (I88). */
+  compute(durationMs: number): void {
+    this.block(durationMs);
+    this.computesUntilMs = this.busyUntilMs;
+  }
+
+  get progress(): number {
+    return Math.floor(Math.min(this.time.nowMs, this.computesUntilMs));
   }
 
   pause(): void {

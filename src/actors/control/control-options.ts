@@ -3,6 +3,7 @@
  */
 import { LIMITS } from '../../base/limits.js';
 import type { Logger } from '../../base/log.js';
+import type { Liveness } from '../../base/progress.js';
 import type { Scheduler } from '../../base/scheduling/scheduler.js';
 import type { EccTimings } from '../../core/cluster/leases/ecc-timings.js';
 import type { SavedIncarnation } from '../../core/cluster/leases/heartbeat.js';
@@ -94,8 +95,8 @@ export interface ControlDeps {
   readonly logger: Logger;
   /** Returns 32 fresh hexadecimal digits. Called at most once per election won before the cluster exists. */
   readonly newClusterId: () => string;
-  /** Returns a number that changes several times within `timings.hangMs` as long as the main thread is running. */
-  readonly mainLiveness: () => number;
+  /** Returns counters that change several times within `timings.hangMs` as long as the main thread is running. */
+  readonly mainLiveness: () => Liveness;
   /** Publishes to the main thread the lease under which this node may reply from local state (ecc mode). */
   readonly publishLease: (grant: LeaseGrant) => void;
   /** Closes the log and the transport. Called last. */

@@ -2,46 +2,59 @@
  * Detects that the main thread hangs while the control thread is still running. Such a leader would keep sending
  * heartbeats without serving any client, so it transfers leadership and goes silent; a node in this state does not
  * campaign either. In ecc mode the node would still count as alive, so it stops its own heartbeats after one lease
- * duration (docs/internals/raft.md).
+ * duration (docs/internals/raft.md). A thread that makes progress within one long step does not hang (I88).
  */
-export class MainWatchdog {
-  private readonly pulse: () => number;
-  private readonly limitMs: number;
-  private readonly onChange: (checkHung: boolean) => void;
-  private lastLiveness = -1;
-  private lastChangeMs = 0;
-  private hung = false;
+import { type Liveness, PROGRESS, TIMER } from '../../base/progress.js';
 
-  /**
-   * @param pulse Returns a number that the main thread changes several times within `limitMs` as long as it is running.
-   * @param onChange Called by `checkHung` when its result changes.
-   */
-  constructor(pulse: () => number, limitMs: number, onChange: (checkHung: boolean) => void) {
-    this.pulse = pulse;
+/** A longer step counts as an endless loop. */
+export const MAX_STEP_MS = 10_000;
+/** The time after a long step within which links reconnect and their backlog is acknowledged. */
+const RECOVERY_MS = 3_000;
+const MAX_BEAT_MS = 200;
+const BEAT_SHARE = 0.4;
+
+/** Returns the interval at which the main thread must increment its timer counter, for a watchdog with that limit. */
+export function beatMs(limitMs: number): number {
+  return Math.max(1, Math.min(MAX_BEAT_MS, Math.floor(limitMs * BEAT_SHARE)));
+}
+
+export class MainWatchdog {
+  /** The last result of `checkHung`. This field and the next are read-only for other classes. */
+  isHung = false;
+  /** The duration of the longest recent step that exceeded the limit without hanging, or 0. */
+  longStepMs = 0;
+  private readonly liveness: () => Liveness;
+  private readonly limitMs: number;
+  private readonly onChange: (isHung: boolean) => void;
+  private readonly counts = [NaN, NaN];
+  private readonly changedAtMs = [0, 0];
+  private longStepAtMs = 0;
+
+  /** @param onChange Called by `checkHung` when its result changes. */
+  constructor(liveness: () => Liveness, limitMs: number, onChange: (isHung: boolean) => void) {
+    this.liveness = liveness;
     this.limitMs = limitMs;
     this.onChange = onChange;
   }
 
-  /** The last result of `checkHung`. */
-  get isHung(): boolean {
-    return this.hung;
+  /** Returns whether the main thread hangs. Call it regularly, with monotonic time. */
+  checkHung(nowMs: number): boolean {
+    const [stepMs, idleMs] = [this.ageOf(TIMER, nowMs), this.ageOf(PROGRESS, nowMs)];
+    const isHung = stepMs > this.limitMs && (idleMs > this.limitMs || stepMs > MAX_STEP_MS);
+    if (isHung || nowMs - this.longStepAtMs > RECOVERY_MS) this.longStepMs = 0;
+    if (!isHung && stepMs > Math.max(this.limitMs, this.longStepMs))
+      [this.longStepMs, this.longStepAtMs] = [Math.floor(stepMs), nowMs];
+    if (isHung !== this.isHung) {
+      this.isHung = isHung;
+      this.onChange(isHung);
+    }
+    return isHung;
   }
 
-  /**
-   * Returns whether the main thread hangs. Call it regularly.
-   * @param nowMs Monotonic time.
-   */
-  checkHung(nowMs: number): boolean {
-    const pulse = this.pulse();
-    if (pulse !== this.lastLiveness) {
-      this.lastLiveness = pulse;
-      this.lastChangeMs = nowMs;
-    }
-    const checkHung = nowMs - this.lastChangeMs > this.limitMs;
-    if (checkHung !== this.hung) {
-      this.hung = checkHung;
-      this.onChange(checkHung);
-    }
-    return checkHung;
+  private ageOf(counter: number, nowMs: number): number {
+    const count = Atomics.load(this.liveness(), counter);
+    if (count !== this.counts[counter]) this.changedAtMs[counter] = nowMs;
+    this.counts[counter] = count;
+    return nowMs - this.changedAtMs[counter]!;
   }
 }

@@ -36,12 +36,12 @@ export function tooManyChanges(count: number): DcacheError | undefined {
 }
 
 export class LongScripts {
-  private readonly scheduler: Pick<Scheduler, 'nextIteration'>;
+  private readonly scheduler: Scheduler;
   private readonly onProgress: () => void;
   private current: InProgress | undefined;
 
   /** @param onProgress Called when requests that had to wait may be retried. */
-  constructor(scheduler: Pick<Scheduler, 'nextIteration'>, onProgress: () => void) {
+  constructor(scheduler: Scheduler, onProgress: () => void) {
     this.scheduler = scheduler;
     this.onProgress = onProgress;
   }
@@ -106,7 +106,7 @@ export class LongScripts {
   }
 
   private stepLater(own: InProgress): void {
-    this.scheduler.nextIteration(() => {
+    this.scheduler.work.nextIteration('eval', () => {
       if (this.inProgress !== own || own.script.isInvalidated) return this.onProgress();
       try {
         own.outcome = own.script.step();

@@ -31,6 +31,14 @@ export interface RequestSet {
   /** Returns whether a write with an ID continues despite the failure. */
   tryRecover(pending: PendingRequest, failure: DcacheError): boolean;
   onForwardFailed(pending: PendingRequest, failure: DcacheError): void;
+  /** Fails the request if its deadline has passed. */
+  maybeExpire(pending: PendingRequest): void;
+}
+
+/** See forward-window.ts. */
+export interface RequestWindow {
+  readonly address: string;
+  release(pending: PendingRequest): void;
 }
 
 const PLACEHOLDER_REQUEST: KvRequest = { type: 'count' };
@@ -41,6 +49,9 @@ export abstract class PendingRequest<Request extends KvRequest = KvRequest> impl
   settled = false;
   /** Whether its change has a position in a log. Later changes may follow it there, so only I86 retries it. */
   hasLogPosition = false;
+  /** See `Caller` for this field and the next. */
+  clientNumber = 0;
+  hasDeadline = true;
 
   // The fields of the RPC server.
   observer: OutcomeObserver | undefined;
@@ -76,6 +87,12 @@ export abstract class PendingRequest<Request extends KvRequest = KvRequest> impl
   mayHaveApplied = false;
   /** The node that it was forwarded to, or empty if none. */
   forwardedTo: NodeId | '' = '';
+  /** The window of the peer that has the request, or for which it waits. */
+  window: RequestWindow | undefined;
+  /** Whether it waits for a turn on this thread. */
+  isQueued = false;
+  /** The approximate time since it entered that window or queue. */
+  waitedMs = 0;
   /** A script's keys as text, in raft mode, where a waiting script is examined in every event-loop iteration. */
   keyNames: readonly string[] | undefined;
   /** When it first met a key that is reserved for blocked clients (I56), on the scheduler's clock. */
@@ -112,17 +129,20 @@ export abstract class PendingRequest<Request extends KvRequest = KvRequest> impl
     this.hasLogPosition = true;
   }
 
-  /** See `Caller`. Only a client that cannot state a timeout has its requests retried, or their deadlines extended. */
-  extendDeadline(nowMs: number, isAllowed = this.pauseMs > 0): boolean {
-    if (!isAllowed) return false;
+  setQueued(isQueued: boolean): void {
+    this.isQueued = isQueued;
+    this.waitedMs = 0;
+  }
+
+  extendDeadline(nowMs: number): void {
+    if (this.hasDeadline) return;
     if (this.owner !== undefined) this.extendedMs += Math.round(nowMs + this.timeoutMs - this.deadlineMs);
     this.deadlineMs = nowMs + this.timeoutMs;
-    return true;
   }
 
   /**
-   * Call it periodically while the request waits for a transaction (I55) or a queue that advances. The deadline of
-   * another node cannot be extended from here, so its request is returned in time, and is sent again.
+   * Call it periodically while the request waits for a transaction (I55) or a queue that advances. The request of
+   * another node may have a deadline, and occupies its window, so it is returned in time, and is sent again.
    */
   onLockWait(nowMs: number): void {
     if (!this.forwarded && !isMessage(this.request)) this.extendDeadline(nowMs);
@@ -143,6 +163,8 @@ export abstract class PendingRequest<Request extends KvRequest = KvRequest> impl
   /** For a request that was settled without an outcome, returns the caller for the request that replaces it. */
   retryCaller(): Caller {
     return {
+      clientNumber: this.clientNumber,
+      hasDeadline: this.hasDeadline,
       onReply: (reply) => this.deliver(reply),
       onFailure: (error) => this.replyWithFailure(error),
       onPlaced: () => {
@@ -174,10 +196,13 @@ class RelayedRequest extends PendingRequest {
   constructor(caller: Caller<KvAnswer>) {
     super();
     this.caller = caller;
+    this.clientNumber = caller.clientNumber ?? 0;
+    this.hasDeadline = caller.hasDeadline ?? true;
   }
 
-  override extendDeadline(nowMs: number): boolean {
-    return super.extendDeadline(nowMs, this.pauseMs > 0 || this.caller.extendDeadline?.(nowMs) === true);
+  override extendDeadline(nowMs: number): void {
+    super.extendDeadline(nowMs);
+    this.caller.extendDeadline?.(nowMs);
   }
 
   override onPlaced(): void {
@@ -208,26 +233,44 @@ export function pendingOf<Request extends KvRequest>(
   return pending;
 }
 
+/** Returns the caller for a request that does the work of others, whose timeouts then restart with its own. */
+export function onBehalfOf(parents: readonly PendingRequest[], caller: Caller): Caller {
+  if (parents[0] === undefined) return caller;
+  return {
+    clientNumber: parents[0].clientNumber,
+    hasDeadline: parents.every(({ hasDeadline }) => hasDeadline),
+    extendDeadline: (nowMs) => parents.forEach((parent) => parent.extendDeadline(nowMs)),
+    ...caller,
+  };
+}
+
 const SWEEP_MS = 20;
+/** A shorter wait does not restart a timeout, or a request that is refused and retried would never time out. */
+const MIN_WAIT_MS = 250;
 
 export interface PendingRequestsDeps {
   /** It is called only for requests that have an `attempt`. */
   readonly doubts?: Pick<RequestSet, 'onSettled' | 'tryRecover'> | undefined;
   /** Returns the error for a request whose deadline has passed. */
   deadlineError(pending: PendingRequest): DcacheError;
+  /** Returns whether that peer can be relied on to answer its requests, or to report their timeouts (I89 c). */
+  isResponsive?(address: string): boolean;
   /** Called when a forwarded request has failed. */
   onForwardFailed(pending: PendingRequest, failure: DcacheError): void;
 }
 
 /**
- * The client requests in flight on this node. They are bounded in number and bytes, and each is settled exactly once,
- * by its deadline at the latest.
+ * The client requests in flight on this node. Each is settled exactly once, by its deadline at the latest, or else
+ * when its queue has stopped advancing (I89).
  */
 export class PendingRequests implements RequestSet {
   private readonly scheduler: Scheduler;
   private readonly open = new IndexedSet<PendingRequest>();
   private openBytes = 0;
+  private withDeadline = 0;
   private acceptedTotal = 0;
+  /** The lowest serial among the requests that were answered since the last sweep, or 0. */
+  private oldestAnswered = 0;
   private readonly deps: PendingRequestsDeps;
   private sweeping = false;
   private onEmpty: (() => void) | undefined;
@@ -266,7 +309,7 @@ export class PendingRequests implements RequestSet {
     const bytes = Math.min(requestBytes(request), LIMITS.maxAtomicBytes);
     const spareBytes = isStaged(request) ? LIMITS.workingMemoryBytes / 2 : 0;
     const isFull =
-      this.open.size >= LIMITS.maxRequestsInFlight ||
+      (caller.hasDeadline !== false && this.withDeadline >= LIMITS.maxRequestsInFlight) ||
       this.openBytes + bytes + spareBytes > LIMITS.maxRequestBytesInFlight;
     // The requests in flight may be waiting for a transaction's message or a resolution, and bound their number.
     if (isFull && !isMessage(request) && !isRecordRequest(request)) {
@@ -285,6 +328,7 @@ export class PendingRequests implements RequestSet {
     pending.serial = ++this.acceptedTotal;
     pending.writeId = request.writeId;
     this.openBytes += bytes;
+    if (pending.hasDeadline) this.withDeadline++;
     if (!this.sweeping) this.sweepLater();
     return pending;
   }
@@ -293,6 +337,7 @@ export class PendingRequests implements RequestSet {
   renew(pending: PendingRequest): PendingRequest {
     const { request, bytes, forwarded, timeoutMs, deadlineMs, serial, writeId, attempt, hasLogPosition } = pending;
     pending.settled = true;
+    pending.window?.release(pending);
     this.open.delete(pending);
     const terms = { owner: this, bytes, forwarded, timeoutMs, deadlineMs, serial, writeId, attempt, hasLogPosition };
     const renewed = Object.assign(pendingOf(request, pending.retryCaller()), terms);
@@ -301,7 +346,13 @@ export class PendingRequests implements RequestSet {
   }
 
   onForwardFailed(pending: PendingRequest, failure: DcacheError): void {
+    pending.window?.release(pending);
     this.deps.onForwardFailed(pending, failure);
+  }
+
+  maybeExpire(pending: PendingRequest): void {
+    if (!pending.settled && pending.deadlineMs <= this.scheduler.nowMs())
+      pending.failed(this.deps.deadlineError(pending));
   }
 
   tryRecover(pending: PendingRequest, failure: DcacheError): boolean {
@@ -312,6 +363,9 @@ export class PendingRequests implements RequestSet {
     if (settled.attempt !== undefined) this.deps.doubts?.onSettled(settled, reply);
     this.open.delete(settled);
     this.openBytes -= settled.bytes;
+    if (settled.hasDeadline) this.withDeadline--;
+    settled.window?.release(settled);
+    if (reply !== undefined) this.oldestAnswered = Math.min(this.oldestAnswered || settled.serial, settled.serial);
     if (this.onEmpty !== undefined && this.open.size === 0) this.onEmpty();
   }
 
@@ -332,12 +386,26 @@ export class PendingRequests implements RequestSet {
 
   private sweepLater(): void {
     this.sweeping = true;
+    const sinceMs = this.scheduler.nowMs();
     this.scheduler.after(SWEEP_MS, () => {
       this.sweeping = false;
-      const now = this.scheduler.nowMs();
-      const late = this.open.all.filter(({ deadlineMs }) => deadlineMs <= now);
-      for (const pending of late) pending.failed(this.deps.deadlineError(pending));
+      const nowMs = this.scheduler.nowMs();
+      const elapsedMs = Math.round(nowMs - sinceMs);
+      for (const pending of this.open.all) {
+        pending.waitedMs += elapsedMs;
+        if (pending.hasDeadline || pending.deadlineMs - nowMs > pending.timeoutMs - MIN_WAIT_MS) continue;
+        // After a long step of this thread, the reply may be waiting to be read.
+        if (this.isAdvancing(pending) || elapsedMs > LIMITS.defaultRequestTimeoutMs / 2) pending.extendDeadline(nowMs);
+      }
+      this.oldestAnswered = 0;
+      for (const pending of this.open.all.filter(({ deadlineMs }) => deadlineMs <= nowMs)) this.maybeExpire(pending);
       if (this.open.size > 0 && !this.sweeping) this.sweepLater();
     });
+  }
+
+  private isAdvancing({ serial, waitedMs, isQueued, window }: PendingRequest): boolean {
+    if (this.oldestAnswered > 0 && this.oldestAnswered < serial) return true;
+    if (waitedMs < MIN_WAIT_MS) return false;
+    return isQueued || (window !== undefined && this.deps.isResponsive?.(window.address) === true);
   }
 }

@@ -52,6 +52,8 @@ export class Outcomes implements OutcomeObserver {
   private readonly deps: OutcomesDeps;
   /** When each request first found too few nodes up. It may have waited for a failover before. */
   private readonly shortageAtMs = new WeakMap<PendingRequest, number>();
+  /** By how much each request had been extended when it first failed. */
+  private readonly firstExtendedMs = new WeakMap<PendingRequest, number>();
 
   constructor(deps: OutcomesDeps) {
     this.deps = deps;
@@ -66,11 +68,14 @@ export class Outcomes implements OutcomeObserver {
     caller: Caller<KvAnswer>,
     from: string | null | undefined,
     pauseMs: number,
+    client = 0,
   ): PendingRequest {
     const pending = pendingOf(request, caller);
     pending.observer = this;
     pending.from = from;
     pending.pauseMs = pauseMs;
+    pending.clientNumber = client;
+    pending.hasDeadline = pauseMs === 0;
     pending.askedAtMs = performance.now();
     return pending;
   }
@@ -111,8 +116,10 @@ export class Outcomes implements OutcomeObserver {
       if (retryAtMs - sinceMs >= SHORTAGE_RETRY_MS) return false;
       this.shortageAtMs.set(pending, sinceMs);
     }
-    // Waiting for a lock or a resolution leaves time for retries, but these must not extend each other for ever.
-    const extendedMs = Math.min(pending.extendedMs, LIMITS.maxInDoubtMs);
+    // Waiting for a queue, a lock or a resolution leaves time for retries, but these must not extend each other for ever.
+    const firstMs = this.firstExtendedMs.get(pending) ?? pending.extendedMs;
+    this.firstExtendedMs.set(pending, firstMs);
+    const extendedMs = Math.min(pending.extendedMs, firstMs + LIMITS.maxInDoubtMs);
     const leftMs = Math.floor(pending.askedAtMs + extendedMs + retryWindowOf(request) - retryAtMs);
     if (leftMs < 1) return false;
     pending.pauseMs = backoffDelayMs({ initialDelayMs: pauseMs, maxDelayMs: LONGEST_PAUSE_MS }, 1);

@@ -7,12 +7,16 @@ import { backoffDelayMs } from '../../base/backoff.js';
 import { DcacheError } from '../../base/errors.js';
 import { appliedVersion, featuresOf } from '../../base/features.js';
 import type { NodeId } from '../../base/ids.js';
+import { LIMITS } from '../../base/limits.js';
 import type { Scheduler } from '../../base/scheduling/scheduler.js';
+import { NO_ITEMS } from '../../base/short-lists.js';
 import { type ClusterView, describeShortage } from '../../core/cluster/view.js';
-import { withWriteId } from '../../core/store/completions/completions.js';
+import { withWriteId, isRecordRequest } from '../../core/store/completions/completions.js';
 import type { Caller, KvRequest, KvReply } from '../../core/store/requests.js';
 import { isMessage, mayHaveEffect } from '../../core/store/scripts.js';
-import { type PendingRequest, PendingRequests } from './pending-request.js';
+import { ForwardWindow } from './forward-window.js';
+import { type PendingRequest, PendingRequests, onBehalfOf, pendingOf } from './pending-request.js';
+import { retryWindowOf } from './request-retries.js';
 import { type IssuerDeps, WritesInDoubt } from './writes-in-doubt.js';
 
 /** Forwards a request to another node. */
@@ -22,6 +26,8 @@ export interface Forwarder {
   prepare?(clientAddress: string): void;
   /** Returns whether a request has failed to connect to that node, and no later attempt has succeeded. It retries. */
   cannotConnect?(clientAddress: string): boolean;
+  /** Returns whether the main thread of that node answers keepalives. */
+  isResponsive?(clientAddress: string): boolean;
 }
 
 export interface RequestRouterDeps {
@@ -42,6 +48,8 @@ export abstract class RequestRouter<Deps extends RequestRouterDeps> {
   outOfService: string | undefined;
   protected draining = false;
   private readonly backoff: RetryBackoff;
+  /** By client address. */
+  private readonly windows = new Map<string, ForwardWindow>();
   private parked: PendingRequest[] = [];
 
   /** @param maxBackoffMs The maximum backoff before a request refused by another node is rerouted. */
@@ -65,6 +73,7 @@ export abstract class RequestRouter<Deps extends RequestRouterDeps> {
     this.pending = new PendingRequests(deps.scheduler, {
       doubts: this.doubts,
       deadlineError: (pending) => this.deadlineError(pending),
+      isResponsive: (address) => deps.forwarder.isResponsive?.(address) === true,
       onForwardFailed: (pending, failure) => {
         if (failure.code !== 'KEY_LOCKED' || isMessage(pending.request)) return this.onForwardFailed(pending, failure);
         pending.extendDeadline(deps.scheduler.nowMs());
@@ -104,7 +113,13 @@ export abstract class RequestRouter<Deps extends RequestRouterDeps> {
     if (this.outOfService !== undefined) {
       return caller.onFailure(new DcacheError('NO_LEADER', `${this.outOfService}; try another node`));
     }
-    const pending = this.pending.accept(request, timeoutMs, forwarded, caller);
+    const asked = pendingOf(request, caller);
+    if (forwarded && timeoutMs >= LIMITS.noDeadlineMs) {
+      asked.clientNumber = timeoutMs - LIMITS.noDeadlineMs;
+      asked.hasDeadline = false;
+      timeoutMs = retryWindowOf(request);
+    }
+    const pending = this.pending.accept(request, timeoutMs, forwarded, asked);
     if (pending !== undefined) this.route(pending);
   }
 
@@ -113,9 +128,13 @@ export abstract class RequestRouter<Deps extends RequestRouterDeps> {
    * @param parent The request of which it is a part.
    */
   send(request: KvRequest, timeoutMs: number, parent?: PendingRequest): Promise<KvReply> {
-    const extendDeadline = (nowMs: number): boolean => parent?.extendDeadline(nowMs) === true;
     return new Promise((onReply, onFailure) => {
-      const subrequest = this.pending.accept(request, timeoutMs, false, { onReply, onFailure, extendDeadline });
+      const subrequest = this.pending.accept(
+        request,
+        timeoutMs,
+        false,
+        onBehalfOf(parent ? [parent] : NO_ITEMS, { onReply, onFailure }),
+      );
       try {
         if (subrequest !== undefined) this.route(subrequest);
       } catch (error) {
@@ -164,20 +183,37 @@ export abstract class RequestRouter<Deps extends RequestRouterDeps> {
   /** Forwards the request to another node, whose reply settles it. */
   protected forward(pending: PendingRequest, nodeId: NodeId, address: string): void {
     const { request, writeId } = pending;
+    if (!isMessage(request) && !isRecordRequest(request) && !this.windowOf(address).admits(pending)) return;
     pending.forwardedTo = nodeId;
     pending.mayHaveApplied = true;
-    const timeoutMs = Math.max(1, Math.floor(pending.deadlineMs - this.deps.scheduler.nowMs()));
+    // The transfer of a large value needs a real timeout.
+    const timeoutMs =
+      pending.hasDeadline || pending.bytes > LIMITS.largeValueBytes
+        ? Math.max(1, Math.floor(pending.deadlineMs - this.deps.scheduler.nowMs()))
+        : LIMITS.noDeadlineMs + pending.clientNumber;
     this.deps.forwarder.forward(address, withWriteId(request, writeId), timeoutMs, pending);
   }
 
-  /** Stops relying on former primaries or leaders, which may be down or partitioned and never reply. */
+  private windowOf(address: string): ForwardWindow {
+    let window = this.windows.get(address);
+    if (window === undefined)
+      this.windows.set(address, (window = new ForwardWindow(address, this.deps.scheduler, this.route.bind(this))));
+    return window;
+  }
+
+  /** Stops relying on former primaries or leaders, which may never reply. The caller then calls `unpark`. */
   protected onOwnersChanged(
     ownerOf: (request: KvRequest) => NodeId | undefined,
     mayRepeat: (request: KvRequest) => boolean,
   ): void {
+    for (const [address, window] of this.windows) {
+      this.parked = this.parked.concat(window.takeWaiting());
+      if (window.isIdle) this.windows.delete(address);
+    }
     for (const pending of [...this.pending.all]) {
       const { request, forwardedTo, settled } = pending;
       if (settled || forwardedTo === '' || ownerOf(request) === forwardedTo) continue;
+      pending.extendDeadline(this.deps.scheduler.nowMs());
       if (mayRepeat(request)) this.route(this.pending.renew(pending));
       else this.doubts?.suspect(pending);
     }
@@ -202,7 +238,10 @@ export abstract class RequestRouter<Deps extends RequestRouterDeps> {
     return parked.sort((a, b) => a.serial - b.serial);
   }
 
-  private deadlineError({ request, mayHaveApplied, timeoutMs }: PendingRequest): DcacheError {
+  private deadlineError(pending: PendingRequest): DcacheError {
+    const { request, timeoutMs } = pending;
+    // Its sender has stopped its own clock, and would reroute it for ever after any other error (I89 c).
+    const mayHaveApplied = pending.mayHaveApplied || (pending.forwarded && !pending.hasDeadline);
     const unservedError = mayHaveApplied || this.notServing === undefined ? undefined : this.unservedError;
     if (unservedError !== undefined) return unservedError;
     const waited = `no reply within ${timeoutMs} ms`;

@@ -21,11 +21,13 @@ import type { PendingRequest } from './pending-request.js';
 
 const BACKOFF = { initialDelayMs: 10, maxDelayMs: 500 };
 /**
- * A write's deadline is extended during these times after its failure, and after the last sign of an outage. A node
- * that gets no answer although enough nodes are up is cut off, and its clients are better off elsewhere.
+ * A node that is cut off gives up a write after this time, because its clients are better off elsewhere. That does not
+ * apply soon after an outage, in which every node is cut off.
  */
-const FAILOVER_MS = 4_000;
+const ISOLATED_MS = 4_000;
 const AFTER_OUTAGE_MS = 15_000;
+/** A write that times out this often without effect fails. */
+const MAX_TIMEOUTS = 3;
 const MAX_RETURNED_STREAMS = 16_384;
 
 export interface IssuerDeps {
@@ -33,6 +35,8 @@ export interface IssuerDeps {
   readonly firstStream: number;
   readonly metrics: Metrics;
   wallMs(): number;
+  /** Returns whether the network keeps this node from serving. */
+  readonly isIsolated?: () => boolean;
 }
 
 export interface WritesInDoubtDeps extends IssuerDeps {
@@ -69,6 +73,7 @@ export class WritesInDoubt {
   private readonly barriers = new Map<number, { writes: number; reads: number }>();
   /** The streams of other issuers of which a write was returned as not applied, oldest first (I86). */
   private readonly returnedStreams = new Set<number>();
+  private readonly timeouts = new WeakMap<KvRequest, number>();
   private isReleaseDue = false;
   private outageAtMs = -Infinity;
 
@@ -95,9 +100,10 @@ export class WritesInDoubt {
     const nowMs = deps.scheduler.nowMs();
     const wallMs = deps.wallMs();
     pending.attempt?.finish();
+    // Writes with a deadline have their own streams, or the fence of one that is late would stop others in the queue.
     pending.attempt = request.writeId
       ? new WriteAttempt(request.writeId, nowMs, wallMs)
-      : this.ids.issue(log, nowMs, wallMs);
+      : this.ids.issue(pending.hasDeadline ? -1 - log : log, nowMs, wallMs);
     pending.writeId = pending.attempt.id;
     return true;
   }
@@ -128,7 +134,8 @@ export class WritesInDoubt {
     const nowMs = this.deps.scheduler.nowMs();
     const waitedMs = nowMs - (this.doubts.get(pending)?.sinceMs ?? nowMs);
     if (this.deps.lacksNodes()) this.outageAtMs = nowMs;
-    const maxWaitMs = nowMs - this.outageAtMs < AFTER_OUTAGE_MS ? LIMITS.maxInDoubtMs : FAILOVER_MS;
+    const isIsolated = this.deps.isIsolated?.() === true && nowMs - this.outageAtMs >= AFTER_OUTAGE_MS;
+    const maxWaitMs = isIsolated ? ISOLATED_MS : LIMITS.maxInDoubtMs;
     if (waitedMs < maxWaitMs && !this.deps.isDraining()) pending.extendDeadline(nowMs);
     const doubt = nowMs < pending.deadlineMs ? this.suspect(pending) : undefined;
     if (doubt === undefined) {
@@ -193,8 +200,10 @@ export class WritesInDoubt {
     const pending = this.detach(doubt);
     pending.mayHaveApplied = false;
     if (!attempt.isOwn) this.onReturned(attempt.id.stream);
+    const timeouts = (this.timeouts.get(pending.request) ?? 0) + Number(doubt.failure?.code === 'DEADLINE_EXCEEDED');
+    this.timeouts.set(pending.request, timeouts);
     // Only its issuer can give a write a new ID. One that has used up its time might do so for ever.
-    if (!attempt.isOwn || doubt.failure?.code === 'DEADLINE_EXCEEDED')
+    if (!attempt.isOwn || timeouts >= (pending.hasDeadline ? 1 : MAX_TIMEOUTS))
       return pending.failed(
         new DcacheError('NO_LEADER', 'the primary or leader did not reply; the write was not applied'),
       );

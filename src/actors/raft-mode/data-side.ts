@@ -114,7 +114,7 @@ export class DataSide {
   private async restore(file: SnapshotFile, index: number, term: number): Promise<void> {
     const { stateMachine, files, router, logger } = this.deps;
     const { dictionaries } = this;
-    this.restoring = true;
+    this.restoring = router.isRestoring = true;
     try {
       // The old state is dropped first, so that memory does not double. It no longer serves requests.
       stateMachine.store.batches.replace(new Map());

@@ -3,8 +3,10 @@
  * leader, which confirms its leadership and returns its commit index. They are answered from the local store once it
  * has applied that index.
  *
- * A request or its reply can be lost. Reads have no effects, so an unanswered request is simply repeated.
+ * A request or its reply can be lost. An index is valid for all reads that arrived before it was requested, so a later
+ * request replaces a lost one, and a reply counts however late it is.
  */
+import { NO_ITEMS } from '../../base/short-lists.js';
 import type { ReadRequest } from '../../core/store/requests.js';
 import type { ScriptedTransaction } from '../../core/store/scripts.js';
 import type { PendingRequest } from '../data/pending-request.js';
@@ -12,10 +14,8 @@ import type { PendingRequest } from '../data/pending-request.js';
 /** A read, or a script that may need no log entry (unlogged-scripts.ts). */
 export type PendingRead = PendingRequest<ReadRequest | ScriptedTransaction>;
 
-interface ReadBatch {
-  readonly askedAtMs: number;
-  readonly reads: readonly PendingRead[];
-}
+/** A read-index request that is unanswered for this long is repeated. */
+const RETRY_MS = 300;
 
 interface Waiting {
   readonly index: number;
@@ -24,7 +24,9 @@ interface Waiting {
 
 export class ReadPath {
   private queue: PendingRead[] = [];
-  private readonly batches = new Map<number, ReadBatch>();
+  /** The unconfirmed reads by the first ticket that covers them, in ascending order. */
+  private readonly batches = new Map<number, readonly PendingRead[]>();
+  private askedAtMs = 0;
   /**
    * The waiting reads in ascending index order. Later requests may be answered earlier, so the list is kept sorted on
    * insertion.
@@ -48,30 +50,33 @@ export class ReadPath {
     return queue;
   }
 
-  /** Returns the ticket of this iteration's read-index request, or undefined if no reads are queued. */
+  /** Returns the ticket of this iteration's read-index request, or undefined if none is needed. */
   takeBatch(nowMs: number): number | undefined {
     const reads = this.takeQueue().filter((read) => !read.settled);
-    if (reads.length === 0) return undefined;
-    const ticket = this.nextTicket++;
-    this.batches.set(ticket, { askedAtMs: nowMs, reads });
-    return ticket;
+    if (reads.length === 0 && !this.isRetryDue(nowMs)) return undefined;
+    this.askedAtMs = nowMs;
+    if (reads.length > 0) this.batches.set(this.nextTicket, reads);
+    return this.nextTicket++;
+  }
+
+  isRetryDue(nowMs: number): boolean {
+    for (const [ticket, reads] of this.batches) {
+      if (reads.some(({ settled }) => !settled)) return nowMs - this.askedAtMs > RETRY_MS;
+      this.batches.delete(ticket);
+    }
+    return false;
   }
 
   /** @param appliedIndex Lower than any real index while the store is in the middle of an entry. */
   onReady(ticket: number, index: number, appliedIndex: number): void {
-    const batch = this.batches.get(ticket);
-    if (batch === undefined) return;
-    this.batches.delete(ticket);
-    const at = this.waiting.findLastIndex((other) => other.index <= index);
-    this.waiting.splice(at + 1, 0, { index, reads: batch.reads });
+    this.waitFor(index, this.takeUnanswered(ticket));
     this.onApplied(appliedIndex);
   }
 
-  /** Returns the reads of a read-index request that was refused. */
-  onRefused(ticket: number): readonly PendingRead[] {
-    const batch = this.batches.get(ticket);
-    this.batches.delete(ticket);
-    return batch?.reads ?? [];
+  /** Holds confirmed reads until `onApplied` reports the index. */
+  waitFor(index: number, reads: readonly PendingRead[]): void {
+    if (reads.length > 0)
+      this.waiting.splice(this.waiting.findLastIndex((other) => other.index <= index) + 1, 0, { index, reads });
   }
 
   onApplied(appliedIndex: number): void {
@@ -97,13 +102,13 @@ export class ReadPath {
     });
   }
 
-  /** Takes the reads of the still unanswered read-index requests sent before `beforeMs`. */
-  takeUnanswered(beforeMs: number): readonly PendingRead[] {
-    const reads: PendingRead[] = [];
+  /** Takes the unconfirmed reads that the ticket covers. */
+  takeUnanswered(lastTicket: number): readonly PendingRead[] {
+    let reads: readonly PendingRead[] = NO_ITEMS;
     for (const [ticket, batch] of this.batches) {
-      if (batch.askedAtMs >= beforeMs) continue;
+      if (ticket > lastTicket) break;
       this.batches.delete(ticket);
-      reads.push(...batch.reads.filter((read) => !read.settled));
+      reads = reads.length === 0 ? batch : reads.concat(batch);
     }
     return reads;
   }

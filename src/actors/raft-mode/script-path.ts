@@ -8,6 +8,7 @@
 import { toLatin1 } from '../../base/bytes.js';
 import type { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
+import type { ClientWork } from '../../base/scheduling/work-queue.js';
 import { writesLargeElements } from '../../core/store/atomic-limit.js';
 import { type Completion, completionsOf } from '../../core/store/completions/completions.js';
 import { withLastDeletes } from '../../core/store/log/last-deletes.js';
@@ -18,6 +19,7 @@ import type { Caller, KeyEvent, KeyRequest, KvRequest } from '../../core/store/r
 import { isLongScript, KeyNeeded, type ScriptEngine } from '../../core/store/scripts.js';
 import { KeyReserved } from '../../core/store/watch/reservations.js';
 import type { LongScripts } from '../data/long-scripts.js';
+import { onBehalfOf } from '../data/pending-request.js';
 import type { ReservationWaits } from '../data/reservation-waits.js';
 import { type PendingScript, scriptReply, type UnloggedScripts } from './unlogged-scripts.js';
 
@@ -46,6 +48,9 @@ export interface ScriptPathDeps {
   onLocked(pending: PendingScript): void;
   /** Schedules another call of `run`. */
   runLater(): void;
+  /** Calls `run` and proposes the effects, if that is possible now. */
+  runNow(): void;
+  readonly work: ClientWork;
 }
 
 type Transaction = Extract<KvRequest, { readonly type: 'transaction' }>;
@@ -74,6 +79,9 @@ export class ScriptPath {
    * that a producer does not make a consumer fail.
    */
   private readonly separated = new WeakSet<PendingScript>();
+  /** The commands that have a task in the work queue. Their scripts wait for it. */
+  private readonly scheduled = new Set<string>();
+  private readonly commands = new WeakMap<PendingScript, string>();
 
   constructor(deps: ScriptPathDeps) {
     this.deps = deps;
@@ -98,11 +106,12 @@ export class ScriptPath {
   /** Takes back all scripts that are not in flight. */
   takeWaiting(): PendingScript[] {
     this.deps.long.drop();
+    for (const pending of this.waiting) pending.setQueued(false);
     return this.waiting.splice(0);
   }
 
   /**
-   * Runs the scripts whose keys are free.
+   * Runs the scripts whose keys are free, as far as the thread's budget allows (I87).
    * @param now The time of the batch in which their effects will be proposed.
    */
   run(now: LogTime): void {
@@ -110,7 +119,37 @@ export class ScriptPath {
     this.overtaken = false;
     // The effects of the time-sliced script must come first in the log.
     if (this.resumeLong(now)) return;
-    for (const group of this.takeGroups()) this.runAsBatch(group, now.timeMs - now.clockOffsetMs);
+    const deferred: PendingScript[] = [];
+    let hasRun = false;
+    for (const group of this.takeGroups()) {
+      const first = group.scripts[0]!;
+      const isInTurn = this.scheduled.size === 0 || !this.scheduled.has(this.commandOf(first));
+      // All writes have been held up for a script that was overtaken.
+      const mayRun: boolean = (isInTurn && this.deps.work.hasTime()) || (!hasRun && this.repeated.has(first));
+      hasRun ||= mayRun;
+      for (const pending of group.scripts) if (pending.isQueued === mayRun) pending.setQueued(!mayRun);
+      if (mayRun) this.runAsBatch(group, now.timeMs - now.clockOffsetMs);
+      else {
+        deferred.push(...group.scripts);
+        this.schedule(this.commandOf(first));
+      }
+    }
+    if (deferred.length > 0) this.waiting = deferred.concat(this.waiting);
+  }
+
+  private commandOf(pending: PendingScript): string {
+    const command = this.commands.get(pending) ?? this.deps.engine.commandOf(pending.request.script);
+    this.commands.set(pending, command);
+    return command;
+  }
+
+  private schedule(command: string): void {
+    if (this.scheduled.has(command)) return;
+    this.scheduled.add(command);
+    this.deps.work.enqueue(command, () => {
+      this.scheduled.delete(command);
+      this.deps.runNow();
+    });
   }
 
   /** Returns whether the effects of a long script were proposed. */
@@ -224,6 +263,11 @@ export class ScriptPath {
     let isReadOnly = true;
     let changes: readonly KeyRequest[] | undefined;
     for (const [index, pending] of scripts.entries()) {
+      if (index > 0 && !this.deps.work.hasTime()) {
+        this.waiting.unshift(...scripts.splice(index));
+        this.deps.runLater();
+        break;
+      }
       const answer = this.unlessLocked(pending, () =>
         engine.run(pending.request.script, pending.request.requests, this.deps.waitedMs(pending)),
       );
@@ -304,7 +348,7 @@ export class ScriptPath {
     };
     const mustBeFirst = request.atIndex !== undefined || scripts.some((pending) => this.repeated.has(pending));
     const completions = scripts.flatMap(({ writeId }, index) => completionsOf(writeId, answers[index]!));
-    this.deps.propose(request, timeoutMs, caller, mustBeFirst, completions);
+    this.deps.propose(request, timeoutMs, onBehalfOf(scripts, caller), mustBeFirst, completions);
   }
 }
 

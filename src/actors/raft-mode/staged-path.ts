@@ -24,6 +24,7 @@ import type { KeyWatch } from '../../core/store/watch/key-watch.js';
 import { KeyReserved } from '../../core/store/watch/reservations.js';
 import { type KeySnapshot, snapshotOf, type SnapshotReader } from '../data/key-snapshots.js';
 import type { PendingRequest } from '../data/pending-request.js';
+import { commandOf } from '../data/request-turns.js';
 import { waitedMsOf } from '../data/reservation-waits.js';
 import type { WorkingMemory } from '../data/working-memory.js';
 import { ExecutionClaim, MemoryNeeded } from '../staged/execution-claim.js';
@@ -385,7 +386,8 @@ export class StagedPath {
   }
 
   private async pause(running: Running): Promise<void> {
-    await new Promise<void>((resolve) => this.deps.scheduler.nextIteration(resolve));
+    const command = commandOf(running.pending.request, this.deps.engine);
+    await new Promise<void>((resolve) => this.deps.scheduler.work.nextIteration(command, resolve));
     this.check(running);
   }
 

@@ -44,12 +44,14 @@ function nowMs(): number {
   return time[0] * 1e3 + time[1] / 1e6;
 }
 
+/** Captured, because one callback that a fake timer swallowed would stop the queue for good. */
+const { setImmediate: realImmediate } = globalThis;
 const RESOLVED = Promise.resolve();
 
 /** This thread's work queue. */
 export const clientWork = new WorkQueue({
   nowMs,
-  nextIteration: (task) => void setImmediate(task),
+  nextIteration: (task) => void realImmediate(task),
   // Node drains all microtasks before it runs a tick that one of them has scheduled.
   afterMicrotasks: (task) => void RESOLVED.then(() => process.nextTick(task)),
 });

@@ -1,9 +1,9 @@
 /** Runs long work in time slices, between which a thread handles requests, messages and lease renewals. */
 import type { Paced } from '../paced.js';
-import type { Scheduler } from './scheduler.js';
+import { clientWork, type Scheduler } from './scheduler.js';
 
-/** The length of a slice, which is the latency that it may add to a request. Each piece must be much shorter. */
-const SLICE_MS = 4;
+/** The name in the work queue of the slices whose command is not known. */
+export const LARGE_COMMAND = 'large command';
 /**
  * After a slice, deferrable work pauses for this multiple of the slice's duration. Several nodes on one machine may be
  * cleaning up at the same time, and every request passes through a few of them. When CPU is scarce, a slice takes
@@ -18,44 +18,29 @@ export interface PausePolicy {
   pause(): Promise<void>;
 }
 
+/** Waits for the next turn if this thread's budget is spent. */
+export function yieldIfDue(): Promise<void> {
+  return WITHIN_BUDGET.isDue === true ? WITHIN_BUDGET.pause() : Promise.resolve();
+}
+
+const WITHIN_BUDGET: PausePolicy = {
+  get isDue() {
+    return !clientWork.hasTime();
+  },
+  pause: () => new Promise((resolve) => clientWork.enqueue(LARGE_COMMAND, resolve)),
+};
+
 /** Runs paced work to its end. The first slice runs synchronously. */
-export async function inSlices<Result>(work: Paced<Result>, policy: PausePolicy = new TimeSlicer()): Promise<Result> {
+export async function inSlices<Result>(work: Paced<Result>, policy = WITHIN_BUDGET): Promise<Result> {
   let next = work.next();
   for (; next.done !== true; next = work.next()) if (policy.isDue !== false) await policy.pause();
   return next.value;
 }
 
-const nextIteration = (): Promise<void> => new Promise((resolve) => void setImmediate(resolve));
-let lastShared = Promise.resolve();
-
-/** The rest for work that any number of clients may start: all of it together gets one slice per iteration. */
-export const sharedIteration = (): Promise<void> => (lastShared = lastShared.then(nextIteration));
-
-/** Pauses one task whenever it has run for a slice of real time. */
-export class TimeSlicer implements PausePolicy {
-  private sinceMs = performance.now();
-  private readonly rest: () => Promise<void>;
-
-  constructor(rest = nextIteration) {
-    this.rest = rest;
-  }
-
-  get isDue(): boolean {
-    return performance.now() - this.sinceMs >= SLICE_MS;
-  }
-
-  async pause(): Promise<void> {
-    if (!this.isDue) return;
-    await this.rest();
-    this.sinceMs = performance.now();
-  }
-}
-
-/** Shares slices among the small tasks of all partitions of a thread, on an injected scheduler. */
+/** Runs the deferrable tasks of all partitions of a thread in turns of its work queue, and rests after each. */
 export class Slices {
   private readonly scheduler: Scheduler;
   private waiting: (() => void)[] = [];
-  private readonly urgent: (() => void)[] = [];
   private isScheduled = false;
   private pausedUntilMs = -Infinity;
 
@@ -69,23 +54,13 @@ export class Slices {
     this.plan();
   }
 
-  /** Runs work for which clients wait. It gets no rest, but each piece has an event-loop iteration to itself. */
-  addUrgent(task: () => void): void {
-    if (this.urgent.push(task) === 1) this.scheduler.nextIteration(this.runUrgent);
-  }
-
-  private readonly runUrgent = (): void => {
-    const task = this.urgent.shift();
-    if (this.urgent.length > 0) this.scheduler.nextIteration(this.runUrgent);
-    task?.();
-  };
-
   private plan(): void {
     if (this.isScheduled || this.waiting.length === 0) return;
     this.isScheduled = true;
     const pauseMs = this.pausedUntilMs - this.scheduler.nowMs();
-    if (pauseMs > 0) this.scheduler.after(pauseMs, () => this.run());
-    else this.scheduler.nextIteration(() => this.run());
+    const { work } = this.scheduler;
+    if (pauseMs > 0) this.scheduler.after(pauseMs, () => work.enqueue('maintenance', () => this.run()));
+    else work.nextIteration('maintenance', () => this.run());
   }
 
   private run(): void {
@@ -94,8 +69,7 @@ export class Slices {
     const pieces = this.waiting;
     this.waiting = [];
     let done = 0;
-    do pieces[done++]?.();
-    while (done < pieces.length && this.scheduler.nowMs() < startedAtMs + SLICE_MS);
+    while (done < pieces.length && this.scheduler.work.hasTime()) pieces[done++]?.();
     this.waiting = [...pieces.slice(done), ...this.waiting];
     const nowMs = this.scheduler.nowMs();
     this.pausedUntilMs = nowMs + PAUSE_FACTOR * (nowMs - startedAtMs);

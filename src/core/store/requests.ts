@@ -517,6 +517,10 @@ export function isCollectionRequest(request: KvRequest): boolean {
  * busy node's garbage.
  */
 export interface Caller<Reply = KvReply> {
+  /** The number of the client's connection. Clients take turns, and 0 stands for the node itself. */
+  readonly clientNumber?: number;
+  /** False for a client that cannot state a timeout, whose requests wait for as long as their queue advances (I89). */
+  readonly hasDeadline?: boolean;
   onReply(reply: Reply): void;
   /** Reports a failure. The error's `outcome` says whether the request may have had an effect. */
   onFailure(error: DcacheError): void;
@@ -525,8 +529,8 @@ export interface Caller<Reply = KvReply> {
    * Not every path calls it.
    */
   onPlaced?(): void;
-  /** Restarts the caller's timeout while it waits for a staged batch. Returns false if its deadline is fixed. */
-  extendDeadline?(nowMs: number): boolean;
+  /** Restarts the caller's timeout, unless it has a deadline. */
+  extendDeadline?(nowMs: number): void;
 }
 
 /** Returns the error for a key that holds a different type than the request expects. */

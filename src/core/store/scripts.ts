@@ -173,6 +173,8 @@ export interface ScriptEngine {
   ): LongScript;
   /** @param script The program and its declared keys are the result of `splitStagedProgram`. */
   openStaged(script: Script, keys: readonly Uint8Array[], waitedMs?: number): StagedProgram;
+  /** Returns the name of the program's command, which is one of a fixed set. */
+  commandOf(script: Script): string;
   /** Stops the staged programs on this node that run a script of this kind, and returns whether there were any. */
   kill(kind: ScriptKind): boolean;
   /** Returns why the text is not a valid script, or undefined if it is. */

@@ -2,6 +2,7 @@
  * This module tracks the calls that await a reply on a link or a gRPC stream. It assigns their ids, and checks all their
  * deadlines with one timer, because a timer per call would cost more than the rest of its processing.
  */
+import { LIMITS } from '../../base/limits.js';
 import type { Scheduler } from '../../base/scheduling/scheduler.js';
 
 /** The allowance for the round trip. A node itself replies within the request's timeout. */
@@ -15,6 +16,11 @@ export interface RpcCall {
   sequence: number;
   /** The time at which this end gives up, on the scheduler's clock. It may be Infinity. */
   readonly deadlineMs: number;
+}
+
+/** Returns the timeout to send with a call that may have waited. */
+export function leftMs({ deadlineMs, timeoutMs }: RpcCall & { readonly timeoutMs: number }, nowMs: number): number {
+  return timeoutMs >= LIMITS.noDeadlineMs ? timeoutMs : Math.max(1, Math.floor(deadlineMs - GRACE_MS - nowMs));
 }
 
 export interface RpcChannelDeps<Call> {

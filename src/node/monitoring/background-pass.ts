@@ -1,6 +1,7 @@
 /** Repeats a long read-only job on demand, in time slices, and with a bounded share of the CPU time. */
 import type { Paced } from '../../base/paced.js';
-import { inSlices, TimeSlicer } from '../../base/scheduling/slices.js';
+import { clientWork } from '../../base/scheduling/scheduler.js';
+import { inSlices } from '../../base/scheduling/slices.js';
 
 const REST_MS = 4;
 /** After a pass, the next one waits for this multiple of its CPU time. */
@@ -29,7 +30,13 @@ export class BackgroundPass {
       await new Promise((resolve) => (this.timer = setTimeout(resolve, REST_MS).unref()));
       spentMs -= performance.now();
     };
-    void inSlices(this.begin(), new TimeSlicer(rest))
+    const policy = {
+      get isDue(): boolean {
+        return !clientWork.hasTime();
+      },
+      pause: rest,
+    };
+    void inSlices(this.begin(), policy)
       .catch(this.onFailed)
       .then(() => (this.nextAtMs = performance.now() + PAUSE_FACTOR * (spentMs + performance.now())));
   }

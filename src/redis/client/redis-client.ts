@@ -1,11 +1,11 @@
 /** Holds a node's state for one Redis connection, and everything that commands need. */
 import type { Socket } from 'node:net';
-import { setImmediate as nextIteration } from 'node:timers/promises';
 import type { AwaitedClient } from '../../actors/data/working-memory.js';
 import type { RpcServer } from '../../actors/rpc-server.js';
 import { EMPTY_BYTES } from '../../base/bytes.js';
 import type { Logger } from '../../base/log.js';
 import { ITEMS_PER_SLICE } from '../../base/paced.js';
+import { yieldIfDue } from '../../base/scheduling/slices.js';
 import { DEFAULT_USER } from '../../core/cluster/users/users.js';
 import { keyIn, nameOf } from '../../core/store/databases.js';
 import type { ScriptEngine, ScriptKind } from '../../core/store/scripts.js';
@@ -238,7 +238,7 @@ export class RedisClient {
       const { entries, next } = await this.scanFrom(database, from, prefix, ITEMS_PER_SLICE);
       for (const { key } of entries) yield key;
       from = next;
-      await nextIteration();
+      await yieldIfDue();
     } while (from !== 0);
   }
 

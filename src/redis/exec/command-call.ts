@@ -1,9 +1,8 @@
 /** Sends one command as a program to the node that owns its keys, which executes it atomically (executor/). */
-import { setImmediate as nextIteration } from 'node:timers/promises';
 import { fromLatin1 } from '../../base/bytes.js';
 import type { DcacheError } from '../../base/errors.js';
 import { ITEMS_PER_SLICE, finished, type Paced } from '../../base/paced.js';
-import { inSlices } from '../../base/scheduling/slices.js';
+import { inSlices, yieldIfDue } from '../../base/scheduling/slices.js';
 import type { Script } from '../../core/store/requests.js';
 import type { Ask } from '../../service/ask.js';
 import type { RedisClient, QueuedCommand } from '../client/redis-client.js';
@@ -106,7 +105,7 @@ export class CommandCall implements BatchedCall, Tiers<Reply> {
 
   async runUnbatched(ask: Ask): Promise<Reply> {
     // Each pass over a million arguments takes tens of milliseconds, and several have preceded this one.
-    if (this.tier === 'staged') await nextIteration();
+    if (this.tier === 'staged') await yieldIfDue();
     checkElementSizes(this.command, this.args, this.client.node.service.features.largeElements);
     return escalate(this, ask, this.tier);
   }

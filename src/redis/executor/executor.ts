@@ -7,6 +7,7 @@ import { DcacheError } from '../../base/errors.js';
 import { LargeMap } from '../../base/large-map.js';
 import { LIMITS } from '../../base/limits.js';
 import { finished, type Paced } from '../../base/paced.js';
+import { markProgress } from '../../base/progress.js';
 import { mayUseKey } from '../../core/cluster/users/users.js';
 import type { Collection } from '../../core/store/collection.js';
 import { decodeAny } from '../../core/store/collections/hash-answers.js';
@@ -169,7 +170,10 @@ export class Executor implements CommandContext, Keyspace, KeyListener {
       const result = this.begin(words);
       if (!isPaced(result)) return this.finishCommand(result);
       let next = result.next();
-      for (; next.done !== true; next = result.next()) this.deps.meter.onPause?.();
+      for (; next.done !== true; next = result.next()) {
+        markProgress();
+        this.deps.meter.onPause?.();
+      }
       return this.finishCommand(next.value);
     } catch (error) {
       return this.failed(error);
@@ -225,6 +229,7 @@ export class Executor implements CommandContext, Keyspace, KeyListener {
   }
 
   protected enter(command: Command): void {
+    markProgress();
     this.command = command;
     this.readBytes = 0;
     this.firstEvent = this.events?.length ?? 0;

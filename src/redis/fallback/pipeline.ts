@@ -1,7 +1,7 @@
 /** Runs the commands of a transaction as a pipeline, so that other clients may see and change the intermediate states. */
 import { LIMITS } from '../../base/limits.js';
 import { filterPaced } from '../../base/paced.js';
-import { inSlices, TimeSlicer } from '../../base/scheduling/slices.js';
+import { inSlices, yieldIfDue } from '../../base/scheduling/slices.js';
 import type { QueuedCommand, RedisClient } from '../client/redis-client.js';
 import { mustBeBarrier, word } from '../definition/command.js';
 import { isEval, isConnectionCommand, usesKeys, writes } from '../definition/queued-commands.js';
@@ -77,7 +77,6 @@ export async function runAsPipeline(
   runQueued: RunQueued,
 ): Promise<readonly Reply[]> {
   const replies: Reply[] = [];
-  const pace = new TimeSlicer();
   let isAborted = false;
   const run = (each: QueuedCommand): Promise<Reply> =>
     isAborted && (writes(each) || isEval(each)) ? Promise.resolve(NOT_EXECUTED) : runQueued(client, each);
@@ -86,7 +85,7 @@ export async function runAsPipeline(
       let end = from + 1;
       const max = from + LIMITS.maxRequestsPerRedisConnection;
       if (!isBarrier(queued[from])) while (end < max && !isBarrier(queued[end])) end++;
-      await pace.pause();
+      await yieldIfDue();
       const batchReplies = await forEachKey(queued.slice(from, end), run, releaseRedisReply);
       for (const reply of batchReplies) replies.push(reply);
       isAborted ||= batchReplies.some(isRefusedStore);

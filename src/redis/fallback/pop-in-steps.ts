@@ -5,7 +5,7 @@
 import { assert } from '../../base/assert.js';
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
-import { TimeSlicer } from '../../base/scheduling/slices.js';
+import { yieldIfDue } from '../../base/scheduling/slices.js';
 import { databaseOf, keyIn } from '../../core/store/databases.js';
 import { arg, type Command, integer, word } from '../definition/command.js';
 import { textOf } from '../program/program.js';
@@ -58,9 +58,8 @@ export async function popInSteps(
   let { limit } = first;
   let bytes = head.body.length;
   let left = integer(arg(args, args.length - 1)) - limit;
-  const pace = new TimeSlicer();
   while (left > 0 && bytes < LIMITS.maxRedisValuesReplyBytes) {
-    await pace.pause();
+    await yieldIfDue();
     const count = Math.min(left, limit);
     const step = await runUnlessRefused(run, key, argsFor(count));
     const popped = step && parsePopReply(step.reply, includesKey);

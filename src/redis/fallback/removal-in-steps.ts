@@ -3,7 +3,7 @@
  * they are not atomic.
  */
 import { toLatin1 } from '../../base/bytes.js';
-import { TimeSlicer } from '../../base/scheduling/slices.js';
+import { yieldIfDue } from '../../base/scheduling/slices.js';
 import { databaseOf } from '../../core/store/databases.js';
 import type { Ask } from '../../service/ask.js';
 import type { RedisClient } from '../client/redis-client.js';
@@ -54,10 +54,9 @@ async function removeInSteps(
     program: encodeProgram({ text, args: args.toSpliced(args.indexOf(key), 1), protocol, scope }),
     readsOnly: false,
   };
-  const pace = new TimeSlicer();
   for (let removed = 0; ;) {
     // A node that is alone answers without returning to the event loop.
-    await pace.pause();
+    await yieldIfDue();
     const { encodedReply } = await sendWithRetries(ask, [key], script, { maySlice: true, mayLimit: false });
     const bytes = splitMessages(encodedReply).reply;
     const count = /^:(\d+)\r\n$/.exec(toLatin1(bytes))?.[1];

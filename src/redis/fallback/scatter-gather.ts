@@ -15,7 +15,7 @@ import { asDcacheError, DcacheError } from '../../base/errors.js';
 import { LargeMap } from '../../base/large-map.js';
 import { LIMITS } from '../../base/limits.js';
 import { mapPaced } from '../../base/paced.js';
-import { inSlices, TimeSlicer } from '../../base/scheduling/slices.js';
+import { inSlices, yieldIfDue } from '../../base/scheduling/slices.js';
 import type { Collection } from '../../core/store/collection.js';
 import { SCAN_END } from '../../core/store/collections/buckets.js';
 import { eachFieldIn, type Field } from '../../core/store/collections/fields.js';
@@ -88,26 +88,20 @@ export async function scatterGather(
   args: readonly Buffer[],
   protocol: Protocol,
 ): Promise<Reply> {
-  const pace = new TimeSlicer();
   for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt++) {
-    const keyspace = new GatheredKeyspace(ask, pace);
-    const reply = await runUntilComplete(keyspace, pace, handler, args);
-    if (await keyspace.tryWrite(attempt === 0)) return inSlices(encodeReplyPaced(reply, protocol), pace);
+    const keyspace = new GatheredKeyspace(ask);
+    const reply = await runUntilComplete(keyspace, handler, args);
+    if (await keyspace.tryWrite(attempt === 0)) return inSlices(encodeReplyPaced(reply, protocol));
   }
   throw new BusyDestination();
 }
 
-async function runUntilComplete(
-  keyspace: GatheredKeyspace,
-  pace: TimeSlicer,
-  handler: Handler,
-  args: readonly Buffer[],
-): Promise<Reply> {
+async function runUntilComplete(keyspace: GatheredKeyspace, handler: Handler, args: readonly Buffer[]): Promise<Reply> {
   const context = remoteContext(keyspace);
   for (;;) {
     try {
       const result = handler(context, args);
-      const reply = isPaced(result) ? await inSlices(result, pace) : result;
+      const reply = isPaced(result) ? await inSlices(result) : result;
       if (keyspace.isComplete) return reply;
     } catch (error) {
       // An error may be due to a placeholder.
@@ -119,7 +113,6 @@ async function runUntilComplete(
 
 class GatheredKeyspace implements Keyspace {
   private readonly send: Ask;
-  private readonly pace: TimeSlicer;
   private readonly versions = new ReadVersions();
   private readonly answers = new LargeMap<KvAnswer | DcacheError>();
   private readonly collections = new Map<string, MemoryFields | DcacheError>();
@@ -131,9 +124,8 @@ class GatheredKeyspace implements Keyspace {
   private toFetch = new LargeMap<() => Promise<void>>();
   private replacement: Replacement | undefined;
 
-  constructor(send: Ask, pace: TimeSlicer) {
+  constructor(send: Ask) {
     this.send = send;
-    this.pace = pace;
   }
 
   get isComplete(): boolean {
@@ -165,10 +157,7 @@ class GatheredKeyspace implements Keyspace {
 
   /** Fetches what the last run lacked, and prepares the next one. */
   async fetch(): Promise<void> {
-    const fetches = await inSlices(
-      mapPaced(this.toFetch, ([, fetch]) => fetch),
-      this.pace,
-    );
+    const fetches = await inSlices(mapPaced(this.toFetch, ([, fetch]) => fetch));
     this.toFetch = new LargeMap();
     this.replacement = undefined;
     this.usedSamples = 0;
@@ -179,7 +168,7 @@ class GatheredKeyspace implements Keyspace {
   async tryWrite(checksAllSources: boolean): Promise<boolean> {
     if (this.replacement === undefined) return true;
     const { key, of, fields, set } = this.replacement;
-    const all = fields instanceof MemoryFields ? await inSlices(fields.all(), this.pace) : (fields ?? []);
+    const all = fields instanceof MemoryFields ? await inSlices(fields.all()) : (fields ?? []);
     const sources = await this.versions.tryValidate(this.send, (read) => checksAllSources || bytesEqual(read, key));
     if (sources === undefined) return false;
     const unchanged = sources.filter((source) => bytesEqual(source.key, key));
@@ -239,7 +228,7 @@ class GatheredKeyspace implements Keyspace {
   private async fetchResult(request: RequestOfType<'get' | 'inspect'>): Promise<KvAnswer> {
     const answer = await this.sendRead(request);
     if (answer.type !== 'pinned' || request.type !== 'get' || request.hash !== undefined) return answer;
-    const value = await inSlices(joined(answer.value), this.pace);
+    const value = await inSlices(joined(answer.value));
     this.largeStringBytes += value.length;
     const max = LIMITS.maxRedisValuesReplyBytes;
     if (this.largeStringBytes > max)
@@ -273,18 +262,16 @@ class GatheredKeyspace implements Keyspace {
 
   /** The pages of a B-tree must be consistent with each other, so all are read together if they fit in one reply. */
   private async fieldsOf(key: Uint8Array, of: Collection): Promise<MemoryFields> {
-    const { pace } = this;
     let answer: KvAnswer;
     try {
       answer = await this.sendRead({ type: 'get', key, hash: { type: 'all', of }, pin: true });
     } catch (error) {
       if (asDcacheError(error).code !== 'VALUE_TOO_LARGE') throw error;
-      const page = (request: GetRequest): Promise<KvAnswer> => pace.pause().then(() => this.sendRead(request));
-      return inSlices(MemoryFields.of((await readInPages(page, key, of)).fields, key), pace);
+      const page = (request: GetRequest): Promise<KvAnswer> => yieldIfDue().then(() => this.sendRead(request));
+      return inSlices(MemoryFields.of((await readInPages(page, key, of)).fields, key));
     }
-    const all =
-      answer.type === 'pinned' ? await inSlices(joined(answer.value), pace) : answer.type === 'get' && answer.value;
-    return inSlices(MemoryFields.of(eachFieldIn(all || EMPTY_BYTES), key), pace);
+    const all = answer.type === 'pinned' ? await inSlices(joined(answer.value)) : answer.type === 'get' && answer.value;
+    return inSlices(MemoryFields.of(eachFieldIn(all || EMPTY_BYTES), key));
   }
 }
 

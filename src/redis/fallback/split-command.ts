@@ -7,7 +7,7 @@ import { toLatin1 } from '../../base/bytes.js';
 import { asDcacheError, DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { ITEMS_PER_SLICE, type Paced } from '../../base/paced.js';
-import { inSlices, TimeSlicer } from '../../base/scheduling/slices.js';
+import { inSlices, yieldIfDue } from '../../base/scheduling/slices.js';
 import { arg, type Command, CommandError, type RepeatedElements } from '../definition/command.js';
 import { isEncoded, type Reply } from '../resp/replies.js';
 
@@ -44,13 +44,12 @@ export async function runSplit(
   const { width } = elements;
   const start = elements.start(args);
   const fixed = args.slice(0, start);
-  const pace = new TimeSlicer();
-  await inSlices(checkAll(elements, args, start, allowsLarge), pace);
+  await inSlices(checkAll(elements, args, start, allowsLarge));
   let [size, successes] = [STEP_ELEMENTS, 0];
   let total: Reply = 0;
   for (let from = start; from < args.length;) {
     // A node that is alone answers without returning to the event loop.
-    await pace.pause();
+    await yieldIfDue();
     const end = endOfStep(args, from, width, size);
     const partialError = (reason: string, cause?: unknown): DcacheError => {
       const done = `only the first ${(from - start) / width} of ${(args.length - start) / width} elements`;

@@ -3,6 +3,7 @@
  * runs at a time.
  */
 import type { Paced } from '../../base/paced.js';
+import { markProgress } from '../../base/progress.js';
 import { formattingSteps } from './number-text.js';
 import { type Outcome, Paused, valuesOf } from './pause.js';
 import {
@@ -159,6 +160,7 @@ export class Machine {
   }
 
   step(steps = 1): void {
+    markProgress();
     this.steps -= steps;
     if (this.steps < 0) throw new ScriptAborted('time');
   }

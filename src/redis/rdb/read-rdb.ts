@@ -9,7 +9,7 @@
  */
 import { formatLine, toLatin1 } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
-import { TimeSlicer } from '../../base/scheduling/slices.js';
+import { yieldIfDue } from '../../base/scheduling/slices.js';
 import { Scratch, type ScratchSpace } from '../scratch/scratch.js';
 import { typeOfRedis } from './dump-expiring-hashes.js';
 import { LIBRARY_OPCODE } from './dump-functions.js';
@@ -79,7 +79,6 @@ export class RdbReader {
    * @throws DcacheError DATA_CORRUPT or CHECKSUM_MISMATCH
    */
   async *read(chunks: AsyncIterator<Buffer>): AsyncGenerator<RdbEntry, void, undefined> {
-    const pace = new TimeSlicer();
     try {
       for (const entry of this.parse()) {
         if (entry !== undefined) {
@@ -87,7 +86,7 @@ export class RdbReader {
           continue;
         }
         // The chunks of a large value may all be at hand.
-        await pace.pause();
+        await yieldIfDue();
         const chunk = await chunks.next();
         if (chunk.done === true) throw this.corrupt('is truncated');
         this.input.push(chunk.value);

@@ -10,7 +10,7 @@
 import { fromLatin1 } from '../../base/bytes.js';
 import { OmissionReport } from '../../base/omission-report.js';
 import type { Paced } from '../../base/paced.js';
-import { TimeSlicer } from '../../base/scheduling/slices.js';
+import { yieldIfDue } from '../../base/scheduling/slices.js';
 import { keyIn, displayName } from '../../core/store/databases.js';
 import { Crc64 } from './crc64.js';
 import { LIBRARY_OPCODE } from './dump-functions.js';
@@ -74,7 +74,6 @@ export async function* writeRdb(
   writeAux(out, 'dcache-moment', fromLatin1(capture.moment));
   for (const code of capture.libraries) out.uint8(LIBRARY_OPCODE).string(fromLatin1(code));
   const checksum = new Crc64();
-  const pace = new TimeSlicer();
   for await (const batch of capture.batches(omissions)) {
     for (const _ of writeKeys(out, batch, format, omissions, onKey)) {
       if (out.length >= CHUNK_BYTES) {
@@ -82,7 +81,7 @@ export async function* writeRdb(
         yield out.written();
         out.clear();
       }
-      await pace.pause();
+      await yieldIfDue();
     }
   }
   checksum.add(out.uint8(OPCODE.end).written());

@@ -7,7 +7,7 @@ import { assert } from '../../base/assert.js';
 import { asDcacheError, DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { ITEMS_PER_SLICE } from '../../base/paced.js';
-import { TimeSlicer } from '../../base/scheduling/slices.js';
+import { yieldIfDue } from '../../base/scheduling/slices.js';
 import { type AnswerTo, type Keyspace, placeholderFor, type RequestOfType } from '../../core/store/keyspace.js';
 import { isWrite, type KeyRequest } from '../../core/store/requests.js';
 import type { KvAnswer } from '../../service/ask.js';
@@ -105,11 +105,10 @@ async function runInChunks(
   args: readonly Buffer[],
   keyStep: number,
 ): Promise<Reply> {
-  const pace = new TimeSlicer();
   const words = keyStep * LIMITS.maxRequestsPerRedisConnection;
   let total: Reply = 0;
   for (let from = 0; from < args.length; from += words) {
-    await pace.pause();
+    await yieldIfDue();
     try {
       const reply = await runRequests(store, command, args.slice(from, from + words));
       total = typeof reply === 'number' && typeof total === 'number' ? total + reply : reply;

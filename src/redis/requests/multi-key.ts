@@ -1,7 +1,7 @@
 /** Runs multi-key commands as one request per key, many of them concurrently. */
 import { asDcacheError, DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
-import { TimeSlicer } from '../../base/scheduling/slices.js';
+import { yieldIfDue } from '../../base/scheduling/slices.js';
 
 /**
  * Returns the results in the order of `items`. Waits for all of them, and then rejects with the first failure, if any.
@@ -49,10 +49,9 @@ async function settleEach<Item, Result>(
   const results: Result[] = [];
   const failures: unknown[] = [];
   const step = LIMITS.maxRequestsPerRedisConnection;
-  const pace = new TimeSlicer();
   for (let from = 0; from < items.length && failures.length === 0; from += step) {
     // Local keys are read synchronously, so other requests need a pause to run.
-    if (from > 0) await pace.pause();
+    if (from > 0) await yieldIfDue();
     for (const outcome of await Promise.allSettled(items.slice(from, from + step).map(work))) {
       if (outcome.status === 'fulfilled') results.push(outcome.value);
       else failures.push(outcome.reason);

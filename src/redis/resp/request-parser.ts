@@ -42,15 +42,16 @@ const NAME_BYTES = 128;
 const HTTP_WORDS = new Set(['post', 'host:']);
 /** Space for this many arguments is reserved as soon as they are announced. */
 const RESERVED_ARGS = 16;
+const PEEK_BYTES = 40;
 const NO_ARGS: Buffer[] = [];
 const NO_BYTES: Buffer = Buffer.alloc(0);
 
 export class RequestParser {
   private chunk = NO_BYTES;
   private at = 0;
-  /** The arguments of the request being parsed, of which `bufferedArgs` have arrived. Callers only read that. */
+  /** The arguments of the request being parsed, of which `bufferedArgs` have arrived. */
   private args = NO_ARGS;
-  bufferedArgs = 0;
+  private bufferedArgs = 0;
   private name = '';
   private readonly names = new RecentNames();
   /** The number of arguments still to come; 0 between requests. */
@@ -86,6 +87,12 @@ export class RequestParser {
 
   get isBetweenRequests(): boolean {
     return this.missing === 0 && this.unreadBytes === 0;
+  }
+
+  /** Returns the name of the next request, as far as it has arrived, without consuming anything. */
+  peekName(): string {
+    if (this.missing > 0) return this.name;
+    return /[a-z_]+/i.exec(this.chunk.toString('latin1', this.at, this.at + PEEK_BYTES))?.[0].toLowerCase() ?? '';
   }
 
   /** Takes ownership of more input. Call it when `next` has returned undefined. */

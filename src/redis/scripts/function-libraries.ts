@@ -4,7 +4,7 @@
  */
 import { LIMITS } from '../../base/limits.js';
 import { finished, type Paced } from '../../base/paced.js';
-import { inSlices, sharedIteration, TimeSlicer } from '../../base/scheduling/slices.js';
+import { inSlices } from '../../base/scheduling/slices.js';
 import type { RegistryEntry } from '../../core/cluster/membership/registry.js';
 import type { NodeRegistry } from '../../service/node-registry.js';
 import { CommandError } from '../definition/command.js';
@@ -52,9 +52,7 @@ export class FunctionLibraries implements Libraries {
 
   parsing(): Promise<void> | undefined {
     if (!this.isOutdated) return undefined;
-    return (this.pending ??= inSlices(this.refresh(), new TimeSlicer(sharedIteration)).finally(
-      () => (this.pending = undefined),
-    ));
+    return (this.pending ??= inSlices(this.refresh()).finally(() => (this.pending = undefined)));
   }
 
   async load(
@@ -62,7 +60,7 @@ export class FunctionLibraries implements Libraries {
     policy: LoadPolicy,
     maxBytes = LIMITS.maxRegistryBytes,
   ): Promise<readonly string[]> {
-    const added = await inSlices(parseAll(codes, maxBytes), new TimeSlicer(sharedIteration));
+    const added = await inSlices(parseAll(codes, maxBytes));
     const names = added.map(({ name }) => name);
     await this.registry.update(() => {
       const others = this.all.filter(({ name }) => !names.includes(name));

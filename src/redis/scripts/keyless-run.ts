@@ -3,7 +3,7 @@
  * script is restarted.
  */
 import { LIMITS } from '../../base/limits.js';
-import { inSlices, sharedIteration, TimeSlicer } from '../../base/scheduling/slices.js';
+import { inSlices } from '../../base/scheduling/slices.js';
 import type { ReadKey, RemoteKeys } from '../../core/store/overlay/overlay-key.js';
 import type { Script } from '../../core/store/requests.js';
 import { type BuiltKeys, KeyNeeded, type ScriptReply, type ScriptEngine } from '../../core/store/scripts.js';
@@ -40,7 +40,7 @@ export function tryRunKeyless(engine: ScriptEngine, script: Script, maySlice: bo
 
 export function runKeylessSliced(engine: ScriptEngine, script: Script): Promise<KeylessOutcome> {
   const program = engine.openStaged(script, []);
-  return inSlices(program.run(READ_NOTHING, Date.now(), NO_KEYS, NONE_LOCAL), new TimeSlicer(sharedIteration))
+  return inSlices(program.run(READ_NOTHING, Date.now(), NO_KEYS, NONE_LOCAL))
     .catch(keyOf)
     .finally(() => program.release());
 }

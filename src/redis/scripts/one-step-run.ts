@@ -37,6 +37,8 @@ const STEP_LIMIT_RATIO = 0.5;
 const MAX_WRITTEN_KEYS = 2_048;
 const MAX_WRITTEN_FIELDS = 4_096;
 const MAX_COMMAND_ARGS = 16_384;
+/** A command that handles more costs more than a round trip, so batching it would only make other clients wait. */
+const MAX_BATCHED_FIELDS = 256;
 
 /** Signals that a program is too large for one step. A script cannot catch this. */
 class NeedsStaging extends Error {}
@@ -124,9 +126,12 @@ export class OneStepRun {
     const all: Uint8Array[] = [];
     let bytes = 0;
     for (const each of batch) {
+      const { bytesLeft } = this;
       const answer = this.run.unlessListsMissing(this.runBatched(each, allRead, keys));
       bytes += answer.encodedReply.length;
-      if (answer.isStopped || bytes > LIMITS.maxTransactionBytes)
+      // Commands on several keys are barriers on their connection, so they keep their order when they are sent again.
+      const isExpensive = each.indexes.length > 1 && bytesLeft - this.bytesLeft > MAX_BATCHED_FIELDS * FIELD_BYTES;
+      if (answer.isStopped || (isExpensive && each !== batch.at(-1)) || bytes > LIMITS.maxTransactionBytes)
         return abortedResult('the scripts must be sent one by one');
       all.push(answer.encodedReply);
     }

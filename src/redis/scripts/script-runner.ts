@@ -25,6 +25,7 @@ import type { Command } from '../definition/command.js';
 import { BranchCache } from '../executor/branch-cache.js';
 import { executeSingle } from '../executor/single-command.js';
 import type { ScriptLimits } from '../lua/machine.js';
+import { programName } from '../program/program-name.js';
 import { textOf } from '../program/program.js';
 import { checkSourceSize, MAX_COMPILED_BYTES, maxSourceBytes } from './compiled-scripts.js';
 import { compileErrorText, LuaRuntime } from './lua-runtime.js';
@@ -97,6 +98,10 @@ export class ScriptRunner implements ScriptEngine, EngineDeps {
       resultIfKilled: () => runner.resultIfKilled(),
       release: () => void this.staged.delete(runner),
     };
+  }
+
+  commandOf(script: Script): string {
+    return programName(script, this.table);
   }
 
   kill(kind: ScriptKind): boolean {

@@ -6,6 +6,7 @@
  * have not started wait in its socket. While a client does not read its replies, its requests are buffered and not
  * started. A large value is read only when the node has memory for it.
  */
+import { clientWork } from '../../base/scheduling/scheduler.js';
 import { appended, NO_ITEMS } from '../../base/short-lists.js';
 import type { Socket } from 'node:net';
 import { copyInto } from '../../base/bytes.js';
@@ -43,14 +44,6 @@ export interface SharedConnectionState {
   readonly output: ReplyBuffer;
   /** The number of requests in flight across all connections. */
   inProgress: number;
-  /**
-   * Returns whether one more request of a long pipeline may start in this event-loop iteration. If not, the
-   * connection's `advance` is called in the next one.
-   */
-  hasTimeFor(connection: RedisConnection): boolean;
-  /** Calls the connection's `advance` once other requests have completed and freed capacity. */
-  waitForSpace(connection: RedisConnection): void;
-  onAnswered(): void;
   /** Calls the connection's `flushAndResume` at the end of this event-loop iteration. */
   flushLater(connection: RedisConnection): void;
   /** Works like `flushLater`, but after a few milliseconds. */
@@ -62,8 +55,6 @@ export interface SharedConnectionState {
 const INITIAL_IN_FLIGHT = 128;
 /** This many bytes of replies are written without waiting for the rest of their batch. */
 const FLUSH_THRESHOLD_BYTES = 16 * 1024;
-/** Pipelined requests with fewer arguments than this in total start without checking the iteration's time budget. */
-const SMALL_PIPELINE_ARGS = 200;
 /** How long after its last reply a client that does not disconnect is cut off. */
 const LINGER_MS = 1_000;
 
@@ -101,6 +92,7 @@ export class RedisConnection implements SocketReader, ClientConnection {
   /** Once set, nothing more is read. */
   private isClosing = false;
   private waitsForMemory = false;
+  private waitsForTurn = false;
 
   constructor(parts: ClientParts, socket: Socket, shared: SharedConnectionState) {
     const client = (this.client = new RedisClient(parts, this));
@@ -139,7 +131,7 @@ export class RedisConnection implements SocketReader, ClientConnection {
 
   /** Whether the client is waiting for this node. */
   get isWaiting(): boolean {
-    return this.slots.length > 0 || this.waitsForMemory;
+    return this.slots.length > 0 || this.waitsForMemory || this.waitsForTurn;
   }
 
   disconnect(): void {
@@ -190,7 +182,6 @@ export class RedisConnection implements SocketReader, ClientConnection {
     }
     blocked?.releaseInput();
     this.client.memory.releaseFinished();
-    this.shared.onAnswered();
     this.releaseQueuedPushes();
     if (this.isClosing || this.inputEnded) this.cancelWait();
     else this.input.resume();
@@ -215,26 +206,37 @@ export class RedisConnection implements SocketReader, ClientConnection {
 
   /** Starts the parsed requests. Returns false if some may not start yet. */
   private dispatchAll(): boolean {
-    for (let words = this.parser.bufferedArgs; !this.isClosing && !this.socket.destroyed && !this.waitsForMemory;) {
-      const hasTime = words < SMALL_PIPELINE_ARGS || this.shared.hasTimeFor(this);
-      if (!hasTime || !this.mayDispatch) {
+    while (!this.isClosing && !this.socket.destroyed && !this.waitsForMemory) {
+      if (!this.mayDispatch) {
         this.flushSoon();
-        if (!hasTime || !this.mayDispatch) return false;
+        if (!this.mayDispatch) return false;
+      }
+      if (this.parser.unreadBytes > 0 && !clientWork.hasTime()) {
+        this.awaitTurn();
+        return false;
       }
       const request = this.nextRequest();
       if (request === undefined) {
         const buffered = this.waitsForMemory ? undefined : this.input.take();
         if (buffered === undefined) break;
         this.parse(buffered);
-        words += SMALL_PIPELINE_ARGS;
         continue;
       }
-      words += request.args.length;
       const at = this.slots.length;
       this.begin(request);
       if (this.client.suppressedReplies > 0) this.suppressReply(this.slots[at]);
     }
     return true;
+  }
+
+  private awaitTurn(): void {
+    const command = this.shared.commands.get(this.parser.peekName());
+    this.waitsForTurn = true;
+    this.flushSoon();
+    clientWork.enqueue(command?.name ?? 'unknown command', () => {
+      this.waitsForTurn = false;
+      this.advance();
+    });
   }
 
   /** CLIENT REPLY does not suppress subscribe and unsubscribe confirmations. */
@@ -297,15 +299,14 @@ export class RedisConnection implements SocketReader, ClientConnection {
   }
 
   private get mayDispatch(): boolean {
-    if (this.isHeld || this.inFlight >= LIMITS.maxRequestsPerRedisConnection) return false;
+    if (this.isHeld || this.waitsForTurn || this.inFlight >= LIMITS.maxRequestsPerRedisConnection) return false;
     const backlog = this.socket.writableLength + this.readyBytes;
     // Claimed input must not wait for the client to read (I68 g). It adds one reply, and QUEUED for each command.
     const holdsClaim = this.client.memory.input !== undefined && this.client.transaction?.isBroken !== true;
     const isBusy = (backlog > 0 || this.inFlight > 0) && !(holdsClaim && backlog < LIMITS.maxPipelineBytes);
     if (isBusy && backlog + this.inFlight * this.typicalReplyBytes >= LIMITS.maxRedisBacklogBytes) return false;
-    if (this.shared.inProgress < LIMITS.maxRedisRequestsInFlight) return true;
-    this.shared.waitForSpace(this);
-    return false;
+    // I90 b: its own replies resume the connection, so it never waits for the backlog of others.
+    return this.inFlight === 0 || this.shared.inProgress < LIMITS.maxRedisRequestsInFlight;
   }
 
   /** Copies the bytes out of the inbox, because arguments are views of them for as long as their requests run. */
@@ -421,7 +422,6 @@ export class RedisConnection implements SocketReader, ClientConnection {
     this.inFlight--;
     slot.batch.pendingCount--;
     this.shared.inProgress--;
-    this.shared.onAnswered();
     if (this.isDispatching) return;
     this.flushSoon(slot.batch);
     const mayResume = this.inFlight <= LIMITS.maxRequestsPerRedisConnection / 2 && this.input.isPaused;
@@ -446,7 +446,7 @@ export class RedisConnection implements SocketReader, ClientConnection {
       return this.onReply(slot, commandFailure(this.client, slot.command, error));
     }
     if (next.done === true) this.onReply(slot, next.value);
-    else setImmediate(() => this.assemble(slot, pieces));
+    else clientWork.enqueue(slot.command?.name ?? 'replies', () => this.assemble(slot, pieces));
   }
 
   private deliver(reply: Reply): void {
@@ -465,9 +465,7 @@ export class RedisConnection implements SocketReader, ClientConnection {
 
   async awaitPauseChange(): Promise<boolean> {
     if (this.isClosing || this.inputEnded) return false;
-    // Paused commands must leave capacity for the one that ends the pause.
     this.shared.inProgress--;
-    this.shared.onAnswered();
     this.input.resume();
     await new Promise<void>((resolve) => (this.client.resumePaused = this.client.node.pause.onceChanged(resolve)));
     this.client.resumePaused = undefined;

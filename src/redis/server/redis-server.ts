@@ -5,7 +5,8 @@ import { assert } from '../../base/assert.js';
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { errorFields, type Logger } from '../../base/log.js';
-import { eventLoopScheduler } from '../../base/scheduling/scheduler.js';
+import { eventLoopScheduler, clientWork } from '../../base/scheduling/scheduler.js';
+import { WorkSequence } from '../../base/scheduling/work-queue.js';
 import { AcceptedSockets } from '../../net/link/accepted-sockets.js';
 import { listenOn } from '../../net/link/listen.js';
 import { OPEN_PORT, type PortGuard } from '../../net/security/port-guard.js';
@@ -21,11 +22,8 @@ import { RedisConnection, type SharedConnectionState } from './redis-connection.
 
 /** The longest time that a reply waits for the others of its batch. */
 const MAX_REPLY_DELAY_MS = 10;
-/**
- * The time per event-loop iteration for all long pipelines together. Node reads up to 2 MiB from each socket per
- * iteration.
- */
-const PIPELINE_BUDGET_MS = 8;
+/** This many connections are flushed whatever the budget, so that ordinary replies need no turn. */
+const IMMEDIATE_FLUSHES = 64;
 
 const PROTOCOLS = { standalone: 'Redis', cluster: 'Redis Cluster', sentinel: 'Sentinel' } as const;
 
@@ -45,10 +43,7 @@ export class RedisServer {
   private readonly connections = new Set<RedisConnection>();
   private readonly clients = new Set<RedisClient>();
   private readonly shared: SharedConnectionState;
-  private readonly waitingForSpace = new Set<RedisConnection>();
-  private readonly waitingForTime = new Set<RedisConnection>();
-  /** The deadline for pipelines in this event-loop iteration; undefined until there has been a long pipeline. */
-  private pipelineDeadlineMs: number | undefined;
+  private readonly flushes = new WorkSequence(clientWork, 'replies');
   private dueForFlush: RedisConnection[] = [];
   private scheduledForFlush: RedisConnection[] = [];
   private readonly stats: CommandStats;
@@ -64,9 +59,6 @@ export class RedisServer {
       commands: options.commands ?? COMMANDS,
       output: new ReplyBuffer(),
       inProgress: 0,
-      hasTimeFor: (connection) => this.hasTimeFor(connection),
-      waitForSpace: (connection) => void this.waitingForSpace.add(connection),
-      onAnswered: () => this.onAnswered(),
       flushLater: (connection) => this.flushLater(connection),
       scheduleFlush: (connection) => this.scheduleFlush(connection),
       onClosed: (connection) => this.onClosed(connection),
@@ -160,32 +152,7 @@ export class RedisServer {
     this.connections.delete(connection);
     this.clients.delete(connection.client);
     this.stats.monitors.delete(connection.client);
-    this.waitingForSpace.delete(connection);
     if (this.connections.size === 0) this.onEmpty?.();
-  }
-
-  private hasTimeFor(connection: RedisConnection): boolean {
-    if (this.pipelineDeadlineMs === undefined) {
-      this.pipelineDeadlineMs = performance.now() + PIPELINE_BUDGET_MS;
-      setImmediate(() => this.onNextIteration());
-    }
-    if (performance.now() < this.pipelineDeadlineMs) return true;
-    this.waitingForTime.add(connection);
-    return false;
-  }
-
-  private onNextIteration(): void {
-    const waiting = [...this.waitingForTime];
-    this.waitingForTime.clear();
-    this.pipelineDeadlineMs = undefined;
-    advanceAll(waiting);
-  }
-
-  /** Resumes the connections that wait for capacity, first come first served. */
-  private onAnswered(): void {
-    if (this.waitingForSpace.size === 0 || this.shared.inProgress > LIMITS.maxRedisRequestsInFlight / 2) return;
-    setImmediate(advanceAll, [...this.waitingForSpace]);
-    this.waitingForSpace.clear();
   }
 
   private scheduleFlush(connection: RedisConnection): void {
@@ -202,7 +169,8 @@ export class RedisServer {
     eventLoopScheduler.whenBatched(() => {
       const due = this.dueForFlush;
       this.dueForFlush = [];
-      for (const one of due) one.flushAndResume();
+      if (due.length <= IMMEDIATE_FLUSHES) for (const one of due) one.flushAndResume();
+      else for (const one of due) this.flushes.add(one.flushAndResume.bind(one));
     });
   }
 }
@@ -214,8 +182,4 @@ function listenError(error: NodeJS.ErrnoException, address: string, flag: string
     return new DcacheError('PORT_IN_USE', `${where} is in use by another process; ${remedy}`, { cause: error });
   }
   return new DcacheError('CONFIG_INVALID', `${where} cannot be opened: ${error.message}`, { cause: error });
-}
-
-function advanceAll(connections: readonly RedisConnection[]): void {
-  for (const connection of connections) connection.advance();
 }

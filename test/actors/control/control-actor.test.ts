@@ -86,7 +86,7 @@ class Fixture {
         scheduler: this.scheduler,
         logger: NULL_LOGGER,
         newClusterId: () => CLUSTER,
-        mainLiveness: () => ++this.pulse,
+        mainLiveness: () => Int32Array.of(++this.pulse, 0),
         publishLease: () => undefined,
         close: () => Promise.resolve(),
       },

@@ -68,7 +68,7 @@ export class EccNode {
         scheduler,
         logger: NULL_LOGGER,
         newClusterId: () => CLUSTER,
-        mainLiveness: () => (this.mainHangs ? this.pulse : ++this.pulse),
+        mainLiveness: () => Int32Array.of(this.mainHangs ? this.pulse : ++this.pulse, 0),
         publishLease: (grant) => (this.grant = grant),
         close: () => Promise.resolve(),
       },

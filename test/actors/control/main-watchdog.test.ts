@@ -5,7 +5,7 @@ test('a main thread hangs when its pulse has not changed for longer than the lim
   let pulse = 1;
   const reported: boolean[] = [];
   const watch = new MainWatchdog(
-    () => pulse,
+    () => Int32Array.of(pulse, 0),
     1000,
     (hangs) => reported.push(hangs),
   );
@@ -22,7 +22,7 @@ test('a main thread hangs when its pulse has not changed for longer than the lim
 test('a stall of the control thread does not make the main thread count as hung', () => {
   let pulse = 1;
   const watch = new MainWatchdog(
-    () => pulse,
+    () => Int32Array.of(pulse, 0),
     1000,
     () => undefined,
   );

@@ -18,7 +18,7 @@ const NO_LEADER = new DcacheError('NO_LEADER', 'no node answers');
 
 type Answer = (nowMs: number) => KvReply | DcacheError;
 
-async function outcomesOf(answer: Answer): Promise<string[]> {
+async function outcomesOf(answer: Answer, isIsolated: boolean): Promise<string[]> {
   const outcomes: string[] = [];
   const note = (what: string): void => void outcomes.push(`${what} after ${Math.floor(Date.now() / 1_000)} s`);
   const scheduler: Scheduler = {
@@ -34,6 +34,7 @@ async function outcomesOf(answer: Answer): Promise<string[]> {
     wallMs: () => Date.now(),
     isSupported: () => true,
     isDraining: () => false,
+    isIsolated: () => isIsolated,
     lacksNodes: () => false,
     keyOf: () => key,
     logOf: () => 0,
@@ -53,7 +54,7 @@ async function outcomesOf(answer: Answer): Promise<string[]> {
   const write = requests.accept({ type: 'increment', key, delta: 1n }, 5_000, false, {
     onReply: (reply) => note('version' in reply && reply.version === 1 ? 'recorded' : 'retried'),
     onFailure: ({ outcome }) => note(outcome),
-    extendDeadline: () => true,
+    hasDeadline: false,
   })!;
   doubts.admits(write, 0);
   write.onFailure(new DcacheError('OUTCOME_UNKNOWN', 'the link broke'));
@@ -74,5 +75,11 @@ test.each<[string, string, Answer]>([
     (ms) => (ms < 2_000 ? NO_LEADER : encodeResolution(undefined, 1_000)),
   ],
 ])('if %s, a write in doubt is %s', async (_, expected, answer) => {
-  expect(await outcomesOf(answer)).toEqual([expected]);
+  expect(await outcomesOf(answer, true)).toEqual([expected]);
+});
+
+test('a node that is not cut off waits for a failover that takes long, but not for ever', async () => {
+  expect(await outcomesOf((ms) => (ms < 20_000 ? NO_LEADER : APPLIED), false)).toEqual(['recorded after 20 s']);
+  vi.setSystemTime(0);
+  expect(await outcomesOf(() => NO_LEADER, false)).toEqual(['unknown after 60 s']);
 });

@@ -185,11 +185,12 @@ test('a read-only script waits for the whole entry, because it may read keys tha
 });
 
 test('a read that depends only on earlier entries sees no partial result either', async () => {
-  const last = ask(get(LAST_JOB));
-  await scheduler.settle();
-  const [ticket = 0] = submitted.splice(0).flatMap(({ reads }) => reads);
   const index = log.length;
   await drain();
+  await scheduler.settle();
+  const last = ask(get(LAST_JOB));
+  await scheduler.settle();
+  const [ticket = 0] = submitted.pop()?.reads ?? [];
   await commit();
   side.onEvents([{ type: 'read-ready', ticket, index }]);
   runIteration();

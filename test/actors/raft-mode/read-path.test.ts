@@ -34,12 +34,11 @@ test('reads wait until this node has applied as far as the leader had committed'
   expect(answered).toEqual([read]);
 });
 
-test('replies that arrive out of order each wait for their own index', () => {
+test('a reply also confirms the reads of earlier requests, but none of a later one', () => {
   const [first, second, third] = [someRead(), someRead(), someRead()];
   const tickets = [first, second, third].map((read) => ask(0, read));
-  path.onReady(tickets[2] ?? 0, 9, 0);
-  path.onReady(tickets[0] ?? 0, 5, 0);
   path.onReady(tickets[1] ?? 0, 7, 0);
+  path.onReady(tickets[2] ?? 0, 9, 0);
   path.onApplied(7);
   expect(answered).toEqual([first, second]);
   path.onApplied(9);
@@ -56,25 +55,26 @@ test('a duplicate or unrequested reply has no effect', () => {
 
 test('a refused request returns its reads', () => {
   const read = someRead();
-  expect(path.onRefused(ask(0, read))).toEqual([read]);
-  expect(path.onRefused(999)).toEqual([]);
+  expect(path.takeUnanswered(ask(0, read))).toEqual([read]);
+  expect(path.takeUnanswered(999)).toEqual([]);
 });
 
-test('an unanswered request is returned for a retry, and its late reply has no effect', () => {
-  const [older, newer] = [someRead(), someRead()];
-  const ticket = ask(100, older);
-  ask(200, newer);
-  expect(path.takeUnanswered(150)).toEqual([older]);
-  path.onReady(ticket, 5, 5);
-  expect(answered).toEqual([]);
+test.each(['first', 'repeated'])('an unanswered request is repeated, and the reply to the %s one counts', (which) => {
+  const read = someRead();
+  const first = ask(100, read);
+  expect(path.takeBatch(300)).toBeUndefined();
+  const repeated = ask(500);
+  expect(repeated).toBeGreaterThan(first);
+  path.onReady(which === 'first' ? first : repeated, 5, 5);
+  expect(answered).toEqual([read]);
 });
 
-test('an abandoned read is neither requested nor returned', () => {
+test('an abandoned read is neither requested nor repeated', () => {
   const [early, late] = [someRead(), someRead()];
   path.add(early);
   early.done({ type: 'count', keys: 0 });
   expect(path.takeBatch(0)).toBeUndefined();
   ask(0, late);
   late.done({ type: 'count', keys: 0 });
-  expect(path.takeUnanswered(1_000)).toEqual([]);
+  expect(path.takeBatch(1_000)).toBeUndefined();
 });

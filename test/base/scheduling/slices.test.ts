@@ -33,17 +33,3 @@ test('work added by a task runs in a later slice, and an unfinished pause is hon
   await scheduler.advance(1_000);
   expect(startsMs).toEqual([0, 6, 12, 18]);
 });
-
-test('urgent pieces run in order, one in each event-loop iteration', async () => {
-  const scheduler = new VirtualScheduler();
-  const slices = new Slices(scheduler);
-  const done: string[] = [];
-  slices.addUrgent(() => {
-    done.push('first');
-    slices.addUrgent(() => done.push('third'));
-  });
-  slices.addUrgent(() => done.push('second'));
-  scheduler.nextIteration(() => done.push('request'));
-  await scheduler.advance(1);
-  expect(done).toEqual(['first', 'request', 'second', 'third']);
-});

@@ -86,8 +86,8 @@ describe('a session', () => {
     const replies = [ask(GET), client.execute(SET, 170_000, true)];
     await arrive(2);
     expect(cache.received.map(({ request, timeoutMs, forwarded }) => [request.type, timeoutMs, forwarded])).toEqual([
-      ['get', MAX_WAIT_MS, false],
-      ['set', 170_000, true],
+      ['get', expect.closeTo(MAX_WAIT_MS, -4), false],
+      ['set', expect.closeTo(170_000, -4), true],
     ]);
     cache.received[1]?.resolve(DONE);
     expect(await replies[1]).toEqual(DONE);

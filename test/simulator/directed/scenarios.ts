@@ -8,6 +8,7 @@ import { EXACTLY_ONCE_SCENARIOS } from './exactly-once-scenarios.js';
 import { LEASE_SCENARIOS } from './lease-scenarios.js';
 import { LINK_SCENARIOS } from './link-scenarios.js';
 import { LOCK_SCENARIOS } from './lock-scenarios.js';
+import { OVERLOAD_SCENARIOS } from './overload-scenarios.js';
 import { RAFT_SCENARIOS } from './raft-scenarios.js';
 import { RANGE_SCENARIOS } from './range-scenarios.js';
 import { REPLICATION_SCENARIOS } from './replication-scenarios.js';
@@ -30,6 +31,7 @@ export const SCENARIOS: ReadonlyMap<string, Scenario> = new Map(
     ...RESERVATION_SCENARIOS,
     ...LEASE_SCENARIOS,
     ...LINK_SCENARIOS,
+    ...OVERLOAD_SCENARIOS,
     ...RANGE_SCENARIOS,
     ...RAFT_SCENARIOS,
     ...REPLICATION_SCENARIOS,

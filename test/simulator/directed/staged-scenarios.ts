@@ -155,7 +155,7 @@ function askWithoutDeadline(node: SimNode, request: KvRequest, timeoutMs: number
     const caller: Caller = {
       onReply: ({ type }) => resolve(type),
       onFailure: ({ code }) => resolve(code),
-      extendDeadline: () => true,
+      hasDeadline: false,
     };
     dataThread.post(() => plane.ask(request, timeoutMs, false, caller));
   });

@@ -158,7 +158,7 @@ export class EccSimPlane implements SimPlane {
       compression: world.parameters.compresses
         ? simCompression(thread, prng.fork(), () => world.isTrainingStopped)
         : undefined,
-      scripts: scriptsOf(deps.watch),
+      scripts: scriptsOf(deps.watch, thread),
       watch: deps.watch,
       files: new SimSnapshotFiles(disk.folder, thread, world.parameters.disk.maxFileStepMs, prng.fork()),
       recoveryRate: ecc.recoveryRate,

@@ -10,6 +10,7 @@ import { JOURNAL_MUTATIONS } from './journal-mutations.mjs';
 import { LINK_MUTATIONS } from './link-mutations.mjs';
 import { MEMORY_MUTATIONS } from './memory-mutations.mjs';
 import { NEAR_MUTATIONS } from './near-mutations.mjs';
+import { OVERLOAD_MUTATIONS } from './overload-mutations.mjs';
 import { RANGE_MUTATIONS } from './range-mutations.mjs';
 import { TRANSACTION_MUTATIONS } from './transaction-mutations.mjs';
 import { RETAINED_MUTATIONS } from './retained-mutations.mjs';
@@ -568,6 +569,7 @@ export const ECC_MUTATIONS = [
   ...MEMORY_MUTATIONS,
   ...NEAR_MUTATIONS,
   ...TRANSACTION_MUTATIONS,
+  ...OVERLOAD_MUTATIONS,
   ...RANGE_MUTATIONS,
   ...EXACTLY_ONCE_MUTATIONS,
   ...STAGED_MUTATIONS,

@@ -161,6 +161,7 @@ export function drawEccParameters(draw: Draw): Parameters {
       ...(hasZones ? drawZoneLosses(draw, nodes, faultsFromMs, safetyMs) : []),
     ],
     maxHopMs: drawHopMs(draw),
+    programMs: draw.percent('programs take time', 10) ? draw.between('program time', 1, 8) : 0,
     memoryRules,
     store: 'segments',
     compresses: draw.percent('compression', 40),

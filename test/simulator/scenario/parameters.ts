@@ -49,6 +49,8 @@ export interface Parameters {
   readonly schedule: readonly ScheduledFault[];
   /** The delay between the threads of a process. */
   readonly maxHopMs: number;
+  /** See `SimThread`. */
+  readonly programMs?: number;
   /** The parameters of ecc mode, or undefined in raft mode. */
   readonly ecc: EccParameters | undefined;
 }

@@ -80,6 +80,7 @@ export function drawRaftParameters(
     faults,
     schedule: drawSchedule(draw, faults, nodes, { fromMs: 0, untilMs: safetyMs }),
     maxHopMs: drawHopMs(draw),
+    programMs: draw.percent('programs take time', 10) ? draw.between('program time', 1, 8) : 0,
     ecc: undefined,
     memoryRules: draw.one('memory rules', [NO_LIMIT], [NO_LIMIT], [HIGH_LIMIT], [NO_LIMIT, LOW_LIMIT, HIGH_LIMIT]),
     store,

@@ -6,6 +6,7 @@
  * expires, and the leader removes this node from its groups.
  */
 import type { Logger } from '../../../base/log.js';
+import type { Liveness } from '../../../base/progress.js';
 import type { Scheduler } from '../../../base/scheduling/scheduler.js';
 import type { EccTimings } from '../../../core/cluster/leases/ecc-timings.js';
 import {
@@ -33,7 +34,7 @@ export interface HeartbeatSenderDeps {
   readonly scheduler: Scheduler;
   readonly logger: Logger;
   /** See ControlDeps. */
-  readonly mainLiveness: () => number;
+  readonly mainLiveness: () => Liveness;
   /** No heartbeats are sent while a write to the Raft log is overdue (I38). */
   readonly isLogOverdue: () => boolean;
   /** Returns the leader's raft id, or 0 while no leader is known. */
@@ -150,6 +151,7 @@ export class HeartbeatSender {
     if (this.isStopped || this.waitsForJournal) return;
     if (this.mainWatchdog.checkHung(nowMs) || this.deps.isLogOverdue() || leader === 0) return;
     const sequence = this.leases.begin(nowMs);
-    this.deps.send(leader, { ...this.report, ...self, zone, sequence, answeredIn: this.answeredIn });
+    const longStepMs = this.mainWatchdog.longStepMs || undefined;
+    this.deps.send(leader, { ...this.report, ...self, zone, sequence, answeredIn: this.answeredIn, longStepMs });
   }
 }

@@ -8,7 +8,7 @@ import { toLatin1 } from '../../../base/bytes.js';
 import { DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import { UndecodableValue } from '../../../core/compression/undecodable-value.js';
-import { FENCED, isApplied } from '../../../core/store/completions/completions.js';
+import { FENCED, isApplied, isRecordRequest } from '../../../core/store/completions/completions.js';
 import { costOfPatches, patchRefusal } from '../../../core/store/operations/patch-cost.js';
 import { ownKeysOf } from '../../../core/store/reclaim/own-keys.js';
 import { isWrite, type KeyWrite, type KvReply, type KvRequest, mayChange } from '../../../core/store/requests.js';
@@ -18,6 +18,7 @@ import { isMessage, isScripted, type ScriptedTransaction } from '../../../core/s
 import type { WriteCost } from '../../../core/store/write-cost.js';
 import { keyLocked, type PendingRequest } from '../../data/pending-request.js';
 import { PIECE_SIZES } from '../../data/piece-sizes.js';
+import { RequestTurns } from '../../data/request-turns.js';
 import { ReservationWaits } from '../../data/reservation-waits.js';
 import { BatchReads } from '../transactions/batch-reads.js';
 import { Coordinator } from '../transactions/coordinator.js';
@@ -43,6 +44,7 @@ export class SlowPath {
   readonly flushes: PartitionFlush;
   readonly locks: PartitionLocks;
   readonly reservations: ReservationWaits;
+  readonly turns: RequestTurns;
   private readonly resolver: Resolver;
   private readonly participant: Participant;
   private readonly deps: PartitionServiceDeps;
@@ -61,6 +63,7 @@ export class SlowPath {
     const { primary, decisions, scheduler, clock, largestWriteBytes } = deps;
     this.deps = deps;
     this.service = service;
+    this.turns = new RequestTurns(scheduler.work, deps.scripts);
     const locks = (this.locks = new PartitionLocks(deps, this));
     const resolver = (this.resolver = new Resolver(deps, service, locks));
     const batchReads = new BatchReads({ partition: deps, service, steps: this, locks });
@@ -103,7 +106,14 @@ export class SlowPath {
 
   execute(pending: PendingRequest): void {
     if (pending.request.type === 'flush') this.flushes.flush(pending);
-    else this.attempt(pending);
+    else this.attemptNow(pending);
+  }
+
+  /** Works like `RequestTurns.delays`. Whatever finishes a transaction or a write in doubt goes first, as others wait for it. */
+  delays(pending: PendingRequest, run: (pending: PendingRequest) => void): boolean {
+    const { request } = pending;
+    const isUrgent = (messageTypeOf(request) ?? 'lock') !== 'lock' || isRecordRequest(request);
+    return !isUrgent && !this.service.hasEnded && this.turns.delays(pending, run);
   }
 
   /** Releases the resources of settled requests, and finishes the transactions that they or a failure have left. */
@@ -123,13 +133,17 @@ export class SlowPath {
   }
 
   attempt(pending: PendingRequest): void {
+    if (!this.delays(pending, this.attemptNow)) this.attemptNow(pending);
+  }
+
+  private readonly attemptNow = (pending: PendingRequest): void => {
     try {
       this.dispatch(pending);
     } catch (error) {
       if (!(error instanceof UndecodableValue)) throw error;
       pending.failed(error);
     }
-  }
+  };
 
   private dispatch(pending: PendingRequest): void {
     const { primary, decisions, clock } = this.deps;

@@ -32,6 +32,8 @@ import { exchange, type PartitionRoutes } from './transaction-deps.js';
 /** Beyond these, a program that can be staged gives up, because each of its runs blocks the node. */
 const MAX_UNSTAGED_KEYS = 2_048;
 const MAX_UNSTAGED_RUNS = 16;
+/** Programs that take longer together run one by one. */
+const MAX_SHARED_RUN_MS = 100;
 
 export interface AttemptDeps {
   readonly id: string;
@@ -51,6 +53,8 @@ export interface AttemptDeps {
   readonly metrics: Metrics;
   readonly derivedKeys: DerivedKeys;
   readonly wallMs: () => number;
+  /** Resolves in the programs' turn of a later event-loop iteration. */
+  readonly nextTurn: () => Promise<void>;
   /** Returns false once a request has failed. */
   readonly isWanted: () => boolean;
 }
@@ -107,6 +111,7 @@ export class Attempt<Deps extends AttemptDeps = AttemptDeps> {
     for (const request of requests) for (const key of deps.derivedKeys.predict(request)) keys.want(key);
     const fetch = (): Promise<void> => this.fetchMisses(requests.length);
     await fetch();
+    if (!deps.scheduler.work.hasTime()) await this.pause();
     const nowMs = deps.wallMs();
     const long = requests.find(isLongScript);
     let runs = 0;
@@ -181,16 +186,18 @@ export class Attempt<Deps extends AttemptDeps = AttemptDeps> {
   }
 
   protected async pause(): Promise<void> {
-    await new Promise<void>((resolve) => this.deps.scheduler.nextIteration(resolve));
+    await this.deps.nextTurn();
     if (!this.deps.isWanted()) throw new Conflict();
   }
 
   private run(requests: readonly ScriptedTransaction[], nowMs: number): Run {
-    const { engine } = this.deps;
+    const { engine, scheduler } = this.deps;
+    const endMs = scheduler.nowMs() + MAX_SHARED_RUN_MS;
     const answers: ScriptReply[] = [];
     engine.begin(this.keys.read, nowMs, undefined, true, this.remoteKeys());
     this.hasSharedWrites = false;
     for (const { script, requests: declared } of requests) {
+      if (answers.length > 0 && scheduler.nowMs() > endMs) throw tooLarge('read');
       this.hasSharedWrites ||= answers.length > 0 && !this.keys.isRunInvalid && engine.changes().length > 0;
       const answer = engine.run(script, declared, this.deps.waitedMs);
       answers.push(answer);

@@ -5,6 +5,7 @@
 import { toLatin1 } from '../../../base/bytes.js';
 import { DcacheError } from '../../../base/errors.js';
 import { errorFields } from '../../../base/log.js';
+import { LARGE_COMMAND } from '../../../base/scheduling/slices.js';
 import { lengthOf } from '../../../core/store/collections/hash-answers.js';
 import { NO_EFFECTS } from '../../../core/store/log/effects.js';
 import type { RequestOf } from '../../../core/store/operations/command.js';
@@ -124,9 +125,9 @@ export class BatchWrites {
   }
 
   private scheduleApply(applying: ApplyState, delayMs = 0): void {
-    const { scheduler, slices } = this.deps.partition;
+    const { scheduler } = this.deps.partition;
     // A node is the primary of many partitions, whose steps would otherwise add up in one iteration.
-    if (delayMs === 0) slices.addUrgent(() => this.applyNext(applying));
+    if (delayMs === 0) scheduler.work.nextIteration(LARGE_COMMAND, () => this.applyNext(applying));
     else scheduler.after(delayMs, () => this.scheduleApply(applying));
   }
 

@@ -15,6 +15,7 @@ import { isLongScript, isStaged, noScripts, type ScriptedTransaction } from '../
 import { KeyReserved } from '../../../core/store/watch/reservations.js';
 import type { PendingRequest } from '../../data/pending-request.js';
 import { PIECE_SIZES } from '../../data/piece-sizes.js';
+import { commandOf } from '../../data/request-turns.js';
 import { waitedMsOf } from '../../data/reservation-waits.js';
 import { ExecutionClaim } from '../../staged/execution-claim.js';
 import { Conflict, copyHorizonMs } from '../../staged/key-source.js';
@@ -125,6 +126,7 @@ export class Coordinator {
     for (let tries = 0; ; tries++) {
       if (transactions.gate.isClosed && first.mode === 'write') await transactions.gate.untilOpen();
       if (lane.freeSlots-- <= 0) await new Promise<void>((resolve) => lane.waitingForSlot.push(resolve));
+      if (!scheduler.work.hasTime()) await this.nextTurn(all);
       if (claim !== undefined) await this.untilBatchMayRun(all, claim);
       if (isFenced(this.deps, first.pending)) first.pending.done(FENCED);
       const batch = all.filter(({ pending }) => !pending.settled);
@@ -156,6 +158,15 @@ export class Coordinator {
         else scheduler.after(BACKOFF_MS, resolve);
       });
     }
+  }
+
+  private async nextTurn(programs: readonly QueuedProgram[]): Promise<void> {
+    const { scheduler, scripts } = this.deps;
+    for (const { pending } of programs) pending.setQueued(true);
+    await new Promise<void>((resolve) =>
+      scheduler.work.nextIteration(commandOf(programs[0]!.request, scripts), resolve),
+    );
+    for (const { pending } of programs) pending.setQueued(false);
   }
 
   private async untilBatchMayRun(programs: readonly QueuedProgram[], claim: ExecutionClaim): Promise<void> {
@@ -214,6 +225,7 @@ export class Coordinator {
       derivedKeys: transactions.shared.derivedKeys,
       wallMs: this.wallMs,
       isWanted,
+      nextTurn: () => this.nextTurn(batch),
       mayEscalate: this.deps.features().stagedBatches && !isLongScript(request),
     };
     const attempt = claim === undefined ? new Attempt(deps) : this.stagedAttempt(deps, claim, horizonMs);
@@ -279,7 +291,6 @@ export class Coordinator {
       limitedStore: isLimited ? this.deps.primary.store : undefined,
       lockTimeoutMs: LIMITS.defaultRequestTimeoutMs,
       local: this.local,
-      slices: this.deps.slices,
       sizes: this.deps.pieceSizes ?? PIECE_SIZES,
       gate: this.deps.transactions.gate,
       claim,

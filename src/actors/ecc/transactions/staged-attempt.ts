@@ -9,7 +9,7 @@ import { DcacheError } from '../../../base/errors.js';
 import { groupsOf } from '../../../base/groups.js';
 import { LIMITS } from '../../../base/limits.js';
 import { forEachPaced, type Paced } from '../../../base/paced.js';
-import { inSlices, type Slices } from '../../../base/scheduling/slices.js';
+import { inSlices } from '../../../base/scheduling/slices.js';
 import { slotOf } from '../../../base/slots.js';
 import { NO_EFFECTS } from '../../../core/store/log/effects.js';
 import { requestBytes } from '../../../core/store/request-sizes.js';
@@ -38,7 +38,6 @@ export interface StagedAttemptDeps extends AttemptDeps {
   readonly local: BatchReads;
   /** Home's store, if memory is limited and all nodes support I80. Its settings stand for those of the others. */
   readonly limitedStore: SegmentStore | undefined;
-  readonly slices: Slices;
   readonly sizes: StepSizes;
   readonly gate: TransactionGate;
   readonly claim: ExecutionClaim;
@@ -119,8 +118,8 @@ export class StagedAttempt extends Attempt<StagedAttemptDeps> implements KeySour
   }
 
   override async pause(): Promise<void> {
-    const { slices, isWanted, local, id } = this.deps;
-    await new Promise<void>((resolve) => slices.addUrgent(resolve));
+    const { nextTurn, isWanted, local, id } = this.deps;
+    await nextTurn();
     if (!isWanted() || (this.home.isOpen && !local.isGranted(id))) throw new Conflict();
   }
 

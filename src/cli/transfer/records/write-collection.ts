@@ -1,7 +1,7 @@
 /** Imports a collection, in as many requests as it needs. */
 import { formatLine } from '../../../base/bytes.js';
 import { DcacheError } from '../../../base/errors.js';
-import { TimeSlicer } from '../../../base/scheduling/slices.js';
+import { yieldIfDue } from '../../../base/scheduling/slices.js';
 import type { Collection } from '../../../core/store/collection.js';
 import { type Field, hasExpiry } from '../../../core/store/collections/fields.js';
 import { displayName } from '../../../core/store/databases.js';
@@ -40,13 +40,12 @@ export async function writeCollection(ask: Ask, write: CollectionWrite): Promise
     }
   };
 
-  const pace = new TimeSlicer();
   let waiting: readonly Field[] | undefined;
   let sending = Promise.resolve();
   try {
     for (const chunk of pacedChunksOf(write.fields)) {
       if (chunk === undefined) {
-        await pace.pause();
+        await yieldIfDue();
         continue;
       }
       await sending;

@@ -6,7 +6,7 @@
 import { groupsOf } from '../../../base/groups.js';
 import { LIMITS } from '../../../base/limits.js';
 import type { OmissionReport } from '../../../base/omission-report.js';
-import { inSlices, TimeSlicer } from '../../../base/scheduling/slices.js';
+import { inSlices } from '../../../base/scheduling/slices.js';
 import { maxFieldBytes } from '../../../client/hashes.js';
 import { type Collection, COLLECTIONS } from '../../../core/store/collection.js';
 import { type Field, fieldBytes } from '../../../core/store/collections/fields.js';
@@ -201,8 +201,7 @@ async function readDump(
   const dump = await connection.sendOne(['dumpBuffer', key]);
   if (!Buffer.isBuffer(dump)) return undefined;
   try {
-    const pace = new TimeSlicer();
-    const encoded = await inSlices(openDump(dump), pace);
+    const encoded = await inSlices(openDump(dump));
     const explain = (error: unknown): unknown => error;
     // Without a bound on its strings, the value is decoded once before anything is written.
     const value = new EncodedValue({
@@ -215,7 +214,7 @@ async function readDump(
     // The key may have changed its type.
     if (value.of === undefined || value.of === 'hash') return undefined;
     const features = { longStrings: false, valkey9Commands: false };
-    return await inSlices(contentOf(value, { key, name: key, features, leftOut }), pace);
+    return await inSlices(contentOf(value, { key, name: key, features, leftOut }));
   } catch (error) {
     if (!(error instanceof DumpError)) throw error;
     leftOut.add('type', key, error.message);

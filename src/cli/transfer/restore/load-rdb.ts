@@ -3,7 +3,7 @@ import { DcacheError } from '../../../base/errors.js';
 import { type Features, featuresOf } from '../../../base/features.js';
 import { counted, type OmissionReport } from '../../../base/omission-report.js';
 import type { Paced } from '../../../base/paced.js';
-import { inSlices, TimeSlicer } from '../../../base/scheduling/slices.js';
+import { inSlices } from '../../../base/scheduling/slices.js';
 import { countDatabases } from '../../../client/databases.js';
 import { requestsOf } from '../../../client/hashes.js';
 import { fieldBytes } from '../../../core/store/collections/fields.js';
@@ -71,7 +71,6 @@ export async function loadRdb(input: AsyncIterator<Buffer>, options: LoadOptions
   const { connection, leftOut, onProgress } = options;
   const features = featuresOf((await fetchCaughtUpReport(connection)).clusterVersion);
   const reader = new RdbReader(features.consumerIndexes, options.scratch);
-  const pace = new TimeSlicer();
   const libraries: Buffer[] = [];
   async function* batches(): AsyncGenerator<RecordBatch> {
     let records: KvRecord[] = [];
@@ -80,7 +79,7 @@ export async function loadRdb(input: AsyncIterator<Buffer>, options: LoadOptions
       if (entry.type === 'library') libraries.push(entry.code);
       if (entry.type === 'metadata') leftOut.add('metadata', entry.name, entry.description);
       if (entry.type !== 'key') continue;
-      const record = await inSlices(recordOf(entry, features, options), pace);
+      const record = await inSlices(recordOf(entry, features, options));
       if (record === undefined || typeof entry.value === 'string') continue;
       const { key, value, fields = [], large } = record;
       bytes += fields.reduce((sum, field) => sum + fieldBytes(field), key.length + value.length);

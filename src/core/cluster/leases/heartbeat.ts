@@ -194,6 +194,8 @@ export interface Heartbeat extends DataReport {
   readonly sequence: number;
   /** The newest term whose leader has replied to this incarnation, or 0 if none has yet. */
   readonly answeredIn: number;
+  /** The duration of a current or recent step of the main thread that exceeded a lease (I88 b). */
+  readonly longStepMs?: number | undefined;
 }
 
 export interface HeartbeatReply {

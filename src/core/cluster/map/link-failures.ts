@@ -198,8 +198,9 @@ function lacksConnection(observed: Observations, from: NodeId, to: NodeId, lates
   return reported.some((peer) => peer.nodeId === to && isMemberAlive(observed, peer) && peer.sinceMs <= latestMs);
 }
 
-/** Ends that are late with their heartbeats are late with all they do. */
+/** Ends that are late with their heartbeats are late with all they do, and one within a long step is silent (I88 b). */
 function timeoutOf({ nodes, timings }: Observations, link: Link): number {
   const silenceLimitMs = Math.max(...link.map((end) => nodes.get(end)?.silenceLimitMs ?? 0));
-  return (timings.linkTimeoutMs * silenceLimitMs) / timings.heartbeatTimeoutMs;
+  const longStepMs = Math.max(...link.map((end) => nodes.get(end)?.heartbeat.longStepMs ?? 0));
+  return (timings.linkTimeoutMs * silenceLimitMs) / timings.heartbeatTimeoutMs + longStepMs;
 }

@@ -4,6 +4,7 @@
  * choose colliding keys. A tag is a signed 32-bit integer, which V8 keeps off the heap; "tag order" is its numeric
  * order.
  */
+import { markProgress } from '../../../base/progress.js';
 
 /** A 64-bit seed, which is the same on every node of a cluster and never changes. */
 export interface HashSeed {
@@ -31,6 +32,7 @@ export class SipKeyHash implements KeyHash {
   }
 
   keyTag(bytes: Uint8Array, start: number, end: number): number {
+    markProgress();
     return halfSipHash13(bytes, start, end, this.low, this.high);
   }
 

@@ -3,6 +3,7 @@
  * (commands/) without changing the store. At the end, their combined effect is returned as requests that have the same
  * effect on keys that are still as they were seen. Each field is written once.
  */
+import { markProgress } from '../../../base/progress.js';
 import { appended, NO_ITEMS } from '../../../base/short-lists.js';
 import { fromLatin1, toLatin1 } from '../../../base/bytes.js';
 import { DcacheError } from '../../../base/errors.js';
@@ -155,6 +156,7 @@ export class TransactionOverlay implements CollectionHost {
   }
 
   onField(bytes: number): void {
+    markProgress();
     this.meter?.onBytes(bytes, 1);
   }
 

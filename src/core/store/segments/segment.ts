@@ -5,6 +5,7 @@
  */
 import { assert } from '../../../base/assert.js';
 import { EMPTY_BYTES } from '../../../base/bytes.js';
+import { markProgress } from '../../../base/progress.js';
 import { decodedName, DecodedRecord, type RecordPart } from './decoded-record.js';
 import type { ExpiryTally } from './expiry-tally.js';
 import { PAGE_BYTES, SPAN_BYTES, UNIT_BYTES } from './layout.js';
@@ -95,7 +96,7 @@ export class Segment {
     this.sizeBytes = sizeBytes;
     this.firstBytes = firstBytes;
     this.usedAt = ++pool.openings;
-    pool.onOpened?.();
+    markProgress();
   }
 
   /** The size of the block, or 0 if the segment's bytes were dropped. */

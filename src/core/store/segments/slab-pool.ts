@@ -107,8 +107,6 @@ export class SlabPool {
    * (`Segment.usedAt`).
    */
   openings = 0;
-  /** Called for each of those segments. */
-  onOpened: (() => void) | undefined;
   private readonly pages: SlabPages | undefined;
   private slabs: Slab[] = [];
   private splitRegions: SplitRegion[] = [];

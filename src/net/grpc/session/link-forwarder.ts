@@ -108,6 +108,10 @@ export class LinkForwarder implements Forwarder {
     return this.sessions.cannotConnect(clientAddress);
   }
 
+  isResponsive(clientAddress: string): boolean {
+    return this.links.to(clientAddress)?.isResponsive === true;
+  }
+
   close(): void {
     for (const link of this.links.stop()) link.close();
     this.sessions.close();

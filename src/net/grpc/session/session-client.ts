@@ -29,7 +29,7 @@ import { nowMs, realScheduler, setImmediate } from '../../../platform/system/rea
 import type { Topology } from '../../../service/topology.js';
 import { deferredFlush } from '../../link/deferred-flush.js';
 import { abortError, brokenError, timeoutError } from '../../link/request-outcomes.js';
-import { GRACE_MS, type RpcCall, RpcChannel } from '../../link/rpc-channel.js';
+import { GRACE_MS, type RpcCall, RpcChannel, leftMs } from '../../link/rpc-channel.js';
 import { CLIENT_LINK_VERSION } from '../../protocols/forwarding/kv-frames.js';
 import { type Dialer, PLAIN } from '../../security/dialer.js';
 import { openChannel, waitUntilReady } from '../channel.js';
@@ -330,10 +330,10 @@ export class SessionClient {
   private expose(open: PendingCall): WireKvRequest {
     open.mayHaveApplied = true;
     open.batch = this.pacer.add();
-    const { id, timeoutMs, forwarded, request } = open;
+    const { id, forwarded, request } = open;
     return {
       id,
-      timeoutMs,
+      timeoutMs: leftMs(open, nowMs()),
       forwarded,
       request: writeRequest(request),
       valueBytes: 0,

@@ -15,12 +15,14 @@ import { requestTimeout, type RpcServer } from '../../../actors/rpc-server.js';
 import { asDcacheError, DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import { errorFields, type Logger } from '../../../base/log.js';
+import { eventLoopScheduler } from '../../../base/scheduling/scheduler.js';
 import { type KvRequest, withPin, releaseReply } from '../../../core/store/requests.js';
 import { isStaged } from '../../../core/store/scripts.js';
 import { type AuthContext, NODE_AUTH_CONTEXT } from '../../../service/access.js';
 import type { KvAnswer } from '../../../service/ask.js';
 import { evenPrimaries } from '../../../service/topology.js';
 import { ReadAhead } from '../../link/read-ahead.js';
+import { expiredError, RequestIntake } from '../../link/request-intake.js';
 import { type KvRequest as WireKvRequest, SessionRequest, type SessionResponse } from '../generated/dcache/v1/kv.js';
 import { decodeRequest } from '../service-definition.js';
 import { toGrpcStatus } from '../status.js';
@@ -59,6 +61,11 @@ export class SessionServer {
   private readonly replies: SessionReplies;
   private readonly uploads: SessionUploads;
   private readonly input: ReadAhead;
+  private readonly intake = new RequestIntake({
+    scheduler: eventLoopScheduler,
+    ofNode: () => this.deps.service.plane.requestsInFlight ?? 0,
+    ofClient: () => this.open,
+  });
   private receivedBytes = 0;
   private isTakeDue = false;
   private topologyDue = true;
@@ -145,6 +152,7 @@ export class SessionServer {
   /** Replies to the requests already accepted, accepts no more, and closes the session. */
   shutDown(): void {
     this.shuttingDown = true;
+    this.intake.clear();
     // Incomplete uploads are definitely not executed, as the final message states.
     this.uploads.dropAll();
     this.maybeEnd();
@@ -163,9 +171,13 @@ export class SessionServer {
       // Credentials are sent only when a session opens, so close the session when they lapse.
       if (this.deps.authContext.mustReconnect) this.shutDown();
       if (this.shuttingDown) return;
-      for (const request of batch.requests) this.onRequest(request);
+      for (const request of batch.requests) {
+        if (request.forwarded || this.intake.admits()) this.onRequest(request);
+        else this.intake.add(Math.ceil(bytes.length / batch.requests.length), this.onRequest.bind(this, request));
+      }
+      if (batch.pieces.length > 0) this.intake.startAll();
       for (const { id, data, givenUp } of batch.pieces) if (!givenUp) this.uploads.onPiece(id, data);
-      if (this.open > LIMITS.maxRequestsInFlight / 2) this.input.pause();
+      if (this.open + this.intake.length > LIMITS.maxRequestsInFlight / 2) this.input.pause();
     } catch (error) {
       this.fail(error);
     }
@@ -176,13 +188,14 @@ export class SessionServer {
     this.deps.call.emit('error', toGrpcStatus(error));
   }
 
-  private onRequest(envelope: WireKvRequest): void {
+  private onRequest(envelope: WireKvRequest, waitedMs = 0): void {
     const { id, request: wire, timeoutMs: askedMs, forwarded, valueBytes } = envelope;
     const rpc = wire?.$case ?? 'unknown';
     const startedAtMs = performance.now();
-    const timeoutMs = requestTimeout(askedMs);
+    const timeoutMs = requestTimeout(askedMs) - waitedMs;
     this.isSelfSession ||= !forwarded;
     try {
+      if (timeoutMs < 1) throw expiredError(timeoutMs + waitedMs);
       this.deps.service.checkFounded(this.clusterId);
       if (forwarded && !this.deps.authContext.mayForward)
         throw new DcacheError('NOT_ALLOWED', 'only nodes of this cluster may forward requests');
@@ -193,7 +206,13 @@ export class SessionServer {
       else {
         // A client that takes pieces is sent a large value straight from the store.
         const effective = this.acceptsPieces && request.type === 'get' ? withPin(request) : request;
-        this.maybeServe({ id, request: effective, forwarded, timeoutMs, startedAtMs });
+        this.maybeServe({
+          id,
+          request: effective,
+          forwarded,
+          timeoutMs: forwarded ? requestTimeout(askedMs, true) : timeoutMs,
+          startedAtMs,
+        });
       }
     } catch (error) {
       this.refuseUncounted(id, rpc, asDcacheError(error), startedAtMs);
@@ -253,12 +272,13 @@ export class SessionServer {
   }
 
   private cancel(id: number): void {
+    this.intake.startAll();
     this.uploads.drop(id);
     this.replies.drop(id);
   }
 
   private get mayStartRequests(): boolean {
-    return !this.replies.isBlocked && this.open <= LIMITS.maxRequestsInFlight / 4;
+    return !this.replies.isBlocked && this.open + this.intake.length <= LIMITS.maxRequestsInFlight / 4;
   }
 
   private onFlushed(): void {
@@ -276,7 +296,7 @@ export class SessionServer {
   private takeBufferedLater(): void {
     if (this.isTakeDue || this.input.bytes === 0) return;
     this.isTakeDue = true;
-    setImmediate(() => {
+    eventLoopScheduler.work.nextIteration('client batches', () => {
       this.isTakeDue = false;
       const bytes = this.mayStartRequests ? this.input.take() : undefined;
       if (bytes !== undefined) this.onBatch(bytes);
@@ -297,7 +317,7 @@ export class SessionServer {
   }
 
   private maybeEnd(): void {
-    const isClosing = (this.inputEnded && this.input.bytes === 0) || this.shuttingDown;
+    const isClosing = (this.inputEnded && this.input.bytes + this.intake.length === 0) || this.shuttingDown;
     if (this.closed || !isClosing || this.open + this.waitingScans.length > 0 || !this.replies.isEmpty) return;
     this.close();
     const { call } = this.deps;
@@ -307,6 +327,7 @@ export class SessionServer {
 
   private close(): void {
     this.closed = true;
+    this.intake.clear();
     this.input.discard();
     this.uploads.dropAll();
     this.replies.close();

@@ -3,17 +3,19 @@
  * can be closed together.
  */
 import { PendingRequest } from '../../../actors/data/pending-request.js';
-import type { RpcServer } from '../../../actors/rpc-server.js';
+import { type RpcServer, requestTimeout } from '../../../actors/rpc-server.js';
 import { DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import { errorFields, type Logger } from '../../../base/log.js';
 import { eventLoopScheduler, type Scheduler } from '../../../base/scheduling/scheduler.js';
 import type { Answer } from '../../../core/store/codecs/answer-codec.js';
+import { requestBytes } from '../../../core/store/request-sizes.js';
 import { withDescribe, withPin, releaseReply } from '../../../core/store/requests.js';
 import type { AuthContext } from '../../../service/access.js';
 import type { KvAnswer } from '../../../service/ask.js';
 import { emptyFrame, type Frame, unexpectedFrame } from '../../link/frame.js';
 import type { Link, LinkProtocol, LinkEnd } from '../../link/link.js';
+import { expiredError, RequestIntake } from '../../link/request-intake.js';
 import { type FramedRequest, FrameWriter, isSmall, KV_LINK_LIMITS, requestsIn } from './kv-frames.js';
 
 /** The requester on a link. */
@@ -89,6 +91,11 @@ class ResponderLink implements LinkProtocol {
   private readonly answers = new FrameWriter('answers');
   /** The number of requests accepted and not yet answered. */
   private open = 0;
+  private readonly intake = new RequestIntake({
+    scheduler: eventLoopScheduler,
+    ofNode: () => this.service.plane.requestsInFlight ?? 0,
+    ofClient: () => this.open,
+  });
   private stopping = false;
   /** The number of frames that the operating system has not accepted yet. */
   private leaving = 0;
@@ -107,6 +114,7 @@ class ResponderLink implements LinkProtocol {
   /** Stops accepting requests, answers those already accepted, and closes the link. */
   shutDown(): void {
     this.stopping = true;
+    this.intake.clear();
     this.maybeEnd();
   }
 
@@ -122,7 +130,11 @@ class ResponderLink implements LinkProtocol {
     for (const { type, payload } of frames) {
       if (type !== 'requests') throw unexpectedFrame(type);
       if (this.stopping) continue;
-      for (const framed of requestsIn(payload)) this.serve(framed);
+      for (const framed of requestsIn(payload)) {
+        // Another node has many clients, which take their turns at each partition.
+        if (forwards || this.intake.admits()) this.serve(framed);
+        else this.serveLater(framed);
+      }
     }
     // Keys and values are views of these buffers.
     return this.stopping;
@@ -131,6 +143,14 @@ class ResponderLink implements LinkProtocol {
   flush(): void {
     if (this.answers.bytes > 0) this.leaving++;
     this.link.sendBatch(this.answers, this.onSent);
+  }
+
+  private serveLater({ id, timeoutMs, request }: FramedRequest): void {
+    this.intake.add(requestBytes(request), (waitedMs) => {
+      const leftMs = requestTimeout(timeoutMs) - waitedMs;
+      if (leftMs < 1) this.add(id, { type: 'failed', error: expiredError(timeoutMs) });
+      else this.serve({ id, timeoutMs: leftMs, request });
+    });
   }
 
   private serve({ id, timeoutMs, request }: FramedRequest): void {

@@ -11,7 +11,7 @@ import type { Caller, KvRequest } from '../../../core/store/requests.js';
 import { type Frame, LinkFault, unexpectedFrame } from '../../link/frame.js';
 import { Link, type LinkProtocol, type LinkEnd, type DialOptions, SOCKET_SHARE_BYTES } from '../../link/link.js';
 import { brokenError, timeoutError } from '../../link/request-outcomes.js';
-import { RpcChannel, type RpcCall, GRACE_MS } from '../../link/rpc-channel.js';
+import { RpcChannel, type RpcCall, GRACE_MS, leftMs } from '../../link/rpc-channel.js';
 import { decodeAnswers, FrameWriter, KV_LINK_LIMITS } from './kv-frames.js';
 
 /** The interval at which deadlines are checked while requests are in flight. */
@@ -75,6 +75,10 @@ export class RpcClient implements LinkProtocol {
   /** Whether requests can be sent. */
   get isReady(): boolean {
     return this.link.isReady;
+  }
+
+  get isResponsive(): boolean {
+    return this.link.isResponsive;
   }
 
   /** The time of the last request on the scheduler's clock, or Infinity while one is unanswered. */
@@ -190,8 +194,4 @@ export class RpcClient implements LinkProtocol {
     this.link.close();
     for (const call of this.calls.close()) call.caller.onFailure(errorFor(call));
   }
-}
-
-function leftMs({ deadlineMs }: Call, nowMs: number): number {
-  return Math.max(1, Math.floor(deadlineMs - GRACE_MS - nowMs));
 }

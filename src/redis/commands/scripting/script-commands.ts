@@ -4,7 +4,7 @@
  */
 import { LIMITS } from '../../../base/limits.js';
 import { finished } from '../../../base/paced.js';
-import { inSlices, sharedIteration, TimeSlicer } from '../../../base/scheduling/slices.js';
+import { inSlices } from '../../../base/scheduling/slices.js';
 import type { Ask } from '../../../service/ask.js';
 import type { QueuedCommand, RedisClient } from '../../client/redis-client.js';
 import { arg, type Command, CommandError, type CommandFlag, NO_KEYS, word } from '../../definition/command.js';
@@ -100,9 +100,7 @@ function load(client: RedisClient, text: Buffer): Reply | Promise<Reply> {
   };
   if (text.length <= LIMITS.maxOneStepScriptBytes) return keep(finished(engine.compileErrorOf(text)));
   // An EVALSHA that follows on the connection waits for this.
-  return client.requests.runAsBarrier(async () =>
-    keep(await inSlices(engine.compileErrorOf(text), new TimeSlicer(sharedIteration))),
-  );
+  return client.requests.runAsBarrier(async () => keep(await inSlices(engine.compileErrorOf(text))));
 }
 
 function script(client: RedisClient, args: readonly Buffer[]): Reply | Promise<Reply> {

@@ -3,7 +3,7 @@ import { EMPTY_BYTES } from '../../../base/bytes.js';
 import { asDcacheError, DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import { forEachPaced, type Paced } from '../../../base/paced.js';
-import { inSlices, TimeSlicer } from '../../../base/scheduling/slices.js';
+import { inSlices } from '../../../base/scheduling/slices.js';
 import type { Keyspace, RequestOfType } from '../../../core/store/keyspace.js';
 import { parseDecimal } from '../../../core/store/number-values.js';
 import { isNotNumberError } from '../../../core/store/operations/increment.js';
@@ -189,10 +189,9 @@ async function withDecompressed({ memory }: RedisClient, replies: Reply): Promis
   const bytes = compressed.reduce((sum, { value }) => sum + value.bytes, 0);
   // A value from another node holds a claim of a later stage, so its request must not wait (I68 b).
   return memory.forReply(bytes, compressed.length === pinned.length, async () => {
-    const pace = new TimeSlicer();
     const plain: Reply[] = [];
     for (const reply of replies)
-      plain.push(isPinned(reply) && isCompressed(reply.value) ? await inSlices(joined(reply.value), pace) : reply);
+      plain.push(isPinned(reply) && isCompressed(reply.value) ? await inSlices(joined(reply.value)) : reply);
     return plain;
   });
 }

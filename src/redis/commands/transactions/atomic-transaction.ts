@@ -3,7 +3,7 @@ import { DcacheError } from '../../../base/errors.js';
 import { LargeMap } from '../../../base/large-map.js';
 import { LIMITS } from '../../../base/limits.js';
 import { filterPaced, forEachPaced, mapPaced, type Paced } from '../../../base/paced.js';
-import { inSlices, TimeSlicer } from '../../../base/scheduling/slices.js';
+import { inSlices } from '../../../base/scheduling/slices.js';
 import type { Ask } from '../../../service/ask.js';
 import type { QueuedCommand, RedisClient } from '../../client/redis-client.js';
 import { failureReply } from '../../definition/error-replies.js';
@@ -111,8 +111,7 @@ async function send(client: RedisClient, ask: Ask, unit: Unit): Promise<Outcome>
   const prefix = isNoTouchTransaction(client, sent) ? [[Buffer.from(NO_TOUCH.name)]] : [];
   const direct = tier === 'staged' || prefix.length > 0 ? undefined : await tryDirect(client, ask, unit);
   if (direct !== undefined) return direct;
-  const pace = new TimeSlicer();
-  const commands = withGuard(client, sent, await inSlices(mapPaced(sent, wordsOf), pace));
+  const commands = withGuard(client, sent, await inSlices(mapPaced(sent, wordsOf)));
   const mayRetry =
     tier !== 'staged' ||
     (Math.max(sent.length, keys.length) <= LIMITS.maxTransactionRequests && unit.bytes <= LIMITS.maxTransactionBytes);
@@ -130,7 +129,6 @@ async function send(client: RedisClient, ask: Ask, unit: Unit): Promise<Outcome>
   if ('refused' in replies) return { refusal: { type: 'encoded', bytes: replies.refused }, isSizeLimit: true };
   return inSlices(
     mapPaced(replies.slice(prefix.length, prefix.length + sent.length), (bytes): Reply => ({ type: 'encoded', bytes })),
-    pace,
   );
 }
 

@@ -3,7 +3,7 @@ import { getHeapStatistics } from 'node:v8';
 import { LargeMap } from '../../../base/large-map.js';
 import { LIMITS } from '../../../base/limits.js';
 import { filterPaced, forEachPaced } from '../../../base/paced.js';
-import { inSlices, TimeSlicer } from '../../../base/scheduling/slices.js';
+import { inSlices } from '../../../base/scheduling/slices.js';
 import { isStorableKey } from '../../../core/store/request-checks.js';
 import { missingCommandError } from '../../../service/compat/version-gate.js';
 import type { QueuedCommand, RedisClient, RedisNode, Transaction } from '../../client/redis-client.js';
@@ -72,16 +72,9 @@ function execute(client: RedisClient): Promise<Reply> {
 
 async function watch(client: RedisClient, keys: readonly Buffer[]): Promise<Reply> {
   if (client.transaction !== undefined) throw new CommandError('ERR WATCH inside MULTI is not allowed');
-  const pace = new TimeSlicer();
   const known = new LargeMap<true>();
-  await inSlices(
-    forEachPaced(client.watched, ({ key }) => known.set(textOf(key), true)),
-    pace,
-  );
-  const added = await inSlices(
-    filterPaced(keys, (key) => isStorableKey(key) && !known.has(textOf(key))),
-    pace,
-  );
+  await inSlices(forEachPaced(client.watched, ({ key }) => known.set(textOf(key), true)));
+  const added = await inSlices(filterPaced(keys, (key) => isStorableKey(key) && !known.has(textOf(key))));
   client.watched = client.watched.concat(await forEachKey(added, (key) => readKeyState(client.requests, key)));
   return OK;
 }

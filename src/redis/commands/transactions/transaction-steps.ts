@@ -1,6 +1,6 @@
 /** Decides for each command of a transaction whether it runs in the atomic unit or after it, and merges the replies. */
 import { forEachPaced, ITEMS_PER_SLICE, type Paced } from '../../../base/paced.js';
-import { inSlices, TimeSlicer } from '../../../base/scheduling/slices.js';
+import { inSlices, yieldIfDue } from '../../../base/scheduling/slices.js';
 import { isStorableKey } from '../../../core/store/request-checks.js';
 import { EarlierKeyspace } from '../../client/earlier-keyspace.js';
 import type { QueuedCommand, RedisClient } from '../../client/redis-client.js';
@@ -46,7 +46,6 @@ export async function stepsOf(
 ): Promise<readonly Step[] | undefined> {
   const listsScripts = client.node.service.features.scriptsInTransactions;
   const steps: Step[] = [];
-  const pace = new TimeSlicer();
   let { database } = client;
   let unsentLists = keyLists;
   /** The KEYS and DBSIZE commands that would run after the unit. */
@@ -56,7 +55,7 @@ export async function stepsOf(
   const lastCall = runsLibrariesFirst ? all.findLastIndex(({ command }) => command.name.startsWith('fcall')) : -1;
   for (const queued of all) {
     const { command, args } = queued;
-    if (steps.length % ITEMS_PER_SLICE === ITEMS_PER_SLICE - 1) await pace.pause();
+    if (steps.length % ITEMS_PER_SLICE === ITEMS_PER_SLICE - 1) await yieldIfDue();
     if (command.name === 'select') database = databaseAfter(client.node, database, args);
     if (isEval(queued) && !listsScripts) return undefined;
     // A later EVALSHA needs the script now. Loading it again for the reply has no further effect.
@@ -91,7 +90,7 @@ export async function stepsOf(
       steps.push({ queued, reply: failureReply(error, false) });
     }
   }
-  return all.some(readsAllKeys) ? inSlices(withProbes(steps), pace) : steps;
+  return all.some(readsAllKeys) ? inSlices(withProbes(steps)) : steps;
 }
 
 /** Reads the type of each key before its first write behind a keyspace-wide read, and again at the end. */
@@ -132,13 +131,12 @@ export async function repliesOf(
   sentReplies: readonly Reply[],
 ): Promise<readonly Reply[]> {
   const replies: Reply[] = [];
-  const pace = new TimeSlicer();
   const hasProbes = steps.at(-1)?.probedKey !== undefined;
-  client.earlierKeyspace = hasProbes ? await inSlices(earlierKeyspaceOf(steps, sentReplies), pace) : undefined;
+  client.earlierKeyspace = hasProbes ? await inSlices(earlierKeyspaceOf(steps, sentReplies)) : undefined;
   let [next, count] = [0, 0];
   try {
     for (const { queued, keys, listed, reply: known, probedKey } of steps) {
-      if (++count % ITEMS_PER_SLICE === 0) await pace.pause();
+      if (++count % ITEMS_PER_SLICE === 0) await yieldIfDue();
       const reply = keys === undefined ? (known ?? (await runQueued(client, queued))) : (sentReplies[next++] ?? null);
       if (probedKey !== undefined) client.earlierKeyspace?.advance(probedKey);
       else replies.push(listed !== undefined && isEncoded(reply) ? await publishAndReply(client, reply.bytes) : reply);

@@ -4,7 +4,7 @@
  */
 import { LIMITS } from '../../../base/limits.js';
 import { forEachPaced } from '../../../base/paced.js';
-import { inSlices, TimeSlicer } from '../../../base/scheduling/slices.js';
+import { inSlices, yieldIfDue } from '../../../base/scheduling/slices.js';
 import { UPGRADE_REQUIRED } from '../../../service/compat/old-request-emulation.js';
 import type { QueuedCommand, RedisClient } from '../../client/redis-client.js';
 import { CommandError, crossSlot } from '../../definition/command.js';
@@ -146,9 +146,8 @@ async function runGuarded(
 /** Runs commands of which at most one uses keys. */
 async function runSequentially(client: RedisClient, queued: readonly QueuedCommand[]): Promise<readonly Reply[]> {
   const replies: Reply[] = [];
-  const pace = new TimeSlicer();
   for (const each of queued) {
-    await pace.pause();
+    await yieldIfDue();
     replies.push(await runQueued(client, each));
   }
   return replies;

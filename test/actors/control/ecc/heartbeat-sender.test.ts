@@ -42,7 +42,7 @@ beforeEach(() => {
     scheduler,
     logger: NULL_LOGGER,
     isLogOverdue: () => false,
-    mainLiveness: () => (mainHangs ? pulse : ++pulse),
+    mainLiveness: () => Int32Array.of(mainHangs ? pulse : ++pulse, 0),
     leader: () => leader,
     send: (to, heartbeat) => sent.push({ to, heartbeat, atMs: scheduler.nowMs() }),
     publishLease: (grant) => grants.push(grant),

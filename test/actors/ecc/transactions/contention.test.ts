@@ -132,7 +132,7 @@ test('a queue that takes longer than the timeout fails no request whose deadline
     nodes.node(1 + (i % 3)).side.ask(increments([`own:${i}`, ...HOT_KEYS]), timeoutMs, false, {
       onReply: () => done++,
       onFailure: (error) => failures.push(error),
-      extendDeadline: () => true,
+      hasDeadline: false,
     });
   }
   await nodes.scheduler.advance(2 * timeoutMs);

@@ -188,7 +188,11 @@ export interface Heartbeat {
     | number
     | undefined;
   /** A dictionary of the copies in `resumes` that the node's Raft log lacks. */
-  offeredDictionary: SavedDictionary | undefined;
+  offeredDictionary:
+    | SavedDictionary
+    | undefined;
+  /** The duration of a current or recent step of the main thread that exceeded a lease. */
+  longStepMs?: number | undefined;
 }
 
 export interface SavedDictionary {
@@ -1485,6 +1489,7 @@ function createBaseHeartbeat(): Heartbeat {
     migration: undefined,
     limitBytes: undefined,
     offeredDictionary: undefined,
+    longStepMs: undefined,
   };
 }
 
@@ -1581,6 +1586,9 @@ export const Heartbeat: MessageFns<Heartbeat> = {
     }
     if (message.offeredDictionary !== undefined) {
       SavedDictionary.encode(message.offeredDictionary, writer.uint32(226).fork()).join();
+    }
+    if (message.longStepMs !== undefined) {
+      writer.uint32(232).uint32(message.longStepMs);
     }
     return writer;
   },
@@ -1840,6 +1848,14 @@ export const Heartbeat: MessageFns<Heartbeat> = {
             }
 
             message.offeredDictionary = SavedDictionary.decode(reader, reader.uint32());
+            continue;
+          }
+          case 29: {
+            if (tag !== 232) {
+              break;
+            }
+
+            message.longStepMs = reader.uint32();
             continue;
           }
         }

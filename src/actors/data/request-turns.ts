@@ -1,0 +1,74 @@
+/** Holds the requests of one partition, or of raft mode, that wait for their turn on the thread (I87). */
+import type { ClientWork } from '../../base/scheduling/work-queue.js';
+import type { KvRequest } from '../../core/store/requests.js';
+import { isMessage, isScripted, type ScriptEngine } from '../../core/store/scripts.js';
+import type { PendingRequest } from './pending-request.js';
+
+/** Returns the name under which the work queue schedules a request. */
+export function commandOf(request: KvRequest, engine: ScriptEngine | undefined): string {
+  if (isMessage(request)) return 'cross-partition command';
+  if (isScripted(request)) return engine?.commandOf(request.script) ?? 'eval';
+  if (request.type === 'get' && request.hash !== undefined)
+    return `${request.hash.type === 'fields' ? 'field' : 'collection'} read`;
+  return request.type === 'change-hash' ? 'collection write' : request.type;
+}
+
+interface Turn<Pending> {
+  readonly pending: Pending;
+  readonly run: (pending: Pending) => void;
+}
+
+export class RequestTurns<Pending extends PendingRequest = PendingRequest> {
+  /** The number of waiting requests with a deadline, whose clients rely on the node for the order of their reads. */
+  withDeadline = 0;
+  private readonly work: ClientWork;
+  private readonly engine: ScriptEngine | undefined;
+  /** The requests by client, in the order of their arrival. Each list has one task in the work queue. */
+  private readonly queues = new Map<number, Turn<Pending>[]>();
+
+  constructor(work: ClientWork, engine: ScriptEngine | undefined) {
+    this.work = work;
+    this.engine = engine;
+  }
+
+  /** Returns false if the request may run now. Otherwise `run` is called in its turn, unless it has expired by then. */
+  delays(pending: Pending, run: (pending: Pending) => void): boolean {
+    let queue = this.queues.size === 0 ? undefined : this.queues.get(pending.clientNumber);
+    if (queue === undefined) {
+      if (this.work.hasTime()) return false;
+      this.queues.set(pending.clientNumber, (queue = []));
+      this.schedule(pending, queue);
+    }
+    let at = queue.length;
+    while (at > 0 && queue[at - 1]!.pending.serial > pending.serial) at--;
+    queue.splice(at, 0, { pending, run });
+    pending.setQueued(true);
+    if (pending.hasDeadline) this.withDeadline++;
+    return true;
+  }
+
+  takeAll(): Pending[] {
+    const all: Pending[] = [];
+    for (const queue of this.queues.values()) while (queue.length > 0) all.push(this.takeFirst(queue).pending);
+    return all;
+  }
+
+  private takeFirst(queue: Turn<Pending>[]): Turn<Pending> {
+    const first = queue.shift()!;
+    first.pending.setQueued(false);
+    if (first.pending.hasDeadline) this.withDeadline--;
+    return first;
+  }
+
+  private schedule({ request, clientNumber: client }: Pending, queue: Turn<Pending>[]): void {
+    this.work.enqueue(commandOf(request, this.engine), () => {
+      while (queue.length > 0 && this.work.hasTime()) {
+        const { pending, run } = this.takeFirst(queue);
+        if (pending.hasDeadline) pending.owner?.maybeExpire(pending);
+        if (!pending.settled) run(pending);
+      }
+      if (queue[0] === undefined) this.queues.delete(client);
+      else this.schedule(queue[0].pending, queue);
+    });
+  }
+}

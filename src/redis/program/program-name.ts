@@ -1,0 +1,50 @@
+/** Names a program for the work queue and for operators, without decoding all of it. */
+import { ByteReader, MalformedBytes } from '../../base/byte-reader.js';
+import { ITEMS_PER_SLICE } from '../../base/paced.js';
+import { LARGE_COMMAND } from '../../base/scheduling/slices.js';
+import type { Script } from '../../core/store/requests.js';
+import { STAGED_TAG } from '../../core/store/staged/staged-program.js';
+import { isCommandList, LazyProgram, textOf } from './program.js';
+import { decodeBatch, LazyBatch } from './program-batch.js';
+
+/** Returns the name of the program's only command if `known` has it, `exec` for other commands, or `eval`. */
+export function programName(script: Script, known: ReadonlyMap<string, unknown>): string {
+  const nameOf = (word: Uint8Array | undefined): string => (word && known.has(textOf(word)) ? textOf(word) : 'exec');
+  try {
+    const first = script instanceof LazyProgram ? script : firstOfBatch(script);
+    if (first instanceof LazyProgram) {
+      const { decoded } = first;
+      return 'commands' in decoded ? nameOf(decoded.commands[0]?.[0]) : 'eval';
+    }
+    const program = withoutStagedKeys(first.program);
+    if (program === undefined) return LARGE_COMMAND;
+    return isCommandList(program) ? nameOf(onlyCommandOf(program)) : 'eval';
+  } catch (error) {
+    if (error instanceof MalformedBytes) return 'eval'; // Its execution reports the error.
+    throw error;
+  }
+}
+
+function firstOfBatch(script: Script): Script {
+  return (script instanceof LazyBatch ? script.programs : decodeBatch(script.program))?.[0]?.script ?? script;
+}
+
+/** Returns undefined if there are too many keys to skip. */
+function withoutStagedKeys(program: Uint8Array): Uint8Array | undefined {
+  if (program[0] !== STAGED_TAG) return program;
+  const reader = new ByteReader(program, 1);
+  const keys = reader.varint();
+  if (keys > ITEMS_PER_SLICE) return undefined;
+  for (let i = 0; i < keys; i++) reader.skip(reader.varint());
+  return reader.raw(reader.remaining);
+}
+
+/** Reads the start of what `encodeCommands` has written. */
+function onlyCommandOf(program: Uint8Array): Uint8Array | undefined {
+  const envelope = new ByteReader(program, 1);
+  envelope.skip(envelope.varint());
+  envelope.varint();
+  const list = new ByteReader(envelope.lengthAndBytes());
+  const isLone = list.varint() === 0 && list.varint() === 1 && list.varint() > 0;
+  return isLone ? list.lengthAndBytes() : undefined;
+}

@@ -1,0 +1,143 @@
+/** Sends more programs than a node can run within any timeout (docs/internals/overload.md). */
+import { MAX_STEP_MS } from '../../../src/actors/control/main-watchdog.js';
+import { WINDOW_REQUESTS } from '../../../src/actors/data/forward-window.js';
+import { fromLatin1 } from '../../../src/base/bytes.js';
+import { DcacheError } from '../../../src/base/errors.js';
+import { LIMITS } from '../../../src/base/limits.js';
+import type { KvReply, KvRequest } from '../../../src/core/store/requests.js';
+import type { SimNode } from '../node.js';
+import { repliesIn } from '../transaction-clients.js';
+import { ECC, FAULT_FREE_RAFT, faultFreeEcc } from './calm-parameters.js';
+import { A, type Director, inBothModes, processOf, programOf, type Scenario, setOf } from './director.js';
+
+const STEP_MS = 100;
+/** So many programs take longer than a timeout. */
+const FLOOD = 70;
+const BYSTANDER = 1_000;
+
+const range = (length: number): number[] => Array.from({ length }, (_, i) => i + 1);
+const incrementOf = (key: string): KvRequest => programOf([`incr ${key}`, `get ${key}`]);
+
+/** Sends a request like a Redis client, or with a deadline. Returns a program's first reply, a type or an error code. */
+async function send(node: SimNode, clientNumber: number, request: KvRequest, deadlineMs?: number): Promise<unknown> {
+  const { plane, dataThread } = processOf(node);
+  const outcome = await new Promise<KvReply | DcacheError>((settle) => {
+    const caller = { clientNumber, hasDeadline: deadlineMs !== undefined, onReply: settle, onFailure: settle };
+    dataThread.post(() => plane.ask(request, deadlineMs ?? LIMITS.defaultRequestTimeoutMs, false, caller));
+  });
+  if (outcome instanceof DcacheError) return outcome.code;
+  return outcome.type === 'transaction' ? repliesIn(outcome)?.[0] : outcome.type;
+}
+
+/** Makes the programs at A's primary slow, and returns that node and another. */
+function slowDown(sim: Director, programMs = STEP_MS): { primary: SimNode; entry: SimNode } {
+  const primary = sim.primary(A);
+  processOf(primary).dataThread.programMs = programMs;
+  return { primary, entry: sim.node(sim.world.nodes.find((node) => node !== primary)?.host) };
+}
+
+async function expectService(sim: Director, node: SimNode, request: KvRequest): Promise<void> {
+  const startMs = sim.world.time.nowMs;
+  await send(node, BYSTANDER, request);
+  sim.expect('I87: other clients are served during a flood', sim.world.time.nowMs - startMs < 20 * STEP_MS);
+}
+
+/** Counts the requests that nodes forward from now on. */
+function countForwards(sim: Director): () => number {
+  let count = 0;
+  sim.world.holdRequest = () => Promise.resolve(void count++);
+  return () => count;
+}
+
+export const OVERLOAD_SCENARIOS: Record<string, Scenario> = {
+  ...inBothModes({
+    async 'a flood outlasts every timeout'(sim) {
+      const { primary, entry } = slowDown(sim);
+      const local = range(FLOOD).map((i) => send(primary, i, incrementOf(`${A}${i}`)));
+      await sim.pass();
+      const forwards = countForwards(sim);
+      const remote = send(entry, FLOOD + 1, incrementOf(`${A}remote`));
+      await expectService(sim, entry, setOf(`${A}other`, '1'));
+      const replies = await Promise.all([...local, remote]);
+      sim.expect('I89: no request times out in a queue that advances', [...new Set(replies), forwards()], [1, 2]);
+      sim.expect('I88: a busy node keeps its roles', sim.primary(A) === primary);
+    },
+
+    async 'a primary dies during a flood'(sim) {
+      const { primary, entry } = slowDown(sim);
+      const replies = range(FLOOD).map((i) => send(entry, i, incrementOf(`${A}${i}`)));
+      await sim.pass(6_000);
+      primary.crash();
+      sim.expect('queued writes take effect once', [...new Set(await Promise.all(replies))], [1]);
+    },
+
+    async 'a deadline passes during a flood'(sim) {
+      const { primary } = slowDown(sim);
+      const flood = range(20).map((i) => send(primary, i, incrementOf(`${A}${i}`)));
+      await Promise.all([...flood, send(primary, BYSTANDER, incrementOf(A), 5 * STEP_MS)]);
+      sim.expect('I87: an expired request is not executed', await send(primary, 1, incrementOf(A)), 1);
+    },
+  }),
+
+  'a flood of reads is confirmed at once': [
+    FAULT_FREE_RAFT,
+    async (sim) => {
+      const { primary } = slowDown(sim);
+      const flood = range(FLOOD).map((i) => send(primary, i, programOf([`get ${A}`, `get ${A}`])));
+      await sim.pass();
+      await expectService(sim, primary, { type: 'get', key: fromLatin1(A) });
+      sim.expect('I89: no request times out in a queue that advances', [...new Set(await Promise.all(flood))], [null]);
+    },
+  ],
+
+  async 'two clients of one node pipeline slow writes'(sim) {
+    const { entry } = slowDown(sim);
+    const replies = range(FLOOD).map(() => send(entry, 1, incrementOf(A)));
+    await sim.pass();
+    await expectService(sim, entry, incrementOf(`${A}other`));
+    sim.expect('I40: queued writes keep their order', await Promise.all(replies), range(FLOOD));
+  },
+
+  async 'one client fills the window of a peer'(sim) {
+    const { primary, entry } = slowDown(sim);
+    const forwards = countForwards(sim);
+    const get = { type: 'get', key: fromLatin1(A) } as const;
+    processOf(primary).dataThread.compute(STEP_MS);
+    const replies = [...range(WINDOW_REQUESTS / 2 + 50).map(() => send(entry, 1, get)), send(entry, BYSTANDER, get)];
+    await sim.pass();
+    sim.expect('I90: one client gets half of a window', forwards(), WINDOW_REQUESTS / 2 + 1);
+    sim.expect('requests beyond the window are answered', [...new Set(await Promise.all(replies))], ['get']);
+  },
+
+  'a replica takes one long step': [
+    faultFreeEcc({ timings: { ...ECC.timings, linkTimeoutMs: 1_500 } }),
+    async (sim) => {
+      const { map } = sim.ecc;
+      processOf(sim.parityHolder(0)).dataThread.compute(4_000);
+      await sim.write(A);
+      await sim.pass(5_000);
+      sim.expect('I88: a busy node keeps its roles', sim.ecc.map === map);
+    },
+  ],
+
+  async 'a primary loops for ever'(sim) {
+    const primary = sim.primary(A);
+    processOf(primary).dataThread.compute(2 * MAX_STEP_MS);
+    await sim.pass(MAX_STEP_MS + 2_000);
+    sim.expect('I88: an endless step causes a failover', sim.primary(A) !== primary);
+    primary.crash();
+  },
+
+  async 'a second failure delays the resolution of a write'(sim) {
+    const [primary, entry] = [sim.primary(A), sim.parityHolder(0)];
+    sim.stallReplication(A);
+    sim.ecc.net.cut(entry.host, sim.parityHolder(1).host);
+    sim.ecc.net.cut(sim.parityHolder(1).host, entry.host);
+    const reply = send(entry, 1, incrementOf(A));
+    await sim.pass();
+    primary.crash();
+    await sim.pass(8_000);
+    sim.parityHolder(1).crash();
+    sim.expect('a client of a healthy node gets its true reply', await reply, 1);
+  },
+};
