@@ -8,7 +8,7 @@ import { LargeMap } from '../../../base/large-map.js';
 import { LIMITS } from '../../../base/limits.js';
 import { ITEMS_PER_SLICE, mapPaced, type Paced } from '../../../base/paced.js';
 import { SCAN_END } from '../../../core/store/collections/buckets.js';
-import { eachFieldIn, type Field, fieldsIn } from '../../../core/store/collections/fields.js';
+import { type Field, FieldCursor, fieldsIn } from '../../../core/store/collections/fields.js';
 import { decodePage } from '../../../core/store/collections/hash-answers.js';
 import { CommandError, wrongType } from '../../definition/command.js';
 import type { CommandContext } from '../../spec/handler.js';
@@ -94,18 +94,36 @@ export function* randomFields(
     if (drawn.size === wanted) return [...drawn.values()];
   }
   const { value } = context.keyspace.ask({ type: 'get', key, hash: { type: 'all', of } });
-  return yield* sampleFields(context, yield* mapPaced(eachFieldIn(value ?? EMPTY_BYTES), (field) => field), count);
+  // Decoding a field costs much more than skipping it, so only the picked ones are decoded.
+  const cursor = new FieldCursor(value ?? EMPTY_BYTES);
+  const starts: number[] = [];
+  while (cursor.next()) if (starts.push(cursor.start) % ITEMS_PER_SLICE === 0) yield;
+  return yield* sample(context, starts, count, (start) => {
+    cursor.end = start;
+    cursor.next();
+    return cursor.field;
+  });
 }
 
 /** Works like `randomFields` on an array of all fields, which it reorders (Fisher-Yates). */
-export function* sampleFields(context: CommandContext, fields: Field[], count: number): Paced<readonly Field[]> {
+export function sampleFields(context: CommandContext, fields: Field[], count: number): Paced<readonly Field[]> {
+  return sample(context, fields, count, (field) => field);
+}
+
+function* sample<Item>(
+  context: CommandContext,
+  items: Item[],
+  count: number,
+  fieldOf: (item: Item) => Field,
+): Paced<readonly Field[]> {
   const picked: Field[] = [];
   for (let bytes = 0; picked.length < Math.abs(count);) {
-    const index = below(context, fields.length);
-    const field = fields[index];
-    if (field === undefined) break;
+    const index = below(context, items.length);
+    const item = items[index];
+    if (item === undefined) break;
+    const field = fieldOf(item);
     if (picked.push(field) % ITEMS_PER_SLICE === 0) yield;
-    if (count > 0) fields.copyWithin(index, -1).pop();
+    if (count > 0) items.copyWithin(index, -1).pop();
     bytes += field.name.length + field.value.length + REPLY_BYTES;
     if (bytes > maxRandomBytes(context)) {
       throw new CommandError(`ERR the reply would exceed ${maxRandomBytes(context)} bytes; request fewer elements`);
