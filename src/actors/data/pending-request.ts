@@ -35,8 +35,8 @@ export interface RequestSet {
   maybeExpire(pending: PendingRequest): void;
 }
 
-/** See forward-window.ts. */
-export interface RequestWindow {
+/** See request-window.ts. */
+interface RequestWindow {
   readonly address: string;
   release(pending: PendingRequest): void;
 }
@@ -87,9 +87,9 @@ export abstract class PendingRequest<Request extends KvRequest = KvRequest> impl
   mayHaveApplied = false;
   /** The node that it was forwarded to, or empty if none. */
   forwardedTo: NodeId | '' = '';
-  /** The window of the peer that has the request, or for which it waits. */
+  /** The window in which it counts. */
   window: RequestWindow | undefined;
-  /** Whether it waits for a turn on this thread. */
+  /** Whether it waits for a turn on this thread, or for a window. */
   isQueued = false;
   /** The approximate time since it entered that window or queue. */
   waitedMs = 0;
@@ -246,7 +246,7 @@ export function onBehalfOf(parents: readonly PendingRequest[], caller: Caller): 
 
 const SWEEP_MS = 20;
 /** A shorter wait does not restart a timeout, or a request that is refused and retried would never time out. */
-const MIN_WAIT_MS = 250;
+const minWaitMs = (timeoutMs: number): number => Math.min(250, timeoutMs / 4);
 
 export interface PendingRequestsDeps {
   /** It is called only for requests that have an `attempt`. */
@@ -393,7 +393,8 @@ export class PendingRequests implements RequestSet {
       const elapsedMs = Math.round(nowMs - sinceMs);
       for (const pending of this.open.all) {
         pending.waitedMs += elapsedMs;
-        if (pending.hasDeadline || pending.deadlineMs - nowMs > pending.timeoutMs - MIN_WAIT_MS) continue;
+        if (pending.hasDeadline || pending.deadlineMs - nowMs > pending.timeoutMs - minWaitMs(pending.timeoutMs))
+          continue;
         // After a long step of this thread, the reply may be waiting to be read.
         if (this.isAdvancing(pending) || elapsedMs > LIMITS.defaultRequestTimeoutMs / 2) pending.extendDeadline(nowMs);
       }
@@ -403,9 +404,11 @@ export class PendingRequests implements RequestSet {
     });
   }
 
-  private isAdvancing({ serial, waitedMs, isQueued, window }: PendingRequest): boolean {
+  private isAdvancing({ serial, waitedMs, timeoutMs, isQueued, window }: PendingRequest): boolean {
     if (this.oldestAnswered > 0 && this.oldestAnswered < serial) return true;
-    if (waitedMs < MIN_WAIT_MS) return false;
-    return isQueued || (window !== undefined && this.deps.isResponsive?.(window.address) === true);
+    if (waitedMs < minWaitMs(timeoutMs)) return false;
+    return (
+      isQueued || (window !== undefined && window.address !== '' && this.deps.isResponsive?.(window.address) === true)
+    );
   }
 }

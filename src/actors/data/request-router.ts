@@ -14,9 +14,9 @@ import { type ClusterView, describeShortage } from '../../core/cluster/view.js';
 import { withWriteId, isRecordRequest } from '../../core/store/completions/completions.js';
 import type { Caller, KvRequest, KvReply } from '../../core/store/requests.js';
 import { isMessage, mayHaveEffect } from '../../core/store/scripts.js';
-import { ForwardWindow } from './forward-window.js';
 import { type PendingRequest, PendingRequests, onBehalfOf, pendingOf } from './pending-request.js';
 import { retryWindowOf } from './request-retries.js';
+import { PEER_WINDOW_BYTES, RequestWindow } from './request-window.js';
 import { type IssuerDeps, WritesInDoubt } from './writes-in-doubt.js';
 
 /** Forwards a request to another node. */
@@ -49,7 +49,7 @@ export abstract class RequestRouter<Deps extends RequestRouterDeps> {
   protected draining = false;
   private readonly backoff: RetryBackoff;
   /** By client address. */
-  private readonly windows = new Map<string, ForwardWindow>();
+  private readonly windows = new Map<string, RequestWindow>();
   private parked: PendingRequest[] = [];
 
   /** @param maxBackoffMs The maximum backoff before a request refused by another node is rerouted. */
@@ -194,10 +194,13 @@ export abstract class RequestRouter<Deps extends RequestRouterDeps> {
     this.deps.forwarder.forward(address, withWriteId(request, writeId), timeoutMs, pending);
   }
 
-  private windowOf(address: string): ForwardWindow {
+  protected windowOf(address: string, maxBytes = PEER_WINDOW_BYTES): RequestWindow {
     let window = this.windows.get(address);
     if (window === undefined)
-      this.windows.set(address, (window = new ForwardWindow(address, this.deps.scheduler, this.route.bind(this))));
+      this.windows.set(
+        address,
+        (window = new RequestWindow(address, maxBytes, this.deps.scheduler, this.route.bind(this))),
+      );
     return window;
   }
 

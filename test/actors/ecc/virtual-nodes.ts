@@ -79,6 +79,7 @@ export class VirtualNode {
       workingMemory: new WorkingMemory({ scheduler: nodes.scheduler }),
       wallMs: () => 1_000_000 + nodes.scheduler.nowMs(),
       forwarder: {
+        isResponsive: () => true,
         forward: (address, request, timeoutMs, caller) => nodes.forward(address, request, timeoutMs, caller),
       },
       readGrant: () => {

@@ -1,6 +1,6 @@
 /** Sends more programs than a node can run within any timeout (docs/internals/overload.md). */
 import { MAX_STEP_MS } from '../../../src/actors/control/main-watchdog.js';
-import { WINDOW_REQUESTS } from '../../../src/actors/data/forward-window.js';
+import { WINDOW_REQUESTS } from '../../../src/actors/data/request-window.js';
 import { fromLatin1 } from '../../../src/base/bytes.js';
 import { DcacheError } from '../../../src/base/errors.js';
 import { LIMITS } from '../../../src/base/limits.js';
@@ -32,6 +32,7 @@ async function send(node: SimNode, clientNumber: number, request: KvRequest, dea
 /** Makes the programs at A's primary slow, and returns that node and another. */
 function slowDown(sim: Director, programMs = STEP_MS): { primary: SimNode; entry: SimNode } {
   const primary = sim.primary(A);
+  sim.world.discovery.stopFailovers();
   processOf(primary).dataThread.programMs = programMs;
   return { primary, entry: sim.node(sim.world.nodes.find((node) => node !== primary)?.host) };
 }
@@ -90,6 +91,29 @@ export const OVERLOAD_SCENARIOS: Record<string, Scenario> = {
     },
   ],
 
+  'heavy writes fill the window of the log': [
+    FAULT_FREE_RAFT,
+    async (sim) => {
+      const { primary } = slowDown(sim);
+      const fields = range(1_000).map((i) => ({ name: fromLatin1(`${i}`), value: fromLatin1('') }));
+      const heavy = { type: 'change-hash', key: fromLatin1(`${A}hash`), change: { type: 'set', fields } } as const;
+      const order: string[] = [];
+      const writes = [
+        ...range(5).map(() => [1, heavy] as const),
+        [1, setOf(A, '1')] as const,
+        [2, setOf(A, '2')] as const,
+      ];
+      await Promise.all(
+        writes.map(async ([client, write]) => order.push(`${client} ${String(await send(primary, client, write))}`)),
+      );
+      sim.expect(
+        'I90: only other clients pass heavy writes',
+        [order.indexOf('2 set') < 5, order.at(-1)],
+        [true, '1 set'],
+      );
+    },
+  ],
+
   async 'two clients of one node pipeline slow writes'(sim) {
     const { entry } = slowDown(sim);
     const replies = range(FLOOD).map(() => send(entry, 1, incrementOf(A)));
@@ -114,7 +138,7 @@ export const OVERLOAD_SCENARIOS: Record<string, Scenario> = {
     async (sim) => {
       const { map } = sim.ecc;
       processOf(sim.parityHolder(0)).dataThread.compute(4_000);
-      await sim.write(A);
+      sim.expect('a write waits for a busy replica', await send(sim.primary(A), 1, incrementOf(A)), 1);
       await sim.pass(5_000);
       sim.expect('I88: a busy node keeps its roles', sim.ecc.map === map);
     },

@@ -110,7 +110,7 @@ export const OVERLOAD_MUTATIONS = [
     name: 'window-has-no-reserve',
     breaks: 'I90: one client gets half of a window',
     scenario: 'one client fills the window of a peer',
-    file: 'src/actors/data/forward-window.ts',
+    file: 'src/actors/data/request-window.ts',
     find: '? 1 : 0.5',
     put: '? 1 : 1',
   },
@@ -120,6 +120,14 @@ export const OVERLOAD_MUTATIONS = [
     scenario: 'a second failure delays the resolution of a write',
     file: 'src/actors/data/writes-in-doubt.ts',
     find: 'this.deps.isIsolated?.() === true',
+    put: 'true',
+  },
+  {
+    name: 'light-write-passes-its-client',
+    breaks: 'I90: only other clients pass heavy writes',
+    scenario: 'heavy writes fill the window of the log',
+    file: 'src/actors/raft-mode/raft-router.ts',
+    find: '!window.hasWaiting(pending.clientNumber)',
     put: 'true',
   },
 ];

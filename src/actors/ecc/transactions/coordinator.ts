@@ -25,7 +25,7 @@ import type { BatchReads } from './batch-reads.js';
 import type { LockMode } from './messages.js';
 import type { Resolver } from './resolver.js';
 import { StagedAttempt } from './staged-attempt.js';
-import type { QueuedProgram } from './transaction-deps.js';
+import type { Lane, QueuedProgram } from './transaction-deps.js';
 
 /** The limits of a shared attempt. Its programs may run several times, each time without a pause. */
 const MAX_SHARED_REQUESTS = 32;
@@ -36,6 +36,7 @@ const MAX_SHARED_BYTES = LIMITS.maxTransactionBytes;
 const LOCK_TIMEOUTS = { initialDelayMs: 1_000, maxDelayMs: LIMITS.defaultRequestTimeoutMs };
 /** Each attempt may have a message in flight to every partition, so only this many run at a time. */
 const MAX_ATTEMPTS = 16;
+const MAX_NARROW_KEYS = 16;
 const BACKOFF_MS = 20;
 const SHORT_BACKOFF = { initialDelayMs: 1, maxDelayMs: BACKOFF_MS };
 const MAX_LOCKED_BACKOFF_MS = 1_000;
@@ -50,12 +51,6 @@ const TRANSIENT: readonly ErrorCode[] = [
 
 /** `separate` means that the programs must run one by one, because one of them may have caused a refusal. */
 type AttemptOutcome = 'done' | 'conflict' | 'unavailable' | 'locked' | 'reserved' | 'separate';
-
-/** The programs of one kind, which do not wait for those of the other. */
-interface Lane {
-  freeSlots: number;
-  readonly waitingForSlot: (() => void)[];
-}
 
 export class Coordinator {
   private readonly deps: PartitionServiceDeps;
@@ -118,7 +113,8 @@ export class Coordinator {
     const claim = isStaged(first.request)
       ? new ExecutionClaim(transactions.memory, first.pending, scheduler)
       : undefined;
-    const lane = claim === undefined ? this.small : this.staged;
+    const isWide = all.reduce((keys, { request }) => keys + request.requests.length, 0) > MAX_NARROW_KEYS * all.length;
+    const lane = claim !== undefined ? this.staged : isWide ? transactions.shared.wide : this.small;
     // The time in a queue does not count, or the backlog of one node would starve the queues of the others.
     const ageMs = this.wallMs();
     let failedMs: number | undefined;

@@ -13,6 +13,8 @@ import { exchange } from './transaction-deps.js';
 
 /** How long a grant may be idle before its home partition is asked about it. */
 export const QUERY_AFTER_MS = 300;
+/** Marks block no request. On a busy cluster, early queries about them would outnumber all other messages. */
+const MARK_DELAY_MS = 3_000;
 const QUERY_TIMEOUT_MS = 1_000;
 /** An apply may have to rebuild segments first. */
 const APPLY_TIMEOUT_MS = 5_000;
@@ -74,7 +76,8 @@ export class Resolver {
   step(): void {
     const { primary, scheduler } = this.deps;
     const nowMs = scheduler.nowMs();
-    for (const grant of this.locks.table.grants.values()) if (grant.queryAtMs <= nowMs) void this.query(grant);
+    for (const grant of this.locks.table.grants.values())
+      if (grant.queryAtMs + (grant.mode === 'mark' ? MARK_DELAY_MS : 0) <= nowMs) void this.query(grant);
     for (const [id, { open, sendAtMs }] of this.records) {
       if (open.size === 0) {
         this.records.delete(id);

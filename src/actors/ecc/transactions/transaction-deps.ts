@@ -41,6 +41,12 @@ export interface QueuedProgram {
   complete(programs: readonly QueuedProgram[], onProgress?: (nowMs: number) => void): Promise<void>;
 }
 
+/** The programs of one kind, which do not wait for those of another. */
+export interface Lane {
+  freeSlots: number;
+  readonly waitingForSlot: (() => void)[];
+}
+
 /** What the coordinators of a node have in common. */
 export class CoordinatorState {
   /** The programs of one kind do not queue behind those of another. */
@@ -49,6 +55,8 @@ export class CoordinatorState {
     read: new ProgramQueues<QueuedProgram>(),
     staged: new ProgramQueues<QueuedProgram>(),
   };
+  /** A few programs with many keys keep all nodes busy, and the messages of more would time out in their queues. */
+  readonly wide: Lane = { freeSlots: 4, waitingForSlot: [] };
   readonly derivedKeys = new DerivedKeys();
   /** The number of attempts of staged batches in progress. */
   runningBatches = 0;

@@ -1,17 +1,32 @@
-/** Bounds the requests that a node has forwarded to one peer, and lets the clients beyond that take turns (I90 a). */
+/** Bounds the requests in flight to one peer or to the Raft log, and lets the clients beyond that take turns (I90 a). */
 import { LIMITS } from '../../base/limits.js';
 import type { Scheduler } from '../../base/scheduling/scheduler.js';
-import type { PendingRequest, RequestWindow } from './pending-request.js';
+import { namesOf } from '../../core/store/operations/change-hash.js';
+import type { PendingRequest } from './pending-request.js';
 
 /** The rest of the link's capacity is left to transaction messages and resolutions, for which requests may be waiting. */
 const LINK_SHARE = 0.75;
 export const WINDOW_REQUESTS = LINK_SHARE * LIMITS.maxForwardsInFlight;
-const WINDOW_BYTES = LINK_SHARE * LIMITS.maxForwardBacklogBytes;
+export const PEER_WINDOW_BYTES = LIMITS.maxForwardBacklogBytes / 4;
+/** Requests up to this weight are limited only in number. */
+export const LIGHT_BYTES = 4 * 1024;
+/** Writing a field or key takes as long as writing this many bytes. */
+const ITEM_BYTES = 512;
 /** Clients are counted in an array, which is cheaper than a map. A collision only denies one of them the reserve. */
 const CLIENT_BUCKETS = 8_192;
 
-export class ForwardWindow implements RequestWindow {
+export function weightOf({ request, bytes }: PendingRequest): number {
+  // A large value is granted memory, and travels in pieces.
+  if (bytes > LIMITS.maxForwardedBytes) return 0;
+  if (request.type === 'transaction') return bytes + ITEM_BYTES * request.requests.length;
+  if (request.type !== 'change-hash') return bytes;
+  return bytes + ITEM_BYTES * (request.change.type === 'set' ? request.change.fields : namesOf(request.change)).length;
+}
+
+export class RequestWindow {
+  /** The peer's client address, or empty. */
   readonly address: string;
+  private readonly maxBytes: number;
   private readonly scheduler: Scheduler;
   private readonly route: (pending: PendingRequest) => void;
   private requests = 0;
@@ -23,8 +38,9 @@ export class ForwardWindow implements RequestWindow {
   private isResumeDue = false;
 
   /** @param route Routes a request again that has waited, since it must not pass a write that is now in doubt (I86). */
-  constructor(address: string, scheduler: Scheduler, route: (pending: PendingRequest) => void) {
+  constructor(address: string, maxBytes: number, scheduler: Scheduler, route: (pending: PendingRequest) => void) {
     this.address = address;
+    this.maxBytes = maxBytes;
     this.scheduler = scheduler;
     this.route = route;
   }
@@ -33,14 +49,19 @@ export class ForwardWindow implements RequestWindow {
     return this.requests + this.waiting.size === 0;
   }
 
-  /** Returns whether the request may be sent now. The caller then sets its `forwardedTo`. */
+  hasWaiting(client: number): boolean {
+    return this.waiting.size > 0 && this.waiting.has(client);
+  }
+
+  /** Returns whether the request may proceed now. It then counts until it is released. */
   admits(pending: PendingRequest): boolean {
     const { clientNumber: client } = pending;
     const { waiting } = this;
-    pending.window = this;
-    pending.waitedMs = 0;
-    const mayPass = waiting.size === 0 || (!waiting.has(client) && this.requestsOf[client % CLIENT_BUCKETS] === 0);
-    if (pending === this.resumed || (mayPass && this.hasSpaceFor(client))) {
+    // Space that has just been freed belongs to those who wait.
+    const mayPass = !this.isResumeDue && !this.hasWaiting(client);
+    if (pending === this.resumed || (mayPass && this.hasSpaceFor(pending))) {
+      pending.window = this;
+      pending.waitedMs = 0;
       this.count(pending, 1);
       return true;
     }
@@ -49,12 +70,13 @@ export class ForwardWindow implements RequestWindow {
     while (at > 0 && queue[at - 1]!.serial > pending.serial) at--;
     queue.splice(at, 0, pending);
     waiting.set(client, queue);
+    pending.setQueued(true);
     return false;
   }
 
   release(pending: PendingRequest): void {
     pending.window = undefined;
-    if (pending.forwardedTo !== '') this.count(pending, -1);
+    this.count(pending, -1);
     if (this.waiting.size === 0 || this.isResumeDue) return;
     this.isResumeDue = true;
     this.scheduler.whenBatched(this.resume);
@@ -63,20 +85,23 @@ export class ForwardWindow implements RequestWindow {
   takeWaiting(): PendingRequest[] {
     const all = [...this.waiting.values()].flat();
     this.waiting.clear();
-    for (const pending of all) pending.window = undefined;
+    for (const pending of all) pending.setQueued(false);
     return all;
   }
 
-  private hasSpaceFor(client: number): boolean {
-    const share = this.requestsOf[client % CLIENT_BUCKETS] === 0 ? 1 : 0.5;
-    return this.requests < share * WINDOW_REQUESTS && this.bytes < share * WINDOW_BYTES;
+  private hasSpaceFor(pending: PendingRequest): boolean {
+    const share = this.requestsOf[pending.clientNumber % CLIENT_BUCKETS] === 0 ? 1 : 0.5;
+    return (
+      this.requests < share * WINDOW_REQUESTS &&
+      (this.bytes < share * this.maxBytes || weightOf(pending) <= LIGHT_BYTES)
+    );
   }
 
-  private count({ clientNumber: client, bytes }: PendingRequest, sign: 1 | -1): void {
+  private count(pending: PendingRequest, sign: 1 | -1): void {
+    const weight = weightOf(pending);
     this.requests += sign;
-    this.requestsOf[client % CLIENT_BUCKETS]! += sign;
-    // The peer grants the transfer of a large value itself.
-    if (bytes <= LIMITS.maxForwardedBytes) this.bytes += sign * bytes;
+    this.requestsOf[pending.clientNumber % CLIENT_BUCKETS]! += sign;
+    if (weight > LIGHT_BYTES) this.bytes += sign * weight;
   }
 
   /** A client that has had its turn moves to the end of the map, where this loop meets it again. */
@@ -84,11 +109,11 @@ export class ForwardWindow implements RequestWindow {
     this.isResumeDue = false;
     for (const [client, queue] of this.waiting) {
       const pending = queue[0]!;
-      if (!pending.settled && !this.hasSpaceFor(client)) continue;
+      if (!pending.settled && !this.hasSpaceFor(pending)) continue;
       queue.shift();
       this.waiting.delete(client);
       if (queue.length > 0) this.waiting.set(client, queue);
-      pending.window = undefined;
+      pending.setQueued(false);
       if (!pending.settled) this.route((this.resumed = pending));
       this.resumed = undefined;
     }
