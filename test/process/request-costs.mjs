@@ -45,6 +45,9 @@ session.connect();
 await session.post('Profiler.enable');
 await session.post('Profiler.startPreciseCoverage', { callCount: true, detailed: false });
 
+// The work queue takes one callback per budget of time, which is not a cost of the request that the profiler slows down.
+(await import(`${dist}/base/scheduling/scheduler.js`)).clientWork.hasTime(Infinity);
+
 /** Returns the Redis and Redis Cluster ports of the first node. */
 async function startNodes() {
   const { startNode } = await import(`${dist}/node/start-node.js`);

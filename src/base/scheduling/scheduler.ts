@@ -38,19 +38,13 @@ export function untilNext(periodMs: number, nowMs: number): number {
 /** Cached because `process` is a getter on the global object and is slow to access. */
 const { hrtime } = process;
 
-/** `performance.now()` has a different origin in each thread. */
-function nowMs(): number {
-  const time = hrtime();
-  return time[0] * 1e3 + time[1] / 1e6;
-}
-
 /** Captured, because one callback that a fake timer swallowed would stop the queue for good. */
-const { setImmediate: realImmediate } = globalThis;
+const { setImmediate: realImmediate, performance } = globalThis;
 const RESOLVED = Promise.resolve();
 
-/** This thread's work queue. */
+/** This thread's work queue, on the clock of `performance.now()`. */
 export const clientWork = new WorkQueue({
-  nowMs,
+  nowMs: () => performance.now(),
   nextIteration: (task) => void realImmediate(task),
   // Node drains all microtasks before it runs a tick that one of them has scheduled.
   afterMicrotasks: (task) => void RESOLVED.then(() => process.nextTick(task)),
@@ -66,7 +60,11 @@ export const eventLoopScheduler: Scheduler = {
     const timer = setTimeout(task, delayMs);
     return () => clearTimeout(timer);
   },
-  nowMs,
+  // `performance.now()` has a different origin in each thread.
+  nowMs: () => {
+    const time = hrtime();
+    return time[0] * 1e3 + time[1] / 1e6;
+  },
 };
 
 /** Returns a scheduler that runs every task through `guard`. */

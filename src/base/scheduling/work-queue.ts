@@ -58,12 +58,12 @@ export class WorkQueue implements ClientWork {
     this.deps = deps;
   }
 
-  hasTime(): boolean {
+  /** @param nowMs Saves reading the clock. */
+  hasTime(nowMs = this.deps.nowMs()): boolean {
     if (this.isTurnUnused) {
       this.isTurnUnused = false;
       return true;
     }
-    const nowMs = this.deps.nowMs();
     if (nowMs < this.turnEndMs) return true;
     if (this.isScheduled || this.running !== undefined) return false;
     // A budget may span many short iterations, so a lightly loaded thread does not pay for a callback in each.

@@ -23,7 +23,6 @@ export function findCommand(
   client: RedisClient,
   { name, args, excessBytes }: RedisRequest,
 ): Command | CommandError | undefined {
-  client.askedAtMs = performance.now();
   const command = commands.get(name);
   if (command === undefined) return new CommandError(unknownCommand(client, args));
   client.lastCommand = name;

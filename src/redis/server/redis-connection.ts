@@ -211,7 +211,7 @@ export class RedisConnection implements SocketReader, ClientConnection {
         this.flushSoon();
         if (!this.mayDispatch) return false;
       }
-      if (this.parser.unreadBytes > 0 && !clientWork.hasTime()) {
+      if (this.parser.unreadBytes > 0 && !clientWork.hasTime((this.client.askedAtMs = performance.now()))) {
         this.awaitTurn();
         return false;
       }

@@ -58,18 +58,15 @@ describe('a pipeline', () => {
   });
 
   test('that takes long yields to other connections', async () => {
-    const record = received.push.bind(received);
-    const slowRequests = vi.spyOn(received, 'push').mockImplementation((each) => {
-      for (const endMs = performance.now() + 0.5; performance.now() < endMs;);
-      return record(each);
-    });
+    const startedAtMs = performance.now();
+    const clock = vi.spyOn(performance, 'now').mockImplementation(() => startedAtMs + received.length);
     const iterationsWithRequests = new Set<number>();
     const check = (): void => {
       if (iterationsWithRequests.add(received.length) && received.length < 120) setImmediate(check);
     };
     client.send(Buffer.concat(Array.from({ length: 120 }, (_, i) => request('SET', `k${i}`, 'v'))));
     check();
-    await arrived(120).finally(() => slowRequests.mockRestore());
+    await arrived(120).finally(() => clock.mockRestore());
     expect([...iterationsWithRequests].some((count) => count > 0 && count < 120)).toBe(true);
   });
 
