@@ -26,10 +26,9 @@ of all requests is judged by the checker of linearizability.
   --channels          a publisher and a subscriber at each node as well: messages come in order, once, behind their writes, and
                       all of them unless the way between their two nodes is disturbed
   --combined          instead of checking histories, requires that clients of healthy nodes and of the library get only exact
-                      replies, with nearly full memory, compression, lost disks, backups, reshapes and membership changes at once.
+                      replies, with nearly full memory, compression, floods, lost disks, backups, reshapes and membership changes at once.
                       It needs redis-server, and defaults to 4 nodes, RS(2,1) and --reshape 3+1. Even seeds use --persist always
   --full              with --combined, fills the memory so far that nodes evict
-  --excuse-overload   with --combined, allows an error after the nodes have waited for a CPU for 2 s and half of the request's time
   --seed S            1 by default; even seeds run without compression, except with --combined
   --round R           begins with round R, 1 by default: what was drawn for it is drawn again, though the cluster is a new one
   --minutes M         how long, 1 by default; fractions too
@@ -65,7 +64,6 @@ export interface RunArguments {
   readonly hasChannels?: boolean;
   readonly isCombined?: boolean;
   readonly isFull?: boolean;
-  readonly excusesOverload?: boolean;
   readonly reshapeTo?: Code | undefined;
   readonly seed: number;
   readonly firstRound: number;
@@ -139,7 +137,6 @@ function parse(args: readonly string[]): Arguments | string {
       channels: { type: 'boolean', default: false },
       combined: { type: 'boolean', default: false },
       full: { type: 'boolean', default: false },
-      'excuse-overload': { type: 'boolean', default: false },
       seed: { type: 'string', default: '1' },
       round: { type: 'string', default: '1' },
       minutes: { type: 'string', default: '1' },
@@ -168,10 +165,10 @@ function parse(args: readonly string[]): Arguments | string {
   if (!(redundancyBoundMs > 0)) return `--whole-within is a number of seconds above 0, not "${values['whole-within']}"`;
   const allAtOnce = values['all-at-once'];
   if (network !== 'proxies' && network !== 'namespaces') return `--network is proxies or namespaces, not "${network}"`;
-  const { combined: isCombined, 'excuse-overload': excusesOverload } = values;
+  const { combined: isCombined } = values;
   if (isCombined && (allAtOnce || values.channels || protocol !== 'grpc'))
     return '--combined excludes --all-at-once, --channels and --protocol';
-  if ((excusesOverload || values.full) && !isCombined) return '--excuse-overload or --full needs --combined';
+  if (values.full && !isCombined) return '--full needs --combined';
   if (isCombined && (values.nodes ?? values.k ?? values.m) === undefined) {
     values.nodes = '4';
     if (mode === 'ecc') [values.k, values.m, values.reshape] = ['2', '1', values.reshape ?? '3+1'];
@@ -192,7 +189,6 @@ function parse(args: readonly string[]): Arguments | string {
   const plan = {
     isCombined,
     isFull: values.full,
-    excusesOverload,
     reshapeTo,
     shape,
     protocol,

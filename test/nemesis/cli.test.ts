@@ -51,7 +51,7 @@ test.each([
   [['--programs', '--jobs', '0'], /--jobs is an integer/],
   [['--combined', '--nodes', '3'], /--nodes is at least 4/],
   [['--combined', '--all-at-once'], /--combined excludes/],
-  [['--excuse-overload'], /needs --combined/],
+  [['--full'], /needs --combined/],
   [['--hours', '1'], /--hours/],
 ])('%j is refused with the reason', (args, reason) => {
   expect(parseArguments(args)).toMatch(reason);

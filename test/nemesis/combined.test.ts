@@ -6,8 +6,11 @@ import { SCENARIOS } from './combined/scenarios.js';
 import { expectRunToPass, faultsIn, LIVE_TIMEOUT_MS } from './live-run.js';
 
 const canRun = process.platform === 'linux' && spawnSync('redis-server', ['--version']).status === 0;
-/** A short run has time for only a few faults, so it draws those that cause a failover or break connections. */
-const FLAGS = '--combined --excuse-overload --minutes 0.7 --whole-within 300 --seed 5 --only kill,pause,isolate,reset';
+/**
+ * A short run has time for only a few faults, so it draws floods and those that cause a failover or break connections.
+ * The first round of this seed omits none of these kinds, and begins with floods and kills.
+ */
+const FLAGS = '--combined --minutes 0.7 --whole-within 300 --seed 31 --only kill,pause,isolate,reset,flood';
 
 test.for(['ecc', 'raft'])(
   '%s mode: clients of healthy nodes get only exact replies during faults, backups and changes of the topology',
@@ -16,8 +19,8 @@ test.for(['ecc', 'raft'])(
     const parsed = parseArguments([...FLAGS.split(' '), '--mode', mode]);
     if (typeof parsed === 'string' || parsed.type !== 'run') throw new Error(`${FLAGS} is not a run`);
     const report = await expectRunToPass(parsed.run);
-    expect(faultsIn(report)).toBeGreaterThan(0);
-    expect(new Set(report.combined?.correct.keys())).toEqual(new Set([...Object.keys(SCENARIOS), 'library']));
+    expect(faultsIn(report)).toBeGreaterThan(report.faults.get('flood') ?? 0);
+    expect(new Set(report.combined?.correct.keys())).toEqual(new Set([...Object.keys(SCENARIOS), 'library', 'flood']));
     expect(report.operations).toEqual(
       expect.arrayContaining(['backup', 'membership', ...(mode === 'ecc' ? ['reshape'] : [])]),
     );

@@ -17,8 +17,12 @@ export const FAULT_KINDS = [
   'slow',
   'lossy',
   'reset',
+  'flood',
 ] as const;
 export type FaultKind = (typeof FAULT_KINDS)[number];
+
+const FLOOD_COMMANDS = ['SRANDMEMBER', 'ZUNIONSTORE', 'ZADD', 'MGET', 'EVAL'] as const;
+export type FloodCommand = (typeof FLOOD_COMMANDS)[number];
 
 export const FAULT_NAMES: Readonly<Record<FaultKind, string>> = {
   kill: 'node killed (SIGKILL)',
@@ -34,6 +38,7 @@ export const FAULT_NAMES: Readonly<Record<FaultKind, string>> = {
   slow: 'link slow',
   lossy: 'link lossy',
   reset: 'connections of a link broken',
+  flood: 'node flooded with requests',
 };
 
 /** `ms` is the duration of the fault. */
@@ -60,7 +65,16 @@ export type Fault =
       readonly oneIn: number;
       readonly resentAfterMs: number;
     }
-  | { readonly kind: 'reset'; readonly link: Link };
+  | { readonly kind: 'reset'; readonly link: Link }
+  | FloodFault;
+
+/** A flood has no victim: `entry` is merely the node to which its clients connect. */
+export interface FloodFault {
+  readonly kind: 'flood';
+  readonly entry: string;
+  readonly command: FloodCommand;
+  readonly ms: number;
+}
 
 export type Link = readonly [from: string, to: string];
 
@@ -79,6 +93,7 @@ const WEIGHTS: Readonly<Record<FaultKind, number>> = {
   slow: 3,
   lossy: 3,
   reset: 4,
+  flood: 6,
 };
 
 export interface Victims {
@@ -93,7 +108,7 @@ export interface Victims {
  * @param allAtOnce Whether all nodes may be killed at once.
  */
 export function kindsFor(allAtOnce: boolean): readonly FaultKind[] {
-  return FAULT_KINDS.filter((kind) => kind !== 'wipe' && (kind !== 'crash-all' || allAtOnce));
+  return FAULT_KINDS.filter((kind) => kind !== 'wipe' && kind !== 'flood' && (kind !== 'crash-all' || allAtOnce));
 }
 
 /** The faults during which the cluster must keep serving. */
@@ -140,6 +155,8 @@ export function drawFault(prng: Prng, kinds: readonly FaultKind[], { nodes, degr
       };
     case 'reset':
       return { kind, link };
+    case 'flood':
+      return { kind, entry: second, command: prng.pick(FLOOD_COMMANDS), ms: prng.between(3_000, 8_000) };
     default:
       return assertNever(kind, 'kind of fault');
   }
@@ -156,6 +173,8 @@ export function describeFault(fault: Fault): string {
       return `${fault.kind}${target}${length}, ${fault.latencyMs} ms and ${fault.bytesPerMs} kB/s`;
     case 'lossy':
       return `${fault.kind}${target}${length}, one in ${fault.oneIn} sent again after ${fault.resentAfterMs} ms`;
+    case 'flood':
+      return `${fault.kind} ${fault.entry} with ${fault.command}${length}`;
     default:
       return `${fault.kind}${target}${length}`;
   }

@@ -34,6 +34,7 @@ export const NAMESPACE_FAULT_KINDS: readonly FaultKind[] = [
   'cut-one-way',
   'isolate',
   'isolate-one-way',
+  'flood',
 ];
 
 interface NodeInterface {

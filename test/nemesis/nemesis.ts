@@ -13,7 +13,7 @@ import { NodeProcess } from '../../src/bench/cluster/node-process.js';
 import type { SpawnedCluster } from '../../src/bench/cluster/spawned-cluster.js';
 import { hasRejoined } from '../../src/core/cluster/redundancy.js';
 import { Budget, type Charge } from './budget.js';
-import { describeFault, drawFault, type Fault, type FaultKind } from './faults.js';
+import { describeFault, drawFault, type Fault, type FaultKind, type FloodFault } from './faults.js';
 import { inject, directionsOf, end, type LinkFault } from './link-faults.js';
 import type { FaultWindow } from './messages.js';
 import { Timeline } from './timeline.js';
@@ -59,6 +59,8 @@ export class Nemesis {
   /** The faults that may lose messages between live nodes. A node's exit is not one, because its clients notice it. */
   readonly faultWindows: FaultWindow[] = [];
   readonly timeline = new Timeline();
+  /** Sends a flood. A combined run sets it, because its clients record the replies. */
+  flood: ((fault: FloodFault) => Promise<void>) | undefined;
   private readonly deps: NemesisDeps;
   private readonly budget: Budget;
   private readonly nodes: readonly string[];
@@ -88,6 +90,8 @@ export class Nemesis {
     const failures: unknown[] = [];
     const done: Promise<void>[] = [];
     const prng = new Prng(seed);
+    // Floods need no budget, so they would otherwise crowd out a round's first failure.
+    let counted = 0;
     const startedAtMs = performance.now();
     const watch = setInterval(() => {
       this.watch().catch((error: unknown) => failures.push(error));
@@ -95,17 +99,18 @@ export class Nemesis {
     try {
       // Nodes that a busy machine has delayed may use up the fault budget for all that time.
       const endMs = (): number =>
-        untilMs + (done.length === 0 && untilMs - startedAtMs >= MAX_WAIT_MS ? FIRST_FAULT_MS : 0);
+        untilMs + (counted === 0 && untilMs - startedAtMs >= MAX_WAIT_MS ? FIRST_FAULT_MS : 0);
       while (performance.now() < endMs() && failures.length === 0) {
         // All parameters are drawn even if the fault is skipped, so that later draws stay deterministic.
         const faultPrng = prng.fork();
         await pause(faultPrng.below(maxGapMs));
         const nodes = this.nodes.filter((node) => node !== this.reserved);
         const drawn = drawFault(faultPrng, kinds, { nodes, degraded: this.budget.degraded });
-        const leader = aimsAtLeader && done.length % 2 === 0 ? nodes.find((node) => node === this.leader) : undefined;
+        const leader = aimsAtLeader && counted % 2 === 0 ? nodes.find((node) => node === this.leader) : undefined;
         const fault = leader !== undefined && 'node' in drawn ? { ...drawn, node: leader } : drawn;
         const charges = await this.acquireBudget(fault, Math.min(endMs(), performance.now() + MAX_WAIT_MS));
         if (charges === undefined) continue;
+        if (fault.kind !== 'flood' || kinds.length === 1) counted++;
         done.push(this.execute(fault, charges, faultPrng).catch((error: unknown) => void failures.push(error)));
       }
       await Promise.all(done);
@@ -166,7 +171,7 @@ export class Nemesis {
   private take(fault: Fault): readonly Charge[] | undefined {
     const { budget, nodes } = this;
     if (this.claimsOf(fault).some((claim) => this.busy.has(claim))) return undefined;
-    if (fault.kind === 'reset') return [];
+    if (fault.kind === 'reset' || fault.kind === 'flood') return [];
     if (fault.kind === 'crash-all') {
       if (!budget.isClear || this.inFlight > 0) return undefined;
       return budget.takeAll(nodes);
@@ -190,6 +195,8 @@ export class Nemesis {
         return this.nodes;
       case 'rolling-restart':
         return [ROLLING_RESTART];
+      case 'flood':
+        return [fault.kind];
       case 'reset':
         return [];
       default:
@@ -201,7 +208,8 @@ export class Nemesis {
     const claims = this.claimsOf(fault);
     for (const claim of claims) this.busy.add(claim);
     this.inFlight++;
-    this.injectedCount++;
+    // A flood does not excuse a failed rolling restart.
+    if (fault.kind !== 'flood') this.injectedCount++;
     this.counts.set(fault.kind, (this.counts.get(fault.kind) ?? 0) + 1);
     this.deps.logLine(describeFault(fault));
     const nodes = 'link' in fault ? fault.link : 'node' in fault ? [fault.node] : [];
@@ -244,6 +252,8 @@ export class Nemesis {
         return cluster.resume(fault.node);
       case 'rolling-restart':
         return this.restartAll();
+      case 'flood':
+        return this.flood?.(fault);
       case 'reset':
         cluster.network.reset(...fault.link);
         return;

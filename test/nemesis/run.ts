@@ -91,7 +91,7 @@ class Run {
   async play(): Promise<void> {
     const { args, folder, retained, logLine } = this;
     const { shape, protocol, hasChannels = false, seed, firstRound, kinds, lengthMs, redundancyBoundMs } = args;
-    const { isCombined = false, excusesOverload = false, reshapeTo } = args;
+    const { isCombined = false, reshapeTo } = args;
     const network = args.network === 'proxies' ? new LinkProxies() : new NamespaceNetwork(folder);
     const cluster = await SpawnedCluster.start(shape, {
       network,
@@ -118,7 +118,8 @@ class Run {
       const memory = new Memory(cluster, args.isFull === true);
       await asking(cluster, (client) => memory.fill(client));
       const deps = { cluster, nemesis, memory, retained, prng: new Prng(seed), folder };
-      this.combined = new CombinedLoad(deps, excusesOverload);
+      this.combined = new CombinedLoad(deps);
+      if (kinds.includes('flood')) await this.combined.floodAlone();
       repeat(topologyCycle(deps, reshapeTo));
       repeat(maintenanceCycle(deps));
     } else if (reshapeTo !== undefined && shape.code !== undefined) {

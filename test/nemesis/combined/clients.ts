@@ -10,14 +10,16 @@ import type { SpawnedCluster } from '../../../src/bench/cluster/spawned-cluster.
 import { DcacheClient } from '../../../src/client/client.js';
 import { decodeReply, scalarsOf } from '../../support/redis-replies.js';
 import { RedisSocket, request } from '../../support/redis-socket.js';
+import type { FloodFault } from '../faults.js';
 import type { Timeline } from '../timeline.js';
+import { FLOOD_CLIENTS, FLOODS, type LooseCall } from './floods.js';
 import type { Exchange, Problem } from './judge.js';
 import type { Memory } from './memory.js';
-import { type Call, document, largeValue, type Scenario, SCENARIOS, type Session } from './scenarios.js';
+import { document, largeValue, type Scenario, SCENARIOS, type Session } from './scenarios.js';
 
 const RECONNECT_MS = 500;
-/** A node acts on the loss of its leader or of a link only after about this long. */
-const DETECTION_MS = 4_000;
+/** A request hangs if it takes this long, which is several times the longest fault. */
+const HANG_MS = 60_000;
 const LIBRARY_THINK_MS = 400;
 /** One in this many steps of a library client has a reply of 1 MiB. */
 const LARGE_EVERY = 50;
@@ -27,9 +29,6 @@ export interface ClientsDeps {
   readonly timeline: Timeline;
   readonly memory: Memory;
   readonly prng: Prng;
-  /** A request hangs if it takes this long. */
-  readonly hangMs: number;
-  readonly starvedMs: (sinceMs: number) => number;
 }
 
 type Identity = Pick<Exchange, 'client' | 'node'>;
@@ -60,6 +59,29 @@ export class Clients {
     for (const lane of await this.lanes) if (lane.status === 'rejected') throw lane.reason;
   }
 
+  /** Resolves after the last reply. A client of the flood ends at its first problem. */
+  async flood({ entry, command, ms }: FloodFault): Promise<void> {
+    const { redisEndpoints, nodeIds } = this.deps.cluster;
+    const { setUp, pipeline } = FLOODS[command];
+    const run = async (calls: readonly LooseCall[], bytes: Buffer, untilMs: number): Promise<boolean> => {
+      const connection = new Connection(redisEndpoints[nodeIds.indexOf(entry)] ?? '');
+      try {
+        do await this.record({ client: 'flood', node: entry }, () => connection.send(calls, bytes));
+        while (performance.now() < untilMs);
+        return true;
+      } catch (error) {
+        if (!(error instanceof SessionFailed)) throw error;
+        return false;
+      } finally {
+        connection.close();
+      }
+    };
+    if (setUp.length > 0 && !(await run(setUp, encode(setUp), 0))) return;
+    // The pipeline is encoded once, because this process also relays the nodes' heartbeats.
+    const [bytes, untilMs] = [encode(pipeline), performance.now() + ms];
+    await Promise.all(Array.from({ length: FLOOD_CLIENTS }, () => run(pipeline, bytes, untilMs)));
+  }
+
   private async runRedis(who: Identity, index: number, { thinkMs, step }: Scenario): Promise<void> {
     const address = this.deps.cluster.redisEndpoints[index] ?? '';
     await this.runSessions(who, index, async (keys, abandoned) => {
@@ -69,7 +91,7 @@ export class Clients {
       const sender =
         (connection: Connection): Session['send'] =>
         (...calls) =>
-          this.record(who, () => connection.send(calls, this.deps.hangMs), ended.signal);
+          this.record(who, () => connection.send(calls), ended.signal);
       const session = { keys, database: 1 + index, send: sender(first), sendOther: sender(second) };
       try {
         for (const old of [...abandoned]) {
@@ -87,12 +109,12 @@ export class Clients {
   }
 
   private async runLibrary(index: number): Promise<void> {
-    const { cluster, memory, hangMs } = this.deps;
+    const { cluster, memory } = this.deps;
     const endpoints = [...cluster.endpoints.slice(index), ...cluster.endpoints.slice(0, index)];
-    const client = new DcacheClient({ endpoints, timeoutMs: hangMs });
+    const client = new DcacheClient({ endpoints, timeoutMs: HANG_MS });
     const who = { client: 'library', node: undefined };
     const call = (text: string, send: () => Promise<unknown>, expected: unknown): Promise<void> =>
-      this.record(who, () => checkCall(text, send, expected, hangMs));
+      this.record(who, () => checkCall(text, send, expected));
     await this.runSessions(who, index, async (keys, abandoned) => {
       const [counter, key] = keys;
       if (abandoned.length > 0) await call('mdel', async () => void (await client.mdel(abandoned.flat())), undefined);
@@ -142,8 +164,7 @@ export class Clients {
     const fromMs = performance.now();
     const problem = await send();
     ended?.throwIfAborted();
-    const starvedMs = this.deps.starvedMs((problem?.askedAtMs ?? fromMs) - DETECTION_MS);
-    this.exchanges.push({ ...who, fromMs, untilMs: performance.now(), starvedMs, problem });
+    this.exchanges.push({ ...who, fromMs, untilMs: performance.now(), problem });
     if (problem !== undefined) throw new SessionFailed();
   }
 }
@@ -160,7 +181,7 @@ class Connection {
   }
 
   /** Sends a pipeline, and returns its first problem. */
-  async send(calls: readonly Call[], hangMs: number): Promise<Problem | undefined> {
+  async send(calls: readonly LooseCall[], bytes = encode(calls)): Promise<Problem | undefined> {
     const sentAtMs = performance.now();
     let at = 0;
     const problem = (type: Problem['type'], reply: string): Problem => {
@@ -168,16 +189,17 @@ class Connection {
       const pipeline = calls.map(([[name]]) => name).join(' ');
       return { type, reply, request: `${show(command)}, number ${at + 1} of ${pipeline}`, expected: show(expected) };
     };
-    const timer = setTimeout(() => this.close(), hangMs);
+    const timer = setTimeout(() => this.close(), HANG_MS);
     try {
       this.socket ??= await RedisSocket.open(this.address);
       if (this.isClosed) this.socket.close();
-      this.socket.send(Buffer.concat(calls.map(([command]) => request(...command.map(String)))));
+      this.socket.send(bytes);
       for (const [, expected] of calls) {
         const reply = decodeReply(await this.socket.reply());
         const error = scalarsOf(reply).find((scalar) => typeof scalar === 'string' && /^-[A-Z]/.test(scalar));
         if (error !== undefined) return problem('error', String(error));
-        if (!isDeepStrictEqual(reply, expected)) return problem('wrong reply', show(reply));
+        const isRight = typeof expected === 'function' ? expected(reply) : isDeepStrictEqual(reply, expected);
+        if (!isRight) return problem('wrong reply', show(reply));
         this.askedAtMs = sentAtMs;
         at++;
       }
@@ -197,12 +219,11 @@ class Connection {
   }
 }
 
-async function checkCall(
-  text: string,
-  send: () => Promise<unknown>,
-  expected: unknown,
-  hangMs: number,
-): Promise<Problem | undefined> {
+function encode(calls: readonly LooseCall[]): Buffer {
+  return Buffer.concat(calls.map(([command]) => request(...command.map(String))));
+}
+
+async function checkCall(text: string, send: () => Promise<unknown>, expected: unknown): Promise<Problem | undefined> {
   const problem = (type: Problem['type'], reply: string): Problem => ({
     type,
     reply,
@@ -211,7 +232,7 @@ async function checkCall(
   });
   let timer: NodeJS.Timeout | undefined;
   const hang = new Promise<Problem>((resolve) => {
-    timer = setTimeout(() => resolve(problem('hang', 'none')), hangMs);
+    timer = setTimeout(() => resolve(problem('hang', 'none')), HANG_MS);
   });
   const answer = send().then(
     (reply) => (reply === expected ? undefined : problem('wrong reply', show(reply))),

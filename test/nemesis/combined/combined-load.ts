@@ -2,18 +2,16 @@
  * Runs the rounds of `--combined`. Its clients keep their connections from round to round. A violation does not end
  * the run, so that a frequent one does not hide the rare ones.
  */
-import { appendFileSync } from 'node:fs';
+import { appendFileSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { RoundPlan } from '../round.js';
 import { Clients } from './clients.js';
+import { failoversByFloods } from './floods.js';
 import { Judge } from './judge.js';
 import type { OperationDeps } from './operations.js';
-import { Starvation } from './starvation.js';
 
 /** Reshapes advance only while no node is down. */
 const GAP_FACTOR = 3;
-/** Both are several times the longest fault. */
-const HANG_MS = { usual: 60_000, overloaded: 180_000 } as const;
 
 export interface CombinedReport {
   /** The correct round trips, by kind of client. */
@@ -26,17 +24,20 @@ export class CombinedLoad {
   private readonly deps: OperationDeps;
   private readonly judge: Judge;
   private readonly clients: Clients;
-  private readonly starvation: Starvation;
 
-  constructor(deps: OperationDeps, excusesOverload: boolean) {
+  constructor(deps: OperationDeps) {
     const { cluster, nemesis, memory, prng } = deps;
     const { timeline } = nemesis;
     this.deps = deps;
     this.judge = new Judge(timeline, performance.timeOrigin);
-    this.starvation = new Starvation(() => cluster.pids.values());
-    const starvedMs = (sinceMs: number): number => (excusesOverload ? this.starvation.since(sinceMs) : 0);
-    const hangMs = excusesOverload ? HANG_MS.overloaded : HANG_MS.usual;
-    this.clients = new Clients({ cluster, timeline, memory, prng: prng.fork(), starvedMs, hangMs });
+    this.clients = new Clients({ cluster, timeline, memory, prng: prng.fork() });
+    nemesis.flood = (fault) => this.clients.flood(fault);
+  }
+
+  /** Sends one flood. Later ones mostly overlap another fault, which would excuse a failover. */
+  floodAlone(): Promise<void> {
+    const { nemesis, prng } = this.deps;
+    return nemesis.inject({ seed: prng.uint32(), kinds: ['flood'], maxGapMs: 1, untilMs: performance.now() + 1_000 });
   }
 
   /** Returns a line that describes the round. */
@@ -51,15 +52,23 @@ export class CombinedLoad {
   }
 
   async stop(): Promise<CombinedReport> {
-    const { judge, starvation } = this;
-    await this.clients.stop().finally(() => starvation.stop());
+    const { judge } = this;
+    await this.clients.stop();
     this.judgeExchanges();
     const figures = [
       `compression saved up to ${Math.round(this.deps.memory.savedBytes / 1024)} KiB at a node`,
-      `some node waited for a CPU for ${Math.round(starvation.totalMs / 1000)} s`,
       ...judge.describeFigures(),
     ];
-    return { correct: judge.correct, figures, violations: judge.describeViolations() };
+    return { correct: judge.correct, figures, violations: [...judge.describeViolations(), ...this.judgeFloods()] };
+  }
+
+  private judgeFloods(): string[] {
+    const { cluster, nemesis } = this.deps;
+    return cluster.nodeIds.flatMap((node) => {
+      const log = readFileSync(cluster.processOf(node).logFile, 'utf8');
+      const lines = failoversByFloods(log, cluster.shape.mode, nemesis.timeline, performance.timeOrigin);
+      return lines.length === 0 ? [] : `${lines.length} like this: failover by a flood alone: ${lines[0]}`;
+    });
   }
 
   /** Runs between faults, because the order of a rolling restart is known only afterwards. Counts the violations. */

@@ -14,7 +14,7 @@ function judgeOfKill(): Judge {
 
 function exchange(type: Problem['type'] | undefined, node: string | undefined, fromMs = 9_000): Exchange {
   const problem = type === undefined ? undefined : { type, request: 'INCR a', reply: '-ERR', expected: '1' };
-  return { client: 'pipeline', node, fromMs, untilMs: fromMs + 5_000, starvedMs: 0, problem };
+  return { client: 'pipeline', node, fromMs, untilMs: fromMs + 5_000, problem };
 }
 
 test.each(['error', 'disconnect', 'hang'] as const)('%s is excused only while the own node is impaired', (type) => {
@@ -39,15 +39,13 @@ test('a disconnect is excused if the last reply was requested while the node was
 });
 
 test('nothing excuses a wrong reply', () => {
-  expect(judgeOfKill().judge({ ...exchange('wrong reply', 'n2'), starvedMs: 5_000 })).toContain('wrong reply');
+  expect(judgeOfKill().judge(exchange('wrong reply', 'n2'))).toContain('wrong reply');
 });
 
-test('overload excuses only an error that follows a long wait for a CPU', () => {
+test('the errors of a flood are violations, but its waits are no stalls', () => {
   const judge = judgeOfKill();
-  expect(judge.judge({ ...exchange('error', 'n1'), starvedMs: 2_500 })).toBeUndefined();
-  expect(judge.judge({ ...exchange('error', 'n1'), starvedMs: 2_400 })).toBeDefined();
-  expect(judge.judge({ ...exchange('error', 'n1'), untilMs: 10_000, starvedMs: 1_000 })).toBeDefined();
-  expect(judge.judge({ ...exchange('hang', 'n1'), starvedMs: 5_000 })).toBeDefined();
+  expect(judge.judge({ ...exchange('error', 'n1'), client: 'flood' })).toContain('error for "flood"');
+  expect(judge.stalls).toEqual([]);
 });
 
 test('stalls at impaired nodes are left out of the figures', () => {

@@ -21,8 +21,6 @@ export interface Exchange extends Span {
   readonly client: string;
   /** Undefined for the library, which depends on no single node. */
   readonly node: string | undefined;
-  /** How long a node waited for a CPU while the problem arose, or 0 if overload is no excuse. */
-  readonly starvedMs: number;
   readonly problem: Problem | undefined;
 }
 
@@ -33,14 +31,12 @@ interface Figures {
   libraryStallMs: number;
 }
 
-/** A shorter wait for a CPU does not explain a timeout. */
-const MIN_STARVED_MS = 2_000;
 const STALL_MS = 1_500;
 
 export class Judge {
   /** The correct exchanges, by kind of client. */
   readonly correct = new Map<string, number>();
-  readonly excused = { impaired: 0, starved: 0 };
+  private excused = 0;
   /** The slow round trips of clients that should not have noticed a fault. */
   readonly stalls: string[] = [];
   /** Violations whose replies differ only in numbers form one class. */
@@ -57,17 +53,14 @@ export class Judge {
 
   /** Counts the exchange, and returns its description if it is a violation. */
   judge(exchange: Exchange): string | undefined {
-    const { client, node, problem, starvedMs } = exchange;
-    const tookMs = exchange.untilMs - exchange.fromMs;
+    const { client, node, problem } = exchange;
+    // A flood waits for itself, which is no stall.
+    const tookMs = client === 'flood' ? 0 : exchange.untilMs - exchange.fromMs;
     if (problem === undefined) this.correct.set(client, (this.correct.get(client) ?? 0) + 1);
     if (problem?.type !== 'wrong reply') {
       const fromMs = problem?.askedAtMs ?? exchange.fromMs;
       if (node !== undefined && this.timeline.isImpaired(node, { ...exchange, fromMs })) {
-        if (problem !== undefined) this.excused.impaired++;
-        return undefined;
-      }
-      if (problem !== undefined && problem.type !== 'hang' && starvedMs >= Math.max(MIN_STARVED_MS, tookMs / 2)) {
-        this.excused.starved++;
+        if (problem !== undefined) this.excused++;
         return undefined;
       }
     }
@@ -94,7 +87,7 @@ export class Judge {
       `${kind.padEnd(18)}${cells.map((cell) => String(cell).padStart(18)).join('')}`;
     return [
       `correct round trips: ${[...this.correct].map((entry) => entry.join(' ')).join(', ')}`,
-      `failures excused: ${this.excused.impaired} at impaired nodes, ${this.excused.starved} by overload`,
+      `failures excused at impaired nodes: ${this.excused}`,
       row('in effect', 'round trips', 'violations', 'Redis stall, ms', 'library stall, ms'),
       ...[...this.figures].map(([kind, f]) => row(kind, f.exchanges, f.violations, f.redisStallMs, f.libraryStallMs)),
     ];
