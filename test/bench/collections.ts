@@ -16,7 +16,6 @@ import { median } from '../../src/bench/measure/statistics.js';
 import { redisVersion, startRedisServers } from '../../src/bench/rivals/redis.js';
 import { COMMANDS } from '../../src/redis/commands/command-table.js';
 import { requestsOf } from '../../src/redis/requests/direct-command.js';
-import { RELAXED_TIMEOUTS } from '../kv-conformance/processes.js';
 import { CommandFixture } from '../redis/commands/commands-on-a-store.js';
 import { eccShape, RS_3_2 } from './ecc/shapes.js';
 import { costsInCluster } from './redis/command-costs.js';
@@ -215,7 +214,7 @@ async function costs(): Promise<void> {
 
 /** Returns the growth of all stores per member, once it is stable. */
 async function memoryOf(kind: Kind, keys: number, size: number): Promise<number> {
-  const cluster = await BenchCluster.start(eccShape(RS_3_2), { ...RELAXED_TIMEOUTS.ecc, compression: 'off' });
+  const cluster = await BenchCluster.start(eccShape(RS_3_2), { compression: 'off' });
   const clients = cluster.connectRedis(cluster.founders.length);
   const held = async (): Promise<number> => {
     const texts = await Promise.all(clients.map((client) => client.info('memory')));

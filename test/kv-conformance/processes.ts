@@ -1,25 +1,10 @@
 /** Runs the suite's cluster as real processes, whose nodes can be killed. */
-import type { Mode } from '../../src/base/ids.js';
 import type { ClusterReport } from '../../src/service/reports/cluster-report.js';
-import { ProcessCluster, type ClusterShape, type NodeFlags } from '../support/process-cluster.js';
+import { ProcessCluster, type ClusterShape } from '../support/process-cluster.js';
 import type { ClusterUnderTest } from './context.js';
 
-/**
- * For tests of anything but failure detection. With the defaults, a node that a busy machine stalls for half a second
- * counts as failed, and several such nodes exceed the fault tolerance.
- */
-export const RELAXED_TIMEOUTS: Readonly<Record<Mode, NodeFlags>> = {
-  raft: { 'election-ticks': '20' },
-  ecc: {
-    'election-ticks': '20',
-    'lease-ms': '2000',
-    'heartbeat-timeout-ms': '2500',
-    'link-timeout-ms': '5000',
-  },
-};
-
 export async function startProcesses(shape: ClusterShape): Promise<ClusterUnderTest> {
-  const cluster = await ProcessCluster.start(shape, RELAXED_TIMEOUTS[shape.mode]);
+  const cluster = await ProcessCluster.start(shape);
   const alive = cluster.founders;
   return {
     nodes: [...cluster.plans.values()],

@@ -11,11 +11,11 @@ import { writeRdb } from '../../src/redis/rdb/write-rdb.js';
 import { tempKeyInSlot } from '../../src/redis/requests/temporary-key.js';
 import { SWAP_LABEL } from '../../src/service/whole-collections.js';
 import { needsServer, NEWER_SERVERS } from '../redis-clients/newer-servers.js';
-import { SHAPES, startRelaxed } from '../redis-clients/redis-cluster.js';
+import { SHAPES } from '../redis-clients/redis-cluster.js';
 import { Child } from '../support/child.js';
 import { stringsIn } from '../support/memory-spool.js';
 import { noise } from '../support/noise.js';
-import { DCACHE, type ProcessCluster } from '../support/process-cluster.js';
+import { DCACHE, ProcessCluster } from '../support/process-cluster.js';
 import { RedisSocket } from '../support/redis-socket.js';
 import { needs } from '../support/requirements.js';
 import { runInProcess } from '../support/run-in-process.js';
@@ -28,7 +28,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
   let redis: Redis;
 
   beforeAll(async () => {
-    cluster = await startRelaxed(shape);
+    cluster = await ProcessCluster.start(shape);
     redis = new Redis(cluster.planOf('n2').redis);
   });
   afterAll(async () => {

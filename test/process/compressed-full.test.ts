@@ -1,7 +1,6 @@
 /** Tests caches whose data would be ten times the memory limit without compression (I80). */
 import { Redis } from 'ioredis';
 import { expect, onTestFinished, test } from 'vitest';
-import { RELAXED_TIMEOUTS } from '../kv-conformance/processes.js';
 import { SHAPES } from '../redis-clients/redis-cluster.js';
 import { boilerplate } from '../support/documents.js';
 import { noise } from '../support/noise.js';
@@ -20,8 +19,8 @@ async function each(count: number, work: (i: number) => Promise<unknown>, width 
 }
 
 /** Stores small strings, and a hash and a string that each exceed the limit. */
-async function load(scenario: Scenario, mode: 'ecc' | 'raft', eviction: string): Promise<Redis> {
-  await scenario.startAll({ ...RELAXED_TIMEOUTS[mode], 'max-memory': String(LIMIT_BYTES), eviction });
+async function load(scenario: Scenario, eviction: string): Promise<Redis> {
+  await scenario.startAll({ 'max-memory': String(LIMIT_BYTES), eviction });
   const redis = new Redis(`redis://${scenario.planOf('n1').redis}`).on('error', () => redis.disconnect());
   onTestFinished(() => redis.disconnect());
   await each(1_500, (i) => redis.set(`key${i}`, boilerplate(i, 4_000)));
@@ -47,7 +46,7 @@ const CASES = SHAPES.flatMap(([name, shape]) => ['lru', 'noeviction'].map((polic
 
 test.each(CASES)('in %s with %s, moves need the stored size, and refusals evict nothing', (_, policy, shape) =>
   runScenario(async (scenario) => {
-    const redis = await load(scenario, shape.mode, policy);
+    const redis = await load(scenario, policy);
     for (const key of ['hash', 'string']) {
       expect(await redis.rename(key, `renamed ${key}`)).toBe('OK');
       expect([await redis.copy(`renamed ${key}`, `copied ${key}`), await redis.del(`renamed ${key}`)]).toEqual([1, 1]);
@@ -65,7 +64,7 @@ test.each(CASES)('in %s with %s, moves need the stored size, and refusals evict 
 test('a reshape evicts nothing', () =>
   runScenario(
     async (scenario) => {
-      const redis = await load(scenario, 'ecc', 'lru');
+      const redis = await load(scenario, 'lru');
       const { exitCode, stderr } = await scenario.cli(['cluster', 'reshape', '--yes', '--k', '3']);
       expect(exitCode, stderr).toBe(0);
       await expectAll(redis, 'hash', 'string');

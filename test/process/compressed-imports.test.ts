@@ -10,7 +10,6 @@ import { Redis } from 'ioredis';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { startRedisServers } from '../../src/bench/rivals/redis.js';
 import { fetchNodeReport } from '../../src/net/grpc/cluster-client.js';
-import { RELAXED_TIMEOUTS } from '../kv-conformance/processes.js';
 import { rdbOf } from '../redis/rdb/rdb-samples.js';
 import { needsServer, NEWER_SERVERS } from '../redis-clients/newer-servers.js';
 import { SHAPES } from '../redis-clients/redis-cluster.js';
@@ -50,7 +49,6 @@ describe.each(CASES)('in %s with %s', { timeout: TIMEOUT_MS }, (_, eviction, sha
 
   beforeAll(async () => {
     cluster = await ProcessCluster.start(shape, {
-      ...RELAXED_TIMEOUTS[shape.mode],
       'max-memory': String(LIMIT_BYTES),
       eviction,
       'cluster-secret-file': secretFile,

@@ -4,7 +4,6 @@
  */
 import { Redis } from 'ioredis';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { RELAXED_TIMEOUTS } from '../kv-conformance/processes.js';
 import { SHAPES } from '../redis-clients/redis-cluster.js';
 import { documents } from '../support/documents.js';
 import { primaryOf, untilRedundant } from './ecc-scenario.js';
@@ -99,7 +98,7 @@ describe.each(SHAPES)('in %s', { timeout: SCENARIO_TIMEOUT_MS }, (_, shape) => {
 
   beforeAll(async () => {
     scenario = new Scenario(shape);
-    await scenario.startAll(RELAXED_TIMEOUTS[shape.mode]);
+    await scenario.startAll();
     await untilHealthy();
   }, SCENARIO_TIMEOUT_MS);
   afterAll(() => scenario.close());

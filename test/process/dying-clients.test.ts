@@ -5,7 +5,6 @@
 import { expect, test } from 'vitest';
 import { LIMITS } from '../../src/base/limits.js';
 import type { DcacheClient } from '../../src/client/client.js';
-import { RELAXED_TIMEOUTS } from '../kv-conformance/processes.js';
 import type { ClusterShape } from '../support/process-cluster.js';
 import { setAll } from './ecc-scenario.js';
 import { runScenario, SCENARIO_TIMEOUT_MS, type Scenario } from './harness.js';
@@ -64,7 +63,7 @@ test.each<[string, ClusterShape]>([
   { timeout: SCENARIO_TIMEOUT_MS },
   (_, shape) =>
     runScenario(async (scenario) => {
-      await scenario.startAll(RELAXED_TIMEOUTS[shape.mode]);
+      await scenario.startAll();
       const client = scenario.client();
       await loadHalfOf(scenario, SMALL_RECORDS, 100);
       const stored = await loadHalfOf(scenario, LARGE_RECORDS, 2);

@@ -1,6 +1,5 @@
 /** Tests that cross-partition transactions stay atomic and durable when journals cannot be written. */
 import { expect, test } from 'vitest';
-import { RELAXED_TIMEOUTS } from '../kv-conformance/processes.js';
 import { FullDisks } from '../support/full-disk.js';
 import { NEEDS_LINUX } from '../support/requirements.js';
 import { untilRedundant } from './ecc-scenario.js';
@@ -19,7 +18,7 @@ async function fillTwoDisks(scenario: Scenario): Promise<void> {
   const { founders } = scenario;
   const disks = new FullDisks(scenario.folder);
   scenario.environmentOf = (id) => disks.environmentOf(id);
-  await scenario.startAll({ ...RELAXED_TIMEOUTS.ecc, persist: 'always' });
+  await scenario.startAll({ persist: 'always' });
   const transactions = await Transactions.start(scenario);
   await transactions.untilCoordinatedBy(...founders);
 

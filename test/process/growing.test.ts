@@ -2,7 +2,6 @@
  * Tests that nodes added to a cluster in ecc mode receive their share of it, and that removed nodes hand theirs over.
  */
 import { expect } from 'vitest';
-import { RELAXED_TIMEOUTS } from '../kv-conformance/processes.js';
 import { eccScenario, positionsByNode, setAll, untilRedundant } from './ecc-scenario.js';
 
 const KEYS = Array.from({ length: 300 }, (_, i) => `fruit:${i}`);
@@ -10,7 +9,7 @@ const KEYS = Array.from({ length: 300 }, (_, i) => `fruit:${i}`);
 eccScenario(
   'an added node takes over positions while the others serve, and any node may fail afterwards',
   async (scenario) => {
-    await scenario.startAll(RELAXED_TIMEOUTS.ecc);
+    await scenario.startAll();
     const client = scenario.client(...scenario.founders);
     await setAll(
       scenario,
@@ -45,7 +44,7 @@ eccScenario(
 eccScenario(
   'a node is removed even if no other node can be asked, and that is reported as done',
   async (scenario) => {
-    await scenario.startAll(RELAXED_TIMEOUTS.ecc);
+    await scenario.startAll();
     await untilRedundant(scenario);
     const { client } = scenario.planOf('n4');
     const { exitCode, stdout, stderr } = await scenario.cli(['cluster', 'remove', 'n4', '--endpoints', client]);

@@ -1,10 +1,9 @@
 /** Changes the settings of real clusters. The tests of a mode share a cluster, in order. */
 import { Redis } from 'ioredis';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { RELAXED_TIMEOUTS } from '../kv-conformance/processes.js';
-import { SHAPES, startRelaxed } from '../redis-clients/redis-cluster.js';
+import { SHAPES } from '../redis-clients/redis-cluster.js';
 import { noise } from '../support/noise.js';
-import type { ProcessCluster } from '../support/process-cluster.js';
+import { ProcessCluster } from '../support/process-cluster.js';
 import { RedisSocket } from '../support/redis-socket.js';
 import { runInProcess } from '../support/run-in-process.js';
 import { until } from '../support/until.js';
@@ -22,7 +21,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
   let written = 0;
 
   beforeAll(async () => {
-    cluster = await startRelaxed(shape);
+    cluster = await ProcessCluster.start(shape);
     redis = new Redis(cluster.planOf('n2').redis);
   });
   afterAll(async () => {
@@ -120,7 +119,6 @@ describe.each(SHAPES)('in %s', (_, shape) => {
     await cli('stop');
     await Promise.all(cluster.founders.map((id) => cluster.node(id).exited));
     await cluster.startAll({
-      ...RELAXED_TIMEOUTS[shape.mode],
       'max-memory': String(lowBytes),
       eviction: 'allkeys-lru',
     });

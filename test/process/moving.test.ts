@@ -4,7 +4,6 @@
  */
 import { execFileSync } from 'node:child_process';
 import { expect, test } from 'vitest';
-import { RELAXED_TIMEOUTS } from '../kv-conformance/processes.js';
 import { NEEDS_LINUX } from '../support/requirements.js';
 import { positionsByNode, setAll, untilRedundant } from './ecc-scenario.js';
 import { runScenario, SCENARIO_TIMEOUT_MS, type Scenario } from './harness.js';
@@ -20,7 +19,7 @@ const valueOf = (key: string): string => key.padEnd(50_000, '.');
 function moveScenario(run: (scenario: Scenario) => Promise<void>): Promise<void> {
   return runScenario(
     async (scenario) => {
-      await scenario.startAll({ ...RELAXED_TIMEOUTS.ecc, 'recovery-rate': RATE, compression: 'off' });
+      await scenario.startAll({ 'recovery-rate': RATE, compression: 'off' });
       await untilRedundant(scenario);
       const client = scenario.client(...scenario.founders);
       for (let first = 0; first < KEYS.length; first += BATCH) {

@@ -1,7 +1,6 @@
 /** Tests that `pause-expiry` holds for data that comes from disk or from a snapshot (I67). */
 import { Redis } from 'ioredis';
 import { expect, onTestFinished } from 'vitest';
-import { RELAXED_TIMEOUTS } from '../kv-conformance/processes.js';
 import { eccScenario } from './ecc-scenario.js';
 import { scenario, type Scenario } from './harness.js';
 import { load, OFTEN, snapshotsOf } from './snapshot-scenario.js';
@@ -28,31 +27,30 @@ async function expectKeptUntilResumed(cluster: Scenario): Promise<void> {
 }
 
 scenario('in raft mode, the pause outlasts a received snapshot and a crash of all nodes', async (cluster) => {
-  const flags = { ...RELAXED_TIMEOUTS.raft, ...OFTEN };
-  await cluster.startAll(flags);
+  await cluster.startAll(OFTEN);
   const leader = await cluster.leader();
   const late = leader === 'n3' ? 'n2' : 'n3';
   await cluster.node(late).kill();
   await writeOverdue(connect(cluster, leader));
   await load(cluster.client(leader), 0, 400);
   await cluster.until('one snapshot is left', () => Promise.resolve(snapshotsOf(cluster, leader).length === 1));
-  await (await cluster.start(late, flags)).waitForOutput('state restored from a snapshot');
+  await (await cluster.start(late, OFTEN)).waitForOutput('state restored from a snapshot');
   await load(cluster.client(leader), 400, 420);
   expect((await cluster.untilEqual()).map(({ keys }) => keys)).toEqual([422, 422, 422]);
 
   await Promise.all(cluster.founders.map((id) => cluster.node(id).kill()));
-  await cluster.startAll(flags);
+  await cluster.startAll(OFTEN);
   await expectKeptUntilResumed(cluster);
 });
 
 eccScenario(
   'in ecc mode, the pause outlasts a shutdown',
   async (cluster) => {
-    await cluster.startAll(RELAXED_TIMEOUTS.ecc);
+    await cluster.startAll();
     await writeOverdue(connect(cluster, 'n1'));
     expect((await cluster.cli(['cluster', 'stop'])).exitCode).toBe(0);
     await Promise.all(cluster.founders.map((id) => cluster.node(id).exited));
-    await cluster.startAll(RELAXED_TIMEOUTS.ecc);
+    await cluster.startAll();
     await expectKeptUntilResumed(cluster);
   },
   { mode: 'ecc', nodes: 3, code: { k: 2, m: 1 } },

@@ -1,6 +1,5 @@
 /** Tests `dcache cluster reshape` on real processes, with clients that check every reply. */
 import { expect } from 'vitest';
-import { RELAXED_TIMEOUTS } from '../kv-conformance/processes.js';
 import { CheckedLoad } from '../support/checked-load.js';
 import { noise } from '../support/noise.js';
 import type { NodePlan } from '../support/process-cluster.js';
@@ -46,7 +45,7 @@ async function scanPage(socket: RedisSocket, cursor: string, found: string[]): P
 eccScenario(
   'clients of a cluster that is reshaped see no failure, and their state carries over',
   async (scenario) => {
-    await scenario.startAll(RELAXED_TIMEOUTS.ecc);
+    await scenario.startAll();
     const load = new CheckedLoad({ keys: KEYS, valueBytes: 500, clients: 8 });
     await load.fill(nodesOf(scenario));
     const open = (id: string): Promise<RedisSocket> => RedisSocket.open(scenario.planOf(id).redis);
@@ -114,7 +113,7 @@ eccScenario(
 eccScenario(
   'a reshape survives a kill of all nodes with journals, and --cancel goes back',
   async (scenario) => {
-    await scenario.startAll({ ...RELAXED_TIMEOUTS.ecc, persist: 'always', 'recovery-rate': '2mb' });
+    await scenario.startAll({ persist: 'always', 'recovery-rate': '2mb' });
     const load = new CheckedLoad({ keys: KEYS, valueBytes: 500, clients: 8 });
     await load.fill(nodesOf(scenario));
     await beginReshape(scenario);
@@ -135,7 +134,7 @@ eccScenario(
 eccScenario(
   'a full cache with few groups is refused a reshape, and with the suggested limit evicts nothing',
   async (scenario) => {
-    await scenario.startAll({ ...RELAXED_TIMEOUTS.ecc, 'max-memory': '48mb', eviction: 'lru', compression: 'off' });
+    await scenario.startAll({ 'max-memory': '48mb', eviction: 'lru', compression: 'off' });
     const keys = 40_000;
     await new CheckedLoad({ keys, valueBytes: 4_000, clients: 0 }).fill(nodesOf(scenario));
     const refusal = await scenario.cli(['cluster', 'reshape', '--yes', '--k', '3']);

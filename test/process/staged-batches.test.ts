@@ -2,7 +2,6 @@
 import { Redis } from 'ioredis';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { openCapture } from '../../src/cli/transfer/backup/open-capture.js';
-import { RELAXED_TIMEOUTS } from '../kv-conformance/processes.js';
 import { SHAPES } from '../redis-clients/redis-cluster.js';
 import { stringsIn } from '../support/memory-spool.js';
 import { isRedundant, ProcessCluster } from '../support/process-cluster.js';
@@ -17,7 +16,6 @@ describe.each(SHAPES)('in %s', (_, shape) => {
 
   beforeAll(async () => {
     cluster = await ProcessCluster.start(shape, {
-      ...RELAXED_TIMEOUTS[shape.mode],
       // A compressed batch would have too few log entries to be interrupted.
       compression: 'off',
       ...(shape.mode === 'ecc' && { persist: 'always' }),

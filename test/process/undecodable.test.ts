@@ -3,7 +3,6 @@ import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Redis } from 'ioredis';
 import { expect, onTestFinished, test } from 'vitest';
-import { RELAXED_TIMEOUTS } from '../kv-conformance/processes.js';
 import { SHAPES } from '../redis-clients/redis-cluster.js';
 import { fillCompressedForms, trainDictionary } from './compressed-data.js';
 import { Scenario, SCENARIO_TIMEOUT_MS } from './harness.js';
@@ -57,7 +56,7 @@ function routesOf(
 test.each(SHAPES)('in %s', { timeout: SCENARIO_TIMEOUT_MS }, async (_, shape) => {
   const scenario = new Scenario({ ...shape, execArgv });
   onTestFinished(() => scenario.close());
-  await scenario.startAll(RELAXED_TIMEOUTS[shape.mode]);
+  await scenario.startAll();
   const clients = scenario.founders.map((id) => new Redis(scenario.planOf(id).redis, { retryStrategy: () => null }));
   onTestFinished(() => clients.forEach((client) => client.disconnect()));
   const redis = clients[0]!;

@@ -3,7 +3,6 @@ import { expect } from 'vitest';
 import type { ClusterReport } from '../../src/service/reports/cluster-report.js';
 import { machineOf } from '../../src/service/reports/status/machines.js';
 import { positionsLeft } from '../../src/service/reports/status/node-positions.js';
-import { RELAXED_TIMEOUTS } from '../kv-conformance/processes.js';
 import { eccScenario, setAll, untilRedundant } from './ecc-scenario.js';
 import { readAll, type Scenario } from './harness.js';
 
@@ -28,7 +27,7 @@ eccScenario(
   'a machine whose removal a leader change interrupts stays a member, and leaves with its workers at the next request',
   async (scenario) => {
     // The rate limit keeps the removal in progress for many seconds, however fast the machine is.
-    await scenario.startAll({ ...RELAXED_TIMEOUTS.ecc, 'recovery-rate': '64kb', compression: 'off' });
+    await scenario.startAll({ 'recovery-rate': '64kb', compression: 'off' });
     await untilSpread(scenario, scenario.founders);
     await setAll(
       scenario,

@@ -1,8 +1,7 @@
 /** Tests misbehaving clients. The node replies where it can, and keeps serving the other clients. */
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
-import type { ProcessCluster } from '../support/process-cluster.js';
+import { ProcessCluster } from '../support/process-cluster.js';
 import { RedisSocket, request } from '../support/redis-socket.js';
-import { startRelaxed } from './redis-cluster.js';
 
 const MANY = 100_000;
 const OK = '+OK\r\n';
@@ -12,7 +11,7 @@ let address = '';
 const clients: RedisSocket[] = [];
 
 beforeAll(async () => {
-  cluster = await startRelaxed({ mode: 'ecc', nodes: 1 });
+  cluster = await ProcessCluster.start({ mode: 'ecc', nodes: 1 });
   address = cluster.planOf('n1').redis;
 });
 afterAll(() => cluster?.stop());

@@ -4,8 +4,8 @@ import { Redis as Redis6 } from 'ioredis6';
 import { createClient as createClient5 } from 'redis5';
 import { createClient as createClient6 } from 'redis6';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import type { ProcessCluster } from '../support/process-cluster.js';
-import { someFollower, startRelaxed } from './redis-cluster.js';
+import { ProcessCluster } from '../support/process-cluster.js';
+import { someFollower } from './redis-cluster.js';
 
 const KEYS = Array.from({ length: 50 }, (_, i) => `scanned:${i}`);
 
@@ -13,7 +13,7 @@ let cluster: ProcessCluster | undefined;
 let port = 0;
 
 beforeAll(async () => {
-  cluster = await startRelaxed({ mode: 'ecc', nodes: 3, code: { k: 2, m: 1 } });
+  cluster = await ProcessCluster.start({ mode: 'ecc', nodes: 3, code: { k: 2, m: 1 } });
   port = Number(cluster.planOf(await someFollower(cluster)).redis.split(':')[1]);
 });
 afterAll(() => cluster?.stop());

@@ -1,7 +1,6 @@
 /** Tests the commands whose effects outlast a request or span all nodes: field expiry, functions, pauses and SWAPDB. */
 import { Cluster, Redis } from 'ioredis';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
-import { RELAXED_TIMEOUTS } from '../kv-conformance/processes.js';
 import { ProcessCluster } from '../support/process-cluster.js';
 import { until } from '../support/until.js';
 import { SHAPES } from './redis-cluster.js';
@@ -12,7 +11,7 @@ const libraryOf = (name: string, body: string): string =>
   `#!lua name=${name}\nserver.register_function('${name}', function(keys, args) ${body} end)`;
 
 describe.each(SHAPES)('in %s', (_, shape) => {
-  const flags = { ...RELAXED_TIMEOUTS[shape.mode], ...(shape.mode === 'ecc' && { persist: 'always' }) };
+  const flags = { ...(shape.mode === 'ecc' && { persist: 'always' }) };
   let cluster: ProcessCluster;
   let redis: Redis;
   const opened: Redis[] = [];

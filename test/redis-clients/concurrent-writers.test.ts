@@ -1,9 +1,9 @@
 /** Tests on real clusters that requests above the size of one atomic step lose no write of another client. */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
-import type { ProcessCluster } from '../support/process-cluster.js';
+import { ProcessCluster } from '../support/process-cluster.js';
 import { type Decoded, lastReply, pipeline, scalarsOf } from '../support/redis-replies.js';
 import { RedisSocket } from '../support/redis-socket.js';
-import { SHAPES, startRelaxed } from './redis-cluster.js';
+import { SHAPES } from './redis-cluster.js';
 
 const range = (length: number): number[] => Array.from({ length }, (_, i) => i);
 const MEMBERS = range(6_000).map((i) => `user:${i}`.padEnd(36, '.'));
@@ -15,7 +15,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
   let writer: RedisSocket;
 
   beforeAll(async () => {
-    cluster = await startRelaxed(shape);
+    cluster = await ProcessCluster.start(shape);
     clients = await Promise.all(cluster.founders.map((id) => RedisSocket.open(cluster.planOf(id).redis)));
     [client, writer] = clients as [RedisSocket, RedisSocket];
   });

@@ -1,6 +1,5 @@
 /** Tests consumers on real clusters: a large reply crosses nodes, and a queue drains at the memory limit. */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
-import { RELAXED_TIMEOUTS } from '../kv-conformance/processes.js';
 import { ProcessCluster } from '../support/process-cluster.js';
 import { type Decoded, lastReply, pipeline, scalarsOf } from '../support/redis-replies.js';
 import { RedisSocket } from '../support/redis-socket.js';
@@ -18,7 +17,6 @@ describe.each(SHAPES)('in %s', (_, shape) => {
 
   beforeAll(async () => {
     cluster = await ProcessCluster.start(shape, {
-      ...RELAXED_TIMEOUTS[shape.mode],
       'max-memory': '48mb',
       compression: 'off',
     });

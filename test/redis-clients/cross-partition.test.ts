@@ -1,8 +1,7 @@
 /** Tests commands, transactions and scripts whose keys are in several partitions, at the plain port of an ecc cluster. */
 import { Redis } from 'ioredis';
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
-import type { ProcessCluster } from '../support/process-cluster.js';
-import { startRelaxed } from './redis-cluster.js';
+import { ProcessCluster } from '../support/process-cluster.js';
 
 let cluster: ProcessCluster;
 let redis: Redis;
@@ -17,7 +16,7 @@ function connect(node = 0, db = 0): Redis {
 const times = <Item>(length: number, make: (i: number) => Item): Item[] => Array.from({ length }, (_, i) => make(i));
 
 beforeAll(async () => {
-  cluster = await startRelaxed({ mode: 'ecc', nodes: 3, code: { k: 2, m: 1 } });
+  cluster = await ProcessCluster.start({ mode: 'ecc', nodes: 3, code: { k: 2, m: 1 } });
   redis = connect();
 });
 beforeEach(async () => void (await redis.flushall()));

@@ -2,9 +2,9 @@
 import { Redis } from 'ioredis';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { DcacheClient } from '../../src/client/client.js';
-import type { ProcessCluster } from '../support/process-cluster.js';
+import { ProcessCluster } from '../support/process-cluster.js';
 import { RedisSocket } from '../support/redis-socket.js';
-import { SHAPES, startRelaxed } from './redis-cluster.js';
+import { SHAPES } from './redis-cluster.js';
 
 /** More than a flush of one database removes in one step. */
 const MANY = 3_000;
@@ -16,7 +16,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
   const portOf = (node: string): number => Number(cluster?.planOf(node).redis.split(':')[1]);
 
   beforeAll(async () => {
-    cluster = await startRelaxed(shape);
+    cluster = await ProcessCluster.start(shape);
     programs = DATABASES.map((db, i) => new Redis({ port: portOf(`n${i + 1}`), db }));
   });
   afterAll(async () => {

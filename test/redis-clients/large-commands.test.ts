@@ -1,9 +1,9 @@
 /** Tests commands and scripts above the size of one atomic step on real clusters, through every node. */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
-import type { ProcessCluster } from '../support/process-cluster.js';
+import { ProcessCluster } from '../support/process-cluster.js';
 import { type Decoded, decodeReply, lastReply, pipeline, scalarsOf } from '../support/redis-replies.js';
 import { RedisSocket } from '../support/redis-socket.js';
-import { SHAPES, startRelaxed } from './redis-cluster.js';
+import { SHAPES } from './redis-cluster.js';
 
 const MIB = 2 ** 20;
 const COUNT = 100_000;
@@ -32,7 +32,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
   let three: RedisSocket;
 
   beforeAll(async () => {
-    cluster = await startRelaxed(shape);
+    cluster = await ProcessCluster.start(shape);
     clients = await Promise.all(cluster.founders.map((id) => RedisSocket.open(cluster.planOf(id).redis)));
     [one, two, three] = clients as [RedisSocket, RedisSocket, RedisSocket];
   });

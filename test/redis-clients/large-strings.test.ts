@@ -4,8 +4,8 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { Prng } from '../../src/base/prng.js';
 import { startRedisServers } from '../../src/bench/rivals/redis.js';
 import { patterned } from '../core/store/store-fixture.js';
-import type { ProcessCluster } from '../support/process-cluster.js';
-import { SHAPES, startRelaxed } from './redis-cluster.js';
+import { ProcessCluster } from '../support/process-cluster.js';
+import { SHAPES } from './redis-cluster.js';
 
 const BYTES = 4 * 2 ** 20;
 const BITMAPS = ['dense', 'a', 'b', 'c'];
@@ -33,7 +33,10 @@ describe.each(SHAPES)('in %s', (_, shape) => {
   }
 
   beforeAll(async () => {
-    [cluster, servers] = await Promise.all([startRelaxed(shape), startRedisServers(0, new AbortController().signal)]);
+    [cluster, servers] = await Promise.all([
+      ProcessCluster.start(shape),
+      startRedisServers(0, new AbortController().signal),
+    ]);
     ours = new Redis(`redis://${cluster.planOf('n1').redis}`);
     theirs = new Redis(servers.ports[0] ?? 0);
     await same((client) => client.set('dense', Buffer.from(patterned(BYTES, 3))));

@@ -6,10 +6,10 @@ import { NEWER_COMMANDS } from './scripts/newer-commands.js';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { COMMANDS } from '../../src/redis/commands/command-table.js';
 import { testNearCache } from '../client/near/on-a-cluster.js';
-import type { ProcessCluster } from '../support/process-cluster.js';
+import { ProcessCluster } from '../support/process-cluster.js';
 import { RedisSocket } from '../support/redis-socket.js';
 import { testAcrossNodes } from './across-nodes.js';
-import { SHAPES, someFollower, startRelaxed } from './redis-cluster.js';
+import { SHAPES, someFollower } from './redis-cluster.js';
 import { CONNECTION } from './scripts/connection.js';
 import { DATABASES } from './scripts/databases.js';
 import { DCACHE_SPECIFIC } from './scripts/dcache-specific.js';
@@ -58,7 +58,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
   let address = '';
 
   beforeAll(async () => {
-    cluster = await startRelaxed(shape);
+    cluster = await ProcessCluster.start(shape);
     address = cluster.planOf(await someFollower(cluster)).redis;
   });
   afterAll(() => cluster?.stop());

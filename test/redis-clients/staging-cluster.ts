@@ -1,7 +1,6 @@
 /** Starts clusters that run every command as a staged batch, and writes to their keys concurrently. */
 import { expect } from 'vitest';
 import { STAGE_EVERYTHING_VARIABLE } from '../../src/node/config/stage-everything.js';
-import { RELAXED_TIMEOUTS } from '../kv-conformance/processes.js';
 import { type ClusterShape, ProcessCluster } from '../support/process-cluster.js';
 import { lastReply } from '../support/redis-replies.js';
 import type { RedisSocket } from '../support/redis-socket.js';
@@ -18,7 +17,7 @@ export async function startStaging(shape: ClusterShape): Promise<StagingCluster>
   const cluster = new ProcessCluster(shape);
   cluster.environmentOf = (id) => ({ [STAGE_EVERYTHING_VARIABLE]: id === 'n1' ? 'steps' : '1' });
   try {
-    await cluster.startAll(RELAXED_TIMEOUTS[shape.mode]);
+    await cluster.startAll();
   } catch (error) {
     await cluster.stop();
     throw error;

@@ -2,16 +2,16 @@
  * Tests atomicity: MULTI, WATCH and MSETNX where they differ from Redis, on keys in different hash slots, and scripts.
  */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
-import type { ProcessCluster } from '../support/process-cluster.js';
+import { ProcessCluster } from '../support/process-cluster.js';
 import { RedisSocket, request } from '../support/redis-socket.js';
-import { SHAPES, startRelaxed } from './redis-cluster.js';
+import { SHAPES } from './redis-cluster.js';
 
 describe.each(SHAPES)('in %s', (_, shape) => {
   let cluster: ProcessCluster | undefined;
   let client: RedisSocket;
 
   beforeAll(async () => {
-    cluster = await startRelaxed(shape);
+    cluster = await ProcessCluster.start(shape);
     client = await RedisSocket.open(cluster.planOf('n1').redis);
   });
   afterAll(async () => {

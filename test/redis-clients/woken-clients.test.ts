@@ -1,9 +1,9 @@
 /** Tests on real clusters that no client sees the state between a push and the pops of the clients that it wakes. */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
-import type { ProcessCluster } from '../support/process-cluster.js';
+import { ProcessCluster } from '../support/process-cluster.js';
 import { type Decoded, lastReply, pipeline } from '../support/redis-replies.js';
 import { RedisSocket } from '../support/redis-socket.js';
-import { SHAPES, startRelaxed } from './redis-cluster.js';
+import { SHAPES } from './redis-cluster.js';
 
 describe.each(SHAPES)('in %s', (_, shape) => {
   let cluster: ProcessCluster;
@@ -27,7 +27,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
   }
 
   beforeAll(async () => {
-    cluster = await startRelaxed(shape);
+    cluster = await ProcessCluster.start(shape);
     producer = await connect('n1');
   });
   afterAll(async () => {

@@ -1,10 +1,10 @@
 /** Tests what a second client can see of a pipeline (docs/internals/replication.md, I40). */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { runs } from '../support/effort.js';
-import type { ProcessCluster } from '../support/process-cluster.js';
+import { ProcessCluster } from '../support/process-cluster.js';
 import { RedisSocket, request } from '../support/redis-socket.js';
 import { until } from '../support/until.js';
-import { SHAPES, someFollower, startRelaxed } from './redis-cluster.js';
+import { SHAPES, someFollower } from './redis-cluster.js';
 
 type Pipeline = readonly (readonly string[])[];
 
@@ -40,7 +40,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
   }
 
   beforeAll(async () => {
-    cluster = await startRelaxed(shape);
+    cluster = await ProcessCluster.start(shape);
     // The first forwarded requests open the links between the nodes.
     for (const id of cluster.founders) {
       const client = await connect(id);

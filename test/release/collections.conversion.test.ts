@@ -6,12 +6,12 @@
  * conversion, which splits large records into small ones, makes the live bytes of the store grow.
  */
 import { describe, expect, test } from 'vitest';
-import { RELAXED_TIMEOUTS } from '../kv-conformance/processes.js';
 import { untilRedundant } from '../process/ecc-scenario.js';
 import type { ClusterShape } from '../support/process-cluster.js';
 import { decodeReply, scalarsOf } from '../support/redis-replies.js';
 import { RedisSocket } from '../support/redis-socket.js';
 import { send } from './contents.js';
+import { RELAXED_TIMEOUTS } from './relaxed-timeouts.js';
 import { ECC_OF_THREE, RAFT_OF_THREE, type ReleaseScenario, withRelease } from './release-scenario.js';
 import { RELEASES } from './releases.js';
 

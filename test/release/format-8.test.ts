@@ -2,10 +2,10 @@
 import { spawnSync } from 'node:child_process';
 import { beforeAll, describe, expect, test } from 'vitest';
 import { prepareRelease, releaseFolder } from '../../bin/tooling/releases.mjs';
-import { RELAXED_TIMEOUTS } from '../kv-conformance/processes.js';
 import { decodeReply } from '../support/redis-replies.js';
 import { needs } from '../support/requirements.js';
 import { COLLECTIONS, dump, expectSame, fill, send } from './contents.js';
+import { RELAXED_TIMEOUTS } from './relaxed-timeouts.js';
 import { ECC_OF_THREE, RAFT_OF_THREE, type ReleaseScenario, withRelease } from './release-scenario.js';
 import type { Release } from './releases.js';
 

@@ -7,7 +7,6 @@ import { Prng } from '../../../src/base/prng.js';
 import { cpuSecondsOf } from '../../../src/bench/measure/proc.js';
 import { median } from '../../../src/bench/measure/statistics.js';
 import { pause } from '../../../src/bench/run/stop-signals.js';
-import { RELAXED_TIMEOUTS } from '../../kv-conformance/processes.js';
 import { eccShape, RS_2_1 } from '../ecc/shapes.js';
 import { send } from '../resident/send.js';
 import type { Command } from '../resident/workloads.js';
@@ -107,7 +106,7 @@ export async function measureCommands(plan: CommandPlan, signal: AbortSignal): P
   try {
     for (const compression of ['off', 'on']) {
       const shape = mode === 'ecc' ? eccShape(RS_2_1) : ({ mode, nodes: 3 } as const);
-      clusters.push(await BenchCluster.start(shape, { ...RELAXED_TIMEOUTS[mode], compression }));
+      clusters.push(await BenchCluster.start(shape, { compression }));
     }
     for (const cluster of clusters) {
       const commands = [...fill()];

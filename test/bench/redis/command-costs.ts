@@ -4,7 +4,6 @@ import { Prng } from '../../../src/base/prng.js';
 import { runLanes } from '../../../src/bench/measure/load.js';
 import { cpuSecondsOf } from '../../../src/bench/measure/proc.js';
 import { median } from '../../../src/bench/measure/statistics.js';
-import { RELAXED_TIMEOUTS } from '../../kv-conformance/processes.js';
 import { eccShape, RS_2_1 } from '../ecc/shapes.js';
 import { BenchCluster } from '../shared/bench-cluster.js';
 
@@ -41,7 +40,7 @@ async function fill(client: Redis): Promise<void> {
 
 /** @param depth The number of commands that each connection has in flight. */
 export async function costsInCluster(rounds: number, depth: number): Promise<Record<string, Record<string, number>>> {
-  const cluster = await BenchCluster.start(eccShape(RS_2_1), { ...RELAXED_TIMEOUTS.ecc, compression: 'off' });
+  const cluster = await BenchCluster.start(eccShape(RS_2_1), { compression: 'off' });
   const clients = cluster.connectRedis(CONNECTIONS);
   const samples = new Map(Object.keys(COMMANDS).map((name) => [name, [] as number[]]));
   try {

@@ -4,9 +4,9 @@
  */
 import { afterAll, beforeAll, describe, test } from 'vitest';
 import { type RedisServers, redisVersion, startRedisServers } from '../../../src/bench/rivals/redis.js';
-import type { ProcessCluster } from '../../support/process-cluster.js';
+import { ProcessCluster } from '../../support/process-cluster.js';
 import { needsServer, NEWER_SERVERS } from '../newer-servers.js';
-import { SHAPES, startRelaxed } from '../redis-cluster.js';
+import { SHAPES } from '../redis-cluster.js';
 import { compareWorkload } from './compare-workload.js';
 import { Workload } from './workload.js';
 
@@ -27,7 +27,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
   let cluster: ProcessCluster;
 
   beforeAll(async () => {
-    cluster = await startRelaxed(shape);
+    cluster = await ProcessCluster.start(shape);
   });
   afterAll(() => cluster.stop());
 

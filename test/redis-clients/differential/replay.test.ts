@@ -7,12 +7,12 @@ import { Redis } from 'ioredis';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { startRedisServers } from '../../../src/bench/rivals/redis.js';
 import { Child } from '../../support/child.js';
-import { DCACHE, type ProcessCluster } from '../../support/process-cluster.js';
+import { DCACHE, ProcessCluster } from '../../support/process-cluster.js';
 import { RedisSocket } from '../../support/redis-socket.js';
 import { runInProcess } from '../../support/run-in-process.js';
 import { until } from '../../support/until.js';
 import { needsServer, NEWER_SERVERS } from '../newer-servers.js';
-import { SHAPES, startRelaxed } from '../redis-cluster.js';
+import { SHAPES } from '../redis-cluster.js';
 import { send } from './compare-workload.js';
 import type { Family } from './templates.js';
 import { MAX_TTL_MS, Workload } from './workload.js';
@@ -66,7 +66,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
   let ours: Redis;
 
   beforeAll(async () => {
-    cluster = await startRelaxed(shape);
+    cluster = await ProcessCluster.start(shape);
     ours = new Redis(`redis://${cluster.planOf('n2').redis}`);
   });
   afterAll(async () => {

@@ -4,7 +4,6 @@
  * redis-server is not installed. MATRIX_ROWS=REGEXP selects rows.
  */
 import { COMMANDS } from '../../../src/redis/commands/command-table.js';
-import { RELAXED_TIMEOUTS } from '../../kv-conformance/processes.js';
 import { ProcessCluster } from '../../support/process-cluster.js';
 import { needsServer, NEWER_SERVERS, newerServerFor } from '../newer-servers.js';
 import { SHAPES } from '../redis-cluster.js';
@@ -53,8 +52,7 @@ describe('compared with a real Redis', () => {
     let differences: readonly Difference[];
 
     beforeAll(async () => {
-      // A node closes its subscriptions after four election timeouts without a leader, which a starved machine can cause.
-      const cluster = await ProcessCluster.start(shape, { ...RELAXED_TIMEOUTS[shape.mode], 'election-ticks': '100' });
+      const cluster = await ProcessCluster.start(shape);
       const addresses = cluster.founders.map((id) => cluster.planOf(id).redis);
       differences = differencesOf(await observe(addresses, SELECTED).finally(() => cluster.stop()), reference);
     });

@@ -19,7 +19,6 @@ import { TYPE } from '../../../../src/redis/rdb/rdb-types.js';
 import { RdbWriter } from '../../../../src/redis/rdb/rdb-writer.js';
 import { ENTRIES, rdbOf } from '../../../redis/rdb/rdb-samples.js';
 import { NEWER_SERVERS, needsServer } from '../../../redis-clients/newer-servers.js';
-import { startRelaxed } from '../../../redis-clients/redis-cluster.js';
 import { Child } from '../../../support/child.js';
 import { noise } from '../../../support/noise.js';
 import { DCACHE, ProcessCluster } from '../../../support/process-cluster.js';
@@ -34,7 +33,7 @@ let cluster: ProcessCluster;
 let target: Redis;
 
 beforeAll(async () => {
-  cluster = await startRelaxed({ mode: 'ecc', nodes: 3 });
+  cluster = await ProcessCluster.start({ mode: 'ecc', nodes: 3 });
   target = new Redis(`redis://${cluster.planOf('n1').redis}`);
 });
 
