@@ -257,11 +257,11 @@ export class RedisConnection implements SocketReader, ClientConnection {
     if (this.pushes.due.length > 0) this.sendPushed();
     const { slots, socket } = this;
     let ready = 0;
-    while (ready < slots.length && slots[ready]?.reply !== undefined) ready++;
+    while (ready < slots.length && slots[ready]?.reply !== undefined)
+      this.readyBytes -= replyBytes(slots[ready++]?.reply);
     if (ready === 0) return;
     const done = ready === slots.length ? slots : slots.slice(0, ready);
     this.slots = done === slots ? NO_ITEMS : slots.slice(ready);
-    for (const { reply } of done) this.readyBytes -= replyBytes(reply);
     if (socket.destroyed || !socket.writable) return done.forEach(({ reply }) => releaseRedisReply(reply ?? null));
     if (socket.writableLength === 0) this.pushes.heldBytes = 0;
     const { output } = this.shared;
