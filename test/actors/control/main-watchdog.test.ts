@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { MainWatchdog } from '../../../src/actors/control/main-watchdog.js';
+import { MainWatchdog, MAX_STEP_MS } from '../../../src/actors/control/main-watchdog.js';
 
 test('a main thread hangs when its pulse has not changed for longer than the limit', () => {
   let pulse = 1;
@@ -17,6 +17,20 @@ test('a main thread hangs when its pulse has not changed for longer than the lim
   expect(watch.checkHung(2501)).toBe(true);
   expect(watch.checkHung(2502)).toBe(true);
   expect(reported).toEqual([true, false, true]);
+});
+
+test.each([
+  ['stops making progress', 3_000, 3_600],
+  ['never ends', Infinity, MAX_STEP_MS + 100],
+])('a long step counts as a hang only once it %s', (_, progressUntilMs, hungAtMs) => {
+  let nowMs = 0;
+  const watch = new MainWatchdog(
+    () => Int32Array.of(1, Math.min(nowMs, progressUntilMs)),
+    500,
+    () => undefined,
+  );
+  for (; !watch.checkHung(nowMs); nowMs += 100) expect(watch.longStepMs).toBe(nowMs > 500 ? nowMs : 0);
+  expect([nowMs, watch.longStepMs]).toEqual([hungAtMs, 0]);
 });
 
 test('a stall of the control thread does not make the main thread count as hung', () => {
