@@ -45,8 +45,9 @@ session.connect();
 await session.post('Profiler.enable');
 await session.post('Profiler.startPreciseCoverage', { callCount: true, detailed: false });
 
-// The work queue takes one callback per budget of time, which is not a cost of the request that the profiler slows down.
-(await import(`${dist}/base/scheduling/scheduler.js`)).clientWork.hasTime(Infinity);
+// The work queue takes one callback per budget, which would count for any request that the profiler slows down enough.
+const { clientWork } = await import(`${dist}/base/scheduling/scheduler.js`);
+clientWork.hasTime = clientWork.hasTime.bind(clientWork, 0);
 
 /** Returns the Redis and Redis Cluster ports of the first node. */
 async function startNodes() {
