@@ -10,7 +10,10 @@
  */
 import { copyBytes, toLatin1 } from '../../base/bytes.js';
 import type { Scheduler } from '../../base/scheduling/scheduler.js';
+import { WorkSequence } from '../../base/scheduling/work-queue.js';
 import type { KeyState, KeyWatch, KeyWatcher } from '../../core/store/watch/key-watch.js';
+import { afterSilence, type Probe } from '../peer-timeout.js';
+import { WAKE_UP } from './shared-reads.js';
 
 /** A position in a wait queue, as the client's node requests it. */
 export interface Ticket {
@@ -53,8 +56,8 @@ export interface WaitQueueOwner {
 }
 
 /**
- * The timeout for a wake-up. A node that takes longer may be hung, and its clients are skipped until it sends
- * something.
+ * The timeout for a wake-up. A node that is silent for longer may be hung, and its consumers are skipped until it
+ * sends something.
  */
 const WAKE_TIMEOUT_MS = 1_000;
 /** The time within which all nodes learn of a failover. */
@@ -79,7 +82,7 @@ interface QueueEntry {
   /** When it joined, on this node's monotonic clock. */
   readonly joinedAtMs: number;
   readonly reserves: Ticket['reserves'];
-  readonly from: { isLate: boolean };
+  readonly from: { isLate: boolean; readonly probe: Probe | undefined };
   /** The callback that wakes the client. It is undefined from a wake-up until the client reports the result. */
   wake: ((reason: WakeReason) => void) | undefined;
 }
@@ -96,13 +99,13 @@ export class WaitQueues {
   }
 
   /** Opens the queues for another node's link, or for this node. `close` removes all waiters that joined through it. */
-  open(): WaitQueueOwner & { close(): void } {
+  open(probe?: Probe): WaitQueueOwner & { close(): void } {
     const entries = new Map<number, QueueEntry>();
-    const from = { isLate: false };
+    const from = { isLate: false, probe };
     const onActivity = (): void => {
       if (!from.isLate) return;
       from.isLate = false;
-      for (const { queue } of entries.values()) queue.wakeSoon();
+      for (const { queue } of entries.values()) if (queue.takes) queue.wakeSoon();
     };
     const leave = (id: number): void => {
       const entry = entries.get(id);
@@ -124,7 +127,14 @@ export class WaitQueues {
       });
     const untilWoken = (ticket: Ticket): Promise<WakeReason> =>
       ticket.kind === PUSHER ? this.untilServed(ticket.key) : join(ticket);
-    return { untilWoken, leave, close: () => [...entries.keys()].forEach(leave) };
+    const close = (): void => {
+      // Its consumers are skipped until they have been removed.
+      from.isLate = true;
+      const removals = new WorkSequence(this.scheduler.work, WAKE_UP);
+      for (const entry of entries.values()) removals.add(() => entry.queue.remove(entry));
+      entries.clear();
+    };
+    return { untilWoken, leave, close };
   }
 
   private async untilServed(key: Uint8Array): Promise<WakeReason> {
@@ -152,13 +162,13 @@ function queueName(kind: string, key: Uint8Array): string {
   return `${kind.length} ${kind}${toLatin1(key)}`;
 }
 
-function canBeWoken({ wake, from }: QueueEntry): boolean {
-  return wake !== undefined && !from.isLate;
+function canBeWoken({ wake, from, queue }: QueueEntry): boolean {
+  return wake !== undefined && !(from.isLate && queue.takes);
 }
 
 class WaitQueue implements KeyWatcher {
   private readonly scheduler: Scheduler;
-  private readonly takes: boolean;
+  readonly takes: boolean;
   private readonly onAdvanced: () => void;
   private readonly onEmpty: () => void;
   /** The waiters, longest-waiting first. */
@@ -261,13 +271,15 @@ class WaitQueue implements KeyWatcher {
       return this.releasePushes(() => true);
     this.wakeCount++;
     this.isDue = false;
-    this.holdFor(entry, WAKE_TIMEOUT_MS);
+    // No client waits behind one that only reads, so it may take any time.
+    if (this.takes) this.holdFor(entry, WAKE_TIMEOUT_MS);
+    else this.hold = { entry, cancel: () => undefined };
     entry.wake?.(this.state === 'present' ? 'present' : 'unknown');
     entry.wake = undefined;
   }
 
   private holdFor(entry: QueueEntry | undefined, ms: number): void {
-    const cancel = this.scheduler.after(ms, () => {
+    const cancel = afterSilence(this.scheduler, ms, entry?.from.probe, () => {
       if (entry !== undefined) entry.from.isLate = true;
       this.wakeNext();
     });

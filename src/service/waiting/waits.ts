@@ -5,7 +5,9 @@
  */
 import { bytesEqual } from '../../base/bytes.js';
 import type { Scheduler } from '../../base/scheduling/scheduler.js';
+import { WorkSequence } from '../../base/scheduling/work-queue.js';
 import { primaryOfKey, type Topology, type TopologyUpdates } from '../topology.js';
+import { untilTurn, WAKE_UP } from './shared-reads.js';
 import { PUSHER, type Ticket, type WaitQueueOwner } from './wait-queues.js';
 
 /** The result of an attempt. `unsure` means that the key could not be queried and nothing was popped. */
@@ -59,9 +61,13 @@ export class Waits {
   /** The cached topology, which is slow to build. Undefined after a change. */
   private topology: Topology | undefined;
   private lastId = 0;
+  private readonly moves: WorkSequence;
+  /** The waits that have not been compared with the latest topology, oldest first. */
+  private unchecked: Iterator<Wait<unknown>, undefined> | undefined;
 
   constructor(deps: WaitsDeps) {
     this.deps = deps;
+    this.moves = new WorkSequence(deps.scheduler.work, WAKE_UP);
     deps.topology.listen(() => this.onTopology());
   }
 
@@ -102,14 +108,23 @@ export class Waits {
 
   private onTopology(): void {
     this.topology = undefined;
-    for (const [wait, entriesByWait] of this.entriesByWait) {
-      const moved = entriesByWait.map((entry) => {
-        if (entry.address === this.primaryOf(entry.ticket.key)) return entry;
-        leave(entry);
-        return this.join(wait, { ...entry.ticket, isBack: true });
-      });
-      this.entriesByWait.set(wait, moved);
+    this.unchecked = [...this.entriesByWait.keys()].values();
+    if (this.moves.length === 0 && this.entriesByWait.size > 0) this.moves.add(() => this.moveNext());
+  }
+
+  private moveNext(): boolean {
+    const wait = this.unchecked?.next().value;
+    if (wait === undefined) {
+      this.unchecked = undefined;
+      return false;
     }
+    const moved = this.entriesByWait.get(wait)?.map((entry) => {
+      if (entry.address === this.primaryOf(entry.ticket.key)) return entry;
+      leave(entry);
+      return this.join(wait, { ...entry.ticket, isBack: true });
+    });
+    if (moved !== undefined) this.entriesByWait.set(wait, moved);
+    return true;
   }
 
   private primaryOf(key: Uint8Array): string {
@@ -125,10 +140,12 @@ export class Waits {
   }
 
   private async enqueue(entry: QueueEntry): Promise<void> {
+    const { work } = this.deps.scheduler;
     let { ticket } = entry;
     for (let pauses = 0; !entry.isOver;) {
       entry.owner = this.deps.queueLinkTo(entry.address);
       const reason = (await entry.owner?.untilWoken(ticket)) ?? 'left';
+      if (!entry.isOver && !work.hasTime()) await untilTurn(work);
       if (reason !== 'left' || ++pauses > POLLS_WITHOUT_QUEUE) {
         pauses = 0;
         await this.tryAfterWake(entry, reason === 'present');
@@ -150,7 +167,9 @@ export class Waits {
   }
 
   private async pause({ isOver }: QueueEntry): Promise<void> {
-    if (!isOver) await new Promise<void>((resolve) => this.deps.scheduler.after(PAUSE_MS, resolve));
+    if (isOver) return;
+    const { scheduler } = this.deps;
+    await new Promise<void>((resolve) => scheduler.after(PAUSE_MS, () => scheduler.work.enqueue(WAKE_UP, resolve)));
   }
 }
 

@@ -1,5 +1,6 @@
 /** Tests clients of several nodes in the wait queues of their key's primary, in virtual time. */
 import { beforeEach, expect, test } from 'vitest';
+import { BUDGET_MS } from '../../../src/base/scheduling/work-queue.js';
 import { KeyWatch } from '../../../src/core/store/watch/key-watch.js';
 import { TopologyUpdates } from '../../../src/service/topology.js';
 import { WaitQueues } from '../../../src/service/waiting/wait-queues.js';
@@ -200,4 +201,23 @@ test.each([
   a.watch.onChanged(KEY, false, 'absent');
   await scheduler.settle();
   expect([served, a.watch.reservedMs(KEY)]).toEqual([answered, undefined]);
+});
+
+test('readers are woken in turns, and a slow one does not make its node count as hung', async () => {
+  const take = (): Promise<AttemptOutcome<string>> => {
+    checks++;
+    scheduler.hold(1);
+    return new Promise(() => undefined);
+  };
+  await b.wait('consumer');
+  checks = 0;
+  let checksInBudget = Infinity;
+  scheduler.nextIteration(() => (checksInBudget = checks));
+  for (let i = 0; i < 50; i++) b.waits.begin({ keys: [Buffer.from('feed')], kind: '', sinceMs: 0, take });
+  await scheduler.advance(10_000);
+  expect(checks).toBe(50);
+  // An iteration may use the rest of the previous budget too.
+  expect(checksInBudget).toBeLessThan(2 * BUDGET_MS);
+  await a.push();
+  expect(served).toEqual(['consumer']);
 });

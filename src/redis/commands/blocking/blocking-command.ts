@@ -1,8 +1,10 @@
 /** Implements blocking commands, which wait until a key has data. In scripts and transactions they do not block. */
 import { toLatin1 } from '../../../base/bytes.js';
 import { DcacheError } from '../../../base/errors.js';
+import { clientWork } from '../../../base/scheduling/scheduler.js';
 import { isStorableKey } from '../../../core/store/request-checks.js';
 import { probeOf } from '../../../core/store/watch/reservations.js';
+import { WAKE_UP } from '../../../service/waiting/shared-reads.js';
 import type { Ticket } from '../../../service/waiting/wait-queues.js';
 import type { AttemptOutcome } from '../../../service/waiting/waits.js';
 import { DISCONNECTED, type RedisClient } from '../../client/redis-client.js';
@@ -22,6 +24,7 @@ import { TooLargeForOneStep, YIELDED } from '../../requests/command-reply.js';
 import type { Reply } from '../../resp/replies.js';
 import type { Handler } from '../../spec/handler.js';
 import { extractKeys } from '../../spec/key-arguments.js';
+import { readSharing } from './share-read.js';
 
 export interface BlockingRow extends CommandRow {
   readonly handler: Handler;
@@ -37,6 +40,7 @@ const MAX_MS = 2 ** 31 - 1;
 const NOTHING = ['*-1\r\n', '$-1\r\n', '_\r\n'].map((text) => Buffer.from(text));
 const NULL_ARRAY: Reply = { type: 'null-array' };
 const TIMED_OUT: Reply = { type: 'null-array' };
+const shareTypeCheck = readSharing<boolean>();
 
 export function blockingCommand(group: CommandGroup, row: BlockingRow): Command {
   const { sourceKeys, argsForKey, timeout, handler, ...rest } = row;
@@ -132,7 +136,8 @@ async function waitInQueue(
     take: (key, isPresent) =>
       (isPresent && reserves ? popImmediately : popIfAvailable)(client, Buffer.from(key), waiting),
   });
-  const timer = waitMs > MAX_MS ? undefined : setTimeout(() => wait.stop(TIMED_OUT), waitMs);
+  const onTimeout = (): void => clientWork.enqueue(WAKE_UP, () => wait.stop(TIMED_OUT));
+  const timer = waitMs > MAX_MS ? undefined : setTimeout(onTimeout, waitMs);
   const removeAclListener = service.access.listen(() => {
     try {
       for (const key of keys) client.authContext.check({ type: 'inspect', key });
@@ -161,9 +166,11 @@ async function popImmediately(client: RedisClient, key: Buffer, waiting: Waiting
  * dies during it. A key of another type counts as empty.
  */
 async function popIfAvailable(client: RedisClient, key: Buffer, waiting: Waiting): Promise<AttemptOutcome<Reply>> {
-  const { group, needsKeys, take } = waiting;
+  const { group, kind, needsKeys, take } = waiting;
+  const check = (): Promise<boolean> => hasType(client, key, group);
   try {
-    if (!(await hasType(client, key, group)) && needsKeys !== true) return 'nothing';
+    const exists = await (kind === undefined ? shareTypeCheck(client, [key, Buffer.from(group)], check) : check());
+    if (!exists && needsKeys !== true) return 'nothing';
   } catch (error) {
     return errorOutcome(error, false);
   }

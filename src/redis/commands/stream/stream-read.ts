@@ -24,6 +24,7 @@ import { runHandler } from '../../exec/run-command.js';
 import type { Reply } from '../../resp/replies.js';
 import type { CommandContext } from '../../spec/handler.js';
 import { popOrBlock } from '../blocking/blocking-command.js';
+import { readSharing } from '../blocking/share-read.js';
 import { entryReply } from './stream-commands.js';
 import { readId } from './stream-id.js';
 
@@ -280,6 +281,9 @@ async function resolveLastIds(
   return words;
 }
 
+/** The replies of XREAD pin no value, so several connections can send the same one. */
+const shareRead = readSharing<Reply>();
+
 function readCommand(row: CommandRow): Command {
   const command: Command = toCommand('stream', {
     ...row,
@@ -297,9 +301,12 @@ function readCommand(row: CommandRow): Command {
       const attempt = async (): Promise<Reply> => runHandler(client, command, withoutBlock(words));
       const take = async (): Promise<Reply> => runHandler(client, command, words);
       // The consumers of a group share its entries, and every other reader gets all of them.
-      const kind = group && `group ${group[0].toString('latin1')}`;
-      const ofGroup = kind === undefined ? {} : ({ kind, needsKeys: true } as const);
-      return popOrBlock(client, keys.filter(isStorableKey), { waitMs, group: 'stream', attempt, take, ...ofGroup });
+      const shared = (): Promise<Reply> => shareRead(client, withoutBlock(words), attempt);
+      const reads =
+        group === undefined
+          ? { attempt: shared, take: shared }
+          : ({ attempt, take, kind: `group ${group[0].toString('latin1')}`, needsKeys: true } as const);
+      return popOrBlock(client, keys.filter(isStorableKey), { waitMs, group: 'stream', ...reads });
     },
   });
   return command;

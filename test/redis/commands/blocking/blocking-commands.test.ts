@@ -272,3 +272,16 @@ test('a node may disconnect workers instead of sending cluster errors, but not f
   await worker.ask('SET', 'a', '1');
   await expect(worker.ask('EXEC')).rejects.toThrow('the connection ended');
 });
+
+test('the readers of a stream share one read for each protocol', async () => {
+  const readers = await Promise.all(Array.from({ length: 40 }, () => port.connect()));
+  for (const reader of readers.slice(20)) await reader.ask('HELLO', '3');
+  const replies = readers.map((reader) => reader.ask('XREAD', 'BLOCK', '0', 'STREAMS', 'feed', '0'));
+  await untilWaiting(40);
+  let requests = 0;
+  intercept = () => void requests++;
+  await other.ask('XADD', 'feed', '1-1', 'f', 'v');
+  for (const [i, reply] of replies.entries()) expect(await reply).toMatch(i < 20 ? /^\*1.*1-1/s : /^%1.*1-1/s);
+  // Readers whose first wake-up is still in progress form further groups.
+  expect(requests).toBeLessThan(20);
+});
