@@ -132,6 +132,7 @@ export class Link {
   private waiting: WaitingFrame[] = [];
   private waitingBytes = 0;
   private open = true;
+  private isPaused = false;
   private fault: LinkFault | undefined;
   private cause = 'the peer closed it';
   /** The bytes read since the socket was last drained or had to yield to the next event-loop iteration. */
@@ -253,6 +254,14 @@ export class Link {
     const { backlogBytes } = this;
     if (backlogBytes > this.maxBacklogBytes)
       this.fail(new LinkFault('backlog', `the backlog reached ${backlogBytes} bytes`));
+  }
+
+  /** Stops or resumes reading at the accepting end, for backpressure. */
+  setPaused(isPaused: boolean): void {
+    if (isPaused === this.isPaused) return;
+    this.isPaused = isPaused;
+    if (isPaused) this.socket.pause();
+    else this.socket.resume();
   }
 
   /** Sends `frame` and nothing else, then closes. */
@@ -405,7 +414,7 @@ export class Link {
    * before the next keepalive.
    */
   private onKeepalive(): void {
-    this.missedKeepalives = this.activityCount > 0 ? 0 : this.missedKeepalives + 1;
+    this.missedKeepalives = this.activityCount > 0 || this.isPaused ? 0 : this.missedKeepalives + 1;
     this.activityCount = 0;
     if (this.missedKeepalives > MAX_MISSED_KEEPALIVES) {
       this.fail(
@@ -414,6 +423,8 @@ export class Link {
       return;
     }
     if (this.dialed !== undefined) this.socket.write(PING);
+    // The peer's pings are behind its unread frames.
+    else if (this.isPaused) this.socket.write(PONG);
     this.scheduleKeepalive();
   }
 

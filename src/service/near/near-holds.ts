@@ -58,6 +58,12 @@ interface Hold {
 
 /** The number of held keys marked as read in each maintenance round. */
 const TOUCHES_PER_ROUND = 256;
+/**
+ * Invalidations cannot wait for a turn (I30 c). A partition that sends this many within `BURST_MS` therefore tells further
+ * holders to drop all its keys, which takes one message each.
+ */
+export const MAX_BURST_RECALLS = 4_096;
+const BURST_MS = 50;
 
 export class NearHolds implements CachedCopies {
   readonly partition: number;
@@ -67,6 +73,7 @@ export class NearHolds implements CachedCopies {
   /** The holds by key tag. No list is empty. */
   private readonly byTag = new Map<number, Hold[]>();
   private untouched: Iterator<number, undefined> | undefined;
+  private burst = { endMs: -Infinity, recalls: 0 };
   private isProgressDue = false;
 
   constructor(deps: NearHoldsDeps) {
@@ -121,8 +128,22 @@ export class NearHolds implements CachedCopies {
     if (this.holds.size === 0 && others.length === 0) return;
     const tag = key === undefined ? ALL_KEYS : this.deps.tagOf(key);
     for (const recall of others) this.recalls.add(tag, recall);
-    const holds = tag === ALL_KEYS ? this.holds.values() : this.byTag.get(tag);
-    if (holds !== undefined) for (const hold of [...holds]) this.recallFrom(hold, tag);
+    if (tag === ALL_KEYS) return this.clear();
+    const holds = this.byTag.get(tag);
+    if (holds === undefined) return;
+    const nowMs = this.deps.scheduler.nowMs();
+    if (nowMs >= this.burst.endMs) this.burst = { endMs: nowMs + BURST_MS, recalls: 0 };
+    for (const hold of [...holds]) this.recallFrom(hold, ++this.burst.recalls > MAX_BURST_RECALLS ? ALL_KEYS : tag);
+  }
+
+  /** Invalidates everything without visiting each pair. */
+  private clear(): void {
+    this.byTag.clear();
+    for (const hold of [...this.holds.values()]) {
+      this.deps.rules.pairsLeft += hold.tags.size;
+      hold.tags.clear();
+      this.recallFrom(hold, ALL_KEYS);
+    }
   }
 
   recallAll(): void {

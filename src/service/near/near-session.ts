@@ -95,7 +95,8 @@ export class NearSession implements Holder {
    */
   onClosed(): void {
     this.isGone = true;
-    this.deps.scheduler.after(2 * NEAR_LEASE_MS, () => this.releaseAll());
+    const { scheduler } = this.deps;
+    scheduler.after(2 * NEAR_LEASE_MS, () => scheduler.work.enqueue('invalidate', () => this.releaseAll()));
   }
 
   recall(partition: number, tag: InvalidatedKeys, untilMs: number): Invalidation | undefined {

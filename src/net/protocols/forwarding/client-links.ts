@@ -20,8 +20,7 @@ import {
 } from '../../link/handshake.js';
 import { type LinkTimings, Link, type LinkProtocol } from '../../link/link.js';
 import { authContextWith } from '../../security/basic-login.js';
-import { TO_HOLDER, TO_NODE } from '../near/near-codec.js';
-import { NearEndpoint } from '../near/near-link.js';
+import { NearResponder } from '../near/near-link.js';
 import { linkSubscriberOf } from '../pubsub/link-subscriber.js';
 import type { PubSub } from '../pubsub/pubsub.js';
 import { ForwardingServer } from './forwarding-server.js';
@@ -112,7 +111,7 @@ export class ClientLinks {
     // After a change to the users, the client may have cached values that it is no longer allowed to read.
     const unsubscribeUsers = service.access.listen(() => link.close());
     this.nearLinks.add(link);
-    const end = new NearEndpoint(() => link, TO_HOLDER, TO_NODE, {
+    const end = new NearResponder(link, {
       onMessage: (message) => session.onMessage(message),
       onClosed: () => {
         unsubscribeUsers();
