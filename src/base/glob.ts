@@ -48,6 +48,12 @@ export function literalPrefix(pattern: Uint8Array): Uint8Array {
   return Uint8Array.from(prefix);
 }
 
+/** Returns text that every match contains: the longest literal in the pattern's head, before any class or escape. */
+export function requiredLiteral(pattern: string): string {
+  const [head = ''] = /^[^[\\]{0,256}/.exec(pattern) ?? [];
+  return head.split(/[*?]/).reduce((longest, part) => (part.length >= longest.length ? part : longest));
+}
+
 /** Returns the next pattern index if the element at `p` matches `byte`, otherwise -1. */
 function matchOne(pattern: Uint8Array, p: number, byte: number): number {
   switch (pattern[p]) {

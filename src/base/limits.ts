@@ -195,6 +195,8 @@ export const LIMITS = {
    */
   maxTrackedKeys: 100_000,
   maxTrackedPrefixes: 256,
+  /** Limits the estimated size of one node's table of tracked keys and their clients. */
+  maxTrackedBytes: 64 * MIB,
   /**
    * The maximum number of users in a cluster. All users are in the metadata of every snapshot, and are sent to the main
    * thread whenever one changes.

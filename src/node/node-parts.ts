@@ -48,6 +48,7 @@ import { RaftPlane } from './raft-plane.js';
 import { ClientFailover } from './redis/client-failover.js';
 import { PeerScripts } from './redis/peer-scripts.js';
 import { RedisPorts } from './redis/redis-ports.js';
+import { throttledPlane } from './throttled-plane.js';
 
 /** The reply to a client that speaks plaintext to a TLS port. */
 const REDIS: PortProtocol = {
@@ -164,7 +165,8 @@ export class NodeParts implements ControlEventsDeps {
       pause: (ms) => (ms <= 0 ? Promise.resolve() : pause(ms, undefined, { ref: false })),
       onFailed: () => this.metrics.counter('failedLogins', {}).add(),
     });
-    this.service = new RpcServer(store, this.topology, this.metrics, new Access(logins, false), workingMemory);
+    const plane = throttledPlane(store, (request, caller) => this.pubSub.window.throttle(request, caller));
+    this.service = new RpcServer(plane, this.topology, this.metrics, new Access(logins, false), workingMemory);
     const { service } = this;
     this.activity = new ActivityWatch(
       config.nodeId,

@@ -9,7 +9,7 @@
  * Slots are therefore computed as for any key (base/slots.ts), also by clients and earlier releases. A binary key of
  * database 0 that starts with a mark belongs to the marked database, which is true of one in 70 billion.
  */
-import { concatBytes, fromLatin1 } from '../../base/bytes.js';
+import { concatBytes, fromLatin1, toLatin1 } from '../../base/bytes.js';
 
 export const DATABASES = 16;
 /** The database number that stands for all databases. */
@@ -63,6 +63,11 @@ export function databaseOf(key: Uint8Array): number {
 /** Returns a view of the name by which clients know a key. */
 export function nameOf(key: Uint8Array): Uint8Array {
   return databaseOf(key) === 0 ? key : key.subarray(MARK_BYTES);
+}
+
+/** Works like `nameOf`, in Latin-1. */
+export function nameTextOf(key: string): string {
+  return key.charCodeAt(0) === MARK_BYTE ? toLatin1(nameOf(fromLatin1(key))) : key;
 }
 
 /** Formats a key for displays that span all databases. */

@@ -115,8 +115,11 @@ export interface Transaction {
 
 /** What commands need from a client's connection. */
 export interface ClientConnection extends AwaitedClient {
-  /** Sends a push message. An urgent one overtakes the replies that have not been sent. */
-  push(bytes: Uint8Array, isUrgent?: boolean): void;
+  /**
+   * Sends a push message. An urgent one overtakes the replies that have not been sent. A function is called before the
+   * next reply or ordinary message, and may then push urgent ones.
+   */
+  push(bytes: Uint8Array | (() => void), isUrgent?: boolean): void;
   /** Replies to the requests already started, and closes the connection. Later ones have no effect. */
   shutDown(): void;
   disconnect(): void;

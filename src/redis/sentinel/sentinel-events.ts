@@ -38,7 +38,7 @@ export class SentinelEvents {
   }
 
   publish(channel: string, text: string, audience?: Audience): void {
-    this.channels.deliver(new NumberedEvent(this.nextSequence++, channel, text, audience));
+    void this.channels.deliver(new NumberedEvent(this.nextSequence++, channel, text, audience));
   }
 
   /**
@@ -51,7 +51,7 @@ export class SentinelEvents {
     this.delayed.push(new NumberedEvent(this.nextSequence++, '+switch-master', text, audience));
     if (this.delayed.length > 1) return;
     setTimeout(() => {
-      for (const event of this.delayed.splice(0)) this.channels.deliver(event);
+      for (const event of this.delayed.splice(0)) void this.channels.deliver(event);
     }, SWITCH_DELAY_MS).unref();
   }
 

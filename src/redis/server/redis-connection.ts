@@ -254,7 +254,7 @@ export class RedisConnection implements SocketReader, ClientConnection {
   /** Sends the replies that are ready, up to the first that is not. */
   private flush(): void {
     this.isFlushDue = false;
-    if (this.pushes.due.length > 0) this.sendPushed();
+    if (this.pushes.isDue) this.sendPushed();
     const { slots, socket } = this;
     let ready = 0;
     while (ready < slots.length && slots[ready]?.reply !== undefined)
@@ -281,19 +281,22 @@ export class RedisConnection implements SocketReader, ClientConnection {
    * Queues a push message behind the replies to earlier requests, except that of a blocked command, which may wait
    * forever.
    */
-  push(bytes: Uint8Array, isUrgent = false): void {
+  push(bytes: Uint8Array | (() => void), isUrgent = false): void {
     const { slots, client, pushes } = this;
-    if (isUrgent || slots.length === (client.wait === undefined ? 0 : 1)) pushes.due.push(bytes);
+    if (typeof bytes === 'function') return pushes.defer(bytes);
+    if (!isUrgent) pushes.runDeferred();
+    if (isUrgent || slots.length === (client.wait === undefined ? 0 : 1)) pushes.add(bytes);
     else {
       this.deliver({ type: 'encoded', bytes });
       if (client.wait !== undefined) this.releaseQueuedPushes();
       if (!pushes.tryHold(bytes.length)) this.disconnect();
     }
-    if (isUrgent) this.sendPushed();
+    if (isUrgent || pushes.isFull) this.sendPushed(isUrgent);
     else this.resumeLater();
   }
 
-  private sendPushed(): void {
+  private sendPushed(isUrgent = false): void {
+    if (!isUrgent) this.pushes.runDeferred();
     this.client.stats.outputBytes += this.pushes.flushTo(this.socket);
     if (this.client.memory.output !== undefined || this.input.isPaused) this.accountOutput();
   }

@@ -3,12 +3,12 @@
  *
  * A reply and an invalidation arrive from other nodes by different paths. While a command on a key is unanswered, that
  * key's invalidation therefore waits for the reply; otherwise the client would have nothing to drop, and would then
- * keep the stale value forever. All other invalidations are written immediately.
+ * keep the stale value forever. All other invalidations overtake unsent replies.
  */
 import { fromLatin1, toLatin1 } from '../../base/bytes.js';
 import { LIMITS } from '../../base/limits.js';
 import { mayUseKey } from '../../core/cluster/users/users.js';
-import { nameOf } from '../../core/store/databases.js';
+import { nameOf, nameTextOf } from '../../core/store/databases.js';
 import type { Tracker } from '../../service/tracking/tracked-keys.js';
 import type { RedisClient } from '../client/redis-client.js';
 import type { Command } from '../definition/command.js';
@@ -47,6 +47,12 @@ class PendingCommand {
  * these a single change can be skipped: if it was another client's, this command's own change follows it.
  */
 const UNCONDITIONAL_WRITES = new Set('set setex psetex mset getset incr decr incrby decrby incrbyfloat'.split(' '));
+
+/** The parts of an invalidation message in each protocol. A batch is built as text, which needs no buffer per key. */
+const INVALIDATE = {
+  2: { header: '*3\r\n$7\r\nmessage\r\n$20\r\n__redis__:invalidate\r\n', all: '$-1\r\n' },
+  3: { header: '>2\r\n$10\r\ninvalidate\r\n', all: '_\r\n' },
+} as const;
 
 export class Tracking implements Tracker {
   options: TrackingOptions;
@@ -113,6 +119,11 @@ export class Tracking implements Tracker {
     this.invalidate(keys?.filter((key) => !this.pendingOwnWrites.delete(key) && !this.shouldDefer(key)));
   }
 
+  beforeOutput(flush: () => void): void {
+    this.client.connection.push(flush);
+    this.options.redirect?.connection.push(flush);
+  }
+
   private get ownWriteSets(): readonly Set<string>[] {
     return [this.pendingOwnWrites, ...this.unsent.map(({ own }) => own)];
   }
@@ -161,8 +172,9 @@ export class Tracking implements Tracker {
 
   private invalidate(keys: readonly string[] | undefined): void {
     const { client, options } = this;
-    const reportsFlushes = (key: Uint8Array): boolean => options.mode !== 'bcast' || this.mayAccess(key);
-    const names = keys === undefined ? null : [...new Set(keys)].map(fromLatin1).filter(reportsFlushes).map(nameOf);
+    const seesAll = options.mode !== 'bcast' || client.authContext.isUnrestricted();
+    const isVisible = (key: string): boolean => seesAll || this.mayAccess(fromLatin1(key));
+    const names = keys === undefined ? null : [...new Set(keys)].filter(isVisible).map(nameTextOf);
     if (names?.length === 0) return;
     const target = options.redirect ?? client;
     if (target !== client && (target.isQuitting || !client.others.has(target))) {
@@ -170,20 +182,21 @@ export class Tracking implements Tracker {
       if (client.protocol === 3) push(client, ['tracking-redir-broken', target.id]);
       return;
     }
-    for (const some of names === null ? [null] : groupByPrefix(names, options.prefixes)) {
-      if (target.protocol === 3) push(target, ['invalidate', some]);
-      else if (target !== client && target.isSubscribed) push(target, ['message', '__redis__:invalidate', some]);
+    if (target.protocol === 2 && (target === client || !target.isSubscribed)) return;
+    const { header, all } = INVALIDATE[target.protocol];
+    let text = names === null ? header + all : '';
+    for (const some of groupByPrefix(names ?? [], options.prefixes)) {
+      text += `${header}*${some.length}\r\n`;
+      for (const name of some) text += `$${name.length}\r\n${name}\r\n`;
     }
+    target.connection.push(Buffer.from(text, 'latin1'), true);
   }
 }
 
 /** Groups invalidated keys into messages as Redis does: one per prefix in broadcast mode, and otherwise one per key. */
-function groupByPrefix(names: readonly Uint8Array[], prefixes: readonly string[]): readonly (readonly Uint8Array[])[] {
+function groupByPrefix(names: readonly string[], prefixes: readonly string[]): readonly (readonly string[])[] {
   if (prefixes.length === 0) return names.map((name) => [name]);
-  const texts = names.map(toLatin1);
-  return prefixes
-    .map((prefix) => names.filter((_, i) => texts[i]?.startsWith(prefix)))
-    .filter(({ length }) => length > 0);
+  return prefixes.map((prefix) => names.filter((name) => name.startsWith(prefix))).filter(({ length }) => length > 0);
 }
 
 function push(client: RedisClient, items: readonly Reply[]): void {

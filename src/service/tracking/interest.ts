@@ -5,10 +5,13 @@
  * lease, however, so the wait for a hung node simply times out.
  */
 import { copyBytes, toLatin1 } from '../../base/bytes.js';
+import { forEachPaced } from '../../base/paced.js';
 import type { Scheduler } from '../../base/scheduling/scheduler.js';
+import { WorkSequence } from '../../base/scheduling/work-queue.js';
 import { nameOf } from '../../core/store/databases.js';
 import { Invalidation } from '../../core/store/watch/invalidations.js';
 import type { KeyWatch, KeyWatcher } from '../../core/store/watch/key-watch.js';
+import { afterSilence, type Probe } from '../peer-timeout.js';
 
 export interface InterestChange {
   /** The kind of change. `prefixes` replaces the earlier prefixes, which apply to names in any database. */
@@ -34,25 +37,32 @@ export class Interest {
   private readonly watch: KeyWatch;
   private readonly scheduler: Scheduler;
   private readonly invalidate: Invalidate;
+  private readonly probe: Probe | undefined;
+  private readonly cleanup: WorkSequence;
+  private keyWatcher = this.newKeyWatcher();
   /** The function that cancels the watch of each key, by key text. */
-  private readonly keys = new Map<string, () => void>();
-  private prefixes: readonly Uint8Array[] = [];
+  private keys = new Map<string, () => void>();
+  private prefixes = new Set<string>();
+  private prefixLengths: readonly number[] = [];
   private unwatchAll: (() => void) | undefined;
   /** The batch of the current step. */
   private batch: Batch | undefined;
   /** The number of batches that are overdue and still unacknowledged. Replies do not wait while there are any. */
   private overdue = 0;
 
-  constructor(watch: KeyWatch, scheduler: Scheduler, invalidate: Invalidate) {
+  constructor(watch: KeyWatch, scheduler: Scheduler, invalidate: Invalidate, probe?: Probe) {
     this.watch = watch;
     this.scheduler = scheduler;
     this.invalidate = invalidate;
+    this.probe = probe;
+    this.cleanup = new WorkSequence(scheduler.work, 'invalidate');
   }
 
   /** Applies a change, whose names are borrowed. */
   change({ type, names }: InterestChange): void {
     if (type === 'prefixes') {
-      this.prefixes = names.map(copyBytes);
+      this.prefixes = new Set(names.map(toLatin1));
+      this.prefixLengths = [...new Set(names.map(({ length }) => length))];
       this.unwatchAll?.();
       this.unwatchAll = names.length === 0 ? undefined : this.watch.watchAll(this.prefixWatcher);
       return;
@@ -64,18 +74,22 @@ export class Interest {
   }
 
   close(): void {
-    this.forget(undefined);
+    this.forgetAll();
     this.change({ type: 'prefixes', names: [] });
   }
 
-  private readonly keyWatcher: KeyWatcher = {
-    consumers: 0,
-    onChanged: (key, isAnnounced) => {
-      if (isAnnounced === true) return undefined;
-      this.forget(key);
-      return key !== undefined && this.hasPrefix(key) ? undefined : this.notify(key);
-    },
-  };
+  private newKeyWatcher(): KeyWatcher {
+    const watcher: KeyWatcher = {
+      consumers: 0,
+      onChanged: (key, isAnnounced) => {
+        if (isAnnounced === true || watcher !== this.keyWatcher) return undefined;
+        if (key === undefined) this.forgetAll();
+        else this.forget(key);
+        return key !== undefined && this.hasPrefix(key) ? undefined : this.notify(key);
+      },
+    };
+    return watcher;
+  }
 
   private readonly prefixWatcher: KeyWatcher = {
     consumers: 0,
@@ -84,16 +98,22 @@ export class Interest {
   };
 
   private hasPrefix(key: Uint8Array): boolean {
-    const name = nameOf(key);
-    return this.prefixes.some((prefix) => prefix.every((byte, i) => name[i] === byte));
+    const name = toLatin1(nameOf(key));
+    return this.prefixLengths.some((length) => this.prefixes.has(name.slice(0, length)));
   }
 
-  /** @param key Undefined means all keys. */
-  private forget(key: Uint8Array | undefined): void {
-    for (const text of key === undefined ? this.keys.keys() : [toLatin1(key)]) {
-      this.keys.get(text)?.();
-      this.keys.delete(text);
-    }
+  private forget(key: Uint8Array): void {
+    const text = toLatin1(key);
+    this.keys.get(text)?.();
+    this.keys.delete(text);
+  }
+
+  /** Replacing the watcher disables its watches at once, so they can be cancelled in slices. */
+  private forgetAll(): void {
+    const slices = forEachPaced(this.keys.values(), (cancel) => cancel());
+    this.keys = new Map();
+    this.keyWatcher = this.newKeyWatcher();
+    this.cleanup.add(() => !slices.next().done);
   }
 
   private notify(key: Uint8Array | undefined): Invalidation | undefined {
@@ -107,7 +127,7 @@ export class Interest {
 
   private async send({ keys = [], invalidation }: Batch): Promise<void> {
     this.batch = undefined;
-    const cancel = this.scheduler.after(MAX_WAIT_MS, () => {
+    const cancel = afterSilence(this.scheduler, MAX_WAIT_MS, this.probe, () => {
       this.overdue++;
       invalidation.end();
     });

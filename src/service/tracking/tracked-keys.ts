@@ -9,18 +9,14 @@
  */
 import { fromLatin1, toLatin1 } from '../../base/bytes.js';
 import { LIMITS } from '../../base/limits.js';
+import { ITEMS_PER_SLICE, type Paced } from '../../base/paced.js';
 import type { Scheduler } from '../../base/scheduling/scheduler.js';
-import { nameOf } from '../../core/store/databases.js';
+import { WorkSequence } from '../../base/scheduling/work-queue.js';
 import { primaryOfKey, type Topology, type TopologyUpdates } from '../topology.js';
 import type { InterestChange } from './interest.js';
+import { InvalidationQueue, KeyBatch, type Tracker } from './invalidation-queue.js';
 
-/** A client with a client-side cache. Keys are in their stored form, as Latin-1 strings. */
-export interface Tracker {
-  /** The name prefixes for which the client is notified, whether or not it has read the keys. */
-  readonly prefixes: readonly string[];
-  /** @param keys The invalidated keys, or undefined for all keys. */
-  onInvalidated(keys: readonly string[] | undefined): void;
-}
+export type { Tracker };
 
 export interface TrackedKeysDeps {
   readonly topology: Pick<TopologyUpdates, 'current' | 'listen'>;
@@ -34,22 +30,35 @@ export interface TrackedKeysDeps {
 
 interface Tracked {
   readonly address: string;
-  readonly trackers: Set<Tracker>;
+  /** The clients that have read the key. Those that have stopped tracking stay until the next sweep. */
+  readonly readers: Set<InvalidationQueue>;
   /** Undefined once the key's primary has acknowledged the tracking request. */
   known: Promise<void> | undefined;
 }
 
 /** The backoff before prefixes are resent to a node that has not accepted them. */
 const PAUSE_MS = 500;
+/** The approximate heap sizes of a key without its text, and of one reader in a set that has just doubled. */
+const KEY_BYTES = 300;
+const PAIR_BYTES = 40;
 
 export class TrackedKeys {
   private readonly deps: TrackedKeysDeps;
-  /** The trackers, each with its keys. */
-  private readonly trackers = new Map<Tracker, Set<string>>();
-  /** The trackers that have prefixes. */
+  private readonly deliveries: WorkSequence;
+  /** The work that no writer waits for. */
+  private readonly cleanup: WorkSequence;
+  private readonly trackers = new Map<Tracker, InvalidationQueue>();
+  /** The trackers that have prefixes, and the latest batch that all of them have been given. */
   private readonly broadcasters = new Set<Tracker>();
+  private broadcast: KeyBatch | undefined;
   /** The tracked keys, oldest first. */
-  private readonly keys = new Map<string, Tracked>();
+  private keys = new Map<string, Tracked>();
+  private keyBytes = 0;
+  /** The number of (key, reader) pairs, and of those whose reader has stopped tracking. */
+  private pairs = 0;
+  private stalePairs = 0;
+  private isSweepDue = false;
+  private hasStalePrefixes = false;
   /** The nodes that have been sent the prefixes. */
   private announced: readonly string[] = [];
   private knownTopology: Topology | undefined;
@@ -59,6 +68,8 @@ export class TrackedKeys {
 
   constructor(deps: TrackedKeysDeps) {
     this.deps = deps;
+    this.deliveries = new WorkSequence(deps.scheduler.work, 'invalidate');
+    this.cleanup = new WorkSequence(deps.scheduler.work, 'invalidate');
     deps.topology.listen(() => {
       this.knownTopology = undefined;
       this.reset();
@@ -69,37 +80,51 @@ export class TrackedKeys {
 
   /** Adds a tracker, or updates it after its prefixes have changed. Resolves once it receives their invalidations. */
   async add(tracker: Tracker): Promise<void> {
-    if (!this.trackers.has(tracker)) this.trackers.set(tracker, new Set());
+    if (!this.trackers.has(tracker)) this.trackers.set(tracker, new InvalidationQueue(tracker, this.deliveries));
     if (tracker.prefixes.length === 0) return;
     this.broadcasters.add(tracker);
+    this.broadcast = undefined;
     await this.publishPrefixes();
   }
 
   remove(tracker: Tracker): void {
-    const own = [...(this.trackers.get(tracker) ?? [])];
-    this.untrack(own.filter((key) => this.keys.get(key)?.trackers.size === 1));
-    for (const key of own) this.keys.get(key)?.trackers.delete(tracker);
+    const queue = this.trackers.get(tracker);
+    if (queue === undefined) return;
+    queue.tracker = undefined;
     this.trackers.delete(tracker);
-    if (this.broadcasters.delete(tracker)) void this.publishPrefixes();
+    this.stalePairs += queue.pairs;
+    this.maybeSweep();
+    if (!this.broadcasters.delete(tracker)) return;
+    this.hasStalePrefixes = true;
+    this.cleanup.add(() => void (this.hasStalePrefixes && this.publishPrefixes()));
   }
 
   /** Tracks a key. Returns a promise that the read must await, if there is one. The promise never rejects. */
   track(tracker: Tracker, key: string): Promise<void> | undefined {
-    const tracked = this.keys.get(key) ?? this.begin(key);
-    tracked.trackers.add(tracker);
-    this.trackers.get(tracker)?.add(key);
-    return tracked.known;
+    const queue = this.trackers.get(tracker);
+    if (queue === undefined) return undefined;
+    if (this.bytes >= LIMITS.maxTrackedBytes) this.dropOldest();
+    const { readers, known } = this.keys.get(key) ?? this.begin(key);
+    if (!readers.has(queue)) this.countPair(queue, 1);
+    readers.add(queue);
+    return known;
   }
 
-  /** Handles the changes that an Interest reports. */
-  onChanged(changed: readonly Uint8Array[]): void {
-    if (changed.length === 0) return this.dropAll();
+  /** The estimated size of the table. */
+  get bytes(): number {
+    return this.keyBytes + this.pairs * PAIR_BYTES;
+  }
+
+  /** Handles the changes that an Interest reports. Resolves when the clients have been notified. */
+  onChanged(changed: readonly Uint8Array[]): Promise<void> {
     const keys = changed.map(toLatin1);
+    if (keys.length === 0) this.dropAll();
     this.invalidate(keys);
-    const names = this.broadcasters.size === 0 ? [] : changed.map((key) => toLatin1(nameOf(key)));
-    for (const tracker of this.broadcasters) {
-      for (const prefix of tracker.prefixes) tracker.onInvalidated(keys.filter((_, i) => names[i]?.startsWith(prefix)));
-    }
+    const batches: KeyBatch[] = [];
+    if (this.broadcasters.size > 0)
+      for (const key of keys) if (!this.broadcast?.tryAdd(key)) batches.push((this.broadcast = new KeyBatch(key)));
+    for (const batch of batches) this.addToBroadcasters(batch);
+    return new Promise((resolve) => this.deliveries.add(resolve));
   }
 
   /** Handles a broken link, after which that node has forgotten this node's interests. */
@@ -136,7 +161,8 @@ export class TrackedKeys {
       tracked.known = undefined;
       if (!isKnown) this.invalidate([key]);
     });
-    const tracked: Tracked = { address, trackers: new Set(), known };
+    const tracked: Tracked = { address, readers: new Set(), known };
+    this.keyBytes += KEY_BYTES + key.length;
     this.keys.set(key, tracked);
     return tracked;
   }
@@ -146,39 +172,97 @@ export class TrackedKeys {
    * deleted before it.
    */
   private dropOldest(): void {
-    const oldest: string[] = [];
-    for (const key of this.keys.keys()) if (oldest.push(key) >= LIMITS.maxTrackedKeys / 100) break;
-    for (const [tracker, keys] of this.untrack(oldest)) tracker.onInvalidated(keys);
-  }
-
-  private invalidate(changed: readonly string[]): void {
-    for (const [tracker, keys] of this.take(changed)) tracker.onInvalidated(keys);
-  }
-
-  /** Works like `take`, for keys that their primaries still watch. */
-  private untrack(keys: readonly string[]): ReadonlyMap<Tracker, string[]> {
-    const byAddress = new Map<string, Uint8Array[]>();
-    for (const key of keys) addTo(byAddress, this.keys.get(key)?.address ?? '', fromLatin1(key));
-    for (const [address, names] of byAddress) void this.deps.announce(address, { type: 'untrack', names });
-    return this.take(keys);
-  }
-
-  /** Removes the keys from the table, and returns the removed keys of each tracker. */
-  private take(keys: readonly string[]): ReadonlyMap<Tracker, string[]> {
-    const keysByTracker = new Map<Tracker, string[]>();
-    for (const key of keys) {
-      for (const tracker of this.keys.get(key)?.trackers ?? []) {
-        this.trackers.get(tracker)?.delete(key);
-        addTo(keysByTracker, tracker, key);
-      }
-      this.keys.delete(key);
+    const oldest: [string, Tracked][] = [];
+    let bytes = 0;
+    for (const [key, tracked] of this.keys) {
+      bytes += KEY_BYTES + key.length + tracked.readers.size * PAIR_BYTES;
+      if (oldest.push([key, tracked]) >= LIMITS.maxTrackedKeys / 100 || bytes >= LIMITS.maxTrackedBytes / 100) break;
     }
-    return keysByTracker;
+    this.drop(oldest);
   }
 
+  /** Works like `invalidate`, for keys that their primaries still watch. */
+  private drop(entries: readonly (readonly [string, Tracked])[]): void {
+    this.invalidate(entries.map(([key]) => key));
+    this.untrack(entries);
+  }
+
+  /** Moves keys from the table to the queues of their readers. That takes one step, but only an append for each pair. */
+  private invalidate(keys: readonly string[]): void {
+    const begun: (readonly [InvalidationQueue, KeyBatch])[] = [];
+    for (const key of keys) {
+      for (const queue of this.keys.get(key)?.readers ?? []) {
+        this.countPair(queue, -1);
+        const batch = queue.tracker && queue.collect(key);
+        if (batch !== undefined) begun.push([queue, batch]);
+      }
+      if (this.keys.delete(key)) this.keyBytes -= KEY_BYTES + key.length;
+    }
+    for (const [queue, batch] of begun) queue.add(batch);
+  }
+
+  private countPair(queue: InvalidationQueue, change: number): void {
+    queue.pairs += change;
+    this.pairs += change;
+    if (queue.tracker === undefined) this.stalePairs += change;
+  }
+
+  private addToBroadcasters(batch: KeyBatch | 'all'): void {
+    for (const tracker of this.broadcasters) this.trackers.get(tracker)?.add(batch);
+  }
+
+  /** Cancels the interest in keys that have left the table, unless they have been tracked again since. */
+  private untrack(entries: readonly (readonly [string, Tracked])[]): void {
+    const byAddress = new Map<string, Uint8Array[]>();
+    for (const [key, { address }] of entries)
+      if (this.keys.get(key)?.address !== address) addTo(byAddress, address, fromLatin1(key));
+    for (const [address, names] of byAddress) void this.deps.announce(address, { type: 'untrack', names });
+  }
+
+  /** Sweeping only when half of the pairs are stale takes amortized constant time, without an index by reader. */
+  private maybeSweep(): void {
+    if (this.isSweepDue || this.stalePairs === 0 || this.stalePairs < this.pairs / 2) return;
+    this.isSweepDue = true;
+    const slices = this.sweep();
+    this.cleanup.add(() => !slices.next().done);
+  }
+
+  private *sweep(): Paced<void> {
+    const { keys } = this;
+    const unread: [string, Tracked][] = [];
+    let visited = 0;
+    for (const [key, tracked] of keys) {
+      if (keys !== this.keys) break;
+      const { readers } = tracked;
+      visited += readers.size;
+      for (const queue of readers) if (queue.tracker === undefined && readers.delete(queue)) this.countPair(queue, -1);
+      if (readers.size === 0) unread.push([key, tracked]);
+      if (visited < ITEMS_PER_SLICE) continue;
+      visited = 0;
+      this.drop(unread.splice(0));
+      yield;
+    }
+    this.drop(unread);
+    this.isSweepDue = false;
+    this.maybeSweep();
+  }
+
+  /** Replaces the table, so that no pair is visited. */
   private dropAll(): void {
-    this.untrack([...this.keys.keys()]);
-    for (const tracker of this.trackers.keys()) tracker.onInvalidated(undefined);
+    const old = this.keys.entries();
+    this.keys = new Map();
+    this.keyBytes = this.pairs = this.stalePairs = 0;
+    this.broadcast = undefined;
+    for (const queue of this.trackers.values()) {
+      queue.pairs = 0;
+      queue.add('all');
+    }
+    this.cleanup.add(() => {
+      const slice: [string, Tracked][] = [];
+      for (const entry of old) if (slice.push(entry) === ITEMS_PER_SLICE) break;
+      this.untrack(slice);
+      return slice.length === ITEMS_PER_SLICE;
+    });
   }
 
   private reset(): void {
@@ -192,7 +276,7 @@ export class TrackedKeys {
    */
   private async resendPrefixes(): Promise<void> {
     await this.publishPrefixes();
-    for (const tracker of this.broadcasters) tracker.onInvalidated(undefined);
+    this.addToBroadcasters('all');
   }
 
   private async publishPrefixes(): Promise<void> {
@@ -202,6 +286,7 @@ export class TrackedKeys {
     for (const address of this.announced)
       if (!leaders.includes(address)) void announce(address, { type: 'prefixes', names: [] });
     this.announced = leaders;
+    this.hasStalePrefixes = false;
     const answers = await Promise.all(
       leaders.map((address) => this.announceToPrimary(address, { type: 'prefixes', names })),
     );

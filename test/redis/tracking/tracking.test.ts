@@ -1,9 +1,11 @@
 /** Tests client-side caching on one node. */
-import { afterEach, beforeEach, expect, test } from 'vitest';
+import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
+import { WorkSequence } from '../../../src/base/scheduling/work-queue.js';
 import type { KvReply } from '../../../src/core/store/requests.js';
 import { Access } from '../../../src/service/access.js';
 import { FakeRedisPort } from '../../support/fake-redis-port.js';
 import type { RedisSocket } from '../../support/redis-socket.js';
+import { waitFor } from '../../support/wait-for.js';
 import { EmptyCache } from '../scripts/empty-cache.js';
 
 let access: Access;
@@ -44,7 +46,7 @@ test('a key that was read is invalidated once, and nothing is tracked for a clie
   await send(writer, 'SET b 1', 'SELECT 2', 'SET a 1', 'SET a 2', 'SET c 1');
   expect(await send(reader)).toBe('invalidate a');
   await send(reader, 'CLIENT TRACKING OFF');
-  expect(port.watch.isEmpty).toBe(true);
+  await waitFor('the sweep has had its turn', () => port.watch.isEmpty);
 });
 
 test('an invalidation never overtakes the reply with its key, and waits for no other reply', async () => {
@@ -115,4 +117,15 @@ test('a client with replies turned off still gets push messages', async () => {
   const silent = ['CLIENT REPLY OFF', 'GET a', 'INCR a', 'NONSENSE', 'CLIENT REPLY ON'];
   expect(await send(reader, 'CLIENT TRACKING ON', ...silent)).toBe('invalidate a');
   expect(await send(reader, 'CLIENT REPLY SKIP', 'INCR a', 'INCR a')).toBe(':3');
+});
+
+test.each([false, true])('an invalidation without a turn precedes later replies (redirect: %s)', async (redirects) => {
+  const id = (await reader.ask('CLIENT', 'ID')).slice(1, -2);
+  if (redirects) await send(await port.connect(), `CLIENT TRACKING ON REDIRECT ${id}`, 'GET a');
+  else await send(reader, 'CLIENT TRACKING ON', 'GET a');
+  onTestFinished(() => void vi.restoreAllMocks());
+  const add = vi.spyOn(WorkSequence.prototype, 'add').mockReturnValue();
+  void port.node.pubSub.tracked.onChanged([Buffer.from('a')]);
+  add.mockRestore();
+  expect(await send(reader, 'ECHO later')).toBe('invalidate a later');
 });

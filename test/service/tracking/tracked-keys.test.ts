@@ -21,7 +21,7 @@ beforeEach(() => {
   topology = new TopologyUpdates(() => eccTopology(['here', 'there'], 1, ['there'], 1));
   const interest = new Interest(watch, scheduler, async (keys) => {
     await new Promise<void>((resolve) => scheduler.after(link.delayMs, resolve));
-    tracked.onChanged(keys);
+    await tracked.onChanged(keys);
   });
   tracked = new TrackedKeys({
     topology,
@@ -34,7 +34,11 @@ beforeEach(() => {
 });
 
 async function client(...prefixes: string[]): Promise<Tracker> {
-  const tracker: Tracker = { prefixes, onInvalidated: (keys = ['all']) => announced.push(...keys) };
+  const tracker: Tracker = {
+    prefixes,
+    onInvalidated: (keys = ['all']) => announced.push(...keys),
+    beforeOutput: () => undefined,
+  };
   await tracked.add(tracker);
   return tracker;
 }
@@ -96,4 +100,47 @@ test('clients stop waiting for a silent primary once it is replaced', async () =
   topology.maybePublish();
   await waiting;
   expect(announced).toContain('all');
+});
+
+function spendBudget(): void {
+  while (scheduler.work.hasTime()) scheduler.hold(1);
+}
+
+test.each([[[]], [['a', 'b']]])('with prefixes %j, changes that wait for a turn form one batch', async (prefixes) => {
+  const onInvalidated = (keys: readonly string[] = []): void => void announced.push(keys.join());
+  const tracker = { prefixes, onInvalidated, beforeOutput: () => undefined };
+  await tracked.add(tracker);
+  if (prefixes.length === 0) for (const key of 'ab') await tracked.track(tracker, key);
+  spendBudget();
+  for (const key of 'abc') void tracked.onChanged([Buffer.from(key)]).then(() => announced.push('done'));
+  await scheduler.settle();
+  expect(announced).toEqual(['a,b', 'done', 'done', 'done']);
+});
+
+test.each([
+  ['a change of topology', () => topology.maybePublish()],
+  ['a flush', () => watch.onAllChanged()],
+])('the cleanup after %s spares a key that is tracked again', async (_, clear) => {
+  const tracker = await client();
+  for (let i = 0; i < 5_000; i++) await tracked.track(tracker, `${i}`);
+  spendBudget();
+  clear();
+  expect(watch.isEmpty).toBe(false);
+  if (tracked.bytes > 0) await scheduler.advance(10);
+  void tracked.track(tracker, '4999');
+  await scheduler.settle();
+  watch.onChanged(Buffer.from('4999'));
+  await scheduler.advance(10);
+  expect([announced, watch.isEmpty, tracked.bytes]).toEqual([['all', '4999'], true, 0]);
+});
+
+test('the table is bounded in bytes, and is emptied when its clients have left', async () => {
+  const trackers = await Promise.all(Array.from({ length: 1_000 }, () => client()));
+  for (let i = 0; i < 1_700; i++) for (const tracker of trackers) void tracked.track(tracker, `${i}`);
+  expect(tracked.bytes).toBeLessThan(LIMITS.maxTrackedBytes);
+  expect(announced.filter((key) => key === '0')).toHaveLength(1_000);
+  spendBudget();
+  for (const tracker of trackers) tracked.remove(tracker);
+  await scheduler.settle();
+  expect([tracked.bytes, watch.isEmpty]).toEqual([0, true]);
 });

@@ -39,6 +39,8 @@ export class KeyWatch {
    * The number of watched keys with each hash, so that a write to any other key need not convert its key to a string.
    */
   private readonly hashes = new Map<number, number>();
+  /** The number of keys of each watcher, so that a flush need not visit the keys. */
+  private readonly keyCounts = new Map<KeyWatcher, number>();
   private readonly allKeyWatchers = new Set<KeyWatcher>();
   /** The listeners of `watchQueue` by key in Latin-1. No set is empty. */
   private readonly queueListeners = new Map<string, Set<() => void>>();
@@ -76,12 +78,15 @@ export class KeyWatch {
   watch(key: Uint8Array, watcher: KeyWatcher): () => void {
     const [text, hash] = [toLatin1(key), hashOf(key)];
     const watchers = this.watchers.get(text) ?? new Set();
-    if (watchers.size === 0) this.countHash(hash, 1);
+    if (watchers.size === 0) addCount(this.hashes, hash, 1);
+    if (!watchers.has(watcher)) addCount(this.keyCounts, watcher, 1);
     this.watchers.set(text, watchers.add(watcher));
     return () => {
-      if (!watchers.delete(watcher) || watchers.size > 0) return;
+      if (!watchers.delete(watcher)) return;
+      addCount(this.keyCounts, watcher, -1);
+      if (watchers.size > 0) return;
       this.watchers.delete(text);
-      this.countHash(hash, -1);
+      addCount(this.hashes, hash, -1);
     };
   }
 
@@ -134,20 +139,19 @@ export class KeyWatch {
 
   /** Reports that any key may differ from what this node has seen, as after a flush, a snapshot or a failover. */
   onAllChanged(): readonly Invalidation[] {
-    const all = new Set(this.allKeyWatchers);
-    for (const watchers of this.watchers.values()) for (const watcher of watchers) all.add(watcher);
+    const all = new Set([...this.allKeyWatchers, ...this.keyCounts.keys()]);
     return [...all].flatMap((watcher) => watcher.onChanged(undefined) ?? []);
   }
 
   private watchersOf(key: Uint8Array): ReadonlySet<KeyWatcher> | undefined {
     return this.hashes.size > 0 && this.hashes.has(hashOf(key)) ? this.watchers.get(toLatin1(key)) : undefined;
   }
+}
 
-  private countHash(hash: number, change: number): void {
-    const count = (this.hashes.get(hash) ?? 0) + change;
-    if (count === 0) this.hashes.delete(hash);
-    else this.hashes.set(hash, count);
-  }
+function addCount<Key>(counts: Map<Key, number>, key: Key, change: number): void {
+  const count = (counts.get(key) ?? 0) + change;
+  if (count === 0) counts.delete(key);
+  else counts.set(key, count);
 }
 
 /** Returns the FNV-1a hash, truncated to a small integer that needs no heap allocation. */

@@ -1,6 +1,16 @@
-/** This module tracks the subscribers of each channel at this node. */
-import { toLatin1 } from '../../../base/bytes.js';
-import { matchesGlob } from '../../../base/glob.js';
+/**
+ * This module tracks the subscribers of each channel at this node, and delivers messages to them under the work budget.
+ * All messages share one queue, so every subscriber sees them in the order of their arrival.
+ */
+import { copyBytes, toLatin1 } from '../../../base/bytes.js';
+import { matchesGlob, requiredLiteral } from '../../../base/glob.js';
+import type { Paced } from '../../../base/paced.js';
+import { clientWork } from '../../../base/scheduling/scheduler.js';
+import { type ClientWork, WorkSequence } from '../../../base/scheduling/work-queue.js';
+
+/** A step ends after matching or delivering about this many bytes. Each match and delivery adds a fixed cost. */
+const STEP_BYTES = 64 * 1024;
+const ITEM_BYTES = 256;
 
 /** The kind of a subscription. Sharded channels have their own namespace, and no pattern matches them. */
 export type Subject = 'channel' | 'pattern' | 'shard';
@@ -8,14 +18,20 @@ export type Subject = 'channel' | 'pattern' | 'shard';
 /** A published message. Subscribers must not retain its bytes, which may be reused. */
 export class Message {
   readonly isSharded: boolean;
-  readonly channel: Uint8Array;
-  readonly data: Uint8Array;
+  channel: Uint8Array;
+  data: Uint8Array;
   private readonly encodings = new Map<string | number, Uint8Array>();
 
   constructor(isSharded: boolean, channel: Uint8Array, data: Uint8Array) {
     this.isSharded = isSharded;
     this.channel = channel;
     this.data = data;
+  }
+
+  /** Replaces the borrowed bytes with copies. */
+  retain(): void {
+    this.channel = copyBytes(this.channel);
+    this.data = copyBytes(this.data);
   }
 
   /** Returns the message in the named encoding, which is built once for all subscribers that use it. */
@@ -36,7 +52,10 @@ export interface Subscriber {
 
 interface Listeners {
   readonly name: Uint8Array;
-  readonly subscribers: Set<Subscriber>;
+  /** For a pattern, text that every match contains. Searching for it rules out most channels at less cost. */
+  readonly literal: string;
+  /** The subscribers, each with the number of the first message that arrived after it subscribed. */
+  readonly subscribers: Map<Subscriber, number>;
 }
 
 export class Channels {
@@ -45,6 +64,12 @@ export class Channels {
     pattern: new Map(),
     shard: new Map(),
   };
+  private readonly deliveries: WorkSequence;
+  private nextNumber = 0;
+
+  constructor(work: ClientWork = clientWork) {
+    this.deliveries = new WorkSequence(work, 'publish');
+  }
 
   get isEmpty(): boolean {
     const { channel, pattern, shard } = this.bySubject;
@@ -54,9 +79,10 @@ export class Channels {
   /** Adds a subscription and retains `name`. */
   add(subject: Subject, name: Uint8Array, subscriber: Subscriber): void {
     const text = toLatin1(name);
-    const known = this.bySubject[subject].get(text);
-    if (known !== undefined) known.subscribers.add(subscriber);
-    else this.bySubject[subject].set(text, { name, subscribers: new Set([subscriber]) });
+    const literal = subject === 'pattern' ? requiredLiteral(text) : '';
+    const listeners: Listeners = this.bySubject[subject].get(text) ?? { name, literal, subscribers: new Map() };
+    if (!listeners.subscribers.has(subscriber)) listeners.subscribers.set(subscriber, this.nextNumber);
+    this.bySubject[subject].set(text, listeners);
   }
 
   remove(subject: Subject, name: Uint8Array, subscriber: Subscriber): void {
@@ -68,20 +94,46 @@ export class Channels {
 
   /**
    * Delivers a message to all local subscribers and returns the number of deliveries. A subscriber with several
-   * matching subscriptions receives it several times.
+   * matching subscriptions receives it several times. The message's bytes are borrowed for the call.
    */
-  deliver(message: Message): number {
-    const { channel, pattern, shard } = this.bySubject;
-    const named = (message.isSharded ? shard : channel).get(toLatin1(message.channel));
+  deliver(message: Message): number | Promise<number> {
+    if (this.isEmpty) return 0;
+    const steps = this.deliverPaced(message, this.nextNumber++);
     let receivers = 0;
-    const deliver = ({ subscribers }: Listeners, by: Uint8Array | undefined): void => {
-      receivers += subscribers.size;
-      for (const subscriber of subscribers) subscriber.onMessage(message, by);
-    };
-    if (named !== undefined) deliver(named, undefined);
-    if (message.isSharded) return receivers;
-    for (const listeners of pattern.values()) {
-      if (matchesGlob(listeners.name, message.channel)) deliver(listeners, listeners.name);
+    let onDone = (count: number): void => void (receivers = count);
+    this.deliveries.add(() => {
+      const next = steps.next();
+      if (next.done === true) onDone(next.value);
+      return next.done !== true;
+    });
+    if (this.deliveries.length === 0) return receivers;
+    message.retain();
+    return new Promise((resolve) => (onDone = resolve));
+  }
+
+  private *deliverPaced(message: Message, number: number): Paced<number> {
+    const { channel, pattern, shard } = this.bySubject;
+    const text = toLatin1(message.channel);
+    const named = (message.isSharded ? shard : channel).get(text);
+    const matches = named === undefined ? [] : [named];
+    const itemBytes = ITEM_BYTES + message.channel.length;
+    let bytes = 0;
+    for (const listeners of message.isSharded ? [] : pattern.values()) {
+      if (text.includes(listeners.literal) && matchesGlob(listeners.name, message.channel)) matches.push(listeners);
+      if ((bytes += itemBytes + listeners.name.length) < STEP_BYTES) continue;
+      bytes = 0;
+      yield;
+    }
+    let receivers = 0;
+    for (const listeners of matches) {
+      for (const [subscriber, firstNumber] of listeners.subscribers) {
+        if (firstNumber > number) break;
+        subscriber.onMessage(message, listeners === named ? undefined : listeners.name);
+        receivers++;
+        if ((bytes += itemBytes + message.data.length) < STEP_BYTES) continue;
+        bytes = 0;
+        yield;
+      }
     }
     return receivers;
   }

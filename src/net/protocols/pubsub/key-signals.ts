@@ -5,8 +5,9 @@
 import { DcacheError } from '../../../base/errors.js';
 import { eventLoopScheduler } from '../../../base/scheduling/scheduler.js';
 import type { KeyWatch } from '../../../core/store/watch/key-watch.js';
+import type { Probe } from '../../../service/peer-timeout.js';
 import type { TopologyUpdates } from '../../../service/topology.js';
-import { Interest, type InterestChange } from '../../../service/tracking/interest.js';
+import { Interest, type InterestChange, type Invalidate } from '../../../service/tracking/interest.js';
 import { TrackedKeys } from '../../../service/tracking/tracked-keys.js';
 import { WaitQueues } from '../../../service/waiting/wait-queues.js';
 import { Waits } from '../../../service/waiting/waits.js';
@@ -14,6 +15,11 @@ import type { Link } from '../../link/link.js';
 import type { LinkPool } from '../../link/link-pool.js';
 import type { PeerLink } from './peer-link.js';
 import { type Answer, type PubSubRequest, NOTHING } from './pubsub-requests.js';
+import type { SendWindow } from './send-window.js';
+
+/** The approximate heap size of an invalidated key without its bytes. */
+const KEY_BYTES = 256;
+const PROBE_SELF: Probe = () => Promise.resolve(true);
 
 export interface KeySignalsDeps {
   readonly topology: Pick<TopologyUpdates, 'current' | 'listen'>;
@@ -36,19 +42,22 @@ export class KeySignals {
   private readonly queues: WaitQueues;
   private readonly watch: KeyWatch;
   private readonly links: LinkPool<PeerLink>;
+  private readonly window: SendWindow;
 
-  constructor({ topology, ownAddress, watch }: KeySignalsDeps, links: LinkPool<PeerLink>) {
+  constructor({ topology, ownAddress, watch }: KeySignalsDeps, links: LinkPool<PeerLink>, window: SendWindow) {
+    this.window = window;
     this.watch = watch;
     this.links = links;
     this.queues = new WaitQueues(watch, eventLoopScheduler);
-    const interest = new Interest(watch, eventLoopScheduler, (keys) => Promise.resolve(this.tracked.onChanged(keys)));
+    const invalidate: Invalidate = (keys) => window.count(sizeOf(keys), this.tracked.onChanged(keys));
+    const interest = new Interest(watch, eventLoopScheduler, invalidate, PROBE_SELF);
     const announce = async (address: string, change: InterestChange): Promise<boolean> => {
       if (address !== ownAddress) return address !== '' && (await this.links.to(address)?.ask(change)) !== undefined;
       interest.change(change);
       return true;
     };
     this.tracked = new TrackedKeys({ topology, announce, scheduler: eventLoopScheduler });
-    const own = this.queues.open();
+    const own = this.queues.open(PROBE_SELF);
     this.waits = new Waits({
       topology,
       queueLinkTo: (address) => (address === ownAddress ? own : address === '' ? undefined : this.links.to(address)),
@@ -58,11 +67,16 @@ export class KeySignals {
 
   /** @param link The link on which the node at the address `from` sends its requests. */
   respondTo(from: string, link: Link): KeyResponder {
-    const owner = this.queues.open();
-    const interest = new Interest(this.watch, eventLoopScheduler, async (names) => {
+    const probe: Probe = async () => (await this.links.to(from)?.probe()) === true;
+    const owner = this.queues.open(probe);
+    const invalidate: Invalidate = async (names) => {
+      const peer = this.links.to(from);
+      const delivered = peer?.ask({ type: 'changed', names });
+      if (peer && delivered) void this.window.count(sizeOf(names), peer.unlessSilent(delivered));
       // That node detects missed signals when its own link closes.
-      if ((await this.links.to(from)?.ask({ type: 'changed', names })) === undefined) link.close();
-    });
+      if ((await delivered) === undefined) link.close();
+    };
+    const interest = new Interest(this.watch, eventLoopScheduler, invalidate, probe);
     const answer: KeyResponder['answer'] = (request) => {
       switch (request.type) {
         case 'turn':
@@ -78,8 +92,7 @@ export class KeySignals {
           interest.change(request);
           return NOTHING;
         case 'changed':
-          this.tracked.onChanged(request.names);
-          return NOTHING;
+          return this.tracked.onChanged(request.names).then(() => NOTHING);
         default:
           throw new DcacheError('INVALID_ARGUMENT', `a node does not serve ${request.type} for another node`);
       }
@@ -90,4 +103,8 @@ export class KeySignals {
     };
     return { answer, close };
   }
+}
+
+function sizeOf(keys: readonly Uint8Array[]): number {
+  return keys.reduce((bytes, key) => bytes + KEY_BYTES + key.length, 0);
 }

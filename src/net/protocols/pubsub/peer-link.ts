@@ -25,6 +25,10 @@ const TIMINGS: LinkTimings = { keepaliveMs: 1_000, handshakeMs: 1_000 };
 /** A node that answers pings but leaves a request unanswered for this long is stuck, so its link is dropped. */
 const REPLY_TIMEOUT_MS = 60_000;
 const SILENCE_CHECK_MS = 50;
+/** A keepalive can be overdue after a stall of a quarter second, so a node also gets this many checks to answer. */
+const SILENT_CHECKS = 20;
+/** A blocked client may wait for a key indefinitely, and deliveries for as long as their backlog takes. */
+const UNTIMED: ReadonlySet<PubSubRequest['type']> = new Set(['turn', 'publish', 'changed']);
 
 interface Call extends RpcCall {
   readonly resolve: (answer: Answer | undefined) => void;
@@ -52,10 +56,10 @@ export class PeerLink implements LinkProtocol, WaitQueueOwner {
     onTimeout: () => this.link.fail(new LinkFault('silent', `no reply within ${REPLY_TIMEOUT_MS} ms`)),
   });
   private readonly batch = new Batch('requests');
-  /** The callers of `askUnlessSilent` that are waiting. */
+  /** The callers of `unlessSilent` that are waiting. */
   private readonly waiting = new Set<Call['resolve']>();
   private isCheckScheduled = false;
-  /** The number of consecutive checks that found the node silent. One alone may follow a stall of this thread. */
+  /** The number of checks since the last answer. Unlike time, it does not grow during a stall of this thread. */
   private silentChecks = 0;
   /** The reason why the link was refused, or empty if none was given. */
   refusal = '';
@@ -81,8 +85,7 @@ export class PeerLink implements LinkProtocol, WaitQueueOwner {
   ask(request: PubSubRequest): Promise<Answer | undefined> {
     if (!this.link.isOpen) return Promise.resolve(undefined);
     return new Promise((resolve) => {
-      // A blocked client may wait for a key indefinitely.
-      const deadlineMs = request.type === 'turn' ? Infinity : realScheduler.nowMs() + REPLY_TIMEOUT_MS;
+      const deadlineMs = UNTIMED.has(request.type) ? Infinity : realScheduler.nowMs() + REPLY_TIMEOUT_MS;
       const call = { id: 0, sequence: 0, deadlineMs, resolve };
       this.calls.add(call);
       this.lastNumber = call.id;
@@ -91,11 +94,14 @@ export class PeerLink implements LinkProtocol, WaitQueueOwner {
     });
   }
 
-  /** Works like `ask`, but does not wait for a node whose keepalive is overdue. It still gets the request if it resumes. */
-  askUnlessSilent(request: PubSubRequest): Promise<Answer | undefined> {
-    const answer = this.ask(request);
-    if (this.silentChecks > 0 && this.link.isResponsive) this.silentChecks = 0;
-    if (this.silentChecks > 1) return Promise.resolve(undefined);
+  /** Resolves with whether the node answers a request that has no effect. */
+  async probe(): Promise<boolean> {
+    return (await this.ask({ type: 'count', subject: 'channel', names: [] })) !== undefined;
+  }
+
+  /** Stops waiting for the result of `ask` if the node is silent. It still gets the request if it resumes. */
+  unlessSilent(answer: Promise<Answer | undefined>): Promise<Answer | undefined> {
+    if (this.isSilent) return Promise.resolve(undefined);
     return new Promise((resolve) => {
       this.waiting.add(resolve);
       void answer.then((found) => this.waiting.delete(resolve) && resolve(found));
@@ -103,13 +109,17 @@ export class PeerLink implements LinkProtocol, WaitQueueOwner {
     });
   }
 
+  private get isSilent(): boolean {
+    return this.silentChecks >= SILENT_CHECKS && this.link.isReady && !this.link.isResponsive;
+  }
+
   private scheduleSilenceCheck(): void {
     if (this.isCheckScheduled || this.waiting.size === 0) return;
     this.isCheckScheduled = true;
     realScheduler.after(SILENCE_CHECK_MS, () => {
       this.isCheckScheduled = false;
-      this.silentChecks = this.link.isReady && !this.link.isResponsive ? this.silentChecks + 1 : 0;
-      if (this.silentChecks <= 1) return this.scheduleSilenceCheck();
+      this.silentChecks++;
+      if (!this.isSilent) return this.scheduleSilenceCheck();
       for (const resolve of this.waiting) resolve(undefined);
       this.waiting.clear();
     });
@@ -130,6 +140,7 @@ export class PeerLink implements LinkProtocol, WaitQueueOwner {
 
   onFrames(frames: readonly Frame[]): boolean {
     let isKept = false;
+    this.silentChecks = 0;
     this.calls.onRead();
     for (const { type, payload } of frames) {
       if (type === 'answers') {

@@ -10,6 +10,7 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { DcacheError } from '../../../base/errors.js';
 import type { Logger } from '../../../base/log.js';
+import { clientWork } from '../../../base/scheduling/scheduler.js';
 import { nowMs } from '../../../platform/system/real-timers.js';
 import type { Connected } from '../../../service/reports/activity/connected-clients.js';
 import type { Link, LinkProtocol } from '../../link/link.js';
@@ -22,6 +23,7 @@ import { PeerLink } from './peer-link.js';
 import { type Answer, type PubSubRequest, NOTHING } from './pubsub-requests.js';
 import { PubSubResponder } from './responder.js';
 import { mayUseChannel } from './rights.js';
+import { SendWindow, WINDOW_BYTES } from './send-window.js';
 
 /** The backoff before an unreachable node is retried. */
 const PAUSE_MS = 500;
@@ -41,6 +43,7 @@ export interface PubSubDeps extends KeySignalsDeps {
 export class PubSub {
   private readonly deps: PubSubDeps;
   private readonly local = new Channels();
+  readonly window = new SendWindow(clientWork);
   /** The links to other nodes, by client address. */
   private readonly links = new LinkPool(nowMs, (address) => this.dial(address));
   /** The nodes that have a link to this node. */
@@ -62,19 +65,29 @@ export class PubSub {
     this.deps = deps;
     topology.listen(() => (this.addresses = undefined));
     this.notifications = new Notifications(watch, (channel, data) => void this.publish(false, channel, data));
-    this.keys = new KeySignals(deps, this.links);
+    this.keys = new KeySignals(deps, this.links, this.window);
     this.waits = this.keys.waits;
     this.tracked = this.keys.tracked;
   }
 
   /**
-   * Publishes a message and resolves with the cluster-wide number of receivers as soon as it is known. The message is
-   * sent before this returns.
+   * Publishes a message and resolves with the cluster-wide number of receivers as soon as it is known. Messages are
+   * sent in the order of the calls, and their bytes are borrowed for the call.
    */
   publish(isSharded: boolean, channel: Uint8Array, data: Uint8Array): Promise<number> {
+    const message = new Message(isSharded, channel, data);
+    const send = (): Promise<number> =>
+      this.window.count(message.channel.length + message.data.length, this.deliverEverywhere(message));
+    if (this.window.isOpen) return send();
+    message.retain();
+    return new Promise((resolve) => this.window.whenOpen(() => resolve(send())));
+  }
+
+  private async deliverEverywhere(message: Message): Promise<number> {
+    const { isSharded, channel, data } = message;
     const answers = this.broadcast({ type: 'publish', isSharded, channel, data });
-    const local = this.local.deliver(new Message(isSharded, channel, data));
-    return answers.then((found) => found.reduce((sum, { numbers }) => sum + (numbers[0] ?? 0), local));
+    const local = await this.local.deliver(message);
+    return (await answers).reduce((sum, { numbers }) => sum + (numbers[0] ?? 0), local);
   }
 
   /** Subscribes, and resolves once the subscriber receives what is published at any node. */
@@ -133,6 +146,8 @@ export class PubSub {
     const keys = this.keys.respondTo(from, link);
     return new PubSubResponder({
       link,
+      // A node that keeps to its window is always read, so that its other requests do not wait for deliveries.
+      maxPendingBytes: 2 * WINDOW_BYTES,
       answer: (request) => this.answer(request, keys),
       onClosed: (fault) => {
         keys.close();
@@ -160,7 +175,9 @@ export class PubSub {
     switch (request.type) {
       case 'publish': {
         const { isSharded, channel, data } = request;
-        return { numbers: [this.local.deliver(new Message(isSharded, channel, data))], names: [] };
+        const receivers = this.local.deliver(new Message(isSharded, channel, data));
+        const toAnswer = (count: number): Answer => ({ numbers: [count], names: [] });
+        return typeof receivers === 'number' ? toAnswer(receivers) : receivers.then(toAnswer);
       }
       case 'count':
         return { numbers: request.names.map((name) => this.local.count(request.subject, name)), names: [] };
@@ -181,8 +198,7 @@ export class PubSub {
   /** Sends the node a request, so that the link is established by the time this resolves. */
   private async connectTo(address: string): Promise<Answer> {
     this.links.resetBackoff(address);
-    if (this.others.includes(address))
-      await this.links.to(address)?.ask({ type: 'count', subject: 'channel', names: [] });
+    if (this.others.includes(address)) await this.links.to(address)?.probe();
     return NOTHING;
   }
 
@@ -198,7 +214,7 @@ export class PubSub {
       const wasLost = this.links.hasFailed(address);
       const link = this.links.to(address);
       // A node whose link was lost is not awaited.
-      return link === undefined || (wasLost && !link.isReady) ? [] : [link.askUnlessSilent(request)];
+      return link === undefined || (wasLost && !link.isReady) ? [] : [link.unlessSilent(link.ask(request))];
     });
     const answers = await Promise.all(pending);
     return answers.filter((answer) => answer !== undefined);

@@ -2,41 +2,55 @@
  * This module is the responding end of a Pub/Sub link. Requests are processed in the order in which they were written.
  */
 import { asDcacheError } from '../../../base/errors.js';
+import { clientWork } from '../../../base/scheduling/scheduler.js';
 import { type Frame, type LinkFault, unexpectedFrame } from '../../link/frame.js';
 import type { Link, LinkProtocol, LinkLimits, LinkEnd } from '../../link/link.js';
+import { PacedInput } from '../../link/paced-input.js';
 import type { Message } from './channels.js';
 import { type Answer, Batch, type PubSubRequest, decodeRequests, PUBSUB_LIMITS } from './pubsub-requests.js';
 
 export interface ResponderDeps {
   readonly link: Link;
   readonly maxPayloadBytes?: number | undefined;
+  /** The size of the waiting requests and undelivered messages at which the link is no longer read. */
+  readonly maxPendingBytes?: number;
   /** Handles a request. It may throw, or reject with, a DcacheError. */
   answer(request: PubSubRequest, number: number): Answer | Promise<Answer>;
-  /** Called once when the link closes. */
+  /** Called once when the link has closed and its requests have been started. */
   onClosed(fault: LinkFault | undefined): void;
 }
 
 export class PubSubResponder implements LinkProtocol {
   readonly limits: LinkLimits;
   private readonly deps: ResponderDeps;
+  private readonly input: PacedInput;
   private readonly answers = new Batch('answers');
   private readonly messages = new Batch('messages');
 
   constructor(deps: ResponderDeps) {
     this.limits = { ...PUBSUB_LIMITS, maxPayloadBytes: deps.maxPayloadBytes ?? PUBSUB_LIMITS.maxPayloadBytes };
     this.deps = deps;
+    this.input = new PacedInput(deps.link, clientWork, 'pubsub', deps.maxPendingBytes);
   }
 
   onFrames(frames: readonly Frame[]): boolean {
     for (const { type, payload } of frames) {
       if (type !== 'requests') throw unexpectedFrame(type);
-      for (const [number, request] of decodeRequests(payload)) this.take(number, request);
+      const requests = decodeRequests(payload);
+      const meanBytes = Math.ceil(payload.length / requests.length);
+      for (const [number, request] of requests) {
+        this.input.add(meanBytes, () => {
+          const answered = this.take(number, request);
+          // Other replies may depend on further input, as a wake-up does.
+          return request.type === 'publish' ? answered : undefined;
+        });
+      }
     }
-    return true;
+    return this.input.isEmpty;
   }
 
   onClosed({ fault }: LinkEnd): void {
-    this.deps.onClosed(fault);
+    this.input.add(0, () => this.deps.onClosed(fault));
   }
 
   /**
@@ -48,13 +62,13 @@ export class PubSubResponder implements LinkProtocol {
     this.deps.link.onBatched(this.messages.bytes);
   }
 
-  private take(number: number, request: PubSubRequest): void {
+  private take(number: number, request: PubSubRequest): Promise<void> | void {
     const refuse = (error: unknown): void =>
       this.add(number, { numbers: [], names: [], failure: asDcacheError(error) });
     try {
       const answer = this.deps.answer(request, number);
-      if (answer instanceof Promise) answer.then((found) => this.add(number, found), refuse);
-      else this.add(number, answer);
+      if (answer instanceof Promise) return answer.then((found) => this.add(number, found), refuse);
+      this.add(number, answer);
     } catch (error) {
       refuse(error);
     }

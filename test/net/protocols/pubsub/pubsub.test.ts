@@ -6,6 +6,7 @@ import { Link } from '../../../../src/net/link/link.js';
 import type { Message, Subject, Subscriber } from '../../../../src/net/protocols/pubsub/channels.js';
 import type { PubSub } from '../../../../src/net/protocols/pubsub/pubsub.js';
 import { PeerLink } from '../../../../src/net/protocols/pubsub/peer-link.js';
+import { realScheduler } from '../../../../src/platform/system/real-timers.js';
 import type { Topology } from '../../../../src/service/topology.js';
 import { FakeCache, NO_ADMIN } from '../../../support/fake-cache.js';
 import { newPubSub } from '../../../support/fake-pubsub.js';
@@ -148,4 +149,29 @@ test('a publisher does not wait for a silent node, which gets the messages when 
   vi.restoreAllMocks();
   expect(await publish(a, '3')).toBe(1);
   expect(received.texts).toEqual(['1', '2', '3']);
+});
+
+test('a node whose keepalive is overdue is counted if it answers soon afterwards', async () => {
+  const { start } = await cluster(2);
+  const [a, b] = [await start(0), await start(1)];
+  await listen(b);
+  onTestFinished(() => void vi.restoreAllMocks());
+  const flush = vi.spyOn(PeerLink.prototype, 'flush').mockReturnValue();
+  vi.spyOn(Link.prototype, 'isResponsive', 'get').mockReturnValue(false);
+  const timers = vi.spyOn(realScheduler, 'after');
+  const first = publish(a, '1');
+  await waitFor('several silence checks have passed', () => timers.mock.calls.length > 5);
+  flush.mockRestore();
+  expect(await Promise.all([first, publish(a, '2')])).toEqual([1, 1]);
+});
+
+test('more messages than the backlog of a link holds are all delivered and counted', async () => {
+  const { start } = await cluster(2);
+  const [a, b] = [await start(0), await start(1)];
+  const received: unknown[] = [];
+  await b.pubSub.subscribe('channel', [CHANNEL], { onMessage: ({ data }) => received.push(data[0]) });
+  const borrowed = Buffer.alloc(1024 * 1024);
+  const numbers = Array.from({ length: 220 }, (_, i) => i);
+  const counts = await Promise.all(numbers.map((i) => a.pubSub.publish(false, CHANNEL, borrowed.fill(i))));
+  expect([counts, received]).toEqual([numbers.map(() => 1), numbers]);
 });
