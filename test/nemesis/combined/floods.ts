@@ -57,9 +57,14 @@ export function failoversByFloods(log: string, mode: Mode, timeline: Timeline, t
     const [match, term] = pattern.exec(line) ?? [];
     if (match === undefined || (term !== undefined && term === lastTerm)) return false;
     lastTerm = term;
-    const atMs = Date.parse((JSON.parse(line) as { time: string }).time) - timeOriginMs;
+    const { time, member } = JSON.parse(line) as { time: string; member?: string };
+    const atMs = Date.parse(time) - timeOriginMs;
     const episodes = timeline.during({ fromMs: atMs, untilMs: atMs });
-    const hasOtherCause = episodes.some(({ kind, impaired }) => impaired.length > 0 || kind === 'reset');
+    const hasOtherCause = episodes.some(({ kind, impaired }) => {
+      // A planned removal explains only that of its own node.
+      if (kind === 'membership' && member !== undefined) return impaired.includes(member);
+      return impaired.length > 0 || kind === 'reset';
+    });
     return !hasOtherCause && episodes.some(({ kind }) => kind === 'flood');
   });
 }
