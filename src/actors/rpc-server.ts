@@ -92,6 +92,8 @@ export class RpcServer {
   isolation: Isolation | undefined;
   /** Retires the compression dictionaries. The node sets it (service/dictionary-retirement.ts). */
   retireDictionaries: (() => Promise<unknown>) | undefined;
+  /** Delays the replies to writes while their events have a backlog. The node sets it (pubsub/send-window.ts). */
+  throttle = (_: KvRequest, caller: Caller): Caller => caller;
   private readonly outcomes = new Outcomes(this);
   private readonly gate: VersionGate = new VersionGate({
     features: () => this.features,
@@ -217,7 +219,7 @@ export class RpcServer {
     );
     // Cursors between nodes are not sealed.
     if (request.type === 'scan' && !forwarded) this.scan(request, requestTimeout(timeoutMs), pending, authContext);
-    else this.plane.ask(current, requestTimeout(timeoutMs, forwarded), forwarded, pending);
+    else this.plane.ask(current, requestTimeout(timeoutMs, forwarded), forwarded, this.throttle(current, pending));
   }
 
   execute(authContext: AuthContext, request: KvRequest, timeoutMs: number, forwarded: boolean): Promise<KvAnswer> {
@@ -249,7 +251,7 @@ export class RpcServer {
       FIRST_PAUSE_MS,
       authContext.clientNumber,
     );
-    this.plane.ask(current, retryWindowOf(current), false, pending);
+    this.plane.ask(current, retryWindowOf(current), false, this.throttle(current, pending));
   }
 
   private divert(authContext: AuthContext, request: KvRequest, caller: Caller<KvAnswer>): void {

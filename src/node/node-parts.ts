@@ -48,7 +48,6 @@ import { RaftPlane } from './raft-plane.js';
 import { ClientFailover } from './redis/client-failover.js';
 import { PeerScripts } from './redis/peer-scripts.js';
 import { RedisPorts } from './redis/redis-ports.js';
-import { throttledPlane } from './throttled-plane.js';
 
 /** The reply to a client that speaks plaintext to a TLS port. */
 const REDIS: PortProtocol = {
@@ -165,9 +164,9 @@ export class NodeParts implements ControlEventsDeps {
       pause: (ms) => (ms <= 0 ? Promise.resolve() : pause(ms, undefined, { ref: false })),
       onFailed: () => this.metrics.counter('failedLogins', {}).add(),
     });
-    const plane = throttledPlane(store, (request, caller) => this.pubSub.window.throttle(request, caller));
-    this.service = new RpcServer(plane, this.topology, this.metrics, new Access(logins, false), workingMemory);
+    this.service = new RpcServer(store, this.topology, this.metrics, new Access(logins, false), workingMemory);
     const { service } = this;
+    service.throttle = (request, caller) => this.pubSub.window.throttle(request, caller);
     this.activity = new ActivityWatch(
       config.nodeId,
       service.activity,

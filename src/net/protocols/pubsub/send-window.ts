@@ -23,7 +23,7 @@ export class SendWindow {
     return this.bytes < WINDOW_BYTES && this.waiting.length === 0;
   }
 
-  /** Runs `task` after all earlier ones, once there is room. */
+  /** Runs `task` after all earlier ones, once the window is open. */
   whenOpen(task: () => void): void {
     if (this.isOpen) task();
     else this.waiting.push(task);
