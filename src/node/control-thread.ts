@@ -22,6 +22,7 @@ import { createSecurity, type SecurityOptions } from '../net/security/node-secur
 import { markLogAsDiverged } from '../platform/disk/diverged-log.js';
 import { SnapshotFolder, snapshotFolder } from '../platform/disk/snapshot-folder.js';
 import { openLogger, type LogFormat } from '../platform/system/logger.js';
+import { isMainThreadRunnable } from '../platform/system/thread-state.js';
 import { openControlLog } from './control-log.js';
 import { collectWhenIdle } from './memory/process-memory.js';
 
@@ -100,6 +101,7 @@ async function createControlActor(
       scheduler: eventLoopScheduler,
       logger,
       mainLiveness: () => options.liveness,
+      isMainRunnable: isMainThreadRunnable,
       publishLease: leasePublisher(options.lease),
       newClusterId: () => randomBytes(16).toString('hex'),
       close: async () => {

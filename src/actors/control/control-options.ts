@@ -97,6 +97,8 @@ export interface ControlDeps {
   readonly newClusterId: () => string;
   /** Returns counters that change several times within `timings.hangMs` as long as the main thread is running. */
   readonly mainLiveness: () => Liveness;
+  /** Returns whether the main thread runs or waits for a CPU. */
+  readonly isMainRunnable?: (() => boolean) | undefined;
   /** Publishes to the main thread the lease under which this node may reply from local state (ecc mode). */
   readonly publishLease: (grant: LeaseGrant) => void;
   /** Closes the log and the transport. Called last. */

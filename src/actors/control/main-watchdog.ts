@@ -8,6 +8,8 @@ import { type Liveness, PROGRESS, TIMER } from '../../base/progress.js';
 
 /** A longer step counts as an endless loop. */
 export const MAX_STEP_MS = 10_000;
+/** Garbage collection, native code and a wait for a CPU mark no progress. They may take this multiple of the limit. */
+const UNMARKED_FACTOR = 4;
 /** The time after a long step within which links reconnect and their backlog is acknowledged. */
 const RECOVERY_MS = 3_000;
 const MAX_BEAT_MS = 200;
@@ -26,12 +28,20 @@ export class MainWatchdog {
   private readonly liveness: () => Liveness;
   private readonly limitMs: number;
   private readonly onChange: (isHung: boolean) => void;
+  private readonly isRunnable: (() => boolean) | undefined;
+  private runnableAtMs = -Infinity;
   private readonly counts = [NaN, NaN];
   private readonly changedAtMs = [0, 0];
   private longStepAtMs = 0;
 
   /** @param onChange Called by `checkHung` when its result changes. */
-  constructor(liveness: () => Liveness, limitMs: number, onChange: (isHung: boolean) => void) {
+  constructor(
+    liveness: () => Liveness,
+    limitMs: number,
+    onChange: (isHung: boolean) => void,
+    isRunnable?: () => boolean,
+  ) {
+    this.isRunnable = isRunnable;
     this.liveness = liveness;
     this.limitMs = limitMs;
     this.onChange = onChange;
@@ -40,7 +50,9 @@ export class MainWatchdog {
   /** Returns whether the main thread hangs. Call it regularly, with monotonic time. */
   checkHung(nowMs: number): boolean {
     const [stepMs, idleMs] = [this.ageOf(TIMER, nowMs), this.ageOf(PROGRESS, nowMs)];
-    const isHung = stepMs > this.limitMs && (idleMs > this.limitMs || stepMs > MAX_STEP_MS);
+    if (stepMs > this.limitMs / 2 && this.isRunnable?.() === true) this.runnableAtMs = nowMs;
+    const maxIdleMs = this.limitMs * (nowMs - this.runnableAtMs <= this.limitMs ? UNMARKED_FACTOR : 1);
+    const isHung = stepMs > this.limitMs && (Math.min(stepMs, idleMs) > maxIdleMs || stepMs > MAX_STEP_MS);
     if (isHung || nowMs - this.longStepAtMs > RECOVERY_MS) this.longStepMs = 0;
     if (!isHung && stepMs > Math.max(this.limitMs, this.longStepMs))
       [this.longStepMs, this.longStepAtMs] = [Math.floor(stepMs), nowMs];

@@ -33,6 +33,21 @@ test.each([
   expect([nowMs, watch.longStepMs]).toEqual([hungAtMs, 0]);
 });
 
+test.each([
+  ['is blocked', 600, false],
+  ['runs or waits for a CPU', 2_100, true],
+])('a thread without progress that %s hangs after %d ms', (_, hungAtMs, isRunnable) => {
+  const watch = new MainWatchdog(
+    () => Int32Array.of(1, 1),
+    500,
+    () => undefined,
+    () => isRunnable,
+  );
+  let nowMs = 0;
+  while (!watch.checkHung(nowMs)) nowMs += 100;
+  expect(nowMs).toBe(hungAtMs);
+});
+
 test('a stall of the control thread does not make the main thread count as hung', () => {
   let pulse = 1;
   const watch = new MainWatchdog(

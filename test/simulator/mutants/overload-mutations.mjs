@@ -71,7 +71,7 @@ export const OVERLOAD_MUTATIONS = [
     breaks: 'I88: a busy node keeps its roles',
     scenario: 'a replica takes one long step',
     file: 'src/actors/control/main-watchdog.ts',
-    find: 'idleMs > this.limitMs',
+    find: 'Math.min(stepMs, idleMs) > maxIdleMs',
     put: 'true',
   },
   {

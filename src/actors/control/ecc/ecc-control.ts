@@ -24,7 +24,7 @@ import type { ReshapeRequests } from './reshape-requests.js';
 
 export interface EccControlDeps extends Pick<
   ControlDeps,
-  'log' | 'transport' | 'scheduler' | 'logger' | 'mainLiveness' | 'publishLease'
+  'log' | 'transport' | 'scheduler' | 'logger' | 'mainLiveness' | 'isMainRunnable' | 'publishLease'
 > {
   readonly ecc: EccOptions;
   /** This node's identity, including its raft id. */
@@ -64,6 +64,7 @@ export class EccControl {
       scheduler,
       logger,
       mainLiveness,
+      isMainRunnable: deps.isMainRunnable,
       isLogOverdue: deps.isLogOverdue,
       maxDelayMs: this.maxDelayMs,
       leader: () => this.softState.leader,

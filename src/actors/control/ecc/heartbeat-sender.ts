@@ -35,6 +35,7 @@ export interface HeartbeatSenderDeps {
   readonly logger: Logger;
   /** See ControlDeps. */
   readonly mainLiveness: () => Liveness;
+  readonly isMainRunnable?: (() => boolean) | undefined;
   /** No heartbeats are sent while a write to the Raft log is overdue (I38). */
   readonly isLogOverdue: () => boolean;
   /** Returns the leader's raft id, or 0 while no leader is known. */
@@ -77,14 +78,19 @@ export class HeartbeatSender {
     this.timer = new PiggybackTimer(scheduler, { periodMs: timings.heartbeatMs, maxDelayMs }, () =>
       this.sendHeartbeat(),
     );
-    this.mainWatchdog = new MainWatchdog(mainLiveness, timings.leaseMs, (isHung) => {
-      if (isHung)
-        logger.error(
-          { leaseMs: timings.leaseMs },
-          'the main thread hangs: heartbeats are suspended, so the lease will expire',
-        );
-      else logger.info({}, 'the main thread is responsive again: heartbeats resume');
-    });
+    this.mainWatchdog = new MainWatchdog(
+      mainLiveness,
+      timings.leaseMs,
+      (isHung) => {
+        if (isHung)
+          logger.error(
+            { leaseMs: timings.leaseMs },
+            'the main thread hangs: heartbeats are suspended, so the lease will expire',
+          );
+        else logger.info({}, 'the main thread is responsive again: heartbeats resume');
+      },
+      deps.isMainRunnable,
+    );
   }
 
   start(): void {
