@@ -5,8 +5,8 @@
 import { DcacheError } from '../../base/errors.js';
 
 const TIMEOUT_MS = 700;
-/** The command line and the dashboard wait five seconds for the whole report. */
-const BUSY_TIMEOUT_MS = 4_000;
+/** The command line turns to another node after two seconds. */
+const BUSY_TIMEOUT_MS = 1_500;
 
 export class PeerQueries {
   private readonly isAlive: (nodeId: string) => boolean;

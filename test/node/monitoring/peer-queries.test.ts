@@ -21,12 +21,12 @@ async function ask(queries: PeerQueries, answerMs: number): Promise<unknown> {
 test('a late answer is awaited only while the node is alive', async () => {
   expect(await ask(new PeerQueries(() => Date.now() < 1_000), 3_000)).toEqual([undefined, 1_400]);
   expect(await ask(new PeerQueries(() => false), 3_000)).toEqual([undefined, 700]);
-  expect(await ask(new PeerQueries(() => true), 3_000)).toEqual(['up', 3_000]);
+  expect(await ask(new PeerQueries(() => true), 1_450)).toEqual(['up', 1_450]);
 });
 
 test('a hung node delays only one report, and is awaited again once it has answered', async () => {
   const queries = new PeerQueries(() => true);
-  expect(await ask(queries, 60_000)).toEqual([undefined, 4_000]);
-  expect(await ask(queries, 2_000)).toEqual([undefined, 700]);
-  expect(await ask(queries, 2_000)).toEqual(['up', 2_000]);
+  expect(await ask(queries, 60_000)).toEqual([undefined, 1_500]);
+  expect(await ask(queries, 1_000)).toEqual([undefined, 700]);
+  expect(await ask(queries, 1_000)).toEqual(['up', 1_000]);
 });
