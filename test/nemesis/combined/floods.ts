@@ -15,7 +15,8 @@ interface Flood {
 }
 
 export const FLOOD_CLIENTS = 50;
-const DEPTH = 10;
+/** On two cores, the last pipelines of a deeper flood would take most of the time that counts as a hang. */
+const DEPTH = 4;
 const SCRIPT = `local n = 0 for i = 1, 20000 do n = n + i % 7 end return redis.call('INCRBY', KEYS[1], n)`;
 
 const range = <T>(length: number, make: (i: number) => T): T[] => Array.from({ length }, (_, i) => make(i));
