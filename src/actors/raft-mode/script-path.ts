@@ -253,7 +253,8 @@ export class ScriptPath {
     return groups.reduce((sum, { scripts }) => sum + scripts.length, 0) < MAX_BATCHED;
   }
 
-  private runAsBatch({ keys, scripts }: Group, wallMs: number): void {
+  /** @param isRestart Whether a script has used the group's turn already. */
+  private runAsBatch({ keys, scripts }: Group, wallMs: number, isRestart = false): void {
     const { engine, beginReads, unlogged } = this.deps;
     engine.begin(beginReads(), wallMs, undefined, this.deps.supportsCollections());
     const answers: Uint8Array[] = [];
@@ -263,7 +264,7 @@ export class ScriptPath {
     let isReadOnly = true;
     let changes: readonly KeyRequest[] | undefined;
     for (const [index, pending] of scripts.entries()) {
-      if (index > 0 && !this.deps.work.hasTime()) {
+      if ((index > 0 || isRestart) && !this.deps.work.hasTime()) {
         this.waiting.unshift(...scripts.splice(index));
         this.deps.runLater();
         break;
@@ -271,11 +272,12 @@ export class ScriptPath {
       const answer = this.unlessLocked(pending, () =>
         engine.run(pending.request.script, pending.request.requests, this.deps.waitedMs(pending)),
       );
-      if (answer === undefined) return this.runAsBatch({ keys, scripts: scripts.toSpliced(index, 1) }, wallMs);
+      if (answer === undefined)
+        return this.runAsBatch({ keys, scripts: scripts.toSpliced(index, 1) }, wallMs, index === 0);
       if (answer.isStopped) {
         if (isReadOnly) unlogged.answer(pending, scriptReply(answer.encodedReply), unlogged.readSetOf(engine.seen));
         else this.runAloneLater(pending);
-        return this.runAsBatch({ keys, scripts: scripts.toSpliced(index, 1) }, wallMs);
+        return this.runAsBatch({ keys, scripts: scripts.toSpliced(index, 1) }, wallMs, index === 0);
       }
       answers.push(answer.encodedReply);
       mayUseReserve &&= answer.mayUseReserve === true;

@@ -32,6 +32,8 @@ interface CommandQueue {
   readonly tasks: Fifo<() => void>;
   /** The virtual time at which its next turn starts. */
   startMs: number;
+  /** Whether its last turn took longer than a whole budget. */
+  isSlow: boolean;
 }
 
 export class WorkQueue implements ClientWork {
@@ -74,7 +76,8 @@ export class WorkQueue implements ClientWork {
 
   enqueue(command: string, task: () => void): void {
     let queue = this.queues.get(command);
-    if (queue === undefined) this.queues.set(command, (queue = { command, tasks: new Fifo(), startMs: 0 }));
+    if (queue === undefined)
+      this.queues.set(command, (queue = { command, tasks: new Fifo(), startMs: 0, isSlow: false }));
     queue.startMs = Math.max(queue.startMs, this.virtualMs);
     queue.tasks.push(task);
     this.length++;
@@ -86,10 +89,10 @@ export class WorkQueue implements ClientWork {
     this.schedule();
   }
 
-  private schedule(): void {
+  private schedule(task = this.onIteration): void {
     if (this.isScheduled) return;
     this.isScheduled = true;
-    this.deps.nextIteration(this.onIteration);
+    this.deps.nextIteration(task);
   }
 
   private readonly onIteration = (): void => {
@@ -97,20 +100,24 @@ export class WorkQueue implements ClientWork {
     this.isScheduled = false;
     if (this.length === 0 || this.running !== undefined) return;
     this.budgetEndMs = this.deps.nowMs() + BUDGET_MS;
-    this.startTurn(this.budgetEndMs - BUDGET_MS);
+    this.startTurn(this.nextQueue()!, this.budgetEndMs - BUDGET_MS);
   };
 
-  private startTurn(nowMs: number): void {
+  private nextQueue(): CommandQueue | undefined {
     let next: CommandQueue | undefined;
     for (const queue of this.queues.values())
       if (queue.tasks.length > 0 && queue.startMs < (next?.startMs ?? Infinity)) next = queue;
+    return next;
+  }
+
+  private startTurn(next: CommandQueue, nowMs: number): void {
     this.running = next;
-    this.virtualMs = next!.startMs;
+    this.virtualMs = next.startMs;
     this.turnStartMs = nowMs;
     this.turnEndMs = Math.min(this.budgetEndMs, nowMs + Math.max(MIN_TURN_MS, BUDGET_MS / this.length--));
     this.isTurnUnused = true;
     try {
-      next!.tasks.shift()!();
+      next.tasks.shift()!();
     } finally {
       this.deps.afterMicrotasks(this.endTurn);
     }
@@ -121,14 +128,17 @@ export class WorkQueue implements ClientWork {
     const nowMs = this.deps.nowMs();
     queue.startMs += nowMs - this.turnStartMs;
     this.commandMs.set(queue.command, (this.commandMs.get(queue.command) ?? 0) + nowMs - this.turnStartMs);
-    if (this.length > 0 && nowMs < this.budgetEndMs) return this.startTurn(nowMs);
+    queue.isSlow = nowMs - this.turnStartMs > BUDGET_MS;
+    const next = this.nextQueue();
+    if (next?.isSlow === false && nowMs < this.budgetEndMs) return this.startTurn(next, nowMs);
     this.running = undefined;
     this.isTurnUnused = false;
     this.turnEndMs = this.budgetEndMs;
     this.saturatedMs += nowMs - (this.backlogSinceMs ?? nowMs);
     this.backlogSinceMs = this.length > 0 ? nowMs : undefined;
-    if (this.length > 0) this.schedule();
-    else this.queues.clear();
+    if (next === undefined) this.queues.clear();
+    // Acknowledgements and replies are flushed at the end of an iteration, and must not wait for a slow step.
+    else this.schedule(next.isSlow ? () => this.deps.nextIteration(this.onIteration) : undefined);
   };
 }
 

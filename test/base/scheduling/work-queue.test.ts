@@ -40,6 +40,15 @@ test('cheap commands wait for one step of 500 expensive ones', async () => {
   expect(order()).toMatch(/^eeg{10}e{498}$/);
 });
 
+test('the output of a cheap turn is flushed before the next slow step', async () => {
+  const { scheduler, send, order } = setUp();
+  let orderAtFlush = '';
+  send('e', 'eval', 5, 20);
+  scheduler.work.enqueue('set', () => scheduler.whenBatched(() => (orderAtFlush = order())));
+  await scheduler.settle();
+  expect(orderAtFlush).toBe('ee');
+});
+
 test('a backlog counts as saturation, and its time is attributed to commands', async () => {
   const { scheduler, send } = setUp();
   send('a', 'get', 2, 1);

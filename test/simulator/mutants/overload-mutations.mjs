@@ -15,8 +15,8 @@ export const OVERLOAD_MUTATIONS = [
     breaks: 'I87: other clients are served during a flood',
     scenario: 'a flood outlasts every timeout in ecc mode',
     file: 'src/base/scheduling/work-queue.ts',
-    find: 'this.length > 0 && nowMs < this.budgetEndMs',
-    put: 'this.length > 0',
+    find: 'next?.isSlow === false && nowMs < this.budgetEndMs',
+    put: 'next !== undefined && nowMs < Infinity',
   },
   {
     name: 'commands-share-one-queue',
