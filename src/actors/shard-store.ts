@@ -361,6 +361,7 @@ export class ShardStore implements DataPlane, DataLinkHandler, StoreParts {
         return;
       case 'connection-refused':
       case 'discovery':
+      case 'health':
       case 'unreachable':
         return; // The node handles it.
       case 'obstacle':

@@ -2,6 +2,7 @@
 import type { LabelsOf } from '../../base/metrics.js';
 import type { Dictionaries } from '../../core/cluster/dictionaries/dictionaries.js';
 import type { DiscoveryView } from '../../core/cluster/discovery/discovery-view.js';
+import type { ClusterHealth } from '../../core/cluster/health/node-health.js';
 import type { GroupEpoch, UnavailableGroup } from '../../core/cluster/leases/heartbeat.js';
 import type { ClusterMap } from '../../core/cluster/map/cluster-map.js';
 import type { Users } from '../../core/cluster/users/users.js';
@@ -50,6 +51,8 @@ export type ControlEvent =
   | { readonly type: 'unavailable-groups'; readonly unavailableGroups: readonly UnavailableGroup[] }
   /** In ecc mode, the live primaries that this node cannot reach, according to the leader. */
   | { readonly type: 'unreachable'; readonly primaries: readonly string[] }
+  /** The leader's latest evaluation of all nodes. It is empty while no leader sends one. */
+  | { readonly type: 'health'; readonly health: ClusterHealth }
   /** What this node knows about the Sentinel directory has changed. */
   | { readonly type: 'discovery'; readonly view: DiscoveryView }
   /**
