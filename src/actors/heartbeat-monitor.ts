@@ -29,11 +29,14 @@ import { type ClusterMap, groupOf } from '../core/cluster/map/cluster-map.js';
 import { encodeMapCommand } from '../core/cluster/map/map-codec.js';
 import type { MapCommand } from '../core/cluster/map/map-commands.js';
 import { NodeObserver } from '../core/cluster/map/node-observer.js';
+import type { Observations } from '../core/cluster/map/observations.js';
+import { removalReason } from '../core/cluster/map/removal-reason.js';
 import type { WorkerLocations } from '../core/cluster/membership/machines.js';
 import type { ReadState } from '../core/raft/ready.js';
 import type { EccOptions } from './control/control-options.js';
 import { DataLosses } from './control/ecc/data-losses.js';
 import { ReshapeRequests } from './control/ecc/reshape-requests.js';
+import type { HealthDriver } from './control/health/health-driver.js';
 import { NodeDrains } from './control/membership/node-drains.js';
 import { PiggybackTimer } from './control/piggyback-timer.js';
 import { encodeContactContext, sequenceOfContactContext } from './control/raft/read-context.js';
@@ -61,6 +64,7 @@ export interface HeartbeatMonitorDeps {
    * Returns whether the cluster is founded and this node has applied all committed entries, including one of this term.
    */
   readonly isCaughtUp: () => boolean;
+  readonly health: Pick<HealthDriver, 'exclusions' | 'onRemoved'>;
 }
 
 interface Proposed {
@@ -86,6 +90,8 @@ export class HeartbeatMonitor {
   private quorumContactMs = Number.NEGATIVE_INFINITY;
   /** The commands that are in the log but not yet applied: at most one per group, or a single one for all groups. */
   private proposed: readonly Proposed[] = [];
+  /** The nodes whose current absence has been counted as an incident. One absence takes a command for each group. */
+  private readonly absent = new Set<NodeId>();
   private readonly timer: PiggybackTimer;
   /** Set during a short pause, after which new observations are planned for. */
   private isPausing = false;
@@ -233,7 +239,8 @@ export class HeartbeatMonitor {
   }
 
   private maybePropose(): void {
-    const { raft, scheduler, logger, isCaughtUp } = this.deps;
+    const { raft, scheduler, logger, isCaughtUp, health } = this.deps;
+    this.observer.setExcluded(health.exclusions(), scheduler.nowMs());
     if (!isCaughtUp() || this.proposed.some(({ group }) => group === undefined)) return;
     const requested = this.proposed.length === 0 ? this.reshapes.due : undefined;
     for (const command of requested ? [requested] : this.observer.plan(scheduler.nowMs(), this.groupsInProgress)) {
@@ -241,13 +248,30 @@ export class HeartbeatMonitor {
       if (result.type !== 'appended') return; // Leadership is being transferred. The next tick plans again.
       const group = 'group' in command ? command.group : undefined;
       const { index } = result;
-      const reason = command.type === 'begin-move' ? this.observer.moveReason(command, scheduler.nowMs()) : undefined;
+      const reason = this.onProposed(command);
       logger.info(
         { ...summarize(command), index, ...(reason === undefined ? {} : { why: reason }) },
         'changing the cluster map',
       );
       this.proposed = [...this.proposed, { index, type: command.type, group, map: this.deps.map() }];
     }
+  }
+
+  /** Counts an involuntary removal towards the node's probation. Returns the reason for a move or a removal. */
+  private onProposed(command: MapCommand): string | undefined {
+    if (command.type === 'begin-move') return this.observer.moveReason(command, this.deps.scheduler.nowMs());
+    if (command.type === 'join') this.absent.delete(command.member.nodeId);
+    if (command.type !== 'remove' && command.type !== 'stop-joining') return undefined;
+    const { member } = command;
+    const { text, incident } = removalReason(this.deps.map(), this.observations(), member);
+    if (incident === undefined || this.absent.has(member.nodeId)) return text;
+    this.deps.health.onRemoved(member, incident);
+    this.absent.add(member.nodeId);
+    return text;
+  }
+
+  observations(): Observations {
+    return this.observer.observations(this.deps.scheduler.nowMs());
   }
 }
 

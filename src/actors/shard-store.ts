@@ -361,7 +361,6 @@ export class ShardStore implements DataPlane, DataLinkHandler, StoreParts {
         return;
       case 'connection-refused':
       case 'discovery':
-      case 'health':
       case 'unreachable':
         return; // The node handles it.
       case 'obstacle':
@@ -391,6 +390,8 @@ export class ShardStore implements DataPlane, DataLinkHandler, StoreParts {
       case 'dictionaries':
         this.compression.onDictionaries(event.index, event.dictionaries);
         return this.checkpoints?.recordDictionaries();
+      case 'health':
+        return this.checkpoints?.onHealth(event.health);
       case 'proposed':
       case 'not-proposed':
       case 'read-ready':

@@ -2,7 +2,9 @@
  * Opens the Raft log for the control thread. Raft mode writes it on that thread, for latency. Ecc mode renews leases
  * there, so it uses a separate thread.
  */
+import type { ControlDeps } from '../actors/control/control-options.js';
 import { logActivityPublisher } from '../actors/control/raft/log-watch.js';
+import { FastestFlush } from '../actors/runtime/flush-watchdog.js';
 import { ThreadActor } from '../actors/runtime/thread-actor.js';
 import type { Mode } from '../base/ids.js';
 import { LIMITS } from '../base/limits.js';
@@ -19,16 +21,25 @@ export async function openControlLog(
   mode: Mode,
   options: LogThreadOptions,
   onFailure: (error: unknown) => void,
-): Promise<OpenLog> {
+): Promise<OpenLog & Pick<ControlDeps, 'takeFlushMs'>> {
   if (mode === 'ecc') return openInThread(options, onFailure);
   // Only the thread that writes the log loads lmdb.
   const { openRaftLog } = await import('../platform/disk/lmdb/open-log.js');
-  return openRaftLog({
+  const [publish, fastest] = [logActivityPublisher(options.logActivity), new FastestFlush()];
+  let [writingBytes, sinceMs] = [0, 0];
+  const opened = await openRaftLog({
     folder: options.dataFolder,
     maxTailBytes: LIMITS.maxLogTailBytes,
     journalBytes: LIMITS.journalBytes,
-    onWriting: logActivityPublisher(options.logActivity),
+    onWriting: (bytes) => {
+      publish(bytes);
+      const nowMs = performance.now();
+      if (writingBytes > 0) fastest.onFlushed(writingBytes, nowMs - sinceMs);
+      writingBytes = bytes;
+      sinceMs = nowMs;
+    },
   });
+  return { ...opened, takeFlushMs: () => fastest.take() };
 }
 
 async function openInThread(options: LogThreadOptions, onFailure: (error: unknown) => void): Promise<OpenLog> {

@@ -64,9 +64,11 @@ async function createControlActor(
     onRefused: (reason) => context.emit({ type: 'connection-refused', reason }),
     clusterVersion: () => appliedVersion(started.actor?.nodeIdentity()),
   });
-  const { log, close: closeLog } = await openControlLog(mode, { dataFolder, logActivity }, (error) =>
-    context.fail(error),
-  );
+  const {
+    log,
+    takeFlushMs,
+    close: closeLog,
+  } = await openControlLog(mode, { dataFolder, logActivity }, (error) => context.fail(error));
   const identity = log.identity();
   if (identity !== undefined && (identity.nodeId !== nodeId || identity.mode !== mode)) {
     await closeLog();
@@ -96,6 +98,7 @@ async function createControlActor(
     {
       log,
       logActivity,
+      takeFlushMs,
       transport,
       files,
       scheduler: eventLoopScheduler,

@@ -24,6 +24,7 @@ import { ForwardingServer } from '../net/protocols/forwarding/forwarding-server.
 import { ConnectionLimit } from '../net/security/connection-limits.js';
 import { protectsNodes } from '../net/security/node-security.js';
 import { SnapshotFolder, snapshotFolder } from '../platform/disk/snapshot-folder.js';
+import { cpuTimeMs } from '../platform/system/cpu-time.js';
 import { CodecPool } from '../platform/threads/codec-pool/codec-pool.js';
 import { chooseKernel } from '../platform/threads/codec-pool/xor-kernels.js';
 import { NODE_AUTH_CONTEXT } from '../service/access.js';
@@ -235,9 +236,4 @@ export class EccPlane implements NodePlane {
     this.codecPools.push(pool);
     return { codec, pool };
   }
-}
-
-function cpuTimeMs(): number {
-  const { user, system } = process.cpuUsage();
-  return (user + system) / 1000;
 }

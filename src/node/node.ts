@@ -8,6 +8,7 @@ import { assert } from '../base/assert.js';
 import { asDcacheError } from '../base/errors.js';
 import { errorFields, type Logger } from '../base/log.js';
 import { sharedLiveness, TIMER } from '../base/progress.js';
+import { eventLoopScheduler } from '../base/scheduling/scheduler.js';
 import { stopsAllMembers } from '../core/cluster/membership/machines.js';
 import type { ClusterView } from '../core/cluster/view.js';
 import { type Health, type HttpServer, startHttpServer } from '../net/http/http-server.js';
@@ -15,12 +16,14 @@ import { ConnectionLimit } from '../net/security/connection-limits.js';
 import type { PortProtocol } from '../net/security/node-security.js';
 import { measureEventLoopDelay } from '../platform/metrics/event-loop-delay.js';
 import { expose } from '../platform/metrics/exposition.js';
+import { cpuTimeMs } from '../platform/system/cpu-time.js';
 import { sharedZstandard } from '../platform/system/zstandard.js';
 import { KeyLookup } from '../service/key-lookup.js';
 import type { NodeReport } from '../service/reports/cluster-report.js';
 import type { NodeConfig } from './config/config.js';
 import { registerGauges } from './monitoring/gauges.js';
 import type { Invocation } from './monitoring/start-line.js';
+import { VitalsMeter } from './monitoring/vitals-meter.js';
 import type { NodeListener } from './node-listener.js';
 import { NodeParts, type NodePartsOptions } from './node-parts.js';
 import { servesUsersOnly } from './redis/redis-node.js';
@@ -145,10 +148,18 @@ export class Node {
     await parts.plane.persistence?.read();
     const liveness = sharedLiveness();
     const { timings, ecc } = config;
+    const vitals = new VitalsMeter({
+      nowMs: () => eventLoopScheduler.nowMs(),
+      cpuTimeMs,
+      requests: () => parts.service.activity.allRequests,
+      takeFlushMs: () => parts.plane.persistence?.takeFlushMs(),
+      report: (measured) => parts.control?.tell('reportVitals', measured),
+    });
     this.stopMeasuring = measureEventLoopDelay(parts.metrics.histogram('eventLoopDelay', {}), {
       periodMs: beatMs(Math.min(timings.hangMs, ecc?.timings.leaseMs ?? Infinity)),
-      onMeasured: () => {
+      onMeasured: (lagMs) => {
         Atomics.add(liveness, TIMER, 1);
+        vitals.onTimer(lagMs);
         parts.logHealth.check();
         parts.updateFailover();
         parts.memory.maybeRelease();

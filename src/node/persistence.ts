@@ -72,6 +72,10 @@ export class Persistence {
     this.restoredImages = new RestoredImages(deps.self, listener, deps.pool);
   }
 
+  takeFlushMs(): number | undefined {
+    return this.deps.checkpoints()?.takeFlushMs();
+  }
+
   get report(): PersistenceReport {
     const { maxBytes, heldBytes } = this.deps;
     const persist = this.deps.persist();

@@ -35,6 +35,7 @@ class Fixture {
 
   private newLeadership(): HeartbeatMonitor {
     return new HeartbeatMonitor({
+      health: { exclusions: () => [], onRemoved: () => undefined },
       ecc: { k: K, m: M, timings: DEFAULT_ECC_TIMINGS },
       incarnation: 5,
       term: this.node.raft.status().hardState.term,

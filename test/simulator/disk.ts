@@ -37,6 +37,8 @@ export interface DiskObserver {
 }
 
 export class SimDisk implements RaftLog {
+  /** The additional duration of each write to the value files. */
+  flushDelayMs = 0;
   readonly location = 'simulated';
   /** Unique in a run. */
   readonly serial: number;

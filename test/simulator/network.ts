@@ -11,6 +11,8 @@ import type { VirtualTime } from './virtual-time.js';
 export type PacketKind = 'datagram' | 'call';
 
 export class Network {
+  /** By host, the additional delay of its messages of a given size (gray-faults.ts). */
+  readonly degraded = new Map<string, (bytes: number) => number>();
   private readonly time: VirtualTime;
   private readonly prng: Prng;
   private readonly faults: FaultCounts;
@@ -59,6 +61,7 @@ export class Network {
 
   /** Ends all cuts, stalls and losses. */
   heal(): void {
+    this.degraded.clear();
     this.cuts.clear();
     this.controlCuts.clear();
     for (const direction of [...this.stalls.keys()]) {
@@ -106,14 +109,19 @@ export class Network {
     return minDelayMs + ((maxDelayMs - minDelayMs) * this.prng.below(1000)) / 1000;
   }
 
+  degradedMs(from: string, to: string, bytes = 0): number {
+    return (this.degraded.get(from)?.(bytes) ?? 0) + (this.degraded.get(to)?.(bytes) ?? 0);
+  }
+
   /** Draws how long it takes to notice that a peer is gone. */
   detectionMs(): number {
     return this.prng.between(1, this.parameters.maxDetectionMs);
   }
 
-  /** Returns false if the packet is lost. `departMs` is its departure time, which is not in the past. */
-  send(from: string, to: string, kind: PacketKind, departMs: number, deliver: () => void): boolean {
+  /** Returns false if the packet is lost. `sentMs` is not in the past. */
+  send(from: string, to: string, kind: PacketKind, sentMs: number, deliver: () => void, bytes = 0): boolean {
     if (!this.reaches(from, to)) return false;
+    const departMs = sentMs + this.degradedMs(from, to, bytes);
     const { lossPerMille, duplicatePerMille, callLossPerMille } = this.parameters;
     if (kind === 'call') {
       if (this.rollFault('request or answer lost', callLossPerMille)) return false;

@@ -88,7 +88,7 @@ export class SimPeerTransport implements PeerTransport {
       const link = this.links.get(message.to);
       if (link?.session === undefined) continue;
       const frame = encodePeerMessage(message);
-      this.transmit(link, link.session, (listener) => this.deliver(listener, frame));
+      this.transmit(link, link.session, frame.length, (listener) => this.deliver(listener, frame));
     }
   }
 
@@ -98,10 +98,15 @@ export class SimPeerTransport implements PeerTransport {
     if (link?.session === undefined) return;
     const { nodeId, raftId, incarnation } = link.session.nodeIdentity;
     const from = { nodeId, raftId, incarnation: incarnation as Incarnation };
-    this.transmit(link, link.session, ({ handler, host }) => {
-      this.world.onControl(host, message);
-      handler.onControl(from, message);
-    });
+    this.transmit(
+      link,
+      link.session,
+      message.type === 'probe' ? message.probe.paddingBytes : 0,
+      ({ handler, host }) => {
+        this.world.onControl(host, message);
+        handler.onControl(from, message);
+      },
+    );
   }
 
   setPeers(peers: readonly PeerAddress[]): void {
@@ -236,14 +241,15 @@ export class SimPeerTransport implements PeerTransport {
     }
   }
 
-  private transmit(link: Link, session: Session, deliver: (listener: PeerListener) => void): void {
+  private transmit(link: Link, session: Session, bytes: number, deliver: (listener: PeerListener) => void): void {
     const { network } = this.world;
     const { listener } = session;
     const { thread, host } = this.self;
-    const sent = network.send(host, listener.host, 'datagram', thread.effectMs, () => {
+    const arrive = (): void => {
       if (!listener.thread.alive) this.breakSoon(link, session);
       else listener.thread.post(() => this.receive(link, session, deliver));
-    });
+    };
+    const sent = network.send(host, listener.host, 'datagram', thread.effectMs, arrive, bytes);
     if (!sent && !network.reaches(host, listener.host)) this.breakSoon(link, session);
   }
 

@@ -6,6 +6,7 @@ import type { ControlActor } from '../../src/actors/control/control-actor.js';
 import type { ControlOptions, ControlDeps, ControlRequests } from '../../src/actors/control/control-options.js';
 import type { ControlEvent } from '../../src/actors/control/events.js';
 import type { DataPlane } from '../../src/actors/data/data-plane.js';
+import type { Checkpoints } from '../../src/actors/ecc/disk/checkpoints.js';
 import type { Prng } from '../../src/base/prng.js';
 import type { Heartbeat } from '../../src/core/cluster/leases/heartbeat.js';
 import type { NodeIdentity } from '../../src/core/cluster/membership/node-identity.js';
@@ -24,7 +25,7 @@ import type { SimThread } from './thread.js';
 export type SimPlane = Pick<
   DataPlane,
   'ask' | 'tryFastRead' | 'holdable' | 'whenSettled' | 'onEvents' | 'leave' | 'drain' | 'stop' | 'map'
->;
+> & { readonly checkpoints?: Checkpoints };
 
 export interface PlaneDeps {
   readonly host: string;

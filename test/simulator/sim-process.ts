@@ -20,6 +20,7 @@ import type { MemoryRules } from '../../src/core/store/reclaim/memory-limiter.js
 import type { KvReply, KvRequest } from '../../src/core/store/requests.js';
 import { KeyWatch } from '../../src/core/store/watch/key-watch.js';
 import { NodeSettings } from '../../src/node/config/node-settings.js';
+import { VitalsMeter } from '../../src/node/monitoring/vitals-meter.js';
 import { TopologyUpdates, topologyOf } from '../../src/service/topology.js';
 import { execute } from '../support/callers.js';
 import type { WallClock } from './clock.js';
@@ -175,7 +176,7 @@ export class SimProcess implements PeerListener {
       { emit: (event) => this.emit(event), fail: onDefect },
     );
     this.transport.serve(this.control);
-    this.heartbeat();
+    this.heartbeat(parameters.detectsSlowNodes === true ? this.newVitalsMeter() : undefined);
     world.onProcess(this);
   }
 
@@ -183,9 +184,25 @@ export class SimProcess implements PeerListener {
     return this.service.topology;
   }
 
-  private heartbeat(): void {
+  private heartbeat(vitals: VitalsMeter | undefined): void {
     this.pulse++;
-    this.dataThread.after(HEARTBEAT_MS, () => this.heartbeat());
+    const dueMs = this.dataThread.nowMs() + HEARTBEAT_MS;
+    this.dataThread.after(HEARTBEAT_MS, () => {
+      vitals?.onTimer(this.dataThread.nowMs() - dueMs);
+      this.heartbeat(vitals);
+    });
+  }
+
+  private newVitalsMeter(): VitalsMeter {
+    const { dataThread } = this;
+    return new VitalsMeter({
+      nowMs: () => dataThread.nowMs(),
+      cpuTimeMs: () => dataThread.cpuMs,
+      // The cluster never counts as idle.
+      requests: () => this.pulse,
+      takeFlushMs: () => this.plane.checkpoints?.takeFlushMs(),
+      report: (vitals) => this.toControl.send(() => this.control.reportVitals(vitals)),
+    });
   }
 
   /** PeerListener: the control port belongs to the control thread. */

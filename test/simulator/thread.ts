@@ -51,6 +51,8 @@ export class SimThread implements Scheduler {
   });
   /** The duration of each program that the thread runs in one step. */
   programMs = 0;
+  /** The total duration of its computations. */
+  cpuMs = 0;
   private readonly time: VirtualTime;
   private readonly options: ThreadOptions;
   private readonly waiting: (() => void)[] = [];
@@ -105,6 +107,7 @@ export class SimThread implements Scheduler {
   /** Works like `block`, for a computation that marks its progress (I88). */
   compute(durationMs: number): void {
     this.block(durationMs);
+    this.cpuMs += durationMs;
     this.computesUntilMs = this.busyUntilMs;
   }
 

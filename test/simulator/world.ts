@@ -5,6 +5,7 @@ import type { NodeId } from '../../src/base/ids.js';
 import { NULL_LOGGER, type Logger } from '../../src/base/log.js';
 import { Prng } from '../../src/base/prng.js';
 import { defaultFounders } from '../../src/core/cluster/default-layout.js';
+import { NO_HEALTH } from '../../src/core/cluster/health/node-health.js';
 import { isAdditionalWorker } from '../../src/core/cluster/membership/machines.js';
 import type { Founder } from '../../src/core/cluster/membership/node-identity.js';
 import type { ClusterView } from '../../src/core/cluster/view.js';
@@ -92,6 +93,8 @@ export class World implements ProcessWorld {
   holdRequest: ProcessWorld['holdRequest'];
   /** Set by a scenario that wants no further compression dictionaries. */
   isTrainingStopped = false;
+  /** The evaluation that the leader has last published. */
+  health = NO_HEALTH;
   /** By host, the primaries that the leader last reported as unreachable from it. */
   readonly unreachable = new Map<string, readonly string[]>();
   private diskCount = 0;
@@ -249,6 +252,10 @@ export class World implements ProcessWorld {
         return;
       case 'leave-refused':
         this.trace.record(nowMs, host, 'leave refused');
+        return;
+      case 'health':
+        this.trace.record(nowMs, host, 'health', JSON.stringify(event.health.records));
+        if (host === this.leader()?.host) this.health = event.health;
         return;
       case 'unreachable':
         this.trace.record(nowMs, host, 'unreachable', event.primaries.join());

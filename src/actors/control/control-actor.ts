@@ -10,6 +10,7 @@ import { LIMITS } from '../../base/limits.js';
 import { Prng } from '../../base/prng.js';
 import type { Scheduler } from '../../base/scheduling/scheduler.js';
 import type { FailoverRequest, NodeReport } from '../../core/cluster/discovery/directory.js';
+import type { Vitals } from '../../core/cluster/health/health-messages.js';
 import { overdueFlushMs } from '../../core/cluster/leases/ecc-timings.js';
 import type { DataReport } from '../../core/cluster/leases/heartbeat.js';
 import type { LossPreview } from '../../core/cluster/loss/loss-plan.js';
@@ -197,6 +198,17 @@ export class ControlActor implements PeerHandler {
   reportNode(report: NodeReport): void {
     this.nodeReport = report;
     this.pollDiscovery();
+  }
+
+  /** Ends a round of the detection of slow nodes. */
+  reportVitals(vitals: Vitals): void {
+    if (!this.disposed) this.participant?.health.onVitals(vitals);
+  }
+
+  /** Takes a slow or flapping node back (I92 d). Returns false if it is not a suspect. Throws NO_LEADER. */
+  readmit(nodeId: string): boolean {
+    this.placed().leading();
+    return this.placed().health.readmit(nodeId);
   }
 
   /** Asks the leader to move a master name. The request may be lost. */

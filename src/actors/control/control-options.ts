@@ -89,6 +89,8 @@ export interface ControlDeps {
    * writes the log itself.
    */
   readonly logActivity?: SharedArrayBuffer;
+  /** Returns the fastest write to the log since the last call, in raft mode, where clients wait for those. */
+  readonly takeFlushMs?: (() => number | undefined) | undefined;
   readonly transport: PeerTransport;
   readonly files: SnapshotFiles;
   readonly scheduler: Scheduler;

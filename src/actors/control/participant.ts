@@ -25,13 +25,14 @@ import { RaftStateMachine } from '../raft-state-machine.js';
 import { MIN_TRANSFER_BYTES, handOver } from '../runtime/hand-over.js';
 import { CatchUp } from './catch-up.js';
 import type { ClusterState } from './cluster-state.js';
-import { type ControlMessage, isHeartbeatMessage } from './control-message.js';
+import { type ControlMessage, isHealthMessage, isHeartbeatMessage } from './control-message.js';
 import { type ControlOptions, type ControlDeps, type ControlRequests, DEFAULT_FLOW } from './control-options.js';
 import { DiscoveryDriver } from './discovery-driver.js';
 import type { DataLosses } from './ecc/data-losses.js';
 import { EccControl } from './ecc/ecc-control.js';
 import type { ReshapeRequests } from './ecc/reshape-requests.js';
 import type { ControlEvent } from './events.js';
+import { HealthDriver } from './health/health-driver.js';
 import type { ClusterIdentity } from './membership/cluster-identity.js';
 import type { LeaderState } from './membership/join-requests.js';
 import { Membership } from './membership/membership.js';
@@ -66,6 +67,7 @@ export interface ParticipantDeps extends Omit<ControlDeps, 'files' | 'close'> {
 
 export class Participant {
   readonly discovery: DiscoveryDriver;
+  readonly health: HealthDriver;
   private readonly deps: ParticipantDeps;
   private readonly raft: RaftStateMachine;
   private readonly membership: Membership;
@@ -121,12 +123,26 @@ export class Participant {
     });
     const raftHeartbeatMs = tickMs * heartbeatTicks;
     const workers = (): WorkerLocations => this.membership.workerLocations;
-    if (ecc !== undefined) this.ecc = new EccControl({ ...deps, ecc, nodeIdentity, raft, raftHeartbeatMs, workers });
+    const health = (this.health = new HealthDriver({
+      ...deps,
+      nodeIdentity,
+      raft,
+      workers,
+      ecc: () => {
+        const observed = this.ecc?.observations;
+        return observed && { map: state.map.current, observed };
+      },
+      handOverLeadership: () => this.handOverLeadership(),
+      emit: (evaluation) => deps.emit({ type: 'health', health: evaluation }),
+    }));
+    if (ecc !== undefined)
+      this.ecc = new EccControl({ ...deps, ecc, nodeIdentity, raft, raftHeartbeatMs, workers, health });
   }
 
   stop(): void {
     this.membership.stop();
     this.userAdmin.onLeadershipLost();
+    this.health.stop();
     this.ecc?.stop();
     this.raft.stop();
   }
@@ -185,6 +201,7 @@ export class Participant {
 
   onControl(from: ControlSender, message: ControlMessage): void {
     if (isHeartbeatMessage(message)) this.ecc?.onControl(from, message);
+    else if (isHealthMessage(message)) this.health.onMessage(from, message);
     else this.discovery.onMessage(from, message);
   }
 
@@ -253,7 +270,9 @@ export class Participant {
     const others = status.peers.filter((peer) => peer.id !== status.id && !peer.learner);
     const active = others.filter(({ recentlyActive }) => recentlyActive);
     // The core resets its record of active peers at each election timeout, until their next responses.
-    const voters = active.length > 0 ? active : others.filter(({ id }) => this.deps.transport.connected().has(id));
+    const reachable = active.length > 0 ? active : others.filter(({ id }) => this.deps.transport.connected().has(id));
+    const healthy = reachable.filter(({ id }) => !this.health.avoided.includes(id));
+    const voters = healthy.length > 0 ? healthy : reachable;
     const max = Math.max(...voters.map(({ match }) => match));
     const best = voters.filter(({ match }) => match === max);
     if (best.length === 0) return false;
@@ -321,6 +340,7 @@ export class Participant {
       this.membership.proposeFounding(this.deps.newClusterId() as ClusterId, this.deps.options.founders);
     }
     if (this.leader !== 0) this.catchUp.onLeader();
+    this.health.onRole(this.isLeader);
     this.ecc?.onSoftState(softState);
     this.deps.onSoftState();
   }

@@ -49,3 +49,19 @@ export class FlushWatchdog {
     this.write = undefined;
   }
 }
+
+/** Tracks the fastest flush, which shows the latency of the disk itself rather than its load (I91). */
+export class FastestFlush {
+  private ms: number | undefined;
+
+  onFlushed(bytes: number, tookMs: number): void {
+    this.ms = Math.min(this.ms ?? Infinity, Math.max(0, tookMs - bytes / BYTES_PER_MS));
+  }
+
+  /** Returns undefined if there has been no flush since the last call. */
+  take(): number | undefined {
+    const { ms } = this;
+    this.ms = undefined;
+    return ms;
+  }
+}

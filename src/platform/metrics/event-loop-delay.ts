@@ -8,7 +8,7 @@ import { eventLoopScheduler, untilNext } from '../../base/scheduling/scheduler.j
 export interface DelayOptions {
   readonly periodMs: number;
   /** Called after each measurement. Other work with the same period can run here to save the thread a wake-up. */
-  readonly onMeasured: () => void;
+  readonly onMeasured: (lagMs: number) => void;
   readonly now?: () => number;
 }
 
@@ -25,8 +25,9 @@ export function measureEventLoopDelay(
     const nowMs = now();
     const delayMs = untilNext(periodMs, nowMs);
     timer = setTimeout(() => {
-      histogram.observe(Math.max(0, now() - nowMs - delayMs) / 1000);
-      onMeasured();
+      const lagMs = Math.max(0, now() - nowMs - delayMs);
+      histogram.observe(lagMs / 1000);
+      onMeasured(lagMs);
       next();
     }, delayMs);
     timer.unref();

@@ -1,6 +1,7 @@
 /** Shrinks V8's heap of one thread once it is idle. V8 sizes it for throughput, and may keep that size for minutes. */
 import { getHeapStatistics } from 'node:v8';
 import { flushPolicy } from '../../base/scheduling/flush-policy.js';
+import { cpuTimeMs } from './cpu-time.js';
 
 /** A thread counts as idle between two checks if it uses less than this share of one CPU. Heartbeats alone take 2 to 4%. */
 const IDLE_CPU_RATIO = 0.1;
@@ -28,10 +29,7 @@ export interface ProcessMeters {
 /** The meters for the main thread, which is idle when the whole process is. */
 export const PROCESS_METERS: ProcessMeters = {
   nowMs: () => performance.now(),
-  cpuMs: () => {
-    const { user, system } = process.cpuUsage();
-    return (user + system) / 1000;
-  },
+  cpuMs: cpuTimeMs,
   reads: () => flushPolicy.totalReads,
   heapBytes: () => {
     const { total_physical_size: heapBytes, external_memory: bufferBytes } = getHeapStatistics();

@@ -92,6 +92,7 @@ export function observe(
     groupsPerNode: 1,
     replaceAfterMs: 0,
     removing: new Set<NodeId>(),
+    excluded: new Map(),
     lossPolicy: 'wait',
     acceptedLosses: [],
     acknowledgedLosses: [],

@@ -7,6 +7,7 @@ import { MalformedBytes } from '../../../src/base/byte-reader.js';
 import { ByteWriter } from '../../../src/base/byte-writer.js';
 import { concatBytes } from '../../../src/base/bytes.js';
 import { crc32c } from '../../../src/base/crc32c.js';
+import { HealthLedger } from '../../../src/core/cluster/health/health-ledger.js';
 import type { PeerMessage } from '../../../src/core/raft/messages.js';
 import { decodeControlFrame, ControlFrames } from '../../../src/net/grpc/peer/control-link.js';
 import { FRAME_HEADER_BYTES, LinkFault, PAYLOAD_UNIT_BYTES, emptyFrame } from '../../../src/net/link/frame.js';
@@ -42,6 +43,7 @@ import {
 } from '../../../src/net/protocols/pubsub/pubsub-requests.js';
 import { decodeFrame, encodeFrame } from '../../../src/platform/disk/lmdb/journal-frame.js';
 import { encodeEntry, entryKey } from '../../../src/platform/disk/lmdb/records.js';
+import { N1, reportsOf } from '../../core/cluster/health/some-reports.js';
 import { incarnationOf, node, someHeartbeat } from '../../core/cluster/some-maps.js';
 import { CLUSTER } from '../../core/cluster/some-members.js';
 import { entriesOf } from '../../core/raft/raft-log-contract.js';
@@ -215,6 +217,11 @@ export const FRAME_TARGETS: readonly Target[] = [
         // Their groups are beyond 32 bits.
         const lists = { letGo: [], declarations: [], brokenJoins: [], lastIndexes: [], damaged: [] };
         frames.addControl({ type: 'heartbeat', heartbeat: { ...heartbeat, ...lists } });
+        const ledger = new HealthLedger({ latencies: [{ nodeId: N1, lagMs: 1 }], records: [] });
+        ledger.onRemoved(N1, 1, 'link');
+        frames.addControl({ type: 'evaluation', evaluation: { ...ledger.health, term: 1, round: 2, isActive: true } });
+        frames.addControl({ type: 'health-report', report: reportsOf().get(N1)! });
+        frames.addControl({ type: 'probe', probe: { sentMs: 1, paddingBytes: 8, isEcho: true } });
         frames.addControl({ type: 'node-report', report: reportOf(1), inherited: directoryOf('n1 n2 n3') });
         return payloadOf(frames.take());
       }),

@@ -152,7 +152,10 @@ export class DataConnection {
   private push(arrive: () => void): void {
     const { net, from } = this;
     this.inFlight.push(arrive);
-    this.lastArrivalMs = Math.max(this.lastArrivalMs, from.thread.effectMs + net.delayMs());
+    this.lastArrivalMs = Math.max(
+      this.lastArrivalMs,
+      from.thread.effectMs + net.delayMs() + net.degradedMs(from.host, this.toHost),
+    );
     net.time.at(this.lastArrivalMs, () => this.pump(1));
   }
 

@@ -83,6 +83,10 @@ export class DataNet {
     return minDelayMs + ((maxDelayMs - minDelayMs) * this.prng.below(1000)) / 1000;
   }
 
+  degradedMs(from: string, to: string): number {
+    return this.deps.network.degradedMs(from, to);
+  }
+
   /** Draws how long one end takes to notice a change of a connection. */
   detectionMs(): number {
     return this.deps.network.detectionMs();

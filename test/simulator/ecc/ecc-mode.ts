@@ -286,6 +286,7 @@ export class EccMode implements SimMode, EccCluster {
     } else if (event.type === 'view') {
       if (event.view.role === 'leader') this.absences.onLeader(host, event.view.term);
     } else if (event.type === 'let-go') this.leaseReleases++;
+    else if (event.type === 'health' && host === this.world.leader()?.host) this.absences.onHealth(event.health);
     else if (event.type === 'hand-over') this.handOvers++;
     else if (event.type === 'dictionaries') {
       this.dictionaryCounts.onDictionaries(event.dictionaries);

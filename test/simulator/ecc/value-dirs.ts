@@ -75,7 +75,9 @@ export class ValueDirs {
     const { files } = this.of(machine);
     const prng = this.prng.fork();
     const maxMs = this.ecc.journals?.maxFlushMs ?? 0;
-    const disk = new MemoryDisk(files, (task) => thread.after((maxMs * prng.between(1, 100)) / 100, task));
+    const disk = new MemoryDisk(files, (task) =>
+      thread.after(machine.flushDelayMs + (maxMs * prng.between(1, 100)) / 100, task),
+    );
     const restoredImages = new RestoredImages(self, {
       onObsolete: (group) => {
         if (this.prng.chance(1, 2)) files.images.delete(group);

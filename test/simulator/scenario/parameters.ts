@@ -51,6 +51,8 @@ export interface Parameters {
   readonly maxHopMs: number;
   /** See `SimThread`. */
   readonly programMs?: number;
+  /** Whether nodes probe each other, which multiplies the events of a run. */
+  readonly detectsSlowNodes?: boolean;
   /** The parameters of ecc mode, or undefined in raft mode. */
   readonly ecc: EccParameters | undefined;
 }
@@ -58,7 +60,6 @@ export interface Parameters {
 /** @param mode drawn like everything else when it is not given */
 export function drawParameters(seed: number, mode?: Mode): Parameters {
   const draw = new Draw(seed);
-  return (mode ?? draw.one<Mode>('mode', 'raft', 'ecc')) === 'raft'
-    ? drawRaftParameters(draw)
-    : drawEccParameters(draw);
+  const isRaft = (mode ?? draw.one<Mode>('mode', 'raft', 'ecc')) === 'raft';
+  return { ...(isRaft ? drawRaftParameters(draw) : drawEccParameters(draw)), detectsSlowNodes: seed % 9 === 0 };
 }

@@ -6,11 +6,12 @@
 import { assert, assertNever } from '../../../base/assert.js';
 import { isIncarnation } from '../../../base/ids.js';
 import type { DataReport, Heartbeat, HeartbeatReply } from '../../../core/cluster/leases/heartbeat.js';
+import type { Observations } from '../../../core/cluster/map/observations.js';
 import type { WorkerLocations } from '../../../core/cluster/membership/machines.js';
 import type { NodeIdentity } from '../../../core/cluster/membership/node-identity.js';
 import type { ReadState, SoftState } from '../../../core/raft/ready.js';
 import type { Entry, SnapshotMetadata } from '../../../core/raft/types.js';
-import { HeartbeatMonitor } from '../../heartbeat-monitor.js';
+import { HeartbeatMonitor, type HeartbeatMonitorDeps } from '../../heartbeat-monitor.js';
 import type { RaftStateMachine } from '../../raft-state-machine.js';
 import type { ClusterState } from '../cluster-state.js';
 import type { HeartbeatMessage } from '../control-message.js';
@@ -35,6 +36,7 @@ export interface EccControlDeps extends Pick<
   readonly state: ClusterState;
   readonly workers: () => WorkerLocations;
   readonly isLogOverdue: () => boolean;
+  readonly health: HeartbeatMonitorDeps['health'];
   emit(event: ControlEvent): void;
 }
 
@@ -128,6 +130,11 @@ export class EccControl {
     return this.monitor?.reshapes;
   }
 
+  /** Undefined unless this node is leader. */
+  get observations(): Observations | undefined {
+    return this.monitor?.observations();
+  }
+
   onControl(from: ControlSender, message: HeartbeatMessage): void {
     switch (message.type) {
       case 'heartbeat':
@@ -201,6 +208,7 @@ export class EccControl {
       dictionaries: () => state.dictionaries.current,
       members: () => state.members.list.map(({ nodeId }) => nodeId),
       workers: this.deps.workers,
+      health: this.deps.health,
       clusterVersion: () => state.members.version,
       isCaughtUp: () => {
         const { index } = this.applied;

@@ -12,6 +12,7 @@ import { DcacheError, reasonOf } from '../../../base/errors.js';
 import type { ClusterId } from '../../../base/ids.js';
 import type { Logger } from '../../../base/log.js';
 import type { Scheduler } from '../../../base/scheduling/scheduler.js';
+import { type ClusterHealth, isSuspect } from '../../../core/cluster/health/node-health.js';
 import { type Group, type GroupMember, shardPositionOf } from '../../../core/cluster/map/cluster-map.js';
 import type { Persist } from '../../../core/cluster/membership/members.js';
 import { cutImage, isIncomplete } from '../../../core/replication/codecs/image-codec.js';
@@ -184,6 +185,17 @@ export class Checkpoints {
   /** A fence waits for the disks (I73), and its clients with it. */
   onFence(isFenced: boolean): void {
     this.journal?.setExpedited(isFenced);
+  }
+
+  /** Returns the fastest flush since the last call. */
+  takeFlushMs(): number | undefined {
+    return this.journal?.fastest.take();
+  }
+
+  /** I93: an excluded node has nothing to flush, and its peers, with which it is compared, may be idle. */
+  onHealth({ records }: ClusterHealth): void {
+    const isDue = records.some((record) => record.cause === 'disk' && isSuspect(record));
+    if (isDue && this.state === 'open') this.journal?.probe();
   }
 
   get journalBytes(): number {

@@ -21,7 +21,7 @@ import {
 import type { ReadJournal } from '../../../core/replication/journal-replay.js';
 import type { LogEntry } from '../../../core/replication/messages.js';
 import type { LogJournal, PartitionLog } from '../../../core/replication/partition-log.js';
-import type { OutstandingWrite } from '../../runtime/flush-watchdog.js';
+import { type OutstandingWrite, FastestFlush } from '../../runtime/flush-watchdog.js';
 import type { DiskRules, ValueDisk } from './value-disk.js';
 
 export type FlushMode = 'always' | 'everysec';
@@ -76,6 +76,8 @@ export class Journal {
   hasFailed = false;
   /** The flush mode as recorded on disk. */
   recordedMode: FlushMode | undefined;
+  /** It counts only flushes for which acknowledgements wait. */
+  readonly fastest = new FastestFlush();
   private readonly deps: JournalDeps;
   private flushing: FlushMode;
   /** Whether the disk marks this incarnation as whole (I31), or is about to. */
@@ -366,7 +368,7 @@ export class Journal {
     );
   }
 
-  private onFlushed({ logs, recorded, marksComplete, startedAtMs }: Flush): void {
+  private onFlushed({ bytes, logs, recorded, marksComplete, startedAtMs }: Flush): void {
     if (this.state === 'over') return;
     this.inProgress = undefined;
     this.hasFailed = false;
@@ -377,6 +379,7 @@ export class Journal {
     for (const log of logs) log.endFlush();
     const groups = new Set((this.hasWaiters ? logs : [...logs, ...this.touched]).map(({ group }) => group));
     const tookMs = this.deps.scheduler.nowMs() - startedAtMs;
+    if (this.mayMarkComplete) this.fastest.onFlushed(bytes, tookMs);
     this.minLatencyMs = Math.min(tookMs, this.minLatencyMs * MIN_LATENCY_DECAY);
     if (this.mayMarkComplete && logs.length >= MANY_LOGS && tookMs > this.minLatencyMs + LATE_MS) this.pause();
     if (this.isDue) this.flushBehindGroups();

@@ -30,6 +30,8 @@ const LATE_SHARE = 0.5;
  * partition, a dial that was lost must time out before the next succeeds.
  */
 const RECONNECT_TIMEOUTS = 2;
+/** I94: a broken link must be found before the requests that wait for it time out. */
+const MAX_LINK_FACTOR = 2;
 
 export type LinkVictim =
   | { readonly type: 'learner'; readonly learner: JoiningMember }
@@ -71,6 +73,17 @@ export function linkVictim(map: ClusterMap, group: Group, observed: Observations
 /** Returns whether the node must stay out of all groups, because it has no connection to a node that stays in. */
 export function isIsolated(map: ClusterMap, observed: Observations, nodeId: NodeId): boolean {
   return linkPlan(map, observed).isolated.has(nodeId);
+}
+
+/** Returns the other ends of the node's broken links, and whether the node is the end that leaves. */
+export function brokenLinksOf(
+  map: ClusterMap,
+  observed: Observations,
+  nodeId: NodeId,
+): { readonly peers: readonly NodeId[]; readonly isVictim: boolean } {
+  const { broken, victims } = linkPlan(map, observed);
+  const ends = broken.filter((link) => link.includes(nodeId)).flat();
+  return { peers: ends.filter((end) => end !== nodeId), isVictim: victims.has(nodeId) };
 }
 
 /** Returns whether one of the group's links at this node is reported broken, however recent the epoch is. */
@@ -202,5 +215,6 @@ function lacksConnection(observed: Observations, from: NodeId, to: NodeId, lates
 function timeoutOf({ nodes, timings }: Observations, link: Link): number {
   const silenceLimitMs = Math.max(...link.map((end) => nodes.get(end)?.silenceLimitMs ?? 0));
   const longStepMs = Math.max(...link.map((end) => nodes.get(end)?.heartbeat.longStepMs ?? 0));
-  return (timings.linkTimeoutMs * silenceLimitMs) / timings.heartbeatTimeoutMs + longStepMs;
+  const factor = Math.min(MAX_LINK_FACTOR, silenceLimitMs / timings.heartbeatTimeoutMs);
+  return Math.max(factor * timings.linkTimeoutMs, silenceLimitMs + timings.heartbeatMs) + longStepMs;
 }

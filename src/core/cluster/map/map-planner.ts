@@ -31,6 +31,7 @@ import {
   isHandedOver,
   isLeaving,
   leavingMembers,
+  overdueExclusions,
   unsettledGroups,
 } from '../placement/planned-hand-over.js';
 import { planReplacement } from '../placement/replacement-plan.js';
@@ -132,6 +133,7 @@ export function planReleases(
       ? group.inSync.filter((member) => isMemberAlive(observed, member))
       : [
           ...listOf(linkFailureVictim(map, group, observed)),
+          ...overdueExclusions(map, group, observed),
           ...primariesToDisplace(map, group, observed).filter((member) => isMemberAlive(observed, member)),
         ];
     return leaving

@@ -7,6 +7,7 @@ import { MAX_TIMEOUT_FACTOR, AdaptiveTimeout } from '../../../base/adaptive-time
 import { backoffDelayMs } from '../../../base/backoff.js';
 import type { Incarnation, NodeId } from '../../../base/ids.js';
 import type { Code } from '../code-layout.js';
+import type { HealthRecord } from '../health/node-health.js';
 import type { EccTimings } from '../leases/ecc-timings.js';
 import { type UnavailableGroup, type Heartbeat, type HeartbeatReply, sameRequests } from '../leases/heartbeat.js';
 import { LeaseLedger, type ReleaseRequest } from '../leases/lease-ledger.js';
@@ -23,7 +24,7 @@ import {
   unsettledGroups,
 } from '../placement/planned-hand-over.js';
 import { groupsByNode } from '../placement/shard-counts.js';
-import { type ClusterMap, EMPTY_MAP, type Group, groupOf } from './cluster-map.js';
+import { type ClusterMap, EMPTY_MAP, type Group, groupOf, inSyncMember } from './cluster-map.js';
 import { disconnectionsOf } from './disconnections.js';
 import { unreachablePrimaries } from './link-failures.js';
 import type { MapCommand } from './map-commands.js';
@@ -93,6 +94,7 @@ export class NodeObserver {
   private acknowledgedLosses: readonly LossId[] = [];
   private readonly draining = new Set<NodeId>();
   private readonly removing = new Set<NodeId>();
+  private excluded: Observations['excluded'] = new Map();
   private readonly leaderSinceMs: number;
   private readonly term: number;
   private readonly ledger: LeaseLedger;
@@ -252,8 +254,17 @@ export class NodeObserver {
     const timeoutFactor =
       this.timeoutFactor.get(nodeId) ?? new AdaptiveTimeout(baseTimeoutMs, MAX_TIMEOUT_FACTOR, LATENESS_WINDOW_MS);
     this.timeoutFactor.set(nodeId, timeoutFactor);
-    if (known?.incarnation === incarnation) timeoutFactor.recordSilence(nowMs - known.lastHeardMs, nowMs);
+    if (known?.incarnation === incarnation) timeoutFactor.recordSilence(this.excusedMs(known, nowMs), nowMs);
     return timeoutFactor.limit(nowMs);
+  }
+
+  /** I94: a silence that has led to a removal counts only as far as another node was late too. */
+  private excusedMs({ heartbeat: { nodeId }, lastHeardMs, silenceLimitMs }: NodeObservation, nowMs: number): number {
+    const silenceMs = nowMs - lastHeardMs;
+    const hasStayed = (group: Group): boolean => inSyncMember(group, nodeId) !== undefined;
+    if (silenceMs < silenceLimitMs || (this.held.get(nodeId) ?? []).every(hasStayed)) return silenceMs;
+    const others = [...this.timeoutFactor].filter(([other]) => other !== nodeId);
+    return Math.min(silenceMs, Math.max(0, ...others.map(([, timeout]) => timeout.limit(nowMs) / 2)));
   }
 
   /**
@@ -298,6 +309,16 @@ export class NodeObserver {
   endRemoval(nodeId: NodeId): void {
     this.draining.delete(nodeId);
     this.removing.delete(nodeId);
+  }
+
+  /** Sets the nodes that must leave their groups and stay out (I92). */
+  setExcluded(records: readonly HealthRecord[], nowMs: number): void {
+    this.excluded = new Map(
+      records.map(({ nodeId, incarnation, cause }) => [
+        nodeId,
+        { incarnation, cause, sinceMs: this.excluded.get(nodeId)?.sinceMs ?? nowMs },
+      ]),
+    );
   }
 
   /** Returns whether the node sends heartbeats, or this leader is too new to know. */
@@ -358,6 +379,7 @@ export class NodeObserver {
       movesBlockedUntilMs: this.moves.blockedUntilMs,
       draining: this.draining,
       removing: this.removing,
+      excluded: this.excluded,
       lossPolicy: this.lossPolicy,
       acceptedLosses: this.acceptedLosses,
       acknowledgedLosses: this.acknowledgedLosses,

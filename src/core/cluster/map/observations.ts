@@ -5,6 +5,7 @@
 import type { Incarnation, NodeId } from '../../../base/ids.js';
 import type { Code } from '../code-layout.js';
 import type { Dictionary } from '../dictionaries/dictionary-id.js';
+import type { HealthRecord } from '../health/node-health.js';
 import { quietAfterElectionMs, type EccTimings } from '../leases/ecc-timings.js';
 import type { GroupEpoch, Heartbeat } from '../leases/heartbeat.js';
 import { leaseEndMs, type Lease, type ReleaseRequest } from '../leases/lease-ledger.js';
@@ -26,6 +27,11 @@ export interface NodeObservation {
 }
 
 export interface Disconnection extends GroupMember {
+  readonly sinceMs: number;
+}
+
+/** An incarnation that must leave its groups and stay out, because it is slow or on probation (I92). */
+export interface Exclusion extends Pick<HealthRecord, 'incarnation' | 'cause'> {
   readonly sinceMs: number;
 }
 
@@ -90,6 +96,7 @@ export interface Observations {
   readonly draining: ReadonlySet<NodeId>;
   /** The nodes that are about to be removed from the cluster. They leave their groups first. */
   readonly removing: ReadonlySet<NodeId>;
+  readonly excluded: ReadonlyMap<NodeId, Exclusion>;
   /** The policy for lost groups, and the groups and epochs whose loss an operator has accepted. */
   readonly lossPolicy: LossPolicy;
   readonly acceptedLosses: readonly AcceptedLoss[];
@@ -108,16 +115,23 @@ export function isSilent(observed: Observations, nodeId: NodeId): boolean {
 }
 
 /**
- * Returns whether the node has been silent for so long that its shard positions can be reassigned (I15). A new leader
- * restarts the count, and so does one that was stalled.
+ * Returns whether the node has been silent or excluded for so long that its shard positions can be reassigned (I15). A
+ * new leader restarts the count, and so does one that was stalled.
  */
 export function isPresumedDead(observed: Observations, nodeId: NodeId): boolean {
   const { replaceAfterMs, nowMs, awakeSinceMs } = observed;
-  if (replaceAfterMs === 0 || !isSilent(observed, nodeId)) return false;
-  return Math.min(silentMs(observed, nodeId), nowMs - awakeSinceMs) >= replaceAfterMs;
+  if (replaceAfterMs === 0) return false;
+  const excludedMs = nowMs - (observed.excluded.get(nodeId)?.sinceMs ?? nowMs);
+  const absentMs = Math.max(excludedMs, isSilent(observed, nodeId) ? silentMs(observed, nodeId) : 0);
+  return Math.min(absentMs, nowMs - awakeSinceMs) >= replaceAfterMs;
 }
 
-function silentMs({ nodes, nowMs, leaderSinceMs }: Observations, nodeId: NodeId): number {
+export function exclusionOf({ excluded }: Observations, { nodeId, incarnation }: GroupMember): Exclusion | undefined {
+  const exclusion = excluded.get(nodeId);
+  return exclusion?.incarnation === incarnation ? exclusion : undefined;
+}
+
+export function silentMs({ nodes, nowMs, leaderSinceMs }: Observations, nodeId: NodeId): number {
   return nowMs - (nodes.get(nodeId)?.lastHeardMs ?? leaderSinceMs);
 }
 

@@ -37,23 +37,40 @@ import {
   type Observations,
   primaryRoles,
   remains,
+  exclusionOf,
 } from '../map/observations.js';
 
 /**
- * Returns whether that incarnation has reported that it is about to stop, or its node is about to be removed from the
- * cluster.
+ * Returns whether that incarnation has reported that it is about to stop, is excluded (I92), or its node is about to be
+ * removed from the cluster.
  */
 export function isLeaving(observed: Observations, member: GroupMember): boolean {
-  return observed.removing.has(member.nodeId) || requestsLeave(observed, member);
+  return (
+    observed.removing.has(member.nodeId) ||
+    requestsLeave(observed, member) ||
+    exclusionOf(observed, member) !== undefined
+  );
 }
 
-/** Returns the members that are leaving, provided that k others remain that are not leaving. */
+/** Returns the members that are leaving, provided that k others stay, or k + 1 for an exclusion. */
 export function leavingMembers(map: ClusterMap, group: Group, observed: Observations): readonly GroupMember[] {
   const leaving = group.inSync.filter((member) => isLeaving(observed, member) && !isGone(observed, member));
   if (leaving.length === 0) return leaving;
   // A member that a new leader has not heard yet may be the dead predecessor.
   const heard = staying(group, observed).filter((member) => isMemberAlive(observed, member));
-  return heard.length >= kOf(group) ? leaving : [];
+  const isOptional = (member: GroupMember): boolean =>
+    exclusionOf(observed, member) !== undefined && !requestsLeave(observed, member);
+  return leaving.filter((member) => heard.length >= kOf(group) + Number(isOptional(member)));
+}
+
+/** The time that an excluded node gets for its graceful handovers. */
+const HAND_OVER_MS = 2_000;
+
+/** Returns the excluded members that are too slow even to hand the group over, so that their leases must be revoked. */
+export function overdueExclusions(map: ClusterMap, group: Group, observed: Observations): readonly GroupMember[] {
+  return leavingMembers(map, group, observed).filter(
+    (member) => observed.nowMs - (exclusionOf(observed, member)?.sinceMs ?? Infinity) >= HAND_OVER_MS,
+  );
 }
 
 /**
@@ -164,6 +181,9 @@ function nextToLeave(map: ClusterMap, observed: Observations, member: GroupMembe
   const left = map.groups.filter((group) =>
     leavingMembers(map, group, observed).some((other) => sameMember(other, member)),
   );
+  // Each handover of a slow node takes long, and clients wait for that node anyway.
+  if (exclusionOf(observed, member) !== undefined)
+    return left.filter((group) => primaryRoles(group, kOf(group), member) > 0);
   // The node first leaves the groups in which it is a replica, so that clients do not wait for that too.
   const isStillReplica = left.some((group) => primaryRoles(group, kOf(group), member) === 0);
   return isStillReplica ? [] : left.slice(0, maxConcurrentGroups(map));
@@ -190,7 +210,7 @@ export function isLeaveRefused(map: ClusterMap, observed: Observations, member: 
  * If they are only down, as when an orchestrator restarts a node, it waits for them for a while.
  */
 export function isStoppedWithOthers(map: ClusterMap, observed: Observations, member: GroupMember): boolean {
-  if (!isLeaveRefused(map, observed, member)) return false;
+  if (exclusionOf(observed, member) !== undefined || !isLeaveRefused(map, observed, member)) return false;
   return map.groups.some(({ inSync }) => {
     const others = inSync.filter((other) => !sameMember(other, member));
     return (
@@ -236,12 +256,12 @@ export function unsettledGroups({ groups }: ClusterMap, observed: Observations):
 
 /** Returns the incarnations that send heartbeats, request nothing, and have no request pending against them. */
 function idleIncarnations(observed: Observations): ReadonlyMap<NodeId, Incarnation> {
-  const { nodes, members, removing, overdue, acceptedLosses, timings } = observed;
+  const { nodes, members, removing, excluded, overdue, acceptedLosses, timings } = observed;
   const idle = new Map<NodeId, Incarnation>();
   if (acceptedLosses.length > 0) return idle;
   const known = new Set(members);
   for (const [nodeId, { incarnation, heartbeat }] of nodes) {
-    const isBeingRemoved = removing.has(nodeId) || (known.size > 0 && !known.has(nodeId));
+    const isBeingRemoved = removing.has(nodeId) || excluded.has(nodeId) || (known.size > 0 && !known.has(nodeId));
     if (!isBeingRemoved && !isSilent(observed, nodeId) && hasNoRequests(heartbeat)) idle.set(nodeId, incarnation);
   }
   for (const { member } of overdue) idle.delete(member.nodeId);

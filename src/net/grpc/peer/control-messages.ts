@@ -1,5 +1,5 @@
 /**
- * Converts heartbeats, their replies and discovery messages between internal and generated types. Fields added by later
+ * Converts the messages of control threads between internal and generated types. Fields added by later
  * releases are ignored, and fields that earlier releases do not send are 0, false or empty.
  */
 import type { ControlMessage } from '../../../actors/control/control-message.js';
@@ -8,6 +8,8 @@ import { MalformedBytes } from '../../../base/byte-reader.js';
 import { isIncarnation, isNodeId, type Incarnation, type NodeId } from '../../../base/ids.js';
 import { LIMITS } from '../../../base/limits.js';
 import type { Directory, NodeEndpoints } from '../../../core/cluster/discovery/directory.js';
+import type { Evaluation } from '../../../core/cluster/health/health-messages.js';
+import { CAUSES, DECISIONS } from '../../../core/cluster/health/node-health.js';
 import {
   type Heartbeat,
   type HeartbeatReply,
@@ -36,6 +38,17 @@ export function writeControlMessage(message: ControlMessage): wire.ControlMessag
     }
     case 'failover':
       return { kind: { $case: 'failover', value: message.request } };
+    case 'probe':
+      return {
+        kind: { $case: 'probe', value: { ...message.probe, padding: new Uint8Array(message.probe.paddingBytes) } },
+      };
+    case 'health-report':
+      return { kind: { $case: 'healthReport', value: { ...message.report, links: [...message.report.links] } } };
+    case 'evaluation': {
+      const { latencies, records } = message.evaluation;
+      const value = { ...message.evaluation, latencies: [...latencies], records: [...records] };
+      return { kind: { $case: 'evaluation', value } };
+    }
   }
 }
 
@@ -58,7 +71,30 @@ export function readControlMessage({ kind }: wire.ControlMessage): ControlMessag
     }
     case 'failover':
       return { type: 'failover', request: kind.value };
+    case 'probe': {
+      const { sentMs, isEcho, padding } = kind.value;
+      return { type: 'probe', probe: { sentMs, isEcho, paddingBytes: padding.length } };
+    }
+    case 'healthReport':
+      return { type: 'health-report', report: { ...kind.value, links: readNodes(kind.value.links) } };
+    case 'evaluation':
+      return { type: 'evaluation', evaluation: readEvaluation(kind.value) };
   }
+}
+
+/** Omits records with a cause or a decision that only later releases know. */
+function readEvaluation(evaluation: wire.Evaluation): Evaluation {
+  const records = readNodes(evaluation.records).flatMap((record) => {
+    const cause = CAUSES.find((known) => known === record.cause);
+    const decision = DECISIONS.find((known) => known === record.decision);
+    return cause === undefined || decision === undefined ? [] : { ...record, cause, decision };
+  });
+  return { ...evaluation, latencies: readNodes(evaluation.latencies), records };
+}
+
+function readNodes<Item extends { nodeId: string }>(items: readonly Item[]): (Item & { nodeId: NodeId })[] {
+  if (items.length > LIMITS.maxNodes) throw new MalformedBytes('too many nodes');
+  return items.map((item) => ({ ...item, nodeId: readNodeId(item.nodeId) }));
 }
 
 function writeDirectory(directory: Directory): wire.Directory {

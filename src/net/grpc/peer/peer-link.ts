@@ -96,9 +96,10 @@ export class PeerLink {
     else if (lanes.bulk.unsentBytes <= MAX_UNSENT_BYTES) lanes.bulk.send(message);
   }
 
-  /** Sends a heartbeat, a reply to one, or a discovery message. */
   sendControl(message: ControlMessage): void {
-    this.lanes?.urgent.sendControl(message);
+    // In ecc mode the lane for entries is nearly idle, and a padded probe that gets stuck there delays no heartbeat.
+    const isBulk = message.type === 'probe' && this.listener.nodeIdentity().mode === 'ecc';
+    this.lanes?.[isBulk ? 'bulk' : 'urgent'].sendControl(message);
   }
 
   resetBackoff(incarnation: number): void {

@@ -32,7 +32,8 @@ export class Activity {
   private readonly wallMs: () => number;
   private readonly hitCounter;
   private readonly missCounter;
-  /** The hits and misses since the node started. */
+  /** The requests, hits and misses since the node started. */
+  allRequests = 0;
   allHits = 0;
   allMisses = 0;
   /** The totals since the node started. */
@@ -89,6 +90,7 @@ export class Activity {
       this.writes++;
       this.totals.writes++;
     } else this.reads++;
+    this.allRequests++;
     const bucket = bucketOf(ms);
     this.latencies[bucket] = (this.latencies[bucket] ?? 0) + 1;
     this.busyKeys.onRequest(request);

@@ -105,3 +105,13 @@ test('an end that has asked to leave goes first, although it is the primary', ()
   const observed = observe(MAP, 5, { 1: { report: { leaving: true } }, 4: { report: waitingFor(1) } });
   expect(linkVictim(MAP, groupOf(MAP), observed)).toEqual({ type: 'member', member: incarnationOf(1) });
 });
+
+test('the link of a node with the longest heartbeat timeout breaks after twice the link timeout', () => {
+  const victimAfter = (ageMs: number): unknown => {
+    const observed = observe(MAP, 5, { 1: { report: { unacknowledged: [{ ...incarnationOf(4), ageMs }] } } });
+    const silenceLimitMs = 4 * TIMINGS.heartbeatTimeoutMs;
+    const nodes = new Map([...observed.nodes].map(([nodeId, node]) => [nodeId, { ...node, silenceLimitMs }]));
+    return linkVictim(MAP, groupOf(MAP), { ...observed, nodes })?.type;
+  };
+  expect([0, 1].map((ms) => victimAfter(2 * TIMINGS.linkTimeoutMs + ms))).toEqual([undefined, 'member']);
+});

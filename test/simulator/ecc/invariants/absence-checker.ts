@@ -1,8 +1,9 @@
 /**
  * Checks I15 and I16: an absent node loses its shard positions or its vote only after the leader that takes them has
- * not heard from it for the full waiting period. The period is measured in true time, from the messages that reached
+ * not heard from it, or has excluded it (I92), for the full waiting period. The period is measured in true time, from the messages that reached
  * the leader of the command's term. The only other way to lose a vote is an exchange between zones (I49 d).
  */
+import { type ClusterHealth, isExcluded, ROUND_MS } from '../../../../src/core/cluster/health/node-health.js';
 import type { Heartbeat } from '../../../../src/core/cluster/leases/heartbeat.js';
 import { MAX_VOTERS } from '../../../../src/core/cluster/membership/membership-plan.js';
 import { type ConfChangeV2, decodeConfChange } from '../../../../src/core/raft/conf-change.js';
@@ -38,6 +39,7 @@ export class AbsenceChecker {
   private readonly answers: MessageGaps;
   /** The newest heartbeat that the leader has received from each incarnation, in order, by term and node. */
   private readonly sequences = new Map<string, Map<number, number>>();
+  private excludedSinceMs = new Map<string, number>();
   private lastIndex = 0;
   private demoted = 0;
 
@@ -74,10 +76,19 @@ export class AbsenceChecker {
     if (type === 'append-response' || type === 'heartbeat-response') this.answers.onReceived(host, term, String(from));
   }
 
+  onHealth({ records }: ClusterHealth): void {
+    const hosts = records.filter(isExcluded).map(({ nodeId }) => nodeId);
+    // An exclusion may begin just after a round, and is published with the next.
+    const earliestMs = this.deps.nowMs() - ROUND_MS;
+    this.excludedSinceMs = new Map(hosts.map((host) => [host, this.excludedSinceMs.get(host) ?? earliestMs]));
+  }
+
   onMapChange({ command, term }: MapChange): void {
     if (command.type !== 'replace-holder' || this.deps.isRemoved(command.holder)) return;
     const what = `${command.holder} loses its place in group ${command.group}`;
-    this.check('I15: who is away keeps its places for a while', what, this.heartbeats.longestMs(term, command.holder));
+    const excludedMs = this.deps.nowMs() - (this.excludedSinceMs.get(command.holder) ?? Infinity);
+    const awayMs = Math.max(excludedMs, this.heartbeats.longestMs(term, command.holder));
+    this.check('I15: who is away keeps its places for a while', what, awayMs);
   }
 
   onCommitted(entries: readonly Entry[]): void {

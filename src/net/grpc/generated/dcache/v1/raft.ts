@@ -94,7 +94,7 @@ export interface RaftMessages {
 
 /**
  * Messages between control threads other than Raft's. A node ignores a kind that it does not know. The fields are documented in
- * src/core/cluster/leases/heartbeat.ts (ecc mode) and src/core/cluster/discovery/directory.ts.
+ * src/core/cluster/leases/heartbeat.ts (ecc mode), src/core/cluster/discovery/directory.ts and src/core/cluster/health/.
  */
 export interface ControlMessage {
   kind:
@@ -103,7 +103,60 @@ export interface ControlMessage {
     | { $case: "directory"; value: Directory }
     | { $case: "nodeReport"; value: NodeReport }
     | { $case: "failover"; value: FailoverRequest }
+    | { $case: "probe"; value: Probe }
+    | { $case: "healthReport"; value: HealthReport }
+    | { $case: "evaluation"; value: Evaluation }
     | undefined;
+}
+
+export interface Probe {
+  sentMs: number;
+  padding: Uint8Array;
+  isEcho: boolean;
+}
+
+export interface HealthReport {
+  lagMs: number;
+  cpuMs: number;
+  flushMs?: number | undefined;
+  hasRequests: boolean;
+  controlLagMs: number;
+  links: HealthReport_RoundTrips[];
+}
+
+export interface HealthReport_RoundTrips {
+  nodeId: string;
+  minMs: number;
+  maxMs: number;
+}
+
+export interface Evaluation {
+  term: number;
+  round: number;
+  isActive: boolean;
+  latencies: Evaluation_Latency[];
+  records: Evaluation_Record[];
+}
+
+export interface Evaluation_Latency {
+  nodeId: string;
+  roundTripMs?: number | undefined;
+  jitterMs?: number | undefined;
+  lagMs?: number | undefined;
+  flushMs?: number | undefined;
+}
+
+export interface Evaluation_Record {
+  nodeId: string;
+  incarnation: number;
+  cause: string;
+  latencyMs: number;
+  usualMs: number;
+  incidents: number;
+  ageRounds: number;
+  probationRounds: number;
+  goodRounds: number;
+  decision: string;
 }
 
 export interface Directory {
@@ -955,6 +1008,15 @@ export const ControlMessage: MessageFns<ControlMessage> = {
       case "failover":
         FailoverRequest.encode(message.kind.value, writer.uint32(42).fork()).join();
         break;
+      case "probe":
+        Probe.encode(message.kind.value, writer.uint32(50).fork()).join();
+        break;
+      case "healthReport":
+        HealthReport.encode(message.kind.value, writer.uint32(58).fork()).join();
+        break;
+      case "evaluation":
+        Evaluation.encode(message.kind.value, writer.uint32(66).fork()).join();
+        break;
     }
     return writer;
   },
@@ -1010,6 +1072,603 @@ export const ControlMessage: MessageFns<ControlMessage> = {
             }
 
             message.kind = { $case: "failover", value: FailoverRequest.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.kind = { $case: "probe", value: Probe.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.kind = { $case: "healthReport", value: HealthReport.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 8: {
+            if (tag !== 66) {
+              break;
+            }
+
+            message.kind = { $case: "evaluation", value: Evaluation.decode(reader, reader.uint32()) };
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseProbe(): Probe {
+  return { sentMs: 0, padding: NO_BYTES, isEcho: false };
+}
+
+export const Probe: MessageFns<Probe> = {
+  encode(message: Probe, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.sentMs !== 0) {
+      writer.uint32(9).double(message.sentMs);
+    }
+    if (message.padding.length !== 0) {
+      writer.uint32(18).bytes(message.padding);
+    }
+    if (message.isEcho !== false) {
+      writer.uint32(24).bool(message.isEcho);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Probe {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseProbe();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 9) {
+              break;
+            }
+
+            message.sentMs = reader.double();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.padding = reader.bytes();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.isEcho = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseHealthReport(): HealthReport {
+  return { lagMs: 0, cpuMs: 0, flushMs: undefined, hasRequests: false, controlLagMs: 0, links: [] };
+}
+
+export const HealthReport: MessageFns<HealthReport> = {
+  encode(message: HealthReport, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.lagMs !== 0) {
+      writer.uint32(13).float(message.lagMs);
+    }
+    if (message.cpuMs !== 0) {
+      writer.uint32(21).float(message.cpuMs);
+    }
+    if (message.flushMs !== undefined) {
+      writer.uint32(29).float(message.flushMs);
+    }
+    if (message.hasRequests !== false) {
+      writer.uint32(32).bool(message.hasRequests);
+    }
+    if (message.controlLagMs !== 0) {
+      writer.uint32(45).float(message.controlLagMs);
+    }
+    for (const v of message.links) {
+      HealthReport_RoundTrips.encode(v!, writer.uint32(50).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): HealthReport {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseHealthReport();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 13) {
+              break;
+            }
+
+            message.lagMs = reader.float();
+            continue;
+          }
+          case 2: {
+            if (tag !== 21) {
+              break;
+            }
+
+            message.cpuMs = reader.float();
+            continue;
+          }
+          case 3: {
+            if (tag !== 29) {
+              break;
+            }
+
+            message.flushMs = reader.float();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.hasRequests = reader.bool();
+            continue;
+          }
+          case 5: {
+            if (tag !== 45) {
+              break;
+            }
+
+            message.controlLagMs = reader.float();
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.links.push(HealthReport_RoundTrips.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseHealthReport_RoundTrips(): HealthReport_RoundTrips {
+  return { nodeId: "", minMs: 0, maxMs: 0 };
+}
+
+export const HealthReport_RoundTrips: MessageFns<HealthReport_RoundTrips> = {
+  encode(message: HealthReport_RoundTrips, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.nodeId !== "") {
+      writer.uint32(10).string(message.nodeId);
+    }
+    if (message.minMs !== 0) {
+      writer.uint32(21).float(message.minMs);
+    }
+    if (message.maxMs !== 0) {
+      writer.uint32(29).float(message.maxMs);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): HealthReport_RoundTrips {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseHealthReport_RoundTrips();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.nodeId = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 21) {
+              break;
+            }
+
+            message.minMs = reader.float();
+            continue;
+          }
+          case 3: {
+            if (tag !== 29) {
+              break;
+            }
+
+            message.maxMs = reader.float();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseEvaluation(): Evaluation {
+  return { term: 0, round: 0, isActive: false, latencies: [], records: [] };
+}
+
+export const Evaluation: MessageFns<Evaluation> = {
+  encode(message: Evaluation, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.term !== 0) {
+      writer.uint32(8).uint64(message.term);
+    }
+    if (message.round !== 0) {
+      writer.uint32(16).uint64(message.round);
+    }
+    if (message.isActive !== false) {
+      writer.uint32(24).bool(message.isActive);
+    }
+    for (const v of message.latencies) {
+      Evaluation_Latency.encode(v!, writer.uint32(34).fork()).join();
+    }
+    for (const v of message.records) {
+      Evaluation_Record.encode(v!, writer.uint32(42).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Evaluation {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseEvaluation();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.term = longToNumber(reader.uint64());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.round = longToNumber(reader.uint64());
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.isActive = reader.bool();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.latencies.push(Evaluation_Latency.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.records.push(Evaluation_Record.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseEvaluation_Latency(): Evaluation_Latency {
+  return { nodeId: "", roundTripMs: undefined, jitterMs: undefined, lagMs: undefined, flushMs: undefined };
+}
+
+export const Evaluation_Latency: MessageFns<Evaluation_Latency> = {
+  encode(message: Evaluation_Latency, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.nodeId !== "") {
+      writer.uint32(10).string(message.nodeId);
+    }
+    if (message.roundTripMs !== undefined) {
+      writer.uint32(21).float(message.roundTripMs);
+    }
+    if (message.jitterMs !== undefined) {
+      writer.uint32(29).float(message.jitterMs);
+    }
+    if (message.lagMs !== undefined) {
+      writer.uint32(37).float(message.lagMs);
+    }
+    if (message.flushMs !== undefined) {
+      writer.uint32(45).float(message.flushMs);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Evaluation_Latency {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseEvaluation_Latency();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.nodeId = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 21) {
+              break;
+            }
+
+            message.roundTripMs = reader.float();
+            continue;
+          }
+          case 3: {
+            if (tag !== 29) {
+              break;
+            }
+
+            message.jitterMs = reader.float();
+            continue;
+          }
+          case 4: {
+            if (tag !== 37) {
+              break;
+            }
+
+            message.lagMs = reader.float();
+            continue;
+          }
+          case 5: {
+            if (tag !== 45) {
+              break;
+            }
+
+            message.flushMs = reader.float();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseEvaluation_Record(): Evaluation_Record {
+  return {
+    nodeId: "",
+    incarnation: 0,
+    cause: "",
+    latencyMs: 0,
+    usualMs: 0,
+    incidents: 0,
+    ageRounds: 0,
+    probationRounds: 0,
+    goodRounds: 0,
+    decision: "",
+  };
+}
+
+export const Evaluation_Record: MessageFns<Evaluation_Record> = {
+  encode(message: Evaluation_Record, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.nodeId !== "") {
+      writer.uint32(10).string(message.nodeId);
+    }
+    if (message.incarnation !== 0) {
+      writer.uint32(16).uint64(message.incarnation);
+    }
+    if (message.cause !== "") {
+      writer.uint32(26).string(message.cause);
+    }
+    if (message.latencyMs !== 0) {
+      writer.uint32(37).float(message.latencyMs);
+    }
+    if (message.usualMs !== 0) {
+      writer.uint32(45).float(message.usualMs);
+    }
+    if (message.incidents !== 0) {
+      writer.uint32(48).uint32(message.incidents);
+    }
+    if (message.ageRounds !== 0) {
+      writer.uint32(56).uint32(message.ageRounds);
+    }
+    if (message.probationRounds !== 0) {
+      writer.uint32(64).uint32(message.probationRounds);
+    }
+    if (message.goodRounds !== 0) {
+      writer.uint32(72).uint32(message.goodRounds);
+    }
+    if (message.decision !== "") {
+      writer.uint32(82).string(message.decision);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Evaluation_Record {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseEvaluation_Record();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.nodeId = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.incarnation = longToNumber(reader.uint64());
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.cause = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 37) {
+              break;
+            }
+
+            message.latencyMs = reader.float();
+            continue;
+          }
+          case 5: {
+            if (tag !== 45) {
+              break;
+            }
+
+            message.usualMs = reader.float();
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.incidents = reader.uint32();
+            continue;
+          }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.ageRounds = reader.uint32();
+            continue;
+          }
+          case 8: {
+            if (tag !== 64) {
+              break;
+            }
+
+            message.probationRounds = reader.uint32();
+            continue;
+          }
+          case 9: {
+            if (tag !== 72) {
+              break;
+            }
+
+            message.goodRounds = reader.uint32();
+            continue;
+          }
+          case 10: {
+            if (tag !== 82) {
+              break;
+            }
+
+            message.decision = reader.string();
             continue;
           }
         }

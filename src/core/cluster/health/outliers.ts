@@ -1,0 +1,116 @@
+/**
+ * Compares each node's measurements of one round with those of the other machines (docs/internals/slow-nodes.md, I91),
+ * as Perseus does for drives (Lu et al., FAST 2023). The module is pure.
+ */
+import type { NodeId } from '../../../base/ids.js';
+import type { HealthReport } from './health-messages.js';
+import type { NodeLatency, SlowCause } from './node-health.js';
+
+const PEER_FACTOR = 5;
+const FLOORS_MS = { roundTrip: 20, jitter: 50, lag: 50, flush: 20 };
+/** Work explains a delay of this multiple of its duration, because the machine may be short of CPUs too. */
+const EXPLAINED_FACTOR = 4;
+/** A node that gets this much CPU time per second, and this share of its peers', is not starved. */
+const BUSY_CPU_MS = 300;
+const BUSY_PEER_SHARE = 0.8;
+/** One slow link does not show which end is at fault. */
+const MIN_LINKS = 2;
+
+export interface Outlier {
+  readonly cause: SlowCause;
+  readonly latencyMs: number;
+  readonly usualMs: number;
+}
+
+export interface Comparison {
+  readonly latency: NodeLatency;
+  readonly outlier: Outlier | undefined;
+  /** Whether enough of the node's links were measured to call it healthy. */
+  readonly hasLinks: boolean;
+}
+
+interface Link {
+  readonly ends: readonly NodeId[];
+  readonly machines: readonly string[];
+  readonly minMs: number;
+  readonly maxMs: number;
+  readonly controlLagMs: number;
+}
+
+type Reports = ReadonlyMap<NodeId, HealthReport>;
+type MachineOf = (nodeId: NodeId) => string;
+
+export function compareNodes(reports: Reports, machineOf: MachineOf): ReadonlyMap<NodeId, Comparison> {
+  const links = linksOf(reports, machineOf);
+  const otherMachines = new Set([...reports.keys()].map(machineOf)).size - 1;
+  const compare = (nodeId: NodeId, report: HealthReport): Comparison => {
+    const { lagMs, flushMs } = report;
+    const machine = machineOf(nodeId);
+    const own = links.filter(({ ends }) => ends.includes(nodeId));
+    // The workers of one peer fail together, so their links count as one.
+    const byPeer = [...new Map(own.map((link) => [link.machines.find((end) => end !== machine), link])).values()];
+    const ofLinks = (field: 'minMs' | 'maxMs') => (): number | undefined =>
+      median(links.flatMap((link) => (link.machines.includes(machine) ? [] : link[field])));
+    const ofPeers = (field: 'lagMs' | 'cpuMs' | 'flushMs') => (): number | undefined =>
+      median([...reports].flatMap(([peer, other]) => (machineOf(peer) === machine ? [] : (other[field] ?? []))));
+
+    const jitterMs = byPeer.map(unexplainedJitterMs).sort((a, b) => b - a)[MIN_LINKS - 1];
+    const delayMs = byPeer.length < MIN_LINKS ? 0 : median(byPeer.map(unexplainedDelayMs));
+    const stall = outlierOf('cpu', lagMs, FLOORS_MS.lag, ofPeers('lagMs'));
+    const outlier =
+      (stall !== undefined && !isBusy(report, ofPeers('cpuMs')()) ? stall : undefined) ??
+      outlierOf('disk', (flushMs ?? 0) - lagMs, FLOORS_MS.flush, ofPeers('flushMs')) ??
+      outlierOf('network', delayMs, FLOORS_MS.roundTrip, ofLinks('minMs')) ??
+      outlierOf('network', jitterMs, FLOORS_MS.jitter, ofLinks('maxMs'));
+    return {
+      latency: { nodeId, roundTripMs: median(byPeer.map(({ minMs }) => minMs)), jitterMs, lagMs, flushMs },
+      outlier: otherMachines < MIN_LINKS ? undefined : outlier,
+      hasLinks: byPeer.length >= Math.min(MIN_LINKS, otherMachines),
+    };
+  };
+  return new Map([...reports].map(([nodeId, report]) => [nodeId, compare(nodeId, report)]));
+}
+
+function linksOf(reports: Reports, machineOf: MachineOf): readonly Link[] {
+  return [...reports].flatMap(([from, report]) =>
+    report.links.flatMap(({ nodeId: to, minMs, maxMs }) => {
+      const peer = reports.get(to);
+      if (peer === undefined) return [];
+      const controlLagMs = Math.max(report.controlLagMs, peer.controlLagMs);
+      return { ends: [from, to], machines: [machineOf(from), machineOf(to)], minMs, maxMs, controlLagMs };
+    }),
+  );
+}
+
+/** @param usual Visits all nodes, so it is called only above the floor. */
+function outlierOf(
+  cause: SlowCause,
+  latencyMs: number | undefined,
+  floorMs: number,
+  usual: () => number | undefined,
+): Outlier | undefined {
+  if (latencyMs === undefined || latencyMs <= floorMs) return undefined;
+  const usualMs = usual() ?? Infinity;
+  return latencyMs > PEER_FACTOR * usualMs ? { cause, latencyMs, usualMs } : undefined;
+}
+
+/** I91 a. */
+function isBusy({ lagMs, controlLagMs, cpuMs }: HealthReport, peerCpuMs = 0): boolean {
+  // A long step of the main thread does not stop the control thread.
+  const hasLongSteps = controlLagMs < lagMs / 2 && (cpuMs - peerCpuMs) * EXPLAINED_FACTOR >= lagMs;
+  return hasLongSteps || cpuMs >= Math.max(BUSY_CPU_MS, BUSY_PEER_SHARE * peerCpuMs);
+}
+
+/** I91 b. */
+function unexplainedDelayMs({ minMs, controlLagMs }: Link): number {
+  return minMs > controlLagMs ? minMs : 0;
+}
+
+function unexplainedJitterMs({ minMs, maxMs, controlLagMs }: Link): number {
+  return maxMs - minMs > EXPLAINED_FACTOR * controlLagMs ? maxMs - minMs : 0;
+}
+
+/** Returns the lower median, which more than half of the values reach. */
+function median(values: readonly number[]): number | undefined {
+  return values.toSorted((a, b) => a - b)[(values.length - 1) >> 1];
+}

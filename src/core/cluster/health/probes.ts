@@ -1,0 +1,57 @@
+/** Chooses the peers that a node probes, and accumulates their round trips (docs/internals/slow-nodes.md). It is pure. */
+import type { NodeId } from '../../../base/ids.js';
+import type { RoundTrips } from './health-messages.js';
+
+export const PROBED_PEERS = 2;
+
+/**
+ * Returns a node of each of the next machines on a ring. Only one end probes a link: more packets would let TCP repair a
+ * loss sooner than it does for a lone request.
+ */
+export function probedPeers(self: NodeId, members: readonly NodeId[], machineOf: (node: NodeId) => string): NodeId[] {
+  const nodes = [...new Set(members)].sort();
+  const machines = [...new Set(nodes.map(machineOf))];
+  const nodesAt = (index: number): NodeId[] =>
+    nodes.filter((node) => machineOf(node) === machines[index % machines.length]);
+  const index = machines.indexOf(machineOf(self));
+  const worker = nodesAt(index).indexOf(self);
+  const count = Math.floor((machines.length - (index < machines.length / 2 ? 0 : 1)) / 2);
+  return Array.from({ length: Math.min(PROBED_PEERS, count) }, (_, i) => nodesAt(index + i + 1)).flatMap(
+    (peers) => peers[worker % peers.length] ?? [],
+  );
+}
+
+export class ProbedLink {
+  readonly nodeId: NodeId;
+  /** The number of probes in this round. Read-only for other classes. */
+  sent = 0;
+  private minMs = Infinity;
+  private maxMs = 0;
+  /** The time of the first probe since the last echo. */
+  private waitingSinceMs: number | undefined;
+
+  constructor(nodeId: NodeId) {
+    this.nodeId = nodeId;
+  }
+
+  onSent(nowMs: number): void {
+    this.sent++;
+    this.waitingSinceMs ??= nowMs;
+  }
+
+  onEcho(sentMs: number, nowMs: number): void {
+    // An echo may be meant for an earlier process, which had another clock.
+    if (sentMs > nowMs) return;
+    this.waitingSinceMs = undefined;
+    this.minMs = Math.min(this.minMs, nowMs - sentMs);
+    this.maxMs = Math.max(this.maxMs, nowMs - sentMs);
+  }
+
+  /** Ends a round. Returns undefined if nothing was measured. */
+  take(nowMs: number): RoundTrips | undefined {
+    const { nodeId, minMs, waitingSinceMs } = this;
+    const maxMs = Math.max(this.maxMs, nowMs - (waitingSinceMs ?? nowMs));
+    [this.sent, this.minMs, this.maxMs] = [0, Infinity, 0];
+    return maxMs === 0 ? undefined : { nodeId, minMs: Math.min(minMs, maxMs), maxMs };
+  }
+}

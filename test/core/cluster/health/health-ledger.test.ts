@@ -1,0 +1,57 @@
+import { expect, test } from 'vitest';
+import { HealthLedger } from '../../../../src/core/cluster/health/health-ledger.js';
+import { NO_HEALTH } from '../../../../src/core/cluster/health/node-health.js';
+import { N1, NODES, reportsOf, type Symptoms } from './some-reports.js';
+
+const SLOW = { lagMs: 200 };
+
+function pass(ledger: HealthLedger, rounds: number, symptoms: Symptoms = {}, isResyncing = false): HealthLedger {
+  for (let round = 0; round < rounds; round++) {
+    for (const [nodeId, report] of reportsOf(symptoms)) ledger.onReport(nodeId, 1, report);
+    ledger.endRound({ members: NODES, machineOf: String, resyncing: new Set(isResyncing ? [N1] : []) });
+  }
+  return ledger;
+}
+
+const newLedger = (): HealthLedger => pass(new HealthLedger(NO_HEALTH), 1);
+
+test('a node is slow after four rounds, unless it is resyncing', () => {
+  expect(pass(newLedger(), 3, SLOW).suspects).toEqual([]);
+  expect(pass(newLedger(), 20, SLOW, true).suspects).toEqual([]);
+  expect(pass(newLedger(), 4, SLOW).suspects).toMatchObject([{ nodeId: N1, latencyMs: 200, usualMs: 1 }]);
+});
+
+test('the probation doubles up to its limit, and starts anew after ten quiet minutes', () => {
+  const ledger = newLedger();
+  const probation = (): number => {
+    ledger.onRemoved(N1, 1, 'flapping');
+    let rounds = 0;
+    for (; ledger.suspects.length > 0; rounds++) pass(ledger, 1);
+    return rounds;
+  };
+  expect(Array.from({ length: 6 }, probation)).toEqual([0, 10, 20, 40, 80, 80]);
+  pass(ledger, 601);
+  expect(probation()).toBe(0);
+});
+
+test('a node that has never reported gets no probation', () => {
+  const ledger = new HealthLedger(NO_HEALTH);
+  ledger.onRemoved(N1, 1, 'link');
+  expect(ledger.suspects).toEqual([]);
+});
+
+test('a readmission ends after ten minutes', () => {
+  const ledger = pass(newLedger(), 4, SLOW);
+  expect([ledger.readmit('n2'), ledger.readmit(N1)]).toEqual([false, true]);
+  const decisions = [599, 1].map((rounds) => {
+    pass(ledger, rounds, SLOW).decide(() => 'excluded');
+    return ledger.suspects[0]?.decision;
+  });
+  expect(decisions).toEqual(['readmitted', 'excluded']);
+});
+
+test('an idle cluster probes at the low rate until it has requests', () => {
+  const ledger = pass(newLedger(), 10);
+  expect(ledger.isActive).toBe(false);
+  expect(pass(ledger, 1, { hasRequests: true }).isActive).toBe(true);
+});

@@ -1,0 +1,33 @@
+import { expect, test } from 'vitest';
+import { compareNodes } from '../../../../src/core/cluster/health/outliers.js';
+import { NODES, reportsOf, type Symptoms } from './some-reports.js';
+
+function outliers(reports: ReturnType<typeof reportsOf>): string {
+  const compared = [...compareNodes(reports, String)];
+  return compared.flatMap(([nodeId, { outlier }]) => (outlier ? `${nodeId} ${outlier.cause}` : [])).join();
+}
+
+test.each<[string, string, Symptoms, Symptoms?]>([
+  ['a distant node', 'n1 network', { minMs: 50, maxMs: 52 }],
+  ['a distant node under load', 'n1 network', { minMs: 50, maxMs: 60, cpuMs: 900 }, { cpuMs: 600 }],
+  ['packet loss', 'n1 network', { maxMs: 100 }],
+  ['a stalled main thread', 'n1 cpu', { lagMs: 200 }],
+  ['a stalled process that has most clients', 'n1 cpu', { lagMs: 200, controlLagMs: 280, cpuMs: 200 }],
+  ['a slow disk', 'n1 disk', { flushMs: 200 }],
+  ['a near zone', '', { minMs: 8, maxMs: 12 }],
+  ['a distant cluster', '', { maxMs: 600 }, { minMs: 200, maxMs: 210 }],
+  ['a long command', '', { lagMs: 200, cpuMs: 200, flushMs: 200 }],
+  ['a flood', '', { lagMs: 400 }, { cpuMs: 400 }],
+  ['a busy control thread', '', { minMs: 30, maxMs: 200, controlLagMs: 100 }],
+  ['the only disk that flushes', '', { flushMs: 200 }, { flushMs: undefined }],
+])('the outliers for %s are "%s"', (_name, expected, first, all) => {
+  expect(outliers(reportsOf(first, all))).toBe(expected);
+});
+
+test('of three nodes only the distant one is an outlier, and of two neither', () => {
+  const reports = reportsOf({ minMs: 50, maxMs: 200 });
+  for (const nodeId of NODES.slice(3)) reports.delete(nodeId);
+  expect(outliers(reports)).toBe('n1 network');
+  reports.delete(NODES[2]!);
+  expect(outliers(reports)).toBe('');
+});
