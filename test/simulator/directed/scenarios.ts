@@ -5,6 +5,7 @@ import { COMPRESSION_SCENARIOS } from './compression-scenarios.js';
 import type { Scenario } from './director.js';
 import { EVICTION_SCENARIOS } from './eviction-scenarios.js';
 import { EXACTLY_ONCE_SCENARIOS } from './exactly-once-scenarios.js';
+import { GRAY_SCENARIOS } from './gray-scenarios.js';
 import { LEASE_SCENARIOS } from './lease-scenarios.js';
 import { LINK_SCENARIOS } from './link-scenarios.js';
 import { LOCK_SCENARIOS } from './lock-scenarios.js';
@@ -31,6 +32,7 @@ export const SCENARIOS: ReadonlyMap<string, Scenario> = new Map(
     ...RESERVATION_SCENARIOS,
     ...LEASE_SCENARIOS,
     ...LINK_SCENARIOS,
+    ...GRAY_SCENARIOS,
     ...OVERLOAD_SCENARIOS,
     ...RANGE_SCENARIOS,
     ...RAFT_SCENARIOS,

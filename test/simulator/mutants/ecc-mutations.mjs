@@ -10,6 +10,7 @@ import { JOURNAL_MUTATIONS } from './journal-mutations.mjs';
 import { LINK_MUTATIONS } from './link-mutations.mjs';
 import { MEMORY_MUTATIONS } from './memory-mutations.mjs';
 import { NEAR_MUTATIONS } from './near-mutations.mjs';
+import { GRAY_MUTATIONS } from './gray-mutations.mjs';
 import { OVERLOAD_MUTATIONS } from './overload-mutations.mjs';
 import { RANGE_MUTATIONS } from './range-mutations.mjs';
 import { TRANSACTION_MUTATIONS } from './transaction-mutations.mjs';
@@ -569,6 +570,7 @@ export const ECC_MUTATIONS = [
   ...MEMORY_MUTATIONS,
   ...NEAR_MUTATIONS,
   ...TRANSACTION_MUTATIONS,
+  ...GRAY_MUTATIONS,
   ...OVERLOAD_MUTATIONS,
   ...RANGE_MUTATIONS,
   ...EXACTLY_ONCE_MUTATIONS,
