@@ -39,7 +39,7 @@ ENV DCACHE_LISTEN=0.0.0.0:7101 \
 # The Redis port (7501) and the Sentinel port (7701) stay on loopback unless DCACHE_REDIS_LISTEN and DCACHE_SENTINEL_LISTEN open them.
 EXPOSE 7101 7201 7301 7401 7501 7701
 VOLUME /data
-# A node that is resyncing or waiting for peers returns 503 here, and must not be killed for it. Docker does not restart "unhealthy" containers.
+# A node that is resyncing, excluded or waiting for peers returns 503 here, and must not be killed for it. Docker does not restart "unhealthy" containers.
 HEALTHCHECK --interval=5s --timeout=3s --start-period=30s --retries=3 \
     CMD ["node", "-e", "const way = process.env.DCACHE_TLS_CERT ? 'https' : 'http'; require(way).get(way + '://127.0.0.1:7401/healthz', { rejectUnauthorized: false }, (answer) => process.exit(answer.statusCode === 200 ? 0 : 1)).on('error', () => process.exit(1))"]
 STOPSIGNAL SIGTERM

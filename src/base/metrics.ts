@@ -497,6 +497,18 @@ export const METRICS = {
     help: 'Messages queued in the mailbox of an actor.',
     labels: ['actor'],
   },
+  peerLatency: {
+    type: 'gauge',
+    name: 'dcache_peer_latency_seconds',
+    help: 'The latencies of each node in the last second, as the leader compares them: round_trip, jitter, loop_lag or flush.',
+    labels: ['peer', 'of'],
+  },
+  peerSuspect: {
+    type: 'gauge',
+    name: 'dcache_peer_suspect',
+    help: '1 for each node that is slow or on probation, and absent otherwise. The decision is excluded, or why the node stays.',
+    labels: ['peer', 'cause', 'decision'],
+  },
   saturatedTime: {
     type: 'counter',
     name: 'dcache_saturated_seconds_total',

@@ -114,11 +114,13 @@ export class ReportSource {
 
   /**
    * If some node is down or not participating, the queried node itself may be cut off from it, or removed from the
-   * cluster. The leader's report is then used instead.
+   * cluster. The leader's report is then used instead, unless it would only wait for a slow node again.
    */
   private async preferLeader({ report: first, address: queried }: Answer): Promise<Answer | undefined> {
     const address = leaderOf(first)?.clientAddress ?? '';
-    const isWhole = first.nodes.every(({ up, notServing }) => up && notServing === '');
+    const isWhole = first.nodes.every(({ up, notServing, suspect }) =>
+      up ? notServing === '' : suspect !== undefined,
+    );
     if (address === '' || address === queried || isWhole) return undefined;
     const report = await this.ask(address);
     return report && isAuthoritative(report) ? { report, address } : undefined;

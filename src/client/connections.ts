@@ -10,7 +10,7 @@
  * Nodes report the topology in their sessions. The client avoids a failed node for a second even if other nodes
  * point to it, since they may not have noticed the failure yet. Each further failure doubles that time, because an
  * address may be reachable only between nodes. Requests never wait for a node that another node points to: they switch
- * over once it is connected.
+ * over once it is connected. The client leaves a home node that the cluster has excluded as slow in the same way.
  */
 import { parseAddress } from '../base/address.js';
 import { backoffDelayMs } from '../base/backoff.js';
@@ -46,6 +46,8 @@ export class Connections {
   private readonly failures = new Map<string, { readonly atMs: number; readonly count: number }>();
   /** The leader according to the node in use. */
   private leader = '';
+  /** The slow nodes according to the node in use. */
+  private excluded: readonly string[] = [];
   /** The addresses at which a node has ever responded. */
   private readonly reached = new Set<string>();
   private readonly losses = new LossWatch();
@@ -116,7 +118,7 @@ export class Connections {
 
   /** Returns the session on which to send a request. */
   sessionFor(request: KvRequest): NodeClient {
-    this.followLeader();
+    this.maybeMoveHome();
     const primary = this.slots.primaryFor(request);
     const home = this.sessionTo(this.home);
     if (primary === undefined || primary === this.home || this.isSuspect(primary)) return home;
@@ -158,7 +160,7 @@ export class Connections {
     await session.prepare();
     this.connecting.delete(session);
     if (!session.isConnected) this.failOver(session);
-    else this.followLeader();
+    else this.maybeMoveHome();
   }
 
   private sessionTo(address: string): NodeClient {
@@ -182,18 +184,23 @@ export class Connections {
     this.addresses = [...new Set([...this.seeds, ...usable])];
     const isNewer = this.slots.update(topology);
     // Only the node in use is trusted about the leader, because another node may be out of date.
-    if (source.address === this.home) this.leader = usable.includes(topology.leader) ? topology.leader : '';
-    this.followLeader();
+    if (source.address === this.home) {
+      this.leader = usable.includes(topology.leader) ? topology.leader : '';
+      this.excluded = topology.excluded ?? [];
+    }
+    this.maybeMoveHome();
     if (isNewer) this.retireUnused();
     const loss = this.losses.update(topology);
     if (loss !== undefined) this.onLoss(loss);
   }
 
-  private followLeader(): void {
-    const { leader } = this;
-    if (leader === '' || leader === this.home || this.isSuspect(leader)) return;
-    const session = this.sessionTo(leader);
-    if (session.isConnected) this.setPreferredNode(leader);
+  private maybeMoveHome(): void {
+    const { leader, home } = this;
+    const target = leader === '' && this.excluded.includes(home) ? this.nextAfter(home) : leader;
+    if (target === '' || target === home || this.isSuspect(target)) return;
+    if (target !== leader && this.excluded.includes(target)) return;
+    const session = this.sessionTo(target);
+    if (session.isConnected) this.setPreferredNode(target);
     else void this.prepare(session);
   }
 
@@ -205,7 +212,7 @@ export class Connections {
   private nextAfter(address: string): string {
     const at = this.addresses.indexOf(address);
     const others = [...this.addresses.slice(at + 1), ...this.addresses.slice(0, Math.max(at, 0))];
-    const healthy = others.find((other) => !this.failures.has(other));
+    const healthy = others.find((other) => !this.failures.has(other) && !this.excluded.includes(other));
     return healthy ?? others.find((other) => !this.isSuspect(other)) ?? others[0] ?? address;
   }
 

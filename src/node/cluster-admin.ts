@@ -12,7 +12,7 @@ import { releaseOf } from '../core/cluster/cluster-version.js';
 import { reportLoss, type GroupLossReport } from '../core/cluster/loss/loss-report.js';
 import type { MapReport } from '../core/cluster/map/map-report.js';
 import type { AcceptedLoss } from '../core/cluster/map/observations.js';
-import { isPersist, PERSIST_CHOICE } from '../core/cluster/membership/members.js';
+import { isPersist, type Member, PERSIST_CHOICE } from '../core/cluster/membership/members.js';
 import type { RegistryChange, RegistryEntry } from '../core/cluster/membership/registry.js';
 import { describeOldVersion, type ReshapePlan, type ReshapeRequest } from '../core/cluster/reshape/shape-plan.js';
 import { requireUsers, type UserChange, type Users } from '../core/cluster/users/users.js';
@@ -23,6 +23,7 @@ import {
   addNode,
   fetchLosses,
   listUsers,
+  readmitNode,
   removeNode,
   removeUser,
   reshape,
@@ -122,15 +123,17 @@ export class NodeAdmin implements ClusterAdmin {
     );
   }
 
+  async readmitNode(nodeId: string): Promise<boolean> {
+    return this.atLeader(
+      (control) => control.readmit(this.requireMember(nodeId).nodeId),
+      (address) => readmitNode(address, nodeId, CHANGE_TIMEOUT_MS, this.deps.dialer),
+    );
+  }
+
   async restartNode(nodeId: string): Promise<void> {
-    const { config, plane, restart } = this.deps;
-    if (nodeId !== config.nodeId) {
-      const member = plane.currentView?.members.find((other) => other.nodeId === nodeId);
-      if (member === undefined) {
-        throw new DcacheError('NOT_A_MEMBER', `the cluster has no node named ${nodeId}; see \`dcache cluster status\``);
-      }
-      return restartNode(member.clientAddress, nodeId, RESTART_TIMEOUT_MS, this.deps.dialer);
-    }
+    const { config, dialer, restart } = this.deps;
+    if (nodeId !== config.nodeId)
+      return restartNode(this.requireMember(nodeId).clientAddress, nodeId, RESTART_TIMEOUT_MS, dialer);
     if (restart === undefined) {
       throw new DcacheError(
         'INVALID_ARGUMENT',
@@ -329,6 +332,12 @@ export class NodeAdmin implements ClusterAdmin {
 
   capture(request: CaptureRequest): Promise<CaptureReply> {
     return this.deps.plane.captures.step(request);
+  }
+
+  private requireMember(nodeId: string): Member {
+    const member = this.deps.plane.currentView?.members.find((other) => other.nodeId === nodeId);
+    if (member !== undefined) return member;
+    throw new DcacheError('NOT_A_MEMBER', `the cluster has no node named ${nodeId}; see \`dcache cluster status\``);
   }
 
   private requireFeature(feature: Feature, what: string): void {

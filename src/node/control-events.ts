@@ -19,6 +19,7 @@ import type { NodeConfig } from './config/config.js';
 import type { NodeSettings } from './config/node-settings.js';
 import { unusableMemoryWarning } from './memory/usable-memory.js';
 import type { ActivityWatch } from './monitoring/activity-watch.js';
+import type { KnownHealth } from './monitoring/known-health.js';
 import type { StartCommands } from './monitoring/start-commands.js';
 import type { NodeListener } from './node-listener.js';
 import type { ClientFailover } from './redis/client-failover.js';
@@ -36,6 +37,7 @@ export interface ControlEventsDeps {
   readonly activity: ActivityWatch;
   readonly starts: StartCommands;
   readonly pubSub: PubSub;
+  readonly health: KnownHealth;
   readonly failover: ClientFailover;
   readonly updateFailover: () => void;
 }
@@ -69,6 +71,7 @@ export class ControlEvents {
       else if (event.type === 'users') this.onUsers(event.users);
       else if (event.type === 'discovery') this.deps.failover.onView(event.view);
       else if (event.type === 'unreachable') this.deps.failover.onUnreachable(event.primaries, performance.now());
+      else if (event.type === 'health') this.deps.health.onHealth(event.health, performance.now());
       else if (event.type === 'proposed') this.proposals.accepted.add();
       else if (event.type === 'not-proposed') this.proposals.refused.add();
       else if (event.type === 'connection-refused') {

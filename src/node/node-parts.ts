@@ -37,6 +37,7 @@ import { EccPlane } from './ecc-plane.js';
 import { openProcessMemory, type ProcessMemory } from './memory/process-memory.js';
 import { ActivityWatch } from './monitoring/activity-watch.js';
 import { CommitGauge } from './monitoring/gauges.js';
+import { KnownHealth } from './monitoring/known-health.js';
 import { LogHealth } from './monitoring/log-health.js';
 import { Overviews } from './monitoring/overviews.js';
 import { StartCommands } from './monitoring/start-commands.js';
@@ -72,6 +73,7 @@ export class NodeParts implements ControlEventsDeps {
   readonly store: DataPlane;
   readonly lease = newLeaseMemory();
   readonly logHealth: LogHealth;
+  readonly health: KnownHealth;
   readonly nodeIdentity: NodeIdentity;
   readonly security: Security;
   readonly topology: TopologyUpdates;
@@ -154,10 +156,14 @@ export class NodeParts implements ControlEventsDeps {
       if (config.ecc !== undefined || this.store.currentView?.role === 'leader') sweeper.onDue(key);
     };
     const isDown = (clientAddress: string): boolean => this.failover.isDown(clientAddress);
-    const peerScripts = new PeerScripts(config.nodeId, store, this.security.dialer, isDown);
+    this.health = new KnownHealth(nodeIdentity, this.metrics, () => {
+      this.topology.maybePublish();
+      this.activity.events.onExcluded(this.health.excluded, Date.now());
+    });
+    this.topology = new TopologyUpdates(() => topologyOf(config.mode, store, this.health.excluded));
+    const peerScripts = new PeerScripts(nodeIdentity.clientAddress, this.topology, this.security.dialer, isDown);
     this.scripts.findRemote = peerScripts.find;
     this.scripts.killRemote = peerScripts.kill;
-    this.topology = new TopologyUpdates(() => topologyOf(config.mode, store));
     const logins = new PasswordLogins({
       logger: logger.child('logins'),
       nowMs: () => performance.now(),
@@ -185,6 +191,7 @@ export class NodeParts implements ControlEventsDeps {
     });
     this.admin = new NodeAdmin({
       isDown,
+      health: this.health,
       settings,
       service,
       lockedPorts: () => this.redisPorts.locked,
@@ -261,6 +268,7 @@ export class NodeParts implements ControlEventsDeps {
       clusterView: () => this.store.currentView,
       hasStarted: () => service.isCaughtUp && !this.plane.loader.isReading,
       outage: () => this.logHealth.problem ?? store.shortage?.message,
+      exclusion: () => this.health.exclusion,
       cannotForwardTo: (address) => this.plane.cannotForwardTo?.(address) === true,
       setIsolation: (isolation) => (service.isolation = isolation),
       report: (report) => this.control?.tell('reportNode', report),
@@ -277,6 +285,7 @@ export class NodeParts implements ControlEventsDeps {
 
   /** Does nothing until the control thread runs, because a report would be lost. */
   updateFailover(): void {
+    this.health.maybeExpire(performance.now());
     if (this.control !== undefined) this.failover.update(performance.now());
   }
 }

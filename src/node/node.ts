@@ -114,7 +114,8 @@ export class Node {
 
   /** The reason why no other node should be stopped now, or undefined if this node is ready. */
   get notReady(): string | undefined {
-    return this.parts.logHealth.problem ?? this.parts.store.notReady ?? this.notServing;
+    const { logHealth, health, store } = this.parts;
+    return logHealth.problem ?? health.exclusion ?? store.notReady ?? this.notServing;
   }
 
   /**
@@ -260,7 +261,7 @@ export class Node {
       logger: this.logger.child('http'),
       guard: new ConnectionLimit(this.config.connections.http).guard(parts.security.guardClients(HTTP)),
       access: parts.service.access,
-      health: () => healthOf(this.notServing),
+      health: () => healthOf(this.notServing ?? parts.health.exclusion),
       metrics: () => withTimeout(parts.commitGauge.refresh(), SCRAPE_WAIT_MS).then(() => expose(parts.metrics)),
       readiness: () => healthOf(this.notReady ?? parts.listener.machineProblem?.()),
       overview: (sinceMs, authContext) => parts.overviews.read(sinceMs, authContext),

@@ -25,6 +25,8 @@ export interface ClusterAdmin {
   /** Allows a node with that name to join. Any node forwards the request to the leader. */
   addNode(nodeId: string): Promise<void>;
   removeNode(nodeId: string): Promise<void>;
+  /** Ends the exclusion of a node. Resolves with false if it is neither slow nor on probation. */
+  readmitNode(nodeId: string): Promise<boolean>;
   /**
    * Makes that node leave gracefully and restart. Resolves when it has accepted, and rejects if no supervisor would
    * start it again.

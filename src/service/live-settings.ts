@@ -1,6 +1,6 @@
 /** Declares the settings that change while the cluster runs. config/node-settings.ts implements them. */
 
-/** The names are those of Redis, which has all but the last two. */
+/** The names are those of Redis, which has all but the last three. */
 export const LIVE_SETTINGS = [
   'maxmemory',
   'maxmemory-policy',
@@ -9,6 +9,7 @@ export const LIVE_SETTINGS = [
   'min-replicas-to-write',
   'compression',
   'pause-expiry',
+  'remove-slow-nodes',
 ] as const;
 export type LiveSetting = (typeof LIVE_SETTINGS)[number];
 

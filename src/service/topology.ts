@@ -20,6 +20,8 @@ export interface AppliedState {
 /** Describes where a client can send its requests. Addresses are the host:port of client ports. */
 export interface Topology {
   readonly nodes: readonly string[];
+  /** The nodes that are excluded as slow. They still serve, but clients prefer others, and peers do not wait for them. */
+  readonly excluded?: readonly string[];
   /** In raft mode, the node that is the shortest path for writes. It is empty while none is known, and in ecc mode. */
   readonly leader: string;
   readonly mode: string;
@@ -49,7 +51,11 @@ export function mapOf({ map, appliedIndex }: AppliedState): MapReport {
   return reportMap(map ?? EMPTY_MAP, map === undefined ? 0 : appliedIndex);
 }
 
-export function topologyOf(mode: Mode, { currentView, map, appliedIndex }: AppliedState): Topology {
+export function topologyOf(
+  mode: Mode,
+  { currentView, map, appliedIndex }: AppliedState,
+  excludedIds: readonly string[] = [],
+): Topology {
   const members = currentView?.members ?? [];
   const addresses = new Map(members.map(({ nodeId, clientAddress }) => [nodeId, clientAddress]));
   const known = map ?? EMPTY_MAP;
@@ -57,8 +63,10 @@ export function topologyOf(mode: Mode, { currentView, map, appliedIndex }: Appli
   const slots = slotTableOf(known);
   const primaries = primariesOf(known).map((nodeId) => (nodeId && addresses.get(nodeId)) ?? '');
   const leader = members.find(({ raftId }) => raftId === currentView?.leader)?.clientAddress ?? '';
+  const excluded = members.flatMap(({ nodeId, clientAddress }) => (excludedIds.includes(nodeId) ? clientAddress : []));
   return {
     nodes: [...addresses.values()].filter((address) => address !== ''),
+    ...(excluded.length > 0 && { excluded }),
     leader: mode === 'raft' ? leader : '',
     mode,
     k,
@@ -127,10 +135,10 @@ export class TopologyUpdates {
 
   /** Notifies the listeners if the topology has changed. Call it whenever the topology's inputs change. */
   maybePublish(): void {
-    const { leader, nodes, k, primaries, lossGenerations, clusterId, slots, writeIds } = this.read();
+    const { leader, nodes, excluded, k, primaries, lossGenerations, clusterId, slots, writeIds } = this.read();
     // A new group without losses is no change, for which tracking clients would drop their caches.
     const losses = lossGenerations.flatMap((generation, group) => (generation === 0 ? [] : `${group}:${generation}`));
-    const published = [clusterId, writeIds, leader, ...nodes, k, slots?.version, ...primaries, ...losses].join(' ');
+    const published = [clusterId, writeIds, leader, nodes, excluded, k, slots?.version, primaries, losses].join(' ');
     if (published === this.published) return;
     this.published = published;
     this.slotsVersion = slots?.version ?? 0;

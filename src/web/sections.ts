@@ -4,6 +4,7 @@ import { presentResident } from '../service/reports/resident.js';
 import type { Finding } from '../service/reports/status/findings.js';
 import type { GlossaryTerm } from '../service/reports/status/glossary.js';
 import type { GroupOverview, NodeOverview, Overview, Total } from '../service/reports/status/overview.js';
+import { describeSuspect, isExcludedNode } from '../service/reports/status/suspects.js';
 import { element, table, type Child, type TableOptions } from './element.js';
 import { term } from './meanings.js';
 
@@ -61,6 +62,8 @@ const COLUMNS: readonly GlossaryTerm[] = [
     'p99',
     'loop lag',
     'peer RTT',
+    'jitter',
+    'flush',
     'hits',
     'keys',
   ] as const),
@@ -69,7 +72,9 @@ const COLUMNS: readonly GlossaryTerm[] = [
 const ECC_COLUMNS: readonly GlossaryTerm[] = ['primaries', 'groups'];
 
 export function nodes(overview: Pick<Overview, 'nodes' | 'mode' | 'total' | 'now'>): readonly Child[] {
-  const columns = COLUMNS.filter((word) => overview.mode === 'ecc' || !ECC_COLUMNS.includes(word));
+  const hasFlushes = overview.nodes.some(({ latency }) => latency?.flushMs !== undefined);
+  const omitted = [...(overview.mode === 'ecc' ? [] : ECC_COLUMNS), ...(hasFlushes ? [] : ['flush'])];
+  const columns = COLUMNS.filter((word) => !omitted.includes(word));
   const rows = overview.nodes.map((node) => columns.map((column) => cellOf(node, column)));
   const total = columns.map((column) => totalOf(overview, column));
   return [table('Nodes', columns, rows, ['role'], { ...WITH_DEFINITIONS, total })];
@@ -90,7 +95,11 @@ function cellOf(node: NodeOverview, column: GlossaryTerm): Child {
     case 'loop lag':
       return ms(now?.lateMs);
     case 'peer RTT':
-      return node.answerMs === 0 ? '–' : ms(node.answerMs);
+      return ms(node.latency?.roundTripMs);
+    case 'jitter':
+      return ms(node.latency?.jitterMs);
+    case 'flush':
+      return ms(node.latency?.flushMs);
     case 'hits':
       return percent(now?.hitRate ?? null);
     case 'primaries':
@@ -145,9 +154,13 @@ function totalOf({ nodes: all, now, total }: Pick<Overview, 'nodes' | 'total' | 
   }
 }
 
-function roleOf({ up, role, notServing, isShortOfNodes }: NodeOverview): Child {
+function roleOf({ nodeId, up, role, notServing, isShortOfNodes, suspect }: NodeOverview): Child {
   if (!up) return element('strong', { class: 'bad' }, 'down');
   if (isShortOfNodes) return element('strong', { class: 'bad' }, 'waiting for peers');
+  if (suspect !== undefined && notServing === '') {
+    const title = describeSuspect({ nodeId, ...suspect });
+    return element('strong', { class: 'bad', title }, isExcludedNode({ suspect }) ? 'excluded' : `${role}, suspect`);
+  }
   // The reason is shown above, once for all affected nodes.
   return notServing === '' ? role : element('strong', { class: 'bad', title: notServing }, 'not serving');
 }

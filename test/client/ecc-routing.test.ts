@@ -128,3 +128,12 @@ test('before the groups are created everything goes to one node', async () => {
   await early.close();
   await singleNode.kill();
 });
+
+test('the client leaves a node that is excluded as slow', async () => {
+  const all = nodes.map(({ address }) => address);
+  const topology = { ...eccTopology(all, K, primaries({ 0: 1 }), 2), excluded: all.slice(0, 1) };
+  for (const node of nodes) node.setTopology(topology);
+  await waitFor('its session has ended', () => nodes[0]?.sessions === 0);
+  await Promise.all([client.count(), client.mget(KEYS)]);
+  expect(nodes[0]?.received).toEqual([]);
+});

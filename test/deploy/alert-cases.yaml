@@ -20,3 +20,22 @@ tests:
               summary: sustained is saturated, so requests wait for its main thread
               runbook: docs/operations/alerts.md#dcachesaturated
       - { alertname: DcacheSaturated, eval_time: 13m }
+  - name: a node that stays slow or relapses alerts once for all observers, but a single incident does not
+    interval: 1m
+    input_series:
+      - series: dcache_peer_suspect{job="dcache", instance="a", peer="n3", cause="disk", decision="excluded"}
+        values: 1 1 1 stale 1 1 1 1 stale
+      - series: dcache_peer_suspect{job="dcache", instance="b", peer="n3", cause="disk", decision="excluded"}
+        values: 1 1 1 stale 1 1 1 1 stale
+      - series: dcache_peer_suspect{job="dcache", instance="a", peer="n4", cause="cpu", decision="other-node"}
+        values: 1 1 stale
+    alert_rule_test:
+      - { alertname: DcacheSlowNode, eval_time: 4m }
+      - alertname: DcacheSlowNode
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: dcache, peer: n3, cause: disk }
+            exp_annotations:
+              summary: n3 is much slower than its peers, or keeps failing (disk)
+              runbook: docs/operations/alerts.md#dcacheslownode
+      - { alertname: DcacheSlowNode, eval_time: 11m }

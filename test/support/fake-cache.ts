@@ -105,6 +105,7 @@ export const NO_ADMIN: ClusterAdmin = {
   previewLosses: unexpectedCall,
   acceptLosses: unexpectedCall,
   acknowledgeLosses: unexpectedCall,
+  readmitNode: unexpectedCall,
   setUser: unexpectedCall,
   removeUser: unexpectedCall,
   listUsers: unexpectedCall,

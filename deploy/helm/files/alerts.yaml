@@ -47,14 +47,11 @@ groups:
           summary: 'more than 1% of requests fail'
           runbook: docs/operations/alerts.md#dcacherequestsfail
       - alert: DcacheSlowNode
-        expr: >-
-          histogram_quantile(0.99, sum by (job, instance, le) (rate(dcache_event_loop_delay_seconds_bucket[5m]))) > 0.05
-          and on (job, instance) histogram_quantile(0.99, sum by (job, instance, le) (rate(dcache_event_loop_delay_seconds_bucket[5m])))
-          > on (job) group_left () 4 * quantile by (job) (0.5, histogram_quantile(0.99, sum by (job, instance, le) (rate(dcache_event_loop_delay_seconds_bucket[5m]))))
+        expr: max by (job, peer, cause) (max_over_time(dcache_peer_suspect[2m])) > 0
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $labels.instance }} is much slower than the others'
+          summary: '{{ $labels.peer }} is much slower than its peers, or keeps failing ({{ $labels.cause }})'
           runbook: docs/operations/alerts.md#dcacheslownode
       - alert: DcacheSaturated
         expr: rate(dcache_saturated_seconds_total[3m]) > 0.5

@@ -2,7 +2,7 @@ import { asDcacheError } from '../../base/errors.js';
 import { fetchActivity } from '../../net/grpc/cluster-client.js';
 import { handleInterrupt } from '../../platform/system/stop-signals.js';
 import { GLOSSARY } from '../../service/reports/status/glossary.js';
-import { FINDINGS_MS, overviewOf, type Overview } from '../../service/reports/status/overview.js';
+import { RECENT_MS, overviewOf, type Overview } from '../../service/reports/status/overview.js';
 import { BaseCommand, connectionFlags } from '../base-command.js';
 import { callCluster } from '../call-cluster.js';
 import { withConnectionFlags } from '../hints/connection-hints.js';
@@ -42,7 +42,7 @@ export default class Top extends BaseCommand {
   private async read(source: ReportSource, flags: Parameters<typeof callCluster>[0]): Promise<Overview> {
     const [report, activity] = await Promise.all([
       source.fetch(),
-      callCluster(flags, (address, timeoutMs, dialer) => fetchActivity(address, FINDINGS_MS, timeoutMs, dialer)),
+      callCluster(flags, (address, timeoutMs, dialer) => fetchActivity(address, RECENT_MS, timeoutMs, dialer)),
     ]);
     return overviewOf(report, activity, Date.now(), withConnectionFlags);
   }

@@ -5,6 +5,7 @@ import { PERSISTS } from '../../core/cluster/membership/members.js';
 import type { ClusterReport, NodeReport } from '../../service/reports/cluster-report.js';
 import { machinesUp } from '../../service/reports/status/machines.js';
 import { DISK_SPACE_HINT, diskProblems, summary } from '../../service/reports/status/sentences.js';
+import { describeSuspect, suspectAdvice, suspectsOf } from '../../service/reports/status/suspects.js';
 import { startCommand } from '../hints/start-command.js';
 import { checkCertificate, type PresentedCertificate } from './certificate-checks.js';
 import { ok, problem, warning, type Finding, NO_CLUSTER } from './finding.js';
@@ -47,7 +48,15 @@ export async function checkCluster(
     .filter((_, i) => named || isUsed(endpoints[i], report))
     .map((finding) => (isDown(finding, report) ? { ...finding, fix: 'start it, as shown below' } : finding));
   const [clocks, certificates] = await Promise.all([checkClocks(report, probe), checkCertificates(report, probe)]);
-  return [...lines, checkService(report), ...checkSettings(report), ...checkStop(report), ...clocks, ...certificates];
+  return [
+    ...lines,
+    checkService(report),
+    ...checkSuspects(report),
+    ...checkSettings(report),
+    ...checkStop(report),
+    ...clocks,
+    ...certificates,
+  ];
 }
 
 /** Returns a single finding, instead of one for each node of the default layout. */
@@ -95,7 +104,14 @@ function checkService(report: ClusterReport): Finding {
   const start = [...new Set(down.map((node) => startCommand(node, report)))].join(' and ');
   if (machinesUp(report) < needed) return problem('cluster', summary(report), start);
   if (down.length > 0) return warning('cluster', summary(report), start);
+  if (suspectsOf(report).length > 0) return warning('cluster', summary(report), 'dcache cluster recover --explain');
   return ok('cluster', summary(report));
+}
+
+function checkSuspects(report: ClusterReport): Finding[] {
+  return suspectsOf(report).map((suspect) =>
+    warning('slow node', describeSuspect(suspect), suspectAdvice(suspect).join('; ')),
+  );
 }
 
 /** Warns about data that a shutdown of all nodes would lose, although the operator did not choose that. */

@@ -14,6 +14,7 @@ import type { ClusterReport, NodeReport } from '../../service/reports/cluster-re
 import { serviceStateOf } from '../../service/reports/status/cluster-state.js';
 import { additionalWorkers, machineOf } from '../../service/reports/status/machines.js';
 import { summary } from '../../service/reports/status/sentences.js';
+import { isExcludedNode, readmitHint, summarizeSuspect } from '../../service/reports/status/suspects.js';
 import { startCommand } from '../hints/start-command.js';
 
 const POLL_MS = 100;
@@ -49,7 +50,7 @@ export interface RestartDeps {
 
 /**
  * Returns the nodes to restart, in order: those requested, or else all with the Raft leader last, so that leadership
- * moves only once. Throws INVALID_ARGUMENT.
+ * moves only once. An excluded node is first, because its restart ends the exclusion. Throws INVALID_ARGUMENT.
  */
 export function restartOrder({ nodes }: ClusterReport, requested: readonly string[]): readonly string[] {
   const unknown = requested.find((nodeId) => !nodes.some((node) => node.nodeId === nodeId));
@@ -58,10 +59,10 @@ export function restartOrder({ nodes }: ClusterReport, requested: readonly strin
     throw new DcacheError('INVALID_ARGUMENT', `the cluster has no node named ${unknown}; it has ${names}`);
   }
   if (requested.length > 0) return [...new Set(requested)];
-  const leaderRank = (node: NodeReport): number => (node.role === 'leader' ? 1 : 0);
+  const rank = (node: NodeReport): number => (isExcludedNode(node) ? -1 : Number(node.role === 'leader'));
   return nodes
     .filter((node) => machineOf(node) === node.nodeId)
-    .toSorted((a, b) => leaderRank(a) - leaderRank(b))
+    .toSorted((a, b) => rank(a) - rank(b))
     .map(({ nodeId }) => nodeId);
 }
 
@@ -88,6 +89,7 @@ export async function restartOne(nodeId: string, { fetchReport, dialer, onEvent,
 
   let hasLeft = false;
   let lastDone = -1;
+  let exclusion: string | undefined;
   let index: number | undefined;
   for (;;) {
     await pause(POLL_MS);
@@ -106,6 +108,9 @@ export async function restartOne(nodeId: string, { fetchReport, dialer, onEvent,
     const { done, total } = rejoinProgress(report, node, index);
     if (done !== lastDone) onEvent({ event: 'returning', node: nodeId, done, total });
     lastDone = done;
+    const reason = exclusionAmong(report, report.nodes);
+    if (reason !== undefined && reason !== exclusion) onEvent({ event: 'waiting', node: nodeId, reason });
+    exclusion = reason;
     if (hasRejoined(report, node, index) && report.nodes.every((other) => hasRejoined(report, other))) break;
   }
   onEvent({ event: 'back', node: nodeId, elapsedMs: elapsedMs() });
@@ -176,13 +181,25 @@ export function absenceProblem(
   const others = report.nodes.filter((node) => !absent.includes(node.nodeId));
   const down = others.filter(({ up }) => !up).map((node) => node.nodeId);
   if (down.length > 0) return { reason: `${down.join(', ')} ${down.length === 1 ? 'is' : 'are'} down`, isFinal: true };
-  const unready = report.nodes.filter((node) => node.up && !hasRejoined(report, node)).map((node) => node.nodeId);
+  const exclusion = exclusionAmong(report, others);
+  if (exclusion !== undefined) return { reason: exclusion, isFinal: false };
+  const unready = report.nodes
+    .filter((node) => node.up && !isExcludedNode(node) && !hasRejoined(report, node))
+    .map((node) => node.nodeId);
   if (unready.length > 0)
     return { reason: `${unready.join(', ')} ${unready.length === 1 ? 'is' : 'are'} not in sync yet`, isFinal: false };
   const target = report.nodes.find((node) => node.nodeId === nodeId);
   if (target?.up === true && absent.length > 1) return machineProblem(report, absent);
   if (target?.up === true && remainingTolerance(report) < 1) return { reason: summary(report), isFinal: true };
   return undefined;
+}
+
+/** Explains the wait for one of these nodes that is out of sync because it is excluded. */
+function exclusionAmong(report: ClusterReport, nodes: readonly NodeReport[]): string | undefined {
+  const node = nodes.find((each) => isExcludedNode(each) && !hasRejoined(report, each));
+  if (node?.suspect === undefined) return undefined;
+  const { nodeId, suspect } = node;
+  return `${summarizeSuspect({ nodeId, ...suspect })} until it has recovered (${readmitHint(nodeId)})`;
 }
 
 /** Checks that the cluster serves without all workers of one machine, given that all other nodes are in sync. */

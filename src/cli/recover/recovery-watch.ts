@@ -5,7 +5,7 @@
 import { DcacheError } from '../../base/errors.js';
 import { committedIn, hasVote } from '../../core/cluster/redundancy.js';
 import { recoveryState, type CatchUpTarget, type RecoveringNode } from '../../core/recovery/recovery-state.js';
-import type { ClusterReport } from '../../service/reports/cluster-report.js';
+import type { ClusterReport, NodeReport } from '../../service/reports/cluster-report.js';
 import { lostGroups, reportsLoss } from '../../service/reports/status/cluster-state.js';
 import { explain, type Explanation } from '../../service/reports/status/explanation.js';
 import { progressEvent, type RecoveryEvent } from '../../service/reports/status/recovery-events.js';
@@ -59,7 +59,11 @@ export class RecoveryWatch {
     const unknown = this.requested.find((nodeId) => !state.some((node) => node.nodeId === nodeId));
     if (unknown !== undefined) throw unknownNodeError(unknown, state);
     this.state = state.filter(({ nodeId }) => this.requested.length === 0 || this.requested.includes(nodeId));
-    return [...this.state.flatMap((node) => this.onNode(node, report, nowMs)), ...this.onLoss(report, nowMs)];
+    return [
+      ...report.nodes.flatMap((node) => this.onSuspect(node)),
+      ...this.state.flatMap((node) => this.onNode(node, report, nowMs)),
+      ...this.onLoss(report, nowMs),
+    ];
   }
 
   /** The verdict according to the last report. */
@@ -147,6 +151,13 @@ export class RecoveryWatch {
     return [...events, ...startEvents];
   }
 
+  /** The figures change every second, so only a new verdict is an event. */
+  private onSuspect({ nodeId, suspect }: NodeReport): readonly RecoveryEvent[] {
+    if (suspect === undefined || !this.state.some((node) => node.nodeId === nodeId)) return [];
+    const verdict = [suspect.cause, suspect.decision, suspect.incidents].join();
+    return this.ifChanged(`suspect ${nodeId}`, { event: 'suspect', node: nodeId, ...suspect }, verdict);
+  }
+
   private onLoss(report: ClusterReport, nowMs: number): readonly RecoveryEvent[] {
     const groups = lostGroups(report);
     if (groups.length === 0) {
@@ -158,8 +169,7 @@ export class RecoveryWatch {
     return this.ifChanged('lost groups', { event: 'lost', groups });
   }
 
-  private ifChanged(about: string, event: RecoveryEvent): readonly RecoveryEvent[] {
-    const text = JSON.stringify(event);
+  private ifChanged(about: string, event: RecoveryEvent, text = JSON.stringify(event)): readonly RecoveryEvent[] {
     if (this.reported.get(about) === text) return [];
     this.reported.set(about, text);
     return [event];

@@ -18,6 +18,7 @@ import {
   describeUnassigned,
 } from '../../service/reports/status/sentences.js';
 import { describeExpiryPause, RESUME_EXPIRY, settingLines } from '../../service/reports/status/settings.js';
+import { describeSuspect, latencyLines, suspectAdvice, suspectsOf } from '../../service/reports/status/suspects.js';
 import { guaranteeLines } from '../../service/reports/status/write-guarantee.js';
 import { eccTable } from './ecc-table.js';
 import { fittingTable, type Cell } from './tables.js';
@@ -40,15 +41,20 @@ const COLUMNS = [
 /** The columns shown on a narrow terminal, most important first. */
 const PRIORITY_COLUMNS = ['node', 'role', 'keys', 'bytes', 'resident', 'uptime', 'pid', 'client'];
 
-/** @param maxColumns The maximum line width in characters. */
-export function statusTable(report: ClusterReport, maxColumns = Infinity): string {
+/**
+ * @param maxColumns The maximum line width in characters.
+ * @param showsLatencies Whether to list the latencies even if no node is slow.
+ */
+export function statusTable(report: ClusterReport, maxColumns = Infinity, showsLatencies = false): string {
   const { nodes, map } = report;
   const table =
     map === undefined
       ? fittingTable(COLUMNS, nodes.map(row), PRIORITY_COLUMNS, maxColumns)
       : eccTable(nodes, map, maxColumns);
   const disks = diskProblems(report).map((problem) => `${problem}; ${DISK_SPACE_HINT}`);
+  const suspects = suspectsOf(report);
   const lines = [
+    ...suspects.map((suspect) => [describeSuspect(suspect), ...suspectAdvice(suspect)].join('\n  ')),
     ...notServingReasons(report),
     ...saturationLines(nodes),
     ...recoveryLines(nodes),
@@ -65,6 +71,7 @@ export function statusTable(report: ClusterReport, maxColumns = Infinity): strin
   const suggestion = suggestReshape(report);
   const paragraphs = [
     table,
+    showsLatencies || suspects.length > 0 ? latencyLines(report).join('\n') : '',
     [describeMemoryLimits(report), ...settingLines(report)].join('\n').trim(),
     lines.join('\n'),
     summary(report),

@@ -46,6 +46,7 @@ import {
   type NodeActivityRequest,
   type NodeActivityResponse,
   type NodeStatusResponse,
+  type ReadmitNodeRequest,
   type RemoveNodeRequest,
   type RemoveUserRequest,
   type ReshapeRequest,
@@ -198,6 +199,9 @@ export class ClientServer {
         await admin.removeNode(nodeId);
         return {};
       }),
+      readmitNode: cluster('readmit-node', 'admin', async ({ nodeId }: ReadmitNodeRequest) => ({
+        readmitted: await admin.readmitNode(nodeId),
+      })),
       stopCluster: cluster('stop-cluster', 'admin', async ({ clusterId }: StopClusterRequest) => ({
         unreached: [...(await admin.stopCluster(clusterId))],
       })),

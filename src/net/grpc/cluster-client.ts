@@ -113,6 +113,15 @@ export async function removeNode(address: string, nodeId: string, timeoutMs: num
   await change(address, METHODS.removeNode, { nodeId }, timeoutMs, dialer);
 }
 
+export async function readmitNode(
+  address: string,
+  nodeId: string,
+  timeoutMs: number,
+  dialer?: Dialer,
+): Promise<boolean> {
+  return (await change(address, METHODS.readmitNode, { nodeId }, timeoutMs, dialer)).readmitted;
+}
+
 export async function restartNode(address: string, nodeId: string, timeoutMs: number, dialer?: Dialer): Promise<void> {
   await change(address, METHODS.restartNode, { nodeId }, timeoutMs, dialer);
 }

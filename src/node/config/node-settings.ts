@@ -117,6 +117,7 @@ export class NodeSettings implements LiveSettings {
       'min-replicas-to-write': String(this.minReplicas),
       compression: this.compressionRules.isOn ? 'on' : 'off',
       'pause-expiry': this.overrides['pause-expiry'] ?? 'no',
+      'remove-slow-nodes': this.overrides['remove-slow-nodes'] ?? 'yes',
     };
   }
 
@@ -232,6 +233,8 @@ export class NodeSettings implements LiveSettings {
         return this.parseMinReplicas(text);
       case 'pause-expiry':
         return this.parsePause(text);
+      case 'remove-slow-nodes':
+        return text === 'yes' || text === 'no' ? text : { problem: 'argument must be yes or no' };
       case 'compression':
         if (text === 'on' || text === 'yes') return 'on';
         return text === 'off' || text === 'no' ? 'off' : { problem: 'argument must be on or off' };

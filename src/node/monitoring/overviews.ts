@@ -7,7 +7,7 @@ import type { ClusterAdmin } from '../../service/cluster-admin.js';
 import { type NodeActivity, SampleHistory, visibleTo } from '../../service/reports/activity/node-activity.js';
 import type { ClusterReport } from '../../service/reports/cluster-report.js';
 import { downtimes } from '../../service/reports/status/findings.js';
-import { FINDINGS_MS, overviewOf, type Overview, SPAN_MS } from '../../service/reports/status/overview.js';
+import { RECENT_MS, overviewOf, type Overview, SPAN_MS } from '../../service/reports/status/overview.js';
 import {
   endpointsFlag,
   withConnectionArgs,
@@ -15,11 +15,8 @@ import {
 } from '../../service/reports/status/typed-commands.js';
 
 const CACHE_MS = 900;
-/**
- * The most recent samples are sent again, because a node may have reported late, and lasting problems are detected from
- * them.
- */
-const REFRESH_MS = FINDINGS_MS;
+/** The most recent samples are sent again, because a node may have reported late. */
+const REFRESH_MS = RECENT_MS;
 
 interface Round {
   readonly atMs: number;

@@ -24,6 +24,7 @@ import type { NodeSettings } from '../config/node-settings.js';
 import type { Persistence } from '../persistence.js';
 import { VERSION } from '../version.js';
 import type { ActivityWatch } from './activity-watch.js';
+import type { KnownHealth } from './known-health.js';
 import { PeerQueries } from './peer-queries.js';
 import type { StartCommands } from './start-commands.js';
 
@@ -62,6 +63,7 @@ export interface ReportDeps {
   readonly plane: DataPlane;
   readonly service: Pick<RpcServer, 'isCaughtUp' | 'features' | 'appliedVersion' | 'notServing'>;
   readonly activity: ActivityWatch;
+  readonly health: KnownHealth;
   readonly nodeIdentity: NodeIdentity;
   /** The dialer for connecting to other nodes. */
   readonly dialer: Dialer;
@@ -148,14 +150,16 @@ export class Reports {
   }
 
   async clusterReport(): Promise<ClusterReport> {
-    const { config, plane } = this.deps;
+    const { config, plane, health } = this.deps;
     const own = await this.localReport();
     const members = plane.currentView?.members ?? [];
     const known = members.length > 0 ? members : config.founders.map(unseenFounder);
     const others = await Promise.all(
       known.filter((member) => member.nodeId !== config.nodeId).map((member) => this.peerReport(member)),
     );
-    const nodes = [own, ...others].sort((a, b) => (a.nodeId < b.nodeId ? -1 : 1));
+    const nodes = [own, ...others]
+      .map((node) => ({ ...node, ...health.reportOf(node.nodeId) }))
+      .sort((a, b) => (a.nodeId < b.nodeId ? -1 : 1));
     return {
       clusterId: own.clusterId,
       mode: config.mode,
@@ -165,7 +169,7 @@ export class Reports {
       clusterVersion: this.deps.service.appliedVersion,
       ...(!this.deps.service.isCaughtUp && { catchingUp: true }),
       heldBackBy: plane.currentView?.heldBackBy ?? [],
-      map: plane.ecc && (await this.newestMap(others)),
+      map: plane.ecc && (await this.newestMap(others.filter(({ nodeId }) => !health.excluded.includes(nodeId)))),
     };
   }
 
@@ -202,6 +206,9 @@ export class Reports {
   /** In ecc mode a paused node leaves its groups some seconds before its control link breaks. */
   private isAlive(nodeId: string): boolean {
     const { currentView, ecc } = this.deps.plane;
+    const { health } = this.deps;
+    // Only the node itself reports its event-loop lag.
+    if (health.excluded.includes(nodeId)) return health.reportOf(nodeId).latency?.lagMs !== undefined;
     const groups = ecc?.map.groups.filter(({ holders }) => holders.some((id) => id === nodeId)) ?? [];
     const isMember = groups.some(({ inSync, joining }) => [...inSync, ...joining].some((one) => one.nodeId === nodeId));
     return currentView?.missing.includes(nodeId) === false && (isMember || groups.length === 0);

@@ -1,6 +1,7 @@
 /**
  * Moves Redis clients away from a node that cannot serve them (docs/guides/client-failover.md). The node reports its availability for Sentinel
  * discovery, keeps its Sentinel port up to date, and closes its connections once it has been unavailable for a few seconds.
+ * A node that is excluded as slow sends its clients away too, but serves those that come back.
  */
 import type { Isolation } from '../../actors/rpc-server.js';
 import type { Logger } from '../../base/log.js';
@@ -30,6 +31,8 @@ export interface ClientFailoverDeps {
   readonly hasStarted: () => boolean;
   /** Returns why the node cannot serve even if there is a leader: too few nodes are up, or its disk hangs. */
   readonly outage: () => string | undefined;
+  /** Returns why the node is excluded as slow, if it is. */
+  readonly exclusion: () => string | undefined;
   readonly cannotForwardTo: (clientAddress: string) => boolean;
   /** Publishes whether the network keeps the node from serving. */
   readonly setIsolation: (isolation: Isolation | undefined) => void;
@@ -48,6 +51,8 @@ export class ClientFailover {
   private hasServed = false;
   /** The time at which clients are next disconnected; undefined while the node can serve. */
   private shedAtMs: number | undefined;
+  /** The same for an excluded node. It is Infinity once they have been disconnected. */
+  private redirectAtMs: number | undefined;
   /** The primaries that the leader has found this node unable to reach (I66). */
   private unreachable: readonly string[] = [];
   private leaderlessSinceMs: number | undefined;
@@ -104,23 +109,29 @@ export class ClientFailover {
     const ownProblem = this.isWithdrawn ? 'the node is stopping' : outOfService;
     const problem = ownProblem ?? (reachesLeader ? undefined : NO_LEADER);
     const status = { isAccepting: ownProblem === undefined, usedNames: sentinel.usedNames };
-    this.maybeReport({ ...ports.endpoints('shared'), ...status });
+    const exclusion = this.deps.exclusion();
+    const isAccepting = status.isAccepting && exclusion === undefined;
+    this.maybeReport({ ...ports.endpoints('shared'), ...status, isAccepting });
+    // An excluded node still names itself if the directory offers no other.
     const masters = resolveMasters(view, config.nodeId, { ...ports.endpoints('local'), ...status });
     const { up = 1, needed = 1, size = 1 } = clusterView() ?? {};
     sentinel.update({ view, masters, problem, quorum: { up, needed } });
     this.hasServed ||= problem === undefined;
     // The clients of a single node have nowhere else to go, and a stopping node closes its connections itself.
     this.maybeShed(this.hasServed && size > 1 && !this.isWithdrawn ? problem : undefined, nowMs);
+    this.maybeRedirect(exclusion, nowMs);
   }
 
   /** Reports that the node is stopping. Resolves when its names have moved, when no other node can take them, or after a timeout. */
   async withdraw(): Promise<void> {
-    const { config, sentinel } = this.deps;
     this.isWithdrawn = true;
     this.update(performance.now());
-    const isUp = (): boolean =>
-      this.view.directory?.nodes.some((node) => node.nodeId === config.nodeId && node.isUp) === true;
-    await sentinel.until(() => !this.view.hasLeader || !isUp(), WITHDRAW_TIMEOUT_MS);
+    await this.deps.sentinel.until(() => !this.view.hasLeader || !this.isListedAsUp, WITHDRAW_TIMEOUT_MS);
+  }
+
+  /** The directory that marks a node as down also moves its names. */
+  private get isListedAsUp(): boolean {
+    return this.view.directory?.nodes.some(({ nodeId, isUp }) => nodeId === this.deps.config.nodeId && isUp) === true;
   }
 
   private get isolation(): string | undefined {
@@ -141,6 +152,18 @@ export class ClientFailover {
     const text = JSON.stringify(report);
     if (text !== this.reported) this.deps.report(report);
     this.reported = text;
+  }
+
+  /**
+   * Disconnects the Redis clients once per exclusion, when the names have moved and load balancers have had time to notice.
+   * A client that returns knows no other node.
+   */
+  private maybeRedirect(exclusion: string | undefined, nowMs: number): void {
+    this.redirectAtMs = exclusion === undefined ? undefined : (this.redirectAtMs ?? nowMs + SHED_AFTER_MS);
+    if (nowMs < (this.redirectAtMs ?? Infinity) || this.isListedAsUp) return;
+    this.redirectAtMs = Infinity;
+    const connections = this.deps.ports.disconnectClients(0);
+    this.deps.logger.warn({ connections, reason: exclusion }, 'closing client connections: the node is excluded');
   }
 
   /**

@@ -2,10 +2,10 @@
  * Finds and kills scripts on other nodes, so that it makes no difference to a client which node it asks. The nodes
  * therefore need no agreed list of scripts.
  */
-import type { DataPlane } from '../../actors/data/data-plane.js';
 import type { ScriptKind } from '../../core/store/scripts.js';
 import { findScript, killScripts } from '../../net/grpc/cluster-client.js';
 import type { Dialer } from '../../net/security/dialer.js';
+import type { TopologyUpdates } from '../../service/topology.js';
 import { abandonWhen } from '../abandon.js';
 
 const TIMEOUT_MS = 700;
@@ -16,17 +16,17 @@ const MISS_TTL_MS = 1_000;
 const MAX_SEARCHES = 64;
 
 export class PeerScripts {
-  private readonly nodeId: string;
-  private readonly plane: Pick<DataPlane, 'currentView'>;
+  private readonly ownAddress: string;
+  private readonly topology: Pick<TopologyUpdates, 'current'>;
   private readonly dialer: Dialer;
   private readonly isDown: (clientAddress: string) => boolean;
   /** The searches by digest: those in progress and, for a while, those that found nothing. */
   private readonly searches = new Map<string, Promise<Uint8Array | undefined>>();
 
-  constructor(nodeId: string, plane: Pick<DataPlane, 'currentView'>, dialer: Dialer, isDown: PeerScripts['isDown']) {
+  constructor(ownAddress: string, topology: PeerScripts['topology'], dialer: Dialer, isDown: PeerScripts['isDown']) {
     this.isDown = isDown;
-    this.nodeId = nodeId;
-    this.plane = plane;
+    this.ownAddress = ownAddress;
+    this.topology = topology;
     this.dialer = dialer;
   }
 
@@ -56,14 +56,13 @@ export class PeerScripts {
   };
 
   private get addresses(): readonly string[] {
-    const members = this.plane.currentView?.members ?? [];
-    return members.flatMap(({ nodeId, clientAddress }) =>
-      nodeId === this.nodeId || clientAddress === '' ? [] : clientAddress,
-    );
+    return this.topology.current.nodes.filter((address) => address !== this.ownAddress);
   }
 
   private async ask(digest: string): Promise<Uint8Array | undefined> {
-    const answers = this.addresses.map(async (clientAddress) => {
+    const { excluded = [] } = this.topology.current;
+    const asked = this.addresses.filter((address) => !excluded.includes(address));
+    const answers = asked.map(async (clientAddress) => {
       const text = await findScript(clientAddress, digest, TIMEOUT_MS, this.dialer);
       // `Promise.any` skips rejections.
       if (text === undefined) throw new Error(`${clientAddress} does not have the script`);
@@ -72,7 +71,7 @@ export class PeerScripts {
     try {
       return await Promise.any(answers);
     } catch {
-      // Nodes that are down or older count as not having the script, so the client gets NOSCRIPT.
+      // Nodes that are down, excluded or older count as not having the script, so the client gets NOSCRIPT.
       return undefined;
     }
   }

@@ -72,6 +72,10 @@ class SeriesTable<T> {
     return value;
   }
 
+  delete(name: MetricName): void {
+    this.byMetric.delete(name);
+  }
+
   of(name: MetricName): readonly Series<T>[] {
     return [...(this.byMetric.get(name)?.values() ?? [])];
   }
@@ -114,6 +118,10 @@ export class MetricsRecorder implements Metrics {
 
   gauge<N extends GaugeName>(name: N, labels: LabelsOf<N>, read: () => number): void {
     this.gauges.set(name, labels, read);
+  }
+
+  removeGauges(name: GaugeName): void {
+    this.gauges.delete(name);
   }
 
   countersOf(name: MetricName): readonly Series<RecordedCounter>[] {

@@ -2,6 +2,7 @@
  * Defines the reports on a cluster and its nodes, as used by `dcache cluster status` and other callers of the Cluster
  * service.
  */
+import type { NodeLatency } from '../../core/cluster/health/node-health.js';
 import type { MapReport } from '../../core/cluster/map/map-report.js';
 import type { Transfer } from '../../core/recovery/recovery-progress.js';
 
@@ -67,6 +68,9 @@ export interface NodeReport {
   readonly compression?: CompressionReport | undefined;
   /** Present only while the node is saturated, and if it and the queried node run release 0.7.0 or later. */
   readonly saturation?: SaturationReport | undefined;
+  /** The leader's measurements and verdict, even for a node that is down. Only a cluster report has them. */
+  readonly latency?: LatencyReport | undefined;
+  readonly suspect?: SuspectReport | undefined;
   /** The recent round-trip time from the queried node to this one, or 0 for the queried node itself. */
   readonly answerMs: number;
   /** The shortest round-trip time within the last minute, or 0 unless it has been measured for that long. */
@@ -80,6 +84,20 @@ export interface NodeReport {
   readonly workerOf?: string | undefined;
   /** The snapshots that the node is sending to followers. */
   readonly snapshots: readonly SnapshotReport[];
+}
+
+export type LatencyReport = Omit<NodeLatency, 'nodeId'>;
+
+/** Describes a node that is slow or on probation. See HealthRecord. */
+export interface SuspectReport {
+  readonly cause: string;
+  readonly decision: string;
+  readonly latencyMs: number;
+  readonly usualMs: number;
+  readonly incidents: number;
+  /** How long its probes must be good without a gap, and for how long they have been. */
+  readonly probationMs: number;
+  readonly goodMs: number;
 }
 
 /** The load on a node's main thread during the last few seconds. Shares range from 0 to 1. */

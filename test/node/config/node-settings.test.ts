@@ -48,6 +48,7 @@ test.each([
   ['timeout', '-1', 'at least 0'],
   ['min-replicas-to-write', '1', 'must be 0 in raft mode'],
   ['pause-expiry', '5', 'yes or no'],
+  ['remove-slow-nodes', 'off', 'yes or no'],
   ['port', '1', 'not one of the settings'],
 ])('%s %s is refused, and nothing changes', async (name, value, why) => {
   const settings = fakeSettings();

@@ -16,6 +16,7 @@ const ISOLATED = viewOf(undefined, { hasLeader: false });
 class TestNode {
   size = 3;
   outage: string | undefined;
+  exclusion: string | undefined;
   missing: string[] = [];
   isBlocked = false;
   isolation: Isolation | undefined;
@@ -42,6 +43,7 @@ class TestNode {
       }),
       hasStarted: () => true,
       outage: () => this.outage,
+      exclusion: () => this.exclusion,
       cannotForwardTo: () => this.isBlocked,
       setIsolation: (isolation) => (this.isolation = isolation),
       report: (report) => this.reports.push(report),
@@ -135,3 +137,21 @@ test.each(['control', 'client'])(
     expect(node.reports.at(-1)?.isAccepting).toBe(false);
   },
 );
+
+test('an excluded node keeps serving, and disconnects its clients once per exclusion, after its names have moved', () => {
+  const node = new TestNode();
+  const directory = directoryOf('n2 n2 n3');
+  const moved = viewOf({
+    ...directory,
+    nodes: directory.nodes.map((each) => ({ ...each, isUp: each.nodeId !== 'n1' })),
+  });
+  node.exclusion = 'slow';
+  node.run(HEALTHY, 5_000);
+  node.run(moved, 20_000);
+  node.exclusion = undefined;
+  node.run(HEALTHY, 21_000);
+  node.exclusion = 'slow';
+  node.run(moved, 40_000);
+  expect(node.reports.map(({ isAccepting }) => isAccepting)).toEqual([false, true, false]);
+  expect([node.shedAtMs, node.isolation]).toEqual([[5_000, 24_000], undefined]);
+});

@@ -1,9 +1,9 @@
 import { Args, Flags } from '@oclif/core';
-import { DcacheError } from '../../../base/errors.js';
+import { asDcacheError, DcacheError } from '../../../base/errors.js';
 import { changeSettings } from '../../../net/grpc/cluster-client.js';
 import { LIVE_SETTINGS } from '../../../service/live-settings.js';
 import { summarizeSettings } from '../../../service/reports/status/settings.js';
-import { BaseCommand, connectionFlags } from '../../base-command.js';
+import { BaseCommand, type Connection, connectionFlags } from '../../base-command.js';
 import { callCluster } from '../../call-cluster.js';
 import { fetchCaughtUpReport } from '../../report-source.js';
 
@@ -36,8 +36,7 @@ export default class ClusterConfig extends BaseCommand {
     if (flags.reset && (name === undefined || value !== undefined))
       throw new DcacheError('INVALID_ARGUMENT', '--reset takes the name of a setting, and no value');
     if (name !== undefined && (flags.reset || value !== undefined)) {
-      const changes = { [name]: value ?? '' };
-      await callCluster(flags, (address, timeoutMs, dialer) => changeSettings(address, changes, timeoutMs, dialer));
+      await change(flags, name, value ?? '');
     }
     const shown = summarizeSettings(await fetchCaughtUpReport(flags)).filter(
       (each) => each.name === (name ?? each.name),
@@ -49,5 +48,20 @@ export default class ClusterConfig extends BaseCommand {
         `${each.name.padEnd(NAME_WIDTH)}  ${each.text}${each.source === 'cluster' ? ' (set for the cluster)' : ''}`,
       );
     return { settings: shown.map((each) => ({ name: each.name, source: each.source, values: each.values })) };
+  }
+}
+
+/** During an upgrade, the node that is asked may not know a setting that others do. */
+async function change(flags: Connection, name: string, value: string): Promise<void> {
+  const changeAt = (endpoints: string): Promise<void> =>
+    callCluster({ ...flags, endpoints }, (address, ...rest) => changeSettings(address, { [name]: value }, ...rest));
+  try {
+    await changeAt(flags.endpoints);
+  } catch (error) {
+    if (asDcacheError(error).code !== 'INVALID_ARGUMENT') throw error;
+    const { nodes, up } = await fetchCaughtUpReport(flags);
+    const newer = nodes.filter(({ settings }) => settings?.values[name] !== undefined);
+    if (newer.length === 0 || newer.length === up) throw error;
+    await changeAt(newer.map(({ clientAddress }) => clientAddress).join());
   }
 }

@@ -2,7 +2,7 @@ import { Flags } from '@oclif/core';
 import { formatDuration } from '../../../base/amounts.js';
 import { EXIT_DATA, EXIT_OK, EXIT_UNAVAILABLE } from '../../../base/errors.js';
 import { removedHolders } from '../../../core/cluster/redundancy.js';
-import { acknowledgeLosses, addNode } from '../../../net/grpc/cluster-client.js';
+import { acknowledgeLosses, addNode, readmitNode } from '../../../net/grpc/cluster-client.js';
 import { handleInterrupt } from '../../../platform/system/stop-signals.js';
 import type { ClusterReport } from '../../../service/reports/cluster-report.js';
 import { describeExplanation } from '../../../service/reports/status/explanation.js';
@@ -34,17 +34,19 @@ export default class ClusterRecover extends BaseCommand {
       'more nodes have lost their data than the erasure code tolerates, an operator must decide: ' +
       '--accept-data-loss shows what can be kept, asks for confirmation, and continues without the rest. ' +
       '--roll-back instead returns lost partitions to the older state that an out-of-sync node still has, after ' +
-      'showing its age.',
+      'showing its age. A node that is excluded as slow or flapping returns after its probation, or with --readmit.',
     'Exit code 0: fully redundant; 3: not within --wait (0s checks once); 6: data is lost, and the loss is ' +
       'not yet accepted or acknowledged. With --json it prints one event per line: "progress" of a node ' +
       '(stage, percent, groups or entries done and in total, and in ecc mode bytes), "start-it-now" with a ' +
-      'command, "re-admitted", "back", "lost", "unreachable", "explanation", and finally "result" with its ' +
+      'command, "re-admitted", "suspect" with its cause, "exclusion-ended" or "not-suspect" for --readmit, ' +
+      '"back", "lost", "unreachable", "explanation", and finally "result" with its ' +
       'verdict (whole, loss or not-whole), the missing nodes, and a summary.',
   ].join('\n\n');
   static override examples = [
     '<%= config.bin %> cluster recover',
     '<%= config.bin %> cluster recover n3 --wait 5m',
     '<%= config.bin %> cluster recover --explain',
+    '<%= config.bin %> cluster recover --readmit n3',
     '<%= config.bin %> cluster recover --wait 0s --json',
     '<%= config.bin %> cluster recover --accept-data-loss',
     '<%= config.bin %> cluster recover --roll-back',
@@ -64,6 +66,12 @@ export default class ClusterRecover extends BaseCommand {
       description: 'explain what is missing, what is being done, in which order and why',
       env: 'DCACHE_EXPLAIN',
       exclusive: ['accept-data-loss', 'acknowledge-loss'],
+    }),
+    readmit: Flags.string({
+      description: 'take back a node that is excluded as slow or flapping, and keep it for ten minutes',
+      env: 'DCACHE_READMIT',
+      helpValue: 'NODE',
+      exclusive: ['explain', 'accept-data-loss', 'roll-back', 'acknowledge-loss'],
     }),
     'accept-data-loss': Flags.boolean({
       description: 'ecc mode: show what is lost, then continue with the remaining data',
@@ -91,8 +99,12 @@ export default class ClusterRecover extends BaseCommand {
     const requested = argv.map(String);
     const waitMs = flags.explain ? 0 : parseDuration('wait', flags.wait);
     const startedAtMs = performance.now();
-    if (!flags.explain) await this.readmit(flags, requested, await source.fetch());
-    const watch = await this.watch(source, requested, waitMs, flags.explain);
+    if (flags.readmit !== undefined) await this.endExclusion(flags, flags.readmit);
+    if (!flags.explain) await this.readmitRemoved(flags, requested, await source.fetch());
+    const watch = await this.watch(source, requested, waitMs, (event) => {
+      // The verdict on a readmitted node reaches the status a second later.
+      return flags.explain || (event.event === 'suspect' && event.node === flags.readmit);
+    });
     const { verdict, last } = watch;
     process.exitCode = EXIT_CODES[verdict];
     if (flags.explain) {
@@ -117,7 +129,7 @@ export default class ClusterRecover extends BaseCommand {
     source: ReportSource,
     asked: readonly string[],
     waitMs: number,
-    isSilent: boolean,
+    isHidden: (event: RecoveryEvent) => boolean,
   ): Promise<RecoveryWatch> {
     const stopped = new AbortController();
     const screen = await RecoveryScreen.open((line) => this.printNotice(line), !this.jsonEnabled() && waitMs > 0);
@@ -126,7 +138,7 @@ export default class ClusterRecover extends BaseCommand {
       return await watchRecovery({
         fetchReport: () => source.fetch(),
         onEvent: (event) => {
-          if (isSilent) return;
+          if (isHidden(event)) return;
           if (this.jsonEnabled()) this.logJson(event);
           else screen.show(event, performance.now());
         },
@@ -148,13 +160,21 @@ export default class ClusterRecover extends BaseCommand {
   }
 
   /** Readmits nodes that were permanently removed and whose shard positions no other node has taken. */
-  private async readmit(flags: Connection, requested: readonly string[], report: ClusterReport): Promise<void> {
+  private async readmitRemoved(flags: Connection, requested: readonly string[], report: ClusterReport): Promise<void> {
     for (const node of removedHolders(report).filter((nodeId) => requested.includes(nodeId))) {
       await callCluster(flags, (address, timeoutMs, dialer) => addNode(address, node, timeoutMs, dialer));
-      const event: RecoveryEvent = { event: 're-admitted', node, command: joinCommand(node, report) };
-      if (this.jsonEnabled()) this.logJson(event);
-      else this.printNotice(describeEvent(event));
+      this.printEvent({ event: 're-admitted', node, command: joinCommand(node, report) });
     }
+  }
+
+  private async endExclusion(flags: Connection, node: string): Promise<void> {
+    const wasSuspect = await callCluster(flags, (address, ...rest) => readmitNode(address, node, ...rest));
+    this.printEvent({ event: wasSuspect ? 'exclusion-ended' : 'not-suspect', node });
+  }
+
+  private printEvent(event: RecoveryEvent): void {
+    if (this.jsonEnabled()) this.logJson(event);
+    else this.printNotice(describeEvent(event));
   }
 
   private async acceptDataLoss(

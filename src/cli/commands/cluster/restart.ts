@@ -2,6 +2,7 @@ import { Flags } from '@oclif/core';
 import { assertNever } from '../../../base/assert.js';
 import { BaseCommand, connectionFlags, parseDuration } from '../../base-command.js';
 import { dialerOf } from '../../flags/credentials.js';
+import { withConnectionFlags } from '../../hints/connection-hints.js';
 import { progressFactory, SILENT, type Progress } from '../../output/progress.js';
 import { reportSource } from '../../report-source.js';
 import { restartOne, restartOrder, type RestartEvent } from '../../nodes/rolling-restart.js';
@@ -74,7 +75,7 @@ export default class ClusterRestart extends BaseCommand {
   private onEvent(event: RestartEvent): void {
     if (this.jsonEnabled()) return this.logJson(event);
     const text = describe(event);
-    const isLine = event.event === 'back' || event.event === 'restart-it-now';
+    const isLine = ['waiting', 'restart-it-now', 'back'].includes(event.event);
     if (this.showsBar && !isLine) {
       this.bar ??= this.startBar(PERCENT);
       this.bar.update(percentOf(event), text);
@@ -109,7 +110,7 @@ function describe(event: RestartEvent): string {
   const { node } = event;
   switch (event.event) {
     case 'waiting':
-      return `${node}: waiting, ${event.reason}`;
+      return `${node}: waiting, ${withConnectionFlags(event.reason)}`;
     case 'restarting':
       return `${node}: leaves`;
     case 'restart-it-now':

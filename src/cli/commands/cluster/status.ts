@@ -29,7 +29,10 @@ export default class ClusterStatus extends BaseCommand {
   ];
   static override flags = {
     ...connectionFlags,
-    wide: Flags.boolean({ description: 'show all columns, regardless of the terminal width', env: 'DCACHE_WIDE' }),
+    wide: Flags.boolean({
+      description: 'show the latencies and all columns, regardless of the terminal width',
+      env: 'DCACHE_WIDE',
+    }),
     check: Flags.boolean({ description: 'exit with 1 if DEGRADED, and with 3 if UNAVAILABLE', exclusive: ['watch'] }),
     watch: Flags.boolean({ char: 'w', description: 'refresh every second', env: 'DCACHE_WATCH' }),
   };
@@ -38,7 +41,7 @@ export default class ClusterStatus extends BaseCommand {
     const { flags } = await this.parse(ClusterStatus);
     const source = reportSource(flags);
     const formatReport = (report: ClusterReport): string =>
-      withConnectionFlags(statusTable(report, flags.wide ? Infinity : terminalWidth()));
+      withConnectionFlags(statusTable(report, flags.wide ? Infinity : terminalWidth(), flags.wide));
     if (flags.watch) return this.watch(source, formatReport);
     const report = await source.fetch();
     this.log(formatReport(report));

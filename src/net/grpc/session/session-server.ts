@@ -311,6 +311,7 @@ export class SessionServer {
     return {
       ...topology,
       nodes: [...topology.nodes],
+      excluded: [...(topology.excluded ?? [])],
       ...evenPrimaries(topology),
       lossGenerations: [...topology.lossGenerations],
     };

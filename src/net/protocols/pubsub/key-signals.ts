@@ -74,7 +74,8 @@ export class KeySignals {
       const delivered = peer?.ask({ type: 'changed', names });
       if (peer && delivered) void this.window.count(sizeOf(names), peer.unlessSilent(delivered));
       // That node detects missed signals when its own link closes.
-      if ((await delivered) === undefined) link.close();
+      const notified = Promise.resolve(delivered).then((answer) => answer ?? link.close());
+      if (peer?.isExcluded !== true) await notified;
     };
     const interest = new Interest(this.watch, eventLoopScheduler, invalidate, probe);
     const answer: KeyResponder['answer'] = (request) => {

@@ -27,6 +27,8 @@ const REPLY_TIMEOUT_MS = 60_000;
 const SILENCE_CHECK_MS = 50;
 /** A keepalive can be overdue after a stall of a quarter second, so a node also gets this many checks to answer. */
 const SILENT_CHECKS = 20;
+/** No publisher waits for an excluded node, so its link is dropped once it is this many requests behind. */
+const MAX_UNAWAITED = 32_768;
 /** A blocked client may wait for a key indefinitely, and deliveries for as long as their backlog takes. */
 const UNTIMED: ReadonlySet<PubSubRequest['type']> = new Set(['turn', 'publish', 'changed']);
 
@@ -40,6 +42,8 @@ export interface PeerLinkDeps {
   readonly dialer: Dialer;
   /** Receives a message for the subscription request with that number. Its bytes may be reused afterwards. */
   readonly onMessage?: (number: number, message: Message) => void;
+  /** Returns whether the other node is excluded as slow. */
+  readonly isExcluded?: () => boolean;
   /** Called once when the link closes. */
   readonly onOver: () => void;
 }
@@ -59,6 +63,7 @@ export class PeerLink implements LinkProtocol, WaitQueueOwner {
   /** The callers of `unlessSilent` that are waiting. */
   private readonly waiting = new Set<Call['resolve']>();
   private isCheckScheduled = false;
+  private unawaited = 0;
   /** The number of checks since the last answer. Unlike time, it does not grow during a stall of this thread. */
   private silentChecks = 0;
   /** The reason why the link was refused, or empty if none was given. */
@@ -81,6 +86,10 @@ export class PeerLink implements LinkProtocol, WaitQueueOwner {
     return this.link.isReady;
   }
 
+  get isExcluded(): boolean {
+    return this.deps.isExcluded?.() === true;
+  }
+
   /** Sends a request. Resolves with undefined if the link breaks before the reply arrives. */
   ask(request: PubSubRequest): Promise<Answer | undefined> {
     if (!this.link.isOpen) return Promise.resolve(undefined);
@@ -99,8 +108,13 @@ export class PeerLink implements LinkProtocol, WaitQueueOwner {
     return (await this.ask({ type: 'count', subject: 'channel', names: [] })) !== undefined;
   }
 
-  /** Stops waiting for the result of `ask` if the node is silent. It still gets the request if it resumes. */
+  /** Stops waiting for the result of `ask` if the node is silent or excluded. It still gets the request. */
   unlessSilent(answer: Promise<Answer | undefined>): Promise<Answer | undefined> {
+    if (this.isExcluded) {
+      void answer.then(() => this.unawaited--);
+      if (++this.unawaited > MAX_UNAWAITED)
+        this.link.fail(new LinkFault('silent', 'the excluded node is too far behind'));
+    }
     if (this.isSilent) return Promise.resolve(undefined);
     return new Promise((resolve) => {
       this.waiting.add(resolve);
@@ -110,7 +124,7 @@ export class PeerLink implements LinkProtocol, WaitQueueOwner {
   }
 
   private get isSilent(): boolean {
-    return this.silentChecks >= SILENT_CHECKS && this.link.isReady && !this.link.isResponsive;
+    return this.isExcluded || (this.silentChecks >= SILENT_CHECKS && this.link.isReady && !this.link.isResponsive);
   }
 
   private scheduleSilenceCheck(): void {

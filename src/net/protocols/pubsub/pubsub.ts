@@ -5,7 +5,7 @@
  * Invariant: when a subscription is confirmed, every node that is up has a link to the subscriber's node. Everything
  * published from then on therefore reaches the subscriber, and the messages of one publisher arrive in order and at
  * most once. Links are opened on the first message or the first subscription, so a cluster with neither pays nothing.
- * An unreachable node is retried, and no client waits for it.
+ * An unreachable node is retried, and no client waits for it. Nor does any wait for a node that is excluded as slow.
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { DcacheError } from '../../../base/errors.js';
@@ -58,12 +58,16 @@ export class PubSub {
   readonly notifications: Notifications;
   /** The addresses of the other nodes; undefined when they may have changed. */
   private addresses: readonly string[] | undefined;
+  private excluded: readonly string[] = [];
   private closed = false;
 
   constructor(deps: PubSubDeps) {
     const { topology, watch } = deps;
     this.deps = deps;
-    topology.listen(() => (this.addresses = undefined));
+    topology.listen(() => {
+      this.addresses = undefined;
+      this.excluded = topology.current.excluded ?? [];
+    });
     this.notifications = new Notifications(watch, (channel, data) => void this.publish(false, channel, data));
     this.keys = new KeySignals(deps, this.links, this.window);
     this.waits = this.keys.waits;
@@ -226,6 +230,7 @@ export class PubSub {
     const link = new PeerLink(address, {
       greeting: { clusterId, address: ownAddress },
       dialer,
+      isExcluded: () => this.excluded.includes(address),
       onOver: () => {
         this.links.onClosed(address, link.wasEstablished ? 0 : PAUSE_MS);
         if (link.wasEstablished) this.tracked.onLinkLost(address);
@@ -243,7 +248,8 @@ export class PubSub {
     if (unlinked.length === 0) return undefined;
     this.checkLater();
     const request: PubSubRequest = { type: 'hear', address: this.deps.ownAddress };
-    return Promise.all(unlinked.filter(isTarget).flatMap((address) => this.links.to(address)?.ask(request) ?? []));
+    const links = unlinked.filter(isTarget).flatMap((address) => this.links.to(address) ?? []);
+    return Promise.all(links.map((link) => link.unlessSilent(link.ask(request))));
   }
 
   private checkLater(): void {

@@ -37,6 +37,7 @@ export class ClusterEvents {
    */
   private readonly departed = new Set<string>();
   private moves: readonly Move[] = [];
+  private excluded: readonly string[] = [];
 
   /** The events, newest first. */
   get all(): readonly ClusterEvent[] {
@@ -67,6 +68,13 @@ export class ClusterEvents {
         this.add({ atMs, text: downEvent(nodeId) });
       } else if (!isGone && this.departed.delete(nodeId)) this.add({ atMs, text: `${nodeId} is back` });
     }
+  }
+
+  onExcluded(nodeIds: readonly string[], atMs: number): void {
+    const before = this.excluded;
+    this.excluded = nodeIds;
+    for (const id of before) if (!nodeIds.includes(id)) this.add({ atMs, text: `${id} is no longer excluded` });
+    for (const id of nodeIds) if (!before.includes(id)) this.add({ atMs, text: `${id} was excluded` });
   }
 
   onMap(map: ClusterMap, atMs: number): void {

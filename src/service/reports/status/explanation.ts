@@ -12,6 +12,7 @@ import { successorsOf } from './node-positions.js';
 import { describeProgress, progressEvent } from './recovery-events.js';
 import { summary, describeUnassigned } from './sentences.js';
 import { hostPlaceholderNote, joinCommand, replaceCommand } from './start-command.js';
+import { describeSuspect, isExcludedNode, suspectAdvice, suspectsOf } from './suspects.js';
 import { mayRollBack, ROLLBACK_HINT } from './write-guarantee.js';
 
 export type StartCommand = (node: NodeReport, report: ClusterReport) => string;
@@ -43,22 +44,29 @@ export function explain(
   // The advice for a machine that is down covers its workers.
   const covered = missing.flatMap(({ nodeId, stage }) => (stage === 'down' ? additionalWorkers(report, nodeId) : []));
   const advised = missing.filter(({ nodeId }) => !covered.some((worker) => worker.nodeId === nodeId));
+  const suspects = suspectsOf(report);
+  const excluded = report.nodes.filter((node) => node.up && isExcludedNode(node)).map(({ nodeId }) => nodeId);
   return {
     summary: summary(report),
     missing: [
-      ...missing.filter(({ stage }) => stage !== 'starting').map(describeMissing),
+      ...suspects.map(describeSuspect),
+      ...missing.filter(({ nodeId, stage }) => stage !== 'starting' && !excluded.includes(nodeId)).map(describeMissing),
       ...describeNotServing(missing),
       ...(waiting.length === 0
         ? []
         : [`${waiting.join(', ')} ${waiting.length === 1 ? 'is' : 'are'} up, and cannot serve without more nodes`]),
       ...(map === undefined ? [] : [...describeUnassigned(report), ...leastRedundantGroup(report, map)]),
     ],
-    underWay: missing.flatMap((node) => workInProgress(node, report)),
+    underWay: [
+      ...suspects.map(({ nodeId }) => `the peers of ${nodeId} probe it every second`),
+      ...missing.flatMap((node) => workInProgress(node, report)),
+    ],
     order: missing.length === 0 ? [] : map === undefined ? RAFT_ORDER : ECC_ORDER,
     toDo: [
       ...advised.flatMap((node) => operatorSteps(node, report, startCommand)),
       ...(canElect(report) || !missing.some(({ stage }) => stage === 'down') ? [] : [RECREATE_ADVICE]),
       ...decisions(report),
+      ...suspects.flatMap(suspectAdvice),
     ],
   };
 }

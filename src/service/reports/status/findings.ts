@@ -27,20 +27,8 @@ export interface NodeLoad {
   readonly up: boolean;
   readonly capBytes: number;
   readonly freeBytes: number;
-  /** The shortest round-trip time within the last minute, or 0 unless it has been measured for that long. */
-  readonly leastAnswerMs: number;
-  readonly timeline: Readonly<Record<'endMs' | 'lateMs', readonly (number | null)[]>>;
 }
 
-/** Event-loop lag or a round-trip time of this length is noticeable. */
-const SLOW_MS = 50;
-/** Only slowness that lasts this long is reported, since a busy machine is briefly slow now and then. */
-const SUSTAINED_MS = 60_000;
-/**
- * The factor by which a node must be slower than the median. If all nodes are slow, the cause is the machine or the
- * load.
- */
-const OUTLIER_FACTOR = 4;
 /** A key with this share of the requests is a hot key, whose load falls on a single node. */
 const HOT_SHARE = 0.2;
 /** A key with a lower request rate causes no trouble. */
@@ -55,8 +43,6 @@ export function findingsOf(
 ): readonly Finding[] {
   const { missing, toDo } = explain(report, state, startCommand);
   const isFullyRedundant = missing.length === 0 && toDo.length === 0;
-  // Saturation explains a node's lag, and a restart would only move the load.
-  const unsaturated = nodes.filter(({ nodeId }) => !report.nodes.find((node) => node.nodeId === nodeId)?.saturation);
   return [
     ...(isFullyRedundant
       ? []
@@ -86,7 +72,6 @@ export function findingsOf(
       text,
       toDo: ['Find the cause on each of these machines: dcache doctor'],
     })),
-    ...slowNodes(unsaturated, isFullyRedundant),
     ...fullNodes(nodes),
     ...hotKeys(busiest),
   ];
@@ -111,44 +96,6 @@ export function downtimes(
     const text = `${nodeId} has been down for ${formatDuration(nowMs - sinceMs)}.${leftMs > 0 ? replacement : ''}`;
     return [{ severity: 'hint', text, toDo: [] }];
   });
-}
-
-/** @param isFullyRedundant Whether the cluster can tolerate the brief absence of one node. */
-function slowNodes(nodes: readonly NodeLoad[], isFullyRedundant: boolean): readonly Finding[] {
-  const up = nodes.filter((node) => node.up);
-  return up.flatMap((node) => {
-    const others = up.filter((other) => other !== node);
-    const late = outliers(node, others, minLagMs, 'had an event-loop lag of');
-    const waits = outliers(node, others, ({ leastAnswerMs }) => leastAnswerMs, 'had a peer round-trip time of');
-    if (late === undefined && waits === undefined) return [];
-    const text = `${node.nodeId} has been slow for a minute: it ${late ?? waits}.`;
-    const advice = 'check its machine for other users of CPU time or memory, and check its network: top';
-    const restart = `or restart it while the other nodes serve: dcache cluster restart ${node.nodeId}`;
-    return [{ severity: 'hint', text, toDo: isFullyRedundant ? [advice, restart] : [advice] }];
-  });
-}
-
-/** Returns the smallest event-loop lag of the last minute, or 0 unless the whole minute is known. */
-function minLagMs({ timeline: { endMs, lateMs } }: NodeLoad): number {
-  const sinceMs = (endMs.at(-1) ?? 0) - SUSTAINED_MS;
-  if ((endMs[0] ?? Infinity) > sinceMs) return 0;
-  return Math.min(...lateMs.filter((_, i) => (endMs[i] ?? 0) > sinceMs).map((ms) => ms ?? 0));
-}
-
-/**
- * Returns a phrase such as "was late by 200 ms or more, the others by 20 ms" if the node is much slower than the
- * others.
- */
-function outliers(
-  node: NodeLoad,
-  others: readonly NodeLoad[],
-  of: (node: NodeLoad) => number,
-  what: string,
-): string | undefined {
-  const median = others.map(of).sort((a, b) => a - b)[Math.floor(others.length / 2)] ?? 0;
-  const ms = of(node);
-  if (ms < SLOW_MS || ms < OUTLIER_FACTOR * median) return undefined;
-  return `${what} at least ${Math.round(ms)} ms throughout, the other nodes ${Math.round(median)} ms`;
 }
 
 function fullNodes(nodes: readonly NodeLoad[]): readonly Finding[] {

@@ -15,7 +15,9 @@ export const GLOSSARY = {
   'loop lag':
     'The maximum event-loop lag: how long a request waited before the node could process it. Clients notice ' +
     'more than 50 ms.',
-  'peer RTT': 'The round-trip time from another node to this one, including network and queueing.',
+  'peer RTT': 'The fastest round trip between the node and its peers in the last second.',
+  jitter: 'How much longer the slowest round trip took. Packet loss and a full link show here.',
+  flush: 'The fastest disk flush in the last second, if writes wait for the disk.',
   hits: 'The share of gets that found a value.',
   keys:
     'In ecc mode, the keys for which the node is primary, so the column adds up to all keys. In raft mode ' +

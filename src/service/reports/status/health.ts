@@ -2,6 +2,7 @@
 import { isFullyRedundant } from '../../../core/cluster/redundancy.js';
 import type { ClusterReport } from '../cluster-report.js';
 import { reportsLoss, serviceStateOf } from './cluster-state.js';
+import { suspectsOf } from './suspects.js';
 
 export type HealthState = 'HEALTHY' | 'DEGRADED' | 'UNAVAILABLE';
 
@@ -14,5 +15,5 @@ export function isServing(report: ClusterReport): boolean {
 /** A declared data loss keeps the cluster DEGRADED until it is acknowledged, as it keeps the exit code of `cluster status` at 6. */
 export function healthOf(report: ClusterReport): HealthState {
   if (!isServing(report)) return 'UNAVAILABLE';
-  return isFullyRedundant(report) && !reportsLoss(report) ? 'HEALTHY' : 'DEGRADED';
+  return isFullyRedundant(report) && !reportsLoss(report) && suspectsOf(report).length === 0 ? 'HEALTHY' : 'DEGRADED';
 }

@@ -99,6 +99,8 @@ export interface NodeOverview {
   readonly holds: number;
   readonly answerMs: number;
   readonly leastAnswerMs: number;
+  readonly latency?: NodeReport['latency'];
+  readonly suspect?: NodeReport['suspect'];
   /** The current figures, or undefined if the node is down or runs an earlier release that reports none. */
   readonly now: DataPoint | undefined;
   readonly timeline: Timeline;
@@ -147,8 +149,8 @@ export const HOT_KEY_SPANS = 4;
 const MAX_ROWS = 20;
 /** The longest key shown, in characters. A longer one would push the figures out of view. */
 const MAX_KEY_LENGTH = 120;
-/** The history that findings need: a minute, plus the span in which it begins. */
-export const FINDINGS_MS = 60_000 + 2 * SPAN_MS;
+/** The recent history: a minute, plus the span in which it begins. */
+export const RECENT_MS = 60_000 + 2 * SPAN_MS;
 
 /**
  * @param activity The activity of the nodes that report it, with only the keys that may be shown.
@@ -261,6 +263,8 @@ function nodeOverview(
     freeBytes,
     answerMs,
     leastAnswerMs,
+    latency: node.latency,
+    suspect: node.suspect,
     leads,
     holds,
     savedBytes: node.compression?.savedBytes ?? null,

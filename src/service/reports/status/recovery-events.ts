@@ -4,8 +4,10 @@
  */
 import { assertNever } from '../../../base/assert.js';
 import type { RecoveringNode, RecoveryStage } from '../../../core/recovery/recovery-state.js';
+import type { SuspectReport } from '../cluster-report.js';
 import { describeResync } from './sentences.js';
 import { hostPlaceholderNote } from './start-command.js';
+import { describeSuspect, suspectAdvice } from './suspects.js';
 
 export type RecoveryEvent =
   /** The progress of a node that is not fully in sync. */
@@ -17,6 +19,10 @@ export type RecoveryEvent =
   | { readonly event: 'start-it-now'; readonly node: string; readonly command: string }
   /** The node had been permanently removed and may now join again. */
   | { readonly event: 're-admitted'; readonly node: string; readonly command: string }
+  /** The node is slow or on probation. */
+  | ({ readonly event: 'suspect'; readonly node: string } & SuspectReport)
+  /** The outcome of --readmit. */
+  | { readonly event: 'exclusion-ended' | 'not-suspect'; readonly node: string }
   /** The node has all its data and is primary where it should be. `elapsedMs` is how long it was watched. */
   | { readonly event: 'back'; readonly node: string; readonly elapsedMs: number }
   /** Too few of the nodes that held these groups' data can return, so the operator must decide. */
@@ -44,6 +50,14 @@ export function describeEvent(event: RecoveryEvent): string {
       );
     case 're-admitted':
       return `${event.node}: may join again; start it${hostPlaceholderNote(event.command)}: ${event.command}`;
+    case 'suspect': {
+      const suspect = { ...event, nodeId: event.node };
+      return [describeSuspect(suspect), ...suspectAdvice(suspect)].join('\n  ');
+    }
+    case 'exclusion-ended':
+      return `${event.node}: readmitted; it will not be excluded for ten minutes`;
+    case 'not-suspect':
+      return `${event.node}: neither slow nor on probation, so there is nothing to readmit`;
     case 'back':
       return `${event.node}: back in sync after ${(event.elapsedMs / 1000).toFixed(1)} s`;
     case 'lost':

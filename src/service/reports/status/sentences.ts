@@ -11,10 +11,11 @@ import type { ClusterReport, NodeReport, PersistenceReport } from '../cluster-re
 import { stateOf } from './cluster-state.js';
 import { healthOf } from './health.js';
 import { successorsOf } from './node-positions.js';
+import { summarizeSuspect, suspectsOf } from './suspects.js';
 
 /** Returns the summary, such as "serving; 1 more node may fail". */
 export function summary(report: ClusterReport): string {
-  return `${healthOf(report)}: ${describeCluster(report)}`;
+  return `${healthOf(report)}: ${[describeCluster(report), ...suspectsOf(report).map(summarizeSuspect)].join('; ')}`;
 }
 
 function describeCluster(report: ClusterReport): string {

@@ -26,11 +26,13 @@ afterEach(async () => {
 class FakeNode {
   readonly pubSub: PubSub;
   private readonly address: string;
+  private readonly cache: FakeCache;
   private readonly server: ClientServer;
 
   constructor(address: string, topology: () => Topology) {
     this.address = address;
-    const { service } = new FakeCache(refuse, topology());
+    this.cache = new FakeCache(refuse, topology());
+    const { service } = this.cache;
     this.pubSub = newPubSub(service.topology, address);
     this.server = new ClientServer(...([service, NO_ADMIN, NULL_LOGGER, undefined, undefined, this.pubSub] as const));
     nodes.add(this);
@@ -39,6 +41,10 @@ class FakeNode {
   async start(): Promise<this> {
     await this.server.listen(this.address);
     return this;
+  }
+
+  exclude({ address }: FakeNode): void {
+    this.cache.setTopology({ ...this.cache.service.topology.current, excluded: [address] });
   }
 
   async stop(): Promise<void> {
@@ -149,6 +155,15 @@ test('a publisher does not wait for a silent node, which gets the messages when 
   vi.restoreAllMocks();
   expect(await publish(a, '3')).toBe(1);
   expect(received.texts).toEqual(['1', '2', '3']);
+});
+
+test('a publisher does not wait for an excluded node, whose subscribers still get the messages', async () => {
+  const { start } = await cluster(2);
+  const [a, b] = [await start(0), await start(1)];
+  const received = await listen(b);
+  a.exclude(b);
+  expect([await publish(a, '1'), await publish(a, '2'), received.texts]).toEqual([0, 0, []]);
+  await waitFor('both have arrived', () => received.texts.join() === '1,2');
 });
 
 test('a node whose keepalive is overdue is counted if it answers soon afterwards', async () => {

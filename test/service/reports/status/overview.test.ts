@@ -92,35 +92,6 @@ describe('an overview', () => {
     expect(nodes[2]).toMatchObject({ up: false, now: undefined });
   });
 
-  test('reports a node that was slower than the others for a minute, but not for a moment', () => {
-    const reported = (...late: readonly (readonly number[])[]): readonly string[] =>
-      overviewOf(
-        clusterOf(MAP),
-        late.map((delays, i) => ({ ...activityOf(`n${i + 1}`), samples: minute(delays) })),
-        NOW_MS,
-      ).findings.map(({ severity, text }) => `${severity}: ${text}`);
-    const minute = (delays: readonly number[]): ActivitySample[] =>
-      Array.from({ length: 14 }, (_, i) =>
-        sample(NOW_MS - (13 - i) * SPAN_MS, { lateMs: delays[i % delays.length] ?? 0 }),
-      );
-    expect(reported([10], [200, 300], [20])).toEqual([
-      'hint: n2 has been slow for a minute: it had an event-loop lag of at least 200 ms throughout, the other nodes 20 ms.',
-    ]);
-    expect(reported([10], [200, 200, 200, 200, 200, 200, 10], [20])).toEqual([]);
-    expect(reported([200], [200], [500])).toEqual([]);
-    const answers = clusterOf(MAP, { 2: { leastAnswerMs: 5 }, 3: { answerMs: 400, leastAnswerMs: 300 } });
-    const [finding] = overviewOf(answers, ALL, NOW_MS).findings;
-    expect(finding?.text).toContain('n3 has been slow for a minute: it had a peer round-trip time of at least 300 ms');
-    expect(finding?.toDo[1]).toContain('dcache cluster restart n3');
-  });
-
-  test('advises against restarting a node while another one is down', () => {
-    const report = clusterOf(MAP, { 1: DOWN, 2: { leastAnswerMs: 5 }, 3: { leastAnswerMs: 300 } });
-    const { findings } = overviewOf(report, ALL, NOW_MS);
-    expect(findings[1]?.text).toContain('n3 has been slow');
-    expect(findings.flatMap(({ toDo }) => toDo).join()).not.toContain('restart');
-  });
-
   test('truncates long keys, and shows no bidirectional control characters', () => {
     const largest = [{ key: bytes(`${'x'.repeat(3_000)}`), valueBytes: 9 }];
     const busiest = [{ key: bytes('gnp\u202eexe'), requests: 3_000 * HOT_KEY_SPANS }];

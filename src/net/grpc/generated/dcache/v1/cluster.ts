@@ -151,12 +151,51 @@ export interface NodeStatusResponse {
     | CompressionReport
     | undefined;
   /** Present only while the node is saturated, and if it and the queried node run release 0.7.0 or later. */
-  saturation?: SaturationReport | undefined;
+  saturation?:
+    | SaturationReport
+    | undefined;
+  /**
+   * The leader's measurements and verdict, even for a node that is down. Set only within a StatusResponse, and if the
+   * leader and the queried node run release 0.7.0 or later.
+   */
+  latency?: LatencyReport | undefined;
+  suspect?: SuspectReport | undefined;
 }
 
 export interface NodeStatusResponse_BytesForEntry {
   key: string;
   value: number;
+}
+
+/** The latencies of a node in the last second. A field is absent if it was not measured. */
+export interface LatencyReport {
+  /** The fastest round trip to its peers, and how much longer the slowest took. */
+  roundTripMs?: number | undefined;
+  jitterMs?:
+    | number
+    | undefined;
+  /** The longest delay of its main event loop. */
+  lagMs?:
+    | number
+    | undefined;
+  /** The fastest disk flush for which writes wait. */
+  flushMs?: number | undefined;
+}
+
+/** Describes a node that is slow or on probation. */
+export interface SuspectReport {
+  /** One of network, cpu, disk, flapping or link. */
+  cause: string;
+  /** Either excluded, or why the node stays: redundancy, other-node, reconfiguration, disabled or readmitted. */
+  decision: string;
+  /** Its latency and that of its peers when it was last slow. Both are 0 for flapping and link. */
+  latencyMs: number;
+  usualMs: number;
+  /** How often it has recently been slow or was removed. */
+  incidents: number;
+  /** How long its probes must be good without a gap, and for how long they have been. */
+  probationMs: number;
+  goodMs: number;
 }
 
 /** The load on a node's main thread during the last few seconds. Shares range from 0 to 1. */
@@ -534,6 +573,15 @@ export interface RemoveNodeRequest {
 }
 
 export interface RemoveNodeResponse {
+}
+
+export interface ReadmitNodeRequest {
+  nodeId: string;
+}
+
+export interface ReadmitNodeResponse {
+  /** False if the node was neither slow nor on probation, so that nothing has changed. */
+  readmitted: boolean;
 }
 
 export interface RestartNodeRequest {
@@ -1274,6 +1322,8 @@ function createBaseNodeStatusResponse(): NodeStatusResponse {
     workerOf: undefined,
     compression: undefined,
     saturation: undefined,
+    latency: undefined,
+    suspect: undefined,
   };
 }
 
@@ -1404,6 +1454,12 @@ export const NodeStatusResponse: MessageFns<NodeStatusResponse> = {
     }
     if (message.saturation !== undefined) {
       SaturationReport.encode(message.saturation, writer.uint32(506).fork()).join();
+    }
+    if (message.latency !== undefined) {
+      LatencyReport.encode(message.latency, writer.uint32(514).fork()).join();
+    }
+    if (message.suspect !== undefined) {
+      SuspectReport.encode(message.suspect, writer.uint32(522).fork()).join();
     }
     return writer;
   },
@@ -1760,6 +1816,22 @@ export const NodeStatusResponse: MessageFns<NodeStatusResponse> = {
             message.saturation = SaturationReport.decode(reader, reader.uint32());
             continue;
           }
+          case 64: {
+            if (tag !== 514) {
+              break;
+            }
+
+            message.latency = LatencyReport.decode(reader, reader.uint32());
+            continue;
+          }
+          case 65: {
+            if (tag !== 522) {
+              break;
+            }
+
+            message.suspect = SuspectReport.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1815,6 +1887,197 @@ export const NodeStatusResponse_BytesForEntry: MessageFns<NodeStatusResponse_Byt
             }
 
             message.value = longToNumber(reader.uint64());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseLatencyReport(): LatencyReport {
+  return { roundTripMs: undefined, jitterMs: undefined, lagMs: undefined, flushMs: undefined };
+}
+
+export const LatencyReport: MessageFns<LatencyReport> = {
+  encode(message: LatencyReport, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.roundTripMs !== undefined) {
+      writer.uint32(9).double(message.roundTripMs);
+    }
+    if (message.jitterMs !== undefined) {
+      writer.uint32(17).double(message.jitterMs);
+    }
+    if (message.lagMs !== undefined) {
+      writer.uint32(25).double(message.lagMs);
+    }
+    if (message.flushMs !== undefined) {
+      writer.uint32(33).double(message.flushMs);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): LatencyReport {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseLatencyReport();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 9) {
+              break;
+            }
+
+            message.roundTripMs = reader.double();
+            continue;
+          }
+          case 2: {
+            if (tag !== 17) {
+              break;
+            }
+
+            message.jitterMs = reader.double();
+            continue;
+          }
+          case 3: {
+            if (tag !== 25) {
+              break;
+            }
+
+            message.lagMs = reader.double();
+            continue;
+          }
+          case 4: {
+            if (tag !== 33) {
+              break;
+            }
+
+            message.flushMs = reader.double();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseSuspectReport(): SuspectReport {
+  return { cause: "", decision: "", latencyMs: 0, usualMs: 0, incidents: 0, probationMs: 0, goodMs: 0 };
+}
+
+export const SuspectReport: MessageFns<SuspectReport> = {
+  encode(message: SuspectReport, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.cause !== "") {
+      writer.uint32(10).string(message.cause);
+    }
+    if (message.decision !== "") {
+      writer.uint32(18).string(message.decision);
+    }
+    if (message.latencyMs !== 0) {
+      writer.uint32(25).double(message.latencyMs);
+    }
+    if (message.usualMs !== 0) {
+      writer.uint32(33).double(message.usualMs);
+    }
+    if (message.incidents !== 0) {
+      writer.uint32(40).uint32(message.incidents);
+    }
+    if (message.probationMs !== 0) {
+      writer.uint32(48).uint32(message.probationMs);
+    }
+    if (message.goodMs !== 0) {
+      writer.uint32(56).uint32(message.goodMs);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): SuspectReport {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseSuspectReport();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.cause = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.decision = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 25) {
+              break;
+            }
+
+            message.latencyMs = reader.double();
+            continue;
+          }
+          case 4: {
+            if (tag !== 33) {
+              break;
+            }
+
+            message.usualMs = reader.double();
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.incidents = reader.uint32();
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.probationMs = reader.uint32();
+            continue;
+          }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.goodMs = reader.uint32();
             continue;
           }
         }
@@ -4816,6 +5079,98 @@ export const RemoveNodeResponse: MessageFns<RemoveNodeResponse> = {
   },
 };
 
+function createBaseReadmitNodeRequest(): ReadmitNodeRequest {
+  return { nodeId: "" };
+}
+
+export const ReadmitNodeRequest: MessageFns<ReadmitNodeRequest> = {
+  encode(message: ReadmitNodeRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.nodeId !== "") {
+      writer.uint32(10).string(message.nodeId);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ReadmitNodeRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseReadmitNodeRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.nodeId = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseReadmitNodeResponse(): ReadmitNodeResponse {
+  return { readmitted: false };
+}
+
+export const ReadmitNodeResponse: MessageFns<ReadmitNodeResponse> = {
+  encode(message: ReadmitNodeResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.readmitted !== false) {
+      writer.uint32(8).bool(message.readmitted);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ReadmitNodeResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseReadmitNodeResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.readmitted = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
 function createBaseRestartNodeRequest(): RestartNodeRequest {
   return { nodeId: "" };
 }
@@ -7481,6 +7836,15 @@ export const ClusterDefinition = {
       requestType: RemoveNodeRequest as typeof RemoveNodeRequest,
       requestStream: false,
       responseType: RemoveNodeResponse as typeof RemoveNodeResponse,
+      responseStream: false,
+      options: {},
+    },
+    /** Ends the exclusion of a slow or flapping node. Any node forwards the request to the leader. */
+    readmitNode: {
+      name: "ReadmitNode",
+      requestType: ReadmitNodeRequest as typeof ReadmitNodeRequest,
+      requestStream: false,
+      responseType: ReadmitNodeResponse as typeof ReadmitNodeResponse,
       responseStream: false,
       options: {},
     },

@@ -553,7 +553,11 @@ export interface Topology {
   /** The cluster id as 32 hexadecimal digits; empty until the cluster is founded. */
   clusterId: string;
   /** Whether requests may have a write_id. */
-  writeIds?: boolean | undefined;
+  writeIds?:
+    | boolean
+    | undefined;
+  /** The addresses of the nodes that are excluded as slow. They still serve, but clients should prefer others. */
+  excluded: string[];
 }
 
 /** The data port at which a node in ecc mode accepts small requests from other nodes, which is cheaper than a Session. */
@@ -3755,6 +3759,7 @@ function createBaseTopology(): Topology {
     lossGenerations: [],
     clusterId: "",
     writeIds: undefined,
+    excluded: [],
   };
 }
 
@@ -3790,6 +3795,9 @@ export const Topology: MessageFns<Topology> = {
     }
     if (message.writeIds !== undefined) {
       writer.uint32(112).bool(message.writeIds);
+    }
+    for (const v of message.excluded) {
+      writer.uint32(122).string(v!);
     }
     return writer;
   },
@@ -3887,6 +3895,14 @@ export const Topology: MessageFns<Topology> = {
             }
 
             message.writeIds = reader.bool();
+            continue;
+          }
+          case 15: {
+            if (tag !== 122) {
+              break;
+            }
+
+            message.excluded.push(reader.string());
             continue;
           }
         }
