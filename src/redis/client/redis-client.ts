@@ -251,6 +251,7 @@ export class RedisClient {
       authContext: this.authContext,
       protocol: () => this.protocol,
       push: (bytes) => this.connection.push(bytes),
+      disconnect: () => this.connection.shutDown(),
     });
     return this.subscriptions;
   }

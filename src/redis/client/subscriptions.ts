@@ -26,6 +26,7 @@ export interface SubscriptionsDeps {
   readonly protocol: () => Protocol;
   /** Sends the client a push message. */
   readonly push: (bytes: Uint8Array) => void;
+  readonly disconnect: () => void;
 }
 
 export class Subscriptions implements Subscriber {
@@ -84,6 +85,10 @@ export class Subscriptions implements Subscriber {
     const version = protocol();
     const name = pattern === undefined ? version : `${version} ${toLatin1(pattern)}`;
     push(message.encoded(name, () => toEncodedReply(replyOf(message, pattern), version)));
+  }
+
+  onGap(): void {
+    this.deps.disconnect();
   }
 
   private confirmationOf(subject: Subject, word: string, name: Uint8Array | null): Reply {

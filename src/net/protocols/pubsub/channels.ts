@@ -48,6 +48,8 @@ export class Message {
 export interface Subscriber {
   /** @param pattern The pattern that the channel matches, or undefined if the subscriber named the channel itself. */
   onMessage(message: Message, pattern: Uint8Array | undefined): void;
+  /** Disconnects the subscriber, because it may have missed messages. */
+  onGap?(): void;
 }
 
 interface Listeners {
@@ -74,6 +76,11 @@ export class Channels {
   get isEmpty(): boolean {
     const { channel, pattern, shard } = this.bySubject;
     return channel.size + pattern.size + shard.size === 0;
+  }
+
+  get subscribers(): ReadonlySet<Subscriber> {
+    const all = Object.values(this.bySubject).flatMap((names) => [...names.values()]);
+    return new Set(all.flatMap(({ subscribers }) => [...subscribers.keys()]));
   }
 
   /** Adds a subscription and retains `name`. */

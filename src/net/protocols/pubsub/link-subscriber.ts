@@ -32,7 +32,7 @@ export function linkSubscriberOf(pubSub: PubSub, link: Link, authContext: AuthCo
     const onMessage = (message: Message): void => {
       if (mayUseChannel(authContext, message.channel)) end.deliver(number, message);
     };
-    const one = { subject, name, onMessage };
+    const one = { subject, name, onMessage, onGap: () => link.close() };
     listening.set(number, one);
     await pubSub.subscribe(subject, [name], one);
     return NOTHING;

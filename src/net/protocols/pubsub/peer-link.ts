@@ -17,6 +17,7 @@ import {
   decodeAnswers,
   Batch,
   decodeMessages,
+  GAP,
   type PubSubRequest,
   PUBSUB_LIMITS,
 } from './pubsub-requests.js';
@@ -33,6 +34,7 @@ const MAX_UNAWAITED = 32_768;
 const UNTIMED: ReadonlySet<PubSubRequest['type']> = new Set(['turn', 'publish', 'changed']);
 
 interface Call extends RpcCall {
+  readonly leavesGap: boolean;
   readonly resolve: (answer: Answer | undefined) => void;
 }
 
@@ -66,6 +68,9 @@ export class PeerLink implements LinkProtocol, WaitQueueOwner {
   private unawaited = 0;
   /** The number of checks since the last answer. Unlike time, it does not grow during a stall of this thread. */
   private silentChecks = 0;
+  private isGapReported = false;
+  /** Whether the link closed before a message, or the report of a gap, was acknowledged. */
+  hasLeftGap = false;
   /** The reason why the link was refused, or empty if none was given. */
   refusal = '';
   /** The number of the latest request. */
@@ -95,12 +100,23 @@ export class PeerLink implements LinkProtocol, WaitQueueOwner {
     if (!this.link.isOpen) return Promise.resolve(undefined);
     return new Promise((resolve) => {
       const deadlineMs = UNTIMED.has(request.type) ? Infinity : realScheduler.nowMs() + REPLY_TIMEOUT_MS;
-      const call = { id: 0, sequence: 0, deadlineMs, resolve };
+      const call = {
+        id: 0,
+        sequence: 0,
+        deadlineMs,
+        resolve,
+        leavesGap: request.type === 'publish' || request === GAP,
+      };
       this.calls.add(call);
       this.lastNumber = call.id;
       this.batch.addRequest(call.id, request);
       this.link.onBatched(this.batch.bytes);
     });
+  }
+
+  reportGap(): void {
+    if (!this.isGapReported) void this.ask(GAP);
+    this.isGapReported = true;
   }
 
   /** Resolves with whether the node answers a request that has no effect. */
@@ -177,7 +193,10 @@ export class PeerLink implements LinkProtocol, WaitQueueOwner {
 
   onClosed({ type, cause }: LinkEnd): void {
     if (type === 'refused') this.refusal = cause;
-    for (const { resolve } of this.calls.close()) resolve(undefined);
+    for (const { resolve, leavesGap } of this.calls.close()) {
+      this.hasLeftGap ||= leavesGap;
+      resolve(undefined);
+    }
     this.deps.onOver();
   }
 }

@@ -53,6 +53,12 @@ export interface Answer {
 
 export const NOTHING: Answer = { numbers: [], names: [] };
 
+/**
+ * Tells a node that messages from before this link may not have arrived. It has the form of a request that earlier
+ * releases ignore, because they would drop the link for an unknown type.
+ */
+export const GAP = { type: 'hear', address: '' } as const satisfies PubSubRequest;
+
 /** The request types, whose indexes are their numbers on the wire. */
 const TYPES = [
   'publish',

@@ -6,6 +6,9 @@
  * published from then on therefore reaches the subscriber, and the messages of one publisher arrive in order and at
  * most once. Links are opened on the first message or the first subscription, so a cluster with neither pays nothing.
  * An unreachable node is retried, and no client waits for it. Nor does any wait for a node that is excluded as slow.
+ *
+ * A node that could not deliver a message reports the gap on its next link, and the receiver disconnects the subscribers
+ * that are older than that link. A node that dies reports nothing, so its failure disconnects no client of another.
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { DcacheError } from '../../../base/errors.js';
@@ -20,7 +23,7 @@ import { Channels, Message, type Subject, type Subscriber } from './channels.js'
 import { type KeyResponder, KeySignals, type KeySignalsDeps } from './key-signals.js';
 import { Notifications } from './notifications.js';
 import { PeerLink } from './peer-link.js';
-import { type Answer, type PubSubRequest, NOTHING } from './pubsub-requests.js';
+import { type Answer, GAP, type PubSubRequest, NOTHING } from './pubsub-requests.js';
 import { PubSubResponder } from './responder.js';
 import { mayUseChannel } from './rights.js';
 import { SendWindow, WINDOW_BYTES } from './send-window.js';
@@ -48,6 +51,11 @@ export class PubSub {
   private readonly links = new LinkPool(nowMs, (address) => this.dial(address));
   /** The nodes that have a link to this node. */
   private readonly inboundLinks = new Map<string, Link>();
+  /** The number of inbound links so far, and its value when each subscriber was first confirmed. */
+  private inboundCount = 0;
+  private readonly confirmedAt = new WeakMap<Subscriber, number>();
+  /** The nodes without a link that may have missed messages. */
+  private readonly gaps = new Set<string>();
   /** The links of the client library, each with a function that describes its client. */
   readonly clientLinks = new Map<Link, () => Connected>();
   readonly mayUse = mayUseChannel;
@@ -99,6 +107,7 @@ export class PubSub {
     for (const name of names) this.local.add(subject, name, subscriber);
     const linksReady = this.ensureInboundLinks((address) => !this.links.hasFailed(address));
     if (linksReady !== undefined) await Promise.race([linksReady, pause(LINK_CHECK_MS, undefined, { ref: false })]);
+    if (!this.confirmedAt.has(subscriber)) this.confirmedAt.set(subscriber, this.inboundCount);
   }
 
   unsubscribe(subject: Subject, names: readonly Uint8Array[], subscriber: Subscriber): void {
@@ -147,12 +156,13 @@ export class PubSub {
     this.inboundLinks.get(from)?.close();
     this.inboundLinks.set(from, link);
     this.links.resetBackoff(from);
+    const linkNumber = ++this.inboundCount;
     const keys = this.keys.respondTo(from, link);
     return new PubSubResponder({
       link,
       // A node that keeps to its window is always read, so that its other requests do not wait for deliveries.
       maxPendingBytes: 2 * WINDOW_BYTES,
-      answer: (request) => this.answer(request, keys),
+      answer: (request) => this.answer(request, keys, linkNumber),
       onClosed: (fault) => {
         keys.close();
         if (this.inboundLinks.get(from) === link) this.inboundLinks.delete(from);
@@ -175,7 +185,7 @@ export class PubSub {
     for (const link of [...this.links.stop(), ...this.inboundLinks.values()]) link.close();
   }
 
-  private answer(request: PubSubRequest, keys: KeyResponder): Answer | Promise<Answer> {
+  private answer(request: PubSubRequest, keys: KeyResponder, linkNumber: number): Answer | Promise<Answer> {
     switch (request.type) {
       case 'publish': {
         const { isSharded, channel, data } = request;
@@ -188,7 +198,7 @@ export class PubSub {
       case 'names':
         return { numbers: [], names: this.local.names(request.subject) };
       case 'hear':
-        return this.connectTo(request.address);
+        return request.address === GAP.address ? this.onGap(linkNumber) : this.connectTo(request.address);
       case 'notify':
         // A deposed leader does not pass it on, because its sender may have moved on and changed the setting again.
         return this.deps.setKeyEvents(request.letters).then(() => NOTHING);
@@ -197,6 +207,19 @@ export class PubSub {
       default:
         return keys.answer(request);
     }
+  }
+
+  private onGap(linkNumber: number): Answer {
+    const affected = [...this.local.subscribers].filter(
+      (each) => (this.confirmedAt.get(each) ?? Infinity) < linkNumber,
+    );
+    for (const subscriber of affected) subscriber.onGap?.();
+    if (affected.length > 0)
+      this.deps.logger.warn(
+        { subscribers: affected.length },
+        'disconnecting subscribers that may have missed messages',
+      );
+    return NOTHING;
   }
 
   /** Sends the node a request, so that the link is established by the time this resolves. */
@@ -218,7 +241,11 @@ export class PubSub {
       const wasLost = this.links.hasFailed(address);
       const link = this.links.to(address);
       // A node whose link was lost is not awaited.
-      return link === undefined || (wasLost && !link.isReady) ? [] : [link.unlessSilent(link.ask(request))];
+      if (link !== undefined && (link.isReady || !wasLost)) return [link.unlessSilent(link.ask(request))];
+      if (request.type !== 'publish') return [];
+      if (link === undefined) this.gaps.add(address);
+      else link.reportGap();
+      return [];
     });
     const answers = await Promise.all(pending);
     return answers.filter((answer) => answer !== undefined);
@@ -232,10 +259,12 @@ export class PubSub {
       dialer,
       isExcluded: () => this.excluded.includes(address),
       onOver: () => {
+        if (link.hasLeftGap) this.gaps.add(address);
         this.links.onClosed(address, link.wasEstablished ? 0 : PAUSE_MS);
         if (link.wasEstablished) this.tracked.onLinkLost(address);
       },
     });
+    if (this.gaps.delete(address)) link.reportGap();
     return link;
   }
 

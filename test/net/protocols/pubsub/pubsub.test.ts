@@ -57,6 +57,10 @@ class FakeNode {
 class Received implements Subscriber {
   readonly texts: string[] = [];
 
+  onGap(): void {
+    this.texts.push('gap');
+  }
+
   onMessage({ data }: Message, pattern: Uint8Array | undefined): void {
     this.texts.push(
       `${pattern === undefined ? '' : `${Buffer.from(pattern).toString()}: `}${Buffer.from(data).toString()}`,
@@ -165,6 +169,23 @@ test('a publisher does not wait for an excluded node, whose subscribers still ge
   expect([await publish(a, '1'), await publish(a, '2'), received.texts]).toEqual([0, 0, []]);
   await waitFor('both have arrived', () => received.texts.join() === '1,2');
 });
+
+test.each([true, false])(
+  'a lost link tells subscribers of a gap only if a message was in flight: %s',
+  async (isInFlight) => {
+    const { start } = await cluster(2);
+    const [a, b] = [await start(0), await start(1)];
+    const take = vi.spyOn(b.pubSub, 'take');
+    const received = await listen(b);
+    const lost = isInFlight && publish(a, 'lost');
+    take.mock.calls[0]?.[0].close();
+    await lost;
+    await waitFor('the link is back', () => take.mock.calls.length === 2);
+    const later = await listen(b);
+    await publish(a, 'next');
+    expect([received.texts, later.texts]).toEqual([isInFlight ? ['gap', 'next'] : ['next'], ['next']]);
+  },
+);
 
 test('a node whose keepalive is overdue is counted if it answers soon afterwards', async () => {
   const { start } = await cluster(2);
