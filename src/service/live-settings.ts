@@ -1,6 +1,6 @@
 /** Declares the settings that change while the cluster runs. config/node-settings.ts implements them. */
 
-/** The names are those of Redis, which has all but the last three. */
+/** The names are those of Redis, which lacks those from `compression` on. */
 export const LIVE_SETTINGS = [
   'maxmemory',
   'maxmemory-policy',
@@ -10,6 +10,7 @@ export const LIVE_SETTINGS = [
   'compression',
   'pause-expiry',
   'remove-slow-nodes',
+  'cluster-port-events',
 ] as const;
 export type LiveSetting = (typeof LIVE_SETTINGS)[number];
 

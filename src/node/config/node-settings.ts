@@ -118,6 +118,7 @@ export class NodeSettings implements LiveSettings {
       compression: this.compressionRules.isOn ? 'on' : 'off',
       'pause-expiry': this.overrides['pause-expiry'] ?? 'no',
       'remove-slow-nodes': this.overrides['remove-slow-nodes'] ?? 'yes',
+      'cluster-port-events': this.overrides['cluster-port-events'] ?? 'all',
     };
   }
 
@@ -235,6 +236,8 @@ export class NodeSettings implements LiveSettings {
         return this.parsePause(text);
       case 'remove-slow-nodes':
         return text === 'yes' || text === 'no' ? text : { problem: 'argument must be yes or no' };
+      case 'cluster-port-events':
+        return text === 'all' || text === 'local' ? text : { problem: 'argument must be all or local' };
       case 'compression':
         if (text === 'on' || text === 'yes') return 'on';
         return text === 'off' || text === 'no' ? 'off' : { problem: 'argument must be on or off' };

@@ -248,6 +248,8 @@ export class RedisClient {
   get listening(): Subscriptions {
     this.subscriptions ??= new Subscriptions({
       broker: this.node.broker,
+      hasLocalEvents: () =>
+        this.node.serverMode === 'cluster' && this.node.settings.overrides['cluster-port-events'] === 'local',
       authContext: this.authContext,
       protocol: () => this.protocol,
       push: (bytes) => this.connection.push(bytes),

@@ -1,6 +1,7 @@
 /** Tracks one connection's subscriptions and delivers its messages. */
 import { toLatin1 } from '../../base/bytes.js';
 import type { Message, Subject, Subscriber } from '../../net/protocols/pubsub/channels.js';
+import { isEventChannel } from '../../net/protocols/pubsub/notifications.js';
 import type { AuthContext } from '../../service/access.js';
 import { toEncodedReply } from '../resp/encode-reply.js';
 import type { Protocol, Reply } from '../resp/replies.js';
@@ -24,6 +25,8 @@ export interface SubscriptionsDeps {
   readonly broker: Broker;
   readonly authContext: AuthContext;
   readonly protocol: () => Protocol;
+  /** Returns whether the keyspace events of other nodes are withheld, as in Redis Cluster. */
+  readonly hasLocalEvents: () => boolean;
   /** Sends the client a push message. */
   readonly push: (bytes: Uint8Array) => void;
   readonly disconnect: () => void;
@@ -80,6 +83,7 @@ export class Subscriptions implements Subscriber {
 
   onMessage(message: Message, pattern: Uint8Array | undefined): void {
     const { broker, authContext, push, protocol } = this.deps;
+    if (message.isRemote && this.deps.hasLocalEvents() && isEventChannel(message.channel)) return;
     // Permissions may change while a connection is open.
     if (!broker.mayUse(authContext, message.channel)) return;
     const version = protocol();

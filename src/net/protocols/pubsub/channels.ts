@@ -18,11 +18,14 @@ export type Subject = 'channel' | 'pattern' | 'shard';
 /** A published message. Subscribers must not retain its bytes, which may be reused. */
 export class Message {
   readonly isSharded: boolean;
+  /** Whether it was published at another node. */
+  readonly isRemote: boolean;
   channel: Uint8Array;
   data: Uint8Array;
   private readonly encodings = new Map<string | number, Uint8Array>();
 
-  constructor(isSharded: boolean, channel: Uint8Array, data: Uint8Array) {
+  constructor(isSharded: boolean, channel: Uint8Array, data: Uint8Array, isRemote = false) {
+    this.isRemote = isRemote;
     this.isSharded = isSharded;
     this.channel = channel;
     this.data = data;

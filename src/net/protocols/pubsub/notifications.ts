@@ -3,7 +3,7 @@
  * Redis. One cluster-wide setting, in Redis flag letters, selects the events. It is stored in the Raft log with the
  * member list, so it outlives any node.
  */
-import { concatBytes, fromLatin1 } from '../../../base/bytes.js';
+import { concatBytes, fromLatin1, toLatin1 } from '../../../base/bytes.js';
 import { databaseOf, nameOf } from '../../../core/store/databases.js';
 import type { KeyEvent } from '../../../core/store/requests.js';
 import type { KeyWatch } from '../../../core/store/watch/key-watch.js';
@@ -30,6 +30,10 @@ export function settingOf(letters: string): string | undefined {
     .filter((letter) => expanded.includes(letter))
     .join('')
     .replace(DEFAULT_CLASSES, 'A');
+}
+
+export function isEventChannel(channel: Uint8Array): boolean {
+  return /^__key(?:space|event)@/.test(toLatin1(channel));
 }
 
 export class Notifications {

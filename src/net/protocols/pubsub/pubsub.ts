@@ -189,7 +189,7 @@ export class PubSub {
     switch (request.type) {
       case 'publish': {
         const { isSharded, channel, data } = request;
-        const receivers = this.local.deliver(new Message(isSharded, channel, data));
+        const receivers = this.local.deliver(new Message(isSharded, channel, data, true));
         const toAnswer = (count: number): Answer => ({ numbers: [count], names: [] });
         return typeof receivers === 'number' ? toAnswer(receivers) : receivers.then(toAnswer);
       }
