@@ -7,7 +7,8 @@ import { LIMITS } from '../../base/limits.js';
 
 export class ScriptTexts {
   private readonly texts = new Map<string, Buffer>();
-  private bytes = 0;
+  /** The size of all sources. Read-only for other classes. */
+  bytes = 0;
   private newest: Buffer | undefined;
 
   /** Stores a script and returns its digest in lower case. */

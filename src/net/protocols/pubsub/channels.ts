@@ -152,6 +152,10 @@ export class Channels {
     return this.bySubject[subject].get(toLatin1(name))?.subscribers.size ?? 0;
   }
 
+  nameCount(subject: Subject): number {
+    return this.bySubject[subject].size;
+  }
+
   /** Returns the names that have a subscriber. */
   names(subject: Subject): readonly Uint8Array[] {
     return [...this.bySubject[subject].values()].map(({ name }) => name);

@@ -141,6 +141,11 @@ export class PubSub {
     });
   }
 
+  /** Returns the number of names that have a subscriber at this node. */
+  localNameCount(subject: Subject): number {
+    return this.local.nameCount(subject);
+  }
+
   /** Returns the distinct names that have a subscriber at any node. */
   async names(subject: Subject): Promise<readonly Uint8Array[]> {
     const others = await this.broadcast({ type: 'names', subject });
