@@ -57,8 +57,8 @@ export class Overviews {
       (text) => withConnectionArgs(connectionArguments, text),
       history,
     );
-    const { findings, nodes, events, atMs } = overview;
-    return { ...overview, findings: [...findings, ...downtimes(nodes, events, atMs, this.replaceAfterMs)] };
+    const { findings, events, atMs } = overview;
+    return { ...overview, findings: [...findings, ...downtimes(report, events, atMs, this.replaceAfterMs)] };
   }
 
   private ask(sinceMs: number): Round['answers'] {

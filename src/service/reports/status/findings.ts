@@ -5,6 +5,7 @@ import { type ClusterEvent, downEvent } from '../activity/cluster-events.js';
 import type { ClusterReport } from '../cluster-report.js';
 import { describeFallbackCodecs, describeUndecodable } from './compression-status.js';
 import { explain } from './explanation.js';
+import { successorsOf } from './node-positions.js';
 import {
   diskProblems,
   DISK_SPACE_HINT,
@@ -83,17 +84,18 @@ export function findingsOf(
  * @param replaceAfterMs 0 if nodes are never replaced.
  */
 export function downtimes(
-  nodes: readonly Pick<NodeLoad, 'nodeId' | 'up'>[],
+  report: ClusterReport,
   events: readonly ClusterEvent[],
   nowMs: number,
   replaceAfterMs: number,
 ): readonly Finding[] {
-  return nodes.flatMap(({ nodeId, up }): Finding[] => {
+  return report.nodes.flatMap(({ nodeId, up }): Finding[] => {
     const sinceMs = events.find(({ text }) => text === downEvent(nodeId))?.atMs;
     if (up || sinceMs === undefined) return [];
     const leftMs = sinceMs + replaceAfterMs - nowMs;
-    const replacement = ` In about ${formatDuration(leftMs)}, --replace-after moves its shards to spare nodes, if any.`;
-    const text = `${nodeId} has been down for ${formatDuration(nowMs - sinceMs)}.${leftMs > 0 ? replacement : ''}`;
+    const spares = leftMs > 0 ? successorsOf(report, nodeId).nodes.join(', ') : '';
+    const replacement = ` In about ${formatDuration(leftMs)}, --replace-after moves its shards to ${spares}.`;
+    const text = `${nodeId} has been down for ${formatDuration(nowMs - sinceMs)}.${spares === '' ? '' : replacement}`;
     return [{ severity: 'hint', text, toDo: [] }];
   });
 }

@@ -155,7 +155,7 @@ export const RECENT_MS = 60_000 + 2 * SPAN_MS;
 /**
  * @param activity The activity of the nodes that report it, with only the keys that may be shown.
  * @param whole Completes the commands in a text (typed-commands.ts).
- * @param history The samples for the cluster's timeline, which may include those of nodes that are down.
+ * @param history The samples for the timelines, which may include those of nodes that are down.
  */
 export function overviewOf(
   report: ClusterReport,
@@ -167,7 +167,7 @@ export function overviewOf(
   const busiest = hottestOf(activity).slice(0, MAX_ROWS);
   const now = currentOf(activity, atMs);
   const perSecond = now.readsPerSecond + now.writesPerSecond;
-  const nodes = report.nodes.map((node) => nodeOverview(node, report, activity, atMs));
+  const nodes = report.nodes.map((node) => nodeOverview(node, report, activity, history, atMs));
   const busy = busiest
     .map(({ key, requests }) => {
       const rate = (1000 * requests) / (HOT_KEY_SPANS * SPAN_MS);
@@ -241,6 +241,7 @@ function nodeOverview(
   node: NodeReport,
   report: ClusterReport,
   activity: readonly NodeActivity[],
+  history: readonly NodeSamples[],
   atMs: number,
 ): NodeOverview {
   const { nodeId, up, role, notServing, clientAddress, httpAddress, version, uptimeMs } = node;
@@ -271,7 +272,12 @@ function nodeOverview(
     residentBytes: node.residentBytes ?? null,
     isShortOfNodes: up && notServing !== '' && node.reachable < node.needed,
     now: own.length === 0 ? undefined : currentOf(own, atMs),
-    timeline: timelineOf(dataPointsOf(own, SPAN_MS)),
+    timeline: timelineOf(
+      dataPointsOf(
+        history.filter((other) => other.nodeId === nodeId),
+        SPAN_MS,
+      ),
+    ),
   };
 }
 

@@ -5,7 +5,7 @@ import type { ActivitySample, NodeActivity } from '../../../../src/service/repor
 import { downtimes } from '../../../../src/service/reports/status/findings.js';
 import { HOT_KEY_SPANS, overviewOf, SPAN_MS } from '../../../../src/service/reports/status/overview.js';
 import { joined, since } from '../../../../src/web/timelines.js';
-import { clusterOf, DOWN } from '../../../cli/some-reports.js';
+import { clusterOf, DOWN, reportOf } from '../../../cli/some-reports.js';
 import { newMap } from '../../../core/cluster/some-maps.js';
 
 const MAP = newMap(2, 1);
@@ -54,16 +54,20 @@ describe('an overview', () => {
     expect(timeline).toMatchObject({ keys: [0, null], readsPerSecond: [2_000, 2_000] });
   });
 
+  test('keeps the history of a node that is down', () => {
+    const { nodes } = overviewOf(clusterOf(MAP, { 3: DOWN }), ALL.slice(0, 2), NOW_MS, undefined, ALL);
+    expect(nodes[2]).toMatchObject({ now: undefined, timeline: { lateMs: [1, 1] } });
+  });
+
   test.each([
-    [600_000, 'n2 has been down for 7 s. In about 9 min, --replace-after moves its shards to spare nodes, if any.'],
-    [0, 'n2 has been down for 7 s.'],
-  ])('says for how long a node has been down, with a replacement after %i ms', (replaceAfterMs, text) => {
-    const nodes = [
-      { nodeId: 'n1', up: true },
-      { nodeId: 'n2', up: false },
-    ];
+    [600_000, [4], 'n2 has been down for 7 s. In about 9 min, --replace-after moves its shards to n4.'],
+    [600_000, [], 'n2 has been down for 7 s.'],
+    [0, [4], 'n2 has been down for 7 s.'],
+  ])('says for how long a node has been down, with a replacement after %i ms by %j', (replaceAfterMs, spares, text) => {
+    const report = clusterOf(MAP, { 2: DOWN });
+    const nodes = [...report.nodes, ...spares.map((number) => reportOf(number, 'ecc'))];
     const events = ['n2', 'n1', 'n2'].map((id, i) => ({ atMs: NOW_MS - 7_000 * (i + 1), text: `${id} is down` }));
-    expect(downtimes(nodes, events, NOW_MS, replaceAfterMs)).toMatchObject([{ text }]);
+    expect(downtimes({ ...report, nodes }, events, NOW_MS, replaceAfterMs)).toMatchObject([{ text }]);
   });
 
   test('shows what compression saves, a fallback codec, and values that cannot be decompressed', () => {
