@@ -1,7 +1,7 @@
 /**
  * The RPC server validates, times and counts client requests of every protocol, and has the shard store execute them.
- * The listeners (grpc, redis, links/forwarding) only translate. It keeps no state of a request between calls;
- * per-connection state is in exec/ordering/ordered-requests.ts.
+ * The listeners (gRPC, Redis and forwarding) only translate. It keeps no state of a request between calls;
+ * per-connection state is in redis/ordering/ordered-requests.ts.
  *
  * Inputs: KvRequests and topology updates. Outputs: a KvAnswer to each caller, and the requests to execute to the shard
  * store (as KvPlane).

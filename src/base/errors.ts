@@ -99,7 +99,7 @@ export const ERRORS = {
     EXIT_UNAVAILABLE,
     'not-done',
     true,
-    'Enough nodes are up, but an election is in progress.',
+    'No leader or primary accepted the request in time, as in an election, or the node is still joining.',
   ),
   WRONG_NODE: row(
     'UNAVAILABLE',

@@ -1,6 +1,6 @@
 /**
- * This module defines the kinds of collections. All are stored like hashes, and the commands built on them
- * (redis/collections/) define what their fields mean. A request for one kind is refused on a key of another kind.
+ * This module defines the kinds of collections. All are stored like hashes, and the data types built on them
+ * (core/types/) define what their fields mean. A request for one kind is refused on a key of another kind.
  */
 import { assert } from '../../base/assert.js';
 

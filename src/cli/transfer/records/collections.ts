@@ -33,7 +33,7 @@ export function formatCollection(fields: readonly Field[], of: Collection = 'has
 }
 
 /**
- * Parses the elements of a collection. Throws RecordProblem.
+ * Parses the elements of a collection. Throws RecordError.
  * @param name The JSON member that holds the elements.
  * @param decode Decodes the file's text at the given path.
  */

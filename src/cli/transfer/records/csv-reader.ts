@@ -31,7 +31,7 @@ export class CsvReader {
     this.trims = trims;
   }
 
-  /** Yields the rows that end in `text`. Throws RecordProblem. */
+  /** Yields the rows that end in `text`. Throws RecordError. */
   *read(text: string): Generator<Row, void, undefined> {
     for (const char of text) {
       const isLfOfCrlf = char === '\n' && this.last === '\r';
@@ -60,7 +60,7 @@ export class CsvReader {
     }
   }
 
-  /** Returns the final unterminated row, if there is one. Throws RecordProblem. */
+  /** Returns the final unterminated row, if there is one. Throws RecordError. */
   end(): Row | undefined {
     if (this.state === 'quoted') throw new RecordError('a quote is opened here and never closed', this.rowLine);
     return this.endRow();

@@ -65,7 +65,7 @@ export const TIME_FIELDS = 'ttlMs (milliseconds), ttlSeconds, or ttl with a unit
 
 /** A problem with a record. A caller that knows the file and line converts it into a DcacheError. */
 export class RecordError extends Error {
-  override readonly name = 'RecordProblem';
+  override readonly name = 'RecordError';
   /** The 1-based line, or undefined if only the caller knows it. */
   readonly line: number | undefined;
 
@@ -110,7 +110,7 @@ export function malformed(file: string, line: number, problem: string): DcacheEr
 }
 
 /**
- * Runs `work` and adds the file and line to any RecordProblem.
+ * Runs `work` and adds the file and line to any RecordError.
  * @param line The line for problems that have none of their own.
  */
 export function locate<T>(file: string, line: number, work: () => T): T {
@@ -142,7 +142,7 @@ export function toBase64Json(fields: readonly Field[]): Json {
 }
 
 /**
- * Parses a hash's fields. Throws RecordProblem.
+ * Parses a hash's fields. Throws RecordError.
  * @param name The JSON member, hash or hashBase64.
  * @param decode Decodes the file's text at the given path.
  */

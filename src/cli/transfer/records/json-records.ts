@@ -113,7 +113,7 @@ const BASE64 = /^(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?$
 const TYPES = new Set<unknown>(['string', 'hash', 'list', 'set', 'zset', 'stream']);
 
 /**
- * Returns the record for an object, or undefined if it holds neither a string nor a hash. Throws RecordProblem. Other
+ * Returns the record for an object, or undefined if it holds neither a string nor a hash. Throws RecordError. Other
  * tools write these forms:
  *
  * - redis-dump: {"db":0,"key":"fruit","ttl":-1,"type":"string","value":"cherry","size":6}, with the ttl in seconds
@@ -146,7 +146,7 @@ export function isRdbToolsOutput(head: string): boolean {
 
 /**
  * Yields the strings of one database. Hashes are indistinguishable from sorted sets in this format. Throws
- * RecordProblem.
+ * RecordError.
  */
 export function* recordsOfDatabase(json: Json, omissions: OmissionReport): Generator<KvRecord, void, undefined> {
   for (const [key, value] of Object.entries(json)) {

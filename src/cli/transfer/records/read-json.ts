@@ -113,7 +113,7 @@ class JsonObjects {
   private partial = '';
   private partialLine = 1;
 
-  /** Yields the objects that end in `piece`, with their starting lines. Throws RecordProblem. */
+  /** Yields the objects that end in `piece`, with their starting lines. Throws RecordError. */
   *read(piece: string): Generator<Line, void, undefined> {
     let start = 0;
     for (let at = 0; at < piece.length; at++) {
@@ -137,7 +137,7 @@ class JsonObjects {
     if (this.depth > 0) this.partial += piece.slice(start);
   }
 
-  /** Throws RecordProblem if the document is truncated. */
+  /** Throws RecordError if the document is truncated. */
   end(): void {
     if (this.depth > 0)
       throw new RecordError('the file is truncated: an object begins here and never ends', this.partialLine);

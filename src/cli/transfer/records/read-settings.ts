@@ -32,7 +32,7 @@ export async function* readSettings(
   }
 }
 
-/** Parses a line of .env, accepting only syntax on which all .env parsers agree. Throws RecordProblem. */
+/** Parses a line of .env, accepting only syntax on which all .env parsers agree. Throws RecordError. */
 function variableOf(line: string): [string, string] {
   const [, key, typed = ''] = /^\s*(?:export\s+)?([^\s=#"'`]+)\s*=\s*(.*)$/.exec(line) ?? [];
   if (key === undefined) throw new RecordError('expected a line like FRUIT=cherry');

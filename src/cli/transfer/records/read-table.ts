@@ -55,7 +55,7 @@ async function* rowsOf(name: string, header: Header, pieces: AsyncIterable<strin
 
 type Cells = Fields & { field?: string };
 
-/** Maps a row's fields to their columns. Throws RecordProblem. */
+/** Maps a row's fields to their columns. Throws RecordError. */
 function cellsOf({ fields }: Row, { columns, names }: Header): Cells {
   const isExtra = (field: string, i: number): boolean => (names[i] ?? '') === '' && field.trim() !== '';
   if (fields.length < columns.length || fields.some(isExtra)) {
@@ -143,7 +143,7 @@ class HashAssembler {
   private fields: Field[] = [];
   private readonly completed = new Set<string>();
 
-  /** Returns the hash that ends before this row, if any. Throws RecordProblem. */
+  /** Returns the hash that ends before this row, if any. Throws RecordError. */
   add({ field = '', ...cells }: Cells): KvRecord | undefined {
     const row = recordOf(cells);
     const added = { name: Buffer.from(field), value: row.value };
@@ -161,7 +161,7 @@ class HashAssembler {
     return completed;
   }
 
-  /** Returns the last hash. Throws RecordProblem. */
+  /** Returns the last hash. Throws RecordError. */
   end(): KvRecord | undefined {
     return this.record === undefined ? undefined : withFields(this.record, this.fields);
   }

@@ -45,7 +45,7 @@ export async function* readYaml(
   if (unknown.size > 0) onNote(`fields that are not loaded: ${[...unknown].join(', ')}`, 'metadata', true);
 }
 
-/** Parses one part of the YAML text. Throws RecordProblem. */
+/** Parses one part of the YAML text. Throws RecordError. */
 function parsed(text: string, lineCounter: LineCounter): Document.Parsed {
   try {
     // The failsafe schema has no numbers, so 1.10 and 007 keep their text.
@@ -75,13 +75,13 @@ async function* partsOf(name: string, pieces: AsyncIterable<string>): AsyncGener
   yield { line, text: text.slice(0, -1) };
 }
 
-/** Converts a list item into a record. Throws RecordProblem. */
+/** Converts a list item into a record. Throws RecordError. */
 function recordOfItem(item: unknown, unknown: Set<string>): KvRecord {
   if (!isMap(item)) throw new RecordError('this is not a record, like {key: fruit, value: cherry}');
   return recordOfJson(Object.fromEntries(textsOf(item.items)), unknown);
 }
 
-/** Converts the pairs of a mapping into strings. Throws RecordProblem. */
+/** Converts the pairs of a mapping into strings. Throws RecordError. */
 function textsOf(pairs: YAMLMap['items']): (readonly [string, string])[] {
   return pairs.map(({ key, value }) => {
     if (!isScalar(key)) throw new RecordError('a key is not a string');

@@ -103,7 +103,7 @@ function withFieldExpiry(fields: readonly Field[], times: unknown): readonly Fie
 }
 
 /**
- * Converts a JSON object into a record. Throws RecordProblem.
+ * Converts a JSON object into a record. Throws RecordError.
  * @param unknown Receives the names of members that are not record fields.
  */
 export function recordOfJson(json: Readonly<Record<string, unknown>>, unknown: Set<string>): KvRecord {
@@ -128,7 +128,7 @@ interface FoundCollection {
   readonly of?: Collection;
 }
 
-/** Separates the collection member, if any, from the other members. Throws RecordProblem. */
+/** Separates the collection member, if any, from the other members. Throws RecordError. */
 function collectionIn(json: Readonly<Record<string, unknown>>): {
   readonly found?: FoundCollection;
   readonly others: Readonly<Record<string, unknown>>;
@@ -176,13 +176,13 @@ export function withRelativeExpiry(record: KvRecord): KvRecord {
   return ttlMs < 1 ? record : { ...rest, ttlMs };
 }
 
-/** Returns the record as a hash with these fields. Throws RecordProblem. */
+/** Returns the record as a hash with these fields. Throws RecordError. */
 export function withFields(record: KvRecord, fields: readonly Field[]): KvRecord {
   checkValueBytes(fields.reduce((sum, field) => sum + fieldBytes(field), 0));
   return { ...record, fields };
 }
 
-/** Builds and validates a record from its fields. Throws RecordProblem. */
+/** Builds and validates a record from its fields. Throws RecordError. */
 export function recordOf(fields: Fields): KvRecord {
   const key = bytesOf(fields, 'key');
   const value = bytesOf(fields, 'value');

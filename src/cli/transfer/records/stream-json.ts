@@ -62,7 +62,7 @@ function groupJson(group: Group, show: FormatBytes): Json {
   };
 }
 
-/** Checks the state of a stream in the stored form, and returns whether its groups are indexed. Throws RecordProblem. */
+/** Checks the state of a stream in the stored form, and returns whether its groups are indexed. Throws RecordError. */
 export function checkStoredStream(stored: readonly Field[]): boolean {
   const fields = finished(MemoryFields.of(stored));
   try {
@@ -74,7 +74,7 @@ export function checkStoredStream(stored: readonly Field[]): boolean {
 }
 
 /**
- * Parses a stream, or a list of its entries. Throws RecordProblem.
+ * Parses a stream, or a list of its entries. Throws RecordError.
  * @param indexesGroups As in `StreamWriter`.
  */
 export function streamOfJson(

@@ -30,7 +30,7 @@ const MAX_ROWS = 20;
 const PREAMBLE_LINE = /^[\s,;|"]*$|^"?sep=.?"?[\s,;]*$|^#TYPE /i;
 
 /**
- * Throws RecordProblem for a header that would lose data.
+ * Throws RecordError for a header that would lose data.
  * @param text The beginning of the file.
  * @returns The header, or undefined if no row names both a key and a value column.
  */
