@@ -506,7 +506,7 @@ export const METRICS = {
   peerSuspect: {
     type: 'gauge',
     name: 'dcache_peer_suspect',
-    help: '1 for each node that is slow or on probation, and absent otherwise. The decision is excluded, or why the node stays.',
+    help: '1 for each node that is slow or on probation, and 0 with the cause none for a healthy one. The decision is excluded, or why the node stays.',
     labels: ['peer', 'cause', 'decision'],
   },
   saturatedTime: {

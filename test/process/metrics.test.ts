@@ -18,7 +18,10 @@ async function observe(shape: ClusterShape, flags: NodeFlags): Promise<string> {
     const socket = await RedisSocket.open(redis);
     await scenario.until('a write succeeds', async () => (await socket.ask('SET', 'key', 'value')) === '+OK\r\n');
     await socket.ask('GET', 'key');
-    text = `${await (await fetch(`http://${http}/metrics`)).text()}\n${await socket.ask('INFO', 'persistence')}`;
+    const scrape = async (): Promise<string> => (await fetch(`http://${http}/metrics`)).text();
+    if (shape.nodes > 1)
+      await scenario.until('the peers are measured', async () => (await scrape()).includes('of="round_trip"'));
+    text = `${await scrape()}\n${await socket.ask('INFO', 'persistence')}`;
     socket.close();
   }, shape);
   return text;

@@ -72,6 +72,10 @@ export class KnownHealth {
     metrics.removeGauges('peerSuspect');
     for (const { nodeId: peer, cause, decision } of this.suspects)
       metrics.gauge('peerSuspect', { peer, cause, decision }, () => 1);
+    for (const { nodeId: peer } of this.latencies) {
+      if (!this.suspects.some(({ nodeId }) => nodeId === peer))
+        metrics.gauge('peerSuspect', { peer, cause: 'none', decision: 'none' }, () => 0);
+    }
   }
 }
 
