@@ -99,7 +99,7 @@ export default class ClusterRecover extends BaseCommand {
     const requested = argv.map(String);
     const waitMs = flags.explain ? 0 : parseDuration('wait', flags.wait);
     const startedAtMs = performance.now();
-    if (flags.readmit !== undefined) await this.endExclusion(flags, flags.readmit);
+    if (flags.readmit !== undefined) await this.endExclusion(flags, flags.readmit, await source.fetch());
     if (!flags.explain) await this.readmitRemoved(flags, requested, await source.fetch());
     const watch = await this.watch(source, requested, waitMs, (event) => {
       // The verdict on a readmitted node reaches the status a second later.
@@ -167,8 +167,13 @@ export default class ClusterRecover extends BaseCommand {
     }
   }
 
-  private async endExclusion(flags: Connection, node: string): Promise<void> {
-    const wasSuspect = await callCluster(flags, (address, ...rest) => readmitNode(address, node, ...rest));
+  private async endExclusion(flags: Connection, node: string, { nodes }: ClusterReport): Promise<void> {
+    // During an upgrade, other nodes may be unable to forward the request.
+    const leaders = nodes.filter(({ role }) => role === 'leader').map(({ clientAddress }) => clientAddress);
+    const endpoints = [...leaders, flags.endpoints].join();
+    const wasSuspect = await callCluster({ ...flags, endpoints }, (address, ...rest) =>
+      readmitNode(address, node, ...rest),
+    );
     this.printEvent({ event: wasSuspect ? 'exclusion-ended' : 'not-suspect', node });
   }
 
