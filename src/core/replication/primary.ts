@@ -544,10 +544,11 @@ export class Primary {
     return this.learners.progress();
   }
 
-  /** Yields, for each peer, the time since which its oldest Append has been unacknowledged. */
+  /** Yields, for each peer, the time since which its oldest Append has been unacknowledged, or the end of its grace. */
   *unacknowledged(): IterableIterator<{ readonly peer: GroupMember; readonly sinceMs: number }> {
-    for (const { member, unacknowledgedSinceMs: sinceMs } of [...this.replicas, ...this.learners.open()]) {
-      if (sinceMs !== undefined) yield { peer: member, sinceMs };
+    for (const progress of [...this.replicas, ...this.learners.open()]) {
+      const { member: peer, unacknowledgedSinceMs: sinceMs } = progress;
+      if (sinceMs !== undefined) yield { peer, sinceMs: Math.max(sinceMs, this.learners.graceUntilMs(progress)) };
     }
   }
 

@@ -123,6 +123,12 @@ export class Learners {
     return this.find(progress.member, progress.joinIndex)?.stream;
   }
 
+  /** Returns the time before which a peer's Appends are not late. Only a learner that delays no commit gets such a grace. */
+  graceUntilMs({ member, joinIndex }: PeerProgress): number {
+    const learner = this.find(member, joinIndex);
+    return learner === undefined || learner.counted ? -Infinity : learner.stream.linkDueAtMs;
+  }
+
   break(progress: PeerProgress): void {
     const learner = this.find(progress.member, progress.joinIndex);
     if (learner === undefined) return;

@@ -9,13 +9,15 @@
  *
  * A learner's streams share its window, and those polled first get it first. Its partitions therefore complete one
  * after another, and the first can come in sync while the last are still being sent. Each stream may always have one
- * segment in flight, since a stream whose commits are stalled would otherwise block all the others.
+ * segment in flight, since a stream whose commits are stalled would otherwise block all the others. They also share
+ * a `LinkQueue`, which makes no such exception: the window bounds the learner's work, and the queue the link's.
  *
  * Invariant: over any time t, at most rate * (t + BURST_MS) bytes plus one segment are sent, since a segment may be
  * sent while any token is left and then leaves a debt.
  */
 import type { NodeId } from '../../../base/ids.js';
 import { LIMITS } from '../../../base/limits.js';
+import { LinkQueue } from './link-queue.js';
 
 /** No more segments are cut for a peer while this many bytes are queued for its socket. */
 const MAX_BACKLOG_BYTES = 1024 * 1024;
@@ -34,6 +36,7 @@ export interface TransferPaceOptions {
 
 /** One stream's share of its learner's window. */
 export interface StreamFlow {
+  readonly link: LinkQueue;
   /** Whether a segment may be cut now. */
   mayCut(nowMs: number): boolean;
   /**
@@ -49,7 +52,7 @@ export interface StreamFlow {
 
 export class TransferPace {
   private readonly options: TransferPaceOptions;
-  private readonly windows = new Map<NodeId, TransferWindow>();
+  private readonly learners = new Map<NodeId, { readonly window: TransferWindow; readonly link: LinkQueue }>();
   private readonly foreground = new ForegroundRate();
   /** `allowed` enforces the maximum rate, and `left` the capacity that remains while the node is serving. */
   private readonly allowed: TokenBucket;
@@ -73,11 +76,12 @@ export class TransferPace {
    * @param isHolder Whether `to` is the holder of the stream's data position.
    */
   flowTo(to: NodeId, isHolder = false): StreamFlow {
-    const window = this.windows.get(to) ?? new TransferWindow();
-    this.windows.set(to, window);
+    const { window, link } = this.learners.get(to) ?? { window: new TransferWindow(), link: new LinkQueue() };
+    this.learners.set(to, { window, link });
     const buckets = isHolder ? [this.allowed] : [this.allowed, this.left];
     let inProgress = 0;
     return {
+      link,
       mayCut: (nowMs) =>
         this.mayCutInIteration(nowMs) &&
         (inProgress === 0 || window.hasSpace) &&

@@ -25,6 +25,7 @@ import type {
   TransferVerify,
 } from '../messages.js';
 import type { PartitionLog } from '../partition-log.js';
+import type { QueuedSegment } from './link-queue.js';
 import type { StreamFlow } from './transfer-pace.js';
 
 export type TransferMessage = TransferBegin | TransferSegment | TransferMetadata | TransferVerify;
@@ -44,9 +45,12 @@ interface ListedSegment {
 }
 
 interface Cut {
-  /** The send time, or undefined while the cut waits for its index to be committed. */
-  sentAtMs: number | undefined;
+  /** Undefined while the cut waits for its index to be committed. */
+  sent: QueuedSegment | undefined;
+  readonly linkBytes: number;
   readonly length: number;
+  /** The number of verification requests before it. */
+  readonly askedBefore: number;
   readonly isKept: boolean;
   readonly unpin: () => void;
 }
@@ -77,6 +81,12 @@ export class TransferStream {
    * been sent.
    */
   private verification: { readonly index: number; readonly digest: number } | undefined;
+  /**
+   * The number of verification requests, and a lower bound of those answered or lost. Repeated requests may have the same
+   * index, so only these counts tell whether a reply is older than a segment.
+   */
+  private asked = 0;
+  private answered = 0;
   /** The highest index at which a frame was cut. */
   private lastCut = 0;
   /** The last time that something was sent or received. */
@@ -105,11 +115,7 @@ export class TransferStream {
 
   /** The bytes of the unsent copies of open segments. Sealed segments are pinned in place instead. */
   get heldBytes(): number {
-    let bytes = 0;
-    for (const message of this.held) {
-      if (message.type === 'transfer-begin') for (const { bytes: open } of message.open) bytes += open.length;
-    }
-    return bytes;
+    return this.held[0]?.type === 'transfer-begin' ? openBytes(this.held[0]) : 0;
   }
 
   /**
@@ -118,6 +124,11 @@ export class TransferStream {
    */
   get isComplete(): boolean {
     return this.state === 'complete';
+  }
+
+  /** The time until which Appends may be waiting behind segments, including those of other streams. */
+  get linkDueAtMs(): number {
+    return this.flow.link.dueAtMs;
   }
 
   get lastCutIndex(): number {
@@ -140,7 +151,10 @@ export class TransferStream {
     this.flow.end();
     this.held = [];
     this.remaining = [];
-    for (const { unpin } of this.unacknowledged.values()) unpin();
+    for (const { unpin, sent } of this.unacknowledged.values()) {
+      unpin();
+      if (sent !== undefined) this.flow.link.remove(sent);
+    }
     this.unacknowledged.clear();
     this.verification = undefined;
   }
@@ -184,6 +198,8 @@ export class TransferStream {
     // The stream is idle while its next segment is being rebuilt or paced.
     if (hasMoreToSend && this.unacknowledged.size === 0 && this.verification === undefined) return missing;
     const isAllAcknowledged = this.retained !== undefined && this.remaining.length + this.unacknowledged.size === 0;
+    // Commits wait for a complete learner, and would then wait behind the segments of other streams.
+    if (isAllAcknowledged && this.state === 'sending' && this.flow.link.isCongested(nowMs)) return missing;
     if (isAllAcknowledged) this.state = 'verifying';
     if (isAllAcknowledged || isSilent) this.ask(store, lastIndex, nowMs);
     return missing;
@@ -223,7 +239,9 @@ export class TransferStream {
   onAcknowledged({ number, index, digest }: TransferAck, nowMs: number): void {
     this.activeAtMs = nowMs;
     if (number > 0) return this.onInstalled(number, nowMs);
+    this.answered++;
     if (this.verification?.index !== index) return;
+    if ([...this.unacknowledged.values()].some(({ askedBefore }) => this.answered <= askedBefore)) return;
     const { digest: expected } = this.verification;
     this.verification = undefined;
     for (const taken of [...this.unacknowledged.keys()]) this.onInstalled(taken, nowMs);
@@ -250,13 +268,13 @@ export class TransferStream {
         const retainedAs = retained.numbers.has(listed.number) ? retained.form : undefined;
         if (segment === undefined) this.doneBytes += listed.length;
         else if (this.isPaused && retainedAs === undefined) return [];
-        else if (!this.flow.mayCut(nowMs)) break;
+        else if (!this.flow.mayCut(nowMs) || !this.flow.link.hasSpace(nowMs)) break;
         // The metadata of a segment that is raw at the learner needs no bytes here. That of a folded one includes the
         // tags of its keys.
         else if (!segment.isRaw && retainedAs !== 'raw') return this.nextMissing(store, at);
         // A corrupt segment must not reach the learner, which would refuse it repeatedly.
         else if (retainedAs !== 'raw' && !store.isIntact(segment)) return this.nextMissing(store, at);
-        else this.cutOne(store, segment, lastIndex, retainedAs);
+        else this.cutOne(store, segment, lastIndex, retainedAs, nowMs);
       }
       return rebuildsAhead ? this.nextMissing(store, at) : [];
     } finally {
@@ -288,6 +306,7 @@ export class TransferStream {
     segment: Segment,
     index: number,
     retainedAs: TransferRetained['form'] | undefined,
+    nowMs: number,
   ): void {
     const { joinIndex, name } = this;
     const { number, length } = segment;
@@ -306,29 +325,41 @@ export class TransferStream {
       this.hold({ type: 'transfer-facts', ...name, joinIndex, index, facts, length, records, lineSums });
       linkBytes += records.byteLength;
     }
-    this.unacknowledged.set(number, { sentAtMs: undefined, length, isKept: retainedAs !== undefined, unpin });
+    this.unacknowledged.set(number, {
+      sent: undefined,
+      linkBytes,
+      length,
+      askedBefore: this.asked,
+      isKept: retainedAs !== undefined,
+      unpin,
+    });
     this.flow.onCut(length, linkBytes);
+    this.flow.link.onCut(linkBytes, nowMs);
   }
 
   private onSent(message: TransferMessage, nowMs: number): void {
-    if (message.type === 'transfer-begin' || message.type === 'transfer-verify') return;
+    if (message.type === 'transfer-verify') return;
+    if (message.type === 'transfer-begin') return this.flow.link.extendDeadline(openBytes(message), nowMs);
     const { number } = message.type === 'transfer-segment' ? message.image : message.facts;
     const cut = this.unacknowledged.get(number);
-    if (cut !== undefined) cut.sentAtMs = nowMs;
+    if (cut !== undefined) cut.sent = this.flow.link.onSent(cut.linkBytes, nowMs);
   }
 
   private onInstalled(number: number, nowMs: number): void {
     const cut = this.unacknowledged.get(number);
     if (cut === undefined) return;
     this.unacknowledged.delete(number);
+    this.answered = Math.max(this.answered, cut.askedBefore);
     cut.unpin();
-    this.flow.onAcknowledged(cut.length, cut.sentAtMs ?? nowMs, nowMs);
+    this.flow.onAcknowledged(cut.length, cut.sent?.sentAtMs ?? nowMs, nowMs);
+    if (cut.sent !== undefined) this.flow.link.onAcknowledged(cut.sent, nowMs);
     this.doneBytes += cut.length;
     if (cut.isKept) this.keptBytes += cut.length;
   }
 
   private ask(store: PartitionStore, index: number, nowMs: number): void {
     this.activeAtMs = nowMs;
+    this.asked++;
     this.verification = { index, digest: digestOfListings(store.sealedListings()) };
     this.hold({ type: 'transfer-verify', ...this.name, joinIndex: this.joinIndex, index });
   }
@@ -342,6 +373,10 @@ export class TransferStream {
   private isBehind(frame: TransferMessage, next: number): boolean {
     return frame.type === 'transfer-begin' || frame.index < next;
   }
+}
+
+function openBytes({ open }: TransferBegin): number {
+  return open.reduce((sum, { bytes }) => sum + bytes.length, 0);
 }
 
 export function openImages(store: PartitionStore): readonly SegmentImage[] {

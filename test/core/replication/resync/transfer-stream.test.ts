@@ -3,6 +3,7 @@ import { expect, test } from 'vitest';
 import { EMPTY_HEADER } from '../../../../src/core/replication/codecs/entry-codec.js';
 import type { TransferAck } from '../../../../src/core/replication/messages.js';
 import { PartitionLog } from '../../../../src/core/replication/partition-log.js';
+import { LinkQueue } from '../../../../src/core/replication/resync/link-queue.js';
 import type { StreamFlow } from '../../../../src/core/replication/resync/transfer-pace.js';
 import { TransferStream } from '../../../../src/core/replication/resync/transfer-stream.js';
 import type { PartitionStore } from '../../../../src/core/store/segments/partition-store.js';
@@ -17,6 +18,7 @@ const NOW_MS = 1_000;
 const WINDOW = 4;
 
 class Flow implements StreamFlow {
+  readonly link = new LinkQueue();
   inProgress = 0;
   readonly sentAtMs: number[] = [];
   hasEnded = false;
@@ -132,4 +134,45 @@ test('a broken stream releases its part of the window', () => {
   stream.cut(store, 0, true, NOW_MS);
   stream.break();
   expect(flow.hasEnded).toBe(true);
+});
+
+test('a stream waits for space on its link, and frees its share when it breaks', () => {
+  const { store, stream, flow } = startStream();
+  flow.link.onSent(32 * 1024 - 1, NOW_MS);
+  stream.cut(store, 0, false, NOW_MS);
+  expect(types(stream, NOW_MS)).toEqual(['transfer-segment']);
+  expect(flow.link.hasSpace(NOW_MS)).toBe(false);
+  stream.break();
+  expect(flow.link.hasSpace(NOW_MS)).toBe(true);
+});
+
+test('a stream does not complete while others congest its link', () => {
+  const { store, stream, flow, sealed } = startStream();
+  for (const number of sealed) {
+    stream.cut(store, 0, false, NOW_MS);
+    types(stream, NOW_MS);
+    stream.onAcknowledged(taken(number), NOW_MS);
+  }
+  flow.link.onAcknowledged(flow.link.onSent(256 * 1024, NOW_MS), 5_000);
+  stream.cut(store, 0, false, 5_000);
+  expect(types(stream, 5_000)).toEqual([]);
+  stream.cut(store, 0, false, 6_000);
+  expect(types(stream, 6_000)).toEqual(['transfer-verify']);
+});
+
+test('a late reply to a repeated probe does not acknowledge segments that were sent after it', () => {
+  const { store, stream, flow } = startStream();
+  const poll = (nowMs: number): string[] => {
+    stream.cut(store, 0, false, nowMs);
+    return types(stream, nowMs);
+  };
+  poll(NOW_MS);
+  expect([...poll(1_200), ...poll(1_400)]).toEqual(['transfer-verify', 'transfer-verify']);
+  stream.onAcknowledged(taken(0), 1_500);
+  expect(poll(1_500)).toHaveLength(WINDOW);
+  expect(poll(1_700)).toEqual(['transfer-verify']);
+  stream.onAcknowledged(taken(0), 1_800);
+  expect(flow.inProgress).toBe(WINDOW);
+  stream.onAcknowledged(taken(0), 1_900);
+  expect(flow.inProgress).toBe(0);
 });
