@@ -49,6 +49,7 @@ const MEDIUM = [
 export const EXCLUSIVE = [
   'nemesis/combined',
   'nemesis/ecc',
+  'nemesis/gray',
   'nemesis/raft',
   'nemesis/redis',
   'nemesis/redis-long',

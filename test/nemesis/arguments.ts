@@ -4,7 +4,7 @@ import { DcacheError } from '../../src/base/errors.js';
 import { isMode, type Mode } from '../../src/base/ids.js';
 import { resolveShape, toleratedFailures, type ClusterShape } from '../../src/bench/cluster/shape.js';
 import { checkCode, type Code } from '../../src/core/cluster/code-layout.js';
-import { FAULT_KINDS, kindsFor, TOLERATED_KINDS, type FaultKind } from './faults.js';
+import { FAULT_KINDS, GRAY_KINDS, kindsFor, TOLERATED_KINDS, type FaultKind } from './faults.js';
 import { NAMESPACE_FAULT_KINDS } from './namespaces.js';
 import { type Program, PROGRAMS } from './programs/job-program.js';
 import { isProtocol, type Protocol } from './protocols.js';
@@ -33,11 +33,12 @@ of all requests is judged by the checker of linearizability.
   --round R           begins with round R, 1 by default: what was drawn for it is drawn again, though the cluster is a new one
   --minutes M         how long, 1 by default; fractions too
   --only KIND,KIND    only these kinds of faults: ${FAULT_KINDS.slice(0, 6).join(', ')},
-                      ${FAULT_KINDS.slice(6).join(', ')}
+                      ${FAULT_KINDS.slice(6, -GRAY_KINDS.length).join(', ')}
+  --gray              adds faults that degrade a node: ${GRAY_KINDS.join(', ')}. With slow-disk, even seeds use --persist always
   --all-at-once       sometimes kills all nodes at once; ecc mode then runs with --persist always
   --network HOW       what lies between the nodes: proxies, TCP proxies of this program, the default; or namespaces, of Linux, where cuts
                       lose packets, and only nodes and cuts fail
-  --whole-within S    the bound, 90 s by default
+  --whole-within S    the bound, 90 s by default, or 120 s with --gray
   --output FOLDER     histories, faults and logs; dist/nemesis/MODE-NODES-SEED by default, with the protocol behind it if it is not grpc
   --trace             prints every fault
   --judge FILE        judges a history that was saved, and does nothing else
@@ -136,6 +137,7 @@ function parse(args: readonly string[]): Arguments | string {
       protocol: { type: 'string', default: 'grpc' },
       channels: { type: 'boolean', default: false },
       combined: { type: 'boolean', default: false },
+      gray: { type: 'boolean', default: false },
       full: { type: 'boolean', default: false },
       seed: { type: 'string', default: '1' },
       round: { type: 'string', default: '1' },
@@ -143,7 +145,7 @@ function parse(args: readonly string[]): Arguments | string {
       only: { type: 'string' },
       'all-at-once': { type: 'boolean', default: false },
       network: { type: 'string', default: 'proxies' },
-      'whole-within': { type: 'string', default: '90' },
+      'whole-within': { type: 'string' },
       output: { type: 'string' },
       trace: { type: 'boolean', default: false },
       judge: { type: 'string' },
@@ -161,7 +163,7 @@ function parse(args: readonly string[]): Arguments | string {
   if (!Number.isSafeInteger(firstRound) || firstRound < 1) return `--round is an integer from 1, not "${values.round}"`;
   const lengthMs = Number(values.minutes) * 60_000;
   if (!(lengthMs > 0)) return `--minutes is a number above 0, not "${values.minutes}"`;
-  const redundancyBoundMs = Number(values['whole-within']) * 1_000;
+  const redundancyBoundMs = Number(values['whole-within'] ?? (values.gray ? 120 : 90)) * 1_000;
   if (!(redundancyBoundMs > 0)) return `--whole-within is a number of seconds above 0, not "${values['whole-within']}"`;
   const allAtOnce = values['all-at-once'];
   if (network !== 'proxies' && network !== 'namespaces') return `--network is proxies or namespaces, not "${network}"`;
@@ -173,7 +175,7 @@ function parse(args: readonly string[]): Arguments | string {
     values.nodes = '4';
     if (mode === 'ecc') [values.k, values.m, values.reshape] = ['2', '1', values.reshape ?? '3+1'];
   }
-  const possible = (isCombined ? TOLERATED_KINDS : kindsFor(allAtOnce)).filter(
+  const possible = [...(isCombined ? TOLERATED_KINDS : kindsFor(allAtOnce)), ...(values.gray ? GRAY_KINDS : [])].filter(
     (kind) => network === 'proxies' || NAMESPACE_FAULT_KINDS.includes(kind),
   );
   const kinds = kindsOf(possible, values.only);

@@ -31,6 +31,8 @@ test('omitted options use their defaults', () => {
   expect(runOf('--mode', 'raft', '--minutes', '0.5')).toMatchObject({ shape: { nodes: 3 }, lengthMs: 30_000 });
   expect(runOf('--only', 'pause,kill').kinds).toEqual(['kill', 'pause']);
   expect(runOf('--network', 'namespaces').kinds).not.toContain('slow');
+  expect(runOf().kinds).not.toContain('flap');
+  expect(runOf('--gray', '--only', 'flap,kill').kinds).toEqual(['kill', 'flap']);
   expect(runOf('--all-at-once').kinds).toContain('crash-all');
   expect(runOf('--mode', 'raft', '--all-at-once').kinds).toContain('crash-all');
 });

@@ -2,6 +2,20 @@
 import { assertNever } from '../../src/base/assert.js';
 import type { Prng } from '../../src/base/prng.js';
 
+/** The faults that degrade one node without stopping it (gray-faults.ts). */
+export const GRAY_KINDS = ['delay', 'loss', 'starve', 'flap', 'narrow', 'mtu', 'slow-disk'] as const;
+type GrayKind = (typeof GRAY_KINDS)[number];
+
+const GRAY_LEVELS: Readonly<Record<GrayKind, { readonly levels: readonly number[]; readonly unit: string }>> = {
+  delay: { levels: [50, 200], unit: 'ms per round trip' },
+  loss: { levels: [5, 20], unit: 'of 100 chunks' },
+  starve: { levels: [100, 300], unit: 'ms per stop' },
+  flap: { levels: [1_000, 2_000], unit: 'ms per outage' },
+  narrow: { levels: [190, 1_250], unit: 'kB/s' },
+  mtu: { levels: [1_400], unit: 'bytes at most' },
+  'slow-disk': { levels: [50, 200], unit: 'ms per flush' },
+};
+
 /** Kinds of faults, as they are counted and as `--only` names them. */
 export const FAULT_KINDS = [
   'kill',
@@ -18,6 +32,7 @@ export const FAULT_KINDS = [
   'lossy',
   'reset',
   'flood',
+  ...GRAY_KINDS,
 ] as const;
 export type FaultKind = (typeof FAULT_KINDS)[number];
 
@@ -39,6 +54,13 @@ export const FAULT_NAMES: Readonly<Record<FaultKind, string>> = {
   lossy: 'link lossy',
   reset: 'connections of a link broken',
   flood: 'node flooded with requests',
+  delay: 'node delayed',
+  loss: 'node losing packets',
+  starve: 'node starved of CPU time',
+  flap: 'node flapping',
+  narrow: 'node behind a narrow link',
+  mtu: 'node losing large packets',
+  'slow-disk': 'node with a slow disk',
 };
 
 /** `ms` is the duration of the fault. */
@@ -66,7 +88,22 @@ export type Fault =
       readonly resentAfterMs: number;
     }
   | { readonly kind: 'reset'; readonly link: Link }
-  | FloodFault;
+  | FloodFault
+  | GrayFault;
+
+export interface GrayFault {
+  readonly kind: GrayKind;
+  readonly node: string;
+  readonly ms: number;
+  /** The severity, in the unit of GRAY_LEVELS. */
+  readonly level: number;
+}
+
+function isGray(kind: FaultKind): kind is GrayKind {
+  return kind in GRAY_LEVELS;
+}
+
+const USUAL_KINDS = FAULT_KINDS.filter((kind) => !isGray(kind));
 
 /** A flood has no victim: `entry` is merely the node to which its clients connect. */
 export interface FloodFault {
@@ -94,6 +131,13 @@ const WEIGHTS: Readonly<Record<FaultKind, number>> = {
   lossy: 3,
   reset: 4,
   flood: 6,
+  delay: 3,
+  loss: 3,
+  starve: 3,
+  flap: 3,
+  narrow: 3,
+  mtu: 3,
+  'slow-disk': 3,
 };
 
 export interface Victims {
@@ -108,11 +152,11 @@ export interface Victims {
  * @param allAtOnce Whether all nodes may be killed at once.
  */
 export function kindsFor(allAtOnce: boolean): readonly FaultKind[] {
-  return FAULT_KINDS.filter((kind) => kind !== 'wipe' && kind !== 'flood' && (kind !== 'crash-all' || allAtOnce));
+  return USUAL_KINDS.filter((kind) => kind !== 'wipe' && kind !== 'flood' && (kind !== 'crash-all' || allAtOnce));
 }
 
 /** The faults during which the cluster must keep serving. */
-export const TOLERATED_KINDS: readonly FaultKind[] = FAULT_KINDS.filter((kind) => kind !== 'crash-all');
+export const TOLERATED_KINDS: readonly FaultKind[] = USUAL_KINDS.filter((kind) => kind !== 'crash-all');
 
 /** @param kinds at least one */
 export function drawFault(prng: Prng, kinds: readonly FaultKind[], { nodes, degraded }: Victims): Fault {
@@ -121,6 +165,15 @@ export function drawFault(prng: Prng, kinds: readonly FaultKind[], { nodes, degr
   const first = prng.pick(again ? degraded : nodes);
   const second = prng.pick(nodes.filter((node) => node !== first));
   const link: Link = prng.chance(1, 2) ? [first, second] : [second, first];
+  if (isGray(kind)) {
+    // A gray fault ends before the node is found to be slow, during its handover, or after its exclusion.
+    return {
+      kind,
+      node: first,
+      ms: prng.pick([3_000, 6_000, 10_000, 15_000]),
+      level: prng.pick(GRAY_LEVELS[kind].levels),
+    };
+  }
   switch (kind) {
     case 'kill':
     case 'wipe':
@@ -166,6 +219,7 @@ export function drawFault(prng: Prng, kinds: readonly FaultKind[], { nodes, degr
 export function describeFault(fault: Fault): string {
   const target = 'link' in fault ? ` ${fault.link.join('>')}` : 'node' in fault ? ` ${fault.node}` : '';
   const length = 'ms' in fault ? ` for ${fault.ms} ms` : '';
+  if ('level' in fault) return `${fault.kind}${target}${length}, ${fault.level} ${GRAY_LEVELS[fault.kind].unit}`;
   switch (fault.kind) {
     case 'isolate-one-way':
       return `${fault.kind}${target}${length}, it ${fault.receives ? 'hears and is not heard' : 'is heard and does not hear'}`;

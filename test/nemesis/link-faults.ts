@@ -25,16 +25,18 @@ export function directionsOf(fault: LinkFault, nodes: readonly string[]): readon
       return [fault.link, [other, one]];
     }
     case 'isolate':
-    case 'isolate-one-way': {
-      const others = nodes.filter((node) => node !== fault.node);
-      const out = others.map((other): Link => [fault.node, other]);
-      const inbound = others.map((other): Link => [other, fault.node]);
-      if (fault.kind === 'isolate') return [...out, ...inbound];
-      return fault.receives ? out : inbound;
-    }
+      return directionsAround(fault.node, nodes);
+    case 'isolate-one-way':
+      return directionsAround(fault.node, nodes).filter(([from]) => (from === fault.node) === fault.receives);
     default:
       return assertNever(fault, 'fault of a link');
   }
+}
+
+/** Returns both directions of all links of a node. */
+export function directionsAround(node: string, nodes: readonly string[]): readonly Link[] {
+  const others = nodes.filter((other) => other !== node);
+  return [...others.map((other): Link => [node, other]), ...others.map((other): Link => [other, node])];
 }
 
 /** @param prng Draws the losses of a lossy link. */

@@ -35,6 +35,9 @@ export const NAMESPACE_FAULT_KINDS: readonly FaultKind[] = [
   'isolate',
   'isolate-one-way',
   'flood',
+  'starve',
+  'flap',
+  'slow-disk',
 ];
 
 interface NodeInterface {

@@ -10,11 +10,11 @@ import { assertNever } from '../../src/base/assert.js';
 import { EXIT_RESTART } from '../../src/base/errors.js';
 import { Prng } from '../../src/base/prng.js';
 import { NodeProcess } from '../../src/bench/cluster/node-process.js';
-import type { SpawnedCluster } from '../../src/bench/cluster/spawned-cluster.js';
 import { hasRejoined } from '../../src/core/cluster/redundancy.js';
 import { Budget, type Charge } from './budget.js';
 import { describeFault, drawFault, type Fault, type FaultKind, type FloodFault } from './faults.js';
-import { inject, directionsOf, end, type LinkFault } from './link-faults.js';
+import { type GrayFaultDeps, runGrayFault } from './gray-faults.js';
+import { inject, directionsAround, directionsOf, end, type LinkFault } from './link-faults.js';
 import type { FaultWindow } from './messages.js';
 import { Timeline } from './timeline.js';
 import { VerdictError } from './verdict.js';
@@ -33,8 +33,7 @@ const STOP_TIMEOUT_MS = 60_000;
 const RESTART_WAIT = '90s';
 const ROLLING_RESTART = 'rolling restart';
 
-export interface NemesisDeps {
-  readonly cluster: SpawnedCluster;
+export interface NemesisDeps extends GrayFaultDeps {
   /** The number of nodes that may be down at once. */
   readonly tolerated: number;
   readonly logDir: string;
@@ -190,7 +189,16 @@ export class Nemesis {
       case 'wipe':
       case 'stop':
       case 'pause':
+      case 'starve':
         return [fault.node];
+      case 'slow-disk':
+        return [`disk of ${fault.node}`];
+      case 'delay':
+      case 'loss':
+      case 'flap':
+      case 'narrow':
+      case 'mtu':
+        return directionsAround(fault.node, this.nodes).map((link) => link.join('>'));
       case 'crash-all':
         return this.nodes;
       case 'rolling-restart':
@@ -231,6 +239,7 @@ export class Nemesis {
   }
 
   private async injectAndHeal(fault: Fault, prng: Prng): Promise<void> {
+    if ('level' in fault) return runGrayFault(fault, this.deps, prng);
     const { cluster } = this.deps;
     switch (fault.kind) {
       case 'kill':

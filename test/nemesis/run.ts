@@ -2,12 +2,13 @@
  * Performs a whole run: it starts a cluster, runs rounds until the time is up, and finally reads everything once more.
  */
 import { mkdirSync, rmSync, writeFileSync, appendFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import { Prng } from '../../src/base/prng.js';
 import { LinkProxies } from '../../src/bench/cluster/link-proxies.js';
 import { describeShape, toleratedFailures } from '../../src/bench/cluster/shape.js';
 import { SpawnedCluster } from '../../src/bench/cluster/spawned-cluster.js';
 import { DcacheClient } from '../../src/client/client.js';
+import { HangingDisks } from '../support/hanging-disk.js';
 import type { RunArguments } from './arguments.js';
 import { CombinedLoad } from './combined/combined-load.js';
 import { Memory, MEMORY_FLAGS } from './combined/memory.js';
@@ -93,14 +94,16 @@ class Run {
     const { shape, protocol, hasChannels = false, seed, firstRound, kinds, lengthMs, redundancyBoundMs } = args;
     const { isCombined = false, reshapeTo } = args;
     const network = args.network === 'proxies' ? new LinkProxies() : new NamespaceNetwork(folder);
+    const disks = kinds.includes('slow-disk') ? new HangingDisks(resolve(folder)) : undefined;
+    const persists = kinds.includes('crash-all') || ((isCombined || disks !== undefined) && seed % 2 === 0);
     const cluster = await SpawnedCluster.start(shape, {
       network,
+      environmentOf: (nodeId) => disks?.environmentOf(nodeId) ?? {},
       flags: [
-        ...(shape.mode === 'ecc' && kinds.includes('crash-all') ? ['--persist', 'always'] : []),
+        ...(shape.mode === 'ecc' && persists ? ['--persist', 'always'] : []),
         // The values compress so well that only runs without compression fill segments and store fragments.
         ...(seed % 2 === 0 && !isCombined ? ['--compression', 'off'] : []),
         ...(isCombined ? MEMORY_FLAGS : []),
-        ...(isCombined && shape.mode === 'ecc' && seed % 2 === 0 ? ['--persist', 'always'] : []),
       ],
       supervised: true,
       logDir: folder,
@@ -109,7 +112,7 @@ class Run {
     this.cluster = cluster;
     const smallest = isCombined ? { ...shape, nodes: shape.nodes - 1 } : shape;
     const tolerated = Math.min(toleratedFailures(smallest), reshapeTo?.m ?? Infinity);
-    const nemesis = new Nemesis({ cluster, tolerated, logDir: folder, logLine });
+    const nemesis = new Nemesis({ cluster, disks, tolerated, logDir: folder, logLine });
     this.nemesis = nemesis;
     await asking(cluster, (client) => retained.fill(client, PRELOAD.entries, PRELOAD.bytes));
     const routineDeps = { endpoints: cluster.endpoints, timeline: nemesis.timeline, logDir: folder, logLine };

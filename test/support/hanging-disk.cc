@@ -1,12 +1,18 @@
-// Preloaded into a node (hanging-disk.ts). Every flush blocks for as long as the file named by $HANGING_DISK exists.
+// Preloaded into a node (hanging-disk.ts). Every flush blocks for as long as the file named by $HANGING_DISK exists
+// and is empty. Otherwise, it takes one millisecond for each byte of that file.
 #include <fcntl.h>
 #include <stdlib.h>
+#include <sys/stat.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
 static void waitForDisk() {
   const char *flag = getenv("HANGING_DISK");
-  while (flag != nullptr && access(flag, F_OK) == 0) usleep(20000);
+  struct stat file;
+  while (flag != nullptr && stat(flag, &file) == 0) {
+    if (file.st_size > 0) return (void)usleep(1000 * file.st_size);
+    usleep(20000);
+  }
 }
 
 extern "C" int fsync(int fd) {

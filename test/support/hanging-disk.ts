@@ -1,7 +1,10 @@
-/** Makes the flushes of real nodes hang, using a library that is preloaded before the C library. Linux only. */
+/** Makes the flushes of real nodes hang or slow, using a library that is preloaded before the C library. Linux only. */
 import { execFileSync } from 'node:child_process';
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+
+/** This path also holds for the bundle of the nemesis, in dist/nemesis. */
+const SOURCE = join(import.meta.dirname, '../../test/support/hanging-disk.cc');
 
 export class HangingDisks {
   private readonly folder: string;
@@ -9,7 +12,7 @@ export class HangingDisks {
   /** Compiles the library into `folder`. */
   constructor(folder: string) {
     this.folder = folder;
-    execFileSync('c++', ['-O1', '-shared', '-fPIC', '-o', this.library, join(import.meta.dirname, 'hanging-disk.cc')]);
+    execFileSync('c++', ['-O1', '-shared', '-fPIC', '-o', this.library, SOURCE]);
   }
 
   environmentOf(nodeId: string): Readonly<Record<string, string>> {
@@ -18,6 +21,10 @@ export class HangingDisks {
 
   hang(nodeId: string): void {
     writeFileSync(this.flagFileOf(nodeId), '');
+  }
+
+  slowDown(nodeId: string, flushMs: number): void {
+    writeFileSync(this.flagFileOf(nodeId), Buffer.alloc(flushMs));
   }
 
   recover(nodeId: string): void {

@@ -12,7 +12,7 @@ export type LinkCondition =
   | {
       readonly type: 'slow';
       /** Returns the minimum delay of the next bytes, in ms. Called once per chunk. */
-      readonly latencyMs: () => number;
+      readonly latencyMs: (bytes: number) => number;
       readonly bytesPerMs: number;
     };
 
@@ -30,7 +30,7 @@ export class LinkFlow {
   private readonly source: Socket;
   private readonly target: Socket;
   private condition: LinkCondition = OPEN;
-  /** The chunks in flight, in order. `dueMs` never decreases. */
+  /** The chunks in flight, in order. `dueMs` never decreases while the link is slow. */
   private readonly inProgress: Chunk[] = [];
   /** The total size of the chunks in flight. */
   private bytesInFlight = 0;
@@ -57,6 +57,7 @@ export class LinkFlow {
   /** Sets the link condition. It also applies to bytes already in flight. */
   set(condition: LinkCondition): void {
     this.condition = condition;
+    if (condition.type === 'open') this.lastDueMs = 0;
     this.pump();
   }
 
@@ -65,7 +66,7 @@ export class LinkFlow {
     const nowMs = performance.now();
     if (condition.type === 'slow') {
       const afterOthersMs = Math.max(this.lastDueMs, nowMs) + bytes.length / condition.bytesPerMs;
-      this.lastDueMs = Math.max(afterOthersMs, nowMs + condition.latencyMs());
+      this.lastDueMs = Math.max(afterOthersMs, nowMs + condition.latencyMs(bytes.length));
     }
     this.inProgress.push({ bytes, dueMs: condition.type === 'slow' ? this.lastDueMs : nowMs });
     this.bytesInFlight += bytes.length;

@@ -35,6 +35,8 @@ export interface SpawnOptions {
   readonly logLevel?: 'info' | 'warn' | undefined;
   /** Additional command-line flags for every node. */
   readonly flags?: readonly string[];
+  /** Returns additional environment variables for a node. */
+  readonly environmentOf?: (nodeId: string) => Readonly<Record<string, string>>;
   /** Aborts the startup. */
   readonly signal?: AbortSignal | undefined;
 }
@@ -50,6 +52,7 @@ export class SpawnedCluster {
   private readonly logDir: string;
   private readonly logLevel: string;
   private readonly flags: readonly string[];
+  private readonly environmentOf: SpawnOptions['environmentOf'];
   private stopping = false;
 
   private constructor(shape: ClusterShape, addresses: readonly NodeAddresses[], options: SpawnOptions) {
@@ -59,6 +62,7 @@ export class SpawnedCluster {
     this.supervised = options.supervised === true;
     this.logDir = options.logDir ?? this.folder;
     this.flags = options.flags ?? [];
+    this.environmentOf = options.environmentOf;
     this.logLevel = options.logLevel ?? 'warn';
   }
 
@@ -226,7 +230,7 @@ export class SpawnedCluster {
     const data = this.dataDirOf(nodeId);
     mkdirSync(data, { recursive: true });
     const command = [process.execPath, DCACHE, 'node', 'start', ...this.flagsOf(address, data), ...this.flags];
-    const env = this.supervised ? { DCACHE_SUPERVISED: '1' } : {};
+    const env = { ...this.environmentOf?.(nodeId), ...(this.supervised && { DCACHE_SUPERVISED: '1' }) };
     const logFile = join(this.logDir, `${nodeId}.log`);
     const placed = this.givenNetwork?.commandAt(nodeId, command) ?? command;
     const node = new NodeProcess(nodeId, placed, logFile, { withChannel: true, env });
