@@ -12,7 +12,6 @@ import {
   type Call,
   callOf,
   digestOf,
-  scriptInfoOf,
   fetchRemoteScript,
   functionCall,
   type ListedKeys,
@@ -34,9 +33,8 @@ export interface ListedCall {
 
 function scriptToList(call: Call, text: Buffer): Script {
   const { client, args, readsOnly } = call;
-  const { mayPublish } = scriptInfoOf(text);
   return {
-    program: encodeProgram({ text, args, protocol: client.protocol, mayPublish, scope: scopeOf(call) }),
+    program: encodeProgram({ text, args, protocol: client.protocol, mayPublish: true, scope: scopeOf(call) }),
     readsOnly,
   };
 }

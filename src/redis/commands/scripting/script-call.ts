@@ -107,8 +107,8 @@ export function scopeOf({ client, database, keys, listed, unstorable }: Call): S
 interface ScriptInfo {
   /** The digest by which the script is sent; empty if the script is short enough to be sent as text. */
   readonly digest: string;
-  /** Nodes of older releases cannot decode a program with this flag, and cannot publish from scripts. */
-  readonly mayPublish: boolean;
+  /** Whether the text names PUBLISH or SPUBLISH. Other scripts may still compute those names. */
+  readonly namesPublish: boolean;
 }
 
 const SHORT_SOURCE_BYTES = 512;
@@ -119,7 +119,7 @@ export function scriptInfoOf(text: Buffer): ScriptInfo {
   let facts = SCRIPT_INFO_CACHE.get(text);
   if (facts === undefined) {
     const digest = text.length <= SHORT_SOURCE_BYTES ? '' : createHash('sha1').update(text).digest('hex');
-    facts = { digest, mayPublish: /publish/i.test(text.toString('latin1')) };
+    facts = { digest, namesPublish: /publish/i.test(text.toString('latin1')) };
     SCRIPT_INFO_CACHE.set(text, facts);
   }
   return facts;

@@ -4,7 +4,6 @@ import { tryOneStep } from '../../requests/program-request.js';
 import { possibleRetries, retryAtFullStore, sendWithRetries } from '../../fallback/index.js';
 import { LazyScript } from '../../program/program.js';
 import { escalate, type Tiers } from '../../exec/atomic-program.js';
-import { assert } from '../../../base/assert.js';
 import { EMPTY_BYTES } from '../../../base/bytes.js';
 import type { DcacheError } from '../../../base/errors.js';
 import { mayUseChannel } from '../../../net/protocols/pubsub/rights.js';
@@ -23,15 +22,15 @@ import { type Call, scriptInfoOf, type ListedKeys, scopeOf } from './script-call
 
 /** @param ask Given if the call has already passed the connection's ordering. */
 export function runCall(call: Call, text: Buffer, ask?: Ask): Promise<Reply> {
-  // A script that may publish is ordered like PUBLISH: after the connection's earlier requests, and before its later
-  // ones.
-  if (ask === undefined && scriptInfoOf(text).mayPublish)
+  // A script that publishes is ordered like PUBLISH: after the connection's earlier requests, and before its later ones.
+  // One that computes the command's name is not plain (plain-scripts.ts), and so has that order anyway.
+  if (ask === undefined && scriptInfoOf(text).namesPublish)
     return call.client.requests.runAsBarrier((askNow) => runCall(call, text, askNow));
   const onFailure = (error: unknown): Reply => failureReply(error, !call.readsOnly);
-  const onResult = (result: Reply): Reply | Promise<Reply> => {
-    assert(isEncoded(result), 'the result of a script is encoded');
-    return hasMessages(result.bytes) ? publishAndReply(call.client, result.bytes).catch(onFailure) : result;
-  };
+  const onResult = (result: Reply): Reply | Promise<Reply> =>
+    isEncoded(result) && hasMessages(result.bytes)
+      ? publishAndReply(call.client, result.bytes).catch(onFailure)
+      : result;
   try {
     return execute(call, text, ask).then(onResult, onFailure);
   } catch (error) {
@@ -53,7 +52,7 @@ export async function publishAndReply(client: RedisClient, encodedReply: Uint8Ar
 }
 
 /**
- * Resolves with the encoded result, which may have messages.
+ * Resolves with the result, which still has its messages if it ran in a batch.
  * @param keys The keys that route the call: the declared ones, or else the first that the script has used.
  */
 function execute(call: Call, text: Buffer, ask?: Ask, keys: readonly Uint8Array[] = call.keys): Promise<Reply> {
@@ -71,7 +70,7 @@ async function executeKeyless(call: Call, text: Buffer, ask?: Ask): Promise<Repl
   const proceed = (outcome: KeylessOutcome, askNow?: Ask): Reply | Promise<Reply> =>
     outcome instanceof Uint8Array
       ? execute(call, text, askNow, [outcome])
-      : rerunWithKeyLists(call, text, outcome.encodedReply, askNow);
+      : finishRun(call, text, outcome.encodedReply, askNow);
   const outcome = tryRunKeyless(scripts.engine, script, service.features.stagedBatches);
   if (outcome !== undefined) return proceed(outcome, ask);
   const sliced = async (askNow: Ask): Promise<Reply> => proceed(await runKeylessSliced(scripts.engine, script), askNow);
@@ -82,7 +81,8 @@ async function executeKeyless(call: Call, text: Buffer, ask?: Ask): Promise<Repl
 function scriptOf(call: Call, text: Buffer, sent: Uint8Array): LazyScript {
   const { client, args, readsOnly } = call;
   const scope = client.node.service.features.scriptScopes ? scopeOf(call) : undefined;
-  const { mayPublish } = scriptInfoOf(text);
+  // Releases without scopes cannot decode a program with this flag.
+  const mayPublish = scope !== undefined || scriptInfoOf(text).namesPublish;
   return new LazyScript({ text: sent, args, protocol: client.protocol, mayPublish, scope }, readsOnly);
 }
 
@@ -126,7 +126,7 @@ class RoutedCall implements BatchedCall, Tiers<Uint8Array> {
     const { call, text, keys } = this;
     if (this.digest !== '') this.sent = new LazyScript({ ...this.sent.decoded, text }, call.readsOnly);
     const tier = firstTier(call.client, { items: keys.length, bytes: this.sent.bytes });
-    return escalate(this, ask, tier).then((encodedReply) => rerunWithKeyLists(call, text, encodedReply, ask));
+    return escalate(this, ask, tier).then((encodedReply) => finishRun(call, text, encodedReply, ask));
   }
 
   oneStep(ask: Ask): Promise<Uint8Array | undefined> {
@@ -150,13 +150,15 @@ class RoutedCall implements BatchedCall, Tiers<Uint8Array> {
  */
 const MAX_RUNS = 16;
 
-/** Returns `encodedReply`, unless the script must run again with the key lists that it requested. */
-function rerunWithKeyLists(call: Call, text: Buffer, encodedReply: Uint8Array, ask?: Ask): Reply | Promise<Reply> {
+/** Publishes the messages and returns the reply, unless the script must run again with the key lists that it requested. */
+function finishRun(call: Call, text: Buffer, encodedReply: Uint8Array, ask?: Ask): Reply | Promise<Reply> {
   const wanted = requestedLists(encodedReply);
-  if (wanted === undefined) return { type: 'encoded', bytes: encodedReply };
-  const again = async (askNow: Ask): Promise<Reply> =>
-    execute({ ...call, listed: await listKeys(call.client, wanted, call.listed) }, text, askNow);
-  return ask === undefined ? call.client.requests.runAsBarrier(again) : again(ask);
+  if (wanted === undefined && !hasMessages(encodedReply)) return { type: 'encoded', bytes: encodedReply };
+  const proceed = async (askNow: Ask): Promise<Reply> =>
+    wanted === undefined
+      ? publishAndReply(call.client, encodedReply)
+      : execute({ ...call, listed: await listKeys(call.client, wanted, call.listed) }, text, askNow);
+  return ask === undefined ? call.client.requests.runAsBarrier(proceed) : proceed(ask);
 }
 
 /** Returns the key lists for the next run of a program. */
