@@ -3,6 +3,7 @@ import type { Socket } from 'node:net';
 import type { AwaitedClient } from '../../actors/data/working-memory.js';
 import type { RpcServer } from '../../actors/rpc-server.js';
 import { EMPTY_BYTES } from '../../base/bytes.js';
+import type { LargeMap } from '../../base/large-map.js';
 import type { Logger } from '../../base/log.js';
 import { ITEMS_PER_SLICE } from '../../base/paced.js';
 import { yieldIfDue } from '../../base/scheduling/slices.js';
@@ -164,7 +165,7 @@ export class RedisClient {
   askedAtMs = performance.now();
   transaction: Transaction | undefined;
   /** The watched keys. EXEC does nothing if any of them has changed. */
-  watched: readonly WatchedKey[] = [];
+  watched: { readonly keys: WatchedKey[]; readonly names: LargeMap<true> } | undefined;
   /** Undefined until the client first subscribes. */
   private subscriptions: Subscriptions | undefined;
   readonly logger: Logger;
@@ -284,7 +285,7 @@ export class RedisClient {
     this.database = 0;
     this.name = '';
     this.transaction = undefined;
-    this.watched = [];
+    this.watched = undefined;
     this.suppressedReplies = 0;
     this.isNoTouch = false;
     this.stats.monitors.delete(this);

@@ -51,8 +51,8 @@ function endTransaction(
   const { transaction, watched } = client;
   if (transaction === undefined) throw new CommandError(`ERR ${command} without MULTI`);
   client.transaction = undefined;
-  client.watched = [];
-  return { ...transaction, watched };
+  client.watched = undefined;
+  return { ...transaction, watched: watched?.keys ?? [] };
 }
 
 function execute(client: RedisClient): Promise<Reply> {
@@ -72,10 +72,15 @@ function execute(client: RedisClient): Promise<Reply> {
 
 async function watch(client: RedisClient, keys: readonly Buffer[]): Promise<Reply> {
   if (client.transaction !== undefined) throw new CommandError('ERR WATCH inside MULTI is not allowed');
-  const known = new LargeMap<true>();
-  await inSlices(forEachPaced(client.watched, ({ key }) => known.set(textOf(key), true)));
-  const added = await inSlices(filterPaced(keys, (key) => isStorableKey(key) && !known.has(textOf(key))));
-  client.watched = client.watched.concat(await forEachKey(added, (key) => readKeyState(client.requests, key)));
+  const watched = (client.watched ??= { keys: [], names: new LargeMap() });
+  const added = await inSlices(filterPaced(keys, (key) => isStorableKey(key) && !watched.names.has(textOf(key))));
+  const states = await forEachKey(added, (key) => readKeyState(client.requests, key));
+  await inSlices(
+    forEachPaced(states, (state) => {
+      watched.names.set(textOf(state.key), true);
+      watched.keys.push(state);
+    }),
+  );
   return OK;
 }
 
@@ -147,7 +152,7 @@ export const TRANSACTION_COMMANDS: readonly Command[] = [
     usage: '',
     summary: 'Clears the watched keys',
     run: (client) => {
-      client.watched = [];
+      client.watched = undefined;
       return OK;
     },
   },

@@ -1,6 +1,7 @@
 /** Tests what a transaction may contain, and how many requests it takes. */
 import { createHash } from 'node:crypto';
-import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
+import { LargeMap } from '../../../../src/base/large-map.js';
 import type { KvRequest } from '../../../../src/core/store/requests.js';
 import { FakeRedisPort } from '../../../support/fake-redis-port.js';
 import type { RedisSocket } from '../../../support/redis-socket.js';
@@ -135,4 +136,14 @@ test.each<[readonly string[], string | RegExp]>([
 test('a flush divides a transaction into two requests', async () => {
   expect(await exec('INCR a', 'INCR a', 'FLUSHDB', 'INCR a', 'INCR a')).toBe('*5 :1 :2 +OK :1 :2');
   expect(requests.map(({ type }) => type)).toEqual(['transaction', 'flush', 'transaction']);
+});
+
+test('WATCH does not visit the keys that are already watched', async () => {
+  await client.ask('WATCH', ...Array.from({ length: 200 }, (_, i) => `key${i}`));
+  const indexed = vi.spyOn(LargeMap.prototype, 'set');
+  onTestFinished(() => indexed.mockRestore());
+  requests = [];
+  await ask('WATCH key7 other');
+  expect(indexed.mock.calls.map(([name]) => name)).toEqual(['other']);
+  expect(requests).toHaveLength(1);
 });
