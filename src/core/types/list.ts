@@ -207,6 +207,11 @@ export class List implements OpenCollection {
     return found.slice(0, count);
   }
 
+  /** Makes the next `save` write the list even if it is unchanged, which gives its key a new version. */
+  touch(): void {
+    this.tree.isRootChanged = true;
+  }
+
   save(): void {
     // A tree that has shrunk to one page is plain again.
     if (this.tree.form === 'plain') this.flush();

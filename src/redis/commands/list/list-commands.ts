@@ -138,6 +138,8 @@ function* trim(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
     yield* announce(list.length - (to - from));
     yield* list.discard(to, list.length);
     yield* list.discard(0, from);
+    // As in Redis, WATCH sees a change even if nothing was removed.
+    list.touch();
     list.save();
   }
   notifyRemoval(context, 'l', 'ltrim', key, to - from);
