@@ -91,6 +91,8 @@ export class RedisConnection implements SocketReader, ClientConnection {
   private inputEnded = false;
   /** Once set, nothing more is read. */
   private isClosing = false;
+  /** Set while the requests of a client that has reset its connection are still being executed. */
+  private isOrphaned = false;
   private waitsForMemory = false;
   private waitsForTurn = false;
 
@@ -114,13 +116,26 @@ export class RedisConnection implements SocketReader, ClientConnection {
       this.accountOutput();
       this.advance();
     });
-    socket.on('end', () => {
-      this.inputEnded = true;
-      this.cancelWait();
-      this.advance();
-    });
+    socket.on('end', () => this.onInputEnded());
     socket.on('error', (error) => client.logger.debug(errorFields(error), 'a Redis connection broke'));
-    socket.on('close', () => this.onClosed());
+    socket.on('close', () => {
+      this.isOrphaned = !this.isDropped && !this.isClosing && this.hasInput;
+      if (!this.isOrphaned) return this.onClosed();
+      this.flush();
+      this.accountOutput();
+      this.onInputEnded();
+    });
+  }
+
+  private onInputEnded(): void {
+    this.inputEnded = true;
+    this.cancelWait();
+    this.advance();
+  }
+
+  /** Whether this node has closed the socket. If the client has, the requests that were read in full still run. */
+  private get isDropped(): boolean {
+    return this.socket.destroyed && this.socket.errored === null;
   }
 
   shutDown(): void {
@@ -135,7 +150,10 @@ export class RedisConnection implements SocketReader, ClientConnection {
   }
 
   disconnect(): void {
+    this.isClosing = true;
     this.socket.destroy();
+    if (this.isOrphaned) queueMicrotask(() => this.onClosed());
+    this.isOrphaned = false;
   }
 
   onStalled(): void {
@@ -206,7 +224,7 @@ export class RedisConnection implements SocketReader, ClientConnection {
 
   /** Starts the parsed requests. Returns false if some may not start yet. */
   private dispatchAll(): boolean {
-    while (!this.isClosing && !this.socket.destroyed && !this.waitsForMemory) {
+    while (!this.isClosing && !this.isDropped && !this.waitsForMemory) {
       if (!this.mayDispatch) {
         this.flushSoon();
         if (!this.mayDispatch) return false;
@@ -501,6 +519,7 @@ export class RedisConnection implements SocketReader, ClientConnection {
   }
 
   private maybeClose(): void {
+    if (this.isOrphaned) return this.disconnect();
     if (this.inFlight > 0 || this.socket.destroyed || this.socket.writableEnded) return;
     this.flush();
     this.socket.end();

@@ -57,6 +57,18 @@ describe('a pipeline', () => {
     expect(replies).toEqual(['$1\r\nA\r\n', '$1\r\nB\r\n', '+PONG\r\n', '$1\r\nC\r\n']);
   });
 
+  test('is executed although its client has reset the connection', async () => {
+    send(...Array.from({ length: 500 }, (_, i) => `SET key${i} 1`));
+    await arrived(1);
+    expect(received.length).toBeLessThan(500);
+    client.socket.resetAndDestroy();
+    await waitFor('all writes have arrived', () => {
+      for (const { answer } of received) answer(DONE);
+      return received.length === 500;
+    });
+    await waitFor('the connection is released', () => port.server.connected.length === 0);
+  });
+
   test('that takes long yields to other connections', async () => {
     const startedAtMs = performance.now();
     const clock = vi.spyOn(performance, 'now').mockImplementation(() => startedAtMs + received.length);
