@@ -74,6 +74,8 @@ export const LISTS: Scripts = {
     ['SORT_RO l', '*4 $1 1 $1 2 $1 3 $2 10'],
     ['MSET w1 30 w2 20 w3 10 w10 5', '+OK'],
     ['SORT l BY w* GET # GET w*', '*8 $2 10 $1 5 $1 3 $2 10 $1 2 $2 20 $1 1 $2 30'],
+    ['SETRANGE w10 2 x', ':3'],
+    ['SORT l BY w*', '*4 $2 10 $1 3 $1 2 $1 1'],
     ['SORT l STORE to', ':4'],
     ['LRANGE to 0 -1', '*4 $1 1 $1 2 $1 3 $2 10'],
     ['SADD s b aa', ':2'],

@@ -122,7 +122,9 @@ interface WeightedElement {
 
 function withWeight(element: Uint8Array, text: Uint8Array | null, isAlpha: boolean): WeightedElement {
   if (isAlpha || text === null) return { element, text, number: 0 };
-  const written = toLatin1(text);
+  // Redis parses a C string, so a weight ends at a zero byte, such as the padding of SETRANGE.
+  const end = text.indexOf(0);
+  const written = toLatin1(end < 0 ? text : text.subarray(0, end));
   const number = /^\s*[+-]?(?:inf(?:inity)?|\d+\.?\d*(?:e[+-]?\d+)?|\.\d+(?:e[+-]?\d+)?)$|^$/i.test(written)
     ? Number(written.replace(/inf(?:inity)?/i, 'Infinity'))
     : NaN;
