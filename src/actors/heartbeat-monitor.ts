@@ -88,6 +88,7 @@ export class HeartbeatMonitor {
   /** The last log index when this node became the leader. */
   private readonly firstIndex: number;
   private quorumContactMs = Number.NEGATIVE_INFINITY;
+  private quorumRoundTripMs = 0;
   /** The commands that are in the log but not yet applied: at most one per group, or a single one for all groups. */
   private proposed: readonly Proposed[] = [];
   /** The nodes whose current absence has been counted as an incident. One absence takes a command for each group. */
@@ -137,6 +138,7 @@ export class HeartbeatMonitor {
 
   private check(): void {
     this.checkQuorum();
+    this.maybeCheckQuorumSooner();
     this.drains.check();
     this.maybePropose();
     this.maybeDropDictionary();
@@ -194,6 +196,7 @@ export class HeartbeatMonitor {
     if (answered === undefined) return;
     this.confirmations = this.confirmations.filter((confirmation) => confirmation.sequence > answered.sequence);
     this.quorumContactMs = answered.requestedAtMs;
+    this.quorumRoundTripMs = this.deps.scheduler.nowMs() - answered.requestedAtMs;
   }
 
   /** Everything up to `index` has been applied. */
@@ -220,6 +223,17 @@ export class HeartbeatMonitor {
     const sequence = ++this.lastConfirmation;
     this.confirmations.push({ sequence, requestedAtMs: scheduler.nowMs() });
     raft.readIndex(encodeContactContext(incarnation, term, sequence));
+  }
+
+  /** A check counts from its sending (I4 b), so that of a distant quorum would expire before the next one returns. */
+  private maybeCheckQuorumSooner(): void {
+    const { heartbeatMs, minElectionTimeoutMs } = this.deps.ecc.timings;
+    if (this.quorumRoundTripMs + 1.5 * heartbeatMs < minElectionTimeoutMs) return;
+    for (const share of [1 / 3, 2 / 3]) {
+      this.deps.scheduler.after(Math.round(share * heartbeatMs), () => {
+        if (!this.stopped) this.checkQuorum();
+      });
+    }
   }
 
   private get groupsInProgress(): ReadonlySet<number> {

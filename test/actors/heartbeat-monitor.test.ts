@@ -159,6 +159,17 @@ test('no lease is granted if the newest quorum check is older than an election t
   expect(fixture.heartbeat(1)?.leaseMs).toBe(leaseMs);
 });
 
+test.each([200, 250])('leases are granted without a gap if the quorum is %d ms away', async (roundTripMs) => {
+  await fixture.createGroups();
+  const { scheduler, readStates } = fixture.node;
+  for (let ms = 0; ms < 2_000; ms += 5) {
+    await scheduler.advance(5);
+    for (const state of readStates.splice(0)) scheduler.after(roundTripMs, () => fixture.leadership.onReadState(state));
+    const granted = [1, 2, 3].map((number) => fixture.heartbeat(number)?.leaseMs);
+    if (ms > 1_000) expect(granted).toEqual([leaseMs, leaseMs, leaseMs]);
+  }
+});
+
 test('a quorum check of another incarnation or term does not count', async () => {
   await fixture.createGroups();
   await fixture.node.scheduler.advance(minElectionTimeoutMs + heartbeatMs);
