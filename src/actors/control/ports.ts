@@ -7,6 +7,9 @@ import type { NodeIdentity } from '../../core/cluster/membership/node-identity.j
 import type { PeerMessage, SnapshotMessage } from '../../core/raft/messages.js';
 import type { ControlMessage } from './control-message.js';
 
+/** A hello opens a connection, which takes three round trips, and more with TLS. */
+export const HELLO_TIMEOUT_MS = 2_000;
+
 export interface PeerAddress {
   readonly raftId: number;
   readonly nodeId: string;

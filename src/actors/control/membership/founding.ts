@@ -9,11 +9,10 @@ import type { Prng } from '../../../base/prng.js';
 import type { Scheduler } from '../../../base/scheduling/scheduler.js';
 import { decideAdmission, type Admission, type PeerAnswer } from '../../../core/cluster/membership/admission.js';
 import type { Founder, NodeIdentity } from '../../../core/cluster/membership/node-identity.js';
-import type { PeerTransport } from '../ports.js';
+import { HELLO_TIMEOUT_MS, type PeerTransport } from '../ports.js';
 import type { Enrollment } from './cluster-identity.js';
 
 const ROUND_MS = 250;
-const HELLO_TIMEOUT_MS = 1_000;
 const JOIN_TIMEOUT_MS = 15_000;
 
 export interface FoundingDeps {

@@ -18,10 +18,8 @@ import { DcacheError } from '../../../base/errors.js';
 import type { NodeId } from '../../../base/ids.js';
 import { LIMITS } from '../../../base/limits.js';
 import type { NodeIdentity } from '../../../core/cluster/membership/node-identity.js';
-import type { JoinAnswer, PeerTransport } from '../ports.js';
+import { HELLO_TIMEOUT_MS, type JoinAnswer, type PeerTransport } from '../ports.js';
 import type { Membership } from './membership.js';
-
-const HELLO_TIMEOUT_MS = 1_000;
 
 /** The state of this node's current leadership. */
 export interface LeaderState {

@@ -10,9 +10,7 @@
  */
 import { DcacheError } from '../../../base/errors.js';
 import type { Founder, NodeIdentity } from '../../../core/cluster/membership/node-identity.js';
-import type { PeerTransport } from '../ports.js';
-
-const HELLO_TIMEOUT_MS = 1_000;
+import { HELLO_TIMEOUT_MS, type PeerTransport } from '../ports.js';
 
 export interface KnownPeersDeps {
   readonly self: NodeIdentity;

@@ -7,7 +7,7 @@
 import type { Client, ClientWritableStream } from '@grpc/grpc-js';
 import { isHeartbeatMessage, type ControlMessage } from '../../../actors/control/control-message.js';
 import { encodeControlMessage } from '../../../actors/control/control-message-codec.js';
-import type { PeerAddress } from '../../../actors/control/ports.js';
+import { HELLO_TIMEOUT_MS, type PeerAddress } from '../../../actors/control/ports.js';
 import { parseAddress } from '../../../base/address.js';
 import type { BackoffRange } from '../../../base/backoff.js';
 import { asDcacheError, DcacheError, UnsafeAddress, type ErrorCode } from '../../../base/errors.js';
@@ -27,7 +27,6 @@ import { type Lane, ControlSendQueue } from './control-link.js';
 import { writeControlMessage } from './control-messages.js';
 import { sendHello, openMessageStream } from './peer-calls.js';
 
-const HELLO_TIMEOUT_MS = 1_000;
 const MAX_LINK_ATTEMPTS = 3;
 /** Appends are dropped while more than this many bytes are unsent. Raft resends them once the peer keeps up. */
 const MAX_UNSENT_BYTES = LIMITS.maxInflightAppendBytes + LIMITS.maxPeerMessageBytes;
