@@ -267,6 +267,10 @@ export class ShardStore implements DataPlane, DataLinkHandler, StoreParts {
     this.router.outOfService = reason;
   }
 
+  setTimingAdvice(advice: string | undefined): void {
+    this.router.timingAdvice = advice;
+  }
+
   get notServing(): string | undefined {
     const { notServing } = this.router;
     if (notServing !== undefined || this.restoredImages.isSettled) return notServing;

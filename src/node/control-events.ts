@@ -5,6 +5,7 @@ import type { DataPlane } from '../actors/data/data-plane.js';
 import type { RpcServer } from '../actors/rpc-server.js';
 import type { Logger } from '../base/log.js';
 import type { Counter, Metrics } from '../base/metrics.js';
+import type { ClusterHealth } from '../core/cluster/health/node-health.js';
 import { groupsWithLoss } from '../core/cluster/loss/losses.js';
 import type { ClusterMap } from '../core/cluster/map/cluster-map.js';
 import type { Users } from '../core/cluster/users/users.js';
@@ -17,6 +18,7 @@ import type { TopologyUpdates } from '../service/topology.js';
 import type { NodeAdmin } from './cluster-admin.js';
 import type { NodeConfig } from './config/config.js';
 import type { NodeSettings } from './config/node-settings.js';
+import { TimingAdvisor } from './config/timing-advice.js';
 import { unusableMemoryWarning } from './memory/usable-memory.js';
 import type { ActivityWatch } from './monitoring/activity-watch.js';
 import type { KnownHealth } from './monitoring/known-health.js';
@@ -45,6 +47,7 @@ export interface ControlEventsDeps {
 export class ControlEvents {
   private readonly deps: ControlEventsDeps;
   private readonly proposals: { readonly accepted: Counter; readonly refused: Counter };
+  private readonly timings: TimingAdvisor;
   /** The cluster view as last logged. A view also changes with addresses, which would only repeat the line. */
   private loggedView = '';
   private memoryWarning: string | undefined;
@@ -54,6 +57,7 @@ export class ControlEvents {
 
   constructor(deps: ControlEventsDeps) {
     this.deps = deps;
+    this.timings = new TimingAdvisor(deps.config.timings, deps.config.ecc?.timings, deps.logger);
     this.proposals = {
       accepted: deps.metrics.counter('raftProposals', { result: 'accepted' }),
       refused: deps.metrics.counter('raftProposals', { result: 'refused' }),
@@ -71,7 +75,7 @@ export class ControlEvents {
       else if (event.type === 'users') this.onUsers(event.users);
       else if (event.type === 'discovery') this.deps.failover.onView(event.view);
       else if (event.type === 'unreachable') this.deps.failover.onUnreachable(event.primaries, performance.now());
-      else if (event.type === 'health') this.deps.health.onHealth(event.health, performance.now());
+      else if (event.type === 'health') this.onHealth(event.health);
       else if (event.type === 'proposed') this.proposals.accepted.add();
       else if (event.type === 'not-proposed') this.proposals.refused.add();
       else if (event.type === 'connection-refused') {
@@ -81,6 +85,12 @@ export class ControlEvents {
     this.maybePublishMap();
     if (events.some(({ type }) => type === 'discovery' || type === 'users' || type === 'view'))
       this.deps.updateFailover();
+  }
+
+  private onHealth(health: ClusterHealth): void {
+    this.deps.health.onHealth(health, performance.now());
+    this.timings.onRound(health.latencies);
+    this.deps.store.setTimingAdvice(this.timings.advice);
   }
 
   private onUsers(users: Users): void {

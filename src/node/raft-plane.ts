@@ -168,6 +168,10 @@ export class RaftPlane implements NodePlane, DataPlane {
     this.router.outOfService = reason;
   }
 
+  setTimingAdvice(advice: string | undefined): void {
+    this.router.timingAdvice = advice;
+  }
+
   get notServing(): string | undefined {
     return this.router.notServing;
   }

@@ -55,6 +55,8 @@ export interface DataPlane {
   readonly captures: Pick<Captures, 'step'>;
   /** Refuses all requests with this reason, until it is called with undefined. */
   setOutOfService(reason: string | undefined): void;
+  /** Adds the advice to the errors of requests that time out, until it is called with undefined. */
+  setTimingAdvice(advice: string | undefined): void;
   /** A human-readable reason why this node cannot serve now, or undefined if it can. */
   readonly notServing: string | undefined;
   /** The error for waiting requests when too few nodes are up, or undefined while waiting may still succeed. */

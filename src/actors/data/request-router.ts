@@ -46,6 +46,8 @@ export abstract class RequestRouter<Deps extends RequestRouterDeps> {
   protected obstacle: string | undefined;
   /** The reason why this node temporarily refuses all requests, so that clients use other nodes. */
   outOfService: string | undefined;
+  /** See `DataPlane.setTimingAdvice`. */
+  timingAdvice: string | undefined;
   protected draining = false;
   private readonly backoff: RetryBackoff;
   /** By client address. */
@@ -72,7 +74,7 @@ export abstract class RequestRouter<Deps extends RequestRouterDeps> {
       });
     this.pending = new PendingRequests(deps.scheduler, {
       doubts: this.doubts,
-      deadlineError: (pending) => this.deadlineError(pending),
+      deadlineError: (pending) => this.withAdvice(this.deadlineError(pending)),
       isResponsive: (address) => deps.forwarder.isResponsive?.(address) === true,
       onForwardFailed: (pending, failure) => {
         if (failure.code !== 'KEY_LOCKED' || isMessage(pending.request)) return this.onForwardFailed(pending, failure);
@@ -239,6 +241,12 @@ export abstract class RequestRouter<Deps extends RequestRouterDeps> {
     const { parked } = this;
     this.parked = [];
     return parked.sort((a, b) => a.serial - b.serial);
+  }
+
+  private withAdvice(error: DcacheError): DcacheError {
+    return this.timingAdvice === undefined
+      ? error
+      : new DcacheError(error.code, `${error.message} (${this.timingAdvice})`);
   }
 
   private deadlineError(pending: PendingRequest): DcacheError {

@@ -302,3 +302,10 @@ describe('while too few members of a group are up', () => {
     expect(forwarded).toHaveLength(1);
   });
 });
+
+test('a request that times out names the timings that the cluster needs', async () => {
+  router.timingAdvice = 'use --tick-ms 100';
+  const request = execute(get(0, 0), { timeoutMs: 100 });
+  await scheduler.advance(1_000);
+  expect(request.outcome).toMatchObject({ message: 'a read got no reply within 100 ms (use --tick-ms 100)' });
+});
