@@ -8,6 +8,8 @@ import { FastestFlush } from '../actors/runtime/flush-watchdog.js';
 import { ThreadActor } from '../actors/runtime/thread-actor.js';
 import type { Mode } from '../base/ids.js';
 import { LIMITS } from '../base/limits.js';
+import { flushPolicy } from '../base/scheduling/flush-policy.js';
+import { BUDGET_MS } from '../base/scheduling/work-queue.js';
 import { WriteBehindLog } from '../core/raft/write-behind-log.js';
 import type { OpenLog } from '../platform/disk/lmdb/open-log.js';
 import type { LogThreadOptions, LogWriter } from './log-thread.js';
@@ -35,6 +37,7 @@ export async function openControlLog(
       publish(bytes);
       const nowMs = performance.now();
       if (writingBytes > 0) fastest.onFlushed(writingBytes, nowMs - sinceMs);
+      if (writingBytes > 0 && nowMs - sinceMs > BUDGET_MS) flushPolicy.onSlowFlush();
       writingBytes = bytes;
       sinceMs = nowMs;
     },

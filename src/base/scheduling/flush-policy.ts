@@ -56,6 +56,14 @@ export class FlushPolicy {
     }
   }
 
+  /**
+   * Returns to one flush per iteration. A port delivers all its messages before any timer or socket is served, so a
+   * blocking flush for each of them would keep the thread from its event loop for seconds.
+   */
+  onSlowFlush(): void {
+    this.immediateReads = this.singleReadIterations = 0;
+  }
+
   private wait(): void {
     this.runner = 'iteration';
     this.batchedReads = 0;

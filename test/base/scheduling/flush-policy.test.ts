@@ -52,3 +52,19 @@ test('a task that keeps adding itself lets the iteration end, and continues in t
   iteration(0);
   expect(runs).toBe(8);
 });
+
+test('after a slow flush, reads share one flush again', () => {
+  const iterations: (() => void)[] = [];
+  const policy = new FlushPolicy((task) => iterations.push(task));
+  let flushes = 0;
+  const read = (): void => policy.read(() => policy.add(() => flushes++), undefined);
+  for (let i = 0; i < 3; i++) {
+    read();
+    iterations.shift()?.();
+  }
+  read();
+  expect(flushes).toBe(4);
+  policy.onSlowFlush();
+  read();
+  expect([flushes, iterations.length]).toEqual([4, 1]);
+});
