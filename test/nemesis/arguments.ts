@@ -38,7 +38,7 @@ of all requests is judged by the checker of linearizability.
   --all-at-once       sometimes kills all nodes at once; ecc mode then runs with --persist always
   --network HOW       what lies between the nodes: proxies, TCP proxies of this program, the default; or namespaces, of Linux, where cuts
                       lose packets, and only nodes and cuts fail
-  --whole-within S    the bound, 90 s by default, or 120 s with --gray
+  --whole-within S    the bound, 120 s by default, which allows for the longest probation
   --output FOLDER     histories, faults and logs; dist/nemesis/MODE-NODES-SEED by default, with the protocol behind it if it is not grpc
   --trace             prints every fault
   --judge FILE        judges a history that was saved, and does nothing else
@@ -145,7 +145,7 @@ function parse(args: readonly string[]): Arguments | string {
       only: { type: 'string' },
       'all-at-once': { type: 'boolean', default: false },
       network: { type: 'string', default: 'proxies' },
-      'whole-within': { type: 'string' },
+      'whole-within': { type: 'string', default: '120' },
       output: { type: 'string' },
       trace: { type: 'boolean', default: false },
       judge: { type: 'string' },
@@ -163,7 +163,7 @@ function parse(args: readonly string[]): Arguments | string {
   if (!Number.isSafeInteger(firstRound) || firstRound < 1) return `--round is an integer from 1, not "${values.round}"`;
   const lengthMs = Number(values.minutes) * 60_000;
   if (!(lengthMs > 0)) return `--minutes is a number above 0, not "${values.minutes}"`;
-  const redundancyBoundMs = Number(values['whole-within'] ?? (values.gray ? 120 : 90)) * 1_000;
+  const redundancyBoundMs = Number(values['whole-within']) * 1_000;
   if (!(redundancyBoundMs > 0)) return `--whole-within is a number of seconds above 0, not "${values['whole-within']}"`;
   const allAtOnce = values['all-at-once'];
   if (network !== 'proxies' && network !== 'namespaces') return `--network is proxies or namespaces, not "${network}"`;

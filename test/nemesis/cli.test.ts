@@ -25,7 +25,7 @@ test('omitted options use their defaults', () => {
     seed: 1,
     firstRound: 1,
     lengthMs: 60_000,
-    redundancyBoundMs: 90_000,
+    redundancyBoundMs: 120_000,
   });
   expect(runOf('--nodes', '3').shape.code).toEqual({ k: 2, m: 1 });
   expect(runOf('--mode', 'raft', '--minutes', '0.5')).toMatchObject({ shape: { nodes: 3 }, lengthMs: 30_000 });

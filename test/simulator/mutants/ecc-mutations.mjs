@@ -397,7 +397,7 @@ export const ECC_MUTATIONS = [
     name: 'place-taken-from-a-node-that-is-back',
     breaks: 'I15: an absent node keeps its positions for the whole waiting period',
     file: 'src/core/cluster/map/observations.ts',
-    find: 'if (replaceAfterMs === 0 || !isSilent(observed, nodeId)) return false;',
+    find: 'if (replaceAfterMs === 0) return false;',
     put: 'if (replaceAfterMs > 0) return true;',
   },
   {

@@ -13,7 +13,7 @@ export const EXCLUSION_SETTING = 'remove-slow-nodes';
 export const SLOW_CAUSES = ['network', 'cpu', 'disk'] as const;
 export type SlowCause = (typeof SLOW_CAUSES)[number];
 
-/** `flapping` means repeated removals for silence, and `link` a removal for a broken link. */
+/** `flapping` means repeated removals, and `link` a removal for several broken links. */
 export const CAUSES = [...SLOW_CAUSES, 'flapping', 'link'] as const;
 export type Cause = (typeof CAUSES)[number];
 

@@ -75,14 +75,16 @@ export function isIsolated(map: ClusterMap, observed: Observations, nodeId: Node
   return linkPlan(map, observed).isolated.has(nodeId);
 }
 
-/** Returns the other ends of the node's broken links, and whether the node is the end that leaves. */
+/** Returns the other ends of the node's late or broken links, and whether the node is the end that leaves. */
 export function brokenLinksOf(
   map: ClusterMap,
   observed: Observations,
   nodeId: NodeId,
 ): { readonly peers: readonly NodeId[]; readonly isVictim: boolean } {
-  const { broken, victims } = linkPlan(map, observed);
-  const ends = broken.filter((link) => link.includes(nodeId)).flat();
+  const { victims } = linkPlan(map, observed);
+  const ends = suspectLinks(observed)
+    .filter((link) => link.includes(nodeId))
+    .flat();
   return { peers: ends.filter((end) => end !== nodeId), isVictim: victims.has(nodeId) };
 }
 
@@ -128,6 +130,7 @@ function newLinkPlan(map: ClusterMap, observed: Observations): LinkPlan {
     return [
       Number(out === 1 && disconnected.some((link) => isOpen(link) && link.includes(nodeId))),
       Number(observed.nodes.get(nodeId)?.heartbeat.leaving === true),
+      Number(observed.excluded.has(nodeId)),
       peers.length,
       own.length,
       out,

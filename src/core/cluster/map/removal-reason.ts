@@ -25,8 +25,9 @@ export function removalReason(map: ClusterMap, observed: Observations, member: G
   const exclusion = exclusionOf(observed, member);
   if (exclusion !== undefined) return { text: `it is slow or on probation (cause: ${exclusion.cause})` };
   const { peers, isVictim } = brokenLinksOf(map, observed, nodeId);
-  if (peers.length > 0)
-    return { text: `its link to ${peers.join(', ')} is broken`, ...(isVictim && { incident: 'link' }) };
+  // With a single link the victim may be the healthy end, so only a relapse keeps it out.
+  const incident = peers.length > 1 ? 'link' : 'flapping';
+  if (peers.length > 0) return { text: `its link to ${peers.join(', ')} is broken`, ...(isVictim && { incident }) };
   const isFull = observed.nodes.get(nodeId)?.heartbeat.refillPaused === true;
   return { text: isFull ? 'it has too little memory for the resync' : 'its copy of the group is incomplete' };
 }

@@ -115,3 +115,10 @@ test('the link of a node with the longest heartbeat timeout breaks after twice t
   };
   expect([0, 1].map((ms) => victimAfter(2 * TIMINGS.linkTimeoutMs + ms))).toEqual([undefined, 'member']);
 });
+
+test('an excluded node that waits for a healthy one is the end that leaves', () => {
+  const member = incarnationOf(1);
+  const excluded = new Map([[member.nodeId, { ...member, cause: 'network', sinceMs: NOW } as const]]);
+  const observed = observe(MAP, 5, { 1: { report: waitingFor(4) } }, { excluded });
+  expect(linkVictim(MAP, groupOf(MAP), observed)).toEqual({ type: 'member', member });
+});

@@ -10,7 +10,8 @@ const reason = (changes: Parameters<typeof observe>[2], changed = {}): RemovalRe
 
 test('silence and a broken link are incidents', () => {
   expect(reason(SILENT)).toEqual({ text: 'it has sent no heartbeat for 800 ms', incident: 'flapping' });
-  expect(reason({ 4: { report: waitingFor(1) } })).toEqual({ text: 'its link to n4 is broken', incident: 'link' });
+  expect(reason({ 4: { report: waitingFor(1) } })).toEqual({ text: 'its link to n4 is broken', incident: 'flapping' });
+  expect(reason({ 1: { report: waitingFor(4, 5) } }).incident).toBe('link');
 });
 
 test('a restart, a stop, a stalled leader and the fault of a peer are not', () => {
