@@ -68,6 +68,7 @@ export class Prober {
     const { scheduler, needsPadding, send } = this.deps;
     const paddingBytes = link.sent === 0 && needsPadding(link.nodeId) ? PADDING_BYTES : 0;
     const sentMs = scheduler.nowMs();
+    if (!link.maySend(sentMs)) return;
     link.onSent(sentMs);
     send(link.nodeId, { sentMs, paddingBytes, isEcho: false });
   }

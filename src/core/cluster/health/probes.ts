@@ -3,11 +3,10 @@ import type { NodeId } from '../../../base/ids.js';
 import type { RoundTrips } from './health-messages.js';
 
 export const PROBED_PEERS = 2;
+/** This exceeds TCP's shortest retransmission timeout. */
+const REPEAT_MS = 500;
 
-/**
- * Returns a node of each of the next machines on a ring. Only one end probes a link: more packets would let TCP repair a
- * loss sooner than it does for a lone request.
- */
+/** Returns a node of each of the next machines on a ring. Only one end probes a link (see `maySend`). */
 export function probedPeers(self: NodeId, members: readonly NodeId[], machineOf: (node: NodeId) => string): NodeId[] {
   const nodes = [...new Set(members)].sort();
   const machines = [...new Set(nodes.map(machineOf))];
@@ -27,6 +26,7 @@ export class ProbedLink {
   sent = 0;
   private minMs = Infinity;
   private maxMs = 0;
+  private lastSentMs = 0;
   /** The time of the first probe since the last echo. */
   private waitingSinceMs: number | undefined;
 
@@ -34,7 +34,13 @@ export class ProbedLink {
     this.nodeId = nodeId;
   }
 
+  /** A further packet would reveal a loss to TCP, and shorten the delay that a lone request suffers. */
+  maySend(nowMs: number): boolean {
+    return this.waitingSinceMs === undefined || nowMs - this.lastSentMs >= REPEAT_MS;
+  }
+
   onSent(nowMs: number): void {
+    this.lastSentMs = nowMs;
     this.sent++;
     this.waitingSinceMs ??= nowMs;
   }

@@ -14,13 +14,14 @@ test.each([1, 2, 3, 4, 5, 6, 20])('each worker of %i machines has one link to ea
   }
 });
 
-test('an unanswered probe counts with its age in every round', () => {
+test('an unanswered probe holds back the next, and counts with its age in every round', () => {
   const link = new ProbedLink(N1);
   expect(link.take(0)).toBeUndefined();
   link.onSent(0);
   link.onEcho(0, 2);
   link.onSent(100);
-  link.onSent(200);
+  expect([link.maySend(599), link.maySend(600)]).toEqual([false, true]);
+  link.onSent(600);
   expect(link.take(1_000)).toMatchObject({ minMs: 2, maxMs: 900 });
   expect(link.take(2_000)).toMatchObject({ minMs: 1_900, maxMs: 1_900 });
 });
