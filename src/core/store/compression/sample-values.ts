@@ -17,6 +17,8 @@ const MAX_MISSES = 2_000;
 const MAX_SAMPLES = 10_000;
 /** With fewer hits per miss, the data counts as incompressible. Some random values pass for compressible by chance. */
 const MIN_HITS_PER_MISS = 0.01;
+/** Values of this length are probed a second time, without their first sixteenth. */
+const RECHECKED_BYTES = 256;
 
 /** A value, or a part of a collection or large string, with its key. */
 export interface SampledValue {
@@ -83,7 +85,13 @@ function sampleNear(store: SegmentStore, tag: number, deps: SamplingDeps): Sampl
   if (!partition.isReadable(cursor.location) || !readKeyOf(store, cursor.location, RECORD, FIRST)) return undefined;
   if (deps.isExcluded(FIRST.key())) return undefined;
   const key = copyBytes(FIRST.key());
-  if (RECORD.kind !== RECORD_FRAGMENT || RECORD.isCompressed) return { bytes: partition.contents.copyOf(RECORD), key };
+  if (RECORD.kind !== RECORD_FRAGMENT || RECORD.isCompressed) {
+    const bytes = partition.contents.copyOf(RECORD);
+    // A short header lets many random values pass the first probe, and a trial is expensive.
+    const isRandom =
+      !RECORD.isCompressed && bytes.length >= RECHECKED_BYTES && !looksCompressible(bytes, bytes.length >> 4);
+    return isRandom ? undefined : { bytes, key };
+  }
   // A large string is compressed in pages.
   const pageBytes = pageBytesOf(partition.table.layout);
   const from = pageBytes * Math.floor((deps.random() * RECORD.valueBytes) / pageBytes);

@@ -369,3 +369,11 @@ describe('a full store', () => {
     expect(store.follower.stateHash()).toBe(store.leader.stateHash());
   });
 });
+
+test('random values behind a short header are not sampled', () => {
+  const store = new CompressedStore();
+  for (let i = 0; i < 200; i++) store.set(`s${i}`, noise(i, KIB).fill(32, 0, 10));
+  let seed = 0;
+  const random = (): number => (seed = (seed + 0.617) % 1);
+  expect(sampleValues([store.segments], 10_000, { random, isExcluded: () => false })).toEqual([]);
+});
