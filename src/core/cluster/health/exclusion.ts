@@ -22,7 +22,9 @@ export function planExclusion(suspect: HealthRecord, context: ExclusionContext):
   if (setting(EXCLUSION_SETTING) === 'no') return 'disabled';
   const isOther = (nodeId: NodeId): boolean => machineOf(nodeId) !== machineOf(suspect.nodeId);
   const hasRival = !isExcluded(suspect) && rivals.some(isOther);
-  if (ecc === undefined) return hasRival || silent.some(isOther) ? 'other-node' : 'excluded';
+  // A leader may be well as soon as it has passed on its load, and must then keep its clients.
+  const isRecovering = !isExcluded(suspect) && suspect.goodRounds > 0;
+  if (ecc === undefined) return hasRival || isRecovering || silent.some(isOther) ? 'other-node' : 'excluded';
 
   const { map, observed } = ecc;
   const held = map.groups.filter(({ holders }) => holders.includes(suspect.nodeId));

@@ -13,6 +13,9 @@ const EXPLAINED_FACTOR = 4;
 /** A node that gets this much CPU time per second, and this share of its peers', is not starved. */
 const BUSY_CPU_MS = 300;
 const BUSY_PEER_SHARE = 0.8;
+/** A busy node with this multiple of its peers' CPU time has more traffic than they do. */
+const HOT_PEER_SHARE = 1.25;
+const STEADY_FACTOR = 1.5;
 /** One slow link does not show which end is at fault. */
 const MIN_LINKS = 2;
 
@@ -57,11 +60,15 @@ export function compareNodes(reports: Reports, machineOf: MachineOf): ReadonlyMa
     const jitterMs = byPeer.map(unexplainedJitterMs).sort((a, b) => b - a)[MIN_LINKS - 1];
     const delayMs = byPeer.length < MIN_LINKS ? 0 : median(byPeer.map(unexplainedDelayMs));
     const stall = outlierOf('cpu', lagMs, FLOORS_MS.lag, ofPeers('lagMs'));
+    const network =
+      outlierOf('network', delayMs, FLOORS_MS.roundTrip, ofLinks('minMs')) ??
+      outlierOf('network', jitterMs, FLOORS_MS.jitter, ofLinks('maxMs'));
+    // Distance gives a steady delay, whereas that of a queue varies.
+    const isSteady = own.every(({ minMs, maxMs }) => maxMs < STEADY_FACTOR * minMs);
     const outlier =
       (stall !== undefined && !isBusy(report, ofPeers('cpuMs')()) ? stall : undefined) ??
       outlierOf('disk', (flushMs ?? 0) - lagMs, FLOORS_MS.flush, ofPeers('flushMs')) ??
-      outlierOf('network', delayMs, FLOORS_MS.roundTrip, ofLinks('minMs')) ??
-      outlierOf('network', jitterMs, FLOORS_MS.jitter, ofLinks('maxMs'));
+      (network !== undefined && (isSteady || !mayFillLinks(report, ofPeers('cpuMs')())) ? network : undefined);
     return {
       latency: { nodeId, roundTripMs: median(byPeer.map(({ minMs }) => minMs)), jitterMs, lagMs, flushMs },
       outlier: otherMachines < MIN_LINKS ? undefined : outlier,
@@ -99,6 +106,11 @@ function isBusy({ lagMs, controlLagMs, cpuMs }: HealthReport, peerCpuMs = 0): bo
   // A long step of the main thread does not stop the control thread.
   const hasLongSteps = controlLagMs < lagMs / 2 && (cpuMs - peerCpuMs) * EXPLAINED_FACTOR >= lagMs;
   return hasLongSteps || cpuMs >= Math.max(BUSY_CPU_MS, BUSY_PEER_SHARE * peerCpuMs);
+}
+
+/** I91 d. */
+function mayFillLinks({ lagMs, cpuMs }: HealthReport, peerCpuMs = 0): boolean {
+  return lagMs > FLOORS_MS.lag || cpuMs >= Math.max(BUSY_CPU_MS, HOT_PEER_SHARE * peerCpuMs);
 }
 
 /** I91 b. */
