@@ -129,6 +129,13 @@ export const FEATURE_VERSIONS = {
   headroomReports: 11,
   /** Writes have IDs, and logs record their replies (docs/internals/exactly-once.md). */
   writeIds: 11,
+
+  /** Nodes send each other their subscriber counts (net/protocols/pubsub/subscriber-counts.ts). */
+  subscriberCounts: 12,
+  /** Wait queues let a registration change its position, so that blocked clients can share it (I95). */
+  sharedWaits: 12,
+  /** `cluster-port-events` is `local` by default. This depends on the version at which the cluster was founded. */
+  localEventsByDefault: 12,
 } as const;
 
 export type Feature = keyof typeof FEATURE_VERSIONS;

@@ -83,6 +83,11 @@ export const CLUSTER_VERSIONS = [
       'reshapes that continue without a node that cannot be replaced; dictionaries in value files; ' +
       'batches at their compressed size; training on all nodes and on imports; exactly-once writes',
   },
+  {
+    version: 12,
+    release: '0.7.0',
+    enables: 'subscriber counts in scripts; registrations that blocked clients share',
+  },
 ] as const satisfies readonly ClusterVersion[];
 
 export interface ClusterVersion {
