@@ -10,7 +10,7 @@ import { FieldSweeper } from '../actors/data/field-sweeper.js';
 import { WorkingMemory } from '../actors/data/working-memory.js';
 import { RpcServer } from '../actors/rpc-server.js';
 import type { ThreadActor } from '../actors/runtime/thread-actor.js';
-import { appliedVersion } from '../base/features.js';
+import { appliedVersion, featuresOf } from '../base/features.js';
 import type { Logger } from '../base/log.js';
 import { eventLoopScheduler } from '../base/scheduling/scheduler.js';
 import { failureTimeoutTicks } from '../core/cluster/discovery/discovery.js';
@@ -222,8 +222,10 @@ export class NodeParts implements ControlEventsDeps {
       dialer: this.security.dialer,
       logger: logger.child('pubsub'),
       watch,
+      features: () => featuresOf(service.appliedVersion),
       setKeyEvents: (letters, forwardToLeader) => this.admin.setKeyEvents(letters, forwardToLeader),
     });
+    this.scripts.engine.subscribers = this.pubSub;
     const onRefused = (): void => this.metrics.counter('refusedConnections', { reason: 'limit' }).add();
     const clients = new ConnectionLimit(config.connections.clients, config.connections.peers, onRefused);
     this.clientServer = new ClientServer(

@@ -28,6 +28,8 @@ export interface LiveSettings {
   readonly ownLimitBytes: number;
   /** The values that have been set for the cluster, and override those of the nodes. */
   readonly overrides: Readonly<Partial<Record<LiveSetting, string>>>;
+  /** Whether `cluster-port-events` is `local`. */
+  readonly hasLocalEvents: boolean;
   /** Calls `listener` after each change, until the returned function is called. */
   subscribe(listener: () => void): () => void;
   /** Returns why the setting cannot have this value, or undefined if it can. */

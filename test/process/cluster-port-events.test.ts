@@ -11,7 +11,7 @@ function connect(address: string): Redis {
 }
 
 eccScenario(
-  'with local events, the cluster ports together deliver an event once, and other messages each',
+  'in a new cluster, the cluster ports together deliver an event once, and other messages each',
   async (cluster) => {
     await cluster.startAll();
     const plans = cluster.founders.map((id) => cluster.planOf(id));
@@ -25,14 +25,16 @@ eccScenario(
     }
     const redis = connect(cluster.planOf('n1').redis);
     await redis.config('SET', 'notify-keyspace-events', 'E$');
-    await redis.set('before', 1);
-    await waitFor('all ports have the event', () => received.length === 6);
-    await redis.config('SET', 'cluster-port-events', 'local');
     await redis.set('after', 1);
     await waitFor('the plain ports have the event', () => count('redis after') === 3);
     await redis.publish('news', 'end');
     await waitFor('the cluster ports have the later message', () => count('redisCluster end') === 3);
     expect(count('redisCluster after')).toBe(1);
+    await redis.config('SET', 'cluster-port-events', 'all');
+    await redis.set('last', 1);
+    await waitFor('all cluster ports have the event', () => count('redisCluster last') === 3);
+    for (const key of ['a', 'b', 'c', 'd'])
+      expect(await redis.eval("return redis.call('publish', 'news', 1)", 1, key)).toBe(6);
   },
   { mode: 'ecc', nodes: 3, code: { k: 2, m: 1 } },
 );

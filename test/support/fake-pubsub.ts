@@ -1,11 +1,21 @@
 /** Provides Pub/Sub and blocking waits for a fake node. A change of its key event setting takes effect immediately. */
+import { featuresOf } from '../../src/base/features.js';
 import { NULL_LOGGER } from '../../src/base/log.js';
+import { NEWEST_CLUSTER_VERSION } from '../../src/core/cluster/cluster-version.js';
 import { KeyWatch } from '../../src/core/store/watch/key-watch.js';
 import { PubSub, type PubSubDeps } from '../../src/net/protocols/pubsub/pubsub.js';
 import { PLAIN } from '../../src/net/security/dialer.js';
 
 export function newPubSub(topology: PubSubDeps['topology'], ownAddress = '', watch = new KeyWatch()): PubSub {
   const setKeyEvents = (letters: string): Promise<void> => Promise.resolve(pubSub.notifications.onSetting(letters));
-  const pubSub = new PubSub({ topology, ownAddress, watch, setKeyEvents, dialer: PLAIN, logger: NULL_LOGGER });
+  const pubSub = new PubSub({
+    topology,
+    ownAddress,
+    watch,
+    setKeyEvents,
+    features: () => featuresOf(NEWEST_CLUSTER_VERSION),
+    dialer: PLAIN,
+    logger: NULL_LOGGER,
+  });
   return pubSub;
 }

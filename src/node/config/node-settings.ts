@@ -69,6 +69,7 @@ export class NodeSettings implements LiveSettings {
   private readonly memory: LiveMemoryRules;
   private readonly compressionRules: CompressionRules & { isOn: boolean };
   private isCompressionDefault = false;
+  private areLocalEventsDefault = false;
   private readonly own: OwnSettings;
   private readonly propose: Propose;
   private readonly map: () => ClusterMap | undefined;
@@ -118,12 +119,20 @@ export class NodeSettings implements LiveSettings {
       compression: this.compressionRules.isOn ? 'on' : 'off',
       'pause-expiry': this.overrides['pause-expiry'] ?? 'no',
       'remove-slow-nodes': this.overrides['remove-slow-nodes'] ?? 'yes',
-      'cluster-port-events': this.overrides['cluster-port-events'] ?? 'all',
+      'cluster-port-events': this.hasLocalEvents ? 'local' : 'all',
     };
+  }
+
+  get hasLocalEvents(): boolean {
+    const setting = this.overrides['cluster-port-events'];
+    return setting === undefined ? this.areLocalEventsDefault : setting === 'local';
   }
 
   /** Adopts the cluster's defaults and overrides. Call it before the store receives the events that follow in the log. */
   onView(view: SettingsView): void {
+    // An upgrade does not change the default. Raft mode has one primary, so its clients get no duplicates.
+    this.areLocalEventsDefault =
+      this.own.ecc !== undefined && featuresOf(view.foundingVersion ?? 0).localEventsByDefault;
     this.isCompressionDefault = compressesByDefault(view, this.own.ecc?.persist === 'off');
     this.compressionRules.isOn = this.isCompressing;
     this.onRegistry(view.registry?.entries);

@@ -17,7 +17,7 @@ import type { KvAnswer } from '../../service/ask.js';
 import type { LiveSettings } from '../../service/live-settings.js';
 import type { NumberedPage } from '../../service/numbered-scan.js';
 import type { Tracker } from '../../service/tracking/tracked-keys.js';
-import type { Wait } from '../../service/waiting/waits.js';
+import type { Wait } from '../../service/waiting/blocked-wait.js';
 import type { Backups } from '../backup/backups.js';
 import { OrderedRequests } from '../ordering/ordered-requests.js';
 import type { Libraries } from '../program/library.js';
@@ -249,8 +249,7 @@ export class RedisClient {
   get listening(): Subscriptions {
     this.subscriptions ??= new Subscriptions({
       broker: this.node.broker,
-      hasLocalEvents: () =>
-        this.node.serverMode === 'cluster' && this.node.settings.overrides['cluster-port-events'] === 'local',
+      hasLocalEvents: () => this.node.serverMode === 'cluster' && this.node.settings.hasLocalEvents,
       authContext: this.authContext,
       protocol: () => this.protocol,
       push: (bytes) => this.connection.push(bytes),

@@ -26,7 +26,7 @@ import { databaseNumber, UPGRADE_PENDING_ERROR } from '../definition/database-nu
 import { checkElementSizes } from '../definition/element-size.js';
 import { failureReply } from '../definition/error-replies.js';
 import { type ScriptScope, textOf } from '../program/program.js';
-import type { PublishedMessage } from '../program/published.js';
+import type { KnownSubscribers, PublishedMessage } from '../program/published.js';
 import { OK, type Reply, replyBytes } from '../resp/replies.js';
 import type { DeliveryQuota } from '../spec/delivery-quota.js';
 import { type CommandContext, isPaced } from '../spec/handler.js';
@@ -72,6 +72,7 @@ export interface ExecutorDeps {
   readonly refusesNewCommands: boolean;
   /** Collects published messages for the caller to send on. Undefined if the caller cannot. */
   readonly published: PublishedMessage[] | undefined;
+  readonly subscribers: KnownSubscribers | undefined;
   /** Collects keyspace events. Undefined if there are no subscribers. */
   readonly events: KeyEvent[] | undefined;
   readonly onWrite: OnWrite;
@@ -358,13 +359,14 @@ export class Executor implements CommandContext, Keyspace, KeyListener {
     return OK;
   }
 
-  /** Queues a message and replies 0, since the number of recipients is not known yet. */
+  /** Queues a message and replies with the number of its subscribers. */
   private publish(name: string, args: readonly Buffer[]): Reply {
-    const { published, isReadOnly } = this.deps;
+    const { published, subscribers, isReadOnly } = this.deps;
     if (isReadOnly) throw new CommandError(READ_ONLY);
     if (published === undefined) throw new CommandError('ERR This Redis command is not allowed from script');
-    published.push({ isSharded: name === 'spublish', channel: arg(args, 0), data: arg(args, 1) });
-    return 0;
+    const [isSharded, channel] = [name === 'spublish', arg(args, 0)];
+    published.push({ isSharded, channel, data: arg(args, 1) });
+    return subscribers?.receiversOf(isSharded, channel, (bytes) => this.charge(bytes)) ?? 0;
   }
 }
 

@@ -13,6 +13,12 @@ export interface PublishedMessage {
   readonly data: Uint8Array;
 }
 
+/** The subscriptions of the cluster, as the node that runs a script knows them. */
+export interface KnownSubscribers {
+  /** @param onWork Receives the approximate number of bytes that are compared. */
+  receiversOf(isSharded: boolean, channel: Uint8Array, onWork: (bytes: number) => void): number;
+}
+
 /** No reply begins with this byte. */
 const MESSAGES_TAG = 0;
 

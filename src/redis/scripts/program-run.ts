@@ -20,7 +20,7 @@ import type { ExecutorDeps, Meter } from '../executor/executor.js';
 import { KeyLists } from '../executor/key-lists.js';
 import { MemoryClaim } from '../executor/memory-claim.js';
 import { encodeLimitUnused, type Program, textOf, TOO_LARGE_FOR_STEP } from '../program/program.js';
-import type { PublishedMessage } from '../program/published.js';
+import type { KnownSubscribers, PublishedMessage } from '../program/published.js';
 import { onlyPushes, withWokenKeys } from '../program/woken-keys.js';
 import { DeliveryQuota } from '../spec/delivery-quota.js';
 import { errorText } from './lua-replies.js';
@@ -33,6 +33,7 @@ export interface EngineDeps {
   readonly log: ScriptLog;
   /** The subscribers to key changes on this node. */
   readonly watch: KeyWatch | undefined;
+  readonly subscribers: KnownSubscribers | undefined;
   readonly features: Features;
   readonly isExpiryPaused: () => boolean;
   /** Compiles a long script for later runs in one step, if it fits their cache. */
@@ -120,6 +121,7 @@ export class ProgramRun {
       isReadOnly: readsOnly,
       refusesNewCommands: false,
       published: undefined,
+      subscribers: undefined,
       events: this.events,
       onWrite: this.claim.forList(),
       onKeyUsed: (command, key) => this.checkReservation(command, key, count === 1),
@@ -154,6 +156,7 @@ export class ProgramRun {
       isReadOnly: readsOnly || flags?.includes('no-writes') === true,
       refusesNewCommands: !this.features.valkey9Commands,
       published: mayPublish === true ? published : undefined,
+      subscribers: this.engine.subscribers,
       events: this.events,
       onWrite: this.claim.forScript(flags),
       onKeyUsed: (command, key) => this.checkReservation(command, key, false),

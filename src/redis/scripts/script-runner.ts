@@ -27,6 +27,7 @@ import { executeSingle } from '../executor/single-command.js';
 import type { ScriptLimits } from '../lua/machine.js';
 import { programName } from '../program/program-name.js';
 import { textOf } from '../program/program.js';
+import type { KnownSubscribers } from '../program/published.js';
 import { checkSourceSize, MAX_COMPILED_BYTES, maxSourceBytes } from './compiled-scripts.js';
 import { compileErrorText, LuaRuntime } from './lua-runtime.js';
 import { OneStepRun } from './one-step-run.js';
@@ -38,6 +39,7 @@ import { UnstagedRun } from './unstaged-run.js';
 
 export class ScriptRunner implements ScriptEngine, EngineDeps {
   watch: KeyWatch | undefined;
+  subscribers: KnownSubscribers | undefined;
   /** Returns the cluster version as this node knows it, which decides the stored forms that are written. */
   clusterVersion: () => number = () => FIRST_CLUSTER_VERSION;
   isExpiryPaused: () => boolean = () => false;

@@ -39,6 +39,8 @@ export interface Ticket {
   readonly reserves?: 'pop' | 'move' | undefined;
 }
 
+export type Position = Pick<Ticket, 'id' | 'sinceMs'>;
+
 /** With `present`, the client is woken for a key that has just been written. With `left`, it is not in the queue. */
 export type WakeReason = 'present' | 'unknown' | 'left';
 
@@ -50,8 +52,13 @@ export const PUSHER = 'pusher';
 
 /** A node's wait queues as one node reaches them over one link. Calls arrive in order. */
 export interface WaitQueueOwner {
-  /** Joins the queue, or reports that the last wake-up found nothing. Resolves when the client is woken or has left. */
+  /**
+   * Joins the queue, or reports that the last wake-up found nothing. A changed `sinceMs` declines that wake-up instead
+   * (I95). Resolves when the client is woken or has left.
+   */
   untilWoken(ticket: Ticket): Promise<WakeReason>;
+  /** Gives tickets new start times. They take effect with the wake-up that is declined next. */
+  reposition(positions: readonly Position[]): void;
   leave(id: number): void;
 }
 
@@ -72,13 +79,13 @@ const MAX_HELD_PUSHES = 4;
 interface HeldPush {
   /** The numbers of the first wake-up that sees the push, and of the one by which all its waiters have had one. */
   readonly firstWake: number;
-  readonly lastWake: number;
+  lastWake: number;
   readonly release: () => void;
 }
 
 interface QueueEntry {
   readonly queue: WaitQueue;
-  readonly sinceMs: number;
+  sinceMs: number;
   /** When it joined, on this node's monotonic clock. */
   readonly joinedAtMs: number;
   readonly reserves: Ticket['reserves'];
@@ -122,11 +129,18 @@ export class WaitQueues {
         entry.wake = wake;
         entries.set(ticket.id, entry);
         if (known === undefined) entry.queue.add(entry, ticket.isBack);
+        else if (sinceMs !== entry.sinceMs) entry.queue.onDeclined(entry, sinceMs);
         else entry.queue.onFoundNothing(entry);
         onActivity();
       });
     const untilWoken = (ticket: Ticket): Promise<WakeReason> =>
       ticket.kind === PUSHER ? this.untilServed(ticket.key) : join(ticket);
+    const reposition = (positions: readonly Position[]): void => {
+      for (const { id, sinceMs } of positions) {
+        const entry = entries.get(id);
+        if (entry !== undefined) entry.sinceMs = sinceMs;
+      }
+    };
     const close = (): void => {
       // Its consumers are skipped until they have been removed.
       from.isLate = true;
@@ -134,7 +148,7 @@ export class WaitQueues {
       for (const entry of entries.values()) removals.add(() => entry.queue.remove(entry));
       entries.clear();
     };
-    return { untilWoken, leave, close };
+    return { untilWoken, reposition, leave, close };
   }
 
   private async untilServed(key: Uint8Array): Promise<WakeReason> {
@@ -245,6 +259,14 @@ class WaitQueue implements KeyWatcher {
       this.releasePushes(({ firstWake }) => firstWake <= this.wakeCount);
     }
     this.advance();
+  }
+
+  onDeclined(entry: QueueEntry, sinceMs: number): void {
+    entry.sinceMs = sinceMs;
+    this.entries.sort((one, other) => one.sinceMs - other.sinceMs);
+    if (this.hold?.entry !== entry) return this.wakeSoon();
+    for (const push of this.pushes) push.lastWake++;
+    this.wakeNext();
   }
 
   remove(entry: QueueEntry): void {

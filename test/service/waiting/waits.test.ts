@@ -3,8 +3,9 @@ import { beforeEach, expect, test } from 'vitest';
 import { BUDGET_MS } from '../../../src/base/scheduling/work-queue.js';
 import { KeyWatch } from '../../../src/core/store/watch/key-watch.js';
 import { TopologyUpdates } from '../../../src/service/topology.js';
+import type { AttemptOutcome, Wait } from '../../../src/service/waiting/blocked-wait.js';
 import { WaitQueues } from '../../../src/service/waiting/wait-queues.js';
-import { type AttemptOutcome, type Wait, Waits } from '../../../src/service/waiting/waits.js';
+import { Waits } from '../../../src/service/waiting/waits.js';
 import { raftTopology } from '../../support/topology.js';
 import { VirtualScheduler } from '../../support/virtual-scheduler.js';
 

@@ -2,6 +2,7 @@
 import { fromLatin1 } from '../../../src/base/bytes.js';
 import { DcacheError } from '../../../src/base/errors.js';
 import { ALWAYS, type KvRequest } from '../../../src/core/store/requests.js';
+import type { Wait } from '../../../src/service/waiting/blocked-wait.js';
 import type { WaitQueueOwner } from '../../../src/service/waiting/wait-queues.js';
 import { asStaged } from '../as-staged.js';
 import type { SimNode } from '../node.js';
@@ -50,6 +51,48 @@ function clientsOf(sim: Director, key: string, delayMs = 20): (command: string) 
     }).outcome;
 }
 
+/** A node whose clients repeat one BLPOP on A. While `stall` is pending, it receives no wake-ups. */
+class IdleNode {
+  stall: Promise<void> | undefined;
+  private readonly sim: Director;
+  private readonly node: QueueNode;
+
+  constructor(sim: Director, queues: WaitQueueOwner) {
+    const link: WaitQueueOwner = {
+      ...queues,
+      untilWoken: (ticket) => queues.untilWoken(ticket).finally(() => this.stall),
+    };
+    this.sim = sim;
+    this.node = new QueueNode(processOf(sim.primary(A)), () => link);
+  }
+
+  private readonly take = async (): Promise<'nothing' | { result: unknown }> => {
+    const [result] = (await this.sim.exec(`blpop ${A} 0`)) ?? [];
+    return result === null ? 'nothing' : { result };
+  };
+
+  async block(): Promise<Wait<unknown>> {
+    const { sim, take, node } = this;
+    const sharing = { name: 'blpop', member: '' };
+    const request = {
+      keys: [KEY],
+      kind: 'list',
+      sinceMs: sim.world.time.nowMs,
+      reserves: 'pop',
+      take,
+      sharing,
+    } as const;
+    const wait = node.waits.tryResume(request) ?? node.waits.begin(request);
+    await sim.pass(20);
+    return wait;
+  }
+
+  async timeOut(wait: Wait<unknown>): Promise<unknown> {
+    await this.node.waits.timeOut(wait, null, this.sim.world.time.nowMs, this.take);
+    return wait.outcome;
+  }
+}
+
 export const RESERVATION_SCENARIOS: Record<string, Scenario> = inBothModes({
   'requests follow a push that wakes a client': async (sim) => {
     const block = clientsOf(sim, A);
@@ -75,6 +118,31 @@ export const RESERVATION_SCENARIOS: Record<string, Scenario> = inBothModes({
     await sim.exec(`rpush ${A} job`);
     const lengths = await sim.exec(`llen ${C}`, `llen ${B}`, `llen ${A}`);
     sim.expect('I56: an element is seen only at the end of its chain', lengths, [1, 0, 0]);
+  },
+
+  'idle workers take over registrations': async (sim) => {
+    const { lines } = new QueueNode(processOf(sim.primary(A)), () => undefined);
+    const [here, there] = [new IdleNode(sim, lines.open()), new IdleNode(sim, lines.open())];
+    const early: Wait<unknown>[] = [];
+    for (let i = 0; i < 8; i++) early.push(await here.block());
+    const waits = [await there.block()];
+    for (const wait of early) await here.timeOut(wait);
+    for (const node of [here, there, here, here]) waits.push(await node.block());
+    await sim.ask(sim.primary(A), programOf([`rpush ${A} 0 1 2 3 4`]));
+    sim.expect('I56: no request sees a reserved element', !(await finds(sim, sim.follower, LENGTH)));
+    for (const [i, { outcome }] of waits.entries())
+      sim.expect('I95: the order is that of the waits', await outcome, [A, String(i)]);
+
+    await sim.pass(1_100);
+    sim.expect('I95: spare registrations expire', processOf(sim.primary(A)).watch.consumersOf(KEY), 0);
+    for (const wait of [await here.block(), await here.block()]) await here.timeOut(wait);
+    here.stall = sim.pass(500);
+    await sim.exec(`rpush ${A} job`);
+    sim.expect('I95: a wait ends with nil only if its keys were empty', await here.timeOut(await here.block()), [
+      A,
+      'job',
+    ]);
+    await here.stall;
   },
 
   'a woken client hangs': async (sim) => {

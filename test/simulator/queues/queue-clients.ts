@@ -12,7 +12,7 @@ import { DcacheError } from '../../../src/base/errors.js';
 import type { Prng } from '../../../src/base/prng.js';
 import { ALWAYS } from '../../../src/core/store/requests.js';
 import { primaryOfKey } from '../../../src/service/topology.js';
-import type { AttemptOutcome } from '../../../src/service/waiting/waits.js';
+import type { AttemptOutcome } from '../../../src/service/waiting/blocked-wait.js';
 import { checkLinearizability } from '../../checker/check.js';
 import { HistoryRecorder } from '../../checker/recorder.js';
 import { pause } from '../administrator.js';

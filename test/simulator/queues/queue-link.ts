@@ -3,7 +3,13 @@
  * or a message is sent across a network partition.
  */
 import type { Prng } from '../../../src/base/prng.js';
-import type { Ticket, WakeReason, WaitQueueOwner, WaitQueues } from '../../../src/service/waiting/wait-queues.js';
+import type {
+  Position,
+  Ticket,
+  WakeReason,
+  WaitQueueOwner,
+  WaitQueues,
+} from '../../../src/service/waiting/wait-queues.js';
 import type { CallEndpoint } from '../call.js';
 import { Hop } from '../hop.js';
 import type { Network } from '../network.js';
@@ -49,6 +55,10 @@ export class QueueLink implements WaitQueueOwner {
         });
       this.send(this.outbound, () => void this.owner.untilWoken(ticket).then(answer));
     });
+  }
+
+  reposition(positions: readonly Position[]): void {
+    this.send(this.outbound, () => this.owner.reposition(positions));
   }
 
   leave(id: number): void {

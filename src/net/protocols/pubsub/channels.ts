@@ -13,7 +13,9 @@ const STEP_BYTES = 64 * 1024;
 const ITEM_BYTES = 256;
 
 /** The kind of a subscription. Sharded channels have their own namespace, and no pattern matches them. */
-export type Subject = 'channel' | 'pattern' | 'shard';
+export type Subject = (typeof SUBJECTS)[number];
+/** The indexes are the numbers on the wire. */
+export const SUBJECTS = ['channel', 'pattern', 'shard'] as const;
 
 /** A published message. Subscribers must not retain its bytes, which may be reused. */
 export class Message {

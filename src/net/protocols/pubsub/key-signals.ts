@@ -84,6 +84,9 @@ export class KeySignals {
           return owner
             .untilWoken(request.ticket)
             .then((outcome) => ({ numbers: [Number(outcome !== 'left'), Number(outcome === 'present')], names: [] }));
+        case 'reposition':
+          owner.reposition(request.positions);
+          return NOTHING;
         case 'leave':
           owner.leave(request.number);
           return NOTHING;

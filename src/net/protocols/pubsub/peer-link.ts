@@ -5,7 +5,7 @@
  * unknown who received the messages in flight.
  */
 import { realScheduler } from '../../../platform/system/real-timers.js';
-import type { Ticket, WakeReason, WaitQueueOwner } from '../../../service/waiting/wait-queues.js';
+import type { Position, Ticket, WakeReason, WaitQueueOwner } from '../../../service/waiting/wait-queues.js';
 import { type Frame, LinkFault, unexpectedFrame } from '../../link/frame.js';
 import { clientDialHandshake, type ClientIdentity } from '../../link/handshake.js';
 import { type LinkTimings, Link, type LinkProtocol, type LinkEnd } from '../../link/link.js';
@@ -158,6 +158,10 @@ export class PeerLink implements LinkProtocol, WaitQueueOwner {
   async untilWoken(ticket: Ticket): Promise<WakeReason> {
     const [isWoken, isPresent] = (await this.ask({ type: 'turn', ticket }))?.numbers ?? [];
     return isWoken !== 1 ? 'left' : isPresent === 1 ? 'present' : 'unknown';
+  }
+
+  reposition(positions: readonly Position[]): void {
+    void this.ask({ type: 'reposition', positions });
   }
 
   leave(number: number): void {

@@ -4,11 +4,11 @@ import { writeByteStrings, type ByteWriter } from '../../../base/byte-writer.js'
 import { DcacheError, isErrorCode } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import type { InterestChange } from '../../../service/tracking/interest.js';
-import type { Ticket } from '../../../service/waiting/wait-queues.js';
+import type { Position, Ticket } from '../../../service/waiting/wait-queues.js';
 import { decodeItems } from '../../link/frame.js';
 import { FrameCollector } from '../../link/frame-collector.js';
 import type { LinkLimits } from '../../link/link.js';
-import { Message, type Subject } from './channels.js';
+import { Message, type Subject, SUBJECTS } from './channels.js';
 
 export type PubSubRequest =
   /** Delivers a message to all subscribers at the receiving node. The reply is their number. */
@@ -20,12 +20,21 @@ export type PubSubRequest =
     }
   /** Asks for the number of subscribers of each name. */
   | { readonly type: 'count'; readonly subject: Subject; readonly names: readonly Uint8Array[] }
+  /** Sets the sender's number of subscribers of each name, for as long as this link is up. From cluster version 12 on. */
+  | {
+      readonly type: 'subscribed';
+      readonly subject: Subject;
+      readonly names: readonly Uint8Array[];
+      readonly counts: readonly number[];
+    }
   /** Asks for the names that have subscribers. */
   | { readonly type: 'names'; readonly subject: Subject }
   /** Answered once the node at `address`, which has subscribers, receives what is published at the receiver. */
   | { readonly type: 'hear'; readonly address: string }
   /** Waits as with a WaitQueueOwner. The reply is whether the client is woken and, optionally, whether the key exists. */
   | { readonly type: 'turn'; readonly ticket: Ticket }
+  /** Moves tickets within their queues. From cluster version 12 on. */
+  | { readonly type: 'reposition'; readonly positions: readonly Position[] }
   /** Leaves the queue. `number` is that of a ticket. */
   | { readonly type: 'leave'; readonly number: number }
   /**
@@ -75,8 +84,9 @@ const TYPES = [
   'untrack',
   'prefixes',
   'changed',
+  'subscribed',
+  'reposition',
 ] as const;
-const SUBJECTS = ['channel', 'pattern', 'shard'] as const;
 /** The index shares a byte with `isBack`, which is its lowest bit. */
 const RESERVES = [undefined, 'pop', 'move'] as const;
 
@@ -153,6 +163,14 @@ function writeRequest(writer: ByteWriter, request: PubSubRequest): ByteWriter {
       return writer.uint8(Number(request.isSharded)).lengthAndBytes(request.channel).lengthAndBytes(request.data);
     case 'count':
       return writeByteStrings(writer.uint8(SUBJECTS.indexOf(request.subject)), request.names);
+    case 'subscribed':
+      writeByteStrings(writer.uint8(SUBJECTS.indexOf(request.subject)), request.names);
+      for (const count of request.counts) writer.varint(count);
+      return writer;
+    case 'reposition':
+      writer.varint(request.positions.length);
+      for (const { id, sinceMs } of request.positions) writer.varint(id).varint(sinceMs);
+      return writer;
     case 'names':
       return writer.uint8(SUBJECTS.indexOf(request.subject));
     case 'hear':
@@ -193,6 +211,14 @@ function readRequest(reader: ByteReader): PubSubRequest {
       };
     case 'count':
       return { type, subject: readSubject(reader), names: readNames(reader) };
+    case 'subscribed': {
+      const [subject, names] = [readSubject(reader), readNames(reader)];
+      return { type, subject, names, counts: names.map(() => reader.varint()) };
+    }
+    case 'reposition': {
+      const length = readCount(reader);
+      return { type, positions: Array.from({ length }, () => ({ id: reader.varint(), sinceMs: reader.varint() })) };
+    }
     case 'names':
       return { type, subject: readSubject(reader) };
     case 'hear':
@@ -216,7 +242,7 @@ function readRequest(reader: ByteReader): PubSubRequest {
     case 'leave':
       return { type, number: reader.varint() };
     default:
-      throw new MalformedBytes('a question of an unknown type');
+      throw new MalformedBytes('a request of an unknown type');
   }
 }
 

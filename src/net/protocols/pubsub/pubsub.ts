@@ -4,7 +4,9 @@
  *
  * Invariant: when a subscription is confirmed, every node that is up has a link to the subscriber's node. Everything
  * published from then on therefore reaches the subscriber, and the messages of one publisher arrive in order and at
- * most once. Links are opened on the first message or the first subscription, so a cluster with neither pays nothing.
+ * most once. Those nodes also know of the subscription (subscriber-counts.ts).
+ *
+ * Links are opened on the first message or the first subscription, so a cluster with neither pays nothing.
  * An unreachable node is retried, and no client waits for it. Nor does any wait for a node that is excluded as slow.
  *
  * A node that could not deliver a message reports the gap on its next link, and the receiver disconnects the subscribers
@@ -12,6 +14,7 @@
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { DcacheError } from '../../../base/errors.js';
+import type { Features } from '../../../base/features.js';
 import type { Logger } from '../../../base/log.js';
 import { clientWork } from '../../../base/scheduling/scheduler.js';
 import { nowMs } from '../../../platform/system/real-timers.js';
@@ -19,7 +22,7 @@ import type { Connected } from '../../../service/reports/activity/connected-clie
 import type { Link, LinkProtocol } from '../../link/link.js';
 import { LinkPool } from '../../link/link-pool.js';
 import type { Dialer } from '../../security/dialer.js';
-import { Channels, Message, type Subject, type Subscriber } from './channels.js';
+import { Channels, Message, type Subject, type Subscriber, SUBJECTS } from './channels.js';
 import { type KeyResponder, KeySignals, type KeySignalsDeps } from './key-signals.js';
 import { Notifications } from './notifications.js';
 import { PeerLink } from './peer-link.js';
@@ -27,6 +30,7 @@ import { type Answer, GAP, type PubSubRequest, NOTHING } from './pubsub-requests
 import { PubSubResponder } from './responder.js';
 import { mayUseChannel } from './rights.js';
 import { SendWindow, WINDOW_BYTES } from './send-window.js';
+import { SubscriberCounts } from './subscriber-counts.js';
 
 /** The backoff before an unreachable node is retried. */
 const PAUSE_MS = 500;
@@ -35,10 +39,14 @@ const PAUSE_MS = 500;
  * longer than this for a link.
  */
 const LINK_CHECK_MS = 1_000;
+/** A request with subscriber counts ends at this size, counting `NAME_BYTES` extra for each name. */
+const COUNTS_BYTES = 64 * 1024;
+const NAME_BYTES = 64;
 
 export interface PubSubDeps extends KeySignalsDeps {
   readonly dialer: Dialer;
   readonly logger: Logger;
+  readonly features: () => Features;
   /** Proposes the setting if this node is the Raft leader; otherwise calls `forwardToLeader` with the leader's client address, or fails. */
   readonly setKeyEvents: (letters: string, forwardToLeader?: (leader: string) => Promise<void>) => Promise<void>;
 }
@@ -51,6 +59,11 @@ export class PubSub {
   private readonly links = new LinkPool(nowMs, (address) => this.dial(address));
   /** The nodes that have a link to this node. */
   private readonly inboundLinks = new Map<string, Link>();
+  private readonly ownCounts = new SubscriberCounts();
+  /** The counts of this node, and of each node that has a link to it. */
+  private readonly allCounts = new Set([this.ownCounts]);
+  /** The links over which all counts of this node have been sent, or are being sent. */
+  private readonly syncedLinks = new WeakSet<PeerLink>();
   /** The number of inbound links so far, and its value when each subscriber was first confirmed. */
   private inboundCount = 0;
   private readonly confirmedAt = new WeakMap<Subscriber, number>();
@@ -75,6 +88,8 @@ export class PubSub {
     topology.listen(() => {
       this.addresses = undefined;
       this.excluded = topology.current.excluded ?? [];
+      // A node that has just started needs the counts before it runs scripts.
+      this.syncCounts();
     });
     this.notifications = new Notifications(watch, (channel, data) => void this.publish(false, channel, data));
     this.keys = new KeySignals(deps, this.links, this.window);
@@ -106,12 +121,61 @@ export class PubSub {
   async subscribe(subject: Subject, names: readonly Uint8Array[], subscriber: Subscriber): Promise<void> {
     for (const name of names) this.local.add(subject, name, subscriber);
     const linksReady = this.ensureInboundLinks((address) => !this.links.hasFailed(address));
+    const announced = this.announce(subject, names);
+    this.checkLater();
     if (linksReady !== undefined) await Promise.race([linksReady, pause(LINK_CHECK_MS, undefined, { ref: false })]);
+    await announced;
     if (!this.confirmedAt.has(subscriber)) this.confirmedAt.set(subscriber, this.inboundCount);
   }
 
   unsubscribe(subject: Subject, names: readonly Uint8Array[], subscriber: Subscriber): void {
     for (const name of names) this.local.remove(subject, name, subscriber);
+    void this.announce(subject, names);
+  }
+
+  /** Returns the number of subscriptions in the cluster that match the channel, without asking other nodes. */
+  receiversOf(isSharded: boolean, channel: Uint8Array, onWork: (bytes: number) => void): number {
+    let receivers = 0;
+    for (const counts of this.allCounts) receivers += counts.receiversOf(isSharded, channel, onWork);
+    return receivers;
+  }
+
+  /** The memory that the subscriber counts take at this node. */
+  get countsBytes(): number {
+    return [...this.allCounts].reduce((sum, { bytes }) => sum + bytes, 0);
+  }
+
+  /** Resolves when all reachable nodes have the current counts of these names. */
+  private async announce(subject: Subject, names: readonly Uint8Array[]): Promise<void> {
+    for (const name of names) this.ownCounts.set(subject, name, this.local.count(subject, name));
+    if (!this.deps.features().subscriberCounts) return;
+    for (const request of this.countRequests(subject, names)) await this.broadcast(request);
+  }
+
+  /** Sends all counts over each new link. Requests carry current totals, so they may interleave with announcements. */
+  private syncCounts(): void {
+    if (this.local.isEmpty || !this.deps.features().subscriberCounts) return;
+    for (const link of this.others.flatMap((address) => this.links.to(address) ?? []))
+      if (!this.syncedLinks.has(link)) void this.sendAllCounts(link);
+  }
+
+  private async sendAllCounts(link: PeerLink): Promise<void> {
+    this.syncedLinks.add(link);
+    // Announcements skip a link until it is established.
+    if (!(await link.probe())) return;
+    for (const subject of SUBJECTS)
+      for (const request of this.countRequests(subject, this.local.names(subject)))
+        if ((await link.ask(request)) === undefined) return;
+  }
+
+  private *countRequests(subject: Subject, all: readonly Uint8Array[]): Generator<PubSubRequest> {
+    let [start, bytes] = [0, 0];
+    for (const [i, { length }] of all.entries()) {
+      if ((bytes += NAME_BYTES + length) < COUNTS_BYTES && i < all.length - 1) continue;
+      const names = all.slice(start, i + 1);
+      [start, bytes] = [i + 1, 0];
+      yield { type: 'subscribed', subject, names, counts: names.map((name) => this.local.count(subject, name)) };
+    }
   }
 
   /**
@@ -163,16 +227,19 @@ export class PubSub {
     this.links.resetBackoff(from);
     const linkNumber = ++this.inboundCount;
     const keys = this.keys.respondTo(from, link);
+    const counts = new SubscriberCounts();
+    this.allCounts.add(counts);
+    this.syncCounts();
     return new PubSubResponder({
       link,
       // A node that keeps to its window is always read, so that its other requests do not wait for deliveries.
       maxPendingBytes: 2 * WINDOW_BYTES,
-      answer: (request) => this.answer(request, keys, linkNumber),
+      answer: (request) => this.answer(request, keys, counts, linkNumber),
       onClosed: (fault) => {
         keys.close();
+        this.allCounts.delete(counts);
         if (this.inboundLinks.get(from) === link) this.inboundLinks.delete(from);
         if (fault !== undefined) this.deps.logger.warn({ peer: from, cause: fault.message }, 'a link was dropped');
-        if (!this.local.isEmpty) this.checkLater();
       },
     });
   }
@@ -190,7 +257,12 @@ export class PubSub {
     for (const link of [...this.links.stop(), ...this.inboundLinks.values()]) link.close();
   }
 
-  private answer(request: PubSubRequest, keys: KeyResponder, linkNumber: number): Answer | Promise<Answer> {
+  private answer(
+    request: PubSubRequest,
+    keys: KeyResponder,
+    counts: SubscriberCounts,
+    linkNumber: number,
+  ): Answer | Promise<Answer> {
     switch (request.type) {
       case 'publish': {
         const { isSharded, channel, data } = request;
@@ -200,6 +272,9 @@ export class PubSub {
       }
       case 'count':
         return { numbers: request.names.map((name) => this.local.count(request.subject, name)), names: [] };
+      case 'subscribed':
+        request.names.forEach((name, i) => counts.set(request.subject, name, request.counts[i] ?? 0));
+        return NOTHING;
       case 'names':
         return { numbers: [], names: this.local.names(request.subject) };
       case 'hear':
@@ -280,7 +355,6 @@ export class PubSub {
   private ensureInboundLinks(isTarget: (address: string) => boolean): Promise<unknown> | undefined {
     const unlinked = this.others.filter((address) => !this.inboundLinks.has(address));
     if (unlinked.length === 0) return undefined;
-    this.checkLater();
     const request: PubSubRequest = { type: 'hear', address: this.deps.ownAddress };
     const links = unlinked.filter(isTarget).flatMap((address) => this.links.to(address) ?? []);
     return Promise.all(links.map((link) => link.unlessSilent(link.ask(request))));
@@ -290,7 +364,10 @@ export class PubSub {
     if (this.linkCheck !== undefined || this.closed) return;
     this.linkCheck = setTimeout(() => {
       this.linkCheck = undefined;
-      if (!this.local.isEmpty) void this.ensureInboundLinks(() => true);
+      if (this.local.isEmpty) return;
+      void this.ensureInboundLinks(() => true);
+      this.syncCounts();
+      this.checkLater();
     }, LINK_CHECK_MS).unref();
   }
 }

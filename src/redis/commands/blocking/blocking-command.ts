@@ -4,9 +4,10 @@ import { DcacheError } from '../../../base/errors.js';
 import { clientWork } from '../../../base/scheduling/scheduler.js';
 import { isStorableKey } from '../../../core/store/request-checks.js';
 import { probeOf } from '../../../core/store/watch/reservations.js';
+import type { AttemptOutcome, Wait } from '../../../service/waiting/blocked-wait.js';
 import { WAKE_UP } from '../../../service/waiting/shared-reads.js';
 import type { Ticket } from '../../../service/waiting/wait-queues.js';
-import type { AttemptOutcome } from '../../../service/waiting/waits.js';
+import type { Check, Sharing, WaitRequest } from '../../../service/waiting/waits.js';
 import { DISCONNECTED, type RedisClient } from '../../client/redis-client.js';
 import {
   type Command,
@@ -40,6 +41,11 @@ const MAX_MS = 2 ** 31 - 1;
 const NOTHING = ['*-1\r\n', '$-1\r\n', '_\r\n'].map((text) => Buffer.from(text));
 const NULL_ARRAY: Reply = { type: 'null-array' };
 const TIMED_OUT: Reply = { type: 'null-array' };
+/** An idle Redis checks timeouts at this interval. */
+const TIMEOUT_RESOLUTION_MS = 100;
+const NO_KEY = Buffer.alloc(0);
+/** The name of a command with more keys would take too long to build. */
+const MAX_SHARED_KEYS = 1_024;
 const shareTypeCheck = readSharing<boolean>();
 
 export function blockingCommand(group: CommandGroup, row: BlockingRow): Command {
@@ -82,7 +88,8 @@ export function blockingCommand(group: CommandGroup, row: BlockingRow): Command 
         return reply === undefined || isWrongType(reply) ? runHandler(client, command, argsForKey(args, key)) : reply;
       };
       const reserves = client.node.service.features.reservations ? (sourceKeys ? 'move' : 'pop') : undefined;
-      return popOrBlock(client, keys, { waitMs, group, kind: group, reserves, attempt, take });
+      const words = [command.name, ...argsForKey(args, NO_KEY)];
+      return popOrBlock(client, keys, { waitMs, group, kind: group, reserves, attempt, take, words });
     },
   });
   return command;
@@ -102,41 +109,75 @@ interface Waiting extends Pick<Ticket, 'reserves'> {
    * waiting.
    */
   readonly needsKeys?: true;
+  /** With the keys, these identify equal commands. Undefined for a command that shares nothing with others. */
+  readonly words: readonly (string | Buffer)[] | undefined;
+  readonly consumer?: string;
   /**
    * Runs the command on all its keys without blocking.
    * @param yields Whether it may return YIELDED.
+   * @param consumers Further consumers whose seen time it updates.
    */
-  readonly attempt: (yields: boolean) => Promise<Reply>;
+  readonly attempt: (yields: boolean, consumers?: readonly string[]) => Promise<Reply>;
   readonly take: (key: Buffer) => Promise<Reply>;
 }
 
 export async function popOrBlock(client: RedisClient, keys: readonly Buffer[], waiting: Waiting): Promise<Reply> {
   // The duration of the first attempt depends on the route to the key, and must not affect the order of waiters.
   const sinceMs = Date.now();
-  const first = await attemptOutcome(waiting.attempt(true), waiting);
-  let reply = typeof first === 'object' ? first.result : await waitInQueue(client, keys, waiting, sinceMs);
+  const { waits } = client.node.pubSub;
+  const { kind = '', reserves, needsKeys: takesFromAll } = waiting;
+  const take: WaitRequest<Reply>['take'] = (key, isPresent) =>
+    (isPresent && reserves ? popImmediately : popIfAvailable)(client, Buffer.from(key), waiting);
+  const request = { keys, kind, sinceMs, reserves, take, takesFromAll, sharing: sharingOf(client, keys, waiting) };
+  // Another client's check is not ordered after this connection's earlier writes.
+  if (request.sharing !== undefined) await client.requests.runAsBarrier(() => Promise.resolve());
+  const resumed = waits.tryResume(request);
+  const first = resumed === undefined ? await attemptOutcome(waiting.attempt(true), waiting) : 'nothing';
+  const waitMs = resumed === undefined ? waiting.waitMs : alignedTimeoutMs(waiting.waitMs);
+  let reply =
+    typeof first === 'object'
+      ? first.result
+      : await waitInQueue(client, keys, { ...waiting, waitMs }, resumed ?? waits.begin(request));
   // A client gets a nil reply only after a check has confirmed that the keys are empty.
   if (reply === TIMED_OUT && first === 'unsure') reply = await waiting.attempt(false);
   return reply !== DISCONNECTED && isNullReply(reply) ? NULL_ARRAY : reply;
+}
+
+/** Extends a timeout slightly, so that idle workers share event-loop iterations. */
+function alignedTimeoutMs(waitMs: number): number {
+  const resolutionMs = Math.min(waitMs / 20, TIMEOUT_RESOLUTION_MS);
+  return Math.ceil(waitMs + resolutionMs - ((performance.now() + waitMs) % resolutionMs));
+}
+
+function sharingOf(client: RedisClient, keys: readonly Buffer[], waiting: Waiting): Sharing | undefined {
+  const { words, waitMs, consumer = '' } = waiting;
+  const { node, authContext } = client;
+  if (words === undefined || waitMs > MAX_MS || keys.length > MAX_SHARED_KEYS) return undefined;
+  if (authContext.mustWait || !node.service.features.sharedWaits) return undefined;
+  const texts = words.map((word) => word.toString('latin1'));
+  const names = keys.map((key) => key.toString('latin1')).sort();
+  const user = [authContext.isUnrestricted(), authContext.user?.name];
+  return { name: JSON.stringify([node.serverMode, user, texts, names]), member: consumer };
 }
 
 async function waitInQueue(
   client: RedisClient,
   keys: readonly Buffer[],
   waiting: Waiting,
-  sinceMs: number,
+  wait: Wait<Reply>,
 ): Promise<Reply> {
   const { pubSub, service } = client.node;
-  const { waitMs, kind = '', reserves } = waiting;
-  const wait = pubSub.waits.begin({
-    keys,
-    kind,
-    sinceMs,
-    reserves,
-    take: (key, isPresent) =>
-      (isPresent && reserves ? popImmediately : popIfAvailable)(client, Buffer.from(key), waiting),
-  });
-  const onTimeout = (): void => clientWork.enqueue(WAKE_UP, () => wait.stop(TIMED_OUT));
+  const { waitMs, kind } = waiting;
+  const check: Check<Reply> = (consumers) =>
+    waiting.attempt(false, consumers).then(
+      (reply) => (isNullReply(reply) ? 'nothing' : { result: reply }),
+      (error: unknown) => {
+        const outcome = errorOutcome(error, kind !== undefined);
+        return outcome === 'unsure' ? { result: failureReply(error, kind !== undefined) } : outcome;
+      },
+    );
+  const onTimeout = (): void =>
+    clientWork.enqueue(WAKE_UP, () => void pubSub.waits.timeOut(wait, TIMED_OUT, Date.now(), check));
   const timer = waitMs > MAX_MS ? undefined : setTimeout(onTimeout, waitMs);
   const removeAclListener = service.access.listen(() => {
     try {
@@ -208,7 +249,7 @@ function errorOutcome(error: unknown, takes: boolean): AttemptOutcome<Reply> {
   return { result: failureReply(error, takes) };
 }
 
-function isNullReply(reply: Reply): boolean {
+export function isNullReply(reply: Reply): boolean {
   if (typeof reply !== 'object' || reply === null || !('type' in reply)) return reply === null;
   return reply.type === 'null-array' || (reply.type === 'encoded' && NOTHING.some((none) => none.equals(reply.bytes)));
 }

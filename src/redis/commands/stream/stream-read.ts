@@ -1,6 +1,6 @@
 /** Implements XREAD and XREADGROUP, which read new stream entries and may block. */
 import { LIMITS } from '../../../base/limits.js';
-import { ITEMS_PER_SLICE, mapPaced, type Paced } from '../../../base/paced.js';
+import { forEachPaced, ITEMS_PER_SLICE, mapPaced, type Paced } from '../../../base/paced.js';
 import { decodeValues } from '../../../core/store/collections/hash-answers.js';
 import { nameOf } from '../../../core/store/databases.js';
 import { isStorableKey } from '../../../core/store/request-checks.js';
@@ -23,7 +23,7 @@ import {
 import { runHandler } from '../../exec/run-command.js';
 import type { Reply } from '../../resp/replies.js';
 import type { CommandContext } from '../../spec/handler.js';
-import { popOrBlock } from '../blocking/blocking-command.js';
+import { isNullReply, popOrBlock } from '../blocking/blocking-command.js';
 import { readSharing } from '../blocking/share-read.js';
 import { entryReply } from './stream-commands.js';
 import { readId } from './stream-id.js';
@@ -39,11 +39,15 @@ interface ReadOptions {
   /** The positions of the option BLOCK and of its value among the arguments. */
   readonly blockAt: readonly number[];
   readonly group?: readonly [name: Buffer, consumer: Buffer];
+  /** The consumers of all GROUP options. Redis uses only the last; a shared check (I95) names its clients in the others. */
+  readonly consumers: readonly Buffer[];
   readonly isSettled: boolean;
 }
 
 /** A read that finds nothing records the consumer's seen time only if the stored one is older, because that is a write. */
 const SEEN_RESOLUTION_MS = 20;
+const GROUP = Buffer.from('group');
+const PARALLEL_READS = 64;
 
 /** Returns the index of the argument after STREAMS, or undefined if there is no STREAMS. */
 function streamsArgumentIndex(args: readonly Buffer[]): number | undefined {
@@ -68,6 +72,7 @@ function parseReadOptions(name: string, args: readonly Buffer[]): ReadOptions {
   let group: ReadOptions['group'];
   let isSettled = false;
   const blockAt: number[] = [];
+  const consumers: Buffer[] = [];
   for (let i = 0; i < at - 1; i++) {
     const option = word(args, i);
     if (option === 'count') count = Math.max(0, integer(arg(args, ++i))) || Infinity;
@@ -77,8 +82,10 @@ function parseReadOptions(name: string, args: readonly Buffer[]): ReadOptions {
       if (!/^-?\d{1,18}$/.test(text)) throw new CommandError('ERR timeout is not an integer or out of range');
       if (Number(text) < 0) throw new CommandError('ERR timeout is negative');
       waitMs = Number(text) || Infinity;
-    } else if (name === 'xreadgroup' && option === 'group') group = [arg(args, ++i), arg(args, ++i)];
-    else if (name === 'xreadgroup' && option === 'noack') isSettled = true;
+    } else if (name === 'xreadgroup' && option === 'group') {
+      group = [arg(args, ++i), arg(args, ++i)];
+      consumers.push(group[1]);
+    } else if (name === 'xreadgroup' && option === 'noack') isSettled = true;
     else throw syntaxError();
   }
   const half = (args.length - at) / 2;
@@ -89,7 +96,7 @@ function parseReadOptions(name: string, args: readonly Buffer[]): ReadOptions {
     throw new CommandError('ERR Missing GROUP option for XREADGROUP');
   }
   const [keys, ids] = [args.slice(at, at + half), args.slice(at + half)];
-  return { keys, ids, idsAt: at + half, count, waitMs, blockAt, ...(group && { group }), isSettled };
+  return { keys, ids, idsAt: at + half, count, waitMs, blockAt, ...(group && { group }), consumers, isSettled };
 }
 
 function checkId(id: string, isGroupRead: boolean): void {
@@ -196,6 +203,11 @@ function* readGroup(context: CommandContext, args: readonly Buffer[]): Paced<Rep
     // The retries of a blocked client carry BLOCK. They must not write, since each write wakes the clients that wait for the stream.
     if (options.blockAt.length === 0 && Math.abs(nowMs - consumer.seenMs) >= SEEN_RESOLUTION_MS)
       consumer.seenMs = nowMs;
+    if (options.blockAt.length > 0)
+      yield* forEachPaced(
+        options.consumers.slice(0, -1),
+        (name) => (consumerOf(context, stream, group, name).seenMs = nowMs),
+      );
     if (entries.length > 0) consumer.seenMs = nowMs;
     if (entries.length > 0 && isNew && !options.isSettled) consumer.activeMs = nowMs;
     group.save();
@@ -271,13 +283,15 @@ async function resolveLastIds(
   options: ReadOptions,
 ): Promise<Buffer[]> {
   const words = [...args];
-  for (const [i, id] of options.ids.entries()) {
-    if (id.toString('latin1') !== '$' || options.group !== undefined) continue;
+  const resolve = async (id: Buffer, i: number): Promise<void> => {
+    if (id.toString('latin1') !== '$' || options.group !== undefined) return;
     const hash = { type: 'fields', names: [STATE_NAME], of: 'stream' } as const;
     const answer = await requests.execute({ type: 'get', key: arg(options.keys, i), hash });
     const state = answer.type === 'get' ? decodeValues(answer.value, 1)[0] : null;
     words[options.idsAt + i] = Buffer.from(idText(lastIdIn(state)));
-  }
+  };
+  for (let start = 0; start < options.ids.length; start += PARALLEL_READS)
+    await Promise.all(options.ids.slice(start, start + PARALLEL_READS).map((id, i) => resolve(id, start + i)));
   return words;
 }
 
@@ -300,13 +314,34 @@ function readCommand(row: CommandRow): Command {
       const words = await resolveLastIds(client, args, options);
       const attempt = async (): Promise<Reply> => runHandler(client, command, withoutBlock(words));
       const take = async (): Promise<Reply> => runHandler(client, command, words);
+      const storable = keys.filter(isStorableKey);
       // The consumers of a group share its entries, and every other reader gets all of them.
-      const shared = (): Promise<Reply> => shareRead(client, withoutBlock(words), attempt);
-      const reads =
-        group === undefined
-          ? { attempt: shared, take: shared }
-          : ({ attempt, take, kind: `group ${group[0].toString('latin1')}`, needsKeys: true } as const);
-      return popOrBlock(client, keys.filter(isStorableKey), { waitMs, group: 'stream', ...reads });
+      if (group === undefined) {
+        const shared = (): Promise<Reply> => shareRead(client, withoutBlock(words), attempt);
+        return popOrBlock(client, storable, { waitMs, group: 'stream', attempt: shared, take: shared, words });
+      }
+      // Across partitions, each consumer would cost a round trip, so the streams are checked one by one.
+      const attemptFor = async (consumers: readonly string[]): Promise<Reply> => {
+        const head = consumers.flatMap<Buffer>((name) => [GROUP, group[0], Buffer.from(name, 'latin1')]);
+        head.push(...words.slice(0, options.idsAt - keys.length));
+        for (const key of keys) {
+          const reply = await runHandler(client, command, [...head, key, arg(options.ids, 0)]);
+          if (!isNullReply(reply)) return reply;
+        }
+        return byStream([]);
+      };
+      const kind = `group ${group[0].toString('latin1')}`;
+      const isShareable = options.consumers.length === 1 && options.ids.every((id) => id.toString('latin1') === '>');
+      return popOrBlock(client, storable, {
+        waitMs,
+        group: 'stream',
+        kind,
+        needsKeys: true,
+        attempt: (_, consumers) => (consumers === undefined ? attempt() : attemptFor(consumers)),
+        take,
+        words: isShareable ? [kind, String(waitMs)] : undefined,
+        consumer: group[1].toString('latin1'),
+      });
     },
   });
   return command;

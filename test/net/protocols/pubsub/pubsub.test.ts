@@ -99,6 +99,28 @@ test('a subscriber on any node receives messages published on any other, in orde
   expect((await a.pubSub.names('pattern')).map(String)).toEqual([String(Uint8Array.from(Buffer.from('n*')))]);
 });
 
+test('every node knows the confirmed subscriptions, until they end or their node stops', async () => {
+  const { start } = await cluster(3);
+  const [a, b] = [await start(0), await start(1)];
+  const known = ({ pubSub }: FakeNode, isSharded = false): number =>
+    pubSub.receiversOf(isSharded, CHANNEL, () => undefined);
+  const many = new Received();
+  await a.pubSub.subscribe(
+    'channel',
+    [...Array.from({ length: 5_000 }, (_, i) => Buffer.from(`c${i}`)), CHANNEL],
+    many,
+  );
+  await listen(a, 'shard');
+  await listen(b, 'pattern', Buffer.from('n*'));
+  await listen(b, 'pattern', Buffer.from('n'));
+  expect([known(a), known(b), known(b, true)]).toEqual([2, 2, 1]);
+  const c = await start(2);
+  await waitFor('the new node has the counts', () => known(c) === 2);
+  a.pubSub.unsubscribe('channel', [CHANNEL], many);
+  await b.stop();
+  await waitFor('the counts have fallen', () => known(a) + known(c) === 0);
+});
+
 test('a confirmed subscriber misses nothing, even at a node that has just returned', async () => {
   const { start } = await cluster(2);
   const a = await start(0);

@@ -285,3 +285,26 @@ test('the readers of a stream share one read for each protocol', async () => {
   // Readers whose first wake-up is still in progress form further groups.
   expect(requests).toBeLessThan(20);
 });
+
+test.each([
+  ['BRPOP a b 0.05', 'RPUSH b job'],
+  ['BZPOPMIN a b 0.05', 'ZADD b 1 job'],
+  ['XREAD BLOCK 50 STREAMS s 0', 'XADD s * job 1'],
+  ['XREADGROUP GROUP g NAME BLOCK 50 STREAMS s >', 'XADD s * job 1'],
+])('idle workers that repeat %s share their requests, and are served by %s', async (poll, push) => {
+  await other.ask('XGROUP', 'CREATE', 's', 'g', '0', 'MKSTREAM');
+  const workers = await Promise.all(Array.from({ length: 40 }, () => port.connect()));
+  const pollAll = (): Promise<string[]> =>
+    Promise.all(workers.map((each, i) => each.ask(...poll.replace('NAME', `worker${i}`).split(' '))));
+  // The first round registers the workers, and so does one after a stall of the machine.
+  for (let requests = Infinity; requests >= 10;) {
+    await other.ask('XGROUP', 'DELCONSUMER', 's', 'g', 'worker39');
+    requests = 0;
+    intercept = () => void requests++;
+    expect(new Set(await pollAll())).toEqual(new Set(['*-1\r\n']));
+  }
+  expect((await other.ask('XINFO', 'CONSUMERS', 's', 'g')).includes('worker39')).toBe(poll.includes('NAME'));
+  await worker.ask(...push.split(' '));
+  const replies = await pollAll();
+  expect(replies.filter((reply) => reply.includes('job'))).toHaveLength(poll.startsWith('XREAD ') ? 40 : 1);
+});
