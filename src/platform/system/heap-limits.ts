@@ -31,9 +31,12 @@ export interface V8Control {
   nowMs(): number;
 }
 
-/** Only full collections clear a weak reference. A `PerformanceObserver` would also allocate an entry for every scavenge. */
+/**
+ * V8 allocates symbols in the old generation, so only a full collection frees one. From Node 26 on, a scavenge would
+ * finalize an object. A `PerformanceObserver` would allocate an entry for every scavenge.
+ */
 const sentinels = new FinalizationRegistry<() => void>((listener) => {
-  sentinels.register({}, listener);
+  sentinels.register(Symbol(), listener);
   listener();
 });
 
@@ -41,7 +44,7 @@ export const THIS_THREAD: V8Control = {
   setFlag: setFlagsFromString,
   youngGenerationBytes: () =>
     getHeapSpaceStatistics().find((space) => space.space_name === 'new_space')?.space_size ?? 0,
-  onFullCollection: (listener) => sentinels.register({}, listener),
+  onFullCollection: (listener) => sentinels.register(Symbol(), listener),
   nowMs: () => performance.now(),
 };
 

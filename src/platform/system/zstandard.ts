@@ -3,7 +3,7 @@
  * dictionaries, which no binding on npm offers without a download or a compiler. The binaries come from the optional
  * package @cloudpss/zstd, whose addons export the library for Linux (glibc and musl) and macOS, on x64 and arm64.
  *
- * Everywhere else it uses Node's own Zstandard if that takes dictionaries, and otherwise zstd-codec, a WebAssembly build
+ * Everywhere else it uses Node's own Zstandard if that is recent enough, and otherwise zstd-codec, a WebAssembly build
  * of libzstd from 2018. Both read and write the same format, but are much slower, and train dictionaries without
  * entropy tables.
  */
@@ -44,7 +44,7 @@ export async function loadZstandard({
   } catch (error) {
     const problem = reasonOf(error).split('\n')[0] ?? '';
     const zlib = load('node:zlib') as Partial<NodeZlib>;
-    if (takesDictionaries(zlib)) return new NodeZstandard(zlib, level, problem);
+    if (freesContexts(process.versions.node) && takesDictionaries(zlib)) return new NodeZstandard(zlib, level, problem);
     const { ZstdCodec } = load('zstd-codec') as { ZstdCodec: { run(onReady: (codec: WasmCodec) => void): void } };
     const codec = await new Promise<WasmCodec>((resolve) => ZstdCodec.run(resolve));
     return new WasmZstandard(codec, level, problem);
@@ -273,7 +273,16 @@ const LEVEL_PARAMETER = 100;
 /** Node takes a second step if the output fills its chunk, and allows no smaller chunk than this. */
 const SPARE_CHUNK_BYTES = 64;
 
-/** Releases before 22.19 and 24.6 ignore the option. */
+/**
+ * Earlier releases may keep each call's context until a garbage collection, which its memory does not trigger
+ * (nodejs/node#61717).
+ */
+function freesContexts(release: string): boolean {
+  const [major = 0, minor = 0] = release.split('.').map(Number);
+  return major >= 26 || (major === 24 && minor >= 16);
+}
+
+/** A runtime that lacks the option ignores it. */
 function takesDictionaries(zlib: Partial<NodeZlib>): zlib is NodeZlib {
   const dictionary = Uint8Array.from({ length: 256 }, (_, i) => i);
   return (zlib.zstdCompressSync?.(dictionary, { dictionary }).length ?? Infinity) < dictionary.length / 2;

@@ -57,14 +57,16 @@ test('the old generation may grow further only while full collections are freque
   expect(relaxed).toEqual([...[100, 50, 25, 20].map(growth), '']);
 });
 
-test('the real V8 reports one full collection after another', () => {
+test('the real V8 reports one full collection after another, and no scavenge', () => {
   const module = new URL('../../../dist/platform/system/heap-limits.js', import.meta.url).href;
   const program = `
     const { THIS_THREAD } = await import(${JSON.stringify(module)});
     let count = 0;
     THIS_THREAD.onFullCollection(() => count++);
+    for (let i = 0; i < 10; i++) { gc({ type: 'minor' }); await new Promise(setImmediate); }
+    console.log(count);
     for (let i = 0; i < 1000 && count < 3; i++) { gc(); await new Promise(setImmediate); }
     console.log(count >= 3);`;
   const output = execFileSync(process.execPath, ['--expose-gc', '--input-type=module', '-e', program]);
-  expect(output.toString()).toBe('true\n');
+  expect(output.toString()).toBe('0\ntrue\n');
 });

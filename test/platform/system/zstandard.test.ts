@@ -35,10 +35,10 @@ test('the native library loads here, and WebAssembly names the reason why it rep
   expect(WASM.nativeProblem).toContain('koffi-is-missing');
 });
 
-test("Node's own library is the fallback only where it takes dictionaries", async () => {
+test("Node's own library is the fallback only where it takes dictionaries and frees its contexts", async () => {
   const [major = 0, minor = 0] = process.versions.node.split('.').map(Number);
-  const takesDictionaries = major > 24 || (major === 24 && minor >= 6) || (major === 22 && minor >= 19);
-  expect(FALLBACK.name).toBe(takesDictionaries ? 'node' : 'wasm');
+  const isUsable = major >= 26 || (major === 24 && minor >= 16);
+  expect(FALLBACK.name).toBe(isUsable ? 'node' : 'wasm');
   const ignoring = { zstdCompressSync: (value: Uint8Array) => value };
   expect((await loadZstandard({ load: (name) => (name === 'node:zlib' ? ignoring : withoutKoffi(name)) })).name).toBe(
     'wasm',
@@ -85,6 +85,13 @@ describe.each(LIBRARIES)('%s', (_, library) => {
       if (seed === 100) library.freeMemory();
       expect(Buffer.compare(compressor.decompress(stored, 0, stored.length), value)).toBe(0);
     }
+  });
+
+  test('keeps no memory of its calls until the next garbage collection', () => {
+    const compressor = compressorOf(library, noise(1, 65_000));
+    const before = process.memoryUsage.rss();
+    for (let i = 0; i < 1_000; i++) compressor.compress(new Uint8Array(500), Infinity);
+    expect(process.memoryUsage.rss() - before).toBeLessThan(64 * 2 ** 20);
   });
 
   test('compresses with an empty dictionary', () => {
