@@ -2,11 +2,12 @@
  * Sends single attempts of requests. It gives writes their IDs, resolves those whose reply is lost
  * (docs/internals/exactly-once.md), and stops waiting for nodes that have fallen silent.
  */
+import { copyBytes } from '../base/bytes.js';
 import { asDcacheError, DcacheError } from '../base/errors.js';
 import { IndexedSet } from '../base/indexed-set.js';
 import { keyInSlot } from '../base/slots.js';
 import { decodeResolution, needsRelease, recordRequest, withWriteId } from '../core/store/completions/completions.js';
-import type { WriteAttempt } from '../core/store/completions/write-ids.js';
+import type { WriteAttempt, WriteId } from '../core/store/completions/write-ids.js';
 import { type KvReply, type KvRequest, mayChange } from '../core/store/requests.js';
 import { UnresponsiveAddress } from '../net/grpc/channel.js';
 import { nowMs, queueMicrotask, setTimeout } from '../platform/system/real-timers.js';
@@ -14,6 +15,8 @@ import type { Connections } from './connections.js';
 import { type NodeClient, SILENCE } from './node-client.js';
 
 const RELEASE_TIMEOUT_MS = 1_000;
+/** Each new connection has new streams. The records of the oldest are left to expire. */
+const MAX_USED_STREAMS = 1_024;
 
 export interface Attempted {
   readonly request: KvRequest;
@@ -47,6 +50,8 @@ export class Attempts<Call extends Attempted> {
   private readonly open = new IndexedSet<Attempt<Call>>();
   /** The writes whose resolution begins in the next microtask. */
   private readonly suspects: { attempt: Attempt<Call>; write: WriteAttempt }[] = [];
+  /** The highest answered sequence number of each stream, and a key of each log that it has written to. */
+  private readonly usedStreams = new Map<number, { sequence: number; readonly keys: Map<number, Uint8Array> }>();
   private isWatching = false;
 
   constructor(deps: AttemptsDeps<Call>) {
@@ -68,6 +73,32 @@ export class Attempts<Call extends Attempted> {
     );
   }
 
+  /** Frees the client's records on the nodes. No write may be in flight or follow. Never rejects. */
+  async releaseAll(): Promise<void> {
+    const releases = [...this.usedStreams].flatMap(([stream, { sequence, keys }]) =>
+      [...keys.values()].map((key) =>
+        this.release({ stream, sequence, acknowledged: sequence + 1, action: 'release' }, key),
+      ),
+    );
+    await Promise.all(releases);
+  }
+
+  /** If the release fails, the record is acknowledged or expires like any other. */
+  private release(id: WriteId, key: Uint8Array): Promise<unknown> {
+    return this.deps.execute(recordRequest('release', id, key), RELEASE_TIMEOUT_MS).catch(asDcacheError);
+  }
+
+  /** A stream that began before the topology was known has records in several logs. */
+  private noteRecord(call: Call, { stream, sequence }: WriteId): void {
+    const { usedStreams } = this;
+    let used = usedStreams.get(stream);
+    if (used === undefined) usedStreams.set(stream, (used = { sequence, keys: new Map() }));
+    if (usedStreams.size > MAX_USED_STREAMS) usedStreams.delete(usedStreams.keys().next().value ?? stream);
+    used.sequence = Math.max(used.sequence, sequence);
+    const log = this.deps.connections.logOf(call.request);
+    if (!used.keys.has(log)) used.keys.set(log, copyBytes(keyOf(call)));
+  }
+
   private onFailure(attempt: Attempt<Call>, error: DcacheError): void {
     const isLost = error.code === 'OUTCOME_UNKNOWN' && attempt.call.signal?.aborted !== true;
     if (isLost) this.suspect(attempt);
@@ -81,14 +112,9 @@ export class Attempts<Call extends Attempted> {
     attempt.state = 'ended';
     this.open.delete(attempt);
     write?.finish();
-    if (
-      write !== undefined &&
-      !(outcome instanceof DcacheError) &&
-      needsRelease(outcome) &&
-      node.carries(call.request, write.id)
-    ) {
-      // If the release fails, the record is acknowledged or expires like any other.
-      void this.deps.execute(recordRequest('release', write.id, keyOf(call)), RELEASE_TIMEOUT_MS).catch(asDcacheError);
+    if (write !== undefined && !(outcome instanceof DcacheError) && node.carries(call.request, write.id)) {
+      this.noteRecord(call, write.id);
+      if (needsRelease(outcome)) void this.release(write.id, keyOf(call));
     }
     this.deps.onOutcome(call, node, outcome);
   }

@@ -131,6 +131,7 @@ export class Requester {
 
   private async drain(): Promise<void> {
     if (this.inProgress > 0) await new Promise<void>((resolve) => (this.onIdle = resolve));
+    await this.attempts.releaseAll();
     this.connections.close();
   }
 

@@ -140,10 +140,11 @@ test('a flush has no ID in ecc mode', async () => {
   expect(actionsAt(first)).toEqual([undefined]);
 });
 
-test('the record of a large reply is released before the client closes', async () => {
+test('the record of a large reply is released at once, and its stream when the client closes', async () => {
   const { first, client } = await start(never);
   first.answer = ({ type }) => (type === 'set' ? { ...DONE, old: Buffer.alloc(40_000) } : unrecorded());
   await client.set('a', '1', { getOld: true });
   await client.close();
-  expect(actionsAt(first)).toEqual(['execute', 'release']);
+  expect(actionsAt(first)).toEqual(['execute', 'release', 'release']);
+  expect(first.received.map(({ writeId }) => writeId?.acknowledged)).toEqual([0, 0, 1]);
 });
