@@ -121,6 +121,7 @@ export const GATE = [
   'process/backup',
   'process/ecc-persistence',
   'process/request-costs',
+  'process/retained-memory',
   'process/ecc-survival',
   'process/tls',
   'redis-clients/differential/differential',

@@ -33,6 +33,10 @@ export class ByteWriter {
     this.bytes = typeof initial === 'number' ? new Uint8Array(Math.max(16, initial)) : initial;
   }
 
+  get capacity(): number {
+    return this.bytes.length;
+  }
+
   uint8(value: number): this {
     if (this.length + 1 > this.bytes.length) this.grow(1);
     this.bytes[this.length++] = value;

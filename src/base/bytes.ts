@@ -17,6 +17,25 @@ export function copyBytes(bytes: Uint8Array): Uint8Array<ArrayBuffer> {
   return new Uint8Array(bytes);
 }
 
+/** Works like `copyBytes`. The result of `Buffer.from` would keep a slab of Node's pool alive. */
+export function copyBuffer(bytes: Uint8Array): Buffer {
+  const copy = Buffer.alloc(bytes.length);
+  copy.set(bytes);
+  return copy;
+}
+
+/** Returns copies that share memory only with each other. */
+export function copyBuffers(parts: readonly Uint8Array[]): Buffer[] {
+  const { buffer } = concatBytes(parts);
+  let end = 0;
+  return parts.map(({ length }) => Buffer.from(buffer, (end += length) - length, length));
+}
+
+/** Returns a copy of Latin-1 text. A substring would keep its whole source alive. */
+export function copyText(text: string): string {
+  return toLatin1(fromLatin1(text));
+}
+
 /** Up to this length, copying byte by byte is faster than creating a view. */
 const BYTEWISE_BYTES = 256;
 

@@ -85,6 +85,8 @@ export const LIMITS = {
   maxScriptListBytes: 512 * KIB,
   /** Limits the script sources that a node caches for EVALSHA. The latest one is always kept. */
   maxScriptTextBytes: 32 * MIB,
+  /** Limits the estimated memory of compiled scripts in the same way. */
+  maxCompiledScriptBytes: 32 * MIB,
   /** A value above this size is transferred in pieces: on a Session, between nodes, and in the logs of both modes. */
   largeValueBytes: 1 * MIB,
   /** The maximum size of a compression dictionary. A larger one compressed no better in measurements. */
@@ -110,6 +112,8 @@ export const LIMITS = {
   workingMemoryBytes: 32 * MIB,
   /** The budget for pipelines that are read ahead, and again for what stalled clients hold (I68 f, g). */
   clientBufferBytes: 64 * MIB,
+  /** The lowest limit per node for each kind of connection state, such as subscriptions (retained-memory.ts). */
+  minClientStateBytes: 64 * MIB,
   /** Limits the input that is buffered for one client while it reads no replies. */
   maxPipelineBytes: 257 * MIB,
   /** A client below this rate is stalled. It has this long before it may be dropped for the memory that it holds. */
@@ -195,7 +199,7 @@ export const LIMITS = {
    */
   maxTrackedKeys: 100_000,
   maxTrackedPrefixes: 256,
-  /** Limits the estimated size of one node's table of tracked keys and their clients. */
+  /** Limits the estimated size of one node's table of tracked keys and, separately, of those that it watches as a primary. */
   maxTrackedBytes: 64 * MIB,
   /**
    * The maximum number of users in a cluster. All users are in the metadata of every snapshot, and are sent to the main
@@ -315,6 +319,8 @@ export const LIMITS = {
   maxRecordedReplyBytes: 1.5 * MIB,
   /** The completion records of one log. A transfer's first message has them all. */
   maxCompletionBytes: 32 * MIB,
+  /** The completion records of all logs of a node. */
+  maxNodeCompletionBytes: 64 * MIB,
   /** How long records outlast the last write of their stream. */
   completionLifetimeMs: 300_000,
   /** How long a node tries to resolve the write of a client that has no deadline of its own. */

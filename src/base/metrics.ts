@@ -367,6 +367,18 @@ export const METRICS = {
     labels: ['phase'],
     values: ['stage', 'apply'],
   },
+  retainedMemory: {
+    type: 'gauge',
+    name: 'dcache_retained_memory_bytes',
+    help: 'Estimated memory of the caches and client state that outlive requests.',
+    labels: ['item'],
+  },
+  retainedMemoryLimit: {
+    type: 'gauge',
+    name: 'dcache_retained_memory_limit_bytes',
+    help: 'The limit of each item of retained memory, or 0 if none applies.',
+    labels: ['item'],
+  },
   workingMemoryLimit: {
     type: 'gauge',
     name: 'dcache_working_memory_limit_bytes',

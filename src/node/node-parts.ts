@@ -35,6 +35,7 @@ import { NodeSettings } from './config/node-settings.js';
 import { ControlEvents, type ControlEventsDeps } from './control-events.js';
 import { EccPlane } from './ecc-plane.js';
 import { openProcessMemory, type ProcessMemory } from './memory/process-memory.js';
+import { observeRetained } from './memory/retained-items.js';
 import { ActivityWatch } from './monitoring/activity-watch.js';
 import { CommitGauge } from './monitoring/gauges.js';
 import { KnownHealth } from './monitoring/known-health.js';
@@ -277,6 +278,7 @@ export class NodeParts implements ControlEventsDeps {
       disconnectSubscribers: () => this.pubSub.disconnectSubscribers(),
     });
     this.controlEvents = new ControlEvents(this);
+    observeRetained(this, watch, this.admin.registry);
   }
 
   /** The client connections, one entry each. */

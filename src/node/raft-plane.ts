@@ -11,6 +11,7 @@ import { DcacheError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
 import { eventLoopScheduler } from '../base/scheduling/scheduler.js';
 import type { ClusterView } from '../core/cluster/view.js';
+import { observeCompletions } from '../core/store/completions/completion-table.js';
 import { STREAM_NUMBERS } from '../core/store/completions/write-ids.js';
 import type { Caller, KvRequest } from '../core/store/requests.js';
 import { SegmentKvStore } from '../core/store/segment-kv-store.js';
@@ -62,6 +63,7 @@ export class RaftPlane implements NodePlane, DataPlane {
       pool: memory.pool,
     });
     this.kvStore = store;
+    observeCompletions(workingMemory.retained, () => [store.completions]);
     const stateMachine = new StateMachine(store);
     this.router = new Router({
       metrics,

@@ -11,6 +11,7 @@ import { assert } from '../../base/assert.js';
 import { LIMITS } from '../../base/limits.js';
 import { type Logger, NULL_LOGGER } from '../../base/log.js';
 import { type Metrics, NULL_METRICS } from '../../base/metrics.js';
+import { RetainedMemory } from '../../base/retained-memory.js';
 import type { Scheduler } from '../../base/scheduling/scheduler.js';
 
 /** In the order in which a request passes them. */
@@ -135,6 +136,8 @@ class StageAccount {
 
 export class WorkingMemory {
   readonly limitBytes: number;
+  /** The memory that outlives requests, which has limits of its own. */
+  readonly retained: RetainedMemory;
   private readonly deps: WorkingMemoryDeps;
   private readonly metrics: Metrics;
   /** The last stage comes first, because its requests hold the most and are closest to their end. */
@@ -150,6 +153,7 @@ export class WorkingMemory {
     const metrics = deps.metrics ?? NULL_METRICS;
     this.deps = deps;
     this.metrics = metrics;
+    this.retained = new RetainedMemory(metrics);
     this.limitBytes = deps.limitBytes ?? LIMITS.workingMemoryBytes;
     for (const stage of CLIENT_STAGES)
       this.accounts.set(stage, new StageAccount(deps.clientBufferBytes ?? LIMITS.clientBufferBytes));
@@ -348,13 +352,18 @@ export class WorkingMemory {
     if (client === undefined || claim.stalledMs < DROP_AFTER_MS || claim.delayMs <= LIMITS.stalledClientMs)
       return false;
     claim.client = undefined;
+    this.drop(client, { stage, bytes, ms: claim.stalledMs });
+    return true;
+  }
+
+  /** Disconnects a stalled client, and logs what it held. */
+  drop(client: AwaitedClient, held: { stage: string; bytes: number; ms: number }): void {
     this.metrics.counter('stalledClients', {}).add();
     (this.deps.logger ?? NULL_LOGGER).warn(
-      { client: client.address, stage, bytes, ms: claim.stalledMs },
+      { client: client.address, ...held },
       'dropped a client that sent or read too slowly while others waited for its memory',
     );
     client.onStalled();
-    return true;
   }
 
   private accountOf({ stage }: Pick<Claim, 'stage'>): StageAccount {

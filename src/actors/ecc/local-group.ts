@@ -271,7 +271,6 @@ export class LocalGroup implements GroupPort {
 
   maintenance(): void {
     this.recovery.maintenance();
-    this.replica.sweepCompletions(this.deps.scheduler.nowMs());
     for (const [position, holds] of this.holds) {
       const primary = this.services[position]?.primary;
       if (holds.isEmpty || primary?.serving !== true) continue;

@@ -19,6 +19,7 @@ import {
 import { TransferWatch, type TransferReport } from '../../core/recovery/transfer-watch.js';
 import { type GroupImage, heldBytesOf } from '../../core/replication/group-image.js';
 import { type ImageHistory, staleReason } from '../../core/replication/image-history.js';
+import { sweepCompletions, type CompletionTable } from '../../core/store/completions/completion-table.js';
 import type { EvictionPolicy } from '../../core/store/reclaim/eviction-policy.js';
 import type { SegmentStore } from '../../core/store/segments/segment-store.js';
 import { RebuildScheduler } from '../recovery/rebuild-scheduler.js';
@@ -152,6 +153,12 @@ export class LocalGroups {
 
   *replicas(): IterableIterator<Replica> {
     for (const { replica } of this.groups.values()) yield replica;
+  }
+
+  get completions(): readonly CompletionTable[] {
+    const tables: CompletionTable[] = [];
+    for (const { replica } of this.groups.values()) replica.listCompletions(tables);
+    return tables;
   }
 
   /** The cost of each shard position. */
@@ -389,6 +396,7 @@ export class LocalGroups {
       if (!group.defersMaintenance) for (const service of group.primaryServices()) this.scheduleMaintenance(service);
     }
     for (const group of this.groups.values()) group.maintenance();
+    sweepCompletions(this.completions, this.deps.scheduler.nowMs());
     if (this.maintenanceRounds++ % ROUNDS_PER_ADOPTION !== 0) return;
     for (const group of this.groups.values()) group.trimCache();
     if (this.hasMissingRestored) this.repairRestored();

@@ -9,6 +9,7 @@ import { widestCodeOf } from '../../core/cluster/reshape/reshape.js';
 import type { ImageHistory } from '../../core/replication/image-history.js';
 import { NodeMemory } from '../../core/replication/memory/node-memory.js';
 import { TransferPace } from '../../core/replication/resync/transfer-pace.js';
+import { observeCompletions } from '../../core/store/completions/completion-table.js';
 import { STANDARD_LAYOUT } from '../../core/store/segments/layout.js';
 import { nearRules } from '../../service/near/near-holds.js';
 import type { LeaseReader } from '../control/ecc/lease-memory.js';
@@ -61,6 +62,7 @@ export function openGroups(deps: ShardStoreDeps, parts: StoreParts, clusterId: C
   const memory = new NodeMemory(restoredImages.pool, memoryRules, shape, deps.buffers);
   const backlogBytes = (to: NodeId): number => peers.links?.backlogBytes(to) ?? 0;
   const pace = new TransferPace({ bytesPerSecond: deps.recoveryRate, backlogBytes });
+  const near = nearRules(deps.driftPercent ?? DEFAULT_ECC_TIMINGS.driftPercent, memoryRules);
   const groups = new LocalGroups({
     ...deps,
     restoredImages,
@@ -86,7 +88,7 @@ export function openGroups(deps: ShardStoreDeps, parts: StoreParts, clusterId: C
     },
     hasUnsavedGroups: () => (checkpoints?.unsavedGroups ?? 0) > 0,
     links: { send: (to, message) => peers.links?.send(to, message) },
-    nearRules: nearRules(deps.driftPercent ?? DEFAULT_ECC_TIMINGS.driftPercent, memoryRules),
+    nearRules: near,
     minReplicas: deps.minReplicas ?? (() => 0),
     confirmsReads: deps.confirmsReads ?? false,
     clusterVersion: () => appliedVersion(router.currentView),
@@ -97,6 +99,10 @@ export function openGroups(deps: ShardStoreDeps, parts: StoreParts, clusterId: C
     release: (pending) => router.release(pending),
     onRolesChanged: () => router.onRolesChanged(),
   });
+  const { retained } = deps.workingMemory;
+  retained.observe('near_cache_holds', () => near.usage);
+  retained.observe('rebuilt_segments', () => memory.cacheUsage);
+  observeCompletions(retained, () => groups.completions);
   return { groups, memory, pace };
 }
 

@@ -10,6 +10,7 @@
 import { assertNever } from '../../base/assert.js';
 import type { DataReport } from '../cluster/leases/heartbeat.js';
 import type { Group, GroupMember } from '../cluster/map/cluster-map.js';
+import type { CompletionTable } from '../store/completions/completion-table.js';
 import type { GroupHoldings } from './group-image.js';
 import { GroupRoles, type GroupRolesDeps } from './group-roles.js';
 import type { Append, DataMessage, DataShard, RecoveryMessage, ShardReply, TransferReleased } from './messages.js';
@@ -79,8 +80,13 @@ export class GroupReplica {
     return this.roles.state(position);
   }
 
-  sweepCompletions(nowMs: number): void {
-    for (const position of this.roles.holdings.keys()) this.roles.state(position)?.notes.completions.sweep(nowMs);
+  /** Appends the tables of all its states, including the retained ones. */
+  listCompletions(tables: CompletionTable[]): void {
+    for (const position of this.roles.holdings.keys()) {
+      const state = this.roles.state(position);
+      if (state !== undefined) tables.push(state.notes.completions);
+    }
+    if (this.roles.retained.hasStates) for (const { notes } of this.retainedStates) tables.push(notes.completions);
   }
 
   /** The states from before this node left the group, which belong to no role (I60). */

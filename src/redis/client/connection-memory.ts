@@ -1,11 +1,24 @@
-/** Holds the claims of one Redis connection on the node's working memory (docs/internals/working-memory.md). */
+/**
+ * Holds the claims of one Redis connection on the node's working memory (docs/internals/working-memory.md), and its
+ * share of the retained memory.
+ */
 import type { AwaitedClient, Claim, WorkingMemory } from '../../actors/data/working-memory.js';
 import { LIMITS } from '../../base/limits.js';
+import type { ChargedItem } from '../../base/retained-memory.js';
 
 /** The bytes of input that a connection may hold without a claim. */
 export const UNCLAIMED_BYTES = 64 * 1024;
 /** Arguments are copied once, into a program, a log entry or a message. */
 const INPUT_COPIES = 2;
+/** The memory of an idle connection, and of one whose buffers are too small for a claim. */
+const IDLE_BYTES = 8 * 1024;
+export const MAX_CONNECTION_BYTES = IDLE_BYTES + UNCLAIMED_BYTES + LIMITS.maxRedisBacklogBytes;
+/** How long a client has to read its messages while the node has too many. */
+const UNREAD_GRACE_MS = 1_000;
+
+export function retainedLimitError(item: ChargedItem): string {
+  return `OOM this node has reached its limit for ${item.replace('_', ' ')}; use another node, or see INFO memory`;
+}
 
 export class ConnectionMemory {
   /** The claim for the incomplete request or the open transaction. */
@@ -14,12 +27,69 @@ export class ConnectionMemory {
   output: Claim | undefined;
   /** The claims of requests whose replies exist, but are not part of `output` yet. */
   private finished: Claim[] | undefined;
+  /** Undefined once the connection has closed. */
+  private retained: Map<ChargedItem, number> | undefined = new Map();
+  private bufferedBytes = 0;
+  private unreadTimer: NodeJS.Timeout | undefined;
   private readonly memory: WorkingMemory;
   private readonly client: AwaitedClient;
 
   constructor(memory: WorkingMemory, client: AwaitedClient) {
     this.memory = memory;
     this.client = client;
+    this.retain('connections', IDLE_BYTES);
+  }
+
+  retainedBytes(item: ChargedItem): number {
+    return this.retained?.get(item) ?? 0;
+  }
+
+  /** Sets the connection's share of an item, even above the limit. */
+  retain(item: ChargedItem, bytes: number): void {
+    const addedBytes = bytes - this.retainedBytes(item);
+    if (addedBytes === 0 || this.retained === undefined) return;
+    this.retained.set(item, bytes);
+    this.memory.retained.charge(item, addedBytes);
+  }
+
+  /** Works like `retain`, but refuses to grow above the limit or after the connection has closed. */
+  tryRetain(item: ChargedItem, bytes: number): boolean {
+    const addedBytes = bytes - this.retainedBytes(item);
+    if (addedBytes > 0 && (this.retained === undefined || !this.memory.retained.fits(item, addedBytes))) return false;
+    this.retain(item, bytes);
+    return true;
+  }
+
+  onClosed(): void {
+    this.releaseInput();
+    for (const item of this.retained?.keys() ?? []) this.retain(item, 0);
+    this.retained = undefined;
+  }
+
+  /** Counts the part of the buffers that needs no claim. */
+  onBuffered(inputBytes: number, outputBytes: number): void {
+    const bytes = Math.min(inputBytes, UNCLAIMED_BYTES) + Math.min(outputBytes, LIMITS.maxRedisBacklogBytes);
+    if (bytes !== this.bufferedBytes) this.retain('connections', IDLE_BYTES + bytes);
+    this.bufferedBytes = bytes;
+  }
+
+  /** Push messages cannot be refused, so a stalled client is disconnected if the node stays above its limit. */
+  onUnreadMessages(bytes: number): void {
+    this.retain('unread_messages', bytes);
+    if (bytes === 0) {
+      clearTimeout(this.unreadTimer);
+      this.unreadTimer = undefined;
+    }
+    if (bytes === 0 || this.unreadTimer !== undefined || this.memory.retained.fits('unread_messages', 0)) return;
+    const dueBytes = this.client.transferredBytes() + UNREAD_GRACE_MS * LIMITS.minClientBytesPerMs;
+    this.unreadTimer = setTimeout(() => {
+      const unreadBytes = this.retainedBytes('unread_messages');
+      this.unreadTimer = undefined;
+      if (unreadBytes === 0 || this.memory.retained.fits('unread_messages', 0)) return;
+      if (this.client.transferredBytes() >= dueBytes) return this.onUnreadMessages(unreadBytes);
+      this.retain('unread_messages', 0);
+      this.memory.drop(this.client, { stage: 'messages', bytes: unreadBytes, ms: UNREAD_GRACE_MS });
+    }, UNREAD_GRACE_MS).unref();
   }
 
   get hasFinished(): boolean {

@@ -112,6 +112,9 @@ export interface Transaction {
   isBroken: boolean;
   /** The size of the queued commands. */
   bytes: number;
+  /** The number and size of the queued commands that `copyQueued` has seen. */
+  copiedCount: number;
+  copiedBytes: number;
 }
 
 /** What commands need from a client's connection. */
@@ -165,7 +168,7 @@ export class RedisClient {
   askedAtMs = performance.now();
   transaction: Transaction | undefined;
   /** The watched keys. EXEC does nothing if any of them has changed. */
-  watched: { readonly keys: WatchedKey[]; readonly names: LargeMap<true> } | undefined;
+  watched: { readonly keys: WatchedKey[]; readonly names: LargeMap<true>; isIncomplete: boolean } | undefined;
   /** Undefined until the client first subscribes. */
   private subscriptions: Subscriptions | undefined;
   readonly logger: Logger;
@@ -250,6 +253,7 @@ export class RedisClient {
     this.subscriptions ??= new Subscriptions({
       broker: this.node.broker,
       hasLocalEvents: () => this.node.serverMode === 'cluster' && this.node.settings.hasLocalEvents,
+      memory: this.memory,
       authContext: this.authContext,
       protocol: () => this.protocol,
       push: (bytes) => this.connection.push(bytes),
@@ -282,9 +286,8 @@ export class RedisClient {
     this.authContext.logOut();
     this.protocol = 2;
     this.database = 0;
-    this.name = '';
-    this.transaction = undefined;
-    this.watched = undefined;
+    this.trySetName('name', '');
+    this.endTransaction();
     this.suppressedReplies = 0;
     this.isNoTouch = false;
     this.stats.monitors.delete(this);
@@ -292,7 +295,27 @@ export class RedisClient {
     this.subscriptions?.removeAll();
   }
 
+  /** Returns false if the node has no memory for the name. */
+  trySetName(field: 'name' | 'library' | 'libraryVersion', value: string): boolean {
+    const bytes = this.memory.retainedBytes('client_names') + value.length - this[field].length;
+    if (!this.memory.tryRetain('client_names', bytes)) return false;
+    this[field] = value;
+    return true;
+  }
+
+  endTransaction(): void {
+    this.transaction = undefined;
+    this.memory.retain('queued_commands', 0);
+    this.unwatch();
+  }
+
+  unwatch(): void {
+    this.watched = undefined;
+    this.memory.retain('watched_keys', 0);
+  }
+
   stopTracking(): void {
+    this.memory.retain('tracked_prefixes', 0);
     if (this.tracking !== undefined) this.node.pubSub.tracked.remove(this.tracking);
     this.tracking = undefined;
   }

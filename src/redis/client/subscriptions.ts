@@ -1,10 +1,14 @@
 /** Tracks one connection's subscriptions and delivers its messages. */
-import { toLatin1 } from '../../base/bytes.js';
+import { toLatin1, copyBytes } from '../../base/bytes.js';
 import type { Message, Subject, Subscriber } from '../../net/protocols/pubsub/channels.js';
 import { isEventChannel } from '../../net/protocols/pubsub/notifications.js';
 import type { AuthContext } from '../../service/access.js';
 import { toEncodedReply } from '../resp/encode-reply.js';
-import type { Protocol, Reply } from '../resp/replies.js';
+import { errorReply, type Protocol, type Reply } from '../resp/replies.js';
+import { type ConnectionMemory, retainedLimitError } from './connection-memory.js';
+
+/** Returns the memory of a subscription, here and in the broker. */
+const bytesOf = ({ length }: Uint8Array): number => 768 + 4 * length;
 
 /** Redis's message names for each kind of subscription. */
 const MESSAGE_KINDS = {
@@ -23,6 +27,7 @@ export interface Broker {
 
 export interface SubscriptionsDeps {
   readonly broker: Broker;
+  readonly memory: ConnectionMemory;
   readonly authContext: AuthContext;
   readonly protocol: () => Protocol;
   /** Returns whether the keyspace events of other nodes are withheld, as in Redis Cluster. */
@@ -54,9 +59,19 @@ export class Subscriptions implements Subscriber {
   }
 
   /** Subscribes, and resolves once the connection receives messages published at any node. */
-  async add(subject: Subject, names: readonly Uint8Array[]): Promise<Reply> {
-    const confirmations = names.map((name) => {
-      this.names[subject].set(toLatin1(name), name);
+  async add(subject: Subject, borrowed: readonly Uint8Array[]): Promise<Reply> {
+    const { memory } = this.deps;
+    const known = this.names[subject];
+    const added = new Map(borrowed.map((name) => [toLatin1(name), name]));
+    let bytes = memory.retainedBytes('subscriptions');
+    for (const [text, name] of added) if (!known.has(text)) bytes += bytesOf(name);
+    if (!memory.tryRetain('subscriptions', bytes)) return errorReply(retainedLimitError('subscriptions'));
+    const names: Uint8Array[] = [];
+    const confirmations = borrowed.map((name) => {
+      const text = toLatin1(name);
+      const copy = known.get(text) ?? copyBytes(name);
+      known.set(text, copy);
+      names.push(copy);
       return this.confirmationOf(subject, MESSAGE_KINDS[subject].begun, name);
     });
     await this.deps.broker.subscribe(subject, names, this, this.deps.authContext.from);
@@ -66,12 +81,14 @@ export class Subscriptions implements Subscriber {
   /** @param names The names to unsubscribe from, or none for all. */
   remove(subject: Subject, names: readonly Uint8Array[]): Reply {
     const known = this.names[subject];
+    const { memory } = this.deps;
     const { ended } = MESSAGE_KINDS[subject];
     const removed = names.length > 0 ? names : [...known.values()];
     if (removed.length === 0) return this.confirmationOf(subject, ended, null);
     this.deps.broker.unsubscribe(subject, removed, this);
     const replies = removed.map((name) => {
-      known.delete(toLatin1(name));
+      if (known.delete(toLatin1(name)))
+        memory.retain('subscriptions', memory.retainedBytes('subscriptions') - bytesOf(name));
       return this.confirmationOf(subject, ended, name);
     });
     return { type: 'several', replies };

@@ -3,7 +3,14 @@
  * many.
  */
 import { hash } from 'node:crypto';
+import { copyBuffer } from '../../base/bytes.js';
 import { LIMITS } from '../../base/limits.js';
+import type { Usage } from '../../base/retained-memory.js';
+
+/** The memory of a buffer, a digest and their entries in this and other tables. */
+const ENTRY_BYTES = 700;
+/** Eviction frees many scripts at a time, because finding the first key of a Map is slow after deletions. */
+const EVICT_TO_BYTES = (63 / 64) * LIMITS.maxScriptTextBytes;
 
 export class ScriptTexts {
   private readonly texts = new Map<string, Buffer>();
@@ -15,8 +22,12 @@ export class ScriptTexts {
   add(text: Buffer): string {
     const digest = hash('sha1', text);
     // It may be a view of what a client has sent.
-    if (this.find(digest) === undefined) this.keep(digest, Buffer.from(text));
+    if (this.find(digest) === undefined) this.keep(digest, copyBuffer(text));
     return digest;
+  }
+
+  get usage(): Usage {
+    return { bytes: this.bytes + this.count * ENTRY_BYTES, limitBytes: LIMITS.maxScriptTextBytes };
   }
 
   get count(): number {
@@ -41,8 +52,9 @@ export class ScriptTexts {
   private keep(digest: string, text: Buffer): void {
     this.texts.set(digest, (this.newest = text));
     this.bytes += text.length;
+    if (this.usage.bytes <= LIMITS.maxScriptTextBytes) return;
     for (const [oldest, { length }] of this.texts) {
-      if (this.bytes <= LIMITS.maxScriptTextBytes || oldest === digest) return;
+      if (this.usage.bytes <= EVICT_TO_BYTES || oldest === digest) return;
       this.texts.delete(oldest);
       this.bytes -= length;
     }

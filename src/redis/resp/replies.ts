@@ -1,4 +1,5 @@
 /** Defines command replies, and what each of them holds until it is sent. */
+import { copyText } from '../../base/bytes.js';
 import type { Paced } from '../../base/paced.js';
 import type { PackedStrings } from '../../base/packed-strings.js';
 import type { PinnedValue } from '../../core/store/requests.js';
@@ -82,7 +83,8 @@ export function isError(reply: Reply): boolean {
 export function errorPrefix(reply: Reply): string {
   if (typeof reply !== 'object' || reply === null || !('type' in reply)) return '';
   const text = reply.type === 'error' ? reply.text : reply.type === 'encoded' ? errorTextStart(reply.bytes) : '';
-  return /^[A-Z][\w-]*/.exec(text)?.[0] ?? 'ERR';
+  // Statistics keep the result.
+  return copyText(/^[A-Z][\w-]*/.exec(text.slice(0, MAX_PREFIX_BYTES))?.[0] ?? 'ERR');
 }
 
 const MAX_PREFIX_BYTES = 64;

@@ -6,6 +6,7 @@
  * memory than has arrived, whatever length was announced. A request too large for any command is read to its end and
  * discarded, so that its sender gets an error reply instead of a broken connection.
  */
+import { copyBuffer } from '../../base/bytes.js';
 import { LIMITS } from '../../base/limits.js';
 
 export interface RedisRequest {
@@ -145,6 +146,8 @@ export class RequestParser {
     this.bufferedArgs = 0;
     this.bytes = 0;
     this.isOversized = false;
+    // If the request blocks, the next call may be far off.
+    if (this.at === this.chunk.length) this.push(NO_BYTES);
     return { name, args, excessBytes };
   }
 
@@ -292,7 +295,7 @@ class RecentNames {
     for (const name of this.names) if (isAt(chunk, from, end, name.bytes)) return name;
     const sent = chunk.subarray(from, end);
     if (sent.length > MAX_NAME_BYTES) return nameOf(sent);
-    const name = nameOf(Buffer.from(sent));
+    const name = nameOf(copyBuffer(sent));
     this.names[this.oldest] = name;
     this.oldest = (this.oldest + 1) % MAX_NAMES;
     return name;

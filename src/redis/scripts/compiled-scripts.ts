@@ -3,13 +3,17 @@ import { createHash } from 'node:crypto';
 import type { Features } from '../../base/features.js';
 import { LIMITS } from '../../base/limits.js';
 import { finished, type Paced } from '../../base/paced.js';
+import type { Usage } from '../../base/retained-memory.js';
 import { CommandError } from '../definition/command.js';
 import type { Interpreter } from '../lua/interpreter.js';
 import type { LuaFunction } from '../lua/values.js';
 import { shebangFlags } from './shebang.js';
 
-/** The limit on their total source size. Compiled, they take up to a few hundred times as much memory. */
+/** A longer source is not cached. */
 export const MAX_COMPILED_BYTES = 512 * 1024;
+/** The measured memory of an empty script, and of the closures for one token of dense code. */
+const SCRIPT_BYTES = 1_024;
+const TOKEN_BYTES = 300;
 
 export interface Compiled {
   readonly run: LuaFunction;
@@ -20,7 +24,7 @@ export interface Compiled {
 export class CompiledScripts {
   private readonly interpreter: Interpreter;
   /** The compiled scripts by source text, least recently used first. */
-  private readonly compiled = new Map<string, Compiled>();
+  private readonly compiled = new Map<string, Compiled & { readonly bytes: number }>();
   /** The source texts by digest. */
   private readonly sources = new Map<string, string>();
   private bytes = 0;
@@ -28,6 +32,10 @@ export class CompiledScripts {
 
   constructor(interpreter: Interpreter) {
     this.interpreter = interpreter;
+  }
+
+  get usage(): Usage {
+    return { bytes: this.bytes, limitBytes: LIMITS.maxCompiledScriptBytes };
   }
 
   sourceOf(digest: string): string | undefined {
@@ -58,19 +66,27 @@ export class CompiledScripts {
     const made = compiled.get(source) ?? {
       flags: shebangFlags(source),
       run: yield* this.interpreter.compilePaced(source),
+      bytes: compiledBytes(source),
     };
     if (compiled.has(source)) return made;
     compiled.set(source, (this.newest = made));
     this.sources.set(digestOf(source), source);
-    this.bytes += source.length;
-    for (const [oldest] of compiled) {
-      if (this.bytes <= MAX_COMPILED_BYTES || oldest === source) break;
+    this.bytes += made.bytes;
+    for (const [oldest, { bytes }] of compiled) {
+      if (this.bytes <= LIMITS.maxCompiledScriptBytes || oldest === source) break;
       compiled.delete(oldest);
       this.sources.delete(digestOf(oldest));
-      this.bytes -= oldest.length;
+      this.bytes -= bytes;
     }
     return made;
   }
+}
+
+/** The words of comments and strings count as tokens too, so the estimate errs upwards. */
+function compiledBytes(source: string): number {
+  let bytes = SCRIPT_BYTES + 2 * source.length;
+  for (const token = /\w+|--|\S/g; token.test(source);) bytes += TOKEN_BYTES;
+  return bytes;
 }
 
 export function digestOf(source: string): string {

@@ -2,6 +2,7 @@
  * Parses the function libraries in the cluster's registry, and changes them. FCALL sends a library as a script, with
  * `LIBRARY_SHEBANG` as its first line and the function's name as its first argument.
  */
+import { fromLatin1 } from '../../base/bytes.js';
 import { LIMITS } from '../../base/limits.js';
 import { finished, type Paced } from '../../base/paced.js';
 import { inSlices } from '../../base/scheduling/slices.js';
@@ -140,7 +141,7 @@ function indexFunctions(libraries: readonly Library[]): ReadonlyMap<string, Libr
 export function* parseLibrary(code: string): Paced<Library> {
   const name = parseLibraryName(code);
   const source = LIBRARY_SHEBANG + code.slice(code.indexOf('\n') + 1);
-  const text = Buffer.from(source, 'latin1');
+  const text = Buffer.from(fromLatin1(source).buffer);
   const interpreter = new Interpreter();
   try {
     const registered = [

@@ -6,6 +6,7 @@
 import { type Features, featuresOf } from '../../base/features.js';
 import { LIMITS } from '../../base/limits.js';
 import type { Paced } from '../../base/paced.js';
+import type { Usage } from '../../base/retained-memory.js';
 import { FIRST_CLUSTER_VERSION } from '../../core/cluster/cluster-version.js';
 import type { RemoteKeys } from '../../core/store/overlay/overlay-key.js';
 import { type ReadKey, TransactionOverlay } from '../../core/store/overlay/transaction-overlay.js';
@@ -37,6 +38,9 @@ import { STAGED_LIMITS, type StagedLimits } from './staged-budget.js';
 import { StagedRunner } from './staged-run.js';
 import { UnstagedRun } from './unstaged-run.js';
 
+/** The branch cache limits only the number of its keys. */
+const MAX_CACHED_KEY_BYTES = 1_024;
+
 export class ScriptRunner implements ScriptEngine, EngineDeps {
   watch: KeyWatch | undefined;
   subscribers: KnownSubscribers | undefined;
@@ -65,6 +69,10 @@ export class ScriptRunner implements ScriptEngine, EngineDeps {
     this.bounds = bounds;
   }
 
+  get compiledUsage(): Usage {
+    return this.lua.compiled.usage;
+  }
+
   get features(): Features {
     return featuresOf(this.clusterVersion());
   }
@@ -88,7 +96,7 @@ export class ScriptRunner implements ScriptEngine, EngineDeps {
       features: this.features,
       wantsEvents: this.watch?.wantsEvents === true,
       watch: this.watch,
-      branchCache: script.readsOnly ? this.branchCache : undefined,
+      branchCache: script.readsOnly && key.length <= MAX_CACHED_KEY_BYTES ? this.branchCache : undefined,
     });
   }
 

@@ -1,4 +1,5 @@
 /** Holds a command back while the node catches up or clients are paused, and then queues it for EXEC or starts it. */
+import { copyBuffers } from '../../base/bytes.js';
 import { ITEMS_PER_SLICE } from '../../base/paced.js';
 import { inSlices } from '../../base/scheduling/slices.js';
 import { feedMonitors } from '../client/monitors.js';
@@ -56,9 +57,20 @@ async function startLater(slot: ReplySlot, command: Command): Promise<Reply | un
 
 function queueOrStart(slot: ReplySlot, command: Command, args: readonly Buffer[]): Started {
   const { client } = slot;
-  const { transaction, tracking, node } = client;
+  const { transaction, tracking } = client;
   if (tracking instanceof Tracking) slot.onSent = tracking.onCommand(command, args);
-  if (transaction !== undefined && !NOT_QUEUED.has(command.name)) return enqueue(node, transaction, { command, args });
+  if (transaction !== undefined && !NOT_QUEUED.has(command.name))
+    return enqueue(client, transaction, { command, args });
+  if (
+    slot.isBarrier &&
+    command.flags.includes('blocking') &&
+    args.length < ITEMS_PER_SLICE &&
+    slot.input === undefined
+  ) {
+    // A small command would keep the input of other requests alive for as long as it waits.
+    slot.words = copyBuffers(slot.words);
+    args = slot.database === 0 ? slot.words.slice(1) : copyBuffers(args);
+  }
   if (lacksFeature(client, command)) return runWithFeature(client, command, args);
   try {
     return startCommand(command, args, slot);

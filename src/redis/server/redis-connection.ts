@@ -14,8 +14,9 @@ import { LIMITS } from '../../base/limits.js';
 import { errorFields } from '../../base/log.js';
 import { ReadAhead } from '../../net/link/read-ahead.js';
 import { sentBytes, readSocket, type SocketReader } from '../../net/link/socket-reads.js';
-import { UNCLAIMED_BYTES } from '../client/connection-memory.js';
+import { UNCLAIMED_BYTES, retainedLimitError } from '../client/connection-memory.js';
 import { type ClientConnection, type ClientParts, RedisClient, DISCONNECTED } from '../client/redis-client.js';
+import { copyQueued } from '../commands/transactions/transaction-commands.js';
 import { type Command, CommandError } from '../definition/command.js';
 import { asLoading, isClusterFailure } from '../definition/error-replies.js';
 import { commandFailure } from '../exec/command-request.js';
@@ -57,6 +58,9 @@ const INITIAL_IN_FLIGHT = 128;
 const FLUSH_THRESHOLD_BYTES = 16 * 1024;
 /** How long after its last reply a client that does not disconnect is cut off. */
 const LINGER_MS = 1_000;
+/** The memory of a blocked command, and of each argument as a key with its own wait queue. */
+const BLOCKED_BYTES = 4 * 1024;
+const BLOCKED_ARGUMENT_BYTES = 3 * 1024;
 
 export class RedisConnection implements SocketReader, ClientConnection {
   readonly address: string;
@@ -113,6 +117,7 @@ export class RedisConnection implements SocketReader, ClientConnection {
     socket.setNoDelay(true);
     readSocket(socket, this);
     socket.on('drain', () => {
+      client.memory.onUnreadMessages(0);
       this.accountOutput();
       this.advance();
     });
@@ -195,6 +200,7 @@ export class RedisConnection implements SocketReader, ClientConnection {
     this.shared.inProgress += waits ? -1 : 1;
     const blocked = this.slots.findLast(({ reply }) => reply === undefined);
     if (!waits) {
+      this.client.memory.retain('blocked_commands', 0);
       if (blocked !== undefined) blocked.startedAtMs = performance.now();
       return void this.input.pause();
     }
@@ -203,6 +209,12 @@ export class RedisConnection implements SocketReader, ClientConnection {
     this.releaseQueuedPushes();
     if (this.isClosing || this.inputEnded) this.cancelWait();
     else this.input.resume();
+    const bytes = (blocked?.words ?? []).reduce(
+      (sum, { length }) => sum + BLOCKED_ARGUMENT_BYTES + 5 * length,
+      BLOCKED_BYTES,
+    );
+    if (!this.client.memory.tryRetain('blocked_commands', bytes))
+      this.client.wait?.stop(errorReply(retainedLimitError('blocked_commands')));
   }
 
   /**
@@ -316,6 +328,7 @@ export class RedisConnection implements SocketReader, ClientConnection {
   private sendPushed(isUrgent = false): void {
     if (!isUrgent) this.pushes.runDeferred();
     this.client.stats.outputBytes += this.pushes.flushTo(this.socket);
+    if (this.socket.writableNeedDrain) this.client.memory.onUnreadMessages(this.socket.writableLength);
     if (this.client.memory.output !== undefined || this.input.isPaused) this.accountOutput();
   }
 
@@ -374,6 +387,8 @@ export class RedisConnection implements SocketReader, ClientConnection {
   /** Claims memory for an incomplete request or transaction, and stops reading until it is granted. */
   private accountInput(): void {
     const { parser, client } = this;
+    if (client.transaction !== undefined) copyQueued(client.transaction);
+    client.memory.onBuffered(parser.heldBytes, this.socket.writableLength);
     const bytes = parser.heldBytes + (client.transaction?.bytes ?? 0);
     if (bytes <= UNCLAIMED_BYTES) return client.memory.releaseInput();
     this.waitsForMemory = !client.memory.onInput(bytes, parser.missingBytes, () => {
@@ -388,6 +403,7 @@ export class RedisConnection implements SocketReader, ClientConnection {
     const { socket, slots, client } = this;
     const readyBytes = slots[0]?.reply === undefined ? 0 : this.readyBytes;
     client.memory.onOutput(socket.destroyed ? 0 : socket.writableLength + readyBytes);
+    client.memory.onBuffered(this.parser.heldBytes, socket.writableLength);
     this.input.onOutput();
   }
 
@@ -525,7 +541,11 @@ export class RedisConnection implements SocketReader, ClientConnection {
     this.socket.end();
     // Further input is discarded, because closing with unread input would reset the connection and lose the last reply.
     this.input.discard();
-    const linger = (): void => void setTimeout(() => this.socket.destroy(), LINGER_MS).unref();
+    const linger = (): void => {
+      const timer = setTimeout(() => this.socket.destroy(), LINGER_MS).unref();
+      // The timer would keep the state of a closed connection alive.
+      this.socket.once('close', () => clearTimeout(timer));
+    };
     // A client that has ended its own pipeline may read the replies as late as it likes.
     if (this.inputEnded || this.client.isQuitting) this.socket.once('finish', linger);
     else linger();
@@ -535,7 +555,7 @@ export class RedisConnection implements SocketReader, ClientConnection {
     this.isClosing = true;
     this.cancelWait();
     this.input.discard();
-    this.client.memory.releaseInput();
+    this.client.memory.onClosed();
     this.accountOutput();
     if (this.client.isSubscribed) this.client.listening.removeAll();
     this.client.stopTracking();

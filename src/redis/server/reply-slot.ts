@@ -1,6 +1,6 @@
 /** Holds a connection's state for a request that it has started. */
 import type { Claim } from '../../actors/data/working-memory.js';
-import { EMPTY_BYTES } from '../../base/bytes.js';
+import { EMPTY_BYTES, copyText } from '../../base/bytes.js';
 import { ITEMS_PER_SLICE } from '../../base/paced.js';
 import { keyIn } from '../../core/store/databases.js';
 import type { RedisClient } from '../client/redis-client.js';
@@ -69,9 +69,9 @@ export class ReplySlot extends CommandRequest {
         key === undefined
           ? EMPTY_BYTES
           : keyIn(this.database, key.length > MAX_LOGGED_BYTES ? key.subarray(0, MAX_LOGGED_BYTES) : key),
-      code: code?.slice(0, MAX_LOGGED_BYTES) ?? 'OK',
+      code: code ?? 'OK',
       from: authContext.address,
-      clientName: name.slice(0, MAX_LOGGED_BYTES),
+      clientName: name.length > MAX_LOGGED_BYTES ? copyText(name.slice(0, MAX_LOGGED_BYTES)) : name,
     });
   }
 

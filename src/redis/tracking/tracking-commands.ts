@@ -4,10 +4,14 @@
  */
 import { fromLatin1 } from '../../base/bytes.js';
 import { LIMITS } from '../../base/limits.js';
+import { retainedLimitError } from '../client/connection-memory.js';
 import type { RedisClient } from '../client/redis-client.js';
 import { arg, CommandError, integer, syntaxError, word } from '../definition/command.js';
 import { OK, type Reply } from '../resp/replies.js';
 import { Tracking, type TrackingOptions } from './tracking.js';
+
+/** The memory of a prefix without its text, which this node and the primaries keep. */
+const PREFIX_BYTES = 128;
 
 /** @param args The arguments after ON. */
 export async function enableTracking(client: RedisClient, args: readonly Buffer[]): Promise<Reply> {
@@ -21,6 +25,9 @@ export async function enableTracking(client: RedisClient, args: readonly Buffer[
   }
   // The client has disconnected meanwhile.
   if (!client.others.has(client)) return OK;
+  const bytes = options.prefixes.reduce((sum, { length }) => sum + PREFIX_BYTES + 2 * length, 0);
+  if (!client.memory.tryRetain('tracked_prefixes', bytes))
+    throw new CommandError(retainedLimitError('tracked_prefixes'));
   const tracking = trackingOf(client) ?? new Tracking(client, options);
   tracking.change(options);
   client.tracking = tracking;

@@ -7,6 +7,7 @@
  * invalidation is pending.
  */
 import { LIMITS } from '../../base/limits.js';
+import type { Usage } from '../../base/retained-memory.js';
 import type { Scheduler } from '../../base/scheduling/scheduler.js';
 import type { KvRequest } from '../../core/store/requests.js';
 import {
@@ -223,12 +224,18 @@ export interface Holdable {
 const PAIR_BYTES = 128;
 
 /** @param maxBytes The memory limit. The table takes at most a sixteenth of it in addition. */
-export function nearRules(driftPercent: number, memory: { readonly maxBytes: number }): NearRules {
+export function nearRules(
+  driftPercent: number,
+  memory: { readonly maxBytes: number },
+): NearRules & { readonly usage: Usage } {
   // The memory limit may change while pairs are held.
   const maxPairs = (): number => Math.min(LIMITS.maxHeldPairs, Math.floor(memory.maxBytes / 16 / PAIR_BYTES));
   let pairs = 0;
   return {
     drift: 1 + driftPercent / 100,
+    get usage() {
+      return { bytes: pairs * PAIR_BYTES, limitBytes: maxPairs() * PAIR_BYTES };
+    },
     get pairsLeft() {
       return maxPairs() - pairs;
     },

@@ -4,7 +4,8 @@
  * has notified its clients, as they wait for near caches (docs/internals/replication.md, I30). These clients have no
  * lease, however, so the wait for a hung node simply times out.
  */
-import { copyBytes, toLatin1 } from '../../base/bytes.js';
+import { copyBytes, toLatin1, fromLatin1 } from '../../base/bytes.js';
+import { LIMITS } from '../../base/limits.js';
 import { forEachPaced } from '../../base/paced.js';
 import type { Scheduler } from '../../base/scheduling/scheduler.js';
 import { WorkSequence } from '../../base/scheduling/work-queue.js';
@@ -26,6 +27,10 @@ export interface InterestChange {
 export type Invalidate = (keys: readonly Uint8Array[]) => Promise<unknown>;
 
 const MAX_WAIT_MS = 330;
+/** The memory of a watch without the two copies of its key. */
+const WATCH_BYTES = 560;
+/** This much is evicted at a time, because finding the first key of a Map is slow after deletions. */
+const EVICTED_BYTES = LIMITS.maxTrackedBytes / 256;
 
 interface Batch {
   /** Undefined means all keys. */
@@ -42,6 +47,7 @@ export class Interest {
   private keyWatcher = this.newKeyWatcher();
   /** The function that cancels the watch of each key, by key text. */
   private keys = new Map<string, () => void>();
+  private keyBytes = 0;
   private prefixes = new Set<string>();
   private prefixLengths: readonly number[] = [];
   private unwatchAll: (() => void) | undefined;
@@ -69,7 +75,25 @@ export class Interest {
     }
     for (const key of names) {
       this.forget(key);
-      if (type === 'track') this.keys.set(toLatin1(key), this.watch.watch(key, this.keyWatcher));
+      if (type !== 'track') continue;
+      this.keys.set(toLatin1(key), this.watch.watch(key, this.keyWatcher));
+      this.count(WATCH_BYTES + 2 * key.length);
+      if (this.watch.trackedBytes > LIMITS.maxTrackedBytes) this.evictOldest();
+    }
+  }
+
+  private count(bytes: number): void {
+    this.keyBytes += bytes;
+    this.watch.trackedBytes += bytes;
+  }
+
+  /** Reports keys as changed, because the interests of all nodes together are too large. */
+  private evictOldest(): void {
+    for (const text of this.keys.keys()) {
+      if (this.watch.trackedBytes <= LIMITS.maxTrackedBytes - EVICTED_BYTES) return;
+      const key = fromLatin1(text);
+      this.forget(key);
+      this.notify(key);
     }
   }
 
@@ -105,13 +129,14 @@ export class Interest {
   private forget(key: Uint8Array): void {
     const text = toLatin1(key);
     this.keys.get(text)?.();
-    this.keys.delete(text);
+    if (this.keys.delete(text)) this.count(-WATCH_BYTES - 2 * key.length);
   }
 
   /** Replacing the watcher disables its watches at once, so they can be cancelled in slices. */
   private forgetAll(): void {
     const slices = forEachPaced(this.keys.values(), (cancel) => cancel());
     this.keys = new Map();
+    this.count(-this.keyBytes);
     this.keyWatcher = this.newKeyWatcher();
     this.cleanup.add(() => !slices.next().done);
   }

@@ -160,3 +160,16 @@ test.each([
   expect(right).toBe(count);
   await untilFree();
 });
+
+test('the state of a connection is counted once, and RESET frees it', async () => {
+  const items = ['client_names', 'queued_commands', 'subscriptions'] as const;
+  const counted = (): number[] => items.map((item) => memory.retained.usageOf(item).bytes);
+  const commands = [
+    ['HELLO', '3', 'SETNAME', 'name'],
+    ['SUBSCRIBE', 'a'],
+  ];
+  for (const words of [...commands, ...commands, ['MULTI'], ['GET', 'a']]) await client.ask(...words);
+  expect(counted()).not.toContain(0);
+  await client.ask('RESET');
+  expect(counted()).toEqual([0, 0, 0]);
+});

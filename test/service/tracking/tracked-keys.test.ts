@@ -144,3 +144,10 @@ test('the table is bounded in bytes, and is emptied when its clients have left',
   await scheduler.settle();
   expect([tracked.bytes, watch.isEmpty]).toEqual([0, true]);
 });
+
+test('a primary that watches too much for other nodes invalidates the key instead', async () => {
+  watch.trackedBytes = LIMITS.maxTrackedBytes;
+  await tracked.track(await client(), 'a');
+  await scheduler.advance(10);
+  expect([announced, watch.isEmpty, watch.trackedBytes]).toEqual([['a'], true, LIMITS.maxTrackedBytes]);
+});

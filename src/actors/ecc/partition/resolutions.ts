@@ -24,7 +24,7 @@ export function onRecordRequest(deps: Deps, pending: PendingRequest, id: WriteId
   for (const { intent } of locks.table.grants.values())
     if (intent?.onCommit.completions?.some((each) => isSame(each.id)) === true) return steps.parkForRetry(pending);
   if (id.action === 'resolve') return answerAfter(deps, pending, id, log());
-  if (primary.completions.find(id) !== undefined || primary.commitIndex < primary.lastIndex) log();
+  if (primary.completions.hasStream(id) || primary.commitIndex < primary.lastIndex) log();
   pending.done(encodeResolution(undefined, 0));
 }
 

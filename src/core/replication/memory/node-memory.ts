@@ -21,6 +21,7 @@
  */
 import { type BufferPool, withoutRecycling } from '../../../base/buffer-pool.js';
 import { LIMITS } from '../../../base/limits.js';
+import type { Usage } from '../../../base/retained-memory.js';
 import type { Code } from '../../cluster/code-layout.js';
 import type { ShardCounts } from '../../cluster/placement/shard-counts.js';
 import { HEADROOM_SHARE, type MemoryRules } from '../../store/reclaim/memory-limiter.js';
@@ -303,6 +304,10 @@ export class NodeMemory {
   /** Records that pool memory has become (positive) or ceased to be (negative) that of a cached segment. */
   addCached(bytes: number): void {
     this.cached += bytes;
+  }
+
+  get cacheUsage(): Usage {
+    return { bytes: this.cached, limitBytes: this.isLimited ? this.limitBytes : 0 };
   }
 
   /** Returns whether cached segments of this kind may take another `bytes`, or keep what they have. */

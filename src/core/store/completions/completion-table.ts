@@ -6,13 +6,14 @@
  *
  *   change := 0 id reply        a record
  *           | 0 id time         a fence, if the ID's action is `resolve`
- *           | 0 id              a release
+ *           | 0 id              a release, of the whole stream if the ID acknowledges itself
  *           | 1 seconds         the table has been complete only for this long
  */
 import { ByteReader } from '../../../base/byte-reader.js';
 import { ByteWriter } from '../../../base/byte-writer.js';
 import { EMPTY_BYTES } from '../../../base/bytes.js';
 import { LIMITS } from '../../../base/limits.js';
+import type { RetainedMemory } from '../../../base/retained-memory.js';
 import { StreamRecords } from './stream-records.js';
 import { decodeWriteId, encodeWriteId, type WriteId } from './write-ids.js';
 
@@ -26,6 +27,9 @@ const FENCE_LIFETIME_MS = 24 * 3_600_000;
 /** This many fences outlast their lifetime, which a clock that jumps could end early. */
 const MIN_FENCES = 256;
 const MAX_FENCES = 16_384;
+const FENCE_BYTES = 128;
+/** A table or node above its limit shrinks to this share of it, so that it does so rarely. */
+const SHRUNK_SHARE = 3 / 4;
 
 /** Appends a change. The ID's action selects which of the last two arguments is used. */
 export function writeChange(writer: ByteWriter, id: WriteId, reply: Uint8Array, timeMs: number): ByteWriter {
@@ -51,6 +55,10 @@ export class CompletionTable {
     return Math.max(0, this.tick - this.completeFromTick) * TICK_MS;
   }
 
+  get fenceCount(): number {
+    return this.fences.size;
+  }
+
   /** I84. */
   isFenced({ stream, sequence }: WriteId): boolean {
     return this.fences.size > 0 && sequence <= (this.fences.get(stream)?.sequence ?? -1);
@@ -74,9 +82,19 @@ export class CompletionTable {
     this.add(id, new ByteReader(reply), reply.length);
   }
 
+  hasStream({ stream }: WriteId): boolean {
+    return this.streams.has(stream);
+  }
+
   release(id: WriteId): void {
     const stream = this.streams.get(id.stream);
-    if (stream !== undefined) this.dropLarge(stream, (sequence) => sequence === id.sequence);
+    if (stream === undefined) return;
+    const isFinal = id.acknowledged > id.sequence;
+    this.dropLarge(stream, (sequence) => (isFinal ? sequence < id.acknowledged : sequence === id.sequence));
+    if (!isFinal || id.acknowledged <= stream.highest) return;
+    // All its records are acknowledged, so the table stays complete.
+    this.streams.delete(id.stream);
+    this.bytes -= stream.bytes;
   }
 
   /** Drops the streams that have been idle for long. Call it periodically, with the time of a monotonic clock. */
@@ -142,13 +160,12 @@ export class CompletionTable {
     stream.lastTick = this.tick;
     stream.add(id, source, replyBytes);
     this.bytes += stream.bytes;
-    if (this.bytes > LIMITS.maxCompletionBytes) this.shrink();
+    if (this.bytes > LIMITS.maxCompletionBytes) this.shrinkTo(SHRUNK_SHARE * LIMITS.maxCompletionBytes);
   }
 
-  /** I85 a. It frees a quarter, so that it runs rarely. */
-  private shrink(): void {
+  /** I85 a. */
+  shrinkTo(maxBytes: number): void {
     this.dropIdle(LIMITS.maxInDoubtMs);
-    const maxBytes = (3 / 4) * LIMITS.maxCompletionBytes;
     const oldestFirst = [...this.streams].sort(([, a], [, b]) => a.lastTick - b.lastTick);
     for (const [, stream] of oldestFirst) {
       const otherBytes = this.bytes - stream.bytes;
@@ -168,4 +185,29 @@ export class CompletionTable {
     this.bytes -= bytes;
     this.completeFromTick = Math.max(this.completeFromTick, lastTick + 1);
   }
+}
+
+const bytesOf = (tables: readonly CompletionTable[]): number => tables.reduce((sum, { bytes }) => sum + bytes, 0);
+
+/** Sweeps all tables of a node and enforces their common limit. A table below its fair share loses nothing to that. */
+export function sweepCompletions(tables: readonly CompletionTable[], nowMs: number): void {
+  for (const table of tables) table.sweep(nowMs);
+  if (bytesOf(tables) <= LIMITS.maxNodeCompletionBytes) return;
+  let leftBytes = SHRUNK_SHARE * LIMITS.maxNodeCompletionBytes;
+  for (const [i, table] of tables.toSorted((a, b) => a.bytes - b.bytes).entries()) {
+    const shareBytes = leftBytes / (tables.length - i);
+    if (table.bytes > shareBytes) table.shrinkTo(shareBytes);
+    leftBytes -= table.bytes;
+  }
+}
+
+export function observeCompletions(retained: RetainedMemory, tables: () => readonly CompletionTable[]): void {
+  retained.observe('completion_records', () => ({
+    bytes: bytesOf(tables()),
+    limitBytes: Math.min(LIMITS.maxNodeCompletionBytes, tables().length * LIMITS.maxCompletionBytes),
+  }));
+  retained.observe('write_fences', () => ({
+    bytes: tables().reduce((sum, { fenceCount }) => sum + fenceCount * FENCE_BYTES, 0),
+    limitBytes: tables().length * MAX_FENCES * FENCE_BYTES,
+  }));
 }

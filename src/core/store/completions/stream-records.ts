@@ -4,6 +4,8 @@ import { ByteWriter } from '../../../base/byte-writer.js';
 import type { WriteId } from './write-ids.js';
 
 const OBJECT_BYTES = 512;
+/** The memory of a large reply's own buffer and map entry. */
+const LARGE_OVERHEAD_BYTES = 320;
 const MAX_INLINE_BYTES = 256;
 const MIN_COMPACTED_BYTES = 1_024;
 
@@ -14,12 +16,13 @@ export class StreamRecords {
   private readonly records = new ByteWriter(32);
   private large: Map<number, Uint8Array> | undefined;
   private largeBytes = 0;
-  private highest = -1;
+  /** The highest recorded sequence number. Callers only read it. */
+  highest = -1;
   private compactAtBytes = MIN_COMPACTED_BYTES;
 
   /** The estimated memory. */
   get bytes(): number {
-    return OBJECT_BYTES + 2 * this.records.length + this.largeBytes;
+    return OBJECT_BYTES + this.records.capacity + this.largeBytes + (this.large?.size ?? 0) * LARGE_OVERHEAD_BYTES;
   }
 
   /** Copies the reply from the next `count` bytes of `source`. */

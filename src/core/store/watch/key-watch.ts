@@ -29,6 +29,8 @@ export interface KeyWatcher {
 }
 
 export class KeyWatch {
+  /** The estimated memory of the watches for client-side caches, which service/tracking/interest.ts counts. */
+  trackedBytes = 0;
   /** Receives, in the middle of a change, the borrowed key of a hash with expired fields (collections/field-expiry.ts). */
   onSweepDue: (key: Uint8Array) => void = () => undefined;
   /** Is called for each key that expires or is evicted, for the statistics. The record is borrowed. */

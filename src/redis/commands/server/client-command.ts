@@ -1,4 +1,5 @@
 /** Implements CLIENT, which inspects, names and closes the connections to this port of the node. */
+import { retainedLimitError } from '../../client/connection-memory.js';
 import type { RedisClient } from '../../client/redis-client.js';
 import {
   arg,
@@ -22,6 +23,10 @@ export function clientName(bytes: Buffer): string {
   return bytes.toString('latin1');
 }
 
+export function setName(client: RedisClient, ...change: Parameters<RedisClient['trySetName']>): void {
+  if (!client.trySetName(...change)) throw new CommandError(retainedLimitError('client_names'));
+}
+
 function describe(client: RedisClient): string {
   const { id, address, localAddress, name, database, connectedAtMs, askedAtMs, protocol, library } = client;
   const { libraryVersion, lastCommand } = client;
@@ -34,8 +39,8 @@ function describe(client: RedisClient): string {
 function setInfo(client: RedisClient, args: readonly Buffer[]): Reply {
   const attribute = word(args, 1);
   const value = clientName(arg(args, 2));
-  if (attribute === 'lib-name') client.library = value;
-  else if (attribute === 'lib-ver') client.libraryVersion = value;
+  if (attribute === 'lib-name') setName(client, 'library', value);
+  else if (attribute === 'lib-ver') setName(client, 'libraryVersion', value);
   else throw new CommandError(`ERR Unrecognized option '${arg(args, 1).toString()}'`);
   return OK;
 }
@@ -114,7 +119,7 @@ function run(client: RedisClient, args: readonly Buffer[]): Reply | Promise<Repl
   }
   switch (subcommand) {
     case 'setname':
-      client.name = clientName(arg(args, 1));
+      setName(client, 'name', clientName(arg(args, 1)));
       return OK;
     case 'getname':
       return client.name === '' ? null : client.name;

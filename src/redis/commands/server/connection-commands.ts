@@ -14,7 +14,7 @@ import {
 import { databaseNumber, requireDatabase } from '../../definition/database-number.js';
 import { OK, type Reply } from '../../resp/replies.js';
 import { REDIS_VERSION } from '../../spec/command-spec.js';
-import { CLIENT_COMMAND, clientName } from './client-command.js';
+import { CLIENT_COMMAND, clientName, setName } from './client-command.js';
 
 const FLAGS: readonly CommandFlag[] = ['fast', 'loading', 'stale'];
 const WRONG_PASSWORD = 'WRONGPASS invalid username-password pair or user is disabled.';
@@ -75,8 +75,8 @@ async function hello(client: RedisClient, args: readonly Buffer[]): Promise<Repl
   if (login !== undefined) await authenticate(client, ...login);
   // The reply identifies the node, so it requires authentication.
   client.authContext.requireRole('read');
+  setName(client, 'name', name);
   client.protocol = protocol;
-  client.name = name;
   const { serverMode } = client.node;
   const entries: (readonly [Reply, Reply])[] = [
     ['server', 'redis'],

@@ -1,6 +1,7 @@
 /** Implements the commands that query the node itself: INFO, CONFIG, COMMAND and others that tools probe. */
 import { setTimeout } from 'node:timers/promises';
 import { matchesGlob } from '../../../base/glob.js';
+import { RETAINED_ITEMS } from '../../../base/retained-memory.js';
 import { saveFields } from '../../backup/backups.js';
 import type { RedisClient, RedisNode } from '../../client/redis-client.js';
 import {
@@ -248,6 +249,15 @@ function memory(node: RedisNode): Section {
     dcache_working_memory_used: node.service.memory.usedBytes,
     dcache_working_memory_waiting: node.service.memory.waitingCount,
     number_of_cached_scripts: node.scripts.texts.count,
+    ...Object.fromEntries(
+      RETAINED_ITEMS.flatMap((item): [string, number][] => {
+        const { bytes, limitBytes } = node.service.memory.retained.usageOf(item);
+        return [
+          [`dcache_retained_${item}`, bytes],
+          [`dcache_retained_${item}_limit`, limitBytes],
+        ];
+      }),
+    ),
   };
 }
 

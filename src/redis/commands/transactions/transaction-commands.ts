@@ -1,12 +1,14 @@
 /** Implements MULTI and its related commands. transaction.ts executes what they have queued. */
 import { getHeapStatistics } from 'node:v8';
+import { copyBuffers, copyBytes } from '../../../base/bytes.js';
 import { LargeMap } from '../../../base/large-map.js';
 import { LIMITS } from '../../../base/limits.js';
 import { filterPaced, forEachPaced } from '../../../base/paced.js';
 import { inSlices } from '../../../base/scheduling/slices.js';
 import { isStorableKey } from '../../../core/store/request-checks.js';
 import { missingCommandError } from '../../../service/compat/version-gate.js';
-import type { QueuedCommand, RedisClient, RedisNode, Transaction } from '../../client/redis-client.js';
+import { retainedLimitError, UNCLAIMED_BYTES } from '../../client/connection-memory.js';
+import type { QueuedCommand, RedisClient, Transaction } from '../../client/redis-client.js';
 import { ALL_KEYS, type Command, CommandError, type CommandFlag, NO_KEYS } from '../../definition/command.js';
 import { databaseAfter } from '../../definition/database-number.js';
 import { textOf, type WatchedKey } from '../../program/program.js';
@@ -22,25 +24,48 @@ const QUEUED: Reply = { type: 'status', text: 'QUEUED' };
 const ARGUMENT_BYTES = 100;
 /** Small arguments consist mostly of that overhead, which is on the heap. */
 const MAX_QUEUED_BYTES = Math.min(LIMITS.maxRedisQueuedBytes, Math.floor(getHeapStatistics().heap_size_limit / 3));
+/** The memory of a watched key without its two copies, and that of a queued command's own buffer. */
+const WATCH_BYTES = 512;
+const COPY_BYTES = 400;
 
 function begin(client: RedisClient): Reply {
   if (client.transaction !== undefined) throw new CommandError('ERR MULTI calls can not be nested');
-  client.transaction = { queued: [], database: client.database, isBroken: false, bytes: 0 };
+  // A pipelined transaction must not run without the condition of a refused WATCH.
+  const isBroken = client.watched?.isIncomplete === true;
+  client.transaction = { queued: [], database: client.database, isBroken, bytes: 0, copiedCount: 0, copiedBytes: 0 };
   return OK;
 }
 
 /** Queues a command until EXEC. There may be millions, so they are not processed yet. */
-export function enqueue(node: RedisNode, transaction: Transaction, queued: QueuedCommand): Reply {
+export function enqueue({ node, memory }: RedisClient, transaction: Transaction, queued: QueuedCommand): Reply {
   const { command, args } = queued;
   transaction.bytes += argumentBytes(args) + (1 + args.length) * ARGUMENT_BYTES;
-  if (transaction.bytes > MAX_QUEUED_BYTES) {
+  const isTooLarge = transaction.bytes > MAX_QUEUED_BYTES;
+  // A larger transaction has a claim on the working memory.
+  const isUnclaimed = transaction.bytes <= UNCLAIMED_BYTES;
+  const retainedBytes = isUnclaimed ? transaction.bytes + (transaction.queued.length + 1) * COPY_BYTES : 0;
+  if (isTooLarge || !memory.tryRetain('queued_commands', retainedBytes)) {
     transaction.isBroken = true;
-    transaction.queued.length = 0;
-    return errorReply(`ERR a transaction has at most ${MAX_QUEUED_BYTES} bytes`);
+    transaction.queued.length = transaction.copiedCount = 0;
+    return errorReply(
+      isTooLarge ? `ERR a transaction has at most ${MAX_QUEUED_BYTES} bytes` : retainedLimitError('queued_commands'),
+    );
   }
   if (command.name === 'select') transaction.database = databaseAfter(node, transaction.database, args);
   transaction.queued.push(queued);
   return QUEUED;
+}
+
+/**
+ * Copies the newest commands out of the buffers that they share with other requests, unless they fill most of those.
+ * Call it when the transaction waits for input, so that one which arrives at once is not copied.
+ */
+export function copyQueued(transaction: Transaction): void {
+  const { queued, bytes, copiedCount, copiedBytes } = transaction;
+  if (bytes - copiedBytes <= UNCLAIMED_BYTES / 2)
+    for (const { command, args } of queued.splice(copiedCount)) queued.push({ command, args: copyBuffers(args) });
+  transaction.copiedCount = queued.length;
+  transaction.copiedBytes = bytes;
 }
 
 /** Ends the transaction and returns it. The watched keys are always cleared. */
@@ -50,8 +75,7 @@ function endTransaction(
 ): Transaction & { readonly watched: readonly WatchedKey[] } {
   const { transaction, watched } = client;
   if (transaction === undefined) throw new CommandError(`ERR ${command} without MULTI`);
-  client.transaction = undefined;
-  client.watched = undefined;
+  client.endTransaction();
   return { ...transaction, watched: watched?.keys ?? [] };
 }
 
@@ -72,9 +96,14 @@ function execute(client: RedisClient): Promise<Reply> {
 
 async function watch(client: RedisClient, keys: readonly Buffer[]): Promise<Reply> {
   if (client.transaction !== undefined) throw new CommandError('ERR WATCH inside MULTI is not allowed');
-  const watched = (client.watched ??= { keys: [], names: new LargeMap() });
+  const watched = (client.watched ??= { keys: [], names: new LargeMap(), isIncomplete: false });
   const added = await inSlices(filterPaced(keys, (key) => isStorableKey(key) && !watched.names.has(textOf(key))));
-  const states = await forEachKey(added, (key) => readKeyState(client.requests, key));
+  const bytes = client.memory.retainedBytes('watched_keys') + added.length * WATCH_BYTES + 2 * argumentBytes(added);
+  if (!client.memory.tryRetain('watched_keys', bytes)) {
+    watched.isIncomplete = true;
+    throw new CommandError(retainedLimitError('watched_keys'));
+  }
+  const states = await forEachKey(added, (key) => readKeyState(client.requests, copyBytes(key)));
   await inSlices(
     forEachPaced(states, (state) => {
       watched.names.set(textOf(state.key), true);
@@ -152,7 +181,7 @@ export const TRANSACTION_COMMANDS: readonly Command[] = [
     usage: '',
     summary: 'Clears the watched keys',
     run: (client) => {
-      client.watched = undefined;
+      client.unwatch();
       return OK;
     },
   },

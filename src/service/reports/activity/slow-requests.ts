@@ -1,10 +1,13 @@
 /** Keeps the most recent slow requests, as many as Redis does. */
+import type { Usage } from '../../../base/retained-memory.js';
 
 /** The default of `slowlog-log-slower-than`, as in Redis. */
 export const SLOW_MS = 10;
 export const MAX_SLOW_REQUESTS = 128;
 /** Longer keys are truncated to this length. */
 const MAX_KEY_BYTES = 128;
+/** The memory of an entry with the longest key, error code and client name. */
+const ENTRY_BYTES = 512;
 
 export interface SlowRequest {
   /** A sequence number, counted from 0 since the node started. */
@@ -36,6 +39,10 @@ export class SlowRequests {
   /** A ring with one slot for the key of each visible entry. The given key may be a view of a large buffer. */
   private readonly keys = new Uint8Array(MAX_SLOW_REQUESTS * MAX_KEY_BYTES);
   private nextId = 0;
+
+  get usage(): Usage {
+    return { bytes: this.requests.length * ENTRY_BYTES, limitBytes: 2 * MAX_SLOW_REQUESTS * ENTRY_BYTES };
+  }
 
   /** The slow requests, newest first. */
   get all(): readonly SlowRequest[] {

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { fromLatin1 } from '../../../../src/base/bytes.js';
 import { LIMITS } from '../../../../src/base/limits.js';
 import { Prng } from '../../../../src/base/prng.js';
-import { CompletionTable } from '../../../../src/core/store/completions/completion-table.js';
+import { CompletionTable, sweepCompletions } from '../../../../src/core/store/completions/completion-table.js';
 import { decodeResolution, encodeReply, encodeResolution } from '../../../../src/core/store/completions/completions.js';
 import { WriteAttempt, type WriteId, WriteIds } from '../../../../src/core/store/completions/write-ids.js';
 
@@ -91,4 +91,26 @@ test('a table with too many fences refuses further ones until they are a day old
   expect(table.tryFence(idOf(count), DAY_MS - 1)).toBe(false);
   expect(table.tryFence(idOf(count), DAY_MS)).toBe(true);
   expect(table.isFenced(idOf(count - 1))).toBe(true);
+});
+
+test('only a release that acknowledges all records frees the stream, and it keeps the fence and the horizon', () => {
+  const table = new CompletionTable();
+  for (const sequence of [0, 1]) table.record(idOf(1, sequence), REPLY);
+  table.tryFence(idOf(1), 0);
+  table.release({ ...idOf(1, 5), acknowledged: 5 });
+  table.release({ ...idOf(1, 0), acknowledged: 1 });
+  expect(table.find(idOf(1, 1))).toEqual(REPLY);
+  table.release({ ...idOf(1, 1), acknowledged: 2 });
+  expect([table.bytes, table.completeForMs, table.isFenced(idOf(1))]).toEqual([0, Infinity, true]);
+});
+
+test('a node above its limit takes replies from its largest tables, whose records still forbid a retry', () => {
+  const tables = [30, 2, 30, 30].map((count) => {
+    const table = new CompletionTable();
+    for (let i = 0; i < count; i++) table.record(idOf(1, i), new Uint8Array(MIB));
+    return table;
+  });
+  sweepCompletions(tables, 0);
+  expect(tables.reduce((sum, { bytes }) => sum + bytes, 0)).toBeLessThanOrEqual(LIMITS.maxNodeCompletionBytes);
+  expect(tables.map((table) => table.find(idOf(1))?.length)).toEqual([0, MIB, 0, 0]);
 });

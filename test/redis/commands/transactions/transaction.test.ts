@@ -147,3 +147,18 @@ test('WATCH does not visit the keys that are already watched', async () => {
   expect(indexed.mock.calls.map(([name]) => name)).toEqual(['other']);
   expect(requests).toHaveLength(1);
 });
+
+test.each(['watched_keys', 'queued_commands'] as const)(
+  'a transaction does not run if the node refuses its %s',
+  async (item) => {
+    const { retained } = port.node.service.memory;
+    const run = async (): Promise<string> => {
+      for (const line of ['WATCH a', 'MULTI', 'INCR a']) await ask(line);
+      return ask('EXEC');
+    };
+    retained.charge(item, retained.limitOf(item));
+    expect(await run()).toMatch(/^-EXECABORT/);
+    retained.charge(item, -retained.limitOf(item));
+    expect([await run(), retained.usageOf(item).bytes]).toEqual(['*1 :1', 0]);
+  },
+);
