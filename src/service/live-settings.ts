@@ -11,6 +11,7 @@ export const LIVE_SETTINGS = [
   'pause-expiry',
   'remove-slow-nodes',
   'cluster-port-events',
+  'use-memory-slack',
 ] as const;
 export type LiveSetting = (typeof LIVE_SETTINGS)[number];
 

@@ -6,7 +6,7 @@ import { appliedVersion, featuresOf } from '../../base/features.js';
 import type { ClusterView } from '../../core/cluster/view.js';
 import type { LogTime } from '../../core/store/log/log-clock.js';
 import type { LoggedWrite } from '../../core/store/log/logged-writes.js';
-import { type MemoryRules, sameRules } from '../../core/store/reclaim/memory-limiter.js';
+import { limitWithSlack, type MemoryRules, sameRules } from '../../core/store/reclaim/memory-limiter.js';
 import type { KvStore } from '../../core/store/store.js';
 import type { RaftModeClock } from './raft-mode-clock.js';
 import type { ReservedKeys } from './reserved-keys.js';
@@ -95,10 +95,10 @@ export class LogMaintenance {
 
   /** The memory rules for all replicas, restricted to what all of their releases support. */
   private get memoryRules(): MemoryRules {
-    const { maxBytes, policy } = this.deps.memoryRules();
+    const { maxBytes, policy, usesSlack } = this.deps.memoryRules();
     const features = featuresOf(appliedVersion(this.deps.view()));
     return {
-      maxBytes,
+      maxBytes: usesSlack === true ? limitWithSlack(maxBytes) : maxBytes,
       policy: policy === 'volatile-lru' && !features.liveSettings ? 'ttl' : policy,
       ...(features.largeValueRetention && policy === 'lru' && { keepsLarge: true }),
       ...(features.collections && { supportsCollections: true }),

@@ -21,6 +21,7 @@ export class FieldQueue implements CollectionFields {
   readonly key = EMPTY_BYTES;
   /** The fields may be sent to a cluster of any version. */
   readonly allowsCompactTrees = false;
+  allowsLargeElements = false;
   readonly isWriteOnly = true;
   private ready: Field[] = [];
   /** The root, and a stream's state and list of groups. They may be set again, and make the rest visible. */

@@ -246,9 +246,14 @@ export class SortedSet implements OpenCollection {
   /**
    * Adds members that sort after all others to a set that is not compact.
    * @param elements In ascending order. Each is an encoded score, followed by its member.
+   * @param shortensSeparators Whether a plain set takes the form `separated` once it outgrows one page.
    */
-  appendAll(elements: readonly Uint8Array[]): void {
-    this.tree.appendAll(elements);
+  appendAll(elements: readonly Uint8Array[], shortensSeparators = false): void {
+    const { tree } = this;
+    const converts = shortensSeparators && tree.form === 'plain';
+    if (converts) tree.convertTo('separated');
+    tree.appendAll(elements);
+    if (converts && tree.isOnePage) tree.convertTo('plain');
     for (const element of elements)
       this.fields.set(MEMBER + toLatin1(element.subarray(SCORE_BYTES)), element.subarray(0, SCORE_BYTES));
   }

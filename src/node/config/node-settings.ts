@@ -45,6 +45,7 @@ type Parsed = string | { readonly problem: string };
 class LiveMemoryRules implements MemoryRules {
   policy: EvictionPolicy;
   ceilingBytes: number | undefined;
+  usesSlack = false;
   /** The limit that is set for the cluster, if any. */
   overrideBytes: number | undefined;
   private readonly own: MemoryRules;
@@ -120,6 +121,7 @@ export class NodeSettings implements LiveSettings {
       'pause-expiry': this.overrides['pause-expiry'] ?? 'no',
       'remove-slow-nodes': this.overrides['remove-slow-nodes'] ?? 'yes',
       'cluster-port-events': this.hasLocalEvents ? 'local' : 'all',
+      'use-memory-slack': this.overrides['use-memory-slack'] ?? 'no',
     };
   }
 
@@ -155,6 +157,7 @@ export class NodeSettings implements LiveSettings {
     memory.ceilingBytes = wasLimitSet ? ceilingBytes : undefined;
     if (maxmemory === undefined) memory.overrideBytes = undefined;
     else memory.overrideBytes = maxmemory === '0' ? Infinity : Math.min(this.shareOf(Number(maxmemory)), ceilingBytes);
+    memory.usesSlack = overrides['use-memory-slack'] === 'yes';
     memory.policy = policyNamed(policy) ?? own.memoryRules.policy;
     this.compressionRules.isOn = this.isCompressing;
     for (const listener of this.listeners) listener();
@@ -243,6 +246,9 @@ export class NodeSettings implements LiveSettings {
         return this.parseMinReplicas(text);
       case 'pause-expiry':
         return this.parsePause(text);
+      case 'use-memory-slack':
+        if (text === 'no') return '';
+        return text === 'yes' ? text : { problem: 'argument must be yes or no' };
       case 'remove-slow-nodes':
         return text === 'yes' || text === 'no' ? text : { problem: 'argument must be yes or no' };
       case 'cluster-port-events':

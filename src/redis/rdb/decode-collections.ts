@@ -82,7 +82,7 @@ export function collectionOfType(type: number): Collection {
 export function decodeFields(type: number, body: DumpReader, options: DecodeOptions): PacedFields {
   const of = collectionOfType(type);
   if (of === 'stream') return readStream(body, type, options);
-  if (of === 'zset') return sortedSetFields(membersOf(type, body), options.scratch);
+  if (of === 'zset') return sortedSetFields(membersOf(type, body), options);
   if (isExpiringHash(type)) return readExpiringHash(body, type);
   const items = itemsOf(type, body);
   return of === 'list' ? listFields(items) : of === 'set' ? setFields(items) : hashFields(items);
@@ -129,7 +129,7 @@ export function decodeHead(
     }
     if (of !== 'zset') return head(decodeFields(type, body, options), (field) => (field ? fieldBytes(field) : 0));
     const members = head(membersOf(type, body), ([member]) => member.length);
-    return sortedSetFields(members, options.scratch);
+    return sortedSetFields(members, options);
   };
   const fields = [...decode()].filter((field) => field !== undefined);
   return { fields, share };
@@ -215,15 +215,19 @@ function* requireDistinct(members: Members, scratch: ScratchSpace, elements?: Ex
   }
 }
 
-function* sortedSetFields(members: Members, scratch: ScratchSpace): PacedFields {
+function* sortedSetFields(members: Members, { scratch, shortensSeparators = false }: DecodeOptions): PacedFields {
   const elements = new ExternalSort(scratch);
   try {
     yield* requireDistinct(members, scratch, elements);
     const fields = new FieldQueue();
+    fields.allowsLargeElements = shortensSeparators;
     const set = new SortedSet(fields);
     for (const piece of piecesOf(yield* elements.sorted())) {
       if (set.count > 0) yield;
-      set.appendAll(piece.map((element) => SLAB.fromLatin1(element)));
+      set.appendAll(
+        piece.map((element) => SLAB.fromLatin1(element)),
+        shortensSeparators,
+      );
       yield* fields.takeReady();
     }
     set.save();

@@ -25,6 +25,8 @@ import { itemsOfListpack } from './packed-lists.js';
 export interface DecodeOptions {
   /** As in `StreamWriter`. */
   readonly indexesGroups: boolean;
+  /** Whether all nodes read sorted sets with short and truncated separators (types/tree-root.ts). */
+  readonly shortensSeparators?: boolean | undefined;
   readonly scratch: ScratchSpace;
   /** Receives a description of what the store's form cannot keep. */
   readonly onChange: (change: string) => void;

@@ -38,8 +38,8 @@ export class EncodedValue {
     this.deps = deps;
     this.of = deps.type === TYPE.string ? undefined : collectionOfType(deps.type);
     if (deps.fieldExpiry !== undefined && this.of !== 'hash') throw badFormat();
-    const { indexesGroups, scratch } = deps;
-    this.options = { indexesGroups, scratch, onChange: (change) => this.changes.add(change) };
+    const { indexesGroups, shortensSeparators, scratch } = deps;
+    this.options = { indexesGroups, shortensSeparators, scratch, onChange: (change) => this.changes.add(change) };
   }
 
   get encodedBytes(): number {

@@ -51,14 +51,16 @@ export class RdbReader {
   private readonly input: RdbInput;
   private readonly scratch: ScratchSpace;
   private readonly indexesGroups: boolean;
+  private readonly shortensSeparators: boolean;
   private magic = '';
   private database = 0;
   private prefix: KeyPrefix = {};
   /** The name of the key being read, for messages. */
   private name: Buffer | undefined;
 
-  /** @param indexesGroups As in `StreamWriter`. */
-  constructor(indexesGroups: boolean, scratch: ScratchSpace) {
+  /** The parameters are those of `DecodeOptions`. */
+  constructor(indexesGroups: boolean, scratch: ScratchSpace, shortensSeparators = false) {
+    this.shortensSeparators = shortensSeparators;
     this.input = new RdbInput(scratch);
     this.scratch = scratch;
     this.indexesGroups = indexesGroups;
@@ -231,7 +233,7 @@ export class RdbReader {
   private valueOf(type: number, body: Buffer | Scratch, fieldExpiry: Scratch | undefined): RdbKey['value'] {
     if (type === TYPE.module) return moduleNameOf(body);
     if (type === TYPE.array) return 'array';
-    const { indexesGroups, scratch, name } = this;
+    const { indexesGroups, shortensSeparators, scratch, name } = this;
     const { entryOffset, maxStringBytes } = this.input;
     const explain = (error: unknown): unknown => withContext(error, entryOffset, name);
     return new EncodedValue({
@@ -240,6 +242,7 @@ export class RdbReader {
       maxStringBytes,
       fieldExpiry,
       indexesGroups,
+      shortensSeparators,
       scratch,
       explain,
     });

@@ -76,14 +76,14 @@ export function memoryOn({ nodes, code }: Shape, data: Placed): ClusterMemory {
 }
 
 /** Returns what every member of a partition holds, whether or not it has the sealed segments. */
-function memberBytes({ bytes, records }: Stored): number {
-  const openBytes = Math.min(bytes, OPEN_SHARE * STANDARD_LAYOUT.sizeAtBytes(bytes));
+function memberBytes({ bytes, records }: Stored, openShare: number): number {
+  const openBytes = Math.min(bytes, openShare * STANDARD_LAYOUT.sizeAtBytes(bytes));
   return records * INDEX_BYTES_PER_RECORD + bytes * METADATA_SHARE + openBytes;
 }
 
 /** Returns the memory of a node that has all records of a store. */
-export function fullCopyBytes(data: Stored): number {
-  return data.bytes * SEGMENT_SLACK + memberBytes(data);
+function fullCopyBytes(data: Stored, openShare = OPEN_SHARE): number {
+  return data.bytes * SEGMENT_SLACK + memberBytes(data, openShare);
 }
 
 function inRaft(nodes: number, data: Placed): Placement {
@@ -105,16 +105,17 @@ export function bytesByHolder(
   groups: readonly (readonly string[])[],
   k: number,
   data: Placed,
+  openShare = OPEN_SHARE,
 ): ReadonlyMap<string, number> {
   const bytesByNode = new Map<string, number>();
   const partitions = partitionsOf(data, groups.length * k);
   for (const [group, holders] of groups.entries()) {
     const own = partitions.slice(group * k, (group + 1) * k);
     const parityBytes = Math.max(...own.map(({ bytes }) => bytes)) * SEGMENT_SLACK;
-    const parityHolderBytes = own.reduce((sum, partition) => sum + memberBytes(partition), parityBytes);
+    const parityHolderBytes = own.reduce((sum, partition) => sum + memberBytes(partition, openShare), parityBytes);
     for (const [position, node] of holders.entries()) {
       const partition = own[position];
-      const bytes = partition ? fullCopyBytes(partition) : parityHolderBytes;
+      const bytes = partition ? fullCopyBytes(partition, openShare) : parityHolderBytes;
       bytesByNode.set(node, (bytesByNode.get(node) ?? 0) + bytes);
     }
   }

@@ -5,16 +5,21 @@
  * estimate, but not from the memory that Redis has recorded in it.
  */
 import { formatBytes } from '../../../base/amounts.js';
+import { concatBytes } from '../../../base/bytes.js';
 import { DcacheError } from '../../../base/errors.js';
 import { featuresOf } from '../../../base/features.js';
+import { groupsOf } from '../../../base/groups.js';
+import { LIMITS } from '../../../base/limits.js';
 import { counted, OmissionReport } from '../../../base/omission-report.js';
 import { finished } from '../../../base/paced.js';
 import { NEWEST_CLUSTER_VERSION } from '../../../core/cluster/cluster-version.js';
+import { encodeFields, fieldBytes } from '../../../core/store/collections/fields.js';
 import { type RdbKey, RdbReader } from '../../../redis/rdb/read-rdb.js';
 import type { ScratchSpace } from '../../../redis/scratch/scratch.js';
 import type { Progress } from '../../output/progress.js';
 import { isFraming } from '../migrate/log-forms.js';
 import { contentOf, mayExceedLimit } from '../records/encoded-records.js';
+import { patchesOf } from '../records/long-strings.js';
 import { storableOf } from '../restore/load-rdb.js';
 import { type Input, visitFiles } from '../restore/redis-files.js';
 import { PrioritySample } from './priority-sample.js';
@@ -23,6 +28,8 @@ import { type DataSample, KEY_COST_BYTES, type KeyType, partOf, SAMPLE_BYTES, ty
 const FEATURES = featuresOf(NEWEST_CLUSTER_VERSION);
 /** About what a record's header and index entry add to a key. It only affects the probability of being sampled. */
 const RECORD_BYTES = 32;
+/** Parts of this size take about as much memory together as their whole value. */
+const MEASURED_BYTES = 1024 * 1024;
 const KEYS_PER_UPDATE = 1024;
 const BACKLOG_NOTE =
   'the memory of Redis includes its replication backlog; to exclude that, give the address of the server';
@@ -36,7 +43,7 @@ export async function sampleFiles(input: Input, scratch: ScratchSpace, progress:
   let [commands, commandBytes] = [0, 0];
   await visitFiles(input.files, {
     onRdb: async (chunks, position) => {
-      const reader = new RdbReader(FEATURES.consumerIndexes, scratch);
+      const reader = new RdbReader(FEATURES.consumerIndexes, scratch, FEATURES.largeElements);
       let savedAtMs: number | undefined;
       for await (const entry of reader.read(chunks)) {
         if (entry.type === 'metadata') keys.leftOut.add('metadata', entry.name, entry.description);
@@ -76,6 +83,29 @@ export async function sampleFiles(input: Input, scratch: ScratchSpace, progress:
 function numberIn({ aux }: RdbReader, field: string): number | undefined {
   const number = Number(aux.get(field)?.toString());
   return number > 0 && Number.isFinite(number) ? number : undefined;
+}
+
+/**
+ * Yields all that a restore writes for a key, in parts of bounded size.
+ * @param maxSetBytes A longer string is written without its zeros.
+ */
+export function* allPartsOf(entry: RdbKey, maxSetBytes: number): Generator<SampledKey, void> {
+  const { name, expiresAtMs = Infinity } = entry;
+  const leftOut = new OmissionReport();
+  const storable = storableOf(entry, FEATURES, { leftOut });
+  if (storable === undefined || expiresAtMs <= Date.now()) return;
+  const { key, value } = storable;
+  if (mayExceedLimit(value, key) && !finished(contentOf(value, { key, name, features: FEATURES, leftOut }))) return;
+  const part = { key, type: value.of ?? 'string', hasExpiry: expiresAtMs < Infinity, scale: 1 } as const;
+  if (value.of !== undefined) {
+    for (const fields of groupsOf(value.fields(), Infinity, MEASURED_BYTES, (field) => (field ? fieldBytes(field) : 0)))
+      yield { ...part, bytes: encodeFields(fields.filter((field) => field !== undefined)) };
+  } else if (value.length <= Math.min(maxSetBytes, LIMITS.maxValueBytes)) {
+    yield { ...part, bytes: concatBytes([...value.parts()]) };
+  } else {
+    for (const patches of groupsOf(patchesOf(key, value), Infinity, MEASURED_BYTES, (patch) => patch.value.length))
+      yield { ...part, bytes: concatBytes(patches.map((patch) => patch.value)) };
+  }
 }
 
 export class FileKeys {

@@ -19,17 +19,19 @@ import type { Zstandard } from '../../../core/compression/zstandard.js';
 import { fieldsIn } from '../../../core/store/collections/fields.js';
 import { Recompression } from '../../../core/store/compression/recompression.js';
 import { type SampledValue, sampleValues, withOwners } from '../../../core/store/compression/sample-values.js';
+import { ALL_DATABASES } from '../../../core/store/databases.js';
 import { type MemoryRules, NO_LIMIT } from '../../../core/store/reclaim/memory-limiter.js';
+import { requestBytes } from '../../../core/store/request-sizes.js';
 import { ALWAYS, type KeyWrite, type Lifetime, NO_EXPIRY } from '../../../core/store/requests.js';
 import { SegmentKvStore } from '../../../core/store/segment-kv-store.js';
 import { compacted } from '../../../core/types/elements.js';
 import { sharedZstandard } from '../../../platform/system/zstandard.js';
 import { chunksOf } from '../../../service/whole-collections.js';
 import type { Weighted } from './priority-sample.js';
-import type { DataSample, KeyType, SampledKey } from './sample.js';
+import { type DataSample, type KeyType, PART_BYTES, type SampledKey } from './sample.js';
 
 /** The formats of a new cluster. The type makes a format that is added later a compile error here. */
-const FORMATS: Required<Omit<MemoryRules, 'maxBytes' | 'policy' | 'ceilingBytes' | 'keepsLarge'>> = {
+const FORMATS: Required<Omit<MemoryRules, 'maxBytes' | 'policy' | 'ceilingBytes' | 'usesSlack' | 'keepsLarge'>> = {
   supportsCollections: true,
   hasSmallRecords: true,
   hasLargeElements: true,
@@ -54,6 +56,11 @@ export interface Stored {
 
 export interface DataSize extends Stored {
   readonly uncompressedBytes: number;
+  /** About how much the writes supersede on the way, if all keys were measured. */
+  readonly deadBytes?: number;
+  /** The most that one write has in the log at a time, if all keys were measured. */
+  readonly largestEntryBytes?: number;
+  readonly dictionary?: Uint8Array | undefined;
   readonly bytesByType: ReadonlyMap<KeyType, number>;
   /** The data that is known to be in certain hash slots, such as large keys and hash tags. The rest is spread evenly. */
   readonly bySlot: ReadonlyMap<number, Stored>;
@@ -86,9 +93,35 @@ export async function measure(
     bytes: sumOf(measured, 'bytes') + unsampledBytes,
     records: sumOf(measured, 'records'),
     uncompressedBytes,
+    dictionary,
     bytesByType,
     bySlot: new Map([...slots].filter(([, { bytes, variance }]) => Math.sqrt(variance) <= MAX_SLOT_ERROR * bytes)),
   };
+}
+
+/**
+ * Measures all keys instead of a sample, in bounded memory.
+ * @param read Passes each key to `add`, a large one in parts.
+ */
+export async function measureAll(
+  read: (add: (part: SampledKey) => void) => Promise<void>,
+  rules: CompressionRules,
+  dictionary: Uint8Array | undefined,
+): Promise<Pick<DataSize, keyof Stored | 'bySlot' | 'deadBytes' | 'largestEntryBytes'>> {
+  const store = new SampleStore(await sharedZstandard(), rules, dictionary);
+  const bySlot = new Map<number, Stored>();
+  let [heldBytes, deadBytes] = [0, 0];
+  await read((item) => {
+    const slot = slotOf(item.key);
+    const sizes = [...store.addAll([{ item, weight: 1 }]), bySlot.get(slot) ?? { bytes: 0, records: 0 }];
+    bySlot.set(slot, { bytes: sumOf(sizes, 'bytes'), records: sumOf(sizes, 'records') });
+    if ((heldBytes += item.key.length + item.bytes.length) < PART_BYTES) return;
+    deadBytes += store.clear();
+    heldBytes = 0;
+  });
+  const { largestEntryBytes } = store;
+  const slots = [...bySlot.values()];
+  return { bytes: sumOf(slots, 'bytes'), records: sumOf(slots, 'records'), bySlot, deadBytes, largestEntryBytes };
 }
 
 /** Returns what a node that held these keys would sample for training. */
@@ -99,6 +132,7 @@ export async function valuesToTrainOn(keys: readonly SampledKey[]): Promise<read
 }
 
 class SampleStore {
+  largestEntryBytes = 0;
   private readonly zstandard: Zstandard;
   private readonly store: SegmentKvStore;
   private readonly writes: CompressedWrites;
@@ -144,6 +178,13 @@ class SampleStore {
     });
   }
 
+  /** Removes all records, and returns the bytes of the dead ones. */
+  clear(): number {
+    const { writtenBytes, liveBytes } = this.store.segmentStore.partition.table;
+    this.store.apply({ type: 'flush', database: ALL_DATABASES });
+    return writtenBytes - liveBytes;
+  }
+
   sample(): readonly SampledValue[] {
     const random = new Prng(1);
     return sampleValues([this.store.segmentStore], DICTIONARY_TIMINGS.sampleBytes, {
@@ -171,6 +212,8 @@ class SampleStore {
   }
 
   private apply(write: KeyWrite): void {
+    const entryBytes = Math.min(requestBytes(write), write.type === 'set' ? LIMITS.valuePieceBytes : Infinity);
+    this.largestEntryBytes = Math.max(this.largestEntryBytes, entryBytes);
     const reply = this.store.apply(this.writes.of(write));
     if (reply.type === 'rejected') throw new DcacheError(reply.code, reply.message);
   }

@@ -77,7 +77,7 @@ async function tryRemove(ask: Ask, key: Uint8Array, unchanged: readonly SeenKey[
   }
 }
 
-function* patchesOf(key: Uint8Array, value: LargeString): Generator<RequestOfType<'overwrite'>, void> {
+export function* patchesOf(key: Uint8Array, value: LargeString): Generator<RequestOfType<'overwrite'>, void> {
   let offset = 0;
   for (const block of blocksOf(value.parts())) {
     const isNeeded = offset + block.length === value.length || !bytesEqual(block, BLOCK);

@@ -37,6 +37,8 @@ export interface WriterOptions {
   readonly pacer?: { paced(ask: Ask): Ask } | undefined;
   /** A longer string is written in parts, which are compressed meanwhile. */
   readonly maxSetBytes?: number | undefined;
+  /** Whether the data is known to fit, so that a refusal only means that cleaning or compression lags. */
+  readonly isKnownToFit?: boolean | undefined;
 }
 
 export class RecordWriter {
@@ -48,10 +50,12 @@ export class RecordWriter {
 
   constructor(
     client: DcacheClient<Buffer>,
-    { ttlMs, keepsExpired = false, pacer, maxSetBytes = Infinity }: WriterOptions = {},
+    { ttlMs, keepsExpired = false, pacer, maxSetBytes = Infinity, isKnownToFit = false }: WriterOptions = {},
   ) {
     const { ask, timeoutMs } = requestsOf(client);
-    this.ask = pacer?.paced(ask) ?? ask;
+    const paced = pacer?.paced(ask) ?? ask;
+    const whileFull = new Retries(2 * timeoutMs, (error) => asDcacheError(error).code === 'STORE_FULL');
+    this.ask = isKnownToFit ? (request) => whileFull.run(() => paced(request)) : paced;
     this.maxSetBytes = maxSetBytes;
     // A cluster that is down from the start is reported at once.
     this.retries = new Retries(

@@ -5,43 +5,71 @@ import { DcacheError } from '../../../base/errors.js';
 import type { NodeId } from '../../../base/ids.js';
 import type { Omission } from '../../../base/omission-report.js';
 import { defaultGroups, GROUPS_PER_NODE } from '../../../core/cluster/default-layout.js';
+import {
+  defaultGrantBytes,
+  partitionsHeld,
+  slackBytes,
+  unitBytes,
+} from '../../../core/replication/memory/memory-reserve.js';
+import { limitWithSlack, liveLimitOf } from '../../../core/store/reclaim/memory-limiter.js';
+import { toleratedDeadShare } from '../../../core/store/reclaim/reclaim.js';
+import { STANDARD_LAYOUT } from '../../../core/store/segments/layout.js';
 import type { ClusterReport, NodeReport } from '../../../service/reports/cluster-report.js';
-import { bytesByHolder, fullCopyBytes, type Placed } from '../estimate/cluster-memory.js';
-import { measure } from '../estimate/measure.js';
+import { bytesByHolder } from '../estimate/cluster-memory.js';
+import { type DataSize, measure, measureAll } from '../estimate/measure.js';
 import type { Weighted } from '../estimate/priority-sample.js';
 import { BLOCK_BYTES, type DataSample, type SampledKey } from '../estimate/sample.js';
 import type { ImportPacer } from '../records/import-pacer.js';
 import { mayEvict } from './evictions.js';
 
-/** Data may fill 90% of the memory above the reserve. The rest allows for the error of the sample. */
-const MAX_SHARE = 0.93;
+/** Data that takes less than this share of every node, even uncompressed, fits despite the error of a sample. */
+const CERTAIN_SHARE = 1 / 2;
+/**
+ * The share of the slack that data may need, with and without `use-memory-slack`. Both stay below what the nodes admit,
+ * because the same records do not always take the same memory.
+ */
+const SLACK_SHARES = { granted: 1 / 2, denied: -1 / 4 } as const;
+/** In ecc mode a write needs this multiple of its size to be free, for the log, new segments and enlarged grants. */
+const ENTRY_COST = 4;
+
+export interface FitOptions {
+  readonly usesSlack?: boolean;
+  /** An input that can be read again is measured in full, unless the sample is conclusive. */
+  readonly whole?: { readonly bytes: number; readonly read: (add: (part: SampledKey) => void) => Promise<void> };
+}
 
 /** Returns the nodes at which the data must fit. */
 export function limitedNodes({ nodes }: ClusterReport, allowed: readonly Omission[]): readonly NodeReport[] {
   return nodes.filter((node) => node.up && node.capBytes > 0 && !(mayEvict(node) && allowed.includes('eviction')));
 }
 
-/** Rejects with STORE_FULL if the sampled data would not fit the empty cluster. Only a paced import can count on compression. */
+/** Rejects with STORE_FULL if the data would not fit the empty cluster. Only a paced import can count on compression. */
 export async function checkFit(
   keys: DataSample['keys'],
   cluster: ClusterReport,
   allowed: readonly Omission[],
   pacer: ImportPacer,
+  { usesSlack = false, whole }: FitOptions = {},
 ): Promise<void> {
   const nodes = limitedNodes(cluster, allowed);
   if (nodes.length === 0) return;
-  const data = await measure(
-    { keys: keys.map(withoutHoles), unsampledBytes: 0 },
-    { isOn: pacer.isActive, exceptPrefixes: [] },
-  );
-  const needs = bytesByNode(cluster, data);
-  for (const node of nodes) {
-    const { nodeId, capBytes, reserveBytes } = node;
-    const neededBytes = Math.ceil((needs.get(nodeId) ?? 0) / MAX_SHARE + reserveBytes);
-    if (neededBytes <= capBytes) continue;
+  const demandsOf = (data: DataSize): readonly Demand[] =>
+    // A node that evicts would take the slack back afterwards.
+    demands(cluster, nodes, data, (node) => (mayEvict(node) ? 0 : SLACK_SHARES[usesSlack ? 'granted' : 'denied']));
+  const rules = { isOn: pacer.isActive, exceptPrefixes: [] };
+  let data = await measure({ keys: keys.map(withoutHoles), unsampledBytes: 0 }, rules);
+  if (whole !== undefined) {
+    // A sample has only a part of a large value, which may be smaller or more compressible than the rest.
+    const factor = Math.max(data.uncompressedBytes, whole.bytes) / Math.max(1, data.bytes);
+    if (demandsOf(data).every(({ bytes, maxBytes }) => bytes * factor <= CERTAIN_SHARE * maxBytes)) return;
+    data = { ...data, ...(await measureAll(whole.read, rules, data.dictionary)) };
+  }
+  for (const { node, bytes, maxBytes } of demandsOf(data)) {
+    const { nodeId, capBytes } = node;
+    if (bytes <= maxBytes) continue;
     throw new DcacheError(
       'STORE_FULL',
-      `the data does not fit: ${nodeId} would need at least ${formatBytes(neededBytes)}, and its limit is ` +
+      `the data does not fit: ${nodeId} would need ${formatBytes(Math.ceil(bytes - maxBytes))} more than its limit of ` +
         `${formatBytes(capBytes)}. Nothing was deleted. Raise the limit to what dcache estimate names, or flush ` +
         'the cluster and omit --replace to try anyway' +
         (mayEvict(node) ? ', or pass --allow eviction' : ''),
@@ -57,14 +85,52 @@ function withoutHoles({ item, weight }: Weighted<SampledKey>): Weighted<SampledK
   return { item: { ...item, bytes: concatBytes(blocks.filter((block) => block.some((byte) => byte !== 0))) }, weight };
 }
 
-function bytesByNode({ mode, map, nodes }: ClusterReport, data: Placed): ReadonlyMap<string, number> {
+/** What the data needs at a node, and what it may take there. */
+interface Demand {
+  readonly node: NodeReport;
+  readonly bytes: number;
+  readonly maxBytes: number;
+}
+
+function demands(
+  { mode, map, nodes }: ClusterReport,
+  limited: readonly NodeReport[],
+  data: DataSize,
+  slackShareOf: (node: NodeReport) => number,
+): readonly Demand[] {
+  if (mode === 'raft')
+    return limited.map((node) => {
+      const limitBytes = limitWithSlack(node.capBytes, slackShareOf(node));
+      return { node, bytes: data.bytes, maxBytes: liveLimitOf(limitBytes, data.records, STANDARD_LAYOUT) };
+    });
+  if (map === undefined || map.groups.length === 0) return [];
+  const { k, m } = map;
   const nodeIds = nodes.map(({ nodeId }) => nodeId as NodeId);
-  if (mode === 'raft') return new Map(nodeIds.map((nodeId) => [nodeId, fullCopyBytes(data)]));
-  if (map === undefined || map.groups.length === 0) return new Map();
   // During a reshape the groups have different codes, so a new cluster of the new shape stands in.
-  const groups =
-    map.reshape !== undefined && nodes.length >= map.k + map.m
-      ? defaultGroups(nodeIds, map.k, map.m, GROUPS_PER_NODE)
+  const groups: readonly (readonly string[])[] =
+    map.reshape !== undefined && nodes.length >= k + m
+      ? defaultGroups(nodeIds, k, m, GROUPS_PER_NODE)
       : map.groups.map(({ positions }) => positions.map(({ holder }) => holder));
-  return bytesByHolder(groups, map.k, data);
+  // Open segments count in full, because their growth is reserved.
+  const needs = bytesByHolder(groups, k, data, 1);
+  return limited.map((node) => {
+    const { nodeId, capBytes, reserveBytes } = node;
+    const parity = groups.filter((holders) => holders.indexOf(nodeId) >= k).length;
+    const shardCounts = { data: groups.filter((holders) => holders.includes(nodeId)).length - parity, parity };
+    const shape = { k, m, layout: STANDARD_LAYOUT, shardCounts };
+    const grantedBytes = k * parity * defaultGrantBytes(capBytes, shape);
+    const freeBytes = Math.max(
+      (1 - slackShareOf(node)) * slackBytes(capBytes, shape),
+      ENTRY_COST * (data.largestEntryBytes ?? 0),
+    );
+    const bytes = needs.get(nodeId) ?? 0;
+    // Cleaning opens a second segment in each partition, and leaves some dead bytes.
+    const cleaningBytes = partitionsHeld(shape) * unitBytes(capBytes, shape) + bytes * toleratedDeadShare('noeviction');
+    const deadBytes = (bytes * (data.deadBytes ?? 0)) / Math.max(1, data.bytes);
+    return {
+      node,
+      bytes: bytes + Math.min(deadBytes, cleaningBytes),
+      maxBytes: capBytes - reserveBytes - grantedBytes - freeBytes,
+    };
+  });
 }

@@ -70,7 +70,7 @@ export async function prepareTarget(connection: Connection, mode: TargetMode): P
 export async function loadRdb(input: AsyncIterator<Buffer>, options: LoadOptions): Promise<Loaded> {
   const { connection, leftOut, onProgress } = options;
   const features = featuresOf((await fetchCaughtUpReport(connection)).clusterVersion);
-  const reader = new RdbReader(features.consumerIndexes, options.scratch);
+  const reader = new RdbReader(features.consumerIndexes, options.scratch, features.largeElements);
   const libraries: Buffer[] = [];
   async function* batches(): AsyncGenerator<RecordBatch> {
     let records: KvRecord[] = [];

@@ -16,7 +16,8 @@ import type { ClusterReport } from '../../../service/reports/cluster-report.js';
 import { type Connection, withClient } from '../../base-command.js';
 import { startProgress } from '../../output/progress.js';
 import { fetchCaughtUpReport } from '../../report-source.js';
-import { FileKeys } from '../estimate/file-sample.js';
+import { allPartsOf, FileKeys } from '../estimate/file-sample.js';
+import type { SampledKey } from '../estimate/sample.js';
 import { isFraming, wordAt } from '../migrate/log-forms.js';
 import { type ReplayExpiry, suspendExpiry } from '../migrate/replay-expiry.js';
 import { keysOf, Replayer } from '../migrate/replayer.js';
@@ -26,6 +27,7 @@ import { isTransient, RecordWriter } from '../records/record-writer.js';
 import { checkFit, limitedNodes } from './check-fit.js';
 import { FileLibraries } from './file-libraries.js';
 import { countKeys, loadRdb, prepareTarget, type TargetMode } from './load-rdb.js';
+import { awaitReleases, mayUseSlack, withSlack } from './make-room.js';
 import { type Input, isAof, sizeOf, visitFiles, type Visitor, withCopy } from './redis-files.js';
 
 const MAX_REPLAYS = 3;
@@ -83,30 +85,37 @@ async function restoreInto(cluster: ClusterReport, input: Input, options: Restor
   // Commands need the Redis port, so nothing is deleted unless it is reachable.
   if (hasCommands) (await Replayer.open(connection, leftOut)).close();
   let pacer = await ImportPacer.open(connection);
+  const needsRoom = mode !== 'merge' && fileKeys !== undefined;
+  const usesSlack = needsRoom && (await mayUseSlack(connection, cluster));
   if (mode === 'replace') {
-    await checkFit(sample, cluster, allowed, pacer);
+    const read = (add: (part: SampledKey) => void): Promise<void> => readParts(input, { ...options, pacer }, add);
+    await checkFit(sample, cluster, allowed, pacer, { usesSlack, whole: { bytes: sizeOf(input.files) ?? 0, read } });
     await prepareTarget(connection, mode);
   }
-  for (let attempt = 1; ; attempt++) {
-    const attemptOmissions = new OmissionReport();
-    try {
-      if (attempt > 1 && databaseCommand !== undefined) await prepareTarget(connection, 'replace');
-      else if (attempt > 1 || isMerged) await deleteNamedKeys(input, options);
-      if (attempt > 1) pacer = await ImportPacer.open(connection);
-      await pacer.beforeInput(sample);
-      const restored = await (hasCommands ? replay : load)(input, { ...options, pacer, leftOut: attemptOmissions });
-      leftOut.addAll(attemptOmissions);
-      return restored;
-    } catch (error) {
-      if (!hasCommands || !isSeekable || !isTransient(error) || attempt === MAX_REPLAYS) throw error;
+  if (needsRoom && cluster.mode === 'ecc') await awaitReleases(connection);
+  const write = async (): Promise<Restored> => {
+    for (let attempt = 1; ; attempt++) {
+      const attemptOmissions = new OmissionReport();
+      try {
+        if (attempt > 1 && databaseCommand !== undefined) await prepareTarget(connection, 'replace');
+        else if (attempt > 1 || isMerged) await deleteNamedKeys(input, options);
+        if (attempt > 1) pacer = await ImportPacer.open(connection);
+        await pacer.beforeInput(sample);
+        const restored = await (hasCommands ? replay : load)(input, { ...options, pacer, leftOut: attemptOmissions });
+        leftOut.addAll(attemptOmissions);
+        return restored;
+      } catch (error) {
+        if (!hasCommands || !isSeekable || !isTransient(error) || attempt === MAX_REPLAYS) throw error;
+      }
     }
-  }
+  };
+  return usesSlack ? withSlack(connection, cluster, write) : write();
 }
 
 const readRdb =
   (scratch: ScratchSpace, onEntry: (entry: RdbEntry, position: number) => void): Visitor['onRdb'] =>
   async (chunks, position) => {
-    const reader = new RdbReader(true, scratch);
+    const reader = new RdbReader(true, scratch, true);
     for await (const entry of reader.read(chunks)) onEntry(entry, position + reader.offset);
     return reader.rest;
   };
@@ -142,6 +151,18 @@ async function validate(
   } finally {
     progress.stop();
   }
+}
+
+async function readParts({ files }: Input, options: PacedOptions, add: (part: SampledKey) => void): Promise<void> {
+  const progress = await startProgress(sizeOf(files), options.showsProgress);
+  await visitFiles(files, {
+    onRdb: readRdb(options.scratch, (entry, position) => {
+      if (entry.type === 'key') for (const part of allPartsOf(entry, options.pacer.maxWindowBytes)) add(part);
+      progress.update(position, 'measuring');
+    }),
+    onCommands: () => undefined,
+    onTruncated: () => undefined,
+  }).finally(() => progress.stop());
 }
 
 function deleteNamedKeys({ files }: Input, { connection, scratch }: RestoreOptions): Promise<void> {
@@ -208,6 +229,7 @@ async function load(
           pacer,
           // A merge must not expose a part of a string in place of an existing one.
           maxSetBytes: mode === 'merge' ? undefined : pacer.maxWindowBytes,
+          isKnownToFit: mode === 'replace',
           ttlMs,
           mapExpiry: expiry?.shift,
           keepsExpired: expiry !== undefined,

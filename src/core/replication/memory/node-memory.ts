@@ -69,6 +69,8 @@ const LEARNER_LOG_SHARE = 1 / 16;
 const RECLAIM_SHARE = 1 / 2;
 /** A node asks other nodes for help if it keeps unused values for less than this fraction of the time that they do. */
 const WARMER_SHARE = 4 / 5;
+/** The share of the slack that stays free even with `MemoryRules.usesSlack`. */
+const KEPT_SLACK_SHARE = 1 / 8;
 /** The memory that a descending node frees at a time, in units. */
 const DESCENT_UNITS = 4;
 /**
@@ -408,7 +410,8 @@ export class NodeMemory {
 
   /** The bytes that must be freed. */
   get missingBytes(): number {
-    const { spareBytes, slackBytes: slack, demandBytes } = this;
+    const { spareBytes, demandBytes } = this;
+    const slack = this.slackBytes * (this.rules.usesSlack === true ? KEPT_SLACK_SHARE : 1);
     const slackDeficit = slack - spareBytes - (spareBytes < slack ? this.transientBytes : 0);
     const missing = demandBytes > 0 ? Math.max(slackDeficit, demandBytes - spareBytes) : slackDeficit;
     if (!this.isDescending) return Math.max(0, missing);

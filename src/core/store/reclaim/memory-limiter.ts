@@ -7,6 +7,7 @@
  * Part of the limit is reserved: one segment, so that cleaning always has somewhere to move records, and a share for
  * dead bytes, without which cleaning would move almost everything to gain almost nothing.
  */
+import { MAX_STORE_BYTES, type SegmentLayout } from '../segments/layout.js';
 import type { PartitionStore } from '../segments/partition-store.js';
 import { segmentCharge } from '../segments/segment.js';
 import type { EvictionPolicy } from './eviction-policy.js';
@@ -41,6 +42,8 @@ export interface MemoryRules {
    * the cluster may then hold more than the limit allows. It is not logged.
    */
   readonly ceilingBytes?: number | undefined;
+  /** Whether data may grow into the slack (I78 e). It is not logged: a Raft leader logs `limitWithSlack` instead. */
+  readonly usesSlack?: boolean;
   /**
    * With `lru`, multi-record values stay while they are in use (evictor.ts). This is a flag because replicas must
    * decide alike, and those of release 0.2.0 lack the behaviour.
@@ -196,8 +199,8 @@ export class MemoryLimiter {
 
   /** The bytes that live records may fill. Writes beyond this evict or are refused. */
   get liveLimitBytes(): number {
-    const budget = this.segmentBudget(this.limit);
-    return Math.max(0, Math.floor((budget - 3 * this.moveReserve(budget)) * MAX_LIVE_SHARE) - this.reservedBytes);
+    const { index, table } = this.store;
+    return Math.max(0, liveLimitOf(this.limit, index.size, table.layout) - this.reservedBytes);
   }
 
   /** Bytes by which the writes of consumers may exceed `liveLimitBytes`. Replicas decide by it, so it is a part of the log format. */
@@ -312,6 +315,18 @@ export class MemoryLimiter {
     if (budget === Infinity) return 0;
     return segmentCharge(this.store.table.layout.sizeAtBytes(budget));
   }
+}
+
+/** Returns the bytes that this many live records may fill under a limit. It is negative if none fit. */
+export function liveLimitOf(maxBytes: number, records: number, layout: SegmentLayout): number {
+  const budget = Math.max(0, maxBytes - indexCharge(records));
+  return Math.floor((budget - 3 * segmentCharge(layout.sizeAtBytes(budget))) * MAX_LIVE_SHARE);
+}
+
+/** Returns the limit under which live records may also fill this share of what `maxBytes` leaves for dead ones. */
+export function limitWithSlack(maxBytes: number, share = 1): number {
+  const raisedBytes = Math.floor(maxBytes * (1 + share * (1 - MAX_LIVE_SHARE)));
+  return Math.min(raisedBytes, Math.max(maxBytes, MAX_STORE_BYTES));
 }
 
 function indexCharge(entries: number): number {
