@@ -132,6 +132,8 @@ export const FEATURE_VERSIONS = {
 
   /** Nodes send each other their subscriber counts (net/protocols/pubsub/subscriber-counts.ts). */
   subscriberCounts: 12,
+  /** Raft replicas add to hexadecimal values (`MemoryRules.addsToHex`). */
+  hexAdditions: 12,
   /** Wait queues let a registration change its position, so that blocked clients can share it (I95). */
   sharedWaits: 12,
   /** `cluster-port-events` is `local` by default. This depends on the version at which the cluster was founded. */

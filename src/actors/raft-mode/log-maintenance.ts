@@ -106,6 +106,7 @@ export class LogMaintenance {
       ...(features.largeElements && { hasLargeElements: true }),
       ...(features.patchedAppends && { patchesAppends: true }),
       ...(features.protectedKeys && { protectsKeys: true }),
+      ...(features.hexAdditions && { addsToHex: true }),
     };
   }
 }

@@ -86,7 +86,7 @@ export const CLUSTER_VERSIONS = [
   {
     version: 12,
     release: '0.7.0',
-    enables: 'subscriber counts in scripts; registrations that blocked clients share',
+    enables: 'subscriber counts in scripts; registrations that blocked clients share; additions to hexadecimal values',
   },
 ] as const satisfies readonly ClusterVersion[];
 

@@ -192,6 +192,10 @@ export class KvDecisions implements StoreKeys {
     return this.deps.segments();
   }
 
+  admitHex(): boolean {
+    return this.segments.limiter.admitHex();
+  }
+
   get logsRequests(): boolean {
     return this.deps.logsRequests === true;
   }

@@ -25,6 +25,18 @@ export function parseDecimal(text: string): bigint | undefined {
   return sign === '-' ? -units : units;
 }
 
+const HEXADECIMAL = /^([+-]?)0x([\da-f]*)(?:\.([\da-f]*))?(?:p([+-]?\d{1,4}))?$/i;
+
+/** Converts a hexadecimal number of C, such as `0x1.8p3`, to the same number in decimal. Other text is returned as it is. */
+export function hexToDecimal(text: string): string {
+  const match = text.length > MAX_LENGTH ? null : HEXADECIMAL.exec(text);
+  const [, sign, integerPart = '', fraction = '', exponent = '0'] = match ?? [];
+  if (sign === undefined || integerPart + fraction === '') return text;
+  const digits = BigInt(`0x${integerPart}${fraction}`);
+  const shift = BigInt(Number(exponent) - 4 * fraction.length);
+  return shift >= 0n ? `${sign}${digits << shift}` : `${sign}${digits * 5n ** -shift}e${shift}`;
+}
+
 export function formatDecimal(units: bigint): string {
   const size = units < 0n ? -units : units;
   const fraction = (size % UNIT).toString().padStart(DECIMAL_PLACES, '0').replace(/0+$/, '');

@@ -1,16 +1,17 @@
 /** Parses and formats doubles as Redis does. */
+import { hexToDecimal } from '../../core/store/number-values.js';
 
 /** Matches most scores. */
 const SHORT_INTEGER = /^\d{1,20}$/;
 const DECIMAL = /^[+-]?(?:\d+\.?\d*|\.\d+)(?:e[+-]?\d+)?$/i;
-const HEXADECIMAL = /^([+-]?)(0x[\da-f]+)$/i;
 const INFINITE = /^([+-]?)inf(?:inity)?$/i;
 
 /** Parses a double. Returns undefined if the text is not a number, or overflows or underflows. */
-export function parseDouble(text: string): number | undefined {
-  if (SHORT_INTEGER.test(text)) return Number(text);
-  const [, sign, digits] = INFINITE.exec(text) ?? HEXADECIMAL.exec(text) ?? [];
-  if (sign !== undefined) return (sign === '-' ? -1 : 1) * (digits === undefined ? Infinity : Number(digits));
+export function parseDouble(written: string): number | undefined {
+  if (SHORT_INTEGER.test(written)) return Number(written);
+  const [, sign] = INFINITE.exec(written) ?? [];
+  if (sign !== undefined) return sign === '-' ? -Infinity : Infinity;
+  const text = hexToDecimal(written);
   if (!DECIMAL.test(text)) return undefined;
   const value = Number(text);
   const underflows = value === 0 && /^[^e]*[1-9]/i.test(text);

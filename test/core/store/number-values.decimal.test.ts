@@ -1,6 +1,8 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { formatDecimal, parseDecimal } from '../../../src/core/store/number-values.js';
+import { formatRulesOf, NO_LIMIT } from '../../../src/core/store/reclaim/memory-limiter.js';
+import { SegmentKvStore } from '../../../src/core/store/segment-kv-store.js';
 
 function sum(terms: readonly string[]): string {
   return formatDecimal(
@@ -45,4 +47,20 @@ test('a formatted number parses to the same number', () => {
       expect(parseDecimal(formatDecimal(units))).toBe(units);
     }),
   );
+});
+
+test('a log from before cluster version 12 still refuses additions to hexadecimal values', () => {
+  const store = new SegmentKvStore({});
+  const [key, hash, value] = [Buffer.from('k'), Buffer.from('h'), Buffer.from('0x7')];
+  store.apply({ type: 'append', key, value });
+  store.apply({ type: 'change-hash', key: hash, change: { type: 'set', fields: [{ name: key, value }] } });
+  const addAt = (level: number): readonly string[] => {
+    store.setMemoryRules({ ...NO_LIMIT, ...formatRulesOf(level) });
+    return [
+      store.apply({ type: 'add', key, delta: '1' }).type,
+      store.apply({ type: 'change-hash', key: hash, change: { type: 'add', name: key, delta: '1' } }).type,
+    ];
+  };
+  expect(addAt(5)).toEqual(['rejected', 'rejected']);
+  expect(addAt(6)).toEqual(['add', 'change-hash']);
 });

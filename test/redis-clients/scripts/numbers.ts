@@ -41,6 +41,18 @@ export const NUMBERS: Scripts = {
     ['INCR t', '-ERR value is not an integer or out of range'],
     ['GET t', '$2 +1'],
   ],
+  'hexadecimal numbers': [
+    ['SET f 0x7', '+OK'],
+    ['INCRBYFLOAT f 0x1.8p1', '$2 10'],
+    ['INCRBYFLOAT f -0X.8', '$3 9.5'],
+    ['INCRBYFLOAT f 0x', '-ERR value is not a valid float'],
+    ['HSET h f 0x10', ':1'],
+    ['HINCRBYFLOAT h f 0xa', '$2 26'],
+    ['ZADD z 0x1.8p1 m', ':1'],
+    ['ZCOUNT z 3 3', ':1'],
+    ['RPUSH l 0x10 3', ':2'],
+    ['SORT l', '*2 $1 3 $4 0x10'],
+  ],
   decimals: [
     ['INCRBYFLOAT f 0.1', '$3 0.1'],
     ['INCRBYFLOAT f 0.2', '$3 0.3'],

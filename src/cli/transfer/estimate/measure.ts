@@ -37,6 +37,7 @@ const FORMATS: Required<Omit<MemoryRules, 'maxBytes' | 'policy' | 'ceilingBytes'
   hasLargeElements: true,
   patchesAppends: true,
   protectsKeys: true,
+  addsToHex: true,
 };
 const DICTIONARY = 1;
 /** A record has the same size with any expiry time, and the store's clock never advances. */

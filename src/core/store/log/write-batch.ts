@@ -6,7 +6,7 @@
  *   offset  := clockOffsetMs(varint) from format 5 on; earlier formats have none, and mean 0
  *   awaited := count(varint) key(length, bytes)* from format 6 on
  *   pause   := pausedSinceMs(varint) in format 7
- *   rules   := 0(1 byte) | (1 | 2 | 3 | 4 | 5)(1 byte) maxBytes(varint, 0: no limit) policy(1 byte)
+ *   rules   := 0(1 byte) | (1..7)(1 byte) maxBytes(varint, 0: no limit) policy(1 byte)
  *   write   := (36(1 byte) completions)? kind(1 byte) fields       completions from cluster version 11 on
  *
  * `timeMs` is the proposing leader's clock, from which TTLs count (docs/internals/raft.md). An empty batch only

@@ -14,7 +14,7 @@ import { checkKey } from '../request-checks.js';
 import { requestBytes } from '../request-sizes.js';
 import type { HashChange, Rejection } from '../requests.js';
 import type { SegmentStore } from '../segments/segment-store.js';
-import type { KeyWriteCommand, RequestOf } from './command.js';
+import type { HexRule, KeyWriteCommand, RequestOf } from './command.js';
 import { added, incremented } from './increment.js';
 
 const KIND = 19;
@@ -57,7 +57,7 @@ export const changeHash = {
     const { result, version } = keys.editHash(
       key,
       changedBytes(change),
-      (draft) => applyChange(draft, change),
+      (draft) => applyChange(draft, change, keys),
       change.of,
     );
     return 'type' in result ? result : { type: 'change-hash', ...result, version };
@@ -115,14 +115,14 @@ export function prepareChange(
   before: StoredHash | undefined,
 ): PreparedChange | undefined {
   const steps = stepsFor(changedBytes(change), largeBytesFor(store.partition.table.layout, key));
-  return prepareEdit(store, key, before, steps, (draft) => applyChange(draft, change), change.of);
+  return prepareEdit(store, key, before, steps, (draft) => applyChange(draft, change, store.limiter), change.of);
 }
 
 /** The operations that a change needs from a collection. */
 export type ChangedFields = Pick<HashDraft, 'fieldCount' | 'get' | 'expiryOf' | 'set' | 'delete'> &
   Partial<Pick<HashDraft, 'sweep' | 'sweepStep'>>;
 
-export function applyChange(draft: ChangedFields, change: HashChange): Changed | Rejection {
+export function applyChange(draft: ChangedFields, change: HashChange, rule?: HexRule): Changed | Rejection {
   let count = 0;
   switch (change.type) {
     case 'set':
@@ -148,7 +148,7 @@ export function applyChange(draft: ChangedFields, change: HashChange): Changed |
     case 'add': {
       const { name } = change;
       const before = draft.get(name);
-      const sum = change.type === 'add' ? added(before, change.delta) : incremented(before, change.delta);
+      const sum = change.type === 'add' ? added(before, change.delta, rule) : incremented(before, change.delta);
       if (typeof sum === 'object') return sum;
       const value = typeof sum === 'bigint' ? encodeInteger(sum) : fromLatin1(sum);
       if (draft.set({ name, value, expiresAtMs: before && draft.expiryOf(name) })) count++;

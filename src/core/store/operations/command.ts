@@ -28,6 +28,11 @@ import type { CurrentValue } from './write-options.js';
 export type SingleWrite = Exclude<KeyWrite['type'], 'transaction'>;
 export type RequestOf<Type extends KvRequest['type']> = Extract<KvRequest, { readonly type: Type }>;
 
+export interface HexRule {
+  /** Is called when an addition finds a hexadecimal value, and returns whether that counts as a number. */
+  admitHex(): boolean;
+}
+
 // These are methods, whose parameters are bivariant, so that one table can hold all commands.
 export interface Command<Request extends KvRequest> {
   /**
@@ -99,7 +104,7 @@ export type ValueWriteCommand<Type extends SingleWrite> = KeyCommand<RequestOf<T
  * The state that string commands and generic key commands read and change. It is provided by a store or by an overlay
  * (overlay/overlay-key.ts).
  */
-export interface ValueKeys {
+export interface ValueKeys extends HexRule {
   /** The storage operations. `entry` is the last result of `find`. */
   readonly segments: Pick<SegmentStore, 'delete' | 'setExpiry' | 'dropRun'> & {
     readonly entry: Pick<StoredEntry, 'value' | 'copyOfValue' | 'part' | 'valueBytes'>;

@@ -76,7 +76,7 @@ function writeOnce(keys: StoreKeys, run: Run): readonly KeyReply[] {
       changes.flatMap(changedBytes),
       (draft) =>
         changes.map((change, i) => {
-          const changed = applyChange(draft, change);
+          const changed = applyChange(draft, change, keys);
           if (draft.fieldCount === 0 && i < changes.length - 1) throw new DeletedMidRun();
           return changed;
         }),
@@ -127,7 +127,7 @@ function costOfParts(store: SegmentStore, parts: readonly (KeyRequest | Run)[]):
     let draft = drafts.get(name) ?? draftOf(store, key, of, drafts.has(name));
     const steps = stepsFor(changes.flatMap(changedBytes), largeBytesFor(store.partition.table.layout, key));
     const before = draft.valueBytes;
-    if (!dryRun(draft, steps, changes)) dryRun((draft = draftOf(store, key, of, true)), steps, changes);
+    if (!dryRun(store, draft, steps, changes)) dryRun(store, (draft = draftOf(store, key, of, true)), steps, changes);
     drafts.set(name, draft);
     const written = draft.touchedBuckets;
     const empty = recordBytes(RECORD_BUCKET, Math.max(key.length, homeOf(store, key).length), 0, true);
@@ -161,10 +161,10 @@ function draftOf(store: SegmentStore, key: Uint8Array, of: Collection | undefine
  * Applies the changes to the draft. Returns false if part of the hash is lost, in which case the hash is deleted and a
  * new one starts.
  */
-function dryRun(draft: HashDraft, steps: number, changes: readonly HashChange[]): boolean {
+function dryRun(store: SegmentStore, draft: HashDraft, steps: number, changes: readonly HashChange[]): boolean {
   try {
     draft.begin(steps);
-    for (const change of changes) applyChange(draft, change);
+    for (const change of changes) applyChange(draft, change, store.limiter);
     return true;
   } catch (error) {
     if (error instanceof BucketMissing) return false;

@@ -1,11 +1,19 @@
 /** This module implements arithmetic: `increment` for 64-bit integers, and `add` for decimal fractions. */
 import { fromLatin1, toLatin1 } from '../../../base/bytes.js';
 import { invalid } from '../../../base/errors.js';
-import { decodeInteger, encodeInteger, formatDecimal, isInt64, MAX_LENGTH, parseDecimal } from '../number-values.js';
+import {
+  decodeInteger,
+  encodeInteger,
+  formatDecimal,
+  hexToDecimal,
+  isInt64,
+  MAX_LENGTH,
+  parseDecimal,
+} from '../number-values.js';
 import { checkKey } from '../request-checks.js';
 import { rejected, type Rejection } from '../requests.js';
 import type { StoredEntry } from '../segments/stored-entry.js';
-import type { ValueWriteCommand } from './command.js';
+import type { HexRule, ValueWriteCommand } from './command.js';
 
 const KIND = { increment: 4, add: 12 } as const;
 /** The length of the longest 64-bit integer, including its sign. */
@@ -54,7 +62,7 @@ export const add = {
   replyBytes: () => 0,
   decide(keys, { key, delta }) {
     const before = keys.findString(key);
-    const value = added(before === undefined ? undefined : digitsIn(keys.segments.entry), delta);
+    const value = added(before === undefined ? undefined : digitsIn(keys.segments.entry), delta, keys);
     if (typeof value !== 'string') return value;
     return { type: 'add', value, version: keys.put(key, fromLatin1(value), before?.expiresAtMs ?? Infinity) };
   },
@@ -90,8 +98,10 @@ export function incremented(before: Uint8Array | undefined, delta: bigint): bigi
  * Like `incremented`, for decimal numbers.
  * @param delta A valid number (`add.check`).
  */
-export function added(before: Uint8Array | undefined, delta: string): string | Rejection {
-  const current = before === undefined ? 0n : parseDecimal(toLatin1(before));
+export function added(before: Uint8Array | undefined, delta: string, rule?: HexRule): string | Rejection {
+  const text = before === undefined ? '0' : toLatin1(before);
+  const decimal = hexToDecimal(text);
+  const current = decimal !== text && rule?.admitHex() === false ? undefined : parseDecimal(decimal);
   if (current === undefined) return rejected('INVALID_ARGUMENT', NOT_A_DECIMAL);
   const sum = formatDecimal(current + (parseDecimal(delta) ?? 0n));
   // The sum must be valid input for the next increment.

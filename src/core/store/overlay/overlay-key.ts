@@ -363,6 +363,12 @@ export class OverlayKey implements ValueKeys {
     this.writtenBy = script;
   }
 
+  /** The sum is logged instead of the addition, which a store may refuse before cluster version 12. */
+  admitHex(): boolean {
+    this.onlyWrite = undefined;
+    return true;
+  }
+
   /** Updates the overlay's usage. */
   endWrite(): void {
     const {

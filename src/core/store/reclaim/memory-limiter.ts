@@ -75,6 +75,8 @@ export interface MemoryRules {
    * `patchesAppends`, and stays in force once set.
    */
   readonly protectsKeys?: true;
+  /** Additions read hexadecimal values. It applies from cluster version 12 on, and stays in force once set. */
+  readonly addsToHex?: true;
 }
 
 /** The rules that stay in force once set. Each requires those before it, so logs and snapshots store their number. */
@@ -84,6 +86,7 @@ export const FORMAT_RULES = [
   'hasLargeElements',
   'patchesAppends',
   'protectsKeys',
+  'addsToHex',
 ] as const;
 type FormatRule = (typeof FORMAT_RULES)[number];
 
@@ -147,6 +150,8 @@ export class MemoryLimiter {
   patchesAppends = false;
   /** See `MemoryRules.protectsKeys`. */
   protectsKeys = false;
+  /** See `MemoryRules.addsToHex`. */
+  addsToHex = false;
   /**
    * True in ecc mode, where one replica decides for all. In raft mode each replica decides, and must agree with earlier
    * releases. `share` sets it.
@@ -206,6 +211,11 @@ export class MemoryLimiter {
   /** Bytes by which the writes of consumers may exceed `liveLimitBytes`. Replicas decide by it, so it is a part of the log format. */
   get consumerReserveBytes(): number {
     return Math.floor(this.liveLimitBytes * CONSUMER_RESERVE_SHARE);
+  }
+
+  /** See `HexRule`. In ecc mode the sum is logged, so replicas need not agree on the rule. */
+  admitHex(): boolean {
+    return this.addsToHex || this.usesNodeLimit;
   }
 
   /** Delegates the memory accounting to `shared` from now on. */

@@ -3,7 +3,7 @@ import { EMPTY_BYTES, toLatin1 } from '../../../base/bytes.js';
 import { finished, type Paced } from '../../../base/paced.js';
 import { type Field, fieldsIn as decodeFields } from '../../../core/store/collections/fields.js';
 import type { AnswerTo, Keyspace } from '../../../core/store/keyspace.js';
-import { parseDecimal } from '../../../core/store/number-values.js';
+import { hexToDecimal, parseDecimal } from '../../../core/store/number-values.js';
 import type { HashChange } from '../../../core/store/requests.js';
 import {
   arg,
@@ -63,7 +63,7 @@ const increment: Handler = ({ keyspace }, args) => {
 };
 
 const incrByFloat: Handler = ({ keyspace }, args) => {
-  const delta = arg(args, 2).toString('latin1');
+  const delta = hexToDecimal(arg(args, 2).toString('latin1'));
   if (/^[+-]?inf(inity)?$/i.test(delta)) throw new CommandError('ERR value is NaN or Infinity');
   if (parseDecimal(delta) === undefined) throw new CommandError('ERR value is not a valid float');
   try {

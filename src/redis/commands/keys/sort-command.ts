@@ -7,6 +7,7 @@ import { EMPTY_BYTES, toLatin1 } from '../../../base/bytes.js';
 import { ITEMS_PER_SLICE, mapPaced, type Paced, sortPaced } from '../../../base/paced.js';
 import { databaseOf, keyIn } from '../../../core/store/databases.js';
 import type { Keyspace } from '../../../core/store/keyspace.js';
+import { hexToDecimal } from '../../../core/store/number-values.js';
 import { List } from '../../../core/types/list.js';
 import { SortedSet } from '../../../core/types/sorted-set.js';
 import type { RedisClient } from '../../client/redis-client.js';
@@ -122,9 +123,9 @@ interface WeightedElement {
 
 function withWeight(element: Uint8Array, text: Uint8Array | null, isAlpha: boolean): WeightedElement {
   if (isAlpha || text === null) return { element, text, number: 0 };
-  // Redis parses a C string, so a weight ends at a zero byte, such as the padding of SETRANGE.
+  // Redis 7.0 parses a C string, so a weight ends at a zero byte, such as the padding of SETRANGE.
   const end = text.indexOf(0);
-  const written = toLatin1(end < 0 ? text : text.subarray(0, end));
+  const written = hexToDecimal(toLatin1(end < 0 ? text : text.subarray(0, end)));
   const number = /^\s*[+-]?(?:inf(?:inity)?|\d+\.?\d*(?:e[+-]?\d+)?|\.\d+(?:e[+-]?\d+)?)$|^$/i.test(written)
     ? Number(written.replace(/inf(?:inity)?/i, 'Infinity'))
     : NaN;

@@ -5,7 +5,7 @@ import { LIMITS } from '../../../base/limits.js';
 import { forEachPaced, type Paced } from '../../../base/paced.js';
 import { inSlices } from '../../../base/scheduling/slices.js';
 import type { Keyspace, RequestOfType } from '../../../core/store/keyspace.js';
-import { parseDecimal } from '../../../core/store/number-values.js';
+import { hexToDecimal, parseDecimal } from '../../../core/store/number-values.js';
 import { isNotNumberError } from '../../../core/store/operations/increment.js';
 import { checkKey } from '../../../core/store/request-checks.js';
 import { ALWAYS, NO_EXPIRY, type KeyRequest } from '../../../core/store/requests.js';
@@ -107,7 +107,7 @@ export function arithmeticError(error: unknown, notNumeric: string, tooLarge: st
 }
 
 const incrByFloat: Handler = ({ keyspace }, args) => {
-  const delta = arg(args, 1).toString('latin1');
+  const delta = hexToDecimal(arg(args, 1).toString('latin1'));
   if (/^[+-]?inf(inity)?$/i.test(delta)) throw new CommandError(NOT_FINITE);
   if (parseDecimal(delta) === undefined) throw new CommandError(NOT_A_FLOAT_ERROR);
   try {
