@@ -97,6 +97,7 @@ export const LONG = [
   'redis-clients/matrix/staged',
   'redis-clients/migrate',
   'redis-clients/replies',
+  'redis-clients/script-signals',
   'redis-clients/sentinel-clients',
   'redis-clients/sentinel-spreading',
   'redis-clients/transactions',
