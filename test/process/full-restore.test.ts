@@ -7,7 +7,10 @@ import { rdbOf } from '../redis/rdb/rdb-samples.js';
 import { SHAPES } from '../redis-clients/redis-cluster.js';
 import { noise } from '../support/noise.js';
 import { ProcessCluster } from '../support/process-cluster.js';
+import { request } from '../support/redis-socket.js';
 import { type CommandResult, runInProcess } from '../support/run-in-process.js';
+
+const TEXT = ''.padEnd(16_383, 'compressible ');
 
 type Write = (redis: Redis, i: number) => Promise<unknown>;
 const pairs = (i: number): (number | Buffer)[] =>
@@ -25,7 +28,10 @@ describe.each(SHAPES)('in %s', { timeout: 120_000 }, (_, shape) => {
   let redis: Redis;
 
   beforeAll(async () => {
-    cluster = await ProcessCluster.start(shape, { 'max-memory': shape.mode === 'ecc' ? '20mb' : '6mb' });
+    cluster = await ProcessCluster.start(shape, {
+      'max-memory': shape.mode === 'ecc' ? '20mb' : '6mb',
+      'compression-except': 'raw:',
+    });
     redis = new Redis(cluster.planOf('n2').redis);
   });
   afterAll(async () => {
@@ -50,6 +56,25 @@ describe.each(SHAPES)('in %s', { timeout: 120_000 }, (_, shape) => {
     expect(exitCode, stderr).toBe(0);
     expect(await sizes()).toEqual(before);
     await expect.poll(() => redis.config('GET', 'use-memory-slack')).toEqual(['use-memory-slack', 'no']);
+  });
+
+  test.each([
+    [
+      'the commands of an AOF',
+      'may not fit',
+      (keys: string[]) => Buffer.concat(keys.map((key) => request('set', key, TEXT))),
+    ],
+    [
+      'keys that are excluded from compression',
+      'does not fit',
+      (keys: string[]) => rdbOf(keys.map((key) => `\0\x08${key}\x7f\xff${TEXT}`)),
+    ],
+  ])('%s count before anything is deleted', async (__, message, fileOf) => {
+    await redis.flushall();
+    await redis.set('kept', 'v');
+    writeFileSync(join(cluster.folder, 'input'), fileOf(Array.from({ length: 2_500 }, (___, i) => `raw:${1_000 + i}`)));
+    expect((await dcache('restore', 'input', '--replace')).stderr).toContain(message);
+    expect(await redis.get('kept')).toBe('v');
   });
 
   test('a list that looks small in a sample is refused before anything is deleted', async () => {

@@ -13,6 +13,7 @@ const SAMPLED_RECORDS = 2_048;
 
 export interface CompressionStatsDeps {
   readonly codec: string;
+  readonly exceptPrefixes: readonly Uint8Array[];
   readonly compressor: ValueCompressor;
   readonly metrics: Metrics;
   readonly logger: Logger;
@@ -41,7 +42,8 @@ export class CompressionStats {
   }
 
   get report(): CompressionReport {
-    return { codec: this.deps.codec, savedBytes: this.savedBytes, undecodable: this.undecodable };
+    const exceptPrefixes = this.deps.exceptPrefixes.map((prefix) => Buffer.from(prefix).toString());
+    return { codec: this.deps.codec, exceptPrefixes, savedBytes: this.savedBytes, undecodable: this.undecodable };
   }
 
   private get savedBytes(): number {

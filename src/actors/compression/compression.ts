@@ -78,7 +78,8 @@ export class Compression {
     this.writes = new CompressedWrites({ compressor, rules, maxBytes: maxBytes ?? LIMITS.maxCompressedBytes, metrics });
     metrics.gauge('compressionDictionaries', {}, () => compressor.known.length);
     const codec = options?.zstandard.name ?? 'native';
-    this.stats = new CompressionStats({ codec, compressor, metrics, logger, scheduler, stores });
+    const { exceptPrefixes } = rules;
+    this.stats = new CompressionStats({ codec, exceptPrefixes, compressor, metrics, logger, scheduler, stores });
     metrics.gauge('retiredDictionaries', {}, () => retiredDictionaryCount(registry.current));
     const propose = (command: DictionaryCommand): void => {
       const proposals = [{ ticket: NO_TICKET, data: encodeDictionaryCommand(command) }];

@@ -116,6 +116,8 @@ export interface CompressionReport {
   readonly savedBytes: number;
   /** The failed attempts to decompress a record since the node started. */
   readonly undecodable: number;
+  /** The key prefixes that the node does not compress. */
+  readonly exceptPrefixes: string[];
 }
 
 /** A snapshot in transit to a follower. Invariant: done <= total. */

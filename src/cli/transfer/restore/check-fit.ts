@@ -31,11 +31,19 @@ const CERTAIN_SHARE = 1 / 2;
 const SLACK_SHARES = { granted: 1 / 2, denied: -1 / 4 } as const;
 /** In ecc mode a write needs this multiple of its size to be free, for the log, new segments and enlarged grants. */
 const ENTRY_COST = 4;
+const ARGUMENT_OVERHEAD_BYTES = 16;
 
 export interface FitOptions {
   readonly usesSlack?: boolean;
+  /** The sum of `commandBytesOf` for the commands of an AOF, all of which may go to one node. */
+  readonly commandBytes?: number;
   /** An input that can be read again is measured in full, unless the sample is conclusive. */
   readonly whole?: { readonly bytes: number; readonly read: (add: (part: SampledKey) => void) => Promise<void> };
+}
+
+/** Returns the most that storing a command's arguments takes. A sorted set has each member twice. */
+export function commandBytesOf(args: readonly Uint8Array[]): number {
+  return args.reduce((sum, { length }) => sum + 2 * length + ARGUMENT_OVERHEAD_BYTES, 0);
 }
 
 /** Returns the nodes at which the data must fit. */
@@ -49,24 +57,32 @@ export async function checkFit(
   cluster: ClusterReport,
   allowed: readonly Omission[],
   pacer: ImportPacer,
-  { usesSlack = false, whole }: FitOptions = {},
+  { usesSlack = false, commandBytes = 0, whole }: FitOptions = {},
 ): Promise<void> {
   const nodes = limitedNodes(cluster, allowed);
   if (nodes.length === 0) return;
   const demandsOf = (data: DataSize): readonly Demand[] =>
     // A node that evicts would take the slack back afterwards.
     demands(cluster, nodes, data, (node) => (mayEvict(node) ? 0 : SLACK_SHARES[usesSlack ? 'granted' : 'denied']));
-  const rules = { isOn: pacer.isActive, exceptPrefixes: [] };
+  const excepted = new Set(cluster.nodes.flatMap(({ compression }) => compression?.exceptPrefixes ?? []));
+  const rules = { isOn: pacer.isActive, exceptPrefixes: [...excepted].map((prefix) => Buffer.from(prefix)) };
   let data = await measure({ keys: keys.map(withoutHoles), unsampledBytes: 0 }, rules);
   if (whole !== undefined) {
     // A sample has only a part of a large value, which may be smaller or more compressible than the rest.
     const factor = Math.max(data.uncompressedBytes, whole.bytes) / Math.max(1, data.bytes);
-    if (demandsOf(data).every(({ bytes, maxBytes }) => bytes * factor <= CERTAIN_SHARE * maxBytes)) return;
+    if (demandsOf(data).every(({ bytes, maxBytes }) => bytes * factor + commandBytes <= CERTAIN_SHARE * maxBytes))
+      return;
     data = { ...data, ...(await measureAll(whole.read, rules, data.dictionary)) };
   }
   for (const { node, bytes, maxBytes } of demandsOf(data)) {
     const { nodeId, capBytes } = node;
-    if (bytes <= maxBytes) continue;
+    if (bytes + commandBytes <= maxBytes) continue;
+    if (bytes <= maxBytes)
+      throw new DcacheError(
+        'STORE_FULL',
+        `the commands of the AOF may not fit the limit of ${nodeId}, ${formatBytes(capBytes)}. Nothing was deleted. ` +
+          'Compact the AOF with BGREWRITEAOF, or flush the cluster and omit --replace to try anyway',
+      );
     throw new DcacheError(
       'STORE_FULL',
       `the data does not fit: ${nodeId} would need ${formatBytes(Math.ceil(bytes - maxBytes))} more than its limit of ` +

@@ -24,7 +24,7 @@ import { keysOf, Replayer } from '../migrate/replayer.js';
 import { Target } from '../migrate/target.js';
 import { ImportPacer } from '../records/import-pacer.js';
 import { isTransient, RecordWriter } from '../records/record-writer.js';
-import { checkFit, limitedNodes } from './check-fit.js';
+import { checkFit, limitedNodes, commandBytesOf } from './check-fit.js';
 import { FileLibraries } from './file-libraries.js';
 import { countKeys, loadRdb, prepareTarget, type TargetMode } from './load-rdb.js';
 import { awaitReleases, mayUseSlack, withSlack } from './make-room.js';
@@ -72,7 +72,7 @@ async function restoreInto(cluster: ClusterReport, input: Input, options: Restor
     throw new DcacheError('INVALID_ARGUMENT', `${input.name} is an AOF, to which --ttl cannot be applied`);
   if (mode === 'empty') await prepareTarget(connection, mode);
   const fileKeys = limitedNodes(cluster, []).length > 0 ? new FileKeys() : undefined;
-  const databaseCommand = isSeekable ? await validate(input, options, fileKeys) : undefined;
+  const { databaseCommand, commandBytes = 0 } = isSeekable ? await validate(input, options, fileKeys) : {};
   const sample = fileKeys?.sample.weighted() ?? [];
   const isMerged = hasCommands && mode === 'merge' && (await countKeys(connection)) > 0;
   if (isMerged && (!isSeekable || databaseCommand !== undefined)) {
@@ -89,7 +89,11 @@ async function restoreInto(cluster: ClusterReport, input: Input, options: Restor
   const usesSlack = needsRoom && (await mayUseSlack(connection, cluster));
   if (mode === 'replace') {
     const read = (add: (part: SampledKey) => void): Promise<void> => readParts(input, { ...options, pacer }, add);
-    await checkFit(sample, cluster, allowed, pacer, { usesSlack, whole: { bytes: sizeOf(input.files) ?? 0, read } });
+    await checkFit(sample, cluster, allowed, pacer, {
+      usesSlack,
+      commandBytes,
+      whole: { bytes: sizeOf(input.files) ?? 0, read },
+    });
     await prepareTarget(connection, mode);
   }
   if (needsRoom && cluster.mode === 'ecc') await awaitReleases(connection);
@@ -120,12 +124,13 @@ const readRdb =
     return reader.rest;
   };
 
-/** Decodes everything, and samples the keys. Returns the name of a command that changes a whole database, if there is one. */
+/** Decodes everything, and samples the keys. `databaseCommand` names a command that changes a whole database. */
 async function validate(
   { files }: Input,
   { allowed, showsProgress, scratch }: RestoreOptions,
   keys: FileKeys | undefined,
-): Promise<string | undefined> {
+): Promise<{ readonly databaseCommand: string | undefined; readonly commandBytes: number }> {
+  let commandBytes = 0;
   const progress = await startProgress(sizeOf(files), showsProgress);
   let found: string | undefined;
   try {
@@ -136,6 +141,7 @@ async function validate(
         progress.update(position, 'validating');
       }),
       onCommands: (commands, position) => {
+        for (const { args } of commands) commandBytes += commandBytesOf(args);
         found ??= commands.map(({ args }) => wordAt(args, 0)).find((name) => DATABASE_COMMANDS.has(name));
         progress.update(position, 'validating');
       },
@@ -144,7 +150,7 @@ async function validate(
         throw new DcacheError('DATA_CORRUPT', 'the AOF is truncated; --allow truncation loads its complete commands');
       },
     });
-    return found?.toUpperCase();
+    return { databaseCommand: found?.toUpperCase(), commandBytes };
   } catch (error) {
     if (!(error instanceof DcacheError)) throw error;
     throw new DcacheError(error.code, `${error.message} (none of it was loaded)`, { cause: error });

@@ -72,8 +72,8 @@ describe('an overview', () => {
 
   test('shows what compression saves, a fallback codec, and values that cannot be decompressed', () => {
     const report = clusterOf(MAP, {
-      1: { compression: { codec: 'native', savedBytes: 5, undecodable: 2 } },
-      2: { compression: { codec: 'wasm', savedBytes: 7, undecodable: 0 } },
+      1: { compression: { codec: 'native', savedBytes: 5, undecodable: 2, exceptPrefixes: [] } },
+      2: { compression: { codec: 'wasm', savedBytes: 7, undecodable: 0, exceptPrefixes: [] } },
     });
     const { findings, nodes, total } = overviewOf(report, ALL, NOW_MS);
     expect([...nodes, total].map(({ savedBytes }) => savedBytes)).toEqual([5, 7, null, 12]);

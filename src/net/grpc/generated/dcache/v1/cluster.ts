@@ -214,6 +214,8 @@ export interface CompressionReport {
   savedBytes: number;
   /** The failed attempts to decompress a record since the node started. */
   undecodable: number;
+  /** The key prefixes that the node does not compress. */
+  exceptPrefixes: string[];
 }
 
 export interface NodeSettings {
@@ -2162,7 +2164,7 @@ export const SaturationReport: MessageFns<SaturationReport> = {
 };
 
 function createBaseCompressionReport(): CompressionReport {
-  return { codec: "", savedBytes: 0, undecodable: 0 };
+  return { codec: "", savedBytes: 0, undecodable: 0, exceptPrefixes: [] };
 }
 
 export const CompressionReport: MessageFns<CompressionReport> = {
@@ -2175,6 +2177,9 @@ export const CompressionReport: MessageFns<CompressionReport> = {
     }
     if (message.undecodable !== 0) {
       writer.uint32(24).uint64(message.undecodable);
+    }
+    for (const v of message.exceptPrefixes) {
+      writer.uint32(34).string(v!);
     }
     return writer;
   },
@@ -2214,6 +2219,14 @@ export const CompressionReport: MessageFns<CompressionReport> = {
             }
 
             message.undecodable = longToNumber(reader.uint64());
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.exceptPrefixes.push(reader.string());
             continue;
           }
         }
