@@ -26,8 +26,8 @@ export interface Sharing {
   readonly member: string;
 }
 
-/** Tries all keys on behalf of these members. A failure is a result. */
-export type Check<Result> = (members: readonly string[]) => Promise<Exclude<AttemptOutcome<Result>, 'unsure'>>;
+/** Tries all keys on behalf of these members. A failure is a result, so only a stopped wait is `unsure`. */
+export type Check<Result> = (members: readonly string[]) => Promise<AttemptOutcome<Result>>;
 
 export interface WaitsDeps {
   readonly topology: Pick<TopologyUpdates, 'current' | 'listen'>;

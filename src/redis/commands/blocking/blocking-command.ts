@@ -1,4 +1,5 @@
 /** Implements blocking commands, which wait until a key has data. In scripts and transactions they do not block. */
+import { setTimeout as sleep } from 'node:timers/promises';
 import { toLatin1 } from '../../../base/bytes.js';
 import { DcacheError } from '../../../base/errors.js';
 import { clientWork } from '../../../base/scheduling/scheduler.js';
@@ -43,6 +44,8 @@ const NULL_ARRAY: Reply = { type: 'null-array' };
 const TIMED_OUT: Reply = { type: 'null-array' };
 /** An idle Redis checks timeouts at this interval. */
 const TIMEOUT_RESOLUTION_MS = 100;
+/** The time that a check gives earlier clients to pop what it has found. */
+const YIELD_MS = 20;
 const NO_KEY = Buffer.alloc(0);
 /** The name of a command with more keys would take too long to build. */
 const MAX_SHARED_KEYS = 1_024;
@@ -168,14 +171,20 @@ async function waitInQueue(
 ): Promise<Reply> {
   const { pubSub, service } = client.node;
   const { waitMs, kind } = waiting;
-  const check: Check<Reply> = (consumers) =>
-    waiting.attempt(false, consumers).then(
-      (reply) => (isNullReply(reply) ? 'nothing' : { result: reply }),
-      (error: unknown) => {
-        const outcome = errorOutcome(error, kind !== undefined);
-        return outcome === 'unsure' ? { result: failureReply(error, kind !== undefined) } : outcome;
-      },
-    );
+  const check: Check<Reply> = async (consumers) => {
+    try {
+      let reply = await waiting.attempt(true, consumers);
+      if (reply === YIELDED) {
+        await sleep(YIELD_MS);
+        if (wait.isStopping) return 'unsure';
+        reply = await waiting.attempt(false);
+      }
+      return isNullReply(reply) ? 'nothing' : { result: reply };
+    } catch (error) {
+      const outcome = errorOutcome(error, kind !== undefined);
+      return outcome === 'unsure' ? { result: failureReply(error, kind !== undefined) } : outcome;
+    }
+  };
   const onTimeout = (): void =>
     clientWork.enqueue(WAKE_UP, () => void pubSub.waits.timeOut(wait, TIMED_OUT, Date.now(), check));
   const timer = waitMs > MAX_MS ? undefined : setTimeout(onTimeout, waitMs);

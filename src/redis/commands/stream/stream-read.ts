@@ -39,8 +39,8 @@ interface ReadOptions {
   /** The positions of the option BLOCK and of its value among the arguments. */
   readonly blockAt: readonly number[];
   readonly group?: readonly [name: Buffer, consumer: Buffer];
-  /** The consumers of all GROUP options. Redis uses only the last; a shared check (I95) names its clients in the others. */
-  readonly consumers: readonly Buffer[];
+  /** The positions of the consumers of earlier GROUP options. Redis ignores those; a check (I95) names its clients there. */
+  readonly otherConsumersAt: readonly number[];
   readonly isSettled: boolean;
 }
 
@@ -72,7 +72,7 @@ function parseReadOptions(name: string, args: readonly Buffer[]): ReadOptions {
   let group: ReadOptions['group'];
   let isSettled = false;
   const blockAt: number[] = [];
-  const consumers: Buffer[] = [];
+  const consumersAt: number[] = [];
   for (let i = 0; i < at - 1; i++) {
     const option = word(args, i);
     if (option === 'count') count = Math.max(0, integer(arg(args, ++i))) || Infinity;
@@ -84,7 +84,7 @@ function parseReadOptions(name: string, args: readonly Buffer[]): ReadOptions {
       waitMs = Number(text) || Infinity;
     } else if (name === 'xreadgroup' && option === 'group') {
       group = [arg(args, ++i), arg(args, ++i)];
-      consumers.push(group[1]);
+      consumersAt.push(i);
     } else if (name === 'xreadgroup' && option === 'noack') isSettled = true;
     else throw syntaxError();
   }
@@ -96,7 +96,17 @@ function parseReadOptions(name: string, args: readonly Buffer[]): ReadOptions {
     throw new CommandError('ERR Missing GROUP option for XREADGROUP');
   }
   const [keys, ids] = [args.slice(at, at + half), args.slice(at + half)];
-  return { keys, ids, idsAt: at + half, count, waitMs, blockAt, ...(group && { group }), consumers, isSettled };
+  return {
+    keys,
+    ids,
+    idsAt: at + half,
+    count,
+    waitMs,
+    blockAt,
+    ...(group && { group }),
+    otherConsumersAt: consumersAt.slice(0, -1),
+    isSettled,
+  };
 }
 
 function checkId(id: string, isGroupRead: boolean): void {
@@ -205,8 +215,8 @@ function* readGroup(context: CommandContext, args: readonly Buffer[]): Paced<Rep
       consumer.seenMs = nowMs;
     if (options.blockAt.length > 0)
       yield* forEachPaced(
-        options.consumers.slice(0, -1),
-        (name) => (consumerOf(context, stream, group, name).seenMs = nowMs),
+        options.otherConsumersAt,
+        (at) => (consumerOf(context, stream, group, arg(args, at)).seenMs = nowMs),
       );
     if (entries.length > 0) consumer.seenMs = nowMs;
     if (entries.length > 0 && isNew && !options.isSettled) consumer.activeMs = nowMs;
@@ -305,7 +315,11 @@ function readCommand(row: CommandRow): Command {
     findKeys: indexesOfKeys,
     isBarrier: true,
     delivers: 'upToCount',
-    run: async (client, args) => {
+    run: async (client, given) => {
+      const ignoredAt = new Set(
+        parseReadOptions(command.name, given).otherConsumersAt.flatMap((at) => [at - 2, at - 1, at]),
+      );
+      const args = given.filter((_, i) => !ignoredAt.has(i));
       const options = parseReadOptions(command.name, args);
       const { waitMs, keys, group } = options;
       const withoutBlock = (all: readonly Buffer[]): readonly Buffer[] =>
@@ -331,7 +345,7 @@ function readCommand(row: CommandRow): Command {
         return byStream([]);
       };
       const kind = `group ${group[0].toString('latin1')}`;
-      const isShareable = options.consumers.length === 1 && options.ids.every((id) => id.toString('latin1') === '>');
+      const isShareable = options.ids.every((id) => id.toString('latin1') === '>');
       return popOrBlock(client, storable, {
         waitMs,
         group: 'stream',
