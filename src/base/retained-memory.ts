@@ -19,6 +19,7 @@ const CHARGED_ITEMS = [
 export const RETAINED_ITEMS = [
   ...CHARGED_ITEMS,
   'subscriber_counts',
+  'wait_queues',
   'script_texts',
   'compiled_scripts',
   'function_libraries',

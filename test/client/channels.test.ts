@@ -1,6 +1,7 @@
 /** Tests the client library's `publish` and `subscribe` against real node ports. */
 import { afterEach, expect, test } from 'vitest';
 import { NULL_LOGGER } from '../../src/base/log.js';
+import type { RetainedMemory } from '../../src/base/retained-memory.js';
 import { DcacheClient } from '../../src/client/client.js';
 import { bufferCodec, jsonCodec } from '../../src/client/codec.js';
 import type { User } from '../../src/core/cluster/users/users.js';
@@ -20,6 +21,7 @@ afterEach(async () => {
 
 interface OpenNode {
   readonly address: string;
+  readonly retained: RetainedMemory;
   stop(): Promise<void>;
 }
 
@@ -36,7 +38,7 @@ async function openNodes(count: number, access?: Access): Promise<readonly OpenN
       return server.close(0);
     };
     cleanups.push(stop);
-    return { address, stop };
+    return { address, stop, retained: service.memory.retained };
   };
   return Promise.all(nodes.map(open));
 }
@@ -131,4 +133,15 @@ test('a message may be large', async () => {
   await client.subscribe('news', (text) => (received = text));
   expect(await client.publish('news', 'x'.repeat(2_000_000))).toBe(1);
   await waitFor('the client has received the message', () => received.length === 2_000_000);
+});
+
+test('subscriptions count against the limit of their node until the client closes', async () => {
+  const { address, retained } = (await openNodes(1))[0]!;
+  const client = clientOf({ endpoints: [address], codec: bufferCodec });
+  const otherBytes = retained.limitOf('subscriptions') - 1_000;
+  retained.charge('subscriptions', otherBytes);
+  await client.subscribe('first', () => undefined);
+  await expect(client.subscribe('second', () => undefined)).rejects.toMatchObject({ code: 'OVERLOADED' });
+  await client.close();
+  await waitFor('the memory is released', () => retained.usageOf('subscriptions').bytes === otherBytes);
 });

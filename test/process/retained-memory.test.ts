@@ -80,7 +80,10 @@ const SHARED_KEYS = times(100, () => names(200, 16));
 
 /** The others take failures, several nodes or more open files than a test may have. */
 const FILLERS: Record<
-  Exclude<RetainedItem, 'write_fences' | 'rebuilt_segments' | 'buffer_pool' | 'subscriber_counts' | 'connections'>,
+  Exclude<
+    RetainedItem,
+    'write_fences' | 'rebuilt_segments' | 'buffer_pool' | 'subscriber_counts' | 'wait_queues' | 'connections'
+  >,
   Filler
 > = {
   client_names: { step: (clients) => clients.send(['CLIENT', 'SETNAME', nameOf(MIB / 2)]) },

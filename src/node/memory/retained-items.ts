@@ -3,6 +3,7 @@ import { getHeapStatistics } from 'node:v8';
 import type { RpcServer } from '../../actors/rpc-server.js';
 import { DEFAULT_BUFFER_LIMITS, type BufferPool } from '../../base/buffer-pool.js';
 import { LIMITS } from '../../base/limits.js';
+import type { ChargedItem } from '../../base/retained-memory.js';
 import type { KeyWatch } from '../../core/store/watch/key-watch.js';
 import type { PubSub } from '../../net/protocols/pubsub/pubsub.js';
 import { MAX_CONNECTION_BYTES } from '../../redis/client/connection-memory.js';
@@ -38,7 +39,14 @@ export function observeRetained(parts: RetainingParts, watch: KeyWatch, registry
     // A small cache may well have a thousand workers that each wait on twenty queues.
     return Math.max((item === 'blocked_commands' ? 2 : 1) * LIMITS.minClientStateBytes, Math.floor(bytes));
   };
-  retained.observe('subscriber_counts', () => ({ bytes: pubSub.countsBytes, limitBytes: 0 }));
+  // These two mirror the accounts of all nodes, whose limits bound them.
+  const ofAllNodes = (item: ChargedItem): number =>
+    Math.max(1, service.topology.current.nodes.length) * retained.limitOf(item);
+  retained.observe('subscriber_counts', () => ({
+    bytes: pubSub.countsBytes,
+    limitBytes: Math.floor(ofAllNodes('subscriptions') / 4),
+  }));
+  retained.observe('wait_queues', () => ({ bytes: pubSub.waitQueueBytes, limitBytes: ofAllNodes('blocked_commands') }));
   retained.observe('script_texts', () => scripts.texts.usage);
   retained.observe('compiled_scripts', () => scripts.engine.compiledUsage);
   retained.observe('function_libraries', () => ({

@@ -1,14 +1,11 @@
 /** Tracks one connection's subscriptions and delivers its messages. */
 import { toLatin1, copyBytes } from '../../base/bytes.js';
-import type { Message, Subject, Subscriber } from '../../net/protocols/pubsub/channels.js';
+import { type Message, type Subject, type Subscriber, subscriptionBytes } from '../../net/protocols/pubsub/channels.js';
 import { isEventChannel } from '../../net/protocols/pubsub/notifications.js';
 import type { AuthContext } from '../../service/access.js';
 import { toEncodedReply } from '../resp/encode-reply.js';
 import { errorReply, type Protocol, type Reply } from '../resp/replies.js';
 import { type ConnectionMemory, retainedLimitError } from './connection-memory.js';
-
-/** Returns the memory of a subscription, here and in the broker. */
-const bytesOf = ({ length }: Uint8Array): number => 768 + 4 * length;
 
 /** Redis's message names for each kind of subscription. */
 const MESSAGE_KINDS = {
@@ -64,7 +61,7 @@ export class Subscriptions implements Subscriber {
     const known = this.names[subject];
     const added = new Map(borrowed.map((name) => [toLatin1(name), name]));
     let bytes = memory.retainedBytes('subscriptions');
-    for (const [text, name] of added) if (!known.has(text)) bytes += bytesOf(name);
+    for (const [text, name] of added) if (!known.has(text)) bytes += subscriptionBytes(name);
     if (!memory.tryRetain('subscriptions', bytes)) return errorReply(retainedLimitError('subscriptions'));
     const names: Uint8Array[] = [];
     const confirmations = borrowed.map((name) => {
@@ -88,7 +85,7 @@ export class Subscriptions implements Subscriber {
     this.deps.broker.unsubscribe(subject, removed, this);
     const replies = removed.map((name) => {
       if (known.delete(toLatin1(name)))
-        memory.retain('subscriptions', memory.retainedBytes('subscriptions') - bytesOf(name));
+        memory.retain('subscriptions', memory.retainedBytes('subscriptions') - subscriptionBytes(name));
       return this.confirmationOf(subject, ended, name);
     });
     return { type: 'several', replies };

@@ -94,7 +94,13 @@ interface QueueEntry {
   wake: ((reason: WakeReason) => void) | undefined;
 }
 
+/** The approximate heap sizes of an entry with its pending request, and of a queue without its key. */
+const ENTRY_BYTES = 512;
+const QUEUE_BYTES = 1_024;
+
 export class WaitQueues {
+  /** The approximate memory of all queues. Other classes only read it. */
+  bytes = 0;
   private readonly watch: KeyWatch;
   private readonly scheduler: Scheduler;
   /** The queues that several clients may share, by kind and key. None is empty. */
@@ -116,7 +122,7 @@ export class WaitQueues {
     };
     const leave = (id: number): void => {
       const entry = entries.get(id);
-      entries.delete(id);
+      if (entries.delete(id)) this.bytes -= ENTRY_BYTES;
       entry?.queue.remove(entry);
       onActivity();
     };
@@ -128,6 +134,7 @@ export class WaitQueues {
         const entry = known ?? { queue: this.queueFor(ticket), sinceMs, joinedAtMs, reserves, from, wake };
         entry.wake = wake;
         entries.set(ticket.id, entry);
+        if (known === undefined) this.bytes += ENTRY_BYTES;
         if (known === undefined) entry.queue.add(entry, ticket.isBack);
         else if (sinceMs !== entry.sinceMs) entry.queue.onDeclined(entry, sinceMs);
         else entry.queue.onFoundNothing(entry);
@@ -146,6 +153,7 @@ export class WaitQueues {
       from.isLate = true;
       const removals = new WorkSequence(this.scheduler.work, WAKE_UP);
       for (const entry of entries.values()) removals.add(() => entry.queue.remove(entry));
+      this.bytes -= ENTRY_BYTES * entries.size;
       entries.clear();
     };
     return { untilWoken, reposition, leave, close };
@@ -161,9 +169,12 @@ export class WaitQueues {
     const known = this.shared.get(name);
     if (known !== undefined) return known;
     const ownKey = copyBytes(key);
+    const bytes = QUEUE_BYTES + 3 * name.length;
+    this.bytes += bytes;
     const onAdvanced = (): void => this.watch.onQueueAdvanced(ownKey);
     const queue = new WaitQueue(this.scheduler, kind !== '', onAdvanced, () => {
       unwatch();
+      this.bytes -= bytes;
       this.shared.delete(name);
     });
     const unwatch = this.watch.watch(key, queue);

@@ -70,9 +70,11 @@ test('the longest-waiting client is served at once, on any node, and the queue i
   for (const [i, node] of [c, a, b, c].entries()) await node.wait(`${i}`);
   await a.push();
   expect(served).toEqual(['0']);
+  expect(a.lines.bytes).toBeGreaterThan(0);
   await a.push(3);
   expect(served).toEqual(['0', '1', '2', '3']);
   expect(a.watch.isEmpty).toBe(true);
+  expect(a.lines.bytes).toBe(0);
 });
 
 test('no client polls while nothing changes, and one retries after a change that yields nothing', async () => {

@@ -124,7 +124,7 @@ export class ClientLinks {
 
   private acceptPubSubLink(link: Link, authContext: AuthContext, address: string): LinkProtocol | undefined {
     if (this.pubSub === undefined) return undefined;
-    if (address === '') return linkSubscriberOf(this.pubSub, link, authContext);
+    if (address === '') return linkSubscriberOf(this.pubSub, link, authContext, this.service.memory.retained);
     if (authContext.mayForward) return this.pubSub.take(link, address);
     throw new DcacheError('NOT_ALLOWED', 'only nodes of this cluster may relay published messages');
   }

@@ -17,6 +17,9 @@ export type Subject = (typeof SUBJECTS)[number];
 /** The indexes are the numbers on the wire. */
 export const SUBJECTS = ['channel', 'pattern', 'shard'] as const;
 
+/** Returns the memory of a subscription, at its connection and here. */
+export const subscriptionBytes = ({ length }: Uint8Array): number => 768 + 4 * length;
+
 /** A published message. Subscribers must not retain its bytes, which may be reused. */
 export class Message {
   readonly isSharded: boolean;

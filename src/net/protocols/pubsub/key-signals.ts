@@ -39,7 +39,7 @@ export class KeySignals {
   readonly waits: Waits;
   readonly tracked: TrackedKeys;
   /** The blocked clients of all nodes that wait for keys for which this node is primary. */
-  private readonly queues: WaitQueues;
+  readonly queues: WaitQueues;
   private readonly watch: KeyWatch;
   private readonly links: LinkPool<PeerLink>;
   private readonly window: SendWindow;

@@ -1,10 +1,11 @@
 /** This module serves the subscriptions and publications of a dcache client library on its link. */
 import { DcacheError } from '../../../base/errors.js';
+import type { RetainedMemory } from '../../../base/retained-memory.js';
 import type { AuthContext } from '../../../service/access.js';
 import type { Connected } from '../../../service/reports/activity/connected-clients.js';
 import { MAX_CLIENT_HANDSHAKE_BYTES } from '../../link/handshake.js';
 import type { Link, LinkProtocol } from '../../link/link.js';
-import type { Message, Subject, Subscriber } from './channels.js';
+import { type Message, type Subject, type Subscriber, subscriptionBytes } from './channels.js';
 import type { PubSub } from './pubsub.js';
 import { type Answer, type PubSubRequest, NOTHING } from './pubsub-requests.js';
 import { PubSubResponder } from './responder.js';
@@ -16,7 +17,12 @@ interface Listening extends Subscriber {
 }
 
 /** Returns the protocol for the connection's further frames. */
-export function linkSubscriberOf(pubSub: PubSub, link: Link, authContext: AuthContext): LinkProtocol {
+export function linkSubscriberOf(
+  pubSub: PubSub,
+  link: Link,
+  authContext: AuthContext,
+  retained: RetainedMemory,
+): LinkProtocol {
   /** The subscriptions, keyed by the number of the request that created them. */
   const listening = new Map<number, Listening>();
 
@@ -28,6 +34,10 @@ export function linkSubscriberOf(pubSub: PubSub, link: Link, authContext: AuthCo
   const listen = async (number: number, subject: Subject, view: Uint8Array): Promise<Answer> => {
     authContext.requireRole('read');
     requireName(view, subject);
+    stop(number);
+    if (!retained.fits('subscriptions', subscriptionBytes(view)))
+      throw new DcacheError('OVERLOADED', 'this node has reached its limit for subscriptions; use another node');
+    retained.charge('subscriptions', subscriptionBytes(view));
     const name = Uint8Array.from(view);
     const onMessage = (message: Message): void => {
       if (mayUseChannel(authContext, message.channel)) end.deliver(number, message);
@@ -40,7 +50,9 @@ export function linkSubscriberOf(pubSub: PubSub, link: Link, authContext: AuthCo
 
   const stop = (number: number): void => {
     const one = listening.get(number);
-    if (one !== undefined) pubSub.unsubscribe(one.subject, [one.name], one);
+    if (one === undefined) return;
+    retained.charge('subscriptions', -subscriptionBytes(one.name));
+    pubSub.unsubscribe(one.subject, [one.name], one);
     listening.delete(number);
   };
 

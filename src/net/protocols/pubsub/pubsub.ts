@@ -140,6 +140,10 @@ export class PubSub {
     return receivers;
   }
 
+  get waitQueueBytes(): number {
+    return this.keys.queues.bytes;
+  }
+
   /** The memory that the subscriber counts take at this node. */
   get countsBytes(): number {
     return [...this.allCounts].reduce((sum, { bytes }) => sum + bytes, 0);
