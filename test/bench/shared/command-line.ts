@@ -15,7 +15,12 @@ export function parseFlags<Given extends Defaults>(defaults: Given): Flags<Given
   const options = Object.entries(defaults).map(
     ([name, value]) => [name, { type: value === false ? 'boolean' : 'string' }] as const,
   );
-  return { ...defaults, ...parseArgs({ options: Object.fromEntries(options) }).values } as Flags<Given>;
+  try {
+    return { ...defaults, ...parseArgs({ options: Object.fromEntries(options) }).values } as Flags<Given>;
+  } catch (error) {
+    if (!(error instanceof TypeError)) throw error;
+    return refuse(`${error.message}\nThe flags are ${options.map(([name]) => `--${name}`).join(', ')}.`);
+  }
 }
 
 export function positive(flag: string, text: string): number {
