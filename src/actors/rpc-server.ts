@@ -303,7 +303,7 @@ export class RpcServer {
    */
   async countKeys(authContext: AuthContext, within?: readonly SlotRange[], onlyExpiring = false): Promise<KeyCounts> {
     if (within?.length === 0) return { keys: 0, otherDbKeys: NO_OTHER_DB_KEYS };
-    const some = within !== undefined && this.topology.current.mode === 'ecc' && { within };
+    const some = within !== undefined && this.topology.mode === 'ecc' && { within };
     const answer = await this.executeWithRetry(authContext, {
       type: 'count',
       ...(onlyExpiring && { onlyExpiring }),
@@ -349,8 +349,8 @@ export class RpcServer {
     const first = keys[0];
     if (first === undefined || keys.length === 1) return true;
     const slot = slotOf(first);
-    // In raft mode all keys are in one store. The mode is checked last, because that is slower.
-    return keys.every((key) => key === first || slotOf(key) === slot) || this.topology.current.mode === 'raft';
+    // In raft mode all keys are in one store.
+    return this.topology.mode === 'raft' || keys.every((key) => key === first || slotOf(key) === slot);
   }
 
   /** The cluster id, or an empty string until it is known. */

@@ -107,6 +107,13 @@ export class ShardStore implements DataPlane, DataLinkHandler, StoreParts {
       unavailableGroups: this.unavailableGroups,
       serve: this.serve.bind(this),
       issuer: deps.issuer,
+      acceptsWrites: (key) => this.serviceOf(key)?.isDraining === false && this.checkpoints?.failure === undefined,
+      programs: deps.scripts && {
+        engine: deps.scripts,
+        metrics: deps.metrics,
+        wallMs: () => deps.wallMs(),
+        readerOf: (key) => (this.stopped ? undefined : this.serviceOf(key)?.fastPath),
+      },
     });
     this.peers = new DataPeers(self.nodeId, forwarder);
     this.resyncWatch = new ResyncWatch(deps);

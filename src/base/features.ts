@@ -136,6 +136,8 @@ export const FEATURE_VERSIONS = {
   hexAdditions: 12,
   /** Wait queues let a registration change its position, so that blocked clients can share it (I95). */
   sharedWaits: 12,
+  /** Cross-partition programs may run at the node that was asked (I96), and blind writes fetch no values. */
+  localCoordination: 12,
   /** `cluster-port-events` is `local` by default. This depends on the version at which the cluster was founded. */
   localEventsByDefault: 12,
 } as const;

@@ -116,6 +116,7 @@ export class TopologyUpdates {
   private readonly read: () => Topology;
   private readonly listeners = new Set<() => void>();
   private published = '';
+  private knownMode: string | undefined;
   /** The version of the newest published `slots`, which is cheaper to read than `current`. */
   slotsVersion = 0;
 
@@ -125,6 +126,11 @@ export class TopologyUpdates {
 
   get current(): Topology {
     return this.read();
+  }
+
+  /** It is cheaper to read than `current`. */
+  get mode(): string {
+    return (this.knownMode ??= this.current.mode);
   }
 
   /** Calls `listener` after each change, until the returned function is called. */
@@ -141,6 +147,7 @@ export class TopologyUpdates {
     const published = [clusterId, writeIds, leader, nodes, excluded, k, slots?.version, primaries, losses].join(' ');
     if (published === this.published) return;
     this.published = published;
+    this.knownMode = undefined;
     this.slotsVersion = slots?.version ?? 0;
     for (const listener of this.listeners) listener();
   }

@@ -119,6 +119,7 @@ async function measure(socket, words) {
     bytes: ownBytes(profile.head),
     ...resources,
     frames: callsOf('net/link/frame.js', 'sealFrame'),
+    messages: callsOf('actors/ecc/transactions/messages.js', 'requestWith'),
     encodings: callsOf('redis/program/program.js', 'encodeProgram'),
   };
 }
@@ -132,19 +133,23 @@ const tags = {};
 for (let i = 0; tags.local === undefined || tags.forwarded === undefined; i++)
   tags[(await ask(clusterSocket, 'GET', `{${i}}`)).startsWith('-MOVED') ? 'forwarded' : 'local'] ??= `{${i}}`;
 
+const keys = 'one two three four five six seven eight nine ten'.split(' ');
+const requests = [
+  ...Object.entries(tags).flatMap(([where, tag]) => [
+    [where, 'SET', `${tag}s`, 'v'.repeat(100)],
+    [where, 'GET', `${tag}s`],
+    [where, 'EVAL', SCRIPT, '1', `${tag}n`],
+  ]),
+  ['ten-key', 'MSET', ...keys.flatMap((key) => [key, 'v'.repeat(100)])],
+  ['ten-key', 'MGET', ...keys],
+];
 const costs = {};
-for (const [where, tag] of Object.entries(tags)) {
-  for (const words of [
-    ['SET', `${tag}s`, 'v'.repeat(100)],
-    ['GET', `${tag}s`],
-    ['EVAL', SCRIPT, '1', `${tag}n`],
-  ]) {
-    const least = (costs[`${where} ${words[0]}`] = {});
-    for (let i = 0; i < WARM_UP; i++) await ask(socket, ...words);
-    for (let i = 0; i < SAMPLES; i++) {
-      for (const [name, count] of Object.entries(await measure(socket, words)))
-        least[name] = Math.min(least[name] ?? Infinity, count);
-    }
+for (const [kind, ...words] of requests) {
+  const least = (costs[`${kind} ${words[0]}`] = {});
+  for (let i = 0; i < WARM_UP; i++) await ask(socket, ...words);
+  for (let i = 0; i < SAMPLES; i++) {
+    for (const [name, count] of Object.entries(await measure(socket, words)))
+      least[name] = Math.min(least[name] ?? Infinity, count);
   }
 }
 process.stdout.write(JSON.stringify(costs), () => process.exit(0));

@@ -30,7 +30,7 @@ export interface RequestPort {
 
 export interface RequestWorld {
   readonly network: Network;
-  /** Set by a directed scenario. A forwarded request leaves its host when the promise resolves. */
+  /** Set by a directed scenario. A forwarded request leaves its host when the promise resolves, and fails if it rejects. */
   readonly holdRequest?: ((host: string, request: KvRequest) => Promise<void>) | undefined;
   requestPort(clientAddress: string): RequestPort;
   onDefect(host: string, error: unknown): void;
@@ -56,7 +56,11 @@ export class RequestSender implements Forwarder {
     const { host, thread } = this.self;
     const send = (): void => settle(caller, this.execute(clientAddress, request, timeoutMs, true));
     if (this.world.holdRequest === undefined) send();
-    else void this.world.holdRequest(host, request).then(() => thread.post(send));
+    else
+      void this.world.holdRequest(host, request).then(
+        () => thread.post(send),
+        (error: DcacheError) => thread.post(() => caller.onFailure(error)),
+      );
   }
 
   isResponsive(clientAddress: string): boolean {

@@ -8,12 +8,13 @@ import { fromLatin1, toLatin1 } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
 import { LargeMap } from '../../base/large-map.js';
 import { LIMITS } from '../../base/limits.js';
+import { Prng } from '../../base/prng.js';
 import type { Collection } from '../../core/store/collection.js';
 import { PAGE_FIELD, pageTagOf } from '../../core/store/collections/bucket-tables.js';
 import { type Field, fieldsIn } from '../../core/store/collections/fields.js';
 import { encodeNamedFields, decodeNamedFields } from '../../core/store/collections/hash-answers.js';
 import { partOf } from '../../core/store/operations/get.js';
-import type { ReadKey } from '../../core/store/overlay/overlay-key.js';
+import type { ReadKey, RemoteKeys } from '../../core/store/overlay/overlay-key.js';
 import { type GetRequest, type KeyRequest, type ReadReply, rejected } from '../../core/store/requests.js';
 import { isMemberField } from '../../core/types/sorted-set.js';
 import { GROUPS_FIELD } from '../../core/types/stream.js';
@@ -254,14 +255,30 @@ export class FetchedKeys extends GuessedKeys<FetchedKey> {
     return this.hasReserved ? this.keys.get(toLatin1(key))?.snapshot.reservedMs : undefined;
   }
 
+  /**
+   * Describes the keys to one run.
+   * @param owners A program that writes nothing needs none.
+   */
+  asRemote(seed: number, owners?: Required<Pick<RemoteKeys, 'areColocated' | 'skewOf'>>): RemoteKeys {
+    const prng = new Prng(seed);
+    return {
+      random: () => prng.uint32() / 2 ** 32,
+      isGuessing: () => this.hasMisses,
+      areColocated: (a, b) => owners?.areColocated(a, b) ?? false,
+      skewOf: (key) => owners?.skewOf(key) ?? 0,
+      consumersOf: (key) => this.consumersOf(key),
+      reservedMs: (key) => this.reservedMs(key),
+    };
+  }
+
   onAwaited(key: Uint8Array): void {
     (this.awaited ??= new Set()).add(toLatin1(key));
     if (this.hasGuessedConsumers) this.isRunInvalid = true;
   }
 
-  onFound(key: Uint8Array, snapshot: KeySnapshot): void {
-    this.keys.set(toLatin1(key), new FetchedKey(key, snapshot));
-    this.hasReserved ||= snapshot.reservedMs !== undefined;
+  onFound(key: Uint8Array, snapshot: KeySnapshot | undefined): void {
+    this.keys.set(toLatin1(key), snapshot && new FetchedKey(key, snapshot));
+    this.hasReserved ||= snapshot?.reservedMs !== undefined;
     this.isRunInvalid = true;
   }
 

@@ -87,6 +87,10 @@ export abstract class PendingRequest<Request extends KvRequest = KvRequest> impl
   mayHaveApplied = false;
   /** The node that it was forwarded to, or empty if none. */
   forwardedTo: NodeId | '' = '';
+  /** In ecc mode, whether the node that was asked has tried to run it without the hop to its first key. */
+  hasTriedHere = false;
+  /** In ecc mode, a key of the local partition that coordinates it (ecc/transactions/home-choice.ts). */
+  homeKey: Uint8Array | undefined;
   /** The window in which it counts. */
   window: RequestWindow | undefined;
   /** Whether it waits for a turn on this thread, or for a window. */

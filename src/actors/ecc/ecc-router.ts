@@ -7,6 +7,7 @@
  * nodes are up.
  */
 import { asDcacheError, DcacheError, type ErrorCode } from '../../base/errors.js';
+import { appliedVersion, featuresOf } from '../../base/features.js';
 import type { NodeId } from '../../base/ids.js';
 import { SLOT_COUNT, slotOf, keyInSlot } from '../../base/slots.js';
 import { lossCountOf } from '../../core/cluster/loss/losses.js';
@@ -24,11 +25,22 @@ import { targetOf } from '../../core/cluster/reshape/reshape.js';
 import type { ClusterView } from '../../core/cluster/view.js';
 import { type KeyHash, seedOfCluster, SipKeyHash } from '../../core/store/index/key-hash.js';
 import { type Caller, type KvRequest, mayChange } from '../../core/store/requests.js';
-import { isMessage, mayHaveEffect } from '../../core/store/scripts.js';
+import {
+  isMessage,
+  mayHaveEffect,
+  isLongScript,
+  isScripted,
+  isStaged,
+  type ScriptedTransaction,
+} from '../../core/store/scripts.js';
 import type { PendingRequest } from '../data/pending-request.js';
 import { lacksNodes, noLeaderError, RequestRouter, type RequestRouterDeps } from '../data/request-router.js';
+import { commandOf } from '../data/request-turns.js';
 import { countAll, flushAll, type Partitions, scanAll } from './all-partitions.js';
+import { usesAllKeys } from './transactions/home-choice.js';
 import { importTargetOf, isIdempotent } from './transactions/messages.js';
+import { OptimisticReads, type OptimisticReadsDeps } from './transactions/optimistic-reads.js';
+import { CoordinatorState } from './transactions/transaction-deps.js';
 import type { UnavailableGroups } from './unavailable-groups.js';
 
 /** The maximum backoff of a request that another node has refused. */
@@ -44,6 +56,10 @@ export interface EccRouterDeps extends RequestRouterDeps {
   readonly unavailableGroups: UnavailableGroups;
   /** Serves a request for that partition. Returns false if this node neither is nor is becoming its primary. */
   serve(name: PartitionName, pending: PendingRequest): boolean;
+  /** Returns whether the key's partition is served here, and neither drains nor has a failed disk. */
+  acceptsWrites?(key: Uint8Array): boolean;
+  /** What the node needs to run its clients' cross-partition programs itself. */
+  readonly programs?: Omit<OptimisticReadsDeps, 'self' | 'routes' | 'scheduler' | 'primaryOf' | 'fallBack'> | undefined;
 }
 
 /** A partition and its primary, as far as this node knows. */
@@ -75,9 +91,26 @@ export class EccRouter extends RequestRouter<EccRouterDeps> {
   private isUnparkDue = false;
   /** See `PartitionRoutes`. */
   lossAtMs = -Infinity;
+  readonly coordinatorState = new CoordinatorState(() => this.deps.scheduler.nowMs());
+  private readonly reads: OptimisticReads | undefined;
 
   constructor(deps: EccRouterDeps) {
     super(deps, RECHECK_MS);
+    const { programs, self, scheduler } = deps;
+    if (programs === undefined) return;
+    this.reads = new OptimisticReads({
+      ...programs,
+      self,
+      scheduler,
+      routes: this,
+      primaryOf: this.primaryOf.bind(this),
+      fallBack: (pending) => {
+        if (pending.settled) return;
+        pending.extendDeadline(scheduler.nowMs());
+        this.route(pending);
+      },
+    });
+    this.coordinatorState.respondToRead = this.reads.respondTo.bind(this.reads);
   }
 
   /** The total number of requests ever accepted. */
@@ -181,8 +214,21 @@ export class EccRouter extends RequestRouter<EccRouterDeps> {
 
   /** Returns the partition of the key, or undefined while its reads must be routed. */
   partitionOf(key: Uint8Array): PartitionName | undefined {
+    return this.readRouteOf(key)?.name;
+  }
+
+  /** See `PartitionRoutes`. */
+  primaryOf(key: Uint8Array): NodeId | undefined {
+    return this.readRouteOf(key)?.primary;
+  }
+
+  canBeHome(key: Uint8Array): boolean {
+    return this.primaryOf(key) === this.deps.self && this.deps.acceptsWrites?.(key) === true;
+  }
+
+  private readRouteOf(key: Uint8Array): Route | undefined {
     const route = this.draining ? undefined : this.routes[this.slots.indexOf(slotOf(key))];
-    return route === undefined || this.doubts?.delaysReads(route.number) === true ? undefined : route.name;
+    return route === undefined || this.doubts?.delaysReads(route.number) === true ? undefined : route;
   }
 
   /** See `PartitionRoutes`. */
@@ -256,6 +302,7 @@ export class EccRouter extends RequestRouter<EccRouterDeps> {
     if (unavailable !== undefined) return pending.failed(this.shortage ?? unavailable);
     if (primary === undefined) return this.park(pending);
     if (this.doubts?.admits(pending, route.number) === false) return;
+    if (isScripted(pending.request) && this.tryRunHere(pending, pending.request, route)) return;
     if (primary === this.deps.self) {
       if (!this.deps.serve(name, pending)) this.park(pending);
       return;
@@ -266,6 +313,27 @@ export class EccRouter extends RequestRouter<EccRouterDeps> {
     }
     if (address === '' || (this.isImpaired && this.shortage !== undefined)) this.park(pending);
     else this.forward(pending, primary, address);
+  }
+
+  /** Returns whether a cross-partition program of this node's client runs without a hop to its first key. */
+  private tryRunHere(pending: PendingRequest, request: ScriptedTransaction, first: Route): boolean {
+    const { reads, deps } = this;
+    pending.homeKey = undefined;
+    if (request.requests.length === 1 || pending.forwarded || this.isImpaired || reads === undefined) return false;
+    if (pending.hasTriedHere || isMessage(request) || isStaged(request) || isLongScript(request)) return false;
+    if (!featuresOf(appliedVersion(this.view)).localCoordination) return false;
+    if (request.requests.every(({ key }) => this.numberOf(key) === first.number)) return false;
+    pending.hasTriedHere = true;
+    if (request.script.readsOnly) {
+      reads.submit(pending, request);
+      return true;
+    }
+    if (this.map.reshape?.migration !== undefined || !usesAllKeys(commandOf(request, deps.programs?.engine)))
+      return false;
+    pending.homeKey = this.coordinatorState.homes.homeKeyOf(request, this, deps.scheduler.nowMs());
+    const home = pending.homeKey && this.partitionOf(pending.homeKey);
+    if (home !== undefined && !deps.serve(home, pending)) this.park(pending);
+    return home !== undefined;
   }
 
   protected onForwardFailed(pending: PendingRequest, failure: DcacheError): void {

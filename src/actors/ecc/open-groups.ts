@@ -22,7 +22,6 @@ import type { Leave } from './leave.js';
 import { LocalGroups, type LocalGroupsDeps } from './local-groups.js';
 import type { ShardStoreDeps, Coding } from './ports.js';
 import type { ResyncWatch } from './resync-watch.js';
-import { CoordinatorState } from './transactions/transaction-deps.js';
 
 /** What the groups, the checkpoints and the reports use of the shard store. */
 export interface StoreParts
@@ -95,7 +94,7 @@ export function openGroups(deps: ShardStoreDeps, parts: StoreParts, clusterId: C
     isImpaired: () => router.isImpaired || checkpoints?.failure !== undefined,
     shortage: () => router.shortage,
     routes: router,
-    coordinatorState: new CoordinatorState(),
+    coordinatorState: router.coordinatorState,
     release: (pending) => router.release(pending),
     onRolesChanged: () => router.onRolesChanged(),
   });

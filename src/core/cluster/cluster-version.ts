@@ -86,7 +86,9 @@ export const CLUSTER_VERSIONS = [
   {
     version: 12,
     release: '0.7.0',
-    enables: 'subscriber counts in scripts; registrations that blocked clients share; additions to hexadecimal values',
+    enables:
+      'subscriber counts in scripts; registrations that blocked clients share; additions to hexadecimal values; ' +
+      'optimistic reads',
   },
 ] as const satisfies readonly ClusterVersion[];
 

@@ -116,6 +116,8 @@ export interface Script {
   readonly bytes?: number;
   /** Whether the script is forbidden to write. */
   readonly readsOnly: boolean;
+  /** Returns the result of MGET without an overlay. Only the node that has received the command has it. */
+  replyToValues?(values: readonly (Uint8Array | null)[]): Uint8Array;
 }
 
 /**

@@ -1,8 +1,8 @@
 /** Sends one command as a program to the node that owns its keys, which executes it atomically (executor/). */
-import { fromLatin1 } from '../../base/bytes.js';
 import type { DcacheError } from '../../base/errors.js';
 import { ITEMS_PER_SLICE, finished, type Paced } from '../../base/paced.js';
 import { inSlices, yieldIfDue } from '../../base/scheduling/slices.js';
+import { isStorableKey } from '../../core/store/request-checks.js';
 import type { Script } from '../../core/store/requests.js';
 import type { Ask } from '../../service/ask.js';
 import type { RedisClient, QueuedCommand } from '../client/redis-client.js';
@@ -17,6 +17,8 @@ import {
   type CommandReplies,
   encodeCommands,
   type WatchedKey,
+  encodeReplies,
+  LazyProgram,
 } from '../program/program.js';
 import { extractReply, YIELDED } from '../requests/command-reply.js';
 import { runDirect } from '../requests/direct-command.js';
@@ -24,6 +26,7 @@ import { isDirectCall, runDirectTransaction } from '../requests/direct-transacti
 import { isTooLarge, tryOneStep } from '../requests/program-request.js';
 import { sendStaged } from '../requests/staged-request.js';
 import { argumentBytes } from '../requests/unit-size.js';
+import { toEncodedReply } from '../resp/encode-reply.js';
 import type { Reply, Protocol } from '../resp/replies.js';
 import { escalate, type Tiers } from './atomic-program.js';
 import type { BatchedCall } from './command-batch.js';
@@ -87,9 +90,9 @@ export class CommandCall implements BatchedCall, Tiers<Reply> {
     return this.command.isDirect === true;
   }
 
-  private get list(): CommandList {
+  protected get list(): CommandList<Buffer> {
     const { command, args, options, protocol } = this;
-    const name: readonly Uint8Array[] = [fromLatin1(command.name)];
+    const name: readonly Buffer[] = [Buffer.from(command.name, 'latin1')];
     return { watched: NOT_WATCHED, yields: options.yields, commands: [name.concat(args)], protocol };
   }
 
@@ -141,12 +144,38 @@ export class CommandCall implements BatchedCall, Tiers<Reply> {
   }
 }
 
+/** An MGET, which an optimistic read (I96) answers without encoding or running it. */
+class ValuesProgram extends LazyProgram {
+  readonly decoded: CommandList<Buffer>;
+  readonly readsOnly = true;
+  readonly bytes: number;
+
+  constructor(decoded: CommandList<Buffer>, bytes: number) {
+    super();
+    this.decoded = decoded;
+    this.bytes = bytes;
+  }
+
+  replyToValues(values: readonly (Uint8Array | null)[]): Uint8Array {
+    return encodeReplies([toEncodedReply(values, this.decoded.protocol)]);
+  }
+}
+
+/** An upper bound on the encoding of a command list without its arguments, and on the length prefix of a key. */
+const [ENVELOPE_BYTES, PREFIX_BYTES] = [64, 3];
+
 /** MGET, MSET, DEL and the like. */
 export class MultiKeyCall extends CommandCall {
   /** Only a program spans hash slots, and reads without a log entry in raft mode. */
   protected override isDirect(): boolean {
     const isSmallWrite = this.tier !== 'staged' && this.kind !== 'read' && this.words % this.command.keys[2] === 0;
     return isSmallWrite && isDirectCall(this) && this.client.node.service.areColocated(this.keys);
+  }
+
+  override script(isBatched = false): Script {
+    const { command, args, bytes } = this;
+    if (command.name !== 'mget' || this.usesOneKey || !args.every(isStorableKey)) return super.script(isBatched);
+    return new ValuesProgram(this.list, ENVELOPE_BYTES + bytes + PREFIX_BYTES * args.length);
   }
 
   override async oneStep(ask: Ask): Promise<Reply | undefined> {

@@ -3,7 +3,7 @@
  * checkers watch it, and the usual recovery follows it.
  */
 import { isDeepStrictEqual } from 'node:util';
-import { decodeMessage, type Message } from '../../../src/actors/ecc/transactions/messages.js';
+import { decodeMessage, type Message, messageTypeOf } from '../../../src/actors/ecc/transactions/messages.js';
 import { assert } from '../../../src/base/assert.js';
 import { fromLatin1, toLatin1 } from '../../../src/base/bytes.js';
 import { DcacheError } from '../../../src/base/errors.js';
@@ -280,6 +280,15 @@ export class Director {
       return this.pass();
     };
     return { requests, release };
+  }
+
+  /** Leaves read-only programs to their coordinators. */
+  refuseOptimisticReads(): void {
+    const { holdRequest: earlier } = this.world;
+    this.world.holdRequest = async (host, request) => {
+      if (messageTypeOf(request) === 'read') throw new DcacheError('OVERLOADED', 'the scenario refuses the message');
+      await earlier?.(host, request);
+    };
   }
 
   /** Keeps the entries of the key's primary from these replicas, so that it commits nothing. */

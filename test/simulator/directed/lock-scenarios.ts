@@ -38,6 +38,7 @@ async function loseReadLock(sim: Director, isGrantedAgain: boolean): Promise<voi
 
 /** A reader marks B before a transaction writes B and C, and marks C afterwards. */
 async function writeBetweenMarks(sim: Director, isApplied: boolean): Promise<void> {
+  sim.refuseOptimisticReads();
   await sim.write(B);
   const [mark, commit] = [sim.hold(['lock'], { to: C }), sim.hold(['commit'])];
   void sim.transact([A, B, C], []);
@@ -111,6 +112,7 @@ export const LOCK_SCENARIOS: Record<string, Scenario> = {
   'a transaction is half applied between two marks': (sim) => writeBetweenMarks(sim, false),
 
   'a marked key is created and deleted': async (sim) => {
+    sim.refuseOptimisticReads();
     const [mark, vote] = [sim.hold(['lock'], { to: C }), sim.hold(['validate'], { to: B })];
     const read = sim.exec(`get ${A}`, `get ${B}`, `get ${C}`);
     await sim.pass();

@@ -9,6 +9,7 @@ import { GRAY_SCENARIOS } from './gray-scenarios.js';
 import { LEASE_SCENARIOS } from './lease-scenarios.js';
 import { LINK_SCENARIOS } from './link-scenarios.js';
 import { LOCK_SCENARIOS } from './lock-scenarios.js';
+import { OPTIMISTIC_SCENARIOS } from './optimistic-scenarios.js';
 import { OVERLOAD_SCENARIOS } from './overload-scenarios.js';
 import { RAFT_SCENARIOS } from './raft-scenarios.js';
 import { RANGE_SCENARIOS } from './range-scenarios.js';
@@ -26,6 +27,7 @@ import { VOTER_SCENARIOS } from './voter-scenarios.js';
 export const SCENARIOS: ReadonlyMap<string, Scenario> = new Map(
   Object.entries({
     ...LOCK_SCENARIOS,
+    ...OPTIMISTIC_SCENARIOS,
     ...COMMIT_SCENARIOS,
     ...EXACTLY_ONCE_SCENARIOS,
     ...STAGED_SCENARIOS,

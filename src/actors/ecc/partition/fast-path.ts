@@ -4,6 +4,7 @@
  * as a degraded read, an expired key, a reserved element or lack of memory.
  */
 import type { ByteSlab } from '../../../base/bytes.js';
+import { unlessUndecodable } from '../../../core/compression/undecodable-value.js';
 import { encodeValues } from '../../../core/store/collections/hash-answers.js';
 import { NO_COST } from '../../../core/store/collections/hash-store.js';
 import { StoredHash } from '../../../core/store/collections/stored-hash.js';
@@ -28,9 +29,11 @@ import {
 } from '../../../core/store/scripts.js';
 import { NO_INVALIDATIONS } from '../../../core/store/watch/invalidations.js';
 import { costOfBuckets, SMALL_SET_BYTES } from '../../../core/store/write-cost.js';
+import { type KeySnapshot, snapshotOf, trySnapshotOfString } from '../../data/key-snapshots.js';
 import type { PendingRequest } from '../../data/pending-request.js';
 import { PIECE_SIZES } from '../../data/piece-sizes.js';
 import type { PrimaryPartition } from '../replica.js';
+import type { Stamp, StampedReader } from '../transactions/optimistic-reads.js';
 import { adoptFormats, type PartitionServiceDeps, type Serving, isFenced } from './partition-deps.js';
 import type { SlowPath } from './slow-path.js';
 
@@ -42,7 +45,7 @@ const MAX_BYTES = 64 * 1024;
 
 const NO_REPLIES: readonly KeyReply[] = [];
 
-export class FastPath {
+export class FastPath implements StampedReader {
   /** The collection that the last `runCommand` or `tryOpen` found. It is valid until the next change to the store. */
   private opened: StoredHash | undefined;
   private readonly deps: PartitionServiceDeps;
@@ -50,6 +53,8 @@ export class FastPath {
   private readonly service: Serving;
   private readonly slowPath: SlowPath;
   private nowMs = 0;
+  /** The tag of the key that `mayRead` has last admitted. */
+  private tag = 0;
 
   constructor(deps: PartitionServiceDeps, service: Serving, slowPath: SlowPath) {
     this.deps = deps;
@@ -63,7 +68,7 @@ export class FastPath {
     const { primary, confirmation, holds } = this.deps;
     if (confirmation !== undefined || this.service.hasEnded || !primary.serving) return false;
     if (this.slowPath.locks.blocks(key, true)) return false;
-    const tag = primary.store.partition.keyTag(key);
+    const tag = (this.tag = primary.store.partition.keyTag(key));
     if (holds?.recalls.affects(tag) === true) return false;
     return primary.uncommittedIndexOf(tag) <= primary.commitIndex;
   }
@@ -95,6 +100,41 @@ export class FastPath {
     return request.type === 'get' && request.hash === undefined
       ? this.tryGet(request, slab)
       : this.tryOtherRead(request);
+  }
+
+  get hasLease(): boolean {
+    return this.deps.lease.isHeld;
+  }
+
+  tryStamp(key: Uint8Array): Stamp | undefined {
+    if (!this.mayRead(key) || this.deps.watch?.reservedMs(key) !== undefined) return undefined;
+    if (this.primary.store.values.expiringBytes > 0 && this.mayHaveExpired(key)) return undefined;
+    const { partition, epoch } = this.deps.transactions;
+    return { partition, epoch, changeIndex: this.primary.lastChangeOf(this.tag) };
+  }
+
+  trySnapshot(key: Uint8Array, maxBytes: number): KeySnapshot | null | undefined {
+    const { decisions, clock } = this.deps;
+    const { store } = this.primary;
+    const string = trySnapshotOfString(store, key, maxBytes, 0);
+    if (string !== undefined) return string;
+    if (store.peek(key) === 'miss') return null;
+    const inspect = { type: 'inspect', key } as const;
+    const nowMs = (this.nowMs = clock.timeMs());
+    return unlessUndecodable(() =>
+      this.isAvailable(inspect) && !decisions.refersToLostData(inspect)
+        ? (snapshotOf(decisions, key, { nowMs, maxBytes, consumers: 0 }) ?? null)
+        : undefined,
+    );
+  }
+
+  private mayHaveExpired(key: Uint8Array): boolean {
+    const { store } = this.primary;
+    const found = store.peek(key);
+    if (found === 'miss' || (found === 'hit' && store.entry.expiresAtMs === 0)) return false;
+    this.nowMs = this.deps.clock.timeMs();
+    if (found === 'hit') return store.entry.expiresAtMs <= store.clockAt(this.nowMs);
+    return unlessUndecodable(() => this.isAvailable({ type: 'inspect', key })) !== true;
   }
 
   private tryGet({ key, range, notesMiss }: GetRequest, slab: ByteSlab): GetReply | undefined {

@@ -91,7 +91,7 @@ export class PartitionScripts {
     const { key, requests, script } = request;
     const isLikelyRemote = script.readsOnly || requests.length > MAX_LOCAL_KEYS || this.coordinator.hasQueueFor(key);
     const triesLocally = requests.length === 1 || !isLikelyRemote || requests.every((part) => this.isOwn(part.key));
-    if (triesLocally && !isStaged(request)) return false;
+    if (triesLocally && !isStaged(request) && pending.homeKey === undefined) return false;
     this.coordinator.submit(pending, request);
     return true;
   }

@@ -112,7 +112,8 @@ export class SlowPath {
   /** Works like `RequestTurns.delays`. Whatever finishes a transaction or a write in doubt goes first, as others wait for it. */
   delays(pending: PendingRequest, run: (pending: PendingRequest) => void): boolean {
     const { request } = pending;
-    const isUrgent = (messageTypeOf(request) ?? 'lock') !== 'lock' || isRecordRequest(request);
+    const type = messageTypeOf(request) ?? 'lock';
+    const isUrgent = (type !== 'lock' && type !== 'read') || isRecordRequest(request);
     return !isUrgent && !this.service.hasEnded && this.turns.delays(pending, run);
   }
 

@@ -7,7 +7,6 @@ import type { ByteReader } from '../../../base/byte-reader.js';
 import { DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import type { Metrics } from '../../../base/metrics.js';
-import { Prng } from '../../../base/prng.js';
 import type { Scheduler } from '../../../base/scheduling/scheduler.js';
 import { type Completion, completionBytes } from '../../../core/store/completions/completions.js';
 import { NO_EFFECTS } from '../../../core/store/log/effects.js';
@@ -40,6 +39,7 @@ export interface AttemptDeps {
   readonly ageMs: number;
   readonly mode: LockMode;
   readonly homeKey: Uint8Array;
+  readonly isBlind: boolean;
   /** Makes random choices the same in each run of the programs. */
   readonly seed: number;
   readonly lockTimeoutMs: number;
@@ -81,6 +81,8 @@ interface Run {
 }
 
 export class Attempt<Deps extends AttemptDeps = AttemptDeps> {
+  /** Whether a lock has been held by a transaction of another node. */
+  isContended = false;
   protected readonly deps: Deps;
   private readonly keys = new FetchedKeys();
   protected readonly parts = new Map<number, Part>();
@@ -219,15 +221,7 @@ export class Attempt<Deps extends AttemptDeps = AttemptDeps> {
   }
 
   private remoteKeys(): RemoteKeys {
-    const prng = new Prng(this.deps.seed);
-    return {
-      random: () => prng.uint32() / 2 ** 32,
-      isGuessing: () => this.keys.hasMisses,
-      areColocated: (a, b) => this.areColocated(a, b),
-      skewOf: (key) => this.skewOf(key),
-      consumersOf: (key) => this.keys.consumersOf(key),
-      reservedMs: (key) => this.keys.reservedMs(key),
-    };
+    return this.keys.asRemote(this.deps.seed, this);
   }
 
   /** Locks and reads what the programs have asked for. The home partition is locked first, where contenders queue. */
@@ -255,11 +249,11 @@ export class Attempt<Deps extends AttemptDeps = AttemptDeps> {
 
   /** Sends a lock message, and returns the answers to its reads. */
   protected async requestLocks(part: Part, reads: readonly KeyRequest[], horizonMs?: number): Promise<ByteReader> {
-    const { id, mode, ageMs, homeKey, wallMs } = this.deps;
+    const { id, mode, ageMs, homeKey, isBlind, wallMs } = this.deps;
     const sentAtMs = wallMs();
     part.isOpen = true;
     const known = part.token === NO_TOKEN ? { epoch: 0, serial: this.numberOf(part.key) } : part.token;
-    const message = { type: 'lock', id, token: known, mode, ageMs, homeKey } as const;
+    const message = { type: 'lock', id, token: known, mode, ageMs, homeKey, isBlind } as const;
     const { token, body } = await this.ask(part, horizonMs === undefined ? message : { ...message, horizonMs }, reads);
     const ownerMs = body.varint();
     const skewMs = ownerMs - Math.min(Math.max(ownerMs, sentAtMs), wallMs());
@@ -279,6 +273,7 @@ export class Attempt<Deps extends AttemptDeps = AttemptDeps> {
       const found = readSnapshot(body, () => this.keys.onAwaited(read.key));
       if (found !== undefined) this.keys.onFound(read.key, snapshotForCoordinator(found, part.skewMs));
     }
+    this.isContended ||= body.remaining > 0;
   }
 
   /** @throws Conflict or DcacheError unless the partition agrees. */

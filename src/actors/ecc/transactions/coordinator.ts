@@ -1,5 +1,5 @@
 /**
- * Coordinates the cross-partition transactions whose first key is in this partition, and retries them until their
+ * Coordinates the cross-partition transactions whose home is this partition, and retries them until their
  * deadline. Programs that have queued together on this node share one attempt, and thus its locks and its commit. The
  * coordinator of the first runs it, whatever the partitions of the others.
  */
@@ -22,13 +22,15 @@ import { Conflict, copyHorizonMs } from '../../staged/key-source.js';
 import { type PartitionServiceDeps, type Serving, isFenced } from '../partition/partition-deps.js';
 import { Attempt, type AttemptDeps } from './attempt.js';
 import type { BatchReads } from './batch-reads.js';
+import { BLIND_WRITES, usesAllKeys } from './home-choice.js';
+import { Lane } from './lane.js';
 import type { LockMode } from './messages.js';
+import { MAX_SHARED_REQUESTS } from './program-queues.js';
 import type { Resolver } from './resolver.js';
 import { StagedAttempt } from './staged-attempt.js';
-import type { Lane, QueuedProgram } from './transaction-deps.js';
+import type { QueuedProgram } from './transaction-deps.js';
 
 /** The limits of a shared attempt. Its programs may run several times, each time without a pause. */
-const MAX_SHARED_REQUESTS = 32;
 const MAX_SHARED_KEYS = 1_024;
 /** An EVAL carries the text of its script, which has 40 KB in BullMQ. */
 const MAX_SHARED_BYTES = LIMITS.maxTransactionBytes;
@@ -57,9 +59,9 @@ export class Coordinator {
   private readonly service: Serving;
   private readonly resolver: Resolver;
   private readonly local: BatchReads;
-  private readonly small: Lane = { freeSlots: MAX_ATTEMPTS, waitingForSlot: [] };
+  private readonly small = new Lane(MAX_ATTEMPTS);
   /** The node's working memory limits these. */
-  private readonly staged: Lane = { freeSlots: Infinity, waitingForSlot: [] };
+  private readonly staged = new Lane(Infinity);
   private readonly running = new Set<string>();
   private lastSerial = 0;
   /** The number of programs that wait before they ask for a locked key again. */
@@ -86,6 +88,8 @@ export class Coordinator {
       pending,
       request,
       usedKey,
+      homeKey: pending.homeKey ?? request.key,
+      command: commandOf(request, this.deps.scripts),
       mode,
       names: [],
       complete: this.completeAll,
@@ -103,7 +107,8 @@ export class Coordinator {
     const names = request.requests.map(({ key }) => toLatin1(key));
     if (usedKey !== undefined) names.push(toLatin1(usedKey));
     const { queues } = this.deps.transactions.shared;
-    void queues[isStaged(request) ? 'staged' : mode].add({ ...program, mode, names }, completeNext);
+    const joinsAny = mode === 'write' && !isStaged(request) && usesAllKeys(program.command);
+    void queues[isStaged(request) ? 'staged' : mode].add({ ...program, mode, names, joinsAny }, completeNext);
   }
 
   private async complete(all: readonly QueuedProgram[], onProgress?: (nowMs: number) => void): Promise<void> {
@@ -121,7 +126,8 @@ export class Coordinator {
     let timeouts = 0;
     for (let tries = 0; ; tries++) {
       if (transactions.gate.isClosed && first.mode === 'write') await transactions.gate.untilOpen();
-      if (lane.freeSlots-- <= 0) await new Promise<void>((resolve) => lane.waitingForSlot.push(resolve));
+      const slot = lane.enter();
+      if (slot !== undefined) await slot;
       if (!scheduler.work.hasTime()) await this.nextTurn(all);
       if (claim !== undefined) await this.untilBatchMayRun(all, claim);
       if (isFenced(this.deps, first.pending)) first.pending.done(FENCED);
@@ -131,8 +137,7 @@ export class Coordinator {
       if (claim !== undefined) transactions.shared.runningBatches--;
       claim?.release();
       failedMs = Math.max(failedMs ?? 0, scheduler.nowMs() - startMs);
-      lane.freeSlots++;
-      lane.waitingForSlot.shift()?.();
+      lane.leave();
       if (next === 'separate' || next === 'done') onProgress?.(scheduler.nowMs());
       if (next === 'separate') for (const queued of batch) await queued.complete([queued], onProgress);
       if (next === 'separate' || next === 'done') return;
@@ -157,11 +162,9 @@ export class Coordinator {
   }
 
   private async nextTurn(programs: readonly QueuedProgram[]): Promise<void> {
-    const { scheduler, scripts } = this.deps;
+    const { scheduler } = this.deps;
     for (const { pending } of programs) pending.setQueued(true);
-    await new Promise<void>((resolve) =>
-      scheduler.work.nextIteration(commandOf(programs[0]!.request, scripts), resolve),
-    );
+    await new Promise<void>((resolve) => scheduler.work.nextIteration(programs[0]!.command, resolve));
     for (const { pending } of programs) pending.setQueued(false);
   }
 
@@ -189,7 +192,7 @@ export class Coordinator {
     return new Promise((resolve) => scheduler.after(backoffDelayMs(SHORT_BACKOFF, tries), resolve));
   }
 
-  /** @param home The program whose first key is in this partition. It may have been settled, and left `batch`. */
+  /** @param home The program whose home is this partition. It may have been settled, and left `batch`. */
   private async attempt(
     home: QueuedProgram & { readonly ageMs: number },
     batch: readonly QueuedProgram[],
@@ -210,7 +213,12 @@ export class Coordinator {
       id,
       ageMs,
       mode,
-      homeKey: request.key,
+      homeKey: home.homeKey,
+      isBlind:
+        mode === 'write' &&
+        claim === undefined &&
+        this.deps.features().localCoordination &&
+        batch.every(({ command }) => BLIND_WRITES.has(command)),
       seed: (ageMs + (partition % SLOT_COUNT) * 2 ** 24) * 1024 + (this.lastSerial % 1024),
       lockTimeoutMs: backoffDelayMs(LOCK_TIMEOUTS, timeouts),
       waitedMs: waitedMsOf(first.pending, scheduler),
@@ -271,10 +279,23 @@ export class Coordinator {
       for (const { pending } of batch) pending.mayHaveApplied = false;
       if (failure === undefined) return 'conflict';
       if (failure.code === 'KEY_LOCKED') return 'locked';
-      if (TRANSIENT.includes(failure.code)) return 'unavailable';
+      const isTransient = TRANSIENT.includes(failure.code);
+      // A chosen home knows no fences of the first key's partition (I84), and may lack replicas that the program does not need.
+      if (
+        batch.length === 1 &&
+        first.pending.homeKey !== undefined &&
+        (isTransient || failure.code === 'NO_REPLICAS')
+      ) {
+        first.pending.extendDeadline(scheduler.nowMs());
+        this.service.returnToRouter(first.pending);
+        return 'done';
+      }
+      if (isTransient) return 'unavailable';
       return batch.length > 1 ? 'separate' : failAll(batch, failure);
     } finally {
       this.running.delete(id);
+      if (home.pending.homeKey !== undefined)
+        transactions.shared.homes.onAttempt(attempt.isContended, scheduler.nowMs());
       if (hasPassedGate) gate.passed--;
       if (!mayBeCommitted) void attempt.abort();
     }

@@ -12,8 +12,8 @@ import { isMessage, isScripted, MESSAGE_TAG, type ScriptedTransaction } from '..
 import { type PlannedPiece, readPlannedPiece, writePlannedPiece } from '../../../core/store/staged/pieces.js';
 
 /** `mark` only notes the state of keys. `read` also excludes writers, and `write` excludes every other request. */
-const MODES = ['mark', 'read', 'write'] as const;
-export type LockMode = (typeof MODES)[number];
+export type LockMode = 'mark' | 'read' | 'write';
+const MODES = ['mark', 'read', 'write', 'blind'] as const;
 
 /** Names something that one primary has issued: a grant of locks, or a log index. Epoch 0 stands for none. */
 export interface Token {
@@ -34,6 +34,8 @@ export type Message = { readonly id: string; readonly token: Token } &
         readonly mode: LockMode;
         readonly ageMs: number;
         readonly homeKey: Uint8Array;
+        /** Whether the programs are not expected to read values. From cluster version 12 on. */
+        readonly isBlind?: boolean;
         /** It is set only for a staged batch. See `copyHorizonMs`. */
         readonly horizonMs?: number;
       }
@@ -46,6 +48,8 @@ export type Message = { readonly id: string; readonly token: Token } &
     | { readonly type: 'commit' }
     | { readonly type: 'abort' }
     | { readonly type: 'query' }
+    /** The rounds of an optimistic read, for keys of any of the node's partitions. From cluster version 12 on. */
+    | { readonly type: 'read' | 'confirm'; readonly keys: readonly Uint8Array[] }
     /** The next three belong to staged batches. This one asks for the next part of the last value that was read. */
     | { readonly type: 'rest'; readonly offset: number }
     | { readonly type: 'admit' }
@@ -71,6 +75,8 @@ const TYPES = [
   'admit',
   'stage',
   'import',
+  'read',
+  'confirm',
 ] as const;
 /** `pending` answers a query for an undecided transaction, and a commit whose entry is not durable yet. */
 const VERDICTS = ['no', 'yes', 'pending'] as const;
@@ -108,14 +114,22 @@ export function requestWith(message: Message, key: Uint8Array, reads?: readonly 
   const { type, id, token } = message;
   const writer = new ByteWriter(SLAB.take(INITIAL_BYTES)).uint8(MESSAGE_TAG).uint8(TYPES.indexOf(type));
   writer.lengthAndBytes(fromLatin1(id)).varint(token.epoch).varint(token.serial);
-  if (type === 'lock') writer.uint8(MODES.indexOf(message.mode)).varint(message.ageMs).lengthAndBytes(message.homeKey);
+  if (type === 'lock')
+    writer
+      .uint8(MODES.indexOf(message.isBlind === true ? 'blind' : message.mode))
+      .varint(message.ageMs)
+      .lengthAndBytes(message.homeKey);
   if (type === 'lock' && message.horizonMs !== undefined) writer.varint(message.horizonMs);
+  if ('keys' in message) writeByteStrings(writer, message.keys);
   if (type === 'rest') writer.varint(message.offset);
   if (type === 'stage') writePlannedPiece(writer, message.piece);
   if (type === 'import') writer.varint(message.target.group).varint(message.target.position).raw(message.batch);
   if (type === 'prepare' || type === 'decide') writeEffects(writer, message.effects);
   if (type === 'decide') writeByteStrings(writer, message.participants);
-  const script = { program: writer.written(), readsOnly: type === 'lock' || type === 'validate' || type === 'rest' };
+  const script = {
+    program: writer.written(),
+    readsOnly: type === 'lock' || type === 'validate' || type === 'rest' || 'keys' in message,
+  };
   return { type: 'transaction', key, unchanged: [], requests: reads ?? [{ type: 'inspect', key }], script };
 }
 
@@ -129,16 +143,20 @@ export function decodeMessage(program: Uint8Array): Message {
   const type = readOneOf(reader, TYPES);
   const id = toLatin1(reader.lengthAndBytes());
   const token = { epoch: reader.varint(), serial: reader.varint() };
-  if (type === 'lock')
+  if (type === 'read' || type === 'confirm') return { type, id, token, keys: readByteStrings(reader) };
+  if (type === 'lock') {
+    const mode = readOneOf(reader, MODES);
     return {
       type,
       id,
       token,
-      mode: readOneOf(reader, MODES),
+      mode: mode === 'blind' ? 'write' : mode,
+      isBlind: mode === 'blind',
       ageMs: reader.varint(),
       homeKey: reader.lengthAndBytes(),
       ...(reader.remaining > 0 && { horizonMs: reader.varint() }),
     };
+  }
   if (type === 'rest') return { type, id, token, offset: reader.varint() };
   if (type === 'stage') return { type, id, token, piece: readPlannedPiece(reader) };
   if (type === 'import') {

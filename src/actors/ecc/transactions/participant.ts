@@ -65,6 +65,7 @@ export class Participant {
       return pending.failed(new DcacheError('INVALID_ARGUMENT', error.message, { cause: error }));
     }
     if (message.type === 'import') return this.target.onImport(pending, request.key, message);
+    if ('keys' in message) return reply(pending, this.deps.partition.transactions.shared.respondToRead(message));
     this.dispatch(pending, request, message, this.deps.partition.clock.timeMs());
     this.deps.locks.table.wake();
   }
@@ -72,7 +73,7 @@ export class Participant {
   private dispatch(
     pending: PendingRequest,
     request: ScriptedTransaction,
-    message: Exclude<Message, { type: 'import' }>,
+    message: Exclude<Message, { type: 'import' | 'read' | 'confirm' }>,
     nowMs: number,
   ): void {
     const { locks, partition, steps } = this.deps;
@@ -146,7 +147,8 @@ export class Participant {
         response.lengthAndBytes(reply.value);
         continue;
       }
-      const maxBytes = response.length < MAX_PREFETCH_BYTES ? PREFETCH_BYTES[grant.mode] : 0;
+      const maxBytes =
+        response.length < MAX_PREFETCH_BYTES && message.isBlind !== true ? PREFETCH_BYTES[grant.mode] : 0;
       const consumers = watch?.consumersOf(key) ?? 0;
       const snapshot =
         trySnapshotOfString(store, key, maxBytes, consumers) ??
@@ -156,6 +158,8 @@ export class Participant {
       locks.table.add(grant, { key, version, expiresAtMs, changeIndex: this.lastChangeOf(key) });
       if (grant.mode === 'write') holds?.onChanged(key);
     }
+    // Earlier releases ignore this byte.
+    if (locks.contended.has(pending)) response.uint8(1);
     // The grant waits only for near caches. The vote covers the lease and the commit of what was read.
     this.respond(pending, response, 0, true);
   }

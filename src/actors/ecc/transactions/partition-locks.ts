@@ -17,6 +17,8 @@ import type { RequestSteps } from './transaction-deps.js';
 const STALLED_MS = LIMITS.defaultRequestTimeoutMs;
 
 export class PartitionLocks {
+  /** The lock messages that have met a transaction of another node (home-choice.ts). */
+  readonly contended = new WeakSet<PendingRequest>();
   private readonly deps: PartitionServiceDeps;
   private readonly steps: RequestSteps;
   private restored: LockTable | undefined;
@@ -75,6 +77,9 @@ export class PartitionLocks {
     if (table.isEmpty) return false;
     const blockers = reads.flatMap(({ key }) => table.blockerOf(key, mode === 'mark') ?? []);
     const others = blockers.filter((grant) => grant.id !== id);
+    const { routes } = this.deps.transactions;
+    if (others.some(({ homeKey }) => routes.primaryOf?.(homeKey) !== routes.primaryOf?.(message.homeKey)))
+      this.contended.add(pending);
     // A small transaction would keep its other locks and its coordinator's slot for as long as the batch takes.
     const isLongWait = (grant: Grant): boolean =>
       this.isAdvancing(grant) && (grant.intent !== undefined || !isOlder(message, grant));

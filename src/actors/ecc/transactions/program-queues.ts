@@ -5,10 +5,23 @@
  * The grouping affects only speed: programs of different queues that meet at a key are ordered by its lock.
  */
 
+export const MAX_SHARED_REQUESTS = 32;
+/** With this many programs in progress, sharing attempts saves more time than waiting for them takes. */
+const BUSY_PROGRAMS = 16;
+/** A queue that has not advanced for this long may be waiting for a node, which unrelated programs need not. */
+const STALLED_MS = 100;
+
 export interface ProgramQueue<Program> {
   /** A program that has keys of several queues joins the oldest, so that the others drain. */
   readonly serial: number;
   readonly waiting: Program[];
+  advancedAtMs: number;
+}
+
+interface Contender {
+  readonly names: readonly string[];
+  /** Whether it may queue with unrelated programs. The cost of an attempt depends on its partitions more than on its keys. */
+  readonly joinsAny?: boolean;
 }
 
 interface KeyUse<Program> {
@@ -17,11 +30,19 @@ interface KeyUse<Program> {
   count: number;
 }
 
-export class ProgramQueues<Program extends { readonly names: readonly string[] }> {
+export class ProgramQueues<Program extends Contender> {
   /** By key in Latin-1. */
   private readonly uses = new Map<string, KeyUse<Program>>();
   private readonly open = new Set<ProgramQueue<Program>>();
+  /** The open queues whose first program had `joinsAny`, oldest first, and the number of all such programs. */
+  private readonly mixed = new Set<ProgramQueue<Program>>();
+  private mixedPrograms = 0;
   private lastSerial = 0;
+  private readonly nowMs: () => number;
+
+  constructor(nowMs: () => number) {
+    this.nowMs = nowMs;
+  }
 
   get isEmpty(): boolean {
     return this.uses.size === 0;
@@ -36,8 +57,9 @@ export class ProgramQueues<Program extends { readonly names: readonly string[] }
    * @param run Removes some of the first programs from `waiting`, and resolves with them once they no longer contend.
    */
   async add(program: Program, run: (waiting: Program[]) => Promise<readonly Program[]>): Promise<void> {
-    const joined = this.oldestQueueOf(program);
-    const queue = joined ?? { serial: ++this.lastSerial, waiting: [] };
+    const joined = this.oldestQueueOf(program) ?? (program.joinsAny === true ? this.mixedQueue() : undefined);
+    if (program.joinsAny === true) this.mixedPrograms++;
+    const queue = joined ?? { serial: ++this.lastSerial, waiting: [], advancedAtMs: 0 };
     queue.waiting.push(program);
     for (const name of program.names) {
       const use = this.uses.get(name);
@@ -46,8 +68,21 @@ export class ProgramQueues<Program extends { readonly names: readonly string[] }
     }
     if (joined !== undefined) return;
     this.open.add(queue);
-    while (queue.waiting.length > 0) for (const done of await run(queue.waiting)) this.remove(done);
+    if (program.joinsAny === true) this.mixed.add(queue);
+    while (queue.waiting.length > 0) {
+      queue.advancedAtMs = this.nowMs();
+      for (const done of await run(queue.waiting)) this.remove(done);
+    }
     this.open.delete(queue);
+    this.mixed.delete(queue);
+  }
+
+  private mixedQueue(): ProgramQueue<Program> | undefined {
+    if (this.mixedPrograms < BUSY_PROGRAMS) return undefined;
+    const sinceMs = this.nowMs() - STALLED_MS;
+    for (const queue of this.mixed)
+      if (queue.waiting.length < MAX_SHARED_REQUESTS && queue.advancedAtMs > sinceMs) return queue;
+    return undefined;
   }
 
   private oldestQueueOf({ names }: Program): ProgramQueue<Program> | undefined {
@@ -59,7 +94,8 @@ export class ProgramQueues<Program extends { readonly names: readonly string[] }
     return oldest;
   }
 
-  private remove({ names }: Program): void {
+  private remove({ names, joinsAny }: Program): void {
+    if (joinsAny === true) this.mixedPrograms--;
     for (const name of names) {
       const use = this.uses.get(name);
       if (use !== undefined && --use.count === 0) this.uses.delete(name);

@@ -1,5 +1,7 @@
 /** Defines what cross-partition transactions need from the node, and sends their messages. */
+import type { ByteWriter } from '../../../base/byte-writer.js';
 import { asDcacheError, DcacheError } from '../../../base/errors.js';
+import type { NodeId } from '../../../base/ids.js';
 import type { Metrics } from '../../../base/metrics.js';
 import type { KeyWrite, KvReply, KvRequest } from '../../../core/store/requests.js';
 import type { ScriptedTransaction } from '../../../core/store/scripts.js';
@@ -9,7 +11,9 @@ import type { TransactionGate } from '../../data/transaction-gate.js';
 import type { WorkingMemory } from '../../data/working-memory.js';
 import type { PartitionDemand } from './batch-memory.js';
 import { DerivedKeys } from './derived-keys.js';
-import { decodeResponse, type LockMode, type Response } from './messages.js';
+import { HomeChoice } from './home-choice.js';
+import { Lane } from './lane.js';
+import { decodeResponse, type LockMode, type Response, beginResponse, type MessageOf } from './messages.js';
 import { ProgramQueues } from './program-queues.js';
 
 /** The node's access to all partitions (ecc-router.ts). */
@@ -18,6 +22,8 @@ export interface PartitionRoutes {
   readonly numberOf: (key: Uint8Array) => number;
   /** Returns where the key's partition is stored, if that is known. */
   placementOf?(key: Uint8Array): Pick<PartitionDemand, 'group' | 'nodes'> | undefined;
+  /** Returns undefined while the key has no primary, or its reads must wait. */
+  primaryOf?(key: Uint8Array): NodeId | undefined;
   /** Whether a migration is about to switch, which would abort a staged batch. */
   readonly defersBatches?: boolean;
   /** When this node last learned of a data loss, on the scheduler's clock (I85 b). */
@@ -31,9 +37,15 @@ export interface QueuedProgram {
   readonly request: ScriptedTransaction;
   /** See `Coordinator.submit`. */
   readonly usedKey: Uint8Array | undefined;
+  /** A key of its coordinator's partition. */
+  readonly homeKey: Uint8Array;
+  /** See `ScriptEngine.commandOf`. */
+  readonly command: string;
   readonly mode: LockMode;
   /** The keys by which it is queued, in Latin-1. */
   readonly names: readonly string[];
+  /** See program-queues.ts. */
+  readonly joinsAny?: boolean;
   /**
    * Has its coordinator settle the programs, of which it is the first, or return them to the router. Never rejects.
    * @param onProgress Given if they are at the head of a queue, and called whenever that advances.
@@ -41,25 +53,22 @@ export interface QueuedProgram {
   complete(programs: readonly QueuedProgram[], onProgress?: (nowMs: number) => void): Promise<void>;
 }
 
-/** The programs of one kind, which do not wait for those of another. */
-export interface Lane {
-  freeSlots: number;
-  readonly waitingForSlot: (() => void)[];
-}
-
 /** What the coordinators of a node have in common. */
 export class CoordinatorState {
   /** The programs of one kind do not queue behind those of another. */
-  readonly queues = {
-    write: new ProgramQueues<QueuedProgram>(),
-    read: new ProgramQueues<QueuedProgram>(),
-    staged: new ProgramQueues<QueuedProgram>(),
-  };
+  readonly queues: Readonly<Record<'write' | 'read' | 'staged', ProgramQueues<QueuedProgram>>>;
   /** A few programs with many keys keep all nodes busy, and the messages of more would time out in their queues. */
-  readonly wide: Lane = { freeSlots: 4, waitingForSlot: [] };
+  readonly wide = new Lane(4);
   readonly derivedKeys = new DerivedKeys();
+  readonly homes = new HomeChoice();
+  /** Answers a round of an optimistic read. The router sets it. */
+  respondToRead = (_: MessageOf<'read' | 'confirm'>): ByteWriter => beginResponse('no');
   /** The number of attempts of staged batches in progress. */
   runningBatches = 0;
+
+  constructor(nowMs: () => number) {
+    this.queues = { write: new ProgramQueues(nowMs), read: new ProgramQueues(nowMs), staged: new ProgramQueues(nowMs) };
+  }
 }
 
 export interface TransactionDeps {

@@ -55,7 +55,7 @@ export const ONLY_PARTITION: TransactionDeps = {
   epoch: 1,
   memory: new WorkingMemory({ scheduler: new VirtualScheduler() }),
   gate: new TransactionGate(),
-  shared: new CoordinatorState(),
+  shared: new CoordinatorState(() => 0),
   capacityBytes: () => Infinity,
   routes: { numberOf: () => 0, send: () => Promise.reject(new Error('there is only one partition')) },
   metrics: NULL_METRICS,

@@ -3,14 +3,17 @@ import { ProgramQueues } from '../../../../src/actors/ecc/transactions/program-q
 
 interface Program {
   readonly names: readonly string[];
+  readonly joinsAny?: boolean;
 }
 
+let nowMs: number;
 let queues: ProgramQueues<Program>;
 /** The batches that are running, with each program written as its one-letter keys. */
 let running: Map<string, () => void>;
 
 beforeEach(() => {
-  queues = new ProgramQueues();
+  queues = new ProgramQueues(() => nowMs);
+  nowMs = 0;
   running = new Map();
 });
 
@@ -57,4 +60,14 @@ test('finished programs leave no state behind', async () => {
   expect([queues.has('a'), queues.has('b')]).toEqual([false, true]);
   await finish('b');
   expect(queues.isEmpty).toBe(true);
+});
+
+test('unrelated programs share attempts only on a busy node, and not behind a stalled one', async () => {
+  const addAny = (name: string): void => void queues.add({ names: [name], joinsAny: true }, run);
+  for (let i = 0; i < 19; i++) addAny(String(i));
+  expect(running.size).toBe(16);
+  add('x');
+  nowMs = 100;
+  addAny('late');
+  expect((await finish('0')).slice(15)).toEqual(['x', 'late', '16 17 18']);
 });

@@ -1,0 +1,94 @@
+/** Changes keys between the rounds of an optimistic read (I96), and fails a home that has no key of its program. */
+import { DcacheError } from '../../../src/base/errors.js';
+import { repliesIn } from '../transaction-clients.js';
+import { A, B, C, type Director, programOf, type Scenario, setOf } from './director.js';
+
+const readAll = (sim: Director): Promise<unknown> => sim.exec(`get ${A}`, `get ${B}`, `get ${C}`);
+
+/** B is read before a transaction writes B and C, and C afterwards. */
+async function writeBetweenReads(sim: Director, isApplied: boolean): Promise<void> {
+  await sim.write(B);
+  const [read, commit] = [sim.hold(['read'], { to: C }), sim.hold(['commit'])];
+  void sim.transact([A, B, C], []);
+  await sim.pass();
+  await sim.write(C, B);
+  await sim.pass();
+  for (const hold of isApplied ? [commit, read] : [read, commit]) await hold.release();
+}
+
+/** C never exists without B. B is missing whenever the reader looks, and C is not. */
+async function createAndDelete(sim: Director, beforeConfirm: () => Promise<unknown>): Promise<void> {
+  const [read, confirm] = [sim.hold(['read'], { to: C }), sim.hold(['confirm'], { to: B })];
+  const values = readAll(sim);
+  await sim.pass();
+  for (const key of [B, C]) await sim.exec(`set ${key} 1`);
+  await read.release();
+  for (const key of [C, B]) await sim.exec(`del ${key}`);
+  await beforeConfirm();
+  await confirm.release();
+  sim.expect('I96: a read returns a state that has existed', await values, [null, null, null]);
+}
+
+export const OPTIMISTIC_SCENARIOS: Record<string, Scenario> = {
+  'an undisturbed read takes two messages per other node': async (sim) => {
+    await sim.exec(`mset ${A} a ${B} b`);
+    await sim.pass();
+    const [reads, locks] = [sim.hold(['read', 'confirm']), sim.hold(['lock'])];
+    const values = readAll(sim);
+    await sim.pass();
+    await reads.release();
+    sim.expect(
+      'I96: the read takes no marks',
+      [await values, reads.requests.length, locks.requests.length],
+      [['a', 'b', null], 4, 0],
+    );
+  },
+
+  'a transaction is applied between two optimistic reads': (sim) => writeBetweenReads(sim, true),
+  'a transaction is half applied between two optimistic reads': (sim) => writeBetweenReads(sim, false),
+  'a key is created and deleted during an optimistic read': (sim) => createAndDelete(sim, () => sim.pass()),
+  'a new primary confirms an optimistic read': (sim) => createAndDelete(sim, () => sim.failOver(B)),
+
+  'the pivot changes while other nodes are read': async (sim) => {
+    const read = sim.hold(['read']);
+    void sim.transact([A, B, C], []);
+    await sim.pass();
+    for (const key of [A, B]) await sim.write(key);
+    await read.release();
+  },
+
+  'a key expires during an optimistic read': async (sim) => {
+    await sim.exec(`set ${B} 1 px 20`);
+    const read = sim.hold(['read'], { to: C });
+    const values = readAll(sim);
+    await sim.pass(21);
+    await sim.exec(`set ${A} 1`);
+    await read.release();
+    sim.expect('I96: a read returns a state that has existed', await values, ['1', null, null]);
+  },
+
+  'a deposed primary is asked for an optimistic read': async (sim) => {
+    const deposed = await sim.depose(A);
+    await sim.write(A);
+    await sim.transact([A, B], [], deposed);
+  },
+
+  'the first key fails over while another node coordinates': async (sim) => {
+    const prepare = sim.hold(['prepare']);
+    const done = sim.ask(sim.parityHolder(1), programOf([A, B, C].map((key) => `incr ${key}`)));
+    await sim.pass();
+    // The resolution of this write fences the transaction's ID.
+    sim.stallReplication(A);
+    void sim.ask(sim.parityHolder(1), setOf(`${A}other`, '1'));
+    await sim.pass();
+    await sim.failOver(A);
+    await prepare.release();
+    const reply = await done;
+    sim.expect(
+      'I83: the write takes effect once',
+      reply instanceof DcacheError ? reply.code : repliesIn(reply),
+      [1, 1, 1],
+    );
+    sim.expect('I43: the write is atomic', await readAll(sim), ['1', '1', '1']);
+  },
+};
