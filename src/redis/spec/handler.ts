@@ -2,6 +2,7 @@
  * Defines a command as one function from a context and arguments to a reply. The same function serves a lone command,
  * EXEC and `redis.call` (docs/internals/architecture.md).
  */
+import { DcacheError } from '../../base/errors.js';
 import { finished, ITEMS_PER_SLICE, type Paced } from '../../base/paced.js';
 import type { Keyspace } from '../../core/store/keyspace.js';
 import { ALWAYS, type EventClass } from '../../core/store/requests.js';
@@ -49,14 +50,33 @@ export function replyOf(result: Reply | Paced<Reply>): Reply {
   return isPaced(result) ? finished(result) : result;
 }
 
-/** Works like `mapPaced`, for requests whose values may be large. */
+/** The number of values that `mapRequests` asks for in one round trip. */
+const MAX_UNFETCHED = 32;
+
+/** Returns whether a request has failed because its answer is still in another partition. The command then runs again. */
+export function isUnfetched(error: unknown): error is DcacheError {
+  return error instanceof DcacheError && error.code === 'OVERLOADED';
+}
+
+/** Works like `mapPaced`, for requests whose values may be large. Those of other partitions are fetched together. */
 export function* mapRequests<Item, Result>(
   context: CommandContext,
   items: Iterable<Item>,
   make: (item: Item) => Result,
 ): Paced<Result[]> {
   const made: Result[] = [];
-  for (const item of items) if (made.push(make(item)) % ITEMS_PER_SLICE === 0 || context.isPauseDue === true) yield;
+  let unfetched: DcacheError | undefined;
+  let missed = 0;
+  for (const item of items) {
+    try {
+      made.push(make(item));
+    } catch (error) {
+      if (!isUnfetched(error) || ++missed === MAX_UNFETCHED) throw error;
+      unfetched = error;
+    }
+    if ((made.length + missed) % ITEMS_PER_SLICE === 0 || context.isPauseDue === true) yield;
+  }
+  if (unfetched !== undefined) throw unfetched;
   return made;
 }
 

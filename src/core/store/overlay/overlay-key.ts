@@ -21,6 +21,7 @@ import {
   type KeyRequest,
   type Lifetime,
   type ReadReply,
+  type Rejection,
   type SeenKey,
   type WriteReply,
   wrongTypeError,
@@ -82,6 +83,15 @@ export class Usage {
   writtenFields = 0;
   /** The number of write requests and saves. */
   writes = 0;
+}
+
+/** All reads that have not been fetched share one rejection, and a stack trace for each would cost more than the run. */
+const ERRORS = new WeakMap<Rejection, DcacheError>();
+
+function errorOf(rejection: Rejection): DcacheError {
+  let error = ERRORS.get(rejection);
+  if (error === undefined) ERRORS.set(rejection, (error = new DcacheError(rejection.code, rejection.message)));
+  return error;
 }
 
 interface OverlayTime {
@@ -446,7 +456,7 @@ export class OverlayKey implements ValueKeys {
 
   private ask(request: GetRequest): Uint8Array | null {
     const reply = this.read(request);
-    if (reply.type === 'rejected') throw new DcacheError(reply.code, reply.message);
+    if (reply.type === 'rejected') throw errorOf(reply);
     assert(reply.type === 'get', 'a get is answered by a get');
     // A long string counts like the largest value, so that BITCOUNT can go through all of it.
     const maxBytes = request.range === undefined ? this.storedBytes : Math.min(this.storedBytes, LIMITS.maxValueBytes);

@@ -71,9 +71,12 @@ function* decodeMembers(fields: Uint8Array | null): Generator<Uint8Array> {
   while (cursor.next()) yield cursor.name;
 }
 
-export function* readAll(keyspace: Keyspace, key: Uint8Array): Paced<Uint8Array[]> {
-  const { value } = keyspace.ask({ type: 'get', key, hash: { type: 'all', ...SET } });
-  return yield* mapPaced(decodeMembers(value), (member) => member);
+function readEncoded(keyspace: Keyspace, key: Uint8Array): Uint8Array | null {
+  return keyspace.ask({ type: 'get', key, hash: { type: 'all', ...SET } }).value;
+}
+
+export function readAll(keyspace: Keyspace, key: Uint8Array): Paced<Uint8Array[]> {
+  return mapPaced(decodeMembers(readEncoded(keyspace, key)), (member) => member);
 }
 
 function* sample(context: CommandContext, key: Uint8Array, count: number): Paced<Uint8Array[]> {
@@ -208,11 +211,12 @@ function combined(
 function* combineInMemory(context: CommandContext, keys: readonly Buffer[], combine: Combine): Paced<Uint8Array[]> {
   const { keyspace } = context;
   const sets: LargeMap<true>[] = [];
-  for (const key of keys) {
+  let sincePause = 0;
+  for (const fields of yield* mapRequests(context, keys, (key) => readEncoded(keyspace, key))) {
     const set = new LargeMap<true>();
-    yield* forEachPaced(yield* readAll(keyspace, key), (member) => set.set(toLatin1(member), true));
+    yield* forEachPaced(decodeMembers(fields), (member) => set.set(toLatin1(member), true));
     sets.push(set);
-    if (context.isPauseDue === true) yield;
+    for (sincePause += 1 + (set.size % ITEMS_PER_SLICE); sincePause >= ITEMS_PER_SLICE; sincePause = 0) yield;
   }
   return yield* mapPaced(yield* combine(sets), (member) => SLAB.fromLatin1(member));
 }
