@@ -61,8 +61,19 @@ function fourRegistersAt(bytes: Uint8Array, at: number): number {
   return (bytes[at] ?? 0) | ((bytes[at + 1] ?? 0) << 8) | ((bytes[at + 2] ?? 0) << 16);
 }
 
-/** Works like `Math.max` without a branch, which random registers would mispredict. */
-const larger = (a: number, b: number): number => a - ((a - b) & ((a - b) >> 31));
+/** Raises the bytes of `words` to the registers of a dense value, four at a time and without branches. */
+function mergeDense(bytes: Uint8Array, words: Int32Array): void {
+  for (let i = 0, at = HEADER_BYTES; at < DENSE_BYTES; i++, at += 3) {
+    const four = fourRegistersAt(bytes, at);
+    const given = (four & 0x3f) | ((four << 2) & 0x3f00) | ((four << 4) & 0x3f0000) | ((four << 6) & 0x3f000000);
+    const old = words[i] ?? 0;
+    // Bit 6 of a byte survives the subtraction if the old register is at least as large.
+    const flags = ((old | 0x40404040) - given) & 0x40404040;
+    words[i] = given ^ ((given ^ old) & (flags - (flags >> 6)));
+  }
+}
+
+const wordsOf = ({ buffer, byteOffset }: Uint8Array): Int32Array => new Int32Array(buffer, byteOffset, REGISTERS / 4);
 
 /** Counts the registers of a dense value by their value. */
 function denseHistogram(bytes: Uint8Array): Int32Array {
@@ -143,10 +154,7 @@ export class HyperLogLog {
   mergeInto(registers: Uint8Array = new Uint8Array(REGISTERS)): Uint8Array {
     const { bytes } = this;
     if (!this.isSparse) {
-      for (let i = 0, at = HEADER_BYTES; i < REGISTERS; at += 3) {
-        let four = fourRegistersAt(bytes, at);
-        for (const end = i + 4; i < end; i++, four >>= 6) registers[i] = larger(registers[i] ?? 0, four & 0x3f);
-      }
+      mergeDense(bytes, wordsOf(registers));
       return registers;
     }
     let index = 0;
@@ -170,13 +178,26 @@ export class HyperLogLog {
   makeDense(): void {
     if (!this.isSparse) return;
     const registers = this.mergeInto();
+    this.setDense(registers);
+    if (registers.some((value) => value > 0)) this.markStale();
+  }
+
+  /** Replaces all registers, given as one byte each, and keeps the cached count. */
+  setDense(registers: Uint8Array): void {
     const dense = new Uint8Array(DENSE_BYTES);
     dense.set(this.buffer.subarray(0, HEADER_BYTES));
     dense[ENCODING_AT] = 0;
     this.buffer = dense;
     this.length = DENSE_BYTES;
     this.isShared = false;
-    registers.forEach((value, index) => this.raise(index, value));
+    const words = wordsOf(registers);
+    for (let i = 0, at = HEADER_BYTES; at < DENSE_BYTES; i++, at += 3) {
+      const word = words[i] ?? 0;
+      const four = (word & 0x3f) | ((word >> 2) & 0xfc0) | ((word >> 4) & 0x3f000) | ((word >> 6) & 0xfc0000);
+      dense[at] = four;
+      dense[at + 1] = four >> 8;
+      dense[at + 2] = four >> 16;
+    }
   }
 
   private raiseSparse(index: number, value: number): boolean {

@@ -3,25 +3,34 @@
 const FACTOR_HIGH = 0xc6a4a793 | 0;
 const FACTOR_LOW = 0x5bd1e995;
 
+/** Reads a little-endian integer. Bytes beyond the end count as zeros. */
+function int32At(bytes: Uint8Array, at: number): number {
+  if (at + 4 <= bytes.length)
+    return (bytes[at] ?? 0) | ((bytes[at + 1] ?? 0) << 8) | ((bytes[at + 2] ?? 0) << 16) | ((bytes[at + 3] ?? 0) << 24);
+  let value = 0;
+  for (let i = bytes.length - 1; i >= at; i--) value = (value << 8) | (bytes[i] ?? 0);
+  return value;
+}
+
 class Word {
   high = 0;
   low = 0;
 
   /** Loads up to eight little-endian bytes. */
   load(bytes: Uint8Array, at: number): this {
-    this.high = this.low = 0;
-    for (let i = Math.min(bytes.length, at + 8) - 1; i >= at; i--) {
-      this.high = (this.high << 8) | (this.low >>> 24);
-      this.low = (this.low << 8) | (bytes[i] ?? 0);
-    }
+    this.low = int32At(bytes, at);
+    this.high = int32At(bytes, at + 4);
     return this;
   }
 
   multiply(): this {
     const { high, low } = this;
-    // Both partial products are exact in a double.
-    const carry = ((low >>> 16) * FACTOR_LOW + Math.floor(((low & 0xffff) * FACTOR_LOW) / 0x10000)) / 0x10000;
-    this.high = (Math.imul(high, FACTOR_LOW) + Math.imul(low, FACTOR_HIGH) + Math.floor(carry)) | 0;
+    // The upper half of the product of the low words is summed from products of 16 bits.
+    const inner =
+      (Math.imul(low >>> 16, FACTOR_LOW & 0xffff) + (Math.imul(low & 0xffff, FACTOR_LOW & 0xffff) >>> 16)) | 0;
+    const outer = (Math.imul(low & 0xffff, FACTOR_LOW >>> 16) + (inner & 0xffff)) | 0;
+    const carry = Math.imul(low >>> 16, FACTOR_LOW >>> 16) + (inner >>> 16) + (outer >>> 16);
+    this.high = (Math.imul(high, FACTOR_LOW) + Math.imul(low, FACTOR_HIGH) + carry) | 0;
     this.low = Math.imul(low, FACTOR_LOW);
     return this;
   }

@@ -2,8 +2,8 @@
  * Implements the bitmap commands. Bit 0 is the highest bit of a string's first byte. The commands access byte ranges, so
  * their cost does not depend on the rest of the string (store/segments/patches.ts).
  */
-import { EMPTY_BYTES } from '../../../base/bytes.js';
-import type { Paced } from '../../../base/paced.js';
+import { bytesEqual, copyBytes, EMPTY_BYTES } from '../../../base/bytes.js';
+import { announce, ITEMS_PER_SLICE, type Paced } from '../../../base/paced.js';
 import { NO_EXPIRY } from '../../../core/store/requests.js';
 import {
   arg,
@@ -79,19 +79,40 @@ function popCount(bits: number): number {
 
 const viewOf = (bytes: Uint8Array): DataView => new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
 
-function countOnes(bytes: Uint8Array): number {
-  const view = viewOf(bytes);
+/** Adds three words bitwise before it counts (a carry-save adder), and skips the zeros of a sparse bitmap. */
+function countInTriples(words: Int32Array): number {
   let count = 0;
-  let at = 0;
-  for (; at + 4 <= bytes.length; at += 4) count += popCount(view.getInt32(at, true));
-  for (; at < bytes.length; at++) count += popCount(view.getUint8(at));
+  for (let at = 0; at < words.length; at += 3) {
+    const a = words[at] ?? 0;
+    const b = words[at + 1] ?? 0;
+    const c = words[at + 2] ?? 0;
+    if ((a | b | c) !== 0) count += popCount(a ^ b ^ c) + 2 * popCount((a & b) | ((a ^ b) & c));
+  }
   return count;
 }
 
-function* bitCount({ keyspace }: CommandContext, args: readonly Buffer[]): Paced<Reply> {
+/** A native comparison with this block skips the unwritten ranges of a bitmap. */
+const ZEROS = new Uint8Array(12 * 1024);
+
+function countOnes(bytes: Uint8Array): number {
+  const { buffer, byteOffset } = bytes.byteOffset % 4 === 0 ? bytes : copyBytes(bytes);
+  const words = new Int32Array(buffer, byteOffset, 3 * Math.floor(bytes.length / 12));
+  let count = 0;
+  for (let at = 0; at < words.byteLength; at += ZEROS.length) {
+    if (!bytesEqual(bytes.subarray(at, at + ZEROS.length), ZEROS))
+      count += countInTriples(words.subarray(at / 4, (at + ZEROS.length) / 4));
+  }
+  for (let at = words.byteLength; at < bytes.length; at++) count += popCount(bytes[at] ?? 0);
+  return count;
+}
+
+function* bitCount({ keyspace, canBeStaged, isStaged }: CommandContext, args: readonly Buffer[]): Paced<Reply> {
   const [key, range] = [arg(args, 0), parseRange(args.slice(1))];
   const [first, last] = bitsOf(range, lengthOf(keyspace, key) ?? 0);
   if (first > last || (range.start < 0 && range.start > range.end)) return 0;
+  // A range that is too long for one step is staged before a part of it has been counted in vain.
+  if (canBeStaged === true && isStaged !== true)
+    yield* announce((ITEMS_PER_SLICE * (last - first)) / (8 * PIECE_BYTES));
   let count = 0;
   for (let at = first >>> 3; ; at += PIECE_BYTES) {
     const bytes = readRange(keyspace, key, at, Math.min(at + PIECE_BYTES - 1, last >>> 3));

@@ -1,5 +1,6 @@
 /** Implements the HyperLogLog commands. Unlike in Redis, PFCOUNT never stores its result, so that it stays a read. */
 import { MalformedBytes } from '../../../base/byte-reader.js';
+import { bytesEqual } from '../../../base/bytes.js';
 import type { Paced } from '../../../base/paced.js';
 import type { Keyspace } from '../../../core/store/keyspace.js';
 import { estimate, HyperLogLog, isHyperLogLog, REGISTERS } from '../../../core/types/hyperloglog.js';
@@ -13,7 +14,7 @@ import {
   word,
 } from '../../definition/command.js';
 import { OK, type Reply } from '../../resp/replies.js';
-import type { CommandContext, Handler } from '../../spec/handler.js';
+import { type CommandContext, type Handler, mapRequests } from '../../spec/handler.js';
 import { writeString } from '../string/string-access.js';
 
 const KEYS_PER_PIECE = 32;
@@ -29,7 +30,7 @@ function read(keyspace: Keyspace, key: Uint8Array): Uint8Array | undefined {
 /** Stores the value and keeps its TTL. If its length is unchanged, only the bytes that differ are logged. */
 function save(keyspace: Keyspace, key: Uint8Array, before: Uint8Array | undefined, { bytes }: HyperLogLog): void {
   if (before?.length !== bytes.length) return writeString(keyspace, key, bytes, { type: 'keep' });
-  let [offset, end] = [0, bytes.length];
+  let [offset, end] = [0, bytesEqual(bytes, before) ? 1 : bytes.length];
   while (offset < end - 1 && bytes[offset] === before[offset]) offset++;
   while (offset < end - 1 && bytes[end - 1] === before[end - 1]) end--;
   keyspace.ask({ type: 'overwrite', key, offset, value: bytes.slice(offset, end) });
@@ -66,11 +67,13 @@ function* unionOf(
   const registers = new Uint8Array(REGISTERS);
   let hasDense = false;
   context.charge?.(REGISTERS);
-  for (const [i, key] of keys.entries()) {
-    const sketch = new HyperLogLog(read(context.keyspace, key));
-    unlessCorrupt(() => sketch.mergeInto(registers));
-    hasDense ||= !sketch.isSparse;
-    if ((i + 1) % KEYS_PER_PIECE === 0) yield;
+  for (let at = 0; at < keys.length; at += KEYS_PER_PIECE) {
+    if (at > 0) yield;
+    yield* mapRequests(context, keys.slice(at, at + KEYS_PER_PIECE), (key) => {
+      const sketch = new HyperLogLog(read(context.keyspace, key));
+      unlessCorrupt(() => sketch.mergeInto(registers));
+      hasDense ||= !sketch.isSparse;
+    });
   }
   return { registers, hasDense };
 }
@@ -82,18 +85,24 @@ function* count(context: CommandContext, keys: readonly Buffer[]): Paced<Reply> 
   return unlessCorrupt(() => sketch.count());
 }
 
+/** Raises the registers in order, so that a sparse value gets the same bytes as in Redis. */
+function raiseEach(context: CommandContext, sketch: HyperLogLog, registers: Uint8Array): void {
+  const own = sketch.mergeInto();
+  if (bytesEqual(own, registers)) return;
+  for (let index = 0; index < REGISTERS; index++) {
+    if (registers[index] === own[index]) continue;
+    if (sketch.isSparse) context.charge?.(SPARSE_SCAN_SHARE * sketch.bytes.length);
+    sketch.raise(index, registers[index] ?? 0);
+  }
+}
+
 function* merge(context: CommandContext, keys: readonly Buffer[]): Paced<Reply> {
   const key = arg(keys, 0);
   const { registers, hasDense } = yield* unionOf(context, keys);
   const before = read(context.keyspace, key);
   const sketch = new HyperLogLog(before);
-  if (hasDense) sketch.makeDense();
-  const own = sketch.mergeInto();
-  registers.forEach((value, index) => {
-    if (value === own[index]) return;
-    if (sketch.isSparse) context.charge?.(SPARSE_SCAN_SHARE * sketch.bytes.length);
-    sketch.raise(index, value);
-  });
+  if (hasDense) sketch.setDense(registers);
+  else raiseEach(context, sketch, registers);
   sketch.markStale();
   save(context.keyspace, key, before, sketch);
   context.notify('$', 'pfadd', key);
