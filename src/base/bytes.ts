@@ -162,6 +162,12 @@ export class ByteSlab {
     return new Uint8Array(this.slab, from, length);
   }
 
+  copyOf(bytes: Uint8Array): Uint8Array<ArrayBuffer> {
+    const copy = this.take(bytes.length);
+    copy.set(bytes);
+    return copy;
+  }
+
   /** Works like `fromLatin1`. The result takes half as much of the heap. */
   fromLatin1(text: string): Uint8Array<ArrayBuffer> {
     if (text.length > MAX_SLAB_ALLOC_BYTES) return fromLatin1(text);

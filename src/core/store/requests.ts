@@ -440,6 +440,15 @@ export interface FieldReader {
    * it may expire, is not local and intact, or is in overflow records and exceeds `LIMITS.largeElementBytes`.
    */
   field(name: Uint8Array): Uint8Array | null | undefined;
+  /** Returns a view of the fields of the bucket at a scan position, or undefined if they need a query. */
+  sample(at: number): Uint8Array | undefined;
+}
+
+/** Marks an entry as that of a collection. A spread would cost more than the rest of the scan. */
+export function collectionEntry({ key, value, version, ttlMs }: ScanEntry, of: Collection): ScanEntry {
+  return of === 'hash'
+    ? { key, value, version, ttlMs, isHash: true }
+    : { key, value, version, ttlMs, isHash: true, of };
 }
 
 /** The usual reply to a get, which holds a copy of the value. */

@@ -11,7 +11,7 @@ import { fromLatin1, toLatin1 } from '../../../base/bytes.js';
 import { DcacheError, isErrorCode } from '../../../base/errors.js';
 import { type Collection, collectionNumber, COLLECTIONS } from '../collection.js';
 import { DATABASES } from '../databases.js';
-import { asRejection, type KeyReply, type ScanEntry, type KvReply } from '../requests.js';
+import { collectionEntry, asRejection, type KeyReply, type ScanEntry, type KvReply } from '../requests.js';
 import { flags, readTime, REQUEST, SCRIPTED, writeTime } from './request-codec.js';
 
 /**
@@ -112,9 +112,9 @@ export function writeAnswer(writer: ByteWriter, answer: Answer): void {
     }
     case 'scan': {
       const hasOthers = answer.entries.some(({ of }) => of !== undefined);
-      const hashes = answer.entries.flatMap(({ isHash, of = 'hash' }, i) => {
-        if (isHash !== true) return [];
-        return hasOthers ? [i * COLLECTION_STEP + collectionNumber(of)] : [i];
+      const hashes: number[] = [];
+      answer.entries.forEach(({ isHash, of = 'hash' }, i) => {
+        if (isHash === true) hashes.push(hasOthers ? i * COLLECTION_STEP + collectionNumber(of) : i);
       });
       const withHashes = hasOthers ? SCAN_WITH_COLLECTIONS : SCAN_WITH_HASHES;
       writer.uint8(hashes.length > 0 ? withHashes : ANSWER.scan);
@@ -229,7 +229,7 @@ export function readAnswer(reader: ByteReader): Answer {
         const of = readCollection(kind === SCAN_WITH_COLLECTIONS ? encoded % COLLECTION_STEP : 0);
         const entry = entries[index];
         if (entry === undefined) throw new MalformedBytes('a hash index outside its page');
-        entries[index] = { ...entry, isHash: true, ...(of === 'hash' ? {} : { of }) };
+        entries[index] = collectionEntry(entry, of);
       }
       return { type: 'scan', entries, cursor };
     }

@@ -12,10 +12,10 @@ import { ByteReader } from '../../../base/byte-reader.js';
 import { ByteWriter } from '../../../base/byte-writer.js';
 import { ByteSlab, concatBytes, EMPTY_BYTES } from '../../../base/bytes.js';
 import { LIMITS } from '../../../base/limits.js';
-import { writeVarint } from '../../../base/varint.js';
+import { varintBytes, writeVarint } from '../../../base/varint.js';
 import { type Collection, collectionNumber, collectionOf } from '../collection.js';
 import type { FieldQuery } from '../requests.js';
-import { copyBytes, varintBytes } from '../segments/record.js';
+import { copyBytes } from '../segments/record.js';
 import {
   bucketAt,
   bucketCount,
@@ -53,12 +53,8 @@ export function encodeValues(
   values: readonly (StoredValue | undefined)[],
   expiryTimes?: readonly (number | undefined)[],
 ): Uint8Array {
-  if (expiryTimes !== undefined) {
-    const writer = new ByteWriter().raw(encodeValues(values));
-    for (const atMs of expiryTimes) writer.varint(atMs === Infinity ? 0 : (atMs ?? 0));
-    return writer.written();
-  }
   let bytes = 0;
+  if (expiryTimes !== undefined) for (const atMs of expiryTimes) bytes += varintBytes(encodedTime(atMs));
   for (const value of values) bytes += value === undefined ? 1 : varintBytes(lengthOf(value) + 1) + lengthOf(value);
   const answer = SLAB.take(bytes);
   let at = 0;
@@ -67,8 +63,11 @@ export function encodeValues(
     if (value instanceof Uint8Array) at = writePart(answer, at, value);
     else if (value !== undefined) for (const part of value) at = writePart(answer, at, part);
   }
+  if (expiryTimes !== undefined) for (const atMs of expiryTimes) at = writeVarint(answer, at, encodedTime(atMs));
   return answer;
 }
+
+const encodedTime = (atMs = Infinity): number => (atMs === Infinity ? 0 : atMs);
 
 /** Encodes a reply to a query for these fields. */
 export function encodeNamedFields(
@@ -100,6 +99,7 @@ export function namesIn(query: FieldQuery): readonly Uint8Array[] | undefined {
  */
 export function encodeSample(hash: BucketSource, at: number): Uint8Array {
   const fields = hash.read(scanRangeAt(at, hash.buckets).bucket) ?? EMPTY_BYTES;
+  if (hash.overflowBytes === 0) return SLAB.copyOf(fields);
   const stubs = stubsIn(fields);
   const stub = stubs[at % stubs.length];
   const parts = stub === undefined ? [] : hash.piecesOf(stub)?.slice();
@@ -238,6 +238,11 @@ function scanStep(
     const fields = contents[i] ?? EMPTY_BYTES;
     // The rest of a bucket belongs to other steps, or was returned when there were more buckets.
     const isPartial = start < position || end > next;
+    if (!isPartial && hash.overflowBytes === 0) {
+      parts.push(fields);
+      for (const cursor = new FieldCursor(fields); cursor.next();) count++;
+      continue;
+    }
     for (const cursor = new FieldCursor(fields); cursor.next();) {
       const at = isPartial ? positionOf(bucket, cursor) : position;
       if (at < position || at >= next) continue;

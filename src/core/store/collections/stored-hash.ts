@@ -9,6 +9,7 @@ import { RECORD_COLLECTION_HEAD, type RecordView } from '../segments/record.js';
 import { BucketRecords } from './bucket-records.js';
 import { largeBytesFor, weightOf } from './bucket-sizes.js';
 import { bucketAt, bucketCount, bucketsWith, hashedBucketOf, pagedBucketOf, ROOT_BUCKET } from './bucket-tables.js';
+import { bucketOf, scanPositionOf } from './buckets.js';
 import { expiryIn, scheduleWith, soonestExpiryIn, type SweepSchedule } from './field-expiry.js';
 import { FieldCursor, valueIn } from './fields.js';
 import type { StoredValue } from './hash-answers.js';
@@ -97,6 +98,11 @@ export class StoredHash implements BucketSource, FieldReader {
     if (this.sweep !== undefined || (this.overflowBytes > 0 && this.mayBeLarge(name))) return undefined;
     const value = this.storedValue(name);
     return value && !(value instanceof Uint8Array) ? concatBytes(value) : value;
+  }
+
+  sample(at: number): Uint8Array | undefined {
+    if (this.sweep !== undefined || this.overflowBytes > 0) return undefined;
+    return this.readIntact(bucketOf(scanPositionOf(at | 0), this.buckets));
   }
 
   private mayBeLarge(name: Uint8Array): boolean {

@@ -44,13 +44,6 @@ const SLAB = new ByteSlab();
 /** The bytes that are encoded between two pauses. */
 const PIECE_BYTES = 256 * 1024;
 
-/** An overlay's values may become part of its writes, which must not be views into the store. */
-function copyOf(view: Uint8Array): Uint8Array {
-  const copy = SLAB.take(view.length);
-  copy.set(view);
-  return copy;
-}
-
 export class OverlayFields implements ChangedFields {
   readonly of: Collection;
   /** The stored collection, or undefined if the collection was created in the overlay. */
@@ -69,7 +62,8 @@ export class OverlayFields implements ChangedFields {
   private addedCount = 0;
   /** False while the fields of a new collection are only in `listed`. Until `index` has run, they can only be read whole. */
   isIndexed = true;
-  /** The results of `listAll` and `encodeAll`, until the next change. */
+  /** The results of `added`, `listAll` and `encodeAll`, until the next change. */
+  private addedFields: readonly Field[] | undefined;
   private listed: readonly Field[] | undefined;
   private encoded: Uint8Array | undefined;
 
@@ -137,6 +131,8 @@ export class OverlayFields implements ChangedFields {
   private query(query: FieldQuery): Uint8Array | null {
     const { stored } = this;
     if (stored === undefined) return null;
+    const sample = query.type === 'some' ? stored.reader?.sample(query.at) : undefined;
+    if (sample !== undefined) return SLAB.copyOf(sample);
     if (stored.overflowBytes <= LIMITS.largeElementBytes) return stored.answer(query);
     // A program that must restart in time slices does so before anything is copied, if that is predictable.
     if (query.type !== 'some' && query.type !== 'page') stored.onLargeElements(0);
@@ -258,10 +254,11 @@ export class OverlayFields implements ChangedFields {
   }
 
   private added(): readonly Field[] {
+    if (this.addedFields !== undefined) return this.addedFields;
     const fields: Field[] = [];
     if (this.addedCount > 0)
       for (const field of this.known.values()) if (field.stored === undefined) pushExisting(fields, field);
-    return fields;
+    return (this.addedFields = fields);
   }
 
   private withChangesApplied(stored: readonly Field[]): Field[] {
@@ -275,7 +272,7 @@ export class OverlayFields implements ChangedFields {
     field.value = value;
     this.count(field, 1);
     this.changeCount++;
-    this.listed = this.encoded = undefined;
+    this.addedFields = this.listed = this.encoded = undefined;
   }
 
   private count({ name, value, stored }: KnownField, sign: 1 | -1): void {
@@ -299,7 +296,8 @@ export class OverlayFields implements ChangedFields {
     // A query finds out why a bucket is not readable, and has it rebuilt.
     if (found === undefined) [field] = this.read([name]);
     else {
-      const value = found === null ? undefined : copyOf(found);
+      // An overlay's values may become part of its writes, which must not be views into the store.
+      const value = found === null ? undefined : SLAB.copyOf(found);
       this.known.set(text, (field = { name, stored: value, storedExpiry: undefined, value, expiresAtMs: undefined }));
     }
     assert(field !== undefined, 'each name is answered');

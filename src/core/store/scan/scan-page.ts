@@ -8,15 +8,16 @@
  * what to fetch for the next page.
  */
 import { assert } from '../../../base/assert.js';
-import { EMPTY_BYTES, formatLine } from '../../../base/bytes.js';
+import { ByteSlab, copyInto, EMPTY_BYTES, formatLine } from '../../../base/bytes.js';
 import { DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
+import { appended, NO_ITEMS } from '../../../base/short-lists.js';
 import { unexpired } from '../collections/field-expiry.js';
 import { databaseOf, MARK_BYTE, displayName } from '../databases.js';
 import { IndexCursor } from '../index/hash-index.js';
 import { timeLeftMs } from '../operations/write-options.js';
 import { neededFor, neededForFields } from '../records-needed.js';
-import type { ReadReply, ReadRequest, ScanEntry } from '../requests.js';
+import { collectionEntry, type ReadReply, type ReadRequest, type ScanEntry } from '../requests.js';
 import type { Location } from '../segments/layout.js';
 import { isKeyRecord, RECORD_COLLECTION_HEAD, RECORD_HEAD, RecordView } from '../segments/record.js';
 import type { SegmentStore } from '../segments/segment-store.js';
@@ -24,6 +25,8 @@ import { compareKeys, decodePosition, encodePosition, type ScanPosition } from '
 
 export type ScanRequest = Extract<ReadRequest, { type: 'scan' }>;
 export type ScanReply = Extract<ReadReply, { type: 'scan' }>;
+
+const SLAB = new ByteSlab();
 
 /**
  * Returns one scan page. The caller owns everything in the reply.
@@ -44,18 +47,20 @@ export function scanPage(store: SegmentStore, request: ScanRequest, nowMs: numbe
     const { tag } = cursor;
     if (visits >= LIMITS.maxScanVisits) return page.reply({ tag, after: EMPTY_BYTES });
     const after = tag === start.tag ? start.after : EMPTY_BYTES;
-    const keys: { readonly key: Uint8Array; readonly location: Location }[] = [];
+    let keys: readonly { readonly key: Uint8Array; readonly location: Location }[] = NO_ITEMS;
     let isHere = true;
     for (; more && cursor.tag === tag; more = index.advance(cursor)) {
       visits++;
       const { location } = cursor;
       if (!partition.readHeader(location, record)) isHere = false;
       else if (isWanted(store, record, request.prefix)) {
-        keys.push({ key: record.key().slice(), location });
+        const key = SLAB.take(record.keyEnd - record.keyStart);
+        copyInto(key, 0, record.bytes, record.keyStart, key.length);
+        keys = appended(keys, { key, location });
         isHere &&= neededForValue(store, request, location, record).size === 0;
       }
     }
-    if (keys.length > 1) keys.sort((a, b) => compareKeys(a.key, b.key));
+    if (keys.length > 1) keys = keys.toSorted((a, b) => compareKeys(a.key, b.key));
     if (!isHere) {
       assert(!isFirst, 'the records for the first tag of a page have been fetched');
       return page.reply({ tag, after });
@@ -113,8 +118,8 @@ class Page {
     let value = withValue ? entry.copyOfValue() : EMPTY_BYTES;
     if (hasExpiringFields) value = unexpired(value, store.clockAt(this.nowMs) - store.clockOffsetMs);
     if (hasExpiringFields && withValue && value.length === 0) return true;
-    const of = collection === undefined || collection === 'hash' ? {} : { of: collection };
-    entries.push({ key, value, version, ttlMs, ...(isHash && request.withHashes === true ? { isHash, ...of } : {}) });
+    const found = { key, value, version, ttlMs };
+    entries.push(collection !== undefined && request.withHashes === true ? collectionEntry(found, collection) : found);
     return true;
   }
 

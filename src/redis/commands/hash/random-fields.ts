@@ -3,20 +3,18 @@
  * outcome is replicated.
  */
 import { EMPTY_BYTES, toLatin1 } from '../../../base/bytes.js';
-import { DcacheError } from '../../../base/errors.js';
+import type { DcacheError } from '../../../base/errors.js';
 import { LargeMap } from '../../../base/large-map.js';
 import { LIMITS } from '../../../base/limits.js';
 import { ITEMS_PER_SLICE, mapPaced, type Paced } from '../../../base/paced.js';
 import { SCAN_END } from '../../../core/store/collections/buckets.js';
-import { type Field, FieldCursor, fieldsIn } from '../../../core/store/collections/fields.js';
+import { type Field, FieldCursor } from '../../../core/store/collections/fields.js';
 import { decodePage } from '../../../core/store/collections/hash-answers.js';
 import { CommandError, wrongType } from '../../definition/command.js';
-import type { CommandContext } from '../../spec/handler.js';
+import { type CommandContext, isUnfetched } from '../../spec/handler.js';
 
-/**
- * The approximate size of a bucket. If the draws would read as much as the whole collection, it is read once instead.
- */
-const SAMPLE_BYTES = 2 * 1024;
+/** A draw costs as much as reading this many bytes in sequence. If that is cheaper, the collection is read whole. */
+const SAMPLE_BYTES = 512;
 /** After this many draws per field, either most buckets are empty or the counted fields have been removed. */
 const MAX_SAMPLES = 64;
 /** The overhead of a field in a reply, in addition to its own bytes. */
@@ -76,17 +74,18 @@ export function* randomFields(
   if (wanted * SAMPLE_BYTES < valueBytes && 2 * wanted < fieldCount) {
     const drawn = new Map<string | number, Field>();
     let unfetched: DcacheError | undefined;
-    for (let draw = 0; drawn.size < wanted && draw < wanted * (unfetched ? 1 : MAX_SAMPLES); draw++) {
-      const [at, share] = [below(context, SCAN_END), context.random()];
+    for (let draw = 0, missed = 0; drawn.size + missed < wanted && draw < wanted * MAX_SAMPLES; draw++) {
+      const at = below(context, SCAN_END);
+      const share = context.random();
       try {
         const { value } = context.keyspace.ask({ type: 'get', key, hash: { type: 'some', at, of } });
-        const fields = fieldsIn(value ?? EMPTY_BYTES);
-        const field = fields[Math.floor(share * fields.length)];
+        const field = fieldAt(value ?? EMPTY_BYTES, share);
         if (field !== undefined) drawn.set(count < 0 ? draw : toLatin1(field.name), field);
       } catch (error) {
         // The buckets of another partition that the remaining draws miss are fetched in the same round trip.
-        if (!(error instanceof DcacheError) || error.code !== 'OVERLOADED') throw error;
+        if (!isUnfetched(error)) throw error;
         unfetched = error;
+        missed++;
       }
       if (context.isPauseDue === true) yield;
     }
@@ -103,6 +102,16 @@ export function* randomFields(
     cursor.next();
     return cursor.field;
   });
+}
+
+/** Decodes only the field that follows this share of the encoded fields. */
+function fieldAt(fields: Uint8Array, share: number): Field | undefined {
+  const cursor = new FieldCursor(fields);
+  let count = 0;
+  while (cursor.next()) count++;
+  cursor.end = 0;
+  for (let left = Math.floor(share * count); left > 0; left--) cursor.next();
+  return cursor.next() ? cursor.field : undefined;
 }
 
 /** Works like `randomFields` on an array of all fields, which it reorders (Fisher-Yates). */
@@ -123,7 +132,10 @@ function* sample<Item>(
     if (item === undefined) break;
     const field = fieldOf(item);
     if (picked.push(field) % ITEMS_PER_SLICE === 0) yield;
-    if (count > 0) items.copyWithin(index, -1).pop();
+    if (count > 0) {
+      items[index] = items.at(-1) ?? item;
+      items.pop();
+    }
     bytes += field.name.length + field.value.length + REPLY_BYTES;
     if (bytes > maxRandomBytes(context)) {
       throw new CommandError(`ERR the reply would exceed ${maxRandomBytes(context)} bytes; request fewer elements`);

@@ -72,6 +72,9 @@ function ttlHandler(toReply: (times: { ttlMs: number; expiresAtMs: number }) => 
   };
 }
 
+/** A longer page is encoded at once, so that its objects do not survive until the pipeline is answered. */
+const MIN_ENCODED_KEYS = 64;
+
 async function scan(client: RedisClient, args: readonly Buffer[]): Promise<Reply> {
   const cursorText = arg(args, 0).toString('latin1');
   if (!/^\d{1,20}$/.test(cursorText)) throw new CommandError('ERR invalid cursor');
@@ -96,9 +99,12 @@ async function scan(client: RedisClient, args: readonly Buffer[]): Promise<Reply
   });
   const wanted = entries.filter((entry) => {
     const found = entry.isHash === true ? (entry.of ?? 'hash') : 'string';
-    return (type === undefined || found === type) && matchesGlob(pattern, entry.key);
+    return (type === undefined || found === type) && (pattern === MATCH_ALL || matchesGlob(pattern, entry.key));
   });
-  return [String(next), wanted.map(({ key }) => key)];
+  if (wanted.length < MIN_ENCODED_KEYS) return [String(next), wanted.map(({ key }) => key)];
+  const list = new StringList();
+  for (const { key } of wanted) list.add(key);
+  return [String(next), list.reply];
 }
 
 function keys(client: RedisClient, args: readonly Buffer[]): Promise<Reply> {
