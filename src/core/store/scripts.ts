@@ -137,7 +137,7 @@ export type ScriptKind = 'script' | 'function';
 export interface SingleCommandResult {
   readonly encodedReply: Uint8Array;
   /** The one write that it comes down to, which must be executed in the same event-loop iteration. */
-  readonly write: RequestOfType<'change-hash'> | undefined;
+  readonly write: RequestOfType<'change-hash' | 'set'> | undefined;
   readonly events: readonly KeyEvent[] | undefined;
 }
 

@@ -1,7 +1,7 @@
 /**
- * Executes a small command on one collection, or a batch of them, without an overlay. Its keyspace reads each field
- * straight from the store, and collects the changes as one write. If a command needs more, all are abandoned without any
- * effect, and run on the overlay (executor.ts).
+ * Executes a small command on one collection, bitmap or HyperLogLog, or a batch of them, without an overlay. Its keyspace
+ * reads straight from the store, and collects the changes as one write. If a command needs more, all are abandoned
+ * without any effect, and run on the overlay (executor.ts).
  */
 import { MalformedBytes } from '../../base/byte-reader.js';
 import { bytesEqual, fromLatin1, toLatin1 } from '../../base/bytes.js';
@@ -10,9 +10,16 @@ import { LIMITS } from '../../base/limits.js';
 import type { Collection } from '../../core/store/collection.js';
 import { ROOT_FIELD } from '../../core/store/collections/bucket-tables.js';
 import type { Field } from '../../core/store/collections/fields.js';
-import type { BranchMemo, CollectionFields, Keyspace, OpenCollection } from '../../core/store/keyspace.js';
+import type {
+  AnswerTo,
+  BranchMemo,
+  CollectionFields,
+  Keyspace,
+  OpenCollection,
+  RequestOfType,
+} from '../../core/store/keyspace.js';
 import type { ReadKey } from '../../core/store/overlay/overlay-key.js';
-import type { FieldReader, KeyEvent, Script } from '../../core/store/requests.js';
+import type { FieldReader, KeyEvent, KeyRequest, Script } from '../../core/store/requests.js';
 import { KeyNeeded, type SingleCommandResult } from '../../core/store/scripts.js';
 import type { KeyWatch } from '../../core/store/watch/key-watch.js';
 import { ROOT_NAME } from '../../core/types/tree-root.js';
@@ -31,6 +38,7 @@ import { toEncodedReply } from '../resp/encode-reply.js';
 import type { Protocol, Reply } from '../resp/replies.js';
 import { type CommandContext, isPaced } from '../spec/handler.js';
 import type { BranchCache } from './branch-cache.js';
+import { SmallString } from './small-string.js';
 
 /** The limits of a small command. They keep it far below those of a transaction. */
 const MAX_BYTES = 128 * 1024;
@@ -129,6 +137,8 @@ export function executeSingle(
 ): SingleCommandResult | undefined {
   const calls = commandsOf(script, setting.table);
   if (calls === undefined || (script.bytes ?? 0) > MAX_BYTES) return undefined;
+  // An abandoned attempt costs an exception, and no command on a hash or set would succeed.
+  if (calls.some(isOnFields)) return undefined;
   const { features, watch } = setting;
   const hasConsumers = features.reservations && watch !== undefined && watch.consumersOf(key) > 0;
   if (hasConsumers && mayNeedToWait(calls, watch.reservedMs(key) !== undefined)) return undefined;
@@ -147,7 +157,7 @@ export function executeSingle(
   // A command that was not encoded is answered without the envelope of a list, which `decodeReplies` allows.
   const result = script.bytes === undefined ? encodeReplies([reply]) : reply;
   const { write, events } = context;
-  const wakes = hasConsumers && write !== undefined && calls.some(isPush);
+  const wakes = hasConsumers && write?.type === 'change-hash' && calls.some(isPush);
   return { encodedReply: wakes ? withWokenKeys(result, [key]) : result, write, events };
 }
 
@@ -155,6 +165,10 @@ export function executeSingle(
 function mayNeedToWait(calls: readonly SingleCommand[], isReserved: boolean): boolean {
   if (calls.every(({ command }) => onlyPushes(command) || command.flags.includes('blocking'))) return false;
   return isReserved || calls.some(isPush);
+}
+
+function isOnFields({ command: { group } }: SingleCommand): boolean {
+  return group === 'hash' || group === 'set';
 }
 
 function isPush({ command: { group, flags } }: SingleCommand): boolean {
@@ -201,6 +215,9 @@ class SingleKeyContext implements CommandContext, Keyspace, CollectionFields {
   branches: BranchMemo | undefined;
   private readonly branchCache: BranchCache | undefined;
   private readonly read: ReadKey;
+  /** The key is used either as a string or as a collection. Only the overlay emits all events of a string. */
+  private mayUseString = false;
+  private string: SmallString | undefined;
   private of: Collection | undefined;
   /** Undefined if the key does not exist. */
   private reader: FieldReader | undefined;
@@ -238,9 +255,10 @@ class SingleKeyContext implements CommandContext, Keyspace, CollectionFields {
   }
 
   /** Returns the encoded reply. */
-  execute({ command: { handler, isDirect }, args, protocol }: SingleCommand): Uint8Array {
+  execute({ command: { handler, isDirect, group }, args, protocol }: SingleCommand): Uint8Array {
     if (handler === undefined || isDirect === true) throw NEEDS_OVERLAY;
     this.isOpen = false;
+    this.mayUseString = (group === 'bitmap' || group === 'hyperloglog') && (this.of ?? this.events) === undefined;
     this.wasEmptied = this.root === null;
     const result = handler(this, args);
     const step = isPaced(result) ? result.next() : undefined;
@@ -251,12 +269,24 @@ class SingleKeyContext implements CommandContext, Keyspace, CollectionFields {
     return encoded;
   }
 
-  ask(): never {
-    throw NEEDS_OVERLAY;
+  ask<Type extends KeyRequest['type']>(request: RequestOfType<Type>): AnswerTo<Type> {
+    if (!this.mayUseString || !bytesEqual(request.key, this.key)) throw NEEDS_OVERLAY;
+    const string = (this.string ??= SmallString.tryRead(this.read, this.key));
+    const answer = string?.answer(request);
+    if (string === undefined || answer === undefined) throw NEEDS_OVERLAY;
+    this.charge(string.sizeBytes);
+    // A request is answered in kind.
+    return answer as AnswerTo<Type>;
+  }
+
+  /** The bytes of a string are handled in bulk, and so cost less than those of fields. */
+  charge(bytes: number): void {
+    if (this.string !== undefined) this.count(bytes / 8);
   }
 
   open<Open extends OpenCollection>(key: Uint8Array, of: Collection, decode: (fields: CollectionFields) => Open): Open {
-    if (this.isOpen || (key !== this.key && !bytesEqual(key, this.key))) throw NEEDS_OVERLAY;
+    if (this.isOpen || this.string !== undefined || (key !== this.key && !bytesEqual(key, this.key)))
+      throw NEEDS_OVERLAY;
     if (this.of === undefined) this.lookUp(of);
     else if (this.of !== of) throw NEEDS_OVERLAY;
     this.isOpen = true;
@@ -303,7 +333,7 @@ class SingleKeyContext implements CommandContext, Keyspace, CollectionFields {
 
   get write(): SingleCommandResult['write'] {
     const { key, of, root, changes } = this;
-    if (of === undefined || (changes === undefined && root === undefined)) return undefined;
+    if (of === undefined || (changes === undefined && root === undefined)) return this.string?.write;
     const fields: Field[] = [];
     const names: Uint8Array[] = [];
     changes?.forEach((value, text) => {

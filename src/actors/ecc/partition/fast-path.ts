@@ -86,7 +86,8 @@ export class FastPath implements StampedReader {
   tryExecute(pending: PendingRequest): boolean {
     const { request } = pending;
     if (pending.settled || isFenced(this.deps, pending)) return false;
-    if (request.type === 'set') return this.mayWrite(request) && this.trySet(pending, request);
+    if (request.type === 'set')
+      return this.mayWrite(request) && this.trySet(pending, request, this.deps.clock.timeMs());
     if (request.type === 'change-hash') return this.mayWrite(request) && this.tryChange(pending, request);
     return isScripted(request) && this.mayWrite(request) && this.tryCommand(pending, request);
   }
@@ -176,7 +177,7 @@ export class FastPath implements StampedReader {
     return { type: 'get', value: encodeValues(values), version };
   }
 
-  /** Executes a lone command on a collection, even if clients watch the key. */
+  /** Executes a lone command. One on a collection is executed even if clients watch the key. */
   private tryCommand(pending: PendingRequest, request: ScriptedTransaction): boolean {
     const { primary, deps, slowPath } = this;
     if (request.requests.length !== 1) return false;
@@ -195,6 +196,7 @@ export class FastPath implements StampedReader {
       );
       return true;
     }
+    if (write.type === 'set') return this.trySet(pending, write, nowMs, done);
     const written = this.tryWrite(pending, write, nowMs, done);
     if (written === undefined) return false;
     if (events !== undefined && written.result.type !== 'rejected')
@@ -253,30 +255,32 @@ export class FastPath implements StampedReader {
   /**
    * Executes an unconditional set of a small value that only near caches watch: one lookup, one memory check and one
    * record. The log and the segments get the same bytes as on the slow path.
+   * @param done Replaces the reply of the set.
    */
-  private trySet(pending: PendingRequest, request: SetRequest): boolean {
+  private trySet(pending: PendingRequest, request: SetRequest, nowMs: number, done?: WriteReply): boolean {
     const { primary, deps } = this;
     const { key, value, lifetime } = request;
-    const hasExplicitExpiry = lifetime.type === 'forever' || lifetime.type === 'ttl';
+    const keepsTtl = lifetime.type === 'keep' && done !== undefined;
+    const hasKnownExpiry = lifetime.type === 'forever' || lifetime.type === 'ttl' || keepsTtl;
     const isSmall = value.length <= (deps.pieceSizes ?? PIECE_SIZES).largeValueBytes;
-    if (request.condition.type !== 'always' || request.returnOld || !hasExplicitExpiry || !isSmall) return false;
+    if (request.condition.type !== 'always' || request.returnOld || !hasKnownExpiry || !isSmall) return false;
     const { isWanted } = this.service.keyEvents;
     if (isWanted && !this.service.keyEvents.watch.isEmpty) return false;
     const { store, memory } = primary;
     if (!memory.hasSpaceFor(SMALL_SET_BYTES + key.length + value.length)) return false;
-    const nowMs = deps.clock.timeMs();
     if (store.expiryPause !== undefined && lifetime.type === 'ttl') return false;
     if (!store.canSetFast(key, value.length, nowMs)) return false;
+    const keptExpiry = keepsTtl && store.entry.location !== 0 ? store.entry.expiresAtMs : 0;
     const { value: stored, isCompressed = false } = deps.compress(request) as SetRequest;
     deps.decisions.misses.invalidate(key);
     adoptFormats(deps);
     store.values.keyEvents = this.service.keyEvents;
     const write = (): WriteReply => {
       const timeMs = store.advanceClock(nowMs);
-      const expiresAtMs = lifetime.type === 'ttl' ? storedExpiry(timeMs + lifetime.ttlMs) : 0;
+      const expiresAtMs = lifetime.type === 'ttl' ? storedExpiry(timeMs + lifetime.ttlMs) : keptExpiry;
       const next = primary.nextVersion(store.entry.tag);
       store.setFast(key, stored, next, expiresAtMs, isCompressed);
-      return { type: 'set', applied: true, version: next, old: null };
+      return done ?? { type: 'set', applied: true, version: next, old: null };
     };
     const { result, index } = primary.change(() => primary.recorded(pending.writeId, key, write));
     deps.onChanged();
