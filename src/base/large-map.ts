@@ -55,7 +55,11 @@ export class LargeMap<Value> implements Iterable<[string, Value]> {
     return this.later === undefined ? this.first.values() : this.allValues();
   }
 
-  *[Symbol.iterator](): Iterator<[string, Value]> {
+  [Symbol.iterator](): Iterator<[string, Value]> {
+    return this.later === undefined ? this.first.entries() : this.allEntries();
+  }
+
+  private *allEntries(): Iterator<[string, Value]> {
     for (const key of this.keys()) yield [key, this.get(key) as Value];
   }
 

@@ -56,7 +56,7 @@ function flipBits(isNegative: boolean): void {
 }
 
 function elementOf({ member, score }: ScoredMember): Uint8Array {
-  const element = new Uint8Array(SCORE_BYTES + member.length);
+  const element = SLAB.take(SCORE_BYTES + member.length);
   encodeScore(score);
   element.set(BYTES);
   element.set(member, SCORE_BYTES);

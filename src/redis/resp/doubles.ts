@@ -2,13 +2,13 @@
 import { hexToDecimal } from '../../core/store/number-values.js';
 
 /** Matches most scores. */
-const SHORT_INTEGER = /^\d{1,20}$/;
+const SHORT_DECIMAL = /^-?\d{1,20}(?:\.\d{1,30})?$/;
 const DECIMAL = /^[+-]?(?:\d+\.?\d*|\.\d+)(?:e[+-]?\d+)?$/i;
 const INFINITE = /^([+-]?)inf(?:inity)?$/i;
 
 /** Parses a double. Returns undefined if the text is not a number, or overflows or underflows. */
 export function parseDouble(written: string): number | undefined {
-  if (SHORT_INTEGER.test(written)) return Number(written);
+  if (SHORT_DECIMAL.test(written)) return Number(written);
   const [, sign] = INFINITE.exec(written) ?? [];
   if (sign !== undefined) return sign === '-' ? -Infinity : Infinity;
   const text = hexToDecimal(written);
@@ -30,6 +30,7 @@ const MAX_ZEROS = 7;
 export function doubleText(value: number): string {
   if (!Number.isFinite(value)) return value < 0 ? '-inf' : 'inf';
   if (Number.isInteger(value) && Math.abs(value) < MAX_PLAIN) return String(value);
+  if (Math.abs(value) >= 0.001 && Math.abs(value) < 10_000) return String(value);
   const [mantissa = '', exponent] = Math.abs(value).toExponential().split('e');
   const digits = mantissa.replace('.', '');
   const power = Number(exponent);

@@ -115,8 +115,8 @@ export const ECC_MUTATIONS = [
     name: 'hash-half-changed',
     breaks: 'a change of a hash is atomic',
     file: 'src/core/store/operations/change-hash.ts',
-    find: 'for (const field of change.fields) {',
-    put: 'for (const field of change.fields.slice(0, 1)) {',
+    find: 'setAll(draft, change.fields, change.onlyNew)',
+    put: 'setAll(draft, change.fields.slice(0, 1), change.onlyNew)',
   },
   {
     name: 'fields-lost-when-buckets-are-split',

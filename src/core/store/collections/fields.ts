@@ -102,7 +102,8 @@ export class FieldCursor {
   private hasName(name: Uint8Array): boolean {
     const { bytes, nameStart } = this;
     if (this.valueStart - nameStart !== name.length) return false;
-    for (let i = 0; i < name.length; i++) if (bytes[nameStart + i] !== name[i]) return false;
+    // Names often share a prefix, and rarely a suffix.
+    for (let i = name.length - 1; i >= 0; i--) if (bytes[nameStart + i] !== name[i]) return false;
     return true;
   }
 }
@@ -119,7 +120,8 @@ export function writeField(target: Uint8Array, at: number, { name, value, expire
   copyBytes(value, target, nameStart + name.length);
   const end = nameStart + name.length + value.length;
   if (expiresAtMs === undefined) return end;
-  target.set(encodeExpiry(expiresAtMs), end);
+  copyBytes(EXPIRY_MARK, target, end);
+  write48(target, end + EXPIRY_MARK.length, expiresAtMs);
   return end + EXPIRY_BYTES;
 }
 
@@ -167,6 +169,15 @@ export function replaced(fields: Uint8Array, start: number, end: number, field: 
   if (start > 0) bytes.set(start === fields.length ? fields : fields.subarray(0, start));
   if (field !== undefined) writeField(bytes, start, field);
   if (end < fields.length) bytes.set(fields.subarray(end), start + newBytes);
+  return bytes;
+}
+
+/** Returns a copy of `fields` that is followed by `added`. The caller owns the result. */
+export function extended(fields: Uint8Array, added: readonly Field[]): Uint8Array {
+  const bytes = SLAB.take(added.reduce((sum, field) => sum + fieldBytes(field), fields.length));
+  bytes.set(fields);
+  let at = fields.length;
+  for (const field of added) at = writeField(bytes, at, field);
   return bytes;
 }
 

@@ -3,10 +3,10 @@
  * until everything is written atomically (hash-store.ts). Each change splits or merges a few buckets, towards the counts
  * of bucket-sizes.ts.
  *
- * Invariant: a field is in exactly one bucket, which is one of its `bucketsWith`. A change needs only those buckets. It
- * reads any other only if that is available, and otherwise leaves the split or merge to a later change.
+ * Invariant: a field is in exactly one bucket, which is one of its `bucketsWith`, unless it is `deferred`. A change needs
+ * only those buckets. It reads any other only if that is available, and otherwise leaves the split or merge for later.
  */
-import { ByteSlab, concatBytes, copyBytes, EMPTY_BYTES } from '../../../base/bytes.js';
+import { ByteSlab, concatBytes, copyBytes, copyInto, EMPTY_BYTES } from '../../../base/bytes.js';
 import {
   type BucketRules,
   fitsOneRecord,
@@ -30,7 +30,7 @@ import {
 } from './bucket-tables.js';
 import { bucketOf, bucketsToResize, parentOf, SCAN_END, scanRangeAt } from './buckets.js';
 import { expiryIn, scheduleWith, soonestExpiryIn, type SweepSchedule, unexpired } from './field-expiry.js';
-import { encodeExpiry, type Field, fieldBytes, FieldCursor, fieldsIn, replaced, valueIn } from './fields.js';
+import { encodeExpiry, extended, type Field, fieldBytes, FieldCursor, fieldsIn, replaced, valueIn } from './fields.js';
 import {
   splitField,
   encodeStub,
@@ -91,6 +91,8 @@ export class HashDraft implements HashCounts, OverflowSource {
   private convertedBytes = 0;
   /** The buckets that have changed since `begin`. */
   private touched: Set<number> | undefined;
+  /** During `inBulk`, the new fields of the field table by tag. They are counted, but are in no bucket yet. */
+  private deferred: Map<number, Field> | undefined;
 
   /** @param steps The result of `stepsFor`. */
   constructor(source: BucketSource, rules: BucketRules, steps: number) {
@@ -140,18 +142,67 @@ export class HashDraft implements HashCounts, OverflowSource {
     return bytes;
   }
 
+  /**
+   * Runs `work`, which may only get and set fields. New fields are appended at the end, so that each bucket is built once
+   * and no split hashes them again. The buckets get the same bytes and order as without it, as raft mode needs.
+   */
+  inBulk<Result>(work: () => Result): Result {
+    this.deferred = new Map();
+    const result = work();
+    this.appendDeferred();
+    this.deferred = undefined;
+    return result;
+  }
+
+  private appendDeferred(): void {
+    if (this.deferred === undefined || this.deferred.size === 0) return;
+    const groups = new Map<number, Field[]>();
+    this.deferred.forEach((field, tag) => {
+      const bucket = bucketOf(tag, this.buckets);
+      if (groups.get(bucket)?.push(field) === undefined) groups.set(bucket, [field]);
+    });
+    this.deferred.clear();
+    groups.forEach((fields, bucket) => this.put(bucket, extended(this.fieldsOf(bucket), fields)));
+  }
+
+  /** Returns false unless the field is new and small, and has been deferred. */
+  private tryDefer(deferred: Map<number, Field>, field: Field): boolean {
+    const tag = this.tagOf(field.name);
+    const bucket = bucketOf(tag, this.buckets);
+    const sizeBytes = fieldBytes(field);
+    if (this.overflowBytes > 0 || sizeBytes > this.rules.overflowAboveBytes || deferred.has(tag)) {
+      this.appendDeferred();
+      return false;
+    }
+    const fields = this.fieldsOf(bucket);
+    if (new FieldCursor(fields).find(field.name)) return false;
+    // Records are written in the order of `changed`.
+    this.put(bucket, this.changed.has(bucket) ? fields : SLAB.copyOf(fields));
+    deferred.set(tag, field);
+    this.count(bucket, 1, sizeBytes);
+    return true;
+  }
+
+  /** Returns the bucket of the field table in which a field is to be read. */
+  private bucketWith(name: Uint8Array): number {
+    if (this.deferred === undefined) return hashedBucketOf(this, this.source, name);
+    const tag = this.tagOf(name);
+    if (this.deferred.has(tag)) this.appendDeferred();
+    return bucketOf(tag, this.buckets);
+  }
+
   /** Returns a field's value, which is borrowed, or undefined if there is no such field. */
   get(name: Uint8Array): Uint8Array | undefined {
     if (this.hasExpired(name)) return undefined;
     const paged = pagedBucketOf(this, name);
     const value = paged === undefined ? undefined : this.valueAt(paged, name);
     if (value !== undefined || (paged !== undefined && !this.isMixed)) return value;
-    return this.valueAt(hashedBucketOf(this, this.source, name), name);
+    return this.valueAt(this.bucketWith(name), name);
   }
 
   expiryOf(name: Uint8Array): number | undefined {
     if (this.sweep === undefined) return undefined;
-    const expiresAtMs = expiryIn(this.fieldsOf(hashedBucketOf(this, this.source, name)), name, this);
+    const expiresAtMs = expiryIn(this.fieldsOf(this.bucketWith(name)), name, this);
     return expiresAtMs === Infinity ? undefined : expiresAtMs;
   }
 
@@ -246,7 +297,10 @@ export class HashDraft implements HashCounts, OverflowSource {
   /** Sets or removes a field, and returns whether it existed. */
   private replace(name: Uint8Array, field: Field | undefined): boolean {
     const paged = pagedBucketOf(this, name);
-    if (paged === undefined) return this.replaceIn(hashedBucketOf(this, this.source, name), name, field);
+    if (paged === undefined) {
+      if (this.deferred !== undefined && field !== undefined && this.tryDefer(this.deferred, field)) return false;
+      return this.replaceIn(hashedBucketOf(this, this.source, name), name, field);
+    }
     const { pageWeight } = this;
     const existed =
       this.replaceIn(paged, name, field) ||
@@ -339,6 +393,7 @@ export class HashDraft implements HashCounts, OverflowSource {
   }
 
   private beginPaging(): void {
+    this.appendDeferred();
     this.pageBuckets = 1;
     this.isMixed = true;
     this.put(ROOT_BUCKET, EMPTY_BYTES);
@@ -413,19 +468,24 @@ export class HashDraft implements HashCounts, OverflowSource {
     const parent = first + parentOf(count);
     const fields = this.ifAvailable(parent);
     if (fields === undefined) return false;
+    if (fields.length === 0) {
+      if (first === 0) this.put(parent, EMPTY_BYTES);
+      this.put(first + count, EMPTY_BYTES);
+      return true;
+    }
     const cursor = new FieldCursor(fields);
     const keptFields = SLAB.take(fields.length);
     const movedFields = SLAB.take(fields.length);
     let [keptBytes, removedBytes] = [0, 0];
     while (cursor.next()) {
-      const field = fields.subarray(cursor.start, cursor.end);
+      const { start, sizeBytes } = cursor;
       const tag = first === 0 ? tagAt(cursor, this) : (pageTagOf(cursor.name) ?? 0);
       if (bucketOf(tag, count + 1) === count) {
-        movedFields.set(field, removedBytes);
-        removedBytes += field.length;
+        copyInto(movedFields, removedBytes, fields, start, sizeBytes);
+        removedBytes += sizeBytes;
       } else {
-        keptFields.set(field, keptBytes);
-        keptBytes += field.length;
+        copyInto(keptFields, keptBytes, fields, start, sizeBytes);
+        keptBytes += sizeBytes;
       }
     }
     if (first === 0 || removedBytes > 0) this.put(parent, keptFields.subarray(0, keptBytes));
@@ -435,6 +495,7 @@ export class HashDraft implements HashCounts, OverflowSource {
 
   /** Empties the last bucket of a table. Returns false if it or its parent is not available. */
   private merge(first: number, count: number): boolean {
+    if (first === 0) this.appendDeferred();
     const last = first + count - 1;
     const parent = first + parentOf(count - 1);
     const fields = this.ifAvailable(last);

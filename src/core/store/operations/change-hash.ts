@@ -4,7 +4,7 @@ import { invalid, DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import { atomicLimitOf } from '../atomic-limit.js';
 import { largeBytesFor, stepsFor } from '../collections/bucket-sizes.js';
-import { fieldBytes } from '../collections/fields.js';
+import { type Field, fieldBytes } from '../collections/fields.js';
 import { decodeChange, encodeChange } from '../collections/hash-codec.js';
 import type { HashDraft } from '../collections/hash-draft.js';
 import { type PreparedEdit, prepareEdit } from '../collections/hash-edits.js';
@@ -120,20 +120,36 @@ export function prepareChange(
 
 /** The operations that a change needs from a collection. */
 export type ChangedFields = Pick<HashDraft, 'fieldCount' | 'get' | 'expiryOf' | 'set' | 'delete'> &
-  Partial<Pick<HashDraft, 'sweep' | 'sweepStep'>>;
+  Partial<Pick<HashDraft, 'sweep' | 'sweepStep' | 'inBulk'>>;
+
+/** Fewer fields seldom share a bucket. */
+const MIN_BULK_FIELDS = 32;
+
+/** Returns the number of new fields. */
+function setEach(draft: ChangedFields, fields: readonly Field[], onlyNew: boolean): number {
+  let count = 0;
+  for (const field of fields) if (!(onlyNew && draft.get(field.name) !== undefined) && draft.set(field)) count++;
+  return count;
+}
+
+function setInBulk(draft: ChangedFields, fields: readonly Field[], onlyNew: boolean): number | undefined {
+  return draft.inBulk?.(() => setEach(draft, fields, onlyNew));
+}
+
+function setAll(draft: ChangedFields, fields: readonly Field[], onlyNew = false): number {
+  return (
+    (fields.length < MIN_BULK_FIELDS ? undefined : setInBulk(draft, fields, onlyNew)) ?? setEach(draft, fields, onlyNew)
+  );
+}
 
 export function applyChange(draft: ChangedFields, change: HashChange, rule?: HexRule): Changed | Rejection {
   let count = 0;
   switch (change.type) {
     case 'set':
-      for (const field of change.fields) {
-        if (change.onlyNew === true && draft.get(field.name) !== undefined) continue;
-        if (draft.set(field)) count++;
-      }
-      return { count, value: null };
+      return { count: setAll(draft, change.fields, change.onlyNew), value: null };
     case 'edit':
       if (draft.fieldCount === 0) return { count, value: null };
-      for (const field of change.fields) draft.set(field);
+      setAll(draft, change.fields);
       for (const name of change.names) draft.delete(name);
       return { count, value: null };
     case 'sweep':

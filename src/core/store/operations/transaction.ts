@@ -4,7 +4,7 @@
  */
 import { assert } from '../../../base/assert.js';
 import { type ByteReader, MalformedBytes } from '../../../base/byte-reader.js';
-import { EMPTY_BYTES, toLatin1 } from '../../../base/bytes.js';
+import { bytesEqual, EMPTY_BYTES, toLatin1 } from '../../../base/bytes.js';
 import { invalid, DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import { atomicLimit, atomicLimitOf } from '../atomic-limit.js';
@@ -12,7 +12,7 @@ import { checkKey, checkInteger } from '../request-checks.js';
 import { requestBytes } from '../request-sizes.js';
 import { type KeyRequest, rejected, type Rejection, type SeenKey } from '../requests.js';
 import { isLongScript, isMessage, isStaged } from '../scripts.js';
-import { RECORD_VALUE, recordBytes } from '../segments/record.js';
+import { isHead, RECORD_VALUE, recordBytes } from '../segments/record.js';
 import type { RequestOf, StoreKeys, WriteCommand } from './command.js';
 import { costOfRuns, executeAll } from './hash-runs.js';
 import { KEY_COMMAND_OF_KIND, keyCommandOf } from './key-commands.js';
@@ -126,8 +126,10 @@ export const transaction = {
  * Returns whether the records that the changes write must be priced first, which takes half as long as writing them.
  * The price matters for a log of records, under a memory limit, and to replicas before cluster version 9.
  */
-function needsDryRun({ logsRequests, segments: { limiter } }: StoreKeys, requests: readonly KeyRequest[]): boolean {
-  if (!logsRequests || limiter.isLimited || !limiter.hasLargeElements) return true;
+function needsDryRun(keys: StoreKeys, requests: readonly KeyRequest[]): boolean {
+  const { limiter } = keys.segments;
+  if (limiter.isLimited || !limiter.hasLargeElements) return true;
+  if (!keys.logsRequests) return !fillsSmallCollection(keys, requests);
   let fields = 0;
   for (const request of requests) {
     if (request.type !== 'change-hash') continue;
@@ -135,6 +137,19 @@ function needsDryRun({ logsRequests, segments: { limiter } }: StoreKeys, request
     fields += request.change.fields.length + request.change.names.length;
   }
   return fields > MAX_UNPRICED_FIELDS;
+}
+
+/** Returns whether the requests only set some fields of a collection that is new or one record, and so write little else. */
+function fillsSmallCollection(keys: StoreKeys, requests: readonly KeyRequest[]): boolean {
+  const [first] = requests;
+  const last = requests.at(-1);
+  if (last?.type !== 'change-hash' || last.change.type !== 'set' || requests.length > 2) return false;
+  // Each field may get a bucket, which repeats the key.
+  const { length } = last.change.fields;
+  if (length > MAX_UNPRICED_FIELDS || requestBytes(last) + length * last.key.length > LIMITS.maxHashChangeBytes / 16)
+    return false;
+  if (first === last) return keys.find(last.key) === undefined || !isHead(keys.segments.partition.found.kind);
+  return first?.type === 'delete' && first.condition.type === 'always' && bytesEqual(first.key, last.key);
 }
 
 /**

@@ -1,10 +1,10 @@
 /** Implements the sorted-set commands for single members and for the members at either end. */
 import { groupsOf } from '../../../base/groups.js';
 import { LargeMap } from '../../../base/large-map.js';
-import { forEachPaced, ITEMS_PER_SLICE, mapPaced, type Paced } from '../../../base/paced.js';
+import { forEachPaced, ITEMS_PER_SLICE, mapPaced, type Paced, sortPaced } from '../../../base/paced.js';
 import { nameOf } from '../../../core/store/databases.js';
 import type { Keyspace } from '../../../core/store/keyspace.js';
-import { membersIn, readScores, type ScoredMember, SortedSet } from '../../../core/types/sorted-set.js';
+import { inOrder, membersIn, readScores, type ScoredMember, SortedSet } from '../../../core/types/sorted-set.js';
 import {
   arg,
   type Command,
@@ -95,6 +95,20 @@ const add: Handler = (context, args) => {
 const increment: Handler = (context, args) =>
   addAll(context, arg(args, 0), [{ score: scoreArg(arg(args, 1)), member: arg(args, 2) }], INCREMENT);
 
+/** From this number of members on, sorting them costs less than inserting each into a new set. */
+const MIN_SORTED_MEMBERS = 64;
+
+/** Fills an empty set page by page. The last score of a member counts. */
+function* create(context: CommandContext, set: SortedSet, members: readonly ScoredMember[]): Paced<Reply> {
+  const distinct = new LargeMap<ScoredMember>();
+  yield* forEachPaced(members, (scored) => distinct.set(textOf(scored.member), scored));
+  const kept = distinct.size === members.length ? members : yield* mapPaced(distinct.values(), (scored) => scored);
+  yield* set.fill(yield* sortPaced(kept, inOrder));
+  set.save();
+  context.notify('z', 'zadd', set.key);
+  return set.count;
+}
+
 /** @param options Those of ZADD, in lower case. */
 export function* addAll(
   context: CommandContext,
@@ -103,8 +117,11 @@ export function* addAll(
   options: ReadonlySet<string>,
 ): Paced<Reply> {
   const set = SortedSet.open(context.keyspace, key);
+  if (set.count === 0 && options.size === 0 && members.length >= MIN_SORTED_MEMBERS)
+    return yield* create(context, set, members);
   set.readAhead(() => members.map(({ member }) => member));
   const increments = options.has('incr');
+  const isConditional = options.size > 0;
   let [added, changed, seen] = [0, 0, 0];
   let lastScore: number | undefined;
   for (const { member, score: given } of members) {
@@ -113,9 +130,10 @@ export function* addAll(
     const score = increments ? (old ?? 0) + given : given;
     if (Number.isNaN(score)) throw new CommandError('ERR resulting score is not a number (NaN)');
     const isRefused =
-      old === undefined
+      isConditional &&
+      (old === undefined
         ? options.has('xx')
-        : options.has('nx') || (options.has('gt') && score <= old) || (options.has('lt') && score >= old);
+        : options.has('nx') || (options.has('gt') && score <= old) || (options.has('lt') && score >= old));
     if (isRefused) continue;
     lastScore = score;
     if (score === old) continue;
