@@ -114,6 +114,7 @@ export class NodeParts implements ControlEventsDeps {
     const watch = new KeyWatch();
     this.scripts = new NodeScripts(logger.child('scripts'), watch);
     this.scripts.engine.clusterVersion = () => this.service.appliedVersion;
+    this.scripts.engine.clusterId = () => this.topology.current.clusterId;
     this.scripts.engine.isExpiryPaused = () => this.settings.pausedSinceMs !== undefined;
     const settings = new NodeSettings(
       config,

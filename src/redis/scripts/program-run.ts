@@ -35,6 +35,8 @@ export interface EngineDeps {
   readonly watch: KeyWatch | undefined;
   readonly subscribers: KnownSubscribers | undefined;
   readonly features: Features;
+  /** Returns the ID from which the stores derive their hash. A wrong one only makes large writes slower. */
+  readonly clusterId: () => string;
   readonly isExpiryPaused: () => boolean;
   /** Compiles a long script for later runs in one step, if it fits their cache. */
   precompile(source: string): Paced<void>;

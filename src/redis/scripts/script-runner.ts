@@ -46,6 +46,7 @@ export class ScriptRunner implements ScriptEngine, EngineDeps {
   subscribers: KnownSubscribers | undefined;
   /** Returns the cluster version as this node knows it, which decides the stored forms that are written. */
   clusterVersion: () => number = () => FIRST_CLUSTER_VERSION;
+  clusterId: () => string = () => '';
   isExpiryPaused: () => boolean = () => false;
   stagedLimits: StagedLimits = STAGED_LIMITS;
   readonly table: ReadonlyMap<string, Command>;

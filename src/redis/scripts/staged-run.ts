@@ -5,10 +5,12 @@
 import { MalformedBytes } from '../../base/byte-reader.js';
 import { LIMITS } from '../../base/limits.js';
 import { forEachPaced, mapPaced, type Paced } from '../../base/paced.js';
+import { seedOfCluster, SipKeyHash } from '../../core/store/index/key-hash.js';
 import type { RemoteKeys } from '../../core/store/overlay/overlay-key.js';
 import { type ReadKey, TransactionOverlay } from '../../core/store/overlay/transaction-overlay.js';
 import type { Script } from '../../core/store/requests.js';
 import type { BuiltKeys, ScriptReply, ScriptKind, StagedResult } from '../../core/store/scripts.js';
+import { inBucketOrder } from '../../core/store/staged/bucket-order.js';
 import { isReservedForWaiters, isUnchanged } from '../executor/command-list.js';
 import { DeclaredKeys } from '../executor/declared-keys.js';
 import { StagedExecutor } from '../executor/staged-executor.js';
@@ -134,7 +136,11 @@ export class StagedRunner {
     const answer = run.finishReply({ encodedReply, isStopped: false });
     if (answer.isStopped) return withoutEffects(answer);
     const { overlay } = run;
-    return { ...answer, writes: yield* overlay.changesPaced(), growth: { [Symbol.iterator]: () => overlay.growth() } };
+    const writes = yield* inBucketOrder(
+      yield* overlay.changesPaced(),
+      new SipKeyHash(seedOfCluster(this.engine.clusterId())),
+    );
+    return { ...answer, writes, growth: { [Symbol.iterator]: () => overlay.growth() } };
   }
 
   private *runList(attempt: Attempt, list: EncodedList, access: Access): Paced<Uint8Array> {

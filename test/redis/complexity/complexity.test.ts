@@ -5,6 +5,7 @@ import { COMMANDS } from '../../../src/redis/commands/command-table.js';
 import { LINEAR, LINEAR_ACROSS_PARTITIONS, LINEAR_UNLIKE_REDIS, SUBLINEAR, WITHOUT_CASE } from './cases.js';
 import { CaseRunner, type Route, routesOf } from './case-runner.js';
 import { CountedCluster, type Work } from './counted-cluster.js';
+import { padded } from './fixtures.js';
 
 const [SMALL, LARGE] = [200, 20_000];
 /** A tree grows from one or two levels to four, and each is a round trip that reads a few pages ahead. */
@@ -70,6 +71,29 @@ describe('the cost is nearly independent of the size', () => {
 
 describe('the cost is at most linear in the size', () => {
   test.each(LINEAR)('%s', (text) => expectGrowth(text, MAX_LINEAR_GROWTH));
+});
+
+describe('a command on many elements works by page', () => {
+  const members = Array.from({ length: LARGE }, (_, i) => `e${padded(i)}`);
+
+  test.each(['srandmember $set', 'hrandfield $hash'])('%s 100 reads about one bucket per element', async (text) => {
+    expect((await runner.count(`${text} 100`, 'within', LARGE)).records).toBeLessThan(250);
+  });
+
+  // A bucket has over 200 bytes, so rewriting one for each member would exceed these bytes per member.
+  test.each([
+    ['sadd', 'srem', members, 100],
+    ['zadd', 'zrem', members.flatMap((member, i) => [`${(i * 7_919) % LARGE}`, member]), 200],
+  ])('%s and %s write a bucket once for several members', async (add, remove, args, maxBytes) => {
+    for (const words of [
+      [add, add, ...args],
+      [remove, add, ...members.slice(100)],
+    ]) {
+      // The read waits until the batch has been applied.
+      const { loggedBytes } = await cluster.count([words, ['type', add]]);
+      expect(loggedBytes / LARGE).toBeLessThan(maxBytes);
+    }
+  });
 });
 
 describe('an exception is needed, and linear', () => {

@@ -108,6 +108,7 @@ export class CountedCluster {
       const watch = new KeyWatch();
       const { engine } = new NodeScripts(NULL_LOGGER, watch);
       engine.clusterVersion = () => NEWEST_CLUSTER_VERSION;
+      engine.clusterId = () => nodes.node(1).side.currentView?.clusterId ?? '';
       return { watch, scripts: engine, wallMs: () => startMs };
     });
     nodes.clusterVersion = NEWEST_CLUSTER_VERSION;
